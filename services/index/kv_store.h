@@ -39,6 +39,8 @@ class KvStore {
 
   // True: so much waits in memory that nothing which can be refused should be written; it goes by itself. Cheap.
   virtual bool crowded() const { return false; }
+  // True: twice as much waits, and nothing at all should be written.
+  virtual bool overfull() const { return false; }
 
   // Nothing when the key is not there; damage is answered so too, and makes the store unhealthy for good (Stats).
   virtual std::optional<std::string> Get(std::string_view key) const = 0;

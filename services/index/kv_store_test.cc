@@ -312,10 +312,14 @@ TEST_F(RocksKvTest, WhatWaitsForSpaceInMemoryMakesTheStoreCrowded) {
   EXPECT_GT(written, 10);
   EXPECT_LT(written, 100);
   EXPECT_LT(kv_->GetStats().overlay_bytes, 300u << 10);
+  EXPECT_FALSE(kv_->overfull());
+  for (int more = 0; more < written; ++more) Put(absl::StrCat("l", more), value);
+  EXPECT_TRUE(kv_->overfull());
 
   disk_->full = false;
   ASSERT_TRUE(FlushAtLast().ok());
   EXPECT_FALSE(kv_->crowded());
+  EXPECT_FALSE(kv_->overfull());
 }
 
 TEST_F(RocksKvTest, NothingKeepsTheExecutorBusyWhileTheDiskIsFull) {

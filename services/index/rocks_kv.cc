@@ -123,6 +123,7 @@ class RocksKv::State : public std::enable_shared_from_this<RocksKv::State> {
 
   void Write(const KvBatch& batch);
   bool crowded() const { return crowded_.load(std::memory_order_relaxed); }
+  bool overfull() const { return overfull_.load(std::memory_order_relaxed); }
   std::optional<std::string> Get(std::string_view key);
   std::unique_ptr<Iterator> Scan(std::string_view begin, std::string_view end);
   void FlushAsync();
@@ -172,7 +173,7 @@ class RocksKv::State : public std::enable_shared_from_this<RocksKv::State> {
   rocksdb::WriteBatch gathered_ ABSL_GUARDED_BY(write_mutex_);  // empty while there is an overlay
   Overlay overlay_ ABSL_GUARDED_BY(write_mutex_);
   std::atomic<bool> has_gathered_ = false, has_overlay_ = false;  // let readers skip the lock
-  std::atomic<bool> crowded_ = false;                             // of overlay_
+  std::atomic<bool> crowded_ = false, overfull_ = false;          // of overlay_
 
   std::atomic<bool> flush_wanted_ = false;
   mutable absl::Mutex problem_mutex_ ABSL_ACQUIRED_AFTER(write_mutex_);
@@ -268,6 +269,7 @@ void RocksKv::State::AddToOverlay(const KvBatch& batch) {
   overlay_.Add(batch);
   has_overlay_ = true;
   crowded_ = overlay_.bytes() > max_overlay_bytes_;
+  overfull_ = overlay_.bytes() > 2 * max_overlay_bytes_;
   if (first && Trouble().ok()) Schedule(kStallPause);  // else OnFullDisk does when there is space
 }
 
@@ -396,7 +398,7 @@ absl::Status RocksKv::State::Drain() {
     }
     absl::MutexLock lock(&write_mutex_);
     overlay_.PopFront();
-    if (overlay_.empty()) has_overlay_ = crowded_ = false;
+    if (overlay_.empty()) has_overlay_ = crowded_ = overfull_ = false;
   }
 }
 
@@ -483,6 +485,7 @@ RocksKv::RocksKv(std::shared_ptr<State> state) : state_(std::move(state)) {}
 RocksKv::~RocksKv() { state_->Close(); }
 void RocksKv::Write(const KvBatch& batch) { state_->Write(batch); }
 bool RocksKv::crowded() const { return state_->crowded(); }
+bool RocksKv::overfull() const { return state_->overfull(); }
 std::optional<std::string> RocksKv::Get(std::string_view key) const { return state_->Get(key); }
 std::unique_ptr<KvStore::Iterator> RocksKv::Scan(std::string_view begin, std::string_view end) const {
   return state_->Scan(begin, end);

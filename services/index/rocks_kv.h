@@ -48,6 +48,7 @@ class RocksKv : public KvStore {
 
   void Write(const KvBatch& batch) override;
   bool crowded() const override;
+  bool overfull() const override;
   std::optional<std::string> Get(std::string_view key) const override;
   std::unique_ptr<Iterator> Scan(std::string_view begin, std::string_view end) const override;
   void FlushAsync() override;

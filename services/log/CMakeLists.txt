@@ -38,6 +38,7 @@ fulmar_test(log_test HOT
     lease_test.cc
     log_copy_test.cc
     log_fault_test.cc
+    log_group_rare_test.cc
     log_group_test.cc
     log_posix_test.cc
     log_recovery_test.cc

@@ -97,6 +97,7 @@ absl::Status LogImpl::CanAppend(uint64_t bytes, AppendClass append_class) const 
     FULMAR_RETURN_IF_ERROR(disks_.watermark());
     FULMAR_RETURN_IF_ERROR(others_full_);
   }
+  if (!machine_.TakesEntries()) return errors::TooManyRequests(absl::StrCat("the index of shard '", options_.shard_name, "' cannot be written"));
   if (!space_.exhausted()) return absl::OkStatus();
   if (append_class == AppendClass::kUser || !FitsReserve(kFrameHeaderBytes + queue_.bytes() + kRecordHeaderBytes + bytes))
     return errors::TooManyRequests(absl::StrCat("no disk space for shard '", options_.shard_name, "'"));
@@ -437,6 +438,7 @@ void LogImpl::OnJobDone(Job job, absl::Status status) {
     return;
   }
   job_under_way_ = false;
+  job_ticks_ = 0;
   if (!status.ok()) {
     Fault(Annotate(status, absl::StrCat("shard '", options_.shard_name, "'")));
   } else {
@@ -493,6 +495,7 @@ void LogImpl::Tick() {
   disks_.Tick(space_.exhausted() || !machine_.TakesUserRecords().ok());
   WeighDisks();
   if (has_peers_ && !stopped_) {
+    WatchDisk();
     RenewLease();
     FollowBegin();
     store_giver_.ForgetIdle();
@@ -588,6 +591,7 @@ LogStats LogImpl::Stats() const {
   stats.end = end_;
   stats.applied_end = next_apply_.position;
   stats.pending_bytes = pending_bytes_;
+  stats.cached_bytes = static_cast<uint64_t>(cache_.bytes());
   stats.segment_files = segments_.size();
   stats.disk_bytes = segments_.file_bytes() + space_.spare_bytes();
   stats.appended_records = appended_records_;

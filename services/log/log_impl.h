@@ -119,6 +119,7 @@ class LogImpl final : public ReplicatedLog, private OwnedTasks {
   void SettleChange(LogIndex applied);
   void FailChange(const absl::Status& why);
   bool HandOver();
+  void WatchDisk();
   void ReplaceLog();
   void OnReplaced(absl::Status status);
   void ApplyFromBegin();
@@ -224,6 +225,7 @@ class LogImpl final : public ReplicatedLog, private OwnedTasks {
   // The writer.
   std::deque<Job> jobs_;
   bool job_under_way_ = false;
+  uint32_t job_ticks_ = 0;          // for which it has been
   bool unsynced_ = false;           // something was written and not synced
   Job unsynced_job_;                // the last of those
   bool sync_due_ = false;

@@ -132,8 +132,8 @@ void LogImpl::OnReadForApply(absl::StatusOr<ColdReader::Run> run) {
 
 void LogImpl::ForgetOldEntries() {
   const LogIndex applied = LastApplied();
-  // The newest applied one stays: when what follows it turns out void, the next frame is chained to it.
-  cache_.Shrink(options_.cache_bytes, store_intake_.active() ? committed_ : applied);
+  // The newest committed one stays: when what follows it turns out void, the next frame is chained to it.
+  cache_.Shrink(options_.cache_bytes, std::max(committed_, applied));
   if (applied.value - forgotten_.value >= 2 * kKeptTerms) {
     forgotten_ = {applied.value - kKeptTerms};
     core_->Forget(forgotten_);

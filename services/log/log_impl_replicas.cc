@@ -83,6 +83,7 @@ void LogImpl::Step(ReplicaMessage message) {
   if (!message.payloads.empty() && end_.value - durable_end_.value > MostUnwritten()) return;
   // The same when there is no space for them: an entry that waits for space would hold up every vote behind it.
   if (!message.payloads.empty() && !space_.may_grow() && !FitsReserve(FrameBytesWith(message))) return;
+  if (!message.payloads.empty() && !machine_.TakesEntries()) return;
   std::vector<RaftMessage::EntryRef> refs;
   std::vector<uint32_t> records;
   for (const ReplicaPayload& payload : message.payloads) {
@@ -380,6 +381,19 @@ absl::Status LogImpl::TransferLeader(uint64_t id) {
   if (id != options_.node_id) lease_.Drop();
   SchedulePump();
   return absl::OkStatus();
+}
+
+// Raft does not notice a leader whose disk stands still, because its heartbeats go on. It gives way only to a majority that has written what it could not.
+void LogImpl::WatchDisk() {
+  if (!job_under_way_ || ++job_ticks_ % (2 * options_.election_ticks) != 0 || role_ != RaftRole::kLeader) return;
+  std::vector<uint64_t> ahead;
+  for (const RaftPeer& peer : core_->Peers()) {
+    if (peer.voter && peer.id != options_.node_id && peer.matched >= last_index_) ahead.push_back(peer.id);
+  }
+  if (2 * ahead.size() <= state_.voters.size()) return;
+  const uint64_t next = ahead[job_ticks_ / (2 * options_.election_ticks) % ahead.size()];
+  FULMAR_LOG_EVERY(absl::Seconds(10), kWarn, "leader_disk_stalled", {{"shard", options_.shard_name}, {"hands_over_to", next}});
+  TransferLeader(next).IgnoreError();
 }
 
 // A leader that stops lets another one take over first, so that nobody waits for an election. True: not done yet.

@@ -149,6 +149,8 @@ void LogNode::Freeze() {
   for (sim::SimExecutor* executor : {shard_.get(), writer_.get(), reader_.get(), disk_.get()}) executor->Pause();
 }
 
+void LogNode::StallReads() { reader_->Pause(); }
+
 void LogNode::StallDisk() {
   writer_->Pause();
   disk_->Pause();

@@ -41,6 +41,7 @@ class RecordingMachine : public StateMachine {
   std::unique_ptr<StoreWriter> WriteStore() override;
   void OnStoreWritten(LogIndex applied) override;
   absl::Status TakesUserRecords() const override { return takes_user_records; }
+  bool TakesEntries() const override { return takes_entries; }
 
   std::vector<std::string> Bodies() const;
 
@@ -54,6 +55,7 @@ class RecordingMachine : public StateMachine {
   int forgotten = 0;
   bool copies_stores = true;  // both ends of it
   int stores_taken = 0;
+  bool takes_entries = true;
   absl::Status takes_user_records;
 
  private:
@@ -87,6 +89,7 @@ class LogNode {
   // The process is frozen, or waits for its disk, until Resume().
   void Freeze();
   void StallDisk();
+  void StallReads();
   void Resume();
 
   std::shared_ptr<Outcome> Append(std::string body, Durability durability = Durability::kSync,

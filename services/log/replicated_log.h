@@ -95,6 +95,8 @@ class StateMachine {
   virtual void OnStoreWritten(LogIndex /*applied*/) {}
   // Not OK: it cannot take what users send now, whose appends are refused with this. Internal records go on. Cheap: asked for each append.
   virtual absl::Status TakesUserRecords() const { return absl::OkStatus(); }
+  // False: it has no memory for any more. A leader refuses internal records too, and a follower drops entries, which the leader sends again. Cheap.
+  virtual bool TakesEntries() const { return true; }
 };
 
 // Of free bytes on the disk; 0: none.
@@ -154,7 +156,7 @@ struct LogStats {
   Term term;
   bool leader = false;
   LogPosition begin, end, applied_end;
-  uint64_t pending_bytes = 0, segment_files = 0, disk_bytes = 0;
+  uint64_t pending_bytes = 0, cached_bytes = 0, segment_files = 0, disk_bytes = 0;
   uint64_t appended_records = 0, appended_bytes = 0, syncs = 0;
   bool space_exhausted = false;
   bool space_low = false;  // below Watermarks::warn

@@ -146,6 +146,7 @@ class OffsetCore final : public index::ProgressStore, public index::DefinitionSt
   void OnFollower(Term term) override;
   void OnFault(const absl::Status& why) override;
   void OnSpace(bool exhausted) override;
+  bool TakesEntries() const override { return !env_.kv.overfull(); }
   void OnLease() override;
   void OnLeaderBegin(LogPosition begin) override;
   void Forget(absl::AnyInvocable<void() &&> done) override;

@@ -151,6 +151,7 @@ impl Engine {
         }
         let mut mirror = Mirror::new(stored.conf_state, base, stored.compacted_term);
         let mut last_term = stored.compacted_term;
+        let (mut hard_state, mut last_change) = (stored.hard_state, 0);
         for (index, meta, conf_change) in entries {
             if index != mirror.last() + 1 || meta.term < last_term || meta.term == 0 {
                 return Err(Fail::new(
@@ -164,11 +165,15 @@ impl Engine {
             }
             if meta.kind == Kind::ConfChange {
                 validate::decode_conf_change(&conf_change)?;
+                // A leader appends a change only when the one before is committed. The stored commit may be older, and
+                // a node that campaigns two changes behind can win with a majority that shares nobody with today's.
+                hard_state.commit = hard_state.commit.max(last_change);
+                last_change = index;
             }
             last_term = meta.term;
             mirror.push(meta, &conf_change);
         }
-        let hard_state = check_hard_state(stored.hard_state, options.applied, &mirror)?;
+        let hard_state = check_hard_state(hard_state, options.applied, &mirror)?;
         mirror = mirror.with_hard_state(hard_state);
 
         let (logger, lines) = logs::logger(options.log_level);
