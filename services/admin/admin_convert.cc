@@ -70,14 +70,6 @@ void TakeCapacity(const admin::v1::Capacity& proto, index::Capacity& out) {
   if (proto.overflow() != admin::v1::OVERFLOW_UNSPECIFIED) out.overflow = static_cast<index::Overflow>(proto.overflow());
 }
 
-// No setting is accepted that would do nothing.
-absl::Status CheckBuilt(const index::TopicDefinition& topic) {
-  if (topic.retention.latest_of_key) {
-    return absl::UnimplementedError(absl::StrCat("topic '", topic.name, "': keeping only the latest message of each key is not available in this version"));
-  }
-  return absl::OkStatus();
-}
-
 bool IsAsync(log::Durability durability) { return durability == log::Durability::kAsync || durability == log::Durability::kLeaderAsync; }
 bool IsOfLeader(log::Durability durability) { return durability == log::Durability::kLeaderSync || durability == log::Durability::kLeaderAsync; }
 
@@ -233,7 +225,6 @@ absl::StatusOr<index::TopicDefinition> TopicFrom(const admin::v1::Topic& proto, 
                                                    " is not one of reject, slow-down, drop-oldest, drop-newest, drop-idle, archive"));
   }
   TakeCapacity(proto.capacity(), base.capacity);
-  if (absl::Status status = CheckBuilt(base); !status.ok()) return status;
   if (proto.shards_size() > 0) base.shards.assign(proto.shards().begin(), proto.shards().end());
   return base;
 }

@@ -23,7 +23,6 @@ fulmar_library(fulmar_broker HOT
     lookups.cc
     lost_answers.cc
     message_bodies.cc
-    oldest_first.cc
     parked_receives.cc
     priority_order.cc
     producers.cc
@@ -32,8 +31,6 @@ fulmar_library(fulmar_broker HOT
     queue_changes.cc
     quotas.cc
     recalls.cc
-    removals.cc
-    retention.cc
     retry.cc
     sender.cc
     shard_impl.cc
@@ -41,12 +38,20 @@ fulmar_library(fulmar_broker HOT
     takers.cc
     timers.cc
     topic_moves.cc
-    topic_retention.cc
     trace.cc
     transaction_answers.cc
     transaction_checks.cc
     transaction_lists.cc
     transactions.cc
+    # What goes, and when.
+    carrier.cc
+    compaction.cc
+    oldest_first.cc
+    queue_walk.cc
+    removals.cc
+    retention.cc
+    segment_survey.cc
+    topic_retention.cc
     # Groups whose members share the queues among themselves.
     failed_messages.cc
     group_members.cc

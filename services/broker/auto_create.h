@@ -13,8 +13,7 @@
 
 namespace fulmar::broker {
 
-// Where classic clients find the messages of their group that failed: made by the shard, and read by this group only.
-inline constexpr std::string_view kRetryPrefix = "%RETRY%";
+using index::kRetryPrefix;
 
 // Keeps the shard's copies of topic and group definitions in step with their authority: a name that the shard does not know is asked
 // for (and made, where the switch allows), a change or deletion that the authority reports is written into the log. Everybody who

@@ -363,6 +363,7 @@ absl::StatusOr<const index::QueueEntry*> Consumers::Entry(SubscribedQueue& queue
     if (!queue.window.empty()) queue.window = {};
     return recent;
   }
+  if (std::exchange(queue.window_edits, queue.queue.edits) != queue.queue.edits) queue.window.clear();
   const auto in_window = [&queue, offset]() -> const index::QueueEntry* {
     const auto it = std::lower_bound(queue.window.begin(), queue.window.end(), offset,
                                      [](const index::QueueEntry& entry, int64_t value) { return entry.offset < value; });

@@ -47,6 +47,7 @@ struct SubscribedQueue {
   int64_t taken_until_ms = 0;
   bool IsTaken(int64_t now_ms) const { return now_ms < taken_until_ms; }
   std::vector<index::QueueEntry> window;  // index entries read ahead, ascending
+  uint64_t window_edits = 0;              // Queue::edits when they were read
 };
 
 // One group in one topic; of a broadcast group: one instance of it.
@@ -142,7 +143,7 @@ class Consumers {
   }
 
   // The index entry of `offset`, from memory if it can be; null when there is none (any more). Good until the next call.
-  // Errors: NotFound (retention removed it); others: the index cannot be read, which says nothing about the message.
+  // Errors: NotFound (it was removed; `window` begins with the next one that is there); others: the index cannot be read, which says nothing about the message.
   absl::StatusOr<const index::QueueEntry*> Entry(SubscribedQueue& queue, int64_t offset);
 
  private:

@@ -364,9 +364,8 @@ Delivery::Taken Delivery::Take(SubscribedQueue& queue, int64_t offset, WaitingRe
     return Taken::kNoRoom;
   }
   const absl::StatusOr<const index::QueueEntry*> found = consumers_.Entry(queue, offset);
-  if (absl::IsNotFound(found.status())) {  // retention was faster
-    context_.observer().OnLost(queue.subscription.topic_name(), queue.subscription.group_name(), 1);
-    Skip(queue, offset);
+  if (absl::IsNotFound(found.status())) {
+    SkipGap(queue, offset);
     return Taken::kDone;
   }
   if (!found.ok()) {
@@ -416,6 +415,17 @@ void Delivery::Skip(SubscribedQueue& queue, int64_t offset) {
   // Behind others of its message group it is done for good only while it is held.
   if (queue.subscription.ordered) queue.progress.Hold(offset);
   queue.progress.MarkDone(offset);
+  changes_.Changed(queue);
+}
+
+// Right after Consumers::Entry() has found none. Compaction leaves such gaps, and nothing is lost by them.
+void Delivery::SkipGap(SubscribedQueue& queue, int64_t offset) {
+  const index::QueueCounters& counters = queue.queue.counters;
+  if (offset < counters.min) {  // retention was faster
+    context_.observer().OnLost(queue.subscription.topic_name(), queue.subscription.group_name(), static_cast<uint64_t>(queue.progress.MoveUp(counters.min)));
+  } else {
+    queue.progress.SkipGap(offset, queue.window.empty() ? counters.next : queue.window.front().offset);
+  }
   changes_.Changed(queue);
 }
 

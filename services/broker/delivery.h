@@ -89,6 +89,7 @@ class Delivery {
   bool MayWorkAlone(Subscription& subscription, uint64_t client) const;
   int64_t AloneForMs(const Subscription& subscription, uint64_t client) const;
   void Skip(SubscribedQueue& queue, int64_t offset);
+  void SkipGap(SubscribedQueue& queue, int64_t offset);
   void Expire(SubscribedQueue& queue, int64_t offset);
   void StartReads(WaitingReceive& receive);
   void OnRead(ReceiveId id, size_t i, absl::StatusOr<common::SharedBytes> body);

@@ -49,10 +49,9 @@ Delivery::Pass Delivery::FillInOrder(Subscription& subscription, WaitingReceive&
            (receive.taken.empty() || passed < kLookAhead)) {
       const int64_t offset = order.front();
       const absl::StatusOr<const index::QueueEntry*> entry = consumers_.Entry(queue, offset);
-      if (absl::IsNotFound(entry.status())) {  // retention was faster
+      if (absl::IsNotFound(entry.status())) {
         --budget;
-        context_.observer().OnLost(subscription.topic_name(), subscription.group_name(), static_cast<uint64_t>(order.MoveUp(offset + 1)));
-        changes_.Changed(queue);
+        SkipGap(queue, offset);
       } else if (!entry.ok()) {
         context_.observer().OnUnreadable();
         readable = false;
@@ -88,7 +87,9 @@ void Delivery::TakeBehind(WaitingReceive& receive, int64_t room, uint64_t& bytes
         --room;
         chain.emplace_back(queue, *next);
         break;
-      case Taken::kDone: chain.emplace_back(queue, offset); break;  // filtered out: the one behind it
+      case Taken::kDone:  // filtered out: the one behind it. One that was removed while it waited ends only as the head of its line.
+        if (queue->progress.Find(*next) != nullptr) chain.emplace_back(queue, offset);
+        break;
       case Taken::kUnreadable:
       case Taken::kLeft:
       case Taken::kNoRoom: break;

@@ -5,6 +5,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "services/broker/message_bodies.h"
+#include "services/broker/state/cleaning_records.h"
 #include "services/broker/state/held_records.h"
 #include "services/broker/state/lookup_keys.h"
 #include "services/common/errors.h"
@@ -225,7 +226,11 @@ void Lookups::ReadHit(uint64_t id, index::KeyIndex::Hit hit) {
   context_.log->Read(hit.position, hit.length, [this, id, hit](absl::StatusOr<common::SharedBytes> body) {
     if (Get(id) == nullptr) return;
     if (!body.ok()) return Next(id);
-    if (hit.tagged) {
+    int64_t was_held = 0;
+    if (const absl::StatusOr<CarriedMessage> carried = DecodeCarriedMessage(body->view()); hit.tagged && carried.ok()) {
+      was_held = carried->held;
+      body = body->Sub(kCarriedHeaderBytes, carried->message.size());
+    } else if (hit.tagged) {
       const absl::StatusOr<HeldMessageRecord> held = DecodeHeldMessage(body->view());
       if (!held.ok()) return Next(id);
       const auto offset = static_cast<size_t>(held->message.data() - body->view().data());
@@ -233,7 +238,7 @@ void Lookups::ReadHit(uint64_t id, index::KeyIndex::Hit hit) {
     }
     const absl::StatusOr<MessageView> message = ParseMessageRecord(body->view());
     if (!message.ok()) return Next(id);
-    Take(id, {.record = *std::move(body), .queue = message->queue, .offset = message->offset, .store_time_ms = message->store_time_ms, .due_ms = std::nullopt});
+    Take(id, {.record = *std::move(body), .queue = message->queue, .offset = message->offset, .store_time_ms = message->store_time_ms, .due_ms = std::nullopt, .held = was_held});
   });
 }
 
@@ -269,7 +274,12 @@ void Lookups::Take(uint64_t id, FoundMessage found) {
                (command.filter.takes_all() || command.filter.Matches(*message));
   // Removed by the limits of its topic, though its segment is still there.
   if (takes && found.stage == MessageStage::kInQueue && static_cast<size_t>(found.queue) < topic->queues.size()) {
-    takes = found.offset >= topic->queues[static_cast<size_t>(found.queue)]->counters.min;
+    const Queue& queue = *topic->queues[static_cast<size_t>(found.queue)];
+    const auto entry = context_.state.index().Read(queue.id, std::max(found.offset, queue.counters.min), found.offset + 1, 1);
+    const auto is_its_copy = [&](const FoundMessage& other) {
+      return other.offset == found.offset && other.queue == found.queue && other.stage == found.stage && other.topic == topic->definition.name;
+    };
+    takes = (!entry.ok() || !entry->empty()) && std::none_of(search.outcome.messages.begin(), search.outcome.messages.end(), is_its_copy);
   }
   if (takes && !command.message_id.empty()) takes = message->message_id == command.message_id;
   if (takes && !command.key.empty()) takes = HasKey(*message, command.key);

@@ -109,6 +109,7 @@ void Pulls::Read(uint64_t id) {
   const absl::StatusOr<std::vector<index::QueueEntry>> entries =
       context_.state.index().Read(queue.id, pull.next, queue.counters.next, kScan);
   if (!entries.ok()) return Fail(it, entries.status());
+  if (entries->empty()) pull.next = std::max(pull.next, queue.counters.next);  // compaction has removed the last ones
   const Filter& filter = pull.command.filter;
   std::vector<index::QueueEntry> matching;
   const index::TopicDefinition& topic = context_.state.FindTopic(pull.command.topic)->definition;

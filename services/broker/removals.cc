@@ -10,6 +10,7 @@
 namespace fulmar::broker {
 
 void Removals::Remove(const Cuts& cuts, Why why, absl::AnyInvocable<void(const absl::Status&) &&> done) {
+  if (cuts.empty()) return std::move(done)(absl::OkStatus());
   struct Round {
     size_t open;
     absl::Status status;
@@ -21,16 +22,32 @@ void Removals::Remove(const Cuts& cuts, Why why, absl::AnyInvocable<void(const a
     const Topic* const topic = context_.state.FindTopic(id.topic_id);
     const int64_t next = topic->queues[static_cast<size_t>(id.queue)]->counters.next;
     if (why == Why::kOverflow) overflow_[id] = to;
-    context_.log->Append(log::RecordType::kQueueCounters, EncodeCountersRecord({id, {.next = next, .min = to}}),
-                         log::Durability::kSync, log::AppendClass::kInternal,
-                         [round](const absl::StatusOr<log::RecordPlace>& place) {
-                           round->status.Update(place.status());
-                           if (--round->open == 0) std::move(round->done)(round->status);
-                         });
+    if (why == Why::kCompaction) compacted_[id] = to;
+    Append(id, log::RecordType::kQueueCounters, EncodeCountersRecord({id, {.next = next, .min = to}}),
+           [round](const absl::Status& status) {
+             round->status.Update(status);
+             if (--round->open == 0) std::move(round->done)(round->status);
+           });
   }
 }
 
+void Removals::Remove(const MessagesRemoved& messages, absl::AnyInvocable<void(const absl::Status&) &&> done) {
+  Append(messages.queue, log::RecordType::kMessagesRemoved, EncodeMessagesRemoved(messages), std::move(done));
+}
+
+void Removals::Append(index::QueueId queue, log::RecordType type, std::string body,
+                      absl::AnyInvocable<void(const absl::Status&) &&> done) {
+  ++under_way_[queue];
+  context_.log->Append(type, std::move(body), log::Durability::kSync, log::AppendClass::kInternal,
+                       [this, queue, done = std::move(done)](const absl::StatusOr<log::RecordPlace>& place) mutable {
+                         if (--under_way_[queue] == 0) under_way_.erase(queue);
+                         std::move(done)(place.status());
+                       });
+}
+
 void Removals::OnMoved(Queue& queue, int64_t from) {
+  if (const auto gap = compacted_.extract(queue.id); gap && queue.counters.min <= gap.mapped())
+    return MoveConsumers(queue, Why::kCompaction);
   const auto overflow = overflow_.find(queue.id);
   if (overflow == overflow_.end() || queue.counters.min > overflow->second)
     return MoveConsumers(queue, Why::kRetention);
@@ -73,7 +90,7 @@ void Removals::MoveConsumers(Queue& queue, Why why) {
     const int64_t flights = subscribed.progress.flights();
     const int64_t lost = subscribed.progress.MoveUp(queue.counters.min);
     if (lost > 0 || subscribed.progress.flights() < flights) changes_.Changed(subscribed);
-    if (lost == 0 || !subscription.in_use()) return;
+    if (lost == 0 || why == Why::kCompaction || !subscription.in_use()) return;
     const auto messages = static_cast<uint64_t>(lost);
     if (why == Why::kOverflow)
       return context_.observer().OnDroppedOf(subscription.topic_name(), subscription.group_name(), messages);

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "services/broker/compaction.h"
 #include "services/broker/held_handles.h"
 #include "services/broker/priority_order.h"
 #include "services/broker/topic_moves.h"
@@ -105,6 +106,10 @@ void Sender::SendTo(Topic& topic, SendCommand command, Done<std::vector<SendOutc
   if (absl::Status elsewhere = CheckTakes(topic, context_.options.name, /*has_group=*/command.type == kFifoMessage); !elsewhere.ok()) {
     context_.observer().OnSendRefused(command.messages.size());
     return std::move(done)(std::move(elsewhere));
+  }
+  if (absl::Status keyed = CheckKeys(topic.definition, command); !keyed.ok()) {
+    context_.observer().OnSendRefused(command.messages.size());
+    return std::move(done)(std::move(keyed));
   }
   uint64_t bytes = 0;
   for (const NewMessage& message : command.messages) bytes += message.record.size();

@@ -79,6 +79,7 @@ ShardImpl::ShardImpl(const ShardOptions& options, Env env)
       transaction_lists_(context_),
       topic_retention_(context_, consumers_, removals_),
       retention_(context_, consumers_, removals_, topic_retention_, held_ends_),
+      compaction_(context_, consumers_, removals_, topic_retention_),
       lookups_(context_),
       claim_backoff_(kFirstClaimBackoff) {}
 
@@ -297,6 +298,7 @@ void ShardImpl::OnClaimed(Term term, absl::StatusOr<std::vector<index::QueueProg
   moves_.Start();
   topic_retention_.Start();
   retention_.Start();
+  compaction_.Start();
   capacity_.Start();
   timers_.Start();
   transaction_checks_.Start();
@@ -431,6 +433,7 @@ void ShardImpl::StepDown(Phase phase, const absl::Status& why) {
 
 void ShardImpl::EndWork(const absl::Status& why, const absl::Status& to_polls) {
   claim_keeper_.Stop();
+  compaction_.Stop();
   retention_.Stop();
   topic_retention_.Stop();
   capacity_.Stop(why);

@@ -16,6 +16,7 @@
 #include "services/broker/capacity.h"
 #include "services/broker/claim_keeper.h"
 #include "services/broker/client_table.h"
+#include "services/broker/compaction.h"
 #include "services/broker/consumers.h"
 #include "services/broker/dead_letters.h"
 #include "services/broker/dedup.h"
@@ -135,6 +136,7 @@ class ShardImpl final : public Shard, private log::StateMachine {
   std::unique_ptr<log::StoreWriter> WriteStore() override;
   void OnStoreWritten(LogIndex applied) override;
   absl::Status TakesUserRecords() const override;
+  bool TakesEntries() const override { return !context_.env.kv.overfull(); }
 
   void MakeHandleKey();
   void Claim();
@@ -205,6 +207,7 @@ class ShardImpl final : public Shard, private log::StateMachine {
   TransactionLists transaction_lists_;
   TopicRetention topic_retention_;
   Retention retention_;
+  Compaction compaction_;
   Lookups lookups_;
 
   Phase phase_ = Phase::kStarting;

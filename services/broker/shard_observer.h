@@ -22,6 +22,10 @@ class ShardObserver {
   // A client of a broadcast group has no attempt left for a message.
   virtual void OnGivenUp(std::string_view /*topic*/, std::string_view /*group*/) {}
   virtual void OnLost(std::string_view /*topic*/, std::string_view /*group*/, uint64_t /*messages*/) {}
+  // Removed because a later message has the same key.
+  virtual void OnCompacted(std::string_view /*topic*/, uint64_t /*messages*/) {}
+  // A message was written again, so that its segment can go.
+  virtual void OnCarried(uint64_t /*bytes*/) {}
   // By overflow, of a topic with a capacity: each message once, and once for each group that had not consumed it.
   virtual void OnDropped(std::string_view /*topic*/, uint64_t /*messages*/) {}
   virtual void OnDroppedOf(std::string_view /*topic*/, std::string_view /*group*/, uint64_t /*messages*/) {}

@@ -72,6 +72,7 @@ struct ShardOptions {
   absl::Duration retention_time = absl::Hours(72);
   uint64_t retention_bytes = 0;                          // 0: no bound but time
   absl::Duration retention_check_interval = absl::Seconds(30);
+  size_t compaction_keys = 400'000;                      // that one pass learns: 13 MiB
 
   // The index is made durable after so many bytes of log, or so much time while something is not.
   uint64_t index_flush_bytes = 128 << 20;

@@ -17,6 +17,10 @@ bool HasLimits(const index::Retention& retention) {
   return retention.time > absl::ZeroDuration() || retention.messages > 0 || retention.bytes > 0;
 }
 
+bool HasCopies(const Topic& topic) {
+  return std::any_of(topic.queues.begin(), topic.queues.end(), [](const Queue* queue) { return queue->has_copies(); });
+}
+
 }  // namespace
 
 void TopicRetention::Start() {
@@ -39,7 +43,7 @@ void TopicRetention::Check() {
   Arm();
   if (!left_.empty()) return;
   for (const auto& [name, topic] : context_.state.topics()) {
-    if (HasLimits(topic->definition.retention)) left_.push_back(topic->definition.topic_id);
+    if (HasLimits(topic->definition.retention) || HasCopies(*topic)) left_.push_back(topic->definition.topic_id);
   }
   if (left_.empty()) return bytes_.clear();
   CheckNext();
@@ -59,11 +63,10 @@ void TopicRetention::CheckNext() {
       if (round == round_) CheckNext();
     });
   };
-  if (cuts.empty()) return next(absl::OkStatus());
   removals_.Remove(cuts, Removals::Why::kRetention, std::move(next));
 }
 
-absl::StatusOr<int64_t> TopicRetention::KeptFrom(const Topic& topic, const Backlog& backlog, size_t queue) const {
+absl::StatusOr<int64_t> TopicRetention::AwaitedFrom(const Topic& topic, const Backlog& backlog, size_t queue) const {
   const index::QueueCounters& counters = topic.queues[queue]->counters;
   if (topic.definition.retention.unconsumed == absl::ZeroDuration() || backlog.readers.empty()) return counters.next;
   const absl::Time oldest = context_.env.clock.Now() - topic.definition.retention.unconsumed;
@@ -81,11 +84,10 @@ absl::StatusOr<bool> TopicRetention::Find(const Topic& topic, Removals::Cuts& cu
   size_t budget = kSizedAtOnce;
   for (size_t i = 0; i < topic.queues.size(); ++i) {
     const Queue& queue = *topic.queues[i];
-    FULMAR_ASSIGN_OR_RETURN(const int64_t end, KeptFrom(topic, backlog, i));
+    FULMAR_ASSIGN_OR_RETURN(const int64_t end, AwaitedFrom(topic, backlog, i));
     int64_t first = queue.counters.min;
-    if (limits.time > absl::ZeroDuration()) {
-      FULMAR_ASSIGN_OR_RETURN(first,
-                              index.FindByTime(queue.id, queue.counters, context_.env.clock.Now() - limits.time));
+    if (const absl::Duration age = MaxAge(topic, queue); age > absl::ZeroDuration()) {
+      FULMAR_ASSIGN_OR_RETURN(first, index.FindByTime(queue.id, queue.counters, context_.env.clock.Now() - age));
       first = std::min(first, std::max(end, queue.counters.min));
       if (first > queue.counters.min) cuts[queue.id] = first;
     }
@@ -104,51 +106,37 @@ absl::StatusOr<bool> TopicRetention::Find(const Topic& topic, Removals::Cuts& cu
     if (removed == kRemovedAtOnce) return true;
     FULMAR_ASSIGN_OR_RETURN(const std::optional<OldestFirst::Message> next, oldest.Next());
     if (!next) break;
-    cuts[next->queue->id] = next->entry.offset + 1;
-    --messages;
+    int64_t& cut = cuts.try_emplace(next->queue->id, next->queue->counters.min).first->second;
+    messages -= static_cast<uint64_t>(next->entry.offset + 1 - cut);  // more than one after compaction
+    cut = next->entry.offset + 1;
     bytes -= std::min<uint64_t>(bytes, next->entry.length);
   }
   return false;
 }
 
-std::optional<LogPosition> TopicRetention::KeptFrom() {
-  std::optional<LogPosition> kept;
-  for (const auto& [name, topic] : context_.state.topics()) {
-    if (topic->definition.retention.unconsumed == absl::ZeroDuration()) continue;
-    const Backlog backlog = BacklogOf(consumers_, *topic);
-    for (size_t i = 0; i < topic->queues.size(); ++i) {
-      const absl::StatusOr<int64_t> from = KeptFrom(*topic, backlog, i);
-      const auto first =
-          from.ok() ? context_.state.index().Read(topic->queues[i]->id, *from, topic->queues[i]->counters.next, 1)
-                    : from.status();
-      if (!first.ok()) {
-        context_.state.ReportDamage(first.status());
-        return LogPosition{};
-      }
-      if (!first->empty()) kept = std::min(kept.value_or(first->front().position), first->front().position);
-    }
-  }
-  return kept;
+// A copy lies in a younger segment than the message did, and must not live longer for that.
+absl::Duration TopicRetention::MaxAge(const Topic& topic, const Queue& queue) const {
+  const index::Retention& limits = topic.definition.retention;
+  if (!queue.has_copies() || limits.latest_of_key) return limits.time;
+  const absl::Duration of_broker = context_.options.retention_time;
+  return limits.time > absl::ZeroDuration() ? std::min(limits.time, of_broker) : of_broker;
 }
 
-std::optional<LogPosition> TopicRetention::LiveFrom() const {
-  constexpr int64_t kMaxQueues = 4096;  // some 5 µs each
+absl::StatusOr<int64_t> TopicRetention::KeptFrom(index::QueueId queue) {
+  const Topic& topic = *context_.state.FindTopic(queue.topic_id);
+  const auto number = static_cast<size_t>(queue.queue);
+  if (topic.definition.retention.latest_of_key) return topic.queues[number]->counters.min;
+  if (topic.definition.retention.unconsumed == absl::ZeroDuration()) return topic.queues[number]->counters.next;
+  return AwaitedFrom(topic, BacklogOf(consumers_, topic), number);
+}
+
+bool TopicRetention::InUse() const {
   const auto& topics = context_.state.topics();
-  const bool limited = std::any_of(topics.begin(), topics.end(), [](const auto& topic) {
-    return HasLimits(topic.second->definition.retention) || topic.second->definition.capacity != index::Capacity();
+  return std::any_of(topics.begin(), topics.end(), [](const auto& named) {
+    const Topic& topic = *named.second;
+    return topic.definition.retention != index::Retention() || topic.definition.capacity != index::Capacity() ||
+           HasCopies(topic);
   });
-  if (!limited || context_.state.queues() > kMaxQueues) return std::nullopt;
-  LogPosition live = context_.state.applied().position;
-  // Delayed messages would be copied round and round.
-  if (const auto held = context_.state.held().Bodies({}, live, 1); !held.empty()) live = held.front().position;
-  for (const auto& [name, topic] : topics) {
-    for (const Queue* queue : topic->queues) {
-      const auto first = context_.state.index().Read(queue->id, queue->counters.min, queue->counters.next, 1);
-      if (!first.ok()) return std::nullopt;
-      if (!first->empty()) live = std::min(live, first->front().position);
-    }
-  }
-  return live;
 }
 
 }  // namespace fulmar::broker

@@ -25,12 +25,12 @@ class TopicRetention {
   void Start();
   void Stop();
 
-  // Messages from here on are kept for groups that have not consumed them. Nothing: no topic wants that, or there are
-  // none.
-  std::optional<LogPosition> KeptFrom();
-  // No message lies below, nor one that waits for its time. Nothing: unknown, because no topic has limits, or there are
-  // too many queues to look at.
-  std::optional<LogPosition> LiveFrom() const;
+  // Whether any topic has limits of its own, or copies from a time when one had. Else segments go as a whole.
+  bool InUse() const;
+  // From here on a group has not consumed the messages of the queue, and they are young enough to wait for it.
+  absl::StatusOr<int64_t> AwaitedFrom(const Topic& topic, const Backlog& backlog, size_t queue) const;
+  // From here on the messages of the queue, which must exist, stay whatever the broker's limits say.
+  absl::StatusOr<int64_t> KeptFrom(index::QueueId queue);
 
  private:
   void Arm();
@@ -38,8 +38,8 @@ class TopicRetention {
   void CheckNext();
   // What has to go, of some thousand messages. True: there may be more.
   absl::StatusOr<bool> Find(const Topic& topic, Removals::Cuts& cuts);
-  // From here on a group has not consumed the messages of the queue, and they are young enough to wait for it.
-  absl::StatusOr<int64_t> KeptFrom(const Topic& topic, const Backlog& backlog, size_t queue) const;
+  // 0: any.
+  absl::Duration MaxAge(const Topic& topic, const Queue& queue) const;
 
   ShardContext& context_;
   Consumers& consumers_;

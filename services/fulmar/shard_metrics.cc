@@ -60,6 +60,7 @@ ShardMetrics::ShardMetrics(common::Metrics& metrics, size_t max_series)
       group_cap_({"topic", "group"}, max_series),
       lag_cap_({"topic", "group"}, max_series),
       unreadable_(metrics.AddCounter("fulmar_broker_unreadable_messages_total", "Deliveries postponed because a record could not be read.")),
+      carried_(metrics.AddCounter("fulmar_broker_carried_bytes_total", "Bytes of messages that were written again so that their old segments could be deleted.")),
       sends_refused_(metrics.AddCounter("fulmar_broker_sends_refused_total", "Messages refused with TOO_MANY_REQUESTS because a limit was reached.")),
       throttled_sends_(metrics.AddCounter("fulmar_broker_throttled_total", "Calls refused with TOO_MANY_REQUESTS because of a quota.", {{"call", "send"}})),
       throttled_receives_(metrics.AddCounter("fulmar_broker_throttled_total", "Calls refused with TOO_MANY_REQUESTS because of a quota.", {{"call", "receive"}})),
@@ -92,6 +93,7 @@ template <class Visit>
 void ShardMetrics::ForEach(TopicSeries& series, const Visit& visit) {
   visit(series.messages_in, "fulmar_broker_messages_in_total", "Messages stored.");
   visit(series.bytes_in, "fulmar_broker_bytes_in_total", "Bytes of messages stored.");
+  visit(series.compacted, "fulmar_broker_compacted_total", "Messages that were removed because a later one has the same key.");
   visit(series.deduplicated, "fulmar_broker_deduplicated_total", "Repeated messages within a dedup window, which were answered but not stored again.");
   visit(series.dropped, "fulmar_broker_dropped_total", "Messages that were dropped because the topic was full.");
 }

@@ -72,6 +72,8 @@ class ShardMetrics final : public broker::ShardObserver {
   void OnTopicDeleted(std::string_view topic) override;
   void OnGroupDeleted(std::string_view group) override;
   void OnThrottled(Throttled what) override { (what == Throttled::kSend ? throttled_sends_ : throttled_receives_).Add(); }
+  void OnCompacted(std::string_view topic, uint64_t messages) override { Of(topic).compacted->Add(messages); }
+  void OnCarried(uint64_t bytes) override { carried_.Add(bytes); }
   void OnUnreadable() override { unreadable_.Add(); }
   void OnSendRefused(uint64_t messages) override { sends_refused_.Add(messages); }
   void OnTransactionCheck(TransactionCheck check) override { (check == TransactionCheck::kAsked ? checks_asked_ : checks_not_taken_).Add(); }
@@ -92,6 +94,7 @@ class ShardMetrics final : public broker::ShardObserver {
     common::Counter* messages_in;
     common::Counter* bytes_in;
     common::Counter* deduplicated;
+    common::Counter* compacted;
     common::Counter* dropped;
   };
   struct GroupSeries {
@@ -126,6 +129,7 @@ class ShardMetrics final : public broker::ShardObserver {
   absl::flat_hash_map<std::string, GroupSeries> groups_;  // key: topic '\n' group
   std::string key_;                                       // scratch, keeps its capacity
   common::Counter& unreadable_;
+  common::Counter& carried_;
   common::Counter& sends_refused_;
   common::Counter& throttled_sends_;
   common::Counter& throttled_receives_;

@@ -19,7 +19,6 @@ constexpr uint8_t kGroupFormat = 2;
 constexpr size_t kMaxTopicName = 127;
 constexpr size_t kMaxDerivedTopicName = 255;  // %RETRY%<group>, %DLQ%<group>
 constexpr size_t kMaxGroupName = 120;
-constexpr std::string_view kRetryPrefix = "%RETRY%";
 
 constexpr std::array<std::string_view, 10> kSystemTopics = {
     "TBW102",
@@ -311,6 +310,11 @@ absl::Status CheckTopic(const TopicDefinition& topic) {
   if (absl::Status status = CheckRange(of, "retention time", topic.retention.time, kMinRetention, kMaxRetention); !status.ok()) return status;
   if (absl::Status status = CheckRange(of, "time for unconsumed messages", topic.retention.unconsumed, kMinRetention, kMaxRetention); !status.ok()) {
     return status;
+  }
+  // These limits count by offsets, among which compaction leaves gaps.
+  const bool counts = topic.retention.messages > 0 || topic.retention.bytes > 0 || topic.capacity.messages > 0 || topic.capacity.bytes > 0;
+  if (topic.retention.latest_of_key && counts) {
+    return errors::BadRequest(absl::StrCat(of, " cannot be compacted and have a limit of messages or bytes; set those limits to 0, or limit it by time"));
   }
   return CheckQuota(of, topic.quota);
 }

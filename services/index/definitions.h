@@ -132,6 +132,8 @@ absl::StatusOr<GroupDefinition> DecodeGroup(std::string_view bytes);
 absl::Status CheckTopicName(std::string_view name);
 absl::Status CheckGroupName(std::string_view name);
 inline constexpr std::string_view kDeadLetterPrefix = "%DLQ%";
+// Where classic clients find the messages of their group that failed: made by the shard, and read by this group only.
+inline constexpr std::string_view kRetryPrefix = "%RETRY%";
 std::string DeadLetterTopicOf(std::string_view group);
 
 // Bounds of what a definition may say, checked by the definition store before anything is written.

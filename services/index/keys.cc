@@ -52,6 +52,7 @@ std::string MessageGroupKey(QueueId queue, uint64_t group, int64_t offset) {
 }
 
 std::string QueueCountersKey(QueueId queue) { return WithQueue(Kind('c'), queue); }
+std::string QueueCarriedKey(QueueId queue) { return WithQueue(Kind('r'), queue); }
 std::string TopicKey(std::string_view name) { return absl::StrCat("t", name); }
 std::string GroupKey(std::string_view name) { return absl::StrCat("g", name); }
 std::string ClaimKey(std::string_view shard) { return absl::StrCat("k", shard); }

@@ -22,6 +22,8 @@
 //   'q' topic_id u32 | queue u32 | offset u64                 queue entry: position u64 | length u32 | tag hash u32 | store time i64 ms
 //                                                             | id i64, only of a message that was held: its body lies where 'w' 'i' says
 //                                                             | group u64, only with a message group; then the id (or 0) is there, too
+//                                                             | position of its copy u64, only of a carried message; then id and group (or 0) are there
+//   'r' topic_id u32 | queue u32                              stored: nothing; the queue has carried messages, the newest copy lies there
 //   'o' topic_id u32 | queue u32 | group u64 | offset u64     nothing; the messages of one message group in the order of the queue
 //   'c' topic_id u32 | queue u32                              stored: next offset i64 | minimum offset i64
 //   't' name                                                  stored: TopicDefinition
@@ -67,11 +69,12 @@ inline constexpr std::string_view kDefinitionCountersKey = "n";
 inline constexpr char kQueueEntryKind = 'q';
 inline constexpr size_t kQueueEntryPrefixBytes = 9;  // up to the offset
 inline constexpr size_t kQueueEntryKeyBytes = 17;
-inline constexpr size_t kQueueEntryBytes = 24;  // 32 with the id of a held message, 40 with a message group
+inline constexpr size_t kQueueEntryBytes = 24;  // 32 with the id of a held message, 40 with a message group, 48 with a copy
 
 std::string QueueEntryKey(QueueId queue, int64_t offset);
 std::string MessageGroupKey(QueueId queue, uint64_t group, int64_t offset);
 std::string QueueCountersKey(QueueId queue);
+std::string QueueCarriedKey(QueueId queue);
 std::string TopicKey(std::string_view name);
 std::string GroupKey(std::string_view name);
 std::string HandleKeyKey(uint32_t key_id);

@@ -17,8 +17,10 @@ std::string EncodeQueueEntry(const QueueEntry& entry) {
   writer.U32(entry.length);
   writer.U32(entry.tag_hash);
   writer.I64(entry.store_time_ms);
-  if (entry.held != 0 || entry.group != 0) writer.I64(entry.held);
-  if (entry.group != 0) writer.U64(entry.group);
+  const bool carried = entry.copy.value != 0;
+  if (entry.held != 0 || entry.group != 0 || carried) writer.I64(entry.held);
+  if (entry.group != 0 || carried) writer.U64(entry.group);
+  if (carried) writer.I64(entry.copy.value);
   return bytes;
 }
 
@@ -37,7 +39,9 @@ absl::StatusOr<QueueEntry> DecodeQueueEntry(std::string_view key, std::string_vi
     entry.held = reader.I64();
     const bool has_group = value.size() > kQueueEntryBytes + sizeof entry.held;
     if (has_group) entry.group = reader.U64();
-    if (entry.held < 0 || (has_group ? entry.group == 0 : entry.held == 0)) reader.Fail();
+    const bool carried = !reader.rest().empty();
+    if (carried) entry.copy.value = reader.I64();
+    if (entry.held < 0 || (carried ? entry.copy.value <= 0 : has_group ? entry.group == 0 : entry.held == 0)) reader.Fail();
   }
   if (entry.offset < 0 || entry.position.value < 0) reader.Fail();
   if (absl::Status status = reader.Finish("queue entry"); !status.ok()) return status;
@@ -81,12 +85,18 @@ void QueueIndex::Trim(KvBatch& batch, QueueId queue, int64_t from, int64_t to) {
   if (from < to) batch.DeleteRange(QueueEntryKey(queue, from), QueueEntryKey(queue, to));
 }
 
+void QueueIndex::Forget(KvBatch& batch, QueueId queue, const QueueEntry& entry) {
+  batch.Delete(QueueEntryKey(queue, entry.offset));
+  ForgetGroup(batch, queue, entry);
+}
+
 void QueueIndex::Remove(KvBatch& batch, QueueId queue) {
   const std::string prefix = QueueEntryKey(queue, 0).substr(0, kQueueEntryPrefixBytes);
   batch.DeleteRange(prefix, PrefixEnd(prefix));
   const std::string groups = MessageGroupKey(queue, 0, 0).substr(0, kQueueEntryPrefixBytes);
   batch.DeleteRange(groups, PrefixEnd(groups));
   batch.Delete(QueueCountersKey(queue));
+  batch.Delete(QueueCarriedKey(queue));
 }
 
 absl::StatusOr<std::vector<QueueEntry>> QueueIndex::Read(QueueId queue, int64_t from, int64_t to, size_t max) const {

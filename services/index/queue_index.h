@@ -26,6 +26,9 @@ struct QueueEntry {
   int64_t store_time_ms = 0;
   int64_t held = 0;       // id of the held message that was released to this place (broker/held_messages.h); 0: `position` is the message
   uint64_t group = 0;     // hash of its message group; 0: it has none
+  LogPosition copy;       // of a carried message, whose bytes lie there now; `position` stays its name. 0: it was never carried
+  // The entry lasts as long as the segment with this position.
+  LogPosition record() const { return copy.value != 0 ? copy : position; }
   friend bool operator==(const QueueEntry&, const QueueEntry&) = default;
 };
 
@@ -44,6 +47,8 @@ class QueueIndex {
   static void PutCounters(KvBatch& batch, QueueId queue, const QueueCounters& counters, LogPosition newest_record);
   // Forgets the entries of [from, to). Of entries with a message group the caller forgets the other row, too (ForgetGroup).
   static void Trim(KvBatch& batch, QueueId queue, int64_t from, int64_t to);
+  // Forgets one entry, of which offset and group count.
+  static void Forget(KvBatch& batch, QueueId queue, const QueueEntry& entry);
   // Forgets entries and counters: the topic is gone.
   static void Remove(KvBatch& batch, QueueId queue);
 

@@ -23,6 +23,9 @@ enum class RecordType : uint8_t {
   kHeldDropped = 11,     // it will never be: recalled, rolled back
   kHeldUpdated = 12,     // checks of a half message
   kDedupEntries = 13,    // snapshot: messages of dedup windows whose newest record is about to be removed (broker/dedup_index.h)
+  // Cleaning (broker/state/cleaning_records.h).
+  kCarriedMessage = 14,   // a message of a queue, written again because its segment is about to be removed
+  kMessagesRemoved = 15,  // single messages that newer ones with the same key have replaced
 
   // The offset service's log (offset/records.h).
   kTopicDefinition = 64,

@@ -9,10 +9,10 @@ SEND, PULL, SAVE_OFFSET, MOVED, NOTHING_NEW = 10, 11, 15, 21, 19
 
 
 class Client(Connection):
-    def try_send(self, topic, body, queue=0):
+    def try_send(self, topic, body, queue=0, **more):
         """The code and the remark of the answer."""
         numbers = dict.fromkeys(("sysFlag", "bornTimestamp", "flag"), "0")
-        return self.ask(SEND, body, producerGroup="p", topic=topic, queueId=str(queue), **numbers)
+        return self.ask(SEND, body, producerGroup="p", topic=topic, queueId=str(queue), **numbers, **more)
 
     def store(self, topic, bodies):
         for body in bodies:

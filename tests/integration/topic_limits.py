@@ -22,7 +22,11 @@ def _(context: Context) -> None:
     server = context.server()
     limits = "--retention-time 12h --retention-messages 1000 --keep-unconsumed 72h --max-bytes 5000000 --overflow drop-oldest"
     made = server.json("topic", "create", "t", *limits.split())
-    same(made["retention"], {"seconds": 43200, "messages": 1000, "bytes": 0, "unconsumedSeconds": 259200}, "retention")
+    same(
+        made["retention"],
+        {"seconds": 43200, "messages": 1000, "bytes": 0, "unconsumedSeconds": 259200, "compact": False},
+        "retention",
+    )
     same(made["capacity"], {"messages": 0, "bytes": 5000000, "overflow": "drop-oldest"}, "capacity")
     changed = server.json("topic", "update", "t", "--retention-time", 0, "--max-messages", 7)
     same((changed["retention"]["seconds"], changed["retention"]["messages"]), (0, 1000), "changed retention")

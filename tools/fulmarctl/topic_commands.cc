@@ -50,6 +50,7 @@ std::string RetentionText(const admin::v1::Retention& retention) {
   if (SecondsOf(retention.time()) > 0) parts.push_back(DurationOrNone(retention.time()));
   if (const std::string amount = AmountText(retention.messages(), retention.bytes()); !amount.empty()) parts.push_back(amount);
   if (SecondsOf(retention.unconsumed()) > 0) parts.push_back(absl::StrCat("unconsumed messages for ", DurationOrNone(retention.unconsumed())));
+  if (retention.latest_of_key()) parts.emplace_back("the latest message of each key");
   return parts.empty() ? "as the server" : absl::StrJoin(parts, ", ");
 }
 std::string CapacityText(const admin::v1::Capacity& capacity) {
@@ -72,6 +73,7 @@ ordered_json ToJson(const admin::v1::Topic& topic) {
            {{"seconds", SecondsOf(topic.retention().time())},
             {"messages", topic.retention().messages()},
             {"bytes", topic.retention().bytes()},
+            {"compact", topic.retention().latest_of_key()},
             {"unconsumedSeconds", SecondsOf(topic.retention().unconsumed())}}},
           {"capacity",
            {{"messages", topic.capacity().messages()}, {"bytes", topic.capacity().bytes()}, {"overflow", OverflowText(topic.capacity().overflow())}}},
@@ -86,7 +88,7 @@ struct TopicArguments {
   int queues = 0;
   std::vector<std::string> shards;
   QuotaArguments quota;
-  std::string retention_time, keep_unconsumed, overflow;
+  std::string retention_time, keep_unconsumed, compact, overflow;
   std::optional<uint64_t> retention_messages, retention_bytes, max_messages, max_bytes;
 };
 
@@ -96,6 +98,8 @@ void AddLimits(CLI::App& command, TopicArguments& arguments) {
   command.add_option("--retention-bytes", arguments.retention_bytes, "Only this many bytes of the newest messages are kept on each shard; 0: any number");
   command.add_option("--keep-unconsumed", arguments.keep_unconsumed, "Messages that a consumer group has not consumed are kept until they are this old, whatever the retention says. 0: off")
       ->check(DurationText());
+  command.add_option("--compact", arguments.compact, "on: of messages with the same key, only the latest is kept, also beyond the server's retention. Every message needs a key")
+      ->check(CLI::IsMember({"on", "off", "true", "false"}));
   command.add_option("--max-messages", arguments.max_messages, "The topic is full when its groups have not consumed this many messages of a shard; 0: any number");
   command.add_option("--max-bytes", arguments.max_bytes, "The same in bytes");
   command.add_option("--overflow", arguments.overflow,
@@ -109,6 +113,7 @@ void FillLimits(const TopicArguments& arguments, admin::v1::Topic& topic) {
   if (arguments.retention_messages) retention.set_messages(*arguments.retention_messages);
   if (arguments.retention_bytes) retention.set_bytes(*arguments.retention_bytes);
   if (!arguments.keep_unconsumed.empty()) *retention.mutable_unconsumed() = DurationProto(arguments.keep_unconsumed);
+  if (!arguments.compact.empty()) retention.set_latest_of_key(arguments.compact == "on" || arguments.compact == "true");
   admin::v1::Capacity& capacity = *topic.mutable_capacity();
   if (arguments.max_messages) capacity.set_messages(*arguments.max_messages);
   if (arguments.max_bytes) capacity.set_bytes(*arguments.max_bytes);

@@ -108,6 +108,14 @@ bool GroupQueue::MarkDone(int64_t offset) {
   return true;
 }
 
+void GroupQueue::SkipGap(int64_t begin, int64_t end) {
+  MarkDone(begin++);
+  if (const auto flight = flights_.lower_bound(begin); flight != flights_.end()) end = std::min(end, flight->first);
+  if (begin >= end || cursor_.Done(begin)) return;
+  cursor_.MarkRunDone(begin, end);
+  noting_ = false;  // the next copy is a whole one
+}
+
 bool GroupQueue::Return(int64_t offset, uint32_t serial, int64_t now_ms) {
   auto it = flights_.find(offset);
   if (it == flights_.end() || it->second.state != Flight::State::kOut || it->second.serial != serial) return false;

@@ -99,6 +99,8 @@ class GroupQueue {
   // ---- ending
   // False when it was done before. From any state.
   virtual bool MarkDone(int64_t offset);
+  // The queue has no messages in [begin, end). Ends `begin`, and with it as much of the gap as nobody has looked at.
+  virtual void SkipGap(int64_t begin, int64_t end);
   // Whether its end, now, would be more than a note that waits for its predecessors.
   virtual bool IsNext(int64_t) const { return true; }
   // A delivery that never reached its client: ready at once, the attempt does not count. False for a stale serial.

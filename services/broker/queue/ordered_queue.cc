@@ -131,6 +131,16 @@ bool OrderedQueue::MarkDone(int64_t offset) {
   return true;
 }
 
+void OrderedQueue::SkipGap(int64_t begin, int64_t end) {
+  if (begin == front()) {
+    cursor_.MoveUp(end);
+    next_new_ = front();
+    return;
+  }
+  Hold(begin);  // so that it is done for good, also behind others
+  MarkDone(begin);
+}
+
 bool OrderedQueue::IsNext(int64_t offset) const { return heads_.contains(offset); }
 
 bool OrderedQueue::Done(int64_t offset) const { return offset < front() && !FindLine(offset).has_value(); }
@@ -321,14 +331,19 @@ void OrderedQueue::Restore(const index::QueueProgress& progress, const RestoreTi
   if (!progress.ordered) {
     return BeginAsConcurrent(progress, [&](const index::InFlight& saved, Flight& flight) { AddRestored(saved, times, flight); });
   }
-  ResetTo(progress.cursor);
-  int64_t lowest = progress.cursor;
-  const auto line_of = [&](int64_t offset) -> std::optional<uint64_t> {
+  // Only its entry says in which line a message stands. If one is gone or unreadable, the messages behind it would count as done. So the front
+  // goes back to it: in order all the same, but from there on once more.
+  int64_t known_to = progress.cursor;
+  absl::btree_map<int64_t, uint64_t> line_ids;
+  const auto look_up = [&](int64_t offset) {
     const absl::StatusOr<uint64_t> group = groups_.GroupOf(offset);
-    if (group.ok()) return LineOf(*group, offset);
-    if (!absl::IsNotFound(group.status())) lowest = std::min(lowest, offset);  // not gone, but unreadable
-    return std::nullopt;
+    if (group.ok()) line_ids[offset] = LineOf(*group, offset);
+    else known_to = std::min(known_to, offset);
   };
+  for (const index::InFlight& saved : progress.in_flight) look_up(saved.offset);
+  for (const int64_t open : progress.open) look_up(open);
+  ResetTo(known_to);
+  const auto line_of = [&](int64_t offset) { return offset < known_to ? std::optional(line_ids[offset]) : std::nullopt; };
   for (const index::InFlight& saved : progress.in_flight) {
     const std::optional<uint64_t> id = line_of(saved.offset);
     if (!id) continue;
@@ -350,7 +365,6 @@ void OrderedQueue::Restore(const index::QueueProgress& progress, const RestoreTi
     line.behind = 1;
     ++waiting_;
   }
-  if (lowest < progress.cursor) return ResetTo(lowest);  // in order all the same, but all of it once more
   std::vector<uint64_t> ids;
   ids.reserve(lines_.size());
   for (auto& [id, line] : lines_) {

@@ -65,6 +65,7 @@ class OrderedQueue final : public GroupQueue {
   // Of a message behind others it is a note: it counts when they are done. Made while it is held, it stays; else it ends with the
   // invisible time, unless the predecessors end by then as dead letters.
   bool MarkDone(int64_t offset) override;
+  void SkipGap(int64_t begin, int64_t end) override;
   bool IsNext(int64_t offset) const override;
   Handle Check(int64_t offset, int32_t attempt, uint32_t serial, bool own_term) override;
   void Reschedule(int64_t offset, int32_t attempt, int64_t now_ms, int64_t until_ms, uint32_t serial) override;

@@ -18,19 +18,24 @@ bool QueueCursor::MarkDone(int64_t offset) {
     return true;
   }
   if (Done(offset)) return false;
-  auto next = ranges_.upper_bound(offset);
-  int64_t end = offset + 1;
-  ++done_above_;
+  MarkRunDone(offset, offset + 1);
+  return true;
+}
+
+void QueueCursor::MarkRunDone(int64_t begin, int64_t end) {
+  auto next = ranges_.upper_bound(begin);
+  if (next != ranges_.end()) end = std::min(end, next->first);
+  done_above_ += end - begin;
   if (next != ranges_.end() && next->first == end) {
     end = next->second;
     next = ranges_.erase(next);
   }
-  if (next != ranges_.begin() && std::prev(next)->second == offset) {
+  if (next != ranges_.begin() && std::prev(next)->second == begin) {
     std::prev(next)->second = end;
   } else {
-    ranges_.emplace_hint(next, offset, end);
+    ranges_.emplace_hint(next, begin, end);
   }
-  return true;
+  Absorb();
 }
 
 int64_t QueueCursor::NextOpen(int64_t offset) const {

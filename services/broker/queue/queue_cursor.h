@@ -17,6 +17,8 @@ class QueueCursor {
   bool Done(int64_t offset) const;
   // False when it was done before.
   bool MarkDone(int64_t offset);
+  // The same for the open offsets from `begin` on, up to `end` or to the first one that is done.
+  void MarkRunDone(int64_t begin, int64_t end);
   // The first offset at or behind `offset` that is not done.
   int64_t NextOpen(int64_t offset) const;
   // Everything below `to` is done from now on. Returns how many of these were not before. Never moves down.

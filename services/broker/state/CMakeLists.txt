@@ -1,6 +1,7 @@
 # What follows from the log, and the bytes of its records.
 fulmar_library(fulmar_broker_state HOT
   SRCS
+    cleaning_records.cc
     dedup_index.cc
     held_messages.cc
     held_records.cc
@@ -12,6 +13,7 @@ fulmar_library(fulmar_broker_state HOT
     receipt_handle.cc
     records.cc
     shard_state.cc
+    shard_state_cleaning.cc
   DEPS fulmar_common fulmar_log fulmar_index fulmar::sodium)
 
 fulmar_fuzzer(handles_fuzzer SRCS handles_fuzzer.cc DEPS fulmar_broker_state CORPUS corpus/handles)

@@ -21,7 +21,7 @@ uint32_t LookupHash(LookupKind kind, uint32_t topic_id, std::string_view text);
 void ForEachKey(const MessageView& message, absl::FunctionRef<void(std::string_view)> visit);
 bool HasKey(const MessageView& message, std::string_view key);
 
-// Adds what a record says of `message` to the entry that is being applied. `held`: the message lies inside of a held message's record.
+// Adds what a record says of `message` to the entry that is being applied. `held`: the message lies inside of the record of a held or carried message.
 void AddLookups(index::KeyIndex& keys, const MessageView& message, LogPosition record, uint32_t length, bool held);
 
 // When the client made the id, as the official clients write it: "01", 6 bytes of MAC address, 2 of process, seconds since 2021-01-01 UTC,

@@ -9,7 +9,8 @@ namespace fulmar::broker {
 
 absl::Status QueueBytes::Count(const index::QueueIndex& index, const Queue& queue, size_t& budget) {
   constexpr size_t kReadAtOnce = 1024;
-  if (end_ < queue.counters.min || end_ > queue.counters.next) *this = {};
+  if (end_ < queue.counters.min || end_ > queue.counters.next || edits_ != queue.edits) *this = {};
+  edits_ = queue.edits;
   if (end_ == 0) {
     end_ = queue.counters.min;
     first_step_ = StepAt(end_);
@@ -18,18 +19,23 @@ absl::Status QueueBytes::Count(const index::QueueIndex& index, const Queue& queu
   while (end_ < queue.counters.next && budget > 0) {
     FULMAR_ASSIGN_OR_RETURN(const std::vector<index::QueueEntry> entries,
                             index.Read(queue.id, end_, queue.counters.next, std::min(kReadAtOnce, budget)));
-    if (entries.empty()) return absl::DataLossError("the index lacks messages of a queue");
     for (const index::QueueEntry& entry : entries) {
-      if (entry.offset % kStep == 0) {
-        if (sums_.empty()) first_step_ = entry.offset / kStep;
-        sums_.push_back(total_);
-      }
+      CountTo(entry.offset + 1);
       total_ += entry.length;
     }
-    end_ = entries.back().offset + 1;
+    if (entries.empty()) CountTo(queue.counters.next);
     budget -= entries.size();
   }
   return absl::OkStatus();
+}
+
+// Usually one further; more over the gaps that compaction has left.
+void QueueBytes::CountTo(int64_t end) {
+  for (int64_t step = StepAt(end_); step < StepAt(end); ++step) {
+    if (sums_.empty()) first_step_ = step;
+    sums_.push_back(total_);
+  }
+  end_ = end;
 }
 
 absl::StatusOr<uint64_t> QueueBytes::From(const index::QueueIndex& index, const Queue& queue, int64_t offset) const {

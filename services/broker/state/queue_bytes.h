@@ -25,7 +25,9 @@ class QueueBytes {
  private:
   static constexpr int64_t kStep = 256;
   static int64_t StepAt(int64_t offset) { return (offset + kStep - 1) / kStep; }
+  void CountTo(int64_t end);
 
+  uint64_t edits_ = 0;         // of the queue, when counting began
   int64_t end_ = 0;            // counted up to here
   uint64_t total_ = 0;         // of everything ever counted
   int64_t first_step_ = 0;     // of sums_.front()

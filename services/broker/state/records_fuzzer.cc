@@ -3,6 +3,7 @@
 #include <cstdint>
 #include <string_view>
 
+#include "services/broker/state/cleaning_records.h"
 #include "services/broker/state/dedup_index.h"
 #include "services/broker/state/held_records.h"
 #include "services/broker/state/message_record.h"
@@ -22,6 +23,8 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   (void)DecodeHeldReleased(body);
   (void)DecodeHeldDropped(body);
   (void)DecodeHeldUpdated(body);
+  (void)DecodeCarriedMessage(body);
+  (void)DecodeMessagesRemoved(body);
   (void)DecodeDedupEntries(body, {1});
   if (const auto batch = DecodeProgressBatch(body); batch.ok()) {
     for (const std::string_view entry : *batch) (void)fulmar::index::DecodeProgress(entry);

@@ -32,6 +32,7 @@ absl::Status ShardState::Load() {
     queue.stored = true;
   }
   for (const index::QueueId& id : index_.QueuesWithGroups()) EnsureQueue(id).has_groups = true;
+  FULMAR_RETURN_IF_ERROR(LoadCarried());
   const auto topics = kv_.Scan("t", "u");
   for (const auto& it = topics; it->Valid(); it->Next()) {
     FULMAR_ASSIGN_OR_RETURN(const index::Stored stored, index::DecodeStored(it->value()));
@@ -111,6 +112,8 @@ absl::Status ShardState::ApplyRecord(const log::AppliedRecord& record, Changes& 
     case log::RecordType::kHeldDropped: return ApplyHeldDropped(record);
     case log::RecordType::kHeldUpdated: return ApplyHeldUpdated(record, changes);
     case log::RecordType::kDedupEntries: return ApplyDedupEntries(record);
+    case log::RecordType::kCarriedMessage: return ApplyCarried(record, changes);
+    case log::RecordType::kMessagesRemoved: return ApplyRemoved(record);
     default: return absl::DataLossError("this version does not know its type");
   }
 }
@@ -151,6 +154,7 @@ void ShardState::AddEntry(index::QueueId id, const index::QueueEntry& entry, Cha
   Queue& queue = *last_queue_;
   // A queue of which nothing older is left begins with this message. What counters said of it may be older than messages that are gone, too.
   if (queue.counters.min == queue.counters.next && entry.offset > queue.counters.next) queue.counters = {entry.offset, entry.offset};
+  if (queue.has_copies() && entry.offset > queue.counters.next) queue.counters.next = entry.offset;  // those between follow as copies, or are gone
   if (entry.offset != queue.counters.next) {
     return ReportDamage(absl::DataLossError(absl::StrCat("message at position ", entry.position.value, " has offset ", entry.offset, " in queue ",
                                                          id.queue, " of topic ", id.topic_id, ", expected ", queue.counters.next)));
@@ -161,10 +165,13 @@ void ShardState::AddEntry(index::QueueId id, const index::QueueEntry& entry, Cha
   ++queue.counters.next;
   queue.newest_record = entry.position;
   queue.stored = true;
-  if (std::find(touched_.rbegin(), touched_.rend(), &queue) == touched_.rend()) {
-    touched_.push_back(&queue);
-    changes.grown.push_back(&queue);
-  }
+  Touch(queue, changes);
+}
+
+void ShardState::Touch(Queue& queue, Changes& changes) {
+  if (std::find(touched_.rbegin(), touched_.rend(), &queue) != touched_.rend()) return;
+  touched_.push_back(&queue);
+  changes.grown.push_back(&queue);  // perhaps: messages may follow in this entry
 }
 
 absl::Status ShardState::ApplyHeldMessage(const log::AppliedRecord& record, Changes& changes) {
@@ -361,15 +368,14 @@ absl::Status ShardState::ApplyCounters(const log::AppliedRecord& record, Changes
   index::QueueCounters& counters = queue.counters;
   // Rebuilt from a log in which nothing else of this queue is left.
   if (counters.min == counters.next && snapshot.counters.next > counters.next) counters = {snapshot.counters.next, snapshot.counters.next};
+  if (queue.has_copies()) counters.next = std::max(counters.next, snapshot.counters.next);
   // Messages that were on their way in front of it are not in it: then it does not say all, and the last of them is what must be kept.
   if (snapshot.counters.next == counters.next) queue.newest_record = record.position;
   queue.stored = true;
   if (const int64_t min = std::min(snapshot.counters.min, counters.next); min > counters.min) {
     changes.moved.emplace_back(&queue, std::exchange(counters.min, min));
   }
-  if (std::find(touched_.begin(), touched_.end(), &queue) != touched_.end()) return absl::OkStatus();
-  touched_.push_back(&queue);
-  changes.grown.push_back(&queue);  // perhaps: messages may follow in this entry
+  Touch(queue, changes);
   return absl::OkStatus();
 }
 
@@ -400,6 +406,14 @@ absl::StatusOr<bool> ShardState::Trim(LogPosition begin, TrimPlace& at, size_t m
   auto next = at.queues_done ? queues_.end() : queues_.lower_bound(at.queue);
   for (; next != queues_.end() && left > 0; ++next, --left) {
     auto& [id, queue] = *next;
+    if (queue->has_copies()) {
+      if (at.queue != id) at = {.queue = id};
+      const absl::StatusOr<bool> done = TrimCarried(*queue, begin, at, on_moved);
+      ReportDamage(done.status());
+      if (!done.ok()) return damage();
+      if (*done) ++next;
+      break;  // that was a step's work
+    }
     const absl::StatusOr<int64_t> from = IndexedFrom(*queue);
     const absl::StatusOr<int64_t> to = from.ok() ? index_.FindByPosition(id, {queue->counters.next, *from}, begin) : from;
     if (!to.ok()) {
@@ -415,7 +429,7 @@ absl::StatusOr<bool> ShardState::Trim(LogPosition begin, TrimPlace& at, size_t m
     TrimEntries(*queue, *from, *to);
   }
   at.queues_done = next == queues_.end();
-  if (!at.queues_done) at.queue = next->first;
+  if (!at.queues_done && at.queue != next->first) at = {.queue = next->first};
   auto it = logged_progress_.lower_bound(at.progress);
   for (; at.queues_done && it != logged_progress_.end() && left > 0; --left) {
     if (it->second.position >= begin) {
@@ -475,6 +489,12 @@ Topic* ShardState::FindTopic(std::string_view name) {
 Topic* ShardState::FindTopic(uint32_t topic_id) {
   auto it = topics_by_id_.find(topic_id);
   return it == topics_by_id_.end() ? nullptr : it->second;
+}
+
+Queue* ShardState::FindQueue(index::QueueId id) {
+  const Topic* const topic = FindTopic(id.topic_id);
+  const auto number = static_cast<size_t>(id.queue);
+  return topic == nullptr || topic->deleting || number >= topic->queues.size() ? nullptr : topic->queues[number];
 }
 
 Group* ShardState::FindGroup(std::string_view name) {

@@ -41,6 +41,15 @@ struct Queue {
   // The first offset that has an entry in the index; -1: nobody has looked yet. It lies below counters.min when a record of the log has moved that up,
   // until the segments of those messages go.
   int64_t indexed_from = -1;
+  LogPosition newest_copy;  // of the messages that were carried to the head of the log; 0: the log has none
+  uint64_t edits = 0;       // grows when entries change or go: whoever keeps some in memory reads them again
+
+  bool has_copies() const { return newest_copy.value != 0; }
+  void Edited() {
+    ++edits;
+    indexed_from = -1;
+    recent.Clear();
+  }
 };
 
 struct Topic {
@@ -101,6 +110,8 @@ class ShardState {
   struct TrimPlace {
     bool queues_done = false;
     index::QueueId queue;
+    int64_t offset = 0;      // in that queue, if it has copies
+    bool some_stay = false;  // of its entries below that
     ProgressId progress;
   };
   absl::StatusOr<bool> Trim(LogPosition begin, TrimPlace& at, size_t max, absl::FunctionRef<void(Queue&)> on_moved);
@@ -117,6 +128,8 @@ class ShardState {
 
   Topic* FindTopic(std::string_view name);
   Topic* FindTopic(uint32_t topic_id);
+  // Null also when its topic is being deleted: then nothing about it may be appended any more.
+  Queue* FindQueue(index::QueueId id);
   // Whether `topic` can be taken from the authority. Not when its id is another topic's here, or its name has another id whose deletion nobody has spoken of:
   // then the authority has lost what it knew, and whoever believed it would mix the messages of two topics, or delete them. FailedPrecondition names both.
   absl::Status CheckIdentity(const index::TopicDefinition& topic) const;
@@ -187,6 +200,13 @@ class ShardState {
   absl::Status ApplyGroupDeleted(const log::AppliedRecord& record, Changes& changes);
   absl::Status ApplyHandleKey(const log::AppliedRecord& record, Changes& changes);
   absl::Status ApplyCounters(const log::AppliedRecord& record, Changes& changes);
+  // Its counters are written at the end of the entry.
+  void Touch(Queue& queue, Changes& changes);
+  absl::Status LoadCarried();
+  absl::Status ApplyCarried(const log::AppliedRecord& record, Changes& changes);
+  absl::Status ApplyRemoved(const log::AppliedRecord& record);
+  // Trim() of some entries of a queue with copies, in which those that go may lie between those that stay. True: the queue is done.
+  absl::StatusOr<bool> TrimCarried(Queue& queue, LogPosition begin, TrimPlace& at, absl::FunctionRef<void(Queue&)> on_moved);
   absl::Status ApplyProgress(const log::AppliedRecord& record);
   // `place`: queue and offset; of a held message -1 and its number.
   void ApplyDedupKey(const MessageView& message, std::pair<int32_t, int64_t> place, LogPosition position);

@@ -27,7 +27,7 @@ fulmar_test(shard_test HOT
 fulmar_test(shard_model_test SRCS shard_model.cc shard_model_attempts_test.cc shard_model_clients_test.cc shard_model_members_test.cc shard_model_test.cc DEPS fulmar_shard_world)
 
 # Retention and overflow of single topics.
-fulmar_test(shard_limits_test SRCS shard_capacity_model_test.cc shard_topic_limits_test.cc DEPS fulmar_shard_world)
+fulmar_test(shard_limits_test HOT SRCS shard_capacity_model_test.cc shard_cleaning_model_test.cc shard_cleaning_test.cc shard_topic_limits_test.cc DEPS fulmar_shard_world)
 
 fulmar_test(lookups_test SRCS ../lookups_test.cc DEPS fulmar_shard_world)
 

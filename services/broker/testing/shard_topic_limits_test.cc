@@ -131,7 +131,7 @@ TEST_F(ShardTopicLimitsTest, UnconsumedMessagesStayUntilTheirOwnAge) {
   for (int i = 0; i < 64; ++i) ASSERT_TRUE(world.Send("other", {absl::StrCat(i, filler)}).ok());
   RunFor(absl::Minutes(100));
   EXPECT_EQ(world.Drain("t", "g").size(), 3u);
-  EXPECT_EQ(world.Drain("other", "g").size(), 64u);  // they share the log with those
+  EXPECT_LT(world.Drain("other", "g").size(), 8u);  // those of the open segment
   RunFor(absl::Minutes(1));
   EXPECT_LE(Kept(), 1);
   EXPECT_GT(world.Status().log.begin.value, 0);

@@ -105,11 +105,13 @@ struct Counts : ShardObserver {
   void OnFiltered(std::string_view, std::string_view, uint64_t messages) override { filtered += messages; }
   void OnDeduplicated(std::string_view, uint64_t messages) override { deduplicated += messages; }
   void OnThrottled(Throttled) override { ++throttled; }
+  void OnCompacted(std::string_view, uint64_t messages) override { compacted += messages; }
+  void OnCarried(uint64_t bytes) override { carried_bytes += bytes; }
   void OnUnreadable() override { ++unreadable; }
   void OnSendRefused(uint64_t messages) override { refused += messages; }
   void OnTransactionCheck(TransactionCheck check) override { ++(check == TransactionCheck::kAsked ? asked : not_taken); }
   void OnTransactionEnd(TransactionEnd end) override { ++(end == TransactionEnd::kCommitted ? committed : rolled_back); }
-  uint64_t asked = 0, not_taken = 0, committed = 0, rolled_back = 0;
+  uint64_t asked = 0, not_taken = 0, committed = 0, rolled_back = 0, compacted = 0, carried_bytes = 0;
   uint64_t stored = 0, delivered = 0, redelivered = 0, acknowledged = 0, dead_lettered = 0, given_up = 0, lost = 0, dropped = 0, dropped_of_groups = 0, expired = 0, filtered = 0, throttled = 0, deduplicated = 0, unreadable = 0, refused = 0;
 };
 

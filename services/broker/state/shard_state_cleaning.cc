@@ -1,0 +1,90 @@
+// The part of ShardState for queues whose messages were carried to the head of the log, or removed one by one.
+#include <algorithm>
+
+#include "services/broker/state/cleaning_records.h"
+#include "services/broker/state/lookup_keys.h"
+#include "services/broker/state/shard_state.h"
+#include "services/common/status.h"
+#include "services/index/codec.h"
+
+namespace fulmar::broker {
+
+absl::Status ShardState::LoadCarried() {
+  const auto it = kv_.Scan("r", "s");
+  for (; it->Valid(); it->Next()) {
+    if (it->key().size() != index::kQueueEntryPrefixBytes) return absl::DataLossError("carried queue: impossible key");
+    FULMAR_ASSIGN_OR_RETURN(const index::Stored stored, index::DecodeStored(it->value()));
+    const index::QueueId id{index::ReadBigEndian32(it->key().substr(1)),
+                            static_cast<int32_t>(index::ReadBigEndian32(it->key().substr(5)))};
+    EnsureQueue(id).newest_copy = stored.position;
+  }
+  return it->status();
+}
+
+// The leader carries no message whose removal is under way. So one below the minimum is not removed: the index is
+// being made from a log that has only the copy.
+absl::Status ShardState::ApplyCarried(const log::AppliedRecord& record, Changes& changes) {
+  FULMAR_ASSIGN_OR_RETURN(const CarriedMessage carried, DecodeCarriedMessage(record.body.view()));
+  FULMAR_ASSIGN_OR_RETURN(const MessageView message, ParseMessageRecord(carried.message));
+  AddLookups(keys_of_messages_, message, record.position, static_cast<uint32_t>(record.body.size()), /*held=*/true);
+  Queue& queue = EnsureQueue({message.topic_id, message.queue});
+  const index::QueueEntry entry{.offset = message.offset,
+                                .position = carried.position,
+                                .length = static_cast<uint32_t>(carried.message.size()),
+                                .tag_hash = message.tag_hash,
+                                .store_time_ms = message.store_time_ms,
+                                .held = carried.held,
+                                .group = carried.held == 0 ? message.group_hash : 0,
+                                .copy = record.position};
+  index::QueueIndex::Append(batch_, queue.id, entry);
+  batch_.Put(index::QueueCarriedKey(queue.id), index::EncodeStored(record.position, {}));
+  index::QueueCounters& counters = queue.counters;
+  if (counters.min == counters.next || entry.offset < counters.min) counters.min = entry.offset;
+  counters.next = std::max(counters.next, entry.offset + 1);
+  queue.newest_copy = record.position;
+  queue.has_groups |= entry.group != 0;
+  queue.Edited();
+  Touch(queue, changes);
+  return absl::OkStatus();
+}
+
+absl::Status ShardState::ApplyRemoved(const log::AppliedRecord& record) {
+  FULMAR_ASSIGN_OR_RETURN(const MessagesRemoved removed, DecodeMessagesRemoved(record.body.view()));
+  for (const MessagesRemoved::Message& message : removed.messages) {
+    index::QueueIndex::Forget(batch_, removed.queue, {.offset = message.offset, .group = message.group});
+  }
+  if (const auto queue = queues_.find(removed.queue); queue != queues_.end()) queue->second->Edited();
+  return absl::OkStatus();
+}
+
+absl::StatusOr<bool> ShardState::TrimCarried(Queue& queue, LogPosition begin, TrimPlace& at,
+                                             absl::FunctionRef<void(Queue&)> on_moved) {
+  constexpr size_t kAtATime = 4096;
+  FULMAR_ASSIGN_OR_RETURN(const std::vector<index::QueueEntry> entries,
+                          index_.Read(queue.id, at.offset, queue.counters.next, kAtATime));
+  const bool at_end = entries.size() < kAtATime;
+  at.offset = at_end ? queue.counters.next : entries.back().offset + 1;
+  int64_t first = at.offset;
+  for (const index::QueueEntry& entry : entries) {
+    if (entry.record() < begin) {
+      index::QueueIndex::Forget(batch_, queue.id, entry);
+    } else {
+      first = std::min(first, entry.offset);
+    }
+  }
+  if (!at.some_stay && first > queue.counters.min) {
+    queue.counters.min = first;
+    on_moved(queue);
+    index::QueueIndex::PutCounters(batch_, queue.id, queue.counters, queue.newest_record);
+  }
+  at.some_stay |= first < at.offset;
+  queue.Edited();
+  if (!at_end && entries.back().position < begin) return false;
+  if (queue.newest_copy < begin) {
+    queue.newest_copy = {};
+    batch_.Delete(index::QueueCarriedKey(queue.id));
+  }
+  return true;
+}
+
+}  // namespace fulmar::broker
