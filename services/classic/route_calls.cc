@@ -9,6 +9,7 @@
 #include "services/classic/route_json.h"
 #include "services/common/errors.h"
 #include "services/common/host_port.h"
+#include "services/common/log.h"
 #include "services/common/status.h"
 
 namespace fulmar::classic {
@@ -43,47 +44,39 @@ class Routes {
     if (*topic == ReplyTopicOf(options_.cluster) || *topic == options_.cluster)
       return Everywhere(call, absl::OkStatus(), 1, kReadable | kWritable, std::move(reply));
     using Found = absl::StatusOr<index::TopicDefinition>;
-    directory_.FindTopic(*topic,
-                         OnLoop<Found>(loop_, [this, session = call.session, is_quoted = WantsQuotedIds(call.request),
-                                               reply = std::move(reply)](const Found& found) mutable {
-                           if (!found.ok()) return std::move(reply)(ErrorAnswer(found.status()));
-                           absl::StatusOr<std::vector<RouteShard>> shards = Shards(*session, index::HoldersOf(*found));
-                           if (!shards.ok()) return std::move(reply)(ErrorAnswer(shards.status()));
-                           for (RouteShard& shard : *shards) {
-                             shard.queues = found->queues;
-                             if (index::FindClosed(*found, shard.name) != nullptr) shard.perm = kReadable;
-                           }
-                           AddDetour(*session, *shards);
-                           std::move(reply)(ToAnswer(*shards, is_quoted));
-                         }));
+    directory_.FindTopic(*topic, OnLoop<Found>(loop_, [this, asker = AskerOf(call),
+                                                       reply = std::move(reply)](const Found& found) mutable {
+      if (!found.ok()) return std::move(reply)(ErrorAnswer(found.status()));
+      std::vector<RouteShard> shards = Shards(asker, index::HoldersOf(*found));
+      for (RouteShard& shard : shards) {
+        shard.queues = found->queues;
+        if (index::FindClosed(*found, shard.name) != nullptr) shard.perm = kReadable;
+      }
+      AddDetour(*asker.session, shards);
+      std::move(reply)(ToAnswer(shards, asker.wants_quoted_ids));
+    }));
   }
 
  private:
+  struct Asker {
+    std::shared_ptr<Session> session;
+    bool wants_quoted_ids, names_shards;
+  };
+  static Asker AskerOf(const Call& call) {
+    return {.session = call.session,
+            .wants_quoted_ids = WantsQuotedIds(call.request),
+            .names_shards = NamesShards(call.request.language, call.request.version)};
+  }
+
   void Everywhere(const Call& call, const absl::Status& allowed, int32_t queues, int32_t perm, Reply reply) {
     if (!allowed.ok()) return std::move(reply)(ErrorAnswer(allowed));
-    absl::StatusOr<std::vector<RouteShard>> shards = Shards(*call.session, {});
-    if (!shards.ok()) return std::move(reply)(ErrorAnswer(shards.status()));
-    for (RouteShard& shard : *shards) {
+    const Asker asker = AskerOf(call);
+    std::vector<RouteShard> shards = Shards(asker, {});
+    for (RouteShard& shard : shards) {
       shard.queues = queues;
       shard.perm = perm;
     }
-    std::move(reply)(ToAnswer(*shards, WantsQuotedIds(call.request)));
-  }
-
-  // Clients name queues by number and address only: of several shards at one address, nobody could tell which is meant.
-  absl::StatusOr<std::vector<RouteShard>> Here(const Session& session) {
-    std::string name = options_.own_shard;
-    if (name.empty()) {
-      const std::vector<registry::ShardPlace> places = directory_.Shards({});
-      if (places.size() > 1)
-        return errors::Unsupported(
-            absl::StrCat("classic clients can use registries with registry.route_mode 'gateway' "
-                         "only for clusters with one shard, and this one has ",
-                         places.size(), ": set it to 'direct'"));
-      if (places.empty()) return std::vector<RouteShard>();
-      name = places.front().name;
-    }
-    return std::vector<RouteShard>{{.name = name, .addresses = {{0, AddressFor(session, options_.advertised)}}}};
+    std::move(reply)(ToAnswer(shards, asker.wants_quoted_ids));
   }
 
   void AddDetour(const Session& session, std::vector<RouteShard>& shards) const {
@@ -94,12 +87,28 @@ class Routes {
                       .queues = 1});
   }
 
-  absl::StatusOr<std::vector<RouteShard>> Shards(const Session& session, const std::vector<std::string>& names) {
-    if (options_.takes_everything) return Here(session);
+  bool IsPassedOn(const Asker& asker) {
+    if (!options_.takes_everything) return false;
+    if (asker.names_shards || directory_.Shards({}).size() <= 1) return true;
+    FULMAR_LOG_EVERY(
+        absl::Minutes(10), kInfo, "classic_client_sent_to_brokers",
+        {{"client", asker.session->peer().ToText()},
+         {"why", "its requests do not say which shard they are for, so it must reach the brokers itself"}});
+    return false;
+  }
+
+  std::vector<RouteShard> Shards(const Asker& asker, const std::vector<std::string>& names) {
+    const std::string here = AddressFor(*asker.session, options_.advertised);
+    if (!options_.own_shard.empty()) return {{.name = options_.own_shard, .addresses = {{0, here}}}};
+    const bool is_passed_on = IsPassedOn(asker);
     std::vector<RouteShard> shards;
     for (const registry::ShardPlace& place : directory_.Shards(names)) {
       RouteShard& shard = shards.emplace_back();
       shard.name = place.name;
+      if (is_passed_on) {
+        shard.addresses.emplace_back(0, here);
+        continue;
+      }
       shard.addresses.emplace_back(0, registry::ToString(place.leader));
       for (const auto& [id, endpoint] : place.replicas)
         shard.addresses.emplace_back(SuggestedBroker(id), registry::ToString(endpoint));
@@ -124,6 +133,11 @@ class Routes {
 
 std::string AddressFor(const Session& session, const std::string& advertised) {
   return advertised.empty() ? common::FormatHostPort({session.local().ToText(), session.local().port}) : advertised;
+}
+
+bool NamesShards(Language language, int32_t version) {
+  constexpr int32_t k495 = 403, k500 = 413, k510 = 433;
+  return language == kJava && version >= k495 && (version < k500 || version >= k510);
 }
 
 void AddRouteCalls(CallTable& calls, common::Executor& loop, registry::ShardDirectory& directory,

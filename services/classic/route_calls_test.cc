@@ -39,10 +39,13 @@ class RouteCallsTest : public CallsTest {
  protected:
   RouteCallsTest() { directory_.topic.queues = 8; }
   std::string Route(const std::string& topic) {
-    const std::optional<Frame> answer = Serve(Request(kGetRouteInfoByTopic, {{"topic", topic}}));
+    Frame request = Request(kGetRouteInfoByTopic, {{"topic", topic}});
+    request.language = language_;
+    const std::optional<Frame> answer = Serve(std::move(request));
     return answer->code == kSuccess ? std::string(answer->body.view()) : absl::StrCat("code ", answer->code);
   }
   Directory directory_;
+  Language language_ = kJava;
 };
 
 TEST_F(RouteCallsTest, AStandaloneNamesTheAddressThatTheClientHasConnectedTo) {
@@ -68,15 +71,31 @@ TEST_F(RouteCallsTest, ARegistryNamesTheLeaderAndEachReplicaUnderANumberOfItsOwn
   EXPECT_EQ(SuggestedBroker(0), 0);
 }
 
-TEST_F(RouteCallsTest, AGatewayNamesItselfForTheOnlyShardAndRefusesSeveral) {
+TEST_F(RouteCallsTest, AGatewayNamesItselfForEachShardOfTheTopic) {
   AddRouteCalls(calls_, loop_, directory_, {.takes_everything = true, .advertised = "messages:8081"});
-  EXPECT_EQ(Route("orders"), "code 3");
-  EXPECT_EQ(Route("%RETRY%g"), "code 3");
+  directory_.topic.shards = {"shard-1"};
+
+  EXPECT_THAT(Route("orders"), HasSubstr(R"("brokerAddrs":{"0":"messages:8081"},"brokerName":"shard-1")"));
+  EXPECT_THAT(Route("orders"), Not(HasSubstr("shard-0")));
+  EXPECT_THAT(Route("%RETRY%g"), HasSubstr(R"("brokerAddrs":{"0":"messages:8081"},"brokerName":"shard-0")"));
+  EXPECT_THAT(Route("%RETRY%g"), HasSubstr(R"("brokerAddrs":{"0":"messages:8081"},"brokerName":"shard-1")"));
+}
+
+TEST_F(RouteCallsTest, AClientThatNamesNoShardsGetsDirectRoutesFromAGatewayOfSeveral) {
+  AddRouteCalls(calls_, loop_, directory_, {.takes_everything = true, .advertised = "messages:8081"});
+  language_ = kGo;
+  EXPECT_THAT(Route("orders"), HasSubstr(R"({"0":"10.0.0.1:21","2":"10.0.0.1:21"},"brokerName":"shard-1")"));
+  EXPECT_THAT(Route("%RETRY%g"), Not(HasSubstr("messages:8081")));
 
   directory_.places.pop_back();
 
   EXPECT_THAT(Route("orders"), HasSubstr(R"("brokerAddrs":{"0":"messages:8081"},"brokerName":"shard-0")"));
-  EXPECT_THAT(Route("%RETRY%g"), HasSubstr(R"("brokerAddrs":{"0":"messages:8081"},"brokerName":"shard-0")"));
+}
+
+TEST(NamesShardsTest, JavaDoesSince495ButNotIn500) {
+  for (const int32_t version : {403, 409, 433, 513}) EXPECT_TRUE(NamesShards(kJava, version)) << version;
+  for (const int32_t version : {317, 401, 413}) EXPECT_FALSE(NamesShards(kJava, version)) << version;
+  EXPECT_FALSE(NamesShards(kCpp, 513));
 }
 
 TEST_F(RouteCallsTest, AShardThatATopicHasLeftIsForReadingOnly) {

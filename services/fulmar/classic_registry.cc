@@ -48,6 +48,7 @@ ClassicRegistry::ClassicRegistry(Process& process, registry::ShardDirectory& dir
     : process_(process),
       directory_(std::make_unique<WhenReady>(directory, is_ready_)),
       passed_(shards, process.server().data_plane(), process.machine().clock),
+      shards_(passed_, shards, *directory_),
       calls_(process.server().data_plane(), process.machine().clock, &process.access()),
       server_(process.server().data_plane(), calls_, process.server().connections(), process.machine().metrics) {
   const ProcessOptions& options = process.options();
@@ -60,7 +61,7 @@ ClassicRegistry::ClassicRegistry(Process& process, registry::ShardDirectory& dir
   classic::AddNameServerCalls(calls_, process.server().data_plane(), definitions, "DefaultCluster",
                               [this](const classic::Session& session) { return BrokersFor(session); });
   calls_.AddForOthers([this, is_gateway](classic::Call call, classic::Reply reply) {
-    is_gateway ? PassOn(std::move(call), std::move(reply)) : StandIn(std::move(call), std::move(reply));
+    is_gateway ? shards_.Pass(std::move(call), std::move(reply)) : StandIn(std::move(call), std::move(reply));
   });
   process.server().TakeClassic([this](std::unique_ptr<common::Socket> socket, std::shared_ptr<void> counted) {
     server_.Add(std::move(socket), std::move(counted));
@@ -75,18 +76,13 @@ ClassicRegistry::ClassicRegistry(Process& process, registry::ShardDirectory& dir
 std::map<std::string, std::string> ClassicRegistry::BrokersFor(const classic::Session& session) const {
   const ProcessOptions& options = process_.options();
   const std::string here = classic::AddressFor(session, options.server.advertise);
-  std::map<std::string, std::string> brokers;
-  for (const registry::ShardPlace& place : directory_->Shards({}))
-    brokers[place.name] = options.registry.route_mode == "gateway" ? here : registry::ToString(place.leader);
-  return brokers;
-}
-
-void ClassicRegistry::PassOn(classic::Call call, classic::Reply reply) {
   const std::vector<registry::ShardPlace> places = directory_->Shards({});
-  if (places.size() == 1) return passed_.Pass(places.front().name, std::move(call), std::move(reply));
-  std::move(reply)(classic::ErrorAnswer(
-      places.empty() ? errors::HaNotAvailable("this registry knows no broker yet")
-                     : errors::Unsupported("with several shards, classic clients need registry.route_mode 'direct'")));
+  const bool is_passed_on = options.registry.route_mode == "gateway" &&
+                            (places.size() == 1 || classic::NamesShards(session.language(), session.version()));
+  std::map<std::string, std::string> brokers;
+  for (const registry::ShardPlace& place : places)
+    brokers[place.name] = is_passed_on ? here : registry::ToString(place.leader);
+  return brokers;
 }
 
 // For a client with direct routes this is a broker that takes messages (AddRouteCalls), so it asks here what it asks

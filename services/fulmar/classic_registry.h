@@ -10,6 +10,7 @@
 #include "services/classic/server.h"
 #include "services/fulmar/process.h"
 #include "services/gateway/classic_client.h"
+#include "services/gateway/classic_shards.h"
 #include "services/index/ports.h"
 #include "services/registry/route_source.h"
 
@@ -34,7 +35,6 @@ class ClassicRegistry {
  private:
   // Where each shard is for this client.
   std::map<std::string, std::string> BrokersFor(const classic::Session& session) const;
-  void PassOn(classic::Call call, classic::Reply reply);
   void StandIn(classic::Call call, classic::Reply reply);
   void PassMessage(classic::Call call, classic::Reply reply);
 
@@ -42,6 +42,7 @@ class ClassicRegistry {
   std::atomic<bool> is_ready_ = false;
   const std::unique_ptr<registry::ShardDirectory> directory_;
   gateway::ClassicClients passed_;
+  gateway::ClassicShards shards_;
   classic::CallTable calls_;
   classic::Server server_;
 };

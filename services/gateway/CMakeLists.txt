@@ -4,7 +4,7 @@ fulmar_library(fulmar_gateway
   DEPS fulmar_broker fulmar_broker_bytes fulmar_registry fulmar_v2)
 
 fulmar_library(fulmar_gateway_edge
-  SRCS classic_client.cc classic_lines_handler.cc gateway_handler.cc passed_call_handler.cc passed_receive_handler.cc passed_session_handler.cc passed_stream_handler.cc passed_unary_handler.cc
+  SRCS classic_client.cc classic_lines_handler.cc classic_shards.cc gateway_handler.cc passed_call_handler.cc passed_receive_handler.cc passed_session_handler.cc passed_stream_handler.cc passed_unary_handler.cc
        shards_client.cc
   DEPS fulmar_classic fulmar_gateway fulmar_registry fulmar_v2_edge fulmar_grpc_server fulmar_protos)
 

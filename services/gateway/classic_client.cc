@@ -1,6 +1,5 @@
 #include "services/gateway/classic_client.h"
 
-#include <optional>
 #include <utility>
 #include <vector>
 
@@ -19,6 +18,8 @@ constexpr absl::Duration kAgain = absl::Milliseconds(100);
 constexpr absl::Duration kQuestion = absl::Seconds(30);  // that a shard asks the client
 // Of one-way requests, for a shard that does not read them; clients repeat what they say so.
 constexpr size_t kMaxOneWayBytes = 4 << 20;
+// Of a client that leaves more groups between two heartbeats, a new leader knows nothing until the next one.
+constexpr size_t kMaxLeavings = 16, kMaxLeavingBytes = 1024;
 
 std::string TextOf(const classic::Host& host) { return common::FormatHostPort({host.ToText(), host.port}); }
 
@@ -66,8 +67,12 @@ class ClassicLine final : public std::enable_shared_from_this<ClassicLine> {
 
   const std::string& shard() const { return shard_; }
 
+  // For a shard that is new: the client announces itself again only half a minute later.
+  void KnowClientAs(const ClassicLine& other) { announced_ = other.announced_; }
+
   void Ask(classic::Frame request, classic::Reply reply) {
-    if (request.code == classic::kHeartBeat) heartbeat_ = request;
+    if (request.code == classic::kHeartBeat) announced_ = {request};
+    if (request.code == classic::kUnregisterClient) NoteLeaving(request);
     if (stream_ == nullptr) Connect();
     if (request.is_one_way) {
       if (stream_ != nullptr && stream_->unwritten_bytes() < kMaxOneWayBytes) stream_->Write(ToPassed(request));
@@ -124,6 +129,15 @@ class ClassicLine final : public std::enable_shared_from_this<ClassicLine> {
 
   absl::Duration Now() const { return all_.clock_.Steady(); }
 
+  // Else the next leader would take it for a member of groups that it has left, and their queues would have no reader.
+  void NoteLeaving(const classic::Frame& request) {
+    if (announced_.empty()) return;
+    size_t bytes = request.body.size() + request.remark.size();
+    for (const auto& [name, value] : request.fields.all()) bytes += name.size() + value.size();
+    if (announced_.size() > kMaxLeavings || bytes > kMaxLeavingBytes) return announced_.clear();
+    announced_.push_back(request);
+  }
+
   void Connect() {
     const absl::StatusOr<ShardsClient::Leader> leader = all_.shards_.Find({.shard = shard_});
     if (!leader.ok()) return TryLater();
@@ -133,10 +147,9 @@ class ClassicLine final : public std::enable_shared_from_this<ClassicLine> {
     hello.set_client(TextOf(session_->peer()));
     hello.set_server(TextOf(session_->local()));
     stream_->Write(hello);
-    if (heartbeat_.has_value()) {
-      classic::Frame beat = *heartbeat_;
-      beat.is_one_way = true;
-      stream_->Write(ToPassed(beat));
+    for (classic::Frame said : announced_) {
+      said.is_one_way = true;
+      stream_->Write(ToPassed(said));
     }
     for (auto& [number, waiting] : waiting_) Send(waiting);
   }
@@ -231,8 +244,8 @@ class ClassicLine final : public std::enable_shared_from_this<ClassicLine> {
   ClassicClients& all_;
   const std::shared_ptr<classic::Session> session_;
   const std::string shard_;
-  std::shared_ptr<ToShard> stream_;  // null: there is no leader now
-  std::optional<classic::Frame> heartbeat_;
+  std::shared_ptr<ToShard> stream_;        // null: there is no leader now
+  std::vector<classic::Frame> announced_;  // its last heartbeat, and which groups it has left since
   absl::btree_map<int32_t, Waiting> waiting_;
   int32_t last_number_ = 0;
   common::Executor::TimerId timer_ = 0;
@@ -260,7 +273,9 @@ std::shared_ptr<ClassicLine> ClassicClients::LineTo(const std::string& shard,
     if (line->shard() == shard) return line;
   }
   const std::shared_ptr<ClassicLine> line = lines.emplace_back(std::make_shared<ClassicLine>(*this, session, shard));
-  if (is_new) {
+  if (!is_new) {
+    line->KnowClientAs(*lines.front());
+  } else {
     session->OnEnd([this, session = session.get()] {
       const auto ended = lines_.extract(session);
       if (ended.empty()) return;
@@ -273,6 +288,14 @@ std::shared_ptr<ClassicLine> ClassicClients::LineTo(const std::string& shard,
 void ClassicClients::Pass(const std::string& shard, classic::Call call, classic::Reply reply) {
   if (call.session->has_ended()) return;
   LineTo(shard, call.session)->Ask(std::move(call.request), std::move(reply));
+}
+
+std::vector<std::string_view> ClassicClients::ShardsOf(const classic::Session& session) const {
+  std::vector<std::string_view> shards;
+  if (const auto found = lines_.find(&session); found != lines_.end()) {
+    for (const std::shared_ptr<ClassicLine>& line : found->second) shards.push_back(line->shard());
+  }
+  return shards;
 }
 
 void ClassicClients::Stop() {

@@ -3,6 +3,7 @@
 
 #include <memory>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "absl/container/flat_hash_map.h"
@@ -28,6 +29,8 @@ class ClassicClients {
 
   // To the leader of this shard.
   void Pass(const std::string& shard, classic::Call call, classic::Reply reply);
+  // The shards to which this client has lines, in the order in which it got them.
+  std::vector<std::string_view> ShardsOf(const classic::Session& session) const;
   // Ends all lines, and answers what waits.
   void Stop();
 

@@ -18,6 +18,7 @@
 #include "services/common/grpc/grpc_server.h"
 #include "services/common/system_clock.h"
 #include "services/gateway/classic_lines_handler.h"
+#include "services/gateway/classic_shards.h"
 
 namespace fulmar::gateway {
 namespace {
@@ -53,6 +54,14 @@ class Broker final : public classic::ConsumerWatcher {
       call.session->Tell({.code = classic::kNotifyConsumerIdsChanged});
       std::move(reply)({});
     });
+    calls_.Add(classic::kUnregisterClient, [this](const classic::Call&, classic::Reply reply) {
+      Note("leaves");
+      std::move(reply)({});
+    });
+    calls_.AddForOthers([this](const classic::Call&, classic::Reply reply) {
+      std::move(reply)(
+          {.code = finds ? classic::kSuccess : classic::kQueryNotFound, .remark = name_, .fields = {}, .body = {}});
+    });
     server_->AddService(lines_);
     EXPECT_TRUE(server_->Start().ok());
   }
@@ -73,7 +82,7 @@ class Broker final : public classic::ConsumerWatcher {
     EXPECT_TRUE(mutex_.AwaitWithTimeout(absl::Condition(&has), kPatience)) << name_ << " never heard: " << what;
   }
 
-  std::atomic<bool> holds = false, leads = true;
+  std::atomic<bool> holds = false, leads = true, finds = true;
 
  private:
   void Note(std::string what) {
@@ -113,9 +122,8 @@ class ClassicClientTest : public testing::Test {
     });
     done.WaitForNotification();
   }
-  void Announce(int port, uint64_t term) {
-    registry::Announcement announcement{
-        .shard = "shard-0", .replica = term, .term = term, .leader = true, .serving = true};
+  void Announce(int port, uint64_t term, const std::string& shard = "shard-0") {
+    registry::Announcement announcement{.shard = shard, .replica = term, .term = term, .leader = true, .serving = true};
     announcement.lease = absl::Hours(1);
     announcement.endpoint = {.host = "127.0.0.1", .port = port};
     table_.Announce(announcement);
@@ -196,6 +204,105 @@ TEST_F(ClassicClientTest, AServerThatLeadsNoMoreIsAskedAgainUntilTheClientWouldG
 
   second_.leads = false;
   EXPECT_EQ(Await(*Ask(classic::kSendMessage)).code, classic::kServiceNotAvailable);
+}
+
+TEST_F(ClassicClientTest, ANewLeaderHearsWhichGroupsTheClientHasLeftSinceItsHeartbeat) {
+  Await(*Ask(classic::kHeartBeat));
+  Await(*Ask(classic::kUnregisterClient));
+
+  Announce(second_.port(), 2);
+
+  second_.Await("heartbeat");
+  second_.Await("leaves");
+}
+
+// The second broker is a shard of its own.
+class ClassicShardsTest : public ClassicClientTest, public registry::ShardDirectory {
+ protected:
+  ~ClassicShardsTest() override {
+    OnLoop([this] { session_->End(); });
+  }
+  void FindTopic(const std::string&, absl::AnyInvocable<void(absl::StatusOr<index::TopicDefinition>) &&>) override {}
+  std::vector<registry::ShardPlace> Shards(const std::vector<std::string>& names) override {
+    return table_.Places(names);
+  }
+
+  void AddShard() { Announce(second_.port(), 1, "shard-1"); }
+  classic::Answer Pass(classic::Frame request, const std::string& field = "", const std::string& value = "") {
+    if (!field.empty()) request.fields.Add(field, value);
+    const auto asked = std::make_shared<Asked>();
+    OnLoop([&] {
+      chooser_.Pass({.request = std::move(request), .session = session_, .caller = {}},
+                    [asked](classic::Answer answer) {
+                      asked->answer = std::move(answer);
+                      asked->done.Notify();
+                    });
+    });
+    return Await(*asked);
+  }
+
+  ClassicShards chooser_{*clients_, *shards_, *this};
+};
+
+TEST_F(ClassicShardsTest, ARequestAboutAQueueGoesToTheShardThatItNames) {
+  AddShard();
+  const common::SharedBytes locks(std::string(R"({"mqSet":[{"brokerName":"shard-1"}]})"));
+
+  EXPECT_EQ(Pass({.code = classic::kPullMessage}, "bname", "shard-1").remark, "second");
+  EXPECT_EQ(Pass({.code = classic::kPullMessage}, "bname", "shard-0").remark, "first");
+  EXPECT_EQ(Pass({.code = classic::kSendMessageV2}, "n", "shard-1").remark, "second");
+  EXPECT_EQ(Pass({.code = classic::kLockBatchMessageQueue, .body = locks}).remark, "second");
+}
+
+TEST_F(ClassicShardsTest, NoShardIsGuessed) {
+  AddShard();
+  Pass({.code = classic::kHeartBeat});
+  const common::SharedBytes locks(std::string(R"({"mqSet":[7]})"));
+
+  EXPECT_EQ(Pass({.code = classic::kUpdateConsumerOffset}).code, classic::kServiceNotAvailable);
+  EXPECT_EQ(Pass({.code = classic::kLockBatchMessageQueue, .body = locks}).code, classic::kServiceNotAvailable);
+  EXPECT_EQ(Pass({.code = classic::kPullMessage, .language = classic::kGo}, "bname", "x").remark,
+            "this registry knows no shard 'x'");
+}
+
+TEST_F(ClassicShardsTest, AClientThatNamesNoShardsStaysWithTheOneThatItWasSentTo) {
+  EXPECT_EQ(Pass({.code = classic::kPullMessage, .language = classic::kGo}).remark, "first");
+
+  Announce(second_.port(), 1, "another");
+
+  EXPECT_EQ(Pass({.code = classic::kPullMessage, .language = classic::kGo}).remark, "first");
+}
+
+TEST_F(ClassicShardsTest, AllShardsKnowTheClientAlsoOneThatComesAfterItsHeartbeat) {
+  Pass({.code = classic::kHeartBeat});
+  AddShard();
+
+  Pass({.code = classic::kPullMessage}, "bname", "shard-1");
+  second_.Await("heartbeat");
+
+  Pass({.code = classic::kUnregisterClient});
+  first_.Await("leaves");
+  second_.Await("leaves");
+}
+
+TEST_F(ClassicShardsTest, EachShardGetsEachQuestionOfAToolOnce) {
+  AddShard();
+
+  for (const char* const expected : {"first", "second", "first"}) {
+    EXPECT_EQ(Pass({.code = classic::kGetTopicStatsInfo}, "topic", "a").remark, expected);
+    EXPECT_EQ(Pass({.code = classic::kGetTopicStatsInfo}, "topic", "b").remark, expected);
+  }
+}
+
+TEST_F(ClassicShardsTest, APositionNamesAMessageOnlyIfOneShardHasIt) {
+  AddShard();
+  EXPECT_EQ(Pass({.code = classic::kViewMessageById}).code, classic::kInvalidParameter);
+
+  first_.finds = false;
+  EXPECT_EQ(Pass({.code = classic::kViewMessageById}).remark, "second");
+
+  second_.finds = false;
+  EXPECT_EQ(Pass({.code = classic::kViewMessageById}).code, classic::kQueryNotFound);
 }
 
 }  // namespace

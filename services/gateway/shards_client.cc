@@ -63,6 +63,11 @@ std::vector<ShardsClient::Leader> ShardsClient::HoldersOf(const std::string& top
   return leaders;
 }
 
+std::vector<std::string> ShardsClient::NamesOfHolders(const std::string& topic) const {
+  const std::optional<index::TopicDefinition> definition = table_.FindTopic(topic);
+  return definition ? index::HoldersOf(*definition) : std::vector<std::string>();
+}
+
 void ShardsClient::OnNewLeader(std::function<void(const Leader& leader)> hear) {
   table_.OnNewLeader([this, hear = std::move(hear)](const registry::BrokerView& broker) {
     const Leader leader = To(broker);

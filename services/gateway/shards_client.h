@@ -47,6 +47,8 @@ class ShardsClient {
   std::vector<Leader> All();
   // Of the shards that have messages of the topic, new or old ones.
   std::vector<Leader> HoldersOf(const std::string& topic, WritesAhead writes_ahead);
+  // The same, also those without a leader. None: the topic is unknown, or on all shards.
+  std::vector<std::string> NamesOfHolders(const std::string& topic) const;
   // As RouteTable::OnNewLeader.
   void OnNewLeader(std::function<void(const Leader& leader)> hear);
 

@@ -6,8 +6,8 @@ import time
 
 from agent import AgentError
 from classic_consuming_scenarios import check_once, listen, send_some
-from classic_scenarios import PATIENCE
-from context import SECONDS, check, ids
+from classic_scenarios import CLASSIC_JAVA, PATIENCE, classic_send
+from context import SECONDS, check, has_all, ids
 from scenario import CLASSIC, scenario
 
 ROUTE_PERIOD = 30  # clients ask for routes as often as this
@@ -128,9 +128,6 @@ def classic_clients_go_on_without_a_registry(c):
 @scenario(CLASSIC, own_server=True, replicas=True, direct=True)
 def classic_members_share_the_queues_of_all_shards(c):
     """Each queue of a topic on two shards has one reader, also while members come and go."""
-    if not c.cluster.is_direct:
-        c.note = "not tried: registries pass on classic clients of one shard only"
-        return
     c.cluster.add_shard("shard-1")
     topic, group, producer = c.topic(queues=3), c.group(), c.producer()
     members = [listen(c, group, topic)]
@@ -150,3 +147,46 @@ def classic_members_share_the_queues_of_all_shards(c):
     for member in members:
         member.stop()
     c.note = f"shares of {sum(shares)}: {shares}"
+
+
+@scenario(CLASSIC, own_server=True, replicas=True)
+def classic_clients_go_on_when_a_shard_is_added(c):
+    """Running clients lose nothing and no send fails, before and after they learn of the second shard."""
+    with Traffic(c) as traffic:
+        c.cluster.add_shard("shard-1")
+        traffic.went_on(time.monotonic(), ROUTE_PERIOD / 2)
+        traffic.went_on(time.monotonic() + ROUTE_PERIOD + 2, SECONDS)
+    check(sum(traffic.failed.values()) <= len(traffic.sent) / 100, f"these sends failed: {traffic.failed}")
+
+
+@scenario(CLASSIC_JAVA, own_server=True, replicas=True)
+def classic_calls_reach_their_shard_through_a_registry(c):
+    """Two shards at one address: locks, failures and transactions go to the one that has the queue."""
+    c.cluster.add_shard("shard-1")
+    producer = c.producer(checker=["commit"])
+    spread, halves = c.topic(queues=2), c.topic(kind="transaction", queues=1)
+    ordered = listen(c, c.group(), spread, ordered=True)
+    failing = listen(c, c.group(), spread, fail_attempts=1)
+    of_halves = listen(c, c.group(), halves)
+
+    sent = [classic_send(c, producer, spread, how="queue", queue=number % 4)[1] for number in range(24)]
+    ended = {
+        (end, queue): classic_send(c, producer, halves, half=end)[1]
+        for end in ("rollback", "commit", "unknown")
+        for queue in range(2)  # producers take the shards in turn
+    }
+
+    seen, came = ordered.wait(has_all(sent), PATIENCE)
+    check(came, f"{len(seen)} messages came in order")
+    for queue in range(4):
+        wanted = ids(sent)[queue::4]
+        check([one for one in ids(seen) if one in wanted] == wanted, f"queue {queue} came in another order")
+    seen, came = failing.wait(lambda seen: len(seen) >= 2 * len(sent), PATIENCE)
+    attempts = sorted((one.message_id, one.attempt) for one in seen)
+    check(attempts == sorted((one, n) for one in ids(sent) for n in (1, 2)), f"attempts: {attempts}")
+    committed = [one for (end, _), one in ended.items() if end != "rollback"]
+    seen, came = of_halves.wait(has_all(committed), PATIENCE)
+    check(sorted(ids(seen)) == sorted(ids(committed)), f"of the transactions, {ids(seen)} came")
+    for topic in (spread, halves):
+        queues = c.cluster.control("topic", "describe", topic)["queueStates"]
+        check(len({one["shard"] for one in queues if one["messages"]}) == 2, f"a shard has no messages: {queues}")

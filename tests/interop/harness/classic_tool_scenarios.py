@@ -190,3 +190,28 @@ def mqadmin_works_with_clusters(c):
     status = mqadmin("topicStatus", "-t", topic)
     check(row(status, name, str(answer["queue"]))[3] == "1", f"topicStatus: {status}")
     check(sent.message_id in mqadmin("queryMsgByKey", "-t", topic, "-k", "order-7"), "queryMsgByKey does not find it")
+
+
+@scenario({"java-classic"}, own_server=True, replicas=True)
+def mqadmin_sees_every_shard_through_a_registry(c):
+    """It knows one address for two brokers, and asks each of them the same."""
+    c.cluster.add_shard("shard-1")
+    mqadmin, topic, group, producer = Mqadmin(c), c.topic(queues=1), c.group(), c.producer()
+    consumer = listen(c, group, topic)
+    answers, sent = zip(*(classic_send(c, producer, topic, how="queue", queue=n % 2, keys=["k"]) for n in range(6)))
+    check(consumer.wait(has_all(sent), PATIENCE)[1], "not all messages came")
+    consumer.stop()
+    shards = ("shard-0", "shard-1")
+
+    addresses = set(re.findall(r"127\.0\.0\.1:\d+", mqadmin("topicRoute", "-t", topic)))
+    check(addresses == {c.cluster.endpoints[0]}, f"the route names {addresses}")
+    status = mqadmin("topicStatus", "-t", topic)
+    check([row(status, shard, "0")[3] for shard in shards] == ["3", "3"], f"topicStatus: {status}")
+    progress = mqadmin("consumerProgress", "-g", group)
+    check([row(progress, topic, shard)[3] for shard in shards] == ["3", "3"], f"consumerProgress: {progress}")
+    found = mqadmin("queryMsgByKey", "-t", topic, "-k", "k")
+    check(sorted(re.findall(r"^(\w{32,}) ", found, re.MULTILINE)) == sorted(ids(sent)), f"queryMsgByKey: {found}")
+    found = mqadmin("queryMsgById", "-t", topic, "-i", answers[-1]["offset_message_id"])
+    check(sent[-1].message_id in found, f"queryMsgById: {found}")
+    reset = mqadmin("resetOffsetByTime", "-g", group, "-t", topic, "-s", "0")
+    check([row(reset, shard, "0")[2] for shard in shards] == ["0", "0"], f"resetOffsetByTime: {reset}")

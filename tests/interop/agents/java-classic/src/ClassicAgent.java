@@ -290,14 +290,9 @@ public class ClassicAgent {
         reply.addProperty("reply", Base64.getEncoder().encodeToString(producer.request(message, 20_000).getBody()));
         break;
       case "queue":
-        sent = producer.send(message, (queues, ignored, number) -> {
-          for (MessageQueue queue : queues) {
-            if (queue.getQueueId() == (Integer) number) {
-              return queue;
-            }
-          }
-          throw new IllegalArgumentException("no queue " + number + " in " + queues);
-        }, r.get("queue").getAsInt());
+        // Counted over all shards, in the order of their names.
+        sent = producer.send(message, (queues, ignored, number) -> queues.stream().sorted().skip((Integer) number).findFirst().orElseThrow(),
+            r.get("queue").getAsInt());
         break;
       case "batch":
         List<Message> batch = new ArrayList<>();

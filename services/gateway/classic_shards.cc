@@ -1,0 +1,186 @@
+#include "services/gateway/classic_shards.h"
+
+#include <memory>
+#include <optional>
+#include <string_view>
+#include <utility>
+
+#include "absl/algorithm/container.h"
+#include "absl/hash/hash.h"
+#include "absl/strings/str_cat.h"
+#include "services/classic/json_body.h"
+#include "services/classic/route_calls.h"
+#include "services/common/errors.h"
+
+namespace fulmar::gateway {
+namespace {
+
+// Of one client, that not all shards have had yet. Tools ask one at a time.
+constexpr size_t kMaxOpenQuestions = 64;
+
+enum class Reach { kNamed, kAll, kInTurn, kHoldersInTurn, kFinder, kAny };
+
+Reach ReachOf(int32_t code) {
+  switch (code) {
+    case classic::kHeartBeat:
+    case classic::kUnregisterClient:
+      return Reach::kAll;
+    case classic::kGetBrokerRuntimeInfo:
+    case classic::kGetConsumeStats:
+    case classic::kGetAllConsumerOffset:
+      return Reach::kInTurn;
+    case classic::kGetTopicStatsInfo:
+    case classic::kInvokeBrokerToResetOffset:
+    case classic::kQueryMessage:
+      return Reach::kHoldersInTurn;
+    case classic::kViewMessageById:
+      return Reach::kFinder;
+    case classic::kSendMessage:
+    case classic::kSendMessageV2:
+    case classic::kSendBatchMessage:
+    case classic::kEndTransaction:
+    case classic::kRecallMessage:
+    case classic::kPullMessage:
+    case classic::kLitePullMessage:
+    case classic::kQueryConsumerOffset:
+    case classic::kUpdateConsumerOffset:
+    case classic::kSearchOffsetByTimestamp:
+    case classic::kGetMaxOffset:
+    case classic::kGetMinOffset:
+    case classic::kGetEarliestMessageStoreTime:
+    case classic::kConsumerSendMessageBack:
+    case classic::kLockBatchMessageQueue:
+    case classic::kUnlockBatchMessageQueue:
+    case classic::kStoreCopies:
+    case classic::kListOrigins:
+      return Reach::kNamed;
+    default:
+      return Reach::kAny;
+  }
+}
+
+// Clients ask each broker for its own queues.
+std::string ShardOfLocks(std::string_view body) {
+  const absl::StatusOr<nlohmann::json> json = classic::ParseJsonBody(body, "a request for queue locks");
+  if (!json.ok()) return "";
+  const auto queues = json->find("mqSet");
+  if (queues == json->end() || !queues->is_array() || queues->empty()) return "";
+  const auto name = queues->front().find("brokerName");
+  return name != queues->front().end() && name->is_string() ? name->get<std::string>() : "";
+}
+
+// Empty: none.
+std::string ShardNamedIn(const classic::Frame& request) {
+  switch (request.code) {
+    case classic::kSendMessageV2:
+    case classic::kSendBatchMessage:
+      return std::string(request.fields.Text("n"));
+    case classic::kLockBatchMessageQueue:
+    case classic::kUnlockBatchMessageQueue:
+      return ShardOfLocks(request.body.view());
+    default:
+      return std::string(request.fields.Text("bname"));
+  }
+}
+
+// What the shards that were asked the same have in common.
+struct Asked {
+  size_t unanswered = 0;
+  classic::Reply reply;
+  std::optional<classic::Answer> found;
+};
+
+}  // namespace
+
+void ClassicShards::Pass(classic::Call call, classic::Reply reply) {
+  const Reach reach = ReachOf(call.request.code);
+  if (reach == Reach::kNamed) {
+    const std::string named = ShardNamedIn(call.request);
+    if (!named.empty()) return PassToNamed(named, std::move(call), std::move(reply));
+  }
+  Names all;
+  for (registry::ShardPlace& place : directory_.Shards({})) all.push_back(std::move(place.name));
+  if (all.empty())
+    return std::move(reply)(classic::ErrorAnswer(errors::HaNotAvailable("this registry knows no broker yet")));
+  if (all.size() == 1) return clients_.Pass(all.front(), std::move(call), std::move(reply));
+  if (reach == Reach::kNamed || !classic::NamesShards(call.request.language, call.request.version))
+    return PassUnnamed(all, std::move(call), std::move(reply));
+  if (reach == Reach::kAll) return PassToAll(all, call, std::move(reply));
+  if (reach == Reach::kFinder) return PassToFinder(HoldersFor(call, all), call, std::move(reply));
+  if (reach == Reach::kAny) {
+    const std::vector<ShardsClient::Leader> led = leaders_.All();
+    return clients_.Pass(led.empty() ? all.front() : led.front().shard, std::move(call), std::move(reply));
+  }
+  const Names shards = reach == Reach::kInTurn ? all : HoldersFor(call, all);
+  const size_t turn = TakeTurn(call, shards.size());
+  clients_.Pass(shards[turn], std::move(call), std::move(reply));
+}
+
+void ClassicShards::PassToNamed(const std::string& shard, classic::Call call, classic::Reply reply) {
+  if (absl::c_linear_search(clients_.ShardsOf(*call.session), shard) || !directory_.Shards({shard}).empty())
+    return clients_.Pass(shard, std::move(call), std::move(reply));
+  std::move(reply)(classic::ErrorAnswer(
+      errors::HaNotAvailable(absl::StrCat("this registry knows no shard '", shard.substr(0, 255), "'"))));
+}
+
+// A client that names no shards was sent here while there was only one, and means that until it asks for new routes.
+void ClassicShards::PassUnnamed(const Names& all, classic::Call call, classic::Reply reply) {
+  const std::vector<std::string_view> used = clients_.ShardsOf(*call.session);
+  if (!used.empty() && !classic::NamesShards(call.request.language, call.request.version))
+    return clients_.Pass(std::string(used.front()), std::move(call), std::move(reply));
+  std::move(reply)(classic::ErrorAnswer(errors::HaNotAvailable(
+      absl::StrCat("the request does not say which of the ", all.size(),
+                   " shards it is for: name one in the field 'bname', or ask for a new route"))));
+}
+
+// The first success is the answer, so that a shard without a leader does not make the client's call late.
+void ClassicShards::PassToAll(const Names& shards, const classic::Call& call, classic::Reply reply) {
+  const auto asked = std::make_shared<Asked>(Asked{.unanswered = shards.size(), .reply = std::move(reply)});
+  for (const std::string& shard : shards) {
+    clients_.Pass(shard, call, [asked](classic::Answer answer) {
+      const bool is_last = --asked->unanswered == 0;
+      if (asked->reply != nullptr && (is_last || answer.code == classic::kSuccess))
+        std::exchange(asked->reply, nullptr)(std::move(answer));
+    });
+  }
+}
+
+// Each shard counts positions by itself, so several may have a message there.
+void ClassicShards::PassToFinder(const Names& shards, const classic::Call& call, classic::Reply reply) {
+  const auto asked = std::make_shared<Asked>(Asked{.unanswered = shards.size(), .reply = std::move(reply)});
+  for (const std::string& shard : shards) {
+    clients_.Pass(shard, call, [asked](classic::Answer answer) {
+      std::optional<classic::Answer>& found = asked->found;
+      if (!found.has_value() || found->code == classic::kQueryNotFound) {
+        found = std::move(answer);
+      } else if (found->code == classic::kSuccess && answer.code == classic::kSuccess) {
+        found = classic::ErrorAnswer(
+            errors::BadRequest("several shards have a message at this position: ask for its unique key instead"));
+      } else if (answer.code != classic::kQueryNotFound && answer.code != classic::kSuccess) {
+        found = std::move(answer);
+      }
+      if (--asked->unanswered == 0) std::move(asked->reply)(*std::move(found));
+    });
+  }
+}
+
+size_t ClassicShards::TakeTurn(const classic::Call& call, size_t shards) {
+  const auto [found, is_new] = turns_.try_emplace(call.session.get());
+  auto& open = found->second;
+  if (open.size() >= kMaxOpenQuestions) open.clear();
+  const classic::Fields& fields = call.fields();
+  const size_t question = absl::HashOf(call.request.code, fields.Text("topic"), fields.Text("consumerGroup"),
+                                       fields.Text("group"), fields.Text("key"));
+  const size_t turn = open[question]++ % shards;
+  if (turn + 1 == shards) open.erase(question);
+  if (is_new) call.session->OnEnd([this, session = call.session.get()] { turns_.erase(session); });
+  return turn;
+}
+
+ClassicShards::Names ClassicShards::HoldersFor(const classic::Call& call, const Names& all) {
+  Names holders = leaders_.NamesOfHolders(std::string(call.fields().Text("topic")));
+  std::erase_if(holders, [&all](const std::string& shard) { return !absl::c_linear_search(all, shard); });
+  return holders.empty() ? all : holders;
+}
+
+}  // namespace fulmar::gateway

@@ -1,0 +1,52 @@
+#ifndef FULMAR_GATEWAY_CLASSIC_SHARDS_H_
+#define FULMAR_GATEWAY_CLASSIC_SHARDS_H_
+
+#include <cstddef>
+#include <string>
+#include <vector>
+
+#include "absl/container/flat_hash_map.h"
+#include "services/classic/calls.h"
+#include "services/gateway/classic_client.h"
+#include "services/gateway/shards_client.h"
+#include "services/registry/route_source.h"
+
+namespace fulmar::gateway {
+
+// Decides which shards get the request of a classic client, for whom all of them have this registry's address.
+//
+//   about a queue              the shard that it names
+//   heartbeat, good-bye        all, since the client sends one for each address
+//   a tool asks every broker   each shard in turn: the requests are alike, and the tool puts the answers together
+//   a message by its position  all that have its topic
+//   anything else              any: all know the same definitions and members
+//
+// Borrows: everything given. Threads: the loop's.
+class ClassicShards {
+ public:
+  ClassicShards(ClassicClients& clients, ShardsClient& leaders, registry::ShardDirectory& directory)
+      : clients_(clients), leaders_(leaders), directory_(directory) {}
+
+  void Pass(classic::Call call, classic::Reply reply);
+
+ private:
+  using Names = std::vector<std::string>;
+
+  void PassToNamed(const std::string& shard, classic::Call call, classic::Reply reply);
+  void PassUnnamed(const Names& all, classic::Call call, classic::Reply reply);
+  void PassToAll(const Names& shards, const classic::Call& call, classic::Reply reply);
+  void PassToFinder(const Names& shards, const classic::Call& call, classic::Reply reply);
+  size_t TakeTurn(const classic::Call& call, size_t shards);
+  // Those of `all` that have messages of the request's topic.
+  Names HoldersFor(const classic::Call& call, const Names& all);
+
+  ClassicClients& clients_;
+  ShardsClient& leaders_;
+  registry::ShardDirectory& directory_;
+  // For each client, how many shards have had a question, by its hash.
+  absl::flat_hash_map<const classic::Session*, absl::flat_hash_map<size_t, size_t>> turns_;
+};
+
+}  // namespace fulmar::gateway
+
+#endif  // FULMAR_GATEWAY_CLASSIC_SHARDS_H_
