@@ -26,6 +26,7 @@ fulmar_library(fulmar_broker HOT
     parked_receives.cc
     priority_order.cc
     producers.cc
+    progress_copies.cc
     progress_flusher.cc
     pulls.cc
     queue_changes.cc

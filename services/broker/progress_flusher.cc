@@ -103,16 +103,29 @@ void ProgressFlusher::SaveWhole(SubscribedQueue& queue, index::QueueProgress& en
   }
 }
 
-void ProgressFlusher::Save(SubscribedQueue& queue, SubscribedQueue::Sink sink, index::QueueProgress& entry) {
-  const absl::Duration wall_minus_steady = context_.WallMinusSteady();
+void ProgressFlusher::Name(const SubscribedQueue& queue, index::QueueProgress& entry) const {
   entry.group = queue.subscription.group_name();
   entry.topic_id = queue.queue.id.topic_id;
   entry.queue = queue.queue.id.queue;
-  if (BroadcastInstances::Instance* const instance = queue.subscription.instance; instance != nullptr) {
+  if (const BroadcastInstances::Instance* const instance = queue.subscription.instance; instance != nullptr) {
     entry.instance = instance->client_id;
-    entry.seen = absl::UnixEpoch() + wall_minus_steady + absl::Milliseconds(instance->seen_ms);
-    instance->saved_ms = instance->seen_ms;
+    entry.seen = absl::UnixEpoch() + context_.WallMinusSteady() + absl::Milliseconds(instance->seen_ms);
   }
+}
+
+index::QueueProgress ProgressFlusher::WholeCopyOf(SubscribedQueue& queue) const {
+  index::QueueProgress entry;
+  Name(queue, entry);
+  entry.sequence = queue.sequence;
+  entry.replaces_changes = queue.changes_in_log;
+  SaveWhole(queue, entry);
+  return entry;
+}
+
+void ProgressFlusher::Save(SubscribedQueue& queue, SubscribedQueue::Sink sink, index::QueueProgress& entry) {
+  const absl::Duration wall_minus_steady = context_.WallMinusSteady();
+  Name(queue, entry);
+  if (BroadcastInstances::Instance* const instance = queue.subscription.instance; instance != nullptr) instance->saved_ms = instance->seen_ms;
   entry.sequence = ++queue.sequence;
   if (away_ && sink == SubscribedQueue::Sink::kService) {  // an attempt, beside the copies that go to the log
     entry.replaces_changes = true;

@@ -42,6 +42,8 @@ class ProgressFlusher {
   // Something that changed an interval ago or earlier is not durable yet. Acknowledgements then wait as with interval 0, so that a leader
   // which ends, or was cut off without knowing it, never takes more of them back.
   bool Behind() const;
+  // The progress as it is now, under the sequence of its last write.
+  index::QueueProgress WholeCopyOf(SubscribedQueue& queue) const;
   bool dirty() const { return !changed_.empty() || !lacking_.empty() || writing_ || logging_; }
   bool away() const { return away_; }
   // Forgets all; what waits gets `why`.
@@ -70,6 +72,7 @@ class ProgressFlusher {
   // As much as a piece may hold.
   Piece TakePiece(Round& round, SubscribedQueue::Sink sink);
   void Save(SubscribedQueue& queue, SubscribedQueue::Sink sink, index::QueueProgress& entry);
+  void Name(const SubscribedQueue& queue, index::QueueProgress& entry) const;
   void SaveWhole(SubscribedQueue& queue, index::QueueProgress& entry) const;
   // A copy may not have arrived: the next one is whole.
   void CopiesLost(const std::vector<Written>& written);

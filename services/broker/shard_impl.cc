@@ -54,6 +54,7 @@ ShardImpl::ShardImpl(const ShardOptions& options, Env env)
       consumers_(context_, clients_, [this](SubscribedQueue& queue) { retry_.Watch(queue); }),
       definitions_(context_),
       progress_(context_, consumers_, [this](const absl::Status& why) { OnRefused(why); }),
+      progress_copies_(context_, consumers_, progress_),
       claim_keeper_(context_, {.refused = [this](const absl::Status& why) { OnRefused(why); },
                                .new_leader = [this] { progress_.WriteAll(); },
                                .lost = [this] { progress_.WriteAll(); }}),  // into the own log, since the service does not take it
@@ -295,6 +296,7 @@ void ShardImpl::OnClaimed(Term term, absl::StatusOr<std::vector<index::QueueProg
   definitions_.Start();
   members_.Start();
   claim_keeper_.Start();
+  progress_copies_.Start();
   moves_.Start();
   topic_retention_.Start();
   retention_.Start();
@@ -434,6 +436,7 @@ void ShardImpl::StepDown(Phase phase, const absl::Status& why) {
 void ShardImpl::EndWork(const absl::Status& why, const absl::Status& to_polls) {
   claim_keeper_.Stop();
   compaction_.Stop();
+  progress_copies_.Stop();
   retention_.Stop();
   topic_retention_.Stop();
   capacity_.Stop(why);

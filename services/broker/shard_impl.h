@@ -26,6 +26,7 @@
 #include "services/broker/lookups.h"
 #include "services/broker/held_ends.h"
 #include "services/broker/producers.h"
+#include "services/broker/progress_copies.h"
 #include "services/broker/progress_flusher.h"
 #include "services/broker/pulls.h"
 #include "services/broker/queue_changes.h"
@@ -185,6 +186,7 @@ class ShardImpl final : public Shard, private log::StateMachine {
   Consumers consumers_;
   AutoCreate definitions_;
   ProgressFlusher progress_;
+  ProgressCopies progress_copies_;
   ClaimKeeper claim_keeper_;
   RetryTimes retry_;
   DeadLetters dead_letters_;

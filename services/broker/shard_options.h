@@ -61,6 +61,7 @@ struct ShardOptions {
   // Progress. 0: an acknowledgement is answered when it is durable.
   absl::Duration progress_flush_interval = absl::Milliseconds(100);
   absl::Duration progress_write_timeout = absl::Seconds(2);  // then the offset service counts as away
+  absl::Duration progress_copy_interval;                     // into the own log, for restoring from it alone; 0: never
   absl::Duration progress_max_backoff = absl::Seconds(2);
 
   // Half messages whose end does not come: their producers are asked, at most so often, then the message is parked.

@@ -154,6 +154,7 @@ broker::ShardOptions ShardOptionsOf(const ProcessOptions& options) {
   out.broadcast_retention = in.client_broadcast_retention;
   out.route_lifetime = in.route_lifetime;
   out.progress_flush_interval = in.progress_flush_interval;
+  if (!in.tier_location.empty()) out.progress_copy_interval = in.tier_upload_interval;
   out.transaction_first_check = in.transaction_first_check;
   out.transaction_check_interval = in.transaction_check_interval;
   out.transaction_max_checks = in.transaction_max_checks;

@@ -47,6 +47,11 @@ def await_uploaded(objects, body):
     until(lambda: any(body in piece.read_bytes() for piece in pieces(objects)), SECONDS, "the last message is uploaded")
 
 
+def await_progress_uploaded(objects, group):
+    """The name of a new group is in its definition, and then in a copy of its progress."""
+    until(lambda: sum(piece.read_bytes().count(group.encode()) for piece in pieces(objects)) >= 2, SECONDS, "a copy")
+
+
 def tiered(context, objects, *flags):
     server = context.server(*FLAGS, *flags, environment=objects.environment)
     server.ctl("topic", "create", "t", "--queues", 1)
@@ -83,9 +88,12 @@ def _(context):
 def _(context):
     with storage(context) as objects:
         server, bodies = tiered(context, objects), []
-        for _ in range(2):
+        for group in ("billing-first", "billing-second"):
             bodies += fill(server, 70)
+            Client(server).consume(group, "t", len(bodies) - 9)
+            await_progress_uploaded(objects, group)
             await_uploaded(objects, bodies[-1])
+            before = server.json("topic", "describe", "t"), server.json("group", "describe", group)
             server.stop(signal.SIGKILL)
             shutil.rmtree(server.data)
 
@@ -94,6 +102,9 @@ def _(context):
             )
 
             check_whole(server.start(), bodies)
+            same(server.json("topic", "describe", "t"), before[0], "the restored topic")
+            same(server.json("group", "describe", group), before[1], "the restored group")
+            same(before[1]["lag"], 9, "its lag")
 
 
 @case("tier: wrong, short and missing objects and a storage that hangs are named, stop no sends, and lose nothing")

@@ -132,6 +132,42 @@ TEST_F(ShardMistakesTest, ProgressOutlivesALeaderThatEndsBeforeTheServiceIsBackW
   EXPECT_THAT(world.Drain("t", "g"), testing::IsEmpty());
 }
 
+TEST_F(ShardMistakesTest, WithCopiesTheLogAloneHasTheProgress) {
+  world.Stop();
+  world.options.progress_copy_interval = absl::Minutes(1);
+  world.Start();
+  ASSERT_TRUE(world.Send("t", {"a"}).ok());
+  ASSERT_THAT(world.Drain("t", "g"), ElementsAre("a"));
+  ASSERT_TRUE(world.Send("t", {"b"}).ok());
+  world.scheduler.RunFor(absl::Seconds(61));
+  const LogPosition copied = world.Status().log.applied_end;
+  world.scheduler.RunFor(absl::Minutes(5));
+  EXPECT_EQ(world.Status().log.applied_end, copied) << "what has not changed is not written again";
+
+  world.Kill();
+  world.progress.kept.clear();
+  world.Start();
+
+  EXPECT_THAT(world.Drain("t", "g"), ElementsAre("b"));
+}
+
+TEST_F(ShardMistakesTest, NewerProgressAtTheServiceCountsMoreThanACopy) {
+  world.Stop();
+  world.options.progress_copy_interval = absl::Minutes(1);
+  world.Start();
+  for (const char* const body : {"a", "b"}) {
+    world.scheduler.RunFor(absl::Seconds(61));
+    ASSERT_TRUE(world.Send("t", {body}).ok());
+    ASSERT_THAT(world.Drain("t", "g"), ElementsAre(body));
+  }
+  world.scheduler.RunFor(absl::Seconds(1));
+
+  world.Kill();
+  world.Start();
+
+  EXPECT_THAT(world.Drain("t", "g"), testing::IsEmpty());
+}
+
 TEST_F(ShardMistakesTest, AShardThatWasRefusedServesWhenTheReasonIsGone) {
   ASSERT_TRUE(world.Send("t", {"a"}).ok());
   world.progress.claimed = Term{1000};
