@@ -6,6 +6,7 @@
 #   fulmar_bench(index_bench SRCS index_bench.cc DEPS fulmar_index)
 #   fulmar_fuzzer(keys_fuzzer SRCS keys_fuzzer.cc DEPS fulmar_index [CORPUS dir] [DICT file])
 #
+# COLD, for tools: the release build hardly optimises it. Never for a part of the server, whose hot paths could get its copies of templates from the linker.
 # Includes are written from the root ("services/index/keys.h"). One test executable per module links fastest; its label is `unit` unless
 # said otherwise. The label `core` adds to `unit` for tests that also run under the thread sanitizer: those without gRPC, and those that use nothing of
 # it but completion queues and blocking clients. The targets fulmar_<label>_tests, fulmar_fuzzers and fulmar_libraries build all of a kind.
@@ -45,14 +46,24 @@ endfunction()
 function(fulmar_setup_target name)
   target_include_directories(${name} PUBLIC ${CMAKE_SOURCE_DIR})
   target_compile_options(${name} PRIVATE ${FULMAR_WARNINGS})
+  # Only libraries are fuzzed.
   get_target_property(type ${name} TYPE)
+  if(FULMAR_FUZZ AND type STREQUAL "EXECUTABLE" AND NOT name MATCHES "_fuzzer$")
+    target_compile_options(${name} PRIVATE -fno-sanitize=fuzzer-no-link)
+  endif()
+  if(A_COLD)
+    target_compile_options(${name} PRIVATE $<$<CONFIG:RelWithDebInfo>:-Og>)
+  endif()
+  if(NOT (A_HOT AND FULMAR_HOT))
+    fulmar_precompiled(${name})
+  endif()
   if(TARGET fulmar_tsan_absl AND type STREQUAL "EXECUTABLE")
     target_link_libraries(${name} PRIVATE fulmar_tsan_absl)
   endif()
 endfunction()
 
 function(fulmar_library name)
-  cmake_parse_arguments(A "HOT" "" "SRCS;DEPS" ${ARGN})
+  cmake_parse_arguments(A "HOT;COLD" "" "SRCS;DEPS" ${ARGN})
   fulmar_batches(sources ${name} ${A_SRCS})
   add_library(${name} STATIC ${sources})
   fulmar_setup_target(${name})
@@ -64,7 +75,7 @@ function(fulmar_library name)
 endfunction()
 
 function(fulmar_executable name)
-  cmake_parse_arguments(A "" "" "SRCS;DEPS" ${ARGN})
+  cmake_parse_arguments(A "COLD" "" "SRCS;DEPS" ${ARGN})
   fulmar_batches(sources ${name} ${A_SRCS})
   add_executable(${name} ${sources})
   fulmar_setup_target(${name})

@@ -21,7 +21,7 @@ std::optional<std::string> Gunzip(std::string_view packed, size_t max_bytes) {
     stream.next_out = reinterpret_cast<Bytef*>(out.data() + before);
     stream.avail_out = static_cast<uInt>(out.size() - before);
     said = inflate(&stream, Z_NO_FLUSH);
-    out.resize(out.size() - stream.avail_out);
+    out.erase(out.size() - stream.avail_out);
   }
   inflateEnd(&stream);
   if (said != Z_STREAM_END) return std::nullopt;
