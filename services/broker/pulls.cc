@@ -12,7 +12,20 @@
 namespace fulmar::broker {
 namespace {
 
-constexpr size_t kScan = 256;  // index entries that one reading looks at
+// Of index entries that one reading looks at: with a filter, and at least, since some may have expired.
+constexpr size_t kScan = 256, kLeastScan = 32;
+
+// A reader at the end of its queue costs no seek in the index.
+absl::StatusOr<std::vector<index::QueueEntry>> EntriesFor(const PullCommand& command, const index::QueueIndex& index, const Queue& queue, int64_t from) {
+  const size_t most = command.filter.takes_all() ? std::clamp(static_cast<size_t>(command.max_messages), kLeastScan, kScan) : kScan;
+  std::vector<index::QueueEntry> entries;
+  for (int64_t offset = from; offset < queue.counters.next && entries.size() < most; ++offset) {
+    const index::QueueEntry* const recent = queue.recent.Find(offset);
+    if (recent == nullptr) return index.Read(queue.id, from, queue.counters.next, most);
+    entries.push_back(*recent);
+  }
+  return entries;
+}
 constexpr int64_t kYoungBytes = 1 << 30;  // of the log, since the first message of a queue
 constexpr absl::Duration kLastOffsets = absl::Seconds(2);  // of a client that has left
 
@@ -106,8 +119,7 @@ void Pulls::Read(uint64_t id) {
     return Park(id);
   }
   pull.next = std::max(pull.next, queue.counters.min);
-  const absl::StatusOr<std::vector<index::QueueEntry>> entries =
-      context_.state.index().Read(queue.id, pull.next, queue.counters.next, kScan);
+  const absl::StatusOr<std::vector<index::QueueEntry>> entries = EntriesFor(pull.command, context_.state.index(), queue, pull.next);
   if (!entries.ok()) return Fail(it, entries.status());
   if (entries->empty()) pull.next = std::max(pull.next, queue.counters.next);  // compaction has removed the last ones
   const Filter& filter = pull.command.filter;

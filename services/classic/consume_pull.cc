@@ -17,6 +17,8 @@ namespace {
 
 // Bits of the field sysFlag of a pull.
 constexpr int64_t kSavesOffset = 1, kMayWait = 2, kHasFilter = 4, kHasClassFilter = 8;
+// About what a message has more in an answer: topic, hosts, names of properties.
+constexpr size_t kBesideRecord = 256;
 // The client gives up after 30 s.
 constexpr absl::Duration kMaxWait = absl::Seconds(25);
 
@@ -43,6 +45,9 @@ Answer ToAnswer(const absl::StatusOr<broker::PullOutcome>& outcome, int64_t aske
   } else if (outcome->messages.empty()) {
     answer.code = outcome->next_offset == asked_offset ? kPullNotFound : kPullRetryImmediately;
   }
+  size_t bytes = 0;
+  for (const broker::Delivered& delivered : outcome->messages) bytes += delivered.record.size() + kBesideRecord;
+  answer.body.reserve(bytes);
   for (const broker::Delivered& delivered : outcome->messages) {
     if (const absl::Status appended = AppendDelivered(delivered, from, answer.body); !appended.ok())
       return ErrorAnswer(appended);

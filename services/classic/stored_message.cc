@@ -1,6 +1,6 @@
 #include "services/classic/stored_message.h"
 
-#include <zlib.h>
+#include <isa-l/crc.h>
 
 #include <algorithm>
 
@@ -17,8 +17,7 @@ constexpr size_t kFixedMessageBytes =
     4 + 4 + 4 + 4 + 4 + 8 + 8 + 4 + 8 + 4 + 8 + 4 + 4 + 8 + 4 + 2;  // all but the texts and addresses
 
 uint32_t CrcOf(std::string_view body) {
-  return static_cast<uint32_t>(crc32(0, reinterpret_cast<const Bytef*>(body.data()), static_cast<uInt>(body.size()))) &
-         0x7fffffff;
+  return crc32_gzip_refl(0, reinterpret_cast<const unsigned char*>(body.data()), body.size()) & 0x7fffffff;
 }
 
 size_t TopicLengthBytes(const StoredMessage& message) { return message.topic.size() > kShortTopic ? 2 : 1; }

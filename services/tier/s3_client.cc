@@ -95,6 +95,7 @@ struct S3Client::Request {
   std::vector<std::pair<std::string, std::string>> query;  // sorted by name, as the signature wants it
   std::vector<std::string> headers;
   std::string_view body;
+  size_t answer_bytes = 0;  // as far as it is known
 };
 
 struct S3Client::Answer {
@@ -130,6 +131,7 @@ absl::StatusOr<S3Client::Answer> S3Client::CallOnce(const Request& request) {
   if (!options_.session_token.empty()) headers.Add(absl::StrCat("x-amz-security-token: ", options_.session_token));
   for (const std::string& header : request.headers) headers.Add(header);
   Answer answer;
+  answer.body.reserve(std::min<size_t>(request.answer_bytes, 2 * kPartBytes));
   curl_easy_setopt(curl, CURLOPT_URL, UrlOf(request).c_str());
   curl_easy_setopt(curl, CURLOPT_PROTOCOLS_STR, "http,https");
   curl_easy_setopt(curl, CURLOPT_NOSIGNAL, 1L);
@@ -202,8 +204,8 @@ absl::StatusOr<uint64_t> S3Client::SizeOf(const std::string& key) {
 }
 
 absl::StatusOr<std::string> S3Client::Read(const std::string& key, uint64_t offset, uint64_t size) {
-  FULMAR_ASSIGN_OR_RETURN(Answer answer,
-                          Call({"GET", key, {}, {absl::StrCat("Range: bytes=", offset, "-", offset + size - 1)}, {}}));
+  FULMAR_ASSIGN_OR_RETURN(
+      Answer answer, Call({"GET", key, {}, {absl::StrCat("Range: bytes=", offset, "-", offset + size - 1)}, {}, size}));
   if (answer.status != 206 || answer.body.size() > size) {
     return absl::InternalError(absl::StrCat("s3://", bucket_, "/", key, ": asked for ", size, " bytes, got status ",
                                             answer.status, " with ", answer.body.size()));
