@@ -47,9 +47,10 @@ def await_uploaded(objects, body):
     until(lambda: any(body in piece.read_bytes() for piece in pieces(objects)), SECONDS, "the last message is uploaded")
 
 
-def await_progress_uploaded(objects, group):
-    """The name of a new group is in its definition, and then in a copy of its progress."""
-    until(lambda: sum(piece.read_bytes().count(group.encode()) for piece in pieces(objects)) >= 2, SECONDS, "a copy")
+def state_of(server, group):
+    """Without what a process counts from its start, and the versions, which a new offset service gives anew."""
+    topic = server.json("topic", "describe", "t") | {"messagesIn": 0, "bytesIn": 0, "version": 0}
+    return topic, server.json("group", "describe", group) | {"version": 0}
 
 
 def tiered(context, objects, *flags):
@@ -91,9 +92,9 @@ def _(context):
         for group in ("billing-first", "billing-second"):
             bodies += fill(server, 70)
             Client(server).consume(group, "t", len(bodies) - 9)
-            await_progress_uploaded(objects, group)
+            await_uploaded(objects, bytes([3, 0, len(group)]) + group.encode())  # its progress: docs/formats.md
             await_uploaded(objects, bodies[-1])
-            before = server.json("topic", "describe", "t"), server.json("group", "describe", group)
+            before = state_of(server, group)
             server.stop(signal.SIGKILL)
             shutil.rmtree(server.data)
 
@@ -102,8 +103,7 @@ def _(context):
             )
 
             check_whole(server.start(), bodies)
-            same(server.json("topic", "describe", "t"), before[0], "the restored topic")
-            same(server.json("group", "describe", group), before[1], "the restored group")
+            same(state_of(server, group), before, "the restored topic and group")
             same(before[1]["lag"], 9, "its lag")
 
 

@@ -221,6 +221,7 @@ BrokerMachine::BrokerMachine(World& world, uint64_t id, std::string shard, std::
   options.retention_time = absl::Seconds(90);
   options.retention_check_interval = absl::Seconds(5);
   options.route_lifetime = absl::Seconds(2);
+  if (id % 2 == 1) options.progress_copy_interval = absl::Seconds(3) * world.pace;  // as with object storage
 }
 
 BrokerMachine::~BrokerMachine() { Kill(); }
