@@ -65,7 +65,7 @@ class GreedyClient:
     def _frame(kind, flags, stream, payload):
         return len(payload).to_bytes(3, "big") + bytes([kind, flags]) + stream.to_bytes(4, "big") + payload
 
-    def open(self, path, client_id="greedy"):
+    def open(self, path, client_id="greedy", **metadata):
         """Begins a call and returns its number."""
         stream, self._next = self._next, self._next + 2
         fields = {
@@ -79,6 +79,7 @@ class GreedyClient:
             "x-mq-language": "JAVA",
             "x-mq-client-version": "5.0.7",
             "x-mq-protocol": "v2",
+            **metadata,
         }
         self._room_of[stream] = self._initial
         self._send(
@@ -111,6 +112,9 @@ class GreedyClient:
         stream = self.open(path, **options)
         with contextlib.suppress(Refused):
             self.say(stream, message)
+        self.await_end(stream)
+
+    def await_end(self, stream):
         while stream not in self._ended:
             self._read(SECONDS)
 

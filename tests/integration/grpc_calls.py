@@ -1,0 +1,43 @@
+"""Single calls through grpcurl, for cases that fulmarctl cannot make."""
+
+import datetime
+import hmac
+import json
+import os
+import shutil
+import subprocess
+
+from harness import ROOT, Skip
+
+MESSAGING = "apache.rocketmq.v2.MessagingService/"
+
+
+def signature(user, secret, age=datetime.timedelta()):
+    """The metadata with which a caller signs."""
+    when = f"{datetime.datetime.now(datetime.UTC) - age:%Y%m%dT%H%M%SZ}"
+    mac = hmac.new(secret.encode(), when.encode(), "sha1").hexdigest().upper()
+    return {
+        "x-mq-date-time": when,
+        "authorization": f"MQv2-HMAC-SHA1 Credential={user}, SignedHeaders=x-mq-date-time, Signature={mac}",
+    }
+
+
+def start(server, method, metadata, seconds=30):
+    """A call that reads its requests from the process's input, and lasts at least until that is closed."""
+    program = shutil.which("grpcurl", path=f"{ROOT}/build/tools/bin:{os.environ['PATH']}")
+    if program is None:
+        raise Skip("grpcurl is not installed (tools/install-deps grpcurl)")
+    headers = [word for name, value in metadata.items() for word in ("-rpc-header", f"{name}: {value}")]
+    command = [program, "-plaintext", "-max-time", str(seconds), *headers, "-d", "@", server.endpoint, method]
+    return subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
+
+
+def call(server, method, request, metadata, seconds=30):
+    """Its answers, and what grpcurl says of a failure."""
+    text, error = start(server, method, metadata, seconds).communicate(json.dumps(request))
+    answers = []
+    while text := text.lstrip():
+        answer, end = json.JSONDecoder().raw_decode(text)
+        answers.append(answer)
+        text = text[end:]
+    return answers, error
