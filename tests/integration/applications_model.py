@@ -63,7 +63,11 @@ class Life:
         self.open[topic].add(name)
         return name
 
+    def heartbeat(self, group):
+        self.ok("Heartbeat", {"group": {"name": group}, "client_type": "SIMPLE_CONSUMER"}, f"of-{group}")
+
     def receive(self, topic, shard, group=None, **more):
+        self.heartbeat(group or topic)
         queue = {"topic": {"name": topic}, "id": -1, "broker": {"name": shard}}
         request = {"group": {"name": group or topic}, "message_queue": queue, "batch_size": 32}
         request |= {"long_polling_timeout": f"{POLL_SECONDS}s"} | (more or {"invisible_duration": "600s"})
@@ -160,9 +164,11 @@ class Life:
         """What a connected consumer uses stays; else its next poll would get everything again."""
         topic, kind = self.any_topic(), self.random.choice(["topic", "group"])
         if topic in self.read:
-            self.ok("Heartbeat", {"group": {"name": topic}, "client_type": "SIMPLE_CONSUMER"}, f"of-{topic}")
-            self.cluster.ctl(kind, "delete", topic, status=IN_USE)
+            self.heartbeat(topic)
+            for used in ("topic", "group"):
+                self.cluster.ctl(used, "delete", topic, status=IN_USE)
             self.ok("NotifyClientTermination", {"group": {"name": topic}}, f"of-{topic}")
+        # A heartbeat and a good-bye are answered when one shard has them.
         until(lambda: self.cluster.registry.run_ctl(kind, "delete", topic).returncode == 0, 20, "it can be deleted")
         del self.open[topic]
 
