@@ -16,6 +16,7 @@ namespace {
 
 // Of one connection before the others get their turn; what is left is told again.
 constexpr int kReadsInARow = 4;
+constexpr size_t kSmallBytes = 4096;
 constexpr absl::Duration kLogPeriod = absl::Seconds(10);
 
 Host HostOf(const sockaddr_storage& address) {
@@ -40,6 +41,15 @@ Host EndOf(int fd, int (*name)(int, sockaddr*, socklen_t*)) {
   socklen_t size = sizeof address;
   if (name(fd, reinterpret_cast<sockaddr*>(&address), &size) != 0) return {};
   return HostOf(address);
+}
+
+// Only what reads has a large answer, so the client loses nothing by asking again.
+Frame BusyInsteadOf(const Frame& answer) {
+  return {.code = kSystemBusy,
+          .opaque = answer.opaque,
+          .is_answer = true,
+          .remark = "the server has no memory left for this answer, try again later",
+          .form = answer.form};
 }
 
 // Memory of a request that is not answered yet.
@@ -152,16 +162,18 @@ void Connection::Serve(Frame request, size_t bytes) {
     session->Answer(std::move(frame));
   };
   server_.calls_.Serve(session_, std::move(request), std::move(answer));
-  if (!closed_) CountHeartbeat();
+  if (!closed_) CountKept();
 }
 
-void Connection::CountHeartbeat() {
-  const size_t now = session_->heartbeat_bytes();
+void Connection::CountKept() {
+  const size_t now = session_->kept_bytes();
   held_->Add(now);
-  held_->Drop(std::exchange(heartbeat_bytes_, now));
+  held_->Drop(std::exchange(kept_bytes_, now));
 }
 
 void Connection::Write(const Frame& frame) {
+  // Room is made at the end of the round, and one message can answer thousands of waiting pulls before that.
+  if (frame.is_answer && frame.body.size() > kSmallBytes && server_.IsFull()) return Write(BusyInsteadOf(frame));
   if (out_.empty()) stuck_ticks_ = 0;
   common::OutBytes bytes = EncodeFrame(frame);
   out_.Add(std::move(bytes.head));

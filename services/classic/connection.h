@@ -50,7 +50,7 @@ class Connection final : public common::Watcher {
   bool TakePart(std::string_view& bytes);
   bool TakeFrame();
   void Serve(Frame request, size_t bytes);
-  void CountHeartbeat();
+  void CountKept();
   void Write(const Frame& frame);
   void FlushLater();
   void Flush();
@@ -60,9 +60,9 @@ class Connection final : public common::Watcher {
   const std::unique_ptr<common::Socket> socket_;
   std::shared_ptr<common::HeldBytes> held_;  // also of requests that are answered after the end
   std::shared_ptr<Session> session_;
-  std::string in_;              // of an incomplete frame, its length included
-  size_t frame_bytes_ = 0;      // of that frame; 0: not known yet
-  size_t heartbeat_bytes_ = 0;  // of what the session keeps, as counted
+  std::string in_;          // of an incomplete frame, its length included
+  size_t frame_bytes_ = 0;  // of that frame; 0: not known yet
+  size_t kept_bytes_ = 0;   // of what the session keeps, as counted
   common::OutQueue out_;
   uint32_t events_ = 0;  // that the loop watches for
   bool flush_later_ = false;

@@ -67,8 +67,10 @@ void Server::Remove(Connection& connection) {
   if (connections_.empty() && when_empty_) std::exchange(when_empty_, nullptr)();
 }
 
+bool Server::IsFull() const { return held_.bytes() > grpc_.max_held_bytes() / 2; }
+
 void Server::CheckHeld() {
-  if (held_.bytes() <= grpc_.max_held_bytes() / 2) return grpc_.CheckHeld();
+  if (!IsFull()) return grpc_.CheckHeld();
   if (!std::exchange(making_room_, true)) loop_.AtEndOfRound([this] { MakeRoom(); });
 }
 

@@ -56,6 +56,7 @@ class Server {
   std::vector<Connection*> Connections() const;
   void Remove(Connection& connection);
   void Tick();
+  bool IsFull() const;
   // At the end of the round, if too much is held.
   void CheckHeld();
   void MakeRoom();

@@ -51,9 +51,12 @@ class Session : public std::enable_shared_from_this<Session> {
   int32_t version() const { return version_; }
   void Take(Heartbeat heartbeat) {
     heartbeat_ = std::move(heartbeat);
-    heartbeat_bytes_ = BytesOf(heartbeat_);
+    const size_t bytes = BytesOf(heartbeat_);
+    CountKept(bytes, std::exchange(heartbeat_bytes_, bytes));
   }
-  size_t heartbeat_bytes() const { return heartbeat_bytes_; }
+  // Memory that is kept for this client between its requests: some of it has `now` bytes instead of `before`.
+  void CountKept(size_t now, size_t before) { kept_bytes_ += now - before; }
+  size_t kept_bytes() const { return kept_bytes_; }
   // The client has left these groups; either may be empty.
   void Leave(std::string_view producer_group, std::string_view consumer_group);
 
@@ -105,7 +108,7 @@ class Session : public std::enable_shared_from_this<Session> {
   common::Executor& loop_;
   Write write_;  // null: ended
   Heartbeat heartbeat_;
-  size_t heartbeat_bytes_ = 0;
+  size_t heartbeat_bytes_ = 0, kept_bytes_ = 0;
   static constexpr size_t kMaxHalfTopics = 100;
   absl::btree_set<std::string> half_topics_;
   HeaderForm form_ = HeaderForm::kJson;  // of the client's last request; C++ clients understand only their own

@@ -5,32 +5,22 @@
 
 #include "absl/container/btree_map.h"
 #include "absl/strings/str_cat.h"
-#include "fulmar/classic/v1/classic.pb.h"
 #include "services/common/errors.h"
 #include "services/common/host_port.h"
+#include "services/gateway/classic_passed.h"
 
 namespace fulmar::gateway {
 namespace {
-
-using Passed = ::fulmar::classic::v1::Passed;
 
 constexpr absl::Duration kAgain = absl::Milliseconds(100);
 constexpr absl::Duration kQuestion = absl::Seconds(30);  // that a shard asks the client
 // Of one-way requests, for a shard that does not read them; clients repeat what they say so.
 constexpr size_t kMaxOneWayBytes = 4 << 20;
 // Of a client that leaves more groups between two heartbeats, a new leader knows nothing until the next one.
-constexpr size_t kMaxLeavings = 16, kMaxLeavingBytes = 1024;
+constexpr size_t kMaxLeavings = 64;
+constexpr size_t kLineBytes = 16 << 10;  // of memory, for a call of the gRPC library
 
 std::string TextOf(const classic::Host& host) { return common::FormatHostPort({host.ToText(), host.port}); }
-
-Passed ToPassed(const classic::Frame& frame) {
-  const common::OutBytes bytes = classic::EncodeFrame(frame);
-  Passed passed;
-  passed.mutable_frame()->reserve(bytes.size() - classic::kLengthBytes);
-  passed.mutable_frame()->append(bytes.head, classic::kLengthBytes);
-  passed.mutable_frame()->append(bytes.body.view());
-  return passed;
-}
 
 classic::Answer ToAnswer(classic::Frame frame) {
   return {.code = frame.code,
@@ -66,6 +56,15 @@ class ClassicLine final : public std::enable_shared_from_this<ClassicLine> {
       : all_(all), session_(std::move(session)), shard_(std::move(shard)) {}
 
   const std::string& shard() const { return shard_; }
+
+  size_t kept_bytes() const {
+    size_t bytes = kLineBytes;
+    for (const classic::Frame& said : announced_) {
+      bytes += said.body.size() + said.remark.size();
+      for (const auto& [name, value] : said.fields.all()) bytes += name.size() + value.size();
+    }
+    return bytes;
+  }
 
   // For a shard that is new: the client announces itself again only half a minute later.
   void KnowClientAs(const ClassicLine& other) { announced_ = other.announced_; }
@@ -131,10 +130,7 @@ class ClassicLine final : public std::enable_shared_from_this<ClassicLine> {
 
   // Else the next leader would take it for a member of groups that it has left, and their queues would have no reader.
   void NoteLeaving(const classic::Frame& request) {
-    if (announced_.empty()) return;
-    size_t bytes = request.body.size() + request.remark.size();
-    for (const auto& [name, value] : request.fields.all()) bytes += name.size() + value.size();
-    if (announced_.size() > kMaxLeavings || bytes > kMaxLeavingBytes) return announced_.clear();
+    if (announced_.empty() || announced_.size() > kMaxLeavings) return announced_.clear();
     announced_.push_back(request);
   }
 
@@ -282,12 +278,16 @@ std::shared_ptr<ClassicLine> ClassicClients::LineTo(const std::string& shard,
       for (const std::shared_ptr<ClassicLine>& each : ended.mapped()) each->End();
     });
   }
+  session->CountKept(line->kept_bytes(), 0);
   return line;
 }
 
 void ClassicClients::Pass(const std::string& shard, classic::Call call, classic::Reply reply) {
   if (call.session->has_ended()) return;
-  LineTo(shard, call.session)->Ask(std::move(call.request), std::move(reply));
+  const std::shared_ptr<ClassicLine> line = LineTo(shard, call.session);
+  const size_t before = line->kept_bytes();
+  line->Ask(std::move(call.request), std::move(reply));
+  call.session->CountKept(line->kept_bytes(), before);
 }
 
 std::vector<std::string_view> ClassicClients::ShardsOf(const classic::Session& session) const {

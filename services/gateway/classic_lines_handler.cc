@@ -1,17 +1,14 @@
 #include "services/gateway/classic_lines_handler.h"
 
-#include <deque>
 #include <memory>
 #include <string>
 #include <utility>
 
-#include "fulmar/classic/v1/classic.pb.h"
 #include "services/common/host_port.h"
+#include "services/gateway/classic_passed.h"
 
 namespace fulmar::gateway {
 namespace {
-
-using Passed = ::fulmar::classic::v1::Passed;
 
 absl::StatusOr<classic::Host> HostIn(const std::string& text) {
   const absl::StatusOr<common::HostPort> parsed = common::ParseHostPort(text);
@@ -60,26 +57,8 @@ class ClassicLinesHandler::Line final : public common::ServerStream<Passed, Pass
     return absl::OkStatus();
   }
 
-  void Send(const classic::Frame& frame) {
-    const common::OutBytes bytes = classic::EncodeFrame(frame);
-    Passed& passed = waiting_.emplace_back();
-    passed.mutable_frame()->reserve(bytes.size() - classic::kLengthBytes);
-    passed.mutable_frame()->append(bytes.head, classic::kLengthBytes);
-    passed.mutable_frame()->append(bytes.body.view());
-    WriteNext();
-  }
-
-  void WriteNext() {
-    if (writing_ || waiting_.empty()) return;
-    writing_ = true;
-    StartWrite(waiting_.front());
-    waiting_.pop_front();
-  }
-
-  void OnWriteDone(bool ok) override {
-    writing_ = false;
-    if (ok) WriteNext();
-  }
+  // What the registry does not read waits with the call, where it counts as memory for clients.
+  void Send(const classic::Frame& frame) { StartWrite(ToPassed(frame)); }
 
   void OnCancel() override { End(grpc::Status::CANCELLED); }
 
@@ -100,8 +79,6 @@ class ClassicLinesHandler::Line final : public common::ServerStream<Passed, Pass
   ClassicLinesHandler& all_;
   Passed heard_;
   std::shared_ptr<classic::Session> session_;  // null: the registry has not said who it is
-  std::deque<Passed> waiting_;
-  bool writing_ = false;
   bool ended_ = false;
 };
 

@@ -5,13 +5,14 @@ import hmac
 import json
 import os
 import re
+import select
 import socket
 import struct
 import time
 
-from harness import ROOT, case, check, free_address, same
+from harness import ROOT, case, check, free_address, same, until
 
-SEND_MESSAGE, HEART_BEAT, LOCK_QUEUES, CHECK_CLIENT = 10, 34, 41, 46
+SEND_MESSAGE, PULL_MESSAGE, HEART_BEAT, LOCK_QUEUES, CHECK_CLIENT, GET_ROUTE = 10, 11, 34, 41, 46, 105
 SUCCESS, NOT_SUPPORTED, NO_PERMISSION = 0, 3, 16
 LARGEST = (16 << 20) - 1000  # of a body: a frame has at most 16 MiB
 SECRET = "a-secret-of-the-tests"
@@ -149,10 +150,57 @@ def _(context):
     check_growth(memory(server, "VmHWM") - before, 120)
 
 
+CLIENT_MEMORY = 32  # MiB
+LITTLE_MEMORY = [f"--server.client_memory_bytes={CLIENT_MEMORY}MiB", "--broker.log.cache_bytes=8MiB"]
+
+
+def gateway(context):
+    """A registry that passes classic clients on, and its broker."""
+    offset = context.server(role="offset").endpoint
+    registry = context.server(*LITTLE_MEMORY, "--registry.offset_endpoints=" + offset, role="registry")
+    others = ["--broker.offset_endpoints=" + offset, "--broker.registries=" + registry.endpoint]
+    broker = context.server(*LITTLE_MEMORY, *others, role="broker")
+    until(lambda: Connection(registry).ask(GET_ROUTE, topic="t")[0] == SUCCESS, 30, "the registry is ready")
+    return registry, broker
+
+
 @case("what heartbeats of classic clients say counts as memory for clients, which has a limit")
 def _(context):
-    limit = 32
-    server = context.server(f"--server.client_memory_bytes={limit}MiB", "--broker.log.cache_bytes=8MiB")
+    check_heartbeats_count(context.server(*LITTLE_MEMORY))
+
+
+@case("heartbeats of classic clients count at a registry too, which keeps them for the next leader")
+def _(context):
+    check_heartbeats_count(gateway(context)[0])
+
+
+@case("one large message for hundreds of waiting pulls of classic clients takes no more memory than clients have")
+def _(context):
+    standalone = context.server(*LITTLE_MEMORY)
+    for servers in ([standalone], gateway(context)):
+        servers[0].ctl("topic", "create", "large", "--queues", 1)
+        before = [memory(server, "VmHWM") for server in servers]
+        pull = {"consumerGroup": "g", "topic": "large", "queueId": "0", "queueOffset": "0", "maxMsgNums": "1"}
+        connections = [Connection(servers[0]) for _ in range(50)]
+        for connection in connections:
+            for _ in range(5):
+                connection.send(PULL_MESSAGE, sysFlag="2", suspendTimeoutMillis="20000", **pull)
+            same(connection.ask(CHECK_CLIENT, b"{}")[0], SUCCESS, "a call behind the pulls")
+
+        servers[0].ctl("send", "large", "-", stdin="x" * (2 << 20))
+
+        for connection in connections:
+            check(select.select([connection.socket], [], [], 30)[0], "a pull got neither an answer nor an end")
+        for server, its_before in zip(servers, before):
+            check_growth(memory(server, "VmHWM") - its_before, 5 * CLIENT_MEMORY)
+        for connection in connections:
+            connection.socket.close()
+        until(
+            lambda s=servers[0], p=pull: Connection(s).ask(PULL_MESSAGE, sysFlag="0", **p)[0] == SUCCESS, 30, "it comes"
+        )
+
+
+def check_heartbeats_count(server):
     before = memory(server, "VmRSS")
 
     connections = []
@@ -165,7 +213,7 @@ def _(context):
             continue  # closed, since it holds most
         server.ctl("send", "t", "others are served")
 
-    check_growth(memory(server, "VmRSS") - before, 4 * limit)
+    check_growth(memory(server, "VmRSS") - before, 4 * CLIENT_MEMORY)
     check(server.metric("fulmar_classic_gave_way_total") > 0, "some were closed")
 
 

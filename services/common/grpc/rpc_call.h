@@ -46,7 +46,7 @@ class ServerCall final : public Http2Stream, public std::enable_shared_from_this
 
   CallContext& context() { return context_; }
 
-  // One of each kind at a time; writes, and the end, go out in order.
+  // One read at a time. Writes, and the end, go out in order; what waits counts as memory for clients.
   void SendInitialMetadata();
   void Read();
   void Write(OutBytes message);
@@ -206,7 +206,7 @@ template <class Response>
 class ServerWriter : public ServerReactor {
  public:
   using ServerReactor::ServerReactor;
-  // One at a time: the next after OnWriteDone(). `response` is not used after the return.
+  // OnWriteDone() follows when all that was written has left. `response` is not used after the return.
   void StartWrite(const Response& response) { call().Write(ToOutBytes(response)); }
 };
 
