@@ -8,10 +8,12 @@ older_files.txt lists what is older than these rules and stays as it is. A file 
 """
 
 import argparse
+import hashlib
 import json
 import os
 import pathlib
 import re
+import shlex
 import subprocess
 import sys
 import tempfile
@@ -21,6 +23,7 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]
 OLDER = pathlib.Path(__file__).with_name("older_files.txt")
 DATABASE = ROOT / "build" / "dev" / "compile_commands.json"
 LINTERS = ROOT / "build" / "tools" / "lint" / "bin"
+CLEAN = pathlib.Path(os.environ.get("XDG_CACHE_HOME", pathlib.Path.home() / ".cache")) / "fulmar" / "tidy"
 SHEBANGS = {b"python": ".py", b"bash": ".sh", b"/sh": ".sh"}
 
 
@@ -75,19 +78,43 @@ def check_shell(files, cwd=ROOT):
     return run(["shellcheck", *files], cwd)
 
 
+def fingerprint(entry, files):
+    """Of all that clang-tidy's verdict on a batch depends on; the same in every clone. None: it cannot be read."""
+    words = shlex.split(entry["command"])
+    compiler = words[next(at for at, word in enumerate(words) if "clang++" in word) : words.index("-o")]
+    read = subprocess.run([*compiler, "-E", "-C", "-dD", entry["file"]], capture_output=True, check=False)
+    if read.returncode != 0:
+        return None
+    judged = [name for name in files if f'{name}"'.encode() in read.stdout]
+    version = subprocess.run(["clang-tidy-14", "--version"], capture_output=True, check=True).stdout
+    parts = [version, (ROOT / ".clang-tidy").read_bytes(), str([compiler, judged]).encode(), read.stdout]
+    return hashlib.sha256(b"".join(parts).replace(bytes(ROOT), b"")).hexdigest()
+
+
 def tidy_cpp(files):
-    """As the compiler sees them: in the batches of the build, of which only the lines of new files are judged."""
+    """As the compiler sees them: in the batches of the build, of which only the lines of new files are judged. A batch
+    that was clean is not judged again until it changes."""
     wanted = {name for name in files if name.endswith(".cc")}
     batches = []
     for entry in json.loads(DATABASE.read_text()):
         text = pathlib.Path(entry["file"]).read_text() if "/batches/" in entry["file"] else ""
         if wanted & set(re.findall(r'#include "([^"]+)"', text)):
-            batches.append(entry["file"])
+            batches.append(entry)
     lines = json.dumps([{"name": name} for name in files])
     command = ["clang-tidy-14", "--quiet", "-p", DATABASE.parent, f"--line-filter={lines}", "--header-filter=.*"]
+    CLEAN.mkdir(parents=True, exist_ok=True)
+
+    def judge(entry):
+        name = fingerprint(entry, files)
+        if name and (CLEAN / name).exists():
+            return ""
+        complaint = run([*command, entry["file"]])
+        if name and not complaint:
+            (CLEAN / name).touch()
+        return complaint
+
     with ThreadPoolExecutor(os.cpu_count()) as pool:
-        complaints = pool.map(lambda batch: run([*command, batch]), batches)
-    return "\n".join(complaint for complaint in complaints if complaint)
+        return "\n".join(complaint for complaint in pool.map(judge, batches) if complaint)
 
 
 def lint_rust(files):
