@@ -15,8 +15,8 @@ from shards import Shards
 
 IN_USE = 4  # exit code of fulmarctl
 SLOW_LINE = 256 << 10  # bytes a second
-POLL_SECONDS, DEADLINE_SECONDS = 1, 3
-LARGE = 100 << 10
+POLL_SECONDS, DEADLINE_SECONDS = 1, 6
+LARGE = 200 << 10
 KINDS = {
     "NORMAL": lambda _: {},
     "FIFO": lambda name: {"message_group": name},

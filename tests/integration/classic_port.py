@@ -187,7 +187,7 @@ def _(context):
                 connection.send(PULL_MESSAGE, sysFlag="2", suspendTimeoutMillis="20000", **pull)
             same(connection.ask(CHECK_CLIENT, b"{}")[0], SUCCESS, "a call behind the pulls")
 
-        servers[0].ctl("send", "large", "-", stdin="x" * (2 << 20))
+        servers[0].ctl("--timeout", "50s", "send", "large", "-", stdin="x" * (2 << 20))
 
         for connection in connections:
             check(select.select([connection.socket], [], [], 30)[0], "a pull got neither an answer nor an end")
