@@ -204,7 +204,8 @@ def check_heartbeats_count(server):
     before = memory(server, "VmRSS")
 
     connections = []
-    for number in range(20):
+    # The address sanitizer needs ten seconds for each, and its memory is not judged.
+    for number in range(4 if "ASAN_OPTIONS" in os.environ else 20):
         groups = [{"groupName": f"{i}-" + "x" * 12_000} for i in range(1000)]
         connections.append(Connection(server))
         try:
