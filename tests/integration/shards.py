@@ -1,12 +1,10 @@
 """Several shards: topics on some of them, that move, and a shard that is to go."""
-import json
-import os
-import shutil
 import signal
 import subprocess
 import threading
 
-from harness import ROOT, Skip, case, check, free_address, same, until
+from grpc_calls import MESSAGING, call
+from harness import case, check, free_address, same, until
 
 MOVE_SECONDS = 30  # far more than it takes
 
@@ -130,19 +128,16 @@ def _(context):
 
 @case("a broker that is asked for assignments names all shards, as Java's push consumers need it, and while no registry answers only what it is sure of")
 def _(context):
-    grpcurl = shutil.which("grpcurl", path=f"{ROOT}/build/tools/bin:{os.environ['PATH']}")
-    if grpcurl is None:
-        raise Skip("grpcurl is not installed (tools/install-deps grpcurl)")
     shards = Shards(context, "a", "b")
     shards.ctl("topic", "create", "wide")
     shards.ctl("topic", "create", "narrow", "--shards", "a")
     shards.ctl("group", "create", "g")
 
     def assigned(topic):
-        request = json.dumps({"topic": {"name": topic}, "group": {"name": "g"}})
-        said = subprocess.run([grpcurl, "-plaintext", "-H", "x-mq-client-id: c", "-d", request, shards.brokers["a"].endpoint,
-                               "apache.rocketmq.v2.MessagingService/QueryAssignment"], capture_output=True, text=True, timeout=20, check=True)
-        answer = json.loads(said.stdout)
+        request = {"topic": {"name": topic}, "group": {"name": "g"}}
+        answers, error = call(shards.brokers["a"], MESSAGING + "QueryAssignment", request, {"x-mq-client-id": "c"}, 20)
+        same(error, "", "what grpcurl says")
+        (answer,) = answers
         return answer["status"]["code"], [one["messageQueue"]["broker"]["name"] for one in answer.get("assignments", [])]
 
     same(assigned("wide"), ("OK", ["a", "b"]), "a topic on both")
