@@ -212,7 +212,8 @@ def classic_pull_consumers_read_where_they_want(c):
     for how in ("lite", "older"):
         pulled = agent.call("pull", how, endpoint=c.endpoint(agent), topic=topic, group=c.name("g"), offset=2, count=4)
         bodies = [to_message(fields).body for fields in pulled["messages"]]
-        check(bodies == [one.body for one in sent[2:]], f"the {how} consumer got other bodies")
+        numbers = [next((at for at, one in enumerate(sent) if one.body == body), None) for body in bodies]
+        check(numbers == [2, 3, 4, 5], f"the {how} consumer got the bodies of the messages {numbers}")
 
 
 @scenario({"java-classic"}, standalone=True)

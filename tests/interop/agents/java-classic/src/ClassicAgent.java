@@ -324,19 +324,23 @@ public class ClassicAgent {
   @SuppressWarnings("deprecation")
   private static List<MessageExt> pull(JsonObject r) throws Exception {
     String topic = r.get("topic").getAsString();
+    var older = new org.apache.rocketmq.client.consumer.DefaultMQPullConsumer(r.get("group").getAsString());
+    older.setNamesrvAddr(r.get("endpoint").getAsString());
+    older.start();
+    MessageQueue queue = older.fetchSubscribeMessageQueues(topic).iterator().next();
     if (r.get("client").getAsString().equals("older")) {
-      var older = new org.apache.rocketmq.client.consumer.DefaultMQPullConsumer(r.get("group").getAsString());
-      older.setNamesrvAddr(r.get("endpoint").getAsString());
-      older.start();
-      MessageQueue queue = older.fetchSubscribeMessageQueues(topic).iterator().next();
       return older.pull(queue, "*", r.get("offset").getAsLong(), r.get("count").getAsInt()).getMsgFoundList();
     }
+    older.shutdown();
     DefaultLitePullConsumer lite = new DefaultLitePullConsumer(r.get("group").getAsString());
     lite.setNamesrvAddr(r.get("endpoint").getAsString());
-    lite.start();
-    List<MessageQueue> queues = List.copyOf(lite.fetchMessageQueues(topic));
+    // In the client, a seek races with a pull that is under way, whose messages may then come first. So none begins before the seek.
+    List<MessageQueue> queues = List.of(queue);
     lite.assign(queues);
-    lite.seek(queues.get(0), r.get("offset").getAsLong());
+    lite.pause(queues);
+    lite.start();
+    lite.seek(queue, r.get("offset").getAsLong());
+    lite.resume(queues);
     List<MessageExt> pulled = new ArrayList<>();
     while (pulled.size() < r.get("count").getAsInt()) {
       pulled.addAll(lite.poll());
