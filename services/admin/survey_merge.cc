@@ -14,6 +14,14 @@
 namespace fulmar::admin {
 namespace {
 
+// Without the gRPC library's account of its attempts to connect.
+std::string_view CauseOf(const absl::Status& why) {
+  constexpr std::string_view kBeforeCause = "Failed to connect to remote host: ";
+  const std::string_view text = why.message();
+  const size_t at = text.rfind(kBeforeCause);
+  return at == std::string_view::npos ? text : text.substr(at + kBeforeCause.size());
+}
+
 using admin::v1::GetClusterStatusResponse;
 using admin::v1::ServiceStatus;
 using admin::v1::ShardReplicas;
@@ -133,7 +141,7 @@ class MergedSurvey {
     row = asked;
     row.set_serving(false);
     if (row.presence() != admin::v1::PRESENCE_NEVER_SEEN) row.set_presence(admin::v1::PRESENCE_SILENT);
-    row.set_problem(absl::StrCat("does not answer: ", why.message()));
+    row.set_problem(absl::StrCat("does not answer: ", CauseOf(why)));
     if (!row.log().empty() && row.role() == "broker") AddShardOf(row);
   }
 

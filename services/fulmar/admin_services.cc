@@ -19,6 +19,12 @@ absl::StatusOr<std::string> SetLevelByName(std::string_view name) {
   return previous;
 }
 
+admin::v1::ServiceStatus OwnRow(const char* role, const Process& process, const absl::Status& health) {
+  admin::v1::ServiceStatus row = ServiceRow(role, process.advertised(), health);
+  if (health.ok()) row.set_problem(std::string(process.file_problem().message()));
+  return row;
+}
+
 }  // namespace
 
 admin::v1::ServiceStatus ServiceRow(const char* role, const std::string& endpoint, const absl::Status& health) {
@@ -31,9 +37,10 @@ admin::v1::ServiceStatus ServiceRow(const char* role, const std::string& endpoin
   return row;
 }
 
-admin::v1::ServiceStatus ReplicaRow(const char* role, const std::string& endpoint, const absl::Status& health,
-                                    const std::string& log, uint64_t replica) {
-  admin::v1::ServiceStatus row = ServiceRow(role, endpoint, health);
+admin::v1::ServiceStatus RegistryRow(const Process& process) { return OwnRow("registry", process, absl::OkStatus()); }
+
+admin::v1::ServiceStatus ReplicaRow(const Process& process, const std::string& log, uint64_t replica) {
+  admin::v1::ServiceStatus row = OwnRow(process.RoleName(), process, process.health());
   row.set_log(log);
   row.set_replica(replica);
   return row;

@@ -18,8 +18,8 @@ namespace fulmar {
 // One line of the cluster status.
 admin::v1::ServiceStatus ServiceRow(const char* role, const std::string& endpoint, const absl::Status& health);
 // The same of a replica of the log `log`.
-admin::v1::ServiceStatus ReplicaRow(const char* role, const std::string& endpoint, const absl::Status& health,
-                                    const std::string& log, uint64_t replica);
+admin::v1::ServiceStatus RegistryRow(const Process& process);
+admin::v1::ServiceStatus ReplicaRow(const Process& process, const std::string& log, uint64_t replica);
 // Processes that should be there, for AdminServices::Known.
 std::vector<admin::v1::ServiceStatus> KnownAt(const char* role, const std::vector<std::string>& endpoints);
 std::vector<admin::v1::ServiceStatus> KnownReplicas(const char* role, const std::string& log,

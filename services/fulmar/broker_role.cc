@@ -1,5 +1,6 @@
 #include "services/fulmar/role_mains.h"
 
+#include <algorithm>
 #include <memory>
 #include <set>
 #include <string>
@@ -19,6 +20,7 @@
 #include "services/fulmar/admin_services.h"
 #include "services/fulmar/broker_parts.h"
 #include "services/fulmar/classic_edge.h"
+#include "services/fulmar/crowded_leader.h"
 #include "services/fulmar/log_care.h"
 #include "services/fulmar/nodes.h"
 #include "services/fulmar/process.h"
@@ -136,11 +138,11 @@ absl::Status RunBroker(Config& config) {
   classic.Administer(stores, broker->metrics());
   gateway::ClassicLinesHandler classic_lines(classic.calls(), process.server().data_plane());
   process.server().AddService(classic_lines);
-  admin::LocalAdminView view(
-      options.broker.shard, broker->shard(), {process.advertised(), Version()}, [&process, &options, &link] {
-        return std::vector<admin::v1::ServiceStatus>{ReplicaRow("broker", process.advertised(), process.health(),
-                                                                options.broker.shard, link->replicas().own_id)};
-      });
+  admin::LocalAdminView view(options.broker.shard, broker->shard(), {process.advertised(), Version()},
+                             [&process, &options, &link] {
+                               return std::vector<admin::v1::ServiceStatus>{
+                                   ReplicaRow(process, options.broker.shard, link->replicas().own_id)};
+                             });
   view.ShowDropped(broker->metrics().drop_counts());
   AdminServices admin(process, stores, view, [&options, &link, &known_registries] {
     std::vector<admin::v1::ServiceStatus> known = known_registries.Rows();
@@ -156,12 +158,17 @@ absl::Status RunBroker(Config& config) {
   announcer.Start();
   auto watch = std::make_shared<ShardWatch>(process, *broker, [&announcer] { announcer.Changed(); });
   watch->Start();
+  auto crowded = std::make_shared<CrowdedLeader>(
+      options.broker.shard, broker->shard(), process.control(),
+      options.broker.log_segment_bytes + std::max(options.broker.disk_refuse_bytes, options.broker.disk_protect_bytes));
+  crowded->Start();
   const std::shared_ptr<ReplicaJoiner> joiner = JoinerOf(process, options.broker.shard.c_str(), *link, broker->shard());
   CareForLog(process, *broker, DataDirs(options.server.data).broker_log, options.broker.log_scrub_interval, joiner);
 
   process.WaitForEnd();
   process.StopServing();
   if (joiner != nullptr) joiner->Stop();
+  crowded->Stop();
   watch->Stop();
   StopAnnouncer(announcer);
   messaging.Stop();

@@ -9,6 +9,7 @@
 #include "services/admin/admin_shardless_handler.h"
 #include "services/common/status.h"
 #include "services/fulmar/admin_services.h"
+#include "services/fulmar/crowded_leader.h"
 #include "services/fulmar/log_care.h"
 #include "services/fulmar/nodes.h"
 #include "services/fulmar/offset_watch.h"
@@ -35,8 +36,7 @@ absl::Status RunOffset(Config& config) {
   offset::OffsetHandler service(offset->core());
   offset::LedgerHandler ledger_service(offset->core());
   admin::ShardlessAdminView view({kOffsetLog, offset->core(), process.advertised()}, [&process, &link] {
-    return std::vector<admin::v1::ServiceStatus>{
-        ReplicaRow("offset", process.advertised(), process.health(), kOffsetLog, link->replicas().own_id)};
+    return std::vector<admin::v1::ServiceStatus>{ReplicaRow(process, kOffsetLog, link->replicas().own_id)};
   });
   AdminServices admin(process, offset->core(), view,
                       [&link] { return KnownReplicas("offset", kOffsetLog, link->known()); });
@@ -47,12 +47,16 @@ absl::Status RunOffset(Config& config) {
   auto watch = std::make_shared<OffsetWatch>(process.control(), *offset, process.machine().metrics,
                                              [&process](const absl::Status& health) { process.SetHealth(health); });
   watch->Start();
+  auto crowded = std::make_shared<CrowdedLeader>(kOffsetLog, offset->core(), process.control(),
+                                                 process.options().offset.log_segment_bytes);
+  crowded->Start();
   const std::shared_ptr<ReplicaJoiner> joiner = JoinerOf(process, kOffsetLog, *link, offset->core());
   CareForLog(process, *offset, DataDirs(process.options().server.data).offset_log,
              process.options().offset.log_scrub_interval, joiner);
   process.WaitForEnd();
   process.StopServing();
   if (joiner != nullptr) joiner->Stop();
+  crowded->Stop();
   watch->Stop();
   service.Stop();
   offset->Stop();

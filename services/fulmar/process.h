@@ -95,6 +95,9 @@ class Process {
     return health_;
   }
 
+  // Why a changed certificate or file of users is not in force. Any thread.
+  absl::Status file_problem() const { return files_.problem(); }
+
   // Ends the process in good order, as SIGTERM would, but with an error. Any thread.
   void End(absl::Status why);
   // The same for an administrator who names this process by its address; `drained` just before the end.

@@ -92,7 +92,10 @@ FULMAR_OPTIONS(DefinitionsOptions, "definitions", "", DEFINITIONS_OPTIONS);
          "Addresses of all replicas of the offset service.")                                                            \
   OPTION(std::string, route_mode, "gateway", OneOf("direct", "gateway"), kRestart,                                      \
          "gateway: clients send everything to the registries, which pass it on. direct: some clients send to the " \
-         "brokers' advertised addresses; docs/operations.md says which. Standalone servers always use gateway.")
+         "brokers' advertised addresses; docs/operations.md says which. Standalone servers always use gateway.")    \
+  OPTION(absl::Duration, hang_limit, absl::ZeroDuration(), ZeroOrBetween(absl::Seconds(1), absl::Minutes(10)), kRestart, \
+         "A registry that hangs or is frozen for this long ends, so that its clients go to another one. Set it to "     \
+         "1500ms if there are several registries and something starts them again. 0: no limit.")
 FULMAR_OPTIONS(RegistryOptions, "registry", "", REGISTRY_OPTIONS);
 
 // Of a log that several processes keep together. Standalone is alone, whatever they say.

@@ -15,6 +15,7 @@
 #include "services/fulmar/process.h"
 #include "services/fulmar/registry_parts.h"
 #include "services/fulmar/registry_readiness.h"
+#include "services/fulmar/watchdog.h"
 #include "services/gateway/gateway_handler.h"
 #include "services/gateway/shards_client.h"
 #include "services/offset/ledger_client.h"
@@ -94,25 +95,28 @@ absl::Status RunRegistry(Config& config) {
                                });
   gateway::GatewayHandler gateway({}, shards, process.server(), process.machine().clock, process.rpc_metrics());
   ClassicRegistry classic(process, routes, stores, shards);
-  admin::RemoteAdminView view(process.server().clients(), table, channel_to, [&process] {
-    return std::vector<admin::v1::ServiceStatus>{ServiceRow("registry", process.advertised(), absl::OkStatus())};
-  });
+  admin::RemoteAdminView view(process.server().clients(), table, channel_to,
+                              [&process] { return std::vector<admin::v1::ServiceStatus>{RegistryRow(process)}; });
   AdminServices admin(process, stores, view, [&options, &table] { return KnownToRegistry(options, table); });
   offset::LedgerForwarder ledger(process.server().clients(), offset_channels, process.control());
   registry::RegistryHandler registry(table);
   process.server().AddService(ledger);
   process.server().AddService(registry);
   FULMAR_RETURN_IF_ERROR(process.Serve());
+  absl::StatusOr<std::unique_ptr<Watchdog>> watchdog =
+      Watchdog::Start(process.server().data_plane(), process.machine().clock, options.registry.hang_limit);
+  if (!watchdog.ok()) process.End(watchdog.status());
   process.SetHealth(absl::OkStatus());
   process.SetReady(false);
   process.control().Post([watch = std::make_shared<ReadinessWatch>(process, table, classic)] { watch->Look(); });
   process.WaitForEnd();
+  if (watchdog.ok()) watchdog->reset();
   process.StopServing();
   gateway.Stop();
   registry.Stop();
   classic.Stop();
   process.Shutdown();
-  return absl::OkStatus();
+  return process.end();
 }
 
 }  // namespace fulmar

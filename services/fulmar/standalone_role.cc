@@ -57,12 +57,11 @@ absl::Status RunStandalone(Config& config) {
   classic.Administer(offset->core(), broker->metrics());
   ListenOnUsualClassicPort(process);
   auto offset_watch = std::make_shared<OffsetWatch>(process.control(), *offset, process.machine().metrics, nullptr);
-  admin::LocalAdminView view(options.broker.shard, broker->shard(), {process.advertised(), Version()},
-                             [&process, offset_watch] {
-                               return std::vector<admin::v1::ServiceStatus>{
-                                   ServiceRow("registry", process.advertised(), absl::OkStatus()),
-                                   ServiceRow("offset", process.advertised(), offset_watch->health())};
-                             });
+  admin::LocalAdminView view(
+      options.broker.shard, broker->shard(), {process.advertised(), Version()}, [&process, offset_watch] {
+        return std::vector<admin::v1::ServiceStatus>{
+            RegistryRow(process), ServiceRow("offset", process.advertised(), offset_watch->health())};
+      });
   view.ShowDropped(broker->metrics().drop_counts());
   AdminServices admin(process, offset->core(), view);
   registry::RegistryHandler registry(table);

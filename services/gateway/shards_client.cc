@@ -27,7 +27,13 @@ absl::StatusOr<ShardsClient::Leader> ShardsClient::Find(const CallTarget& target
     const std::optional<index::TopicDefinition> topic = table_.FindTopic(target.topic);
     // The lower half of the hash chooses the queue there.
     if (topic && !target.message_group.empty()) shard = index::HomeOf(*topic, broker::MessageGroupHash(target.message_group) >> 32);
-    if (shard.empty()) return FindInTurn(target.topic, topic ? topic->shards : std::vector<std::string>(), last_choice);
+    if (shard.empty()) {
+      if (const std::vector<std::string> familiar = table_.FamiliarShards(target.topic); !familiar.empty()) {
+        absl::StatusOr<Leader> found = FindInTurn(target.topic, familiar, last_choice);
+        if (found.ok() && found->shard != last_choice) return found;
+      }
+      return FindInTurn(target.topic, topic ? topic->shards : std::vector<std::string>(), last_choice);
+    }
   }
   const std::optional<registry::BrokerView> leader = table_.LeaderOf(shard);
   if (!leader) return errors::HaNotAvailable(absl::StrCat("shard '", shard, "' has no leader now"));

@@ -11,6 +11,9 @@
 namespace fulmar::registry {
 namespace {
 
+// Push consumers ask for their queues every 5 s.
+constexpr absl::Duration kUntilConsumersKnow = absl::Seconds(7);
+
 bool IsSame(const std::optional<BrokerView>& a, const BrokerView& b) {
   return a && a->replica == b.replica && a->term == b.term && a->endpoint == b.endpoint;
 }
@@ -101,7 +104,29 @@ void RouteTable::Learn(const index::TopicDefinition& topic) {
 
 void RouteTable::LearnLocked(const index::TopicDefinition& topic) {
   auto [it, inserted] = topics_.try_emplace(topic.name, topic);
-  if (!inserted && it->second.version < topic.version) it->second = topic;
+  if (inserted || it->second.version >= topic.version) return;
+  const std::vector<std::string>& had = it->second.shards;
+  const bool keeps_one = std::find_first_of(had.begin(), had.end(), topic.shards.begin(), topic.shards.end()) != had.end();
+  if (it->second.topic_id == topic.topic_id && !had.empty() && !keeps_one) {
+    const absl::Duration now = clock_.Steady();
+    absl::erase_if(before_, [now](const auto& one) { return one.second.until <= now; });
+    before_.try_emplace(topic.name, Before{had, now + kUntilConsumersKnow});
+  }
+  it->second = topic;
+}
+
+std::vector<std::string> RouteTable::FamiliarShards(const std::string& name) const {
+  absl::ReaderMutexLock lock(&mutex_);
+  const auto before = before_.find(name);
+  if (before == before_.end() || before->second.until <= clock_.Steady()) return {};
+  const auto topic = topics_.find(name);
+  if (topic == topics_.end()) return {};
+  std::vector<std::string> shards = before->second.shards;
+  std::erase_if(shards, [&topic](const std::string& shard) {
+    const index::ClosedShard* const closed = index::FindClosed(topic->second, shard);
+    return closed == nullptr || !closed->ends.empty();
+  });
+  return shards;
 }
 
 void RouteTable::Forget(const std::string& topic, uint64_t version) {

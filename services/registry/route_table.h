@@ -82,6 +82,9 @@ class RouteTable {
   void Learn(const index::TopicDefinition& topic);
   void Forget(const std::string& topic, uint64_t version);
   std::optional<index::TopicDefinition> FindTopic(const std::string& topic) const;
+  // For some seconds after the topic has moved away from all its shards, those of them that still take its messages: consumers have not heard of the
+  // new ones yet, and would get nothing. Otherwise none.
+  std::vector<std::string> FamiliarShards(const std::string& topic) const;
 
   // The serving leader of a shard while its lease holds.
   std::optional<BrokerView> LeaderOf(const std::string& shard) const;
@@ -106,6 +109,10 @@ class RouteTable {
     Endpoint endpoint;
     absl::Duration heard;  // steady
   };
+  struct Before {
+    std::vector<std::string> shards;
+    absl::Duration until;  // steady
+  };
   // Who keeps this announcement from being taken; null: nobody.
   const BrokerView* HolderOfNameLocked(const Announcement& announcement) const ABSL_SHARED_LOCKS_REQUIRED(mutex_);
   using Replicas = absl::btree_map<std::pair<std::string, uint64_t>, Replica>;
@@ -121,6 +128,7 @@ class RouteTable {
   mutable absl::Mutex mutex_;
   Replicas replicas_ ABSL_GUARDED_BY(mutex_);
   absl::btree_map<std::string, index::TopicDefinition> topics_ ABSL_GUARDED_BY(mutex_);
+  absl::btree_map<std::string, Before> before_ ABSL_GUARDED_BY(mutex_);       // by topic, of those that have moved lately
   absl::btree_map<std::string, uint64_t> served_ ABSL_GUARDED_BY(mutex_);     // by shard: the log whose leader was the last to serve
   absl::btree_map<std::string, Stranger> strangers_ ABSL_GUARDED_BY(mutex_);  // by shard: the last one that was refused
 };

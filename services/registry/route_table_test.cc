@@ -50,6 +50,31 @@ class RouteTableTest : public testing::Test {
   RouteTable table_{clock_};
 };
 
+TEST_F(RouteTableTest, TheShardsThatATopicLeavesAllAtOnceAreFamiliarForAWhileIfTheyStillTakeMessages) {
+  index::TopicDefinition topic = Topic("t", 1);
+  topic.shards = {"a"};
+  table_.Learn(topic);
+  topic.version = 2;
+  topic.shards = {"a", "b"};
+  table_.Learn(topic);
+  EXPECT_THAT(table_.FamiliarShards("t"), IsEmpty());
+
+  topic.version = 3;
+  topic.shards = {"c"};
+  topic.closed = {{.shard = "a"}, {.shard = "b"}};
+  table_.Learn(topic);
+  EXPECT_THAT(table_.FamiliarShards("t"), ElementsAre("a", "b"));
+
+  clock_.Advance(absl::Seconds(6));
+  topic.version = 4;
+  topic.closed[0].ends = {0};
+  table_.Learn(topic);
+  EXPECT_THAT(table_.FamiliarShards("t"), ElementsAre("b"));
+
+  clock_.Advance(absl::Seconds(1));
+  EXPECT_THAT(table_.FamiliarShards("t"), IsEmpty());
+}
+
 TEST_F(RouteTableTest, NamesALeaderWhileItsLeaseHoldsAndNoLonger) {
   table_.Announce(From("s1", 1, 5, 1000));
 

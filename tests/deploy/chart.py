@@ -240,6 +240,13 @@ def a_new_version_of_the_chart_restarts_no_pod(_):
 
 
 @test
+def a_registry_that_hangs_ends_only_if_there_is_another(_):
+    for registry, limited in (({}, False), ({"replicas": 2}, True), ({"autoscaling": {"enabled": True}}, True)):
+        objects = render(*values(mode="cluster", registry=registry))
+        assert ("hang_limit" in str(objects[f"ConfigMap/{RELEASE}-fulmar-registry"])) == limited, registry
+
+
+@test
 def an_upgrade_keeps_the_servers_that_there_are(_):
     cluster = {"mode": "cluster", "shards": 2, "broker": {"replicas": 3}}
     with installed(*values(**cluster)) as upgrade:

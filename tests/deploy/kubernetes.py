@@ -13,6 +13,7 @@ import time
 import image
 from containers import ROOT, run, wait_until
 from image import agent, install
+from prometheus import Prometheus
 
 SCRIPTS = pathlib.Path(os.environ.get("FULMAR_OPS", ROOT.parent / "shared" / "ops" / "k8s"))
 HOME = ROOT / "build" / "kubernetes"
@@ -42,7 +43,7 @@ VALUES = {
     "provisioning": {"topics": {TOPIC: {"type": "normal", "queues": 4}}, "groups": {GROUP: {"from": "earliest"}}},
 }
 READY_SECONDS = 240
-SEND_EVERY_SECONDS = 0.02
+SEND_EVERY_SECONDS, VISIT_EVERY_SECONDS = 0.02, 0.1
 ARRIVE_SECONDS = 90
 
 TESTS = []
@@ -75,7 +76,8 @@ def helm(command, *words):
 
 
 class Traffic:
-    """Official clients at work: one sends without pause, one receives and acknowledges. Whatever was acknowledged to the sender has to arrive."""
+    """Official clients at work: one sends without pause, others connect for a single message, one receives and acknowledges. Whatever was acknowledged to a
+    sender has to arrive."""
 
     def __init__(self, endpoint):
         logs = ROOT / "build" / "logs" / "kubernetes" / time.strftime("%H%M%S")
@@ -85,13 +87,14 @@ class Traffic:
         language = languages[LANGUAGE]
         language.command = [str(SCRIPTS / "kx"), *language.command]
         language.environment |= environment()
-        self.agents = [agent.Agent(language, logs, tls=True) for _ in range(2)]
+        self.agents = [agent.Agent(language, logs, tls=True) for _ in range(3)]
+        self.endpoint, self.visitors = endpoint, 0
         self.producer = agent.Producer(self.agents[0], endpoint, TOPIC, **APP)
         self.consumer = agent.SimpleConsumer(self.agents[1], endpoint, GROUP, {TOPIC: "*"}, **APP)
         self.sent, self.failed, self.received, self.gap = set(), [], {}, (0.0, "")
         self._number = 0
         self._stopping = threading.Event()
-        self._threads = [threading.Thread(target=loop, daemon=True) for loop in (self._send, self._receive)]
+        self._threads = [threading.Thread(target=loop, daemon=True) for loop in (self._send, self._visit, self._receive)]
         for thread in self._threads:
             thread.start()
 
@@ -108,6 +111,21 @@ class Traffic:
             self.sent.add(body)
             self.gap = max(self.gap, (time.monotonic() - answered, time.strftime("%H:%M:%S")))
             answered = time.monotonic()
+
+    def _visit(self):
+        """Each new producer opens connections of its own, to whichever pod the service names now."""
+        while not self._stopping.wait(VISIT_EVERY_SECONDS):
+            self.visitors += 1
+            body = f"visitor {self.visitors}"
+            try:
+                producer = agent.Producer(self.agents[2], self.endpoint, TOPIC, **APP)
+                try:
+                    producer.send(TOPIC, body.encode())
+                    self.sent.add(body)
+                finally:
+                    producer.stop()
+            except agent.AgentError as error:
+                self.failed.append(f"{time.strftime('%H:%M:%S')} {body}: {error}")
 
     def _receive(self):
         while not self._stopping.is_set():
@@ -130,7 +148,8 @@ class Traffic:
         took, sent = time.monotonic() - started, len(self.sent)
         wait_until(lambda: len(self.sent) > sent + 10, ARRIVE_SECONDS, f"clients send again after: {what}")
         wait_until(lambda: len(self.missing()) < 50, ARRIVE_SECONDS, f"messages arrive again after: {what}")
-        print(f"{what}: {took:.1f} s; longest wait for an answer to a send {self.gap[0]:.1f} s, until {self.gap[1]}; failed sends {len(self.failed) - failed}", flush=True)
+        print(f"{what}: {took:.1f} s; longest wait for an answer to a send {self.gap[0]:.1f} s, until {self.gap[1]}; failed sends {len(self.failed) - failed}",
+              *self.failed[failed:failed + 3], flush=True)
         assert may_fail or len(self.failed) == failed, f"sends failed during {what}: {self.failed[failed:]}"
 
     def finish(self):
@@ -139,7 +158,7 @@ class Traffic:
         for thread in self._threads:
             thread.join(agent.CALL_SECONDS)
         repeats = sum(self.received.values()) - len(self.received)
-        print(f"{len(self.sent)} messages acknowledged, 0 lost, {repeats} came more than once, {len(self.failed)} sends failed", flush=True)
+        print(f"{len(self.sent)} messages acknowledged, 0 lost, {repeats} came more than once, {len(self.failed)} sends failed; {self.visitors} new producers", flush=True)
 
     def close(self):
         self._stopping.set()
@@ -158,7 +177,7 @@ def start_cluster():
     shutil.rmtree(HOME / "state", ignore_errors=True)  # its volumes, too
     script("control-plane-up.sh", "real")
     script("load-image.sh", "localhost/pause:kx", image.IMAGE)
-    script("local-pvs.sh", "12")
+    script("local-pvs.sh", "16")
     kx("kubectl", "create", "namespace", NAMESPACE)
     make_secrets()
 
@@ -266,8 +285,39 @@ def forget_the_values():
         raise AssertionError("helm has replaced the cluster by an empty server")
 
 
-def grow_offset_service():
-    helm("upgrade", ROOT / "helm" / "fulmar", "-f", values_file(routes="direct", shards=2), "--wait", "--timeout", f"{READY_SECONDS}s")
+def freeze(name):
+    """As the first process of its container, a registry cannot kill itself: it continues, or ends when it does."""
+    pid = server_pid(name)
+    kx("kill", "-STOP", pid)
+    wait_until(lambda: ") T " not in kx("sh", "-c", f"cat /proc/{pid}/stat; true"), 10, f"{name} is not frozen any more")
+    ready()
+
+
+def shrink_offset_service():
+    """As UPGRADING.md says."""
+    leader = next(f"offset-{number}" for number in range(3) if ctl("shard", "list", server=f"offset-{number}").count(" active ") == 3)
+    ctl("shard", "transfer", "offset", "1", server=leader)
+    for number in ("3", "2"):
+        ctl("shard", "remove", "offset", number, server="offset-0")
+    helm("upgrade", ROOT / "helm" / "fulmar", "-f", values_file(offset={"replicas": 1}, allowRemoval=True), "--wait", "--timeout", f"{READY_SECONDS}s")
+    ready()
+    kubectl("delete", "pvc", *(f"data-{RELEASE}-fulmar-offset-{number}" for number in (1, 2)))
+
+
+def lose_brokers(prometheus):
+    """One of three is a warning, two are critical; both end when the pods are back."""
+    def keep(replicas):
+        kubectl("scale", f"statefulset/{RELEASE}-fulmar-shard-0", f"--replicas={replicas}")
+    keep(2)
+    wait_until(lambda: prometheus.alerts() == {"FulmarReplicaMissing"}, READY_SECONDS, "the missing replica is noticed", lambda: str(prometheus.alerts()))
+    keep(1)
+    wait_until(lambda: "FulmarNotServing" in prometheus.fired(), READY_SECONDS, "the critical alert fires", lambda: str(prometheus.alerts()))
+    keep(3)
+    ready()
+
+
+def grow_offset_service(**changes):
+    helm("upgrade", ROOT / "helm" / "fulmar", "-f", values_file(**changes), "--wait", "--timeout", f"{READY_SECONDS}s")
     # Only its leader knows about the others.
     wait_until(lambda: any(ctl("shard", "list", server=f"offset-{number}").count(" active ") == 3 for number in range(3)), READY_SECONDS,
                "the offset service has three replicas")
@@ -301,6 +351,8 @@ def clients_go_on_whatever_the_operator_does(_):
     try:
         install_chart()
         print(helm("test", "--logs")[-1200:], flush=True)
+        prometheus = Prometheus(HOME, NAMESPACE, SCRIPTS / "kx", environment())
+        prometheus.await_calm(pods=8)
         traffic = Traffic(ADDRESS)
         try:
             wait_until(lambda: len(traffic.received) > 50, ARRIVE_SECONDS, "traffic flows")
@@ -308,15 +360,24 @@ def clients_go_on_whatever_the_operator_does(_):
             traffic.during("rollback", roll_back, may_fail=False)
             for component in ("shard-0", "offset", "registry"):
                 traffic.during(f"kill -9 of {pod(component)}", lambda name=pod(component): back_after(name, lambda: kx("kill", "-9", server_pid(name))))
+            for name in (pod("registry"), f"{RELEASE}-fulmar-registry-1"):
+                traffic.during(f"{name} frozen", lambda name=name: freeze(name), may_fail=False)
             traffic.during("a broker out of memory", lambda: back_after(pod("shard-0"), lambda: run_out_of_memory(pod("shard-0"))))
             reason = kubectl("get", "pod", pod("shard-0"), "-o", "jsonpath={.status.containerStatuses[0].lastState.terminated.reason}")
             assert reason == "OOMKilled", f"the broker's last end was {reason}"
             for component in ("registry", "shard-0"):
                 traffic.during(f"eviction of {component}", lambda component=component: evict_all(component))
             traffic.during("an upgrade without the values", forget_the_values, may_fail=False)
-            traffic.during("registries scaled out", scale_out)
-            traffic.during("registries scaled in", lambda: scale(1))
+            traffic.during("registries scaled out", scale_out, may_fail=False)
+            traffic.during("registries scaled in", lambda: scale(1), may_fail=False)
+            traffic.during("the offset service scaled in", shrink_offset_service, may_fail=False)
+            prometheus.await_calm(pods=6)
+            traffic.during("the offset service scaled out", grow_offset_service, may_fail=False)
             traffic.during("a second shard", add_shard)
+            prometheus.await_calm(pods=11)
+            assert not prometheus.fired(), f"alerts without a reason: {prometheus.fired()}"
+            traffic.during("two brokers of three are away", lambda: lose_brokers(prometheus))
+            prometheus.await_calm(pods=11)
             traffic.during("uninstalled, and installed again over the kept volumes", reinstall)
             traffic.finish()
         finally:
@@ -331,7 +392,7 @@ def clients_reach_the_brokers_themselves(_):
     start_cluster()
     try:
         install_chart(routes="direct", shards=2, offset={"replicas": 1})
-        grow_offset_service()
+        grow_offset_service(routes="direct", shards=2)
         said = helm("test", "--logs")
         assert "through each of 2 shards" in said, said
         print(said[-100:], flush=True)

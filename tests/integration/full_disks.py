@@ -130,6 +130,25 @@ def _(context):
     same(cluster.receive("g", 1), ["after"], "what comes next")
 
 
+@case("a leader whose disk fills up hands over before it must refuse a send, and cluster status names the disk")
+def _(context):
+    need_mounts()
+    cluster = SmallDiskCluster(context, "--broker.log.segment_bytes=2MiB")
+    cluster.ctl("topic", "create", "t", "--queues", 1)
+    sent = cluster.send(5, "before")
+    old = cluster.leader()
+
+    cluster.brokers[old].fill()
+
+    until(lambda: cluster.leader() != old, 30, "another replica leads")
+    (context.dir / "body").write_bytes(b"x" * 500_000)
+    for _ in range(12):  # more than the full one had prepared
+        cluster.ctl("send", "t", "--file", context.dir / "body")
+    same(set(cluster.receive("g", 17)), sent | {"x" * 500_000}, "everything is delivered")
+    named = f"the disk of replica {old + 1} of shard-0 at {cluster.brokers[old].listen} is full"
+    until(lambda: [one["what"] for one in cluster.registry.cluster()["troubles"]] == [named], 20, "cluster status")
+
+
 class LastingDisk:
     """A small disk that stays when the servers on it end. A process that sleeps keeps it."""
 

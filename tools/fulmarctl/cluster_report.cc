@@ -16,7 +16,8 @@ using admin::v1::ServiceStatus;
 using admin::v1::ShardReplicas;
 
 constexpr char kOffsetLog[] = "offset";
-constexpr uint64_t kSmallLag = 1000;  // entries; with more, a replica could not take over at once
+constexpr uint64_t kSmallLag = 1000;    // entries; with more, a replica could not take over at once
+constexpr uint64_t kNoSpace = 1 << 20;  // free bytes; a replica calls itself full only when it needs more
 
 bool Answers(const ServiceStatus& process) {
   // An earlier server says only how it is.
@@ -101,6 +102,20 @@ void LookAtShards(const GetClusterStatusResponse& status, std::vector<Trouble>& 
   }
 }
 
+// Also of replicas that the others can do without.
+void LookAtFreeSpace(const GetClusterStatusResponse& status, std::vector<Trouble>& troubles) {
+  for (const ShardReplicas& replicas : status.replicas()) {
+    for (const Replica& replica : replicas.replicas()) {
+      const bool used_up = replica.has_free_disk_bytes() && replica.free_disk_bytes() < kNoSpace;
+      if (!replica.disk_full() && !used_up) continue;
+      troubles.push_back({Severity::kDegraded,
+                          absl::StrCat("the disk of replica ", replica.id(), " of ", NameOfLog(replicas.shard()),
+                                       " at ", replica.endpoint(), " is full"),
+                          "make room or enlarge it; the replica goes on by itself"});
+    }
+  }
+}
+
 std::string RemedyForSilent(const ServiceStatus& process) {
   if (process.replica() == 0) return "start it, or look at its log";
   const std::string log = process.log().empty() ? kOffsetLog : process.log();
@@ -122,6 +137,9 @@ void LookAtProcesses(const GetClusterStatusResponse& status, std::vector<Trouble
     } else if (!process.serving()) {
       troubles.push_back({Severity::kDegraded, absl::StrCat(NameOf(process), " does not serve: ", process.problem()),
                           "its log says more"});
+    } else if (!process.problem().empty()) {
+      troubles.push_back({Severity::kDegraded, absl::StrCat(NameOf(process), ": ", process.problem()),
+                          "correct the file; until then the process uses the one before"});
     }
   }
 }
@@ -157,6 +175,7 @@ std::vector<Trouble> TroublesOf(const GetClusterStatusResponse& status) {
   LookAtLogs(status, troubles);
   LookAtShards(status, troubles);
   LookAtProcesses(status, troubles);
+  LookAtFreeSpace(status, troubles);
   // An offset service alone knows of no shards.
   const bool alone = status.shards().empty() && std::all_of(status.services().begin(), status.services().end(),
                                                             [](const auto& one) { return one.role() == kOffsetLog; });

@@ -62,6 +62,19 @@ class ClusterReportTest : public ::testing::Test {
   GetClusterStatusResponse status;
 };
 
+TEST_F(ClusterReportTest, AFullDiskAndARefusedFileAreProblemsThoughEverythingServes) {
+  status.mutable_replicas(1)->mutable_replicas(2)->set_free_disk_bytes(0);
+  status.mutable_replicas(1)->mutable_replicas(2)->set_endpoint("b3:1");
+  status.mutable_services(0)->set_problem("the new certificate is not in force");
+
+  const std::vector<Trouble> troubles = TroublesOf(status);
+
+  ASSERT_EQ(troubles.size(), 2U);
+  EXPECT_EQ(troubles[0].severity, Severity::kDegraded);
+  EXPECT_EQ(troubles[0].what, "registry at r1:1: the new certificate is not in force");
+  EXPECT_EQ(troubles[1].what, "the disk of replica 3 of shard-0 at b3:1 is full");
+}
+
 TEST_F(ClusterReportTest, AHealthyClusterHasNoTrouble) { EXPECT_THAT(TroublesOf(status), IsEmpty()); }
 
 TEST_F(ClusterReportTest, ADeadReplicaIsNamedWithWhatToDo) {

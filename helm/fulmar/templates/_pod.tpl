@@ -132,6 +132,8 @@ Takes root, values, component, own.
 {{- $config := dict "server.listen" (printf "%s:8081" $any) "server.metrics" (printf "%s:9464" $any) "server.data" "/data" "server.shutdown_grace" "10s" -}}
 {{- /* The service goes on sending new connections to a pod that ends, for some seconds. */ -}}
 {{- if eq .component "registry" }}{{ $_ := set $config "server.shutdown_delay" "5s" }}{{ end -}}
+{{- /* Clients leave a registry that hangs only when it ends. That helps if there is another one. */ -}}
+{{- if and (eq .component "registry") (or (gt (int .values.replicas) 1) (default dict .values.autoscaling).enabled) }}{{ $_ := set $config "registry.hang_limit" "1500ms" }}{{ end -}}
 {{- $limit := dig "limits" "memory" "" (default dict .values.resources) | default (dig "requests" "memory" "" (default dict .values.resources)) -}}
 {{- if and $limit (has .component (list "broker" "standalone")) -}}
   {{- $memory := div (include "fulmar.bytes" (dict "value" $limit "what" "resources.limits.memory") | int64) 1048576 -}}

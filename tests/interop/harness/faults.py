@@ -3,6 +3,7 @@ import ctypes
 import errno
 import os
 import pathlib
+import shutil
 import subprocess
 
 NEW_MOUNTS, NEW_NETWORK = 0x20000, 0x40000000  # as unshare(2) calls them
@@ -70,6 +71,13 @@ def cut_off(cluster, victim):
 def deaf(cluster, victim):
     """It still reaches the others."""
     return Cut([(other, victim) for other in cluster.processes if other is not victim]).mend
+
+
+def without_its_disk(cluster, victim):
+    victim.kill()
+    for entry in victim.data.iterdir():
+        shutil.rmtree(entry) if entry.is_dir() else entry.unlink()
+    return lambda: cluster.start([victim])
 
 
 def out_of_disk(_, victim):

@@ -20,6 +20,7 @@ class Scenario:
     upgrades: bool = False    # its servers begin as those of --previous
     replicas: bool = False    # needs servers with replicas: runs in that mode alone
     direct: bool = False      # and in the short form of the mode replicas-direct
+    long: bool = False        # runs in the long form, or when it is named
     alone: bool = False       # takes so much processor time that it runs after the others, whose times it would spoil
 
 

@@ -66,6 +66,14 @@ class Process:
         """From its next start on."""
         self.command[0] = str(binaries / "fulmar")
 
+    def limit_hangs(self):
+        """Of a registry, from its next start on: as docs/operations.md recommends."""
+        self.command.append("--registry.hang_limit=1500ms")
+
+    def use_certificate(self, certificate, key):
+        """From its next start on."""
+        self.command += [f"--server.tls.certificate={certificate}", f"--server.tls.key={key}"]
+
     def start(self):
         self.wanted = True
         with open(self.log, "ab") as output:
@@ -194,6 +202,11 @@ class Cluster:
         for process in self.processes:
             if process.wanted and not process.is_alive():
                 raise RuntimeError(f"{process.name} has ended, see {process.log}")
+
+    def status(self, registry):
+        """What `fulmarctl cluster status` says there, whatever its exit code says of the cluster."""
+        command = [str(self.binaries / "fulmarctl"), "--endpoint", self.address(registry.health_port), "--output", "json", "cluster", "status"]
+        return json.loads(subprocess.run(command, capture_output=True, text=True, timeout=30, check=False).stdout)
 
     def replicas(self):
         """Of the shard, as its leader sees them; none while there is no leader."""

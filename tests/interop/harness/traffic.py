@@ -1,6 +1,7 @@
 """A producer, a simple and a push consumer that go on all the time while servers come and go, and what may be said of them."""
 import collections
 import dataclasses
+import itertools
 import threading
 import time
 
@@ -158,6 +159,14 @@ class Traffic:
         if failed:
             raise Failure(f"{len(failed)} of {len(ended)} sends failed, the last one after {failed[-1].ended - since:.1f} s, first: {failed[0].error}")
         return max(call.ended - max(call.begun, since) for call in ended)
+
+    def longest_pauses(self, since):
+        """Since then: the longest send, and the longest times without a message for each consumer."""
+        def longest(times):
+            times = sorted([since, time.monotonic(), *(at for at in times if at > since)])
+            return max(later - earlier for earlier, later in itertools.pairwise(times))
+        return WentOn(max(call.ended - call.begun for call in list(self.calls) if call.ended > since),
+                      longest(seen[0][0] for seen in list(self.received.values()) if seen), longest(message.at for message in self.push.deliveries()))
 
     def broken_off(self):
         """A server goes now. What was acknowledged more than a second before may not come again, except for the sake of an earlier one that went."""

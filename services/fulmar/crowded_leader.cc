@@ -1,0 +1,74 @@
+#include "services/fulmar/crowded_leader.h"
+
+#include "absl/synchronization/notification.h"
+#include "services/common/log.h"
+
+namespace fulmar {
+namespace {
+
+constexpr absl::Duration kLookAtDisksEvery = absl::Milliseconds(250);
+// An attempt pauses the clients, also if it fails.
+constexpr absl::Duration kBetweenHandovers = absl::Seconds(10);
+
+bool HasRoom(const log::DiskReport& disk, uint64_t bytes) {
+  return disk.replica != 0 && !disk.full && disk.free_bytes >= bytes;
+}
+
+}  // namespace
+
+uint64_t RoomierLeader(const log::ReplicaGroup& group, uint64_t needed_bytes) {
+  if (group.leader != group.own || group.changing) return 0;
+  size_t voters = 0, roomy = 0;
+  const log::ReplicaState* best = nullptr;
+  for (const log::ReplicaState& replica : group.replicas) {
+    if (!replica.voter) continue;
+    ++voters;
+    if (replica.id == group.own) {
+      if (replica.disk.replica == 0 || HasRoom(replica.disk, needed_bytes)) return 0;
+    } else if (replica.active && HasRoom(replica.disk, 2 * needed_bytes)) {
+      ++roomy;
+      if (best == nullptr || best->matched < replica.matched) best = &replica;
+    }
+  }
+  return best != nullptr && 2 * roomy > voters ? best->id : 0;
+}
+
+void CrowdedLeader::Stop() {
+  absl::Notification stopped;
+  control_.Post([this, &stopped] {
+    stopped_ = true;
+    stopped.Notify();
+  });
+  stopped.WaitForNotification();
+}
+
+void CrowdedLeader::Look() {
+  own_.Replicas([self = shared_from_this()](const absl::StatusOr<log::ReplicaGroup>& group) {
+    self->control_.Post([self, group] {
+      if (self->stopped_) return;
+      if (!group.ok()) return self->LookAfter(kLookAtDisksEvery);
+      self->Seen(*group);
+    });
+  });
+}
+
+void CrowdedLeader::Seen(const log::ReplicaGroup& group) {
+  const uint64_t next = RoomierLeader(group, needed_bytes_);
+  if (next == 0) return LookAfter(kLookAtDisksEvery);
+  own_.TransferLeader(next, [self = shared_from_this(), next](const absl::Status& status) {
+    FULMAR_LOG(kWarn, "leader_lacks_disk_space",
+               {{"log", self->log_name_},
+                {"hands_over_to", next},
+                {"result", status},
+                {"remedy", "free space on this replica's disk, or enlarge it"}});
+  });
+  LookAfter(kBetweenHandovers);
+}
+
+void CrowdedLeader::LookAfter(absl::Duration delay) {
+  control_.After(delay, [self = shared_from_this()] {
+    if (!self->stopped_) self->Look();
+  });
+}
+
+}  // namespace fulmar

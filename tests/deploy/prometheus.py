@@ -1,0 +1,73 @@
+"""Debian's Prometheus inside the cluster of kubernetes.py: it finds the pods and evaluates the chart's alert rules."""
+
+import json
+import subprocess
+
+from containers import ROOT, run, wait_until
+
+ADDRESS = "127.0.0.1:9090"  # in the cluster's own network
+OF_THE_MACHINE = {"FulmarDiskLow", "FulmarDiskFillingUp", "FulmarSlowDisk"}
+CALM_SECONDS = 90
+
+
+def configuration(namespace, kubeconfig):
+    """With the labels that the Prometheus operator makes of the chart's ServiceMonitor."""
+    meta = "__meta_kubernetes_"
+    discovery = {"role": "endpoints", "kubeconfig_file": str(kubeconfig), "namespaces": {"names": [namespace]}}
+    labels = [
+        {"source_labels": [f"{meta}endpoint_port_name"], "regex": "metrics", "action": "keep"},
+        {"source_labels": [f"{meta}service_label_app_kubernetes_io_component"], "regex": ".+", "action": "keep"},
+        {"source_labels": [f"{meta}service_name"], "target_label": "job"},
+        {"source_labels": [f"{meta}namespace"], "target_label": "namespace"},
+    ]
+    return {
+        "global": {"scrape_interval": "5s", "evaluation_interval": "5s"},
+        "rule_files": [str(ROOT / "helm" / "fulmar" / "files" / "alerts.yaml")],
+        "scrape_configs": [{"job_name": "pods", "kubernetes_sd_configs": [discovery], "relabel_configs": labels}],
+    }
+
+
+class Prometheus:
+    """Ends with the cluster."""
+
+    def __init__(self, home, namespace, inside, environment):
+        """`inside`: the command that runs others in the cluster's network."""
+        self.inside, self.environment = inside, environment
+        program, config = home / "prometheus" / "usr" / "bin" / "prometheus", home / "state" / "prometheus.yaml"
+        if not program.exists():  # installed, the package would start a server
+            run("sh", "-c", 'cd "$0" && apt-get download prometheus && dpkg-deb -x prometheus_*.deb prometheus', home)
+        config.write_text(json.dumps(configuration(namespace, home / "state" / "cfg" / "admin.conf")))
+        flags = [f"--config.file={config}", f"--storage.tsdb.path={home}/state/tsdb", f"--web.listen-address={ADDRESS}"]
+        with open(home / "state" / "log" / "prometheus.log", "wb") as log:
+            self.process = subprocess.Popen([inside, program, *flags], env=environment, stdout=log, stderr=log)
+
+    def query(self, expression):
+        """The labels of each series; none while Prometheus does not answer."""
+        curl = [
+            "curl",
+            "-sf",
+            "--noproxy",
+            "*",
+            f"http://{ADDRESS}/api/v1/query",
+            "--data-urlencode",
+            f"query={expression}",
+        ]
+        done = subprocess.run([self.inside, *curl], env=self.environment, capture_output=True, check=False)
+        assert self.process.poll() is None, "Prometheus has ended"
+        return [one["metric"] for one in json.loads(done.stdout)["data"]["result"]] if done.returncode == 0 else []
+
+    def alerts(self, expression="ALERTS"):
+        return {one["alertname"] for one in self.query(expression)} - OF_THE_MACHINE
+
+    def await_calm(self, pods):
+        """So many answer, and no alert is even pending."""
+        wait_until(
+            lambda: len(self.query("up == 1")) == pods and not self.alerts(),
+            CALM_SECONDS,
+            f"{pods} pods and no alert",
+            lambda: f"{self.query('up == 1')} {self.query('ALERTS')}",
+        )
+
+    def fired(self):
+        """Ever."""
+        return self.alerts('max_over_time(ALERTS{alertstate="firing"}[1d])')

@@ -1,0 +1,77 @@
+"""A registry that stands still must not keep its clients waiting."""
+
+import ctypes
+import os
+import pathlib
+import signal
+import socket
+import subprocess
+
+from harness import Server, Skip, case, check, same, until
+
+LIMIT = "--registry.hang_limit=5s"  # a busy test machine must not reach it
+PTRACE_SEIZE, PTRACE_INTERRUPT = 0x4206, 0x4207
+ALSO_THREADS = 0x40000000  # __WALL of waitpid(2)
+
+
+def stop_thread(pid, name):
+    """As a debugger does. Returns the id of the thread, whose end the caller must wait for."""
+    tasks = pathlib.Path(f"/proc/{pid}/task").iterdir()
+    thread = next(int(task.name) for task in tasks if (task / "comm").read_text().strip() == name)
+    if any(ctypes.CDLL(None).ptrace(request, thread, None, None) for request in (PTRACE_SEIZE, PTRACE_INTERRUPT)):
+        raise Skip("no right to trace")
+    os.waitpid(thread, ALSO_THREADS)
+    return thread
+
+
+@case("a frozen registry with a hang limit ends and closes its connections; others go on")
+def _(context):
+    unlimited, working, frozen = (Server(context, *flags, role="registry").start() for flags in ([], [LIMIT], [LIMIT]))
+    host, port = frozen.endpoint.split(":")
+    with socket.create_connection((host, int(port)), timeout=30) as client:
+        for server in (unlimited, frozen):
+            server.process.send_signal(signal.SIGSTOP)
+
+        same(frozen.wait_end(), -signal.SIGKILL, "its end")
+        try:
+            same(client.recv(1), b"", "the end of the connection")
+        except ConnectionResetError:
+            pass
+
+    unlimited.process.send_signal(signal.SIGCONT)
+    same([server.stop() for server in (unlimited, working)], [0, 0], "the others end when they are told to")
+
+
+@case("a registry whose network thread hangs says so and ends")
+def _(context):
+    registry = Server(context, LIMIT, role="registry").start()
+
+    thread = stop_thread(registry.process.pid, "data-plane")
+
+    until(lambda: os.waitpid(thread, ALSO_THREADS | os.WNOHANG)[0], 30, "the thread ends with its process")
+    same(registry.wait_end(), 1, "status")
+    registry.process = None  # or its status would fail the case
+    check(any(event["event"] == "process_hangs" for event in registry.events()), registry.text())
+
+
+class FirstProcess(Server):
+    """As in a container."""
+
+    def command(self):
+        return ["unshare", "--pid", "--fork", "--kill-child", *super().command()]
+
+
+@case("a frozen registry that is the first process of a container does not stay frozen")
+def _(context):
+    if subprocess.run(["unshare", "--pid", "--fork", "true"], check=False).returncode:
+        raise Skip("no right to make a namespace")
+    registry = FirstProcess(context, LIMIT, role="registry").start()
+    pid = int(subprocess.check_output(["pgrep", "-P", str(registry.process.pid)]))
+
+    def is_stopped():
+        return registry.process.poll() is None and ") T " in pathlib.Path(f"/proc/{pid}/stat").read_text()
+
+    os.kill(pid, signal.SIGSTOP)
+
+    until(is_stopped, 30, "it is frozen")
+    until(lambda: not is_stopped(), 30, "it continues, or ends")
