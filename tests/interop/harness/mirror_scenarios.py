@@ -13,6 +13,7 @@ from classic_tool_scenarios import Mqadmin
 from context import check, has_all, ids
 from rocketmq import Mirror, RocketMq
 from scenario import scenario
+from server import write_identity
 
 TOPIC, GROUP = "orders", "billing"
 ONE_PULL = 32  # what may be on its way when the mirror is killed
@@ -135,3 +136,36 @@ def a_cluster_of_rocketmq_moves_to_fulmar(c):
     mirror.stop(PATIENCE)
     check(source.consumed(TOPIC, r"[^\"]*") == len(consumed), "the mirror has changed a position in RocketMQ")
     check_chosen_time(c, source, Producer(c.agent, source.endpoint))
+
+
+@scenario(CLASSIC_JAVA, own_server=True, standalone=True, long=True, alone=True)
+def the_mirror_signs_and_uses_tls_on_both_sides(c):
+    """Each side has its own user. A wrong secret or an unknown authority is named, and nothing is copied."""
+    users = {side: {"access_key": f"{side}-admin", "secret": f"secret-of-the-{side}"} for side in ("source", "target")}
+    identity, target = write_identity(c.cluster.directory), c.cluster.processes[0]
+    target.kill()
+    target.use_certificate(*identity)
+    target.admit_only(users["target"])
+    target.start()
+    source = RocketMq(c, identity, users["source"])
+    sent = send_orders(c, Producer(c.agent, source.endpoint, **users["source"]), 50)
+    flags = [f"--mirror.authority={identity[0]}"]
+    for side, user in users.items():
+        (secret := c.cluster.directory / side).write_text(user["secret"] + "\n")
+        flags += [f"--mirror.{side}.{flag}" for flag in ("tls=on", f"access_key={side}-admin", f"secret_file={secret}")]
+
+    for name, wrong, said in (
+        ("no-authority", flags[1:], "certificate"),
+        ("source-secret", [flag.replace(f"{secret.parent}/source", str(secret)) for flag in flags], "signature"),
+        ("target-secret", [flag.replace(str(secret), f"{secret.parent}/source") for flag in flags], "secret is wrong"),
+    ):
+        mirror = Mirror(c, source, name, *wrong)
+        deadline = time.monotonic() + PATIENCE
+        while said not in (status := mirror.status().stderr).lower():
+            check(time.monotonic() < deadline, f"{name}: the status is {status}")
+            time.sleep(0.2)
+        mirror.stop(PATIENCE)
+    Mirror(c, source, "mirror", *flags).catch_up()
+
+    seen, came = listen(c, GROUP, TOPIC, **users["target"]).wait(has_all(sent), PATIENCE)
+    check(came and len(seen) == len(sent), f"{len(seen)} of {len(sent)} messages came")

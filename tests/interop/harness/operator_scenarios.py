@@ -5,12 +5,12 @@ import contextlib
 import dataclasses
 import functools
 import ssl
-import subprocess
 import time
 
 from context import SECONDS, check
 from faults import frozen, killed, one_name, out_of_disk, stopped, without_its_disk
 from scenario import scenario
+from server import write_identity
 from traffic import Traffic
 
 LONGEST_PAUSE = 4  # seconds
@@ -23,7 +23,7 @@ class Operator:
     def __init__(self, c):
         self.c, self.cluster, self.traffic = c, c.cluster, None
         self.registries = self.processes("registry")
-        self.certificate, self.key = (self.cluster.directory / name for name in ("tls.crt", "tls.key"))
+        self.certificate, self.key = write_identity(self.cluster.directory)
         self.rows, self.findings = [], []
 
     def processes(self, role):
@@ -35,7 +35,6 @@ class Operator:
     def set_up(self):
         """Returns the endpoint for clients."""
         self.cluster.kill()
-        self.write_certificate()
         for process in self.registries + self.processes("broker"):
             process.use_certificate(self.certificate, self.key)
         for registry in self.registries:
@@ -46,12 +45,6 @@ class Operator:
             return ";".join(self.cluster.endpoints)
         ports = [registry.health_port for registry in self.registries]
         return one_name("registries.test", self.cluster.free_port(), ports, self.cluster.directory / "hosts")
-
-    def write_certificate(self):
-        command = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -subj /CN=localhost"
-        subprocess.run(
-            [*command.split(), "-keyout", self.key, "-out", self.certificate], check=True, capture_output=True
-        )
 
     def find(self, role, state):
         rows = self.cluster.status(self.registries[0])["services"]
@@ -121,7 +114,7 @@ class Operator:
         with self.step("an empty key file, then a new certificate") as said:
             self.key.write_text("")
             said.append(self.await_trouble(self.registries[0], self.key.name))
-            self.write_certificate()
+            write_identity(self.cluster.directory)
             self.traffic.until_some(all_show_it, SECONDS, "new connections get the new certificate")
 
     def move_topics(self):

@@ -21,19 +21,39 @@ OPENS = [
 class RocketMq:
     """A name server and two brokers. They end with the scenario's cluster."""
 
-    def __init__(self, c):
+    def __init__(self, c, identity=None, administrator=None):
+        """`identity`: files of certificate and key. With an `administrator`, brokers serve nobody else."""
         self._cluster, self._home = c.cluster, c.cluster.directory / "rocketmq"
         self._java = c.pool.languages[c.lang].command[0]
         self._jars = pathlib.Path(c.pool.languages[c.lang].directory) / "server" / "*"
         (self._home / "conf").mkdir(parents=True)
         for name in ("namesrv", "broker", "tools"):  # version 4 does not start without
             (self._home / "conf" / f"logback_{name}.xml").write_text("<configuration/>")
+        self._tls = []
+        if identity:
+            self._tls = [
+                f"-Dtls.server.{name}Path={path}" for name, path in zip(("cert", "key"), identity, strict=True)
+            ]
+            self._tls.append("-Dtls.test.mode.enable=false")
+        self._access = self._admit_only(administrator, c.lang) if administrator else {}
         port = c.cluster.free_port()
         self.endpoint = c.cluster.address(port)
         self.name_server = self._process("namesrv", "namesrv.NamesrvStartup", listenPort=port)
         self.brokers = [self._broker(name) for name in ("broker-a", "broker-b")]
         self.start(self.name_server)
         self.start(*self.brokers)
+
+    def _admit_only(self, user, lang):
+        """Returns the brokers' settings for it."""
+        if lang == "java-classic-4":
+            account = {"accessKey": user["access_key"], "secretKey": user["secret"], "admin": True}
+            (self._home / "conf" / "plain_acl.yml").write_text(json.dumps({"accounts": [account]}))
+            return {"aclEnable": "true"}
+        settings = {"initAuthenticationUser": json.dumps({"username": user["access_key"], "password": user["secret"]})}
+        for what in ("authentication", "authorization"):
+            provider = f"org.apache.rocketmq.auth.{what}.provider.Local{what.title()}MetadataProvider"
+            settings |= {f"{what}Enabled": "true", f"{what}MetadataProvider": provider}
+        return settings
 
     def _broker(self, name):
         return self._process(
@@ -56,6 +76,7 @@ class RocketMq:
             osPageCacheBusyTimeOutMills=20_000,
             diskMaxUsedSpaceRatio=95,
             registerNameServerPeriod=10_000,
+            **self._access,
         )
 
     def _process(self, name, main, **settings):
@@ -69,6 +90,7 @@ class RocketMq:
             "-XX:+UseSerialGC",
             "-Xmx512m",
             *OPENS,
+            *self._tls,
             f"-Duser.home={self._home}",
             f"-Drocketmq.home.dir={self._home}",
             "-cp",

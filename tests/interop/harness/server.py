@@ -74,6 +74,12 @@ class Process:
         """From its next start on."""
         self.command += [f"--server.tls.certificate={certificate}", f"--server.tls.key={key}"]
 
+    def admit_only(self, administrator):
+        """Of a standalone server, from its next start on."""
+        rights = {"secret": administrator["secret"], "admin": True, "pub": ["*"], "sub": ["*"], "groups": ["*"]}
+        acl = write_config(self.log.with_suffix(".acl"), {"users": {administrator["access_key"]: rights}})
+        self.command.append(f"--security.acl={acl}")
+
     def start(self):
         self.wanted = True
         with open(self.log, "ab") as output:
@@ -236,6 +242,14 @@ class Cluster:
         """`ordered`: as the topic says."""
         self.control("group", "create", name, *([] if ordered else ["--order", "concurrent"]), "--max-attempts", max_attempts,
                      "--from", "earliest", *(["--retry-delays", retry_delays] if retry_delays else []))
+
+
+def write_identity(directory):
+    """A new certificate for this machine, which is its own authority. Returns its file and that of its key."""
+    certificate, key = directory / "tls.crt", directory / "tls.key"
+    subprocess.run(["openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=localhost", "-addext", "subjectAltName=IP:127.0.0.1",
+                    "-keyout", key, "-out", certificate], check=True, capture_output=True)
+    return certificate, key
 
 
 def write_config(path, values):
