@@ -276,9 +276,12 @@ def scale_out():
 
 
 def forget_the_values():
-    """An upgrade without them would replace the cluster."""
+    """Without any value, Helm keeps those of the release. With a single one, it would replace the cluster."""
+    pods = kubectl("get", "pods", "-l", "statefulset.kubernetes.io/pod-name", "-o", "jsonpath={.items[*].metadata.uid}")
+    helm("upgrade", ROOT / "helm" / "fulmar", "--wait", "--timeout", f"{READY_SECONDS}s")
+    assert pods == kubectl("get", "pods", "-l", "statefulset.kubernetes.io/pod-name", "-o", "jsonpath={.items[*].metadata.uid}"), "pods were replaced"
     try:
-        helm("upgrade", ROOT / "helm" / "fulmar")
+        helm("upgrade", ROOT / "helm" / "fulmar", "--set", "image.pullPolicy=Never")
     except AssertionError as refused:
         assert "would remove" in str(refused), refused
     else:

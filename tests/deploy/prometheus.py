@@ -1,7 +1,9 @@
-"""Debian's Prometheus inside the cluster of kubernetes.py: it finds the pods and evaluates the chart's alert rules."""
+"""Debian's Prometheus inside the cluster of kubernetes.py: it scrapes the pods and evaluates the chart's alert rules."""
 
 import json
 import subprocess
+import threading
+import time
 
 from containers import ROOT, run, wait_until
 
@@ -10,21 +12,22 @@ OF_THE_MACHINE = {"FulmarDiskLow", "FulmarDiskFillingUp", "FulmarSlowDisk"}
 CALM_SECONDS = 90
 
 
-def configuration(namespace, kubeconfig):
-    """With the labels that the Prometheus operator makes of the chart's ServiceMonitor."""
-    meta = "__meta_kubernetes_"
-    discovery = {"role": "endpoints", "kubeconfig_file": str(kubeconfig), "namespaces": {"names": [namespace]}}
-    labels = [
-        {"source_labels": [f"{meta}endpoint_port_name"], "regex": "metrics", "action": "keep"},
-        {"source_labels": [f"{meta}service_label_app_kubernetes_io_component"], "regex": ".+", "action": "keep"},
-        {"source_labels": [f"{meta}service_name"], "target_label": "job"},
-        {"source_labels": [f"{meta}namespace"], "target_label": "namespace"},
-    ]
+def configuration(targets):
     return {
         "global": {"scrape_interval": "5s", "evaluation_interval": "5s"},
         "rule_files": [str(ROOT / "helm" / "fulmar" / "files" / "alerts.yaml")],
-        "scrape_configs": [{"job_name": "pods", "kubernetes_sd_configs": [discovery], "relabel_configs": labels}],
+        "scrape_configs": [{"job_name": "pods", "file_sd_configs": [{"files": [str(targets)]}]}],
     }
+
+
+def targets_of(endpoints):
+    """What the Prometheus operator makes of the chart's ServiceMonitor."""
+    for service in endpoints:
+        labels = {"job": service["metadata"]["name"], "namespace": service["metadata"]["namespace"]}
+        for subset in service.get("subsets", []):
+            ports = [port["port"] for port in subset["ports"] if port["name"] == "metrics"]
+            addresses = [f"{one['ip']}:{port}" for one in subset.get("addresses", []) for port in ports]
+            yield {"labels": labels, "targets": addresses}
 
 
 class Prometheus:
@@ -36,10 +39,21 @@ class Prometheus:
         program, config = home / "prometheus" / "usr" / "bin" / "prometheus", home / "state" / "prometheus.yaml"
         if not program.exists():  # installed, the package would start a server
             run("sh", "-c", 'cd "$0" && apt-get download prometheus && dpkg-deb -x prometheus_*.deb prometheus', home)
-        config.write_text(json.dumps(configuration(namespace, home / "state" / "cfg" / "admin.conf")))
+        config.write_text(json.dumps(configuration(targets := home / "state" / "targets.json")))
         flags = [f"--config.file={config}", f"--storage.tsdb.path={home}/state/tsdb", f"--web.listen-address={ADDRESS}"]
         with open(home / "state" / "log" / "prometheus.log", "wb") as log:
             self.process = subprocess.Popen([inside, program, *flags], env=environment, stdout=log, stderr=log)
+        threading.Thread(target=self._discover, args=(namespace, targets), daemon=True).start()
+
+    def _discover(self, namespace, targets):
+        """Debian builds Prometheus without its client for Kubernetes."""
+        ask = ["kubectl", "-n", namespace, "get", "endpoints", "-l", "app.kubernetes.io/component", "-o", "json"]
+        while self.process.poll() is None:
+            done = subprocess.run([self.inside, *ask], env=self.environment, capture_output=True, check=False)
+            if done.returncode == 0:
+                targets.with_suffix(".new").write_text(json.dumps(list(targets_of(json.loads(done.stdout)["items"]))))
+                targets.with_suffix(".new").replace(targets)
+            time.sleep(5)
 
     def query(self, expression):
         """The labels of each series; none while Prometheus does not answer."""
