@@ -111,6 +111,8 @@ absl::Status RunRegistry(Config& config) {
   process.control().Post([watch = std::make_shared<ReadinessWatch>(process, table, classic)] { watch->Look(); });
   process.WaitForEnd();
   if (watchdog.ok()) watchdog->reset();
+  // A client that is sent away must not get in here again: each time would cost it one of its attempts.
+  process.server().StopListening();
   process.StopServing();
   gateway.Stop();
   registry.Stop();

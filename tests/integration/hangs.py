@@ -1,8 +1,11 @@
-"""A registry that stands still must not keep its clients waiting."""
+"""A registry that stands still or stops must not keep its clients from going to another one."""
 
+import contextlib
 import ctypes
+import errno
 import os
 import pathlib
+import selectors
 import signal
 import socket
 import subprocess
@@ -75,3 +78,31 @@ def _(context):
 
     until(is_stopped, 30, "it is frozen")
     until(lambda: not is_stopped(), 30, "it continues, or ends")
+
+
+PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + bytes([0, 0, 0, 4, 0, 0, 0, 0, 0])
+GOAWAY = bytes([0, 0, 8, 7, 0, 0, 0, 0, 0])
+
+
+@case("a registry that sends its clients away does not let them in again")
+def _(context):
+    registry = Server(context, role="registry").start()
+    host, port = registry.endpoint.split(":")
+    with contextlib.ExitStack() as stack:
+        clients = [stack.enter_context(socket.create_connection((host, int(port)), timeout=30)) for _ in range(200)]
+        readable = stack.enter_context(selectors.DefaultSelector())
+        for client in clients:
+            readable.register(client, selectors.EVENT_READ)
+            client.sendall(PREFACE)
+            check(client.recv(1024), "the registry answers")
+
+        registry.process.terminate()
+
+        until(
+            lambda: any(GOAWAY in key.fileobj.recv(1024) for key, _ in readable.select(1)),
+            30,
+            "the first client is sent away",
+        )
+        with socket.socket() as again:
+            same(again.connect_ex((host, int(port))), errno.ECONNREFUSED, "its next connection")
+    same(registry.wait_end(), 0, "status")

@@ -109,12 +109,17 @@ void GrpcServer::Drain() {
   drained->WaitForNotification();
 }
 
+void GrpcServer::StopListening() {
+  if (!started_) return;
+  listener_->Stop();
+  for (const std::unique_ptr<Listener>& listener : more_listeners_) listener->Stop();
+}
+
 void GrpcServer::Shutdown(absl::Duration grace) {
   if (std::exchange(stopped_, true)) return;
   if (started_) {
     health_.Stop();
-    listener_->Stop();
-    for (const std::unique_ptr<Listener>& listener : more_listeners_) listener->Stop();
+    StopListening();
     data_plane_.Post([this] { connections_.Drain(); });
     dispatcher_.WaitUntilEmpty(grace);
     data_plane_.Post([this] { connections_.CancelStreams(); });

@@ -62,6 +62,8 @@ class GrpcServer {
   // Asks all clients to go elsewhere: one after the other, for at most two seconds, so that they do not all connect anew in the same instant. Their
   // calls go on, and new connections are taken until Shutdown(). Waits.
   void Drain();
+  // Refuses new connections from now on. Twice is fine.
+  void StopListening();
 
   // Takes no new connections and calls, gives those under way `grace`, then cancels them, and the calls of the clients, and waits for their
   // answers: whoever owes one must be able to give it until this returns. Twice is fine. Not on the data-plane thread.
