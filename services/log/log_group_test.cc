@@ -539,6 +539,7 @@ TEST_F(LogGroupTest, AReplicaThatLostItsDiskIsFilledWhenItIsTakenInAnew) {
   Start(losing);
   scheduler.RunFor(absl::Seconds(5));
   EXPECT_TRUE(Node(losing).Stats().fault.ok()) << Node(losing).Stats().fault;
+  EXPECT_FALSE(Node(losing).OnShard([&] { return Node(losing).log().Replicas(); }).following) << "it lacks all, however little that is";
 
   ASSERT_TRUE(Change(*leader, {{Kind::kRemove, losing}}).ok());
   ASSERT_TRUE(Change(*leader, {{Kind::kAddLearner, losing}}).ok());

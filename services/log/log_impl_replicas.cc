@@ -308,7 +308,7 @@ ReplicaGroup LogImpl::Replicas() const {
                      .term = state_.term,
                      .has_log = last_index_.value > 0,
                      .following = leader != 0 && leader != options_.node_id && fault_.ok() && !store_intake_.active() &&
-                                  leader_applied_.value - LastApplied().value <= kMaxLagOfVoters,
+                                  last_index_.value > 0 && leader_applied_.value - LastApplied().value <= kMaxLagOfVoters,
                      .changing = change_.has_value() || !state_.voters_outgoing.empty()};
   for (const RaftPeer& peer : core_->Peers())
     group.replicas.push_back({.id = peer.id,

@@ -74,6 +74,12 @@ void LookAtLogs(const GetClusterStatusResponse& status, std::vector<Trouble>& tr
   for (const ShardReplicas& replicas : status.replicas()) {
     const Voters voters(status, replicas);
     if (!voters.has_leader) troubles.push_back(WithoutLeader(replicas.shard(), voters));
+    if (voters.count == 2) {  // the third one may have ended while it was taken in anew
+      troubles.push_back(
+          {Severity::kNote,
+           absl::StrCat(NameOfLog(replicas.shard()), " has only two replicas with a vote, and needs both"),
+           "start the third one, unless it is being filled or you are removing replicas"});
+    }
   }
 }
 

@@ -62,6 +62,15 @@ class ClusterReportTest : public ::testing::Test {
   GetClusterStatusResponse status;
 };
 
+TEST_F(ClusterReportTest, TwoVotersAreWorthANote) {
+  status.mutable_replicas(0)->mutable_replicas()->RemoveLast();
+
+  const std::vector<Trouble> troubles = TroublesOf(status);
+
+  ASSERT_EQ(troubles.size(), 1U);
+  EXPECT_THAT(troubles[0].what, HasSubstr("the offset service has only two replicas"));
+}
+
 TEST_F(ClusterReportTest, AFullDiskAndARefusedFileAreProblemsThoughEverythingServes) {
   status.mutable_replicas(1)->mutable_replicas(2)->set_free_disk_bytes(0);
   status.mutable_replicas(1)->mutable_replicas(2)->set_endpoint("b3:1");

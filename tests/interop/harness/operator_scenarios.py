@@ -14,6 +14,7 @@ from server import write_identity
 from traffic import Traffic
 
 LONGEST_PAUSE = 4  # seconds
+CLIENT_BACKOFF = 3  # seconds for which gRPC may avoid an address that failed: until then a second fault is not single
 BULK = bytes(1 << 20)
 
 
@@ -159,6 +160,7 @@ def lives_through_every_single_fault(c):
         for how in (killed, hangs):
             for registry in operator.registries:
                 operator.fault(registry.name, registry, how, "does not answer")
+                operator.traffic.wait(CLIENT_BACKOFF)
         operator.upgrade()
         operator.renew_certificate()
         operator.move_topics()
