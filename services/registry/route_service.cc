@@ -93,19 +93,24 @@ void RouteService::AddLeader(RouteBroker broker, const std::vector<Endpoint>& re
   route.brokers.push_back(std::move(broker));
 }
 
-absl::StatusOr<Route> RouteService::RouteOf(const index::TopicDefinition& topic, const std::vector<Endpoint>& requested, const Habits& habits) const {
+absl::StatusOr<Route> RouteService::RouteOf(const index::TopicDefinition& topic, const std::vector<Endpoint>& requested, const Habits& habits, Leaderless leaderless) const {
   Route route{.topic = topic, .brokers = {}};
   const std::vector<std::string> holders = index::HoldersOf(topic);
   const bool can_repeat = !requested.empty() && requested.front().port > 0;
-  for (const BrokerView& leader : table_.Leaders(holders)) {
-    const bool read_only = index::FindClosed(topic, leader.shard) != nullptr;
-    const bool passed_on = can_repeat && IsPassedOn(topic, leader.shard, habits);
-    RouteBroker broker = {.name = leader.shard,
-                          .endpoints = passed_on ? requested : std::vector<Endpoint>{leader.endpoint},
-                          .queues = topic.queues,
-                          .permission = read_only ? Permission::kRead : Permission::kReadWrite};
-    if (passed_on) route.brokers.push_back(std::move(broker));
-    else AddLeader(std::move(broker), requested, can_repeat && MayNeedRegistries(topic, leader.shard), route);
+  const bool names_leaderless = can_repeat && (leaderless == Leaderless::kAlways || table_.Leaders(holders).empty());
+  for (const ShardPlace& shard : table_.Places(holders)) {
+    const bool read_only = index::FindClosed(topic, shard.name) != nullptr;
+    RouteBroker broker = {.name = shard.name, .endpoints = requested, .queues = topic.queues, .permission = read_only ? Permission::kRead : Permission::kReadWrite};
+    const std::optional<BrokerView> leader = table_.LeaderOf(shard.name);
+    if (!leader) {
+      // The registry holds calls until there is one.
+      if (names_leaderless && !shard.replicas.empty() && IsPassedOn(topic, shard.name, {})) route.brokers.push_back(std::move(broker));
+    } else if (can_repeat && IsPassedOn(topic, shard.name, habits)) {
+      route.brokers.push_back(std::move(broker));
+    } else {
+      broker.endpoints = {leader->endpoint};
+      AddLeader(std::move(broker), requested, can_repeat && MayNeedRegistries(topic, shard.name), route);
+    }
   }
   if (route.brokers.empty()) {
     return errors::HaNotAvailable(absl::StrCat("topic '", topic.name, "': none of its shards has a leader now (it is on: ",
@@ -117,7 +122,7 @@ absl::StatusOr<Route> RouteService::RouteOf(const index::TopicDefinition& topic,
 void RouteService::QueryRoute(RouteQuery query, absl::AnyInvocable<void(absl::StatusOr<Route>) &&> done) {
   FindTopic(query.topic, [this, query, done = std::move(done)](absl::StatusOr<index::TopicDefinition> topic) mutable {
     if (!topic.ok()) return std::move(done)(topic.status());
-    std::move(done)(RouteOf(*topic, query.requested, query.habits));
+    std::move(done)(RouteOf(*topic, query.requested, query.habits, Leaderless::kAsLastResort));
   });
 }
 
@@ -132,7 +137,7 @@ void RouteService::QueryAssignment(AssignmentQuery query, absl::AnyInvocable<voi
       // Push consumers have one address for each shard, and no other to go to when it is gone.
       Habits habits = query.habits;
       habits.avoids_failures = false;
-      absl::StatusOr<Route> route = RouteOf(topic, query.requested, habits);
+      absl::StatusOr<Route> route = RouteOf(topic, query.requested, habits, Leaderless::kAlways);
       if (!route.ok()) return std::move(done)(route.status());
       Assignment assignment{.topic = topic, .queues = {}};
       // While the authority is away the answer for a concurrent group is always right: receiving from "any queue" obeys the

@@ -59,7 +59,10 @@ class RouteService : public RouteSource, public ShardDirectory {
   // Whether a client can be better off with the registries: to go on with another replica, or to wait for messages of several shards.
   bool MayNeedRegistries(const index::TopicDefinition& topic, const std::string& shard) const;
   static void AddLeader(RouteBroker broker, const std::vector<Endpoint>& requested, bool with_detour, Route& route);
-  absl::StatusOr<Route> RouteOf(const index::TopicDefinition& topic, const std::vector<Endpoint>& requested, const Habits& habits) const;
+  // When a route names shards that have replicas but no leader. Push consumers wait at all shards at once, and drop those that an answer lacks until they ask
+  // again. Simple consumers ask one shard after the other, and would lose time at one that has no majority.
+  enum class Leaderless : uint8_t { kAlways, kAsLastResort };
+  absl::StatusOr<Route> RouteOf(const index::TopicDefinition& topic, const std::vector<Endpoint>& requested, const Habits& habits, Leaderless leaderless) const;
 
   const RouteServiceOptions options_;
   RouteTable& table_;

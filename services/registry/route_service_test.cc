@@ -161,6 +161,34 @@ TEST_F(RouteServiceTest, ATopicWhoseShardsAreAllAwayIsAnErrorThatNamesThem) {
   EXPECT_THAT(std::string(route.status().message()), testing::HasSubstr("s9"));
 }
 
+// Go's push consumer drops the queues that an answer lacks, for 5 s, and a client that starts without a route fails.
+TEST_F(RouteServiceTest, AShardThatElectsALeaderIsNamedToClientsWhoseCallsTheRegistryCanHold) {
+  const Endpoint asked{AddressScheme::kDomainName, "gate.example", 443};
+  definitions_.topics["narrow"] = {.name = "narrow", .shards = {"s2"}};
+  definitions_.topics["wide"] = {.name = "wide", .shards = {"s2", "s1"}};
+  for (const uint64_t replica : {1, 2}) table_.Announce({.shard = "s2", .replica = replica, .term = 2, .endpoint = {AddressScheme::kIpv4, "10.0.0.2", 7001}});
+  const auto assigned = [&](const std::string& topic) {
+    std::vector<std::string> shards;
+    const absl::StatusOr<Assignment> assignment = QueryAssignment(topic, "g", {asked});
+    if (assignment.ok())
+      for (const AssignedQueue& queue : assignment->queues) shards.push_back(queue.broker.name);
+    return shards;
+  };
+
+  for (const RouteMode mode : {RouteMode::kDirect, RouteMode::kGateway}) {
+    Use({.mode = mode});
+    EXPECT_THAT(assigned("narrow"), ElementsAre("s2"));
+    EXPECT_THAT(assigned("wide"), ElementsAre("s2", "s1"));
+    const absl::StatusOr<Route> route = QueryRoute("narrow", {asked}, {.avoids_failures = true});
+    ASSERT_TRUE(route.ok()) << route.status();
+    EXPECT_THAT(ShapeOf(*route), ElementsAre("s2 gate.example:443 4"));
+  }
+  EXPECT_THAT(ShapeOf(*QueryRoute("wide", {asked})), ElementsAre("s1 gate.example:443 4")) << "simple consumers would wait at each shard in turn";
+  EXPECT_EQ(V2CodeOf(QueryRoute("narrow", {}).status()), 50002) << "the client did not say how it reached this registry";
+  clock_.steady += absl::Minutes(1);
+  EXPECT_EQ(V2CodeOf(QueryRoute("narrow", {asked}).status()), 50002) << "no replica is left";
+}
+
 TEST_F(RouteServiceTest, KnownTopicsAreServedWhileTheAuthorityIsAway) {
   table_.Learn({.name = "known", .version = 3});
   definitions_.away = true;

@@ -99,10 +99,13 @@ class Operator:
         return mend
 
     def upgrade(self):
-        with self.step("every process is restarted"):
+        """From the version of --previous, if that was given."""
+        self.await_health()
+        with self.step("every process is upgraded"):
             for process in self.cluster.processes:
                 self.await_health()
                 self.cluster.control("node", "check", self.address(process))
+                process.use(self.cluster.binaries)
                 stopped(self.cluster, process)()
                 self.cluster.await_registries()
 
@@ -144,14 +147,14 @@ def hangs(cluster, victim):
     return restart
 
 
-@scenario(own_server=True, replicas=True, long=True, alone=True)
+@scenario(own_server=True, replicas=True, upgrades=True, long=True, alone=True)
 def lives_through_every_single_fault(c):
     """Kills, freezes, full and lost disks, an upgrade, new certificates and a move: none pauses the client for more
     than 4 s, fails a send or loses a message, and `cluster status` says what has happened and what to do."""
     check(c.cluster.has_own_world, "no right to mount small disks")
     operator = Operator(c)
     with Traffic(c, operator.set_up()) as operator.traffic:
-        operator.await_health()
+        operator.upgrade()
         for role in ("broker", "offset"):
             for state in ("leader", "follower"):
                 for how in (killed, frozen, without_its_disk):
@@ -161,7 +164,6 @@ def lives_through_every_single_fault(c):
             for registry in operator.registries:
                 operator.fault(registry.name, registry, how, "does not answer")
                 operator.traffic.wait(CLIENT_BACKOFF)
-        operator.upgrade()
         operator.renew_certificate()
         operator.move_topics()
     check(not operator.findings, "; ".join(operator.findings))
