@@ -66,33 +66,48 @@ std::string FirstLine(std::string_view text) {
   return line;
 }
 
+// A message on its way into the table.
+struct Outgoing {
+  int64_t source;
+  const pb::Message* message;
+  size_t piece, in_piece;
+  bool with_json = true;
+};
+
 class Copier {
  public:
   Copier(pqxx::work& work, std::string table) : work_(work), table_(std::move(table)) {}
 
   // Finds those that the database rejects, by halves. A row whose JSON is too much for it goes without that.
-  void Copy(absl::Span<MessageRow> rows, size_t first, std::vector<std::pair<size_t, std::string>>& rejected) {
+  void Copy(absl::Span<Outgoing> rows, std::vector<Rejected>& rejected) {
     const std::optional<std::string> why = Try(rows);
     if (!why) return;
     if (rows.size() > 1) {
-      const size_t half = rows.size() / 2;
-      Copy(rows.first(half), first, rejected);
-      return Copy(rows.subspan(half), first + half, rejected);
+      Copy(rows.first(rows.size() / 2), rejected);
+      return Copy(rows.subspan(rows.size() / 2), rejected);
     }
-    if (rows[0][kBodyJson].has_value()) {
-      rows[0][kBodyJson].reset();
-      return Copy(rows, first, rejected);
+    if (RowToSend(rows[0])[kBodyJson].has_value()) {
+      rows[0].with_json = false;
+      return Copy(rows, rejected);
     }
-    rejected.emplace_back(first, *why);
+    rejected.push_back({rows[0].piece, rows[0].in_piece, *why});
   }
 
  private:
-  std::optional<std::string> Try(absl::Span<const MessageRow> rows) {
+  static MessageRow RowToSend(const Outgoing& outgoing) {
+    MessageRow row = RowOf(outgoing.source, *outgoing.message);
+    if (!outgoing.with_json) row[kBodyJson].reset();
+    return row;
+  }
+
+  // Each row is made when it is sent: the database works meanwhile, and only one body is unpacked at a time.
+  std::optional<std::string> Try(absl::Span<const Outgoing> rows) {
     pqxx::subtransaction part(work_, "rows");
     try {
       pqxx::stream_to out(part, table_, std::vector<std::string>(kColumnNames.begin(), kColumnNames.end()));
       std::array<const char*, kColumns> fields = {};
-      for (const MessageRow& row : rows) {
+      for (const Outgoing& outgoing : rows) {
+        const MessageRow row = RowToSend(outgoing);
         std::transform(row.begin(), row.end(), fields.begin(),
                        [](const std::optional<std::string>& field) { return field ? field->c_str() : nullptr; });
         out << fields;
@@ -282,31 +297,26 @@ absl::StatusOr<Place> ArchiveStore::AddSource(const QueueName& queue) {
 }
 
 absl::StatusOr<std::vector<Rejected>> ArchiveStore::Write(const std::vector<Piece>& pieces) {
-  std::vector<MessageRow> rows;
-  std::vector<std::pair<size_t, size_t>> origins;  // of each row: piece and message
+  std::vector<Outgoing> rows;
   for (size_t piece = 0; piece < pieces.size(); ++piece) {
-    for (size_t at = 0; at < pieces[piece].messages.size(); ++at) {
-      rows.push_back(RowOf(pieces[piece].from.source, pieces[piece].messages[at]));
-      origins.emplace_back(piece, at);
-    }
+    for (size_t at = 0; at < pieces[piece].messages.size(); ++at)
+      rows.push_back({pieces[piece].from.source, &pieces[piece].messages[at], piece, at});
   }
   const std::string advance =
       Sql("UPDATE $T_sources SET next_offset = $3, last_offset = $4, last_message_id = $5, rows = rows + $6, "
           "rejected = rejected + $7, updated_at = now() WHERE source = $1 AND next_offset = $2");
-  std::vector<std::pair<size_t, std::string>> refused;
+  std::vector<Rejected> refused;
   FULMAR_RETURN_IF_ERROR(Try([&] {
     pqxx::work work(connection_->to);
     for (const Piece& piece : pieces) Advance(work, advance, piece);
-    if (!rows.empty()) Copier(work, options_.table).Copy(absl::MakeSpan(rows), 0, refused);
+    if (!rows.empty()) Copier(work, options_.table).Copy(absl::MakeSpan(rows), refused);
     if (refused.size() >= kRejectsAll && refused.size() == rows.size()) {
-      return absl::UnavailableError(absl::StrCat("the database rejects every message: ", refused.front().second));
+      return absl::UnavailableError(absl::StrCat("the database rejects every message: ", refused.front().why));
     }
     if (refused.empty()) work.commit();
     return absl::OkStatus();
   }));
-  std::vector<Rejected> rejected;
-  for (auto& [row, why] : refused) rejected.push_back({origins[row].first, origins[row].second, std::move(why)});
-  return rejected;
+  return refused;
 }
 
 absl::Status ArchiveStore::Read(Selection selection, const std::function<absl::Status(const Stored&)>& take) {
