@@ -1,6 +1,7 @@
 #include "services/log/cold_reader.h"
 
 #include <algorithm>
+#include <cstdlib>
 #include <cstring>
 #include <optional>
 #include <utility>
@@ -10,6 +11,29 @@
 #include "services/log/recovery.h"
 
 namespace fulmar::log {
+namespace {
+
+constexpr size_t kMostNeighbours = 64;
+constexpr int64_t kNearBytes = 1 << 20;  // one block of object storage, or some reads ahead of the system
+
+absl::StatusOr<common::SharedBytes> ReadRecord(const ColdReader::Segment& segment, const common::File& file, uint64_t file_bytes,
+                                               LogPosition position, uint32_t length) {
+  const uint64_t offset = kSegmentHeaderBytes + static_cast<uint64_t>(position.value - segment.base.value);
+  const size_t size = kRecordHeaderBytes + length;
+  // The length is what an index says: a wrong one must not make us allocate for it.
+  if (offset > file_bytes || size > file_bytes - offset)
+    return absl::DataLossError(absl::StrCat(segment.path, " has ", file_bytes, " bytes and cannot hold a record of ", length, " bytes at byte ",
+                                            offset, " (position ", position.value, ")"));
+  std::shared_ptr<char[]> bytes = std::make_shared_for_overwrite<char[]>(size);
+  FULMAR_ASSIGN_OR_RETURN(const size_t got, file.PRead(offset, size, bytes.get()));
+  const std::optional<RecordView> record = ParseRecord({bytes.get(), got}, position);
+  if (!record.has_value() || record->body.size() != length)
+    return absl::DataLossError(absl::StrCat(segment.path, " is damaged at byte ", offset, " (position ", position.value,
+                                            "): no valid record of ", length, " bytes"));
+  return common::SharedBytes(std::move(bytes), record->body);
+}
+
+}  // namespace
 
 absl::StatusOr<std::shared_ptr<const common::File>> ColdReader::FileOf(const Segment& segment) {
   absl::MutexLock lock(&mutex_);
@@ -36,23 +60,18 @@ void ColdReader::ForgetAll() {
   open_.clear();
 }
 
-absl::StatusOr<common::SharedBytes> ColdReader::ReadRecord(const Segment& segment, LogPosition position,
-                                                           uint32_t length) {
-  FULMAR_ASSIGN_OR_RETURN(const std::shared_ptr<const common::File> file, FileOf(segment));
-  const uint64_t offset = kSegmentHeaderBytes + static_cast<uint64_t>(position.value - segment.base.value);
-  const size_t size = kRecordHeaderBytes + length;
-  // The length is what an index says: a wrong one must not make us allocate for it.
-  FULMAR_ASSIGN_OR_RETURN(const uint64_t file_bytes, file->Size());
-  if (offset > file_bytes || size > file_bytes - offset)
-    return absl::DataLossError(absl::StrCat(segment.path, " has ", file_bytes, " bytes and cannot hold a record of ", length, " bytes at byte ",
-                                            offset, " (position ", position.value, ")"));
-  std::shared_ptr<char[]> bytes = std::make_shared_for_overwrite<char[]>(size);
-  FULMAR_ASSIGN_OR_RETURN(const size_t got, file->PRead(offset, size, bytes.get()));
-  const std::optional<RecordView> record = ParseRecord({bytes.get(), got}, position);
-  if (!record.has_value() || record->body.size() != length)
-    return absl::DataLossError(absl::StrCat(segment.path, " is damaged at byte ", offset, " (position ", position.value,
-                                            "): no valid record of ", length, " bytes"));
-  return common::SharedBytes(std::move(bytes), record->body);
+bool ColdReader::Neighbours::Takes(LogPosition segment_base, LogPosition position) const {
+  return segment_base == segment.base && places.size() < kMostNeighbours && std::abs(position.value - places.front().position.value) < kNearBytes;
+}
+
+std::vector<absl::StatusOr<common::SharedBytes>> ColdReader::ReadRecords(const Neighbours& records) {
+  const absl::StatusOr<std::shared_ptr<const common::File>> file = FileOf(records.segment);
+  const absl::StatusOr<uint64_t> file_bytes = file.ok() ? (*file)->Size() : file.status();
+  std::vector<absl::StatusOr<common::SharedBytes>> bodies;
+  bodies.reserve(records.places.size());
+  for (const auto& [position, length] : records.places)
+    bodies.push_back(file_bytes.ok() ? ReadRecord(records.segment, **file, *file_bytes, position, length) : file_bytes.status());
+  return bodies;
 }
 
 absl::StatusOr<ColdReader::Run> ColdReader::ReadEntries(const Segment& segment, LogCursor from, LogIndex first, LogIndex last,

@@ -30,9 +30,20 @@ class ColdReader {
 
   explicit ColdReader(common::Files& files) : files_(files) {}
 
-  // The body of the record at `position`, checksum verified.
+  // Records that lie close together, so that one thread reads them as fast as several would.
+  struct Neighbours {
+    struct Place {
+      LogPosition position;
+      uint32_t length;
+    };
+    Segment segment;
+    std::vector<Place> places;  // at least one
+
+    bool Takes(LogPosition segment_base, LogPosition position) const;
+  };
+  // For each place the body of its record, checksum verified.
   // Errors: DataLoss (no such record there, with file and byte), NotFound (no such file), as Files.
-  absl::StatusOr<common::SharedBytes> ReadRecord(const Segment& segment, LogPosition position, uint32_t length);
+  std::vector<absl::StatusOr<common::SharedBytes>> ReadRecords(const Neighbours& records);
 
   struct Run {
     Term previous_term;  // of the entry before

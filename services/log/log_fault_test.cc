@@ -162,6 +162,28 @@ TEST_F(LogFaultTest, DamageThatAReadMeetsIsReportedToTheReaderAlone) {
   EXPECT_TRUE(node_->AppendAndWait("still taken").ok());
 }
 
+TEST_F(LogFaultTest, RecordsThatAreAskedForTogetherEachGetTheirOwnAnswer) {
+  constexpr int kRecords = 300, kDamaged = 3;
+  Open();
+  std::vector<LogPosition> positions;
+  for (int i = 0; i < kRecords; ++i) positions.push_back(node_->AppendAndWait(BodyOf(i, 100))->position);
+  files_.FlipBit(SegmentPath("/log", {0}), 4096 + static_cast<uint64_t>(positions[kDamaged].value) + 50);
+  std::map<int, std::string> answers;
+
+  node_->OnShard([&] {
+    for (int i = kRecords - 1; i >= 0; --i) {
+      node_->log().Read(positions[static_cast<size_t>(i)], 100, [&answers, i](const absl::StatusOr<common::SharedBytes>& body) {
+        answers[i] = body.ok() ? std::string(body->view()) : absl::StatusCodeToString(body.status().code());
+      });
+    }
+    return true;
+  });
+  node_->StopAndClose();  // waits for them
+
+  ASSERT_EQ(answers.size(), size_t{kRecords});
+  for (const auto& [i, answer] : answers) EXPECT_EQ(answer, i == kDamaged ? "DATA_LOSS" : BodyOf(i, 100)) << i;
+}
+
 TEST_F(LogFaultTest, ALengthThatNoFileCouldHoldIsRefusedBeforeMemoryIsTakenForIt) {
   Open();
   const RecordPlace place = *node_->AppendAndWait(BodyOf(0, 500));

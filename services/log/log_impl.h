@@ -142,6 +142,7 @@ class LogImpl final : public ReplicatedLog, private OwnedTasks {
   void ApplyMembers(LogIndex index, std::string_view change);
   void FinishBatch(Batch batch);
   void ForgetOldEntries();
+  void StartReads();
 
   // --- Failing and stopping.
   // A broken disk, or damage. But a full one that is met while stopping is no fault: it ends the log as a kill would.
@@ -248,6 +249,12 @@ class LogImpl final : public ReplicatedLog, private OwnedTasks {
   common::Executor::TimerId tick_timer_ = 0;
   std::vector<absl::AnyInvocable<void() &&>> stop_done_;
   int64_t reads_under_way_ = 0;
+  // What one task of the shard wants from files goes to the readers together: waking a thread costs more than reading a record.
+  struct GatheredReads {
+    ColdReader::Neighbours what;
+    std::vector<ReadDone> done;  // for each place
+  };
+  std::vector<GatheredReads> gathered_;
   absl::Status fault_;
   uint64_t appended_records_ = 0, appended_bytes_ = 0, syncs_ = 0;
 };

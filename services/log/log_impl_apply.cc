@@ -168,22 +168,31 @@ void LogImpl::Read(LogPosition position, uint32_t length, ReadDone done) {
     return answer(std::move(done),
                   absl::NotFoundError(absl::StrCat("position ", position.value, " is not in the log any more, or not yet")));
   ++reads_under_way_;
-  RunOn(
-      env_.ReaderOf(segment->header.base),
-      [cold = cold_, position, length, segment = ColdReader::Segment{segment->header.base, segment->path}] {
-        return cold->ReadRecord(segment, position, length);
-      },
-      [this, position, base = segment->header.base, done = std::move(done)](
-          absl::StatusOr<common::SharedBytes> result) mutable {
-        --reads_under_way_;
-        const RecoveredSegment* const now = segments_.Find(position);
-        if (!result.ok() && (now == nullptr || now->header.base != base)) {
-          // Retention was faster; the file may hold other things by now.
-          result = absl::NotFoundError(absl::StrCat("position ", position.value, " is not in the log any more"));
-        }
-        std::move(done)(std::move(result));
-        MaybeFinishStop();
-      });
+  if (gathered_.empty()) env_.shard.Post(Guarded([this] { StartReads(); }));
+  if (gathered_.empty() || !gathered_.back().what.Takes(segment->header.base, position))
+    gathered_.push_back({.what = {.segment = {segment->header.base, segment->path}, .places = {}}, .done = {}});
+  gathered_.back().what.places.push_back({position, length});
+  gathered_.back().done.push_back(std::move(done));
+}
+
+void LogImpl::StartReads() {
+  for (GatheredReads& reads : std::exchange(gathered_, {})) {
+    RunOn(
+        env_.ReaderOf(reads.what.segment.base), [cold = cold_, what = reads.what] { return cold->ReadRecords(what); },
+        [this, reads = GatheredReads{reads.what, std::move(reads.done)}](std::vector<absl::StatusOr<common::SharedBytes>> results) mutable {
+          for (size_t i = 0; i < results.size(); ++i) {
+            const LogPosition position = reads.what.places[i].position;
+            const RecoveredSegment* const now = results[i].ok() ? nullptr : segments_.Find(position);
+            if (!results[i].ok() && (now == nullptr || now->header.base != reads.what.segment.base)) {
+              // Retention was faster; the file may hold other things by now.
+              results[i] = absl::NotFoundError(absl::StrCat("position ", position.value, " is not in the log any more"));
+            }
+            std::move(reads.done[i])(std::move(results[i]));
+          }
+          reads_under_way_ -= std::ssize(results);
+          MaybeFinishStop();
+        });
+  }
 }
 
 }  // namespace fulmar::log

@@ -7,6 +7,7 @@
 #include <array>
 #include <optional>
 #include <pugixml.hpp>
+#include <thread>
 
 #include "absl/random/random.h"
 #include "absl/strings/ascii.h"
@@ -25,6 +26,7 @@ namespace {
 constexpr uint64_t kPartBytes = 16 << 20;  // S3 takes up to 10,000 parts, and none below 5 MiB but the last
 constexpr absl::Duration kFirstPause = absl::Milliseconds(200), kLongestPause = absl::Seconds(10);
 constexpr long kConnectSeconds = 10, kSilentSeconds = 30;
+constexpr long kReceiveBytes = 64 << 10;  // with one system call
 
 // With capital digits: others would change the signature.
 std::string Escape(std::string_view text, std::string_view kept) {
@@ -50,6 +52,8 @@ std::string Sha256(std::string_view bytes) {
 
 size_t TakeBody(char* data, size_t one, size_t count, void* body) {
   static_cast<std::string*>(body)->append(data, one * count);
+  // A download hardly ever waits for the network, and a thread with current traffic may be waiting for this processor.
+  std::this_thread::yield();
   return one * count;
 }
 
@@ -135,6 +139,7 @@ absl::StatusOr<S3Client::Answer> S3Client::CallOnce(const Request& request) {
   curl_easy_setopt(curl, CURLOPT_URL, UrlOf(request).c_str());
   curl_easy_setopt(curl, CURLOPT_PROTOCOLS_STR, "http,https");
   curl_easy_setopt(curl, CURLOPT_NOSIGNAL, 1L);
+  curl_easy_setopt(curl, CURLOPT_BUFFERSIZE, kReceiveBytes);
   curl_easy_setopt(curl, CURLOPT_CONNECTTIMEOUT, kConnectSeconds);
   curl_easy_setopt(curl, CURLOPT_LOW_SPEED_LIMIT, 1L);
   curl_easy_setopt(curl, CURLOPT_LOW_SPEED_TIME, kSilentSeconds);
