@@ -43,6 +43,13 @@ Host EndOf(int fd, int (*name)(int, sockaddr*, socklen_t*)) {
   return HostOf(address);
 }
 
+// Whether the system resets the connection when it is closed, also by the death of this process. Java 4.9 gives up its
+// open pulls at once after a reset, but only 30 s after an orderly end.
+void ResetAtEnd(int fd, bool resets) {
+  const linger how = {.l_onoff = resets ? 1 : 0, .l_linger = 0};
+  setsockopt(fd, SOL_SOCKET, SO_LINGER, &how, sizeof how);
+}
+
 // Only what reads has a large answer, so the client loses nothing by asking again.
 Frame BusyInsteadOf(const Frame& answer) {
   return {.code = kSystemBusy,
@@ -81,6 +88,7 @@ Connection::Connection(Server& server, std::unique_ptr<common::Socket> socket)
 
 void Connection::Begin() {
   events_ = EPOLLIN;
+  ResetAtEnd(socket_->fd(), true);
   if (!server_.loop_.Watch(socket_->fd(), events_, *this)) return Close();
   Read();
 }
@@ -223,7 +231,8 @@ void Connection::Close() {
   if (std::exchange(closed_, true)) return;
   session_->End();
   out_.Clear();
-  held_->Leave();  // requests under way may end later than the server
+  held_->Leave();                    // requests under way may end later than the server
+  ResetAtEnd(socket_->fd(), false);  // a reset would drop the last answers
   socket_->Close();
   server_.Remove(*this);
 }

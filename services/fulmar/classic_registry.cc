@@ -41,6 +41,15 @@ class WhenReady final : public registry::ShardDirectory {
   const std::atomic<bool>& is_ready_;
 };
 
+// What clients are told for a registry; empty: the address that each has connected to.
+const std::string& ToldAddress(const ProcessOptions& options) {
+  return options.registry.classic_address.empty() ? options.server.advertise : options.registry.classic_address;
+}
+
+bool TakesEverything(const ProcessOptions& options) {
+  return options.registry.route_mode == "gateway" || !options.registry.classic_address.empty();
+}
+
 }  // namespace
 
 ClassicRegistry::ClassicRegistry(Process& process, registry::ShardDirectory& directory,
@@ -52,12 +61,12 @@ ClassicRegistry::ClassicRegistry(Process& process, registry::ShardDirectory& dir
       calls_(process.server().data_plane(), process.machine().clock, &process.access()),
       server_(process.server().data_plane(), calls_, process.server().connections(), process.machine().metrics) {
   const ProcessOptions& options = process.options();
-  const bool is_gateway = options.registry.route_mode == "gateway";
+  const bool is_gateway = TakesEverything(options);
   classic::AddRouteCalls(calls_, process.server().data_plane(), *directory_,
                          {.auto_create_topics = options.definitions.auto_create_topics,
                           .auto_create_queues = options.definitions.auto_create_queues,
                           .takes_everything = is_gateway,
-                          .advertised = options.server.advertise});
+                          .advertised = ToldAddress(options)});
   classic::AddNameServerCalls(calls_, process.server().data_plane(), definitions, "DefaultCluster",
                               [this](const classic::Session& session) { return BrokersFor(session); });
   calls_.AddForOthers([this, is_gateway](classic::Call call, classic::Reply reply) {
@@ -66,8 +75,7 @@ ClassicRegistry::ClassicRegistry(Process& process, registry::ShardDirectory& dir
   process.server().TakeClassic([this](std::unique_ptr<common::Socket> socket, std::shared_ptr<void> counted) {
     server_.Add(std::move(socket), std::move(counted));
   });
-  const std::string here =
-      options.server.advertise.empty() ? "the one that each client connects to" : options.server.advertise;
+  const std::string here = ToldAddress(options).empty() ? "the one that each client connects to" : ToldAddress(options);
   FULMAR_LOG(kInfo, "classic_clients",
              {{"name_server", process.advertised()},
               {"told_address", is_gateway ? here : "those that the brokers advertise"}});
@@ -75,10 +83,10 @@ ClassicRegistry::ClassicRegistry(Process& process, registry::ShardDirectory& dir
 
 std::map<std::string, std::string> ClassicRegistry::BrokersFor(const classic::Session& session) const {
   const ProcessOptions& options = process_.options();
-  const std::string here = classic::AddressFor(session, options.server.advertise);
+  const std::string here = classic::AddressFor(session, ToldAddress(options));
   const std::vector<registry::ShardPlace> places = directory_->Shards({});
-  const bool is_passed_on = options.registry.route_mode == "gateway" &&
-                            (places.size() == 1 || classic::NamesShards(session.language(), session.version()));
+  const bool is_passed_on =
+      TakesEverything(options) && (places.size() == 1 || classic::NamesShards(session.language(), session.version()));
   std::map<std::string, std::string> brokers;
   for (const registry::ShardPlace& place : places)
     brokers[place.name] = is_passed_on ? here : registry::ToString(place.leader);

@@ -95,7 +95,10 @@ FULMAR_OPTIONS(DefinitionsOptions, "definitions", "", DEFINITIONS_OPTIONS);
          "brokers' advertised addresses; docs/operations.md says which. Standalone servers always use gateway.")    \
   OPTION(absl::Duration, hang_limit, absl::ZeroDuration(), ZeroOrBetween(absl::Seconds(1), absl::Minutes(10)), kRestart, \
          "A registry that hangs or is frozen for this long ends, so that its clients go to another one. Set it to "     \
-         "1500ms if there are several registries and something starts them again. 0: no limit.")
+         "1500ms if there are several registries and something starts them again. 0: no limit.")                        \
+  OPTION(std::string, classic_address, "", HostPortOrEmpty(), kRestart,                                                 \
+         "Address of a load balancer in front of all registries. Classic clients are told to send everything there, "   \
+         "in both route modes, so that they go on at once when a registry or a leader is lost. Empty: there is none.")
 FULMAR_OPTIONS(RegistryOptions, "registry", "", REGISTRY_OPTIONS);
 
 // Of a log that several processes keep together. Standalone is alone, whatever they say.

@@ -96,7 +96,9 @@ void ClassicShards::Pass(classic::Call call, classic::Reply reply) {
   const Reach reach = ReachOf(call.request.code);
   if (reach == Reach::kNamed) {
     const std::string named = ShardNamedIn(call.request);
-    if (!named.empty()) return PassToNamed(named, std::move(call), std::move(reply));
+    // A client may still have a route from the time when this registry gave direct ones.
+    if (!named.empty())
+      return PassToNamed(std::string(registry::ShardInName(named)), std::move(call), std::move(reply));
   }
   Names all;
   for (registry::ShardPlace& place : directory_.Shards({})) all.push_back(std::move(place.name));

@@ -4,6 +4,7 @@ import contextlib
 import http.server
 import json
 import pathlib
+import re
 import shutil
 import tempfile
 import threading
@@ -244,6 +245,19 @@ def a_registry_that_hangs_ends_only_if_there_is_another(_):
     for registry, limited in (({}, False), ({"replicas": 2}, True), ({"autoscaling": {"enabled": True}}, True)):
         objects = render(*values(mode="cluster", registry=registry))
         assert ("hang_limit" in str(objects[f"ConfigMap/{RELEASE}-fulmar-registry"])) == limited, registry
+
+
+@test
+def classic_clients_are_told_the_service_unless_brokers_are_as_good(_):
+    def config(**more):
+        objects = render(*values(mode="cluster", service={"port": 9876}, **more))
+        return str(objects[f"ConfigMap/{RELEASE}-fulmar-registry"])
+
+    service = re.compile(rf"classic_address: {RELEASE}-fulmar\.[\w-]+\.svc\.cluster\.local:9876")
+    assert service.search(config())
+    assert service.search(config(routes="direct", broker={"replicas": 3}))
+    assert "classic_address" not in config(routes="direct", broker={"replicas": 1})
+    assert "classic_address: lb:81" in config(registry={"config": {"registry.classic_address": "lb:81"}})
 
 
 @test

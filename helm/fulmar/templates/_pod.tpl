@@ -134,6 +134,10 @@ Takes root, values, component, own.
 {{- if eq .component "registry" }}{{ $_ := set $config "server.shutdown_delay" "5s" }}{{ end -}}
 {{- /* Clients leave a registry that hangs only when it ends. That helps if there is another one. */ -}}
 {{- if and (eq .component "registry") (or (gt (int .values.replicas) 1) (default dict .values.autoscaling).enabled) }}{{ $_ := set $config "registry.hang_limit" "1500ms" }}{{ end -}}
+{{- /* Classic clients stay with an address for 30 s, so they get one that outlives each pod. Brokers without replicas are as good directly. */ -}}
+{{- if and (eq .component "registry") (or (ne .root.Values.routes "direct") (gt (int .root.Values.broker.replicas) 1)) -}}
+  {{- $_ := set $config "registry.classic_address" (printf "%s.%s:%d" (include "fulmar.fullname" .root) (include "fulmar.domain" .root) (int $service.port)) -}}
+{{- end -}}
 {{- $limit := dig "limits" "memory" "" (default dict .values.resources) | default (dig "requests" "memory" "" (default dict .values.resources)) -}}
 {{- if and $limit (has .component (list "broker" "standalone")) -}}
   {{- $memory := div (include "fulmar.bytes" (dict "value" $limit "what" "resources.limits.memory") | int64) 1048576 -}}

@@ -8,9 +8,13 @@ from agent import AgentError
 from classic_consuming_scenarios import check_once, listen, send_some
 from classic_scenarios import CLASSIC_JAVA, PATIENCE, classic_send
 from context import SECONDS, check, has_all, ids
+from faults import Balancer, killed, stopped
 from scenario import CLASSIC, scenario
 
 ROUTE_PERIOD = 30  # clients ask for routes as often as this
+SOON = 15  # seconds, on a machine that is busy with other scenarios: clearly before clients ask for routes
+SLOW = 0.9  # seconds for one message
+IN_A_ROW = 40  # messages, which reach every queue
 
 
 class Traffic:
@@ -24,6 +28,7 @@ class Traffic:
         self.members = [listen(c, group, self.topic) for _ in range(2)]
         self.sent = {}  # message id -> when its send began, and when it was acknowledged
         self.failed = collections.Counter()
+        self.hindered = 0.0  # when the last send ended that failed or was slow
         self._over = threading.Event()
         self._thread = threading.Thread(target=self._send)
 
@@ -33,7 +38,10 @@ class Traffic:
             try:
                 answer = self.producer.submit(self.topic, self.random.randbytes(200)).result(PATIENCE)
                 self.sent[answer["message_id"]] = (begun, time.monotonic())
+                if time.monotonic() - begun > SLOW:
+                    self.hindered = time.monotonic()
             except AgentError as why:
+                self.hindered = time.monotonic()
                 self.failed[str(why).split(", cost", maxsplit=1)[0]] += 1
 
     def came(self):
@@ -44,18 +52,23 @@ class Traffic:
         return first
 
     def went_on(self, gone, seconds):
-        """Seconds until the first message sent after `gone` was acknowledged, and until one had come."""
+        """Waits until all is well again after `gone`, in every queue. Returns the seconds until sends were quick and no
+        longer failed, and until the last message that was held up had come."""
         deadline = gone + seconds
-        while True:
-            later = {one: ended for one, (begun, ended) in list(self.sent.items()) if begun > gone}
-            came = [at for one, at in self.came().items() if one in later]
-            if came:
-                return min(later.values()) - gone, min(came) - gone
-            check(
-                time.monotonic() < deadline,
-                f"after {seconds} s {len(later)} messages were sent, and none had come; failed: {self.failed}",
-            )
-            time.sleep(0.05)
+
+        def wait(condition, what):
+            while not condition():
+                check(time.monotonic() < deadline, f"after {seconds} s, {what}; failed: {self.failed}")
+                time.sleep(0.05)
+
+        wait(
+            lambda: sum(begun > max(gone, self.hindered) for begun, _ in list(self.sent.values())) >= IN_A_ROW,
+            "sends are hindered",
+        )
+        sending, first = max(self.hindered - gone, 0), dict(self.sent)
+        wait(lambda: first.keys() <= self.came().keys(), "messages have not come")
+        late = [at for one, at in self.came().items() if one in first and at - first[one][0] > SLOW]
+        return sending, max([gone + sending, *late]) - gone
 
     def __enter__(self):
         self._thread.start()
@@ -100,11 +113,28 @@ def classic_clients_go_on_without_a_leader(c):
             leader.kill()
             if comes_back:
                 c.cluster.start([leader])
-            send, receive = traffic.went_on(gone, ROUTE_PERIOD + SECONDS)
+            send, receive = traffic.went_on(gone, 2 * ROUTE_PERIOD + SECONDS)
             c.note += f"{'back at once' if comes_back else '; gone'}: send {send:.1f} s, receive {receive:.1f} s"
+            waits_for_route = c.cluster.is_direct and (c.lang == "go-classic" or not comes_back)
+            check(receive < SOON or waits_for_route, c.note)
             if not comes_back:
                 c.cluster.start([leader])
     c.note += f"; {len(traffic.sent)} sent, {sum(traffic.failed.values())} refused"
+
+
+@scenario(CLASSIC_JAVA, own_server=True, replicas=True)
+def classic_clients_go_on_without_the_leader_of_one_shard(c):
+    """Two shards at the address of a registry: the queues of both go on within seconds."""
+    c.cluster.add_shard("shard-1")
+    with Traffic(c) as traffic:
+        leader = await_replicas(c)
+        gone = time.monotonic()
+        leader.kill()
+        send, receive = traffic.went_on(gone, ROUTE_PERIOD + SECONDS)
+        c.note = f"send {send:.1f} s, receive {receive:.1f} s"
+        check(receive < SOON, c.note)
+    queues = c.cluster.control("topic", "describe", traffic.topic)["queueStates"]
+    check(len({one["shard"] for one in queues if one["messages"]}) == 2, f"a shard has no messages: {queues}")
 
 
 @scenario(CLASSIC, own_server=True, replicas=True, direct=True)
@@ -114,7 +144,7 @@ def classic_clients_go_on_without_a_registry(c):
         for registry in [process for process in c.cluster.processes if process.role == "registry"]:
             gone = time.monotonic()
             registry.kill()
-            send, receive = traffic.went_on(gone, ROUTE_PERIOD + SECONDS)
+            send, receive = traffic.went_on(gone, 2 * ROUTE_PERIOD + SECONDS)
             time.sleep(ROUTE_PERIOD + 2)  # every client has asked for routes meanwhile
             c.note += f"{registry.name}: send {send:.1f} s, receive {receive:.1f} s; "
             traffic.went_on(time.monotonic(), SECONDS)
@@ -122,6 +152,37 @@ def classic_clients_go_on_without_a_registry(c):
     # On a busy machine, the client's own limit of three seconds for a send and its repeats may pass.
     few = sum(traffic.failed.values()) <= len(traffic.sent) / 100
     check(few or not c.cluster.is_direct, f"of {len(traffic.sent)} sends, these failed: {traffic.failed}")
+    c.note += f"{len(traffic.sent)} sent, {sum(traffic.failed.values())} refused"
+
+
+@scenario(CLASSIC, own_server=True, replicas=True, direct=True)
+def classic_clients_go_on_at_once_behind_a_load_balancer(c):
+    """With `registry.classic_address`, no client waits for a new route: not when the leader or a registry is killed and
+    stays away, and not when a registry stops."""
+    if not c.cluster.has_own_world:
+        c.note = "not tried: no right to have a network of its own"
+        return
+    first, second = registries = [process for process in c.cluster.processes if process.role == "registry"]
+    with Balancer(c.cluster.free_port()) as balancer:
+        c.cluster.kill(registries)
+        for registry in registries:
+            registry.command.append(f"--registry.classic_address={c.cluster.address(balancer.port)}")
+        c.cluster.start(registries)
+        c.cluster.await_registries()
+        balancer.lead_to(first)
+        with Traffic(c) as traffic:
+            for how, victim, other in ((killed, None, first), (killed, first, second), (stopped, second, first)):
+                victim = victim or await_replicas(c)
+                balancer.lead_to(other)
+                gone = time.monotonic()
+                mend = how(c.cluster, victim)
+                send, receive = traffic.went_on(gone, 2 * ROUTE_PERIOD + SECONDS)
+                c.note += f"{victim.role} {how.__name__}: send {send:.1f} s, receive {receive:.1f} s; "
+                # Go does not give up the pulls of a broken connection before their own time is over.
+                waits_for_pulls = c.lang == "go-classic" and how is killed and victim in registries
+                check(send < SOON and (receive < SOON or waits_for_pulls), c.note)
+                mend()
+                c.cluster.await_registries()
     c.note += f"{len(traffic.sent)} sent, {sum(traffic.failed.values())} refused"
 
 

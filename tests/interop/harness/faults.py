@@ -34,6 +34,28 @@ def one_name(name, port, ports, hosts):
     return f"{name}:{port}"
 
 
+class Balancer:
+    """In a world of one's own: a port that leads to one process at a time, as a Kubernetes service does. Connections stay where they are."""
+
+    def __init__(self, port):
+        self.port, self._rule = port, None
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        self._use(None)
+
+    def lead_to(self, process):
+        self._use(["OUTPUT", "-p", "tcp", "-d", "127.0.0.1", "--dport", str(self.port), "-j", "DNAT", "--to-destination", f"127.0.0.1:{process.health_port}"])
+
+    def _use(self, rule):
+        for how, which in (("-I", rule), ("-D", self._rule)):
+            if which:
+                subprocess.run(["iptables", "-w", "-t", "nat", how, *which], check=True)
+        self._rule = rule
+
+
 class Cut:
     """Nothing passes from one process to the ports of others. Each process has a group id of its own, which the kernel knows of every packet."""
 
