@@ -64,6 +64,7 @@ fulmar_imported(curl SHARED_LIBS curl)
 fulmar_imported(pugixml LIBS pugixml)
 fulmar_imported(pqxx SHARED_LIBS pqxx pq)
 fulmar_imported(json)   # nlohmann-json, headers only
+fulmar_imported(simdjson SHARED_LIBS simdjson)
 fulmar_imported(cli11)  # headers only
 if(FULMAR_JEMALLOC)
   fulmar_imported(jemalloc SHARED_LIBS jemalloc)

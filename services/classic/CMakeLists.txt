@@ -14,7 +14,7 @@ fulmar_library(fulmar_classic_protocol
     route_json.cc
     signed_text.cc
     stored_message.cc
-  DEPS fulmar_common fulmar_security fulmar::json z)
+  DEPS fulmar_common fulmar_security fulmar::json fulmar::simdjson z)
 
 fulmar_library(fulmar_classic
   SRCS

@@ -1,6 +1,8 @@
 #ifndef FULMAR_CLASSIC_BIG_ENDIAN_H_
 #define FULMAR_CLASSIC_BIG_ENDIAN_H_
 
+#include <endian.h>
+
 #include <cstddef>
 #include <cstdint>
 #include <string>
@@ -10,7 +12,8 @@ namespace fulmar::classic {
 
 // Appends the lowest `bytes` bytes of `value`, the highest first.
 inline void AppendNumber(std::string& out, uint64_t value, size_t bytes) {
-  for (size_t i = bytes; i-- > 0;) out.push_back(static_cast<char>(value >> (8 * i)));
+  const uint64_t big = htobe64(value);
+  out.append(reinterpret_cast<const char*>(&big) + sizeof big - bytes, bytes);
 }
 
 // Takes numbers and texts off the front of some bytes. One that is not all there gives 0 or nothing, and everything

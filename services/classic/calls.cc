@@ -9,15 +9,15 @@
 namespace fulmar::classic {
 namespace {
 
-Frame AnswerFrame(const Frame& request, Answer answer) {
+Frame AnswerFrame(HeaderForm form, int32_t opaque, Answer answer) {
   Frame frame;
-  frame.form = request.form;
-  frame.opaque = request.opaque;
+  frame.form = form;
+  frame.opaque = opaque;
   frame.is_answer = true;
   frame.code = answer.code;
   frame.remark = std::move(answer.remark);
   frame.fields = std::move(answer.fields);
-  frame.body = common::SharedBytes(std::move(answer.body));
+  if (!answer.body.empty()) frame.body = common::SharedBytes(std::move(answer.body));
   return frame;
 }
 
@@ -53,14 +53,11 @@ security::Caller CallTable::Admit(const Session& session, const Frame& request) 
 
 void CallTable::Serve(std::shared_ptr<Session> session, Frame request, std::function<void(Frame)> write) {
   security::Caller caller = Admit(*session, request);
-  Frame head;  // of the request, for the answer
-  head.form = request.form;
-  head.opaque = request.opaque;
   const absl::Duration penalty = caller.penalty();
-  Reply reply = [this, head = std::move(head), is_one_way = request.is_one_way, penalty,
+  Reply reply = [this, form = request.form, opaque = request.opaque, is_one_way = request.is_one_way, penalty,
                  write = std::move(write)](Answer answer) {
     if (is_one_way) return;
-    Frame frame = AnswerFrame(head, std::move(answer));
+    Frame frame = AnswerFrame(form, opaque, std::move(answer));
     if (penalty == absl::ZeroDuration()) return write(std::move(frame));
     loop_.After(penalty, [write, frame = std::move(frame)]() mutable { write(std::move(frame)); });
   };

@@ -88,6 +88,7 @@ void SetBody(const broker::MessageView& message, bool is_compressed, std::string
 
 std::string PropertiesOf(const broker::MessageView& message, const SystemFields& system, const DeliveredFrom& from) {
   std::string text;
+  text.reserve(message.system.size() + message.user.size());
   AppendProperty(text, property::kUniqueKey, message.message_id);
   AppendProperty(text, property::kTags, message.tag);
   AppendProperty(text, property::kKeys, absl::StrJoin(system.keys, " "));

@@ -25,6 +25,7 @@ constexpr absl::Duration kMaxWait = absl::Seconds(25);
 // Every answer that is no error has all four numbers: official clients do not check for them.
 Answer OffsetsOf(const broker::PullOutcome& outcome, uint64_t next_replica) {
   Answer answer;
+  answer.fields.Reserve(4);
   answer.fields.Add("nextBeginOffset", outcome.next_offset);
   answer.fields.Add("minOffset", outcome.min_offset);
   answer.fields.Add("maxOffset", outcome.end_offset);

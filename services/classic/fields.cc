@@ -13,18 +13,21 @@ namespace {
 
 constexpr size_t kMaxToldValue = 60;
 
-absl::Status NoNumber(std::string_view name, std::string_view value) {
+absl::StatusOr<int64_t> NumberIn(std::string_view name, std::string_view value) {
+  if (int64_t number = 0; absl::SimpleAtoi(value, &number)) return number;
   return absl::InvalidArgumentError(absl::StrCat("the header field '", name, "' is '",
                                                  common::CutText(value, kMaxToldValue), "', which is no whole number"));
 }
 
 }  // namespace
 
-void Fields::Add(std::string name, int64_t value) { Add(std::move(name), absl::StrCat(value)); }
+void Fields::Add(std::string_view name, int64_t value) { Add(name, absl::StrCat(value)); }
 
 const std::string* Fields::Find(std::string_view name) const {
   for (auto field = fields_.rbegin(); field != fields_.rend(); ++field) {
-    if (field->first == name) return &field->second;
+    // Sends have a dozen names of one letter.
+    if (field->first.size() == name.size() && (name.empty() || field->first[0] == name[0]) && field->first == name)
+      return &field->second;
   }
   return nullptr;
 }
@@ -44,15 +47,13 @@ absl::StatusOr<std::string> Fields::Required(std::string_view name) const {
 }
 
 absl::StatusOr<int64_t> Fields::Number(std::string_view name) const {
-  FULMAR_ASSIGN_OR_RETURN(const std::string value, Required(name));
-  int64_t number = 0;
-  if (!absl::SimpleAtoi(value, &number)) return NoNumber(name, value);
-  return number;
+  const std::string_view text = Text(name);
+  return text.empty() ? Required(name).status() : NumberIn(name, text);
 }
 
 absl::StatusOr<int64_t> Fields::NumberOr(std::string_view name, int64_t absent) const {
-  if (Text(name).empty()) return absent;
-  return Number(name);
+  const std::string_view text = Text(name);
+  return text.empty() ? absent : NumberIn(name, text);
 }
 
 absl::StatusOr<int32_t> Fields::Int(std::string_view name) const {

@@ -18,8 +18,9 @@ class Fields {
   using Field = std::pair<std::string, std::string>;
 
   // A client that sends a field twice means the last one.
-  void Add(std::string name, std::string value) { fields_.emplace_back(std::move(name), std::move(value)); }
-  void Add(std::string name, int64_t value);
+  void Add(std::string_view name, std::string value) { fields_.emplace_back(name, std::move(value)); }
+  void Add(std::string_view name, int64_t value);
+  void Reserve(size_t fields) { fields_.reserve(fields); }
 
   bool Has(std::string_view name) const { return Find(name) != nullptr; }
   // Empty: absent.

@@ -1,12 +1,14 @@
 #include "services/classic/frame.h"
 
+#include <simdjson.h>
+
 #include <algorithm>
 #include <array>
 #include <limits>
+#include <optional>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
-#include "nlohmann/json.hpp"
 #include "services/classic/big_endian.h"
 #include "services/classic/json_text.h"
 #include "services/common/status.h"
@@ -18,6 +20,7 @@ constexpr std::array<std::string_view, 14> kLanguages = {"JAVA",   "CPP",  "DOTN
                                                          "ERLANG", "RUBY", "OTHER",  "HTTP",   "GO",
                                                          "PHP",    "OMS",  "RUST",   "NODE_JS"};
 constexpr int32_t kAnswerFlag = 1, kOneWayFlag = 2;
+constexpr size_t kUsualHeadBytes = 380;  // of the answer to a send
 
 absl::Status BadFrame(std::string_view what) {
   return absl::InvalidArgumentError(absl::StrCat("no frame of the remoting protocol: ", what));
@@ -37,75 +40,53 @@ int32_t FlagsOf(const Frame& frame) {
   return (frame.is_answer ? kAnswerFlag : 0) | (frame.is_one_way ? kOneWayFlag : 0);
 }
 
-// Reads {"code":105,"extFields":{"topic":"demo"},...} without building a tree of it. Unknown keys are skipped, whatever
-// they hold.
-class JsonHeaderReader : public nlohmann::json_sax<nlohmann::json> {
- public:
-  explicit JsonHeaderReader(Frame& frame) : frame_(frame) {}
-  bool ok() const { return !failed_ && has_code_; }
+// Nothing: it is null, an object or a list.
+std::optional<std::string> TextOf(simdjson::dom::element value) {
+  using Type = simdjson::dom::element_type;
+  const Type type = value.type();
+  if (type == Type::STRING) return std::string(value.get_string().value_unsafe());
+  if (type == Type::NULL_VALUE || type == Type::OBJECT || type == Type::ARRAY) return std::nullopt;
+  return simdjson::minify(value);
+}
 
-  bool null() override { return true; }
-  bool boolean(bool value) override { return Text(value ? "true" : "false"); }
-  bool number_integer(int64_t value) override { return Number(value); }
-  bool number_unsigned(uint64_t value) override { return Number(static_cast<int64_t>(value)); }
-  bool number_float(double, const std::string& text) override { return Text(text); }
-  bool binary(nlohmann::json::binary_t&) override { return false; }
-  bool string(std::string& value) override { return Text(std::move(value)); }
-  bool key(std::string& name) override {
-    key_ = std::move(name);
-    if (depth_ == 1) in_fields_ = key_ == "extFields";
-    return true;
+absl::Status TakeFields(simdjson::dom::object fields, Frame& frame) {
+  frame.fields.Reserve(std::min(fields.size(), kMaxFields));
+  for (const auto [name, value] : fields) {
+    std::optional<std::string> text = TextOf(value);
+    if (!text) continue;
+    if (frame.fields.size() == kMaxFields) return BadFrame("it has too many header fields");
+    frame.fields.Add(name, *std::move(text));
   }
-  bool start_object(size_t) override { return ++depth_ < kMaxDepth; }
-  bool end_object() override { return --depth_ >= 0; }
-  bool start_array(size_t) override { return ++depth_ < kMaxDepth; }
-  bool end_array() override { return --depth_ >= 0; }
-  bool parse_error(size_t, const std::string&, const nlohmann::detail::exception&) override {
-    failed_ = true;
-    return false;
-  }
-
- private:
-  static constexpr int kMaxDepth = 8;
-
-  bool Number(int64_t value) {
-    if (depth_ != 1) return Text(absl::StrCat(value));
-    const auto number = static_cast<int32_t>(value);
-    if (key_ == "code") {
-      frame_.code = number;
-      has_code_ = number == value;
-    } else if (key_ == "opaque") {
-      frame_.opaque = number;
-    } else if (key_ == "version") {
-      frame_.version = number;
-    } else if (key_ == "flag") {
-      SetFlags(frame_, value);
-    }
-    return true;
-  }
-  bool Text(std::string value) {
-    if (depth_ == 2 && in_fields_) {
-      frame_.fields.Add(std::move(key_), std::move(value));
-      return frame_.fields.size() <= kMaxFields;
-    }
-    if (depth_ == 1 && key_ == "remark")
-      frame_.remark = std::move(value);
-    else if (depth_ == 1 && key_ == "language")
-      frame_.language = LanguageNamed(value);
-    return true;
-  }
-
-  Frame& frame_;
-  std::string key_;
-  int depth_ = 0;
-  bool in_fields_ = false, has_code_ = false, failed_ = false;
-};
-
-absl::Status ParseJsonHeader(std::string_view header, Frame& frame) {
-  JsonHeaderReader reader(frame);
-  if (!nlohmann::json::sax_parse(header.begin(), header.end(), &reader) || !reader.ok())
-    return BadFrame("its header is no JSON object with a code");
   return absl::OkStatus();
+}
+
+// {"code":105,"extFields":{"topic":"demo"},...}. Unknown keys are skipped, whatever they hold.
+absl::Status ParseJsonHeader(std::string_view header, Frame& frame) {
+  thread_local simdjson::dom::parser parser;  // keeps the memory for its largest header: 4 MiB at most
+  simdjson::dom::object object;
+  bool has_code = false;
+  if (parser.parse(header.data(), header.size()).get(object) != simdjson::SUCCESS)
+    return BadFrame("its header is no JSON object with a code");
+  for (const auto [key, value] : object) {
+    int64_t number = 0;
+    std::string_view text;
+    simdjson::dom::object fields;
+    if (value.get(number) == simdjson::SUCCESS) {
+      if (key == "code") {
+        frame.code = static_cast<int32_t>(number);
+        has_code = frame.code == number;
+      }
+      if (key == "opaque") frame.opaque = static_cast<int32_t>(number);
+      if (key == "version") frame.version = static_cast<int32_t>(number);
+      if (key == "flag") SetFlags(frame, number);
+    } else if (value.get(text) == simdjson::SUCCESS) {
+      if (key == "remark") frame.remark = text;
+      if (key == "language") frame.language = LanguageNamed(text);
+    } else if (key == "extFields" && value.get(fields) == simdjson::SUCCESS) {
+      FULMAR_RETURN_IF_ERROR(TakeFields(fields, frame));
+    }
+  }
+  return has_code ? absl::OkStatus() : BadFrame("its header is no JSON object with a code");
 }
 
 absl::Status ParseBinaryHeader(std::string_view header, Frame& frame) {
@@ -119,16 +100,16 @@ absl::Status ParseBinaryHeader(std::string_view header, Frame& frame) {
   frame.remark = std::string(reader.Bytes(reader.Number(4)));
   BigEndianReader fields(reader.Bytes(reader.Number(4)));
   while (reader.ok() && fields.ok() && !fields.rest().empty()) {
-    std::string name(fields.Bytes(fields.Number(2)));
+    const std::string_view name = fields.Bytes(fields.Number(2));
     std::string value(fields.Bytes(fields.Number(4)));
     if (frame.fields.size() == kMaxFields) return BadFrame("it has too many header fields");
-    frame.fields.Add(std::move(name), std::move(value));
+    frame.fields.Add(name, std::move(value));
   }
   return reader.ok() && fields.ok() ? absl::OkStatus() : BadFrame("its binary header is cut off");
 }
 
-std::string JsonHeader(const Frame& frame) {
-  std::string out = absl::StrCat(R"({"code":)", frame.code, R"(,"extFields":{)");
+void AppendJsonHeader(const Frame& frame, std::string& out) {
+  absl::StrAppend(&out, R"({"code":)", frame.code, R"(,"extFields":{)");
   for (const Fields::Field& field : frame.fields.all()) {
     if (out.back() != '{') out.push_back(',');
     AppendJsonText(out, field.first);
@@ -142,10 +123,9 @@ std::string JsonHeader(const Frame& frame) {
     AppendJsonText(out, frame.remark);
   }
   absl::StrAppend(&out, R"(,"serializeTypeCurrentRPC":"JSON","version":)", frame.version, "}");
-  return out;
 }
 
-std::string BinaryHeader(const Frame& frame) {
+void AppendBinaryHeader(const Frame& frame, std::string& out) {
   FULMAR_CHECK(frame.code >= std::numeric_limits<int16_t>::min() && frame.code <= std::numeric_limits<int16_t>::max());
   std::string fields;
   for (const Fields::Field& field : frame.fields.all()) {
@@ -154,7 +134,6 @@ std::string BinaryHeader(const Frame& frame) {
     AppendNumber(fields, field.second.size(), 4);
     fields.append(field.second);
   }
-  std::string out;
   AppendNumber(out, static_cast<uint64_t>(frame.code), 2);
   AppendNumber(out, frame.language, 1);
   AppendNumber(out, static_cast<uint64_t>(frame.version), 2);
@@ -163,7 +142,7 @@ std::string BinaryHeader(const Frame& frame) {
   AppendNumber(out, frame.remark.size(), 4);
   out.append(frame.remark);
   AppendNumber(out, fields.size(), 4);
-  return out + fields;
+  out.append(fields);
 }
 
 }  // namespace
@@ -196,13 +175,16 @@ absl::StatusOr<Frame> ParseFrame(const common::SharedBytes& bytes) {
 }
 
 common::OutBytes EncodeFrame(const Frame& frame) {
-  const std::string header = frame.form == HeaderForm::kJson ? JsonHeader(frame) : BinaryHeader(frame);
   common::OutBytes out{.head = {}, .body = frame.body};
-  out.head.reserve(2 * kLengthBytes + header.size());
-  AppendNumber(out.head, kLengthBytes + header.size() + frame.body.size(), 4);
-  AppendNumber(out.head, static_cast<uint64_t>(frame.form), 1);
-  AppendNumber(out.head, header.size(), 3);
-  out.head.append(header);
+  out.head.reserve(kUsualHeadBytes);
+  out.head.resize(2 * kLengthBytes);
+  frame.form == HeaderForm::kJson ? AppendJsonHeader(frame, out.head) : AppendBinaryHeader(frame, out.head);
+  const size_t header_bytes = out.head.size() - 2 * kLengthBytes;
+  std::string lengths;
+  AppendNumber(lengths, kLengthBytes + header_bytes + frame.body.size(), 4);
+  AppendNumber(lengths, static_cast<uint64_t>(frame.form), 1);
+  AppendNumber(lengths, header_bytes, 3);
+  lengths.copy(out.head.data(), lengths.size());
   return out;
 }
 

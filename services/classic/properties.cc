@@ -6,11 +6,13 @@ namespace fulmar::classic {
 namespace {
 
 constexpr char kAfterName = '\x01', kAfterValue = '\x02';
+constexpr size_t kUsualProperties = 8;
 
 }  // namespace
 
 std::vector<Property> ParseProperties(std::string_view text) {
   std::vector<Property> properties;
+  properties.reserve(kUsualProperties);
   while (!text.empty()) {
     const size_t end = std::min(text.find(kAfterValue), text.size());
     const std::string_view pair = text.substr(0, end);

@@ -20,6 +20,7 @@ namespace fulmar::classic {
 namespace {
 
 constexpr int32_t kMd5Type = 2, kIdentity = 1, kGzip = 2;  // v2 DigestType and Encoding
+constexpr size_t kUsualBytes = 190;                        // of the system properties
 constexpr absl::Duration kMaxRecovery = absl::Hours(1);
 constexpr std::array<int, 18> kDelaySeconds = {1,   5,   10,  30,  60,  120,  180,  240,  300,
                                                360, 420, 480, 540, 600, 1200, 1800, 3600, 7200};
@@ -78,6 +79,7 @@ struct Placed {
 // As the gRPC edge writes it, and field 1000.
 std::string SystemOf(const SentMessage& sent, const Placed& placed) {
   std::string out;
+  out.reserve(kUsualBytes);
   wire::Writer write(out);
   write.BytesIfSet(1, FindProperty(placed.properties, property::kTags));
   for (const absl::string_view key :

@@ -34,10 +34,10 @@ class Sender {
   Sender(const Core& core, SendLimits limits, HalfMessages& halves) : core_(core), limits_(limits), halves_(halves) {}
 
   void Send(const Call& call, Reply reply) {
-    if (const absl::StatusOr<SendHeader> header = ParseSendHeader(call.request);
-        header.ok() && header->topic.starts_with(broker::kRetryPrefix))
-      return SendBack(call, *header, std::move(reply));
-    absl::StatusOr<broker::SendCommand> command = ToCommand(call);
+    const absl::StatusOr<SendHeader> header = ParseSendHeader(call.request);
+    if (!header.ok()) return std::move(reply)(ErrorAnswer(header.status()));
+    if (header->topic.starts_with(broker::kRetryPrefix)) return SendBack(call, *header, std::move(reply));
+    absl::StatusOr<broker::SendCommand> command = ToCommand(call, *header);
     if (!command.ok()) return std::move(reply)(ErrorAnswer(command.status()));
     const std::string topic = command->topic;
     if (command->type == kTransaction) call.session->SendsHalvesTo(topic);
@@ -49,8 +49,7 @@ class Sender {
   }
 
  private:
-  absl::StatusOr<broker::SendCommand> ToCommand(const Call& call) {
-    FULMAR_ASSIGN_OR_RETURN(const SendHeader header, ParseSendHeader(call.request));
+  absl::StatusOr<broker::SendCommand> ToCommand(const Call& call, const SendHeader& header) {
     FULMAR_RETURN_IF_ERROR(index::CheckTopicName(header.topic));
     FULMAR_RETURN_IF_ERROR(call.caller.CheckPub(header.topic));
     broker::SendCommand command{
@@ -127,6 +126,7 @@ class Sender {
     }
     const broker::SendOutcome& first = outcomes->front();
     Answer answer;
+    answer.fields.Reserve(7);
     answer.fields.Add("msgId", std::move(ids));
     answer.fields.Add("queueId", first.queue);
     answer.fields.Add("queueOffset", first.offset);

@@ -9,7 +9,7 @@ namespace {
 
 // The two names of each field.
 struct Name {
-  const char *long_name, *letter;
+  std::string_view long_name, letter;
 };
 
 class Reader {
