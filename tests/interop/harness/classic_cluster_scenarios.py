@@ -20,8 +20,8 @@ IN_A_ROW = 40  # messages, which reach every queue
 class Traffic:
     """A producer and two members of a group, which go on until the end of the block. Then everything acknowledged must have come."""
 
-    def __init__(self, c):
-        self.topic = c.topic(kind="mixed")
+    def __init__(self, c, kind="mixed"):
+        self.topic = c.topic(kind=kind)
         self.random = c.random
         group = c.group()
         self.producer = c.producer()
@@ -126,7 +126,7 @@ def classic_clients_go_on_without_a_leader(c):
 def classic_clients_go_on_without_the_leader_of_one_shard(c):
     """Two shards at the address of a registry: the queues of both go on within seconds."""
     c.cluster.add_shard("shard-1")
-    with Traffic(c) as traffic:
+    with Traffic(c, kind="normal") as traffic:  # a mixed topic would be on one shard
         leader = await_replicas(c)
         gone = time.monotonic()
         leader.kill()
