@@ -359,6 +359,8 @@ def clients_go_on_whatever_the_operator_does(_):
         traffic = Traffic(ADDRESS)
         try:
             wait_until(lambda: len(traffic.received) > 50, ARRIVE_SECONDS, "traffic flows")
+            found = ctl("doctor")
+            assert f"classic clients are sent to {RELEASE}-fulmar.{NAMESPACE}.svc.cluster.local:8081 for shard-0, which answers" in found, found
             traffic.during("upgrade", upgrade, may_fail=False)
             traffic.during("rollback", roll_back, may_fail=False)
             for component in ("shard-0", "offset", "registry"):

@@ -149,7 +149,7 @@ void LookAsClassicClient(const SessionOptions& options, const std::string& topic
     const bool answers = !own_machine && !absl::IsUnavailable(caller.Call(address, ask).status());
     findings.Add({answers ? Verdict::kGood : Verdict::kDoubtful,
                   absl::StrCat("classic clients are sent to ", address, " for ", shard, ", which ", answers ? "answers" : own_machine ? "is each client's own machine" : "does not answer"),
-                  answers ? "" : "if you have such clients, set server.advertise of that server to an address that they can reach"});
+                  answers ? "" : "if you have such clients, set server.advertise of that server to an address that they can reach (behind a load balancer: registry.classic_address)"});
   }
 }
 
