@@ -9,6 +9,7 @@ ROOT = pathlib.Path(__file__).resolve().parents[1]
 
 SANITIZER_OPTIONS = {
     "ASAN_OPTIONS": "detect_stack_use_after_return=1:strict_string_checks=1",
+    "LSAN_OPTIONS": f"suppressions={ROOT}/tests/sanitizers/leaks_of_libraries.txt:print_suppressions=0",
     "UBSAN_OPTIONS": "print_stacktrace=1",
     # The libraries themselves are not instrumented: what they do with memory is not judged (cmake/tsan_absl.cc).
     "TSAN_OPTIONS": "ignore_noninstrumented_modules=1:second_deadlock_stack=1",

@@ -123,7 +123,8 @@ class Archive:
 
     def stop(self):
         self.process.terminate()
-        same(self.process.wait(30), 0, "status of the archive")
+        status = self.process.wait(30)
+        same(status, 0, f"status of the archive, which said {(self.context.dir / 'archive.log').read_text()[-3000:]}")
 
 
 @contextlib.contextmanager
@@ -208,6 +209,21 @@ def _(context):
             (total, 0),
             "rows, and what is missing",
         )
+
+
+@case("archive: after a restart of the database, it still keeps a second archive of its group waiting")
+def _(context):
+    with archived(context, "--archive.topics=t") as (server, database, archive):
+        server.ctl("send", "t", "before")
+        archive.start()
+        count = lambda: int(database.ask("SELECT count(*) FROM fulmar_messages")[0][0])
+        until(lambda: "fulmar_messages" in str(database.ask("\\dt")) and count() == 1, 60, "the first row")
+        database.stop()
+        database.start()
+        server.ctl("send", "t", "after")
+        until(lambda: count() == 2, 60, "the second row")
+        same(database.ask("SELECT count(*) FROM pg_locks WHERE locktype = 'advisory'"), [["1"]], "locks of groups")
+        archive.stop()
 
 
 @case("archive: a transfer of chosen messages ends by itself, and columns have what was sent")
