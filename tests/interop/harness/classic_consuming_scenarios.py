@@ -25,9 +25,12 @@ def listen(c, group, topic, expression="*", **options):
 
 
 def send_some(c, producer, topic, count, **options):
-    """Without waiting for each: clients choose the queues in turn."""
+    """Clients choose the queues in turn. Only the first send is waited for: the Go client notes the queues of its first
+    route before their addresses, and fails the sends that come in between."""
     bodies = [f"{topic} {number} {c.random.random()}".encode() for number in range(count)]
-    answers = [producer.submit(topic, body, **options) for body in bodies]
+    answers = [producer.submit(topic, bodies[0], **options)]
+    answers[0].result(PATIENCE)
+    answers += [producer.submit(topic, body, **options) for body in bodies[1:]]
     return [sent_by(answer.result(PATIENCE), body, options) for answer, body in zip(answers, bodies)]
 
 
