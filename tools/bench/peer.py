@@ -2,6 +2,7 @@
 import json
 import os
 import pathlib
+import re
 import shutil
 import signal
 import socket
@@ -35,6 +36,7 @@ def free_port():
 
 class Peer:
     """A server with one topic, `bench`, of four queues. `process` is the broker with its proxy; the name server beside it is idle."""
+    TOPIC_ATTRIBUTES = ["-a", "+message.type=NORMAL"]  # for the proxy
 
     def __init__(self, directory, prefix=()):
         self.parent, self.prefix, self.processes = directory, list(prefix), []
@@ -45,6 +47,15 @@ class Peer:
         self.names, port = f"127.0.0.1:{free_port()}", free_port()
         self.endpoint = f"127.0.0.1:{port}"
         home = pathlib.Path(self.directory)
+        try:
+            self.start_servers(home, port)
+            self.make_topic()
+        except Exception:
+            self.__exit__()
+            raise
+        return self
+
+    def start_servers(self, home, port):
         (home / "conf").mkdir()
         (home / "conf" / "rmq-proxy.json").write_text(json.dumps(
             {"rocketMQClusterName": "DefaultCluster", "namesrvAddr": self.names, "grpcServerPort": port, "remotingListenPort": free_port(), "proxyMode": "LOCAL"}))
@@ -52,16 +63,10 @@ class Peer:
         (home / "broker.conf").write_text(
             f"brokerClusterName=DefaultCluster\nbrokerName=peer\nbrokerId=0\nbrokerIP1=127.0.0.1\nlistenPort={free_port()}\nnamesrvAddr={self.names}\n"
             f"storePathRootDir={home}/store\nflushDiskType=SYNC_FLUSH\nautoCreateSubscriptionGroup=true\n")
-        try:
-            self.start("names", "256m", "org.apache.rocketmq.namesrv.NamesrvStartup", "-c", home / "names.conf")
-            self.wait(self.names)
-            self.process = self.start("broker", "2g", "org.apache.rocketmq.proxy.ProxyStartup", "-pm", "local", "-bc", home / "broker.conf", "-n", self.names)
-            self.wait(self.endpoint)
-            self.make_topic()
-        except Exception:
-            self.__exit__()
-            raise
-        return self
+        self.start("names", "256m", "org.apache.rocketmq.namesrv.NamesrvStartup", "-c", home / "names.conf")
+        self.wait(self.names)
+        self.process = self.start("broker", "2g", "org.apache.rocketmq.proxy.ProxyStartup", "-pm", "local", "-bc", home / "broker.conf", "-n", self.names)
+        self.wait(self.endpoint)
 
     def __exit__(self, *_):
         for process in reversed(self.processes):
@@ -88,14 +93,46 @@ class Peer:
             time.sleep(0.2)
         raise RuntimeError(f"RocketMQ does not listen on {address}")
 
+    def admin(self, command, *arguments):
+        return subprocess.run(self.command("128m", "org.apache.rocketmq.tools.command.MQAdminStartup", command, "-n", self.names, *arguments),
+                              capture_output=True, text=True, check=False, env={**os.environ, "ROCKETMQ_HOME": self.directory})
+
     def make_topic(self):
         """The broker registers itself some time after it listens."""
         end = time.monotonic() + START_SECONDS
         while time.monotonic() < end:
-            done = subprocess.run(self.command("128m", "org.apache.rocketmq.tools.command.MQAdminStartup", "updateTopic", "-n", self.names, "-c", "DefaultCluster",
-                                               "-t", "bench", "-r", 4, "-w", 4, "-a", "+message.type=NORMAL"),
-                                  capture_output=True, text=True, check=False, env={**os.environ, "ROCKETMQ_HOME": self.directory})
+            done = self.admin("updateTopic", "-c", "DefaultCluster", "-t", "bench", "-r", 4, "-w", 4, *self.TOPIC_ATTRIBUTES)
             if "create topic to" in done.stdout:
                 return
             time.sleep(1)
         raise RuntimeError("RocketMQ takes no topic: " + (done.stdout + done.stderr).strip()[:200])
+
+
+class ReplicatedPeer(Peer):
+    """Three replicas of a broker, without a proxy. The name server is also the controller, which chooses their leader."""
+    TOPIC_ATTRIBUTES = []  # followers of 5.3.3 lose all their topics when they copy one that has attributes
+
+    def start_servers(self, home, port):
+        self.controller, self.brokers = f"127.0.0.1:{port}", {}
+        (home / "names.conf").write_text(
+            f"bindAddress=127.0.0.1\nlistenPort={self.names.split(':')[1]}\nenableControllerInNamesrv=true\ncontrollerDLegerGroup=peer\n"
+            f"controllerDLegerPeers=n0-{self.controller}\ncontrollerDLegerSelfId=n0\ncontrollerStorePath={home}/controller\n")
+        self.start("names", "256m", "org.apache.rocketmq.namesrv.NamesrvStartup", "-c", home / "names.conf")
+        self.wait(self.controller)
+        for name in ("a", "b", "c"):
+            port = free_port()
+            (home / f"{name}.conf").write_text(
+                f"brokerClusterName=DefaultCluster\nbrokerName=peer\nbrokerId=-1\nbrokerRole=SLAVE\nbrokerIP1=127.0.0.1\nbrokerIP2=127.0.0.1\nlistenPort={port}\n"
+                f"bindAddress=127.0.0.1\nhaListenPort={free_port()}\nnamesrvAddr={self.names}\nenableControllerMode=true\ncontrollerAddr={self.controller}\n"
+                f"allAckInSyncStateSet=true\nstorePathRootDir={home}/{name}\nflushDiskType=SYNC_FLUSH\n")
+            self.brokers[f"127.0.0.1:{port}"] = self.start(name, "1g", "org.apache.rocketmq.broker.BrokerStartup", "-c", home / f"{name}.conf")
+            self.wait(f"127.0.0.1:{port}")
+
+    def leader(self):
+        """Its process, once both others follow it."""
+        end = time.monotonic() + START_SECONDS
+        while time.monotonic() < end:
+            said = self.admin("getSyncStateSet", "-a", self.controller, "-b", "peer").stdout
+            if re.search(r"#SyncStateSetNums\s+3", said):
+                return self.brokers[re.search(r"#MasterAddr\s+(\S+)", said)[1]]
+        raise RuntimeError("RocketMQ's replicas do not follow: " + said.strip()[:200])
