@@ -4,6 +4,7 @@
 #include <nlohmann/json.hpp>
 #include <optional>
 #include <pqxx/pqxx>
+#include <pqxx/tablewriter>
 #include <utility>
 
 #include "absl/strings/match.h"
@@ -104,14 +105,14 @@ class Copier {
   std::optional<std::string> Try(absl::Span<const Outgoing> rows) {
     pqxx::subtransaction part(work_, "rows");
     try {
-      pqxx::stream_to out(part, table_, std::vector<std::string>(kColumnNames.begin(), kColumnNames.end()));
-      std::array<const char*, kColumns> fields = {};
-      for (const Outgoing& outgoing : rows) {
-        const MessageRow row = RowToSend(outgoing);
-        std::transform(row.begin(), row.end(), fields.begin(),
-                       [](const std::optional<std::string>& field) { return field ? field->c_str() : nullptr; });
-        out << fields;
-      }
+      // Its successor, stream_to, takes no whole lines, and its escaping costs as much as all else that this thread
+      // does.
+#pragma GCC diagnostic push
+#pragma GCC diagnostic ignored "-Wdeprecated-declarations"
+      const std::vector<std::string> columns(kColumnNames.begin(), kColumnNames.end());
+      pqxx::tablewriter out(part, table_, columns.begin(), columns.end());
+#pragma GCC diagnostic pop
+      for (const Outgoing& outgoing : rows) out.write_raw_line(CopyLineOf(RowToSend(outgoing)));
       out.complete();
       part.commit();
       return std::nullopt;

@@ -133,9 +133,9 @@ int Run(const Config& config) {
     archiver.Start();
     WaitForSignal();
     if (page.ok()) page->reset();
+    parts.executor.Stop();  // first, or it would warn of the calls that are cancelled now
     parts.calls.Close();
     parts.database.Stop();
-    parts.executor.Stop();
   }
   FULMAR_LOG(kInfo, "archive_stopped", {});
   common::StopLogging();

@@ -92,4 +92,11 @@ MessageRow RowOf(int64_t source, const pb::Message& message) {
   return row;
 }
 
+std::string CopyLineOf(const MessageRow& row) {
+  return absl::StrJoin(row, "\t", [](std::string* line, const std::optional<std::string>& field) {
+    line->append(field ? absl::StrReplaceAll(*field, {{"\\", "\\\\"}, {"\t", "\\t"}, {"\n", "\\n"}, {"\r", "\\r"}})
+                       : "\\N");
+  });
+}
+
 }  // namespace fulmar::archive

@@ -39,6 +39,9 @@ using MessageRow = std::array<std::optional<std::string>, kColumns>;
 // Bodies that a client has packed are unpacked.
 MessageRow RowOf(int64_t source, const apache::rocketmq::v2::Message& message);
 
+// The row in the text format of COPY, without the end of the line.
+std::string CopyLineOf(const MessageRow& row);
+
 }  // namespace fulmar::archive
 
 #endif  // FULMAR_ARCHIVE_MESSAGE_ROW_H_

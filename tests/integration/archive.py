@@ -10,6 +10,7 @@ import shutil
 import signal
 import subprocess
 
+from classic_client import Client
 from harness import ROOT, START_SECONDS, Skip, case, check, free_address, same, until
 
 PLACES = ["/usr/lib/postgresql/15/bin", ROOT / "build/tools/postgresql/usr/lib/postgresql/15/bin"]
@@ -195,6 +196,7 @@ def _(context):
         finally:
             load.terminate()
             load.wait()
+        server.ctl("send", "t", "last")  # answered after the sends that the load has left under way
         total = stored(server, "t")
         until(lambda: rows() >= total, 120, f"{total} rows")
         same(
@@ -224,6 +226,7 @@ def _(context):
         until(lambda: count() == 2, 60, "the second row")
         same(database.ask("SELECT count(*) FROM pg_locks WHERE locktype = 'advisory'"), [["1"]], "locks of groups")
         archive.stop()
+        check("CANCELLED" not in (context.dir / "archive.log").read_text(), "a regular end is logged as a fault")
 
 
 @case("archive: a transfer of chosen messages ends by itself, and columns have what was sent")
@@ -256,6 +259,25 @@ def _(context):
             "SELECT body, body_json->>'who', tag, keys[1], keys[2], message_group, properties->>'amount' FROM fulmar_messages WHERE tag = 'pay'"
         )
         same(row, [[text, 'Zoë "X"', "pay", 'k"1', "k,2", "g", "150"]], "columns")
+
+
+@case("archive: every character of a body arrives as it was sent, also those that mean something to COPY")
+def _(context):
+    bodies = [
+        "".join(map(chr, range(1, 128))) + "ß订单🙂",
+        "\\N",
+        "\\.",
+        "a\n\\.\nb",
+        "a\r\n",
+        "\\",
+        "\t",
+        "\\x41\\101",
+    ]
+    with archived(context, "--archive.topics=t", "--archive.once=true") as (server, database, archive):
+        Client(server).store("t", [body.encode() for body in bodies])
+        same(archive.start().process.wait(60), 0, "status")
+        rows = database.ask("SELECT encode(convert_to(body, 'UTF8'), 'hex') FROM fulmar_messages ORDER BY queue_offset")
+        same([bytes.fromhex(row[0]).decode() for row in rows], bodies, "bodies")
 
 
 @case("archive: what the database rejects becomes a dead letter with its error, and the rest goes on")
