@@ -52,6 +52,11 @@ if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
 endif()
 list(PREPEND CMAKE_CXX_COMPILER_LAUNCHER env GLIBC_TUNABLES=glibc.malloc.hugetlb=1)
 
+# With -fPIC alone, gcc inlines no function that a shared library could replace, which is every one that is not inline or local.
+if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND NOT FULMAR_SANITIZE)
+  add_compile_options(-fno-semantic-interposition)
+endif()
+
 if(FULMAR_SANITIZE)
   add_compile_options(-fsanitize=${FULMAR_SANITIZE} -fno-sanitize-recover=all -fno-omit-frame-pointer)
   add_link_options(-fsanitize=${FULMAR_SANITIZE})
