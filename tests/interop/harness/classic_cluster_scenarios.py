@@ -6,7 +6,7 @@ import time
 
 from agent import AgentError
 from classic_consuming_scenarios import check_once, listen, send_some
-from classic_scenarios import CLASSIC_JAVA, PATIENCE, classic_send
+from classic_scenarios import CLASSIC_JAVA, PATIENCE, READER, classic_send
 from context import SECONDS, check, has_all, ids
 from faults import Balancer, killed, stopped
 from scenario import CLASSIC, scenario
@@ -208,6 +208,24 @@ def classic_members_share_the_queues_of_all_shards(c):
     for member in members:
         member.stop()
     c.note = f"shares of {sum(shares)}: {shares}"
+
+
+@scenario({"java-classic"}, own_server=True, replicas=True)
+def clients_of_every_kind_share_a_group_on_several_shards(c):
+    """Java is passed on by a registry, Go goes to the brokers, and a third member speaks gRPC: each message comes once."""
+    c.cluster.add_shard("shard-1")
+    topic, group, producer = c.topic(queues=3), c.group(), c.producer()
+    members = [listen(c, group, topic)]
+    for language in [one for one in ("go-classic", READER) if one in c.pool.languages]:
+        members.append(listen(c, group, topic, agent=c.pool.shared(language)))
+        time.sleep(3)  # members change queues within two seconds
+        sent = send_some(c, producer, topic, 60)
+        check_once(members, sent)
+        shares = [len(set(ids(one.deliveries())) & set(ids(sent))) for one in members]
+        c.note += f"{language} joins: {shares}; "
+        check(min(shares) > 0, f"a member got nothing: {c.note}")
+    for member in members:
+        member.stop()
 
 
 @scenario(CLASSIC, own_server=True, replicas=True)

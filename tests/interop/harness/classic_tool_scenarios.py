@@ -13,10 +13,7 @@ from scenario import scenario
 TOOL_TRIES, TOOL_SECONDS = 5, 120  # each command starts a virtual machine, beside many others
 
 
-@scenario(CLASSIC_JAVA, standalone=True)
-def classic_requests_are_replied_to(c):
-    """producer.request() returns what a consumer of the topic has replied, and every requester gets its own reply."""
-    topic = c.topic(kind="mixed")
+def check_replies(c, topic):
     listen(c, c.group(), topic, replies=True)
     producers = [c.producer(agent=c.own_agent()) for _ in range(2)]
 
@@ -28,6 +25,19 @@ def classic_requests_are_replied_to(c):
     for number, answer in enumerate(answers):
         reply = base64.b64decode(answer.result(2 * PATIENCE)["reply"]).decode()
         check(reply == f"question {number}"[::-1], f"the reply to question {number} is {reply!r}")
+
+
+@scenario(CLASSIC_JAVA, standalone=True)
+def classic_requests_are_replied_to(c):
+    """producer.request() returns what a consumer of the topic has replied, and every requester gets its own reply."""
+    check_replies(c, c.topic(kind="mixed"))
+
+
+@scenario(CLASSIC_JAVA, own_server=True, replicas=True, direct=True)
+def classic_requests_are_replied_to_on_several_shards(c):
+    """A reply finds its requester through whichever shard and registry it is sent."""
+    c.cluster.add_shard("shard-1")
+    check_replies(c, c.topic(queues=1))
 
 
 @scenario(CLASSIC_JAVA, standalone=True)
