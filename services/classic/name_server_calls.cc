@@ -28,7 +28,8 @@ void ListTopics(common::Executor& loop, index::DefinitionStore& definitions, Rep
           if (!groups.ok()) return std::move(reply)(ErrorAnswer(groups.status()));
           absl::btree_set<std::string> names;
           for (const index::TopicDefinition& topic : topics) names.insert(topic.name);
-          for (const index::GroupDefinition& group : *groups) names.insert(absl::StrCat("%RETRY%", group.name));
+          for (const index::GroupDefinition& group : *groups)
+            names.insert(absl::StrCat(index::kRetryPrefix, group.name));
           std::move(reply)(JsonAnswer({{"topicList", names}}));
         }));
   }));

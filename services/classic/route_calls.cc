@@ -15,7 +15,8 @@
 namespace fulmar::classic {
 namespace {
 
-constexpr std::string_view kTemplateTopic = "TBW102", kRetryPrefix = "%RETRY%";
+using index::kRetryPrefix;
+constexpr std::string_view kTemplateTopic = "TBW102";
 
 absl::Status NoSuchTopic(std::string_view topic) {
   return errors::TopicNotFound(
@@ -60,12 +61,15 @@ class Routes {
  private:
   struct Asker {
     std::shared_ptr<Session> session;
-    bool wants_quoted_ids, names_shards;
+    bool wants_quoted_ids;
+    Language language;
+    int32_t version;
   };
   static Asker AskerOf(const Call& call) {
     return {.session = call.session,
             .wants_quoted_ids = WantsQuotedIds(call.request),
-            .names_shards = NamesShards(call.request.language, call.request.version)};
+            .language = call.request.language,
+            .version = call.request.version};
   }
 
   void Everywhere(const Call& call, const absl::Status& allowed, int32_t queues, int32_t perm, Reply reply) {
@@ -89,7 +93,7 @@ class Routes {
 
   bool IsPassedOn(const Asker& asker) {
     if (!options_.takes_everything) return false;
-    if (asker.names_shards || directory_.Shards({}).size() <= 1) return true;
+    if (CanPassOn(asker.language, asker.version, directory_.Shards({}).size())) return true;
     FULMAR_LOG_EVERY(
         absl::Minutes(10), kInfo, "classic_client_sent_to_brokers",
         {{"client", asker.session->peer().ToText()},
@@ -138,6 +142,10 @@ std::string AddressFor(const Session& session, const std::string& advertised) {
 bool NamesShards(Language language, int32_t version) {
   constexpr int32_t k495 = 403, k500 = 413, k510 = 433;
   return language == kJava && version >= k495 && (version < k500 || version >= k510);
+}
+
+bool CanPassOn(Language language, int32_t version, size_t shards) {
+  return shards <= 1 || NamesShards(language, version);
 }
 
 void AddRouteCalls(CallTable& calls, common::Executor& loop, registry::ShardDirectory& directory,

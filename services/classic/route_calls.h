@@ -14,7 +14,7 @@ struct RouteOptions {
   bool auto_create_topics = true;
   int32_t auto_create_queues = 4;
   // Clients send everything to this server: it is the shard `own_shard`, or, if that is empty, passes on what they say.
-  // Of several shards it can do that only for clients that name them (NamesShards); others get direct routes.
+  // Clients for which it cannot do that (CanPassOn) get direct routes.
   bool takes_everything = false;
   std::string own_shard;
   std::string advertised;  // HOST:PORT of this server; empty: the address that each client has connected to
@@ -26,6 +26,8 @@ std::string AddressFor(const Session& session, const std::string& advertised);
 // Whether this client says in each request about a queue which broker it means, so that several can have one address.
 // Java does since 4.9.5, but not in 5.0.0.
 bool NamesShards(Language language, int32_t version);
+// Whether a registry can tell for which of so many shards a request of this client is.
+bool CanPassOn(Language language, int32_t version, size_t shards);
 
 // GET_ROUTEINFO_BY_TOPIC: the port of a registry or a standalone server is a name server.
 //

@@ -86,7 +86,7 @@ std::map<std::string, std::string> ClassicRegistry::BrokersFor(const classic::Se
   const std::string here = classic::AddressFor(session, ToldAddress(options));
   const std::vector<registry::ShardPlace> places = directory_->Shards({});
   const bool is_passed_on =
-      TakesEverything(options) && (places.size() == 1 || classic::NamesShards(session.language(), session.version()));
+      TakesEverything(options) && classic::CanPassOn(session.language(), session.version(), places.size());
   std::map<std::string, std::string> brokers;
   for (const registry::ShardPlace& place : places)
     brokers[place.name] = is_passed_on ? here : registry::ToString(place.leader);
