@@ -83,6 +83,12 @@ class Database:
         check(done.returncode == 0, done.stderr)
         return [line.split("\t") for line in done.stdout.splitlines()]
 
+    def count(self):
+        """Rows of the archive; None before it has made its tables."""
+        if "fulmar_messages" not in str(self.ask("\\dt")):
+            return None
+        return int(self.ask("SELECT count(*) FROM fulmar_messages")[0][0])
+
 
 class Archive:
     """`fulmar archive`, as `start()` and `kill()` find it."""
@@ -213,17 +219,16 @@ def _(context):
         )
 
 
-@case("archive: after a restart of the database, it still keeps a second archive of its group waiting")
+@case("archive: after a restart of the database, it holds the lock of its group again, and ends without a warning")
 def _(context):
     with archived(context, "--archive.topics=t") as (server, database, archive):
         server.ctl("send", "t", "before")
         archive.start()
-        count = lambda: int(database.ask("SELECT count(*) FROM fulmar_messages")[0][0])
-        until(lambda: "fulmar_messages" in str(database.ask("\\dt")) and count() == 1, 60, "the first row")
+        until(lambda: database.count() == 1, 60, "the first row")
         database.stop()
         database.start()
         server.ctl("send", "t", "after")
-        until(lambda: count() == 2, 60, "the second row")
+        until(lambda: database.count() == 2, 60, "the second row")
         same(database.ask("SELECT count(*) FROM pg_locks WHERE locktype = 'advisory'"), [["1"]], "locks of groups")
         archive.stop()
         check("CANCELLED" not in (context.dir / "archive.log").read_text(), "a regular end is logged as a fault")
@@ -254,7 +259,7 @@ def _(context):
         server.ctl("send", "orders", "plain", "--property", "amount=101")
         for _ in range(2):  # again: nothing is left to do
             same(archive.start().process.wait(60), 0, "status")
-            same(int(database.ask("SELECT count(*) FROM fulmar_messages")[0][0]), 2, "rows")
+            same(database.count(), 2, "rows")
         row = database.ask(
             "SELECT body, body_json->>'who', tag, keys[1], keys[2], message_group, properties->>'amount' FROM fulmar_messages WHERE tag = 'pay'"
         )
@@ -285,12 +290,11 @@ def _(context):
     with archived(context, "--archive.topics=t") as (server, database, archive):
         server.ctl("send", "t", "first")
         archive.start()
-        count = lambda: int(database.ask("SELECT count(*) FROM fulmar_messages")[0][0])
-        until(lambda: "fulmar_messages" in str(database.ask("\\dt")) and count() == 1, 60, "the first row")
+        until(lambda: database.count() == 1, 60, "the first row")
         database.ask("ALTER TABLE fulmar_messages ADD CONSTRAINT polite CHECK (body <> 'bad')")
         for body in ("bad", "second", "third"):
             server.ctl("send", "t", body)
-        until(lambda: count() == 3, 60, "the good rows")
+        until(lambda: database.count() == 3, 60, "the good rows")
         letter = server.receive("%DLQ%fulmar-archive", "reader", 1)[0]
         same((letter["body"], letter["properties"]["ARCHIVE_TOPIC"]), ("bad", "t"), "dead letter")
         check("polite" in letter["properties"]["ARCHIVE_ERROR"], letter)

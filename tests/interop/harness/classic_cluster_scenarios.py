@@ -186,6 +186,16 @@ def classic_clients_go_on_at_once_behind_a_load_balancer(c):
     c.note += f"{len(traffic.sent)} sent, {sum(traffic.failed.values())} refused"
 
 
+def check_shared(c, producer, topic, members):
+    """After a member has joined, each message comes once and every member gets some. Returns how many."""
+    time.sleep(3)  # members change queues within two seconds
+    sent = send_some(c, producer, topic, 60)
+    check_once(members, sent)
+    shares = [len(set(ids(one.deliveries())) & set(ids(sent))) for one in members]
+    check(min(shares) > 0, f"the members got {shares} messages")
+    return shares
+
+
 @scenario(CLASSIC, own_server=True, replicas=True, direct=True)
 def classic_members_share_the_queues_of_all_shards(c):
     """Each queue of a topic on two shards has one reader, also while members come and go."""
@@ -194,11 +204,7 @@ def classic_members_share_the_queues_of_all_shards(c):
     members = [listen(c, group, topic)]
     for _ in range(2):
         members.append(listen(c, group, topic))
-        time.sleep(3)  # members change queues within two seconds
-        sent = send_some(c, producer, topic, 60)
-        check_once(members, sent)
-        shares = [len(set(ids(one.deliveries())) & set(ids(sent))) for one in members]
-        check(min(shares) > 0, f"the members got {shares} messages")
+        shares = check_shared(c, producer, topic, members)
     queues = c.cluster.control("topic", "describe", topic)["queueStates"]
     filled = collections.Counter(queue["shard"] for queue in queues if queue["messages"])
     check(filled == {"shard-0": 3, "shard-1": 3}, f"queues with messages: {filled}")
@@ -218,12 +224,7 @@ def clients_of_every_kind_share_a_group_on_several_shards(c):
     members = [listen(c, group, topic)]
     for language in [one for one in ("go-classic", READER) if one in c.pool.languages]:
         members.append(listen(c, group, topic, agent=c.pool.shared(language)))
-        time.sleep(3)  # members change queues within two seconds
-        sent = send_some(c, producer, topic, 60)
-        check_once(members, sent)
-        shares = [len(set(ids(one.deliveries())) & set(ids(sent))) for one in members]
-        c.note += f"{language} joins: {shares}; "
-        check(min(shares) > 0, f"a member got nothing: {c.note}")
+        c.note += f"{language} joins: {check_shared(c, producer, topic, members)}; "
     for member in members:
         member.stop()
 
