@@ -21,6 +21,11 @@ constexpr uint8_t kNormalMessage = 1, kFifoMessage = 2, kDelayMessage = 3, kTran
 Queue& HomeOf(Topic& topic, uint64_t group_hash) { return *topic.queues[group_hash % topic.queues.size()]; }
 Queue& QueueInTurn(Topic& topic) { return *topic.queues[topic.next_queue++ % topic.queues.size()]; }
 
+// A classic producer whose first route is late takes the topic for a new one, and chooses among the queues of such a one until it asks again.
+size_t QueuesToChooseFrom(const Topic& topic, const ShardOptions& options) {
+  return std::max(topic.queues.size(), options.auto_create_topics ? static_cast<size_t>(options.auto_create_queues) : 0);
+}
+
 absl::Status ClientError(const absl::Status& status) {
   if (absl::IsResourceExhausted(status)) return errors::TooManyRequests(status.message());
   if (absl::IsDataLoss(status)) return errors::InternalServerError(absl::StrCat("the storage of this shard failed: ", status.message()));
@@ -141,7 +146,7 @@ void Sender::Place(Topic& topic, SendCommand command, Done<std::vector<SendOutco
     }
   }
   const bool chosen = command.queue >= 0 && !priority && !fifo;
-  if (chosen && static_cast<size_t>(command.queue) >= topic.queues.size()) {
+  if (chosen && static_cast<size_t>(command.queue) >= QueuesToChooseFrom(topic, context_.options)) {
     return std::move(done)(NoSuchQueue(topic, command.queue));
   }
   if (Capacity::IsLimited(topic) && !capacity_.Admit(topic, command, done, Capacity::Needs::kPlace)) return;
@@ -151,7 +156,7 @@ void Sender::Place(Topic& topic, SendCommand command, Done<std::vector<SendOutco
     Queue& queue = priority ? *topic.queues[static_cast<size_t>(PriorityLevel(command.messages[i].priority, topic.queues.size()))]
                    : command.are_copies && command.messages[i].group_hash == 0 ? *topic.queues[static_cast<size_t>(command.messages[i].queue)]
                    : fifo   ? HomeOf(topic, command.messages[i].group_hash)
-                   : chosen ? *topic.queues[static_cast<size_t>(command.queue)]
+                   : chosen ? *topic.queues[static_cast<size_t>(command.queue) % topic.queues.size()]
                             : QueueInTurn(topic);
     const auto settle = [this, batch, topic_id = topic.definition.topic_id, i](const absl::StatusOr<Placed>& placed) {
       SendOutcome& outcome = batch->outcomes[i];

@@ -231,6 +231,23 @@ def _(context):
         check(finding["verdict"] == verdict and said in finding["what"], finding)
 
 
+@case("a classic producer that takes a small topic for a new one can send to each queue that it believes in")
+def _(context):
+    def send(server, queue):
+        connection, numbers = Connection(server), dict.fromkeys(("sysFlag", "bornTimestamp", "flag"), "0")
+        code, remark = connection.ask(SEND_MESSAGE, b"x", producerGroup="p", topic="t", queueId=str(queue), **numbers)
+        return connection.fields["queueId"] if code == SUCCESS else remark
+
+    server, strict = context.server(), context.server("--definitions.auto_create_topics=false")
+    for each in (server, strict):
+        each.ctl("topic", "create", "t", "--queues", "2")
+
+    # Keys that it spreads by their remainder come to the queue that they have with the right route, too.
+    same([send(server, queue) for queue in range(4)], ["0", "1", "0", "1"], "the queues")
+    same(send(server, 4), "topic 't' has queues 0 to 1, not 4", "beyond those of a new topic")
+    same(send(strict, 2), "topic 't' has queues 0 to 1, not 2", "where there are no new topics")
+
+
 @case("a group gets the delays of RocketMQ's retry policies")
 def _(context):
     server = context.server()
