@@ -29,6 +29,7 @@ import org.apache.rocketmq.client.consumer.listener.ConsumeOrderlyStatus;
 import org.apache.rocketmq.client.consumer.listener.MessageListenerConcurrently;
 import org.apache.rocketmq.client.consumer.listener.MessageListenerOrderly;
 import org.apache.rocketmq.client.consumer.rebalance.AllocateMessageQueueAveragely;
+import org.apache.rocketmq.client.exception.MQClientException;
 import org.apache.rocketmq.client.producer.DefaultMQProducer;
 import org.apache.rocketmq.client.producer.LocalTransactionState;
 import org.apache.rocketmq.client.producer.SendCallback;
@@ -134,6 +135,16 @@ public class ClassicAgent {
     return r.has("access_key") ? new AclClientRPCHook(new SessionCredentials(r.get("access_key").getAsString(), r.get("secret").getAsString())) : null;
   }
 
+  // A client that has just started asks for this route, and loads most of its classes meanwhile. A send waits only 3 s for that, and then goes on
+  // without its topic's route.
+  private static void awaitFirstRoute(DefaultMQProducer producer) {
+    try {
+      producer.fetchPublishMessageQueues("TBW102");
+    } catch (MQClientException e) {
+      e.printStackTrace(); // A refusal has loaded them, too.
+    }
+  }
+
   void start(JsonObject r) throws Exception {
     String name = r.get("client").getAsString();
     boolean tls = r.has("tls") && r.get("tls").getAsBoolean();
@@ -163,6 +174,7 @@ public class ClassicAgent {
       producer.setSendMsgTimeout(4 * r.get("request_timeout_ms").getAsInt());
       producer.setMqClientApiTimeout(4 * r.get("request_timeout_ms").getAsInt());
       producer.start();
+      awaitFirstRoute(producer);
       producers.put(name, producer);
       return;
     }
@@ -171,6 +183,7 @@ public class ClassicAgent {
       replies.setNamesrvAddr(r.get("endpoint").getAsString());
       replies.setInstanceName("replies-" + name);
       replies.start();
+      awaitFirstRoute(replies);
       producers.put("replies-" + name, replies);
     }
     DefaultMQPushConsumer consumer = new DefaultMQPushConsumer(r.get("group").getAsString(), hook(r), new AllocateMessageQueueAveragely());
@@ -392,7 +405,8 @@ public class ClassicAgent {
     } catch (Throwable e) {
       e.printStackTrace();
       reply.addProperty("ok", false);
-      reply.addProperty("error", e.toString());
+      String cause = e.getCause() == null ? "" : "because of " + e.getCause().toString().lines().findFirst().orElse("") + ": ";
+      reply.addProperty("error", cause + e);
     }
     write(reply);
   }
