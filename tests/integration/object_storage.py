@@ -29,11 +29,11 @@ class Storage:
 
 
 @contextlib.contextmanager
-def storage(context):
+def storage(context, folder=None):
     """With the bucket `backups`."""
     if not SERVER.exists():
         raise Skip("no object storage to test with: tools/install-deps s3")
-    found = Storage(context.dir / "objects", free_address())
+    found = Storage(folder or context.dir / "objects", free_address())
     (found.folder / "backups").mkdir(parents=True)
     (context.dir / "about-objects").mkdir()
     command = [
