@@ -1,7 +1,9 @@
 #include "services/classic/connection.h"
 
+#include <linux/sockios.h>
 #include <netinet/in.h>
 #include <sys/epoll.h>
+#include <sys/ioctl.h>
 #include <sys/socket.h>
 
 #include <algorithm>
@@ -44,10 +46,15 @@ Host EndOf(int fd, int (*name)(int, sockaddr*, socklen_t*)) {
 }
 
 // Whether the system resets the connection when it is closed, also by the death of this process. Java 4.9 gives up its
-// open pulls at once after a reset, but only 30 s after an orderly end.
+// open requests at once after a reset. After an orderly end it waits for their timeouts, 30 s for a pull.
 void ResetAtEnd(int fd, bool resets) {
   const linger how = {.l_onoff = resets ? 1 : 0, .l_linger = 0};
   setsockopt(fd, SOL_SOCKET, SO_LINGER, &how, sizeof how);
+}
+
+bool SystemHoldsAnswers(int fd) {
+  int unsent = 0;
+  return ioctl(fd, SIOCOUTQNSD, &unsent) != 0 || unsent > 0;
 }
 
 // Only what reads has a large answer, so the client loses nothing by asking again.
@@ -231,8 +238,9 @@ void Connection::Close() {
   if (std::exchange(closed_, true)) return;
   session_->End();
   out_.Clear();
-  held_->Leave();                    // requests under way may end later than the server
-  ResetAtEnd(socket_->fd(), false);  // a reset would drop the last answers
+  held_->Leave();  // requests under way may end later than the server
+  // A reset would drop them. A client that is so far behind gets one with its next request.
+  if (SystemHoldsAnswers(socket_->fd())) ResetAtEnd(socket_->fd(), false);
   socket_->Close();
   server_.Remove(*this);
 }

@@ -248,6 +248,24 @@ def _(context):
     same(send(strict, 2), "topic 't' has queues 0 to 1, not 2", "where there are no new topics")
 
 
+@case("a server that stops resets the connections of classic clients, which still get their last answers")
+def _(context):
+    """Java 4.9 does not notice an orderly end, and would wait for the timeout of a request that has crossed it."""
+    server = context.server()
+    connection = Connection(server)
+    connection.send(GET_ROUTE, topic="t")
+    check(select.select([connection.socket], [], [], 60)[0], "no answer comes")
+
+    server.stop()
+
+    same(connection.answer(), (SUCCESS, ""), "the answer")
+    try:
+        ending = connection.socket.recv(1) or "an orderly end"
+    except ConnectionResetError:
+        ending = "a reset"
+    same(ending, "a reset", "after the answer")
+
+
 @case("a group gets the delays of RocketMQ's retry policies")
 def _(context):
     server = context.server()
