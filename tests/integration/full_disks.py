@@ -17,11 +17,10 @@ MOUNT = f'mount -t tmpfs -o size={DISK} none "$0" && exec "$@"'
 
 def fill(disk):
     """Nothing is left, also of what the server frees meanwhile."""
-    with open(disk / "filler", "ab") as file:
+    with open(disk / "filler", "ab", buffering=0) as file:  # a buffer would fail again at the close
         while free := os.statvfs(disk).f_bavail:
             try:
                 file.write(bytes(free * 4096))
-                file.flush()
             except OSError:
                 continue
 
