@@ -17,6 +17,8 @@ COPY . .
 ARG VERSION
 ARG REVISION=unknown
 RUN test "${VERSION:-$(cat VERSION)}" = "$(cat VERSION)" || { echo "VERSION says $(cat VERSION), not $VERSION" >&2; exit 1; }
+# The compiler cache tells locales apart. With that of the machine, a mounted cache has what was compiled outside.
+ARG LANG
 # On arm64, `char` would be unsigned. All tests run with a signed one, as on x86-64.
 RUN if [ "$(uname -m)" != x86_64 ]; then export CXXFLAGS=-fsigned-char; fi; \
     FULMAR_REVISION="$REVISION" tools/build release fulmar fulmarctl fulmar-archive fulmar-bench
