@@ -6,6 +6,7 @@ import json
 import os
 import re
 import select
+import signal
 import socket
 import struct
 import time
@@ -248,22 +249,23 @@ def _(context):
     same(send(strict, 2), "topic 't' has queues 0 to 1, not 2", "where there are no new topics")
 
 
-@case("a server that stops resets the connections of classic clients, which still get their last answers")
+@case("a server that stops resets the connections of classic clients, also by a kill, and they get their last answers")
 def _(context):
     """Java 4.9 does not notice an orderly end, and would wait for the timeout of a request that has crossed it."""
-    server = context.server()
-    connection = Connection(server)
-    connection.send(GET_ROUTE, topic="t")
-    check(select.select([connection.socket], [], [], 60)[0], "no answer comes")
+    for how in (signal.SIGTERM, signal.SIGKILL):
+        server = context.server()
+        connection = Connection(server)
+        connection.send(GET_ROUTE, topic="t")
+        check(select.select([connection.socket], [], [], 60)[0], "no answer comes")
 
-    server.stop()
+        server.stop(how)
 
-    same(connection.answer(), (SUCCESS, ""), "the answer")
-    try:
-        ending = connection.socket.recv(1) or "an orderly end"
-    except ConnectionResetError:
-        ending = "a reset"
-    same(ending, "a reset", "after the answer")
+        same(connection.answer(), (SUCCESS, ""), "the answer")
+        try:
+            ending = connection.socket.recv(1) or "an orderly end"
+        except ConnectionResetError:
+            ending = "a reset"
+        same(ending, "a reset", how.name)
 
 
 @case("a group gets the delays of RocketMQ's retry policies")

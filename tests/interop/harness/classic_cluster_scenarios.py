@@ -15,6 +15,8 @@ ROUTE_PERIOD = 30  # clients ask for routes as often as this
 SOON = 15  # seconds, on a machine that is busy with other scenarios: clearly before clients ask for routes
 SLOW = 0.9  # seconds for one message
 IN_A_ROW = 40  # messages, which reach every queue
+# Now and then it misses even the reset of a connection, and waits for the timeouts of the requests that were open there.
+MISSES_ENDS = "java-classic-4"
 
 
 class Traffic:
@@ -116,7 +118,7 @@ def classic_clients_go_on_without_a_leader(c):
             send, receive = traffic.went_on(gone, 2 * ROUTE_PERIOD + SECONDS)
             c.note += f"{'back at once' if comes_back else '; gone'}: send {send:.1f} s, receive {receive:.1f} s"
             waits_for_route = c.cluster.is_direct and (c.lang == "go-classic" or not comes_back)
-            check(receive < SOON or waits_for_route, c.note)
+            check(receive < SOON or waits_for_route or (c.cluster.is_direct and c.lang == MISSES_ENDS), c.note)
             if not comes_back:
                 c.cluster.start([leader])
     c.note += f"; {len(traffic.sent)} sent, {sum(traffic.failed.values())} refused"
@@ -180,7 +182,8 @@ def classic_clients_go_on_at_once_behind_a_load_balancer(c):
                 c.note += f"{victim.role} {how.__name__}: send {send:.1f} s, receive {receive:.1f} s; "
                 # Go does not give up the pulls of a broken connection before their own time is over.
                 waits_for_pulls = c.lang == "go-classic" and how is killed and victim in registries
-                check(send < SOON and (receive < SOON or waits_for_pulls), c.note)
+                is_soon = send < SOON and (receive < SOON or waits_for_pulls)
+                check(is_soon or (c.lang == MISSES_ENDS and victim in registries), c.note)
                 mend()
                 c.cluster.await_registries()
     c.note += f"{len(traffic.sent)} sent, {sum(traffic.failed.values())} refused"
