@@ -138,6 +138,13 @@ def a_cluster_of_rocketmq_moves_to_fulmar(c):
     check_chosen_time(c, source, Producer(c.agent, source.endpoint))
 
 
+@scenario(CLASSIC_JAVA, own_server=True, replicas=True, long=True, alone=True)
+def a_cluster_of_rocketmq_moves_to_several_shards(c):
+    """The same with two shards behind the registries, each of which has its part of the retries and dead letters."""
+    c.cluster.add_shard("shard-1")
+    a_cluster_of_rocketmq_moves_to_fulmar(c)
+
+
 @scenario(CLASSIC_JAVA, own_server=True, standalone=True, long=True, alone=True)
 def the_mirror_signs_and_uses_tls_on_both_sides(c):
     """Each side has its own user. A wrong secret or an unknown authority is named, and nothing is copied."""
