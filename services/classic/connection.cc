@@ -239,7 +239,7 @@ void Connection::Close() {
   session_->End();
   out_.Clear();
   held_->Leave();  // requests under way may end later than the server
-  // A reset would drop them. A client that is so far behind gets one with its next request.
+  // A reset would drop the last answers. A client that is so far behind gets one with its next request.
   if (SystemHoldsAnswers(socket_->fd())) ResetAtEnd(socket_->fd(), false);
   socket_->Close();
   server_.Remove(*this);
