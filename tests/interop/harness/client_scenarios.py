@@ -5,7 +5,7 @@ import contextlib
 import itertools
 import time
 
-from context import SECONDS, check, check_nothing_left, check_same, has_all, ids, receive_until
+from context import SECONDS, check, check_nothing_left, check_same, has_all, ids, receive_until, wait_until
 from held_scenarios import in_ms
 from scenario import scenario
 from server import AUTO_RENEW_SECONDS
@@ -128,17 +128,16 @@ def producer_is_asked_about_a_large_transaction(c):
 @scenario(own_server=True, standalone=True)
 def slow_listener_keeps_its_message_over_restarts(c):
     """What a listener works on comes to nobody else because the server stops, or is killed, and starts again."""
-    topic, group, clock = c.topic(), c.group(), c.topic(kind="delay")
+    topic, group, clock = c.topic(queues=1), c.group(), c.topic(kind="delay")
     consumer, producer = c.push(group, topic, hold=True), c.producer(topic, clock)
     sent = c.send(producer, topic)
     _, came = consumer.wait(has_all([sent]), SECONDS)
     check(came, "the message did not come")
+    # Only its next receive tells the server that the answer has arrived, and the listener may be called before that.
+    wait_until(lambda: c.cluster.control("cluster", "status")["shards"][0]["parkedReceives"], "it asks for no more")
     c.cluster.stop(SECONDS)
     c.cluster.start()
-    deadline = time.monotonic() + SECONDS
-    while not c.cluster.control("group", "describe", group)["clients"]:
-        check(time.monotonic() < deadline, "the consumer does not come back")
-        time.sleep(0.1)
+    wait_until(lambda: c.cluster.control("group", "describe", group)["clients"], "the consumer does not come back")
     time.sleep(2)  # a server that is killed at once knows no more than the one before it
     c.cluster.kill()
     c.cluster.start()

@@ -20,6 +20,13 @@ def check(holds, text):
         raise Failure(text)
 
 
+def wait_until(condition, text, seconds=SECONDS):
+    deadline = time.monotonic() + seconds
+    while not condition():
+        check(time.monotonic() < deadline, text)
+        time.sleep(0.1)
+
+
 Sent = collections.namedtuple("Sent", "message_id body tag keys properties recall_handle transaction")
 
 
