@@ -10,12 +10,13 @@ from classic_cluster_scenarios import await_replicas
 from classic_consuming_scenarios import listen, send_some
 from classic_scenarios import CLASSIC_JAVA, PATIENCE, classic_send
 from classic_tool_scenarios import Mqadmin
-from context import check, has_all, ids
+from context import check, has_all, ids, wait_until
 from rocketmq import Mirror, RocketMq
 from scenario import scenario
 from server import write_identity
 
 TOPIC, GROUP = "orders", "billing"
+QUEUES = 3  # on each of RocketMQ's two brokers
 ONE_PULL = 32  # what may be on its way when the mirror is killed
 
 
@@ -67,10 +68,8 @@ def consume_at_source(c, source, producer):
     consumer = listen(c, GROUP, TOPIC, endpoint=source.endpoint, fail_tag="fails")
     check(consumer.wait(has_all(sent), 2 * PATIENCE)[1], "RocketMQ does not deliver")
     consumer.stop()
-    deadline = time.monotonic() + PATIENCE
-    while source.consumed(TOPIC, GROUP) < len(sent):
-        check(time.monotonic() < deadline, "RocketMQ has not stored the group's position")
-        time.sleep(0.2)
+    source.store_ends(TOPIC, QUEUES, GROUP)
+    wait_until(lambda: source.consumed(TOPIC, GROUP) >= len(sent), "RocketMQ has not stored the position", PATIENCE)
     return sent, sent[-1]
 
 
@@ -109,7 +108,7 @@ def a_cluster_of_rocketmq_moves_to_fulmar(c):
     """While RocketMQ, the mirror and Fulmar's leader are killed, every message is copied, and a group goes on where it was."""
     source = RocketMq(c)
     mqadmin = Mqadmin(c, source.endpoint)
-    mqadmin("updateTopic", "-c", "DefaultCluster", "-t", TOPIC, "-r", "3", "-w", "3")
+    mqadmin("updateTopic", "-c", "DefaultCluster", "-t", TOPIC, "-r", str(QUEUES), "-w", str(QUEUES))
     mqadmin("updateSubGroup", "-c", "DefaultCluster", "-g", GROUP, "-r", "5")
     producer = Producer(c.agent, source.endpoint)
     consumed, failed = consume_at_source(c, source, producer)
@@ -122,7 +121,7 @@ def a_cluster_of_rocketmq_moves_to_fulmar(c):
     mirror = Mirror(c, source, "mirror")
     topics = mirror.catch_up()
     check(sorted(topics) == [f"%DLQ%{GROUP}", f"%RETRY%{GROUP}", TOPIC], f"it copies {sorted(topics)}")
-    check(len(c.cluster.control("topic", "describe", TOPIC)["queueStates"]) == 6, "the topic has other queues")
+    check(len(c.cluster.control("topic", "describe", TOPIC)["queueStates"]) == 2 * QUEUES, "the topic has other queues")
     check(c.cluster.control("group", "describe", GROUP)["maxAttempts"] == 6, "the group has other settings")
 
     rest += copy_while_all_is_killed(c, source, mirror, producer)

@@ -12,10 +12,24 @@ from context import check
 from server import Process
 
 START_SECONDS = 180
+UPDATE_CONSUMER_OFFSET, GET_MAX_OFFSET, GET_BROKER_CLUSTER_INFO = 15, 30, 106
 OPENS = [
     f"--add-opens=java.base/{name}=ALL-UNNAMED"
     for name in ("java.nio", "sun.nio.ch", "jdk.internal.ref", "jdk.internal.misc")
 ]
+
+
+def ask(process, code, **fields):
+    """The fields and the body of the answer to one request."""
+    request = {"code": code, "flag": 0, "language": "JAVA", "opaque": 1, "version": 0}
+    header = json.dumps(request | {"extFields": {name: str(value) for name, value in fields.items()}}).encode()
+    with socket.create_connection(("127.0.0.1", process.health_port), START_SECONDS) as line:
+        line.sendall(struct.pack(">II", 4 + len(header), len(header)) + header)
+        incoming = line.makefile("rb")
+        length, header_length = struct.unpack(">II", incoming.read(8))
+        answer, body = json.loads(incoming.read(header_length)), incoming.read(length - 4 - header_length)
+    check(answer["code"] == 0, f"{process.name} refuses the request {code}: {answer}")
+    return answer.get("extFields", {}), body
 
 
 class RocketMq:
@@ -106,12 +120,7 @@ class RocketMq:
         return process
 
     def _known_brokers(self):
-        """The name server's answer to GET_BROKER_CLUSTER_INFO."""
-        header = json.dumps({"code": 106, "flag": 0, "language": "JAVA", "opaque": 1, "version": 0}).encode()
-        with socket.create_connection(("127.0.0.1", self.name_server.health_port), START_SECONDS) as line:
-            line.sendall(struct.pack(">II", 4 + len(header), len(header)) + header)
-            answer = line.makefile("rb")
-            return answer.read(int.from_bytes(answer.read(4)))
+        return ask(self.name_server, GET_BROKER_CLUSTER_INFO)[1]
 
     def start(self, *processes):
         deadline = time.monotonic() + START_SECONDS
@@ -125,6 +134,14 @@ class RocketMq:
         while not all(broker.name.encode() in self._known_brokers() for broker in self.brokers if broker.is_alive()):
             check(time.monotonic() < deadline, "RocketMQ's brokers do not register")
             time.sleep(0.2)
+
+    def store_ends(self, topic, queues, group):
+        """The group's positions are the ends of the queues. One after the other: of those that a client sends at once
+        when it stops, a broker can lose some, if they are the group's first."""
+        for broker in self.brokers:
+            for queue in range(queues):
+                end = ask(broker, GET_MAX_OFFSET, topic=topic, queueId=queue)[0]["offset"]
+                ask(broker, UPDATE_CONSUMER_OFFSET, consumerGroup=group, topic=topic, queueId=queue, commitOffset=end)
 
     def consumed(self, topic, group):
         """The sum of the group's positions, as the brokers have stored them."""
