@@ -17,6 +17,8 @@ from typing import Callable
 
 AGENTS = pathlib.Path(__file__).resolve().parent.parent / "agents"
 JAVA_CLIENT = "rocketmq-client-java-"
+# Inlining and debug information take a third of the compiler's time. Programs that are built alike share what it has compiled.
+GO_FLAGS = ["-trimpath", "-gcflags=all=-l -dwarf=false"]
 # The Go client's module asks for 1.24; an older Go fetches this one, see go_command().
 GO_WANTED = (1, 24)
 GO_TOOLCHAIN = "go1.24.9"
@@ -150,10 +152,10 @@ def install_go(source, target, log, is_fresh):
     agent = target / "agent"
     go, env = go_command(target, log)
     if not is_fresh:
-        step(log, [go, "build", "-mod=readonly", "-trimpath", "-o", agent, "."], cwd=source, env=env)
+        step(log, [go, "build", "-mod=readonly", *GO_FLAGS, "-o", agent, "."], cwd=source, env=env)
     # Its caches, when the home directory is another one.
     env |= {name: version_of([go, "env", name]).strip() for name in ("GOPATH", "GOCACHE")}
-    return Language(target.name, [str(agent)], env, "hello.go", [str(go), "run", "-mod=readonly"], source)
+    return Language(target.name, [str(agent)], env, "hello.go", [str(go), "run", "-mod=readonly", *GO_FLAGS], source)
 
 
 def install_node(source, target, log, is_fresh):
