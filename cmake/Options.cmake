@@ -41,7 +41,11 @@ endif()
 # base_dir and hash_dir let build directories (and clones) share cache entries.
 find_program(FULMAR_CCACHE ccache)
 if(FULMAR_CCACHE AND NOT CMAKE_CXX_COMPILER_LAUNCHER)
-  set(launcher env CCACHE_BASEDIR=${CMAKE_SOURCE_DIR} CCACHE_NOHASHDIR=true ${FULMAR_CCACHE})
+  set(launcher env CCACHE_BASEDIR=${CMAKE_SOURCE_DIR} CCACHE_NOHASHDIR=true)
+  if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang")  # see Precompiled.cmake
+    list(APPEND launcher CCACHE_PCH_EXTSUM=true CCACHE_SLOPPINESS=pch_defines,time_macros)
+  endif()
+  list(APPEND launcher ${FULMAR_CCACHE})
   set(CMAKE_C_COMPILER_LAUNCHER ${launcher})
   set(CMAKE_CXX_COMPILER_LAUNCHER ${launcher})
 endif()

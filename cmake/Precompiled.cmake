@@ -1,38 +1,76 @@
-# fulmar_precompiled(target): gcc gets the libraries' headers that nearly every file needs from one precompiled header.
+# fulmar_precompiled(target [TESTS] [HOT]): the libraries' headers that nearly every file needs come from one precompiled header. TESTS: Google Test's, too.
+# HOT: the target is compiled with FULMAR_HOT, and its header must be.
 #
-# CMake's own precompiled headers differ from folder to folder, so clones could not share the compiler cache. This one is found through the
-# include path, where the cache does not look for it: the cache hashes the text, and only the compiler takes the .gch. The build with clang goes
-# without, and so finds includes that a file has forgotten.
-if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND FULMAR_UNITY)
-  set(FULMAR_PRECOMPILED ${CMAKE_BINARY_DIR}/precompiled)
-  set(headers
-    algorithm array atomic chrono compare deque functional map memory optional set string string_view tuple utility vector
-    absl/container/btree_map.h absl/container/btree_set.h absl/container/flat_hash_map.h absl/container/flat_hash_set.h
-    absl/functional/any_invocable.h absl/functional/function_ref.h absl/status/statusor.h absl/strings/str_cat.h absl/strings/str_format.h
-    absl/strings/str_join.h absl/strings/str_split.h absl/synchronization/mutex.h absl/time/time.h
-    google/protobuf/extension_set.h google/protobuf/map_entry.h google/protobuf/map_field_inl.h google/protobuf/message.h google/protobuf/wire_format.h
-    grpcpp/generic/generic_stub.h grpcpp/grpcpp.h grpcpp/impl/codegen/proto_utils.h)
-  list(TRANSFORM headers REPLACE "(.+)" "#include <\\1>\n")
-  list(JOIN headers "" text)
-  file(CONFIGURE OUTPUT ${FULMAR_PRECOMPILED}/fulmar_libraries.h CONTENT "${text}" @ONLY)
+# CMake's own precompiled headers differ from folder to folder, so clones could not share the compiler cache. With these, the cache hashes the text:
+# gcc finds its header through the include path, where the cache does not look for it, and beside clang's lies a checksum of the text (.sum).
+# The preset `tidy` and tests/checks go without, and so find includes that a file has forgotten.
+set(FULMAR_HEADERS_libraries
+  algorithm array atomic chrono compare deque functional map memory optional set string string_view tuple utility vector
+  absl/container/btree_map.h absl/container/btree_set.h absl/container/flat_hash_map.h absl/container/flat_hash_set.h
+  absl/functional/any_invocable.h absl/functional/function_ref.h absl/status/statusor.h absl/strings/str_cat.h absl/strings/str_format.h
+  absl/strings/str_join.h absl/strings/str_split.h absl/synchronization/mutex.h absl/time/time.h
+  google/protobuf/extension_set.h google/protobuf/map_entry.h google/protobuf/map_field_inl.h google/protobuf/message.h google/protobuf/wire_format.h
+  grpcpp/generic/generic_stub.h grpcpp/grpcpp.h grpcpp/impl/codegen/proto_utils.h)
+set(FULMAR_HEADERS_tests ${FULMAR_HEADERS_libraries} gmock/gmock.h gtest/gtest.h)
+
+# A header is made in the folder that first asks for it, which may have options of its own.
+get_directory_property(FULMAR_ROOT_OPTIONS COMPILE_OPTIONS)
+
+# The target `name` writes `compiled` from `header`, which includes the headers of `kind`. Further arguments go to the compiler.
+function(fulmar_precompile name kind header compiled)
+  list(TRANSFORM FULMAR_HEADERS_${kind} REPLACE "(.+)" "#include <\\1>\n" OUTPUT_VARIABLE lines)
+  list(JOIN lines "" text)
+  file(CONFIGURE OUTPUT ${header} CONTENT "${text}" @ONLY)
 
   string(TOUPPER ${CMAKE_BUILD_TYPE} type)
   separate_arguments(flags UNIX_COMMAND "${CMAKE_CXX_FLAGS} ${CMAKE_CXX_FLAGS_${type}}")
-  get_directory_property(options COMPILE_OPTIONS)
-  add_custom_command(OUTPUT ${FULMAR_PRECOMPILED}/fulmar_libraries.h.gch
-    COMMAND ${CMAKE_CXX_COMPILER} ${flags} ${options} -std=c++20 -fPIC -isystem ${CMAKE_BINARY_DIR}/absl_overlay -x c++-header
-      ${FULMAR_PRECOMPILED}/fulmar_libraries.h -o ${FULMAR_PRECOMPILED}/fulmar_libraries.h.gch -MD -MF ${FULMAR_PRECOMPILED}/depends
-    DEPENDS ${FULMAR_PRECOMPILED}/fulmar_libraries.h
-    DEPFILE ${FULMAR_PRECOMPILED}/depends
-    COMMENT "Precompiling the libraries' headers" VERBATIM)
-  add_custom_target(fulmar_precompiled DEPENDS ${FULMAR_PRECOMPILED}/fulmar_libraries.h.gch)
-endif()
-
-# Where the target's options do not fit the .gch, gcc reads the text.
-function(fulmar_precompiled target)
-  if(TARGET fulmar_precompiled)
-    add_dependencies(${target} fulmar_precompiled)
-    target_include_directories(${target} SYSTEM PRIVATE ${FULMAR_PRECOMPILED})
-    target_compile_options(${target} PRIVATE "$<$<COMPILE_LANGUAGE:CXX>:SHELL:-fPIC -include fulmar_libraries.h>")
+  set(compile ${CMAKE_CXX_COMPILER} ${flags} ${FULMAR_ROOT_OPTIONS} ${ARGN} -std=c++20 -fPIC -isystem ${CMAKE_BINARY_DIR}/absl_overlay -x c++-header ${header})
+  set(checksum "")
+  if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang")
+    list(APPEND compile -fpch-instantiate-templates -fmacro-prefix-map=${CMAKE_BINARY_DIR}=.)
+    set(checksum COMMAND ${compile} -E -P -dD | sha256sum > ${compiled}.sum)
   endif()
+  add_custom_command(OUTPUT ${compiled}
+    COMMAND ${compile} -o ${compiled} -MD -MF ${compiled}.d
+    ${checksum}
+    DEPENDS ${header}
+    DEPFILE ${compiled}.d
+    COMMENT "Precompiling the headers of ${kind}" VERBATIM COMMAND_EXPAND_LISTS)
+  add_custom_target(${name} DEPENDS ${compiled})
+endfunction()
+
+function(fulmar_precompiled target)
+  if(NOT FULMAR_UNITY)
+    return()
+  endif()
+  cmake_parse_arguments(P "TESTS;HOT" "" "" ${ARGN})
+  set(kind libraries)
+  set(options "")
+  if(P_TESTS)
+    set(kind tests)
+    set(options $<TARGET_PROPERTY:GTest::gtest,INTERFACE_COMPILE_OPTIONS>)
+  endif()
+  set(name fulmar_precompiled_${kind})
+  set(folder ${CMAKE_BINARY_DIR}/precompiled)
+  if(P_HOT AND FULMAR_HOT)
+    string(APPEND name _hot)
+    string(APPEND folder /hot)
+    list(APPEND options ${FULMAR_HOT})
+  endif()
+  set(header ${folder}/fulmar_${kind}.h)
+
+  if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang")
+    set(compiled ${header}.pch)
+    set(use "-include-pch ${compiled}")
+  else()
+    # Where the target's options do not fit the .gch, gcc reads the text.
+    set(compiled ${header}.gch)
+    set(use "-include fulmar_${kind}.h")
+    target_include_directories(${target} SYSTEM PRIVATE ${folder})
+  endif()
+  if(NOT TARGET ${name})
+    fulmar_precompile(${name} ${kind} ${header} ${compiled} ${options})
+  endif()
+  add_dependencies(${target} ${name})
+  target_compile_options(${target} PRIVATE "$<$<COMPILE_LANGUAGE:CXX>:SHELL:-fPIC ${use}>")
 endfunction()

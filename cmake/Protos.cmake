@@ -48,7 +48,9 @@ target_link_libraries(fulmar_stubs PUBLIC fulmar_protos)
 # The calls that count are read and written by hand (services/broker/edge/wire_walk.h), so generated code need not be fast.
 foreach(generated IN ITEMS fulmar_protos fulmar_stubs)
   target_compile_options(${generated} PRIVATE -w -g0 $<IF:$<CONFIG:RelWithDebInfo>,-O1,-O0>)
-  fulmar_precompiled(${generated})
+  if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")  # clang refuses a header that was compiled with other options
+    fulmar_precompiled(${generated})
+  endif()
   set_target_properties(${generated} PROPERTIES CXX_CLANG_TIDY "")
   # Nobody looks for bugs in generated code. The thread sanitizer keeps it: it must see what orders our accesses.
   if(FULMAR_SANITIZE MATCHES "address")

@@ -15,7 +15,7 @@
 namespace fulmar {
 namespace {
 
-constexpr absl::Duration kAnswerTime = absl::Seconds(2);
+constexpr absl::Duration kTimeToAnswer = absl::Seconds(2);
 
 // Differs for each log and each state of it, so that no script and no old command line confirms another loss.
 std::string ConfirmationFor(const log::LeftReplica& replica) {
@@ -26,7 +26,7 @@ std::string ConfirmationFor(const log::LeftReplica& replica) {
 absl::Status CheckOthersAreGone(const ServerOptions& server, const std::vector<std::string>& replicas, uint64_t own) {
   for (const std::string& text : replicas) {
     FULMAR_ASSIGN_OR_RETURN(const Replica replica, ParseReplica(text));
-    if (replica.id == own || !SomebodyAnswers(server, replica.endpoint, kAnswerTime)) continue;
+    if (replica.id == own || !SomebodyAnswers(server, replica.endpoint, kTimeToAnswer)) continue;
     return absl::FailedPreconditionError(absl::StrCat("replica ", replica.id, " at ", replica.endpoint,
                                                       " answers. With a majority of the replicas nothing is lost: "
                                                       "start the others instead. If they are gone for good, stop this "

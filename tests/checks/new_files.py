@@ -24,6 +24,7 @@ OLDER = pathlib.Path(__file__).with_name("older_files.txt")
 DATABASE = ROOT / "build" / "dev" / "compile_commands.json"
 LINTERS = ROOT / "build" / "tools" / "lint" / "bin"
 CLEAN = pathlib.Path(os.environ.get("XDG_CACHE_HOME", pathlib.Path.home() / ".cache")) / "fulmar" / "tidy"
+HUGE_PAGES = ["env", "GLIBC_TUNABLES=glibc.malloc.hugetlb=1"]  # as for the compilers
 SHEBANGS = {b"python": ".py", b"bash": ".sh", b"/sh": ".sh"}
 
 
@@ -78,10 +79,15 @@ def check_shell(files, cwd=ROOT):
     return run(["shellcheck", *files], cwd)
 
 
+def compiler_of(entry):
+    """With its options, but without the precompiled header, which would hide a forgotten include."""
+    words = shlex.split(re.sub(r""" -include-pch ("[^"]*"|\S+)""", "", entry["command"]))
+    return words[next(at for at, word in enumerate(words) if "clang++" in word) : words.index("-o")]
+
+
 def fingerprint(entry, files):
     """Of all that clang-tidy's verdict on a batch depends on; the same in every clone. None: it cannot be read."""
-    words = shlex.split(entry["command"])
-    compiler = words[next(at for at, word in enumerate(words) if "clang++" in word) : words.index("-o")]
+    compiler = compiler_of(entry)
     read = subprocess.run([*compiler, "-E", "-C", "-dD", entry["file"]], capture_output=True, check=False)
     if read.returncode != 0:
         return None
@@ -101,14 +107,15 @@ def tidy_cpp(files):
         if wanted & set(re.findall(r'#include "([^"]+)"', text)):
             batches.append(entry)
     lines = json.dumps([{"name": name} for name in files])
-    command = ["clang-tidy-14", "--quiet", "-p", DATABASE.parent, f"--line-filter={lines}", "--header-filter=.*"]
+    command = [*HUGE_PAGES, "clang-tidy-14", "--quiet", f"--line-filter={lines}", "--header-filter=.*"]
     CLEAN.mkdir(parents=True, exist_ok=True)
 
     def judge(entry):
         name = fingerprint(entry, files)
         if name and (CLEAN / name).exists():
             return ""
-        complaint = run([*command, entry["file"]])
+        # Most of what the libraries' headers have are templates that nobody uses.
+        complaint = run([*command, entry["file"], "--", *compiler_of(entry)[1:], "-fdelayed-template-parsing"])
         if name and not complaint:
             (CLEAN / name).touch()
         return complaint

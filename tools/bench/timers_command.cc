@@ -13,8 +13,8 @@
 namespace fulmar::bench {
 namespace {
 
-constexpr int kConnections = 4;
-constexpr int kBatch = 32;
+constexpr int kTimerConnections = 4;
+constexpr int kTimerBatch = 32;
 constexpr absl::Duration kSettle = absl::Seconds(3);
 // What the slowest machine here stores in a second, with room to spare: messages must lie at the server before their time.
 constexpr double kSureRate = 10'000;
@@ -35,12 +35,12 @@ absl::Status Sent(const Sender& sender, int64_t wanted) {
 
 // Messages that wait for hours, a day's worth of them.
 absl::Status Fill(const TimersOptions& options, const LoadOptions& load, Report& report) {
-  Engine engine(load.endpoint, kConnections);
+  Engine engine(load.endpoint, kTimerConnections);
   const absl::Time first = absl::Now() + absl::Hours(2);
   const absl::Duration step = absl::Hours(24) / options.waiting;
   Sender sender(engine, {.topic = load.topic,
                          .in_flight = 16,
-                         .batch = kBatch,
+                         .batch = kTimerBatch,
                          .body_bytes = options.body_bytes,
                          .total = options.waiting,
                          .kind = MessageKind::kDelayed,
@@ -58,12 +58,12 @@ absl::Status Fill(const TimersOptions& options, const LoadOptions& load, Report&
 
 // All messages of one span are sent before the first is due.
 absl::Status Measure(const TimersOptions& options, const LoadOptions& load, const std::string& group, double rate, int pid, Report& report) {
-  Engine engine(load.endpoint, kConnections);
-  const auto total = static_cast<int64_t>(std::ceil(rate * absl::ToDoubleSeconds(options.duration) / kBatch)) * kBatch;
+  Engine engine(load.endpoint, kTimerConnections);
+  const auto total = static_cast<int64_t>(std::ceil(rate * absl::ToDoubleSeconds(options.duration) / kTimerBatch)) * kTimerBatch;
   const absl::Time first = absl::Now() + kSettle + absl::Seconds(static_cast<double>(total) / kSureRate);
   Sender sender(engine, {.topic = load.topic,
                          .in_flight = 16,
-                         .batch = kBatch,
+                         .batch = kTimerBatch,
                          .body_bytes = options.body_bytes,
                          .total = total,
                          .kind = MessageKind::kDelayed,

@@ -46,4 +46,4 @@ fulmar_test(broker_edge_shard_test
     handed_back_test.cc
   DEPS fulmar_broker_edge fulmar_shard_world)
 
-fulmar_fuzzer(wire_walk_fuzzer SRCS wire_walk_fuzzer.cc DEPS fulmar_broker_bytes CORPUS corpus/wire_walk)
+fulmar_fuzzer(wire_walk_fuzzer SRCS wire_walk_fuzzer.cc DEPS fulmar_broker_bytes fulmar_common CORPUS corpus/wire_walk)

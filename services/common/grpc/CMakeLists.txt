@@ -32,4 +32,4 @@ fulmar_test(grpc_server_test
   DEPS fulmar_grpc_server fulmar_sim fulmar_stubs
   LABELS unit core)
 
-fulmar_fuzzer(grpc_connection_fuzzer SRCS grpc_connection_fuzzer.cc DEPS fulmar_grpc_server CORPUS corpus/grpc_connection)
+fulmar_fuzzer(grpc_connection_fuzzer SRCS grpc_connection_fuzzer.cc DEPS fulmar_grpc_server fulmar_http2 fulmar_security CORPUS corpus/grpc_connection)
