@@ -8,4 +8,4 @@ fulmar_library(fulmar_mirror
 
 fulmar_test(mirror_test SRCS plan_test.cc topic_copy_test.cc DEPS fulmar_mirror fulmar_sim)
 
-fulmar_fuzzer(mirror_text_fuzzer SRCS text_fuzzer.cc DEPS fulmar_mirror CORPUS corpus)
+fulmar_fuzzer(mirror_text_fuzzer SRCS text_fuzzer.cc DEPS fulmar_mirror fulmar_classic_caller CORPUS corpus)
