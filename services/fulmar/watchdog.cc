@@ -31,6 +31,7 @@ absl::StatusOr<std::unique_ptr<Watchdog>> Watchdog::Start(common::Executor& watc
   if (timer_create(CLOCK_MONOTONIC, &event, &timer) != 0)
     return absl::InternalError(absl::StrCat("the system has no timer for the watchdog: ", std::strerror(errno)));
   std::unique_ptr<Watchdog> watchdog(new Watchdog(watched, clock, limit, timer));
+  watchdog->SetTimer();  // the process may stand still before the thread has run
   watchdog->thread_.Post([self = watchdog.get()] { self->Look(); });
   return watchdog;
 }
@@ -52,9 +53,13 @@ void Watchdog::Look() {
     absl::SleepFor(kTimeForLastLine);
     std::_Exit(EXIT_FAILURE);
   }
+  SetTimer();
+  thread_.After(kLookAtThreadEvery, [this] { Look(); });
+}
+
+void Watchdog::SetTimer() {
   const itimerspec when = {.it_interval = {}, .it_value = absl::ToTimespec(limit_ + kLookAtThreadEvery)};
   timer_settime(timer_, 0, &when, nullptr);
-  thread_.After(kLookAtThreadEvery, [this] { Look(); });
 }
 
 }  // namespace fulmar

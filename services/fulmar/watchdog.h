@@ -27,6 +27,7 @@ class Watchdog {
   Watchdog(common::Executor& watched, common::Clock& clock, absl::Duration limit, timer_t timer)
       : watched_(watched), clock_(clock), limit_(limit), timer_(timer) {}
   void Look();
+  void SetTimer();
 
   common::Executor& watched_;
   common::Clock& clock_;

@@ -1,5 +1,6 @@
 """A registry that stands still or stops must not keep its clients from going to another one."""
 
+import concurrent.futures
 import contextlib
 import ctypes
 import errno
@@ -43,6 +44,23 @@ def _(context):
 
     unlimited.process.send_signal(signal.SIGCONT)
     same([server.stop() for server in (unlimited, working)], [0, 0], "the others end when they are told to")
+
+
+def freeze_when_it_serves(server):
+    """Reads its log from a pipe, so that no time passes between the line and the signal."""
+    server.process = subprocess.Popen(server.command(), stdin=subprocess.DEVNULL, stderr=subprocess.PIPE)
+    check(any(b'"serving"' in line for line in server.process.stderr), "it serves")
+    server.process.send_signal(signal.SIGSTOP)
+
+
+@case("the hang limit holds from the moment that a registry says that it serves")
+def _(context):
+    registries = [Server(context, LIMIT, role="registry") for _ in range(12)]
+
+    with concurrent.futures.ThreadPoolExecutor(len(registries)) as pool:
+        list(pool.map(freeze_when_it_serves, registries))
+
+    same({registry.wait_end() for registry in registries}, {-signal.SIGKILL}, "their ends")
 
 
 @case("a registry whose network thread hangs says so and ends")
