@@ -142,13 +142,13 @@ class Check:
 
     def offsets_follow_acknowledgements(self):
         """A send that began after another was acknowledged has the higher offset, when both are in one queue."""
-        queue_of = {(d.topic, d.id, d.offset): d.queue for d in self.deliveries}
         by_queue = collections.defaultdict(list)
         for e in self.sends:
-            queue = queue_of.get((e["topic"], e["id"], e["offset"]))
-            if e["code"] == OK and queue is not None:
-                by_queue[(e["topic"], queue)].append(e)
-        for sends in by_queue.values():
+            # The answer names no queue, and the copies of a repeated send can have one offset in two queues. The answer is about the later one.
+            copies = [d for d in self.by_id.get((e["topic"], e["id"]), ()) if d.offset == e["offset"]]
+            if e["code"] == OK and copies:
+                by_queue[(e["topic"], max(copies, key=lambda d: d.stored).queue)].append(e)
+        for (topic, queue), sends in by_queue.items():
             ended = sorted(sends, key=lambda e: e["t"])
             highest, next_ended = None, 0
             for e in sorted(sends, key=lambda e: e["s"]):
@@ -157,7 +157,8 @@ class Check:
                         highest = ended[next_ended]
                     next_ended += 1
                 if highest is not None and e["offset"] <= highest["offset"]:
-                    self.fail("reordered", f"{e['id']} was sent after {highest['id']} was acknowledged, but has offset {e['offset']} <= {highest['offset']}")
+                    self.fail("reordered", f"{e['id']} was sent after {highest['id']} was acknowledged, "
+                                           f"but has offset {e['offset']} <= {highest['offset']} in {topic}/{queue}")
 
     def log_order_is_offset_order(self):
         """Store times never go down along a queue."""

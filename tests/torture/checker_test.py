@@ -92,6 +92,19 @@ class CheckerTest(unittest.TestCase):
                 e["offset"] = 7 - e["offset"]
         self.assertIn("reordered", self.kinds(events))
 
+    def test_a_copy_with_the_same_offset_in_another_queue_is_not_taken_for_the_acknowledged_one(self):
+        events = history()
+        # m8 lies at offset 8 of queue 0, but its answer was lost. Repeated after m9, it gets offset 8 of queue 1.
+        first = next(e for e in events if e["e"] == "send" and e["id"] == "m8")
+        events.append({**first, "s": 1300 * MS, "t": 1301 * MS})
+        first.update(code=-14, offset=-1)
+        for n in (16, 17):
+            again(events, n, at=1310, queue=1, attempt=1, stored=1300)
+            events.append({"e": "ack", "s": 1311 * MS, "t": 1312 * MS, "n": 1000 + n, "code": OK})
+        again(events, 16, at=5000)["n"] = 2016  # the first copy is the last to be seen
+        events.append({"e": "ack", "s": 5001 * MS, "t": 5002 * MS, "n": 2016, "code": OK})
+        self.assertEqual(self.kinds(events), [])
+
     def test_a_queue_seen_backwards_is_reordered(self):
         events = history()
         first, second = (next(e for e in events if e["e"] == "recv" and e["n"] == n) for n in (6, 8))
