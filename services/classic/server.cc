@@ -5,6 +5,7 @@
 
 #include "absl/synchronization/notification.h"
 #include "services/common/log.h"
+#include "services/common/run_and_wait.h"
 
 namespace fulmar::classic {
 namespace {
@@ -101,12 +102,9 @@ void Server::Stop(absl::Duration patience) {
     for (Connection* const connection : Connections()) connection->EndWhenEmpty();
   });
   if (empty->WaitForNotificationWithTimeout(patience)) return;
-  absl::Notification closed;
-  loop_.Post([this, &closed] {
+  common::RunAndWait(loop_, [this] {
     for (Connection* const connection : Connections()) connection->Close();
-    closed.Notify();
   });
-  closed.WaitForNotification();
 }
 
 }  // namespace fulmar::classic

@@ -7,7 +7,6 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "absl/synchronization/notification.h"
 #include "services/classic/admin_call.h"
 #include "services/classic/name_server_calls.h"
 #include "services/classic/properties.h"
@@ -16,6 +15,7 @@
 #include "services/common/errors.h"
 #include "services/common/host_port.h"
 #include "services/common/log.h"
+#include "services/common/run_and_wait.h"
 
 namespace fulmar {
 namespace {
@@ -151,12 +151,7 @@ void ClassicRegistry::PassMessage(classic::Call call, classic::Reply reply) {
 }
 
 void ClassicRegistry::Stop() {
-  absl::Notification stopped;
-  process_.server().data_plane().Post([this, &stopped] {
-    passed_.Stop();
-    stopped.Notify();
-  });
-  stopped.WaitForNotification();
+  common::RunAndWait(process_.server().data_plane(), [this] { passed_.Stop(); });
   server_.Stop(kForAnswers);
 }
 

@@ -1,7 +1,7 @@
 #include "services/fulmar/crowded_leader.h"
 
-#include "absl/synchronization/notification.h"
 #include "services/common/log.h"
+#include "services/common/run_and_wait.h"
 
 namespace fulmar {
 namespace {
@@ -34,12 +34,7 @@ uint64_t RoomierLeader(const log::ReplicaGroup& group, uint64_t needed_bytes) {
 }
 
 void CrowdedLeader::Stop() {
-  absl::Notification stopped;
-  control_.Post([this, &stopped] {
-    stopped_ = true;
-    stopped.Notify();
-  });
-  stopped.WaitForNotification();
+  common::RunAndWait(control_, [this] { stopped_ = true; });
 }
 
 void CrowdedLeader::Look() {

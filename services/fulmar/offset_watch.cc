@@ -2,7 +2,7 @@
 
 #include <utility>
 
-#include "absl/synchronization/notification.h"
+#include "services/common/run_and_wait.h"
 
 namespace fulmar {
 namespace {
@@ -40,12 +40,7 @@ void OffsetMetrics::Show(const offset::OffsetStatus& status) {
 }
 
 void OffsetWatch::Stop() {
-  absl::Notification stopped;
-  control_.Post([this, &stopped] {
-    stopped_ = true;
-    stopped.Notify();
-  });
-  stopped.WaitForNotification();
+  common::RunAndWait(control_, [this] { stopped_ = true; });
 }
 
 absl::Status OffsetWatch::health() const {

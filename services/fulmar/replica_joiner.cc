@@ -4,8 +4,8 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
-#include "absl/synchronization/notification.h"
 #include "services/common/log.h"
+#include "services/common/run_and_wait.h"
 
 namespace fulmar {
 namespace {
@@ -18,12 +18,7 @@ constexpr int kPatience = 4;  // looks: a new log is founded, and a member is fi
 }  // namespace
 
 void ReplicaJoiner::Stop() {
-  absl::Notification stopped;
-  control_.Post([this, &stopped] {
-    stopped_ = true;
-    stopped.Notify();
-  });
-  stopped.WaitForNotification();
+  common::RunAndWait(control_, [this] { stopped_ = true; });
   others_->Close();
 }
 

@@ -4,7 +4,7 @@
 #include <utility>
 #include <vector>
 
-#include "absl/synchronization/notification.h"
+#include "services/common/run_and_wait.h"
 
 namespace fulmar {
 namespace {
@@ -15,12 +15,7 @@ constexpr int kStatusesPerMetrics = 5;  // gauges are renewed once a second
 }  // namespace
 
 void ShardWatch::Stop() {
-  absl::Notification stopped;
-  process_.control().Post([this, &stopped] {
-    stopped_ = true;
-    stopped.Notify();
-  });
-  stopped.WaitForNotification();
+  common::RunAndWait(process_.control(), [this] { stopped_ = true; });
 }
 
 void ShardWatch::Look() {

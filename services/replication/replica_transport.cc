@@ -3,8 +3,8 @@
 #include <algorithm>
 #include <utility>
 
-#include "absl/synchronization/notification.h"
 #include "services/common/log.h"
+#include "services/common/run_and_wait.h"
 #include "services/replication/peer_link.h"
 
 namespace fulmar::replication {
@@ -70,12 +70,7 @@ void ReplicaTransport::Stop() {
     for (const auto& [id, link] : links) link->Close();
   };
   if (env_.loop.IsRunning()) {
-    absl::Notification closed;
-    env_.loop.Post([&] {
-      close();
-      closed.Notify();
-    });
-    closed.WaitForNotification();
+    common::RunAndWait(env_.loop, close);
   } else {
     close();
   }

@@ -5,6 +5,7 @@
 
 #include "absl/synchronization/notification.h"
 #include "services/common/log.h"
+#include "services/common/run_and_wait.h"
 #include "services/common/status.h"
 
 namespace fulmar::common {
@@ -137,12 +138,9 @@ void Http2Server::Stop(absl::Duration patience) {
     for (Http2Connection* const connection : Connections()) connection->EndWhenEmpty();
   });
   if (empty->WaitForNotificationWithTimeout(patience)) return;
-  absl::Notification closed;
-  loop_.Post([this, &closed] {
+  RunAndWait(loop_, [this] {
     for (Http2Connection* const connection : Connections()) connection->Close();
-    closed.Notify();
   });
-  closed.WaitForNotification();
 }
 
 }  // namespace fulmar::common
