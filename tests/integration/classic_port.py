@@ -3,7 +3,6 @@
 import base64
 import hmac
 import json
-import os
 import re
 import select
 import signal
@@ -11,7 +10,7 @@ import socket
 import struct
 import time
 
-from harness import ROOT, case, check, free_address, same, until
+from harness import ROOT, SANITIZED, case, check, free_address, same, until
 
 SEND_MESSAGE, PULL_MESSAGE, HEART_BEAT, LOCK_QUEUES, CHECK_CLIENT, GET_ROUTE = 10, 11, 34, 41, 46, 105
 SUCCESS, NOT_SUPPORTED, NO_PERMISSION = 0, 3, 16
@@ -76,7 +75,7 @@ def memory(server, kind):
 
 def check_growth(mebibytes, limit):
     """Not under the address sanitizer, which keeps freed memory for a while."""
-    check(mebibytes < limit or "ASAN_OPTIONS" in os.environ, f"{mebibytes} MiB more")
+    check(mebibytes < limit or SANITIZED, f"{mebibytes} MiB more")
 
 
 def full_of(entry):
@@ -182,8 +181,10 @@ def _(context):
         servers[0].ctl("topic", "create", "large", "--queues", 1)
         before = [memory(server, "VmHWM") for server in servers]
         pull = {"consumerGroup": "g", "topic": "large", "queueId": "0", "queueOffset": "0", "maxMsgNums": "1"}
-        connections = [Connection(servers[0]) for _ in range(50)]
-        for connection in connections:
+        connections = []
+        for _ in range(50):
+            connection = Connection(servers[0])  # only now: one that stays silent is closed
+            connections.append(connection)
             for _ in range(5):
                 connection.send(PULL_MESSAGE, sysFlag="2", suspendTimeoutMillis="20000", **pull)
             same(connection.ask(CHECK_CLIENT, b"{}")[0], SUCCESS, "a call behind the pulls")
@@ -206,7 +207,7 @@ def check_heartbeats_count(server):
 
     connections = []
     # The address sanitizer needs ten seconds for each, and its memory is not judged.
-    for number in range(4 if "ASAN_OPTIONS" in os.environ else 20):
+    for number in range(4 if SANITIZED else 20):
         groups = [{"groupName": f"{i}-" + "x" * 12_000} for i in range(1000)]
         connections.append(Connection(server))
         try:

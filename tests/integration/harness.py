@@ -18,6 +18,8 @@ import urllib.request
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 LOGS = ROOT / "build" / "logs" / "integration"
 START_SECONDS = 60
+SANITIZED = "ASAN_OPTIONS" in os.environ
+SLOWNESS = 3 if SANITIZED else 1  # the same cases hold the release build to their times
 SMALL_SEGMENTS = ["--broker.log.segment_bytes=8MiB", "--offset.log.segment_bytes=4MiB"]
 
 
@@ -53,6 +55,7 @@ def same(actual, wanted, what=""):
 
 def until(condition, seconds, what):
     """Waits for a condition that nothing announces; returns what it returned."""
+    seconds *= SLOWNESS
     deadline = time.monotonic() + seconds
     while True:
         value = condition()
@@ -129,6 +132,7 @@ class Server:
                 continue
 
     def wait_end(self, seconds=30):
+        seconds *= SLOWNESS
         try:
             return self.process.wait(seconds)
         except subprocess.TimeoutExpired:

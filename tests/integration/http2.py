@@ -28,6 +28,28 @@ IGNORED_AFTER_A_QUICK_ANSWER = {
     # 100,000 streams can take longer than h2spec waits.
     "http2/5.1.2 Sends HEADERS frames that causes their advertised concurrent stream limit to be exceeded",
 }
+# The 100,000 streams of 5.1.2 come last: a slow server is still busy with them when h2spec goes on.
+RUNS = [
+    ["hpack", "http2/5.3", "http2/5.4", "http2/5.5", "http2/6", "http2/7", "http2/8"],
+    ["generic", "http2/3", "http2/4", "http2/5.1"],
+]
+
+
+def run_h2spec(program, server, sections, report):
+    """The cases that it ran, by their names."""
+    host, port = server.endpoint.split(":")
+    done = subprocess.run(
+        [program, "--host", host, "--port", port, "--timeout", str(SECONDS), "--junit-report", report, *sections],
+        capture_output=True,
+        text=True,
+        timeout=300,
+        check=False,
+    )
+    check(report.exists(), "h2spec wrote no report:", done.stdout[-1000:], done.stderr[-1000:])
+    return {
+        f"{one.get('package')} {one.get('classname')}": one
+        for one in xml.etree.ElementTree.parse(report).iter("testcase")
+    }
 
 
 @case("h2spec finds only the differences from the standard of HTTP/2 that are listed here with their reason")
@@ -36,23 +58,12 @@ def _(context):
     if program is None:
         raise Skip("h2spec is not installed: tools/install-deps grpcurl")
     server = context.server()
-    host, port = server.endpoint.split(":")
-    report = context.dir / "h2spec.xml"
-    done = subprocess.run(
-        [program, "--host", host, "--port", port, "--timeout", str(SECONDS), "--junit-report", report],
-        capture_output=True,
-        text=True,
-        timeout=300,
-        check=False,
-    )
-    check(report.exists(), "h2spec wrote no report:", done.stdout[-1000:], done.stderr[-1000:])
-    cases = {
-        f"{one.get('package')} {one.get('classname')}": one
-        for one in xml.etree.ElementTree.parse(report).iter("testcase")
-    }
+    cases = {}
+    for number, sections in enumerate(RUNS):
+        cases |= run_h2spec(program, server, sections, context.dir / f"h2spec-{number}.xml")
     found = {name: one.findtext("error") for name, one in cases.items() if one.find("error") is not None}
     check(len(cases) > 140, "only", len(cases), "cases ran")
     known = IGNORED | IGNORED_AFTER_A_QUICK_ANSWER
     same({name: said for name, said in found.items() if name not in known}, {}, "new differences")
     same(IGNORED - found.keys(), set(), "take these from the list: they are gone")
-    server.ctl("send", "t", "it goes on serving")
+    server.ctl("--timeout", "50s", "send", "t", "it goes on serving")

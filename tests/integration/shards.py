@@ -72,14 +72,14 @@ def _(context):
     sender = threading.Thread(target=keep_sending)
     sender.start()
     try:
-        until(lambda: len(sent) > 10, 10, "some are on the old shard")
+        until(lambda: len(sent) > 10, MOVE_SECONDS, "some are on the old shard")
         held = shards.json("receive", "ordered", "--group", "slow", "--max", 3, "--invisible", "10s")
         same([one["body"] for one in held], ["0", "1", "2"], "the first ones")
         shards.ctl("topic", "update", "ordered", "--shards", "b")
         until(lambda: shards.places("ordered").get("b"), MOVE_SECONDS, "the new shard takes messages")
         check("lacks" in shards.ctl("topic", "describe", "ordered"), "why the old one still holds some")
         known = len(sent)
-        until(lambda: len(sent) > known + 10, 10, "some more are on the new shard")
+        until(lambda: len(sent) > known + 10, MOVE_SECONDS, "some more are on the new shard")
     finally:
         stop.set()
         sender.join()
