@@ -109,22 +109,24 @@ void Connection::OnReady(uint32_t events) {
 void Connection::Read() {
   for (int i = 0; i < kReadsInARow && !closed_; ++i) {
     char* const buffer = server_.buffer_.get();
-    const ssize_t size = socket_->Read(buffer, Server::kBufferBytes);
+    const size_t wanted = read_size_.next();
+    const ssize_t size = socket_->Read(buffer, wanted);
     if (size < 0) return Close();
     unread_ = size > 0 && socket_->HasMore();
     if (size > 0) Receive({buffer, static_cast<size_t>(size)});
-    if (!unread_ && static_cast<size_t>(size) < Server::kBufferBytes) break;
+    if (!unread_ && static_cast<size_t>(size) < wanted) break;
   }
   if (unread_ || held_->bytes() > kMostHeld) FlushLater();
 }
 
 void Connection::Receive(std::string_view bytes) {
   silent_ticks_ = 0;
-  const size_t before = in_.capacity();
+  const size_t before = in_.capacity(), received = bytes.size();
   while (!bytes.empty() && !closed_) {
     if (!TakePart(bytes)) return Close();
   }
   if (closed_) return;
+  read_size_.Adapt(received);
   held_->Add(in_.capacity() - before);  // wraps round where it is less
   server_.CheckHeld();
 }
@@ -153,6 +155,7 @@ bool Connection::TakeFrame() {
   const common::SharedBytes bytes(std::exchange(in_, {}));
   frame_bytes_ = 0;
   unfinished_ticks_ = 0;
+  read_size_.CountRequest();
   absl::StatusOr<Frame> frame = ParseFrame(bytes.Sub(kLengthBytes, bytes.size() - kLengthBytes));
   if (!frame.ok()) {
     FULMAR_LOG_EVERY(kLogPeriod, kWarn, "classic_connection_closed",

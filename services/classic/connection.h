@@ -12,6 +12,7 @@
 #include "services/common/event_loop.h"
 #include "services/common/http2/held_bytes.h"
 #include "services/common/http2/out_queue.h"
+#include "services/common/http2/read_size.h"
 #include "services/common/http2/socket.h"
 
 namespace fulmar::classic {
@@ -63,6 +64,7 @@ class Connection final : public common::Watcher {
   std::string in_;          // of an incomplete frame, its length included
   size_t frame_bytes_ = 0;  // of that frame; 0: not known yet
   size_t kept_bytes_ = 0;   // of what the session keeps, as counted
+  common::ReadSize read_size_;
   common::OutQueue out_;
   uint32_t events_ = 0;  // that the loop watches for
   bool flush_later_ = false;

@@ -47,7 +47,7 @@ class Server {
 
  private:
   friend class Connection;
-  static constexpr size_t kBufferBytes = 256 * 1024;
+  static constexpr size_t kBufferBytes = common::ReadSize::kMost;
   struct Entry {
     std::unique_ptr<Connection> connection;
     std::shared_ptr<void> closed;

@@ -226,6 +226,7 @@ void EventLoop::Run() {
     }
     for (int i = 0; i < ready; ++i) {
       if (events[i].data.ptr != nullptr) static_cast<Watcher*>(events[i].data.ptr)->OnReady(events[i].events);
+      CountStep();
     }
     if (!timers_.empty()) RunDueTimers();
   }
@@ -247,7 +248,10 @@ bool EventLoop::RunWaiting() {
 bool EventLoop::EndRound() {
   for (int turn = 0; turn < kMostEnds && !at_end_.empty(); ++turn) {
     ending_.swap(at_end_);
-    for (Task& task : ending_) std::move(task)();
+    for (Task& task : ending_) {
+      std::move(task)();
+      CountStep();
+    }
     ending_.clear();
   }
   return !at_end_.empty();
@@ -265,6 +269,7 @@ bool EventLoop::RunPosted() {
   for (Task& task : running_) {
     std::move(task)();
     task = nullptr;  // what it captured goes now, not with the batch
+    CountStep();
   }
   running_.clear();
   if (help != nullptr) help->Help();  // also what the tasks above have posted there
@@ -288,6 +293,7 @@ void EventLoop::RunDueTimers() {
     auto timer = timers_.extract(timers_.begin());
     timer_times_.erase(timer.key().second);
     std::move(timer.mapped())();
+    CountStep();
   }
 }
 

@@ -53,6 +53,8 @@ class EventLoop final : public Executor, public Helper {
   TimerId After(absl::Duration delay, Task task) override;
   void Cancel(TimerId timer) override;
   bool IsCurrent() const override;
+  // How many events and tasks it has dealt with: the number stands still only while the thread waits or hangs. Any thread.
+  uint64_t steps() const { return steps_.load(std::memory_order_relaxed); }
 
   // Watches a descriptor until it is closed. Events come as long as what they tell of lasts. False: the system refuses, errno says why.
   bool Watch(int fd, uint32_t events, Watcher& watcher);
@@ -83,6 +85,7 @@ class EventLoop final : public Executor, public Helper {
   // One turn of it. True: more was posted meanwhile.
   bool RunPosted();
   void RunDueTimers();
+  void CountStep() { steps_.store(steps() + 1, std::memory_order_relaxed); }
   int TimeoutMs() const;
   void Measure() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   // Whether the caller must Wake() the thread, after the unlock.
@@ -112,6 +115,7 @@ class EventLoop final : public Executor, public Helper {
   std::vector<Task> running_;
   std::vector<Task> at_end_, ending_;
   SpareTime spare_time_{0, 0};
+  std::atomic<uint64_t> steps_ = 0;  // others read it
 
   std::thread thread_;
 };

@@ -12,5 +12,5 @@ fulmar_executable(fulmar
        fulmar_grpc_server fulmar_stubs fulmar_config fulmar_tier fulmar_mirror CLI11::CLI11)
 
 fulmar_test(fulmar_main_test
-  SRCS client_memory.cc crowded_leader.cc crowded_leader_test.cc nodes.cc nodes_test.cc registry_readiness.cc registry_readiness_test.cc replica_metrics.cc replicas.cc replicas_test.cc shard_metrics.cc shard_tier.cc
+  SRCS client_memory.cc crowded_leader.cc crowded_leader_test.cc nodes.cc nodes_test.cc registry_readiness.cc registry_readiness_test.cc replica_metrics.cc replicas.cc replicas_test.cc shard_metrics.cc shard_tier.cc watchdog.cc watchdog_test.cc
   DEPS fulmar_tier fulmar_broker fulmar_offset fulmar_registry fulmar_grpc_server)

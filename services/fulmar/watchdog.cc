@@ -20,7 +20,7 @@ constexpr absl::Duration kTimeForLastLine = absl::Milliseconds(100);
 
 }  // namespace
 
-absl::StatusOr<std::unique_ptr<Watchdog>> Watchdog::Start(common::Executor& watched, common::Clock& clock,
+absl::StatusOr<std::unique_ptr<Watchdog>> Watchdog::Start(common::EventLoop& watched, common::Clock& clock,
                                                           absl::Duration limit) {
   if (limit == absl::ZeroDuration()) return nullptr;
   sigevent event{};
@@ -42,10 +42,12 @@ Watchdog::~Watchdog() {
 }
 
 void Watchdog::Look() {
-  if (answered_->exchange(false)) {
-    asked_ = clock_.Steady();
-    watched_.Post([answered = answered_] { *answered = true; });
-  } else if (const absl::Duration silent = clock_.Steady() - asked_; silent >= limit_) {
+  const absl::Duration now = clock_.Steady();
+  if (const uint64_t steps = watched_.steps(); steps != steps_) {
+    steps_ = steps;
+    moved_ = now;
+    watched_.Post([] {});  // a step for a loop that has nothing else to do
+  } else if (const absl::Duration silent = now - moved_; silent >= limit_) {
     FULMAR_LOG(kError, "process_hangs",
                {{"for", silent},
                 {"effect", "it ends, so that its clients go to another one (registry.hang_limit)"},

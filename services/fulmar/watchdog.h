@@ -1,40 +1,42 @@
 #ifndef FULMAR_FULMAR_WATCHDOG_H_
 #define FULMAR_FULMAR_WATCHDOG_H_
 
-#include <atomic>
+#include <cstdint>
 #include <ctime>
 #include <memory>
+#include <optional>
 
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
 #include "services/common/clock.h"
-#include "services/common/executor.h"
+#include "services/common/event_loop.h"
 #include "services/common/thread_executor.h"
 
 namespace fulmar {
 
-// Ends the process when an executor runs no task for too long, or when the whole process stands still. The kernel keeps
+// Ends the process when a loop finishes nothing for too long, or when the whole process stands still. The kernel keeps
 // the connections of such a process open, and clients would wait on them instead of going to another one.
-// Owns: the thread "watchdog", and a timer of the kernel. Borrows: the executor and the clock.
+// A loop that is only busy does not hang: its clients would take their load to the next process, and end that, too.
+// Owns: the thread "watchdog", and a timer of the kernel. Borrows: the loop and the clock.
 class Watchdog {
  public:
   // With a `limit` of zero it returns null.
-  static absl::StatusOr<std::unique_ptr<Watchdog>> Start(common::Executor& watched, common::Clock& clock,
+  static absl::StatusOr<std::unique_ptr<Watchdog>> Start(common::EventLoop& watched, common::Clock& clock,
                                                          absl::Duration limit);
   ~Watchdog();
 
  private:
-  Watchdog(common::Executor& watched, common::Clock& clock, absl::Duration limit, timer_t timer)
+  Watchdog(common::EventLoop& watched, common::Clock& clock, absl::Duration limit, timer_t timer)
       : watched_(watched), clock_(clock), limit_(limit), timer_(timer) {}
   void Look();
   void SetTimer();
 
-  common::Executor& watched_;
+  common::EventLoop& watched_;
   common::Clock& clock_;
   const absl::Duration limit_;
-  timer_t timer_;  // acts when this thread cannot
-  const std::shared_ptr<std::atomic<bool>> answered_ = std::make_shared<std::atomic<bool>>(true);
-  absl::Duration asked_;
+  timer_t timer_;                  // acts when this thread cannot
+  std::optional<uint64_t> steps_;  // of the loop, at the last look
+  absl::Duration moved_;           // when that number was new
   common::ThreadExecutor thread_{"watchdog"};
 };
 

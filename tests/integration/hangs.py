@@ -9,9 +9,11 @@ import pathlib
 import selectors
 import signal
 import socket
+import struct
 import subprocess
 
-from harness import Server, Skip, case, check, same, until
+from classic_port import GET_ROUTE, Connection
+from harness import SANITIZED, Server, Skip, case, check, same, until
 
 LIMIT = "--registry.hang_limit=5s"  # a busy test machine must not reach it
 PTRACE_SEIZE, PTRACE_INTERRUPT = 0x4206, 0x4207
@@ -100,6 +102,39 @@ def _(context):
 
 PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + bytes([0, 0, 0, 4, 0, 0, 0, 0, 0])
 GOAWAY = bytes([0, 0, 8, 7, 0, 0, 0, 0, 0])
+
+
+def tiny_grpc_requests(count):
+    """Each is one frame, with headers from HPACK's tables."""
+    blocks = [b"\x83\x86\x84\x41\x01x", *[b"\x83\x86\x84\xbe"] * (count - 1)]
+    return PREFACE + b"".join(struct.pack(">xHBBI", len(one), 1, 5, 2 * i + 1) + one for i, one in enumerate(blocks))
+
+
+def tiny_classic_requests(count):
+    """For the list of brokers, with the binary header."""
+    header = struct.pack(">hbhiiii", 106, 0, 400, 1, 0, 0, 0)
+    return (struct.pack(">II", 4 + len(header), 1 << 24 | len(header)) + header) * count
+
+
+@case("a registry with a hang limit serves others while many clients send piles of tiny requests")
+def _(context):
+    for pile in (tiny_grpc_requests(80_000), tiny_classic_requests(80_000)):
+        registry = Server(
+            context, "--registry.hang_limit=3s" if not SANITIZED else "--registry.hang_limit=1m", role="registry"
+        ).start()
+        other = Connection(registry)
+        answer = other.ask(GET_ROUTE, topic="t")[0]
+        host, port = registry.endpoint.split(":")
+        with contextlib.ExitStack() as stack:
+            for _ in range(2 if SANITIZED else 64):
+                client = stack.enter_context(socket.create_connection((host, int(port)), timeout=30))
+                client.send(pile)  # as much as the system takes
+
+            for _ in range(2):
+                same(other.ask(GET_ROUTE, topic="t")[0], answer, "the other client's answer")
+
+            same(registry.process.poll(), None, "the registry's status")
+            registry.close()
 
 
 @case("a registry that sends its clients away does not let them in again")

@@ -41,6 +41,7 @@ struct Http2Callbacks {
 
   static int OnBeginHeaders(nghttp2_session* session, const nghttp2_frame* frame, void* user) {
     Http2Connection& connection = Of(user);
+    connection.read_size_.CountRequest();
     connection.unfinished_ = true;
     connection.in_headers_ = nullptr;
     if (frame->headers.cat != NGHTTP2_HCAT_REQUEST) return 0;  // trailers say nothing that we want
@@ -191,12 +192,13 @@ void Http2Connection::OnReady(uint32_t events) {
 void Http2Connection::Read() {
   for (int i = 0; i < kReadsInARow; ++i) {
     char* const buffer = server_.buffer_.get();
-    const ssize_t size = socket_->Read(buffer, Http2Server::kBufferBytes);
+    const size_t wanted = read_size_.next();
+    const ssize_t size = socket_->Read(buffer, wanted);
     if (size < 0) return Close();
     if (size > 0) Receive({buffer, static_cast<size_t>(size)});
     if (closed_) return;
     unread_ = size > 0 && socket_->HasMore();
-    if (!unread_ && static_cast<size_t>(size) < Http2Server::kBufferBytes) return;
+    if (!unread_ && static_cast<size_t>(size) < wanted) return;
   }
 }
 
@@ -204,6 +206,7 @@ void Http2Connection::Receive(std::string_view bytes) {
   heard_ = true;
   if (half_closed_) return;  // nothing would be answered
   const ssize_t used = nghttp2_session_mem_recv(session_, reinterpret_cast<const uint8_t*>(bytes.data()), bytes.size());
+  read_size_.Adapt(bytes.size());
   TellEnded();
   if (used < 0) return Close();  // no HTTP/2, or a flood
   FlushLater();

@@ -11,6 +11,7 @@
 
 #include "services/common/event_loop.h"
 #include "services/common/http2/http2_stream.h"
+#include "services/common/http2/read_size.h"
 #include "services/common/http2/socket.h"
 
 namespace fulmar::common {
@@ -98,6 +99,7 @@ class Http2Connection final : public Watcher {
   Http2Stream* in_headers_ = nullptr;  // whose headers are being read
   bool unfinished_ = true;             // the greeting, or the headers of a request, have begun and not ended
   int unfinished_ticks_ = 0;
+  ReadSize read_size_;
   OutQueue out_;
   uint64_t bytes_out_ = 0;             // that ever were in out_
   size_t queued_bytes_ = 0;            // part of held_: frames that nghttp2 has not given out

@@ -76,7 +76,7 @@ class Http2Server {
  private:
   friend class Http2Connection;
   friend struct Http2Callbacks;
-  static constexpr size_t kBufferBytes = 256 * 1024;
+  static constexpr size_t kBufferBytes = ReadSize::kMost;
   struct Entry {
     std::unique_ptr<Http2Connection> connection;
     std::shared_ptr<void> closed;

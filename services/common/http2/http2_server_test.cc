@@ -7,6 +7,7 @@
 #include <array>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <string>
 #include <thread>
 #include <utility>
@@ -28,7 +29,10 @@ class Http2ServerTest : public ::testing::Test {
   }
 
   void Begin(Http2Server::Options options = {}) {
-    options.accept = [this]() -> Http2Stream* { return refuse_ ? nullptr : new EchoStream(ends_); };
+    options.accept = [this]() -> Http2Stream* {
+      ++accepted_;
+      return refuse_ ? nullptr : new EchoStream(ends_);
+    };
     server_ = std::make_unique<Http2Server>(loop_, std::move(options));
     loop_.Start();
   }
@@ -43,6 +47,7 @@ class Http2ServerTest : public ::testing::Test {
 
   Ends ends_;
   bool refuse_ = false;
+  uint32_t accepted_ = 0;  // on the loop
   EventLoop loop_{"loop"};
   std::unique_ptr<Http2Server> server_;
 };
@@ -94,6 +99,31 @@ TEST_F(Http2ServerTest, AnswersThatAreReadyTogetherLeaveInOneCallOfTheSystem) {
 
   EXPECT_EQ(packets, 1);
   ends_.Await(3, 0);
+}
+
+TEST_F(Http2ServerTest, APileOfTinyRequestsTakesSeveralTurns) {
+  constexpr uint32_t kRequests = 8000;
+  Begin();
+  std::string pile = RawClient::Hello();
+  // HPACK's fixed table has ":method POST", ":scheme http" and ":path /"; ":authority x" is spelled out.
+  for (uint32_t i = 0; i < kRequests; ++i) pile += Frame(NGHTTP2_HEADERS, NGHTTP2_FLAG_END_HEADERS, 2 * i + 1, "\x83\x86\x84\x01\x01x");
+  std::optional<RawClient> client;
+  uint32_t after_one_turn = 0;
+  absl::Notification counted;
+
+  loop_.Post([&] {
+    client.emplace(Connect(), pile);
+    loop_.Post([&] {
+      after_one_turn = accepted_;
+      counted.Notify();
+    });
+  });
+  counted.WaitForNotification();
+
+  EXPECT_GT(after_one_turn, 0U);
+  EXPECT_LT(after_one_turn, 5000U);
+  client->Send(Request(2 * kRequests + 1, "last"));
+  EXPECT_EQ(client->Answer(2 * kRequests + 1).data, ">last");
 }
 
 TEST_F(Http2ServerTest, ALargeBodyGoesThroughSmallWindows) {
