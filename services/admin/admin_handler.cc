@@ -178,9 +178,14 @@ void AdminHandler::UpdateGroup(common::UnaryCall* reply, const admin::v1::Update
     if (!found.ok()) return reply->Finish(ToGrpc(found.status()));
     absl::StatusOr<index::GroupDefinition> wanted = GroupFrom(request->group(), *found);
     if (!wanted.ok()) return reply->Finish(ToGrpc(wanted.status()));
-    definitions_.UpdateGroup(*std::move(wanted), Answer(reply, response, [](index::GroupDefinition group, auto* out) {
-      *out->mutable_group() = ToProto(group);
-    }));
+    definitions_.UpdateGroup(*std::move(wanted), [this, reply, response](const absl::StatusOr<index::GroupDefinition>& group) {
+      if (!group.ok()) return Fail(reply, group.status());
+      *response->mutable_group() = ToProto(*group);
+      if (!group->suspended) return reply->Finish(grpc::Status::OK);
+      // Nothing is to be delivered after this answer, and a shard that describes a group has fetched its definition. One that does not answer
+      // hears of the change later, like of any other.
+      view_.DescribeGroup(group->name, [reply](const absl::StatusOr<admin::v1::DescribeGroupResponse>&) { reply->Finish(grpc::Status::OK); });
+    });
   });
 }
 

@@ -2,6 +2,7 @@
 import signal
 import subprocess
 import threading
+import time
 
 from grpc_calls import MESSAGING, call
 from harness import case, check, free_address, same, until
@@ -92,6 +93,18 @@ def _(context):
     shards.brokers["a"].stop(signal.SIGKILL)
     shards.ctl("send", "ordered", "more", "--message-group", "customer")
     same([one["body"] for one in shards.receive("ordered", "slow", 1)], ["more"], "without the old shard")
+
+
+@case("group suspend waits for every shard, and succeeds without one that does not answer")
+def _(context):
+    shards = Shards(context, "a", "b")
+    shards.ctl("group", "create", "g")
+    shards.brokers["b"].process.send_signal(signal.SIGSTOP)
+    began = time.monotonic()
+    shards.ctl("--timeout", "50s", "group", "suspend", "g")
+    check(time.monotonic() - began >= 3, "it did not wait for the frozen shard")
+    shards.brokers["b"].process.send_signal(signal.SIGCONT)
+    same([group["suspended"] for group in shards.json("group", "list")], [True], "suspended")
 
 
 @case("a shard is drained: it takes nothing new, is consumed to its end, and can go")
