@@ -47,6 +47,7 @@ class Traffic:
         self.failed = []  # what the producer said when it had given up
         self.received = collections.defaultdict(list)  # body -> when the simple consumer had it, and which attempt it was
         self.acked = {}  # body -> time at which its ack was answered
+        self.ack_failed = set()  # bodies; the ack may have counted at a leader that went, and then they do not come again
         self.breaks = []  # times at which a server was taken away
         self._no_more, self._stop = threading.Event(), threading.Event()  # sends, receives
         self._threads = [threading.Thread(target=self._send), threading.Thread(target=self._receive)]
@@ -76,10 +77,17 @@ class Traffic:
             try:
                 for message in self.simple.receive(maximum=16, invisible_ms=3000):
                     self.received[message.body].append((time.monotonic(), message.attempt))
-                    self.simple.ack(message)
-                    self.acked[message.body] = time.monotonic()
+                    self._ack(message)
             except AgentError:
                 self._stop.wait(0.1)
+
+    def _ack(self, message):
+        try:
+            self.simple.ack(message)
+        except AgentError:
+            self.ack_failed.add(message.body)
+            raise
+        self.acked[message.body] = time.monotonic()
 
     def __enter__(self):
         for thread in self._threads:
@@ -137,7 +145,7 @@ class Traffic:
     def await_consumer(self):
         """Until the simple consumer has done everything that was sent by now. So a message that a lost answer made its producer store twice has come twice."""
         known = set(self.sent)
-        self.until(lambda: known <= set(list(self.acked)), time.monotonic() + SECONDS, "the simple consumer keeps up")
+        self.until(lambda: known <= {*list(self.acked), *list(self.ack_failed)}, time.monotonic() + SECONDS, "the simple consumer keeps up")
 
     def sent_since(self, moment):
         """What was acknowledged, of the sends that began later."""
