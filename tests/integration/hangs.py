@@ -68,6 +68,7 @@ def _(context):
 @case("a registry whose network thread hangs says so and ends")
 def _(context):
     registry = Server(context, LIMIT, role="registry").start()
+    Connection(registry).ask(GET_ROUTE, topic="t")  # so the thread runs, and has its name
 
     thread = stop_thread(registry.process.pid, "data-plane")
 
