@@ -31,6 +31,12 @@ auto AnswerStatus(common::UnaryCall* reply) {
   return [reply](absl::Status status) { reply->Finish(ToGrpc(status)); };
 }
 
+// For the description that follows an update: a shard that describes something has fetched its definition, so the change holds for whatever the
+// caller does next. It is stored in any case, and a shard that does not answer hears of it later.
+auto AnswerOnceInForce(common::UnaryCall* reply) {
+  return [reply](const auto& /*description*/) { reply->Finish(grpc::Status::OK); };
+}
+
 bool SameSettings(const index::TopicDefinition& a, const index::TopicDefinition& b) {
   return a.type == b.type && a.queues == b.queues && a.durability == b.durability && (a.shards.empty() || a.shards == b.shards) &&
          a.message_ttl == b.message_ttl && a.dedup_window == b.dedup_window && a.quota == b.quota && a.retention == b.retention &&
@@ -104,17 +110,21 @@ void AdminHandler::UpdateTopic(common::UnaryCall* reply, const admin::v1::Update
       if (request->topic().shards().empty() && wanted->type != found->type) wanted->shards.clear();
       return Redefine(reply, *found, *wanted, response);
     }
-    definitions_.UpdateTopic(*std::move(wanted), Answer(reply, response, [](index::TopicDefinition topic, auto* out) {
-      *out->mutable_topic() = ToProto(topic);
-    }));
+    ChangeTopic(reply, *std::move(wanted), response);
+  });
+}
+
+void AdminHandler::ChangeTopic(common::UnaryCall* reply, index::TopicDefinition wanted, admin::v1::UpdateTopicResponse* response) {
+  definitions_.UpdateTopic(std::move(wanted), [this, reply, response](const absl::StatusOr<index::TopicDefinition>& topic) {
+    if (!topic.ok()) return Fail(reply, topic.status());
+    *response->mutable_topic() = ToProto(*topic);
+    view_.DescribeTopic(topic->name, AnswerOnceInForce(reply));
   });
 }
 
 void AdminHandler::Redefine(common::UnaryCall* reply, const index::TopicDefinition& now, const index::TopicDefinition& wanted,
                             admin::v1::UpdateTopicResponse* response) {
-  const auto update = [this, reply, response, wanted] {
-    definitions_.UpdateTopic(wanted, Answer(reply, response, [](index::TopicDefinition topic, auto* out) { *out->mutable_topic() = ToProto(topic); }));
-  };
+  const auto update = [this, reply, response, wanted] { ChangeTopic(reply, wanted, response); };
   // A mixed topic takes nearly everything, and what it has is delivered whatever its type is. So it can become what it should have been from the start.
   if (now.type == index::TopicType::kMixed && wanted.queues == now.queues) return update();
   view_.DescribeTopic(now.name, [this, reply, now, wanted, update](const absl::StatusOr<admin::v1::DescribeTopicResponse>& state) {
@@ -181,10 +191,7 @@ void AdminHandler::UpdateGroup(common::UnaryCall* reply, const admin::v1::Update
     definitions_.UpdateGroup(*std::move(wanted), [this, reply, response](const absl::StatusOr<index::GroupDefinition>& group) {
       if (!group.ok()) return Fail(reply, group.status());
       *response->mutable_group() = ToProto(*group);
-      if (!group->suspended) return reply->Finish(grpc::Status::OK);
-      // Nothing is to be delivered after this answer, and a shard that describes a group has fetched its definition. One that does not answer
-      // hears of the change later, like of any other.
-      view_.DescribeGroup(group->name, [reply](const absl::StatusOr<admin::v1::DescribeGroupResponse>&) { reply->Finish(grpc::Status::OK); });
+      view_.DescribeGroup(group->name, AnswerOnceInForce(reply));
     });
   });
 }

@@ -65,6 +65,7 @@ class AdminHandler final : public common::RpcService {
   void SetLogLevel(common::UnaryCall* reply, const admin::v1::SetLogLevelRequest* request, admin::v1::SetLogLevelResponse* response);
 
  private:
+  void ChangeTopic(common::UnaryCall* reply, index::TopicDefinition wanted, admin::v1::UpdateTopicResponse* response);
   // `wanted` changes what is tied to the messages of a topic: its type, or the queues in which its message groups are at home.
   void Redefine(common::UnaryCall* reply, const index::TopicDefinition& now, const index::TopicDefinition& wanted, admin::v1::UpdateTopicResponse* response);
 

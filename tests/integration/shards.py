@@ -95,14 +95,17 @@ def _(context):
     same([one["body"] for one in shards.receive("ordered", "slow", 1)], ["more"], "without the old shard")
 
 
-@case("group suspend waits for every shard, and succeeds without one that does not answer")
+@case("a change of a group or topic waits for every shard, and succeeds without one that does not answer")
 def _(context):
     shards = Shards(context, "a", "b")
     shards.ctl("group", "create", "g")
+    shards.ctl("topic", "create", "t", "--queues", 1)
+    shards.ctl("send", "t", "the registry knows its shards")
     shards.brokers["b"].process.send_signal(signal.SIGSTOP)
-    began = time.monotonic()
-    shards.ctl("--timeout", "50s", "group", "suspend", "g")
-    check(time.monotonic() - began >= 3, "it did not wait for the frozen shard")
+    for change in (["topic", "update", "t", "--queues", 2], ["group", "suspend", "g"]):
+        began = time.monotonic()
+        shards.ctl("--timeout", "50s", *change)
+        check(time.monotonic() - began >= 3, change, "did not wait for the frozen shard")
     shards.brokers["b"].process.send_signal(signal.SIGCONT)
     same([group["suspended"] for group in shards.json("group", "list")], [True], "suspended")
 
