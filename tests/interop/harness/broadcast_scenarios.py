@@ -3,7 +3,7 @@ import collections
 import time
 
 from agent import AgentError
-from context import SECONDS, check, check_nothing_left, has_all, ids, receive_until
+from context import SECONDS, check, check_nothing_left, has_all, ids, receive_until, wait_until
 from scenario import scenario
 
 
@@ -11,6 +11,12 @@ def broadcast_group(c):
     name = c.name("g")
     c.cluster.control("group", "create", name, "--mode", "broadcast")
     return name
+
+
+def await_clients(c, group, count):
+    """A consumer's start can return before the server knows it, and it gets only what is sent after that."""
+    wait_until(lambda: sum(one["connected"] for one in c.cluster.control("group", "describe", group)["broadcastClients"]) == count,
+               f"the server does not know {count} consumers")
 
 
 def wait(consumer, sent, what):
@@ -26,6 +32,7 @@ def broadcast_reaches_every_consumer(c):
     before = c.send(producer, topic)
     first, second = c.push(group, topic), c.push(group, topic, fail_attempts=1)
     simple = c.simple(group, topic)
+    await_clients(c, group, 3)
     sent = [c.send(producer, topic) for _ in range(20)]
     wait(first, sent, "the first push consumer")
     wait(second, sent, "the one whose listener fails at first")
@@ -49,6 +56,7 @@ def broadcast_consumer_goes_on_after_a_restart(c):
     producer, witness = c.producer(topic), c.push(group, topic)
     victim = c.own_agent()
     held = c.push(group, topic, agent=victim, hold=True)
+    await_clients(c, group, 2)
     sent = [c.send(producer, topic)]
     wait(held, sent, "before")
     wait(witness, sent, "the other one before")
