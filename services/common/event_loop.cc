@@ -9,7 +9,7 @@
 #include <array>
 #include <chrono>
 
-#include "absl/synchronization/notification.h"
+#include "services/common/run_and_wait.h"
 #include "services/common/status.h"
 
 // Why no task is forgotten. The thread goes round: look at posted_ and help (RunWaiting), wait, run what is ready. idle_ is set under the lock
@@ -87,9 +87,7 @@ void EventLoop::Stop() {
     started = started_;
   }
   if (!started) Start();
-  absl::Notification drained;  // what runs until here may still post
-  Post([&drained] { drained.Notify(); });
-  drained.WaitForNotification();
+  RunAndWait(*this, [] {});  // what runs until here may still post
   bool wake = false;
   {
     absl::MutexLock lock(&mutex_);
