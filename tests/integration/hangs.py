@@ -119,15 +119,14 @@ def tiny_classic_requests(count):
 
 @case("a registry with a hang limit serves others while many clients send piles of tiny requests")
 def _(context):
+    limit, clients = ("1m", 2) if SANITIZED else ("3s", 64)
     for pile in (tiny_grpc_requests(80_000), tiny_classic_requests(80_000)):
-        registry = Server(
-            context, "--registry.hang_limit=3s" if not SANITIZED else "--registry.hang_limit=1m", role="registry"
-        ).start()
+        registry = Server(context, f"--registry.hang_limit={limit}", role="registry").start()
         other = Connection(registry)
         answer = other.ask(GET_ROUTE, topic="t")[0]
         host, port = registry.endpoint.split(":")
         with contextlib.ExitStack() as stack:
-            for _ in range(2 if SANITIZED else 64):
+            for _ in range(clients):
                 client = stack.enter_context(socket.create_connection((host, int(port)), timeout=30))
                 client.send(pile)  # as much as the system takes
 
