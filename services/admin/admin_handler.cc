@@ -37,6 +37,21 @@ auto AnswerOnceInForce(common::UnaryCall* reply) {
   return [reply](const auto& /*description*/) { reply->Finish(grpc::Status::OK); };
 }
 
+// For the description that follows a deletion: a shard does not deny knowing something before it has deleted it. Until then it would
+// acknowledge messages for a new topic of that name, and delete them with the old one.
+template <class Response>
+auto AnswerOnceGone(common::UnaryCall* reply, Response* response) {
+  return [reply, response](const auto& description) {
+    if (!absl::IsNotFound(description.status())) response->set_unconfirmed(std::string(description.status().message()));
+    reply->Finish(grpc::Status::OK);
+  };
+}
+
+// Says that the store does not know it, once the shard has had its say: AnswerOnceGone() of a registry waits for that.
+auto DenyAfterShard(common::UnaryCall* reply, absl::Status not_found) {
+  return [reply, not_found = std::move(not_found)](const auto& /*description*/) { Fail(reply, not_found); };
+}
+
 bool SameSettings(const index::TopicDefinition& a, const index::TopicDefinition& b) {
   return a.type == b.type && a.queues == b.queues && a.durability == b.durability && (a.shards.empty() || a.shards == b.shards) &&
          a.message_ttl == b.message_ttl && a.dedup_window == b.dedup_window && a.quota == b.quota && a.retention == b.retention &&
@@ -146,8 +161,11 @@ void AdminHandler::Redefine(common::UnaryCall* reply, const index::TopicDefiniti
   });
 }
 
-void AdminHandler::DeleteTopic(common::UnaryCall* reply, const admin::v1::DeleteTopicRequest* request, admin::v1::DeleteTopicResponse* /*response*/) {
-  definitions_.DeleteTopic(request->name(), AnswerStatus(reply));
+void AdminHandler::DeleteTopic(common::UnaryCall* reply, const admin::v1::DeleteTopicRequest* request, admin::v1::DeleteTopicResponse* response) {
+  definitions_.DeleteTopic(request->name(), [this, reply, request, response](const absl::Status& deleted) {
+    if (!deleted.ok()) return Fail(reply, deleted);
+    view_.DescribeTopic(request->name(), AnswerOnceGone(reply, response));
+  });
 }
 
 void AdminHandler::ListTopics(common::UnaryCall* reply, const admin::v1::ListTopicsRequest* /*request*/, admin::v1::ListTopicsResponse* response) {
@@ -159,6 +177,7 @@ void AdminHandler::ListTopics(common::UnaryCall* reply, const admin::v1::ListTop
 
 void AdminHandler::DescribeTopic(common::UnaryCall* reply, const admin::v1::DescribeTopicRequest* request, admin::v1::DescribeTopicResponse* response) {
   definitions_.GetTopic(request->name(), [this, reply, request, response](absl::StatusOr<index::TopicDefinition> found) {
+    if (absl::IsNotFound(found.status()) && view_.has_shard()) return view_.DescribeTopic(request->name(), DenyAfterShard(reply, found.status()));
     if (!found.ok()) return reply->Finish(ToGrpc(found.status()));
     view_.DescribeTopic(request->name(), Answer(reply, response, [](auto state, auto* out) { *out = std::move(state); }));
   });
@@ -196,8 +215,11 @@ void AdminHandler::UpdateGroup(common::UnaryCall* reply, const admin::v1::Update
   });
 }
 
-void AdminHandler::DeleteGroup(common::UnaryCall* reply, const admin::v1::DeleteGroupRequest* request, admin::v1::DeleteGroupResponse* /*response*/) {
-  definitions_.DeleteGroup(request->name(), AnswerStatus(reply));
+void AdminHandler::DeleteGroup(common::UnaryCall* reply, const admin::v1::DeleteGroupRequest* request, admin::v1::DeleteGroupResponse* response) {
+  definitions_.DeleteGroup(request->name(), [this, reply, request, response](const absl::Status& deleted) {
+    if (!deleted.ok()) return Fail(reply, deleted);
+    view_.DescribeGroup(request->name(), AnswerOnceGone(reply, response));
+  });
 }
 
 void AdminHandler::ListGroups(common::UnaryCall* reply, const admin::v1::ListGroupsRequest* /*request*/, admin::v1::ListGroupsResponse* response) {
@@ -209,6 +231,7 @@ void AdminHandler::ListGroups(common::UnaryCall* reply, const admin::v1::ListGro
 
 void AdminHandler::DescribeGroup(common::UnaryCall* reply, const admin::v1::DescribeGroupRequest* request, admin::v1::DescribeGroupResponse* response) {
   definitions_.GetGroup(request->name(), [this, reply, request, response](absl::StatusOr<index::GroupDefinition> found) {
+    if (absl::IsNotFound(found.status()) && view_.has_shard()) return view_.DescribeGroup(request->name(), DenyAfterShard(reply, found.status()));
     if (!found.ok()) return reply->Finish(ToGrpc(found.status()));
     view_.DescribeGroup(request->name(), Answer(reply, response, [](auto state, auto* out) { *out = std::move(state); }));
   });

@@ -15,6 +15,8 @@ namespace fulmar::admin {
 class AdminView {
  public:
   virtual ~AdminView() = default;
+  // Whether it looks at a shard of this process, and asks nobody else.
+  virtual bool has_shard() const { return false; }
   // Merged over every shard that holds the object. NotFound, Unavailable.
   virtual void DescribeTopic(std::string topic, index::Done<admin::v1::DescribeTopicResponse> done) = 0;
   virtual void DescribeGroup(std::string group, index::Done<admin::v1::DescribeGroupResponse> done) = 0;

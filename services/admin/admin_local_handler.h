@@ -27,6 +27,7 @@ class LocalAdminView : public AdminView {
   // Without it, nothing is said of dropped messages. Borrows it.
   void ShowDropped(const broker::DropCounts& dropped) { dropped_ = &dropped; }
 
+  bool has_shard() const override { return true; }
   void DescribeTopic(std::string topic, index::Done<admin::v1::DescribeTopicResponse> done) override;
   void DescribeGroup(std::string group, index::Done<admin::v1::DescribeGroupResponse> done) override;
   void ResetGroupOffset(admin::v1::ResetGroupOffsetRequest request, index::DoneStatus done) override;

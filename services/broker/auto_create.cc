@@ -67,30 +67,39 @@ void AutoCreate::WithCurrentTopic(const std::string& name, int pauses, UseTopic 
   };
   context_.env.definitions.GetTopic(
       name, context_.OnShard<absl::StatusOr<index::TopicDefinition>>([this, name, pauses, answer, use = std::move(use)](absl::StatusOr<index::TopicDefinition> topic) mutable {
-        if (absl::IsNotFound(topic.status())) return std::move(use)(errors::TopicNotFound(absl::StrCat("topic '", name, "' does not exist")));
-        if (!topic.ok()) return answer(std::move(use), StoreError("topic", name, topic.status()));
+        const auto pause = [&] {
+          context_.After(kNewsPause, [this, name, pauses, use = std::move(use)]() mutable { WithCurrentTopic(name, pauses - 1, std::move(use)); });
+        };
         const Topic* known = context_.state.FindTopic(name);
+        if (absl::IsNotFound(topic.status())) {
+          if (known != nullptr && pauses > 0) return pause();
+          return std::move(use)(errors::TopicNotFound(absl::StrCat("topic '", name, "' does not exist")));
+        }
+        if (!topic.ok()) return answer(std::move(use), StoreError("topic", name, topic.status()));
         const bool news = known == nullptr || known->definition.version < topic->version;
         if (!news || !HeldHere(*topic)) return answer(std::move(use), absl::OkStatus());
-        if (known != nullptr && known->definition.topic_id != topic->topic_id && !known->deleting && pauses > 0) {  // made again just now
-          context_.After(kNewsPause, [this, name, pauses, use = std::move(use)]() mutable { WithCurrentTopic(name, pauses - 1, std::move(use)); });
-          return;
-        }
+        if (known != nullptr && known->definition.topic_id != topic->topic_id && !known->deleting && pauses > 0) return pause();  // made again just now
         Copy(*topic, [answer, use = std::move(use)](const absl::Status& status) mutable { answer(std::move(use), status); });
       }));
 }
 
-void AutoCreate::WithCurrentGroup(const std::string& name, UseGroup use) {
+void AutoCreate::WithCurrentGroup(const std::string& name, UseGroup use) { WithCurrentGroup(name, kNewsPauses, std::move(use)); }
+
+void AutoCreate::WithCurrentGroup(const std::string& name, int pauses, UseGroup use) {
   const auto answer = [this, name](UseGroup waiting, const absl::Status& status) {
     Group* group = context_.state.FindGroup(name);
     if (group != nullptr && !group->deleting) return std::move(waiting)(group);
     std::move(waiting)(status.ok() ? errors::ConsumerGroupNotFound(absl::StrCat("group '", name, "' does not exist")) : status);
   };
   context_.env.definitions.GetGroup(
-      name, context_.OnShard<absl::StatusOr<index::GroupDefinition>>([this, name, answer, use = std::move(use)](absl::StatusOr<index::GroupDefinition> group) mutable {
-        if (absl::IsNotFound(group.status())) return std::move(use)(errors::ConsumerGroupNotFound(absl::StrCat("group '", name, "' does not exist")));
-        if (!group.ok()) return answer(std::move(use), StoreError("group", name, group.status()));
+      name, context_.OnShard<absl::StatusOr<index::GroupDefinition>>([this, name, pauses, answer, use = std::move(use)](absl::StatusOr<index::GroupDefinition> group) mutable {
         const Group* known = context_.state.FindGroup(name);
+        if (absl::IsNotFound(group.status())) {
+          if (known == nullptr || pauses == 0) return std::move(use)(errors::ConsumerGroupNotFound(absl::StrCat("group '", name, "' does not exist")));
+          context_.After(kNewsPause, [this, name, pauses, use = std::move(use)]() mutable { WithCurrentGroup(name, pauses - 1, std::move(use)); });
+          return;
+        }
+        if (!group.ok()) return answer(std::move(use), StoreError("group", name, group.status()));
         if (known != nullptr && known->definition.version >= group->version) return answer(std::move(use), absl::OkStatus());
         Copy(*group, [answer, use = std::move(use)](const absl::Status& status) mutable { answer(std::move(use), status); });
       }));

@@ -35,7 +35,8 @@ class AutoCreate {
   void WithDeadLetterTopic(const std::string& group, UseTopic use);
   void WithRetryTopic(const std::string& group, UseTopic use);
   // As the store holds it by now, also when the news of it has not come here yet; nothing is made. For those who look at what they just
-  // made or changed. Without an answer of the store, what is known here. Errors: TopicNotFound or ConsumerGroupNotFound, the store's.
+  // made or changed. What was deleted is denied only when it is gone here, too, or after two seconds. Without an answer of the store, what
+  // is known here. Errors: TopicNotFound or ConsumerGroupNotFound, the store's.
   void WithCurrentTopic(const std::string& name, UseTopic use);
   void WithCurrentGroup(const std::string& name, UseGroup use);
   // Writes into the log that `topic`, which moves to other shards, takes nothing more here: `topic.ends`. Later leaders know it then.
@@ -43,8 +44,9 @@ class AutoCreate {
 
  private:
   enum class Creation { kAsAllowed, kAlways };
-  // `pauses`: how often it may still wait for the watch, when the topic was deleted and made again just now.
+  // `pauses`: how often it may still wait for the watch to bring a deletion.
   void WithCurrentTopic(const std::string& name, int pauses, UseTopic use);
+  void WithCurrentGroup(const std::string& name, int pauses, UseGroup use);
   void ResolveTopic(const std::string& name, Creation creation, UseTopic use);
   void OnTopic(const std::string& name, Creation creation, bool made, absl::StatusOr<index::TopicDefinition> topic, bool joined = false);
   void JoinTopic(const std::string& name, const index::TopicDefinition& topic);

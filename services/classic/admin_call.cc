@@ -1,5 +1,6 @@
 #include "services/classic/admin_call.h"
 
+#include <memory>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
@@ -7,6 +8,8 @@
 
 namespace fulmar::classic {
 namespace {
+
+constexpr absl::Duration kShardPatience = absl::Seconds(3);  // mqadmin waits for five
 
 // For the audit log. Credentials are no part of what was asked.
 std::string Shown(const Frame& request) {
@@ -19,7 +22,25 @@ std::string Shown(const Frame& request) {
   return text;
 }
 
+// A shard that describes something has fetched its definition. What it says does not matter: the change is stored.
+template <class State>
+auto AnswerAfterDescription(common::Executor& loop, Reply reply) {
+  const auto answer = [open = std::make_shared<Reply>(std::move(reply))] {
+    if (*open) std::exchange(*open, nullptr)({});
+  };
+  loop.After(kShardPatience, answer);
+  return OnLoop<absl::StatusOr<State>>(loop, [answer](const absl::StatusOr<State>&) { answer(); });
+}
+
 }  // namespace
+
+void AnswerOnceTopicIsCurrent(const Core& core, std::string topic, Reply reply) {
+  core.shard.DescribeTopic(std::move(topic), AnswerAfterDescription<broker::TopicState>(core.loop, std::move(reply)));
+}
+
+void AnswerOnceGroupIsCurrent(const Core& core, std::string group, Reply reply) {
+  core.shard.DescribeGroup(std::move(group), AnswerAfterDescription<broker::GroupState>(core.loop, std::move(reply)));
+}
 
 void AddAdminCall(CallTable& calls, RequestCode code, std::string_view name, CallTable::Handler handler) {
   calls.Add(code, [name = std::string(name), handler = std::move(handler)](Call call, Reply reply) {

@@ -14,6 +14,11 @@ namespace fulmar::classic {
 // them. `name` is the protocol's name of the request.
 void AddAdminCall(CallTable& calls, RequestCode code, std::string_view name, CallTable::Handler handler);
 
+// These answer a change or deletion that is stored, when the shard of this broker has taken it over, or after 3 s.
+// mqadmin asks each broker, so its command then holds for whatever comes next.
+void AnswerOnceTopicIsCurrent(const Core& core, std::string topic, Reply reply);
+void AnswerOnceGroupIsCurrent(const Core& core, std::string group, Reply reply);
+
 // For rates, what counts is looked at twice.
 inline constexpr absl::Duration kRatePeriod = absl::Seconds(1);
 

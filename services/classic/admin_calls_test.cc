@@ -123,6 +123,46 @@ TEST_F(AdminCallsTest, ATopicIsMadeChangedAndDeleted) {
   EXPECT_EQ(Body(kGetTopicConfig, {{"topic", "new"}}), "17: topic 'new' does not exist");
 }
 
+// The store has changed, as by the request to another broker, and this shard has not been told.
+TEST_F(AdminCallsTest, AChangeIsAnsweredWhenTheShardUsesIt) {
+  ASSERT_TRUE(world_.Send("t", {"one"}).ok());
+  ASSERT_EQ(world_.Drain("t", "g").size(), 1u);
+  ASSERT_TRUE(world_.Send("t", {"two"}).ok());
+  index::GroupDefinition& group = world_.definitions.groups.at("g");
+  group.suspended = true;
+  ++group.version;
+
+  EXPECT_EQ(Ask(kUpdateAndCreateSubscriptionGroup, {}, R"({"groupName":"g","consumeEnable":false})").code, kSuccess);
+
+  EXPECT_THAT(world_.Drain("t", "g"), testing::IsEmpty());
+}
+
+TEST_F(AdminCallsTest, ADeletionIsAnsweredWhenTheShardHasCarriedItOut) {
+  ASSERT_TRUE(world_.Send("t", {"one"}).ok());
+  ASSERT_EQ(world_.Drain("t", "g").size(), 1u);
+  world_.definitions.news_take = absl::Seconds(1);
+
+  EXPECT_EQ(Ask(kDeleteSubscriptionGroup, {{"groupName", "g"}}).code, kSuccess);
+  EXPECT_EQ(world_.Status().groups, 0);
+  EXPECT_EQ(Ask(kDeleteTopicInBroker, {{"topic", "t"}}).code, kSuccess);
+  EXPECT_EQ(world_.Status().topics, 0);
+}
+
+TEST_F(AdminCallsTest, ADeletionIsAnsweredInTimeAlthoughTheShardDoesNotHearOfIt) {
+  ASSERT_TRUE(world_.Send("t", {"one"}).ok());
+  world_.definitions.news_take = absl::Minutes(1);
+  for (const bool is_held : {false, true}) {
+    world_.definitions.hold = is_held;
+    const absl::Time began = world_.clock.Now();
+
+    EXPECT_EQ(Ask(kDeleteTopicInBroker, {{"topic", "t"}}).code, kSuccess);
+
+    EXPECT_LT(world_.clock.Now() - began, absl::Seconds(4));
+  }
+  world_.definitions.Release();
+  world_.scheduler.RunFor(absl::Seconds(5));  // the late word of the shard is no second answer
+}
+
 TEST_F(AdminCallsTest, SettingsThatNoTopicHasAreRefusedByName) {
   EXPECT_THAT(Ask(kUpdateAndCreateTopic, TopicFields("new", 8, 4)).remark, HasSubstr("permission 4"));
   EXPECT_THAT(Ask(kUpdateAndCreateTopic, TopicFields("new", 0)).remark, HasSubstr("0 queues, expected 1 to"));

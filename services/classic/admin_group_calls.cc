@@ -89,9 +89,10 @@ absl::StatusOr<json> ParseGroup(const Call& call) {
   return config;
 }
 
-auto AnswerDefinition(common::Executor& loop, Reply reply) {
-  return OnLoop<FoundGroup>(loop, [reply = std::move(reply)](const FoundGroup& group) mutable {
-    std::move(reply)(ErrorAnswer(group.status()));
+auto AnswerDefinition(const Core& core, Reply reply) {
+  return OnLoop<FoundGroup>(core.loop, [&core, reply = std::move(reply)](const FoundGroup& group) mutable {
+    if (!group.ok()) return std::move(reply)(ErrorAnswer(group.status()));
+    AnswerOnceGroupIsCurrent(core, group->name, std::move(reply));
   });
 }
 
@@ -108,21 +109,20 @@ void UpdateGroup(const Core& core, index::DefinitionStore& definitions, const Ca
                          absl::StatusOr<GroupDefinition> wanted = WantedGroup(config, std::move(base));
                          if (!wanted.ok()) return std::move(reply)(ErrorAnswer(wanted.status()));
                          if (!known.ok())
-                           return definitions.EnsureGroup(*std::move(wanted),
-                                                          AnswerDefinition(core.loop, std::move(reply)));
-                         if (*wanted == *known) return std::move(reply)({});
-                         definitions.UpdateGroup(*std::move(wanted), AnswerDefinition(core.loop, std::move(reply)));
+                           return definitions.EnsureGroup(*std::move(wanted), AnswerDefinition(core, std::move(reply)));
+                         if (*wanted == *known) return AnswerOnceGroupIsCurrent(core, known->name, std::move(reply));
+                         definitions.UpdateGroup(*std::move(wanted), AnswerDefinition(core, std::move(reply)));
                        }));
 }
 
 void DeleteGroup(const Core& core, index::DefinitionStore& definitions, const Call& call, Reply reply) {
   absl::StatusOr<std::string> group = call.fields().Required("groupName");
   if (!group.ok()) return std::move(reply)(ErrorAnswer(group.status()));
-  definitions.DeleteGroup(
-      *std::move(group),
-      OnLoop<absl::Status>(core.loop, [reply = std::move(reply)](const absl::Status& status) mutable {
-        std::move(reply)(absl::IsNotFound(status) ? Answer() : ErrorAnswer(status));
-      }));
+  definitions.DeleteGroup(*group, OnLoop<absl::Status>(core.loop, [&core, group = *group, reply = std::move(reply)](
+                                                                      const absl::Status& status) mutable {
+    if (!status.ok() && !absl::IsNotFound(status)) return std::move(reply)(ErrorAnswer(status));
+    AnswerOnceGroupIsCurrent(core, group, std::move(reply));
+  }));
 }
 
 Answer NoSuchGroup(std::string_view group) {

@@ -90,9 +90,10 @@ Answer TopicAnswer(const absl::Status& status, std::string_view topic) {
       absl::IsNotFound(status) ? errors::TopicNotFound(absl::StrCat("topic '", topic, "' does not exist")) : status);
 }
 
-auto AnswerDefinition(common::Executor& loop, Reply reply) {
-  return OnLoop<FoundTopic>(loop, [reply = std::move(reply)](const FoundTopic& topic) mutable {
-    std::move(reply)(ErrorAnswer(topic.status()));
+auto AnswerDefinition(const Core& core, Reply reply) {
+  return OnLoop<FoundTopic>(core.loop, [&core, reply = std::move(reply)](const FoundTopic& topic) mutable {
+    if (!topic.ok()) return std::move(reply)(ErrorAnswer(topic.status()));
+    AnswerOnceTopicIsCurrent(core, topic->name, std::move(reply));
   });
 }
 
@@ -105,11 +106,19 @@ void UpdateTopic(const Core& core, index::DefinitionStore& definitions, const Ca
                          absl::StatusOr<TopicDefinition> wanted = WantedTopic(fields, known.ok() ? &*known : nullptr);
                          if (!wanted.ok()) return std::move(reply)(ErrorAnswer(wanted.status()));
                          if (!known.ok())
-                           return definitions.EnsureTopic(*std::move(wanted),
-                                                          AnswerDefinition(core.loop, std::move(reply)));
-                         if (*wanted == *known) return std::move(reply)({});
-                         definitions.UpdateTopic(*std::move(wanted), AnswerDefinition(core.loop, std::move(reply)));
+                           return definitions.EnsureTopic(*std::move(wanted), AnswerDefinition(core, std::move(reply)));
+                         if (*wanted == *known) return AnswerOnceTopicIsCurrent(core, known->name, std::move(reply));
+                         definitions.UpdateTopic(*std::move(wanted), AnswerDefinition(core, std::move(reply)));
                        }));
+}
+
+void DeleteAtBroker(const Core& core, index::DefinitionStore& definitions, const Call& call, Reply reply) {
+  DeleteTopic(
+      core.loop, definitions, call,
+      [&core, topic = std::string(call.fields().Text("topic")), reply = std::move(reply)](Answer answer) mutable {
+        if (answer.code != kSuccess) return std::move(reply)(std::move(answer));
+        AnswerOnceTopicIsCurrent(core, topic, std::move(reply));
+      });
 }
 
 void GetTopicConfig(const Core& core, index::DefinitionStore& definitions, const Call& call, Reply reply) {
@@ -209,7 +218,7 @@ void AddAdminTopicCalls(Calls& calls, index::DefinitionStore& definitions) {
       [&core, &definitions](const Call& call, Reply reply) { UpdateTopic(core, definitions, call, std::move(reply)); });
   AddAdminCall(calls, kDeleteTopicInBroker, "DELETE_TOPIC_IN_BROKER",
                [&core, &definitions](const Call& call, Reply reply) {
-                 DeleteTopic(core.loop, definitions, call, std::move(reply));
+                 DeleteAtBroker(core, definitions, call, std::move(reply));
                });
   AddAdminCall(calls, kGetTopicConfig, "GET_TOPIC_CONFIG", [&core, &definitions](const Call& call, Reply reply) {
     GetTopicConfig(core, definitions, call, std::move(reply));

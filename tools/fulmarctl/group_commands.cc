@@ -395,6 +395,7 @@ void AddGroupCommands(CLI::App& app, Invocation& invocation) {
       request.set_name(*delete_name);
       const auto answer = CallAdmin(session, &AdminService::Stub::DeleteGroup, request);
       if (!answer.ok()) return answer.status();
+      std::cerr << DeletionWarning(*delete_name, answer->unconfirmed());
       if (invocation.json) {
         std::cout << ordered_json({{"name", *delete_name}, {"result", "deleted"}}).dump() << "\n";
       } else {

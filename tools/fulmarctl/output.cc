@@ -113,4 +113,10 @@ bool IsPlainText(std::string_view bytes) {
   return true;
 }
 
+std::string DeletionWarning(std::string_view name, std::string_view unconfirmed) {
+  if (unconfirmed.empty()) return "";
+  return absl::StrCat("warning: a shard has not confirmed the deletion (", unconfirmed, "). It takes '", name,
+                      "' for the old one until it hears of it, so do not use this name again before that shard is back\n");
+}
+
 }  // namespace fulmar::ctl

@@ -37,6 +37,9 @@ bool IsPlainText(std::string_view bytes);
 // The beginning of a text on one line, at most `columns` wide. `whole_bytes`: of the text, when `bytes` is only its beginning. "(binary)": it is none.
 std::string PreviewText(std::string_view bytes, size_t whole_bytes, size_t columns);
 
+// A line for a deletion that some shard has not confirmed, for the reason `unconfirmed`. Without a reason: empty.
+std::string DeletionWarning(std::string_view name, std::string_view unconfirmed);
+
 }  // namespace fulmar::ctl
 
 #endif  // FULMAR_TOOLS_FULMARCTL_OUTPUT_H_

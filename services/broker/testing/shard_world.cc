@@ -101,9 +101,11 @@ void FakeDefinitionStore::Release() {
 }
 
 void FakeDefinitionStore::Tell(index::DefinitionEvent event) {
-  executor_.Post([this, event] {
+  const auto tell = [this, event] {
     for (Watcher* watcher : std::set<Watcher*>(watchers_)) watcher->on_event(event);
-  });
+  };
+  if (news_take == absl::ZeroDuration()) return executor_.Post(tell);
+  executor_.After(news_take, tell);
 }
 
 void FakeDefinitionStore::EnsureTopic(index::TopicDefinition topic, index::Done<index::TopicDefinition> done) {

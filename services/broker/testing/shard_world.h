@@ -70,6 +70,7 @@ class FakeDefinitionStore final : public index::DefinitionStore {
   std::map<std::string, index::GroupDefinition> groups;
   bool away = false;
   bool hold = false;  // answers wait for Release()
+  absl::Duration news_take;  // to reach those who watch
   bool full = false;  // makes no more topics by itself
   bool draining = false;  // all shards
   void Release();

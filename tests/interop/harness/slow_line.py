@@ -53,6 +53,11 @@ class SlowLine:
             with contextlib.suppress(OSError):
                 end.shutdown(socket.SHUT_RDWR)
 
+    def hold_up(self, seconds):
+        """What the server says from now on stays on the line for this time."""
+        self._turn.acquire()
+        threading.Timer(seconds, self._turn.release).start()
+
     def close(self):
         for one in self._sockets:
             one.close()
