@@ -47,9 +47,11 @@ auto AnswerOnceGone(common::UnaryCall* reply, Response* response) {
   };
 }
 
-// Says that the store does not know it, once the shard has had its say: AnswerOnceGone() of a registry waits for that.
+// Says that the store does not know it, if the shard agrees: AnswerOnceGone() of a registry relies on that.
 auto DenyAfterShard(common::UnaryCall* reply, absl::Status not_found) {
-  return [reply, not_found = std::move(not_found)](const auto& /*description*/) { Fail(reply, not_found); };
+  return [reply, not_found = std::move(not_found)](const auto& description) {
+    Fail(reply, description.ok() || absl::IsNotFound(description.status()) ? not_found : description.status());
+  };
 }
 
 bool SameSettings(const index::TopicDefinition& a, const index::TopicDefinition& b) {

@@ -29,6 +29,10 @@ absl::Status StoreError(std::string_view what, std::string_view name, const absl
   return errors::HaNotAvailable(absl::StrCat(what, " '", name, "' cannot be looked up: ", status.message()));
 }
 
+absl::Status DeletionNotHeard(std::string_view what, std::string_view name) {
+  return errors::HaNotAvailable(absl::StrCat("the offset service does not know ", what, " '", name, "', but has not told this shard to delete it"));
+}
+
 }  // namespace
 
 void AutoCreate::Start() {
@@ -73,6 +77,7 @@ void AutoCreate::WithCurrentTopic(const std::string& name, int pauses, UseTopic 
         const Topic* known = context_.state.FindTopic(name);
         if (absl::IsNotFound(topic.status())) {
           if (known != nullptr && pauses > 0) return pause();
+          if (known != nullptr && !known->deleting) return std::move(use)(DeletionNotHeard("topic", name));
           return std::move(use)(errors::TopicNotFound(absl::StrCat("topic '", name, "' does not exist")));
         }
         if (!topic.ok()) return answer(std::move(use), StoreError("topic", name, topic.status()));
@@ -93,11 +98,14 @@ void AutoCreate::WithCurrentGroup(const std::string& name, int pauses, UseGroup 
   };
   context_.env.definitions.GetGroup(
       name, context_.OnShard<absl::StatusOr<index::GroupDefinition>>([this, name, pauses, answer, use = std::move(use)](absl::StatusOr<index::GroupDefinition> group) mutable {
+        const auto pause = [&] {
+          context_.After(kNewsPause, [this, name, pauses, use = std::move(use)]() mutable { WithCurrentGroup(name, pauses - 1, std::move(use)); });
+        };
         const Group* known = context_.state.FindGroup(name);
         if (absl::IsNotFound(group.status())) {
-          if (known == nullptr || pauses == 0) return std::move(use)(errors::ConsumerGroupNotFound(absl::StrCat("group '", name, "' does not exist")));
-          context_.After(kNewsPause, [this, name, pauses, use = std::move(use)]() mutable { WithCurrentGroup(name, pauses - 1, std::move(use)); });
-          return;
+          if (known != nullptr && pauses > 0) return pause();
+          if (known != nullptr && !known->deleting) return std::move(use)(DeletionNotHeard("group", name));
+          return std::move(use)(errors::ConsumerGroupNotFound(absl::StrCat("group '", name, "' does not exist")));
         }
         if (!group.ok()) return answer(std::move(use), StoreError("group", name, group.status()));
         if (known != nullptr && known->definition.version >= group->version) return answer(std::move(use), absl::OkStatus());

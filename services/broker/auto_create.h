@@ -35,8 +35,8 @@ class AutoCreate {
   void WithDeadLetterTopic(const std::string& group, UseTopic use);
   void WithRetryTopic(const std::string& group, UseTopic use);
   // As the store holds it by now, also when the news of it has not come here yet; nothing is made. For those who look at what they just
-  // made or changed. What was deleted is denied only when it is gone here, too, or after two seconds. Without an answer of the store, what
-  // is known here. Errors: TopicNotFound or ConsumerGroupNotFound, the store's.
+  // made or changed. Without an answer of the store, what is known here. Errors: TopicNotFound or ConsumerGroupNotFound, once this shard
+  // has heard of the deletion; HaNotAvailable if it does not within two seconds; the store's.
   void WithCurrentTopic(const std::string& name, UseTopic use);
   void WithCurrentGroup(const std::string& name, UseGroup use);
   // Writes into the log that `topic`, which moves to other shards, takes nothing more here: `topic.ends`. Later leaders know it then.

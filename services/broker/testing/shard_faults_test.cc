@@ -155,6 +155,27 @@ TEST_F(ShardFaultsTest, AGroupMadeAgainAtOnceKeepsItsNewProgress) {
   EXPECT_THAT(world.Drain("t", "g"), IsEmpty());
 }
 
+// Goal: whoever has deleted something can tell from its description whether this shard still uses it.
+TEST_F(ShardFaultsTest, WhatWasDeletedIsDeniedOnlyOnceThisShardHasHeardOfIt) {
+  world.Start();
+  ASSERT_TRUE(world.Send("t", {"a"}).ok());
+  ASSERT_THAT(world.Drain("t", "g"), ElementsAre("a"));
+  const auto topic = [&] {
+    std::optional<absl::StatusOr<TopicState>> answer;
+    world.shard->DescribeTopic("t", [&](absl::StatusOr<TopicState> state) { answer = std::move(state); });
+    return world.Await(answer).status();
+  };
+  world.definitions.news_take = absl::Seconds(5);
+  world.definitions.DeleteGroup("g", [](const absl::Status&) {});
+  world.definitions.DeleteTopic("t", [](const absl::Status&) {});
+
+  EXPECT_TRUE(absl::IsUnavailable(topic()));                    // after two seconds
+  EXPECT_TRUE(absl::IsUnavailable(world.Group("g").status()));  // after four
+  EXPECT_TRUE(absl::IsNotFound(topic()));
+  EXPECT_EQ(world.Status().topics, 0);
+  EXPECT_TRUE(absl::IsNotFound(world.Group("g").status()));
+}
+
 // Goal: a deletion that comes while the copy of what it deletes is still on its way is not overlooked.
 TEST_F(ShardFaultsTest, ADeletionRightBehindTheCreationIsNotOverlooked) {
   world.options.auto_create_topics = world.options.auto_create_groups = false;
