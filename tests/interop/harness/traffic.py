@@ -41,6 +41,7 @@ class Traffic:
         self.simple = SimpleConsumer(agent, endpoint, simple_group, {self.topic: "*"}, await_ms=1000)
         self.push = PushConsumer(agent, endpoint, push_group, {self.topic: "*"})
         self.producer = Producer(agent, endpoint, self.topic, self.ordered)
+        # Two threads add to these. Others read copies; list(x.items()) is none: the garbage collector can let a thread in halfway.
         self.calls = []
         self.begun = {}  # body -> time at which its send began
         self.sent = {}  # body -> time at which that was acknowledged
@@ -149,7 +150,7 @@ class Traffic:
 
     def sent_since(self, moment):
         """What was acknowledged, of the sends that began later."""
-        return {body for body, at in list(self.sent.items()) if self.begun[body] > moment}
+        return {body for body, at in self.sent.copy().items() if self.begun[body] > moment}
 
     def went_on(self, since, seconds, what):
         """Waits until all three did so with a message sent after `since`, and says after how many seconds."""
@@ -180,7 +181,7 @@ class Traffic:
         """A server goes now. What was acknowledged more than a second before may not come again, except for the sake of an earlier one that went."""
         now = time.monotonic()
         self.breaks.append(now)
-        return {body for body, at in list(self.acked.items()) if at < now - 1 and not any(abs(at - other) < 1 for other in self.breaks)}
+        return {body for body, at in self.acked.copy().items() if at < now - 1 and not any(abs(at - other) < 1 for other in self.breaks)}
 
     def check_settled(self, settled, since):
         again = [body for body in settled if any(at > since for at, _ in self.received[body])]
