@@ -3,6 +3,9 @@
 #include <utility>
 #include <vector>
 
+#include "services/v2/call_info_convert.h"
+#include "services/v2/client_traits.h"
+
 namespace fulmar::gateway {
 namespace {
 
@@ -43,6 +46,12 @@ void PassedSessions::Stop() {
 void PassedSessions::OnNewLeader(const ShardsClient::Leader& leader) {
   for (PassedSession* session : open) session->Connect(leader);
 }
+
+PassedSession::PassedSession(common::ServerCall& call, common::RpcMetadata metadata, PassedSessions& all)
+    : ServerStream(call),
+      metadata_(std::move(metadata)),
+      all_(all),
+      gets_repeated_settings_(v2edge::TraitsOf(v2edge::CallInfoOf(call.context()).language).overlooks_early_settings) {}
 
 void PassedSession::Begin(common::ServerCall& call, common::RpcMetadata metadata, PassedSessions& all) {
   const auto session = std::make_shared<PassedSession>(call, std::move(metadata), all);
@@ -105,7 +114,8 @@ void PassedSession::OnCommand(const Command& command) {
   if (answers_settings) {
     // All shards answer, and all of them tell of a new retry policy.
     std::string policy = command.settings().backoff_policy().SerializeAsString();
-    if (!std::exchange(settings_asked_, false) && (!command.has_settings() || policy == policy_)) return;
+    const bool is_needed = command.has_settings() && (policy != policy_ || (gets_repeated_settings_ && waiting_.empty()));
+    if (!std::exchange(settings_asked_, false) && !is_needed) return;
     policy_ = std::move(policy);
   }
   if (waiting_.size() >= kMaxWaiting) return End({grpc::StatusCode::RESOURCE_EXHAUSTED, "the client does not read its telemetry stream"});

@@ -33,7 +33,8 @@ struct PassedSessions {
 
 // A client's telemetry stream on its way through. Behind it is one to the leader of each shard, in the client's name, as the client itself would have
 // to each broker: so every shard knows its settings, can ask it (about a half message), and hears when it goes. The client gets the first
-// answer to its settings, later ones that bring another retry policy, and all commands. A stream to a shard that ends is opened again; the client's lives on.
+// answer to its settings, later ones that bring another retry policy, and all commands. One that may overlook the first answer gets them all: shards repeat
+// it for that reason. A stream to a shard that ends is opened again; the client's lives on.
 // Owns: itself, until the call is over. Threads: the server's loop.
 class PassedSession final : public common::ServerStream<apache::rocketmq::v2::TelemetryCommand, apache::rocketmq::v2::TelemetryCommand>,
                             public std::enable_shared_from_this<PassedSession> {
@@ -41,8 +42,7 @@ class PassedSession final : public common::ServerStream<apache::rocketmq::v2::Te
   using Command = apache::rocketmq::v2::TelemetryCommand;
 
   static void Begin(common::ServerCall& call, common::RpcMetadata metadata, PassedSessions& all);
-  PassedSession(common::ServerCall& call, common::RpcMetadata metadata, PassedSessions& all)
-      : ServerStream(call), metadata_(std::move(metadata)), all_(all) {}
+  PassedSession(common::ServerCall& call, common::RpcMetadata metadata, PassedSessions& all);
 
   // A stream to this leader, which begins with the settings, unless there is one.
   void Connect(const ShardsClient::Leader& leader);
@@ -64,6 +64,7 @@ class PassedSession final : public common::ServerStream<apache::rocketmq::v2::Te
 
   const common::RpcMetadata metadata_;
   PassedSessions& all_;
+  const bool gets_repeated_settings_;
   std::shared_ptr<PassedSession> self_;  // until the call is over
   Command heard_;
   std::optional<Command> settings_;      // the last ones, for shards that come later

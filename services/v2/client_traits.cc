@@ -12,7 +12,8 @@ struct Row {
 };
 constexpr Row kRows[] = {
     {"GO", {.may_lack_stream = true}},
-    {"HTTP", {.max_message_bytes = kDefaultMaxMessageBytes}},  // Node.js calls itself so
+    // Node.js calls itself so.
+    {"HTTP", {.overlooks_early_settings = true, .max_message_bytes = kDefaultMaxMessageBytes}},
     {"DOTNET", {.may_lack_stream = true, .pauses_after_errors = true, .max_message_bytes = kDefaultMaxMessageBytes}},
     {"RUST", {.slow_heartbeat = true, .max_message_bytes = kDefaultMaxMessageBytes}},
 };

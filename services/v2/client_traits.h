@@ -15,6 +15,9 @@ struct ClientTraits {
   bool may_lack_stream = false;
   // After an error it waits a second before it asks for messages again. So whoever asks sooner has got the last answer.
   bool pauses_after_errors = false;
+  // At its start it overlooks settings that come while it still asks for the route of another topic, and then waits
+  // for ever, or until they come again.
+  bool overlooks_early_settings = false;
   // The largest gRPC message that it can receive; 0: no limit.
   uint64_t max_message_bytes = 0;
 };

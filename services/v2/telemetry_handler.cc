@@ -10,6 +10,7 @@
 #include "services/common/log.h"
 #include "services/common/status.h"
 #include "services/v2/call_info_convert.h"
+#include "services/v2/client_traits.h"
 
 namespace fulmar::v2edge {
 namespace {
@@ -17,6 +18,9 @@ namespace {
 // More settings or commands than that waiting for a client that does not read: the stream is ended.
 constexpr size_t kMaxQueued = 64;
 constexpr absl::Duration kLogPeriod = absl::Seconds(10);
+// Between the repetitions of a stream's first settings for a client that may have overlooked them. Nothing tells when it has all of its routes:
+// mostly after milliseconds, after three seconds if a topic is missing, later if its calls time out.
+constexpr absl::Duration kRepeatAfter[] = {absl::Milliseconds(250), absl::Seconds(1), absl::Seconds(3), absl::Seconds(10), absl::Seconds(30)};
 
 grpc::Status ToGrpc(const absl::Status& status) {
   // A settings error must be a failed stream for Java and Go, and a command with a status for Node: they get both.
@@ -36,7 +40,8 @@ class TelemetryHandler::Stream final : public common::ServerStream<pb::Telemetry
   Stream(TelemetryHandler& owner, common::ServerCall& call)
       : ServerStream(call),
         owner_(owner),
-        client_id_(CallInfoOf(call.context()).client_id) {}
+        client_id_(CallInfoOf(call.context()).client_id),
+        may_overlook_(TraitsOf(CallInfoOf(call.context()).language).overlooks_early_settings) {}
 
   void Begin() {
     self_ = shared_from_this();
@@ -76,7 +81,7 @@ class TelemetryHandler::Stream final : public common::ServerStream<pb::Telemetry
   bool has_policy() const { return told_.has_value(); }
   const std::string& group() const { return group_; }
   void TellIfNew(const index::GroupDefinition& group) {
-    if (told_.has_value() && group.name == group_ && group.retry != *told_) Tell(&group);
+    if (told_.has_value() && group.name == group_ && group.retry != told_->retry) Tell(&group);
   }
 
   void OnReadDone(bool ok) override {
@@ -105,6 +110,8 @@ class TelemetryHandler::Stream final : public common::ServerStream<pb::Telemetry
   void OnCancel() override { End(grpc::Status::CANCELLED); }
 
   void OnDone() override {
+    done_ = true;
+    if (repeat_timer_ != 0) owner_.loop_.Cancel(repeat_timer_);
     if (opened_) {
       owner_.host_.StreamEnded(info());
       owner_.Remove(self_);
@@ -132,15 +139,30 @@ class TelemetryHandler::Stream final : public common::ServerStream<pb::Telemetry
   void Answer(const index::GroupDefinition* group) {
     settings_ = std::move(*request_.mutable_settings());
     Tell(group);
+    const int topics = settings_.publishing().topics_size() + settings_.subscription().subscriptions_size();
+    if (std::exchange(may_overlook_, false) && topics > 1) RepeatLater(0);
     ReadNext();
+  }
+
+  void RepeatLater(size_t repeated) {
+    if (done_ || repeated == std::size(kRepeatAfter)) return;
+    repeat_timer_ = owner_.loop_.After(kRepeatAfter[repeated], [self = shared_from_this(), repeated] {
+      self->repeat_timer_ = 0;
+      if (self->IsIdle()) self->WriteSettings();  // else it does not read, and they would pile up
+      self->RepeatLater(repeated + 1);
+    });
   }
 
   void Tell(const index::GroupDefinition* group) {
     told_.reset();
-    if (group != nullptr) told_ = group->retry;
+    if (group != nullptr) told_ = *group;
+    WriteSettings();
+  }
+
+  void WriteSettings() {
     pb::TelemetryCommand answer;
     SetStatus(absl::OkStatus(), answer.mutable_status());
-    *answer.mutable_settings() = AnswerSettings(settings_, group, owner_.options_);
+    *answer.mutable_settings() = AnswerSettings(settings_, told_.has_value() ? &*told_ : nullptr, owner_.options_);
     Write(std::move(answer));
   }
 
@@ -159,11 +181,12 @@ class TelemetryHandler::Stream final : public common::ServerStream<pb::Telemetry
 
   // A client that does not read is not heard either: the answers to its settings, which repeat them, would pile up.
   void ReadIfWanted() {
-    {
-      absl::MutexLock lock(&mutex_);
-      if (ending_.has_value() || writing_ || !queue_.empty()) return;
-    }
-    if (std::exchange(wants_read_, false)) StartRead(&request_);
+    if (IsIdle() && std::exchange(wants_read_, false)) StartRead(&request_);
+  }
+
+  bool IsIdle() {
+    absl::MutexLock lock(&mutex_);
+    return !ending_.has_value() && !writing_ && queue_.empty();
   }
 
   // Goes on with the one thing that may be under way: a write, or at last the end.
@@ -191,12 +214,15 @@ class TelemetryHandler::Stream final : public common::ServerStream<pb::Telemetry
 
   TelemetryHandler& owner_;
   const std::string client_id_;
+  bool may_overlook_;              // the first answer to its settings, which is still to come
   bool opened_ = false;
+  bool done_ = false;
   bool wants_read_ = false;        // on the loop
   std::string group_;              // of the last settings; used by one read at a time
   pb::TelemetryCommand request_;   // the same
   pb::Settings settings_;          // as the client sent them, when they were answered
-  std::optional<index::RetryPolicy> told_;  // to a consumer, with its last settings
+  std::optional<index::GroupDefinition> told_;  // to a consumer, with its last settings
+  common::Executor::TimerId repeat_timer_ = 0;
   std::shared_ptr<Stream> self_;   // until the call is over
 
   absl::Mutex mutex_;
@@ -211,7 +237,7 @@ class TelemetryHandler::Stream final : public common::ServerStream<pb::Telemetry
   std::optional<grpc::Status> ending_ ABSL_GUARDED_BY(mutex_);
 };
 
-TelemetryHandler::TelemetryHandler(SettingsOptions options, TelemetryHost& host) : options_(options), host_(host) {}
+TelemetryHandler::TelemetryHandler(SettingsOptions options, TelemetryHost& host, common::Executor& loop) : options_(options), host_(host), loop_(loop) {}
 
 TelemetryHandler::~TelemetryHandler() {
   absl::MutexLock lock(&mutex_);

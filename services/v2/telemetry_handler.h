@@ -14,6 +14,7 @@
 #include "absl/status/statusor.h"
 #include "absl/synchronization/mutex.h"
 #include "apache/rocketmq/v2/service.pb.h"
+#include "services/common/executor.h"
 #include "services/common/grpc/rpc_service.h"
 #include "services/index/definitions.h"
 #include "services/v2/settings_convert.h"
@@ -45,10 +46,10 @@ class TelemetryHost {
 // A client may have several streams at once (reconnects, several sessions to one address, ids that repeat after a restart). All of them are
 // served until their client ends them: cutting the older one would make two sessions of one client cut each other for ever. Commands go to the
 // newest of those that are open.
-// Borrows: the host, which outlives it. Threads: any.
+// Borrows: the host and the server's loop, which outlive it. Threads: any.
 class TelemetryHandler {
  public:
-  TelemetryHandler(SettingsOptions options, TelemetryHost& host);
+  TelemetryHandler(SettingsOptions options, TelemetryHost& host, common::Executor& loop);
   ~TelemetryHandler();  // all streams have ended
   TelemetryHandler(const TelemetryHandler&) = delete;
   TelemetryHandler& operator=(const TelemetryHandler&) = delete;
@@ -77,6 +78,7 @@ class TelemetryHandler {
 
   const SettingsOptions options_;
   TelemetryHost& host_;
+  common::Executor& loop_;
   mutable absl::Mutex mutex_;
   absl::flat_hash_set<std::shared_ptr<Stream>> streams_ ABSL_GUARDED_BY(mutex_);
   absl::btree_map<std::string, std::vector<std::shared_ptr<Stream>>, std::less<>> of_client_ ABSL_GUARDED_BY(mutex_);  // the newest last

@@ -97,7 +97,7 @@ MessagingHandler::MessagingHandler(MessagingOptions options, Shard& shard, regis
       metrics_(metrics),
       data_plane_(options_.data_plane, shard, server.data_plane(), clock, metrics),
       hot_calls_(data_plane_),
-      telemetry_(options_.settings, *this) {
+      telemetry_(options_.settings, *this, server.data_plane()) {
   AddUnary("Heartbeat", &MessagingHandler::Heartbeat);
   AddBidi("Telemetry", &MessagingHandler::Telemetry);
   AddUnary("NotifyClientTermination", &MessagingHandler::NotifyClientTermination);

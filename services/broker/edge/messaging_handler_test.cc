@@ -403,6 +403,40 @@ TEST_F(MessagingHandlerTest, SettingsAreAnsweredEachTimeTheyCome) {
   EXPECT_TRUE(client.End().ok());
 }
 
+// Node.js overlooks an answer that comes while it asks for the route of its second topic.
+TEST_F(MessagingHandlerTest, SettingsAreRepeatedOnlyForNodeJsWithSeveralTopics) {
+  pb::TelemetryCommand one, several, first, again;
+  *one.mutable_settings() = ConsumerSettings(pb::NODE_JS);
+  several = one;
+  several.mutable_settings()->mutable_subscription()->add_subscriptions()->mutable_topic()->set_name("invoices");
+  grpc::ClientContext contexts[3];
+  const auto open = [&](grpc::ClientContext& context, const char* language, const pb::TelemetryCommand& settings) {
+    context.AddMetadata("x-mq-client-id", "client-1");
+    context.AddMetadata("x-mq-language", language);
+    context.set_deadline(std::chrono::system_clock::now() + std::chrono::seconds(20));
+    auto stream = stub_->Telemetry(&context);
+    EXPECT_TRUE(stream->Write(settings));
+    EXPECT_TRUE(stream->Read(&first));
+    return stream;
+  };
+  const auto java = open(contexts[0], "JAVA", several);
+  const auto with_one = open(contexts[1], "HTTP", one);
+  const auto with_several = open(contexts[2], "HTTP", several);
+
+  for (int i = 0; i < 2; ++i) {
+    ASSERT_TRUE(with_several->Read(&again));
+    EXPECT_EQ(again.SerializeAsString(), first.SerializeAsString());
+  }
+
+  for (auto* stream : {java.get(), with_one.get()}) {  // whose turn would have come before
+    stream->WritesDone();
+    EXPECT_FALSE(stream->Read(&again));
+    EXPECT_TRUE(stream->Finish().ok());
+  }
+  contexts[2].TryCancel();  // while repetitions are still due
+  EXPECT_EQ(with_several->Finish().error_code(), grpc::StatusCode::CANCELLED);
+}
+
 TEST_F(MessagingHandlerTest, AConsumerIsToldThePolicyOfItsGroupInTheFormItUnderstands) {
   shard_.Peek([](auto& s) { s.group.retry = {.max_attempts = 5, .delays = {absl::Seconds(2), absl::Seconds(7)}}; });
   TelemetryClient java(*stub_, "java"), node(*stub_, "node");

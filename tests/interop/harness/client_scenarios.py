@@ -5,6 +5,7 @@ import contextlib
 import itertools
 import time
 
+from agent import PushConsumer, SimpleConsumer
 from context import SECONDS, check, check_nothing_left, check_same, has_all, ids, receive_until, wait_until
 from held_scenarios import in_ms
 from scenario import scenario
@@ -12,6 +13,7 @@ from server import AUTO_RENEW_SECONDS
 from slow_line import SlowLine
 
 LARGEST_BODY = 4 * 1024 * 1024  # with its properties more than Node.js can receive
+MANY_TOPICS = 8
 SLOW_LINE = 4_800_000 // 8  # bytes a second
 SLOW_SECONDS = 120  # for 20 MB on it
 SILENCE_SECONDS = 25  # after a restart the server waits so long for the clients that it had
@@ -31,6 +33,22 @@ def large_messages_arrive_on_a_slow_line(c):
         check(came, f"{len(set(ids(seen)))} of {len(sent)} messages came")
         c.note = f"{len(seen)} deliveries in {seen[-1].at - seen[0].at:.0f} s"
         consumer.stop()
+
+
+@scenario(gateway=True)
+def clients_of_many_topics_start(c):
+    """Their settings are answered while they still ask for routes, where Node.js overlooks the answer."""
+    topics = [c.topic(queues=1) for _ in range(MANY_TOPICS)]
+    subscriptions, endpoint = dict.fromkeys(topics, "*"), c.endpoint(c.agent)
+    began = time.monotonic()
+    producer = c.producer(*topics)
+    simple = SimpleConsumer(c.agent, endpoint, c.group(), subscriptions)
+    push = PushConsumer(c.agent, endpoint, c.group(), subscriptions)
+    c.note = f"all three after {time.monotonic() - began:.1f} s"
+    sent = [c.send(producer, topic) for topic in topics]
+    receive_until(simple, bool, SECONDS)  # of the topic that it asks for first
+    seen, came = push.wait(has_all(sent), SECONDS)
+    check(came, f"{len(seen)} of {len(sent)} messages came")
 
 
 @scenario()

@@ -65,8 +65,7 @@ async function start(r) {
   let client;
   switch (r.kind) {
     case 'producer':
-      // It hangs when its settings come while it still asks for routes, as with a second topic; the first send to a topic finds the others.
-      client = new rocketmq.Producer({ ...common, topics: r.topics.slice(0, 1), checker: r.checker && { check: view => onCheck(r, view) } });
+      client = new rocketmq.Producer({ ...common, topics: r.topics, checker: r.checker && { check: view => onCheck(r, view) } });
       break;
     case 'simple':
       client = new rocketmq.SimpleConsumer({ ...consumer, awaitDuration: r.await_ms });
