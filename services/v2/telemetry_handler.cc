@@ -110,7 +110,6 @@ class TelemetryHandler::Stream final : public common::ServerStream<pb::Telemetry
   void OnCancel() override { End(grpc::Status::CANCELLED); }
 
   void OnDone() override {
-    done_ = true;
     if (repeat_timer_ != 0) owner_.loop_.Cancel(repeat_timer_);
     if (opened_) {
       owner_.host_.StreamEnded(info());
@@ -145,7 +144,7 @@ class TelemetryHandler::Stream final : public common::ServerStream<pb::Telemetry
   }
 
   void RepeatLater(size_t repeated) {
-    if (done_ || repeated == std::size(kRepeatAfter)) return;
+    if (self_ == nullptr || repeated == std::size(kRepeatAfter)) return;
     repeat_timer_ = owner_.loop_.After(kRepeatAfter[repeated], [self = shared_from_this(), repeated] {
       self->repeat_timer_ = 0;
       if (self->IsIdle()) self->WriteSettings();  // else it does not read, and they would pile up
@@ -216,7 +215,6 @@ class TelemetryHandler::Stream final : public common::ServerStream<pb::Telemetry
   const std::string client_id_;
   bool may_overlook_;              // the first answer to its settings, which is still to come
   bool opened_ = false;
-  bool done_ = false;
   bool wants_read_ = false;        // on the loop
   std::string group_;              // of the last settings; used by one read at a time
   pb::TelemetryCommand request_;   // the same

@@ -331,8 +331,9 @@ TEST_F(MessagingHandlerTest, ARouteIsNotThereBeforePythonsClientIsReadyForIt) {
 // One telemetry stream of a client.
 class TelemetryClient {
  public:
-  explicit TelemetryClient(pb::MessagingService::Stub& stub, const char* client = "client-1", const std::string& user = "") {
+  explicit TelemetryClient(pb::MessagingService::Stub& stub, const char* client = "client-1", const std::string& user = "", const char* language = "") {
     if (*client != 0) context_.AddMetadata("x-mq-client-id", client);
+    if (*language != 0) context_.AddMetadata("x-mq-language", language);
     if (!user.empty()) {
       context_.AddMetadata("x-mq-date-time", "now");
       context_.AddMetadata("authorization", security::AuthorizationHeader(user, "a-good-secret", "now"));
@@ -405,36 +406,27 @@ TEST_F(MessagingHandlerTest, SettingsAreAnsweredEachTimeTheyCome) {
 
 // Node.js overlooks an answer that comes while it asks for the route of its second topic.
 TEST_F(MessagingHandlerTest, SettingsAreRepeatedOnlyForNodeJsWithSeveralTopics) {
-  pb::TelemetryCommand one, several, first, again;
-  *one.mutable_settings() = ConsumerSettings(pb::NODE_JS);
-  several = one;
-  several.mutable_settings()->mutable_subscription()->add_subscriptions()->mutable_topic()->set_name("invoices");
-  grpc::ClientContext contexts[3];
-  const auto open = [&](grpc::ClientContext& context, const char* language, const pb::TelemetryCommand& settings) {
-    context.AddMetadata("x-mq-client-id", "client-1");
-    context.AddMetadata("x-mq-language", language);
-    context.set_deadline(std::chrono::system_clock::now() + std::chrono::seconds(20));
-    auto stream = stub_->Telemetry(&context);
-    EXPECT_TRUE(stream->Write(settings));
-    EXPECT_TRUE(stream->Read(&first));
-    return stream;
-  };
-  const auto java = open(contexts[0], "JAVA", several);
-  const auto with_one = open(contexts[1], "HTTP", one);
-  const auto with_several = open(contexts[2], "HTTP", several);
+  const pb::Settings one = ConsumerSettings(pb::NODE_JS);
+  pb::Settings several = one;
+  several.mutable_subscription()->add_subscriptions()->mutable_topic()->set_name("invoices");
+  TelemetryClient java(*stub_, "client-1", "", "JAVA"), with_one(*stub_, "client-1", "", "HTTP"), with_several(*stub_, "client-1", "", "HTTP");
+  java.Ask(several);
+  with_one.Ask(one);
+  const pb::TelemetryCommand first = with_several.Ask(several);
 
+  pb::TelemetryCommand again;
   for (int i = 0; i < 2; ++i) {
-    ASSERT_TRUE(with_several->Read(&again));
+    ASSERT_TRUE(with_several.stream().Read(&again));
     EXPECT_EQ(again.SerializeAsString(), first.SerializeAsString());
   }
 
-  for (auto* stream : {java.get(), with_one.get()}) {  // whose turn would have come before
-    stream->WritesDone();
-    EXPECT_FALSE(stream->Read(&again));
-    EXPECT_TRUE(stream->Finish().ok());
+  for (TelemetryClient* client : {&java, &with_one}) {  // whose turn would have come before
+    client->stream().WritesDone();
+    EXPECT_FALSE(client->stream().Read(&again));
+    EXPECT_TRUE(client->stream().Finish().ok());
   }
-  contexts[2].TryCancel();  // while repetitions are still due
-  EXPECT_EQ(with_several->Finish().error_code(), grpc::StatusCode::CANCELLED);
+  with_several.context().TryCancel();  // while repetitions are still due
+  EXPECT_EQ(with_several.stream().Finish().error_code(), grpc::StatusCode::CANCELLED);
 }
 
 TEST_F(MessagingHandlerTest, AConsumerIsToldThePolicyOfItsGroupInTheFormItUnderstands) {

@@ -41,7 +41,7 @@ class Traffic:
         self.simple = SimpleConsumer(agent, endpoint, simple_group, {self.topic: "*"}, await_ms=1000)
         self.push = PushConsumer(agent, endpoint, push_group, {self.topic: "*"})
         self.producer = Producer(agent, endpoint, self.topic, self.ordered)
-        # Two threads add to these. Others read copies; list(x.items()) is none: the garbage collector can let a thread in halfway.
+        # Two threads add to these, so others read copies. Use x.copy().items(): in list(x.items()) the garbage collector can let a thread in.
         self.calls = []
         self.begun = {}  # body -> time at which its send began
         self.sent = {}  # body -> time at which that was acknowledged
