@@ -13,7 +13,7 @@ from containers import PODMAN, ROOT, podman, run, wait_until
 sys.path.insert(0, str(ROOT / "tests" / "interop" / "harness"))
 import agent  # noqa: E402
 import install  # noqa: E402
-from server import Ports  # noqa: E402
+from ports import Ports  # noqa: E402
 
 VERSION = (ROOT / "VERSION").read_text().strip()
 IMAGE = f"localhost/fulmar:{VERSION}"

@@ -3,11 +3,10 @@ import dataclasses
 import json
 import os
 import pathlib
-import random
 import shutil
 import signal
-import socket
 import subprocess
+import sys
 import tempfile
 import threading
 import time
@@ -16,6 +15,9 @@ import urllib.error
 import urllib.request
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
+sys.path.append(str(ROOT / "tests" / "interop" / "harness"))
+from ports import Ports  # noqa: E402
+
 LOGS = ROOT / "build" / "logs" / "integration"
 START_SECONDS = 60
 SANITIZED = "ASAN_OPTIONS" in os.environ
@@ -65,23 +67,12 @@ def until(condition, seconds, what):
         time.sleep(0.02)
 
 
-_ports_given = set()
+_ports = Ports()
 
 
 def free_address():
-    """For a server whose address others must know before it starts. Below the ports that the kernel gives to outgoing connections, so that it
-    stays free while the server is down."""
-    while True:
-        port = random.randrange(10000, 32000)
-        if port in _ports_given:
-            continue
-        _ports_given.add(port)
-        with socket.socket() as probe:
-            try:
-                probe.bind(("127.0.0.1", port))
-                return f"127.0.0.1:{port}"
-            except OSError:
-                continue
+    """For a server whose address others must know before it starts."""
+    return f"127.0.0.1:{_ports.free()}"
 
 
 class Server:

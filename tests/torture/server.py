@@ -2,9 +2,7 @@
 import json
 import os
 import pathlib
-import random
 import signal
-import socket
 import subprocess
 import sys
 import time
@@ -12,20 +10,10 @@ import time
 HERE = pathlib.Path(__file__).resolve().parent
 sys.path.insert(0, str(HERE.parent / "interop" / "harness"))
 import health  # noqa: E402
+from ports import Ports  # noqa: E402
 
 START_SECONDS = 30
-PORTS = range(10000, 32000)  # below those that the kernel gives to outgoing connections
-
-
-def free_port():
-    while True:
-        port = random.SystemRandom().choice(PORTS)
-        with socket.socket() as probe:
-            try:
-                probe.bind(("127.0.0.1", port))
-                return port
-            except OSError:
-                continue
+free_port = Ports().free
 
 
 class ServerEnded(Exception):

@@ -4,48 +4,21 @@ Everything that knows the command line or a configuration key of Fulmar is in th
 """
 import json
 import pathlib
-import random
 import signal
-import socket
 import subprocess
-import threading
 import time
 
 import faults
 import health
+from ports import Ports
 from relay import Relay
 
 START_SECONDS = 30
-# Below the range from which the kernel takes the ports of outgoing connections, so that a port
-# stays ours while its server is down between kill and restart.
-PORTS = range(10000, 32000)
 
 # The protocol's usual minimum of 10 s would make every redelivery test slow.
 MIN_INVISIBLE = "1s"
 # How long a message delivered with auto_renew is invisible before the server has to renew it.
 AUTO_RENEW_SECONDS = 10
-
-
-class Ports:
-    """Hands out each port once per run."""
-
-    def __init__(self):
-        self._lock = threading.Lock()
-        self._taken = set()
-
-    def free(self):
-        with self._lock:
-            while True:
-                port = random.choice(PORTS)
-                if port in self._taken:
-                    continue
-                self._taken.add(port)
-                with socket.socket() as probe:
-                    try:
-                        probe.bind(("127.0.0.1", port))
-                        return port
-                    except OSError:
-                        continue
 
 
 class Process:
