@@ -7,9 +7,11 @@ One JSON object per line:
     > {"id":1, "known":true}                                               from now on
     > {"id":1}                                                             it is lost
 "cut": the client sees a broken connection at once; "silence": it hears nothing until its deadline. To lose "Telemetry" is to end the stream on which the
-client said this text, and nothing else, as proxies do with a stream that is idle.
+client said this text, and nothing else, as proxies do with a stream that is idle. That is done while a receive of the client waits at the server: between
+two receives the server cannot tell it from a broken connection.
 """
 import asyncio
+import collections
 import functools
 import json
 import os
@@ -29,6 +31,7 @@ class Relay(grpc.GenericRpcHandler):
     def __init__(self, target):
         self.channel = grpc.aio.insecure_channel(target, options=OPTIONS)
         self.orders = []  # the reader of standard input appends
+        self.receives = collections.defaultdict(set)  # client id -> its calls that wait at the server
 
     def service(self, details):
         return grpc.stream_stream_rpc_method_handler(functools.partial(self.relay, details.method))
@@ -43,14 +46,18 @@ class Relay(grpc.GenericRpcHandler):
             request = b"".join([part async for part in requests])
             requests = once(request)
         call = self.channel.stream_stream(method)(requests, timeout=context.time_remaining(), metadata=metadata)
+        receives = self.receives[dict(metadata).get("x-mq-client-id")]
         try:
             if talks:
-                await self.talk(call, context, said)
+                await self.talk(call, context, said, receives)
                 return
+            if method.endswith("/ReceiveMessage"):
+                receives.add(call)
             answers = [answer async for answer in call]
         except grpc.aio.AioRpcError as error:
             await context.abort(error.code(), error.details())
         finally:
+            receives.discard(call)
             call.cancel()  # of no effect on one that has ended
         order = self.order_for(method.rpartition("/")[2], request, answers)
         if order:
@@ -61,15 +68,16 @@ class Relay(grpc.GenericRpcHandler):
         for answer in answers:
             await context.write(answer)
 
-    async def talk(self, call, context, said):
+    async def talk(self, call, context, said, receives):
         async def answer():
             async for one in call:
                 await context.write(one)
         answering = asyncio.ensure_future(answer())
         try:
             while not answering.done():
+                earlier = set(receives)
                 await asyncio.wait([answering], timeout=LOOK_SECONDS)
-                order = self.order_for(TALKS, b"".join(said), None)
+                order = earlier & receives and self.order_for(TALKS, b"".join(said), None)
                 if order:
                     tell({"id": order["id"]})
                     await context.abort(grpc.StatusCode.UNAVAILABLE, "the stream was idle")
