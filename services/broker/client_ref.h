@@ -1,6 +1,8 @@
 #ifndef FULMAR_BROKER_CLIENT_REF_H_
 #define FULMAR_BROKER_CLIENT_REF_H_
 
+#include <cstdint>
+#include <optional>
 #include <string>
 
 namespace fulmar::broker {
@@ -15,6 +17,8 @@ struct ClientRef {
   // Only with the end of a telemetry stream: other calls of the client go on, so its connection lives and has lost
   // nothing.
   bool still_connected = false;
+  // The same: the client has left the stream's connection for another one, and last asked over it so long ago.
+  std::optional<int64_t> left_ago_ms;
   friend bool operator==(const ClientRef&, const ClientRef&) = default;
 };
 

@@ -70,6 +70,7 @@ void ClientTable::Stream(const ClientRef& ref, int delta, int64_t now_ms) {
     if (now_ms - client.moved_ms >= kNoticedMs) client.heard_there_ms = heard_ms;
     client.moved_ms = now_ms;
   }
+  if (ref.left_ago_ms.has_value()) return cut_.push_back({number, now_ms - *ref.left_ago_ms - kOnItsWayMs});
   if (delta > 0 || before == 0 || ref.still_connected || (client.slow && now_ms - client.connected_ms < kBriefStreamMs)) return;
   // The end of the old connection of a client that has come back over another one.
   const bool moved = now_ms - client.moved_ms < kNoticedMs;

@@ -80,6 +80,18 @@ TEST(ClientTableTest, AStreamThatEndsAloneIsNoCutConnection) {
   EXPECT_FALSE(clients.Connected("java"));
 }
 
+TEST(ClientTableTest, CallsOverANewConnectionSayNothingOfTheOneThatWasLeft) {
+  ClientTable clients({});
+  clients.Stream({.client_id = "go"}, +1, 0);
+  clients.Touch({.client_id = "go"}, 59000);
+
+  clients.Stream({.client_id = "go", .left_ago_ms = 40000}, -1, 60000);
+
+  const std::vector<ClientTable::Cut> cut = clients.TakeCut();
+  ASSERT_EQ(cut.size(), 1u);
+  EXPECT_EQ(cut.front().since_ms, 18000);
+}
+
 // Its last answer would be renewed for hours: it lives, and nobody could tell that it does not have it.
 TEST(ClientTableTest, AConnectionThatBreaksSoonIsToldToo) {
   ClientTable clients({});

@@ -36,6 +36,7 @@ common::RpcMetadata MetadataOf(const common::CallContext& context) {
                           "x-mq-request-id", "x-mq-session-token"}) {
     if (const std::string_view value = context.Header(key); !value.empty()) metadata.emplace_back(key, value);
   }
+  metadata.emplace_back(v2edge::kConnectionHeader, absl::StrCat(context.connection_id()));
   if (context.caller().is_limited()) metadata.emplace_back(security::kPassedForHeader, context.caller().ToPassOn());
   return metadata;
 }

@@ -1,6 +1,7 @@
 #ifndef FULMAR_COMMON_V2_CALL_INFO_H_
 #define FULMAR_COMMON_V2_CALL_INFO_H_
 
+#include <cstdint>
 #include <string>
 #include <string_view>
 
@@ -10,6 +11,8 @@
 namespace fulmar::v2edge {
 
 inline constexpr const char* kMessagingService = "apache.rocketmq.v2.MessagingService";
+// With a call that a gateway passes on: the id of the client's connection to it.
+inline constexpr const char* kConnectionHeader = "x-fulmar-connection";
 
 // Who makes a call of the v2 protocol, from its metadata. Views live as long as the call is being handled in place.
 struct CallInfo {
@@ -18,6 +21,7 @@ struct CallInfo {
   std::string_view language;    // x-mq-language, as sent ("JAVA", "HTTP", "RUST", ...)
   absl::Duration remaining = absl::InfiniteDuration();  // until the caller's deadline
   security::Caller caller = {};  // what he may do
+  uint64_t connection = 0;       // over which the client makes it: to this server, or to a gateway before it
 };
 
 // The namespace that holds for a resource: its own, else the one of the call's metadata (Node sends it only there).

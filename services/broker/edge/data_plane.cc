@@ -179,7 +179,7 @@ DataPlane::ReceiveCall DataPlane::Receive(const v2edge::CallInfo& call, std::str
 
   const ReceiveCall id = ++last_receive_;
   OpenReceive& entry = *(receives_[id] = std::move(open));
-  stream_ends_.ReceiveOpened(entry.client_id);
+  stream_ends_.ReceiveOpened(entry.client_id, call.connection, entry.started);
   absl::StatusOr<ReceiveCommand> command = ToReceiveCommand(receive, call, options_, filters_);
   if (!command.ok()) {
     OnReceived(id, command.status());
@@ -248,9 +248,19 @@ std::unique_ptr<DataPlane::OpenReceive> DataPlane::TakeOut(ReceiveCall call) {
   return receive;
 }
 
-void DataPlane::OnStreamEnd(const std::string& client_id, absl::AnyInvocable<void(bool) &&> tell) {
-  if (stopping_ || !stream_ends_.Begin(client_id)) return std::move(tell)(false);
-  loop_.After(kStreamEndWatch, [this, client_id, tell = std::move(tell)]() mutable { std::move(tell)(stream_ends_.End(client_id)); });
+void DataPlane::OnStreamOpen(const v2edge::CallInfo& call) { stream_ends_.StreamOpened(call.client_id, call.connection, clock_.Steady()); }
+
+void DataPlane::OnStreamEnd(const v2edge::CallInfo& call, absl::AnyInvocable<void(ClientRef) &&> tell) {
+  ClientRef client = ClientOf(call);
+  const StreamEnds::Begun begun = stream_ends_.Begin(call.client_id, call.connection);
+  if (begun.left.has_value()) client.left_ago_ms = absl::ToInt64Milliseconds(clock_.Steady() - *begun.left);
+  if (!begun.is_watched) return std::move(tell)(std::move(client));
+  auto end = [this, client = std::move(client), tell = std::move(tell)]() mutable {
+    client.still_connected = stream_ends_.End(client.client_id);
+    std::move(tell)(std::move(client));
+  };
+  if (stopping_) end();
+  else loop_.After(kStreamEndWatch, std::move(end));
 }
 
 // Hands back what would not arrive before the client's deadline.

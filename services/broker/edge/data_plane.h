@@ -75,8 +75,9 @@ class DataPlane {
   // The stream has ended without an answer: it is forgotten, and what the shard still delivers for it becomes visible again.
   void CancelReceive(ReceiveCall call);
 
-  // The telemetry stream of a client has ended. `tell` runs on the loop, within a moment, maybe inside the call.
-  void OnStreamEnd(const std::string& client_id, absl::AnyInvocable<void(bool still_connected) &&> tell);
+  // Of each telemetry stream. `tell` gets its client with what is known of the end; it runs on the loop, within a moment, maybe inside the call.
+  void OnStreamOpen(const v2edge::CallInfo& call);
+  void OnStreamEnd(const v2edge::CallInfo& call, absl::AnyInvocable<void(ClientRef) &&> tell);
 
   // Answers what waits only for the delay of its error, and delays none from now on. Parked receives are the shard's to answer.
   void Stop();

@@ -1,4 +1,5 @@
 // The data plane on simulated time, with a fake shard behind it and streams that a test can let fail.
+#include <deque>
 #include <memory>
 #include <optional>
 #include <string>
@@ -114,7 +115,7 @@ class DataPlaneTest : public ::testing::Test {
   common::Metrics metrics_;
   v2edge::RpcMetrics rpc_metrics_{metrics_};
   DataPlane plane_{DataPlaneOptions{.max_open_receives = 3}, shard_, loop_, clock_, rpc_metrics_};
-  const v2edge::CallInfo call_{.client_id = "c", .name_space = "", .language = "JAVA"};
+  v2edge::CallInfo call_{.client_id = "c", .name_space = "", .language = "JAVA"};
 };
 
 TEST_F(DataPlaneTest, AnEmptyPollEndsExactlyAtItsTime) {
@@ -236,7 +237,8 @@ TEST_F(DataPlaneTest, WhatWouldNotArriveInTimeIsLeftToTheNextPoll) {
 TEST_F(DataPlaneTest, AStreamThatEndsWhileReceivesWaitOnHasEndedAlone) {
   std::vector<bool> connected;
   const auto end_stream = [&] {
-    loop_.Post([&] { plane_.OnStreamEnd("c", [&](bool still_connected) { connected.push_back(still_connected); }); });
+    plane_.OnStreamOpen(call_);
+    loop_.Post([&] { plane_.OnStreamEnd(call_, [&](const ClientRef& client) { connected.push_back(client.still_connected); }); });
     scheduler_.RunUntilIdle();
   };
   end_stream();
@@ -253,6 +255,58 @@ TEST_F(DataPlaneTest, AStreamThatEndsWhileReceivesWaitOnHasEndedAlone) {
   loop_.Post([&] { plane_.CancelReceive(call); });
   scheduler_.RunFor(absl::Seconds(1));
   EXPECT_THAT(connected, ElementsAre(false, true, false)) << "the connection took all calls with it";
+}
+
+class StreamEndTest : public DataPlaneTest {
+ protected:
+  void ReceiveOver(uint64_t connection, absl::Duration wait) {
+    call_.connection = connection;
+    Receive(logs_.emplace_back(), wait);
+    scheduler_.RunFor(absl::Seconds(5));
+  }
+  ClientRef EndStream() {
+    ClientRef told;
+    loop_.Post([&] { plane_.OnStreamEnd(stream_, [&](ClientRef client) { told = std::move(client); }); });
+    scheduler_.RunFor(absl::Minutes(1));
+    return told;
+  }
+
+  const v2edge::CallInfo stream_{.client_id = "c", .language = "GO", .connection = 1};
+  std::deque<StreamLog> logs_;
+};
+
+TEST_F(StreamEndTest, AClientThatAsksOverAnotherConnectionHasLeft) {
+  for (const bool stream_is_first : {true, false}) {
+    if (stream_is_first) plane_.OnStreamOpen(stream_);
+    ReceiveOver(1, absl::Seconds(6));
+    if (!stream_is_first) plane_.OnStreamOpen(stream_);
+    ReceiveOver(2, absl::Seconds(20));
+
+    const ClientRef client = EndStream();
+
+    EXPECT_FALSE(client.still_connected);
+    EXPECT_EQ(client.left_ago_ms, stream_is_first ? 10'000 : 5000);
+  }
+}
+
+TEST_F(StreamEndTest, AProxyMayMakeAConnectionForEachCall) {
+  plane_.OnStreamOpen(stream_);
+  ReceiveOver(2, absl::Seconds(1));
+  ReceiveOver(3, absl::Seconds(20));
+
+  const ClientRef client = EndStream();
+
+  EXPECT_TRUE(client.still_connected);
+  EXPECT_EQ(client.left_ago_ms, std::nullopt);
+}
+
+// Behind a proxy that carries all clients over one connection.
+TEST_F(StreamEndTest, AStreamThatItsClientHasReplacedHasNotEndedAlone) {
+  plane_.OnStreamOpen(stream_);
+  plane_.OnStreamOpen(stream_);
+  ReceiveOver(1, absl::Seconds(20));
+
+  EXPECT_FALSE(EndStream().still_connected);
 }
 
 TEST_F(DataPlaneTest, WhatTheShardDeliversToACancelledReceiveIsGivenBack) {

@@ -320,10 +320,13 @@ void MessagingHandler::ResolveGroup(std::string group, absl::AnyInvocable<void(a
   });
 }
 
-void MessagingHandler::StreamOpened(const CallInfo& call) { shard_.ClientStream(ClientOf(call), +1); }
+void MessagingHandler::StreamOpened(const CallInfo& call) {
+  data_plane_.OnStreamOpen(call);
+  shard_.ClientStream(ClientOf(call), +1);
+}
 void MessagingHandler::StreamEnded(const CallInfo& call) {
-  data_plane_.OnStreamEnd(std::string(call.client_id), [this, client = ClientOf(call)](bool still_connected) mutable {
-    client.still_connected = still_connected || stopping_;  // this server ends the streams: no answer is lost with them
+  data_plane_.OnStreamEnd(call, [this](ClientRef client) {
+    client.still_connected = client.still_connected || stopping_;  // this server ends the streams: no answer is lost with them
     shard_.ClientStream(client, -1);
   });
 }

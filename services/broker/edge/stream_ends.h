@@ -1,10 +1,13 @@
 #ifndef FULMAR_BROKER_EDGE_STREAM_ENDS_H_
 #define FULMAR_BROKER_EDGE_STREAM_ENDS_H_
 
+#include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 
 #include "absl/container/flat_hash_map.h"
+#include "absl/time/time.h"
 
 namespace fulmar::broker {
 
@@ -14,27 +17,54 @@ namespace fulmar::broker {
 //
 //   stream ends ─► Begin(): receives wait ─► a moment passes, and none of them is lost ─► End(): it ended alone
 //
+// Receives prove nothing if the client noticed the break first and has come back. Then they no longer come over the
+// stream's connection, or it has a second stream. That they never came over it means nothing: some proxies make a
+// connection for each call.
+//
 // Threads: the data plane's.
 class StreamEnds {
  public:
-  void ReceiveOpened(const std::string& client_id) { ++receives_[client_id]; }
+  void StreamOpened(std::string_view client_id, uint64_t connection, absl::Duration now) {
+    Client& client = clients_[client_id];
+    Line& line = client.lines[connection];
+    ++line.streams;
+    if (client.receives > 0 && client.asks_over == connection) line.asked = now;
+  }
+  void ReceiveOpened(std::string_view client_id, uint64_t connection, absl::Duration now) {
+    Client& client = clients_[client_id];
+    ++client.receives;
+    client.asks_over = connection;
+    if (const auto line = client.lines.find(connection); line != client.lines.end()) line->second.asked = now;
+  }
   // `lost`: it ended without its client having got the answer.
   void ReceiveClosed(std::string_view client_id, bool lost) {
-    const auto open = receives_.find(client_id);
-    if (--open->second == 0) receives_.erase(open);
+    const auto client = clients_.find(client_id);
+    if (--client->second.receives == 0 && client->second.lines.empty()) clients_.erase(client);
     if (lost) ReceiveLost(client_id);
   }
   void ReceiveLost(std::string_view client_id) {
     if (const auto watched = watched_.find(client_id); watched != watched_.end()) watched->second.lost = true;
   }
 
-  // False: no receive of the client waits, so nothing can be told.
-  bool Begin(const std::string& client_id) {
-    if (!receives_.contains(client_id)) return false;
-    ++watched_[client_id].streams;
-    return true;
+  struct Begun {
+    bool is_watched = false;             // it may have ended alone: End() will tell
+    std::optional<absl::Duration> left;  // the client asks over another connection now: when it last did over this one
+  };
+  // Once for each StreamOpened().
+  Begun Begin(std::string_view client_id, uint64_t connection) {
+    const auto found = clients_.find(client_id);
+    Client& client = found->second;
+    const auto line = client.lines.find(connection);
+    Begun begun;
+    if (client.asks_over != connection) begun.left = line->second.asked;
+    const bool was_only = --line->second.streams == 0;
+    begun.is_watched = client.receives > 0 && was_only && !begun.left.has_value();
+    if (was_only) client.lines.erase(line);
+    if (client.receives == 0 && client.lines.empty()) clients_.erase(found);
+    if (begun.is_watched) ++watched_[client_id].streams;
+    return begun;
   }
-  // Once for each Begin() that said true: whether the client's connection lives.
+  // Once for each stream that is watched: whether the client's connection lives.
   bool End(std::string_view client_id) {
     const auto watched = watched_.find(client_id);
     const bool lives = !watched->second.lost;
@@ -43,11 +73,20 @@ class StreamEnds {
   }
 
  private:
+  struct Line {
+    int streams = 0;
+    std::optional<absl::Duration> asked;  // when the last receive came over it
+  };
+  struct Client {
+    int receives = 0;                           // that are open
+    uint64_t asks_over = 0;                     // the connection of the last one
+    absl::flat_hash_map<uint64_t, Line> lines;  // its connections that have streams
+  };
   struct Watched {
     int streams = 0;  // that have just ended
     bool lost = false;
   };
-  absl::flat_hash_map<std::string, int> receives_;  // client id -> how many are open
+  absl::flat_hash_map<std::string, Client> clients_;  // that have receives or streams, by id
   absl::flat_hash_map<std::string, Watched> watched_;
 };
 

@@ -31,8 +31,9 @@ std::string_view CallContext::Header(std::string_view name) const {
   return {};
 }
 
-void CallContext::Begin(std::string peer, bool is_certified) {
+void CallContext::Begin(std::string peer, bool is_certified, uint64_t connection_id) {
   peer_ = std::move(peer);
+  connection_id_ = connection_id;
   is_certified_ = is_certified;
   const absl::Duration timeout = ParseGrpcTimeout(Header("grpc-timeout"));
   if (timeout != absl::InfiniteDuration()) deadline_ = SystemClock().Steady() + timeout;

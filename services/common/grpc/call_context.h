@@ -1,6 +1,7 @@
 #ifndef FULMAR_COMMON_GRPC_CALL_CONTEXT_H_
 #define FULMAR_COMMON_GRPC_CALL_CONTEXT_H_
 
+#include <cstdint>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -21,6 +22,8 @@ class CallContext {
   std::string_view Header(std::string_view name) const;
   // The address that the call comes from, without a port.
   const std::string& peer() const { return peer_; }
+  // Tells the connection of this call from all others, also from those of other processes.
+  uint64_t connection_id() const { return connection_id_; }
   // The connection has shown a certificate of the server's authority.
   bool is_certified() const { return is_certified_; }
   // Who makes the call, and what he may do. Everything, where nobody is asked who he is.
@@ -36,12 +39,13 @@ class CallContext {
   void AddHeader(std::string_view name, std::string_view value);
   size_t header_bytes() const { return headers_.size(); }
   // All headers are there.
-  void Begin(std::string peer, bool is_certified = false);
+  void Begin(std::string peer, bool is_certified = false, uint64_t connection_id = 0);
   void SetCaller(security::Caller caller) { caller_ = std::move(caller); }
 
  private:
   std::string headers_;  // each: two sizes, name, value. One piece of memory for all
   std::string peer_;
+  uint64_t connection_id_ = 0;
   bool is_certified_ = false;
   security::Caller caller_;
   absl::Duration deadline_ = absl::InfiniteDuration();  // on the steady clock

@@ -61,7 +61,7 @@ void ServerCall::OnHeader(std::string_view name, std::string_view value) {
 
 void ServerCall::OnRequest() {
   held().Add(context_.header_bytes());
-  context_.Begin(peer(), is_certified());
+  context_.Begin(peer(), is_certified(), connection_id());
   dispatcher_.Begin(*this);
 }
 

@@ -3,12 +3,14 @@
 #include <sys/epoll.h>
 
 #include <algorithm>
+#include <atomic>
 #include <cstring>
 #include <utility>
 
 #include "services/common/http2/http2_server.h"
 #include "services/common/http2/nv.h"
 #include "services/common/status.h"
+#include "services/common/system_random.h"
 
 // When streams are told what. nghttp2 calls back while it reads (mem_recv) and while it says what is to be sent (mem_send). What comes from a
 // client is passed on inside the first: asking for something to be sent is allowed there. That a body has left, or that a stream has ended, is
@@ -16,6 +18,11 @@
 
 namespace fulmar::common {
 namespace {
+
+uint64_t NewConnectionId() {
+  static std::atomic<uint64_t> next = SystemRandom().Next();
+  return next++;
+}
 
 // Of one connection before the others get their turn; what is left is told again.
 constexpr int kReadsInARow = 4;
@@ -164,7 +171,8 @@ nghttp2_session_callbacks* NewHttp2Callbacks() {
 }
 
 Http2Connection::Http2Connection(Http2Server& server, std::unique_ptr<Socket> socket)
-    : server_(server), held_(server.held_), socket_(std::move(socket)), peer_(PeerOf(socket_->fd())), is_certified_(socket_->is_certified()), faults_left_(server.options_.reset_burst) {
+    : server_(server), held_(server.held_), socket_(std::move(socket)), peer_(PeerOf(socket_->fd())), is_certified_(socket_->is_certified()),
+      id_(NewConnectionId()), faults_left_(server.options_.reset_burst) {
   held_.Add(kIdleBytes);
   out_.CountIn(held_);
   FULMAR_CHECK(nghttp2_session_server_new2(&session_, server.callbacks_, this, server.session_options_) == 0, "no memory for a connection");
@@ -373,6 +381,7 @@ void Http2Connection::Remove(Http2Stream& stream) {
 // --- Streams.
 
 const std::string& Http2Stream::peer() const { return connection_->peer_; }
+uint64_t Http2Stream::connection_id() const { return connection_->id_; }
 bool Http2Stream::is_certified() const { return connection_->is_certified_; }
 bool& Http2Stream::connection_mark() { return connection_->mark_; }
 

@@ -93,6 +93,7 @@ class Http2Connection final : public Watcher {
   const std::unique_ptr<Socket> socket_;
   const std::string peer_;
   const bool is_certified_;
+  const uint64_t id_;
   bool mark_ = false;                  // Http2Stream::connection_mark()
   nghttp2_session* session_ = nullptr;
   Http2Stream* streams_ = nullptr;

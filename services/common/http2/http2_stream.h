@@ -65,6 +65,8 @@ class Http2Stream {
   bool HasUnsent() const { return !body_.empty(); }
   // The client's address, without a port. Of an open stream.
   const std::string& peer() const;
+  // The same for all streams of a connection, and for no others, in this process or another. Of an open stream.
+  uint64_t connection_id() const;
   // As Socket::is_certified(). Of an open stream.
   bool is_certified() const;
   // A mark that its connection keeps for whoever makes the streams. Of an open stream.

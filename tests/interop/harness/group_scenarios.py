@@ -4,7 +4,8 @@ import contextlib
 import time
 
 from agent import PushConsumer
-from context import SECONDS, check, has_all, ids, receive_until
+from context import SECONDS, check, has_all, ids, receive_until, wait_until
+from held_scenarios import in_ms
 from scenario import scenario
 from slow_line import SlowLine
 
@@ -44,6 +45,24 @@ def what_a_second_broken_connection_lost_comes_again(c):
             line.breaks_at = body
             await_all(consumer, [c.send(producer, topic, body)], 2 * SECONDS)
             check(line.breaks_at is None, "the connection did not break")
+
+
+@scenario(standalone=True, gateway=True)
+def what_a_connection_lost_comes_again_if_its_end_is_noticed_late(c):
+    """By then the consumer's receive waits on another connection, as if a proxy had only ended an idle stream."""
+    topic, group, clock = c.topic(queues=1), c.group(), c.topic(kind="delay")
+    producer = c.producer(topic, clock)
+    with contextlib.closing(SlowLine(c.cluster.free_port(), int(c.cluster.endpoint.rpartition(":")[2]), 0)) as line:
+        consumer = c.push(group, topic, agent=c.own_agent(), endpoint=line.endpoint)
+        await_all(consumer, [c.send(producer, topic)])
+        line.breaks_at, line.breaks_unnoticed = b"lost on the way", True
+        lost = c.send(producer, topic, line.breaks_at)
+        wait_until(lambda: line.breaks_at is None, "the connection did not break")
+        later = c.send(producer, clock, deliver_at_ms=in_ms(3000))  # longer than an answer counts as on its way
+        receive_until(c.simple(c.group(), clock), has_all([later]), SECONDS)
+        await_all(consumer, [c.send(producer, topic)])
+        line.tell_server()
+        await_all(consumer, [lost], 2 * SECONDS)
 
 
 @scenario(standalone=True)

@@ -16,7 +16,7 @@ class Scenario:
     lossy: bool = False       # its server stands behind a relay that loses answers: Context.lose()
     together: bool = False    # runs once, with all languages at the same time: Context.languages
     gateway: bool = False     # runs in the short form of the mode gateway too
-    standalone: bool = False  # runs in that mode alone, and with `direct` in replicas-direct: its clients stay on the way that they took, or know no gateway
+    standalone: bool = False  # runs in that mode alone, and where `direct` or `gateway` say: its clients stay on the way that they took, or know no gateway
     upgrades: bool = False    # its servers begin as those of --previous
     replicas: bool = False    # needs servers with replicas: runs in that mode alone
     direct: bool = False      # and in the short form of the mode replicas-direct

@@ -17,6 +17,8 @@ class SlowLine:
         self._turn = threading.Lock()  # all connections share the line
         self._sockets = []
         self.breaks_at = None  # the next connection that would carry these bytes breaks instead
+        self.breaks_unnoticed = False  # then only its client learns of that, and the server with tell_server()
+        self._unnoticed = []
         self._listener = self._socket()
         self._listener.bind(("127.0.0.1", port))
         self._listener.listen()
@@ -44,14 +46,23 @@ class SlowLine:
             while piece := source.recv(PIECE):
                 if (fatal := self.breaks_at) and fatal in piece:
                     self.breaks_at = None
+                    if self.breaks_unnoticed:
+                        self._unnoticed.append(source)
                     break
                 if rate:
                     with self._turn:
                         time.sleep(len(piece) / rate)
                 sink.sendall(piece)
-        for end in (source, sink):
+        self._end(end for end in (source, sink) if end not in self._unnoticed)
+
+    @staticmethod
+    def _end(sockets):
+        for one in sockets:
             with contextlib.suppress(OSError):
-                end.shutdown(socket.SHUT_RDWR)
+                one.shutdown(socket.SHUT_RDWR)
+
+    def tell_server(self):
+        self._end(self._unnoticed)
 
     def hold_up(self, seconds):
         """What the server says from now on stays on the line for this time."""
