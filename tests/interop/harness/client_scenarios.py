@@ -64,7 +64,7 @@ def retry_delays_are_those_of_the_server(c):
     c.cluster.control("group", "update", group, "--retry-delays", "2s")
     late = c.send(producer, topic, tag="poison")
     seen, came = consumer.wait(lambda seen: ids(seen).count(late.message_id) >= 3, SECONDS)
-    times = [m.at for m in seen if m.message_id == late.message_id]
+    times = [m.wall_ms / 1000 for m in seen if m.message_id == late.message_id]
     gaps = [b - a for a, b in itertools.pairwise(times)]
     check(came and all(gap > 1.9 for gap in gaps), f"it came again after {gaps} s")
     c.note = f"pauses {', '.join(f'{gap:.1f}' for gap in gaps)} s"

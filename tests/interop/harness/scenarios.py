@@ -130,7 +130,7 @@ def failing_listener_retries_then_dead_letters(c):
     check([m.attempt for m in seen] == list(range(1, attempts + 1)), f"attempts {[m.attempt for m in seen]}")
     for message in seen:
         check_same(message, sent)
-    gaps = [b.at - a.at for a, b in zip(seen, seen[1:])]
+    gaps = [(b.wall_ms - a.wall_ms) / 1000 for a, b in zip(seen, seen[1:])]
     check(all(gap > 0.5 for gap in gaps), f"retried without a pause: {gaps}")
     check(gaps[-1] > gaps[0], f"the backoff does not grow: {gaps}")
     reader = c.simple_when_routable(c.group(), f"%DLQ%{group}")
