@@ -19,7 +19,7 @@ SLOW_SECONDS = 120  # for 20 MB on it
 SILENCE_SECONDS = 25  # after a restart the server waits so long for the clients that it had
 
 
-@scenario(standalone=True)
+@scenario(standalone=True, large=True)
 def large_messages_arrive_on_a_slow_line(c):
     """20 messages of 1 MB at 4.8 Mbit/s: no answer is larger than what arrives before its call's deadline."""
     topic, group = c.topic(), c.group()
@@ -107,7 +107,7 @@ def end_of_an_idle_stream_repeats_nothing(c):
     c.agent.call("release", consumer.name)
 
 
-@scenario()
+@scenario(large=True)
 def large_message_holds_up_no_others(c):
     """A message that a client cannot receive leaves it the others, and comes to a consumer that can."""
     topic, group = c.topic(queues=1), c.group(retry_delays="5s")
@@ -128,7 +128,7 @@ def large_message_holds_up_no_others(c):
     check_nothing_left(consumer)
 
 
-@scenario()
+@scenario(large=True)
 def producer_is_asked_about_a_large_transaction(c):
     """Also a client that cannot receive the message is asked: without its body."""
     topic = c.topic(kind="transaction")

@@ -67,6 +67,7 @@ class Context:
         self.note = ""  # printed behind the result
         self.languages = [name for name in options.languages if name in pool.languages and name in ALL]  # for what runs with all together
         self._own_agents = []
+        self._agent = None  # in the place of the shared one
 
     def endpoint(self, agent):
         """Where there are several, half of the languages know each."""
@@ -77,7 +78,13 @@ class Context:
 
     @property
     def agent(self):
-        return self.pool.shared(self.lang)
+        return self._agent or self.pool.shared(self.lang)
+
+    def expect_large_bodies(self):
+        """Python's client turns each message into text for a line of its log, on the one thread that all its clients share: up to a second of processor
+        time for 4 MB. On a busy machine the calls of other scenarios would miss their deadlines."""
+        if self.lang == "python":
+            self._agent = self.own_agent()
 
     def lose(self, method, holding, how="cut"):
         """The next answer to a request that holds the text is lost; see relay.py."""

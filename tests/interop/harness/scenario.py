@@ -21,6 +21,7 @@ class Scenario:
     replicas: bool = False    # needs servers with replicas: runs in that mode alone
     direct: bool = False      # and in the short form of the mode replicas-direct
     long: bool = False        # runs in the long form, or when it is named
+    large: bool = False       # has bodies of megabytes: see Context.expect_large_bodies()
     alone: bool = False       # takes so much processor time that it runs after the others, whose times it would spoil
 
 

@@ -215,7 +215,7 @@ def acknowledged_message_is_gone(c):
     check_nothing_left(consumer)
 
 
-@scenario(WITH_RUST, gateway=True)
+@scenario(WITH_RUST, gateway=True, large=True)
 def sends_and_receives(c):
     """Bodies of every size, tags, keys and properties arrive as they were sent."""
     topic, group = c.topic(), c.group()
@@ -241,7 +241,7 @@ def sends_and_receives(c):
     check_nothing_left(consumer)
 
 
-@scenario(gateway=True)
+@scenario(gateway=True, large=True)
 def pushes(c):
     """A push consumer gets what was there before it and what is sent while it listens."""
     topic, group = c.topic(), c.group()
