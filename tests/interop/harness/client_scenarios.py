@@ -1,7 +1,6 @@
 """What one client does differently from the next, and what must come out the same for their users (docs/clients.md)."""
 
 import collections
-import contextlib
 import itertools
 import time
 
@@ -10,7 +9,6 @@ from context import SECONDS, check, check_nothing_left, check_same, has_all, ids
 from held_scenarios import in_ms
 from scenario import scenario
 from server import AUTO_RENEW_SECONDS
-from slow_line import SlowLine
 
 LARGEST_BODY = 4 * 1024 * 1024  # with its properties more than Node.js can receive
 MANY_TOPICS = 8
@@ -25,9 +23,7 @@ def large_messages_arrive_on_a_slow_line(c):
     topic, group = c.topic(), c.group()
     producer = c.producer(topic)
     sent = [c.send(producer, topic, body=bytes([number]) * 1_000_000) for number in range(20)]
-    with contextlib.closing(
-        SlowLine(c.cluster.free_port(), int(c.cluster.endpoint.rpartition(":")[2]), SLOW_LINE)
-    ) as line:
+    with c.slow_line(SLOW_LINE) as line:
         consumer = c.push(group, topic, endpoint=line.endpoint)
         seen, came = consumer.wait(has_all(sent), SLOW_SECONDS)
         check(came, f"{len(set(ids(seen)))} of {len(sent)} messages came")

@@ -1,5 +1,6 @@
 """What a scenario works with: a server, agents, fresh names, and the checks that several scenarios share."""
 import collections
+import contextlib
 import itertools
 import random
 import threading
@@ -7,6 +8,7 @@ import time
 
 from agent import Agent, AgentError, Producer, PushConsumer, SimpleConsumer
 from scenario import ALL, CLASSIC, WITH_RUST
+from slow_line import SlowLine
 
 SECONDS = 40  # for anything that takes a moment in calm weather; the machine may be busy
 
@@ -89,6 +91,10 @@ class Context:
     def lose(self, method, holding, how="cut"):
         """The next answer to a request that holds the text is lost; see relay.py."""
         return self.cluster.relay.lose(method, holding, how)
+
+    def slow_line(self, bytes_per_second=0):
+        """To the cluster's endpoint, for a `with`; 0: it is not slow, but can break."""
+        return contextlib.closing(SlowLine(self.cluster.free_port(), int(self.cluster.endpoint.rpartition(":")[2]), bytes_per_second))
 
     def own_agent(self, lang=None, tls=False):
         """An agent for this scenario only, killed at its end."""

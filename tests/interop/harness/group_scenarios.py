@@ -7,7 +7,6 @@ from agent import PushConsumer
 from context import SECONDS, check, has_all, ids, receive_until, wait_until
 from held_scenarios import in_ms
 from scenario import scenario
-from slow_line import SlowLine
 
 
 def await_all(consumer, sent, seconds=SECONDS):
@@ -38,7 +37,7 @@ def what_a_second_broken_connection_lost_comes_again(c):
     """After the first, Go's client has no telemetry stream whose end would tell the server of the second."""
     topic, group = c.topic(queues=1), c.group()
     producer = c.producer(topic)
-    with contextlib.closing(SlowLine(c.cluster.free_port(), int(c.cluster.endpoint.rpartition(":")[2]), 0)) as line:
+    with c.slow_line() as line:
         consumer = c.push(group, topic, agent=c.own_agent(), endpoint=line.endpoint)
         await_all(consumer, [c.send(producer, topic)])
         for body in (b"lost with the first", b"lost with the second"):
@@ -52,7 +51,7 @@ def what_a_connection_lost_comes_again_if_its_end_is_noticed_late(c):
     """By then the consumer's receive waits on another connection, as if a proxy had only ended an idle stream."""
     topic, group, clock = c.topic(queues=1), c.group(), c.topic(kind="delay")
     producer = c.producer(topic, clock)
-    with contextlib.closing(SlowLine(c.cluster.free_port(), int(c.cluster.endpoint.rpartition(":")[2]), 0)) as line:
+    with c.slow_line() as line:
         consumer = c.push(group, topic, agent=c.own_agent(), endpoint=line.endpoint)
         await_all(consumer, [c.send(producer, topic)])
         line.breaks_at, line.breaks_unnoticed = b"lost on the way", True
