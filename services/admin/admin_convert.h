@@ -5,7 +5,7 @@
 
 #include "absl/status/statusor.h"
 #include "fulmar/admin/v1/admin.pb.h"
-#include "services/broker/shard.h"
+#include "services/broker/api/shard.h"
 #include "services/index/definitions.h"
 
 // Between fulmar.admin.v1 messages and the core's structs. Zero values in requests are left at the struct's default.

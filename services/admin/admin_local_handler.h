@@ -7,8 +7,8 @@
 
 #include "services/admin/admin_handler.h"
 #include "services/admin/replica_admin_convert.h"
-#include "services/broker/drop_counts.h"
-#include "services/broker/shard.h"
+#include "services/broker/api/drop_counts.h"
+#include "services/broker/api/shard.h"
 
 namespace fulmar::admin {
 

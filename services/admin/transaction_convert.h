@@ -5,7 +5,7 @@
 
 #include "absl/status/statusor.h"
 #include "fulmar/admin/v1/admin.pb.h"
-#include "services/broker/shard.h"
+#include "services/broker/api/shard.h"
 
 // Between the transactions of fulmar.admin.v1 and those of a shard.
 namespace fulmar::admin {

@@ -5,66 +5,66 @@ add_subdirectory(filter)
 
 fulmar_library(fulmar_broker HOT
   SRCS
-    acknowledgements.cc
-    auto_create.cc
-    backlog.cc
-    capacity.cc
-    claim_keeper.cc
-    client_table.cc
-    consumers.cc
-    dead_letters.cc
-    dedup.cc
-    delivery.cc
-    delivery_in_order.cc
-    delivery_to_takers.cc
-    first_lags.cc
-    held_ends.cc
-    held_handles.cc
+    settle/acknowledgements.cc
+    base/auto_create.cc
+    groups/backlog.cc
+    retention/capacity.cc
+    groups/claim_keeper.cc
+    base/client_table.cc
+    groups/consumers.cc
+    settle/dead_letters.cc
+    send/dedup.cc
+    delivery/delivery.cc
+    delivery/delivery_in_order.cc
+    delivery/delivery_to_takers.cc
+    groups/first_lags.cc
+    held/held_ends.cc
+    held/held_handles.cc
     lookups.cc
-    lost_answers.cc
-    message_bodies.cc
-    parked_receives.cc
-    priority_order.cc
-    producers.cc
-    progress_copies.cc
-    progress_flusher.cc
-    pulls.cc
-    queue_changes.cc
-    quotas.cc
-    recalls.cc
-    retry.cc
-    sender.cc
+    delivery/lost_answers.cc
+    base/message_bodies.cc
+    delivery/parked_receives.cc
+    groups/priority_order.cc
+    held/producers.cc
+    groups/progress_copies.cc
+    groups/progress_flusher.cc
+    delivery/pulls.cc
+    delivery/queue_changes.cc
+    base/quotas.cc
+    held/recalls.cc
+    delivery/retry.cc
+    send/sender.cc
     shard_impl.cc
-    suspects.cc
-    takers.cc
-    timers.cc
-    topic_moves.cc
-    trace.cc
-    transaction_answers.cc
-    transaction_checks.cc
-    transaction_lists.cc
-    transactions.cc
+    delivery/suspects.cc
+    groups/takers.cc
+    held/timers.cc
+    delivery/topic_moves.cc
+    api/trace.cc
+    held/transaction_answers.cc
+    held/transaction_checks.cc
+    held/transaction_lists.cc
+    held/transactions.cc
     # What goes, and when.
-    carrier.cc
-    compaction.cc
-    oldest_first.cc
-    queue_walk.cc
-    removals.cc
-    retention.cc
-    segment_survey.cc
-    topic_retention.cc
+    retention/carrier.cc
+    retention/compaction.cc
+    retention/oldest_first.cc
+    retention/queue_walk.cc
+    retention/removals.cc
+    retention/retention.cc
+    retention/segment_survey.cc
+    retention/topic_retention.cc
     # Groups whose members share the queues among themselves.
-    failed_messages.cc
-    group_members.cc
-    queue_locks.cc
+    settle/failed_messages.cc
+    groups/group_members.cc
+    groups/queue_locks.cc
     shard_group_calls.cc
   DEPS fulmar_broker_filter fulmar_broker_queue fulmar_broker_state fulmar_common fulmar_log fulmar_index)
 
 # Each class by itself.
 fulmar_test(broker_test HOT
   SRCS
-    client_table_test.cc
-    dedup_test.cc
+    base/client_table_test.cc
+    send/dedup_test.cc
     filter/filter_cache_test.cc
     filter/filter_test.cc
     filter/sql_filter_random_test.cc
@@ -73,7 +73,7 @@ fulmar_test(broker_test HOT
     queue/group_queue_test.cc
     queue/ordered_queue_test.cc
     queue/queue_model_test.cc
-    quotas_test.cc
+    base/quotas_test.cc
     state/dedup_index_test.cc
     state/message_record_test.cc
     state/message_ttl_test.cc

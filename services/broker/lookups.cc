@@ -4,7 +4,7 @@
 #include <queue>
 
 #include "absl/strings/str_cat.h"
-#include "services/broker/message_bodies.h"
+#include "services/broker/base/message_bodies.h"
 #include "services/broker/state/cleaning_records.h"
 #include "services/broker/state/held_records.h"
 #include "services/broker/state/lookup_keys.h"

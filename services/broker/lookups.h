@@ -8,8 +8,8 @@
 #include <vector>
 
 #include "absl/container/btree_map.h"
-#include "services/broker/found_message.h"
-#include "services/broker/shard_context.h"
+#include "services/broker/api/found_message.h"
+#include "services/broker/base/shard_context.h"
 #include "services/broker/state/held_messages.h"
 #include "services/index/key_index.h"
 

@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "absl/strings/str_cat.h"
-#include "services/broker/first_lags.h"
+#include "services/broker/groups/first_lags.h"
 #include "services/broker/state/records.h"
 #include "services/common/errors.h"
 #include "services/common/log.h"

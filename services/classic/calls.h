@@ -10,7 +10,7 @@
 
 #include "absl/container/flat_hash_map.h"
 #include "absl/status/statusor.h"
-#include "services/broker/shard.h"
+#include "services/broker/api/shard.h"
 #include "services/classic/answer.h"
 #include "services/classic/frame.h"
 #include "services/classic/session.h"

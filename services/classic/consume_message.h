@@ -5,7 +5,7 @@
 #include <string_view>
 
 #include "absl/status/status.h"
-#include "services/broker/shard.h"
+#include "services/broker/api/shard.h"
 #include "services/classic/host.h"
 
 namespace fulmar::classic {

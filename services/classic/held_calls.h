@@ -6,7 +6,7 @@
 #include <string>
 
 #include "absl/container/flat_hash_map.h"
-#include "services/broker/transaction.h"
+#include "services/broker/api/transaction.h"
 #include "services/classic/calls.h"
 #include "services/classic/clients.h"
 

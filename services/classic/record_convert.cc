@@ -7,7 +7,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
 #include "services/broker/edge/message_rules.h"
-#include "services/broker/failed_messages.h"
+#include "services/broker/settle/failed_messages.h"
 #include "services/broker/state/message_record.h"
 #include "services/classic/message_id.h"
 #include "services/classic/stored_message.h"

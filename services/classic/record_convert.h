@@ -9,8 +9,8 @@
 
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
+#include "services/broker/api/shard.h"
 #include "services/broker/edge/body_digest.h"
-#include "services/broker/shard.h"
 #include "services/classic/host.h"
 #include "services/classic/properties.h"
 #include "services/common/random.h"

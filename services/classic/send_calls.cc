@@ -8,7 +8,7 @@
 #include "absl/strings/escaping.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
-#include "services/broker/auto_create.h"
+#include "services/broker/base/auto_create.h"
 #include "services/broker/state/recall_handle.h"
 #include "services/classic/batch.h"
 #include "services/classic/message_id.h"

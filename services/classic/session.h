@@ -14,7 +14,7 @@
 #include "absl/functional/any_invocable.h"
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
-#include "services/broker/shard.h"
+#include "services/broker/api/shard.h"
 #include "services/classic/frame.h"
 #include "services/classic/heartbeat.h"
 #include "services/classic/host.h"

@@ -5,8 +5,8 @@
 #include <string>
 
 #include "absl/status/statusor.h"
+#include "services/broker/api/shard.h"
 #include "services/broker/edge/messaging_handler.h"
-#include "services/broker/shard.h"
 #include "services/fulmar/process_options.h"
 #include "services/registry/announcer.h"
 

@@ -5,7 +5,7 @@
 #include <string>
 #include <vector>
 
-#include "services/broker/shard.h"
+#include "services/broker/api/shard.h"
 #include "services/classic/calls.h"
 #include "services/classic/clients.h"
 #include "services/classic/consume_calls.h"

@@ -8,8 +8,8 @@
 
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
-#include "services/broker/shard.h"
-#include "services/broker/shard_options.h"
+#include "services/broker/api/shard.h"
+#include "services/broker/api/shard_options.h"
 #include "services/common/async_writes.h"
 #include "services/common/event_loop.h"
 #include "services/common/metrics.h"

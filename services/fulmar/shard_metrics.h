@@ -6,9 +6,9 @@
 #include <vector>
 
 #include "absl/container/flat_hash_map.h"
-#include "services/broker/drop_counts.h"
-#include "services/broker/shard.h"
-#include "services/broker/shard_observer.h"
+#include "services/broker/api/drop_counts.h"
+#include "services/broker/api/shard.h"
+#include "services/broker/api/shard_observer.h"
 #include "services/common/metrics.h"
 #include "services/fulmar/replica_metrics.h"
 #include "services/log/replicated_log.h"

@@ -5,7 +5,7 @@
 #include <optional>
 #include <string>
 
-#include "services/broker/shard.h"
+#include "services/broker/api/shard.h"
 #include "services/common/metrics.h"
 #include "services/common/pool_executor.h"
 #include "services/common/system_clock.h"

@@ -5,7 +5,7 @@
 #include <memory>
 
 #include "absl/status/statusor.h"
-#include "services/broker/shard.h"
+#include "services/broker/api/shard.h"
 #include "services/fulmar/nodes.h"
 #include "services/fulmar/process.h"
 

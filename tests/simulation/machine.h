@@ -11,8 +11,8 @@
 #include <utility>
 #include <vector>
 
-#include "services/broker/shard.h"
-#include "services/broker/shard_options.h"
+#include "services/broker/api/shard.h"
+#include "services/broker/api/shard_options.h"
 #include "services/common/sim/seeded_random.h"
 #include "services/common/sim/sim_async_writes.h"
 #include "services/common/sim/sim_clock.h"

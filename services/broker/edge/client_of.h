@@ -1,7 +1,7 @@
 #ifndef FULMAR_BROKER_EDGE_CLIENT_OF_H_
 #define FULMAR_BROKER_EDGE_CLIENT_OF_H_
 
-#include "services/broker/shard.h"
+#include "services/broker/api/shard.h"
 #include "services/v2/call_info.h"
 
 namespace fulmar::broker {

@@ -15,7 +15,7 @@
 #include "services/broker/edge/message_convert.h"
 #include "services/broker/edge/stream_ends.h"
 #include "services/broker/filter/filter_cache.h"
-#include "services/broker/shard.h"
+#include "services/broker/api/shard.h"
 #include "services/common/clock.h"
 #include "services/common/executor.h"
 #include "services/v2/call_info.h"

@@ -9,7 +9,7 @@
 #include "absl/time/time.h"
 #include "services/broker/edge/body_digest.h"
 #include "services/broker/edge/wire_walk.h"
-#include "services/broker/shard.h"
+#include "services/broker/api/shard.h"
 #include "services/common/out_bytes.h"
 #include "services/v2/call_info.h"
 

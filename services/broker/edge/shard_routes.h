@@ -1,7 +1,7 @@
 #ifndef FULMAR_BROKER_EDGE_SHARD_ROUTES_H_
 #define FULMAR_BROKER_EDGE_SHARD_ROUTES_H_
 
-#include "services/broker/shard.h"
+#include "services/broker/api/shard.h"
 #include "services/registry/route_source.h"
 
 namespace fulmar::broker {

@@ -9,7 +9,7 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
-#include "services/broker/shard.h"
+#include "services/broker/api/shard.h"
 
 // The answers of the hot methods, written straight as protobuf bytes.
 namespace fulmar::broker::wire {

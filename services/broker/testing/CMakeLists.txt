@@ -3,7 +3,7 @@ fulmar_library(fulmar_shard_world HOT SRCS shard_world.cc DEPS fulmar_broker ful
 
 fulmar_test(shard_test HOT
   SRCS
-    ../topic_moves_test.cc
+    ../delivery/topic_moves_test.cc
     shard_broadcast_test.cc
     shard_crash_test.cc
     shard_dedup_test.cc
@@ -37,7 +37,7 @@ fulmar_test(shard_by_offset_test SRCS shard_group_calls_test.cc shard_pulls_test
 # Delayed messages, recall, transactions; the same way.
 fulmar_test(shard_held_test HOT
   SRCS
-    ../producers_test.cc
+    ../held/producers_test.cc
     ../state/held_records_test.cc
     shard_timers_test.cc
     shard_transaction_programs_test.cc

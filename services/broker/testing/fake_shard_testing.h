@@ -13,7 +13,7 @@
 #include "absl/base/thread_annotations.h"
 #include "absl/strings/str_cat.h"
 #include "absl/synchronization/mutex.h"
-#include "services/broker/shard.h"
+#include "services/broker/api/shard.h"
 #include "services/common/errors.h"
 #include "services/common/executor.h"
 

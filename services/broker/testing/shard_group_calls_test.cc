@@ -6,9 +6,9 @@
 
 #include "absl/strings/str_cat.h"
 #include "gtest/gtest.h"
-#include "services/broker/failed_messages.h"
-#include "services/broker/group_members.h"
-#include "services/broker/pulls.h"
+#include "services/broker/delivery/pulls.h"
+#include "services/broker/groups/group_members.h"
+#include "services/broker/settle/failed_messages.h"
 #include "services/broker/testing/shard_world.h"
 #include "services/common/errors.h"
 

@@ -11,7 +11,7 @@
 #include "absl/functional/function_ref.h"
 #include "absl/types/span.h"
 #include "services/broker/queue/queue_model.h"
-#include "services/broker/shard.h"
+#include "services/broker/api/shard.h"
 
 // For tests: what a whole shard must do, as its clients see it.
 namespace fulmar::broker {

@@ -21,7 +21,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "absl/time/clock.h"
-#include "services/broker/priority_order.h"
+#include "services/broker/groups/priority_order.h"
 #include "services/broker/testing/shard_world.h"
 #include "services/common/errors.h"
 #include "services/common/log.h"

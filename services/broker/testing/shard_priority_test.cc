@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "services/broker/priority_order.h"
+#include "services/broker/groups/priority_order.h"
 #include "services/broker/testing/shard_world.h"
 #include "services/common/errors.h"
 #include "services/common/log.h"

@@ -12,9 +12,9 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "services/broker/held/transaction_answers.h"
+#include "services/broker/held/transaction_checks.h"
 #include "services/broker/testing/shard_transactions_testing.h"
-#include "services/broker/transaction_answers.h"
-#include "services/broker/transaction_checks.h"
 
 namespace fulmar::broker {
 namespace {

@@ -1,0 +1,122 @@
+#ifndef FULMAR_BROKER_GROUP_CALLS_H_
+#define FULMAR_BROKER_GROUP_CALLS_H_
+
+#include <cstdint>
+#include <functional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "absl/status/status.h"
+#include "services/broker/api/client_ref.h"
+#include "services/common/ids.h"
+#include "services/index/ports.h"
+
+namespace fulmar::broker {
+
+// One client in one consumer group whose members share the queues among themselves.
+struct GroupMember {
+  ClientRef client;
+  std::string group;
+  uint64_t connection = 0;  // on which it hears of changes. Of two with one client id, the newer one counts
+  struct Topic {
+    std::string name, filter;
+    bool is_sql = false;
+    friend bool operator==(const Topic&, const Topic&) = default;
+  };
+  std::vector<Topic> topics;  // what it subscribes to
+};
+
+// The members of `group` are others than before, and this one has to look who gets which queue. Any thread may be
+// asked; must not call back.
+using TellMember = std::function<void(uint64_t connection, const std::string& group)>;
+
+struct QueueName {
+  std::string topic;
+  int32_t queue = 0;
+  friend bool operator==(const QueueName&, const QueueName&) = default;
+};
+struct TakeQueueCommand {
+  ClientRef client;
+  std::string group;
+  QueueName queue;
+  // A group that never saved an offset begins at 0 while the queue is young (Pulls::IsYoung), whatever its clients are
+  // configured to do: so they get what was sent just before they started.
+  bool young_from_begin = true;
+};
+
+// A message that a member could not consume.
+struct FailedMessage {
+  ClientRef client;
+  std::string group;
+  std::string topic;     // where it was sent to first; its retry lies in the group's retry topic
+  LogPosition position;  // Delivered::position
+  int32_t delay_level =
+      0;  // of the classic protocol: 1 to 18; 0: by the number of failures; below 0: it is a dead letter
+  int32_t max_retries = -1;  // -1: as the group's definition says
+};
+// The same, when the client sends it as a new message, because it could not name the stored one.
+struct FailedCopy {
+  ClientRef client;
+  std::string group;
+  std::string topic;   // where it was sent to first
+  std::string record;  // EncodeMessageRecord()
+  int32_t delay_level = 0;
+  int32_t retries = 0;  // this one included
+  int32_t max_retries = -1;
+};
+
+// What a shard does for groups whose members share the queues among themselves and keep their own place in each, as
+// classic clients do. Clients of the gRPC protocol may be members of the same group: see README.md. Threads and
+// callbacks as Shard's.
+class GroupCalls {
+ public:
+  template <class T>
+  using Done = index::Done<T>;
+  using DoneStatus = index::DoneStatus;
+  virtual ~GroupCalls() = default;
+
+  // How members hear of changes.
+  virtual void TellMembersBy(TellMember /*tell*/) {}
+  // It is there, with these topics: to be repeated at least every GroupMembers::kSilence.
+  virtual void Join(GroupMember /*member*/) {}
+  // Of one group; or of all of them ("") when the connection ends. `said_so`: its locks are free at once, since it
+  // works on nothing any more.
+  virtual void Leave(uint64_t /*connection*/, std::string /*group*/, bool /*said_so*/) {}
+  // Client ids, sorted, among which the queues are to be shared; those of gRPC clients too, behind a "~". Errors:
+  // ConsumerGroupNotFound (there is none); HaNotAvailable (a new leader does not know all of them yet; they are told
+  // when it does).
+  virtual void ListMembers(std::string /*group*/, Done<std::vector<std::string>> done) {
+    std::move(done)(absl::UnimplementedError(""));
+  }
+  virtual void DescribeMembers(std::string /*group*/, Done<std::vector<GroupMember>> done) {
+    std::move(done)(absl::UnimplementedError(""));
+  }
+
+  // The member has this queue from now on, and goes on at the answered offset. It keeps the queue as long as it pulls
+  // or saves offsets. Errors: OffsetNotFound (the group never saved one, and the topic is not young); HaNotAvailable
+  // (gRPC clients still work on messages of the queue: ask again when members are told of a change).
+  virtual void TakeQueue(TakeQueueCommand /*command*/, Done<int64_t> done) {
+    std::move(done)(absl::UnimplementedError(""));
+  }
+  // Everything below `offset` is done. An offset below the last one takes the group back.
+  virtual void SaveOffset(ClientRef /*client*/, std::string /*group*/, QueueName /*queue*/, int64_t /*offset*/,
+                          DoneStatus done) {
+    std::move(done)(absl::UnimplementedError(""));
+  }
+
+  // Answers those queues that the client may work on alone from now on (QueueLocks).
+  virtual void LockQueues(ClientRef /*client*/, std::string /*group*/, std::vector<QueueName> /*queues*/,
+                          Done<std::vector<QueueName>> done) {
+    std::move(done)(absl::UnimplementedError(""));
+  }
+  virtual void UnlockQueues(ClientRef /*client*/, std::string /*group*/, std::vector<QueueName> /*queues*/) {}
+
+  // OK when a copy is stored that comes again later, or is a dead letter. Errors: MessageNotFound, and those of a send.
+  virtual void SendBack(FailedMessage /*message*/, DoneStatus done) { std::move(done)(absl::UnimplementedError("")); }
+  virtual void SendBack(FailedCopy /*message*/, DoneStatus done) { std::move(done)(absl::UnimplementedError("")); }
+};
+
+}  // namespace fulmar::broker
+
+#endif  // FULMAR_BROKER_GROUP_CALLS_H_

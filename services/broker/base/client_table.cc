@@ -1,0 +1,217 @@
+#include "services/broker/base/client_table.h"
+
+#include <algorithm>
+#include <tuple>
+#include <utility>
+
+#include "services/broker/api/shard.h"
+#include "services/broker/state/message_record.h"
+
+namespace fulmar::broker {
+namespace {
+
+constexpr int64_t kOnItsWayMs = 2000;     // for so long an answer may be under way, or in the buffers of a connection
+constexpr int64_t kBriefStreamMs = 10000;  // Rust's clients end each stream as soon as they have opened it
+constexpr int64_t kNoticedMs = 90000;      // by then a connection that is dead has been closed
+// Memory for a client with its places in the maps, and for the name of a group. The id is kept in two places.
+constexpr size_t kClientBytes = 400, kNameBytes = 64;
+
+}  // namespace
+
+ClientTable::ClientTable(Limits limits)
+    : silence_ms_(absl::ToInt64Milliseconds(limits.silence)),
+      slow_silence_ms_(absl::ToInt64Milliseconds(limits.slow_silence)),
+      max_bytes_(limits.max_bytes) {}
+
+ClientTable::Client& ClientTable::Get(const ClientRef& ref, int64_t now_ms, uint64_t& number) {
+  auto it = numbers_.find(ref.client_id);
+  if (it == numbers_.end()) {
+    MakeRoom();
+    it = numbers_.emplace(ref.client_id, ++last_number_).first;
+    Client& made = clients_[last_number_];
+    made.id = ref.client_id;
+    Charge(last_number_, static_cast<int64_t>(kClientBytes + 2 * ref.client_id.size()));
+    by_hash_[ClientHash(ref.client_id)] = last_number_;
+    if (const auto left = left_streams_.find(ref.client_id); left != left_streams_.end()) {
+      made.streams = left->second;
+      left_streams_.erase(left);
+    }
+  }
+  number = it->second;
+  Client& client = clients_.find(number)->second;
+  client.slow = ref.slow_heartbeat;
+  client.may_lack_stream = ref.may_lack_stream;
+  client.pauses_after_errors = ref.pauses_after_errors;
+  client.last_call_ms = std::max(client.last_call_ms, now_ms);
+  return client;
+}
+
+uint64_t ClientTable::Touch(const ClientRef& client, int64_t now_ms) {
+  uint64_t number = 0;
+  Get(client, now_ms, number);
+  return number;
+}
+
+void ClientTable::Stream(const ClientRef& ref, int delta, int64_t now_ms) {
+  const auto known = numbers_.find(ref.client_id);
+  if (delta < 0 && known == numbers_.end()) {  // it said good-bye before its stream ended
+    const auto left = left_streams_.find(ref.client_id);
+    if (left != left_streams_.end() && (left->second += delta) <= 0) left_streams_.erase(left);
+    return;
+  }
+  const int64_t heard_ms = known == numbers_.end() ? now_ms : clients_.find(known->second)->second.last_call_ms;
+  uint64_t number = 0;
+  Client& client = Get(ref, now_ms, number);
+  const int before = std::exchange(client.streams, std::max(0, client.streams + delta));
+  if (before == 0) {
+    client.connected_ms = now_ms;
+  } else if (delta > 0) {
+    // Of several moves before any end is noticed, what was sent over the first connection may be lost, too.
+    if (now_ms - client.moved_ms >= kNoticedMs) client.heard_there_ms = heard_ms;
+    client.moved_ms = now_ms;
+  }
+  if (ref.left_ago_ms.has_value()) return cut_.push_back({number, now_ms - *ref.left_ago_ms - kOnItsWayMs});
+  if (delta > 0 || before == 0 || ref.still_connected || (client.slow && now_ms - client.connected_ms < kBriefStreamMs)) return;
+  // The end of the old connection of a client that has come back over another one.
+  const bool moved = now_ms - client.moved_ms < kNoticedMs;
+  if (moved || client.streams == 0) cut_.push_back({number, (moved ? client.heard_there_ms : heard_ms) - kOnItsWayMs});
+}
+
+void ClientTable::JoinGroup(uint64_t number, std::string_view group) {
+  auto it = clients_.find(number);
+  if (it == clients_.end() || is_full() || it->second.groups.contains(group)) return;
+  const auto cost = [](std::string_view name) { return static_cast<int64_t>(kNameBytes + name.size()); };
+  auto& groups = it->second.groups;
+  if (groups.size() >= kMaxGroupsOfClient) {
+    Charge(number, -cost(*groups.begin()));
+    groups.erase(groups.begin());
+  }
+  groups.emplace(group);
+  Charge(number, cost(group));
+}
+
+void ClientTable::Charge(uint64_t number, int64_t bytes) {
+  const auto it = clients_.find(number);
+  if (it == clients_.end()) return;
+  it->second.bytes += static_cast<size_t>(bytes);
+  bytes_ += static_cast<size_t>(bytes);
+}
+
+void ClientTable::MakeRoom() {
+  // Looks at all clients, so it frees much at once, and does not try again for each new client when it found little.
+  if (bytes_ <= std::max(max_bytes_, least_bytes_ + max_bytes_ / 8)) return;
+  std::vector<std::tuple<bool, int64_t, uint64_t>> silent;
+  for (const auto& [number, client] : clients_) {
+    if (client.streams == 0) silent.emplace_back(client.got_messages, client.last_call_ms, number);
+  }
+  std::sort(silent.begin(), silent.end());
+  for (const auto& [got_messages, last_call_ms, number] : silent) {
+    if (bytes_ <= max_bytes_ - max_bytes_ / 8) break;
+    Forget(number);
+    forgotten_.push_back(number);
+  }
+  least_bytes_ = bytes_ > max_bytes_ ? bytes_ : 0;
+}
+
+uint64_t ClientTable::Remove(std::string_view client_id) {
+  auto it = numbers_.find(client_id);
+  if (it == numbers_.end()) return 0;
+  const uint64_t number = it->second;
+  Forget(number);
+  return number;
+}
+
+void ClientTable::Forget(uint64_t number) {
+  const auto it = clients_.find(number);
+  const Client& client = it->second;
+  if (client.streams > 0) left_streams_[client.id] = client.streams;
+  if (const auto hash = by_hash_.find(ClientHash(client.id)); hash != by_hash_.end() && hash->second == number) by_hash_.erase(hash);
+  bytes_ -= client.bytes;
+  numbers_.erase(client.id);
+  clients_.erase(it);
+}
+
+uint64_t ClientTable::NumberOf(uint64_t client_hash) const {
+  const auto it = by_hash_.find(client_hash);
+  return it == by_hash_.end() ? 0 : it->second;
+}
+
+uint64_t ClientTable::NumberOfHalf(uint64_t upper_half) const {
+  const auto it = by_hash_.lower_bound(upper_half);
+  return it == by_hash_.end() || (it->first >> 32) != (upper_half >> 32) ? 0 : it->second;
+}
+
+bool ClientTable::Connected(std::string_view client_id) const {
+  const auto number = numbers_.find(client_id);
+  return number != numbers_.end() && clients_.find(number->second)->second.streams > 0;
+}
+
+int64_t ClientTable::GoneAt(const Client& client) const {
+  return client.last_call_ms + (client.slow || client.streams > 0 ? slow_silence_ms_ : silence_ms_);
+}
+
+std::vector<uint64_t> ClientTable::TakeGone(int64_t now_ms) {
+  std::vector<uint64_t> gone;
+  for (const auto& [number, client] : clients_) {
+    if (GoneAt(client) <= now_ms) gone.push_back(number);
+  }
+  for (const uint64_t number : gone) Forget(number);
+  gone.insert(gone.end(), forgotten_.begin(), forgotten_.end());
+  forgotten_.clear();
+  std::sort(gone.begin(), gone.end());
+  if (!is_full()) least_bytes_ = 0;
+  return gone;
+}
+
+bool ClientTable::Blind(uint64_t number) const {
+  const auto it = clients_.find(number);
+  return it != clients_.end() && it->second.may_lack_stream && it->second.streams == 0;
+}
+
+bool ClientTable::BlindButPauses(uint64_t number) const { return Blind(number) && clients_.find(number)->second.pauses_after_errors; }
+
+void ClientTable::Sent(uint64_t number, int64_t now_ms, bool renewed) {
+  const auto it = clients_.find(number);
+  if (it == clients_.end()) return;
+  it->second.got_messages = true;
+  if (renewed && Blind(number) && !BlindButPauses(number)) sent_blindly_.emplace(number, now_ms);
+}
+
+std::vector<ClientTable::Cut> ClientTable::TakeCut() {
+  std::vector<Cut> cut = std::exchange(cut_, {});
+  for (const auto& [number, since_ms] : std::exchange(sent_blindly_, {})) {
+    // With a new leader the stream comes a little after the first calls.
+    if (const auto it = clients_.find(number); it != clients_.end() && it->second.streams == 0) cut.push_back({number, since_ms});
+  }
+  std::sort(cut.begin(), cut.end(), [](const Cut& a, const Cut& b) { return std::pair(a.number, a.since_ms) < std::pair(b.number, b.since_ms); });
+  return cut;
+}
+
+std::optional<std::string> ClientTable::Reachable(uint64_t number) const {
+  const auto it = clients_.find(number);
+  if (it == clients_.end() || it->second.streams == 0) return std::nullopt;
+  return it->second.id;
+}
+
+std::vector<std::string> ClientTable::GroupsOf(std::string_view client_id) const {
+  const auto number = numbers_.find(client_id);
+  if (number == numbers_.end()) return {};
+  const absl::btree_set<std::string>& groups = clients_.find(number->second)->second.groups;
+  return {groups.begin(), groups.end()};
+}
+
+std::vector<std::string> ClientTable::MembersOf(std::string_view group) const {
+  std::vector<std::string> ids;
+  for (const auto& [number, client] : clients_) {
+    if (client.groups.contains(group)) ids.push_back(client.id);
+  }
+  return ids;
+}
+
+void ClientTable::ForEachMember(absl::FunctionRef<void(const std::string&, const std::string&)> visit) const {
+  for (const auto& [number, client] : clients_) {
+    for (const std::string& group : client.groups) visit(client.id, group);
+  }
+}
+
+}  // namespace fulmar::broker

@@ -1,0 +1,578 @@
+#include "services/broker/delivery/delivery.h"
+
+#include <algorithm>
+#include <memory>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "services/broker/delivery/auto_renew.h"
+#include "services/broker/base/message_bodies.h"
+#include "services/broker/delivery/order_kept.h"
+#include "services/broker/state/message_ttl.h"
+#include "services/broker/groups/priority_order.h"
+#include "services/common/errors.h"
+#include "services/common/log.h"
+#include "services/common/status.h"
+
+namespace fulmar::broker {
+namespace {
+
+// Messages that wait for a retry keep nobody from consuming, but their state needs memory (some 150 bytes each): a topic may have so many times the
+// bound of what is out.
+constexpr int64_t kWaitingForEachOut = 10;
+
+// Mostly the one that came first; thousands that time out together must not each search the line.
+void StopWaiting(Subscription& subscription, ReceiveId id) {
+  if (!subscription.waiting.empty() && subscription.waiting.front() == id) {
+    subscription.waiting.pop_front();
+  } else {
+    std::erase(subscription.waiting, id);
+  }
+}
+
+}  // namespace
+
+Delivery::Delivery(ShardContext& context, Consumers& consumers, AutoCreate& definitions, ClientTable& clients,
+                   QueueChanges& changes, TopicMoves& moves)
+    : context_(context),
+      consumers_(consumers),
+      definitions_(definitions),
+      clients_(clients),
+      changes_(changes),
+      moves_(moves),
+      parked_(context, [this](WaitingReceive& receive) { OnDeadline(receive); }) {}
+
+// ---- arrival and end
+
+void Delivery::Receive(ReceiveId id, ReceiveCommand command, Done<std::vector<Delivered>> done) {
+  const ShardOptions& options = context_.options;
+  if (parked_.size() >= options.max_parked_receives) {
+    return Refuse(std::move(done), errors::TooManyRequests(absl::StrCat(parked_.size(), " receives already wait here, which is the limit")));
+  }
+  if (command.auto_renew) command.invisible_duration = options.auto_renew_invisible;
+  if (command.invisible_duration < options.min_invisible && !command.auto_renew) {
+    return Refuse(std::move(done), errors::IllegalInvisibleTime(absl::StrCat(
+                                       "the invisibleTime is too small: ", absl::FormatDuration(command.invisible_duration),
+                                       ", at least ", absl::FormatDuration(options.min_invisible))));
+  }
+  if (command.invisible_duration > options.max_invisible && !command.auto_renew) {
+    return Refuse(std::move(done), errors::IllegalInvisibleTime(absl::StrCat(
+                                       "the invisibleTime is too large: ", absl::FormatDuration(command.invisible_duration),
+                                       ", at most ", absl::FormatDuration(options.max_invisible))));
+  }
+  command.max_messages = std::clamp(command.max_messages, 1, options.max_batch);
+  command.wait = std::clamp(command.wait, absl::ZeroDuration(), options.max_wait);
+
+  auto receive = std::make_unique<WaitingReceive>();
+  const int64_t now_ms = context_.NowMs();
+  receive->id = id;
+  receive->client = clients_.Touch(command.client, now_ms);
+  // The clock's millisecond is cut off: one more, so that no poll ends before its time.
+  const int64_t wait_ms = absl::ToInt64Milliseconds(command.wait);
+  receive->deadline_ms = now_ms + wait_ms + (wait_ms > 0 ? 1 : 0);
+  receive->command = std::move(command);
+  receive->done = std::move(done);
+
+  const std::string& topic = receive->command.topic;
+  if (Topic* known = context_.state.FindTopic(topic); known != nullptr && !known->deleting) {
+    Group* group = context_.state.FindGroup(receive->command.group);
+    if (group != nullptr && !group->deleting) return Start(std::move(receive), group->definition.name, *known);
+  }
+  const std::string topic_name = topic, group_name = receive->command.group;
+  // The topic first: when neither exists, that is the error that helps.
+  definitions_.WithTopic(topic_name, [this, topic_name, group_name, receive = std::move(receive)](absl::StatusOr<Topic*> found) mutable {
+    if (!found.ok()) return Refuse(std::move(receive->done), found.status());
+    definitions_.WithGroup(group_name, [this, topic_name, receive = std::move(receive)](absl::StatusOr<Group*> group) mutable {
+      if (!group.ok()) return Refuse(std::move(receive->done), group.status());
+      Topic* still = context_.state.FindTopic(topic_name);
+      if (still == nullptr || still->deleting) {
+        return Refuse(std::move(receive->done), errors::TopicNotFound(absl::StrCat("topic '", topic_name, "' was deleted")));
+      }
+      Start(std::move(receive), (*group)->definition.name, *still);
+    });
+  });
+}
+
+void Delivery::Start(std::unique_ptr<WaitingReceive> receive, const std::string& group_name, Topic& topic) {
+  Group* group = context_.state.FindGroup(group_name);
+  if (group == nullptr || group->deleting) {
+    return Refuse(std::move(receive->done), errors::ConsumerGroupNotFound(absl::StrCat("group '", group_name, "' was deleted")));
+  }
+  // One that would only wait for the quota is told so; those that are parked already wait.
+  if (absl::Status over = context_.quotas.AdmitReceive(group->definition, receive->command.client.client_id, context_.NowMs()); !over.ok()) {
+    context_.observer().OnThrottled(ShardObserver::Throttled::kReceive);
+    return Refuse(std::move(receive->done), std::move(over));
+  }
+  const absl::StatusOr<Subscription*> entered = Enter(*group, topic, receive->command.client, Consumers::Subscribes::kBefore);
+  if (!entered.ok()) return Refuse(std::move(receive->done), entered.status());
+  Subscription& subscription = **entered;
+  clients_.JoinGroup(receive->client, group_name);
+  receive->subscription = subscription.id;
+  // What a lost answer held would keep its message groups back, or be renewed for hours since its client lives. The rest comes again by itself.
+  if (subscription.ordered || receive->command.auto_renew) {
+    const ClientRef& client = receive->command.client;
+    receive->batch = DeliveredBatches::NameOf(client.client_id, receive->command.attempt_id);
+    if (receive->command.auto_renew && receive->batch != 0) subscription.last_asked[receive->client] = context_.last_serial;
+  }
+  receive->taker = Ask(subscription, *receive);
+  WaitingReceive& parked = parked_.Add(std::move(receive));
+  if (TakeAgain(subscription, parked)) return StartReads(parked);
+  subscription.waiting.push_back(parked.id);
+  // Those who wait longer were served when there was something.
+  if (subscription.waiting.size() == 1) {
+    Serve(subscription);
+  } else {
+    Wake(subscription);
+  }
+}
+
+absl::StatusOr<Subscription*> Delivery::Enter(Group& group, Topic& topic, const ClientRef& client, Consumers::Subscribes when) {
+  const absl::StatusOr<Subscription*> subscription = consumers_.Enter(group, topic, client.client_id, when);
+  if (!subscription.ok()) return subscription;
+  for (auto& queue : (*subscription)->queues) {
+    if (queue->kept && queue->last_copied == 0 && queue->confirmed == 0) changes_.Changed(*queue);  // "latest" must stay where it was on this day
+  }
+  return subscription;
+}
+
+void Delivery::Refuse(Done<std::vector<Delivered>> done, absl::Status why) {
+  // Bounded like what is parked: those who come on top have nothing to gain from polling fast.
+  if (delayed_errors_ >= context_.options.max_parked_receives) return std::move(done)(std::move(why));
+  ++delayed_errors_;
+  context_.After(context_.options.error_delay, [this, done = std::move(done), why = std::move(why)]() mutable {
+    --delayed_errors_;
+    std::move(done)(std::move(why));
+  });
+}
+
+void Delivery::OnDeadline(WaitingReceive& receive) {
+  if (receive.pending_reads > 0) return;  // its messages are taken: they come with the last body
+  // One that does not want to wait still gets to see the whole queue: the pass that ends its looking answers it.
+  if (receive.scanning && receive.command.wait <= absl::ZeroDuration()) return;
+  if (Subscription* subscription = consumers_.Find(receive.subscription); subscription != nullptr) {
+    StopWaiting(*subscription, receive.id);
+  }
+  const std::unique_ptr<WaitingReceive> over = parked_.Remove(receive.id);
+  Release(*over);
+  std::move(over->done)(errors::MessageNotFound("no new message"));
+}
+
+void Delivery::Cancel(ReceiveId id) { EndAll({id}, absl::CancelledError("the call has ended")); }
+
+void Delivery::EndAll(const std::vector<ReceiveId>& ids, const absl::Status& why) {
+  for (const ReceiveId id : ids) {
+    const std::unique_ptr<WaitingReceive> receive = parked_.Remove(id);
+    if (receive == nullptr) continue;
+    if (Subscription* subscription = consumers_.Find(receive->subscription); subscription != nullptr) {
+      StopWaiting(*subscription, id);
+    }
+    Release(*receive);
+    if (absl::IsCancelled(why) || absl::IsNotFound(why)) {
+      std::move(receive->done)(why);
+    } else {
+      Refuse(std::move(receive->done), why);
+    }
+  }
+}
+
+// What was taken for a receive that will not be answered with it: open again at once.
+void Delivery::Release(WaitingReceive& receive) {
+  if (receive.taken.empty()) return;
+  Subscription* subscription = consumers_.Find(receive.subscription);
+  if (subscription == nullptr) return;
+  const int64_t now_ms = context_.NowMs();
+  for (const TakenMessage& taken : receive.taken) {
+    if (!taken.queue->progress.IsHeld(taken.offset, taken.hold)) continue;
+    taken.queue->progress.Release(taken.offset, now_ms, now_ms);
+    changes_.Changed(*taken.queue);
+  }
+  receive.taken.clear();
+}
+
+// ---- waking
+
+void Delivery::Wake(Subscription& subscription) {
+  if (subscription.waiting.empty() || subscription.scheduled) return;
+  subscription.scheduled = true;
+  woken_.push_back(subscription.id);
+  if (run_posted_) return;
+  run_posted_ = true;
+  context_.Post([this] { RunWoken(); });
+}
+
+void Delivery::WakeAfter(Subscription& subscription, int64_t wait_ms) {
+  if (subscription.quota_timer) return;
+  subscription.quota_timer = true;
+  context_.After(absl::Milliseconds(wait_ms), [this, id = subscription.id] {
+    Subscription* waited = consumers_.Find(id);
+    if (waited == nullptr) return;
+    waited->quota_timer = false;
+    Wake(*waited);
+  });
+}
+
+void Delivery::WakeTopic(uint32_t topic_id) {
+  consumers_.ForEachOfTopic(topic_id, [this](Subscription& subscription) { Wake(subscription); });
+}
+
+void Delivery::WakeGroup(std::string_view group) {
+  consumers_.ForEachOfGroup(group, [this](Subscription& subscription) { Wake(subscription); });
+}
+
+void Delivery::WakeAll() {
+  consumers_.ForEach([this](Subscription& subscription) { Wake(subscription); });
+}
+
+void Delivery::WakeForRoom(Subscription& subscription) {
+  if (!subscription.alone.empty()) Wake(subscription);
+  if (without_room_.empty()) return;
+  consumers_.ForEachOfGroup(subscription.group_name(), [this](Subscription& other) {
+    if (without_room_.erase(other.id) > 0) Wake(other);
+  });
+}
+
+int64_t Delivery::RoomIn(const Subscription& subscription) {
+  const int64_t limit = context_.options.max_in_flight_per_group;
+  int64_t waiting = 0;
+  for (const auto& queue : subscription.queues) waiting += queue->progress.flights() - queue->progress.busy();
+  const int64_t room = waiting >= kWaitingForEachOut * limit ? 0 : limit - consumers_.BusyOf(subscription);
+  if (room <= 0) without_room_.insert(subscription.id);
+  return room;
+}
+
+void Delivery::RunWoken() {
+  run_posted_ = false;
+  std::deque<uint64_t> now = std::exchange(woken_, {});
+  for (const uint64_t id : now) {
+    Subscription* subscription = consumers_.Find(id);
+    if (subscription == nullptr) continue;
+    subscription->scheduled = false;
+    Serve(*subscription);
+  }
+}
+
+// ---- one pass
+
+// Who waits longest comes first. Where members ask for different things, one that finds nothing does not keep the others waiting.
+void Delivery::Serve(Subscription& subscription) {
+  if (!context_.MayServe()) return;  // woken when it may again
+  int32_t budget = context_.options.scan_budget;
+  std::vector<uint64_t> satisfied;  // takers for which there is nothing more
+  size_t at = 0;
+  while (at < subscription.waiting.size() && !subscription.group->definition.suspended && moves_.MayDeliver(subscription)) {
+    WaitingReceive* receive = parked_.Find(subscription.waiting[at]);
+    FULMAR_CHECK(receive != nullptr);
+    if (std::find(satisfied.begin(), satisfied.end(), receive->taker) != satisfied.end() || WorksAlone(subscription, receive->client) ||
+        MustFinish(subscription, receive->client)) {
+      ++at;
+      continue;
+    }
+    if (const int64_t wait_ms = context_.quotas.DeliveryWaitMs(subscription.group->definition, context_.NowMs()); wait_ms > 0) {
+      WakeAfter(subscription, wait_ms);
+      break;
+    }
+    const Pass pass = Fill(subscription, *receive, budget);
+    if (pass == Pass::kOutOfBudget) {
+      receive->scanning = true;
+      return Wake(subscription);
+    }
+    if (pass == Pass::kNothing && MustFinish(subscription, receive->client)) continue;
+    if (pass == Pass::kNothing) {
+      satisfied.push_back(receive->taker);
+      if (satisfied.size() >= subscription.takers.heard()) break;
+      continue;
+    }
+    subscription.waiting.erase(subscription.waiting.begin() + static_cast<std::ptrdiff_t>(at));
+    StartReads(*receive);
+  }
+  // A receive that does not want to wait is answered by its first pass.
+  const int64_t now_ms = context_.NowMs();
+  for (at = 0; at < subscription.waiting.size();) {
+    WaitingReceive* receive = parked_.Find(subscription.waiting[at]);
+    if (receive->deadline_ms <= now_ms && receive->command.wait <= absl::ZeroDuration()) {
+      receive->scanning = false;
+      OnDeadline(*receive);  // takes it out of the line
+    } else if (subscription.takers.alike()) {
+      break;
+    } else {
+      ++at;
+    }
+  }
+}
+
+bool Delivery::IsFull(const WaitingReceive& receive, uint64_t bytes) const {
+  return receive.taken.size() >= static_cast<size_t>(receive.command.max_messages) || bytes >= context_.options.max_batch_bytes;
+}
+
+Delivery::Pass Delivery::Fill(Subscription& subscription, WaitingReceive& receive, int32_t& budget) {
+  if (subscription.topic->definition.type == index::TopicType::kPriority) return FillByPriority(subscription, receive, budget);
+  if (subscription.ordered) return FillInOrder(subscription, receive, budget);
+  const size_t queues = subscription.queues.size();
+  if (queues == 0) return Pass::kNothing;
+  int64_t room = RoomIn(subscription);
+  uint64_t bytes = 0;
+  const size_t first = subscription.rotation % queues;
+  const auto full = [&] { return IsFull(receive, bytes); };
+  TakeLeft(subscription, receive, room, bytes, budget);
+  for (size_t i = 0; i < queues && !full(); ++i) {
+    SubscribedQueue& queue = *subscription.queues[(first + i) % queues];
+    bool readable = true;  // else the next poll tries again; the other queues go on
+    for (std::optional<int64_t> due; readable && !full() && budget > 0 && (due = queue.progress.NextReady());) {
+      --budget;
+      const Taken taken = Take(queue, *due, receive, bytes);
+      if (taken == Taken::kHeld) --room;
+      readable = taken != Taken::kUnreadable;
+    }
+    for (std::optional<int64_t> open; readable && !full() && budget > 0 && room > 0 && (open = queue.progress.NextNew(queue.queue.counters.next));) {
+      --budget;
+      const Taken taken = Take(queue, *open, receive, bytes);
+      if (taken == Taken::kHeld) --room;
+      readable = taken != Taken::kUnreadable;
+    }
+    if (budget <= 0) break;
+  }
+  ++subscription.rotation;
+  if (!receive.taken.empty()) return Pass::kTook;
+  return budget <= 0 ? Pass::kOutOfBudget : Pass::kNothing;
+}
+
+Delivery::Pass Delivery::FillByPriority(Subscription& subscription, WaitingReceive& receive, int32_t& budget) {
+  int64_t room = RoomIn(subscription);
+  uint64_t bytes = 0;
+  TakeLeft(subscription, receive, room, bytes, budget);
+  PriorityOrder order(context_, consumers_, subscription);
+  while (!IsFull(receive, bytes) && budget > 0) {
+    const std::optional<PriorityOrder::Next> next = order.First(/*only_retries=*/room <= 0);
+    if (!next) break;
+    --budget;
+    const Taken taken = Take(*next->queue, next->offset, receive, bytes);
+    if (taken == Taken::kHeld) --room;
+    order.Took(*next->queue, /*usable=*/taken != Taken::kUnreadable);
+  }
+  if (!receive.taken.empty()) return Pass::kTook;
+  return budget <= 0 ? Pass::kOutOfBudget : Pass::kNothing;
+}
+
+// kHeld: for `receive`, from now on. kDone: for this group. kUnreadable: as it was. kLeft: for other members, or later. kNoRoom: as it was, and the
+// answer ends here.
+Delivery::Taken Delivery::Take(SubscribedQueue& queue, int64_t offset, WaitingReceive& receive, uint64_t& bytes) {
+  if (queue.taken_until_ms > 0 && queue.IsTaken(context_.NowMs())) return Taken::kUnreadable;
+  const Flight* const flight = queue.progress.Find(offset);
+  const bool alone = flight != nullptr && GoesAlone(queue.subscription, *flight);
+  if (alone && (!receive.taken.empty() || (receive.command.auto_renew && !MayWorkAlone(queue.subscription, receive.client)))) {
+    bytes = context_.options.max_batch_bytes;
+    return Taken::kNoRoom;
+  }
+  const absl::StatusOr<const index::QueueEntry*> found = consumers_.Entry(queue, offset);
+  if (absl::IsNotFound(found.status())) {
+    SkipGap(queue, offset);
+    return Taken::kDone;
+  }
+  if (!found.ok()) {
+    context_.observer().OnUnreadable();
+    return Taken::kUnreadable;
+  }
+  const index::QueueEntry* const entry = *found;
+  const int64_t wall_ms = absl::ToUnixMillis(context_.env.clock.Now());
+  if (ExpiredByTopic(queue.subscription.topic->definition, entry->store_time_ms, wall_ms)) {
+    Expire(queue, offset);
+    return Taken::kDone;
+  }
+  const Filter& filter = receive.command.filter;
+  Takers::Message looks{.tag_hash = entry->tag_hash, .bytes = SizeOfMessage(context_, *entry)};
+  const bool too_large = receive.command.max_bytes > 0 && looks.bytes > receive.command.max_bytes;
+  if (too_large || (!filter.takes_all() && !filter.MayMatch(entry->tag_hash))) return Decline(queue, offset, receive, looks);
+  if (!receive.taken.empty() && bytes + looks.bytes > context_.options.max_batch_bytes) {
+    bytes = context_.options.max_batch_bytes;
+    return Taken::kNoRoom;
+  }
+  TakenMessage taken{.queue = &queue, .offset = offset, .visible_since_ms = entry->store_time_ms};
+  if (std::optional<common::SharedBytes> body = TryBody(queue, *entry)) taken.body = *std::move(body);
+  if (!filter.takes_all() && !taken.body.empty()) {  // without a body the exact test comes after its reading
+    const absl::StatusOr<MessageView> message = ParseMessageRecord(taken.body.view());
+    if (message.ok() && !filter.Matches(*message)) {
+      looks.view = &*message;
+      return Decline(queue, offset, receive, looks);
+    }
+  }
+  bytes = alone ? context_.options.max_batch_bytes : bytes + looks.bytes;
+  taken.hold = queue.progress.Hold(offset);
+  receive.taken.push_back(std::move(taken));
+  return Taken::kHeld;
+}
+
+std::optional<common::SharedBytes> Delivery::TryBody(const SubscribedQueue& queue, const index::QueueEntry& entry) {
+  return TryReadMessage(context_, queue.queue.id, entry);
+}
+
+void Delivery::Expire(SubscribedQueue& queue, int64_t offset) {
+  context_.observer().OnExpired(queue.subscription.topic_name(), queue.subscription.group_name(), 1);
+  context_.trace.Add(TraceKind::kExpired, queue.queue.id, offset, 0, queue.subscription.group_name(), "");
+  Skip(queue, offset);
+}
+
+void Delivery::Skip(SubscribedQueue& queue, int64_t offset) {
+  // Behind others of its message group it is done for good only while it is held.
+  if (queue.subscription.ordered) queue.progress.Hold(offset);
+  queue.progress.MarkDone(offset);
+  changes_.Changed(queue);
+}
+
+// Right after Consumers::Entry() has found none. Compaction leaves such gaps, and nothing is lost by them.
+void Delivery::SkipGap(SubscribedQueue& queue, int64_t offset) {
+  const index::QueueCounters& counters = queue.queue.counters;
+  if (offset < counters.min) {  // retention was faster
+    context_.observer().OnLost(queue.subscription.topic_name(), queue.subscription.group_name(), static_cast<uint64_t>(queue.progress.MoveUp(counters.min)));
+  } else {
+    queue.progress.SkipGap(offset, queue.window.empty() ? counters.next : queue.window.front().offset);
+  }
+  changes_.Changed(queue);
+}
+
+// ---- bodies
+
+void Delivery::StartReads(WaitingReceive& receive) {
+  for (size_t i = 0; i < receive.taken.size(); ++i) {
+    TakenMessage& taken = receive.taken[i];
+    if (!taken.body.empty()) continue;
+    const absl::StatusOr<const index::QueueEntry*> entry = consumers_.Entry(*taken.queue, taken.offset);
+    if (!entry.ok()) {
+      taken.read = entry.status();
+      continue;
+    }
+    ++receive.pending_reads;
+    ReadMessage(context_, taken.queue->queue.id, **entry, [this, id = receive.id, i](absl::StatusOr<common::SharedBytes> body) {
+      OnRead(id, i, std::move(body));
+    });
+  }
+  if (receive.pending_reads == 0) Finish(receive);
+}
+
+void Delivery::OnRead(ReceiveId id, size_t i, absl::StatusOr<common::SharedBytes> body) {
+  WaitingReceive* receive = parked_.Find(id);
+  if (receive == nullptr) return;  // cancelled: everything was released
+  TakenMessage& taken = receive->taken[i];
+  if (body.ok()) {
+    taken.body = *std::move(body);
+  } else {
+    taken.read = body.status();
+  }
+  if (--receive->pending_reads == 0) Finish(*receive);
+}
+
+// ---- the answer
+
+void Delivery::Finish(WaitingReceive& receive) {
+  Subscription* subscription = consumers_.Find(receive.subscription);
+  FULMAR_CHECK(subscription != nullptr);  // else EndAll() would have removed the receive
+  const int64_t now_ms = context_.NowMs();
+  // It was parked, perhaps for longer than a client may be silent, and is there all the same: under the number that it has now.
+  receive.client = clients_.Touch(receive.command.client, now_ms);
+  clients_.JoinGroup(receive.client, subscription->group_name());
+  std::vector<Delivered> out;
+  out.reserve(receive.taken.size());
+  uint64_t bytes = 0, redelivered = 0;
+  OrderKept order(subscription->ordered);
+  const bool may_serve = context_.MayServe();
+  for (const TakenMessage& taken : receive.taken) {
+    if (!taken.queue->progress.IsHeld(taken.offset, taken.hold)) {  // acknowledged or reset while its body was read
+      order.Missed(taken);
+      continue;
+    }
+    const bool stopped = subscription->group->definition.suspended || !may_serve;  // since its body was asked for
+    if (stopped || !order.MayFollow(taken)) {
+      taken.queue->progress.Release(taken.offset, now_ms, now_ms);
+      changes_.Changed(*taken.queue);
+      continue;
+    }
+    const size_t before = out.size();
+    Deliver(taken, receive, now_ms, out);
+    if (out.size() == before) {
+      order.Missed(taken);
+      continue;
+    }
+    bytes += out.back().record.size();
+    if (out.back().attempt > 1) ++redelivered;
+  }
+  receive.taken.clear();
+  if (out.empty()) {
+    if (receive.deadline_ms <= now_ms && receive.command.wait > absl::ZeroDuration()) return OnDeadline(receive);
+    subscription->waiting.push_front(receive.id);  // it keeps its place
+    return Wake(*subscription);
+  }
+  Remember(*subscription, receive, out);
+  clients_.Sent(receive.client, now_ms, receive.command.auto_renew);
+  const std::unique_ptr<WaitingReceive> answered = parked_.Remove(receive.id);
+  context_.observer().OnDelivered(subscription->topic_name(), subscription->group_name(), out.size(), bytes, redelivered);
+  context_.quotas.Delivered(subscription->group->definition, answered->command.client.client_id, out.size(), bytes, now_ms);
+  std::move(answered->done)(std::move(out));
+}
+
+void Delivery::Deliver(const TakenMessage& taken, const WaitingReceive& receive, int64_t now_ms, std::vector<Delivered>& out) {
+  SubscribedQueue& queue = *taken.queue;
+  if (!taken.read.ok()) {
+    if (absl::IsNotFound(taken.read)) {
+      context_.observer().OnLost(queue.subscription.topic_name(), queue.subscription.group_name(), 1);
+      return Skip(queue, taken.offset);
+    }
+    return Quarantine(taken, now_ms, taken.read);
+  }
+  const absl::StatusOr<MessageView> message = ParseMessageRecord(taken.body.view());
+  if (!message.ok()) return Quarantine(taken, now_ms, message.status());
+  if (message->topic_id != queue.queue.id.topic_id || message->queue != queue.queue.id.queue || message->offset != taken.offset) {
+    return Quarantine(taken, now_ms, absl::DataLossError(absl::StrCat("found offset ", message->offset, " of queue ", message->queue)));
+  }
+  if (!receive.command.filter.takes_all() && !receive.command.filter.Matches(*message)) {
+    Decline(queue, taken.offset, receive, {.tag_hash = message->tag_hash, .bytes = taken.body.size(), .view = &*message});
+    if (!queue.progress.IsHeld(taken.offset, taken.hold)) return;
+    queue.progress.Release(taken.offset, now_ms, now_ms);  // its turn comes later
+    return changes_.Changed(queue);
+  }
+  if (ExpiredByItself(*message, taken.visible_since_ms, absl::ToUnixMillis(context_.env.clock.Now()))) return Expire(queue, taken.offset);
+
+  if (receive.command.auto_renew && GoesAlone(queue.subscription, *queue.progress.Find(taken.offset))) LeaveAlone(queue, taken.offset, receive.client);
+  const uint32_t serial = context_.NextSerial();
+  const int64_t until_ms = receive.command.auto_renew ? AutoRenew(context_.options).FirstLook(receive.batch, now_ms)
+                                                      : now_ms + absl::ToInt64Milliseconds(receive.command.invisible_duration);
+  const Flight& flight = queue.progress.Deliver(taken.offset, {.now_ms = now_ms,
+                                                               .until_ms = until_ms,
+                                                               .client = receive.client,
+                                                               .serial = serial,
+                                                               .auto_renew = receive.command.auto_renew,
+                                                               .again = taken.again,
+                                                               .batch = receive.batch});
+  changes_.Changed(queue);
+  Delivered& delivered = out.emplace_back();
+  delivered.record = taken.body;
+  delivered.queue = queue.queue.id.queue;
+  delivered.offset = taken.offset;
+  delivered.attempt = flight.attempt;
+  delivered.invisible_duration = receive.command.invisible_duration;
+  context_.trace.Add(TraceKind::kDelivered, queue.queue.id, taken.offset, flight.attempt, queue.subscription.group_name(), receive.command.client.client_id);
+  delivered.receipt_handle = EncodeHandle({.shard = context_.options.name,
+                                           .topic_id = queue.queue.id.topic_id,
+                                           .queue = queue.queue.id.queue,
+                                           .offset = taken.offset,
+                                           .attempt = flight.attempt,
+                                           .term = context_.term,
+                                           .serial = serial,
+                                           .instance = queue.subscription.instance_id()},
+                                          *context_.state.newest_key(), queue.subscription.group_name(), queue.subscription.topic_name());
+}
+
+// Never delivered as garbage and never forgotten: it stays in the lag, and is tried again now and then (a replica may have mended it).
+void Delivery::Quarantine(const TakenMessage& taken, int64_t now_ms, const absl::Status& why) {
+  SubscribedQueue& queue = *taken.queue;
+  queue.progress.Release(taken.offset, now_ms, now_ms + absl::ToInt64Milliseconds(context_.options.unreadable_retry),
+                         GroupQueue::OldHandle::kKeep);
+  changes_.Changed(queue);
+  context_.observer().OnUnreadable();
+  FULMAR_LOG_EVERY(absl::Seconds(1), kError, "message_unreadable",
+                   {{"shard", context_.options.name},
+                    {"topic", queue.subscription.topic_name()},
+                    {"queue", queue.queue.id.queue},
+                    {"offset", taken.offset},
+                    {"error", why}});
+}
+
+}  // namespace fulmar::broker

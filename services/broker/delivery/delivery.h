@@ -1,0 +1,118 @@
+#ifndef FULMAR_BROKER_DELIVERY_H_
+#define FULMAR_BROKER_DELIVERY_H_
+
+#include <cstdint>
+#include <deque>
+#include <string>
+#include <vector>
+
+#include "absl/container/btree_set.h"
+#include "absl/functional/any_invocable.h"
+#include "services/broker/base/auto_create.h"
+#include "services/broker/base/client_table.h"
+#include "services/broker/groups/consumers.h"
+#include "services/broker/delivery/parked_receives.h"
+#include "services/broker/delivery/queue_changes.h"
+#include "services/broker/base/shard_context.h"
+#include "services/broker/delivery/topic_moves.h"
+
+namespace fulmar::broker {
+
+// Receives: takes what is due and what is new from all queues of a topic, brings the bodies, answers, or parks until something comes.
+//
+//   Receive ──► take from the queues ──► something ──► bodies in memory? ──► answer: attempts count, handles are made
+//                    ▲                                   │ no: read, then
+//                    │                nothing            ▼
+//   Wake ◄── parked ◄────────────────────┘          (cancelled: everything taken is open again)
+//
+// A pass looks at a bounded number of index entries, then other tasks of the shard get their turn.
+class Delivery {
+ public:
+  Delivery(ShardContext& context, Consumers& consumers, AutoCreate& definitions, ClientTable& clients, QueueChanges& changes, TopicMoves& moves);
+
+  void Receive(ReceiveId id, ReceiveCommand command, Done<std::vector<Delivered>> done);
+  void Cancel(ReceiveId id);
+  // An error that a client would answer with the next poll at once: told after options.error_delay.
+  void Refuse(Done<std::vector<Delivered>> done, absl::Status why);
+
+  // Something may be there for those who wait.
+  void Wake(Subscription& subscription);
+  void WakeTopic(uint32_t topic_id);
+  void WakeAfter(Subscription& subscription, int64_t wait_ms);
+  void WakeGroup(std::string_view group);
+  void WakeAll();
+  // Fewer messages of the group may be out now: those who waited for that go on.
+  void WakeForRoom(Subscription& subscription);
+  // The client is there and will consume: what comes from now on is for it, too, where it has progress of its own. Errors: as Consumers::Enter().
+  absl::StatusOr<Subscription*> Enter(Group& group, Topic& topic, const ClientRef& client, Consumers::Subscribes when = Consumers::Subscribes::kNow);
+  // These wait for nothing any more.
+  void EndAll(const std::vector<ReceiveId>& ids, const absl::Status& why);
+  void EndOf(const std::vector<uint64_t>& subscriptions, const absl::Status& why) {
+    for (const uint64_t id : subscriptions) without_room_.erase(id);
+    EndAll(parked_.Of(subscriptions), why);
+  }
+  void EndAll(const absl::Status& why) { EndAll(parked_.All(), why); }
+  int64_t parked() const { return parked_.size(); }
+
+ private:
+  void Start(std::unique_ptr<WaitingReceive> receive, const std::string& group, Topic& topic);
+  enum class Pass { kTook, kNothing, kOutOfBudget };
+  void Serve(Subscription& subscription);
+  Pass Fill(Subscription& subscription, WaitingReceive& receive, int32_t& budget);
+  Pass FillByPriority(Subscription& subscription, WaitingReceive& receive, int32_t& budget);
+  Pass FillInOrder(Subscription& subscription, WaitingReceive& receive, int32_t& budget);
+  void TakeBehind(WaitingReceive& receive, int64_t room, uint64_t& bytes, int32_t& budget);
+  // What an earlier answer to this attempt id held and is still out, for a client that did not get it.
+  bool TakeAgain(Subscription& subscription, WaitingReceive& receive);
+  void Remember(Subscription& subscription, const WaitingReceive& receive, const std::vector<Delivered>& out);
+  // How many more messages may be out. With none, only retries are delivered, and the subscription is woken when there may be room again.
+  int64_t RoomIn(const Subscription& subscription);
+  static bool IsOut(const Subscription& subscription, uint64_t batch, const DeliveredBatches::Message& message);
+  std::optional<common::SharedBytes> TryBody(const SubscribedQueue& queue, const index::QueueEntry& entry);
+  enum class Taken { kHeld, kDone, kUnreadable, kLeft, kNoRoom };
+  Taken Take(SubscribedQueue& queue, int64_t offset, WaitingReceive& receive, uint64_t& bytes);
+  bool IsFull(const WaitingReceive& receive, uint64_t bytes) const;
+  // Notes what the receive asks for, and says whose it is.
+  uint64_t Ask(Subscription& subscription, const WaitingReceive& receive);
+  // The receive does not take the message: others may (kLeft), or it is over for the group (kDone).
+  Taken Decline(SubscribedQueue& queue, int64_t offset, const WaitingReceive& receive, const Takers::Message& message);
+  void FailForSize(SubscribedQueue& queue, int64_t offset, const WaitingReceive& receive, uint64_t bytes);
+  // What others left for members like this one.
+  void TakeLeft(Subscription& subscription, WaitingReceive& receive, int64_t& room, uint64_t& bytes, int32_t& budget);
+  // Who takes what has changed.
+  void LookAgain(Subscription& subscription);
+  // Suspects: suspects.cc.
+  static bool GoesAlone(const Subscription& subscription, const Flight& flight);
+  void LeaveAlone(SubscribedQueue& queue, int64_t offset, uint64_t client);
+  bool WorksAlone(Subscription& subscription, uint64_t client);
+  bool MustFinish(Subscription& subscription, uint64_t client);
+  bool MayWorkAlone(Subscription& subscription, uint64_t client) const;
+  int64_t AloneForMs(const Subscription& subscription, uint64_t client) const;
+  void Skip(SubscribedQueue& queue, int64_t offset);
+  void SkipGap(SubscribedQueue& queue, int64_t offset);
+  void Expire(SubscribedQueue& queue, int64_t offset);
+  void StartReads(WaitingReceive& receive);
+  void OnRead(ReceiveId id, size_t i, absl::StatusOr<common::SharedBytes> body);
+  void Finish(WaitingReceive& receive);
+  void Deliver(const TakenMessage& taken, const WaitingReceive& receive, int64_t now_ms, std::vector<Delivered>& out);
+  void Quarantine(const TakenMessage& taken, int64_t now_ms, const absl::Status& why);
+  void Release(WaitingReceive& receive);
+  void OnDeadline(WaitingReceive& receive);
+  void RunWoken();
+
+  ShardContext& context_;
+  Consumers& consumers_;
+  AutoCreate& definitions_;
+  ClientTable& clients_;
+  QueueChanges& changes_;
+  TopicMoves& moves_;
+  ParkedReceives parked_;
+  int64_t delayed_errors_ = 0;
+  std::deque<uint64_t> woken_;  // Subscription ids
+  absl::btree_set<uint64_t> without_room_;  // the same
+  bool run_posted_ = false;
+};
+
+}  // namespace fulmar::broker
+
+#endif  // FULMAR_BROKER_DELIVERY_H_

@@ -1,0 +1,59 @@
+// Receives whose answer did not reach their client, which asks again with the same attempt id.
+#include <optional>
+#include <utility>
+
+#include "absl/container/btree_map.h"
+#include "services/broker/delivery/delivery.h"
+
+namespace fulmar::broker {
+
+bool Delivery::TakeAgain(Subscription& subscription, WaitingReceive& receive) {
+  if (receive.batch == 0 || subscription.group->definition.suspended) return false;
+  const DeliveredBatches::Batch batch = subscription.batches.Take(receive.batch);
+  // In order: the last of each message group that comes again. For a simple consumer others follow right behind it, or stay where they are.
+  // A push consumer has several of a group out only if the group was not ordered then: they come when it is their turn.
+  absl::btree_map<std::pair<int32_t, uint64_t>, int64_t> last;
+  for (const DeliveredBatches::Message& message : batch) {
+    if (static_cast<size_t>(message.queue) >= subscription.queues.size()) continue;
+    SubscribedQueue& queue = *subscription.queues[static_cast<size_t>(message.queue)];
+    if (!IsOut(subscription, receive.batch, message)) continue;
+    const std::pair<int32_t, uint64_t> group(message.queue, queue.progress.Find(message.offset)->group);
+    if (const OrderedQueue* const order = queue.progress.ordered(); order != nullptr) {
+      const auto before = last.find(group);
+      const bool follows = before != last.end() && order->Follows(before->second, message.offset);
+      if (!order->IsNext(message.offset) && (receive.command.auto_renew || !follows)) {
+        const Flight& flight = *queue.progress.Find(message.offset);  // one whose time is over comes again by itself
+        if (receive.command.auto_renew && !flight.ready && queue.progress.Return(message.offset, flight.serial, context_.NowMs())) changes_.Changed(queue);
+        continue;
+      }
+    }
+    const absl::StatusOr<const index::QueueEntry*> entry = consumers_.Entry(queue, message.offset);
+    if (!entry.ok()) continue;
+    last[group] = message.offset;
+    TakenMessage taken{.queue = &queue, .offset = message.offset, .visible_since_ms = (*entry)->store_time_ms};
+    taken.again = true;
+    if (std::optional<common::SharedBytes> body = TryBody(queue, **entry)) taken.body = *std::move(body);
+    taken.hold = queue.progress.Hold(message.offset);
+    receive.taken.push_back(std::move(taken));
+  }
+  return !receive.taken.empty();
+}
+
+bool Delivery::IsOut(const Subscription& subscription, uint64_t batch, const DeliveredBatches::Message& message) {
+  if (static_cast<size_t>(message.queue) >= subscription.queues.size()) return false;
+  const Flight* flight = subscription.queues[static_cast<size_t>(message.queue)]->progress.Find(message.offset);
+  if (flight == nullptr || flight->batch != batch || flight->state != Flight::State::kOut) return false;
+  return !flight->acked || flight->ready;  // a note whose time is over is void
+}
+
+void Delivery::Remember(Subscription& subscription, const WaitingReceive& receive, const std::vector<Delivered>& out) {
+  if (receive.batch == 0) return;
+  DeliveredBatches::Batch batch;
+  batch.reserve(out.size());
+  for (const Delivered& message : out) batch.push_back({message.queue, message.offset});
+  subscription.batches.Put(receive.batch, std::move(batch), [&subscription](uint64_t name, const DeliveredBatches::Message& message) {
+    return IsOut(subscription, name, message);
+  });
+}
+
+}  // namespace fulmar::broker

@@ -1,0 +1,31 @@
+#ifndef FULMAR_BROKER_QUEUE_CHANGES_H_
+#define FULMAR_BROKER_QUEUE_CHANGES_H_
+
+#include "services/broker/groups/consumers.h"
+
+namespace fulmar::broker {
+
+class Delivery;
+class ProgressFlusher;
+class RetryTimes;
+
+// What has to follow when a group's progress in a queue has changed, whatever the change was: the progress is written,
+// the time of the next retry is watched, and receives are woken that can get something now. Nobody else calls these
+// three for a single queue. Borrows them; they call it, too, so they may be made after it.
+class QueueChanges {
+ public:
+  QueueChanges(ProgressFlusher& progress, RetryTimes& retry, Delivery& delivery)
+      : progress_(progress), retry_(retry), delivery_(delivery) {}
+
+  // To be called after every change of `queue.progress`; once is enough for several.
+  void Changed(SubscribedQueue& queue);
+
+ private:
+  ProgressFlusher& progress_;
+  RetryTimes& retry_;
+  Delivery& delivery_;
+};
+
+}  // namespace fulmar::broker
+
+#endif  // FULMAR_BROKER_QUEUE_CHANGES_H_

@@ -1,0 +1,157 @@
+#include "services/broker/delivery/retry.h"
+
+#include <algorithm>
+#include <utility>
+#include <vector>
+
+namespace fulmar::broker {
+
+absl::Duration RetryDelay(const index::RetryPolicy& policy, int32_t attempt) {
+  const std::vector<absl::Duration>& delays = policy.delays.empty() ? index::DefaultRetryDelays() : policy.delays;
+  return delays[std::min(delays.size(), static_cast<size_t>(std::max(1, attempt))) - 1];
+}
+
+RetryTimes::RetryTimes(ShardContext& context, Consumers& consumers, const ClientTable& clients, QueueChanges& changes, Hooks hooks)
+    : context_(context), consumers_(consumers), clients_(clients), changes_(changes), auto_renew_(context.options), hooks_(std::move(hooks)) {}
+
+void RetryTimes::Watch(SubscribedQueue& queue) {
+  EndSpentHeads(queue);
+  Arm(queue);
+  if (queue.progress.has_ready()) hooks_.ready(queue.subscription);
+}
+
+void RetryTimes::Arm(SubscribedQueue& queue) {
+  const std::optional<int64_t> next = queue.progress.next_time_ms();
+  if (!next || *next >= queue.armed_ms) return;  // an earlier look at the queue will arm the next one
+  queue.armed_ms = *next;
+  schedule_.emplace(*next, queue.subscription.id, queue.queue.id.queue);
+  Schedule();
+}
+
+void RetryTimes::EndSpentHeads(SubscribedQueue& queue) {
+  OrderedQueue* const order = queue.progress.ordered();
+  if (order == nullptr) return;
+  for (std::vector<int64_t> heads = order->TakeNewHeads(); !heads.empty(); heads = order->TakeNewHeads()) {
+    for (const int64_t offset : heads) {
+      const Flight* flight = order->Find(offset);
+      if (flight == nullptr || !flight->ready || !order->IsNext(offset)) continue;
+      if (flight->attempt < queue.subscription.group->definition.retry.max_attempts) continue;
+      // What was acknowledged, though too early to count, is no dead letter.
+      if (flight->acked) order->MarkDone(offset);
+      else hooks_.exhausted(queue, offset);
+    }
+  }
+}
+
+void RetryTimes::ClientsGone(const std::vector<uint64_t>& clients, Gone how) {
+  if (clients.empty()) return;
+  const int64_t now_ms = context_.NowMs();
+  const auto gone = [&clients](uint64_t client) { return std::binary_search(clients.begin(), clients.end(), client); };
+  consumers_.ForEach([&](Subscription& subscription) {
+    for (const uint64_t client : clients) {
+      subscription.last_asked.erase(client);
+      subscription.finishing.erase(client);
+    }
+    const index::RetryPolicy& policy = subscription.group->definition.retry;
+    const auto end_ms = [&](Flight& flight) {
+      flight.suspect = how == Gone::kVanished;
+      // One that did it before lets the others go first.
+      const bool waits = flight.suspect && flight.attempt > 1 && flight.attempt < policy.max_attempts;
+      return now_ms + absl::ToInt64Milliseconds(waits ? RetryDelay(policy, flight.attempt) : context_.options.give_back_delay);
+    };
+    for (auto& queue : subscription.queues) {
+      if (queue->progress.GiveBack(gone, now_ms, end_ms) > 0) changes_.Changed(*queue);
+    }
+  });
+}
+
+void RetryTimes::ConnectionsEnded(const std::vector<ClientTable::Cut>& clients) {
+  if (clients.empty()) return;
+  const auto in_doubt = [&clients](const Flight& flight) {
+    const auto cut = std::lower_bound(clients.begin(), clients.end(), flight.client, [](const ClientTable::Cut& one, uint64_t client) { return one.number < client; });
+    return cut != clients.end() && cut->number == flight.client && flight.since_ms >= cut->since_ms;
+  };
+  consumers_.ForEach([&](Subscription& subscription) {
+    for (auto& queue : subscription.queues) {
+      if (queue->progress.Doubt(in_doubt)) changes_.Changed(*queue);
+    }
+  });
+}
+
+bool RetryTimes::HasReceived(const Subscription& subscription, const Flight& flight) const {
+  if (clients_.Blind(flight.client) && !clients_.BlindButPauses(flight.client)) return false;
+  const auto asked = subscription.last_asked.find(flight.client);
+  return asked != subscription.last_asked.end() && flight.serial != 0 && flight.serial <= asked->second;
+}
+
+void RetryTimes::NoteReceived() {
+  consumers_.ForEach([&](Subscription& subscription) {
+    const auto received = [&](const Flight& flight) { return HasReceived(subscription, flight); };
+    for (auto& queue : subscription.queues) {
+      if (queue->progress.NoteReceived(received)) changes_.Changed(*queue);
+    }
+  });
+}
+
+// What is known of a delivery that is still out.
+void RetryTimes::Look(const Subscription& subscription, Flight& flight) const {
+  if (!flight.auto_renew || flight.state != Flight::State::kOut) return;
+  if (DeliveredBatches::IsReceived(flight.batch)) {
+    // An earlier leader delivered it.
+    if (flight.client == 0) flight.client = clients_.NumberOfHalf(DeliveredBatches::ClientOf(flight.batch));
+  } else if (flight.batch != 0 && !flight.in_doubt) {
+    if (HasReceived(subscription, flight)) flight.batch = DeliveredBatches::Received(flight.batch);
+    else if (clients_.BlindButPauses(flight.client)) flight.in_doubt = true;
+  }
+}
+
+void RetryTimes::Clear() {
+  schedule_.clear();
+  if (timer_ != 0) context_.env.shard.Cancel(std::exchange(timer_, 0));
+}
+
+void RetryTimes::Schedule() {
+  if (schedule_.empty()) return;
+  const int64_t first = std::get<0>(*schedule_.begin());
+  if (timer_ != 0) {
+    if (timer_ms_ <= first) return;
+    context_.env.shard.Cancel(timer_);
+  }
+  timer_ms_ = first;
+  timer_ = context_.After(absl::Milliseconds(std::max<int64_t>(0, first - context_.NowMs())), [this] { OnTimer(); });
+}
+
+void RetryTimes::OnTimer() {
+  timer_ = 0;
+  const int64_t now_ms = context_.NowMs();
+  while (!schedule_.empty() && std::get<0>(*schedule_.begin()) <= now_ms) {
+    const auto [at_ms, subscription_id, queue_id] = *schedule_.begin();
+    schedule_.erase(schedule_.begin());
+    Subscription* subscription = consumers_.Find(subscription_id);
+    if (subscription == nullptr) continue;
+    SubscribedQueue& queue = *subscription->queues[static_cast<size_t>(queue_id)];
+    if (queue.armed_ms != at_ms) continue;  // a nearer time was set meanwhile, and has its own look
+    queue.armed_ms = INT64_MAX;
+    if (const std::optional<int64_t> next = queue.progress.next_time_ms(); !next || *next > now_ms) {  // what was due is done
+      Arm(queue);
+      continue;
+    }
+    std::vector<int64_t> exhausted;
+    const int32_t max_attempts = subscription->group->definition.retry.max_attempts;
+    queue.progress.OnTime(now_ms, [&](int64_t offset, Flight& flight) {
+      Look(*subscription, flight);
+      if (flight.client != 0 && flight.state == Flight::State::kOut && !flight.nacked && !clients_.Alive(flight.client)) flight.suspect = true;
+      const std::optional<int64_t> renewed = auto_renew_.Renew(flight, clients_.Alive(flight.client), now_ms);
+      // Its connection ended right after the delivery, and no new one has come: the client may be dead before it counts as gone.
+      if (!renewed && flight.in_doubt && flight.state == Flight::State::kOut && !flight.nacked && !clients_.Reachable(flight.client)) flight.suspect = true;
+      // One that waits for its predecessors waits with its end, too.
+      if (!renewed && flight.attempt >= max_attempts && !flight.passed_over && queue.progress.IsNext(offset)) exhausted.push_back(offset);
+      return renewed;
+    });
+    for (const int64_t offset : exhausted) hooks_.exhausted(queue, offset);
+    changes_.Changed(queue);
+  }
+  Schedule();
+}
+
+}  // namespace fulmar::broker

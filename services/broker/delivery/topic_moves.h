@@ -1,0 +1,76 @@
+#ifndef FULMAR_BROKER_TOPIC_MOVES_H_
+#define FULMAR_BROKER_TOPIC_MOVES_H_
+
+#include <cstdint>
+#include <string>
+#include <vector>
+
+#include "absl/container/btree_map.h"
+#include "absl/container/btree_set.h"
+#include "absl/functional/any_invocable.h"
+#include "absl/status/status.h"
+#include "services/broker/base/auto_create.h"
+#include "services/broker/groups/consumers.h"
+#include "services/broker/delivery/queue_changes.h"
+#include "services/broker/base/shard_context.h"
+
+namespace fulmar::broker {
+
+// OK when `shard` takes messages of the topic; HaNotAvailable: another one does. `has_group`: with a message group, which may have its home elsewhere still.
+absl::Status CheckTakes(const Topic& topic, std::string_view shard, bool has_group);
+
+// Topics that move between shards (index::TopicDefinition::closed). Leader only.
+//
+//   away from here   takes messages until clients have new routes ─► takes none ─► the log, then the authority say where its queues end
+//                    ─► gone with the retention, or consumed to the end while the shard is drained ─► the authority says that it has left
+//   here             a group that gets message groups in order gets nothing before it is done with what lies on the shards before this one
+class TopicMoves {
+ public:
+  // `wake`: something can be delivered there now.
+  TopicMoves(ShardContext& context, Consumers& consumers, AutoCreate& definitions, QueueChanges& changes, absl::AnyInvocable<void(Subscription&)> wake)
+      : context_(context), consumers_(consumers), definitions_(definitions), changes_(changes), wake_(std::move(wake)) {}
+
+  void Start();
+  void Stop();
+  void OnTopics(const std::vector<std::string>& names);
+  // Otherwise the shards before this one are asked about, and `wake` follows.
+  bool MayDeliver(Subscription& subscription) {
+    return !subscription.ordered || subscription.topic->definition.closed.empty() || HasCaughtUp(subscription);
+  }
+  // Why this shard, which takes none of its new messages, still holds the topic; empty: it takes them, or leaves.
+  std::string WaitsFor(const Topic& topic);
+
+ private:
+  struct Leaving {
+    absl::Duration next;        // steady: not before then does it close, nor leave
+    bool asking = false;        // the log or the authority is told something
+    bool reported = false;      // the authority knows where the queues end
+    int64_t waiting_held = 0;   // a delayed or half message of the topic that still waited when it was looked for
+    absl::btree_set<uint64_t> told;  // subscriptions with nothing left whose last progress was written anyhow
+  };
+  void Watch(const Topic& topic);
+  void LookAfter(absl::Duration pause);
+  void Look();
+  // How soon to look again.
+  absl::Duration Step(Topic& topic, const index::ClosedShard& own, Leaving& leaving);
+  absl::Duration Close(Topic& topic, Leaving& leaving);
+  void Report(const Topic& topic, index::HolderReport::What what, Leaving& leaving);
+  void KeepProgress(const Topic& topic, Leaving& leaving);
+  // What some consumer still needs, or may come to need; empty: nothing.
+  std::string Wanted(const Topic& topic);
+  std::string Unconsumed(const Topic& topic);
+  std::string Held(const Topic& topic);
+  bool HasCaughtUp(Subscription& subscription);
+
+  ShardContext& context_;
+  Consumers& consumers_;
+  AutoCreate& definitions_;
+  QueueChanges& changes_;
+  absl::AnyInvocable<void(Subscription&)> wake_;
+  absl::btree_map<uint32_t, Leaving> leaving_;  // by topic id
+  common::Executor::TimerId timer_ = 0;
+};
+
+}  // namespace fulmar::broker
+
+#endif  // FULMAR_BROKER_TOPIC_MOVES_H_

@@ -1,0 +1,27 @@
+#ifndef FULMAR_BROKER_BACKLOG_H_
+#define FULMAR_BROKER_BACKLOG_H_
+
+#include <cstdint>
+#include <string_view>
+#include <vector>
+
+#include "services/broker/groups/consumers.h"
+
+namespace fulmar::broker {
+
+// What a topic's consumer groups have not consumed yet, queue by queue. Groups that nobody uses in this mode and
+// clients of broadcast groups that are gone don't count.
+struct Backlog {
+  struct OfQueue {
+    int64_t first = 0;     // the lowest offset that some group has not consumed
+    int64_t messages = 0;  // of the group that is furthest behind
+  };
+  std::vector<OfQueue> queues;
+  std::vector<Subscription*> readers;  // none: everything in the queues is backlog
+};
+// `groups`: only those whose names begin so.
+Backlog BacklogOf(Consumers& consumers, const Topic& topic, std::string_view groups = "");
+
+}  // namespace fulmar::broker
+
+#endif  // FULMAR_BROKER_BACKLOG_H_

@@ -1,0 +1,72 @@
+#include "services/broker/groups/claim_keeper.h"
+
+#include <utility>
+#include <vector>
+
+#include "services/common/log.h"
+
+namespace fulmar::broker {
+namespace {
+
+constexpr absl::Duration kPeriod = absl::Seconds(2);
+constexpr int64_t kUnansweredUntilLost = 2;  // an election takes less
+
+}  // namespace
+
+void ClaimKeeper::Start() {
+  ++run_;
+  seen_ = {};
+  unanswered_ = 0;
+  Remind();
+  Renew();
+}
+
+void ClaimKeeper::Remind() {
+  index::Definitions known;
+  for (const auto& [name, topic] : context_.state.topics()) {
+    if (!topic->deleting && !topic->left) known.topics.push_back(topic->definition);
+  }
+  for (const auto& [name, group] : context_.state.groups()) {
+    if (!group->deleting) known.groups.push_back(group->definition);
+  }
+  context_.env.definitions.Remind(
+      std::move(known),
+      context_.OnShard<absl::StatusOr<std::vector<index::Conflict>>>(
+          [this, run = run_](const absl::StatusOr<std::vector<index::Conflict>>& conflicts) {
+            if (run != run_) return;
+            if (absl::IsUnavailable(conflicts.status()) || absl::IsDeadlineExceeded(conflicts.status())) {
+              context_.After(kPeriod, [this, run] {
+                if (run == run_) Remind();
+              });
+            }
+            if (!conflicts.ok()) return;
+            for (const index::Conflict& conflict : *conflicts)
+              context_.AddConflict(conflict.topic, absl::FailedPreconditionError(conflict.why));
+          }));
+}
+
+void ClaimKeeper::Renew() {
+  context_.env.progress.Renew(context_.Self(), context_.term, seen_,
+                              context_.OnShard<absl::StatusOr<index::StoreMark>>(
+                                  [this, run = run_](const absl::StatusOr<index::StoreMark>& mark) {
+                                    if (run == run_) OnRenewed(mark);
+                                  }));
+}
+
+void ClaimKeeper::OnRenewed(const absl::StatusOr<index::StoreMark>& mark) {
+  context_.After(kPeriod, [this, run = run_] {
+    if (run == run_) Renew();
+  });
+  if (absl::IsAborted(mark.status()) || absl::IsFailedPrecondition(mark.status()))
+    return reactions_.refused(mark.status());
+  unanswered_ = mark.ok() ? 0 : unanswered_ + 1;
+  if (unanswered_ == kUnansweredUntilLost) reactions_.lost();
+  if (!mark.ok()) return;
+  const bool new_leader = seen_.leadership != 0 && seen_.leadership != mark->leadership;
+  seen_ = *mark;
+  if (!new_leader) return;
+  Remind();
+  reactions_.new_leader();
+}
+
+}  // namespace fulmar::broker

@@ -1,0 +1,47 @@
+#ifndef FULMAR_BROKER_CLAIM_KEEPER_H_
+#define FULMAR_BROKER_CLAIM_KEEPER_H_
+
+#include <cstdint>
+#include <utility>
+
+#include "absl/functional/any_invocable.h"
+#include "absl/status/status.h"
+#include "services/broker/base/shard_context.h"
+
+namespace fulmar::broker {
+
+// Keeps the offset service and a shard that serves in agreement. Reminds the service of the definitions that the shard
+// has, should it have lost them; then says every two seconds that the shard lives, by which each learns whether the
+// other still is what it was.
+class ClaimKeeper {
+ public:
+  struct Reactions {
+    // The service does not accept the claim any more, as ProgressStore::Renew says.
+    absl::AnyInvocable<void(const absl::Status&)> refused;
+    // It has another leader, which may have been started with data that is some seconds older: what was written last
+    // may be gone.
+    absl::AnyInvocable<void()> new_leader;
+    // It has not answered for some seconds, and may come back without its data. Once for each such time.
+    absl::AnyInvocable<void()> lost;
+  };
+  ClaimKeeper(ShardContext& context, Reactions reactions) : context_(context), reactions_(std::move(reactions)) {}
+
+  // The progress was claimed.
+  void Start();
+  void Stop() { ++run_; }
+
+ private:
+  void Remind();
+  void Renew();
+  void OnRenewed(const absl::StatusOr<index::StoreMark>& mark);
+
+  ShardContext& context_;
+  Reactions reactions_;
+  uint64_t run_ = 0;  // answers to earlier ones are late
+  index::StoreMark seen_;
+  int64_t unanswered_ = 0;  // in a row
+};
+
+}  // namespace fulmar::broker
+
+#endif  // FULMAR_BROKER_CLAIM_KEEPER_H_

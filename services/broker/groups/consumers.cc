@@ -1,0 +1,385 @@
+#include "services/broker/groups/consumers.h"
+
+#include <algorithm>
+
+#include "absl/strings/str_cat.h"
+#include "services/common/errors.h"
+#include "services/common/log.h"
+#include "services/common/status.h"
+
+namespace fulmar::broker {
+namespace {
+
+constexpr size_t kReadAhead = 64;  // one seek of the index costs as much as some twenty entries
+// Push consumers look every 5 s for topics that were subscribed since, and ask for messages then.
+constexpr int64_t kFindsTopicsMs = 6000;
+
+class IndexedGroups final : public MessageGroups {
+ public:
+  IndexedGroups(const index::QueueIndex& index, const Queue& queue) : index_(index), queue_(queue) {}
+  absl::StatusOr<uint64_t> GroupOf(int64_t offset) override {
+    if (const index::QueueEntry* recent = queue_.recent.Find(offset); recent != nullptr) return recent->group;
+    FULMAR_ASSIGN_OR_RETURN(const std::vector<index::QueueEntry> read, index_.Read(queue_.id, offset, offset + 1, 1));
+    if (read.empty()) return absl::NotFoundError("removed by retention");
+    return read.front().group;
+  }
+  void ForEachOf(uint64_t group, int64_t from, int64_t end, absl::FunctionRef<bool(int64_t)> visit) override {
+    index_.ForEachOfGroup(queue_.id, group, from, end, visit);
+  }
+
+ private:
+  const index::QueueIndex& index_;
+  const Queue& queue_;
+};
+
+std::unique_ptr<GroupQueue> MakeProgress(int64_t cursor, MessageGroups* groups) {
+  if (groups != nullptr) return std::make_unique<OrderedQueue>(cursor, *groups);
+  return std::make_unique<GroupQueue>(cursor);
+}
+
+}  // namespace
+
+SubscribedQueue::SubscribedQueue(Subscription& of, Queue& its_queue, int64_t cursor, std::unique_ptr<MessageGroups> in_order)
+    : subscription(of),
+      queue(its_queue),
+      message_groups(std::move(in_order)),
+      owned(MakeProgress(cursor, message_groups.get())),
+      progress(*owned) {}
+
+void Consumers::Adopt(std::vector<index::QueueProgress> progress) {
+  heard_all_ms_ = context_.NowMs() + absl::ToInt64Milliseconds(context_.options.client_silence);
+  earlier_groups_.clear();
+  for (const auto& [name, group] : context_.state.groups()) earlier_groups_.insert(name);
+  for (index::QueueProgress& entry : progress) {
+    if (entry.deleted) continue;
+    ShardState::ProgressId id{entry.group, {entry.topic_id, entry.queue}, entry.instance, 0};
+    auto it = adopted_.find(id);
+    if (it == adopted_.end()) {
+      adopted_.emplace(std::move(id), std::move(entry));
+    } else {
+      const bool changes = it->second.replaces_changes || entry.replaces_changes;
+      if (it->second.sequence < entry.sequence) it->second = std::move(entry);
+      it->second.replaces_changes = changes;
+    }
+  }
+  AdoptWaiting();
+}
+
+void Consumers::AdoptWaiting() {
+  struct Known {
+    Group* group;
+    Topic* topic;
+    BroadcastInstances::Instance* instance;
+  };
+  std::vector<Known> known;
+  for (const auto& [id, progress] : adopted_) {
+    Group* group = context_.state.FindGroup(id.group);
+    Topic* topic = context_.state.FindTopic(id.queue.topic_id);
+    if (group == nullptr || topic == nullptr) continue;
+    BroadcastInstances::Instance* const instance = id.instance.empty() ? nullptr : RestoreInstance(progress);
+    known.push_back({group, topic, instance});
+  }
+  for (const Known& one : known) Ensure(*one.group, *one.topic, one.instance);
+}
+
+BroadcastInstances::Instance* Consumers::RestoreInstance(const index::QueueProgress& progress) {
+  const int64_t now_ms = context_.NowMs();
+  const absl::Duration ago = context_.env.clock.Now() - progress.seen;
+  return instances_.Restore(progress.group, progress.instance, now_ms - absl::ToInt64Milliseconds(std::max(ago, absl::ZeroDuration())), now_ms);
+}
+
+absl::StatusOr<Subscription*> Consumers::Enter(Group& group, Topic& topic, std::string_view client_id, Subscribes when) {
+  const uint64_t instance_id = group.definition.mode == index::ConsumeMode::kBroadcast ? BroadcastInstances::IdOf(client_id) : 0;
+  if (by_id_.size() >= context_.options.max_subscriptions && Find(group.definition.name, topic.definition.topic_id, instance_id) == nullptr) {
+    return errors::TooManyRequests(absl::StrCat("group '", group.definition.name, "' cannot begin to receive from topic '", topic.definition.name, "': the shard keeps the places of ",
+                                                by_id_.size(), " pairs of group and topic and has no memory for more; delete groups that nobody uses"));
+  }
+  if (group.definition.mode != index::ConsumeMode::kBroadcast) return &Ensure(group, topic);
+  FULMAR_ASSIGN_OR_RETURN(BroadcastInstances::Instance* const instance,
+                          instances_.Enter(group.definition.name, client_id, context_.NowMs(),
+                                           [this](std::string_view other) { return clients_.Connected(other); }));
+  return &Ensure(group, topic, instance, when);
+}
+
+Subscription* Consumers::Find(std::string_view group, uint32_t topic_id, uint64_t instance) {
+  auto it = groups_.find(group);
+  if (it == groups_.end()) return nullptr;
+  auto subscription = it->second.find({instance, topic_id});
+  return subscription == it->second.end() ? nullptr : subscription->second.get();
+}
+
+Subscription* Consumers::Find(uint64_t id) {
+  auto it = by_id_.find(id);
+  return it == by_id_.end() ? nullptr : it->second;
+}
+
+Subscription& Consumers::Ensure(Group& group, Topic& topic, BroadcastInstances::Instance* instance, Subscribes when) {
+  const uint32_t topic_id = topic.definition.topic_id;
+  const uint64_t instance_id = instance == nullptr ? 0 : instance->id;
+  if (Subscription* known = Find(group.definition.name, topic_id, instance_id); known != nullptr) {
+    if (known->queues.size() < topic.queues.size()) AddQueues(*known, when);
+    return *known;
+  }
+  std::unique_ptr<Subscription>& subscription = groups_[group.definition.name][{instance_id, topic_id}];
+  subscription = std::make_unique<Subscription>();
+  subscription->id = ++last_id_;
+  subscription->topic = &topic;
+  subscription->group = &group;
+  subscription->instance = instance;
+  subscription->ordered = index::InOrder(group.definition, topic.definition);
+  by_id_[subscription->id] = subscription.get();
+  of_topic_[{topic_id, subscription->id}] = subscription.get();
+  AddQueues(*subscription, when);
+  return *subscription;
+}
+
+void Consumers::AddQueues(Subscription& subscription, Subscribes when) {
+  const bool first = subscription.queues.empty();
+  if (first && subscription.instance == nullptr) {
+    if (const int64_t until_ms = HeardAllMs(subscription); until_ms > context_.NowMs()) subscription.takers.ExpectOthers(until_ms);
+  }
+  for (size_t i = subscription.queues.size(); i < subscription.topic->queues.size(); ++i) {
+    Queue& queue = *subscription.topic->queues[i];
+    // Messages of a queue that was added later were all sent after the group came, so none of them is skipped.
+    const bool latest = first && (subscription.instance != nullptr || subscription.group->definition.from == index::StartFrom::kLatest);
+    int64_t begin = queue.counters.min;
+    if (latest) begin = subscription.instance != nullptr ? BeginOf(*subscription.instance, queue, when) : BeginOf(*subscription.group, queue);
+    subscription.queues.push_back(MakeQueue(subscription, queue, begin));
+    SubscribedQueue& made = *subscription.queues.back();
+    made.kept = latest;
+    made.sequence = first_sequence_;
+    const auto adopted = adopted_.find({subscription.group_name(), queue.id, subscription.instance == nullptr ? "" : subscription.instance->client_id, 0});
+    if (adopted != adopted_.end()) {
+      index::CutAt(queue.counters.next, adopted->second);
+      Restore(made, adopted->second);
+      made.sequence = adopted->second.sequence;
+      made.changes_at_service = made.changes_in_log = adopted->second.replaces_changes;
+      adopted_.erase(adopted);
+    } else if (!Succeed(made)) {
+      continue;
+    }
+    made.kept = true;
+    if (const int64_t lost = made.progress.MoveUp(queue.counters.min); lost > 0 && subscription.in_use()) {
+      context_.observer().OnLost(subscription.topic_name(), subscription.group_name(), static_cast<uint64_t>(lost));
+    }
+    on_restored_(made);
+  }
+}
+
+// When every member that the leader may not know of must have asked.
+int64_t Consumers::HeardAllMs(const Subscription& subscription) const {
+  const index::TopicDefinition& topic = subscription.topic->definition;
+  // From another shard. Clients find their way here one after the other, and nobody here knows what those want that start again meanwhile.
+  const bool came = !topic.closed.empty() && topic.closed.front().shard != context_.options.name;
+  const bool is_new = !adopted_.contains({subscription.group_name(), {topic.topic_id, 0}, "", 0});
+  if (came && is_new) return context_.NowMs() + absl::ToInt64Milliseconds(context_.options.filter_memory);
+  return earlier_groups_.contains(subscription.group_name()) ? heard_all_ms_ : 0;
+}
+
+int64_t Consumers::FirstSince(absl::Time time, const Queue& queue) const {
+  return context_.state.index().FindByTime(queue.id, queue.counters, time).value_or(queue.counters.next);
+}
+
+// "Latest" is when the group was made: what came since is for it, though nobody consumed.
+int64_t Consumers::BeginOf(const Group& group, const Queue& queue) const {
+  if (group.definition.from != index::StartFrom::kLatest) return queue.counters.min;
+  return group.definition.created <= absl::UnixEpoch() ? queue.counters.next : FirstSince(group.definition.created, queue);
+}
+
+// A client of a broadcast group begins when it subscribes.
+int64_t Consumers::BeginOf(const BroadcastInstances::Instance& instance, const Queue& queue, Subscribes when) const {
+  const int64_t now_ms = context_.NowMs();
+  const int64_t subscribed_ms = when == Subscribes::kNow ? now_ms : std::max(instance.came_ms, now_ms - kFindsTopicsMs);
+  if (subscribed_ms >= now_ms) return queue.counters.next;
+  return FirstSince(context_.env.clock.Now() - absl::Milliseconds(now_ms - subscribed_ms), queue);
+}
+
+void Consumers::Restore(SubscribedQueue& queue, const index::QueueProgress& progress) {
+  const int64_t now_ms = context_.NowMs();
+  queue.progress.Restore(progress, {.wall_minus_steady = context_.WallMinusSteady(),
+                                    .now_ms = now_ms,
+                                    .renew_until_ms = now_ms + absl::ToInt64Milliseconds(context_.options.client_silence),
+                                    .max_ms = absl::ToInt64Milliseconds(context_.options.max_invisible)});
+  for (const index::MemberWish& member : progress.members) {
+    const absl::StatusOr<Filter> filter = Filter::Parse(member.sql ? FilterKind::kSql : FilterKind::kTag, member.expression);
+    if (filter.ok()) queue.subscription.takers.Remember(*filter, member.max_bytes, now_ms + absl::ToInt64Milliseconds(context_.options.filter_memory));
+  }
+  for (const index::InFlight& message : progress.in_flight) {
+    if (message.batch != 0 && !DeliveredBatches::IsReceived(message.batch)) queue.subscription.batches.Restore(message.batch, {queue.queue.id.queue, message.offset});
+  }
+}
+
+bool Consumers::Succeed(SubscribedQueue& queue) {
+  const Subscription& own = queue.subscription;
+  if (own.instance == nullptr || own.instance->predecessor == 0) return false;
+  const Subscription* const before = Find(own.group_name(), queue.queue.id.topic_id, own.instance->predecessor);
+  if (before == nullptr || static_cast<size_t>(queue.queue.id.queue) >= before->queues.size()) return false;
+  index::QueueProgress progress;
+  before->queues[static_cast<size_t>(queue.queue.id.queue)]->progress.Save(context_.WallMinusSteady(), progress);
+  for (index::InFlight& message : progress.in_flight) {
+    if (message.acknowledged) continue;
+    message.invisible_until = absl::InfinitePast();
+    message.auto_renew = false;
+    message.waiting_retry = true;
+    message.batch = 0;
+  }
+  Restore(queue, progress);
+  return true;
+}
+
+std::unique_ptr<SubscribedQueue> Consumers::MakeQueue(Subscription& subscription, Queue& queue, int64_t cursor) {
+  std::unique_ptr<MessageGroups> groups;
+  if (subscription.ordered) groups = std::make_unique<IndexedGroups>(context_.state.index(), queue);
+  return std::make_unique<SubscribedQueue>(subscription, queue, cursor, std::move(groups));
+}
+
+void Consumers::Reorder(absl::FunctionRef<void(Subscription&)> before, absl::FunctionRef<void(SubscribedQueue&)> changed) {
+  for (auto& [id, subscription] : by_id_) {
+    if (!subscription->in_use() && !subscription->waiting.empty()) before(*subscription);
+    const bool ordered = index::InOrder(subscription->group->definition, subscription->topic->definition);
+    if (ordered == subscription->ordered) continue;
+    before(*subscription);
+    subscription->ordered = ordered;
+    if (!ordered) subscription->batches = {};
+    for (auto& queue : subscription->queues) {
+      std::unique_ptr<SubscribedQueue> anew = MakeQueue(*subscription, queue->queue, queue->progress.cursor());
+      anew->sequence = queue->sequence;
+      anew->confirmed = queue->confirmed;
+      anew->kept = queue->kept;
+      anew->changes_at_service = queue->changes_at_service;
+      anew->changes_in_log = queue->changes_in_log;
+      if (OrderedQueue* const order = anew->progress.ordered(); order != nullptr) order->TakeOver(queue->progress);
+      queue = std::move(anew);
+      if (queue->kept) changed(*queue);
+      on_restored_(*queue);
+    }
+  }
+}
+
+int64_t Consumers::BusyOf(const Subscription& of) const {
+  int64_t busy = 0;
+  const OfGroup& subscriptions = groups_.find(of.group_name())->second;
+  const uint64_t instance = of.instance_id();
+  for (auto it = subscriptions.lower_bound({instance, 0}); it != subscriptions.end() && it->first.first == instance; ++it) {
+    for (const auto& queue : it->second->queues) busy += queue->progress.busy();
+  }
+  return busy;
+}
+
+// Topic, group and queues of the subscription may be gone already: only ids are used here.
+void Consumers::Drop(const std::string& group, uint32_t topic_id, Subscription& subscription, Ended& ended) {
+  int64_t flights = 0;
+  for (const auto& queue : subscription.queues) flights += queue->progress.flights();
+  if (flights > 0) ended.freed.emplace_back(group, flights);
+  for (size_t i = 0; i < subscription.queues.size(); ++i) {
+    if (!subscription.queues[i]->kept) continue;
+    index::QueueProgress& entry = ended.forget.emplace_back();
+    entry.group = group;
+    entry.topic_id = topic_id;
+    entry.queue = static_cast<int32_t>(i);
+    if (subscription.instance != nullptr) entry.instance = subscription.instance->client_id;
+    entry.replaces_changes = subscription.queues[i]->changes_at_service;
+    entry.deleted = true;
+    entry.sequence = subscription.queues[i]->sequence + 1;
+    first_sequence_ = std::max(first_sequence_, entry.sequence);
+  }
+  ended.subscriptions.push_back(subscription.id);
+  of_topic_.erase({topic_id, subscription.id});
+  by_id_.erase(subscription.id);
+}
+
+Consumers::Ended Consumers::RemoveTopic(uint32_t topic_id) {
+  Ended ended;
+  for (auto it = groups_.begin(); it != groups_.end();) {
+    for (auto subscription = it->second.begin(); subscription != it->second.end();) {
+      if (subscription->first.second != topic_id) {
+        ++subscription;
+        continue;
+      }
+      Drop(it->first, topic_id, *subscription->second, ended);
+      subscription = it->second.erase(subscription);
+    }
+    it = it->second.empty() ? groups_.erase(it) : std::next(it);
+  }
+  for (auto it = adopted_.begin(); it != adopted_.end();) {
+    it = it->first.queue.topic_id == topic_id ? adopted_.erase(it) : std::next(it);
+  }
+  return ended;
+}
+
+Consumers::Ended Consumers::RemoveGroup(std::string_view group) {
+  Ended ended;
+  auto it = groups_.find(group);
+  if (it != groups_.end()) {
+    for (auto& [key, subscription] : it->second) Drop(it->first, key.second, *subscription, ended);
+    groups_.erase(it);
+  }
+  for (auto adopted = adopted_.begin(); adopted != adopted_.end();) {
+    adopted = adopted->first.group == group ? adopted_.erase(adopted) : std::next(adopted);
+  }
+  instances_.RemoveGroup(group);
+  return ended;
+}
+
+Consumers::Ended Consumers::SweepInstances(absl::FunctionRef<void(SubscribedQueue&)> save) {
+  const int64_t now_ms = context_.NowMs();
+  const auto here = [this](std::string_view group, std::string_view client_id) {
+    const Group* its_group = context_.state.FindGroup(group);
+    return its_group != nullptr && its_group->definition.mode == index::ConsumeMode::kBroadcast && clients_.Alive(client_id);
+  };
+  Ended ended;
+  BroadcastInstances::Gone gone = instances_.TakeGone(now_ms, here);
+  for (auto& [group, instance] : gone) {
+    const auto of_group = groups_.find(group);
+    if (of_group == groups_.end()) continue;
+    for (auto it = of_group->second.lower_bound({instance.id, 0}); it != of_group->second.end() && it->first.first == instance.id;) {
+      it->second->instance = &instance;
+      Drop(group, it->first.second, *it->second, ended);
+      it = of_group->second.erase(it);
+    }
+  }
+  const int64_t period_ms = absl::ToInt64Milliseconds(context_.options.broadcast_retention) / 24;
+  instances_.ForEach([&](const std::string& group, BroadcastInstances::Instance& instance) {
+    if (instance.seen_ms - instance.saved_ms < period_ms) return;
+    const auto of_group = groups_.find(group);
+    if (of_group == groups_.end()) return;
+    const auto any = of_group->second.lower_bound({instance.id, 0});
+    if (any == of_group->second.end() || any->first.first != instance.id || any->second->queues.empty()) return;
+    save(*any->second->queues.front());
+  });
+  return ended;
+}
+
+void Consumers::Clear() {
+  of_topic_.clear();
+  by_id_.clear();
+  groups_.clear();
+  adopted_.clear();
+  instances_.Clear();
+}
+
+absl::StatusOr<const index::QueueEntry*> Consumers::Entry(SubscribedQueue& queue, int64_t offset) {
+  if (const index::QueueEntry* recent = queue.queue.recent.Find(offset); recent != nullptr) {
+    if (!queue.window.empty()) queue.window = {};
+    return recent;
+  }
+  if (std::exchange(queue.window_edits, queue.queue.edits) != queue.queue.edits) queue.window.clear();
+  const auto in_window = [&queue, offset]() -> const index::QueueEntry* {
+    const auto it = std::lower_bound(queue.window.begin(), queue.window.end(), offset,
+                                     [](const index::QueueEntry& entry, int64_t value) { return entry.offset < value; });
+    return it != queue.window.end() && it->offset == offset ? &*it : nullptr;
+  };
+  if (const index::QueueEntry* entry = in_window(); entry != nullptr) return entry;
+  absl::StatusOr<std::vector<index::QueueEntry>> read =
+      context_.state.index().Read(queue.queue.id, offset, queue.queue.counters.next, kReadAhead);
+  if (!read.ok()) {
+    FULMAR_LOG_EVERY(absl::Seconds(10), kError, "index_entry_unreadable",
+                     {{"topic", queue.subscription.topic_name()}, {"queue", queue.queue.id.queue}, {"error", read.status()}});
+    return read.status();
+  }
+  queue.window = *std::move(read);
+  if (const index::QueueEntry* entry = in_window(); entry != nullptr) return entry;
+  return absl::NotFoundError("removed by retention");
+}
+
+}  // namespace fulmar::broker

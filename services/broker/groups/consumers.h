@@ -1,0 +1,180 @@
+#ifndef FULMAR_BROKER_CONSUMERS_H_
+#define FULMAR_BROKER_CONSUMERS_H_
+
+#include <cstdint>
+#include <deque>
+#include <memory>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "absl/container/btree_map.h"
+#include "absl/container/btree_set.h"
+#include "absl/functional/any_invocable.h"
+#include "absl/functional/function_ref.h"
+#include "services/broker/queue/broadcast_instances.h"
+#include "services/broker/queue/delivered_batches.h"
+#include "services/broker/base/client_table.h"
+#include "services/broker/queue/group_queue.h"
+#include "services/broker/queue/ordered_queue.h"
+#include "services/broker/base/shard_context.h"
+#include "services/broker/groups/takers.h"
+
+namespace fulmar::broker {
+
+struct Subscription;
+
+// One (group, topic, queue): the pure progress and what the shard keeps around it.
+struct SubscribedQueue {
+  SubscribedQueue(Subscription& of, Queue& its_queue, int64_t cursor, std::unique_ptr<MessageGroups> in_order);
+  Subscription& subscription;
+  Queue& queue;
+  const std::unique_ptr<MessageGroups> message_groups;  // of an ordered subscription, else null
+  const std::unique_ptr<GroupQueue> owned;
+  GroupQueue& progress;
+  uint64_t sequence = 0;    // of the last copy written anywhere (index::QueueProgress::sequence)
+  uint64_t confirmed = 0;   // of the last copy that the offset service has
+  bool marked = false;      // ProgressFlusher has it on its list
+  bool kept = false;        // something worth keeping ever happened: an explicit start, a delivery, an end
+  // Where its last copy went: what changed since can follow there alone (ProgressFlusher).
+  enum class Sink : uint8_t { kNone, kService, kLog } last_copy = Sink::kNone;
+  uint64_t last_copied = 0;  // its sequence
+  bool changes_at_service = false, changes_in_log = false;  // copies of changes were written there, and not replaced
+  size_t whole_bytes = 0, changes_bytes = 0;                // of the last whole copy, and of the changes behind it
+  int64_t armed_ms = INT64_MAX;  // RetryTimes will look at it then
+  // Until then a member that reads by offset has the queue to itself, and receives get nothing of it (Pulls::TakeQueue).
+  int64_t taken_until_ms = 0;
+  bool IsTaken(int64_t now_ms) const { return now_ms < taken_until_ms; }
+  std::vector<index::QueueEntry> window;  // index entries read ahead, ascending
+  uint64_t window_edits = 0;              // Queue::edits when they were read
+};
+
+// One group in one topic; of a broadcast group: one instance of it.
+struct Subscription {
+  uint64_t id = 0;  // orders what must not be ordered by address
+  Topic* topic = nullptr;
+  Group* group = nullptr;
+  std::vector<std::unique_ptr<SubscribedQueue>> queues;
+  size_t rotation = 0;           // the queue that the next receive begins with
+  std::deque<uint64_t> waiting;  // ReceiveIds of parked receives, first come first served
+  bool scheduled = false;        // a pass over `waiting` is posted
+  bool quota_timer = false;      // and one will be when the group's quota allows
+  bool ordered = false;          // the queues' progress is OrderedQueue
+  DeliveredBatches batches;
+  Takers takers;
+  // Push consumers, each with the last serial when it last asked: it has what was delivered to it until then.
+  absl::btree_map<uint64_t, uint32_t> last_asked;
+  absl::btree_map<uint64_t, std::pair<int32_t, int64_t>> alone;  // clients that work on a suspect (queue, offset) and get nothing else meanwhile
+  absl::btree_map<uint64_t, int64_t> finishing;  // clients that get nothing new before they have finished what they have, since when (ms); then a suspect
+  BroadcastInstances::Instance* instance = nullptr;  // broadcast only
+  uint64_t caught_up = 0;        // TopicMoves: the version of the topic's definition whose closed shards the group is done with
+  bool asked = false;            // and the offset service is being asked
+
+  uint64_t instance_id() const { return instance == nullptr ? 0 : instance->id; }
+  // A group that was made a broadcast group keeps its common progress, and the other way round, in case that it is changed back.
+  bool in_use() const { return (instance != nullptr) == (group->definition.mode == index::ConsumeMode::kBroadcast); }
+
+  const std::string& topic_name() const { return topic->definition.name; }
+  const std::string& group_name() const { return group->definition.name; }
+};
+
+// Every group's progress in every topic of this shard: what the claim returned, and what came since. Leader only.
+class Consumers {
+ public:
+  // `on_restored`: what an earlier leader left has its place now; its times are to be watched.
+  Consumers(ShardContext& context, const ClientTable& clients, absl::AnyInvocable<void(SubscribedQueue&)> on_restored)
+      : context_(context),
+        clients_(clients),
+        on_restored_(std::move(on_restored)),
+        instances_({.max_per_group = context.options.max_broadcast_clients, .kept_ms = absl::ToInt64Milliseconds(context.options.broadcast_retention)}) {}
+
+  // What an earlier leader left (index::MergeChanges), the newer of each two copies. Taken into use as soon as the shard knows group and topic.
+  void Adopt(std::vector<index::QueueProgress> progress);
+  // A definition came: adopted progress may find its place.
+  void AdoptWaiting();
+
+  // `instance`: of a broadcast group, BroadcastInstances::IdOf().
+  Subscription* Find(std::string_view group, uint32_t topic_id, uint64_t instance = 0);
+  Subscription* Find(uint64_t id);
+  // What the client consumes by: its own subscription in a broadcast group, else the group's. Errors: as BroadcastInstances::Enter().
+  // kBefore: it asks for messages, and may have subscribed some seconds ago.
+  enum class Subscribes { kNow, kBefore };
+  absl::StatusOr<Subscription*> Enter(Group& group, Topic& topic, std::string_view client_id, Subscribes when = Subscribes::kNow);
+  // Made at the group's first contact with the topic, at the start that the group's definition names; an instance starts where its
+  // predecessor stood, else at the latest. A topic that got more queues gets them here too.
+  Subscription& Ensure(Group& group, Topic& topic, BroadcastInstances::Instance* instance = nullptr, Subscribes when = Subscribes::kNow);
+
+  // Where a group without progress begins in the queue.
+  int64_t BeginOf(const Group& group, const Queue& queue) const;
+  // Messages of this group (this instance) that clients have, or will have in a moment, in all topics: the measure of its bound.
+  int64_t BusyOf(const Subscription& subscription) const;
+  // Definitions changed. A subscription that is ordered from now on keeps what is out; one that is not any more begins again at its lowest open
+  // message. Who waits there, or where nothing will come any more since the group's mode is another one, is ended by `before`.
+  // `changed`: the progress must be written anew, else the next leader would restore what was out in the other order.
+  void Reorder(absl::FunctionRef<void(Subscription&)> before, absl::FunctionRef<void(SubscribedQueue&)> changed);
+  // The topic (group) is gone.
+  struct Ended {
+    std::vector<uint64_t> subscriptions;
+    std::vector<index::QueueProgress> forget;  // what the offset service need not keep any more
+    std::vector<std::pair<std::string, int64_t>> freed;  // groups that had flights there, and how many
+  };
+  Ended RemoveTopic(uint32_t topic_id);
+  Ended RemoveGroup(std::string_view group);
+  // Looks which instances of broadcast groups are here, and removes those whose time is over. `save` is called where what is kept of one says
+  // too little about how lately it was here.
+  Ended SweepInstances(absl::FunctionRef<void(SubscribedQueue&)> save);
+  BroadcastInstances& instances() { return instances_; }
+  void Clear();
+
+  template <class F>
+  void ForEach(F f) {
+    for (auto& [id, subscription] : by_id_) f(*subscription);
+  }
+  template <class F>
+  void ForEachOfTopic(uint32_t topic_id, F f) {
+    for (auto it = of_topic_.lower_bound({topic_id, 0}); it != of_topic_.end() && it->first.first == topic_id; ++it) f(*it->second);
+  }
+  template <class F>
+  void ForEachOfGroup(std::string_view group, F f) {
+    auto it = groups_.find(group);
+    if (it == groups_.end()) return;
+    for (auto& [key, subscription] : it->second) f(*subscription);
+  }
+
+  // The index entry of `offset`, from memory if it can be; null when there is none (any more). Good until the next call.
+  // Errors: NotFound (it was removed; `window` begins with the next one that is there); others: the index cannot be read, which says nothing about the message.
+  absl::StatusOr<const index::QueueEntry*> Entry(SubscribedQueue& queue, int64_t offset);
+
+ private:
+  using OfGroup = absl::btree_map<std::pair<uint64_t, uint32_t>, std::unique_ptr<Subscription>>;  // by instance and topic
+  void AddQueues(Subscription& subscription, Subscribes when);
+  std::unique_ptr<SubscribedQueue> MakeQueue(Subscription& subscription, Queue& queue, int64_t cursor);
+  int64_t BeginOf(const BroadcastInstances::Instance& instance, const Queue& queue, Subscribes when) const;
+  int64_t HeardAllMs(const Subscription& subscription) const;
+  // The first message that was stored then or later.
+  int64_t FirstSince(absl::Time time, const Queue& queue) const;
+  void Restore(SubscribedQueue& queue, const index::QueueProgress& progress);
+  BroadcastInstances::Instance* RestoreInstance(const index::QueueProgress& progress);
+  // The instance goes on where its predecessor stands. What is out there is open here.
+  bool Succeed(SubscribedQueue& queue);
+  void Drop(const std::string& group, uint32_t topic_id, Subscription& subscription, Ended& ended);
+
+  ShardContext& context_;
+  const ClientTable& clients_;
+  absl::AnyInvocable<void(SubscribedQueue&)> on_restored_;
+  BroadcastInstances instances_;
+  absl::btree_map<std::string, OfGroup> groups_;
+  absl::btree_map<uint64_t, Subscription*> by_id_;
+  absl::btree_map<std::pair<uint32_t, uint64_t>, Subscription*> of_topic_;
+  absl::btree_map<ShardState::ProgressId, index::QueueProgress> adopted_;  // not yet in use
+  // Groups that an earlier leader knew: they may have members of which this one has not heard before then.
+  absl::btree_set<std::string> earlier_groups_;
+  int64_t heard_all_ms_ = 0;
+  uint64_t last_id_ = 0;
+  uint64_t first_sequence_ = 0;  // of new queues: copies of one that was dropped may still be on their way, and are then older
+};
+
+}  // namespace fulmar::broker
+
+#endif  // FULMAR_BROKER_CONSUMERS_H_

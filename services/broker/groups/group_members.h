@@ -1,0 +1,73 @@
+#ifndef FULMAR_BROKER_GROUP_MEMBERS_H_
+#define FULMAR_BROKER_GROUP_MEMBERS_H_
+
+#include <cstdint>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "absl/container/btree_map.h"
+#include "absl/container/btree_set.h"
+#include "services/broker/api/group_calls.h"
+#include "services/broker/base/client_table.h"
+#include "services/broker/base/shard_context.h"
+
+namespace fulmar::broker {
+
+// Who is in the groups whose members share the queues among themselves. Each member calculates its share from the list,
+// so all must get the same one: every member is known to every shard of its topics, since clients announce themselves
+// to all of them.
+//
+// gRPC clients that receive for such a group are in the list, too: the others leave them a part of the queues
+// (Pulls::TakeQueue). They stand behind all others, because the first ones get the queue of a topic that has only one,
+// and nobody but classic clients reads the retry topic. A member leaves when it says so, when its connection ends, or
+// when it is silent for kSilence. The others are told at once. A new leader knows nobody at first. For kGathering it
+// gives no list of a group that is older than its term, so that nobody takes the queues of those who are about to
+// announce themselves again.
+class GroupMembers {
+ public:
+  static constexpr absl::Duration kSilence = absl::Seconds(120);
+  static constexpr absl::Duration kGathering = absl::Seconds(5);
+
+  GroupMembers(ShardContext& context, const ClientTable& clients) : context_(context), clients_(clients) {}
+
+  void TellBy(TellMember tell) { tell_ = std::move(tell); }
+  // This replica serves from now on.
+  void Start();
+  void Join(GroupMember member);
+  // As GroupCalls::Leave(). Returns who left which group.
+  std::vector<GroupMember> Leave(uint64_t connection, std::string_view group);
+  // Each second: who is silent, and which gRPC clients came or went.
+  void Sweep();
+  // Everyone looks again who gets which queue: something is free that was not.
+  void Tell(std::string_view group);
+
+  absl::StatusOr<std::vector<std::string>> List(const std::string& group) const;
+  std::vector<GroupMember> Describe(std::string_view group) const;
+  bool Has(std::string_view group) const { return groups_.contains(group); }
+
+ private:
+  struct Entry {
+    GroupMember member;
+    int64_t heard_ms = 0;
+  };
+  struct OfGroup {
+    absl::btree_map<std::string, Entry> members;  // by client id
+    std::vector<std::string> others;              // gRPC clients, as the list names them; sorted
+  };
+  using Groups = absl::btree_map<std::string, OfGroup>;
+  bool Gathers(std::string_view group) const;
+  // gRPC clients in the groups that have members here; in all, or in `only`.
+  absl::btree_map<std::string, std::vector<std::string>> FindOthers(std::string_view only = "") const;
+
+  ShardContext& context_;
+  const ClientTable& clients_;
+  TellMember tell_ = [](uint64_t, const std::string&) {};
+  Groups groups_;
+  int64_t gathered_ms_ = 0;                      // the lists are complete from then on
+  absl::btree_set<std::string> earlier_groups_;  // until then: those that an earlier leader knew
+};
+
+}  // namespace fulmar::broker
+
+#endif  // FULMAR_BROKER_GROUP_MEMBERS_H_

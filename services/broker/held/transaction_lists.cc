@@ -1,0 +1,115 @@
+#include "services/broker/held/transaction_lists.h"
+
+#include <algorithm>
+#include <limits>
+#include <optional>
+#include <utility>
+#include <vector>
+
+#include "absl/strings/str_cat.h"
+#include "services/broker/held/held_handles.h"
+#include "services/common/errors.h"
+
+namespace fulmar::broker {
+namespace {
+
+constexpr size_t kSlice = 64;
+constexpr int64_t kMaxLooked = 20'000;    // of one page
+constexpr uint64_t kMaxBytes = 16 << 20;  // the same
+
+// The last place of a line in this shard that is not behind `place`, which may be another shard's.
+HeldDue BeforeNext(const TransactionPlace& place, const std::string& shard) {
+  if (shard == place.shard) return {place.due_ms, place.id};
+  if (shard > place.shard) return {place.due_ms, 0};  // numbers begin at 1
+  return {place.due_ms, std::numeric_limits<int64_t>::max() - 1};
+}
+
+}  // namespace
+
+struct TransactionLists::Listing {
+  ListTransactionsCommand command;
+  Done<TransactionList> done;
+  TransactionList list;
+  bool undecided = false;  // the line that is read: the parked ones come first
+  HeldDue reached;
+  int64_t looked = 0;
+  uint64_t bytes = 0;
+};
+
+void TransactionLists::List(ListTransactionsCommand command, Done<TransactionList> done) {
+  if (running_.size() >= kMaxRunning) {
+    return std::move(done)(errors::TooManyRequests(absl::StrCat(running_.size(), " lists of transactions run on shard '", context_.options.name, "', which is the limit")));
+  }
+  auto listing = std::make_shared<Listing>();
+  command.max = std::clamp(command.max, 1, kMaxListed);
+  if (command.after) {
+    listing->undecided = command.after->undecided;
+    listing->reached = BeforeNext(*command.after, context_.options.name);
+  }
+  listing->command = std::move(command);
+  listing->done = std::move(done);
+  const uint64_t id = ++last_;
+  running_[id] = std::move(listing);
+  Continue(id);
+}
+
+void TransactionLists::Continue(uint64_t id) {
+  Listing& listing = *running_.find(id)->second;
+  const std::vector<HeldDue> slice = context_.state.held().Read(listing.undecided ? HeldLine::kHalves : HeldLine::kParked, listing.reached, kSlice);
+  for (const HeldDue& due : slice) {
+    const std::optional<HeldState> state = context_.state.held().Find(due.id);
+    const Topic* topic = state ? context_.state.FindTopic(state->topic_id) : nullptr;
+    const bool wanted = state && (listing.command.topic.empty() || (topic != nullptr && topic->definition.name == listing.command.topic));
+    const bool full = static_cast<int32_t>(listing.list.transactions.size()) >= listing.command.max || listing.bytes >= kMaxBytes || listing.looked >= kMaxLooked;
+    if (wanted && full) {
+      listing.list.next = TransactionPlace{listing.undecided, listing.reached.due_ms, context_.options.name, listing.reached.id};
+      return Finish(id);
+    }
+    listing.reached = due;
+    ++listing.looked;
+    if (!wanted) continue;
+    return context_.log->Read(state->body, state->body_bytes, [this, id, due, state = *state](absl::StatusOr<common::SharedBytes> body) {
+      if (running_.contains(id)) Show(id, due, state, std::move(body));
+    });
+  }
+  if (slice.size() < kSlice) {
+    if (listing.undecided || listing.command.parked_only) return Finish(id);
+    listing.undecided = true;
+    listing.reached = {};
+  } else if (listing.looked >= kMaxLooked) {
+    listing.list.next = TransactionPlace{listing.undecided, listing.reached.due_ms, context_.options.name, listing.reached.id};
+    return Finish(id);
+  }
+  context_.Post([this, id] {
+    if (running_.contains(id)) Continue(id);
+  });
+}
+
+void TransactionLists::Show(uint64_t id, HeldDue due, const HeldState& state, absl::StatusOr<common::SharedBytes> body) {
+  Listing& listing = *running_.find(id)->second;
+  OpenTransaction& shown = listing.list.transactions.emplace_back();
+  shown.place = {listing.undecided, due.due_ms, context_.options.name, due.id};
+  shown.checks = state.checks;
+  if (const Topic* topic = context_.state.FindTopic(state.topic_id)) shown.topic = topic->definition.name;
+  const absl::StatusOr<HeldMessageRecord> held = body.ok() ? DecodeHeldMessage(body->view()) : body.status();
+  const absl::StatusOr<MessageView> message = held.ok() ? ParseMessageRecord(held->message) : held.status();
+  if (message.ok()) {  // else it is shown without what its bytes would say
+    shown.record = body->Sub(static_cast<size_t>(held->message.data() - body->view().data()), held->message.size());
+    shown.transaction_id = MakeHeldHandle(context_, HeldKind::kHalf, due.id, message->message_id, shown.topic).value_or("");
+    listing.bytes += body->size();
+  }
+  Continue(id);
+}
+
+void TransactionLists::Finish(uint64_t id) {
+  const auto it = running_.find(id);
+  const std::shared_ptr<Listing> listing = std::move(it->second);
+  running_.erase(it);
+  std::move(listing->done)(std::move(listing->list));
+}
+
+void TransactionLists::EndAll(const absl::Status& why) {
+  for (auto& [id, listing] : std::exchange(running_, {})) std::move(listing->done)(why);
+}
+
+}  // namespace fulmar::broker

@@ -1,0 +1,96 @@
+#include "services/broker/held/transactions.h"
+
+#include <optional>
+#include <utility>
+
+#include "absl/strings/numbers.h"
+#include "absl/strings/str_cat.h"
+#include "services/broker/held/held_handles.h"
+#include "services/common/errors.h"
+
+namespace fulmar::broker {
+namespace {
+
+constexpr int kNotFound = 40400, kPreconditionFailed = 42800;
+
+// Clients know one code for an end that comes too late.
+absl::Status ForProducer(const absl::Status& status) {
+  const int code = V2CodeOf(status);
+  return code == kNotFound || code == kPreconditionFailed ? errors::InvalidTransactionId(status.message()) : status;
+}
+
+// The message's number, if `text` names one of this shard: "shard:number", or a transaction id.
+std::optional<int64_t> NumberOf(std::string_view text, std::string_view shard) {
+  if (const std::optional<ParsedRecallHandle> handle = ParseRecallHandle(text)) {
+    if (handle->handle.shard != shard || handle->handle.kind != HeldKind::kHalf) return std::nullopt;
+    return handle->handle.id;
+  }
+  int64_t number = 0;
+  const size_t colon = text.rfind(':');
+  if (colon == text.npos || text.substr(0, colon) != shard || !absl::SimpleAtoi(text.substr(colon + 1), &number)) return std::nullopt;
+  return number;
+}
+
+}  // namespace
+
+void Transactions::End(const EndTransactionCommand& command, DoneStatus done) {
+  if (Topic* topic = context_.state.FindTopic(command.topic); topic != nullptr && !topic->deleting) return EndIn(*topic, command, std::move(done));
+  definitions_.WithCurrentTopic(command.topic, [this, command, done = std::move(done)](absl::StatusOr<Topic*> topic) mutable {
+    if (!topic.ok()) return std::move(done)(topic.status());
+    EndIn(**topic, command, std::move(done));
+  });
+}
+
+void Transactions::EndIn(const Topic& topic, const EndTransactionCommand& command, DoneStatus done) {
+  const absl::StatusOr<RecallHandle> handle = CheckHeldHandle(context_, HeldKind::kHalf, command.transaction_id, topic.definition.name);
+  if (!handle.ok()) return std::move(done)(errors::InvalidTransactionId(absl::StrCat("the transaction id ", handle.status().message())));
+  if (command.resolution == Resolution::kUnknown) return std::move(done)(absl::OkStatus());  // it will be asked again
+  Settle(handle->id, absl::StrCat("the transaction of message '", handle->message_id, "'"), ClientHash(command.client.client_id), command.resolution,
+         [done = std::move(done)](const absl::Status& status) mutable { std::move(done)(ForProducer(status)); });
+}
+
+void Transactions::Resolve(const std::string& id, Resolution resolution, DoneStatus done) {
+  const std::optional<int64_t> number = NumberOf(id, context_.options.name);
+  if (!number) return std::move(done)(errors::NotFound(absl::StrCat("transaction '", id, "' is not of shard '", context_.options.name, "'")));
+  Settle(*number, absl::StrCat("transaction '", id, "'"), /*client=*/0, resolution, std::move(done));
+}
+
+void Transactions::Settle(int64_t id, std::string name, uint64_t client, Resolution resolution, DoneStatus done) {
+  ends_.With(id, [this, id, name = std::move(name), client, resolution, done = std::move(done)](absl::StatusOr<HeldEnds::Turn> turn) mutable {
+    if (!turn.ok()) return std::move(done)(turn.status());
+    // It may have waited; what is not known here may be known to the next leader.
+    if (!context_.MayServe()) return std::move(done)(errors::HaNotAvailable("another replica may lead the shard by now"));
+    const std::optional<HeldState> state = context_.state.held().Find(id);
+    if (!state || state->kind != HeldKind::kHalf) return std::move(done)(errors::NotFound(absl::StrCat(name, " is not known, or ended long ago")));
+    if (state->stage == HeldStage::kDropped && state->reason == DropReason::kTopicDeleted) {
+      return std::move(done)(errors::TopicNotFound(absl::StrCat("the topic of ", name, " was deleted")));
+    }
+    if (state->stage != HeldStage::kWaiting) {
+      const bool committed = state->stage == HeldStage::kReleased;
+      if (resolution == (committed ? Resolution::kCommit : Resolution::kRollback)) return std::move(done)(absl::OkStatus());
+      return std::move(done)(errors::PreconditionFailed(absl::StrCat(name, " was ", committed ? "committed" : "rolled back", " before, which is final")));
+    }
+    if (resolution == Resolution::kRollback && client != 0 && state->sender != 0 && client != state->sender) {
+      producers_.answers().RolledBack(id, client);
+      return std::move(done)(absl::OkStatus());
+    }
+    producers_.answers().Forget(id);
+    const auto ended = [&](ShardObserver::TransactionEnd end) {
+      return [this, end, done = std::move(done)](const absl::Status& status) mutable {
+        if (status.ok()) context_.observer().OnTransactionEnd(end);
+        std::move(done)(status);
+      };
+    };
+    switch (resolution) {
+      case Resolution::kUnknown: return std::move(done)(absl::OkStatus());
+      case Resolution::kCommit: return ends_.Release(*std::move(turn), *state, ended(ShardObserver::TransactionEnd::kCommitted));
+      case Resolution::kRollback: return ends_.Drop(*std::move(turn), *state, DropReason::kRolledBack, ended(ShardObserver::TransactionEnd::kRolledBack));
+      case Resolution::kCheckAgain: {
+        const int64_t now_ms = absl::ToUnixMillis(context_.env.clock.Now());
+        return ends_.Update(*std::move(turn), {.parked = false, .checks = 0, .id = id, .due_ms = now_ms}, std::move(done));
+      }
+    }
+  });
+}
+
+}  // namespace fulmar::broker

@@ -1,0 +1,368 @@
+#include "services/broker/retention/capacity.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "services/broker/retention/oldest_first.h"
+#include "services/common/errors.h"
+#include "services/common/log.h"
+#include "services/common/status.h"
+
+namespace fulmar::broker {
+namespace {
+
+constexpr int64_t kSoonMs = 10;     // between two measurements of a full topic
+constexpr int64_t kLaterMs = 1000;  // of one with room: new groups and messages that came by other ways
+constexpr size_t kCountedAtOnce = 16384;
+constexpr int kDroppedAtOnce = 4096;
+// Sends that wait for room, of all topics.
+constexpr size_t kMaxWaitingSends = 10'000;
+constexpr uint64_t kMaxWaitingSendBytes = 64 << 20;
+constexpr absl::Duration kLongestWait = absl::Seconds(60);  // of a caller without a deadline
+
+bool DropsOld(index::Overflow overflow) {
+  return overflow == index::Overflow::kDropOldest || overflow == index::Overflow::kDropIdle ||
+         overflow == index::Overflow::kArchive;
+}
+
+constexpr std::string_view kArchiveGroups = "fulmar-archive";  // how their names begin
+bool Archives(const Topic& topic) { return topic.definition.capacity.overflow == index::Overflow::kArchive; }
+
+std::string LimitText(const index::Capacity& limit) {
+  const std::string messages = limit.messages > 0 ? absl::StrCat(limit.messages, " messages") : "";
+  const std::string bytes = limit.bytes > 0 ? absl::StrCat(limit.bytes, " bytes") : "";
+  return absl::StrCat(messages, messages.empty() || bytes.empty() ? "" : " or ", bytes);
+}
+
+}  // namespace
+
+void Capacity::Start() {
+  running_ = true;
+  ++round_;
+  for (const auto& [name, topic] : context_.state.topics()) {
+    if (IsLimited(*topic)) rooms_[topic->definition.topic_id];
+  }
+  ArmTick();
+}
+
+void Capacity::Stop(const absl::Status& why) {
+  running_ = false;
+  ++round_;
+  for (common::Executor::TimerId* timer : {&tick_, &wait_timer_}) {
+    if (*timer != 0) context_.env.shard.Cancel(std::exchange(*timer, 0));
+  }
+  waiting_ = waiting_bytes_ = 0;
+  for (auto& [topic_id, room] : std::exchange(rooms_, {})) {
+    for (Room::Waiting& waiting : room.waiting) std::move(waiting.done)(why);
+  }
+}
+
+void Capacity::OnTopics(const std::vector<std::string>& changed) {
+  if (!running_) return;
+  for (const std::string& name : changed) {
+    const Topic* const topic = context_.state.FindTopic(name);
+    if (topic != nullptr && IsLimited(*topic)) rooms_[topic->definition.topic_id].measured_ms = INT64_MIN / 2;
+  }
+  ArmTick();
+}
+
+// ---- sends
+
+bool Capacity::Admit(const Topic& topic, SendCommand& command, Answer& done, Needs needs) {
+  if (!running_ || resuming_) return true;
+  const index::Capacity& limit = topic.definition.capacity;
+  Amount size{.messages = command.messages.size(), .bytes = 0};
+  for (const NewMessage& message : command.messages) size.bytes += message.record.size();
+  if ((limit.messages > 0 && size.messages > limit.messages) || (limit.bytes > 0 && size.bytes > limit.bytes)) {
+    context_.observer().OnSendRefused(size.messages);
+    std::move(done)(errors::TooManyRequests(absl::StrCat(
+        "topic '", topic.definition.name, "' holds ", LimitText(limit), " on each shard, and this send alone has ",
+        size.messages, " messages with ", size.bytes,
+        " bytes. Send less at once, or raise the limit (fulmarctl topic update --max-messages, --max-bytes)")));
+    return false;
+  }
+  Room& room = rooms_[topic.definition.topic_id];
+  if (Archives(topic)) ArmDrop(topic.definition.topic_id, room);
+  if (room.waiting.empty() && TakeRoom(topic, room, size)) return true;
+  switch (limit.overflow) {
+    case index::Overflow::kDropOldest:
+    case index::Overflow::kDropIdle:
+      ArmDrop(topic.definition.topic_id, room);
+      return true;
+    case index::Overflow::kSlowDown:
+    case index::Overflow::kArchive:
+      Wait(topic, room, size, command, done);
+      return false;
+    case index::Overflow::kDropNewest:
+      if (needs == Needs::kPlace) {
+        DropNew(topic, command, done);
+        return false;
+      }
+      break;
+    case index::Overflow::kReject:
+      break;
+  }
+  Refuse(topic, command, done);
+  return false;
+}
+
+bool Capacity::TakeRoom(const Topic& topic, Room& room, const Amount& size) {
+  const index::Capacity& limit = topic.definition.capacity;
+  const auto fits = [&] {
+    return (limit.messages == 0 || size.messages <= room.left.messages) &&
+           (limit.bytes == 0 || size.bytes <= room.left.bytes);
+  };
+  const int64_t now_ms = context_.NowMs();
+  if (now_ms - room.measured_ms >= (fits() ? kLaterMs : kSoonMs)) {
+    room.measured_ms = now_ms;
+    const absl::StatusOr<Amount> used =
+        Measure(topic, room, BacklogOf(consumers_, topic, Archives(topic) ? kArchiveGroups : ""));
+    if (!used.ok()) {
+      context_.state.ReportDamage(used.status());
+      return true;
+    }
+    // What is still on its way through the log counts, too.
+    uint64_t coming = 0;
+    for (const Queue* queue : topic.queues)
+      coming += static_cast<uint64_t>(std::max<int64_t>(0, queue->projected - queue->counters.next));
+    const uint64_t coming_bytes = used->messages == 0 ? 0 : coming * (used->bytes / used->messages);
+    room.left = {.messages = limit.messages - std::min(limit.messages, used->messages + coming),
+                 .bytes = limit.bytes - std::min(limit.bytes, used->bytes + coming_bytes)};
+  }
+  if (!fits()) return false;
+  room.left.messages -= std::min(room.left.messages, size.messages);
+  room.left.bytes -= std::min(room.left.bytes, size.bytes);
+  return true;
+}
+
+absl::StatusOr<Capacity::Amount> Capacity::Measure(const Topic& topic, Room& room, const Backlog& backlog) {
+  Amount used;
+  size_t budget = kCountedAtOnce;
+  room.bytes.resize(topic.queues.size());
+  for (size_t i = 0; i < topic.queues.size(); ++i) {
+    const Queue& queue = *topic.queues[i];
+    const Backlog::OfQueue& open = backlog.queues[i];
+    used.messages += static_cast<uint64_t>(open.messages);
+    if (topic.definition.capacity.bytes == 0) continue;
+    FULMAR_RETURN_IF_ERROR(room.bytes[i].Count(context_.state.index(), queue, budget));
+    if (budget == 0) room.measured_ms = INT64_MIN / 2;  // after a start, it goes on counting with the next send
+    const int64_t behind = queue.counters.next - open.first;
+    if (behind <= 0) continue;
+    FULMAR_ASSIGN_OR_RETURN(const uint64_t bytes, room.bytes[i].From(context_.state.index(), queue, open.first));
+    used.bytes += open.messages == behind
+                      ? bytes
+                      : static_cast<uint64_t>(static_cast<double>(bytes) * static_cast<double>(open.messages) /
+                                              static_cast<double>(behind));
+  }
+  return used;
+}
+
+absl::Status Capacity::Full(const Topic& topic) const {
+  if (Archives(topic)) {
+    return errors::TooManyRequests(absl::StrCat(
+        "topic '", topic.definition.name, "' is full: ", LimitText(topic.definition.capacity), " on shard '",
+        context_.options.name,
+        "' are not archived yet. Check that `fulmar archive` runs for it, with an archive.group that begins with '",
+        kArchiveGroups, "'"));
+  }
+  return errors::TooManyRequests(absl::StrCat(
+      "topic '", topic.definition.name, "' is full: its consumers have not yet consumed ",
+      LimitText(topic.definition.capacity), " on shard '", context_.options.name,
+      "', which is its limit. Try again when they have caught up, start more consumers, or raise the limit "
+      "(fulmarctl topic update --max-messages, --max-bytes)"));
+}
+
+void Capacity::Refuse(const Topic& topic, const SendCommand& command, Answer& done) {
+  context_.observer().OnSendRefused(command.messages.size());
+  std::move(done)(Full(topic));
+}
+
+void Capacity::DropNew(const Topic& topic, SendCommand& command, Answer& done) {
+  const uint64_t messages = command.messages.size();
+  context_.observer().OnDropped(topic.definition.name, messages);
+  for (const Subscription* reader : BacklogOf(consumers_, topic).readers) {
+    context_.observer().OnDroppedOf(reader->topic_name(), reader->group_name(), messages);
+  }
+  FULMAR_LOG_EVERY(absl::Seconds(10), kWarn, "new_messages_dropped",
+                   {{"shard", context_.options.name},
+                    {"topic", topic.definition.name},
+                    {"message", command.messages.front().message_id},
+                    {"messages", messages},
+                    {"why", "the topic was full"}});
+  std::vector<SendOutcome> outcomes(command.messages.size());
+  for (size_t i = 0; i < outcomes.size(); ++i) outcomes[i].message_id = std::move(command.messages[i].message_id);
+  std::move(done)(std::move(outcomes));
+}
+
+void Capacity::Wait(const Topic& topic, Room& room, const Amount& size, SendCommand& command, Answer& done) {
+  if (waiting_ == kMaxWaitingSends || waiting_bytes_ + size.bytes > kMaxWaitingSendBytes)
+    return Refuse(topic, command, done);
+  const absl::Duration left =
+      std::min(command.remaining - (context_.env.clock.Steady() - command.arrived), kLongestWait);
+  // A tenth of the time is for the answer to arrive in.
+  const int64_t until_ms = context_.NowMs() + absl::ToInt64Milliseconds(left * 0.9);
+  ++waiting_;
+  waiting_bytes_ += size.bytes;
+  room.waiting.push_back({.command = std::move(command), .done = std::move(done), .size = size, .until_ms = until_ms});
+  if (wait_timer_ == 0) wait_timer_ = context_.After(absl::Milliseconds(kSoonMs), [this] { ServeWaiting(); });
+}
+
+void Capacity::ServeWaiting() {
+  wait_timer_ = 0;
+  for (auto& [topic_id, room] : rooms_) {
+    if (!room.waiting.empty()) ServeWaiting(topic_id, room);
+  }
+  if (waiting_ > 0 && wait_timer_ == 0)
+    wait_timer_ = context_.After(absl::Milliseconds(kSoonMs), [this] { ServeWaiting(); });
+}
+
+void Capacity::ServeWaiting(uint32_t topic_id, Room& room) {
+  const int64_t now_ms = context_.NowMs();
+  bool has_room = true;
+  std::deque<Room::Waiting> stay;
+  for (Room::Waiting& waiting : std::exchange(room.waiting, {})) {
+    Topic* const topic = context_.state.FindTopic(topic_id);
+    has_room = has_room && (topic == nullptr || !IsLimited(*topic) || TakeRoom(*topic, room, waiting.size));
+    if (!has_room && now_ms < waiting.until_ms) {
+      stay.push_back(std::move(waiting));
+      continue;
+    }
+    --waiting_;
+    waiting_bytes_ -= waiting.size.bytes;
+    if (topic == nullptr || topic->deleting) {
+      std::move(waiting.done)(errors::TopicNotFound(absl::StrCat("topic '", waiting.command.topic, "' was deleted")));
+    } else if (has_room) {
+      resuming_ = true;
+      again_(*topic, std::move(waiting.command), std::move(waiting.done));
+      resuming_ = false;
+    } else {
+      Refuse(*topic, waiting.command, waiting.done);
+    }
+  }
+  room.waiting = std::move(stay);
+}
+
+// ---- removing what is too much
+
+void Capacity::ArmDrop(uint32_t topic_id, Room& room) {
+  if (room.dropping) return;
+  room.dropping = true;
+  context_.After(absl::Milliseconds(kSoonMs), [this, topic_id, round = round_] {
+    if (round == round_) DropExcess(topic_id);
+  });
+}
+
+void Capacity::DropExcess(uint32_t topic_id) {
+  Room& room = rooms_[topic_id];
+  room.dropping = false;
+  const Topic* const topic = context_.state.FindTopic(topic_id);
+  if (topic == nullptr || topic->deleting || !IsLimited(*topic) || !DropsOld(topic->definition.capacity.overflow))
+    return;
+  const absl::StatusOr<Removals::Cuts> cuts = FindExcess(*topic, room);
+  if (!cuts.ok()) return context_.state.ReportDamage(cuts.status());
+  if (cuts->empty()) {
+    const bool coming = std::any_of(topic->queues.begin(), topic->queues.end(),
+                                    [](const Queue* queue) { return queue->projected > queue->counters.next; });
+    if (coming) ArmDrop(topic_id, room);
+    return;
+  }
+  room.dropping = true;
+  removals_.Remove(*cuts, Removals::Why::kOverflow, [this, topic_id, round = round_](const absl::Status& removed) {
+    if (round != round_) return;
+    Room& room = rooms_[topic_id];
+    room.dropping = false;
+    room.measured_ms = INT64_MIN / 2;
+    const Topic* const topic = context_.state.FindTopic(topic_id);
+    if (topic == nullptr) return;
+    // What was removed was not consumed.
+    for (Room::Use& use : room.uses) use.consumed = -1;
+    NoteUses(*topic, room, BacklogOf(consumers_, *topic), context_.NowMs());
+    if (removed.ok()) ArmDrop(topic_id, room);  // else with the next tick
+  });
+}
+
+absl::StatusOr<Removals::Cuts> Capacity::FindExcess(const Topic& topic, Room& room) {
+  const index::Capacity& limit = topic.definition.capacity;
+  const Backlog backlog = BacklogOf(consumers_, topic);
+  FULMAR_ASSIGN_OR_RETURN(Amount used, Measure(topic, room, backlog));
+  const auto excess = [&] {
+    return (limit.messages > 0 && used.messages > limit.messages) || (limit.bytes > 0 && used.bytes > limit.bytes);
+  };
+  Removals::Cuts cuts;
+  if (!excess()) return cuts;
+  if (limit.overflow == index::Overflow::kDropIdle) NoteUses(topic, room, backlog, context_.NowMs());
+  const Backlog unarchived = Archives(topic) ? BacklogOf(consumers_, topic, kArchiveGroups) : Backlog();
+  OldestFirst oldest(context_.state.index());
+  std::vector<std::vector<int64_t>> open(topic.queues.size());  // of each reader in each queue
+  for (size_t i = 0; i < topic.queues.size(); ++i) {
+    const Queue& queue = *topic.queues[i];
+    const int64_t rank = limit.overflow == index::Overflow::kDropIdle ? room.uses[i].at_ms : 0;
+    const int64_t end = Archives(topic) ? unarchived.queues[i].first : queue.counters.next;
+    FULMAR_RETURN_IF_ERROR(oldest.Add(queue, backlog.queues[i].first, end, rank));
+    for (const Subscription* reader : backlog.readers) {
+      open[i].push_back(i < reader->queues.size() ? reader->queues[i]->progress.Lag(queue.counters.next)
+                                                  : queue.counters.next - queue.counters.min);
+    }
+    if (backlog.readers.empty()) open[i].push_back(backlog.queues[i].messages);
+  }
+  for (int dropped = 0; excess() && dropped < kDroppedAtOnce; ++dropped) {
+    FULMAR_ASSIGN_OR_RETURN(const std::optional<OldestFirst::Message> next, oldest.Next());
+    if (!next) break;
+    const auto i = static_cast<size_t>(next->queue->id.queue);
+    const int64_t before = *std::max_element(open[i].begin(), open[i].end());
+    bool any = backlog.readers.empty();
+    if (any) --open[i].front();
+    for (size_t r = 0; r < backlog.readers.size(); ++r) {
+      const Subscription& reader = *backlog.readers[r];
+      if (i < reader.queues.size() && reader.queues[i]->progress.Done(next->entry.offset)) continue;
+      --open[i][r];
+      any = true;
+    }
+    if (!any) continue;  // consumed by all: it goes only where one behind it has to
+    used.messages -= static_cast<uint64_t>(before - *std::max_element(open[i].begin(), open[i].end()));
+    used.bytes -= std::min<uint64_t>(used.bytes, next->entry.length);
+    cuts[next->queue->id] = next->entry.offset + 1;
+  }
+  return cuts;
+}
+
+// ---- each second
+
+void Capacity::ArmTick() {
+  if (tick_ == 0 && !rooms_.empty()) tick_ = context_.After(absl::Milliseconds(kLaterMs), [this] { Tick(); });
+}
+
+void Capacity::Tick() {
+  tick_ = 0;
+  for (auto it = rooms_.begin(); it != rooms_.end();) {
+    const Topic* const topic = context_.state.FindTopic(it->first);
+    Room& room = it->second;
+    if ((topic == nullptr || !IsLimited(*topic)) && room.waiting.empty() && !room.dropping) {
+      it = rooms_.erase(it);
+      continue;
+    }
+    if (topic != nullptr && !room.dropping && DropsOld(topic->definition.capacity.overflow)) {
+      if (topic->definition.capacity.overflow == index::Overflow::kDropIdle)
+        NoteUses(*topic, room, BacklogOf(consumers_, *topic), context_.NowMs());
+      ArmDrop(it->first, room);
+    }
+    ++it;
+  }
+  ArmTick();
+}
+
+void Capacity::NoteUses(const Topic& topic, Room& room, const Backlog& backlog, int64_t now_ms) {
+  room.uses.resize(topic.queues.size());
+  for (size_t i = 0; i < topic.queues.size(); ++i) {
+    int64_t consumed = 0;
+    for (const Subscription* reader : backlog.readers) {
+      if (i < reader->queues.size())
+        consumed += topic.queues[i]->counters.next - reader->queues[i]->progress.Lag(topic.queues[i]->counters.next);
+    }
+    if (room.uses[i].consumed >= 0 && consumed > room.uses[i].consumed) room.uses[i].at_ms = now_ms;
+    room.uses[i].consumed = consumed;
+  }
+}
+
+}  // namespace fulmar::broker

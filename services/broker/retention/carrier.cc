@@ -1,0 +1,101 @@
+#include "services/broker/retention/carrier.h"
+
+#include <algorithm>
+#include <memory>
+#include <utility>
+
+#include "services/broker/state/cleaning_records.h"
+#include "services/common/status.h"
+
+namespace fulmar::broker {
+
+void Carrier::Carry(const Task& task, DoneStatus done) {
+  task_ = task;
+  done_ = std::move(done);
+  walk_ = {};
+  queues_.clear();
+  for (const auto& [name, topic] : context_.state.topics()) {
+    for (const Queue* const queue : topic->queues) {
+      if (queue->counters.min < queue->counters.next) queues_.push_back(queue->id);
+    }
+  }
+  ThenStep()(absl::OkStatus());
+}
+
+DoneStatus Carrier::ThenStep() {
+  return context_.OnShard<absl::Status>([this, run = run_](const absl::Status& status) {
+    if (run == run_) Step(status);
+  });
+}
+
+void Carrier::Step(const absl::Status& last) {
+  if (!last.ok() || (walk_.done() && queues_.empty())) return std::exchange(done_, nullptr)(last);
+  if (walk_.done()) {
+    const Queue* const queue = context_.state.FindQueue(queues_.back());
+    queues_.pop_back();
+    if (queue == nullptr) return ThenStep()(absl::OkStatus());
+    if (const absl::Status begun = BeginQueue(*queue); !begun.ok()) ThenStep()(begun);
+    return;
+  }
+  const absl::StatusOr<QueueWalk::Step> step = walk_.NextToRead(context_.state, task_.end);
+  if (!step.ok()) return ThenStep()(step.status());
+  ReadMessages(context_, *step, [this, run = run_, queue = step->queue](std::vector<WalkedMessage> messages) {
+    if (run == run_) Append(queue, std::move(messages));
+  });
+}
+
+absl::Status Carrier::BeginQueue(const Queue& queue) {
+  const index::QueueIndex& index = context_.state.index();
+  FULMAR_ASSIGN_OR_RETURN(const int64_t end, index.FindByPosition(queue.id, queue.counters, task_.end));
+  int64_t first = queue.counters.min;
+  if (task_.doomed.value > 0) {
+    FULMAR_ASSIGN_OR_RETURN(const int64_t doomed,
+                            index.FindByPosition(queue.id, queue.counters, std::min(task_.doomed, task_.end)));
+    FULMAR_ASSIGN_OR_RETURN(const int64_t kept, topics_.KeptFrom(queue.id));
+    first = std::min(doomed, kept);
+  }
+  walk_ = QueueWalk({{queue.id, first, end}});
+  // Without copies, the log's begin says as much. With them, a new index would bring the messages back.
+  Removals::Cuts cuts;
+  if (first > queue.counters.min && (queue.has_copies() || first < end)) cuts[queue.id] = first;
+  removals_.Remove(cuts, Removals::Why::kRetention, ThenStep());
+  return absl::OkStatus();
+}
+
+void Carrier::Append(index::QueueId id, std::vector<WalkedMessage> messages) {
+  const Queue* const queue = context_.state.FindQueue(id);
+  if (queue == nullptr || messages.empty()) return ThenStep()(absl::OkStatus());
+  if (removals_.UnderWay(id)) {  // a copy behind its removal would bring a message back
+    context_.After(absl::Milliseconds(1), [this, run = run_, id, messages = std::move(messages)]() mutable {
+      if (run == run_) Append(id, std::move(messages));
+    });
+    return;
+  }
+  struct Appends {
+    size_t open = 1;
+    absl::Status status;
+    DoneStatus done;
+    void OneIsDone(const absl::Status& result) {
+      status.Update(result);
+      if (--open == 0) std::move(done)(status);
+    }
+  };
+  const auto appends = std::make_shared<Appends>();
+  appends->done = ThenStep();
+  for (const auto& [entry, record] : messages) {
+    const auto still =
+        context_.state.index().Read(id, std::max(entry.offset, queue->counters.min), entry.offset + 1, 1);
+    if (still.ok() && still->empty()) continue;  // removed while it was read
+    if (!still.ok() || !record.ok()) return appends->OneIsDone(still.ok() ? record.status() : still.status());
+    ++appends->open;
+    context_.log->Append(log::RecordType::kCarriedMessage,
+                         EncodeCarriedMessage({entry.position, entry.held, record->view()}), log::Durability::kSync,
+                         task_.append_class, [this, appends](const absl::StatusOr<log::RecordPlace>& place) {
+                           if (place.ok()) context_.observer().OnCarried(place->length);
+                           appends->OneIsDone(place.status());
+                         });
+  }
+  appends->OneIsDone(absl::OkStatus());
+}
+
+}  // namespace fulmar::broker

@@ -1,0 +1,212 @@
+#include "services/broker/retention/compaction.h"
+
+#include <sodium/crypto_generichash.h>
+
+#include <algorithm>
+#include <string>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "services/broker/state/lookup_keys.h"
+#include "services/common/errors.h"
+#include "services/common/log.h"
+
+namespace fulmar::broker {
+namespace {
+
+constexpr int64_t kRestMsForEachMessage = 10;
+
+// Sorted, because some clients keep them in a set without an order.
+std::vector<std::string_view> SortedKeys(std::string_view record) {
+  std::vector<std::string_view> keys;
+  if (const absl::StatusOr<MessageView> message = ParseMessageRecord(record); message.ok()) {
+    ForEachKey(*message, [&](std::string_view key) { keys.push_back(key); });
+  }
+  std::sort(keys.begin(), keys.end());
+  return keys;
+}
+
+}  // namespace
+
+absl::Status CheckKeys(const index::TopicDefinition& topic, const SendCommand& command) {
+  if (!topic.retention.latest_of_key) return absl::OkStatus();
+  for (const NewMessage& message : command.messages) {
+    if (!SortedKeys(message.record).empty()) continue;
+    return errors::IllegalMessageKey(absl::StrCat("topic '", topic.name,
+                                                  "' keeps the latest message of each key, but message '",
+                                                  message.message_id, "' has no key"));
+  }
+  return absl::OkStatus();
+}
+
+std::optional<Compaction::Key> Compaction::KeyOf(const WalkedMessage& message) {
+  if (!message.record.ok()) return std::nullopt;
+  std::string text;
+  for (const std::string_view key : SortedKeys(message.record->view())) absl::StrAppend(&text, key.size(), ":", key);
+  if (text.empty()) return std::nullopt;
+  Key key{};
+  crypto_generichash(key.data(), key.size(), reinterpret_cast<const unsigned char*>(text.data()), text.size(), nullptr,
+                     0);
+  return key;
+}
+
+void Compaction::Start() {
+  timer_ = context_.After(context_.options.retention_check_interval, [this] { Check(); });
+}
+
+void Compaction::Stop() {
+  ++run_;
+  if (timer_ != 0) context_.env.shard.Cancel(std::exchange(timer_, 0));
+  topics_.clear();
+  known_.clear();
+  pass_.reset();
+}
+
+void Compaction::Check() {
+  Start();
+  if (pass_) return;
+  absl::erase_if(known_, [this](const auto& known) { return context_.state.FindTopic(known.first) == nullptr; });
+  for (const auto& [name, topic] : context_.state.topics()) {
+    if (topic->definition.retention.latest_of_key) topics_.push_back(topic->definition.topic_id);
+  }
+  NextTopic();
+}
+
+void Compaction::NextTopic() {
+  pass_.reset();
+  while (!topics_.empty()) {
+    const Topic* const topic = context_.state.FindTopic(topics_.back());
+    topics_.pop_back();
+    if (topic != nullptr && Begin(*topic)) return ThenStep()(absl::OkStatus());
+  }
+}
+
+bool Compaction::Begin(const Topic& topic) {
+  Known known = known_[topic.definition.topic_id];
+  const bool rested = context_.NowMs() - known.swept_ms >= known.left * kRestMsForEachMessage;
+  known.learnt.resize(topic.queues.size());
+  std::vector<QueueSpan> spans;
+  int64_t fresh = 0;
+  for (const Queue* const queue : topic.queues) {
+    spans.push_back({queue->id, known.learnt[spans.size()], queue->counters.next});
+    fresh += spans.back().to - spans.back().from;
+  }
+  if ((fresh == 0 && !known.spared) || (!rested && 3 * fresh < known.left)) return false;
+  if (known.spared && known.learnt_all) {
+    for (QueueSpan& span : spans) span.from = 0;
+    std::fill(known.learnt.begin(), known.learnt.end(), 0);
+    known.spared = false;
+  }
+  known.left = 0;
+  std::vector<int64_t> ends(spans.size());
+  std::transform(spans.begin(), spans.end(), ends.begin(), [](const QueueSpan& span) { return span.to; });
+  // Where there are too many keys for one pass, every queue gets its turn.
+  std::rotate(spans.begin(), spans.begin() + known.passes++ % std::ssize(spans), spans.end());
+  pass_ = Pass{.topic_id = topic.definition.topic_id,
+               .known = std::move(known),
+               .ends = std::move(ends),
+               .walk = QueueWalk(std::move(spans))};
+  return true;
+}
+
+const Topic* Compaction::TopicOfPass() {
+  const Topic* const topic = context_.state.FindTopic(pass_->topic_id);
+  return topic != nullptr && !topic->deleting && topic->definition.retention.latest_of_key ? topic : nullptr;
+}
+
+absl::AnyInvocable<void(const absl::Status&) &&> Compaction::ThenStep() {
+  return context_.OnShard<const absl::Status&>([this, run = run_](const absl::Status& status) {
+    if (run == run_) Step(status);
+  });
+}
+
+void Compaction::Step(const absl::Status& last) {
+  const Topic* const topic = TopicOfPass();
+  if (topic == nullptr) return NextTopic();
+  if (!last.ok()) {  // the next check tries again
+    FULMAR_LOG_EVERY(absl::Minutes(1), kWarn, "topic_not_compacted",
+                     {{"shard", context_.options.name}, {"topic", topic->definition.name}, {"error", last}});
+    return NextTopic();
+  }
+  Pass& pass = *pass_;
+  if (pass.sweeps && pass.walk.done()) return End(*topic);
+  if (!pass.sweeps && (pass.walk.done() || pass.latest.size() >= context_.options.compaction_keys)) {
+    pass.known.learnt_all = pass.walk.done();
+    if (pass.known.learnt_all) pass.known.learnt = pass.ends;
+    std::vector<QueueSpan> all;
+    for (const int64_t end : pass.ends) all.push_back({topic->queues[all.size()]->id, 0, end});
+    pass.walk = QueueWalk(std::move(all));
+    pass.sweeps = true;
+  }
+  const absl::StatusOr<QueueWalk::Step> step = pass.walk.NextToRead(context_.state);
+  if (!step.ok()) return ThenStep()(step.status());
+  ReadMessages(context_, *step, [this, run = run_, queue = step->queue](const std::vector<WalkedMessage>& messages) {
+    if (run != run_) return;
+    for (const WalkedMessage& message : messages) pass_->known.spared |= !message.record.ok();
+    return pass_->sweeps ? Sweep(queue, messages) : Learn(queue, messages);
+  });
+}
+
+void Compaction::Learn(index::QueueId queue, const std::vector<WalkedMessage>& messages) {
+  for (const WalkedMessage& message : messages) {
+    pass_->known.learnt[static_cast<size_t>(queue.queue)] = message.entry.offset + 1;
+    const std::optional<Key> key = KeyOf(message);
+    if (!key) continue;
+    LogPosition& latest = pass_->latest[*key];
+    latest = std::max(latest, message.entry.position);
+  }
+  ThenStep()(absl::OkStatus());
+}
+
+void Compaction::Sweep(index::QueueId queue, const std::vector<WalkedMessage>& messages) {
+  const Topic* const topic = TopicOfPass();
+  if (topic == nullptr) return NextTopic();
+  const absl::StatusOr<int64_t> awaited =
+      retention_.AwaitedFrom(*topic, BacklogOf(consumers_, *topic), static_cast<size_t>(queue.queue));
+  if (!awaited.ok()) return ThenStep()(awaited.status());
+  MessagesRemoved replaced{.queue = queue};
+  for (const WalkedMessage& message : messages) {
+    const std::optional<Key> key = KeyOf(message);
+    const auto latest = key ? pass_->latest.find(*key) : pass_->latest.end();
+    if (latest == pass_->latest.end() || latest->second <= message.entry.position) continue;
+    if (message.entry.offset >= *awaited || IsInWork(queue, message.entry.offset)) {
+      pass_->known.spared = true;
+    } else {
+      replaced.messages.push_back({message.entry.offset, message.entry.group});
+    }
+  }
+  pass_->known.left += std::ssize(messages) - std::ssize(replaced.messages);
+  if (replaced.messages.empty()) return ThenStep()(absl::OkStatus());
+  removals_.Remove(replaced, [this, name = topic->definition.name, count = replaced.messages.size(),
+                              next = ThenStep()](const absl::Status& status) mutable {
+    if (status.ok()) context_.observer().OnCompacted(name, count);
+    std::move(next)(status);
+  });
+}
+
+bool Compaction::IsInWork(index::QueueId queue, int64_t offset) {
+  bool in_work = false;
+  consumers_.ForEachOfTopic(queue.topic_id, [&](Subscription& subscription) {
+    if (static_cast<size_t>(queue.queue) >= subscription.queues.size()) return;
+    GroupQueue& progress = subscription.queues[static_cast<size_t>(queue.queue)]->progress;
+    if (offset < progress.cursor()) return;
+    const OrderedQueue* const order = progress.ordered();
+    in_work |=
+        progress.Find(offset) != nullptr || (order != nullptr && offset < order->front() && !order->Done(offset));
+  });
+  return in_work;
+}
+
+void Compaction::End(const Topic& topic) {
+  Removals::Cuts cuts;
+  for (const Queue* const queue : topic.queues) {
+    const absl::StatusOr<int64_t> first = context_.state.index().FindByPosition(queue->id, queue->counters, {});
+    if (first.ok() && *first > queue->counters.min) cuts[queue->id] = *first;
+  }
+  removals_.Remove(cuts, Removals::Why::kCompaction, [](const absl::Status&) {});
+  pass_->known.swept_ms = context_.NowMs();
+  known_[pass_->topic_id] = std::move(pass_->known);
+  NextTopic();
+}
+
+}  // namespace fulmar::broker

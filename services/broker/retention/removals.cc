@@ -1,0 +1,101 @@
+#include "services/broker/retention/removals.h"
+
+#include <algorithm>
+#include <memory>
+
+#include "services/broker/groups/backlog.h"
+#include "services/broker/state/records.h"
+#include "services/common/log.h"
+
+namespace fulmar::broker {
+
+void Removals::Remove(const Cuts& cuts, Why why, absl::AnyInvocable<void(const absl::Status&) &&> done) {
+  if (cuts.empty()) return std::move(done)(absl::OkStatus());
+  struct Round {
+    size_t open;
+    absl::Status status;
+    absl::AnyInvocable<void(const absl::Status&) &&> done;
+  };
+  const auto round =
+      std::make_shared<Round>(Round{.open = cuts.size(), .status = absl::OkStatus(), .done = std::move(done)});
+  for (const auto& [id, to] : cuts) {
+    const Topic* const topic = context_.state.FindTopic(id.topic_id);
+    const int64_t next = topic->queues[static_cast<size_t>(id.queue)]->counters.next;
+    if (why == Why::kOverflow) overflow_[id] = to;
+    if (why == Why::kCompaction) compacted_[id] = to;
+    Append(id, log::RecordType::kQueueCounters, EncodeCountersRecord({id, {.next = next, .min = to}}),
+           [round](const absl::Status& status) {
+             round->status.Update(status);
+             if (--round->open == 0) std::move(round->done)(round->status);
+           });
+  }
+}
+
+void Removals::Remove(const MessagesRemoved& messages, absl::AnyInvocable<void(const absl::Status&) &&> done) {
+  Append(messages.queue, log::RecordType::kMessagesRemoved, EncodeMessagesRemoved(messages), std::move(done));
+}
+
+void Removals::Append(index::QueueId queue, log::RecordType type, std::string body,
+                      absl::AnyInvocable<void(const absl::Status&) &&> done) {
+  ++under_way_[queue];
+  context_.log->Append(type, std::move(body), log::Durability::kSync, log::AppendClass::kInternal,
+                       [this, queue, done = std::move(done)](const absl::StatusOr<log::RecordPlace>& place) mutable {
+                         if (--under_way_[queue] == 0) under_way_.erase(queue);
+                         std::move(done)(place.status());
+                       });
+}
+
+void Removals::OnMoved(Queue& queue, int64_t from) {
+  if (const auto gap = compacted_.extract(queue.id); gap && queue.counters.min <= gap.mapped())
+    return MoveConsumers(queue, Why::kCompaction);
+  const auto overflow = overflow_.find(queue.id);
+  if (overflow == overflow_.end() || queue.counters.min > overflow->second)
+    return MoveConsumers(queue, Why::kRetention);
+  if (queue.counters.min == overflow->second) overflow_.erase(overflow);
+  const uint64_t dropped = UnconsumedBelow(queue, from);
+  if (const Topic* const topic = context_.state.FindTopic(queue.id.topic_id); topic != nullptr && dropped > 0) {
+    context_.observer().OnDropped(topic->definition.name, dropped);
+    FULMAR_LOG_EVERY(absl::Seconds(10), kWarn, "messages_dropped",
+                     {{"shard", context_.options.name},
+                      {"topic", topic->definition.name},
+                      {"queue", queue.id.queue},
+                      {"first_offset", from},
+                      {"last_offset", queue.counters.min - 1},
+                      {"not_consumed", dropped},
+                      {"why", "the topic was full"}});
+  }
+  MoveConsumers(queue, Why::kOverflow);
+}
+
+uint64_t Removals::UnconsumedBelow(const Queue& queue, int64_t from) {
+  const Topic* const topic = context_.state.FindTopic(queue.id.topic_id);
+  if (topic == nullptr) return 0;
+  const Backlog backlog = BacklogOf(consumers_, *topic);
+  if (backlog.readers.empty()) return static_cast<uint64_t>(queue.counters.min - from);
+  const auto number = static_cast<size_t>(queue.id.queue);
+  uint64_t unconsumed = 0;
+  for (int64_t offset = from; offset < queue.counters.min; ++offset) {
+    const bool open = std::any_of(backlog.readers.begin(), backlog.readers.end(), [&](const Subscription* reader) {
+      return number >= reader->queues.size() || !reader->queues[number]->progress.Done(offset);
+    });
+    if (open) ++unconsumed;
+  }
+  return unconsumed;
+}
+
+void Removals::MoveConsumers(Queue& queue, Why why) {
+  consumers_.ForEachOfTopic(queue.id.topic_id, [&](Subscription& subscription) {
+    if (static_cast<size_t>(queue.id.queue) >= subscription.queues.size()) return;
+    SubscribedQueue& subscribed = *subscription.queues[static_cast<size_t>(queue.id.queue)];
+    const int64_t flights = subscribed.progress.flights();
+    const int64_t lost = subscribed.progress.MoveUp(queue.counters.min);
+    if (lost > 0 || subscribed.progress.flights() < flights) changes_.Changed(subscribed);
+    if (lost == 0 || why == Why::kCompaction || !subscription.in_use()) return;
+    const auto messages = static_cast<uint64_t>(lost);
+    if (why == Why::kOverflow)
+      return context_.observer().OnDroppedOf(subscription.topic_name(), subscription.group_name(), messages);
+    context_.observer().OnLost(subscription.topic_name(), subscription.group_name(), messages);
+  });
+}
+
+}  // namespace fulmar::broker

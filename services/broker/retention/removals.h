@@ -1,0 +1,54 @@
+#ifndef FULMAR_BROKER_REMOVALS_H_
+#define FULMAR_BROKER_REMOVALS_H_
+
+#include <cstdint>
+#include <utility>
+
+#include "absl/container/btree_map.h"
+#include "absl/functional/any_invocable.h"
+#include "absl/status/status.h"
+#include "services/broker/base/shard_context.h"
+#include "services/broker/delivery/queue_changes.h"
+#include "services/broker/groups/consumers.h"
+#include "services/broker/state/cleaning_records.h"
+
+namespace fulmar::broker {
+
+// Removes the oldest messages of queues while their segments stay: a record in the log says which offset is the first
+// from then on. So every replica and every rebuilt index agrees. Consumers go on behind the gap, and whatever they had
+// not consumed is counted. Leader only.
+class Removals {
+ public:
+  Removals(ShardContext& context, Consumers& consumers, QueueChanges& changes)
+      : context_(context), consumers_(consumers), changes_(changes) {}
+
+  enum class Why : uint8_t { kRetention, kOverflow, kCompaction };
+  using Cuts = absl::btree_map<index::QueueId, int64_t>;  // the first offset that stays
+  // `done` when the messages are gone. Errors: those of the log; then some of them may be there still.
+  void Remove(const Cuts& cuts, Why why, absl::AnyInvocable<void(const absl::Status&) &&> done);
+  // The same for single messages, which leave gaps. Consumers pass these when they get there.
+  void Remove(const MessagesRemoved& messages, absl::AnyInvocable<void(const absl::Status&) &&> done);
+  // A record that removes messages of this queue is on its way through the log.
+  bool UnderWay(index::QueueId queue) const { return under_way_.contains(queue); }
+
+  // The log says that the queue begins at its counters.min, which was `from` before.
+  void OnMoved(Queue& queue, int64_t from);
+  // Consumers leave what lies below counters.min.
+  void MoveConsumers(Queue& queue, Why why);
+
+ private:
+  void Append(index::QueueId queue, log::RecordType type, std::string body,
+              absl::AnyInvocable<void(const absl::Status&) &&> done);
+  // Messages of [from, counters.min) that a group had not consumed.
+  uint64_t UnconsumedBelow(const Queue& queue, int64_t from);
+
+  ShardContext& context_;
+  Consumers& consumers_;
+  QueueChanges& changes_;
+  Cuts overflow_, compacted_;  // decided for that reason: up to here
+  absl::btree_map<index::QueueId, int> under_way_;
+};
+
+}  // namespace fulmar::broker
+
+#endif  // FULMAR_BROKER_REMOVALS_H_

@@ -1,0 +1,88 @@
+#include "services/broker/retention/segment_survey.h"
+
+#include <optional>
+#include <utility>
+
+#include "services/broker/state/cleaning_records.h"
+#include "services/common/status.h"
+
+namespace fulmar::broker {
+
+SegmentSurvey::Alive SegmentSurvey::Of(const log::SegmentInfo& segment) const {
+  const auto it = found_.find(segment.end);
+  return it != found_.end() ? it->second : Alive{.all = static_cast<uint64_t>(segment.end.value - segment.base.value)};
+}
+
+void SegmentSurvey::Stop() {
+  ++run_;
+  found_.clear();
+  rests_until_ms_ = 0;
+}
+
+void SegmentSurvey::Refresh(absl::AnyInvocable<void() &&> done) {
+  if (context_.NowMs() < rests_until_ms_) return std::move(done)();
+  found_.clear();
+  for (const log::SegmentInfo& segment : context_.log->Segments()) {
+    if (segment.sealed) found_[segment.end] = {};
+  }
+  if (found_.empty()) return std::move(done)();
+  std::vector<QueueSpan> spans;
+  for (const auto& [name, topic] : context_.state.topics()) {
+    for (const Queue* const queue : topic->queues) {
+      if (queue->counters.min < queue->counters.next) spans.push_back({queue->id, 0, queue->counters.next});
+    }
+  }
+  walk_ = QueueWalk(std::move(spans));
+  held_from_ = {};
+  counted_ = 0;
+  done_ = std::move(done);
+  Step();
+}
+
+void SegmentSurvey::Step() {
+  constexpr int64_t kCountedForEachMsOfRest = 33;
+  const bool queued = !walk_.done();
+  if (queued) context_.state.ReportDamage(CountQueued());
+  if (context_.state.damage().ok() && (queued || CountHeld())) {
+    return context_.Post([this, run = run_] {
+      if (run == run_) Step();
+    });
+  }
+  rests_until_ms_ = context_.NowMs() + counted_ / kCountedForEachMsOfRest;
+  std::exchange(done_, nullptr)();
+}
+
+absl::Status SegmentSurvey::CountQueued() {
+  FULMAR_ASSIGN_OR_RETURN(const QueueWalk::Step step, walk_.Next(context_.state));
+  if (step.entries.empty()) return absl::OkStatus();
+  FULMAR_ASSIGN_OR_RETURN(const int64_t kept_from, topics_.KeptFrom(step.queue));
+  for (const index::QueueEntry& entry : step.entries) Count(entry.record(), entry.length, entry.offset >= kept_from);
+  return absl::OkStatus();
+}
+
+bool SegmentSurvey::CountHeld() {
+  constexpr size_t kAtOnce = 512;
+  constexpr int64_t kCostOfOne = 10;  // a look-up, against the next entry of a queue
+  const HeldMessages& held = context_.state.held();
+  if (held.counts().bytes == 0) return false;
+  const std::vector<HeldMessages::BodyAt> bodies = held.Bodies(held_from_, found_.rbegin()->first, kAtOnce);
+  for (const HeldMessages::BodyAt& body : bodies) {
+    held_from_ = {body.position.value + 1};
+    counted_ += kCostOfOne;
+    // The broker's limits have no say about them either, but they carry them whatever it costs.
+    const std::optional<HeldState> state = held.Find(body.id);
+    if (state && state->stage == HeldStage::kWaiting) Count(body.position, state->body_bytes, /*kept=*/false);
+  }
+  return !bodies.empty();
+}
+
+void SegmentSurvey::Count(LogPosition position, uint64_t bytes, bool kept) {
+  constexpr uint64_t kAround = 12 + kCarriedHeaderBytes;  // with the header of every record
+  ++counted_;
+  const auto segment = found_.upper_bound(position);
+  if (segment == found_.end()) return;
+  segment->second.all += bytes + kAround;
+  if (kept) segment->second.kept += bytes + kAround;
+}
+
+}  // namespace fulmar::broker

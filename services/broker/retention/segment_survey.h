@@ -1,0 +1,52 @@
+#ifndef FULMAR_BROKER_SEGMENT_SURVEY_H_
+#define FULMAR_BROKER_SEGMENT_SURVEY_H_
+
+#include <cstdint>
+#include <vector>
+
+#include "absl/container/btree_map.h"
+#include "absl/functional/any_invocable.h"
+#include "services/broker/base/shard_context.h"
+#include "services/broker/retention/queue_walk.h"
+#include "services/broker/retention/topic_retention.h"
+
+namespace fulmar::broker {
+
+// Finds out how many bytes of each closed segment are still needed. Retention decides by this which segments are worth
+// cleaning, but never which messages stay: so old figures do no harm. Leader only.
+// Cost: it reads the index entry of each message (0.3 µs), and then rests a hundred times as long.
+class SegmentSurvey {
+ public:
+  SegmentSurvey(ShardContext& context, TopicRetention& topics) : context_(context), topics_(topics) {}
+
+  struct Alive {
+    uint64_t all = 0;
+    uint64_t kept = 0;  // of these, what stays beyond the broker's own limits
+  };
+  // As the last survey found it. Of a segment that was closed since, everything counts as alive.
+  Alive Of(const log::SegmentInfo& segment) const;
+
+  // Makes a new survey if it has rested. `done` runs then, or at once, but not after Stop().
+  void Refresh(absl::AnyInvocable<void() &&> done);
+  void Stop();
+
+ private:
+  void Step();
+  absl::Status CountQueued();
+  // False: all are counted.
+  bool CountHeld();
+  void Count(LogPosition position, uint64_t bytes, bool kept);
+
+  ShardContext& context_;
+  TopicRetention& topics_;
+  absl::btree_map<LogPosition, Alive> found_;  // by the end of the segment
+  QueueWalk walk_;
+  LogPosition held_from_;
+  int64_t counted_ = 0, rests_until_ms_ = 0;
+  uint64_t run_ = 0;  // steps of earlier ones do nothing
+  absl::AnyInvocable<void() &&> done_;
+};
+
+}  // namespace fulmar::broker
+
+#endif  // FULMAR_BROKER_SEGMENT_SURVEY_H_

@@ -1,0 +1,142 @@
+#include "services/broker/retention/topic_retention.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "services/broker/retention/oldest_first.h"
+#include "services/common/log.h"
+#include "services/common/status.h"
+
+namespace fulmar::broker {
+namespace {
+
+constexpr size_t kSizedAtOnce = 16384;  // 5 ms
+constexpr int kRemovedAtOnce = 8192;
+
+bool HasLimits(const index::Retention& retention) {
+  return retention.time > absl::ZeroDuration() || retention.messages > 0 || retention.bytes > 0;
+}
+
+bool HasCopies(const Topic& topic) {
+  return std::any_of(topic.queues.begin(), topic.queues.end(), [](const Queue* queue) { return queue->has_copies(); });
+}
+
+}  // namespace
+
+void TopicRetention::Start() {
+  ++round_;
+  left_.clear();
+  bytes_.clear();
+  Arm();
+}
+
+void TopicRetention::Stop() {
+  ++round_;
+  if (timer_ != 0) context_.env.shard.Cancel(std::exchange(timer_, 0));
+}
+
+void TopicRetention::Arm() {
+  timer_ = context_.After(context_.options.retention_check_interval, [this] { Check(); });
+}
+
+void TopicRetention::Check() {
+  Arm();
+  if (!left_.empty()) return;
+  for (const auto& [name, topic] : context_.state.topics()) {
+    if (HasLimits(topic->definition.retention) || HasCopies(*topic)) left_.push_back(topic->definition.topic_id);
+  }
+  if (left_.empty()) return bytes_.clear();
+  CheckNext();
+}
+
+void TopicRetention::CheckNext() {
+  if (left_.empty()) return;
+  const Topic* const topic = context_.state.FindTopic(left_.back());
+  Removals::Cuts cuts;
+  const absl::StatusOr<bool> more = topic == nullptr || topic->deleting ? false : Find(*topic, cuts);
+  if (!more.ok()) context_.state.ReportDamage(more.status());
+  if (!more.ok() || !*more) left_.pop_back();
+  auto next = [this, round = round_](const absl::Status& removed) {
+    if (round != round_) return;
+    if (!removed.ok()) return left_.clear();  // the next check tries again
+    context_.Post([this, round] {
+      if (round == round_) CheckNext();
+    });
+  };
+  removals_.Remove(cuts, Removals::Why::kRetention, std::move(next));
+}
+
+absl::StatusOr<int64_t> TopicRetention::AwaitedFrom(const Topic& topic, const Backlog& backlog, size_t queue) const {
+  const index::QueueCounters& counters = topic.queues[queue]->counters;
+  if (topic.definition.retention.unconsumed == absl::ZeroDuration() || backlog.readers.empty()) return counters.next;
+  const absl::Time oldest = context_.env.clock.Now() - topic.definition.retention.unconsumed;
+  FULMAR_ASSIGN_OR_RETURN(const int64_t young,
+                          context_.state.index().FindByTime(topic.queues[queue]->id, counters, oldest));
+  return std::max(young, backlog.queues[queue].first);
+}
+
+absl::StatusOr<bool> TopicRetention::Find(const Topic& topic, Removals::Cuts& cuts) {
+  const index::Retention& limits = topic.definition.retention;
+  const index::QueueIndex& index = context_.state.index();
+  const Backlog backlog = BacklogOf(consumers_, topic);
+  OldestFirst oldest(index);
+  uint64_t messages = 0, bytes = 0;
+  size_t budget = kSizedAtOnce;
+  for (size_t i = 0; i < topic.queues.size(); ++i) {
+    const Queue& queue = *topic.queues[i];
+    FULMAR_ASSIGN_OR_RETURN(const int64_t end, AwaitedFrom(topic, backlog, i));
+    int64_t first = queue.counters.min;
+    if (const absl::Duration age = MaxAge(topic, queue); age > absl::ZeroDuration()) {
+      FULMAR_ASSIGN_OR_RETURN(first, index.FindByTime(queue.id, queue.counters, context_.env.clock.Now() - age));
+      first = std::min(first, std::max(end, queue.counters.min));
+      if (first > queue.counters.min) cuts[queue.id] = first;
+    }
+    if (limits.bytes > 0) {
+      QueueBytes& counted = bytes_[queue.id];
+      FULMAR_RETURN_IF_ERROR(counted.Count(index, queue, budget));
+      if (budget == 0) return true;  // goes on counting; what is too old goes meanwhile
+      FULMAR_ASSIGN_OR_RETURN(const uint64_t of_queue, counted.From(index, queue, first));
+      bytes += of_queue;
+    }
+    messages += static_cast<uint64_t>(queue.counters.next - first);
+    FULMAR_RETURN_IF_ERROR(oldest.Add(queue, first, end));
+  }
+  for (int removed = 0;
+       (limits.messages > 0 && messages > limits.messages) || (limits.bytes > 0 && bytes > limits.bytes); ++removed) {
+    if (removed == kRemovedAtOnce) return true;
+    FULMAR_ASSIGN_OR_RETURN(const std::optional<OldestFirst::Message> next, oldest.Next());
+    if (!next) break;
+    int64_t& cut = cuts.try_emplace(next->queue->id, next->queue->counters.min).first->second;
+    messages -= static_cast<uint64_t>(next->entry.offset + 1 - cut);  // more than one after compaction
+    cut = next->entry.offset + 1;
+    bytes -= std::min<uint64_t>(bytes, next->entry.length);
+  }
+  return false;
+}
+
+// A copy lies in a younger segment than the message did, and must not live longer for that.
+absl::Duration TopicRetention::MaxAge(const Topic& topic, const Queue& queue) const {
+  const index::Retention& limits = topic.definition.retention;
+  if (!queue.has_copies() || limits.latest_of_key) return limits.time;
+  const absl::Duration of_broker = context_.options.retention_time;
+  return limits.time > absl::ZeroDuration() ? std::min(limits.time, of_broker) : of_broker;
+}
+
+absl::StatusOr<int64_t> TopicRetention::KeptFrom(index::QueueId queue) {
+  const Topic& topic = *context_.state.FindTopic(queue.topic_id);
+  const auto number = static_cast<size_t>(queue.queue);
+  if (topic.definition.retention.latest_of_key) return topic.queues[number]->counters.min;
+  if (topic.definition.retention.unconsumed == absl::ZeroDuration()) return topic.queues[number]->counters.next;
+  return AwaitedFrom(topic, BacklogOf(consumers_, topic), number);
+}
+
+bool TopicRetention::InUse() const {
+  const auto& topics = context_.state.topics();
+  return std::any_of(topics.begin(), topics.end(), [](const auto& named) {
+    const Topic& topic = *named.second;
+    return topic.definition.retention != index::Retention() || topic.definition.capacity != index::Capacity() ||
+           HasCopies(topic);
+  });
+}
+
+}  // namespace fulmar::broker

@@ -1,0 +1,55 @@
+#ifndef FULMAR_BROKER_TOPIC_RETENTION_H_
+#define FULMAR_BROKER_TOPIC_RETENTION_H_
+
+#include <cstdint>
+#include <optional>
+#include <vector>
+
+#include "absl/status/statusor.h"
+#include "services/broker/base/shard_context.h"
+#include "services/broker/groups/backlog.h"
+#include "services/broker/groups/consumers.h"
+#include "services/broker/retention/removals.h"
+#include "services/broker/state/queue_bytes.h"
+
+namespace fulmar::broker {
+
+// What each topic keeps by its own limits (index::Retention), beside those of the broker. Looks at the topics that have
+// some every retention_check_interval; one after the other and some thousand messages at a time, so that the shard is
+// not held for long. Leader only.
+class TopicRetention {
+ public:
+  TopicRetention(ShardContext& context, Consumers& consumers, Removals& removals)
+      : context_(context), consumers_(consumers), removals_(removals) {}
+
+  void Start();
+  void Stop();
+
+  // Whether any topic has limits of its own, or copies from a time when one had. Else segments go as a whole.
+  bool InUse() const;
+  // From here on a group has not consumed the messages of the queue, and they are young enough to wait for it.
+  absl::StatusOr<int64_t> AwaitedFrom(const Topic& topic, const Backlog& backlog, size_t queue) const;
+  // From here on the messages of the queue, which must exist, stay whatever the broker's limits say.
+  absl::StatusOr<int64_t> KeptFrom(index::QueueId queue);
+
+ private:
+  void Arm();
+  void Check();
+  void CheckNext();
+  // What has to go, of some thousand messages. True: there may be more.
+  absl::StatusOr<bool> Find(const Topic& topic, Removals::Cuts& cuts);
+  // 0: any.
+  absl::Duration MaxAge(const Topic& topic, const Queue& queue) const;
+
+  ShardContext& context_;
+  Consumers& consumers_;
+  Removals& removals_;
+  common::Executor::TimerId timer_ = 0;
+  uint64_t round_ = 0;          // steps of earlier ones do nothing
+  std::vector<uint32_t> left_;  // topics to look at
+  absl::btree_map<index::QueueId, QueueBytes> bytes_;
+};
+
+}  // namespace fulmar::broker
+
+#endif  // FULMAR_BROKER_TOPIC_RETENTION_H_

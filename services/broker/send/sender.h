@@ -1,0 +1,67 @@
+#ifndef FULMAR_BROKER_SENDER_H_
+#define FULMAR_BROKER_SENDER_H_
+
+#include <cstdint>
+#include <memory>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "absl/functional/function_ref.h"
+#include "services/broker/base/auto_create.h"
+#include "services/broker/retention/capacity.h"
+#include "services/broker/base/client_table.h"
+#include "services/broker/send/dedup.h"
+#include "services/broker/held/producers.h"
+#include "services/broker/base/shard_context.h"
+#include "services/broker/state/held_records.h"
+
+namespace fulmar::broker {
+
+// Sends: gives each message its queue (by its message group or priority; else the one that the client chose, or in turn) and offset, and appends it.
+// Leader only.
+class Sender {
+ public:
+  Sender(ShardContext& context, AutoCreate& definitions, ClientTable& clients, Producers& producers, Dedup& dedup, Capacity& capacity)
+      : context_(context), definitions_(definitions), clients_(clients), producers_(producers), dedup_(dedup), capacity_(capacity) {
+    capacity_.ResumeBy([this](Topic& topic, SendCommand command, Done<std::vector<SendOutcome>> done) { Place(topic, std::move(command), std::move(done)); });
+  }
+
+  void Send(SendCommand command, Done<std::vector<SendOutcome>> done);
+
+  // Puts one record at the end of a queue of `topic`; `done` as the log's durability says, with the place it got in the queue.
+  using Placed = Dedup::Place;
+  // Errors in `done` only: TooManyRequests, HaNotAvailable, InternalServerError (the log is poisoned).
+  static void Append(ShardContext& context, Topic& topic, std::string record, log::Durability durability,
+                     absl::AnyInvocable<void(absl::StatusOr<Placed>) &&> done);
+  // Delayed messages and half messages wait in the log. The place is queue -1 and the number of the held message as its offset. Errors: those of Append().
+  static void Hold(ShardContext& context, Topic& topic, HeldKind kind, int64_t due_ms, std::string record, Dedup::Answer done);
+  // At the end of this one.
+  static void Append(ShardContext& context, Topic& topic, Queue& queue, std::string record, log::Durability durability,
+                     absl::AnyInvocable<void(absl::StatusOr<Placed>) &&> done);
+
+ private:
+  struct Batch;
+  void SendTo(Topic& topic, SendCommand command, Done<std::vector<SendOutcome>> done);
+  // What was admitted goes into its queues, if the topic takes such messages and has room.
+  void Place(Topic& topic, SendCommand command, Done<std::vector<SendOutcome>> done);
+  // Delayed messages and half messages: they wait in the log before they come into a queue. Answered when durable, whatever the topic says.
+  void SendHeld(Topic& topic, SendCommand command, Done<std::vector<SendOutcome>> done);
+  static std::shared_ptr<Batch> MakeBatch(SendCommand& command, Done<std::vector<SendOutcome>> done);
+
+  // In a topic with a dedup window: `append` brings the record into the log (durable), unless it is a `repeat` of one that is there.
+  void AppendOnce(const Topic& topic, const ClientRef& client, const std::string& message_id, const std::string& body_digest, std::string record,
+                  absl::FunctionRef<void(std::string record, Dedup::Answer done)> append,
+                  absl::AnyInvocable<void(const absl::StatusOr<Placed>&, bool repeat)> settle);
+
+  ShardContext& context_;
+  AutoCreate& definitions_;
+  ClientTable& clients_;
+  Producers& producers_;
+  Dedup& dedup_;
+  Capacity& capacity_;
+};
+
+}  // namespace fulmar::broker
+
+#endif  // FULMAR_BROKER_SENDER_H_

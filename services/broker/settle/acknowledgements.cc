@@ -1,0 +1,154 @@
+#include "services/broker/settle/acknowledgements.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "services/broker/delivery/retry.h"
+#include "services/common/errors.h"
+#include "services/common/status.h"
+
+namespace fulmar::broker {
+namespace {
+
+absl::Status Refuse(std::string_view why) { return errors::InvalidReceiptHandle(absl::StrCat("INVALID_RECEIPT_HANDLE: ", why)); }
+
+// How long a message stays invisible for whose consumer `asked` it. `flight` is what is known of its delivery; after a change of the leader that may be
+// nothing.
+absl::StatusOr<absl::Duration> InvisibleFor(absl::Duration asked, const Flight* flight, const index::RetryPolicy& policy, const ShardOptions& options) {
+  // A push consumer hands a message back because it failed. When it comes again is for the policy of its group to say: some clients misread the policy,
+  // and all learn late of a change.
+  if (flight != nullptr && flight->auto_renew) {
+    if (flight->attempt >= policy.max_attempts) return absl::Milliseconds(1);  // it need not wait for its dead letter
+    return std::max(RetryDelay(policy, flight->attempt), absl::Milliseconds(1));
+  }
+  if (asked < absl::ZeroDuration()) return errors::IllegalInvisibleTime("the invisibleTime is too small: it is negative");
+  const bool of_earlier_leader = flight == nullptr || flight->serial == 0;
+  if (asked > options.max_invisible && !of_earlier_leader) {
+    return errors::IllegalInvisibleTime(absl::StrCat("the invisibleTime is too large: ", absl::FormatDuration(asked), ", at most ",
+                                                     absl::FormatDuration(options.max_invisible)));
+  }
+  // What an earlier leader delivered may have gone to a push consumer, whose policy has longer delays than others may ask for. It would repeat a call that
+  // is refused forever.
+  return std::clamp(asked, options.min_retry_delay, std::max(options.max_invisible, index::kMaxRetryDelay));
+}
+
+absl::Status RefuseState(GroupQueue::Handle state) {
+  return state == GroupQueue::Handle::kDone ? Refuse("the message is already acknowledged")
+                                            : Refuse("the message was delivered again since, or has a newer handle");
+}
+
+}  // namespace
+
+absl::StatusOr<Acknowledgements::Target> Acknowledgements::Resolve(std::string_view text, std::string_view group, std::string_view topic,
+                                                                   HandleBytes& scratch) {
+  FULMAR_ASSIGN_OR_RETURN(ReceiptHandle handle, ParseHandle(text, scratch));
+  if (handle.shard != context_.options.name) return Refuse(absl::StrCat("it belongs to shard '", handle.shard, "'"));
+  const HandleKey* key = context_.state.FindKey(KeyIdOfHandle(scratch));
+  Topic* found = context_.state.FindTopic(handle.topic_id);
+  if (found != nullptr && topic.empty()) topic = found->definition.name;
+  if (key == nullptr || !VerifyHandle(scratch, *key, group, topic)) return Refuse("it was not made for this group and topic");
+  if (found == nullptr || found->definition.name != topic) return Refuse("its topic was deleted");
+  Group* its_group = context_.state.FindGroup(group);
+  if (its_group == nullptr) return Refuse("its group was deleted");
+  if (handle.queue < 0 || static_cast<size_t>(handle.queue) >= found->queues.size()) return Refuse("its queue does not exist");
+  // After a restart the group may not have been seen yet. An instance that nobody knows has no progress that could end.
+  Subscription* const subscription =
+      handle.instance == 0 ? &consumers_.Ensure(*its_group, *found) : consumers_.Find(group, handle.topic_id, handle.instance);
+  if (subscription == nullptr || static_cast<size_t>(handle.queue) >= subscription->queues.size()) return Refuse("the progress of its client is not kept any more");
+  Target target;
+  target.queue = subscription->queues[static_cast<size_t>(handle.queue)].get();
+  if (handle.offset < 0 || handle.offset >= target.queue->queue.counters.next) return Refuse("its message does not exist");
+  target.state = target.queue->progress.Check(handle.offset, handle.attempt, handle.serial, context_.IsOwn(handle));
+  target.handle = handle;
+  return target;
+}
+
+absl::Status Acknowledgements::AckOne(std::string_view text, const AckCommand& command, Subscription*& acknowledged_in) {
+  HandleBytes scratch;
+  FULMAR_ASSIGN_OR_RETURN(const Target target, Resolve(text, command.group, command.topic, scratch));
+  if (target.state != GroupQueue::Handle::kCurrent) return RefuseState(target.state);
+  // On its way to the dead letters, where it may already be: who says OK now would say it of a dead letter.
+  if (dead_letters_.Moving(*target.queue, target.handle.offset)) return Refuse("the message is being moved to the dead letters");
+  target.queue->progress.MarkDone(target.handle.offset);
+  changes_.Changed(*target.queue);
+  acknowledged_in = &target.queue->subscription;
+  context_.trace.Add(TraceKind::kAcknowledged, target.queue->queue.id, target.handle.offset, target.handle.attempt, command.group, command.client.client_id);
+  return absl::OkStatus();
+}
+
+void Acknowledgements::Ack(const AckCommand& command, Done<std::vector<absl::Status>> done) {
+  clients_.Touch(command.client, context_.NowMs());
+  std::vector<absl::Status> statuses;
+  statuses.reserve(command.entries.size());
+  Subscription* acknowledged_in = nullptr;
+  uint64_t acknowledged = 0;
+  for (const AckEntry& entry : command.entries) {
+    statuses.push_back(AckOne(entry.receipt_handle, command, acknowledged_in));
+    if (statuses.back().ok()) ++acknowledged;
+  }
+  if (acknowledged > 0) {
+    context_.observer().OnAcknowledged(acknowledged_in->topic_name(), acknowledged_in->group_name(), acknowledged);
+    if (context_.options.progress_flush_interval <= absl::ZeroDuration() || progress_.Behind()) {
+      progress_.WhenKept([statuses = std::move(statuses), done = std::move(done)](const absl::Status& kept) mutable {
+        if (!kept.ok()) {
+          for (absl::Status& status : statuses) {
+            if (status.ok()) status = kept;
+          }
+        }
+        std::move(done)(std::move(statuses));
+      });
+      return;
+    }
+  }
+  std::move(done)(std::move(statuses));
+}
+
+void Acknowledgements::ChangeInvisible(const ChangeInvisibleCommand& command, Done<std::string> done) {
+  const int64_t now_ms = context_.NowMs();
+  clients_.Touch(command.client, now_ms);
+  HandleBytes scratch;
+  const absl::StatusOr<Target> target = Resolve(command.receipt_handle, command.group, command.topic, scratch);
+  if (!target.ok()) return std::move(done)(target.status());
+  if (target->state != GroupQueue::Handle::kCurrent) return std::move(done)(RefuseState(target->state));
+
+  SubscribedQueue& queue = *target->queue;
+  ReceiptHandle handle = target->handle;
+  // On its way to the dead letters: given back now, it would be there and here.
+  if (dead_letters_.Moving(queue, handle.offset)) return std::move(done)(RefuseState(GroupQueue::Handle::kStale));
+  const absl::StatusOr<absl::Duration> invisible =
+      InvisibleFor(command.invisible_duration, queue.progress.Find(handle.offset), queue.subscription.group->definition.retry, context_.options);
+  if (!invisible.ok()) return std::move(done)(invisible.status());
+  handle.term = context_.term;
+  handle.serial = context_.NextSerial();
+  queue.progress.Reschedule(handle.offset, handle.attempt, now_ms, now_ms + absl::ToInt64Milliseconds(*invisible), handle.serial);
+  changes_.Changed(queue);
+  context_.trace.Add(TraceKind::kRescheduled, queue.queue.id, handle.offset, handle.attempt, command.group, command.client.client_id);
+  std::move(done)(EncodeHandle(handle, *context_.state.newest_key(), command.group, queue.subscription.topic_name()));
+}
+
+void Acknowledgements::ForwardToDeadLetter(const DeadLetterCommand& command, DoneStatus done) {
+  clients_.Touch(command.client, context_.NowMs());
+  HandleBytes scratch;
+  const absl::StatusOr<Target> target = Resolve(command.receipt_handle, command.group, command.topic, scratch);
+  if (!target.ok()) return std::move(done)(target.status());
+  // Clients repeat a forward until it succeeds, whatever the error: one that was done before must say so.
+  if (target->state == GroupQueue::Handle::kDone) return std::move(done)(absl::OkStatus());
+  if (target->state == GroupQueue::Handle::kStale && !dead_letters_.Moving(*target->queue, target->handle.offset)) {
+    return std::move(done)(RefuseState(target->state));
+  }
+  dead_letters_.Move(*target->queue, target->handle.offset, std::move(done));
+}
+
+void Acknowledgements::ReturnUndelivered(const std::string& group, const std::vector<std::string>& handles) {
+  for (const std::string& text : handles) {
+    HandleBytes scratch;
+    const absl::StatusOr<Target> target = Resolve(text, group, "", scratch);
+    if (!target.ok() || target->state != GroupQueue::Handle::kCurrent || target->handle.term != context_.term) continue;
+    if (!target->queue->progress.Return(target->handle.offset, target->handle.serial, context_.NowMs())) continue;
+    changes_.Changed(*target->queue);
+    context_.trace.Add(TraceKind::kReturned, target->queue->queue.id, target->handle.offset, target->handle.attempt, group, "");
+  }
+}
+
+}  // namespace fulmar::broker

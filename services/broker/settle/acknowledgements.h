@@ -1,0 +1,55 @@
+#ifndef FULMAR_BROKER_ACKNOWLEDGEMENTS_H_
+#define FULMAR_BROKER_ACKNOWLEDGEMENTS_H_
+
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "services/broker/base/client_table.h"
+#include "services/broker/groups/consumers.h"
+#include "services/broker/settle/dead_letters.h"
+#include "services/broker/groups/progress_flusher.h"
+#include "services/broker/delivery/queue_changes.h"
+#include "services/broker/base/shard_context.h"
+#include "services/broker/state/receipt_handle.h"
+
+namespace fulmar::broker {
+
+// Everything that a consumer does with a receipt handle. A handle counts when its tag fits the names of the request and its delivery is
+// the last one of its message:
+//
+//   delivered again since, given another handle, acknowledged, reset   InvalidReceiptHandle
+//   its time is over, but nobody took it since                         accepted: the work is done, so why do it twice
+//   made by an earlier leader                                          accepted, unless this leader delivered it again
+class Acknowledgements {
+ public:
+  Acknowledgements(ShardContext& context, Consumers& consumers, ProgressFlusher& progress, QueueChanges& changes,
+                   DeadLetters& dead_letters, ClientTable& clients)
+      : context_(context), consumers_(consumers), progress_(progress), changes_(changes), dead_letters_(dead_letters), clients_(clients) {}
+
+  void Ack(const AckCommand& command, Done<std::vector<absl::Status>> done);
+  void ChangeInvisible(const ChangeInvisibleCommand& command, Done<std::string> done);
+  void ForwardToDeadLetter(const DeadLetterCommand& command, DoneStatus done);
+  void ReturnUndelivered(const std::string& group, const std::vector<std::string>& handles);
+
+ private:
+  struct Target {
+    SubscribedQueue* queue = nullptr;
+    ReceiptHandle handle;
+    GroupQueue::Handle state = GroupQueue::Handle::kStale;
+  };
+  // `topic`: as the request names it; empty: whatever the handle says. Errors: InvalidReceiptHandle.
+  absl::StatusOr<Target> Resolve(std::string_view text, std::string_view group, std::string_view topic, HandleBytes& scratch);
+  absl::Status AckOne(std::string_view text, const AckCommand& command, Subscription*& acknowledged_in);
+
+  ShardContext& context_;
+  Consumers& consumers_;
+  ProgressFlusher& progress_;
+  QueueChanges& changes_;
+  DeadLetters& dead_letters_;
+  ClientTable& clients_;
+};
+
+}  // namespace fulmar::broker
+
+#endif  // FULMAR_BROKER_ACKNOWLEDGEMENTS_H_
