@@ -2,81 +2,81 @@
 # Frames and what is in them: nothing of the broker.
 fulmar_library(fulmar_classic_protocol
   SRCS
-    batch.cc
-    fields.cc
-    frame.cc
-    heartbeat.cc
-    host.cc
-    json_body.cc
-    json_text.cc
-    message_id.cc
-    properties.cc
-    route_json.cc
-    signed_text.cc
-    stored_message.cc
+    wire/batch.cc
+    wire/fields.cc
+    wire/frame.cc
+    wire/heartbeat.cc
+    wire/host.cc
+    wire/json_body.cc
+    wire/json_text.cc
+    wire/message_id.cc
+    wire/properties.cc
+    wire/route_json.cc
+    wire/signed_text.cc
+    wire/stored_message.cc
   DEPS fulmar_common fulmar_security fulmar::json fulmar::simdjson z)
 
 fulmar_library(fulmar_classic
   SRCS
-    admin_broker_calls.cc
-    admin_call.cc
-    admin_topic_calls.cc
-    answer.cc
-    calls.cc
-    client_calls.cc
-    clients.cc
+    admin/admin_broker_calls.cc
+    admin/admin_call.cc
+    admin/admin_topic_calls.cc
+    base/answer.cc
+    base/calls.cc
+    base/client_calls.cc
+    base/clients.cc
     connection.cc
-    consume_message.cc
-    copy_calls.cc
-    held_calls.cc
-    lookup_calls.cc
-    message_reads.cc
-    name_server_calls.cc
-    record_convert.cc
-    reply_calls.cc
+    base/consume_message.cc
+    admin/copy_calls.cc
+    send/held_calls.cc
+    admin/lookup_calls.cc
+    base/message_reads.cc
+    admin/name_server_calls.cc
+    base/record_convert.cc
+    send/reply_calls.cc
     request_metrics.cc
-    route_calls.cc
-    send_calls.cc
-    send_header.cc
+    routes/route_calls.cc
+    send/send_calls.cc
+    wire/send_header.cc
     server.cc
-    session.cc
+    base/session.cc
   DEPS fulmar_classic_protocol fulmar_broker fulmar_broker_bytes fulmar_registry fulmar_http2 fulmar_security)
 
 fulmar_test(classic_test
   SRCS
-    batch_test.cc
-    calls_test.cc
-    client_calls_test.cc
-    frame_test.cc
-    heartbeat_test.cc
-    held_calls_test.cc
-    message_id_test.cc
-    properties_test.cc
-    record_convert_test.cc
-    route_calls_test.cc
-    reply_calls_test.cc
-    route_json_test.cc
-    send_calls_test.cc
+    wire/batch_test.cc
+    base/calls_test.cc
+    base/client_calls_test.cc
+    wire/frame_test.cc
+    wire/heartbeat_test.cc
+    send/held_calls_test.cc
+    wire/message_id_test.cc
+    wire/properties_test.cc
+    base/record_convert_test.cc
+    routes/route_calls_test.cc
+    send/reply_calls_test.cc
+    wire/route_json_test.cc
+    send/send_calls_test.cc
     server_test.cc
-    session_test.cc
-    signed_text_test.cc
-    stored_message_test.cc
+    base/session_test.cc
+    wire/signed_text_test.cc
+    wire/stored_message_test.cc
   DEPS fulmar_classic fulmar_sim
   LABELS unit core)
 
-fulmar_fuzzer(classic_frame_fuzzer SRCS frame_fuzzer.cc DEPS fulmar_classic_protocol CORPUS corpus/frame)
-fulmar_fuzzer(classic_message_fuzzer SRCS message_fuzzer.cc DEPS fulmar_classic_protocol CORPUS corpus/message)
+fulmar_fuzzer(classic_frame_fuzzer SRCS wire/frame_fuzzer.cc DEPS fulmar_classic_protocol CORPUS wire/corpus/frame)
+fulmar_fuzzer(classic_message_fuzzer SRCS wire/message_fuzzer.cc DEPS fulmar_classic_protocol CORPUS wire/corpus/message)
 
 # With what clients consume.
 fulmar_library(fulmar_classic_consume
   SRCS
-    admin_group_calls.cc
-    admin_reset_calls.cc
-    consume_failures.cc
-    consume_locks.cc
-    consume_members.cc
-    consume_offsets.cc
-    consume_pull.cc
+    admin/admin_group_calls.cc
+    admin/admin_reset_calls.cc
+    consume/consume_failures.cc
+    consume/consume_locks.cc
+    consume/consume_members.cc
+    consume/consume_offsets.cc
+    consume/consume_pull.cc
   DEPS fulmar_classic z)
 
-fulmar_test(classic_consume_test SRCS admin_calls_test.cc consume_test.cc DEPS fulmar_classic_consume fulmar_shard_world)
+fulmar_test(classic_consume_test SRCS admin/admin_calls_test.cc consume/consume_test.cc DEPS fulmar_classic_consume fulmar_shard_world)

@@ -7,8 +7,8 @@
 #include <string>
 #include <string_view>
 
-#include "services/classic/frame.h"
-#include "services/classic/session.h"
+#include "services/classic/base/session.h"
+#include "services/classic/wire/frame.h"
 #include "services/common/event_loop.h"
 #include "services/common/http2/held_bytes.h"
 #include "services/common/http2/out_queue.h"

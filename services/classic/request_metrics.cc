@@ -5,7 +5,7 @@
 #include <string>
 #include <string_view>
 
-#include "services/classic/codes.h"
+#include "services/classic/wire/codes.h"
 
 namespace fulmar::classic {
 namespace {

@@ -8,7 +8,7 @@
 
 #include "absl/container/flat_hash_map.h"
 #include "absl/time/time.h"
-#include "services/classic/calls.h"
+#include "services/classic/base/calls.h"
 #include "services/classic/connection.h"
 #include "services/classic/request_metrics.h"
 #include "services/common/event_loop.h"

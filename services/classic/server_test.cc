@@ -13,7 +13,7 @@
 #include <vector>
 
 #include "services/broker/testing/fake_shard_testing.h"
-#include "services/classic/big_endian.h"
+#include "services/classic/wire/big_endian.h"
 #include "services/common/fd.h"
 #include "services/common/system_clock.h"
 #include "services/common/system_random.h"

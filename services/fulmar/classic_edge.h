@@ -6,10 +6,10 @@
 #include <vector>
 
 #include "services/broker/api/shard.h"
-#include "services/classic/calls.h"
-#include "services/classic/clients.h"
-#include "services/classic/consume_calls.h"
-#include "services/classic/held_calls.h"
+#include "services/classic/base/calls.h"
+#include "services/classic/base/clients.h"
+#include "services/classic/consume/consume_calls.h"
+#include "services/classic/send/held_calls.h"
 #include "services/classic/server.h"
 #include "services/fulmar/process.h"
 #include "services/fulmar/shard_metrics.h"

@@ -7,11 +7,11 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "services/classic/admin_call.h"
-#include "services/classic/name_server_calls.h"
-#include "services/classic/properties.h"
-#include "services/classic/route_calls.h"
-#include "services/classic/send_header.h"
+#include "services/classic/admin/admin_call.h"
+#include "services/classic/admin/name_server_calls.h"
+#include "services/classic/routes/route_calls.h"
+#include "services/classic/wire/properties.h"
+#include "services/classic/wire/send_header.h"
 #include "services/common/errors.h"
 #include "services/common/host_port.h"
 #include "services/common/log.h"

@@ -6,7 +6,7 @@
 #include <memory>
 #include <string>
 
-#include "services/classic/calls.h"
+#include "services/classic/base/calls.h"
 #include "services/classic/server.h"
 #include "services/fulmar/process.h"
 #include "services/gateway/classic_client.h"

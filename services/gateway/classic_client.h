@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "absl/container/flat_hash_map.h"
-#include "services/classic/calls.h"
+#include "services/classic/base/calls.h"
 #include "services/common/clock.h"
 #include "services/gateway/shards_client.h"
 

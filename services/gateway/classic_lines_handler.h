@@ -1,7 +1,7 @@
 #ifndef FULMAR_GATEWAY_CLASSIC_LINES_HANDLER_H_
 #define FULMAR_GATEWAY_CLASSIC_LINES_HANDLER_H_
 
-#include "services/classic/calls.h"
+#include "services/classic/base/calls.h"
 #include "services/common/grpc/open_calls.h"
 #include "services/common/grpc/rpc_service.h"
 

@@ -2,7 +2,7 @@
 #define FULMAR_GATEWAY_CLASSIC_PASSED_H_
 
 #include "fulmar/classic/v1/classic.pb.h"
-#include "services/classic/frame.h"
+#include "services/classic/wire/frame.h"
 
 namespace fulmar::gateway {
 

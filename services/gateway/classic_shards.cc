@@ -8,8 +8,8 @@
 #include "absl/algorithm/container.h"
 #include "absl/hash/hash.h"
 #include "absl/strings/str_cat.h"
-#include "services/classic/json_body.h"
-#include "services/classic/route_calls.h"
+#include "services/classic/routes/route_calls.h"
+#include "services/classic/wire/json_body.h"
 #include "services/common/errors.h"
 
 namespace fulmar::gateway {

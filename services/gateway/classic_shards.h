@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "absl/container/flat_hash_map.h"
-#include "services/classic/calls.h"
+#include "services/classic/base/calls.h"
 #include "services/gateway/classic_client.h"
 #include "services/gateway/shards_client.h"
 #include "services/registry/route_source.h"

@@ -8,8 +8,8 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
-#include "services/classic/codes.h"
-#include "services/classic/frame.h"
+#include "services/classic/wire/codes.h"
+#include "services/classic/wire/frame.h"
 #include "services/common/clock.h"
 
 namespace fulmar::mirror {

@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "absl/strings/str_cat.h"
-#include "services/classic/route_json.h"
+#include "services/classic/wire/route_json.h"
 #include "services/common/status.h"
 #include "services/mirror/loose_json.h"
 #include "services/mirror/plan.h"

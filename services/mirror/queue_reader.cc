@@ -2,8 +2,8 @@
 
 #include <algorithm>
 
-#include "services/classic/properties.h"
-#include "services/classic/stored_message.h"
+#include "services/classic/wire/properties.h"
+#include "services/classic/wire/stored_message.h"
 #include "services/common/log.h"
 #include "services/common/status.h"
 

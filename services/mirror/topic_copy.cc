@@ -5,8 +5,8 @@
 #include <limits>
 
 #include "absl/strings/str_cat.h"
-#include "services/classic/batch.h"
-#include "services/classic/stored_message.h"
+#include "services/classic/wire/batch.h"
+#include "services/classic/wire/stored_message.h"
 #include "services/common/status.h"
 #include "services/mirror/positions.h"
 

@@ -8,8 +8,8 @@
 #include <set>
 
 #include "absl/strings/str_cat.h"
-#include "services/classic/properties.h"
-#include "services/classic/stored_message.h"
+#include "services/classic/wire/properties.h"
+#include "services/classic/wire/stored_message.h"
 #include "services/common/log.h"
 #include "services/common/sim/seeded_random.h"
 #include "services/common/sim/sim_clock.h"

@@ -85,7 +85,7 @@ def full_of(entry):
 
 def requests():
     """Name and number of each request that clients can make; a new one is judged without a word here."""
-    text = (ROOT / "services/classic/codes.h").read_text()
+    text = (ROOT / "services/classic/wire/codes.h").read_text()
     of_clients = text[text.index("enum RequestCode") : text.index("// What the server asks")]
     return [(name, int(code)) for name, code in re.findall(r"(k\w+) = (\d+)", of_clients)]
 

@@ -1,0 +1,349 @@
+#include "services/classic/admin/admin_group_calls.h"
+
+#include <algorithm>
+#include <memory>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "absl/container/btree_set.h"
+#include "absl/container/flat_hash_map.h"
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_split.h"
+#include "services/classic/admin/admin_call.h"
+#include "services/classic/base/message_reads.h"
+#include "services/classic/consume/consume_members.h"
+#include "services/classic/wire/json_body.h"
+#include "services/common/errors.h"
+#include "services/common/host_port.h"
+#include "services/common/status.h"
+
+namespace fulmar::classic {
+namespace {
+
+using index::GroupDefinition;
+using nlohmann::json;
+using FoundGroup = absl::StatusOr<GroupDefinition>;
+using GroupState = absl::StatusOr<broker::GroupState>;
+
+// ---- definitions
+
+// What has another type counts as absent.
+bool Flag(const json& object, const char* name, bool absent) {
+  const auto found = object.find(name);
+  return found != object.end() && found->is_boolean() ? found->get<bool>() : absent;
+}
+
+// What a group of RocketMQ 5 says about the delays of its retries; none: its defaults.
+std::vector<absl::Duration> RetryDelaysOf(const json& config) {
+  const auto at = [&config](const std::string& path) {
+    const json::json_pointer pointer("/groupRetryPolicy/" + path);
+    return config.contains(pointer) ? &config[pointer] : nullptr;
+  };
+  const auto number = [&at](const std::string& path, int64_t absent) {
+    const json* const found = at(path);
+    return found != nullptr && found->is_number_integer() ? found->get<int64_t>() : absent;
+  };
+  std::vector<absl::Duration> delays;
+  if (at("type") != nullptr && *at("type") == "EXPONENTIAL") {
+    const absl::Duration last = absl::Milliseconds(number("exponentialRetryPolicy/max", 7'200'000));
+    delays.push_back(std::min(last, absl::Milliseconds(number("exponentialRetryPolicy/initial", 5000))));
+    while (delays.back() < last && delays.size() < index::kMaxRetryDelays)
+      delays.push_back(std::min(last, delays.back() * number("exponentialRetryPolicy/multiplier", 2)));
+    return delays;
+  }
+  // Its list counts as delay levels do, of which the first retry has the third.
+  while (delays.size() < index::kMaxRetryDelays + 2) {
+    const int64_t ms = number(absl::StrCat("customizedRetryPolicy/next/", delays.size()), -1);
+    if (ms < 0) break;
+    delays.push_back(absl::Milliseconds(ms));
+  }
+  if (!delays.empty()) delays.erase(delays.begin(), delays.begin() + std::min<int64_t>(2, std::ssize(delays) - 1));
+  return delays;
+}
+
+// Settings that Fulmar has. The others of this request say how RocketMQ's brokers do their work.
+absl::StatusOr<GroupDefinition> WantedGroup(const json& config, GroupDefinition group) {
+  const auto retries = config.find("retryMaxTimes");
+  if (retries != config.end() && retries->is_number_integer()) {
+    const auto times = retries->get<int64_t>();
+    if (times < 0 || times >= index::kMaxAttempts)
+      return errors::BadRequest(
+          absl::StrCat("group '", group.name, "': retryMaxTimes ", times, ", expected 0 to ", index::kMaxAttempts - 1));
+    group.retry.max_attempts = static_cast<int32_t>(times) + 1;
+  }
+  if (std::vector<absl::Duration> delays = RetryDelaysOf(config); !delays.empty())
+    group.retry.delays = std::move(delays);
+  if (Flag(config, "consumeMessageOrderly", false)) group.order = index::DeliveryOrder::kFifo;
+  group.suspended = !Flag(config, "consumeEnable", true);
+  return group;
+}
+
+absl::StatusOr<json> ParseGroup(const Call& call) {
+  FULMAR_ASSIGN_OR_RETURN(json config, ParseJsonBody(call.request.body.view(), "the group's configuration"));
+  const auto name = config.find("groupName");
+  if (name == config.end() || !name->is_string())
+    return errors::BadRequest("the group's configuration has no groupName");
+  FULMAR_RETURN_IF_ERROR(index::CheckGroupName(name->get<std::string>()));
+  return config;
+}
+
+auto AnswerDefinition(const Core& core, Reply reply) {
+  return OnLoop<FoundGroup>(core.loop, [&core, reply = std::move(reply)](const FoundGroup& group) mutable {
+    if (!group.ok()) return std::move(reply)(ErrorAnswer(group.status()));
+    AnswerOnceGroupIsCurrent(core, group->name, std::move(reply));
+  });
+}
+
+void UpdateGroup(const Core& core, index::DefinitionStore& definitions, const Call& call, Reply reply) {
+  absl::StatusOr<json> config = ParseGroup(call);
+  if (!config.ok()) return std::move(reply)(ErrorAnswer(config.status()));
+  const std::string name = (*config)["groupName"].get<std::string>();
+  definitions.GetGroup(name, OnLoop<FoundGroup>(core.loop, [&core, &definitions, name, config = *std::move(config),
+                                                            reply = std::move(reply)](const FoundGroup& known) mutable {
+                         if (!known.ok() && !absl::IsNotFound(known.status()))
+                           return std::move(reply)(ErrorAnswer(known.status()));
+                         GroupDefinition base = known.ok() ? *known : GroupDefinition();
+                         base.name = name;
+                         absl::StatusOr<GroupDefinition> wanted = WantedGroup(config, std::move(base));
+                         if (!wanted.ok()) return std::move(reply)(ErrorAnswer(wanted.status()));
+                         if (!known.ok())
+                           return definitions.EnsureGroup(*std::move(wanted), AnswerDefinition(core, std::move(reply)));
+                         if (*wanted == *known) return AnswerOnceGroupIsCurrent(core, known->name, std::move(reply));
+                         definitions.UpdateGroup(*std::move(wanted), AnswerDefinition(core, std::move(reply)));
+                       }));
+}
+
+void DeleteGroup(const Core& core, index::DefinitionStore& definitions, const Call& call, Reply reply) {
+  absl::StatusOr<std::string> group = call.fields().Required("groupName");
+  if (!group.ok()) return std::move(reply)(ErrorAnswer(group.status()));
+  definitions.DeleteGroup(*group, OnLoop<absl::Status>(core.loop, [&core, group = *group, reply = std::move(reply)](
+                                                                      const absl::Status& status) mutable {
+    if (!status.ok() && !absl::IsNotFound(status)) return std::move(reply)(ErrorAnswer(status));
+    AnswerOnceGroupIsCurrent(core, group, std::move(reply));
+  }));
+}
+
+Answer NoSuchGroup(std::string_view group) {
+  return ErrorAnswer(errors::ConsumerGroupNotFound(absl::StrCat("group '", group, "' does not exist")));
+}
+
+void GetGroupConfig(const Core& core, index::DefinitionStore& definitions, const Call& call, Reply reply) {
+  absl::StatusOr<std::string> name = call.fields().Required("group");
+  if (!name.ok()) return std::move(reply)(ErrorAnswer(name.status()));
+  definitions.GetGroup(
+      *name, OnLoop<FoundGroup>(core.loop, [name = *name, reply = std::move(reply)](const FoundGroup& group) mutable {
+        if (absl::IsNotFound(group.status())) return std::move(reply)(NoSuchGroup(name));
+        if (!group.ok()) return std::move(reply)(ErrorAnswer(group.status()));
+        std::move(reply)(JsonAnswer({{"groupName", group->name},
+                                     {"consumeEnable", !group->suspended},
+                                     {"consumeBroadcastEnable", true},
+                                     {"consumeMessageOrderly", group->order == index::DeliveryOrder::kFifo},
+                                     {"retryQueueNums", 1},
+                                     {"retryMaxTimes", group->retry.max_attempts - 1}}));
+      }));
+}
+
+// ---- progress
+
+// What a group consumes in a second, between two looks at it.
+class Rates {
+ public:
+  // The first look has nothing to compare with: 0.
+  double Of(const std::string& group, int64_t consumed, absl::Duration now) {
+    if (looks_.size() > kMost) looks_.clear();
+    const auto [found, is_first] = looks_.try_emplace(group, Look{consumed, now});
+    Look& last = found->second;
+    if (is_first || now - last.at < absl::Seconds(1)) return last.rate;
+    const auto rate =
+        static_cast<double>(std::max<int64_t>(consumed - last.consumed, 0)) / absl::ToDoubleSeconds(now - last.at);
+    last = {consumed, now, rate};
+    return rate;
+  }
+
+ private:
+  static constexpr size_t kMost = 10'000;
+  struct Look {
+    int64_t consumed = 0;
+    absl::Duration at;
+    double rate = 0;
+  };
+  absl::flat_hash_map<std::string, Look> looks_;
+};
+
+// With the time of the last message that the group has consumed in each queue.
+void AnswerProgress(const Core& core, std::vector<broker::GroupQueueState> queues, double rate, Reply reply) {
+  const auto table = std::make_shared<QueueTable>(core.shard_name);
+  std::vector<MessagePlace> last;
+  for (const broker::GroupQueueState& queue : queues)
+    last.push_back({queue.topic, queue.queue, std::max<int64_t>(queue.cursor - 1, 0)});
+  const auto take = [table, queues = std::move(queues)](size_t number, const broker::Delivered* message) {
+    const broker::GroupQueueState& queue = queues[number];
+    const bool has_consumed = message != nullptr && queue.cursor > 0;
+    table->Add(queue.topic, queue.queue,
+               json{{"brokerOffset", queue.next_offset},
+                    {"consumerOffset", queue.cursor},
+                    {"pullOffset", queue.cursor + queue.in_flight},
+                    {"lastTimestamp", has_consumed ? StoredAtMs(*message) : 0}});
+  };
+  ReadMessages(core, std::move(last), take, [table, rate, reply = std::move(reply)]() mutable {
+    Answer answer;
+    answer.body = table->Text(absl::StrCat(R"(,"consumeTps":)", rate));
+    std::move(reply)(std::move(answer));
+  });
+}
+
+void GetConsumeStats(const Core& core, Rates& rates, const Call& call, Reply reply) {
+  absl::StatusOr<std::string> group = call.fields().Required("consumerGroup");
+  if (!group.ok()) return std::move(reply)(ErrorAnswer(group.status()));
+  core.shard.DescribeGroup(
+      *group,
+      OnLoop<GroupState>(core.loop, [&core, &rates, group = *group, topic = std::string(call.fields().Text("topic")),
+                                     reply = std::move(reply)](const GroupState& state) mutable {
+        if (absl::IsNotFound(state.status())) return std::move(reply)(NoSuchGroup(group));
+        if (!state.ok()) return std::move(reply)(ErrorAnswer(state.status()));
+        std::vector<broker::GroupQueueState> queues;
+        int64_t consumed = 0;
+        for (const broker::GroupQueueState& queue : state->queues) {
+          consumed += queue.cursor;
+          // Each client of a broadcast group has progress of its own, which has no place in this table.
+          if (queue.client_id.empty() && (topic.empty() || queue.topic == topic)) queues.push_back(queue);
+        }
+        const double rate = rates.Of(group, consumed, core.clock.Steady());
+        AnswerProgress(core, std::move(queues), rate, std::move(reply));
+      }));
+}
+
+// ---- clients
+
+std::string_view NameOf(Language language) {
+  switch (language) {
+    case kJava:
+      return "JAVA";
+    case kCpp:
+      return "CPP";
+    case kDotNet:
+      return "DOTNET";
+    case kPython:
+      return "PYTHON";
+    case kGo:
+      return "GO";
+    case kOther:
+      break;
+  }
+  return "OTHER";
+}
+
+json ConnectionOf(const Session& session) {
+  return {{"clientId", session.client_id()},
+          {"clientAddr", common::FormatHostPort({session.peer().ToText(), session.peer().port})},
+          {"language", NameOf(session.language())},
+          {"version", session.version()}};
+}
+
+json SubscriptionOf(const Subscription& subscription) {
+  std::vector<std::string> tags;
+  if (!subscription.is_sql && subscription.expression != "*") {
+    for (const std::string_view tag : absl::StrSplit(subscription.expression, "||"))
+      tags.emplace_back(absl::StripAsciiWhitespace(tag));
+  }
+  return {{"topic", subscription.topic},
+          {"subString", subscription.expression},
+          {"expressionType", subscription.is_sql ? "SQL92" : "TAG"},
+          {"tagsSet", tags},
+          {"codeSet", json::array()},
+          {"subVersion", subscription.version},
+          {"classFilterMode", false}};
+}
+
+// Members of both protocols. Those of gRPC have told the shard which topics they consume, but neither filters nor their
+// addresses are kept there.
+Answer ConsumersAnswer(const Clients& clients, const std::string& group, const GroupState& state) {
+  json connections = json::array(), subscriptions = json::object();
+  std::string type = "CONSUME_PASSIVELY", from = "CONSUME_FROM_LAST_OFFSET", model = "CLUSTERING";
+  absl::btree_set<std::string> classic;
+  clients.ForEach([&](Session& session) {
+    const ConsumerGroup* const member = FindGroup(session, group);
+    if (member == nullptr) return;
+    classic.insert(session.client_id());
+    connections.push_back(ConnectionOf(session));
+    for (const Subscription& each : member->subscriptions) subscriptions[each.topic] = SubscriptionOf(each);
+    type = member->type;
+    from = member->from;
+    if (member->is_broadcast) model = "BROADCASTING";
+  });
+  if (state.ok()) {
+    for (const std::string& id : state->clients) {
+      if (!classic.insert(id).second) continue;
+      connections.push_back(
+          {{"clientId", id}, {"clientAddr", "gRPC"}, {"language", "OTHER"}, {"version", kOwnVersion}});
+    }
+    if (state->definition.mode == index::ConsumeMode::kBroadcast) model = "BROADCASTING";
+    for (const broker::GroupQueueState& queue : state->queues) {
+      if (!connections.empty() && !subscriptions.contains(queue.topic))
+        subscriptions[queue.topic] = SubscriptionOf({.topic = queue.topic, .expression = "*"});
+    }
+  }
+  if (connections.empty())
+    return {.code = kConsumerNotOnline,
+            .remark = absl::StrCat("no member of group '", group, "' is connected"),
+            .fields = {},
+            .body = {}};
+  return JsonAnswer({{"connectionSet", connections},
+                     {"subscriptionTable", subscriptions},
+                     {"consumeType", type},
+                     {"messageModel", model},
+                     {"consumeFromWhere", from}});
+}
+
+void GetConsumers(const Core& core, const Clients& clients, const Call& call, Reply reply) {
+  absl::StatusOr<std::string> group = call.fields().Required("consumerGroup");
+  if (!group.ok()) return std::move(reply)(ErrorAnswer(group.status()));
+  core.shard.DescribeGroup(*group, OnLoop<GroupState>(core.loop, [&clients, group = *group, reply = std::move(reply)](
+                                                                     const GroupState& state) mutable {
+    std::move(reply)(ConsumersAnswer(clients, group, state));
+  }));
+}
+
+void GetProducers(const Clients& clients, const Call& call, Reply reply) {
+  const absl::StatusOr<std::string> group = call.fields().Required("producerGroup");
+  if (!group.ok()) return std::move(reply)(ErrorAnswer(group.status()));
+  json connections = json::array();
+  clients.ForEach([&](Session& session) {
+    const std::vector<std::string>& groups = session.heartbeat().producer_groups;
+    if (std::find(groups.begin(), groups.end(), *group) != groups.end()) connections.push_back(ConnectionOf(session));
+  });
+  if (!connections.empty()) return std::move(reply)(JsonAnswer({{"connectionSet", connections}}));
+  std::move(reply)({.code = kSystemError,
+                    .remark = absl::StrCat("no producer of group '", *group, "' is connected"),
+                    .fields = {},
+                    .body = {}});
+}
+
+}  // namespace
+
+void AddAdminGroupCalls(Calls& calls, index::DefinitionStore& definitions, const Clients& clients) {
+  const Core& core = calls.core();
+  AddAdminCall(
+      calls, kUpdateAndCreateSubscriptionGroup, "UPDATE_AND_CREATE_SUBSCRIPTIONGROUP",
+      [&core, &definitions](const Call& call, Reply reply) { UpdateGroup(core, definitions, call, std::move(reply)); });
+  AddAdminCall(
+      calls, kDeleteSubscriptionGroup, "DELETE_SUBSCRIPTIONGROUP",
+      [&core, &definitions](const Call& call, Reply reply) { DeleteGroup(core, definitions, call, std::move(reply)); });
+  AddAdminCall(calls, kGetSubscriptionGroupConfig, "GET_SUBSCRIPTIONGROUP_CONFIG",
+               [&core, &definitions](const Call& call, Reply reply) {
+                 GetGroupConfig(core, definitions, call, std::move(reply));
+               });
+  AddAdminCall(calls, kGetConsumeStats, "GET_CONSUME_STATS",
+               [&core, rates = std::make_shared<Rates>()](const Call& call, Reply reply) {
+                 GetConsumeStats(core, *rates, call, std::move(reply));
+               });
+  AddAdminCall(
+      calls, kGetConsumerConnectionList, "GET_CONSUMER_CONNECTION_LIST",
+      [&core, &clients](const Call& call, Reply reply) { GetConsumers(core, clients, call, std::move(reply)); });
+  AddAdminCall(calls, kGetProducerConnectionList, "GET_PRODUCER_CONNECTION_LIST",
+               [&clients](const Call& call, Reply reply) { GetProducers(clients, call, std::move(reply)); });
+}
+
+}  // namespace fulmar::classic

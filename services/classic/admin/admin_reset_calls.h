@@ -1,0 +1,15 @@
+#ifndef FULMAR_CLASSIC_ADMIN_RESET_CALLS_H_
+#define FULMAR_CLASSIC_ADMIN_RESET_CALLS_H_
+
+#include "services/classic/base/calls.h"
+#include "services/classic/base/clients.h"
+
+namespace fulmar::classic {
+
+// INVOKE_BROKER_TO_RESET_OFFSET: a group goes on in a topic where it was at some time. Its classic members keep their
+// places themselves and would overwrite the new ones, so they are told. The official ones need ten seconds for that.
+void AddAdminResetCalls(Calls& calls, const Clients& clients);
+
+}  // namespace fulmar::classic
+
+#endif  // FULMAR_CLASSIC_ADMIN_RESET_CALLS_H_

@@ -1,0 +1,232 @@
+#include "services/classic/admin/admin_topic_calls.h"
+
+#include <algorithm>
+#include <array>
+#include <memory>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_split.h"
+#include "services/classic/admin/admin_call.h"
+#include "services/classic/base/message_reads.h"
+#include "services/classic/wire/route_json.h"
+#include "services/common/errors.h"
+#include "services/common/status.h"
+
+namespace fulmar::classic {
+namespace {
+
+using index::TopicDefinition;
+using index::TopicType;
+using FoundTopic = absl::StatusOr<TopicDefinition>;
+
+constexpr std::string_view kTypeAttribute = "message.type";
+
+struct TypeName {
+  std::string_view name;
+  TopicType type;
+};
+constexpr std::array<TypeName, 6> kTypes = {{{"NORMAL", TopicType::kNormal},
+                                             {"FIFO", TopicType::kFifo},
+                                             {"DELAY", TopicType::kDelay},
+                                             {"TRANSACTION", TopicType::kTransaction},
+                                             {"PRIORITY", TopicType::kPriority},
+                                             {"MIXED", TopicType::kMixed}}};
+
+std::string_view NameOf(TopicType type) {
+  const auto found =
+      std::find_if(kTypes.begin(), kTypes.end(), [type](const TypeName& each) { return each.type == type; });
+  return found == kTypes.end() ? std::string_view("MIXED") : found->name;
+}
+
+// "+message.type=FIFO,-other": what is to be set and removed. Topics here have this one attribute.
+absl::Status TakeAttributes(std::string_view attributes, TopicDefinition& topic) {
+  for (const std::string_view each : absl::StrSplit(attributes, ',', absl::SkipWhitespace())) {
+    const std::pair<std::string_view, std::string_view> parts = absl::StrSplit(each, absl::MaxSplits('=', 1));
+    const auto type =
+        std::find_if(kTypes.begin(), kTypes.end(), [&parts](const TypeName& one) { return one.name == parts.second; });
+    if (parts.first != absl::StrCat("+", kTypeAttribute) || type == kTypes.end())
+      return errors::BadRequest(absl::StrCat("topic '", topic.name, "': attribute '", each,
+                                             "' is not known, expected +message.type= with NORMAL, FIFO, DELAY, "
+                                             "TRANSACTION, PRIORITY or MIXED"));
+    topic.type = type->type;
+  }
+  return absl::OkStatus();
+}
+
+// `known`: the topic as it is; null: it is to be made.
+absl::StatusOr<TopicDefinition> WantedTopic(const Fields& fields, const TopicDefinition* known) {
+  TopicDefinition topic = known == nullptr ? TopicDefinition() : *known;
+  // As topics that their first message makes: classic producers send messages of all kinds to one topic.
+  if (known == nullptr) topic.type = TopicType::kMixed;
+  FULMAR_ASSIGN_OR_RETURN(topic.name, fields.Required("topic"));
+  FULMAR_RETURN_IF_ERROR(index::CheckTopicName(topic.name));
+  FULMAR_ASSIGN_OR_RETURN(const int64_t read, fields.NumberOr("readQueueNums", topic.queues));
+  FULMAR_ASSIGN_OR_RETURN(const int64_t write, fields.NumberOr("writeQueueNums", topic.queues));
+  FULMAR_ASSIGN_OR_RETURN(const int64_t perm, fields.NumberOr("perm", kReadable | kWritable));
+  if (read != write)
+    return errors::BadRequest(absl::StrCat("topic '", topic.name, "': ", read, " queues to read and ", write,
+                                           " to write, but all queues of Fulmar are for both"));
+  if ((perm & ~int64_t{kInheritable}) != (kReadable | kWritable))
+    return errors::BadRequest(absl::StrCat("topic '", topic.name, "': permission ", perm,
+                                           ", but all topics are readable and writable (6); use users and rights"));
+  if (write < 1 || write > index::kMaxQueues)
+    return errors::BadRequest(
+        absl::StrCat("topic '", topic.name, "': ", write, " queues, expected 1 to ", index::kMaxQueues));
+  topic.queues = static_cast<int32_t>(write);
+  FULMAR_RETURN_IF_ERROR(TakeAttributes(fields.Text("attributes"), topic));
+  if (known != nullptr && topic.type != known->type && known->type != TopicType::kMixed)
+    return errors::BadRequest(absl::StrCat("topic '", topic.name, "' has the type ", NameOf(known->type),
+                                           ", which only fulmarctl topic update can change"));
+  return topic;
+}
+
+// Stores say plainly that something is not there; classic clients need the topic's own code.
+Answer TopicAnswer(const absl::Status& status, std::string_view topic) {
+  return ErrorAnswer(
+      absl::IsNotFound(status) ? errors::TopicNotFound(absl::StrCat("topic '", topic, "' does not exist")) : status);
+}
+
+auto AnswerDefinition(const Core& core, Reply reply) {
+  return OnLoop<FoundTopic>(core.loop, [&core, reply = std::move(reply)](const FoundTopic& topic) mutable {
+    if (!topic.ok()) return std::move(reply)(ErrorAnswer(topic.status()));
+    AnswerOnceTopicIsCurrent(core, topic->name, std::move(reply));
+  });
+}
+
+void UpdateTopic(const Core& core, index::DefinitionStore& definitions, const Call& call, Reply reply) {
+  const std::string name(call.fields().Text("topic"));
+  definitions.GetTopic(name, OnLoop<FoundTopic>(core.loop, [&core, &definitions, fields = call.fields(),
+                                                            reply = std::move(reply)](const FoundTopic& known) mutable {
+                         if (!known.ok() && !absl::IsNotFound(known.status()))
+                           return std::move(reply)(ErrorAnswer(known.status()));
+                         absl::StatusOr<TopicDefinition> wanted = WantedTopic(fields, known.ok() ? &*known : nullptr);
+                         if (!wanted.ok()) return std::move(reply)(ErrorAnswer(wanted.status()));
+                         if (!known.ok())
+                           return definitions.EnsureTopic(*std::move(wanted), AnswerDefinition(core, std::move(reply)));
+                         if (*wanted == *known) return AnswerOnceTopicIsCurrent(core, known->name, std::move(reply));
+                         definitions.UpdateTopic(*std::move(wanted), AnswerDefinition(core, std::move(reply)));
+                       }));
+}
+
+void DeleteAtBroker(const Core& core, index::DefinitionStore& definitions, const Call& call, Reply reply) {
+  DeleteTopic(
+      core.loop, definitions, call,
+      [&core, topic = std::string(call.fields().Text("topic")), reply = std::move(reply)](Answer answer) mutable {
+        if (answer.code != kSuccess) return std::move(reply)(std::move(answer));
+        AnswerOnceTopicIsCurrent(core, topic, std::move(reply));
+      });
+}
+
+void GetTopicConfig(const Core& core, index::DefinitionStore& definitions, const Call& call, Reply reply) {
+  absl::StatusOr<std::string> name = call.fields().Required("topic");
+  if (!name.ok()) return std::move(reply)(ErrorAnswer(name.status()));
+  definitions.GetTopic(
+      *name, OnLoop<FoundTopic>(core.loop, [name = *name, reply = std::move(reply)](const FoundTopic& topic) mutable {
+        if (!topic.ok()) return std::move(reply)(TopicAnswer(topic.status(), name));
+        std::move(reply)(JsonAnswer({{"topicName", topic->name},
+                                     {"readQueueNums", topic->queues},
+                                     {"writeQueueNums", topic->queues},
+                                     {"perm", kReadable | kWritable},
+                                     {"topicFilterType", "SINGLE_TAG"},
+                                     {"topicSysFlag", 0},
+                                     {"order", false},
+                                     {"attributes", {{kTypeAttribute, NameOf(topic->type)}}}}));
+      }));
+}
+
+uint64_t StoredIn(const broker::TopicState& topic) {
+  uint64_t stored = 0;
+  for (const broker::QueueState& queue : topic.queues) stored += static_cast<uint64_t>(queue.next_offset);
+  return stored;
+}
+
+// With the time of each queue's last message.
+void AnswerStats(const Core& core, const broker::TopicState& topic, double rate, Reply reply) {
+  const auto table = std::make_shared<QueueTable>(core.shard_name);
+  std::vector<MessagePlace> last;
+  for (const broker::QueueState& queue : topic.queues)
+    last.push_back({topic.definition.name, queue.queue, std::max<int64_t>(queue.next_offset - 1, 0)});
+  const auto take = [table, name = topic.definition.name, queues = topic.queues](size_t number,
+                                                                                 const broker::Delivered* message) {
+    const broker::QueueState& queue = queues[number];
+    table->Add(name, queue.queue,
+               nlohmann::json{{"minOffset", queue.min_offset},
+                              {"maxOffset", queue.next_offset},
+                              {"lastUpdateTimestamp", message == nullptr ? 0 : StoredAtMs(*message)}});
+  };
+  ReadMessages(core, std::move(last), take, [table, rate, reply = std::move(reply)]() mutable {
+    Answer answer;
+    answer.body = table->Text(absl::StrCat(R"(,"topicPutTps":)", rate));
+    std::move(reply)(std::move(answer));
+  });
+}
+
+// Looks twice, for the rate at which messages come.
+void GetTopicStats(const Core& core, const Call& call, Reply reply) {
+  const absl::StatusOr<std::string> name = call.fields().Required("topic");
+  if (!name.ok()) return std::move(reply)(ErrorAnswer(name.status()));
+  using State = absl::StatusOr<broker::TopicState>;
+  auto second = [&core, name = *name, reply = std::move(reply)](uint64_t before) mutable {
+    core.shard.DescribeTopic(
+        name, OnLoop<State>(core.loop, [&core, name, before, reply = std::move(reply)](const State& topic) mutable {
+          if (!topic.ok()) return std::move(reply)(TopicAnswer(topic.status(), name));
+          const uint64_t now = StoredIn(*topic);
+          const double come = now < before ? 0 : static_cast<double>(now - before);
+          AnswerStats(core, *topic, come / absl::ToDoubleSeconds(kRatePeriod), std::move(reply));
+        }));
+  };
+  core.shard.DescribeTopic(*name, OnLoop<State>(core.loop, [&core,
+                                                            second = std::move(second)](const State& topic) mutable {
+    if (!topic.ok()) return second(0);  // which answers the error
+    core.loop.After(kRatePeriod, [before = StoredIn(*topic), second = std::move(second)]() mutable { second(before); });
+  }));
+}
+
+void GetGroupsOf(const Core& core, const Call& call, Reply reply) {
+  const absl::StatusOr<std::string> topic = call.fields().Required("topic");
+  if (!topic.ok()) return std::move(reply)(ErrorAnswer(topic.status()));
+  using Lags = absl::StatusOr<std::vector<broker::GroupLag>>;
+  core.shard.CollectLag(OnLoop<Lags>(core.loop, [topic = *topic, reply = std::move(reply)](const Lags& lags) mutable {
+    if (!lags.ok()) return std::move(reply)(ErrorAnswer(lags.status()));
+    std::vector<std::string> groups;
+    for (const broker::GroupLag& lag : *lags) {
+      if (lag.topic == topic && (groups.empty() || groups.back() != lag.group)) groups.push_back(lag.group);
+    }
+    std::move(reply)(JsonAnswer({{"groupList", groups}}));
+  }));
+}
+
+}  // namespace
+
+void DeleteTopic(common::Executor& loop, index::DefinitionStore& definitions, const Call& call, Reply reply) {
+  absl::StatusOr<std::string> topic = call.fields().Required("topic");
+  if (!topic.ok()) return std::move(reply)(ErrorAnswer(topic.status()));
+  definitions.DeleteTopic(*std::move(topic),
+                          OnLoop<absl::Status>(loop, [reply = std::move(reply)](const absl::Status& status) mutable {
+                            std::move(reply)(absl::IsNotFound(status) ? Answer() : ErrorAnswer(status));
+                          }));
+}
+
+void AddAdminTopicCalls(Calls& calls, index::DefinitionStore& definitions) {
+  const Core& core = calls.core();
+  AddAdminCall(
+      calls, kUpdateAndCreateTopic, "UPDATE_AND_CREATE_TOPIC",
+      [&core, &definitions](const Call& call, Reply reply) { UpdateTopic(core, definitions, call, std::move(reply)); });
+  AddAdminCall(calls, kDeleteTopicInBroker, "DELETE_TOPIC_IN_BROKER",
+               [&core, &definitions](const Call& call, Reply reply) {
+                 DeleteAtBroker(core, definitions, call, std::move(reply));
+               });
+  AddAdminCall(calls, kGetTopicConfig, "GET_TOPIC_CONFIG", [&core, &definitions](const Call& call, Reply reply) {
+    GetTopicConfig(core, definitions, call, std::move(reply));
+  });
+  AddAdminCall(calls, kGetTopicStatsInfo, "GET_TOPIC_STATS_INFO",
+               [&core](const Call& call, Reply reply) { GetTopicStats(core, call, std::move(reply)); });
+  AddAdminCall(calls, kQueryTopicConsumeByWho, "QUERY_TOPIC_CONSUME_BY_WHO",
+               [&core](const Call& call, Reply reply) { GetGroupsOf(core, call, std::move(reply)); });
+}
+
+}  // namespace fulmar::classic

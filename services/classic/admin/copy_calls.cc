@@ -1,0 +1,131 @@
+#include "services/classic/admin/copy_calls.h"
+
+#include <memory>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "absl/algorithm/container.h"
+#include "absl/strings/str_cat.h"
+#include "services/broker/state/message_ttl.h"
+#include "services/classic/admin/admin_call.h"
+#include "services/classic/wire/batch.h"
+#include "services/classic/wire/stored_message.h"
+#include "services/common/errors.h"
+#include "services/common/status.h"
+
+namespace fulmar::classic {
+namespace {
+
+constexpr int32_t kInnerBatch = 64 | 128;  // of sys_flag
+
+// Without those that would hold the message back again.
+std::string PropertiesOfCopy(std::string_view text) {
+  constexpr std::string_view kOver[] = {property::kDelayLevel, property::kTimerDelaySeconds, property::kTimerDelayMs,
+                                        property::kTimerDeliverMs, property::kHalf};
+  std::string kept;
+  for (const Property& each : ParseProperties(text)) {
+    if (!absl::c_linear_search(kOver, each.name)) AppendProperty(kept, each.name, each.value);
+  }
+  return kept;
+}
+
+class Copies {
+ public:
+  Copies(const Core& core, SendLimits limits) : core_(core), limits_(limits) {}
+
+  void Store(const Call& call, Reply reply) {
+    absl::StatusOr<broker::SendCommand> command = ToSend(call);
+    if (!command.ok()) return std::move(reply)(ErrorAnswer(command.status()));
+    using Stored = absl::StatusOr<std::vector<broker::SendOutcome>>;
+    core_.shard.Send(*std::move(command),
+                     OnLoop<Stored>(core_.loop, [reply = std::move(reply)](const Stored& stored) mutable {
+                       absl::Status status = stored.status();
+                       for (size_t i = 0; status.ok() && i < stored->size(); ++i) status = (*stored)[i].status;
+                       std::move(reply)(ErrorAnswer(status));
+                     }));
+  }
+
+  void List(const Call& call, Reply reply) {
+    absl::StatusOr<broker::PullCommand> command = ToPull(call);
+    if (!command.ok()) return std::move(reply)(ErrorAnswer(command.status()));
+    using Pulled = absl::StatusOr<broker::PullOutcome>;
+    core_.shard.Pull(*std::move(command),
+                     OnLoop<Pulled>(core_.loop, [reply = std::move(reply)](const Pulled& pulled) mutable {
+                       std::move(reply)(pulled.ok() ? OriginsOf(*pulled) : ErrorAnswer(pulled.status()));
+                     }));
+  }
+
+ private:
+  absl::StatusOr<broker::SendCommand> ToSend(const Call& call) {
+    FULMAR_RETURN_IF_ERROR(call.caller.CheckAdmin("STORE_COPIES"));
+    broker::SendCommand command{.client = call.session->client(), .topic = {}, .messages = {}, .are_copies = true};
+    FULMAR_ASSIGN_OR_RETURN(command.topic, call.fields().Required("topic"));
+    FULMAR_RETURN_IF_ERROR(call.caller.CheckPub(command.topic));
+    for (std::string_view bytes = call.request.body.view(); !bytes.empty();) {
+      if (command.messages.size() == kMaxBatchEntries)
+        return errors::BadRequest(absl::StrCat("more than ", kMaxBatchEntries, " copies in one request"));
+      const absl::StatusOr<StoredMessage> message = TakeStoredMessage(bytes);
+      if (!message.ok()) return errors::MessageCorrupted(message.status().message());
+      if (const absl::Status added = Add(*message, command); !added.ok())
+        return Annotate(
+            added, absl::StrCat("message ", FindProperty(ParseProperties(message->properties), property::kMirrored)));
+    }
+    return command;
+  }
+
+  absl::Status Add(const StoredMessage& message, broker::SendCommand& command) {
+    if ((message.sys_flag & kInnerBatch) != 0)
+      return errors::Unsupported("it is a batch that was stored as one message");
+    const std::string properties = PropertiesOfCopy(message.properties);
+    const SentMessage sent{.body = message.body,
+                           .properties = properties,
+                           .flag = message.flag,
+                           .sys_flag = message.sys_flag,
+                           .born_ms = message.born_ms,
+                           .born_host = message.born_host,
+                           .retries = message.reconsume_times};
+    FULMAR_ASSIGN_OR_RETURN(RecordToSend record, ToRecord(sent, limits_, core_.clock.Now(), digester_, core_.random));
+    if (record.type == kFifo) command.type = kFifo;
+    record.message.queue = message.queue;
+    command.messages.push_back(std::move(record.message));
+    return absl::OkStatus();
+  }
+
+  static absl::StatusOr<broker::PullCommand> ToPull(const Call& call) {
+    FULMAR_RETURN_IF_ERROR(call.caller.CheckAdmin("LIST_ORIGINS"));
+    broker::PullCommand command;
+    FULMAR_ASSIGN_OR_RETURN(command.topic, call.fields().Required("topic"));
+    FULMAR_ASSIGN_OR_RETURN(command.queue, call.fields().Int("queueId"));
+    FULMAR_ASSIGN_OR_RETURN(command.offset, call.fields().Number("queueOffset"));
+    command.max_messages = static_cast<int32_t>(kMaxBatchEntries);
+    command.only_looks = true;
+    return command;
+  }
+
+  static Answer OriginsOf(const broker::PullOutcome& pulled) {
+    nlohmann::json messages = nlohmann::json::array();
+    for (const broker::Delivered& delivered : pulled.messages) {
+      const absl::StatusOr<broker::MessageView> message = broker::ParseMessageRecord(delivered.record.view());
+      if (!message.ok()) return ErrorAnswer(message.status());
+      messages.push_back({{"offset", delivered.offset},
+                          {"origin", broker::FindUserProperty(message->user, property::kMirrored).value_or("")}});
+    }
+    return JsonAnswer({{"next", pulled.next_offset}, {"messages", std::move(messages)}});
+  }
+
+  const Core& core_;
+  const SendLimits limits_;
+  broker::BodyDigester digester_;
+};
+
+}  // namespace
+
+// Not by AddAdminCall(), which would write the messages to the audit log.
+void AddCopyCalls(Calls& calls, SendLimits limits) {
+  const auto copies = std::make_shared<Copies>(calls.core(), limits);
+  calls.Add(kStoreCopies, [copies](const Call& call, Reply reply) { copies->Store(call, std::move(reply)); });
+  calls.Add(kListOrigins, [copies](const Call& call, Reply reply) { copies->List(call, std::move(reply)); });
+}
+
+}  // namespace fulmar::classic

@@ -1,0 +1,16 @@
+#ifndef FULMAR_CLASSIC_LOOKUP_CALLS_H_
+#define FULMAR_CLASSIC_LOOKUP_CALLS_H_
+
+#include "services/classic/base/calls.h"
+#include "services/index/ports.h"
+
+namespace fulmar::classic {
+
+// VIEW_MESSAGE_BY_ID and QUERY_MESSAGE: messages in queues, by where they lie, by their ids or by their keys. Both show
+// messages of every group and need the right `admin`, as FindMessages of fulmar.admin.v1 does. Borrows: the
+// definitions.
+void AddLookupCalls(Calls& calls, index::DefinitionStore& definitions);
+
+}  // namespace fulmar::classic
+
+#endif  // FULMAR_CLASSIC_LOOKUP_CALLS_H_

@@ -1,0 +1,61 @@
+#include "services/classic/base/answer.h"
+
+#include "services/common/errors.h"
+
+namespace fulmar::classic {
+namespace {
+
+AnswerCode CodeOf(const absl::Status& status) {
+  switch (V2CodeOf(status)) {
+    case kV2Ok:
+      return kSuccess;
+    case 40100:  // UNAUTHORIZED
+    case 40300:  // FORBIDDEN
+      return kNoPermission;
+    case 40402:
+      return kTopicNotExist;
+    case 40403:
+      return kSubscriptionNotExist;  // CONSUMER_GROUP_NOT_FOUND
+    case 40400:                      // NOT_FOUND
+    case 40401:                      // MESSAGE_NOT_FOUND
+    case 40404:                      // OFFSET_NOT_FOUND
+      return kQueryNotFound;
+    case 40010:
+      return kSubscriptionParseFailed;  // ILLEGAL_FILTER_EXPRESSION
+    case 40004:                         // ILLEGAL_MESSAGE_TAG and what else makes a message one that is never taken
+    case 40005:
+    case 40006:
+    case 40007:
+    case 40009:
+    case 40012:
+    case 40014:
+    case 40016:
+    case 41300:
+    case 41301:
+    case 41302:
+    case 43101:
+      return kMessageIllegal;
+    case 42900:
+      return kSystemBusy;  // TOO_MANY_REQUESTS
+    case 50100:            // NOT_IMPLEMENTED
+    case 50500:            // UNSUPPORTED
+      return kRequestCodeNotSupported;
+    case 50002:  // HA_NOT_AVAILABLE and timeouts: another try may work
+    case 50400:
+    case 50401:
+    case 50402:
+      return kServiceNotAvailable;
+    case 50001:
+      return kSystemError;
+    default:
+      return kInvalidParameter;
+  }
+}
+
+}  // namespace
+
+Answer ErrorAnswer(const absl::Status& status) {
+  return {.code = CodeOf(status), .remark = std::string(status.message()), .fields = {}, .body = {}};
+}
+
+}  // namespace fulmar::classic

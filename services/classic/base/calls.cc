@@ -1,0 +1,97 @@
+#include "services/classic/base/calls.h"
+
+#include "absl/strings/escaping.h"
+#include "absl/strings/str_cat.h"
+#include "services/classic/wire/signed_text.h"
+#include "services/common/errors.h"
+#include "services/common/status.h"
+
+namespace fulmar::classic {
+namespace {
+
+Frame AnswerFrame(HeaderForm form, int32_t opaque, Answer answer) {
+  Frame frame;
+  frame.form = form;
+  frame.opaque = opaque;
+  frame.is_answer = true;
+  frame.code = answer.code;
+  frame.remark = std::move(answer.remark);
+  frame.fields = std::move(answer.fields);
+  if (!answer.body.empty()) frame.body = common::SharedBytes(std::move(answer.body));
+  return frame;
+}
+
+// The server's own notation of the two fields that classic clients sign with.
+std::string Authorization(const Fields& fields) {
+  std::string signature;
+  absl::Base64Unescape(fields.Text("Signature"), &signature);
+  return absl::StrCat("MQv2-HMAC-SHA1 Credential=", fields.Text("AccessKey"),
+                      ", Signature=", absl::BytesToHexString(signature));
+}
+
+struct WaitingCall {
+  Call call;
+  Reply reply;
+};
+
+}  // namespace
+
+void CallTable::Add(RequestCode code, Handler handler) {
+  FULMAR_CHECK(handlers_.emplace(code, std::move(handler)).second,
+               absl::StrCat("two handlers for request code ", code));
+}
+
+security::Caller CallTable::Admit(const Session& session, const Frame& request) const {
+  if (access_ == nullptr || !access_->is_on()) return {};
+  const std::string address = session.peer().ToText();
+  if (!request.fields.Has("AccessKey"))
+    return access_->Admit({.authorization = "", .date_time = "", .address = address});
+  const std::string authorization = Authorization(request.fields), signed_text = SignedText(request);
+  return access_->Admit(
+      {.authorization = authorization, .date_time = signed_text, .address = address, .may_be_service = false});
+}
+
+void CallTable::Serve(std::shared_ptr<Session> session, Frame request, std::function<void(Frame)> write) {
+  security::Caller caller = Admit(*session, request);
+  const absl::Duration penalty = caller.penalty();
+  Reply reply = [this, form = request.form, opaque = request.opaque, is_one_way = request.is_one_way, penalty,
+                 write = std::move(write)](Answer answer) {
+    if (is_one_way) return;
+    Frame frame = AnswerFrame(form, opaque, std::move(answer));
+    if (penalty == absl::ZeroDuration()) return write(std::move(frame));
+    loop_.After(penalty, [write, frame = std::move(frame)]() mutable { write(std::move(frame)); });
+  };
+  Call call{.request = std::move(request), .session = std::move(session), .caller = std::move(caller)};
+  if (guess_turns_.MayKnow(call.caller, call.session->is_doubtful())) return Run(std::move(call), std::move(reply));
+  // Its memory must go with the connection, which may be long before its turn.
+  const std::shared_ptr<WaitingCall> waiting(new WaitingCall{std::move(call), std::move(reply)});
+  waiting->call.session->Keep(waiting);
+  guess_turns_.Wait(waiting->call.caller, [this, weak = std::weak_ptr(waiting)](bool in_time) {
+    const std::shared_ptr<WaitingCall> waiting = weak.lock();
+    if (waiting == nullptr) return false;
+    const std::shared_ptr<Session> session = waiting->call.session;
+    session->Drop(waiting);
+    if (in_time) {
+      session->is_doubtful() = waiting->call.caller.credentials() == security::Caller::Credentials::kWrong;
+      Run(std::move(waiting->call), std::move(waiting->reply));
+    } else {
+      std::move(waiting->reply)(ErrorAnswer(
+          errors::TooManyRequests("too many requests with this access key had a wrong signature; try again later")));
+    }
+    return true;
+  });
+}
+
+void CallTable::Run(Call call, Reply reply) {
+  if (const absl::Status known = call.caller.CheckKnown(); !known.ok()) return std::move(reply)(ErrorAnswer(known));
+  const auto handler = handlers_.find(call.request.code);
+  if (handler != handlers_.end()) return handler->second(std::move(call), std::move(reply));
+  if (others_) return others_(std::move(call), std::move(reply));
+  std::move(reply)(
+      {.code = kRequestCodeNotSupported,
+       .remark = absl::StrCat("Fulmar does not support the request code ", call.request.code, " of classic clients"),
+       .fields = {},
+       .body = {}});
+}
+
+}  // namespace fulmar::classic

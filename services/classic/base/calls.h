@@ -1,0 +1,123 @@
+#ifndef FULMAR_CLASSIC_CALLS_H_
+#define FULMAR_CLASSIC_CALLS_H_
+
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "absl/container/flat_hash_map.h"
+#include "absl/status/statusor.h"
+#include "services/broker/api/shard.h"
+#include "services/classic/base/answer.h"
+#include "services/classic/base/session.h"
+#include "services/classic/wire/frame.h"
+#include "services/common/clock.h"
+#include "services/common/executor.h"
+#include "services/common/random.h"
+#include "services/common/security/access_control.h"
+#include "services/common/security/guess_turns.h"
+#include "services/registry/route_source.h"
+
+namespace fulmar::classic {
+
+// What the handlers work with. All of it outlives them.
+struct Core {
+  broker::Shard& shard;
+  registry::RouteSource& routes;
+  common::Executor& loop;  // everything in this module runs here
+  common::Clock& clock;
+  common::Random& random;
+  security::AccessControl* access = nullptr;  // null: everybody may do everything
+  std::string shard_name;                     // the broker name that clients are told
+  std::string cluster = "DefaultCluster";
+  std::string advertised;  // HOST:PORT that clients are told; empty: the address that each has connected to
+  bool auto_create_topics = true;
+  int32_t auto_create_queues = 4;
+  uint64_t replica = 0;  // which one of the shard's; 0: it is the only one
+};
+
+// A request, who made it and what he may do.
+struct Call {
+  Frame request;
+  std::shared_ptr<Session> session;  // never null
+  security::Caller caller;           // each handler checks it for the topics and groups that it is asked about
+
+  const Fields& fields() const { return request.fields; }
+};
+
+// Hears who consumes. On the loop.
+class ConsumerWatcher {
+ public:
+  virtual ~ConsumerWatcher() = default;
+  // With each heartbeat; session.heartbeat() is the new one already. It names all groups of the client; those that it
+  // does not name any more were left. A heartbeat whose client may not use one of its groups is refused before.
+  virtual void OnHeartbeat(Session& session) = 0;
+  // The client says that it leaves the group (it may still send offsets afterwards).
+  virtual void OnLeave(Session& session, const std::string& group) = 0;
+  // The connection has ended, and with it the membership in all groups.
+  virtual void OnEnd(Session& session) = 0;
+};
+
+// The table from request codes to their handlers, in every process that classic clients talk to.
+// Borrows: everything given, and the watchers. Threads: the loop's; what is added, before the first request.
+class CallTable {
+ public:
+  using Handler = std::function<void(Call call, Reply reply)>;
+
+  // `access` null: everybody may do everything.
+  CallTable(common::Executor& loop, common::Clock& clock, security::AccessControl* access)
+      : loop_(loop), clock_(clock), access_(access), guess_turns_(loop, clock, access) {}
+  CallTable(const CallTable&) = delete;
+  CallTable& operator=(const CallTable&) = delete;
+
+  common::Clock& clock() const { return clock_; }
+
+  // One handler for each code.
+  void Add(RequestCode code, Handler handler);
+  void AddWatcher(ConsumerWatcher& watcher) { watchers_.push_back(&watcher); }
+  const std::vector<ConsumerWatcher*>& watchers() const { return watchers_; }
+  // For every code that has none. Without it, they are answered with kRequestCodeNotSupported.
+  void AddForOthers(Handler handler) { others_ = std::move(handler); }
+
+  // Runs the handler of the request, unless its sender cannot show who he is. `write` gets the answer, unless it is a
+  // one-way request. After wrong signatures, the request may have to wait for its turn.
+  void Serve(std::shared_ptr<Session> session, Frame request, std::function<void(Frame)> write);
+
+ private:
+  security::Caller Admit(const Session& session, const Frame& request) const;
+  void Run(Call call, Reply reply);
+
+  common::Executor& loop_;
+  common::Clock& clock_;
+  security::AccessControl* const access_;
+  security::GuessTurns guess_turns_;
+  absl::flat_hash_map<int32_t, Handler> handlers_;
+  std::vector<ConsumerWatcher*> watchers_;
+  Handler others_;
+};
+
+// The same in front of a shard.
+class Calls : public CallTable {
+ public:
+  explicit Calls(Core core) : CallTable(core.loop, core.clock, core.access), core_(std::move(core)) {}
+
+  const Core& core() const { return core_; }
+
+ private:
+  const Core core_;
+};
+
+// For callbacks of the shard, which run on its own thread: runs `then` on the loop with the same result.
+template <class T, class Then>
+auto OnLoop(common::Executor& loop, Then then) {
+  return [&loop, then = std::move(then)](T result) mutable {
+    loop.Post([then = std::move(then), result = std::move(result)]() mutable { std::move(then)(std::move(result)); });
+  };
+}
+
+}  // namespace fulmar::classic
+
+#endif  // FULMAR_CLASSIC_CALLS_H_

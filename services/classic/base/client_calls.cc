@@ -1,0 +1,53 @@
+#include "services/classic/base/client_calls.h"
+
+#include <utility>
+
+#include "services/common/status.h"
+
+namespace fulmar::classic {
+namespace {
+
+absl::Status CheckGroups(const Heartbeat& beat, const security::Caller& caller) {
+  for (const ConsumerGroup& group : beat.consumer_groups) FULMAR_RETURN_IF_ERROR(caller.CheckGroup(group.name));
+  return absl::OkStatus();
+}
+
+// For the shard, the connection is what a telemetry stream is of a gRPC client: as long as it is open, the client
+// lives.
+void KeepAlive(const Core& core, Session& session) {
+  core.shard.ClientStream(session.client(), +1);
+  if (const auto& topics = session.half_topics(); !topics.empty())
+    core.shard.ClientProduces(session.client(), std::vector<std::string>(topics.begin(), topics.end()));
+  session.OnEnd([&core, client = session.client()] { core.shard.ClientStream(client, -1); });
+}
+
+void TakeHeartbeat(const Calls& calls, const Call& call, Reply reply) {
+  absl::StatusOr<Heartbeat> beat = ParseHeartbeat(call.request.body.view());
+  const absl::Status status = beat.ok() ? CheckGroups(*beat, call.caller) : beat.status();
+  if (!status.ok()) return std::move(reply)(ErrorAnswer(status));
+  Session& session = *call.session;
+  const bool is_first = session.client_id() != beat->client_id;
+  session.Take(*std::move(beat));
+  if (is_first) KeepAlive(calls.core(), session);
+  calls.core().shard.TouchClient(session.client(), "");
+  for (ConsumerWatcher* const watcher : calls.watchers()) watcher->OnHeartbeat(session);
+  std::move(reply)({});
+}
+
+void Unregister(const Calls& calls, const Call& call, Reply reply) {
+  const std::string consumer_group(call.fields().Text("consumerGroup"));
+  call.session->Leave(call.fields().Text("producerGroup"), consumer_group);
+  if (!consumer_group.empty()) {
+    for (ConsumerWatcher* const watcher : calls.watchers()) watcher->OnLeave(*call.session, consumer_group);
+  }
+  std::move(reply)({});
+}
+
+}  // namespace
+
+void AddClientCalls(Calls& calls) {
+  calls.Add(kHeartBeat, [&calls](const Call& call, Reply reply) { TakeHeartbeat(calls, call, std::move(reply)); });
+  calls.Add(kUnregisterClient, [&calls](const Call& call, Reply reply) { Unregister(calls, call, std::move(reply)); });
+}
+
+}  // namespace fulmar::classic

@@ -1,0 +1,136 @@
+#include "services/classic/base/consume_message.h"
+
+#include <algorithm>
+#include <optional>
+#include <utility>
+#include <vector>
+
+#include "absl/strings/numbers.h"
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
+#include "services/broker/base/auto_create.h"
+#include "services/broker/settle/failed_messages.h"
+#include "services/broker/state/message_record.h"
+#include "services/classic/base/record_convert.h"
+#include "services/classic/wire/properties.h"
+#include "services/classic/wire/stored_message.h"
+#include "services/common/gunzip.h"
+#include "services/common/status.h"
+#include "services/common/wire_reader.h"
+
+namespace fulmar::classic {
+namespace {
+
+constexpr size_t kMaxUnpackedBytes = 12 << 20;  // with everything around it, an answer must stay below kMaxFrameBytes
+
+struct SystemFields {
+  std::vector<std::string_view> keys;
+  std::string_view message_group, born_host;
+  bool is_compressed = false;
+  ClassicFields classic;
+};
+
+// The fields of SystemProperties that classic clients know, too.
+SystemFields ReadSystem(std::string_view system) {
+  SystemFields fields;
+  for (wire::Reader in(system); in.Next();) {
+    switch (in.field()) {
+      case 2:
+        fields.keys.push_back(in.bytes());
+        break;
+      case 5:
+        fields.is_compressed = in.varint() == 2;
+        break;
+      case 8:
+        fields.born_host = in.bytes();
+        break;
+      case 17:
+        fields.message_group = in.bytes();
+        break;
+      case kClassicField:
+        fields.classic = ReadClassicFields(in.bytes());
+        break;
+      default:
+        break;
+    }
+  }
+  return fields;
+}
+
+Host ParseHost(std::string_view text) {
+  const size_t colon = text.rfind(':');
+  int32_t port = 0;
+  if (colon == text.npos || !absl::SimpleAtoi(text.substr(colon + 1), &port)) return Host::Of(text, 0);
+  std::string_view address = text.substr(0, colon);
+  if (address.starts_with('[') && address.ends_with(']')) address = address.substr(1, address.size() - 2);
+  return Host::Of(address, port);
+}
+
+// Bodies stay as their producer compressed them, and the first bytes say how. Classic clients do not know gzip, so that
+// is unpacked for them.
+void SetBody(const broker::MessageView& message, bool is_compressed, std::string& unpacked, StoredMessage& out) {
+  out.body = message.body;
+  if (!is_compressed) return;
+  constexpr int32_t kLz4 = 0x100, kZstd = 0x200, kZlib = 0x300;
+  if (out.body.starts_with("\x1f\x8b")) {
+    std::optional<std::string> plain = common::Gunzip(out.body, kMaxUnpackedBytes);
+    if (!plain) return;  // as it is: its consumers decide
+    unpacked = *std::move(plain);
+    out.body = unpacked;
+  } else if (out.body.starts_with("\x04\x22\x4d\x18")) {
+    out.sys_flag = kCompressed | kLz4;
+  } else if (out.body.starts_with("\x28\xb5\x2f\xfd")) {
+    out.sys_flag = kCompressed | kZstd;
+  } else if (out.body.starts_with('\x78')) {
+    out.sys_flag = kCompressed | kZlib;
+  }
+}
+
+std::string PropertiesOf(const broker::MessageView& message, const SystemFields& system, const DeliveredFrom& from) {
+  std::string text;
+  text.reserve(message.system.size() + message.user.size());
+  AppendProperty(text, property::kUniqueKey, message.message_id);
+  AppendProperty(text, property::kTags, message.tag);
+  AppendProperty(text, property::kKeys, absl::StrJoin(system.keys, " "));
+  AppendProperty(text, property::kMessageGroup, system.message_group);
+  AppendProperty(text, property::kCluster, from.cluster);
+  if (from.topic.starts_with(broker::kRetryPrefix)) {
+    AppendProperty(text, property::kRetryTopic, message.origin_topic);
+    AppendProperty(text, property::kOriginMessageId, message.origin_id);
+  }
+  for (wire::Reader entries(message.user); entries.Next();) {
+    std::string_view name, value;
+    for (wire::Reader entry(entries.bytes()); entry.Next();) (entry.field() == 1 ? name : value) = entry.bytes();
+    if (name == broker::kRetriesProperty || text.size() + name.size() + value.size() + 2 > kMaxPropertyBytes) continue;
+    AppendProperty(text, name, value);
+  }
+  if (text.size() + system.classic.properties.size() <= kMaxPropertyBytes) text.append(system.classic.properties);
+  return text;
+}
+
+}  // namespace
+
+absl::Status AppendDelivered(const broker::Delivered& delivered, const DeliveredFrom& from, std::string& out) {
+  FULMAR_ASSIGN_OR_RETURN(const broker::MessageView message, broker::ParseMessageRecord(delivered.record.view()));
+  const SystemFields system = ReadSystem(message.system);
+  const std::string properties = PropertiesOf(message, system, from);
+  std::string unpacked;
+  StoredMessage stored;
+  stored.queue = delivered.queue;
+  stored.offset = delivered.offset;
+  stored.position = delivered.position.value;
+  stored.born_ms = message.born_time_ms;
+  stored.born_host = ParseHost(system.born_host);
+  if (stored.born_host.port == 0) stored.born_host.port = system.classic.born_port;
+  stored.flag = system.classic.flag;
+  stored.store_ms = message.store_time_ms;
+  stored.store_host = from.store_host;
+  stored.reconsume_times = broker::RetriesOf(message);
+  stored.topic = from.topic;
+  stored.properties = properties;
+  SetBody(message, system.is_compressed, unpacked, stored);
+  AppendStoredMessage(stored, out);
+  return absl::OkStatus();
+}
+
+}  // namespace fulmar::classic

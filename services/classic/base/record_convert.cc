@@ -1,0 +1,214 @@
+#include "services/classic/base/record_convert.h"
+
+#include <algorithm>
+#include <array>
+
+#include "absl/strings/numbers.h"
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_split.h"
+#include "services/broker/edge/message_rules.h"
+#include "services/broker/settle/failed_messages.h"
+#include "services/broker/state/message_record.h"
+#include "services/classic/wire/message_id.h"
+#include "services/classic/wire/stored_message.h"
+#include "services/common/errors.h"
+#include "services/common/status.h"
+#include "services/common/wire_reader.h"
+#include "services/common/wire_writer.h"
+
+namespace fulmar::classic {
+namespace {
+
+constexpr int32_t kMd5Type = 2, kIdentity = 1, kGzip = 2;  // v2 DigestType and Encoding
+constexpr size_t kUsualBytes = 190;                        // of the system properties
+constexpr absl::Duration kMaxRecovery = absl::Hours(1);
+constexpr std::array<int, 18> kDelaySeconds = {1,   5,   10,  30,  60,  120,  180,  240,  300,
+                                               360, 420, 480, 540, 600, 1200, 1800, 3600, 7200};
+
+// Has a place of its own in the record, or is written anew for each consumer.
+bool IsKeptElsewhere(std::string_view name, MessageType type) {
+  if (name == property::kMessageGroup) return type == kFifo;
+  return name == property::kTags || name == property::kKeys || name == property::kUniqueKey ||
+         name == property::kCluster || name == property::kHalf || name == property::kRetryTopic ||
+         name == "RECONSUME_TIME" || name == "MAX_RECONSUME_TIMES" || name == "MIN_OFFSET" || name == "MAX_OFFSET" ||
+         name == "CONSUME_START_TIME";
+}
+
+// Means something to classic clients only.
+bool IsHidden(std::string_view name) {
+  return broker::IsReservedPropertyKey(name) || name == property::kMessageGroup ||
+         name == property::kCheckAfterSeconds || name == property::kTransactionId || name == "TRANSACTION_CHECK_TIMES";
+}
+
+absl::Status CheckSent(const SentMessage& sent, const SendLimits& limits) {
+  if (sent.body.empty()) return errors::MessageBodyEmpty("the message body is empty");
+  if (sent.body.size() > limits.max_body_bytes)
+    return errors::MessageBodyTooLarge(absl::StrCat("the message body has ", sent.body.size(), " bytes, at most ",
+                                                    limits.max_body_bytes, " are allowed"));
+  if (sent.properties.size() > kMaxPropertyBytes)
+    return errors::MessagePropertiesTooLarge(absl::StrCat("the message properties have ", sent.properties.size(),
+                                                          " bytes, at most ", kMaxPropertyBytes, " are allowed"));
+  // Others would make gRPC consumers fail for ever.
+  if (!wire::IsUtf8(sent.properties)) return errors::MessageCorrupted("the message properties are no UTF-8");
+  return absl::OkStatus();
+}
+
+MessageType TypeOf(const std::vector<Property>& properties, absl::Time delivery) {
+  if (FindProperty(properties, property::kHalf) == "true") return kTransaction;
+  if (delivery != absl::InfinitePast()) return kDelay;
+  return FindProperty(properties, property::kMessageGroup).empty() ? kNormal : kFifo;
+}
+
+std::string HiddenProperties(const std::vector<Property>& properties, MessageType type) {
+  std::string text;
+  for (const Property& each : properties) {
+    if (!IsKeptElsewhere(each.name, type) && IsHidden(each.name) &&
+        !(each.name == property::kWait && each.value == "true"))
+      AppendProperty(text, each.name, each.value);
+  }
+  return text;
+}
+
+struct Placed {
+  const std::vector<Property>& properties;
+  MessageType type;
+  std::string_view message_id, md5;
+  absl::Time delivery;
+};
+
+// As the gRPC edge writes it, and field 1000.
+std::string SystemOf(const SentMessage& sent, const Placed& placed) {
+  std::string out;
+  out.reserve(kUsualBytes);
+  wire::Writer write(out);
+  write.BytesIfSet(1, FindProperty(placed.properties, property::kTags));
+  for (const absl::string_view key :
+       absl::StrSplit(FindProperty(placed.properties, property::kKeys), ' ', absl::SkipEmpty()))
+    write.Bytes(2, key);
+  write.Bytes(3, placed.message_id);
+  write.Message(4, [&] {
+    write.Number(1, kMd5Type);
+    write.Bytes(2, placed.md5);
+  });
+  write.Number(5, (sent.sys_flag & kCompressed) != 0 ? kGzip : kIdentity);
+  write.Number(6, placed.type);
+  write.TimeMs(7, sent.born_ms);
+  write.Bytes(8, sent.born_host.ToText());
+  if (placed.type == kDelay) write.TimeMs(11, absl::ToUnixMillis(placed.delivery));
+  if (placed.type == kFifo) write.Bytes(17, FindProperty(placed.properties, property::kMessageGroup));
+  write.Message(kClassicField, [&] {
+    write.NumberIfSet(1, sent.flag);
+    write.BytesIfSet(2, HiddenProperties(placed.properties, placed.type));
+    write.NumberIfSet(3, sent.sys_flag & (kCompressed | kCompression));
+    write.NumberIfSet(4, sent.born_host.port);
+  });
+  return out;
+}
+
+std::string UserOf(const std::vector<Property>& properties, MessageType type, int32_t retries) {
+  std::string out;
+  wire::Writer write(out);
+  const auto add = [&](const Property& each) {
+    write.Message(2, [&] {
+      write.Bytes(1, each.name);
+      write.Bytes(2, each.value);
+    });
+  };
+  for (const Property& each : properties) {
+    if (!IsKeptElsewhere(each.name, type) && !IsHidden(each.name)) add(each);
+  }
+  if (retries > 0) add({broker::kRetriesProperty, absl::StrCat(retries)});
+  return out;
+}
+
+}  // namespace
+
+absl::Duration DelayOfLevel(int64_t level) {
+  if (level <= 0) return absl::ZeroDuration();
+  return absl::Seconds(kDelaySeconds[static_cast<size_t>(std::min<int64_t>(level, kDelaySeconds.size()) - 1)]);
+}
+
+absl::StatusOr<absl::Time> DeliveryTimeOf(const std::vector<Property>& properties, absl::Time now,
+                                          absl::Duration max_delay) {
+  const auto number = [&](std::string_view name) {
+    int64_t value = 0;
+    return absl::SimpleAtoi(FindProperty(properties, name), &value) ? value : int64_t{0};
+  };
+  absl::Time time = absl::InfinitePast();
+  if (const int64_t level = number(property::kDelayLevel); level > 0) return now + DelayOfLevel(level);
+  if (const int64_t seconds = number(property::kTimerDelaySeconds); seconds > 0)
+    time = now + absl::Seconds(seconds);
+  else if (const int64_t ms = number(property::kTimerDelayMs); ms > 0)
+    time = now + absl::Milliseconds(ms);
+  else if (const int64_t at = number(property::kTimerDeliverMs); at > 0)
+    time = absl::FromUnixMillis(at);
+  if (time > now + max_delay)
+    return errors::IllegalDeliveryTime(absl::StrCat("the message is to be delivered more than ",
+                                                    max_delay / absl::Hours(24), " days from now, which is the limit"));
+  return time <= now ? absl::InfinitePast() : time;
+}
+
+absl::StatusOr<RecordToSend> ToRecord(const SentMessage& sent, const SendLimits& limits, absl::Time now,
+                                      broker::BodyDigester& digester, common::Random& random) {
+  FULMAR_RETURN_IF_ERROR(CheckSent(sent, limits));
+  const std::vector<Property> properties = ParseProperties(sent.properties);
+  FULMAR_ASSIGN_OR_RETURN(const absl::Time delivery, DeliveryTimeOf(properties, now, limits.max_delay));
+  RecordToSend out;
+  out.type = TypeOf(properties, delivery);
+  out.message.message_id = std::string(FindProperty(properties, property::kUniqueKey));
+  if (out.message.message_id.empty()) out.message.message_id = MakeUniqueKey(now, random);
+  out.message.body_digest = digester.Md5(sent.body);
+
+  SentMessage born = sent;
+  if (born.born_ms <= 0) born.born_ms = absl::ToUnixMillis(now);
+  const std::string system =
+      SystemOf(born, {properties, out.type, out.message.message_id, out.message.body_digest, delivery});
+  const std::string user = UserOf(properties, out.type, sent.retries);
+  broker::MessageView view;
+  view.type = out.type;
+  view.tag = FindProperty(properties, property::kTags);
+  view.tag_hash = broker::TagHash(view.tag);
+  view.born_time_ms = born.born_ms;
+  view.message_id = out.message.message_id;
+  if (out.type == kFifo) view.group_hash = broker::MessageGroupHash(FindProperty(properties, property::kMessageGroup));
+  view.system = system;
+  view.user = user;
+  view.body = sent.body;
+  view.origin_topic = FindProperty(properties, property::kRetryTopic);
+  view.origin_id =
+      view.origin_topic.empty() ? std::string_view() : FindProperty(properties, property::kOriginMessageId);
+  out.message.record = broker::EncodeMessageRecord(view);
+  out.message.tag_hash = view.tag_hash;
+  out.message.group_hash = view.group_hash;
+  if (out.type == kDelay) out.message.delivery_ms = absl::ToUnixMillis(delivery);
+  int64_t check_after = 0;
+  if (out.type == kTransaction &&
+      absl::SimpleAtoi(FindProperty(properties, property::kCheckAfterSeconds), &check_after) && check_after > 0)
+    out.message.recovery = std::min(absl::Seconds(check_after), kMaxRecovery);
+  return out;
+}
+
+ClassicFields ReadClassicFields(std::string_view bytes) {
+  ClassicFields out;
+  for (wire::Reader in(bytes); in.Next();) {
+    switch (in.field()) {
+      case 1:
+        out.flag = static_cast<int32_t>(in.varint());
+        break;
+      case 2:
+        out.properties = in.bytes();
+        break;
+      case 3:
+        out.sys_flag = static_cast<int32_t>(in.varint());
+        break;
+      case 4:
+        out.born_port = static_cast<int32_t>(in.varint());
+        break;
+      default:
+        break;
+    }
+  }
+  return out;
+}
+
+}  // namespace fulmar::classic

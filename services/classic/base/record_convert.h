@@ -1,0 +1,72 @@
+#ifndef FULMAR_CLASSIC_RECORD_CONVERT_H_
+#define FULMAR_CLASSIC_RECORD_CONVERT_H_
+
+#include <cstddef>
+#include <cstdint>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "absl/status/statusor.h"
+#include "absl/time/time.h"
+#include "services/broker/api/shard.h"
+#include "services/broker/edge/body_digest.h"
+#include "services/classic/wire/host.h"
+#include "services/classic/wire/properties.h"
+#include "services/common/random.h"
+
+// Messages as classic clients know them, and as the shard stores them.
+//
+// The record has the form in which gRPC clients get messages, so what both protocols know goes to its place there:
+//
+//   TAGS, KEYS, UNIQ_KEY, __SHARDINGKEY   tag, keys, message id, message group
+//   properties of the application          user properties
+//   all others, the flag, the compression  field 1000 of the system properties, which gRPC clients skip and classic
+//   ones get back
+namespace fulmar::classic {
+
+enum MessageType : uint8_t { kNormal = 1, kFifo = 2, kDelay = 3, kTransaction = 4 };  // numbers of the v2 protocol
+
+struct SendLimits {
+  size_t max_body_bytes = 4 * 1024 * 1024;
+  absl::Duration max_delay = absl::Hours(24 * 3653);
+};
+
+// A message to send, from whichever request. Views into the request.
+struct SentMessage {
+  std::string_view body, properties;
+  int32_t flag = 0, sys_flag = 0;
+  int64_t born_ms = 0;
+  Host born_host;
+  int32_t retries = 0;  // how often it has failed in another cluster
+};
+
+// What the shard stores, and the number of its type. A message without an id gets one here.
+struct RecordToSend {
+  broker::NewMessage message;
+  MessageType type = kNormal;
+};
+// Errors: the v2 ones for a message that nobody could take.
+absl::StatusOr<RecordToSend> ToRecord(const SentMessage& sent, const SendLimits& limits, absl::Time now,
+                                      broker::BodyDigester& digester, common::Random& random);
+
+// When the message is to be delivered, by its properties: a level from 1 to 18, or a time. InfinitePast: at once.
+// Errors: IllegalDeliveryTime.
+absl::StatusOr<absl::Time> DeliveryTimeOf(const std::vector<Property>& properties, absl::Time now,
+                                          absl::Duration max_delay);
+// Of delay levels, 1s to 2h; above 18 counts as 18, 0 and below as none.
+absl::Duration DelayOfLevel(int64_t level);
+
+// What only classic clients know of a message: this field of the record's system properties. The official protocol has
+// no such number, and its clients skip it.
+inline constexpr uint32_t kClassicField = 1000;
+struct ClassicFields {
+  int32_t flag = 0, sys_flag = 0;  // sys_flag: how the body is compressed
+  int32_t born_port = 0;
+  std::string_view properties;  // as text
+};
+ClassicFields ReadClassicFields(std::string_view bytes);
+
+}  // namespace fulmar::classic
+
+#endif  // FULMAR_CLASSIC_RECORD_CONVERT_H_

@@ -1,0 +1,41 @@
+#include "services/classic/consume/consume_failures.h"
+
+#include <utility>
+
+#include "services/common/status.h"
+
+namespace fulmar::classic {
+namespace {
+
+absl::StatusOr<broker::FailedMessage> ToFailedMessage(const Call& call) {
+  const Fields& fields = call.fields();
+  broker::FailedMessage message;
+  message.client = call.session->client();
+  FULMAR_ASSIGN_OR_RETURN(message.group, fields.Required("group"));
+  FULMAR_RETURN_IF_ERROR(call.caller.CheckGroup(message.group));
+  message.topic = std::string(fields.Text("originTopic"));
+  FULMAR_ASSIGN_OR_RETURN(message.position.value, fields.Number("offset"));
+  if (fields.Has("delayLevel")) {
+    FULMAR_ASSIGN_OR_RETURN(message.delay_level, fields.Int("delayLevel"));
+  }
+  if (fields.Has("maxReconsumeTimes")) {
+    FULMAR_ASSIGN_OR_RETURN(message.max_retries, fields.Int("maxReconsumeTimes"));
+  }
+  return message;
+}
+
+}  // namespace
+
+void AddFailureHandler(Calls& calls) {
+  const Core& core = calls.core();
+  calls.Add(kConsumerSendMessageBack, [&core](const Call& call, Reply reply) {
+    absl::StatusOr<broker::FailedMessage> message = ToFailedMessage(call);
+    if (!message.ok()) return std::move(reply)(ErrorAnswer(message.status()));
+    core.shard.SendBack(*std::move(message),
+                        OnLoop<absl::Status>(core.loop, [reply = std::move(reply)](const absl::Status& stored) mutable {
+                          std::move(reply)(ErrorAnswer(stored));
+                        }));
+  });
+}
+
+}  // namespace fulmar::classic

@@ -1,0 +1,131 @@
+#include "services/classic/consume/consume_offsets.h"
+
+#include <algorithm>
+#include <memory>
+#include <string>
+#include <utility>
+
+#include "services/classic/base/message_reads.h"
+#include "services/classic/consume/consume_members.h"
+#include "services/common/errors.h"
+#include "services/common/status.h"
+
+namespace fulmar::classic {
+namespace {
+
+struct Place {
+  std::string group, topic;
+  int32_t queue = 0;
+};
+
+absl::StatusOr<Place> QueueOf(const Call& call) {
+  Place place;
+  FULMAR_ASSIGN_OR_RETURN(place.topic, call.fields().Required("topic"));
+  FULMAR_ASSIGN_OR_RETURN(place.queue, call.fields().Int("queueId"));
+  return place;
+}
+
+absl::StatusOr<Place> PlaceOf(const Call& call) {
+  FULMAR_ASSIGN_OR_RETURN(Place place, QueueOf(call));
+  FULMAR_ASSIGN_OR_RETURN(place.group, call.fields().Required("consumerGroup"));
+  FULMAR_RETURN_IF_ERROR(call.caller.CheckConsume(place.group, place.topic));
+  return place;
+}
+
+// For callbacks of the shard that bring an offset.
+auto AnswerOffset(common::Executor& loop, Reply reply) {
+  return OnLoop<absl::StatusOr<int64_t>>(loop,
+                                         [reply = std::move(reply)](const absl::StatusOr<int64_t>& offset) mutable {
+                                           if (!offset.ok()) return std::move(reply)(ErrorAnswer(offset.status()));
+                                           Answer answer;
+                                           answer.fields.Add("offset", *offset);
+                                           std::move(reply)(std::move(answer));
+                                         });
+}
+
+void QueryGroupOffset(const Core& core, const Call& call, Reply reply) {
+  absl::StatusOr<Place> place = PlaceOf(call);
+  if (!place.ok()) return std::move(reply)(ErrorAnswer(place.status()));
+  const ConsumerGroup* const group = FindGroup(*call.session, place->group);
+  if (group == nullptr || group->is_broadcast) {  // a tool, or a client that only looks
+    return core.shard.GetOffset(call.session->client(), place->topic, place->group, place->queue,
+                                AnswerOffset(core.loop, std::move(reply)));
+  }
+  const bool young_from_begin = !call.fields().Has("setZeroIfNotFound") || call.fields().Flag("setZeroIfNotFound");
+  core.shard.TakeQueue({.client = call.session->client(),
+                        .group = place->group,
+                        .queue = {place->topic, place->queue},
+                        .young_from_begin = young_from_begin},
+                       AnswerOffset(core.loop, std::move(reply)));
+}
+
+void SaveGroupOffset(const Core& core, const Call& call, Reply reply) {
+  absl::StatusOr<Place> place = PlaceOf(call);
+  const absl::StatusOr<int64_t> offset = call.fields().Number("commitOffset");
+  if (!place.ok() || !offset.ok()) return std::move(reply)(ErrorAnswer(place.ok() ? offset.status() : place.status()));
+  core.shard.SaveOffset(call.session->client(), place->group, {place->topic, place->queue}, *offset,
+                        OnLoop<absl::Status>(core.loop, [reply = std::move(reply)](const absl::Status& saved) mutable {
+                          std::move(reply)(ErrorAnswer(saved));
+                        }));
+}
+
+void QueryEnd(const Core& core, const Call& call, broker::OffsetPolicy policy, Reply reply) {
+  absl::StatusOr<Place> place = QueueOf(call);
+  absl::Status allowed = place.ok() ? call.caller.CheckRoute(place->topic) : place.status();
+  if (!allowed.ok()) return std::move(reply)(ErrorAnswer(allowed));
+  core.shard.QueryOffset(place->topic, place->queue, policy, absl::Time(), AnswerOffset(core.loop, std::move(reply)));
+}
+
+void SearchOffset(const Core& core, const Call& call, Reply reply) {
+  absl::StatusOr<Place> place = QueueOf(call);
+  const absl::StatusOr<int64_t> time_ms = call.fields().Number("timestamp");
+  absl::Status allowed = place.ok() ? call.caller.CheckRoute(place->topic) : place.status();
+  if (allowed.ok()) allowed = time_ms.status();
+  if (!allowed.ok()) return std::move(reply)(ErrorAnswer(allowed));
+  core.shard.QueryOffset(place->topic, place->queue, broker::OffsetPolicy::kTime,
+                         absl::FromUnixMillis(std::max<int64_t>(*time_ms, 0)),
+                         AnswerOffset(core.loop, std::move(reply)));
+}
+
+void GetEarliestStoreTime(const Core& core, const Call& call, Reply reply) {
+  const absl::StatusOr<Place> place = QueueOf(call);
+  const absl::Status allowed = place.ok() ? call.caller.CheckRoute(place->topic) : place.status();
+  if (!allowed.ok()) return std::move(reply)(ErrorAnswer(allowed));
+  using First = absl::StatusOr<int64_t>;
+  core.shard.QueryOffset(
+      place->topic, place->queue, broker::OffsetPolicy::kBeginning, absl::Time(),
+      OnLoop<First>(core.loop, [&core, place = *place, reply = std::move(reply)](const First& first) mutable {
+        if (!first.ok()) return std::move(reply)(ErrorAnswer(first.status()));
+        const auto time_ms = std::make_shared<int64_t>(-1);  // an empty queue
+        const auto take = [time_ms](size_t, const broker::Delivered* message) {
+          if (message != nullptr) *time_ms = StoredAtMs(*message);
+        };
+        ReadMessages(core, {{place.topic, place.queue, *first}}, take, [time_ms, reply = std::move(reply)]() mutable {
+          Answer answer;
+          answer.fields.Add("timestamp", *time_ms);
+          std::move(reply)(std::move(answer));
+        });
+      }));
+}
+
+}  // namespace
+
+void AddOffsetHandlers(Calls& calls) {
+  const Core& core = calls.core();
+  calls.Add(kQueryConsumerOffset,
+            [&core](const Call& call, Reply reply) { QueryGroupOffset(core, call, std::move(reply)); });
+  calls.Add(kUpdateConsumerOffset,
+            [&core](const Call& call, Reply reply) { SaveGroupOffset(core, call, std::move(reply)); });
+  calls.Add(kGetMaxOffset, [&core](const Call& call, Reply reply) {
+    QueryEnd(core, call, broker::OffsetPolicy::kEnd, std::move(reply));
+  });
+  calls.Add(kGetMinOffset, [&core](const Call& call, Reply reply) {
+    QueryEnd(core, call, broker::OffsetPolicy::kBeginning, std::move(reply));
+  });
+  calls.Add(kSearchOffsetByTimestamp,
+            [&core](const Call& call, Reply reply) { SearchOffset(core, call, std::move(reply)); });
+  calls.Add(kGetEarliestMessageStoreTime,
+            [&core](const Call& call, Reply reply) { GetEarliestStoreTime(core, call, std::move(reply)); });
+}
+
+}  // namespace fulmar::classic

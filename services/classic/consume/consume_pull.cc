@@ -1,0 +1,168 @@
+#include "services/classic/consume/consume_pull.h"
+
+#include <algorithm>
+#include <memory>
+#include <optional>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "services/classic/base/consume_message.h"
+#include "services/classic/consume/consume_members.h"
+#include "services/classic/routes/route_calls.h"
+#include "services/common/errors.h"
+#include "services/common/status.h"
+
+namespace fulmar::classic {
+namespace {
+
+// Bits of the field sysFlag of a pull.
+constexpr int64_t kSavesOffset = 1, kMayWait = 2, kHasFilter = 4, kHasClassFilter = 8;
+// About what a message has more in an answer: topic, hosts, names of properties.
+constexpr size_t kBesideRecord = 256;
+// The client gives up after 30 s.
+constexpr absl::Duration kMaxWait = absl::Seconds(25);
+
+// Every answer that is no error has all four numbers: official clients do not check for them.
+Answer OffsetsOf(const broker::PullOutcome& outcome, uint64_t next_replica) {
+  Answer answer;
+  answer.fields.Reserve(4);
+  answer.fields.Add("nextBeginOffset", outcome.next_offset);
+  answer.fields.Add("minOffset", outcome.min_offset);
+  answer.fields.Add("maxOffset", outcome.end_offset);
+  answer.fields.Add("suggestWhichBrokerId", SuggestedBroker(next_replica));
+  return answer;
+}
+
+Answer ToAnswer(const absl::StatusOr<broker::PullOutcome>& outcome, int64_t asked_offset, const DeliveredFrom& from,
+                uint64_t replica) {
+  // It is stopping: the client comes again after a second, when it has found the next leader.
+  if (V2CodeOf(outcome.status()) == 40401) return ErrorAnswer(errors::HaNotAvailable(outcome.status().message()));
+  if (!outcome.ok()) return ErrorAnswer(outcome.status());
+  Answer answer = OffsetsOf(*outcome, replica);
+  if (outcome->outside) {
+    answer.code = kPullOffsetMoved;
+    answer.remark = absl::StrCat("offset ", asked_offset, " is not in the queue, which has ", outcome->min_offset,
+                                 " to ", outcome->end_offset);
+  } else if (outcome->messages.empty()) {
+    answer.code = outcome->next_offset == asked_offset ? kPullNotFound : kPullRetryImmediately;
+  }
+  size_t bytes = 0;
+  for (const broker::Delivered& delivered : outcome->messages) bytes += delivered.record.size() + kBesideRecord;
+  answer.body.reserve(bytes);
+  for (const broker::Delivered& delivered : outcome->messages) {
+    if (const absl::Status appended = AppendDelivered(delivered, from, answer.body); !appended.ok())
+      return ErrorAnswer(appended);
+  }
+  return answer;
+}
+
+// Nothing has come here, and the client goes on at once at the replica that leads. Without this it would try this one
+// until it asks for routes again, up to 30 s later.
+Answer GoOnAt(uint64_t leader, int64_t asked_offset) {
+  Answer answer = OffsetsOf({.next_offset = asked_offset, .end_offset = asked_offset}, leader);
+  answer.code = kPullNotFound;
+  return answer;
+}
+
+}  // namespace
+
+ConsumePull::ConsumePull(Calls& calls) : core_(calls.core()) {
+  calls.AddWatcher(*this);
+  for (const RequestCode code : {kPullMessage, kLitePullMessage}) {
+    calls.Add(code, [this](Call call, Reply reply) { Pull(std::move(call), std::move(reply)); });
+  }
+}
+
+void ConsumePull::OnEnd(Session& session) {
+  const auto found = open_.find(&session);
+  if (found == open_.end()) return;
+  const absl::btree_set<broker::ReceiveId> pulls = std::move(found->second);
+  open_.erase(found);
+  for (const broker::ReceiveId pull : pulls) core_.shard.CancelPull(pull);
+}
+
+// In the request, or as the last heartbeat said. When this server has just begun, the heartbeat may still come: then a
+// consumer of tags gets everything, since it looks at the tags itself.
+absl::StatusOr<broker::Filter> ConsumePull::FilterOf(const Call& call, std::string_view group, std::string_view topic,
+                                                     bool is_in_request) {
+  bool is_sql = call.fields().Text("expressionType") == "SQL92";
+  std::string expression(call.fields().Text("subscription"));
+  if (!is_in_request) {
+    const ConsumerGroup* const member = FindGroup(*call.session, group);
+    const Subscription* known = nullptr;
+    if (member != nullptr) {
+      const auto found = std::find_if(member->subscriptions.begin(), member->subscriptions.end(),
+                                      [topic](const Subscription& each) { return each.topic == topic; });
+      if (found != member->subscriptions.end()) known = &*found;
+    }
+    if (known == nullptr && is_sql)
+      return errors::ConsumerGroupNotFound(
+          absl::StrCat("the SQL filter of group '", group, "' comes with the client's next heartbeat"));
+    if (known == nullptr) return broker::Filter();
+    is_sql = known->is_sql;
+    expression = known->expression;
+  }
+  return filters_.Get(is_sql ? broker::FilterKind::kSql : broker::FilterKind::kTag, expression);
+}
+
+absl::StatusOr<broker::PullCommand> ConsumePull::ToCommand(const Call& call) {
+  const Fields& fields = call.fields();
+  broker::PullCommand command;
+  command.client = call.session->client();
+  FULMAR_ASSIGN_OR_RETURN(command.group, fields.Required("consumerGroup"));
+  FULMAR_ASSIGN_OR_RETURN(command.topic, fields.Required("topic"));
+  FULMAR_RETURN_IF_ERROR(call.caller.CheckConsume(command.group, command.topic));
+  FULMAR_ASSIGN_OR_RETURN(command.queue, fields.Int("queueId"));
+  FULMAR_ASSIGN_OR_RETURN(command.offset, fields.Number("queueOffset"));
+  FULMAR_ASSIGN_OR_RETURN(command.max_messages, fields.Int("maxMsgNums"));
+  FULMAR_ASSIGN_OR_RETURN(const int64_t flags, fields.Number("sysFlag"));
+  if ((flags & kHasClassFilter) != 0)
+    return errors::Unsupported("Fulmar does not run filter classes: use tags or SQL92");
+  FULMAR_ASSIGN_OR_RETURN(const int64_t wait_ms, fields.NumberOr("suspendTimeoutMillis", 0));
+  if ((flags & kMayWait) != 0) command.wait = std::clamp(absl::Milliseconds(wait_ms), absl::ZeroDuration(), kMaxWait);
+  FULMAR_ASSIGN_OR_RETURN(const int64_t max_bytes, fields.NumberOr("maxMsgBytes", 0));
+  command.max_bytes = static_cast<uint64_t>(std::max<int64_t>(max_bytes, 0));
+  FULMAR_ASSIGN_OR_RETURN(command.filter, FilterOf(call, command.group, command.topic, (flags & kHasFilter) != 0));
+  const ConsumerGroup* const member = FindGroup(*call.session, command.group);
+  command.has_queue = member == nullptr || !member->is_broadcast;
+  command.refuse_outside = true;
+  if (command.offset < 0) return errors::IllegalOffset(absl::StrCat("queueOffset ", command.offset, " is negative"));
+  return command;
+}
+
+void ConsumePull::Pull(Call call, Reply reply) {
+  absl::StatusOr<broker::PullCommand> command = ToCommand(call);
+  if (!command.ok()) return std::move(reply)(ErrorAnswer(command.status()));
+  const int64_t flags = *call.fields().Number("sysFlag");
+  if (const absl::StatusOr<int64_t> offset = call.fields().NumberOr("commitOffset", -1);
+      (flags & kSavesOffset) != 0 && offset.ok() && *offset >= 0) {
+    core_.shard.SaveOffset(command->client, command->group, {command->topic, command->queue}, *offset,
+                           [](const absl::Status&) {});
+  }
+  const int64_t asked = command->offset;
+  // The answer may come before Pull() has returned its id: it runs on another thread, but what follows it runs here.
+  auto id = std::make_shared<std::optional<broker::ReceiveId>>();
+  const Session* const session = call.session.get();
+  const uint64_t replica = session->is_passed_on() ? 0 : core_.replica;
+  auto done = [this, alive = std::weak_ptr<bool>(alive_), id, session, here = session->local(), asked, replica,
+               topic = command->topic,
+               reply = std::move(reply)](const absl::StatusOr<broker::PullOutcome>& outcome) mutable {
+    if (alive.expired()) return;
+    if (const auto open = open_.find(session); open != open_.end()) {
+      open->second.erase(**id);
+      if (open->second.empty()) open_.erase(open);
+    }
+    Answer answer = ToAnswer(outcome, asked, {.topic = topic, .cluster = core_.cluster, .store_host = here}, replica);
+    if (replica == 0 || answer.code != kServiceNotAvailable) return std::move(reply)(std::move(answer));
+    core_.shard.Replicas(OnLoop<absl::StatusOr<log::ReplicaGroup>>(
+        core_.loop, [asked, answer = std::move(answer),
+                     reply = std::move(reply)](const absl::StatusOr<log::ReplicaGroup>& group) mutable {
+          const bool is_elsewhere = group.ok() && group->leader != 0 && group->leader != group->own;
+          std::move(reply)(is_elsewhere ? GoOnAt(group->leader, asked) : std::move(answer));
+        }));
+  };
+  *id = core_.shard.Pull(*std::move(command), OnLoop<absl::StatusOr<broker::PullOutcome>>(core_.loop, std::move(done)));
+  if (!call.session->has_ended()) open_[session].insert(**id);
+}
+
+}  // namespace fulmar::classic

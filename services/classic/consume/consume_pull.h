@@ -1,0 +1,38 @@
+#ifndef FULMAR_CLASSIC_CONSUME_PULL_H_
+#define FULMAR_CLASSIC_CONSUME_PULL_H_
+
+#include <string>
+
+#include "absl/container/btree_set.h"
+#include "absl/container/flat_hash_map.h"
+#include "services/broker/filter/filter_cache.h"
+#include "services/classic/base/calls.h"
+
+namespace fulmar::classic {
+
+// Answers PULL_MESSAGE and LITE_PULL_MESSAGE. A client has one such call open for each of its queues.
+// Borrows: the calls. Threads: the loop's.
+class ConsumePull final : public ConsumerWatcher {
+ public:
+  explicit ConsumePull(Calls& calls);
+
+  void OnHeartbeat(Session&) override {}
+  void OnLeave(Session&, const std::string&) override {}
+  // Nobody waits for its pulls any more.
+  void OnEnd(Session& session) override;
+
+ private:
+  void Pull(Call call, Reply reply);
+  absl::StatusOr<broker::PullCommand> ToCommand(const Call& call);
+  absl::StatusOr<broker::Filter> FilterOf(const Call& call, std::string_view group, std::string_view topic,
+                                          bool is_in_request);
+
+  const Core& core_;
+  broker::FilterCache filters_;
+  absl::flat_hash_map<const Session*, absl::btree_set<broker::ReceiveId>> open_;
+  std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);
+};
+
+}  // namespace fulmar::classic
+
+#endif  // FULMAR_CLASSIC_CONSUME_PULL_H_

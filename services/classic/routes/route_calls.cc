@@ -1,0 +1,157 @@
+#include "services/classic/routes/route_calls.h"
+
+#include <memory>
+#include <utility>
+#include <vector>
+
+#include "absl/strings/str_cat.h"
+#include "services/classic/send/reply_calls.h"
+#include "services/classic/wire/route_json.h"
+#include "services/common/errors.h"
+#include "services/common/host_port.h"
+#include "services/common/log.h"
+#include "services/common/status.h"
+
+namespace fulmar::classic {
+namespace {
+
+using index::kRetryPrefix;
+constexpr std::string_view kTemplateTopic = "TBW102";
+
+absl::Status NoSuchTopic(std::string_view topic) {
+  return errors::TopicNotFound(
+      absl::StrCat("topic '", topic, "' does not exist, and topics are not created automatically"));
+}
+
+class Routes {
+ public:
+  Routes(common::Executor& loop, registry::ShardDirectory& directory, RouteOptions options)
+      : loop_(loop), directory_(directory), options_(std::move(options)) {}
+
+  void Get(const Call& call, Reply reply) {
+    const absl::StatusOr<std::string> topic = call.fields().Required("topic");
+    if (!topic.ok()) return std::move(reply)(ErrorAnswer(topic.status()));
+    if (*topic == kTemplateTopic) {
+      absl::Status allowed = call.caller.CheckKnown();
+      if (allowed.ok() && !options_.auto_create_topics) allowed = NoSuchTopic(*topic);
+      return Everywhere(call, allowed, options_.auto_create_queues, kReadable | kWritable | kInheritable,
+                        std::move(reply));
+    }
+    if (topic->starts_with(kRetryPrefix))
+      return Everywhere(call, call.caller.CheckGroup(topic->substr(kRetryPrefix.size())), 1, kReadable | kWritable,
+                        std::move(reply));
+    if (const absl::Status allowed = call.caller.CheckRoute(*topic); !allowed.ok())
+      return std::move(reply)(ErrorAnswer(allowed));
+    if (*topic == ReplyTopicOf(options_.cluster) || *topic == options_.cluster)
+      return Everywhere(call, absl::OkStatus(), 1, kReadable | kWritable, std::move(reply));
+    using Found = absl::StatusOr<index::TopicDefinition>;
+    directory_.FindTopic(*topic, OnLoop<Found>(loop_, [this, asker = AskerOf(call),
+                                                       reply = std::move(reply)](const Found& found) mutable {
+      if (!found.ok()) return std::move(reply)(ErrorAnswer(found.status()));
+      std::vector<RouteShard> shards = Shards(asker, index::HoldersOf(*found));
+      for (RouteShard& shard : shards) {
+        shard.queues = found->queues;
+        if (index::FindClosed(*found, shard.name) != nullptr) shard.perm = kReadable;
+      }
+      AddDetour(*asker.session, shards);
+      std::move(reply)(ToAnswer(shards, asker.wants_quoted_ids));
+    }));
+  }
+
+ private:
+  struct Asker {
+    std::shared_ptr<Session> session;
+    bool wants_quoted_ids;
+    Language language;
+    int32_t version;
+  };
+  static Asker AskerOf(const Call& call) {
+    return {.session = call.session,
+            .wants_quoted_ids = WantsQuotedIds(call.request),
+            .language = call.request.language,
+            .version = call.request.version};
+  }
+
+  void Everywhere(const Call& call, const absl::Status& allowed, int32_t queues, int32_t perm, Reply reply) {
+    if (!allowed.ok()) return std::move(reply)(ErrorAnswer(allowed));
+    const Asker asker = AskerOf(call);
+    std::vector<RouteShard> shards = Shards(asker, {});
+    for (RouteShard& shard : shards) {
+      shard.queues = queues;
+      shard.perm = perm;
+    }
+    std::move(reply)(ToAnswer(shards, asker.wants_quoted_ids));
+  }
+
+  void AddDetour(const Session& session, std::vector<RouteShard>& shards) const {
+    if (options_.takes_everything || shards.size() != 1 || shards[0].perm == kReadable) return;
+    shards.push_back({.name = registry::NameOfDetour(shards[0].name),
+                      .addresses = {{0, AddressFor(session, options_.advertised)}},
+                      .perm = kWritable,
+                      .queues = 1});
+  }
+
+  bool IsPassedOn(const Asker& asker) {
+    if (!options_.takes_everything) return false;
+    if (CanPassOn(asker.language, asker.version, directory_.Shards({}).size())) return true;
+    FULMAR_LOG_EVERY(
+        absl::Minutes(10), kInfo, "classic_client_sent_to_brokers",
+        {{"client", asker.session->peer().ToText()},
+         {"why", "its requests do not say which shard they are for, so it must reach the brokers itself"}});
+    return false;
+  }
+
+  std::vector<RouteShard> Shards(const Asker& asker, const std::vector<std::string>& names) {
+    const std::string here = AddressFor(*asker.session, options_.advertised);
+    if (!options_.own_shard.empty()) return {{.name = options_.own_shard, .addresses = {{0, here}}}};
+    const bool is_passed_on = IsPassedOn(asker);
+    std::vector<RouteShard> shards;
+    for (const registry::ShardPlace& place : directory_.Shards(names)) {
+      RouteShard& shard = shards.emplace_back();
+      shard.name = place.name;
+      if (is_passed_on) {
+        shard.addresses.emplace_back(0, here);
+        continue;
+      }
+      shard.addresses.emplace_back(0, registry::ToString(place.leader));
+      for (const auto& [id, endpoint] : place.replicas)
+        shard.addresses.emplace_back(SuggestedBroker(id), registry::ToString(endpoint));
+    }
+    return shards;
+  }
+
+  Answer ToAnswer(const std::vector<RouteShard>& shards, bool is_quoted) const {
+    if (shards.empty())
+      return ErrorAnswer(
+          errors::HaNotAvailable("no shard has announced itself to this registry: start the brokers, "
+                                 "and name this registry in their broker.registries"));
+    return {.code = kSuccess, .remark = {}, .fields = {}, .body = RouteJson(options_.cluster, shards, is_quoted)};
+  }
+
+  common::Executor& loop_;
+  registry::ShardDirectory& directory_;
+  const RouteOptions options_;
+};
+
+}  // namespace
+
+std::string AddressFor(const Session& session, const std::string& advertised) {
+  return advertised.empty() ? common::FormatHostPort({session.local().ToText(), session.local().port}) : advertised;
+}
+
+bool NamesShards(Language language, int32_t version) {
+  constexpr int32_t k495 = 403, k500 = 413, k510 = 433;
+  return language == kJava && version >= k495 && (version < k500 || version >= k510);
+}
+
+bool CanPassOn(Language language, int32_t version, size_t shards) {
+  return shards <= 1 || NamesShards(language, version);
+}
+
+void AddRouteCalls(CallTable& calls, common::Executor& loop, registry::ShardDirectory& directory,
+                   RouteOptions options) {
+  const auto routes = std::make_shared<Routes>(loop, directory, std::move(options));
+  calls.Add(kGetRouteInfoByTopic, [routes](const Call& call, Reply reply) { routes->Get(call, std::move(reply)); });
+}
+
+}  // namespace fulmar::classic

@@ -1,0 +1,160 @@
+#include "services/classic/send/send_calls.h"
+
+#include <algorithm>
+#include <memory>
+#include <optional>
+#include <utility>
+
+#include "absl/strings/escaping.h"
+#include "absl/strings/numbers.h"
+#include "absl/strings/str_cat.h"
+#include "services/broker/base/auto_create.h"
+#include "services/broker/state/recall_handle.h"
+#include "services/classic/wire/batch.h"
+#include "services/classic/wire/message_id.h"
+#include "services/classic/wire/send_header.h"
+#include "services/common/errors.h"
+#include "services/common/status.h"
+
+namespace fulmar::classic {
+namespace {
+
+using Outcomes = absl::StatusOr<std::vector<broker::SendOutcome>>;
+
+// The number by which clients name the message to the server. Of a held message it is the number that ends it.
+int64_t PositionOf(const broker::SendOutcome& outcome) {
+  const std::string& handle = outcome.transaction_id.empty() ? outcome.recall_handle : outcome.transaction_id;
+  const std::optional<broker::ParsedRecallHandle> held =
+      handle.empty() ? std::nullopt : broker::ParseRecallHandle(handle);
+  return held.has_value() ? held->handle.id : outcome.position.value;
+}
+
+class Sender {
+ public:
+  Sender(const Core& core, SendLimits limits, HalfMessages& halves) : core_(core), limits_(limits), halves_(halves) {}
+
+  void Send(const Call& call, Reply reply) {
+    const absl::StatusOr<SendHeader> header = ParseSendHeader(call.request);
+    if (!header.ok()) return std::move(reply)(ErrorAnswer(header.status()));
+    if (header->topic.starts_with(broker::kRetryPrefix)) return SendBack(call, *header, std::move(reply));
+    absl::StatusOr<broker::SendCommand> command = ToCommand(call, *header);
+    if (!command.ok()) return std::move(reply)(ErrorAnswer(command.status()));
+    const std::string topic = command->topic;
+    if (command->type == kTransaction) call.session->SendsHalvesTo(topic);
+    core_.shard.Send(*std::move(command),
+                     OnLoop<Outcomes>(core_.loop, [this, topic, here = call.session->local(),
+                                                   reply = std::move(reply)](const Outcomes& outcomes) mutable {
+                       std::move(reply)(ToAnswer(topic, here, outcomes));
+                     }));
+  }
+
+ private:
+  absl::StatusOr<broker::SendCommand> ToCommand(const Call& call, const SendHeader& header) {
+    FULMAR_RETURN_IF_ERROR(index::CheckTopicName(header.topic));
+    FULMAR_RETURN_IF_ERROR(call.caller.CheckPub(header.topic));
+    broker::SendCommand command{
+        .client = call.session->client(), .topic = header.topic, .queue = std::max(-1, header.queue), .messages = {}};
+    if (call.request.code != kSendBatchMessage) {
+      FULMAR_RETURN_IF_ERROR(
+          Add(call, header, {.body = call.request.body.view(), .properties = header.properties, .flag = header.flag},
+              command));
+      return command;
+    }
+    FULMAR_ASSIGN_OR_RETURN(const std::vector<BatchEntry> entries, ParseBatch(call.request.body.view()));
+    for (const BatchEntry& entry : entries) {
+      FULMAR_RETURN_IF_ERROR(
+          Add(call, header, {.body = entry.body, .properties = entry.properties, .flag = entry.flag}, command));
+    }
+    return command;
+  }
+
+  // A consumer that could not hand back a failed message sends it to its group's retry topic.
+  void SendBack(const Call& call, const SendHeader& header, Reply reply) {
+    const std::string group = header.topic.substr(broker::kRetryPrefix.size());
+    const SentMessage message{.body = call.request.body.view(),
+                              .properties = header.properties,
+                              .flag = header.flag,
+                              .sys_flag = header.sys_flag,
+                              .born_ms = header.born_ms,
+                              .born_host = call.session->peer()};
+    if (const absl::Status allowed = call.caller.CheckGroup(group); !allowed.ok())
+      return std::move(reply)(ErrorAnswer(allowed));
+    absl::StatusOr<RecordToSend> record = ToRecord(message, limits_, core_.clock.Now(), digester_, core_.random);
+    if (!record.ok()) return std::move(reply)(ErrorAnswer(record.status()));
+    int32_t level = 0;
+    (void)absl::SimpleAtoi(FindProperty(ParseProperties(header.properties), property::kDelayLevel), &level);
+    // It has no queue yet, and clients only look whether the fields are there.
+    broker::SendOutcome outcome{.status = {}, .message_id = record->message.message_id};
+    core_.shard.SendBack(
+        broker::FailedCopy{.client = call.session->client(),
+                           .group = group,
+                           .record = std::move(record->message.record),
+                           .delay_level = level,
+                           .retries = header.reconsume_times,
+                           .max_retries = header.max_reconsume_times},
+        OnLoop<absl::Status>(core_.loop, [this, outcome = std::move(outcome), topic = header.topic,
+                                          here = call.session->local(),
+                                          reply = std::move(reply)](const absl::Status& stored) mutable {
+          std::move(reply)(stored.ok() ? ToAnswer(topic, here, std::vector{std::move(outcome)}) : ErrorAnswer(stored));
+        }));
+  }
+
+  absl::Status Add(const Call& call, const SendHeader& header, SentMessage message, broker::SendCommand& command) {
+    message.sys_flag = header.sys_flag;
+    message.born_ms = header.born_ms;
+    message.born_host = call.session->peer();
+    FULMAR_ASSIGN_OR_RETURN(RecordToSend record,
+                            ToRecord(message, limits_, core_.clock.Now(), digester_, core_.random));
+    if (!command.messages.empty() && command.type != record.type)
+      return errors::MessagePropertyConflict(
+          "the messages of one batch have different types: all or none may have a __SHARDINGKEY, and none a delay");
+    command.type = record.type;
+    command.messages.push_back(std::move(record.message));
+    return absl::OkStatus();
+  }
+
+  // A batch is answered as a whole: refused if any of its messages was, so that the client sends all of them again.
+  Answer ToAnswer(const std::string& topic, const Host& here, const Outcomes& outcomes) {
+    if (!outcomes.ok()) return ErrorAnswer(outcomes.status());
+    std::string ids;
+    for (const broker::SendOutcome& outcome : *outcomes) {
+      if (!outcome.status.ok()) return ErrorAnswer(outcome.status);
+      if (!outcome.transaction_id.empty())
+        halves_.Add(PositionOf(outcome), {.topic = topic, .transaction_id = outcome.transaction_id});
+      absl::StrAppend(&ids, ids.empty() ? "" : ",",
+                      OffsetMessageId{.store = here, .position = PositionOf(outcome)}.ToText());
+    }
+    const broker::SendOutcome& first = outcomes->front();
+    Answer answer;
+    answer.fields.Reserve(7);
+    answer.fields.Add("msgId", std::move(ids));
+    answer.fields.Add("queueId", first.queue);
+    answer.fields.Add("queueOffset", first.offset);
+    answer.fields.Add("transactionId", first.message_id);
+    if (!first.recall_handle.empty()) answer.fields.Add("recallHandle", RecallHandle(topic, first));
+    answer.fields.Add("MSG_REGION", "DefaultRegion");
+    answer.fields.Add("TRACE_ON", "true");
+    return answer;
+  }
+
+  // Clients take it apart to find the broker; ours stands where they expect the message id.
+  std::string RecallHandle(const std::string& topic, const broker::SendOutcome& outcome) const {
+    return absl::WebSafeBase64Escape(absl::StrCat("v1 ", topic, " ", core_.shard_name, " ",
+                                                  absl::ToUnixMillis(core_.clock.Now()), " ", outcome.recall_handle));
+  }
+
+  const Core& core_;
+  const SendLimits limits_;
+  HalfMessages& halves_;
+  broker::BodyDigester digester_;
+};
+
+}  // namespace
+
+void AddSendCalls(Calls& calls, SendLimits limits, HalfMessages& halves) {
+  const auto sender = std::make_shared<Sender>(calls.core(), limits, halves);
+  for (const RequestCode code : {kSendMessage, kSendMessageV2, kSendBatchMessage})
+    calls.Add(code, [sender](const Call& call, Reply reply) { sender->Send(call, std::move(reply)); });
+}
+
+}  // namespace fulmar::classic

@@ -1,0 +1,15 @@
+#ifndef FULMAR_CLASSIC_SEND_CALLS_H_
+#define FULMAR_CLASSIC_SEND_CALLS_H_
+
+#include "services/classic/base/calls.h"
+#include "services/classic/base/record_convert.h"
+#include "services/classic/send/held_calls.h"
+
+namespace fulmar::classic {
+
+// SEND_MESSAGE, SEND_MESSAGE_V2, SEND_BATCH_MESSAGE. Half messages are noted in `halves`.
+void AddSendCalls(Calls& calls, SendLimits limits, HalfMessages& halves);
+
+}  // namespace fulmar::classic
+
+#endif  // FULMAR_CLASSIC_SEND_CALLS_H_
