@@ -1,12 +1,6 @@
-find_package(CLI11 REQUIRED)
-
 # Messages to PostgreSQL, as a program of its own: servers do not load a database's client.
 fulmar_library(fulmar_archive
   SRCS archive_calls.cc archive_store.cc archiver.cc message_row.cc queue_reader.cc replay.cc
   DEPS fulmar_common fulmar_security fulmar_grpc_server fulmar_protos fulmar::json fulmar::pqxx)
-
-fulmar_executable(fulmar-archive
-  SRCS main.cc
-  DEPS fulmar_archive fulmar_config CLI11::CLI11)
 
 fulmar_test(archive_test SRCS message_row_test.cc DEPS fulmar_archive)

@@ -11,6 +11,10 @@ fulmar_executable(fulmar
   DEPS fulmar_broker fulmar_broker_edge fulmar_classic_consume fulmar_offset fulmar_offset_edge fulmar_registry fulmar_registry_edge fulmar_admin_edge fulmar_gateway_edge fulmar_replication
        fulmar_grpc_server fulmar_stubs fulmar_config fulmar_tier fulmar_mirror CLI11::CLI11)
 
+fulmar_executable(fulmar-archive
+  SRCS archive/main.cc
+  DEPS fulmar_archive fulmar_config CLI11::CLI11)
+
 fulmar_test(fulmar_main_test
   SRCS client_memory.cc crowded_leader.cc crowded_leader_test.cc nodes.cc nodes_test.cc registry_readiness.cc registry_readiness_test.cc replica_metrics.cc replicas.cc replicas_test.cc shard_metrics.cc shard_tier.cc watchdog.cc watchdog_test.cc
   DEPS fulmar_tier fulmar_broker fulmar_offset fulmar_registry fulmar_grpc_server)
