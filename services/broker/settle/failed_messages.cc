@@ -3,12 +3,11 @@
 #include <algorithm>
 #include <utility>
 
-#include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "services/broker/base/message_bodies.h"
 #include "services/broker/delivery/retry.h"
 #include "services/broker/send/sender.h"
-#include "services/broker/state/message_ttl.h"
+#include "services/broker/state/message_retries.h"
 #include "services/common/errors.h"
 #include "services/common/wire_reader.h"
 #include "services/common/wire_writer.h"
@@ -44,12 +43,6 @@ std::string WithRetries(std::string_view user, int32_t retries) {
 }
 
 }  // namespace
-
-int32_t RetriesOf(const MessageView& message) {
-  int32_t retries = 0;
-  const std::optional<std::string_view> text = FindUserProperty(message.user, kRetriesProperty);
-  return text && absl::SimpleAtoi(*text, &retries) ? std::max(retries, 0) : 0;
-}
 
 absl::StatusOr<FailedMessages::Place> FailedMessages::Find(const FailedMessage& message) {
   for (const std::string& name : {message.topic, absl::StrCat(kRetryPrefix, message.group)}) {

@@ -1,9 +1,7 @@
 #ifndef FULMAR_BROKER_FAILED_MESSAGES_H_
 #define FULMAR_BROKER_FAILED_MESSAGES_H_
 
-#include <cstdint>
 #include <string>
-#include <string_view>
 
 #include "absl/status/statusor.h"
 #include "services/broker/api/group_calls.h"
@@ -12,12 +10,6 @@
 #include "services/broker/groups/queue_locks.h"
 
 namespace fulmar::broker {
-
-// The user property that says how often a message has failed in a group whose members share the queues. Classic clients
-// have a field of their own for it.
-inline constexpr std::string_view kRetriesProperty = "RECONSUME_TIME";
-// 0: never, or the property is not there.
-int32_t RetriesOf(const MessageView& message);
 
 // What members hand back because they could not consume it: a copy waits in the group's retry topic until its time has
 // come, or lies in its dead-letter topic after the last attempt. The original counts as done when the member saves an

@@ -7,6 +7,7 @@ fulmar_library(fulmar_broker_state HOT
     held_records.cc
     lookup_keys.cc
     message_record.cc
+    message_retries.cc
     message_ttl.cc
     queue_bytes.cc
     recall_handle.cc

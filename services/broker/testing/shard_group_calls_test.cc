@@ -8,7 +8,7 @@
 #include "gtest/gtest.h"
 #include "services/broker/delivery/pulls.h"
 #include "services/broker/groups/group_members.h"
-#include "services/broker/settle/failed_messages.h"
+#include "services/broker/state/message_retries.h"
 #include "services/broker/testing/shard_world.h"
 #include "services/common/errors.h"
 

@@ -8,15 +8,15 @@
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
-#include "services/broker/base/auto_create.h"
-#include "services/broker/settle/failed_messages.h"
 #include "services/broker/state/message_record.h"
+#include "services/broker/state/message_retries.h"
 #include "services/classic/base/record_convert.h"
 #include "services/classic/wire/properties.h"
 #include "services/classic/wire/stored_message.h"
 #include "services/common/gunzip.h"
 #include "services/common/status.h"
 #include "services/common/wire_reader.h"
+#include "services/index/definitions.h"
 
 namespace fulmar::classic {
 namespace {
@@ -94,7 +94,7 @@ std::string PropertiesOf(const broker::MessageView& message, const SystemFields&
   AppendProperty(text, property::kKeys, absl::StrJoin(system.keys, " "));
   AppendProperty(text, property::kMessageGroup, system.message_group);
   AppendProperty(text, property::kCluster, from.cluster);
-  if (from.topic.starts_with(broker::kRetryPrefix)) {
+  if (from.topic.starts_with(index::kRetryPrefix)) {
     AppendProperty(text, property::kRetryTopic, message.origin_topic);
     AppendProperty(text, property::kOriginMessageId, message.origin_id);
   }

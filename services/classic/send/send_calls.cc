@@ -8,13 +8,13 @@
 #include "absl/strings/escaping.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
-#include "services/broker/base/auto_create.h"
 #include "services/broker/state/recall_handle.h"
 #include "services/classic/wire/batch.h"
 #include "services/classic/wire/message_id.h"
 #include "services/classic/wire/send_header.h"
 #include "services/common/errors.h"
 #include "services/common/status.h"
+#include "services/index/definitions.h"
 
 namespace fulmar::classic {
 namespace {
@@ -36,7 +36,7 @@ class Sender {
   void Send(const Call& call, Reply reply) {
     const absl::StatusOr<SendHeader> header = ParseSendHeader(call.request);
     if (!header.ok()) return std::move(reply)(ErrorAnswer(header.status()));
-    if (header->topic.starts_with(broker::kRetryPrefix)) return SendBack(call, *header, std::move(reply));
+    if (header->topic.starts_with(index::kRetryPrefix)) return SendBack(call, *header, std::move(reply));
     absl::StatusOr<broker::SendCommand> command = ToCommand(call, *header);
     if (!command.ok()) return std::move(reply)(ErrorAnswer(command.status()));
     const std::string topic = command->topic;
@@ -70,7 +70,7 @@ class Sender {
 
   // A consumer that could not hand back a failed message sends it to its group's retry topic.
   void SendBack(const Call& call, const SendHeader& header, Reply reply) {
-    const std::string group = header.topic.substr(broker::kRetryPrefix.size());
+    const std::string group = header.topic.substr(index::kRetryPrefix.size());
     const SentMessage message{.body = call.request.body.view(),
                               .properties = header.properties,
                               .flag = header.flag,
