@@ -21,6 +21,7 @@
 #include "services/classic/send/send_calls.h"
 #include "services/common/host_port.h"
 #include "services/common/log.h"
+#include "services/common/status.h"
 
 namespace fulmar {
 namespace {
@@ -116,13 +117,20 @@ void ClassicEdge::AskProducersOfBothKinds(broker::Shard& shard, broker::AskProdu
 
 void ClassicEdge::Stop() { server_.Stop(kForLastAnswers); }
 
-void ListenOnUsualClassicPort(Process& process) {
-  const absl::Status listens = process.server().AlsoListenOn(kUsualAddress);
+absl::Status ListenOnClassicPort(Process& process) {
+  const std::string& wanted = process.options().server.classic_listen;
+  if (wanted == "none") return absl::OkStatus();
+  const bool if_free = wanted == "auto";
+  const std::string address = if_free ? kUsualAddress : wanted;
+  const absl::Status listens = process.server().AlsoListenOn(address);
   if (listens.ok()) {
-    FULMAR_LOG(kInfo, "classic_port", {{"address", kUsualAddress}});
+    FULMAR_LOG(kInfo, "classic_port", {{"address", address}});
+  } else if (if_free) {
+    FULMAR_LOG(kInfo, "classic_port_not_used", {{"address", address}, {"why", listens}});
   } else {
-    FULMAR_LOG(kInfo, "classic_port_not_used", {{"address", kUsualAddress}, {"why", listens}});
+    return Annotate(listens, "server.classic_listen");
   }
+  return absl::OkStatus();
 }
 
 }  // namespace fulmar

@@ -5,6 +5,7 @@
 #include <string>
 #include <vector>
 
+#include "absl/status/status.h"
 #include "services/broker/api/shard.h"
 #include "services/classic/base/calls.h"
 #include "services/classic/base/clients.h"
@@ -52,9 +53,9 @@ class ClassicEdge {
   classic::Server server_;
 };
 
-// Standalone is also there where most programs look for their name server, unless somebody else is. Before
-// process.Serve().
-void ListenOnUsualClassicPort(Process& process);
+// Opens the second port of a standalone server, as server.classic_listen says. Before process.Serve().
+// Fails if the key names an address on which the process cannot listen.
+absl::Status ListenOnClassicPort(Process& process);
 
 }  // namespace fulmar
 

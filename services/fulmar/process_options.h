@@ -13,10 +13,18 @@
 // Every key of the configuration, each declared once. One file may serve all roles: a process reads what concerns it.
 namespace fulmar {
 
+struct AutoNoneOrHostPort {
+  bool Holds(const std::string& value) const { return value == "auto" || value == "none" || common::ParseHostPort(value).ok(); }
+  std::string Describe(common::OptionFormat) const { return "auto, none or HOST:PORT"; }
+};
+
 #define SERVER_OPTIONS(OPTION)                                                                                                    \
   OPTION(std::string, listen, "127.0.0.1:8081", IsHostPort(), kRestart,                                                           \
          "Address of the gRPC port, for clients, fulmarctl, other servers, health checks and reflection. Port 0 takes a free "    \
          "one.")                                                                                                                  \
+  OPTION(std::string, classic_listen, "auto", AutoNoneOrHostPort(), kRestart,                                                     \
+         "Second port of a standalone server, for classic clients that expect their name server there. It serves the same "       \
+         "as server.listen. auto: 127.0.0.1:9876 if that is free.")                                                               \
   OPTION(std::string, metrics, "127.0.0.1:9464", HostPortOrEmpty(), kRestart,                                                     \
          "Address of the HTTP port for Prometheus (/metrics) and simple health checks (/healthz). Empty: none.")                  \
   OPTION(std::string, advertise, "", HostPortOrEmpty(), kRestart,                                                                 \

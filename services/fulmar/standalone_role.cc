@@ -33,6 +33,7 @@ absl::Status RunStandalone(Config& config) {
   const ProcessOptions& options = process.options();
   FULMAR_RETURN_IF_ERROR(process.machine().files.MakeDirs(options.server.data));
   FULMAR_RETURN_IF_ERROR(process.Bind());
+  FULMAR_RETURN_IF_ERROR(ListenOnClassicPort(process));
   FULMAR_ASSIGN_OR_RETURN(std::unique_ptr<OffsetNode> offset, OffsetNode::Open(options, process.machine()));
   common::AioWrites async_writes(process.server().data_plane());
   FULMAR_ASSIGN_OR_RETURN(std::unique_ptr<BrokerNode> broker,
@@ -55,7 +56,6 @@ absl::Status RunStandalone(Config& config) {
   ClassicEdge classic(process, broker->shard(), routes, messaging.Asker());
   classic.AnswerRoutes(routes);
   classic.Administer(offset->core(), broker->metrics());
-  ListenOnUsualClassicPort(process);
   auto offset_watch = std::make_shared<OffsetWatch>(process.control(), *offset, process.machine().metrics, nullptr);
   admin::LocalAdminView view(
       options.broker.shard, broker->shard(), {process.advertised(), Version()}, [&process, offset_watch] {
