@@ -20,7 +20,13 @@ absl::Status ExecBeside(const std::string& program, std::vector<std::string> arg
   for (std::string& argument : arguments) argv.push_back(argument.data());
   argv.push_back(nullptr);
   execv(path.c_str(), argv.data());
-  return absl::NotFoundError(absl::StrCat("cannot start ", path, ": ", std::strerror(errno)));
+  const int error = errno;
+  const std::string remedy =
+      error == ENOENT
+          ? absl::StrCat(". This command needs that program beside this one; in a checkout, `tools/build release ",
+                         program, "` builds it")
+          : "";
+  return absl::NotFoundError(absl::StrCat("cannot start ", path, ": ", std::strerror(error), remedy));
 }
 
 }  // namespace fulmar
