@@ -1,12 +1,13 @@
 # The five kinds of targets. Each takes SRCS and DEPS:
 #
 #   fulmar_library(fulmar_index HOT SRCS index.cc keys.cc DEPS fulmar_common fulmar::rocksdb)       HOT: see cmake/Options.cmake
-#   fulmar_test(index_test [HOT] SRCS index_test.cc keys_test.cc DEPS fulmar_index [LABELS core] [TIMEOUT 120])
+#   fulmar_test(index_test [HOT] [OPTIMISED] SRCS index_test.cc keys_test.cc DEPS fulmar_index [LABELS core] [TIMEOUT 120])
 #   fulmar_executable(fulmarctl SRCS main.cc DEPS ...)
 #   fulmar_bench(index_bench SRCS index_bench.cc DEPS fulmar_index)
 #   fulmar_fuzzer(keys_fuzzer SRCS keys_fuzzer.cc DEPS fulmar_index [CORPUS dir] [DICT file])
 #
 # COLD, for tools: the release build hardly optimises it. Never for a part of the server, whose hot paths could get its copies of templates from the linker.
+# Tests are COLD unless they say OPTIMISED, as simulations do that run for longer than they compile.
 # Includes are written from the root ("services/index/keys.h"). One test executable per module links fastest; its label is `unit` unless
 # said otherwise. The label `core` adds to `unit` for tests that also run under the thread sanitizer: those without gRPC, and those that use nothing of
 # it but completion queues and blocking clients. The targets fulmar_<label>_tests, fulmar_fuzzers and fulmar_libraries build all of a kind.
@@ -85,7 +86,10 @@ function(fulmar_executable name)
 endfunction()
 
 function(fulmar_test name)
-  cmake_parse_arguments(A "HOT" "TIMEOUT" "SRCS;DEPS;LABELS" ${ARGN})
+  cmake_parse_arguments(A "HOT;OPTIMISED" "TIMEOUT" "SRCS;DEPS;LABELS" ${ARGN})
+  if(NOT A_OPTIMISED)
+    set(A_COLD ON)
+  endif()
   if(NOT A_LABELS)
     set(A_LABELS unit)
   elseif("core" IN_LIST A_LABELS)
@@ -108,6 +112,13 @@ function(fulmar_test name)
   endforeach()
   add_test(NAME ${name} COMMAND ${name})
   set_tests_properties(${name} PROPERTIES LABELS "${A_LABELS}" TIMEOUT ${A_TIMEOUT})
+endfunction()
+
+# Runs the cases `filter` of a fulmar_test once more, with a seed that has found a bug. Further arguments are NAME=VALUE for its environment.
+function(fulmar_seed_test program filter seed)
+  add_test(NAME ${program}_seed_${seed} COMMAND ${program} --gtest_filter=${filter} --gtest_output=)  # the report is that of the whole program
+  set_tests_properties(${program}_seed_${seed} PROPERTIES LABELS unit TIMEOUT 600 ENVIRONMENT "FULMAR_SEED=${seed};${ARGN}"
+    FAIL_REGULAR_EXPRESSION "Running 0 tests")
 endfunction()
 
 function(fulmar_bench name)

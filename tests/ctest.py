@@ -1,11 +1,12 @@
 """Runs the test executables of a build directory through ctest and counts single test cases."""
+import functools
 import json
 import os
-import pathlib
 import shutil
 import subprocess
+import xml.etree.ElementTree as xml
 
-ROOT = pathlib.Path(__file__).resolve().parents[1]
+from report import LOGS, ROOT, command_line
 
 SANITIZER_OPTIONS = {
     "ASAN_OPTIONS": "detect_stack_use_after_return=1:strict_string_checks=1",
@@ -14,25 +15,6 @@ SANITIZER_OPTIONS = {
     # The libraries themselves are not instrumented: what they do with memory is not judged (cmake/tsan_absl.cc).
     "TSAN_OPTIONS": "ignore_noninstrumented_modules=1:second_deadlock_stack=1",
 }
-
-
-class Result:
-    def __init__(self):
-        self.passed = self.failed = self.skipped = 0
-
-    def line(self, word, name, rest=""):
-        print(f"{word} {name} {rest}".rstrip(), flush=True)
-        if word == "PASS":
-            self.passed += 1
-        elif word == "FAIL":
-            self.failed += 1
-        else:
-            self.skipped += 1
-
-    def finish(self):
-        """Prints the last line and returns the exit status."""
-        print(f"{self.passed} passed, {self.failed} failed, {self.skipped} skipped", flush=True)
-        return 1 if self.failed else 0
 
 
 def run(result, preset, label, prefix=""):
@@ -48,40 +30,40 @@ def run(result, preset, label, prefix=""):
     if not names:
         result.line("FAIL", f"{prefix}{label}", f"no test in build/{preset} carries this label")
         return
+    sanitizers = {} if preset == "release" else SANITIZER_OPTIONS
     done = subprocess.run(
         ["ctest", "--test-dir", build, "-L", f"^{label}$", "--output-on-failure", "--parallel", str(os.cpu_count()),
          "--output-junit", junit], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, errors="replace",
-        env={**SANITIZER_OPTIONS, **os.environ, "GTEST_OUTPUT": f"json:{reports}/"})
+        env={**sanitizers, **os.environ, "GTEST_OUTPUT": f"json:{reports}/"})
     if done.returncode != 0:
         print(done.stdout, flush=True)
-    failed_programs = failed_of(junit)
+    logs = LOGS / f"{label}-{preset}"
+    logs.mkdir(parents=True, exist_ok=True)
+    programs = {program.get("name"): program for program in xml.parse(junit).iter("testcase")}
     for name in names:
-        count(result, prefix + name, reports / f"{name}.json", name in failed_programs)
+        program, log = programs[name], logs / f"{name}.log"
+        log.write_text(program.findtext("system-out", ""))
+        again = functools.partial(command_line, "ctest", "--test-dir", build, "--output-on-failure", "-R", f"^{name}$", **sanitizers)
+        count(result, prefix + name, reports / f"{name}.json", program.get("status") != "run", again, log)
 
 
-def failed_of(junit):
-    import xml.etree.ElementTree as xml
-    return {case.get("name") for case in xml.parse(junit).iter("testcase") if case.get("status") != "run"}
-
-
-def count(result, name, report, program_failed):
+def count(result, name, report, program_failed, again, log, prefix=None):
+    """Reports the cases in Google Test's `report`. `again(**environment)` gives the command that runs the program. Names begin with `prefix`, by
+    default with the program's."""
     failures = 0
     if report.exists():
         for suite in json.loads(report.read_text())["testsuites"]:
             for case in suite["testsuite"]:
                 if case["status"] != "RUN":
                     continue
-                full = f"{name}: {suite['name']}.{case['name']}"
-                if case.get("failures"):
-                    failures += 1
-                    said = " ".join(" ".join(failure["failure"] for failure in case["failures"]).split())
-                    result.line("FAIL", full, f"({case['time']}): {said[:400]}")
-                elif case["result"] == "SKIPPED":
-                    result.line("SKIP", full)
-                else:
-                    result.passed += 1
+                own = f"{suite['name']}.{case['name']}"
+                word = "FAIL" if case.get("failures") else "SKIP" if case["result"] == "SKIPPED" else "PASS"
+                failures += word == "FAIL"
+                said = " ".join(" ".join(failure["failure"] for failure in case.get("failures", [])).split())
+                result.line(word, (f"{name}: " if prefix is None else prefix) + own, said[:600], seconds=float(case["time"].rstrip("s")),
+                            again=again(GTEST_FILTER=own), log=log, quiet=True)
     elif not program_failed:
-        result.passed += 1  # a test that is not written with Google Test
+        result.line("PASS", name, quiet=True)  # a test that is not written with Google Test
     # A crash, a leak or a race outside of any case fails the program as a whole.
     if program_failed and failures == 0:
-        result.line("FAIL", name, "(the program failed; its output is above)")
+        result.line("FAIL", name, "the program failed outside of its cases", again=again(), log=log)

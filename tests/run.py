@@ -1,9 +1,10 @@
 """Builds what the chosen parts need, runs them, and adds up. Called by tools/test; the contract is in README.md beside this file."""
 import argparse
+import collections
 import concurrent.futures
+import contextlib
 import dataclasses
 import os
-import pathlib
 import re
 import signal
 import subprocess
@@ -11,8 +12,14 @@ import sys
 import threading
 import time
 
-ROOT = pathlib.Path(__file__).resolve().parents[1]
+import promises
+import report
+from report import LOGS, ROOT, Record
+
 LAST_LINE = re.compile(r"(\d+) passed, (\d+) failed(?:, (\d+) skipped)?")
+LONG_LIMIT_SECONDS = 6 * 3600
+STOP_SECONDS = 5  # for a runner to end what it has started
+SLOWEST = 10
 
 
 @dataclasses.dataclass
@@ -21,150 +28,179 @@ class Part:
     what: str
     needs: list[str]  # parts of tools/install-deps whose failure fails this part
     wants: list[str]  # parts of tools/install-deps whose failure only skips something in it
-    builds: list[tuple[str, list[str]]]  # (preset, targets)
-    limit_seconds: int  # of the short form
+    builds: dict[str, list[str]]  # the targets of each preset
+    limit_seconds: int  # unless --long
+    prepares: list[list[str]] = dataclasses.field(default_factory=list)  # commands that install or compile; their failure only skips something
+    arguments: list[str] = dataclasses.field(default_factory=list)  # of its runner
 
 
-SERVER = ("release", ["fulmar", "fulmarctl", "fulmar-archive", "fulmar-bench"])
-# All that is built so, at once: tests/deploy calls tools/quickstart, which must not wait for another build of the same folder.
-RELEASE = ("release", [*SERVER[1], "fulmar_integration_tests", "fulmar-torture", "fulmar_powerloss", "simulation_test"])
+SERVER = ["fulmar", "fulmarctl", "fulmar-archive", "fulmar-bench"]
+INTEGRATION = [*SERVER, "fulmar_integration_tests"]
+TORTURE = [*SERVER, "fulmar-torture", "fulmar_powerloss"]
+LANGUAGES = ["java", "go", "node", "python", "faults"]
+CLIENTS = ["tests/interop/run", "--install-only"]
+PREVIOUS = promises.RELEASED[-1]
+CHECKS = Part("checks", "layers, protocol tables, new files", ["lint"], [], {"dev": ["fulmar_generated"]}, 1800)
 
 # The order in which they run: what is cheap and likely to fail comes first.
-PARTS = [
-    Part("checks", "layers, protocol tables, new files", ["build", "lint"], [], [("dev", ["fulmar_generated"])], 1800),
-    Part("unit", "tests beside the code, ASan + UBSan", ["build", "fuzz"], [], [("dev", ["fulmar_unit_tests"])], 2400),
-    Part("integration", "a running server, from outside", ["build"], ["grpcurl", "postgresql", "s3"], [RELEASE], 1200),
-    Part("deploy", "image, chart, alert rules", ["build", "deploy"], ["containers"], [SERVER], 2700),
-    Part("interop", "official clients", ["build"], ["java", "go", "node", "python", "faults"], [SERVER], 2400),
-    Part("torture", "kill -9 under load, simulated clusters", ["build"], [], [RELEASE], 900),
-    Part("fuzz", "every fuzz target, briefly", ["build", "fuzz"], [], [("dev", ["fulmar_fuzzers"])], 600),
-    Part("sanitizers", "thread roles by clang, core under TSan, server under ASan", ["build", "fuzz"], ["grpcurl"],
-         [("dev", ["fulmar_libraries"]), ("tsan", ["fulmar_core_tests"]), ("dev", ["fulmar", "fulmarctl", "fulmar-archive"])], 3600),
+GATE = [
+    CHECKS,
+    Part("unit", "tests beside the code, models, simulated clusters", [], [], {"release": ["fulmar_unit_tests"]}, 900),
+    Part("integration", "a running server, from outside", [], ["grpcurl", "postgresql"], {"release": INTEGRATION}, 600),
+    Part("torture", "kill -9 and power loss under load", [], [], {"release": TORTURE}, 600),
+    Part("interop", "official and classic clients", [], LANGUAGES, {"release": SERVER}, 900, [CLIENTS]),
 ]
-LONG_LIMIT_SECONDS = 6 * 3600
-# Linux shares the processors among sessions first, and each part runs in one of its own: nice alone would change nothing.
-BEHIND_TESTS = ["sh", "-c", 'echo 19 >/proc/self/autogroup; exec nice -n 19 "$@"', "sh"]
+FULL = [
+    CHECKS,
+    Part("unit", "tests beside the code, ASan + UBSan", ["fuzz"], [], {"dev": ["fulmar_unit_tests"]}, 2400),
+    Part("integration", "a running server, from outside", [], ["grpcurl", "postgresql", "s3"], {"release": INTEGRATION}, 1200),
+    Part("deploy", "image, chart, alert rules", ["deploy"], ["containers"], {"release": SERVER}, 2700),
+    Part("interop", "official and classic clients, upgrades", [], LANGUAGES, {"release": SERVER}, 3000,
+         [CLIENTS, ["tools/build-released", PREVIOUS]], ["--previous-commit", PREVIOUS]),
+    Part("torture", "kill -9 under load, simulated clusters", [], [], {"release": [*TORTURE, "simulation_test"]}, 900),
+    Part("fuzz", "every fuzz target, briefly", ["fuzz"], [], {"dev": ["fulmar_fuzzers"]}, 600),
+    Part("sanitizers", "thread roles by clang, core under TSan, server under ASan", ["fuzz"], ["grpcurl", "postgresql", "s3"],
+         {"release": INTEGRATION, "dev": ["fulmar_libraries", "fulmar", "fulmarctl", "fulmar-archive"], "tsan": ["fulmar_core_tests"]}, 3600),
+]
 
 
-@dataclasses.dataclass
-class Outcome:
-    passed: int = 0
-    failed: int = 0
-    skipped: int = 0
-    notes: list[str] = dataclasses.field(default_factory=list)  # the FAIL and SKIP lines
+def prepare(parts):
+    """Installs and builds everything before the first test, because tests that judge pauses fail beside compilers. Returns, by the name of a part, the
+    failure that keeps it from running."""
+    problems = {}
+
+    def do(command, needed_by=(), log=""):
+        status = subprocess.run(command, cwd=ROOT, check=False).returncode
+        if status == -signal.SIGINT:
+            raise KeyboardInterrupt
+        for part in needed_by if status != 0 else ():
+            problems.setdefault(part.name, Record("FAIL", "what it needs", f"{command[0]} {command[1]} failed", again=" ".join(command), log=log))
+
+    def fetch():
+        for want in dict.fromkeys(want for part in parts for want in part.wants):
+            do(["tools/install-deps", want])
+        for command in (command for part in parts for command in part.prepares):
+            do(command)
+
+    for need in dict.fromkeys(need for part in parts for need in part.needs):
+        do(["tools/install-deps", need], [part for part in parts if need in part.needs])
+    with concurrent.futures.ThreadPoolExecutor(1) as pool:
+        fetched = pool.submit(fetch)  # much of it waits for downloads
+        for preset in dict.fromkeys(preset for part in parts for preset in part.builds):
+            users = [part for part in parts if preset in part.builds]
+            do(["tools/build", preset, *dict.fromkeys(target for part in users for target in part.builds[preset])], users, f"build/logs/build-{preset}.log")
+        fetched.result()
+    return problems
 
 
-def failed(sentence):
-    print(f"FAIL {sentence}", flush=True)
-    return Outcome(failed=1, notes=[f"FAIL {sentence}"])
+def stop(process):
+    """Ends a runner and everything that it has started."""
+    with contextlib.suppress(ProcessLookupError):
+        os.killpg(process.pid, signal.SIGTERM)
+        with contextlib.suppress(subprocess.TimeoutExpired):
+            process.wait(STOP_SECONDS)
+        os.killpg(process.pid, signal.SIGKILL)
 
 
-class Preparation:
-    """Installs and builds, each thing once, one part after the other. What later parts need is built while earlier ones run: tests mostly wait, and
-    the builds take only what they leave."""
-
-    def __init__(self, parts):
-        self.done = {}
-        self.process = None
-        self.pool = concurrent.futures.ThreadPoolExecutor(1)
-        self.problems = {part.name: self.pool.submit(self.of, part) for part in parts}
-
-    def once(self, *command):
-        if command not in self.done:
-            self.process = subprocess.Popen([*BEHIND_TESTS, *command], cwd=ROOT, start_new_session=True)
-            self.done[command] = self.process.wait() == 0
-        return self.done[command]
-
-    def stop(self):
-        """For an end before the last part."""
-        self.pool.shutdown(wait=False, cancel_futures=True)
-        if self.process and self.process.poll() is None:
-            os.killpg(self.process.pid, signal.SIGTERM)
-
-    def wait(self, part):
-        """Returns what could not be had, or None."""
-        return self.problems[part.name].result()
-
-    def of(self, part):
-        """Returns what could not be had, or None."""
-        for need in part.needs:
-            if not self.once("tools/install-deps", need):
-                return f"tools/install-deps {need}"
-        for want in part.wants:
-            self.once("tools/install-deps", want)
-        for preset, targets in part.builds:
-            if not self.once("tools/build", preset, *targets):
-                return f"tools/build {preset} {' '.join(targets)}"
-        return None
+def run(command, log, limit):
+    """Runs the runner of a part, and returns the records of its tests. A runner that does not end properly adds a failure."""
+    results = log.with_suffix(".jsonl")
+    results.write_text("")
+    environment = {**os.environ, "PATH": f"{ROOT}/build/tools/bin:{os.environ['PATH']}", report.RESULTS_VARIABLE: str(results)}
+    deadline, last = time.monotonic() + limit, ""
+    with open(log, "w", encoding="utf-8", buffering=1) as output, subprocess.Popen(
+            command, cwd=ROOT, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, errors="replace", env=environment, start_new_session=True) as process:
+        timer = threading.Timer(limit, stop, [process])
+        timer.start()
+        try:
+            for line in process.stdout:
+                print(line, end="", flush=True)
+                output.write(line)
+                last = line.strip() or last
+            status = process.wait()
+        finally:
+            timer.cancel()
+            stop(process)
+    records = report.read_records(results)
+    if not LAST_LINE.fullmatch(last):
+        reason = f"no result within {limit} s" if time.monotonic() >= deadline else f"it ended with status {status} and without a result line"
+        records.append(Record("FAIL", "its runner", reason))
+    elif status != 0 and all(record.word != "FAIL" for record in records):
+        records.append(Record("FAIL", "its runner", f"it ended with status {status} although nothing failed"))
+    return [dataclasses.replace(one, again=one.again or report.command_line(*command), log=one.log or report.short(log)) for one in records]
 
 
-def run(part, long):
-    script = ROOT / "tests" / part.name / "run"
-    if not script.exists():
-        return failed(f"{part.name}: tests/{part.name}/run does not exist")
-    command = [script, "--bin", ROOT / "build" / "release" / "bin", *(["--long"] if long else [])]
-    environment = {**os.environ, "PATH": f"{ROOT}/build/tools/bin:{os.environ['PATH']}"}
-    process = subprocess.Popen(command, cwd=ROOT, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, errors="replace",
-                               env=environment, start_new_session=True)
-    limit = LONG_LIMIT_SECONDS if long else part.limit_seconds
-    timer = threading.Timer(limit, lambda: os.killpg(process.pid, signal.SIGKILL))
-    timer.start()
-    notes, last = [], ""
-    for line in process.stdout:
-        print(line, end="", flush=True)
-        last = line.strip() or last
-        if re.match(r"(FAIL|SKIP)\b", line):
-            notes.append(re.sub(r"^(FAIL|SKIP) ", rf"\1 {part.name}: ", line.strip()))
-    status = process.wait()
-    timed_out = not timer.is_alive()
-    timer.cancel()
-    totals = LAST_LINE.fullmatch(last)
-    if not totals:
-        reason = f"no result within {limit} s" if timed_out else f"it ended with status {status} and without a result line"
-        outcome = failed(f"{part.name}: {reason}")
-        return dataclasses.replace(outcome, notes=notes + outcome.notes)
-    outcome = Outcome(int(totals[1]), int(totals[2]), int(totals[3] or 0), notes)
-    if status != 0 and outcome.failed == 0:
-        outcome.failed = 1
-        outcome.notes.append(f"FAIL {part.name}: it ended with status {status} although nothing failed")
-    return outcome
+def run_part(part, options):
+    level = ["--gate"] if options.gate else ["--long"] if options.long else []
+    command = [ROOT / "tests" / part.name / "run", "--bin", ROOT / "build" / "release" / "bin", *level, *part.arguments]
+    records = run(command, LOGS / f"{part.name}.log", LONG_LIMIT_SECONDS if options.long else part.limit_seconds)
+    if options.gate and (missing := promises.unguarded(part.name, [record.name for record in records])):
+        records.append(Record("FAIL", "tests/promises.py", f"no test has run for: {'; '.join(missing)}"))
+    return records
+
+
+def stopwatch():
+    """Returns a function that says how much time has passed, and how much processor time the children that have ended since took."""
+    def now():
+        times = os.times()
+        return times.elapsed, times.children_user + times.children_system
+    start = now()
+    return lambda: "{:5.0f} s, {:5.0f} s of CPU".format(*(end - begin for begin, end in zip(start, now())))
+
+
+def summary(records, table):
+    """The end of the output. Its last line is the result."""
+    slowest = sorted((record for record in records if record.seconds), key=lambda record: -record.seconds)[:SLOWEST]
+    lines = ["", "The slowest tests:", *(f"{record.seconds:7.1f} s  {record.name}" for record in slowest)] if slowest else []
+    lines += ["", *table, f"FULMAR_SEED={report.seed()}", ""]
+    lines += [str(record) for word in ("SKIP", "FAIL") for record in records if record.word == word]
+    counts = collections.Counter(record.word for record in records)
+    return "\n".join([*lines, f"{counts['PASS']} passed, {counts['FAIL']} failed" + (f", {counts['SKIP']} skipped" if counts["SKIP"] else "")])
 
 
 def arguments():
-    names = [part.name for part in PARTS]
-    parser = argparse.ArgumentParser(prog="tools/test", description="Installs what is missing, builds, and runs the tests.",
-                                     epilog="parts: " + "; ".join(f"{part.name} ({part.what})" for part in PARTS))
-    parser.add_argument("parts", nargs="*", metavar="PART", help="without any: all")
-    parser.add_argument("--long", action="store_true", help="the long form of each part")
-    options = parser.parse_args()
-    unknown = [name for name in options.parts if name not in names]
+    parser = argparse.ArgumentParser(prog="tools/test", description="Installs what is missing, builds, and runs the tests. FULMAR_SEED=N repeats the random choices of a run.",
+                                     epilog="parts: " + "; ".join(f"{part.name} ({part.what})" for part in FULL))
+    parser.add_argument("parts", nargs="*", metavar="PART", help="only these parts, with all their tests unless --gate is given")
+    parser.add_argument("--gate", action="store_true", help="the quick tests that every change must pass; the default without arguments")
+    parser.add_argument("--full", action="store_true", help="every test")
+    parser.add_argument("--long", action="store_true", help="every test, in its long form")
+    parser.add_argument("--fail-fast", action="store_true", help="stop after the first part that fails")
+    options = parser.parse_intermixed_args()
+    if options.gate and (options.full or options.long):
+        parser.error("--gate does not go with --full or --long")
+    options.gate = options.gate or not (options.full or options.long or options.parts)
+    known = {part.name: part for part in (GATE if options.gate else FULL)}
+    unknown = [name for name in options.parts if name not in known]
     if unknown:
-        parser.error(f"no part is called {unknown[0]!r}; there are {', '.join(names)}")
+        parser.error(f"no part {'of the gate ' if options.gate else ''}is called {unknown[0]!r}; there are {', '.join(known)}")
+    options.parts = [part for name, part in known.items() if not options.parts or name in options.parts]
     return options
 
 
 def main():
-    options = arguments()
-    chosen = [part for part in PARTS if not options.parts or part.name in options.parts]
-    preparation, total, table = Preparation(chosen), Outcome(), []
-    try:
-        for part in chosen:
-            print(f"== {part.name}: {part.what}", flush=True)
-            started = time.monotonic()
-            problem = preparation.wait(part)
-            prepared = time.monotonic()
-            outcome = failed(f"{part.name}: {problem} failed") if problem else run(part, options.long)
-            table.append(f"{part.name:12} {outcome.passed:6} passed {outcome.failed:4} failed {outcome.skipped:4} skipped"
-                         f"   {time.monotonic() - prepared:5.0f} s, after waiting {prepared - started:.0f} s for its build")
-            total = Outcome(total.passed + outcome.passed, total.failed + outcome.failed, total.skipped + outcome.skipped,
-                            total.notes + outcome.notes)
-    finally:
-        preparation.stop()
-    print("\n" + "\n".join(table + total.notes))
-    skipped = f", {total.skipped} skipped" if total.skipped else ""
-    print(f"{total.passed} passed, {total.failed} failed{skipped}", flush=True)
-    return 1 if total.failed else 0
+    options, whole = arguments(), stopwatch()
+    LOGS.mkdir(parents=True, exist_ok=True)
+    print(f"== installing and building for {'the gate' if options.gate else 'all tests'}: {', '.join(part.name for part in options.parts)}; FULMAR_SEED={report.seed()}", flush=True)
+    problems = prepare(options.parts)
+    for number in (signal.SIGTERM, signal.SIGHUP):  # a part has a session of its own, which they do not reach
+        signal.signal(number, lambda number, _: sys.exit(128 + number))
+    everything, table = [], [f"{'install and build':52}{whole()}"]
+    for part in options.parts:
+        print(f"== {part.name}: {part.what}", flush=True)
+        took = stopwatch()
+        records = [problems[part.name]] if part.name in problems else run_part(part, options)
+        counts = collections.Counter(record.word for record in records)
+        table.append(f"{part.name:12} {counts['PASS']:6} passed {counts['FAIL']:4} failed {counts['SKIP']:4} skipped {took()}")
+        everything += [dataclasses.replace(record, name=f"{part.name}: {record.name}") for record in records]
+        if counts["FAIL"] and options.fail_fast:
+            break
+    print(summary(everything, [*table, f"{'together':52}{whole()}"]), flush=True)
+    return 1 if any(record.word == "FAIL" for record in everything) else 0
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    try:
+        sys.exit(main())
+    except KeyboardInterrupt:
+        sys.exit(128 + signal.SIGINT)

@@ -10,3 +10,4 @@ fulmar_test(index_test
 fulmar_bench(rocks_kv_bench SRCS rocks_kv_bench.cc DEPS fulmar_index)
 
 fulmar_fuzzer(index_fuzzer SRCS index_fuzzer.cc DEPS fulmar_index CORPUS corpus)
+fulmar_seed_test(index_test RocksKvTest.*FullDisks 6)

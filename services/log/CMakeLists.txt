@@ -51,7 +51,7 @@ fulmar_test(log_test HOT
   TIMEOUT 900)
 
 # Simulated replicas, all in one thread: not `core`.
-fulmar_test(log_group_torture_test HOT
+fulmar_test(log_group_torture_test HOT OPTIMISED
   SRCS log_group_torture_test.cc
   DEPS fulmar_log_test_node
   TIMEOUT 900)
@@ -70,3 +70,4 @@ fulmar_test(raft_core_test
 fulmar_bench(raft_core_bench SRCS raft_core_bench.cc DEPS fulmar_log)
 
 fulmar_fuzzer(frame_fuzzer SRCS frame_fuzz.cc DEPS fulmar_log)
+fulmar_seed_test(log_group_torture_test LogGroupTortureTest.NoStorm* 648734985)

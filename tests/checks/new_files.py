@@ -8,6 +8,7 @@ older_files.txt lists what is older than these rules and stays as it is. A file 
 """
 
 import argparse
+import functools
 import hashlib
 import json
 import os
@@ -85,16 +86,22 @@ def compiler_of(entry):
     return words[next(at for at, word in enumerate(words) if "clang++" in word) : words.index("-o")]
 
 
-def fingerprint(entry, files):
-    """Of all that clang-tidy's verdict on a batch depends on; the same in every clone. None: it cannot be read."""
-    compiler = compiler_of(entry)
-    read = subprocess.run([*compiler, "-E", "-C", "-dD", entry["file"]], capture_output=True, check=False)
-    if read.returncode != 0:
-        return None
-    judged = [name for name in files if f'{name}"'.encode() in read.stdout]
-    version = subprocess.run(["clang-tidy-14", "--version"], capture_output=True, check=True).stdout
-    parts = [version, (ROOT / ".clang-tidy").read_bytes(), str([compiler, judged]).encode(), read.stdout]
-    return hashlib.sha256(b"".join(parts).replace(bytes(ROOT), b"")).hexdigest()
+def digest(*parts):
+    """The same in every clone."""
+    return hashlib.sha256(repr(parts).replace(str(ROOT), "").encode()).hexdigest()
+
+
+@functools.cache
+def content_of(name):
+    path = ROOT / name
+    return hashlib.sha256(path.read_bytes().replace(bytes(ROOT), b"")).hexdigest() if path.is_file() else None
+
+
+def inputs_of(entry):
+    """Every file that the compiler reads for a batch; none if it fails."""
+    read = subprocess.run([*compiler_of(entry), "-M", entry["file"]], capture_output=True, text=True, check=False)
+    names = shlex.split(read.stdout.replace("\\\n", " "))[1:] if read.returncode == 0 else []
+    return [name.removeprefix(f"{ROOT}/") for name in names]
 
 
 def tidy_cpp(files):
@@ -109,15 +116,28 @@ def tidy_cpp(files):
     lines = json.dumps([{"name": name} for name in files])
     command = [*HUGE_PAGES, "clang-tidy-14", "--quiet", f"--line-filter={lines}", "--header-filter=.*"]
     CLEAN.mkdir(parents=True, exist_ok=True)
+    version = subprocess.run(["clang-tidy-14", "--version"], capture_output=True, check=True).stdout
+    judged = set(files)
 
     def judge(entry):
-        name = fingerprint(entry, files)
-        if name and (CLEAN / name).exists():
+        batch = digest(version, content_of(".clang-tidy"), compiler_of(entry), content_of(entry["file"]))
+
+        def verdict(inputs):
+            return CLEAN / digest(batch, [(name, name in judged, content_of(name)) for name in inputs])
+
+        # While none of the files has changed that a batch included last time, it includes the same ones.
+        listed = CLEAN / f"{batch}.inputs"
+        if listed.exists() and verdict(listed.read_text().splitlines()).exists():
+            return ""
+        inputs = inputs_of(entry)
+        listed.write_text("\n".join(inputs))
+        clean = verdict(inputs)
+        if clean.exists():
             return ""
         # Most of what the libraries' headers have are templates that nobody uses.
         complaint = run([*command, entry["file"], "--", *compiler_of(entry)[1:], "-fdelayed-template-parsing"])
-        if name and not complaint:
-            (CLEAN / name).touch()
+        if inputs and not complaint:
+            clean.touch()
         return complaint
 
     with ThreadPoolExecutor(os.cpu_count()) as pool:

@@ -8,14 +8,13 @@ import urllib.request
 import containers
 import image
 from containers import ROOT, run, wait_until
+from report import Skip
 
 PROJECT = "fulmar-compose-test"
 PORTS = {"FULMAR_PORT": "28181", "FULMAR_SECOND_PORT": "28182", "PROMETHEUS_PORT": "28190"}
 PROMETHEUS = "localhost/prometheus:test"
 PROCESSES = 6  # registries, offset service, brokers
 START_SECONDS = 120
-
-TESTS = []
 
 
 def compose(*words):
@@ -55,6 +54,8 @@ def await_start(condition, what):
 
 def one_command_starts_a_cluster_that_goes_on_without_a_broker(binaries):
     """Needs the image, and a Docker engine that runs."""
+    if subprocess.run("docker info && command -v docker-compose", shell=True, capture_output=True, check=False).returncode != 0:
+        raise Skip("no Docker engine runs, or docker-compose is not installed")
     give_to_docker(image.IMAGE, f"fulmar:{image.VERSION}")
     make_prometheus()
     give_to_docker(PROMETHEUS, PROMETHEUS)
@@ -75,5 +76,4 @@ def one_command_starts_a_cluster_that_goes_on_without_a_broker(binaries):
         compose("down", "-v")
 
 
-if subprocess.run("docker info && command -v docker-compose", shell=True, capture_output=True, check=False).returncode == 0:
-    TESTS.append(one_command_starts_a_cluster_that_goes_on_without_a_broker)
+TESTS = [one_command_starts_a_cluster_that_goes_on_without_a_broker]

@@ -41,7 +41,7 @@ def _(context):
     until(lambda: server.run_ctl(*receive).returncode == 0, 5, "the new user is known")
 
 
-@case("registry, broker and offset service work together where users are known, and a user has his rights at each of them")
+@case("registry, broker and offset service work together where users are known, and a user has his rights at each of them", gate=True)
 def _(context):
     acl = "--security.acl=" + str(context.write("acl.yaml", ACL))
     offset = context.server(acl, role="offset")
@@ -89,7 +89,7 @@ def _(context):
         check("fulmar-check" not in server.ctl(*as_user(context, "operator"), kind, "list"), "a", kind, "was left")
 
 
-@case("neither the log nor /healthz shows the secrets of a mistaken file of users, or of a client that has confused key and secret")
+@case("neither the log nor /healthz shows the secrets of a mistaken file of users, or of a client that has confused key and secret", gate=True)
 def _(context):
     server = context.server("--security.acl=" + str(context.write("acl.yaml", ACL)))
     context.write("acl.yaml", "users: {app: {secret: p4ss-word,REST}}")  # without quotes, the comma ends the secret
@@ -202,7 +202,7 @@ def _(context):
     same([shard["name"] for shard in registry.cluster(*operator)["shards"]], ["shard-0"], "the shards")
 
 
-@case("docs/security.md has the table of rights that the server uses")
+@case("docs/security.md has the table of rights that the server uses", gate=True)
 def _(context):
     wanted = context.fulmar("config", "--rights")
     check(wanted in (ROOT / "docs" / "security.md").read_text(), "docs/security.md needs this table:\n" + wanted)

@@ -188,7 +188,7 @@ class Life:
 
 @case("applications and their operator on two shards see what the model says")
 def _(context):
-    seed = int(os.environ.get("FULMAR_SEED", random.randrange(1 << 31)))
+    seed = int(os.environ["FULMAR_SEED"])
     life = Life(context, seed)
     try:
         life.run(int(os.environ.get("FULMAR_MODEL_STEPS", "24")))

@@ -5,7 +5,6 @@ import json
 import os
 import pathlib
 import pwd
-import random
 import shutil
 import signal
 import subprocess
@@ -22,7 +21,7 @@ class Database:
     def __init__(self, context):
         self.bin = next((pathlib.Path(place) for place in PLACES if (pathlib.Path(place) / "postgres").exists()), None)
         if self.bin is None:
-            raise Skip("PostgreSQL is not installed: tools/install-deps archive")
+            raise Skip("PostgreSQL is not installed: tools/install-deps postgresql")
         self.folder = context.dir / "postgresql"
         self.folder.mkdir()
         self.port = free_address().split(":")[1]
@@ -188,7 +187,7 @@ def _(context):
             rows = lambda: int(database.ask("SELECT coalesce(sum(rows), 0) FROM fulmar_messages_sources")[0][0])
             until(lambda: "fulmar_messages_sources" in str(database.ask("\\dt")), 60, "the archive makes its tables")
             steps = ["kill"] * kills + ["restart"] * restarts
-            random.shuffle(steps)
+            context.random.shuffle(steps)
             for number, step in enumerate(steps, 1):
                 least = number * messages // (len(steps) + 1)
                 until(lambda least=least: rows() >= least, 120, f"rows before step {number}")
@@ -196,7 +195,7 @@ def _(context):
                     archive.kill()
                     archive.start()
                 else:
-                    database.stop(random.choice([signal.SIGINT, signal.SIGQUIT]))
+                    database.stop(context.random.choice([signal.SIGINT, signal.SIGQUIT]))
                     database.start()
             until(lambda: stored(server, "t") >= messages, 120, "enough messages")
         finally:
@@ -234,7 +233,7 @@ def _(context):
         check("CANCELLED" not in (context.dir / "archive.log").read_text(), "a regular end is logged as a fault")
 
 
-@case("archive: a transfer of chosen messages ends by itself, and columns have what was sent")
+@case("archive: a transfer of chosen messages ends by itself, and columns have what was sent", gate=True)
 def _(context):
     flags = ["--archive.topics=orders", "--archive.sql=amount > 100", "--archive.once=true"]
     with archived(context, *flags) as (server, database, archive):
@@ -285,7 +284,7 @@ def _(context):
         same([bytes.fromhex(row[0]).decode() for row in rows], bodies, "bodies")
 
 
-@case("archive: what the database rejects becomes a dead letter with its error, and the rest goes on")
+@case("archive: what the database rejects becomes a dead letter with its error, and the rest goes on", gate=True)
 def _(context):
     with archived(context, "--archive.topics=t") as (server, database, archive):
         server.ctl("send", "t", "first")
@@ -319,3 +318,10 @@ def _(context):
             90,
             "the new topic's message",
         )
+
+
+@case("archive: where its program is missing, the error says how to build it", gate=True)
+def _(context):
+    for program in ("fulmar", "fulmarctl"):
+        done = context.run_program(shutil.copy(context.bin / program, context.dir), "archive")
+        check(done.returncode != 0 and "tools/build release fulmar-archive" in done.stderr, done)

@@ -90,7 +90,7 @@ def requests():
     return [(name, int(code)) for name, code in re.findall(r"(k\w+) = (\d+)", of_clients)]
 
 
-@case("every request of classic clients refuses callers without credentials or rights")
+@case("every request of classic clients refuses callers without credentials or rights", gate=True)
 def _(context):
     server = context.server("--security.acl=" + str(context.write("acl.yaml", ACL)))
     names = {"topic": "t", "consumerGroup": "g", "producerGroup": "p", "group": "g", "a": "p", "b": "t"}
@@ -233,7 +233,7 @@ def _(context):
         check(finding["verdict"] == verdict and said in finding["what"], finding)
 
 
-@case("a classic producer that takes a small topic for a new one can send to each queue that it believes in")
+@case("a classic producer that takes a small topic for a new one can send to each queue that it believes in", gate=True)
 def _(context):
     def send(server, queue):
         connection, numbers = Connection(server), dict.fromkeys(("sysFlag", "bornTimestamp", "flag"), "0")
@@ -250,7 +250,10 @@ def _(context):
     same(send(strict, 2), "topic 't' has queues 0 to 1, not 2", "where there are no new topics")
 
 
-@case("a server that stops resets the connections of classic clients, also by a kill, and they get their last answers")
+@case(
+    "a server that stops resets the connections of classic clients, also by a kill, and they get their last answers",
+    gate=True,
+)
 def _(context):
     """Java 4.9 does not notice an orderly end, and would wait for the timeout of a request that has crossed it."""
     for how in (signal.SIGTERM, signal.SIGKILL):
@@ -269,7 +272,7 @@ def _(context):
         same(ending, "a reset", how.name)
 
 
-@case("a group gets the delays of RocketMQ's retry policies")
+@case("a group gets the delays of RocketMQ's retry policies", gate=True)
 def _(context):
     server = context.server()
     for policy, delays in (
@@ -284,3 +287,23 @@ def _(context):
         same(Connection(server).ask(200, body), (SUCCESS, ""), "the answer")
         described = server.ctl("group", "describe", "g")
         check(delays in described.replace(",", ""), described)
+
+
+@case("server.classic_listen moves the second port of a standalone server or turns it off", gate=True)
+def _(context):
+    def second_ports(server):
+        return [event["address"] for event in server.events() if event["event"].startswith("classic_port")]
+
+    address = free_address()
+    moved = context.server(f"--server.classic_listen={address}")
+    same(second_ports(moved), [address])
+    moved.endpoint = address
+    same(Connection(moved).ask(GET_ROUTE, topic="t")[0], SUCCESS, "a route from the second port")
+    same(second_ports(context.server("--server.classic_listen=none")), [])
+    same(second_ports(context.server("--server.classic_listen=auto")), ["127.0.0.1:9876"], "taken, or at least tried")
+
+    start = ["standalone", "--listen", "127.0.0.1:0", "--metrics", "", "--data", "other"]
+    error = context.fulmar(*start, f"--server.classic_listen={address}", status=1)
+    check("server.classic_listen" in error and address in error, error)
+    error = context.fulmar(*start, "--server.classic_listen=9876", status=2)
+    check("auto, none or HOST:PORT" in error, error)

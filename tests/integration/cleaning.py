@@ -45,7 +45,10 @@ def check_exactly(server, kept):
         check(found == messages, topic, [offset for offset, _ in found])
 
 
-@case("cleaning: the latest message of each key and other topics outlive their segments, kill -9 and a lost index")
+@case(
+    "cleaning: the latest message of each key and other topics outlive their segments, kill -9 and a lost index",
+    gate=True,
+)
 def _(context):
     server = context.server(*FLAGS)
     kept = fill(server)

@@ -7,7 +7,7 @@ import socket
 from harness import ROOT, Server, case, check, free_address, same, until
 
 
-@case("fulmar --help and the help of every subcommand")
+@case("fulmar --help and the help of every subcommand", gate=True)
 def _(context):
     text = context.fulmar("--help")
     for name in ("standalone", "registry", "broker", "offset", "config", "index"):
@@ -27,7 +27,7 @@ def _(context):
     check("--lisen" in error and "--server.listen" in error, error)
 
 
-@case("config --describe names every key with its default; docs/configuration.md is what it prints")
+@case("config --describe names every key with its default; docs/configuration.md is what it prints", gate=True)
 def _(context):
     described = context.fulmar("config", "--describe")
     check("| `broker.log.segment_bytes` |" in described and "256MiB" in described, described[:300])
@@ -35,13 +35,13 @@ def _(context):
     check(page.endswith(described), "docs/configuration.md is out of date: run tests/integration/run --write-docs")
 
 
-@case("config --describe --yaml is a file that config --check takes and that says the defaults")
+@case("config --describe --yaml is a file that config --check takes and that says the defaults", gate=True)
 def _(context):
     file = context.write("all.yaml", context.fulmar("config", "--describe", "--yaml"))
     same(context.fulmar("config", "--check", "--config", file), context.fulmar("config", "--check"), "the values in force")
 
 
-@case("unknown keys and bad values are all named at once, each with the nearest known key")
+@case("unknown keys and bad values are all named at once, each with the nearest known key", gate=True)
 def _(context):
     file = context.write("bad.yaml", "broker:\n  log:\n    segment_byte: 8MiB\n  progress:\n    flush_interval: soon\nsevrer:\n  listen: x\n")
     for arguments in (["config", "--check", "--config", file], ["standalone", "--config", file, "--listen", "127.0.0.1:0"]):
@@ -118,7 +118,7 @@ def _(context):
     same(len(first.json("receive", "t", "--group", "g", "--max", 2, "--ack")), 2, "messages")
 
 
-@case("SIGTERM and SIGINT end every role with status 0, and nothing acknowledged is lost")
+@case("SIGTERM and SIGINT end every role with status 0, and nothing acknowledged is lost", gate=True)
 def _(context):
     server = context.server()
     for sign in (signal.SIGTERM, signal.SIGINT):

@@ -10,7 +10,7 @@ from harness import case, check, same, until
 USAGE, NOT_FOUND, CONFLICT, NO_ANSWER = 2, 3, 4, 5
 
 
-@case("topic: create is idempotent, any case of --type, update, list, describe, delete")
+@case("topic: create is idempotent, any case of --type, update, list, describe, delete", gate=True)
 def _(context):
     server = context.server()
     made = server.json("topic", "create", "t", "--type", "NORMAL", "--queues", 2, "--durability", "Async")
@@ -49,7 +49,7 @@ def _(context):
     same(sum(queue["messages"] for queue in server.json("topic", "describe", "t")["queueStates"]), 0, "the new one is empty")
 
 
-@case("group: create is idempotent, update, list, describe, delete")
+@case("group: create is idempotent, update, list, describe, delete", gate=True)
 def _(context):
     server = context.server()
     settings = ["--order", "Concurrent", "--max-attempts", 3, "--from", "LATEST", "--retry-delays", "1s,5s"]
@@ -104,7 +104,7 @@ def _(context):
     same(server.json("group", "describe", "new")["queueStates"][0]["oldestUnconsumed"], None, "nothing unconsumed")
 
 
-@case("group reset-offset moves a group back, forward, to a time and to an offset while consumers run")
+@case("group reset-offset moves a group back, forward, to a time and to an offset while consumers run", gate=True)
 def _(context):
     server = context.server()
     server.ctl("topic", "create", "t", "--queues", 1)
@@ -163,7 +163,7 @@ def _(context):
     server.ctl("group", "reset-offset", "g", "--topic", "nowhere", "--to", "latest", status=NOT_FOUND)
 
 
-@case("send takes a body, a file and standard input; receive gives all of it back")
+@case("send takes a body, a file and standard input; receive gives all of it back", gate=True)
 def _(context):
     server = context.server()
     sent = server.json("send", "t", "--tag", "a", "--key", "k1", "--key", "k2", "a body", "--property", "p=v", "--property", "q=x=y")
@@ -314,7 +314,7 @@ def _(context):
     same(subprocess.run([ctl, "completion", "tcsh"], capture_output=True, timeout=30, check=False).returncode, USAGE, "unknown shell")
 
 
-@case("a file of topics and groups can be applied again and again, and changes what has changed")
+@case("a file of topics and groups can be applied again and again, and changes what has changed", gate=True)
 def _(context):
     server = context.server()
     path = context.write("definitions.yaml", "topics: {orders: {type: normal, queues: 2}, bills: {}}\ngroups: {billing: {max-attempts: 5}}\n")

@@ -27,7 +27,7 @@ def run_page(context, server, name, path):
             place = found + len(text)
 
 
-@case("docs/grpcurl.md: every block can be pasted, and prints what the page says")
+@case("docs/grpcurl.md: every block can be pasted, and prints what the page says", gate=True)
 def _(context):
     path = f"{ROOT}/build/tools/bin:{os.environ['PATH']}"
     if not shutil.which("grpcurl", path=path):
@@ -35,17 +35,17 @@ def _(context):
     run_page(context, context.server(), "grpcurl.md", path)
 
 
-@case("docs/lookups.md: every block can be pasted, and prints what the page says")
+@case("docs/lookups.md: every block can be pasted, and prints what the page says", gate=True)
 def _(context):
     run_page(context, context.server(), "lookups.md", f"{context.bin}:{os.environ['PATH']}")
 
 
-@case("docs/transactions.md: every block can be pasted, and prints what the page says")
+@case("docs/transactions.md: every block can be pasted, and prints what the page says", gate=True)
 def _(context):
     run_page(context, context.server(), "transactions.md", f"{context.bin}:{os.environ['PATH']}")
 
 
-@case("docs/grpcurl.md has a call of every RPC that is served")
+@case("docs/grpcurl.md has a call of every RPC that is served", gate=True)
 def _(context):
     page = (ROOT / "docs" / "grpcurl.md").read_text()
     for file in ("apache/rocketmq/v2/service.proto", "fulmar/admin/v1/admin.proto", "fulmar/ledger/v1/ledger.proto"):
@@ -53,7 +53,7 @@ def _(context):
             check(re.search(rf"(call|admin|ledger|tls|MessagingService/) ?{method}\b|Service/{method}\b", page), method, "is missing")
 
 
-@case("docs/status-codes.md has every row of the table of errors, and no other")
+@case("docs/status-codes.md has every row of the table of errors, and no other", gate=True)
 def _(context):
     wanted = {(number, name, {"kNo": "no", "kLater": "later", "kAtOnce": "at once"}[retry])
               for name, number, retry in re.findall(r"X\(\w+, \w+, (\w+), (\d+), (\w+)\)", (ROOT / "services/common/errors.h").read_text())}

@@ -175,7 +175,7 @@ class ServerOn(Server):
         return ["nsenter", f"--mount=/proc/{self.disk.process.pid}/ns/mnt", *super().command()]
 
 
-@case("a server that starts on a full disk delivers what it has")
+@case("a server that starts on a full disk delivers what it has", gate=True)
 def _(context):
     need_mounts()
     disk = LastingDisk(context)

@@ -3,45 +3,46 @@ import dataclasses
 import json
 import os
 import pathlib
+import random
+import re
 import shutil
 import signal
 import subprocess
 import sys
 import tempfile
-import threading
 import time
 import traceback
 import urllib.error
 import urllib.request
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
-sys.path.append(str(ROOT / "tests" / "interop" / "harness"))
+sys.path += [str(ROOT / "tests"), str(ROOT / "tests" / "interop" / "harness")]
+from ctest import SANITIZER_OPTIONS  # noqa: E402
 from ports import Ports  # noqa: E402
+from report import Skip, command_line, seed  # noqa: E402
 
-LOGS = ROOT / "build" / "logs" / "integration"
 START_SECONDS = 60
 SANITIZED = "ASAN_OPTIONS" in os.environ
+LOGS = ROOT / "build" / "logs" / ("sanitizers" if SANITIZED else "integration")
 SLOWNESS = 3 if SANITIZED else 1  # the same cases hold the release build to their times
 SMALL_SEGMENTS = ["--broker.log.segment_bytes=8MiB", "--offset.log.segment_bytes=4MiB"]
-
-
-class Skip(Exception):
-    """What the case needs is not there; says what."""
+NO_SECOND_PORT = {"FULMAR_SERVER_CLASSIC_LISTEN": "none"}  # or a server could get the clients of another
 
 
 @dataclasses.dataclass
 class Case:
     name: str
     function: object
+    gate: bool
 
 
 CASES = []
 
 
-def case(name):
-    """Registers a function as a test; `name` is the sentence that holds."""
+def case(name, gate=False):
+    """Registers a function as a test; `name` is the sentence that holds. `gate`: it is one of the quick tests that every change must pass."""
     def register(function):
-        CASES.append(Case(name, function))
+        CASES.append(Case(name, function, gate))
         return function
     return register
 
@@ -94,7 +95,7 @@ class Server:
         self.offset = self.log.stat().st_size if self.log.exists() else 0
         with open(self.log, "ab") as output:
             self.process = subprocess.Popen(self.command(), stdin=subprocess.DEVNULL, stdout=output, stderr=output,
-                                            env={**os.environ, **self.environment}, cwd=self.context.dir)
+                                            env={**os.environ, **NO_SECOND_PORT, **self.environment}, cwd=self.context.dir)
         return self
 
     def start(self):
@@ -192,6 +193,8 @@ class Context:
     def __init__(self, name, binaries):
         self.name, self.bin = name, binaries
         self.dir = pathlib.Path(tempfile.mkdtemp(prefix="fulmar-integration-"))
+        self.kept = LOGS / "".join(c if c.isalnum() else "-" for c in name)[:80]  # the logs of a failure
+        self.random = random.Random(f"{seed()}/{name}")
         self.servers = []
         self._number = 0
 
@@ -224,43 +227,35 @@ class Context:
         for server in self.servers:
             server.close()
         if keep:
-            kept = LOGS / "".join(c if c.isalnum() else "-" for c in self.name)[:80]
-            shutil.rmtree(kept, ignore_errors=True)
-            kept.mkdir(parents=True)
+            shutil.rmtree(self.kept, ignore_errors=True)
+            self.kept.mkdir(parents=True)
             for log in self.dir.glob("*.log"):
-                shutil.copy(log, kept)
+                shutil.copy(log, self.kept)
         shutil.rmtree(self.dir, ignore_errors=True)
 
 
-class Result:
-    def __init__(self):
-        self.passed = self.failed = self.skipped = 0
-        self._lock = threading.Lock()
-
-    def line(self, word, name, rest="", count=1):
-        with self._lock:
-            self.passed += count * (word == "PASS")
-            self.failed += count * (word == "FAIL")
-            self.skipped += count * (word == "SKIP")
-            print(f"{word} {name}{': ' if rest else ''}{rest}", flush=True)
+def again(binaries, only, **environment):
+    """The command that repeats some of these tests."""
+    return command_line("tests/integration/run", "--bin", binaries, "--only", only, **(SANITIZER_OPTIONS if SANITIZED else {}), **environment)
 
 
 def run_case(one, binaries, result):
     context = Context(one.name, binaries)
     started = time.monotonic()
-    failed = False
+    word, text = "PASS", ""
     try:
         one.function(context)
         for server in context.servers:  # a server that a case started and did not end is still well
             if server.process and server.process.poll() not in (None, 0, -signal.SIGKILL, -signal.SIGTERM):
                 check(getattr(server, "may_fail", False), f"a server ended with status {server.process.poll()}: {server.text()[-1000:]}")
-        result.line("PASS", one.name, f"{time.monotonic() - started:.1f} s")
     except Skip as reason:
-        result.line("SKIP", one.name, str(reason))
+        word, text = "SKIP", str(reason)
     except Exception as error:  # pylint: disable=broad-except
-        failed = True
         where = traceback.extract_tb(error.__traceback__)
         place = [f"{pathlib.Path(f.filename).name}:{f.lineno}" for f in where if f.filename != __file__]
-        result.line("FAIL", one.name, f"{type(error).__name__}: {error} ({', '.join(place)})")
+        word, text = "FAIL", f"{type(error).__name__}: {error} ({', '.join(place)})"
+        context.write("failure.log", traceback.format_exc())
     finally:
-        context.close(failed)
+        context.close(word == "FAIL")
+    pattern = "^" + re.sub(r"[^\w ,:;/-]", ".", one.name) + "$"
+    result.line(word, one.name, text, seconds=time.monotonic() - started, again=again(binaries, pattern), log=context.kept)

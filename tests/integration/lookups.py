@@ -1,5 +1,4 @@
 """Look-ups of stored messages and their traces, as `fulmarctl message` shows them."""
-import os
 import signal
 
 from harness import case, check, same, until
@@ -117,7 +116,7 @@ def _(context):
 @case("message trace says so when no trace is kept, and get when retention took the message")
 def _(context):
     server = context.server("--broker.trace.bytes=0", "--broker.log.segment_bytes=1MiB", "--broker.retention.bytes=2MiB", "--broker.retention.check_interval=100ms")
-    (context.dir / "body").write_bytes(os.urandom(300_000))
+    (context.dir / "body").write_bytes(context.random.randbytes(300_000))
     sent = [server.json("send", "t", "--file", context.dir / "body")["messageId"] for _ in range(20)]
     check("broker.trace.bytes" in server.ctl("message", "trace", sent[-1], status=CONFLICT), "the option is named")
     until(lambda: server.run_ctl("message", "get", sent[0]).returncode == NOT_FOUND, 20, "the oldest message goes")

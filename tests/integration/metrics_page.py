@@ -24,7 +24,7 @@ def with_traffic(context, *flags):
     return server
 
 
-@case("every series that an operator needs is on the metrics page")
+@case("every series that an operator needs is on the metrics page", gate=True)
 def _(context):
     server = with_traffic(context)
     until(lambda: server.metric("fulmar_broker_in_flight_messages") >= 1, 5, "the gauges are renewed")
@@ -138,7 +138,7 @@ def page_of_all():
     return DOCS_HEAD + "\n".join(rows[name] for name in sorted(rows)) + "\n"
 
 
-@case("docs/metrics.md is what the code says, and has every series of a server")
+@case("docs/metrics.md is what the code says, and has every series of a server", gate=True)
 def _(context):
     page = (ROOT / "docs" / "metrics.md").read_text()
     same(page, page_of_all(), "write it anew with tests/integration/run --write-docs")

@@ -63,7 +63,7 @@ def told(server, *words):
     return any(all(word in line for word in words) for line in server.text().splitlines())
 
 
-@case("an offset service that returns with older data mixes no topics, and gets back what it has lost")
+@case("an offset service that returns with older data mixes no topics, and gets back what it has lost", gate=True)
 def _(context):
     cluster = Cluster(context)
     cluster.registry.ctl("topic", "create", "old", "--queues", 1)

@@ -1,10 +1,13 @@
 """What released versions stored opens, and what they offered is still there. released/README.md says what the data holds."""
 
 import collections
+import functools
 import json
 import pathlib
-import tarfile
+import re
+import subprocess
 
+import promises
 from harness import case, check, same
 
 RELEASED = pathlib.Path(__file__).resolve().parent / "released"
@@ -14,8 +17,9 @@ KEEP = ["--broker.retention.time=876000h", "--broker.log.segment_bytes=4MiB", "-
 
 def unpack(context, version):
     data = context.dir / version
-    with tarfile.open(RELEASED / f"{version}.tar.xz") as archive:
-        archive.extractall(data)
+    data.mkdir()
+    (archive,) = RELEASED.glob(f"{version}.tar.*")
+    subprocess.run(["tar", "-xf", archive, "-C", data], check=True)
     return data
 
 
@@ -23,9 +27,8 @@ def bodies(messages):
     return [message["body"] for message in messages]
 
 
-@case("the data of 9e0ce7a opens with everything in it")
-def _(context):
-    data = unpack(context, "9e0ce7a")
+def data_opens(version, context):
+    data = unpack(context, version)
     server = context.server(*KEEP, data=data)
 
     types = {topic["name"]: topic["type"] for topic in server.json("topic", "list")}
@@ -39,6 +42,7 @@ def _(context):
             "t-tx": "transaction",
             "t-prio": "priority",
             "t-mixed": "mixed",
+            **({} if version == "9e0ce7a" else {"t-compact": "normal", "t-last": "normal", "t-full": "normal"}),
         },
     )
     same(dead, "normal")
@@ -90,12 +94,24 @@ def _(context):
     )
 
 
-@case("every key, command and flag of 9e0ce7a is still there")
+@case("the limits of topics that f34cc78 stored still hold, also with an index made from its log", gate=True)
 def _(context):
+    data = unpack(context, "f34cc78")
+    for group in ("g-as-stored", "g-rebuilt"):
+        server = context.server(*KEEP, data=data)
+        same(sorted(bodies(server.receive("t-compact", group, 3))), ["value 10", "value 11", "value 12"])
+        same(bodies(server.receive("t-last", group, 5)), [f"last {n}" for n in range(8, 13)])
+        refused = server.run_ctl("send", "t-full", "one too many")
+        check(refused.returncode != 0 and "is full" in refused.stderr, "a send to t-full:", refused)
+        server.stop()
+        context.fulmar("index", "rebuild", "--data", data, *KEEP)
+
+
+def everything_is_offered(version, context):
     keys = context.fulmar("config", "--describe")
     help_of = {}
     missing = []
-    for line in (RELEASED / "9e0ce7a.api").read_text().splitlines():
+    for line in (RELEASED / f"{version}.api").read_text().splitlines():
         kind, _, name = line.partition(" ")
         if kind == "key":
             if f"`{name}`" not in keys:
@@ -104,7 +120,16 @@ def _(context):
         command, _, flag = name.partition(" --") if kind == "flag" else (name, "", "")
         if command not in help_of:
             done = context.run_program("fulmarctl", *command.split(), "--help")
-            help_of[command] = done.stdout if done.returncode == 0 else None
-        if help_of[command] is None or (flag and f"--{flag}" not in help_of[command]):
+            # A command that is gone would show the help of the one above it.
+            is_its_own = re.search(rf"^Usage: fulmar\S*[ -]{command}\b", done.stdout, re.MULTILINE)
+            help_of[command] = done.stdout if done.returncode == 0 and is_its_own else None
+        if help_of[command] is None or (flag and not re.search(rf"--{flag}(?![\w-])", help_of[command])):
             missing.append(line)
     same(missing, [])
+
+
+for commit in promises.RELEASED:
+    case(f"the data of {commit} opens with everything in it", gate=True)(functools.partial(data_opens, commit))
+    case(f"every key, command and flag of {commit} is still there", gate=True)(
+        functools.partial(everything_is_offered, commit)
+    )

@@ -1,6 +1,5 @@
 """Shards and the offset service as three processes each, of which any may go."""
 import json
-import os
 import shutil
 import signal
 import threading
@@ -81,7 +80,7 @@ def replicas(addresses):
     return ",".join(f"{number}@{address}" for number, address in enumerate(addresses, 1))
 
 
-@case("a shard of three replicas goes on when its leader is killed, frozen or stopped, and loses nothing that was acknowledged")
+@case("a shard of three replicas goes on when its leader is killed, frozen or stopped, and loses nothing that was acknowledged", gate=True)
 def _(context):
     cluster = Cluster(context)
     cluster.ctl("topic", "create", "t", "--queues", 2)
@@ -194,7 +193,7 @@ def _(context):
     same(set(cluster.receive("all", len(sent))), sent, "nothing is lost")
 
 
-@case("a replica that lost its disk is filled by the others, and then counts like them")
+@case("a replica that lost its disk is filled by the others, and then counts like them", gate=True)
 def _(context):
     cluster = Cluster(context)
     cluster.ctl("topic", "create", "t", "--queues", 2)
@@ -241,7 +240,7 @@ def _(context):
 def _(context):
     cluster = Cluster(context, "--broker.log.segment_bytes=1MiB", "--broker.log.scrub_interval=1s")
     cluster.ctl("topic", "create", "t", "--queues", 1)
-    (context.dir / "body").write_bytes(os.urandom(200_000))
+    (context.dir / "body").write_bytes(context.random.randbytes(200_000))
     sent = [cluster.registry.json("send", "t", "--file", context.dir / "body")["messageId"] for _ in range(12)]
     damaged = cluster.leader()
     broker = cluster.brokers[damaged]
@@ -274,7 +273,7 @@ def _(context):
     cluster.send(1, "after")
 
 
-@case("an offset service of three replicas goes on when its leader is killed: definitions and progress are there")
+@case("an offset service of three replicas goes on when its leader is killed: definitions and progress are there", gate=True)
 def _(context):
     cluster = Cluster(context, offsets=3)
     cluster.ctl("topic", "create", "t", "--queues", 2)

@@ -5,7 +5,7 @@ import threading
 from harness import case, check, same, until
 
 
-@case("behind a gateway no send fails while the only broker is killed and started again")
+@case("behind a gateway no send fails while the only broker is killed and started again", gate=True)
 def _(context):
     offset = context.server(role="offset")
     registry = context.server("--registry.route_mode=gateway", "--registry.offset_endpoints=" + offset.endpoint, role="registry")

@@ -64,7 +64,7 @@ def _(context):
     same(bodies(got), ["second"], "resumed")
 
 
-@case("an expired message is passed over and never becomes a dead letter")
+@case("an expired message is passed over and never becomes a dead letter", gate=True)
 def _(context):
     server = context.server("--broker.receive.min_invisible_duration=1s")
     server.ctl("topic", "create", "t", "--queues", 1)
@@ -83,7 +83,7 @@ def _(context):
     same([line.rsplit(" ", 1)[1] for line in series], ["2"], "counted")
 
 
-@case("in a topic of type priority the higher number comes first, over a restart too")
+@case("in a topic of type priority the higher number comes first, over a restart too", gate=True)
 def _(context):
     server = context.server()
     server.ctl("topic", "create", "p", "--type", "priority")
@@ -134,7 +134,7 @@ def _(context):
     same(len(server.json("receive", "t", "--group", "small", "--ack")), 1, "the bound is gone")
 
 
-@case("dead letters are listed and redriven: by filter, dry run, rate, each once, with a guard against loops")
+@case("dead letters are listed and redriven: by filter, dry run, rate, each once, with a guard against loops", gate=True)
 def _(context):
     server = context.server("--broker.receive.min_invisible_duration=1s")
     server.ctl("topic", "create", "t", "--queues", 1)

@@ -34,7 +34,7 @@ class Shards:
         return found
 
 
-@case("a new shard takes messages of new topics at once, and of old ones when told; nothing moves")
+@case("a new shard takes messages of new topics at once, and of old ones when told; nothing moves", gate=True)
 def _(context):
     shards = Shards(context, "a")
     shards.ctl("topic", "create", "old")

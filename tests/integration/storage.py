@@ -54,7 +54,7 @@ def segments(server, part="broker"):
     return sorted((server.data / part / "log" / "segments").glob("*.seg"))
 
 
-@case("index rebuild makes the same index again from the log alone")
+@case("index rebuild makes the same index again from the log alone", gate=True)
 def _(context):
     server = context.server("--broker.receive.min_invisible_duration=500ms")
     server.ctl("topic", "create", "t", "--queues", 3)
@@ -90,7 +90,7 @@ def _(context):
     server.ctl("topic", "create", "quiet", "--queues", 3)
     server.ctl("group", "create", "g", "--max-attempts", 7)
     first = segments(server)[0]
-    (context.dir / "body").write_bytes(os.urandom(300_000))
+    (context.dir / "body").write_bytes(context.random.randbytes(300_000))
     sent = [server.json("send", "t", "--file", context.dir / "body")["messageId"] for _ in range(30)]
     until(lambda: not first.exists(), 20, f"retention removes {first.name}")
     low = until(lambda: min(queue["minOffset"] for queue in server.json("topic", "describe", "t")["queueStates"]), 10, "the index follows")
@@ -116,10 +116,10 @@ def _(context):
     check(server.json("send", "t", "goes on")["messageId"], "sends go on")
 
 
-@case("retention by time removes whole segments, and their messages with them")
+@case("retention by time removes whole segments, and their messages with them", gate=True)
 def _(context):
     server = context.server("--broker.log.segment_bytes=1MiB", "--broker.retention.time=2s", "--broker.retention.check_interval=100ms")
-    (context.dir / "body").write_bytes(os.urandom(400_000))
+    (context.dir / "body").write_bytes(context.random.randbytes(400_000))
     first = segments(server)[0]
     for _ in range(8):
         server.ctl("send", "t", "--file", context.dir / "body")
@@ -131,7 +131,7 @@ def _(context):
     check(len(left) < 9, len(left))
 
 
-@case("a backup of a running server is restored elsewhere, also when consumption had gone on behind it")
+@case("a backup of a running server is restored elsewhere, also when consumption had gone on behind it", gate=True)
 def _(context):
     server = context.server()
     server.ctl("topic", "create", "t", "--queues", 1)
@@ -165,12 +165,12 @@ def _(context):
 def with_three_segments(context):
     server = context.server("--broker.log.segment_bytes=1MiB")
     server.ctl("topic", "create", "t", "--queues", 1)
-    (context.dir / "body").write_bytes(os.urandom(200_000))
+    (context.dir / "body").write_bytes(context.random.randbytes(200_000))
     sent = [server.json("send", "t", "--file", context.dir / "body")["messageId"] for _ in range(12)]
     return server, sent
 
 
-@case("a flipped bit in the middle of the log stops a start that reads it, naming file and byte")
+@case("a flipped bit in the middle of the log stops a start that reads it, naming file and byte", gate=True)
 def _(context):
     server, sent = with_three_segments(context)
     server.process.kill()
@@ -226,7 +226,7 @@ def _(context):
             continue
 
 
-@case("a torn tail of the log is cut: what was acknowledged is there, the server starts")
+@case("a torn tail of the log is cut: what was acknowledged is there, the server starts", gate=True)
 def _(context):
     server = context.server()
     server.ctl("topic", "create", "t", "--queues", 1)
@@ -237,7 +237,7 @@ def _(context):
     same(receive_all(server, "t", "g"), bodies, "messages after kill -9")
 
 
-@case("after fdatasync answered EIO nothing is reported as stored, and health says why")
+@case("after fdatasync answered EIO nothing is reported as stored, and health says why", gate=True)
 def _(context):
     shims = [folder / "libfulmar_failing_sync.so" for folder in (context.bin, ROOT / "build" / "release" / "bin")]
     shim = next((path for path in shims if path.exists()), None)

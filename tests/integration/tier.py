@@ -3,7 +3,6 @@
 import http.server
 import json
 import pathlib
-import random
 import shutil
 import signal
 import threading
@@ -26,7 +25,7 @@ SECONDS = 90
 
 def fill(server, count=200):
     """8 MB, by default. They look like what the storage says when something fails."""
-    bodies = [b"<Error><Code>x</Code></Error>" + random.randbytes(40_000) for _ in range(count)]
+    bodies = [b"<Error><Code>x</Code></Error>" + server.context.random.randbytes(40_000) for _ in range(count)]
     Client(server).store("t", bodies)
     return bodies
 

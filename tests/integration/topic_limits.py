@@ -40,7 +40,7 @@ def _(context: Context) -> None:
     server.ctl("topic", "update", "t", "--retention-time", "1ms", status=USAGE)
 
 
-@case("a topic keeps its newest messages only, and describe and consumers agree")
+@case("a topic keeps its newest messages only, and describe and consumers agree", gate=True)
 def _(context: Context) -> None:
     server = context.server("--broker.retention.check_interval=100ms")
     server.ctl("topic", "create", "t", "--queues", 1, "--retention-messages", 3)
@@ -51,7 +51,7 @@ def _(context: Context) -> None:
     same(bodies(server.receive("t", "g", 3)), ["5", "6", "7"], "received")
 
 
-@case("a full topic refuses messages and says why, until its consumers have caught up")
+@case("a full topic refuses messages and says why, until its consumers have caught up", gate=True)
 def _(context: Context) -> None:
     server = context.server()
     server.ctl("topic", "create", "t", "--max-messages", 2)

@@ -6,7 +6,7 @@ from harness import case, check, same
 USAGE, NOT_FOUND, CONFLICT = 2, 3, 4
 
 
-@case("transaction lists half messages, commits and rolls back, each end for good, over a kill too")
+@case("transaction lists half messages, commits and rolls back, each end for good, over a kill too", gate=True)
 def _(context):
     server = context.server()
     server.ctl("topic", "create", "money", "--type", "transaction")

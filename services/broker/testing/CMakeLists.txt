@@ -22,9 +22,13 @@ fulmar_test(shard_test HOT
     sql_filter_shard_test.cc
   DEPS fulmar_shard_world fulmar_log_test_node
   TIMEOUT 1500)
+fulmar_seed_test(shard_test *EveryRepeatIsAnswered* 667491568)
 
 # Random operations against a model; a few seconds of what runs for millions of steps at length.
 fulmar_test(shard_model_test SRCS shard_model.cc shard_model_attempts_test.cc shard_model_clients_test.cc shard_model_members_test.cc shard_model_test.cc DEPS fulmar_shard_world)
+foreach(seed IN ITEMS 27 300 9509)
+  fulmar_seed_test(shard_model_test ShardModelTest.EveryAnswer* ${seed} FULMAR_MODEL_STEPS=600)
+endforeach()
 
 # Retention and overflow of single topics.
 fulmar_test(shard_limits_test HOT SRCS shard_capacity_model_test.cc shard_cleaning_model_test.cc shard_cleaning_test.cc shard_topic_limits_test.cc DEPS fulmar_shard_world)

@@ -8,6 +8,7 @@ from classic_flow import Flow
 from classic_scenarios import CLASSIC_JAVA, PATIENCE, READER, classic_send
 from context import SECONDS, check, has_all, ids
 from faults import Balancer, killed, stopped
+from report import Skip
 from scenario import CLASSIC, scenario
 
 ROUTE_PERIOD = 30  # clients ask for routes as often as this
@@ -35,7 +36,7 @@ def await_replicas(c):
         time.sleep(0.2)
 
 
-@scenario(CLASSIC, own_server=True, replicas=True, direct=True)
+@scenario(CLASSIC, own_server=True, replicas=True, direct=True, gate=("replicas java-classic",))
 def classic_clients_go_on_without_a_leader(c):
     """The leader is killed: clients go on with the next one, whether the old one comes back or not, and nothing acknowledged is lost."""
     with Traffic(c) as traffic:
@@ -92,8 +93,7 @@ def classic_clients_go_on_at_once_behind_a_load_balancer(c):
     """With `registry.classic_address`, no client waits for a new route: not when the leader or a registry is killed and
     stays away, and not when a registry stops."""
     if not c.cluster.has_own_world:
-        c.note = "not tried: no right to have a network of its own"
-        return
+        raise Skip("no right to have a network of its own")
     first, second = registries = [process for process in c.cluster.processes if process.role == "registry"]
     with Balancer(c.cluster.free_port()) as balancer:
         c.cluster.kill(registries)

@@ -50,7 +50,7 @@ def check_once(consumers, sent):
     check(not again, f"{len(again)} of {len(wanted)} messages came more than once")
 
 
-@scenario(CLASSIC, standalone=True, direct=True)
+@scenario(CLASSIC, standalone=True, direct=True, gate=("standalone", "replicas-direct"))
 def classic_consumers_get_every_message(c):
     """A push consumer gets what clients of both protocols have sent, also before it started, with every byte and field."""
     topic, group = c.topic(kind="mixed"), c.group()
@@ -82,7 +82,7 @@ def classic_consumers_get_every_message(c):
     push.stop()
 
 
-@scenario(CLASSIC, standalone=True, direct=True)
+@scenario(CLASSIC, standalone=True, direct=True, gate=("standalone",))
 def classic_failures_come_again(c):
     """A message that the listener refuses comes again after ten seconds, to this group only, and says that it is the second attempt."""
     topic = c.topic(kind="mixed")
@@ -121,7 +121,7 @@ def classic_members_share_the_queues(c):
     second.stop()
 
 
-@scenario(CLASSIC, standalone=True, direct=True)
+@scenario(CLASSIC, standalone=True, direct=True, gate=("standalone",))
 def classic_order_is_kept(c):
     """What a producer sends to one queue comes in this order to a listener that wants it."""
     topic, producer = c.topic(kind="mixed"), c.producer()
@@ -160,7 +160,7 @@ def both_kinds_share_a_group(c):
     classic.stop()
 
 
-@scenario(CLASSIC, own_server=True, standalone=True)
+@scenario(CLASSIC, own_server=True, standalone=True, gate=("standalone",))
 def classic_consumers_survive_a_kill(c):
     """After kill -9 of the server, a consumer goes on where its group was."""
     topic, group, producer = c.topic(kind="mixed"), c.group(), c.producer()

@@ -44,7 +44,7 @@ def classic_send(c, producer, topic, body=None, **options):
     return answer, sent_by(answer, body, options) if "message_id" in answer else None
 
 
-@scenario(CLASSIC, standalone=True, direct=True)
+@scenario(CLASSIC, standalone=True, direct=True, gate=("standalone",))
 def classic_messages_reach_everybody(c):
     """What a classic producer sends in any way reaches a gRPC consumer with every byte and field."""
     topic = c.topic(kind="mixed")
@@ -66,7 +66,7 @@ def classic_messages_reach_everybody(c):
     check(len(seen) == len(sent) + 1, f"{len(seen)} messages came, {len(sent) + 1} were sent")
 
 
-@scenario(CLASSIC, standalone=True, direct=True)
+@scenario(CLASSIC, standalone=True, direct=True, gate=("standalone",))
 def classic_batches_arrive_whole(c):
     """Each message of a batch arrives once."""
     topic = c.topic(kind="mixed")
@@ -81,7 +81,7 @@ def classic_batches_arrive_whole(c):
     )
 
 
-@scenario(CLASSIC, standalone=True, direct=True)
+@scenario(CLASSIC, standalone=True, direct=True, gate=("standalone",))
 def classic_delays_are_kept(c):
     """A message with delay level 2 comes after its five seconds, not before."""
     topic = c.topic(kind="mixed")
@@ -108,7 +108,7 @@ def classic_topics_are_created_by_their_first_message(c):
     check(message.group == "customer-7", f"its message group is {message.group!r}")
 
 
-@scenario(CLASSIC, standalone=True, direct=True)
+@scenario(CLASSIC, standalone=True, direct=True, gate=("standalone",))
 def classic_consumers_get_what_others_send(c):
     """A classic push consumer gets the messages of a gRPC producer, and those that failed once more."""
     topic, group = c.topic(kind="mixed"), c.name("g")
@@ -136,7 +136,7 @@ def classic_consumers_get_what_others_send(c):
     consumer.stop()
 
 
-@scenario(CLASSIC_JAVA, standalone=True, direct=True)
+@scenario(CLASSIC_JAVA, standalone=True, direct=True, gate=("standalone",))
 def classic_transactions_end_as_their_producer_says(c):
     """Committed half messages arrive, rolled back ones do not, and a producer that did not know is asked again."""
     topic = c.topic(kind="mixed")

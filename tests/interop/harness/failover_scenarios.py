@@ -2,17 +2,19 @@
 import collections
 import contextlib
 import itertools
+import os
 import subprocess
 import threading
 import time
 
-from context import SECONDS, check, in_parallel
+from context import SECONDS, check, in_parallel, receive_until
 from faults import FAULTS, frozen, killed, one_name, out_of_disk, stopped
 from order_scenarios import History, trade
+from report import Skip
 from scenario import scenario
 from traffic import Traffic
 
-SLOWEST = 10  # seconds; the figures of quiet machines are in docs/operations.md
+SLOWEST = 10  # seconds; the figures of quiet machines are in docs/performance.md
 LONG_POLL = 10
 ROUND_SECONDS = 40
 MOVE_SECONDS = 120  # the old shard takes messages for 35 s after the definition has changed
@@ -28,7 +30,7 @@ def await_followers(c, traffic):
                   time.monotonic() + SECONDS, "all replicas follow")
 
 
-@scenario(own_server=True, replicas=True, direct=True)
+@scenario(own_server=True, replicas=True, direct=True, gate=("replicas java", "replicas go"))
 def goes_on_without_the_leader(c):
     """A shard of three loses its leader again and again, killed, frozen, stopped or by request: clients go on without a failed send, and nothing is lost."""
     gaps, longest = {}, {}
@@ -62,8 +64,7 @@ def goes_on_without_a_registry(c):
     endpoint = ";".join(c.cluster.endpoints)
     if c.lang == "node":
         if not c.cluster.has_own_world:
-            c.note = "not tried: no right to give two addresses one name"
-            return
+            raise Skip("no right to give two addresses one name")
         endpoint = one_name("registries.test", c.cluster.free_port(), [registry.health_port for registry in registries], c.cluster.directory / "hosts")
     with Traffic(c, endpoint) as traffic:
         for registry, how in itertools.product(registries, (killed, stopped)):
@@ -176,18 +177,42 @@ def moves_to_a_new_shard(c):
     c.note = f"{len(history.sent)} messages, 0 lost, 0 out of order, {judged.repeats} repeats; {', '.join(f'{count} on {shard}' for shard, count in sorted(places.items()))}"
 
 
+def roll(c, traffic, processes, binaries):
+    """One process after the other is stopped and goes on as the program in `binaries`."""
+    for process in processes:
+        traffic.await_consumer()
+        settled, gone = traffic.broken_off(), time.monotonic()
+        process.stop(SECONDS)
+        process.use(binaries)
+        c.cluster.start([process])
+        check(os.path.samefile(f"/proc/{process.pid}/exe", binaries / "fulmar"), f"{process.name} is not the program in {binaries}")
+        c.cluster.await_registries()
+        await_followers(c, traffic)
+        traffic.went_on(time.monotonic(), SECONDS, f"{process.name} was replaced")
+        traffic.check_settled(settled, gone)
+    check(not traffic.failed, f"{len(traffic.failed)} of {len(traffic.begun)} sends failed, first: {traffic.failed[:1]}")
+
+
 @scenario(own_server=True, replicas=True, upgrades=True, languages={"go", "java"})
 def rolls_through_an_upgrade(c):
     """Each server is stopped and started again, of the version at hand after the one of --previous, if that was given: no send fails, and what was
     acknowledged does not come again."""
     with Traffic(c) as traffic:
-        for process in [one for one in c.cluster.processes if one.role != "registry"]:
-            traffic.await_consumer()
-            settled, gone = traffic.broken_off(), time.monotonic()
-            process.stop(SECONDS)
-            process.use(c.cluster.binaries)
-            c.cluster.start([process])
-            await_followers(c, traffic)
-            traffic.check_settled(settled, gone)
-        check(not traffic.failed, f"{len(traffic.failed)} of {len(traffic.begun)} sends failed, first: {traffic.failed[:1]}")
+        roll(c, traffic, [one for one in c.cluster.processes if one.role != "registry"], c.cluster.binaries)
     c.note = f"{len(traffic.sent)} messages, no failed send" + ("" if c.previous else ", one version")
+
+
+@scenario(own_server=True, replicas=True, upgrades=True, languages={"go", "java"})
+def upgrades_from_an_older_server_and_goes_back(c):
+    """All servers of a cluster of --previous become the version at hand, and then the older one again, under traffic: no send fails, nothing is lost, and in
+    the end a new group gets what both versions have stored."""
+    if not c.previous:
+        raise Skip("no older server: it comes from --previous or --previous-commit")
+    old, new = (subprocess.check_output([folder / "fulmar", "--version"], text=True).strip() for folder in (c.previous, c.cluster.binaries))
+    check(old != new, f"the older server is the one at hand: {new}")
+    with Traffic(c, ";".join(c.cluster.endpoints)) as traffic:
+        # The same order both ways, so that each service is once newer and once older than the next.
+        for binaries in (c.cluster.binaries, c.previous):
+            roll(c, traffic, c.cluster.processes, binaries)
+    receive_until(c.simple(c.group(), traffic.topic), lambda seen: traffic.sent.keys() <= {message.body for message in seen}, 3 * SECONDS)
+    c.note = f"from {old} to {new} and back: {len(traffic.sent)} messages, no failed send"

@@ -28,7 +28,7 @@ def check_times(messages, due):
     return max(late)
 
 
-@scenario()
+@scenario(gate=("standalone",))
 def delayed_message_comes_at_its_time(c):
     """To the millisecond where the client can say it, never early; a time in the past is now."""
     topic, simple_group, push_group = c.topic(kind="delay"), c.group(), c.group()

@@ -165,7 +165,7 @@ def open_message_holds_up_its_message_group_only(c):
     check(receive_one(consumer, SECONDS).message_id == second.message_id, "another message came")
 
 
-@scenario(gateway=True)
+@scenario(gateway=True, gate=("standalone",))
 def failed_message_leaves_its_message_group_in_order(c):
     """A listener fails for one message of a message group until that is a dead letter; only then the next one comes."""
     topic, group = c.topic(kind="fifo"), c.group(ordered=True, max_attempts=2, retry_delays="1s")

@@ -23,6 +23,7 @@ class Scenario:
     long: bool = False        # runs in the long form, or when it is named
     large: bool = False       # has bodies of megabytes: see Context.expect_large_bodies()
     alone: bool = False       # takes so much processor time that it runs after the others, whose times it would spoil
+    gate: tuple = ()          # which of its runs belong to the gate: "MODE" with all its languages, or "MODE LANGUAGE"
 
 
 SCENARIOS: list[Scenario] = []

@@ -27,7 +27,7 @@ EMPTY_VALUES = {"go", "node"}
 # The slow ones come first: the runner starts them in this order.
 
 
-@scenario(own_server=True, gateway=True)
+@scenario(own_server=True, gateway=True, gate=("standalone",))
 def survives_restart(c):
     """Clients go on by themselves after kill -9 and restart of the server or of one service, and nothing acknowledged is lost."""
     with Traffic(c) as traffic:
@@ -118,7 +118,7 @@ def killed_consumer_gives_its_message_back(c):
     check(took < 35, f"it took {took:.1f} s")
 
 
-@scenario()
+@scenario(gate=("standalone",))
 def failing_listener_retries_then_dead_letters(c):
     """A failing listener gets the message again, later each time, up to the group's maximum; then it is a dead letter."""
     attempts = 3
@@ -215,7 +215,7 @@ def acknowledged_message_is_gone(c):
     check_nothing_left(consumer)
 
 
-@scenario(WITH_RUST, gateway=True, large=True)
+@scenario(WITH_RUST, gateway=True, large=True, gate=("standalone", "split", "gateway"))
 def sends_and_receives(c):
     """Bodies of every size, tags, keys and properties arrive as they were sent."""
     topic, group = c.topic(), c.group()
@@ -241,7 +241,7 @@ def sends_and_receives(c):
     check_nothing_left(consumer)
 
 
-@scenario(gateway=True, large=True)
+@scenario(gateway=True, large=True, gate=("standalone",))
 def pushes(c):
     """A push consumer gets what was there before it and what is sent while it listens."""
     topic, group = c.topic(), c.group()
@@ -257,7 +257,7 @@ def pushes(c):
         check_same(by_id[one.message_id], one)
 
 
-@scenario()
+@scenario(gate=("standalone",))
 def tag_filter(c):
     """'a || b' lets the two tags through and nothing else, for simple and push consumers."""
     topic, simple_group, push_group = c.topic(), c.group(), c.group()
@@ -448,7 +448,7 @@ def stops_gracefully(c):
     consumer.stop()
 
 
-@scenario(WITH_RUST, gateway=True)
+@scenario(WITH_RUST, gateway=True, gate=("gateway",))
 def signed_clients_get_what_their_user_may(c):
     """With credentials a client sends and receives where its user may, and nowhere else; a server that knows no users ignores them, right or wrong."""
     topic, group = c.topic(), c.group()

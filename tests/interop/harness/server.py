@@ -251,7 +251,7 @@ def standalone(cluster, ports):
     listen = cluster.address(port)
     cluster.endpoint = cluster.passing(listen, ports)
     cluster.endpoints = [cluster.endpoint]
-    config = write_config(cluster.directory / "fulmar.yaml", {"broker": BROKER_CONFIG, "offset": OFFSET_CONFIG})
+    config = write_config(cluster.directory / "fulmar.yaml", {"server": {"classic_listen": "none"}, "broker": BROKER_CONFIG, "offset": OFFSET_CONFIG})
     return [cluster.fulmar("standalone", ["--listen", listen, "--metrics", cluster.address(metrics), "--config", config], port)]
 
 

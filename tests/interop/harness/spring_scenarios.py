@@ -10,7 +10,7 @@ from context import SECONDS, check, has_all, ids
 from scenario import scenario
 
 
-@scenario({"spring"}, standalone=True, alone=True)
+@scenario({"spring"}, standalone=True, alone=True, gate=("standalone",))
 def spring_applications_work(c):
     """Template, listeners, transaction listener and sendAndReceive, on topics and groups that nobody has made."""
     topic, orders, questions = (c.name("unmade") for _ in range(3))

@@ -56,7 +56,7 @@ def forgotten_transaction_is_parked_for_a_decision(c):
     check_same(receive_one(consumer, SECONDS), sent[2])
 
 
-@scenario(gateway=True)
+@scenario(gateway=True, gate=("standalone",))
 def producer_is_asked_until_it_knows(c):
     """An orphan is checked back; "unknown" is asked again, commit delivers, rollback does not."""
     topic, group = c.topic(kind="transaction"), c.group()
@@ -147,7 +147,7 @@ def producer_that_names_no_topic_is_asked(c):
     check_same(receive_one(c.simple(group, topic), SECONDS), sent)
 
 
-@scenario()
+@scenario(gate=("standalone",))
 def transaction_commits_or_rolls_back(c):
     """A half message comes after its commit, as it was sent; a rolled back one never."""
     topic, group = c.topic(kind="transaction"), c.group()

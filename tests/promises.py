@@ -1,0 +1,44 @@
+"""What the gate must guard. It fails if no test of a promise has run, so that none drops out of it unnoticed."""
+
+import re
+
+OFFICIAL = ["java", "go", "node", "python"]
+CLASSIC = ["java-classic", "java-classic-4", "go-classic"]
+RELEASED = ["9e0ce7a", "f34cc78"]
+
+# For each part: a promise, and how the name of a test begins that guards it (a regular expression).
+PROMISES = {
+    "checks": {"layers": "layers$", "linters and type checks": "new files are formatted"},
+    "unit": {
+        "the rules of delivery": "shard_model_test",
+        "simulated clusters": "simulation_test",
+        "processes of two versions understand each other": "released_wire_test",
+    },
+    "integration": {
+        **{f"the data of {commit}": f"the data of {commit}" for commit in RELEASED},
+        **{f"the keys and flags of {commit}": f"every key, command and flag of {commit}" for commit in RELEASED},
+        "a failed sync": "after fdatasync answered EIO",
+        "a full disk": ".* full disk",
+        "backups": "a backup of a running server",
+        "the archive": "archive:",
+        "grpcurl": "docs/grpcurl.md: every block",
+    },
+    "torture": {
+        "no loss under kill -9": r"series \d+: kill -9",
+        "no loss when the power fails": r"series \d+: power loss",
+        "no loss in a cluster": r"series \d+: cluster",
+        "the checker can fail": "the checker finds",
+    },
+    "interop": {
+        **{f"the client {client}": f"standalone {client} " for client in [*OFFICIAL, *CLASSIC, "spring"]},
+        **{f"{client} in the mode {mode}": f"{mode} {client} " for client in OFFICIAL for mode in ("split", "gateway")},
+        **{f"{client} in a cluster": rf"replicas\S* {client} " for client in CLASSIC},
+        "failover for official clients": r"replicas \S+ goes_on_without_the_leader",
+        "failover for classic clients": r"replicas \S+ classic_clients_go_on_without_a_leader",
+    },
+}
+
+
+def unguarded(part, names):
+    """The promises of the part that none of these tests guards."""
+    return [promise for promise, start in PROMISES[part].items() if not any(re.match(start, name) for name in names)]

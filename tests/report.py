@@ -1,0 +1,93 @@
+"""What the runners of all parts share: the seed, the level, and how they report tests (README.md has the contract)."""
+
+import dataclasses
+import json
+import os
+import pathlib
+import random
+import shlex
+import threading
+
+ROOT = pathlib.Path(__file__).resolve().parents[1]
+LOGS = ROOT / "build" / "logs"
+RESULTS_VARIABLE = "FULMAR_TEST_RESULTS"  # names the file that gets one line of JSON for each test
+
+
+class Skip(Exception):
+    """The test cannot run on this machine; the text says why."""
+
+
+def seed():
+    """FULMAR_SEED. The first process that finds none draws it, for itself and everything that it starts."""
+    text = os.environ.get("FULMAR_SEED") or str(random.SystemRandom().randrange(1, 1 << 31))
+    if not (text.isascii() and text.isdigit() and int(text) < 1 << 64):
+        raise SystemExit(f"FULMAR_SEED is {text!r}; expected a whole number from 0 to 2^64 - 1")
+    os.environ["FULMAR_SEED"] = text
+    return int(text)
+
+
+def add_levels(parser, gate="the same tests", long="the same tests"):
+    """Gives a runner --gate and --long, with these texts as their help."""
+    levels = parser.add_mutually_exclusive_group()
+    levels.add_argument("--gate", action="store_true", help=gate)
+    levels.add_argument("--long", action="store_true", help=long)
+
+
+def short(word):
+    """Paths inside the repository, as seen from its root."""
+    inside = isinstance(word, pathlib.Path) and word.is_relative_to(ROOT)
+    return str(word.relative_to(ROOT) if inside else word)
+
+
+def command_line(*words, **environment):
+    """What somebody types in the repository's root to run this with the present seed."""
+    variables = [f"{name}={shlex.quote(str(value))}" for name, value in {"FULMAR_SEED": seed(), **environment}.items()]
+    return " ".join([*variables, shlex.join(map(short, words))])
+
+
+@dataclasses.dataclass
+class Record:
+    word: str  # PASS, FAIL or SKIP
+    name: str
+    text: str = ""
+    seconds: float = 0
+    again: str = ""  # the command that repeats this test alone
+    log: str = ""
+
+    def __str__(self):
+        took = f" ({self.seconds:.1f} s)" if self.seconds else ""
+        lines = [f"{self.word} {self.name}{took}{': ' if self.text else ''}{self.text}"]
+        if self.word == "FAIL":
+            lines += [f"     {label} {text}" for label, text in (("again:", self.again), ("log:  ", self.log)) if text]
+        return "\n".join(lines)
+
+
+def read_records(path):
+    return [Record(**json.loads(line)) for line in path.read_text().splitlines()]
+
+
+class Report:
+    """Prints and counts the tests of one runner. Any thread may call it."""
+
+    def __init__(self, prefix=""):
+        seed()  # before the runner starts anything
+        self.counts = {"PASS": 0, "FAIL": 0, "SKIP": 0}
+        self._prefix, self._lock = prefix, threading.Lock()
+
+    def line(self, word, name, text="", *, seconds=0, again="", log="", quiet=False):
+        """`quiet`: a pass is counted but not printed."""
+        record = Record(word, self._prefix + name, text, seconds, again, short(log))
+        with self._lock:
+            self.counts[word] += 1
+            if not (quiet and word == "PASS"):
+                print(record, flush=True)
+            if path := os.environ.get(RESULTS_VARIABLE):
+                with open(path, "a", encoding="utf-8") as results:
+                    results.write(json.dumps(dataclasses.asdict(record)) + "\n")
+
+    def finish(self):
+        """Prints the last line and returns the exit status."""
+        if not any(self.counts.values()):
+            self.line("FAIL", "the choice of tests", "it matches none")
+        print("{PASS} passed, {FAIL} failed, {SKIP} skipped".format(**self.counts), flush=True)
+        return 1 if self.counts["FAIL"] else 0

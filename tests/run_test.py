@@ -1,0 +1,76 @@
+"""The runner itself: a failure of any kind shows in the result, with the way to repeat it."""
+
+import contextlib
+import io
+import os
+import pathlib
+import subprocess
+import sys
+import tempfile
+import unittest
+from unittest import mock
+
+import ctest
+import promises
+import report
+import run
+
+
+def records_of(program, limit=60):
+    """What tools/test makes of a part whose runner is this program."""
+    head = "import os, signal, sys; sys.path.insert(0, 'tests'); import ctest, report; r = report.Report()\n"
+    with tempfile.TemporaryDirectory() as folder, contextlib.redirect_stdout(io.StringIO()):
+        return run.run([sys.executable, "-c", head + program], pathlib.Path(folder) / "part.log", limit)
+
+
+def words_of(program):
+    return [record.word for record in records_of(program)]
+
+
+@mock.patch.dict(os.environ, FULMAR_SEED="77")
+class RunnerTest(unittest.TestCase):
+    def test_a_failure_ends_the_output_with_its_command_seed_and_log(self):
+        records = records_of("r.line('FAIL', 'a', 'why', again=report.command_line('x', 'a b')); sys.exit(r.finish())")
+        failure, again, log, last = run.summary(records, []).splitlines()[-4:]
+        self.assertEqual((failure, last), ("FAIL a: why", "0 passed, 1 failed"))
+        self.assertEqual(again.strip(), "again: FULMAR_SEED=77 x 'a b'")
+        self.assertRegex(log, r"log: .*part\.log")
+
+    def test_a_skip_is_named_and_counted(self):
+        records = records_of("r.line('SKIP', 'a', 'why'); sys.exit(r.finish())")
+        self.assertTrue(run.summary(records, []).endswith("SKIP a: why\n0 passed, 0 failed, 1 skipped"))
+
+    def test_the_slowest_test_comes_first(self):
+        records = [report.Record("PASS", name, seconds=len(name)) for name in ("a", "ccc", "bb")]
+        self.assertRegex(run.summary(records, []), r"slowest tests:\n.* ccc\n.* bb\n.* a\n")
+
+    def test_a_runner_that_does_not_end_properly_fails(self):
+        self.assertEqual(words_of("r.line('PASS', 'a'); sys.exit(r.finish())"), ["PASS"])
+        self.assertEqual(words_of("r.line('PASS', 'a')"), ["PASS", "FAIL"])
+        self.assertEqual(words_of("r.line('PASS', 'a'); r.finish(); sys.exit(3)"), ["PASS", "FAIL"])
+        self.assertEqual(words_of("sys.exit(r.finish())"), ["FAIL"])
+
+    def test_a_runner_that_hangs_is_ended(self):
+        self.assertEqual(records_of("signal.pause()", limit=0.2)[0].text, "no result within 0.2 s")
+
+    def test_a_program_that_crashes_before_its_report_fails(self):
+        result = mock.Mock()
+        ctest.count(result, "a", pathlib.Path("no-such.json"), True, again=lambda **_: "", log="")
+        self.assertEqual(result.line.call_args.args[:2], ("FAIL", "a"))
+
+    def test_a_seed_that_was_drawn_reaches_the_parts(self):
+        del os.environ["FULMAR_SEED"]
+        drawn = report.seed()
+        self.assertEqual(records_of("r.line('PASS', str(report.seed())); r.finish()")[0].name, str(drawn))
+
+    def test_names_survive_the_shell(self):
+        name = "a broker's $HOME; `id` (and *)"
+        self.assertEqual(subprocess.getoutput(report.command_line("printf", "%s", name)), name)
+
+    def test_a_promise_without_a_test_is_found(self):
+        self.assertEqual(list(promises.PROMISES), [part.name for part in run.GATE])
+        self.assertEqual(promises.unguarded("checks", ["layers"]), ["linters and type checks"])
+
+
+if __name__ == "__main__":
+    unittest.main()
