@@ -1,10 +1,11 @@
 """The chart in a real Kubernetes: one node with a kubelet, on this machine, in namespaces of its own, with no way out.
 
-The scripts that build, start and end it lie outside the repository, in shared/ops/k8s beside it.
+The scripts that build, start and end it are in k8s/. FULMAR_OPS names another folder to take them from.
 """
 import json
 import os
 import pathlib
+import shlex
 import shutil
 import subprocess
 import threading
@@ -15,7 +16,7 @@ from containers import ROOT, run, wait_until
 from image import agent, install
 from prometheus import Prometheus
 
-SCRIPTS = pathlib.Path(os.environ.get("FULMAR_OPS", ROOT.parent / "shared" / "ops" / "k8s"))
+SCRIPTS = pathlib.Path(os.environ.get("FULMAR_OPS", ROOT / "tests" / "deploy" / "k8s"))
 HOME = ROOT / "build" / "kubernetes"
 RELEASE, NAMESPACE = "messages", "fulmar"
 NODE_PORT = 30881
@@ -166,12 +167,19 @@ class Traffic:
             one.kill()
 
 
+def build_kubernetes():
+    print("building Kubernetes, once: some minutes", flush=True)
+    go, settings = install.go_command(HOME, HOME / "go.log")
+    settings |= {"GOFLAGS": shlex.join(install.GO_FLAGS), "PATH": f"{pathlib.Path(go).parent}:{os.environ['PATH']}"}
+    run(SCRIPTS / "build-kubebox.sh", HOME / "bin", seconds=3000, env=environment() | settings)
+
+
 def start_cluster():
+    """The arguments "kube" and "real" are for scripts in FULMAR_OPS that offer several setups; those in k8s/ have only this one."""
     HOME.mkdir(parents=True, exist_ok=True)
     script("engine-setup.sh", "kube")
     if not (HOME / "bin" / "minidns").exists():
-        print("building Kubernetes, once: some minutes", flush=True)
-        script("build-kubebox.sh", HOME / "bin")
+        build_kubernetes()
     script("pause-image.sh")
     subprocess.run([SCRIPTS / "control-plane-down.sh"], env=environment(), capture_output=True, check=False)  # of a run that was cut off
     shutil.rmtree(HOME / "state", ignore_errors=True)  # its volumes, too
@@ -349,7 +357,7 @@ def reinstall():
 
 @test
 def clients_go_on_whatever_the_operator_does(_):
-    """Needs the image (`--long` builds it)."""
+    """Needs the image, which the first test of image.py builds."""
     start_cluster()
     try:
         install_chart()

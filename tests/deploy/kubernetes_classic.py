@@ -6,7 +6,7 @@ import random
 import time
 
 import kubernetes as cluster
-from containers import ROOT, wait_until
+from containers import ROOT, run, wait_until
 from image import agent, install
 
 # image has put their folder on the path.
@@ -72,6 +72,7 @@ def upgrade(flow, limit, level):
 @cluster.test
 def classic_clients_go_on_behind_the_service(_):
     """With direct routes, which by themselves would leave these clients at a pod that is gone; needs the image."""
+    run(ROOT / "tools" / "install-deps", "java")
     cluster.start_cluster()
     try:
         cluster.install_chart(routes="direct")
