@@ -33,7 +33,7 @@ def run(result, preset, label, prefix=""):
     sanitizers = {} if preset == "release" else SANITIZER_OPTIONS
     done = subprocess.run(
         ["ctest", "--test-dir", build, "-L", f"^{label}$", "--output-on-failure", "--parallel", str(os.cpu_count()),
-         "--output-junit", junit], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, errors="replace",
+         "--test-output-size-failed", str(1 << 26), "--output-junit", junit], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, errors="replace",
         env={**sanitizers, **os.environ, "GTEST_OUTPUT": f"json:{reports}/"})
     if done.returncode != 0:
         print(done.stdout, flush=True)

@@ -10,8 +10,8 @@ RELEASED = ["9e0ce7a", "f34cc78"]
 PROMISES = {
     "checks": {"layers": "layers$", "linters and type checks": "new files are formatted"},
     "unit": {
-        "the rules of delivery": "shard_model_test",
-        "simulated clusters": "simulation_test",
+        "the rules of delivery": "shard_model_test:",
+        "simulated clusters": "simulation_test:",
         "processes of two versions understand each other": "released_wire_test",
     },
     "integration": {

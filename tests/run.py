@@ -122,10 +122,13 @@ def run(command, log, limit):
             timer.cancel()
             stop(process)
     records = report.read_records(results)
-    if not LAST_LINE.fullmatch(last):
+    totals, counts = LAST_LINE.fullmatch(last), collections.Counter(record.word for record in records)
+    if not totals:
         reason = f"no result within {limit} s" if time.monotonic() >= deadline else f"it ended with status {status} and without a result line"
         records.append(Record("FAIL", "its runner", reason))
-    elif status != 0 and all(record.word != "FAIL" for record in records):
+    elif [int(total) for total in totals.groups("0")] != [counts[word] for word in ("PASS", "FAIL", "SKIP")]:
+        records.append(Record("FAIL", "its runner", f"its last line, {last!r}, does not agree with the tests that it reported"))
+    elif status != 0 and not counts["FAIL"]:
         records.append(Record("FAIL", "its runner", f"it ended with status {status} although nothing failed"))
     return [dataclasses.replace(one, again=one.again or report.command_line(*command), log=one.log or report.short(log)) for one in records]
 
@@ -163,8 +166,8 @@ def arguments():
                                      epilog="parts: " + "; ".join(f"{part.name} ({part.what})" for part in FULL))
     parser.add_argument("parts", nargs="*", metavar="PART", help="only these parts, with all their tests unless --gate is given")
     parser.add_argument("--gate", action="store_true", help="the quick tests that every change must pass; the default without arguments")
-    parser.add_argument("--full", action="store_true", help="every test")
-    parser.add_argument("--long", action="store_true", help="every test, in its long form")
+    parser.add_argument("--full", action="store_true", help="all parts, each with all tests of its short form")
+    parser.add_argument("--long", action="store_true", help="the long form of each part")
     parser.add_argument("--fail-fast", action="store_true", help="stop after the first part that fails")
     options = parser.parse_intermixed_args()
     if options.gate and (options.full or options.long):

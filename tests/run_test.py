@@ -49,6 +49,7 @@ class RunnerTest(unittest.TestCase):
         self.assertEqual(words_of("r.line('PASS', 'a')"), ["PASS", "FAIL"])
         self.assertEqual(words_of("r.line('PASS', 'a'); r.finish(); sys.exit(3)"), ["PASS", "FAIL"])
         self.assertEqual(words_of("sys.exit(r.finish())"), ["FAIL"])
+        self.assertEqual(words_of("print('0 passed, 1 failed, 0 skipped')"), ["FAIL"])
 
     def test_a_runner_that_hangs_is_ended(self):
         self.assertEqual(records_of("signal.pause()", limit=0.2)[0].text, "no result within 0.2 s")

@@ -9,6 +9,7 @@ import time
 
 import containers
 from containers import PODMAN, ROOT, podman, run, wait_until
+from report import Skip
 
 sys.path.insert(0, str(ROOT / "tests" / "interop" / "harness"))
 import agent  # noqa: E402
@@ -50,7 +51,8 @@ def send_and_receive(endpoint):
     logs = ROOT / "build" / "logs" / "deploy" / time.strftime("%H%M%S")
     logs.mkdir(parents=True)
     languages, missing = install.install_all([LANGUAGE], ROOT / "build" / "interop", logs)
-    assert not missing, missing
+    if missing:
+        raise Skip(missing[LANGUAGE])
     client = agent.Agent(languages[LANGUAGE], logs)
     try:
         agent.Producer(client, endpoint, "t").send("t", b"hello")
@@ -71,7 +73,7 @@ def the_image_serves_as_it_is_deployed_and_ends_in_time(_):
     listen, metrics = (f"127.0.0.1:{ports.free()}" for _ in range(2))
     hardened = ["--read-only", "--cap-drop", "ALL", "--security-opt", "no-new-privileges", "--memory", "512m", "--pids-limit", "200"]
     podman("run", "-d", "--name", name, *hardened, "--network", "host", "-e", f"FULMAR_SERVER_LISTEN={listen}", "-e", f"FULMAR_SERVER_METRICS={metrics}",
-           "-v", f"{name}:/data", IMAGE)
+           "-e", "FULMAR_SERVER_CLASSIC_LISTEN=none", "-v", f"{name}:/data", IMAGE)
     try:
         wait_until(lambda: subprocess.run([*PODMAN, "healthcheck", "run", name], capture_output=True, check=False).returncode == 0, START_SECONDS, "healthy",
                    lambda: podman("logs", name))

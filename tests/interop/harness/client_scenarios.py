@@ -7,6 +7,7 @@ import time
 from agent import PushConsumer, SimpleConsumer
 from context import SECONDS, check, check_nothing_left, check_same, has_all, ids, receive_until, wait_until
 from held_scenarios import in_ms
+from report import Skip
 from scenario import scenario
 from server import AUTO_RENEW_SECONDS
 
@@ -115,8 +116,8 @@ def large_message_holds_up_no_others(c):
         seen = receive_until(consumer, has_all(small), SECONDS)
         check(large.message_id not in ids(seen), "Node.js received more than 4 MiB")
         consumer.stop()
-        if "python" not in c.languages:
-            return
+        if "python" not in c.pool.languages:
+            raise Skip("its second half needs the Python client")
         consumer = c.simple(group, topic, agent=c.own_agent("python"))
         small = []
     seen = receive_until(consumer, has_all([*small, large]), SECONDS, invisible_ms=30000)

@@ -150,6 +150,8 @@ def loses_nothing_whatever_fails(c):
         gaps += [(later - earlier) / 1000 for earlier, later in itertools.pairwise(stored)]
     longest = sorted(gaps)[-5:]
     c.note = f"{count} messages, 0 lost, 0 out of order, {repeats} repeats; {', '.join(f'{number} {what}' for what, number in told.items())}; longest without a stored message: {', '.join(f'{gap:.1f}' for gap in longest)} s"
+    if not c.cluster.has_own_world:
+        raise Skip(f"no right to cut links and fill disks; with the other faults: {c.note}")
 
 
 @scenario(own_server=True, together=True, replicas=True, direct=True)
@@ -207,7 +209,7 @@ def upgrades_from_an_older_server_and_goes_back(c):
     """All servers of a cluster of --previous become the version at hand, and then the older one again, under traffic: no send fails, nothing is lost, and in
     the end a new group gets what both versions have stored."""
     if not c.previous:
-        raise Skip("no older server: it comes from --previous or --previous-commit")
+        raise Skip("no older server: --previous or --previous-commit must name one that can be built (tools/build-released says why not)")
     old, new = (subprocess.check_output([folder / "fulmar", "--version"], text=True).strip() for folder in (c.previous, c.cluster.binaries))
     check(old != new, f"the older server is the one at hand: {new}")
     with Traffic(c, ";".join(c.cluster.endpoints)) as traffic:

@@ -9,6 +9,7 @@ import time
 
 from context import SECONDS, check
 from faults import frozen, killed, one_name, out_of_disk, stopped, without_its_disk
+from report import Skip
 from scenario import scenario
 from server import write_identity
 from traffic import Traffic
@@ -151,7 +152,8 @@ def hangs(cluster, victim):
 def lives_through_every_single_fault(c):
     """Kills, freezes, full and lost disks, an upgrade, new certificates and a move: none pauses the client for more
     than 4 s, fails a send or loses a message, and `cluster status` says what has happened and what to do."""
-    check(c.cluster.has_own_world, "no right to mount small disks")
+    if not c.cluster.has_own_world:
+        raise Skip("no right to mount small disks")
     operator = Operator(c)
     with Traffic(c, operator.set_up()) as operator.traffic:
         operator.upgrade()
