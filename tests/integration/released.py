@@ -93,6 +93,12 @@ def data_opens(version, context):
         "dead letters after another start",
     )
 
+    # A start reads only the end of the log. This decodes every record.
+    server.stop()
+    context.fulmar("index", "rebuild", "--data", data, *KEEP)
+    server.start()
+    same([letter["keys"][0] for letter in server.lines("dlq", "list", "g-dead")], dead, "with a new index")
+
 
 @case("the limits of topics that f34cc78 stored still hold, also with an index made from its log", gate=True)
 def _(context):
