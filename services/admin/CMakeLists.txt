@@ -4,6 +4,10 @@ fulmar_library(fulmar_admin_edge
        replica_admin_convert.cc survey_merge.cc transaction_convert.cc
   DEPS fulmar_registry fulmar_broker fulmar_v2_edge fulmar_grpc_server fulmar_protos)
 
+# What is wrong with a cluster; fulmarctl links it, too.
+fulmar_library(fulmar_problems COLD SRCS cluster_problems.cc problem_kinds.cc DEPS fulmar_common fulmar_protos)
+fulmar_test(problems_test SRCS cluster_problems_test.cc DEPS fulmar_problems)
+
 # Files of one batch are not the main file to gcc, which then warns of their anonymous namespaces.
 if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
   target_compile_options(fulmar_admin_edge PRIVATE -Wno-subobject-linkage)

@@ -10,6 +10,7 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "services/admin/problem_kinds.h"
 
 namespace fulmar::admin {
 namespace {
@@ -39,9 +40,17 @@ bool IsByLeader(const ShardReplicas& replicas) {
   });
 }
 
+// `own`: as this replica sees them.
+bool HasNoEntry(const ShardReplicas& own, uint64_t id) {
+  return std::none_of(own.replicas().begin(), own.replicas().end(),
+                      [&](const auto& one) { return one.id() == id && one.matched() > 0; });
+}
+
 class MergedSurvey {
  public:
   explicit MergedSurvey(const std::vector<SurveyAnswer>& answers) {
+    for (const SurveyAnswer& answer : answers)
+      if (answer.asked.replica() != 0) named_[answer.asked.log()].insert(answer.asked.replica());
     for (const SurveyAnswer& answer : answers)
       if (answer.said.ok()) TakeAnswer(answer.asked, *answer.said);
     for (const SurveyAnswer& answer : answers)
@@ -89,6 +98,9 @@ class MergedSurvey {
       row = service;
       row.set_presence(admin::v1::PRESENCE_ANSWERS);
       if (IsNoAddress(row.endpoint())) row.set_endpoint(asked.endpoint());
+      if (row.replica() != 0) named_[row.log()].insert(row.replica());
+      if (!row.serving() && said.replicas_size() == 1 && HasNoEntry(said.replicas(0), row.replica()))
+        row.set_problem(absl::StrCat(kEmptyLog, row.problem()));
     }
     if (said.process() != 0 || asked.role() != "broker") return;
     // A broker of an earlier version says only how its shard is.
@@ -122,7 +134,7 @@ class MergedSurvey {
       const auto& members = replicas->second.replicas();
       const bool member =
           std::any_of(members.begin(), members.end(), [&](const auto& one) { return one.id() == asked.replica(); });
-      if (!member) return;  // it was removed
+      if (!member && !AwaitsReplicas(replicas->second)) return;  // it was removed
     }
     for (ServiceStatus& row : *out_.mutable_services()) {
       const bool same = row.role() == asked.role() && row.endpoint() == asked.endpoint();
@@ -143,6 +155,14 @@ class MergedSurvey {
     if (row.presence() != admin::v1::PRESENCE_NEVER_SEEN) row.set_presence(admin::v1::PRESENCE_SILENT);
     row.set_problem(absl::StrCat("does not answer: ", CauseOf(why)));
     if (!row.log().empty() && row.role() == "broker") AddShardOf(row);
+  }
+
+  // `fulmar recover` and `fulmar restore` leave a single member, with a term that no elections reach. Of an even number
+  // of named replicas, one has been replaced.
+  bool AwaitsReplicas(const ShardReplicas& replicas) {
+    constexpr uint64_t kRestoredTerm = 1'000'000;
+    const auto named = static_cast<int>(named_[replicas.shard()].size());
+    return replicas.term() >= kRestoredTerm && replicas.replicas_size() < (named % 2 == 0 ? named - 1 : named);
   }
 
   void AddShardOf(const ServiceStatus& row) {
@@ -195,6 +215,7 @@ class MergedSurvey {
 
   GetClusterStatusResponse out_;
   std::set<uint64_t> processes_;
+  std::map<std::string, std::set<uint64_t>> named_;  // by log: the replicas that anybody knows
   std::map<std::string, KnownShard> shards_;
   std::map<std::string, ShardReplicas> replicas_;
 };

@@ -11,12 +11,10 @@
 namespace fulmar::ctl {
 namespace {
 
+using admin::Problem;
+using admin::Severity;
 using admin::v1::AdminService;
 using nlohmann::ordered_json;
-
-const char* SeverityText(Severity severity) {
-  return severity == Severity::kDown ? "down" : severity == Severity::kDegraded ? "degraded" : "note";
-}
 
 ordered_json JsonOf(const admin::v1::ShardStatus& shard) {
   return {{"name", shard.name()},
@@ -46,7 +44,7 @@ ordered_json JsonOf(const admin::v1::ShardStatus& shard) {
           {"parkedTransactions", shard.parked_transactions()}};
 }
 
-void PrintJson(const admin::v1::GetClusterStatusResponse& status, const std::vector<Trouble>& troubles, bool healthy) {
+void PrintJson(const admin::v1::GetClusterStatusResponse& status, const std::vector<Problem>& troubles, bool healthy) {
   ordered_json out = {{"healthy", healthy}, {"shards", ordered_json::array()}, {"services", ordered_json::array()}, {"troubles", ordered_json::array()}};
   for (const admin::v1::ShardStatus& shard : status.shards()) out["shards"].push_back(JsonOf(shard));
   for (const admin::v1::ServiceStatus& service : status.services()) {
@@ -57,10 +55,10 @@ void PrintJson(const admin::v1::GetClusterStatusResponse& status, const std::vec
                                {"version", service.version()},
                                {"log", service.log()},
                                {"replica", service.replica()},
-                               {"state", StateOf(status, service)}});
+                               {"state", admin::StateOf(status, service)}});
   }
-  for (const Trouble& trouble : troubles)
-    out["troubles"].push_back({{"severity", SeverityText(trouble.severity)}, {"what", trouble.what}, {"remedy", trouble.remedy}});
+  for (const Problem& trouble : troubles)
+    out["troubles"].push_back({{"severity", SeverityText(trouble.severity)}, {"what", trouble.text}, {"remedy", trouble.remedy}, {"code", trouble.code}, {"arguments", trouble.arguments}});
   std::cout << out.dump() << "\n";
 }
 
@@ -83,7 +81,7 @@ void PrintProcesses(const admin::v1::GetClusterStatusResponse& status) {
   const auto text = [](const std::string& value) { return value.empty() ? "-" : value; };
   for (const admin::v1::ServiceStatus& service : status.services()) {
     rows.push_back({service.role(), text(service.endpoint()), service.role() == "broker" ? text(service.log()) : "-",
-                    service.replica() == 0 ? "-" : absl::StrCat(service.replica()), StateOf(status, service), text(service.version())});
+                    service.replica() == 0 ? "-" : absl::StrCat(service.replica()), admin::StateOf(status, service), text(service.version())});
   }
   if (!rows.empty()) std::cout << Table({"PROCESS", "ENDPOINT", "SHARD", "REPLICA", "STATE", "VERSION"}, rows);
 }
@@ -91,7 +89,7 @@ void PrintProcesses(const admin::v1::GetClusterStatusResponse& status) {
 absl::Status ClusterStatus(Session& session, Invocation& invocation) {
   const auto status = CallAdmin(session, &AdminService::Stub::GetClusterStatus, admin::v1::GetClusterStatusRequest());
   if (!status.ok()) return status.status();
-  const std::vector<Trouble> troubles = TroublesOf(*status);
+  const std::vector<Problem> troubles = AllProblems(session, *status);
   const Severity worst = troubles.empty() ? Severity::kNote : troubles.front().severity;
   invocation.exit_code = worst == Severity::kDown ? kDown : worst == Severity::kDegraded ? kDegraded : kOk;
   if (invocation.json) {
@@ -101,8 +99,8 @@ absl::Status ClusterStatus(Session& session, Invocation& invocation) {
   PrintShards(*status);
   PrintProcesses(*status);
   std::cout << "\n";
-  for (const Trouble& trouble : troubles) {
-    std::cout << (trouble.severity == Severity::kNote ? "note     " : trouble.severity == Severity::kDegraded ? "PROBLEM  " : "DOWN     ") << trouble.what << "\n";
+  for (const Problem& trouble : troubles) {
+    std::cout << (trouble.severity == Severity::kNote ? "note     " : trouble.severity == Severity::kDegraded ? "PROBLEM  " : "DOWN     ") << trouble.text << "\n";
     if (!trouble.remedy.empty()) std::cout << "         " << trouble.remedy << "\n";
   }
   if (worst == Severity::kNote) std::cout << "everything serves\n";
@@ -127,7 +125,7 @@ absl::Status Drain(Session& session, const std::string& node, bool json) {
 absl::Status CheckNode(Session& session, const std::string& node, bool json) {
   const auto status = CallAdmin(session, &AdminService::Stub::GetClusterStatus, admin::v1::GetClusterStatusRequest());
   if (!status.ok()) return status.status();
-  const absl::StatusOr<std::vector<std::string>> reasons = NeededFor(*status, node);
+  const absl::StatusOr<std::vector<std::string>> reasons = admin::NeededFor(*status, node);
   if (!reasons.ok()) return reasons.status();
   if (json) std::cout << ordered_json({{"node", node}, {"mayStop", reasons->empty()}, {"reasons", *reasons}}).dump() << "\n";
   if (!reasons->empty()) return absl::FailedPreconditionError(absl::StrCat(node, " must not be stopped now: ", absl::StrJoin(*reasons, "; ")));

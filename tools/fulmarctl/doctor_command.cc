@@ -16,6 +16,7 @@
 #include "services/common/system_clock.h"
 #include "services/mirror/caller.h"
 #include "services/mirror/loose_json.h"
+#include "tools/fulmarctl/cluster_report.h"
 #include "tools/fulmarctl/commands.h"
 #include "tools/fulmarctl/readers.h"
 #include "tools/fulmarctl/routes.h"
@@ -184,21 +185,14 @@ void LookForReaders(Session& session, Findings& findings) {
                 "the name may be misspelled; `fulmarctl topic describe NAME` shows when the topic was created and what it contains"});
 }
 
-// Who may not see the replicas learns nothing of them.
-void LookAtDisks(Session& session, Findings& findings) {
-  const auto shards = CallAdmin(session, &admin::v1::AdminService::Stub::ListReplicas, admin::v1::ListReplicasRequest());
-  if (!shards.ok()) return;
-  for (const admin::v1::ShardReplicas& shard : shards->shards()) {
-    const auto is_full = [](const admin::v1::Replica& replica) { return replica.disk_full(); };
-    const auto full = std::count_if(shard.replicas().begin(), shard.replicas().end(), is_full);
-    for (const admin::v1::Replica& replica : shard.replicas()) {
-      if (!is_full(replica)) continue;
-      const bool refuses = replica.role() == admin::v1::REPLICA_ROLE_LEADER || 2 * full > shard.replicas_size();
-      findings.Add({refuses ? Verdict::kBad : Verdict::kDoubtful,
-                    absl::StrCat("the disk of replica ", replica.id(), " of ", shard.shard(), " at ", replica.endpoint(), " is full",
-                                 refuses ? ", and the shard refuses to store messages" : ""),
-                    "make its volume larger or the retention shorter; it goes on by itself"});
-    }
+// Who may not see the status learns nothing of it.
+void LookAtCluster(Session& session, Findings& findings) {
+  const auto status = CallAdmin(session, &admin::v1::AdminService::Stub::GetClusterStatus, admin::v1::GetClusterStatusRequest());
+  if (!status.ok()) return;
+  for (const admin::Problem& problem : AllProblems(session, *status)) {
+    if (problem.severity == admin::Severity::kNote) continue;
+    const bool down = problem.severity == admin::Severity::kDown && problem.code != "no_broker";  // a new cluster has none yet
+    findings.Add({down ? Verdict::kBad : Verdict::kDoubtful, problem.text, problem.remedy});
   }
 }
 
@@ -228,7 +222,7 @@ void LookAsOperator(Session& session, const std::string& topic, Findings& findin
 absl::Status Examine(Session& session, std::string topic, bool json) {
   Findings findings(json);
   if (!Reached(session, session.options().endpoint, "the endpoint", findings)) return findings.End();
-  LookAtDisks(session, findings);
+  LookAtCluster(session, findings);
   const bool chosen = !topic.empty();
   if (!chosen) {
     const absl::StatusOr<std::string> any = AnyTopic(session);

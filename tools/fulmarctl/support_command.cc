@@ -24,12 +24,13 @@ using nlohmann::ordered_json;
 
 constexpr int kMostGroups = 500;  // that are described, too
 
-// What the server answers, or why it does not.
+// What the server answers, or why it does not. `failed` keeps the first error.
 template <class Request, class Response>
-ordered_json Answer(Session& session,
+ordered_json Answer(Session& session, absl::Status& failed,
                     grpc::Status (AdminService::Stub::*method)(grpc::ClientContext*, const Request&, Response*),
                     const Request& request, Response* answer = nullptr) {
   const absl::StatusOr<Response> said = CallAdmin(session, method, request);
+  failed.Update(said.status());
   if (!said.ok()) return ordered_json::object({{"error", std::string(said.status().message())}});
   if (answer != nullptr) *answer = *said;
   std::string text;
@@ -40,26 +41,31 @@ ordered_json Answer(Session& session,
   return ordered_json::parse(text, nullptr, /*allow_exceptions=*/false);
 }
 
-ordered_json Collect(Session& session) {
+ordered_json Collect(Session& session, absl::Status& failed) {
   admin::v1::GetClusterStatusResponse status;
   admin::v1::ListGroupsResponse groups;
   ordered_json out = {{"made", TimeText(absl::Now())},
                       {"fulmarctl", absl::StrCat(Version(), " (", Revision(), ")")},
                       {"endpoint", session.options().endpoint}};
-  out["status"] = Answer(session, &AdminService::Stub::GetClusterStatus, admin::v1::GetClusterStatusRequest(), &status);
+  out["status"] =
+      Answer(session, failed, &AdminService::Stub::GetClusterStatus, admin::v1::GetClusterStatusRequest(), &status);
   out["troubles"] = ordered_json::array();
-  for (const Trouble& trouble : TroublesOf(status))
-    out["troubles"].push_back({{"what", trouble.what}, {"remedy", trouble.remedy}});
-  out["replicas"] = Answer(session, &AdminService::Stub::ListReplicas, admin::v1::ListReplicasRequest());
-  out["topics"] = Answer(session, &AdminService::Stub::ListTopics, admin::v1::ListTopicsRequest());
-  out["groups"] = Answer(session, &AdminService::Stub::ListGroups, admin::v1::ListGroupsRequest(), &groups);
+  for (const admin::Problem& problem : AllProblems(session, status))
+    out["troubles"].push_back({{"what", problem.text}, {"remedy", problem.remedy}, {"code", problem.code}});
+  out["replicas"] = Answer(session, failed, &AdminService::Stub::ListReplicas, admin::v1::ListReplicasRequest());
+  out["topics"] = Answer(session, failed, &AdminService::Stub::ListTopics, admin::v1::ListTopicsRequest());
+  out["groups"] = Answer(session, failed, &AdminService::Stub::ListGroups, admin::v1::ListGroupsRequest(), &groups);
+  absl::Status described;  // a shard that is away would let each group wait
   out["groupStates"] = ordered_json::object();
   for (const admin::v1::Group& group : groups.groups()) {
-    if (out["groupStates"].size() == kMostGroups) break;
+    if (out["groupStates"].size() == kMostGroups || absl::IsUnavailable(described) ||
+        absl::IsDeadlineExceeded(described))
+      break;
     admin::v1::DescribeGroupRequest request;
     request.set_name(group.name());
-    out["groupStates"][group.name()] = Answer(session, &AdminService::Stub::DescribeGroup, request);
+    out["groupStates"][group.name()] = Answer(session, described, &AdminService::Stub::DescribeGroup, request);
   }
+  failed.Update(described);
   return out;
 }
 
@@ -82,7 +88,8 @@ struct BundleArguments {
 };
 
 absl::Status MakeBundle(Session& session, const BundleArguments& arguments, bool json) {
-  ordered_json bundle = Collect(session);
+  absl::Status failed;
+  ordered_json bundle = Collect(session, failed);
   for (const std::string& log : arguments.logs)
     if (absl::Status added = AddLog(log, bundle); !added.ok()) return added;
   umask(077);  // names of topics and clients are not everybody's business
@@ -90,6 +97,11 @@ absl::Status MakeBundle(Session& session, const BundleArguments& arguments, bool
   file << bundle.dump(1) << "\n";
   file.close();
   if (!file) return absl::UnknownError(absl::StrCat("cannot write ", arguments.path));
+  if (!failed.ok()) {
+    const char* const state =
+        bundle["status"].contains("error") ? " lacks the status of the cluster: " : " was written, but is incomplete: ";
+    return absl::Status(failed.code(), absl::StrCat(arguments.path, state, failed.message()));
+  }
   if (json)
     std::cout << ordered_json::object({{"file", arguments.path}}).dump() << "\n";
   else

@@ -1,0 +1,315 @@
+#include "services/admin/cluster_problems.h"
+
+#include <algorithm>
+#include <map>
+#include <set>
+#include <utility>
+
+#include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
+
+namespace fulmar::admin {
+namespace {
+
+using v1::GetClusterStatusResponse;
+using v1::Replica;
+using v1::ServiceStatus;
+using v1::ShardReplicas;
+using Arguments = std::map<std::string, std::string>;
+
+constexpr char kOffsetLog[] = "offset";
+constexpr uint64_t kSmallLag = 1000;    // entries; with more, a replica could not take over at once
+constexpr uint64_t kNoSpace = 1 << 20;  // free bytes; a replica calls itself full only when it needs more
+constexpr absl::Duration kArchiveIsBehind = absl::Minutes(10);
+
+bool Answers(const ServiceStatus& process) {
+  // An earlier server says only how it is.
+  return process.presence() == v1::PRESENCE_ANSWERS || process.presence() == v1::PRESENCE_UNSPECIFIED;
+}
+
+std::string NameOfLog(const std::string& log) { return log == kOffsetLog ? "the offset service" : log; }
+
+std::string ReplicasText(const std::vector<const ServiceStatus*>& replicas) {
+  return absl::StrJoin(replicas, ", ", [](std::string* out, const ServiceStatus* replica) {
+    absl::StrAppend(out, replica->replica(), replica->endpoint().empty() ? "" : " at ", replica->endpoint());
+  });
+}
+
+bool IsFull(const Replica& replica) {
+  return replica.disk_full() || (replica.has_free_disk_bytes() && replica.free_disk_bytes() < kNoSpace);
+}
+
+// Null: nobody knows them.
+const ShardReplicas* ReplicasOf(const GetClusterStatusResponse& status, const std::string& log) {
+  for (const ShardReplicas& replicas : status.replicas())
+    if (replicas.shard() == log) return &replicas;
+  return nullptr;
+}
+
+const Replica* MemberOf(const ShardReplicas& replicas, uint64_t id) {
+  for (const Replica& replica : replicas.replicas())
+    if (replica.id() == id) return &replica;
+  return nullptr;
+}
+
+// The voters of one log, and who of them answers.
+struct Voters {
+  Voters(const GetClusterStatusResponse& status, const ShardReplicas& replicas) {
+    for (const Replica& replica : replicas.replicas()) {
+      if (replica.role() == v1::REPLICA_ROLE_LEARNER) continue;
+      ++count;
+      const auto process = std::find_if(status.services().begin(), status.services().end(), [&](const auto& one) {
+        return one.log() == replicas.shard() && one.replica() == replica.id();
+      });
+      if (process == status.services().end()) continue;
+      (Answers(*process) ? there : missing).push_back(&*process);
+      if (!Answers(*process)) continue;
+      if (process->problem().starts_with(kEmptyLog)) ++empty;
+      if (replica.disk_full()) ++full;
+      if (replica.role() == v1::REPLICA_ROLE_LEADER) has_leader = true;
+    }
+  }
+  size_t majority() const { return count / 2 + 1; }
+
+  size_t count = 0;
+  std::vector<const ServiceStatus*> there, missing;
+  size_t empty = 0, full = 0;  // of those that are there
+  bool has_leader = false;
+};
+
+Problem OfLog(std::string_view code, const std::string& log, Arguments arguments = {}) {
+  arguments.insert({{"log", log}, {"log_name", NameOfLog(log)}});
+  return MakeProblem(code, std::move(arguments));
+}
+
+Problem OfVoters(std::string_view code, const std::string& log, const Voters& voters, Arguments arguments) {
+  arguments.insert({{"voters", absl::StrCat(voters.count)}, {"majority", absl::StrCat(voters.majority())}});
+  return OfLog(code, log, std::move(arguments));
+}
+
+Problem OfProcess(std::string_view code, const ServiceStatus& process, std::string_view detail) {
+  return MakeProblem(code, {{"process", NameOf(process)},
+                            {"role", process.role()},
+                            {"log", process.role() == kOffsetLog ? kOffsetLog : process.log()},
+                            {"replica", absl::StrCat(process.replica())},
+                            {"endpoint", process.endpoint()},
+                            {"detail", std::string(detail)}});
+}
+
+Problem WithoutLeader(const std::string& log, const Voters& voters) {
+  const bool is_new = voters.empty == voters.there.size();  // as far as anybody can tell
+  if (!is_new && voters.count - voters.empty < voters.majority())
+    return OfVoters("majority_lost", log, voters, {{"empty", absl::StrCat(voters.empty)}});
+  const size_t voting = voters.there.size() - (is_new ? 0 : voters.empty);
+  if (voting >= voters.majority()) return OfLog(log == kOffsetLog ? "offset_electing" : "shard_electing", log);
+  return OfVoters(log == kOffsetLog ? "offset_without_majority" : "shard_without_majority", log, voters,
+                  {{"answering", absl::StrCat(voting)},
+                   {"answer", voting == 1 ? "answers" : "answer"},
+                   {"missing", ReplicasText(voters.missing)}});
+}
+
+void LookAtLogs(const GetClusterStatusResponse& status, std::vector<Problem>& problems) {
+  for (const ShardReplicas& replicas : status.replicas()) {
+    const Voters voters(status, replicas);
+    const size_t able = voters.there.size() - voters.full;
+    if (!voters.has_leader || voters.there.size() < voters.majority()) {  // a leader needs time to notice
+      problems.push_back(WithoutLeader(replicas.shard(), voters));
+    } else if (able < voters.majority()) {
+      problems.push_back(OfVoters("majority_full", replicas.shard(), voters, {{"able", absl::StrCat(able)}}));
+    }
+    // The third one may have ended while it was taken in anew.
+    if (voters.count == 2) problems.push_back(OfLog("two_voters", replicas.shard()));
+  }
+}
+
+// Empty: nothing is wrong, or its replicas tell more.
+std::string_view CodeOfShard(const GetClusterStatusResponse& status, const v1::ShardStatus& shard) {
+  if (shard.log().space_exhausted() || absl::StrContains(shard.problem(), "broker.disk.refuse_bytes"))
+    return "leader_full";
+  if (shard.serving()) return shard.problem().empty() ? "" : "shard_unhealthy";
+  if (!shard.endpoint().empty()) return "shard_not_serving";
+  return ReplicasOf(status, shard.name()) == nullptr ? "shard_away" : "";
+}
+
+void LookAtShards(const GetClusterStatusResponse& status, std::vector<Problem>& problems) {
+  for (const v1::ShardStatus& shard : status.shards()) {
+    if (const std::string_view code = CodeOfShard(status, shard); !code.empty())
+      problems.push_back(OfLog(code, shard.name(), {{"endpoint", shard.endpoint()}, {"detail", shard.problem()}}));
+  }
+  // An offset service alone knows of no shards.
+  const auto is_offset = [](const ServiceStatus& one) { return one.role() == kOffsetLog; };
+  if (status.shards().empty() && !std::all_of(status.services().begin(), status.services().end(), is_offset))
+    problems.push_back(MakeProblem("no_broker", {}));
+}
+
+// Also of replicas that the others can do without.
+void LookAtFreeSpace(const GetClusterStatusResponse& status, std::vector<Problem>& problems) {
+  for (const ShardReplicas& replicas : status.replicas()) {
+    for (const Replica& replica : replicas.replicas()) {
+      if (!IsFull(replica)) continue;
+      problems.push_back(OfLog("replica_full", replicas.shard(),
+                               {{"replica", absl::StrCat(replica.id())}, {"endpoint", replica.endpoint()}}));
+    }
+  }
+}
+
+// When no replica of the offset service answers, none reports the others.
+void LookForOffsetService(const GetClusterStatusResponse& status, std::vector<Problem>& problems) {
+  if (ReplicasOf(status, kOffsetLog) != nullptr) return;
+  bool named = false;
+  for (const ServiceStatus& process : status.services()) {
+    if (process.role() != kOffsetLog) continue;
+    if (process.serving()) return;
+    named = true;
+  }
+  if (named) problems.push_back(OfLog("offset_away", kOffsetLog));
+}
+
+// Only a leader can fill or replace a replica, so without one that is no advice.
+std::string_view CodeOfSilent(const GetClusterStatusResponse& status, const ServiceStatus& process) {
+  const ShardReplicas* const replicas = ReplicasOf(status, process.log());
+  if (process.replica() == 0 || replicas == nullptr || !Voters(status, *replicas).has_leader) return "process_silent";
+  return MemberOf(*replicas, process.replica()) == nullptr ? "replica_not_back" : "replica_silent";
+}
+
+void LookAtServing(const ServiceStatus& process, std::vector<Problem>& problems) {
+  std::string_view rest = process.problem();
+  if (rest.starts_with(kStorageFails)) {
+    const std::string_view line = rest.substr(0, rest.find('\n'));
+    problems.push_back(OfProcess("object_storage_fails", process, line.substr(kStorageFails.size())));
+    rest.remove_prefix(std::min(line.size() + 1, rest.size()));
+  }
+  if (!rest.empty()) problems.push_back(OfProcess("file_refused", process, rest));
+}
+
+void LookAtProcesses(const GetClusterStatusResponse& status, std::vector<Problem>& problems) {
+  for (const ServiceStatus& process : status.services()) {
+    if (process.presence() == v1::PRESENCE_NEVER_SEEN) {
+      problems.push_back(OfProcess("never_seen", process, ""));
+    } else if (!Answers(process)) {
+      problems.push_back(OfProcess(CodeOfSilent(status, process), process, process.problem()));
+    } else if (!process.serving()) {
+      problems.push_back(OfProcess("process_not_serving", process, process.problem()));
+    } else {
+      LookAtServing(process, problems);
+    }
+  }
+}
+
+// Of a replica that would go: why the others could not go on.
+std::string NeededBy(const GetClusterStatusResponse& status, const ServiceStatus& process) {
+  const std::string log = NameOfLog(process.log());
+  const ShardReplicas* const replicas = ReplicasOf(status, process.log());
+  if (replicas == nullptr) return absl::StrCat("nobody knows the replicas of ", log);
+  const Voters voters(status, *replicas);
+  if (std::find(voters.there.begin(), voters.there.end(), &process) == voters.there.end()) return "";  // a learner
+  if (voters.count == 1) return absl::StrCat(log, " has no other replica");
+  if (replicas->changing()) return absl::StrCat("the replicas of ", log, " are being changed");
+  size_t others = 0;
+  std::string full;
+  for (const ServiceStatus* other : voters.there) {
+    if (other == &process) continue;
+    const Replica& replica = *MemberOf(*replicas, other->replica());
+    if (IsFull(replica)) {
+      absl::StrAppend(&full, "; the disk of replica ", replica.id(), " is full");
+    } else if (other->serving() && !replica.lag_unknown() && (!voters.has_leader || replica.lag() < kSmallLag)) {
+      ++others;
+    }
+  }
+  if (others >= voters.majority()) return "";
+  return absl::StrCat(log, " needs it: of the other replicas, ", others, others == 1 ? " is" : " are",
+                      " up to date, and ", voters.majority(), " must be", full);
+}
+
+}  // namespace
+
+std::string NameOf(const ServiceStatus& process) {
+  const std::string at = process.endpoint().empty() ? "" : absl::StrCat(" at ", process.endpoint());
+  if (process.log().empty())
+    return absl::StrCat(process.role() == kOffsetLog ? "the offset service" : process.role(), at);
+  if (process.replica() == 0) return absl::StrCat("a broker of ", process.log(), at);
+  return absl::StrCat("replica ", process.replica(), " of ", NameOfLog(process.log()), at);
+}
+
+std::string StateOf(const GetClusterStatusResponse& status, const ServiceStatus& process) {
+  if (process.presence() == v1::PRESENCE_SILENT) return "SILENT";
+  if (process.presence() == v1::PRESENCE_NEVER_SEEN) return "never seen";
+  if (!process.serving()) return "NOT SERVING";
+  for (const ShardReplicas& replicas : status.replicas()) {
+    if (replicas.shard() != process.log()) continue;
+    for (const Replica& replica : replicas.replicas()) {
+      if (replica.id() != process.replica()) continue;
+      if (replica.role() == v1::REPLICA_ROLE_LEADER) return "leader";
+      return replica.role() == v1::REPLICA_ROLE_LEARNER ? "learner" : "follower";
+    }
+    return "waits to be added";
+  }
+  return "serving";
+}
+
+void SortWorstFirst(std::vector<Problem>& problems) {
+  std::stable_sort(problems.begin(), problems.end(),
+                   [](const Problem& left, const Problem& right) { return left.severity > right.severity; });
+}
+
+std::vector<Problem> ProblemsOf(const GetClusterStatusResponse& status) {
+  std::vector<Problem> problems;
+  LookAtLogs(status, problems);
+  LookAtShards(status, problems);
+  LookForOffsetService(status, problems);
+  LookAtProcesses(status, problems);
+  LookAtFreeSpace(status, problems);
+  SortWorstFirst(problems);
+  return problems;
+}
+
+bool IsArchiveGroup(std::string_view name) { return name.starts_with("fulmar-archive"); }
+
+std::vector<Problem> ProblemsOfArchive(const v1::DescribeGroupResponse& group, absl::Time now) {
+  const std::string& name = group.group().name();
+  std::set<std::string> hosts;  // an archive without progress joins its group as HOST@PID@archive-stalled
+  for (const std::string& client : group.client_ids())
+    if (client.ends_with("@archive-stalled")) hosts.insert(client.substr(0, client.find('@')));
+  if (!hosts.empty()) return {MakeProblem("archive_stalled", {{"group", name}, {"host", absl::StrJoin(hosts, ", ")}})};
+  int64_t lag = 0;
+  absl::Duration age;
+  for (const v1::GroupQueueState& queue : group.queues()) {
+    lag += queue.lag();
+    if (queue.has_oldest_unconsumed())
+      age = std::max(age, now - absl::FromUnixSeconds(queue.oldest_unconsumed().seconds()));
+  }
+  if (age < kArchiveIsBehind) return {};
+  return {MakeProblem("archive_behind", {{"group", name},
+                                         {"lag", absl::StrCat(lag)},
+                                         {"age", absl::FormatDuration(absl::Trunc(age, absl::Minutes(1)))}})};
+}
+
+absl::StatusOr<std::vector<std::string>> NeededFor(const GetClusterStatusResponse& status, const std::string& node) {
+  std::vector<std::string> reasons;
+  bool found = false;
+  for (const ServiceStatus& process : status.services()) {
+    if (process.endpoint() != node) continue;
+    found = true;
+    if (!Answers(process)) continue;  // it is down already
+    if (!process.log().empty()) {
+      if (std::string needed = NeededBy(status, process); !needed.empty()) reasons.push_back(std::move(needed));
+      continue;
+    }
+    const bool others =
+        std::any_of(status.services().begin(), status.services().end(), [&](const ServiceStatus& other) {
+          return other.role() == process.role() && other.endpoint() != node && Answers(other) && other.serving();
+        });
+    if (!others)
+      reasons.push_back(
+          absl::StrCat("there is no other ", process.role() == kOffsetLog ? "offset service" : process.role()));
+  }
+  for (const v1::ShardStatus& shard : status.shards())  // standalone: the shard is the process
+    if (shard.endpoint() == node && !found) reasons.push_back(absl::StrCat(shard.name(), " has no other replica"));
+  if (!found && reasons.empty())
+    return absl::NotFoundError(
+        absl::StrCat("no process of this cluster has the address ", node, "; `fulmarctl cluster status` lists them"));
+  return reasons;
+}
+
+}  // namespace fulmar::admin

@@ -1,0 +1,35 @@
+#ifndef FULMAR_ADMIN_CLUSTER_PROBLEMS_H_
+#define FULMAR_ADMIN_CLUSTER_PROBLEMS_H_
+
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "absl/status/statusor.h"
+#include "absl/time/time.h"
+#include "fulmar/admin/v1/admin.pb.h"
+#include "services/admin/problem_kinds.h"
+
+namespace fulmar::admin {
+
+// What is wrong with a cluster, the worst first.
+std::vector<Problem> ProblemsOf(const v1::GetClusterStatusResponse& status);
+
+// An archive is a client, so only its group tells how it is.
+bool IsArchiveGroup(std::string_view name);
+std::vector<Problem> ProblemsOfArchive(const v1::DescribeGroupResponse& group, absl::Time now);
+
+void SortWorstFirst(std::vector<Problem>& problems);
+
+// Why the process at `node` ("HOST:PORT") may not be stopped now: what would stop serving without it. Empty: it may.
+// NotFound: it is none of the cluster's.
+absl::StatusOr<std::vector<std::string>> NeededFor(const v1::GetClusterStatusResponse& status, const std::string& node);
+
+// "replica 2 of shard-0 at 10.0.0.6:8082", "registry 10.0.0.5:8081".
+std::string NameOf(const v1::ServiceStatus& process);
+// "leader", "follower", "learner", "answers", "silent", "never seen", "NOT SERVING".
+std::string StateOf(const v1::GetClusterStatusResponse& status, const v1::ServiceStatus& process);
+
+}  // namespace fulmar::admin
+
+#endif  // FULMAR_ADMIN_CLUSTER_PROBLEMS_H_

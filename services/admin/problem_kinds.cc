@@ -1,0 +1,91 @@
+#include "services/admin/problem_kinds.h"
+
+#include <algorithm>
+#include <utility>
+#include <vector>
+
+#include "absl/strings/str_replace.h"
+#include "services/common/status.h"
+
+namespace fulmar::admin {
+namespace {
+
+constexpr ProblemKind kProblemKinds[] = {
+    {"shard_electing", Severity::kDown, "{log} has no leader now: it neither takes nor delivers messages",
+     "its replicas choose one within a few seconds; if not, their logs say why"},
+    {"offset_electing", Severity::kDown,
+     "the offset service has no leader now: topics and groups cannot be made or changed, and no shard can change its "
+     "leader",
+     "its replicas choose one within a few seconds; if not, their logs say why"},
+    {"shard_without_majority", Severity::kDown,
+     "{log} has no leader: it neither takes nor delivers messages. Of its {voters} replicas, {answering} {answer}, and "
+     "{majority} must",
+     "start replica {missing}. Only if they are gone for good, with their disks: `fulmar recover --help`"},
+    {"offset_without_majority", Severity::kDown,
+     "the offset service has no leader: topics and groups cannot be made or changed, and no shard can change its "
+     "leader. Of its {voters} replicas, {answering} {answer}, and {majority} must",
+     "start replica {missing}. Only if they are gone for good, with their disks: `fulmar recover --help`"},
+    {"majority_lost", Severity::kDown,
+     "{log_name} has lost its majority: {empty} of its {voters} replicas have started empty, and cannot vote",
+     "start them with their old disks. If those are gone for good, stop all replicas and go on with one that has data: "
+     "`fulmar recover --help`"},
+    {"leader_full", Severity::kDown, "{log_name} refuses sends: the disk of {endpoint} is full",
+     "make room or enlarge it; sends go on by themselves"},
+    {"majority_full", Severity::kDown,
+     "{log_name} stores nothing new: only {able} of its {voters} replicas run and have disk space, and {majority} must",
+     "make room or enlarge the disks; it goes on by itself"},
+    {"shard_away", Severity::kDown, "{log} is away: none of its brokers answers",
+     "start them; to give up a shard, drain it first (`fulmarctl shard drain`)"},
+    {"shard_not_serving", Severity::kDown, "{log} at {endpoint} does not serve: {detail}",
+     "the log of {endpoint} says more"},
+    {"offset_away", Severity::kDown,
+     "the offset service does not serve: topics and groups cannot be made or changed, and no shard can change its "
+     "leader",
+     "start it, or look at its log"},
+    {"no_broker", Severity::kDown, "there is no broker: none has announced itself to this registry",
+     "start one, and name this registry in its broker.registries"},
+    {"shard_unhealthy", Severity::kDegraded, "{log}: {detail}", "the log of {endpoint} says more"},
+    {"replica_full", Severity::kDegraded, "the disk of replica {replica} of {log_name} at {endpoint} is full",
+     "make room or enlarge it; the replica goes on by itself"},
+    {"replica_silent", Severity::kDegraded, "{process} {detail}",
+     "start it, with an empty folder if its disk is lost; if it is gone for good, put a new replica in its place: "
+     "fulmarctl shard replace {log} {replica} NEW"},
+    {"replica_not_back", Severity::kDegraded, "{process} has not joined since the log was recovered or restored",
+     "start it with an empty folder, or remove it from {role}.replicas and restart the others"},
+    {"process_silent", Severity::kDegraded, "{process} {detail}", "start it, or look at its log"},
+    {"process_not_serving", Severity::kDegraded, "{process} does not serve: {detail}", "its log says more"},
+    {"file_refused", Severity::kDegraded, "{process}: {detail}",
+     "correct the file; until then the process uses the one before"},
+    {"object_storage_fails", Severity::kDegraded, "object storage fails at {endpoint}: {detail}",
+     "check the storage and the credentials; until then the disk fills up, and the bucket lacks new messages"},
+    {"archive_stalled", Severity::kDegraded, "the archive of group {group} on {host} is stalled",
+     "its /healthz and its log say why"},
+    {"archive_behind", Severity::kNote,
+     "the archive of group {group} has not stored {lag} messages, the oldest from {age} ago",
+     "start it, unless it runs on a schedule or waits for archive.older_than"},
+    {"archives_unknown", Severity::kNote, "archives were not checked: {detail}", "ask a registry, or try again"},
+    {"two_voters", Severity::kNote, "{log_name} has only two replicas with a vote, and needs both",
+     "start the third one, unless it is being filled or you are removing replicas"},
+    {"never_seen", Severity::kNote, "{process} is configured, and nobody has reached it yet",
+     "start it, or correct broker.registries, unless it is to come later"},
+};
+
+}  // namespace
+
+const char* SeverityText(Severity severity) {
+  return severity == Severity::kDown ? "down" : severity == Severity::kDegraded ? "degraded" : "note";
+}
+
+std::span<const ProblemKind> ProblemKinds() { return kProblemKinds; }
+
+Problem MakeProblem(std::string_view code, std::map<std::string, std::string> arguments) {
+  const auto* const kind = std::find_if(std::begin(kProblemKinds), std::end(kProblemKinds),
+                                        [&](const ProblemKind& one) { return one.code == code; });
+  FULMAR_CHECK(kind != std::end(kProblemKinds), code);
+  std::vector<std::pair<std::string, std::string>> blanks;
+  for (const auto& [name, value] : arguments) blanks.emplace_back("{" + name + "}", value);
+  return {std::string(code), std::move(arguments), kind->severity, absl::StrReplaceAll(kind->text, blanks),
+          absl::StrReplaceAll(kind->remedy, blanks)};
+}
+
+}  // namespace fulmar::admin
