@@ -50,6 +50,7 @@ fulmar_imported(grpc LIBS grpc++ grpc gpr upb address_sorting re2 cares z
 
 fulmar_imported(rocksdb LIBS rocksdb snappy lz4 zstd bz2 z DEPS Threads::Threads dl)
 fulmar_imported(zstd LIBS zstd)
+fulmar_imported(lz4 LIBS lz4)
 fulmar_imported(yaml LIBS yaml-cpp)
 fulmar_imported(isal SHARED_LIBS isal)
 fulmar_imported(sodium SHARED_LIBS sodium)

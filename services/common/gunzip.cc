@@ -5,12 +5,12 @@
 #include <algorithm>
 
 namespace fulmar::common {
+namespace {
 
-std::optional<std::string> Gunzip(std::string_view packed, size_t max_bytes) {
-  constexpr int kGzip = 16 + MAX_WBITS;
+std::optional<std::string> InflateWith(int window_bits, std::string_view packed, size_t max_bytes) {
   constexpr size_t kFirst = 64 << 10;
   z_stream stream = {};
-  if (inflateInit2(&stream, kGzip) != Z_OK) return std::nullopt;
+  if (inflateInit2(&stream, window_bits) != Z_OK) return std::nullopt;
   stream.next_in = reinterpret_cast<Bytef*>(const_cast<char*>(packed.data()));  // which zlib does not change
   stream.avail_in = static_cast<uInt>(packed.size());
   std::string out;
@@ -26,6 +26,17 @@ std::optional<std::string> Gunzip(std::string_view packed, size_t max_bytes) {
   inflateEnd(&stream);
   if (said != Z_STREAM_END) return std::nullopt;
   return out;
+}
+
+}  // namespace
+
+std::optional<std::string> Gunzip(std::string_view packed, size_t max_bytes) {
+  constexpr int kGzip = 16 + MAX_WBITS;
+  return InflateWith(kGzip, packed, max_bytes);
+}
+
+std::optional<std::string> Inflate(std::string_view packed, size_t max_bytes) {
+  return InflateWith(MAX_WBITS, packed, max_bytes);
 }
 
 }  // namespace fulmar::common

@@ -10,6 +10,8 @@ namespace fulmar::common {
 
 // Nothing: `packed` is no whole gzip stream, or has more than `max_bytes` inside.
 std::optional<std::string> Gunzip(std::string_view packed, size_t max_bytes);
+// The same for a zlib stream.
+std::optional<std::string> Inflate(std::string_view packed, size_t max_bytes);
 
 }  // namespace fulmar::common
 

@@ -11,11 +11,18 @@ struct Row {
   ClientTraits traits;
 };
 constexpr Row kRows[] = {
+    {"JAVA", {.unpacks = Unpacks::kAll}},
+    // The official client reads zlib, but fulmarctl, which has the same name here, does not.
+    {"CPP", {.unpacks = Unpacks::kNothing}},
     {"GO", {.may_lack_stream = true}},
     // Node.js calls itself so.
-    {"HTTP", {.overlooks_early_settings = true, .max_message_bytes = kDefaultMaxMessageBytes}},
+    {"HTTP",
+     {.overlooks_early_settings = true,
+      .max_message_bytes = kDefaultMaxMessageBytes,
+      .unpacks = Unpacks::kGzip,
+      .fails_answer_for_one_body = true}},
     {"DOTNET", {.may_lack_stream = true, .pauses_after_errors = true, .max_message_bytes = kDefaultMaxMessageBytes}},
-    {"RUST", {.slow_heartbeat = true, .max_message_bytes = kDefaultMaxMessageBytes}},
+    {"RUST", {.slow_heartbeat = true, .max_message_bytes = kDefaultMaxMessageBytes, .unpacks = Unpacks::kNothing}},
 };
 
 }  // namespace

@@ -6,6 +6,9 @@
 
 namespace fulmar::v2edge {
 
+// Which compressed bodies a client is left to unpack. Each value includes those before it.
+enum class Unpacks : uint8_t { kNothing, kGzip, kGzipAndZlib, kAll };
+
 // What the server must know about a client to serve it well. docs/clients.md says what follows from it for users.
 struct ClientTraits {
   // It beats every 30 s, so it counts as alive for longer without a call.
@@ -20,6 +23,9 @@ struct ClientTraits {
   bool overlooks_early_settings = false;
   // The largest gRPC message that it can receive; 0: no limit.
   uint64_t max_message_bytes = 0;
+  Unpacks unpacks = Unpacks::kGzipAndZlib;
+  // If it cannot unpack one body, its application gets no message of that answer.
+  bool fails_answer_for_one_body = false;
 };
 
 // `language`: the header x-mq-language as the client sends it. Clients that are not listed have no special traits.

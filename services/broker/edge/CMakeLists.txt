@@ -7,10 +7,11 @@ fulmar_library(fulmar_broker_bytes
     data_plane.cc
     message_convert.cc
     message_rules.cc
+    packed_bodies.cc
     shard_routes.cc
     wire_replies.cc
     wire_walk.cc
-  DEPS fulmar_broker fulmar_registry fulmar_index fulmar_v2 fulmar::openssl z)
+  DEPS fulmar_broker fulmar_registry fulmar_index fulmar_v2 fulmar::lz4 fulmar::openssl fulmar::zstd z)
 
 fulmar_library(fulmar_broker_edge
   SRCS

@@ -5,6 +5,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "services/broker/edge/client_of.h"
+#include "services/broker/edge/packed_bodies.h"
 #include "services/broker/edge/wire_replies.h"
 #include "services/common/errors.h"
 #include "services/common/status.h"
@@ -108,6 +109,8 @@ struct DataPlane::OpenReceive {
   std::string client_id, group;
   security::Caller caller;
   DeliveryTarget target;
+  v2edge::ClientTraits traits;
+  uint64_t max_bytes = 0;                 // as ReceiveCommand's
   absl::Duration started;                 // on the steady clock
   absl::Duration error_at;                // the same: no error is told before
   absl::Duration until;                   // the same: the client's deadline
@@ -187,6 +190,8 @@ DataPlane::ReceiveCall DataPlane::Receive(const v2edge::CallInfo& call, std::str
   }
   entry.group = command->group;
   entry.caller = call.caller;
+  entry.traits = v2edge::TraitsOf(call.language);
+  entry.max_bytes = command->max_bytes;
   entry.target = {.name_space = std::string(v2edge::EffectiveNamespace(receive.topic.name_space, call.name_space)),
                   .topic = std::string(receive.topic.name),
                   .store_host = options_.store_host};
@@ -263,10 +268,11 @@ void DataPlane::OnStreamEnd(const v2edge::CallInfo& call, absl::AnyInvocable<voi
   else loop_.After(kStreamEndWatch, std::move(end));
 }
 
-// Hands back what would not arrive before the client's deadline.
+// Hands back what is too much to unpack at once, or would not arrive before the client's deadline.
 void DataPlane::KeepWhatFits(const OpenReceive& receive, std::vector<Delivered>& messages) {
   std::vector<size_t> bytes;
-  for (const Delivered& message : messages) bytes.push_back(message.record.size());
+  const size_t ready = UnpackBodies(receive.traits, receive.max_bytes, digester_, messages);
+  for (size_t i = 0; i < ready; ++i) bytes.push_back(messages[i].record.size());
   const absl::Duration now = clock_.Steady();
   const size_t fitting = FittingMessages(bytes, now - receive.started, receive.until - now);
   Return(receive.group, messages, fitting);
