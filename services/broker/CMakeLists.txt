@@ -33,6 +33,7 @@ fulmar_library(fulmar_broker HOT
     base/quotas.cc
     held/recalls.cc
     delivery/retry.cc
+    send/placement.cc
     send/sender.cc
     shard_impl.cc
     delivery/suspects.cc

@@ -29,6 +29,7 @@ fulmar_library(fulmar_classic
     base/consume_message.cc
     admin/copy_calls.cc
     send/held_calls.cc
+    base/kept_ends.cc
     admin/lookup_calls.cc
     base/message_reads.cc
     admin/name_server_calls.cc

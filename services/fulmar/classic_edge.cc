@@ -55,9 +55,9 @@ ClassicEdge::ClassicEdge(Process& process, broker::Shard& shard, registry::Route
       server_(process.server().data_plane(), calls_, process.server().connections(), process.machine().metrics) {
   calls_.AddWatcher(clients_);
   classic::AddClientCalls(calls_);
-  classic::AddSendCalls(calls_, {.max_delay = process.options().broker.delay_horizon}, halves_);
+  classic::AddSendCalls(calls_, {.max_delay = process.options().broker.delay_horizon});
   classic::AddCopyCalls(calls_, {});
-  classic::AddHeldCalls(calls_, halves_);
+  classic::AddHeldCalls(calls_);
   classic::AddReplyCalls(calls_, clients_);
   AskProducersOfBothKinds(shard, std::move(ask_others));
   process.server().TakeClassic([this](std::unique_ptr<common::Socket> socket, std::shared_ptr<void> counted) {
@@ -110,7 +110,7 @@ void ClassicEdge::AskProducersOfBothKinds(broker::Shard& shard, broker::AskProdu
         [this, &ask_others, client_id, question = std::move(question), taken = std::move(taken)]() mutable {
           if (clients_.FindProducer(client_id, "") == nullptr)
             return ask_others(client_id, std::move(question), std::move(taken));
-          classic::AskClassicProducer(calls_, clients_, halves_, client_id, question, std::move(taken));
+          classic::AskClassicProducer(calls_, clients_, client_id, question, std::move(taken));
         });
   });
 }

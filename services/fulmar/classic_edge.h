@@ -48,7 +48,6 @@ class ClassicEdge {
   Process& process_;
   classic::Calls calls_;
   classic::Clients clients_;
-  classic::HalfMessages halves_;
   classic::ConsumeCalls consume_;
   classic::Server server_;
 };

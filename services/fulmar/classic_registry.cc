@@ -101,6 +101,9 @@ void ClassicRegistry::StandIn(classic::Call call, classic::Reply reply) {
     case classic::kSendMessageV2:
     case classic::kSendBatchMessage:
       return PassMessage(std::move(call), std::move(reply));
+    case classic::kEndTransaction:
+      // Flink commits with a new producer, which sends to its name server as long as it has no route.
+      return shards_.Pass(std::move(call), std::move(reply));
     case classic::kHeartBeat:
     case classic::kUnregisterClient:
       return std::move(reply)({});  // the shards hear it themselves

@@ -33,8 +33,11 @@ bool IsPull(const classic::Frame& request) {
   return request.code == classic::kPullMessage || request.code == classic::kLitePullMessage;
 }
 
-// The mirror looks itself which of its copies were stored.
-bool MayRepeat(const classic::Frame& request) { return request.code != classic::kStoreCopies; }
+// The mirror looks itself which of its copies were stored, and KeptEnds repeats the ends of transactions in their
+// order.
+bool MayRepeat(const classic::Frame& request) {
+  return request.code != classic::kStoreCopies && request.code != classic::kEndTransaction;
+}
 
 // The client asks again at once, with all its time before it.
 classic::Answer AskAgain(const classic::Frame& pull) {
@@ -284,6 +287,7 @@ std::shared_ptr<ClassicLine> ClassicClients::LineTo(const std::string& shard,
 
 void ClassicClients::Pass(const std::string& shard, classic::Call call, classic::Reply reply) {
   if (call.session->has_ended()) return;
+  if (stopped_) return std::move(reply)(classic::ErrorAnswer(errors::HaNotAvailable("this registry is stopping")));
   const std::shared_ptr<ClassicLine> line = LineTo(shard, call.session);
   const size_t before = line->kept_bytes();
   line->Ask(std::move(call.request), std::move(reply));
@@ -299,6 +303,7 @@ std::vector<std::string_view> ClassicClients::ShardsOf(const classic::Session& s
 }
 
 void ClassicClients::Stop() {
+  stopped_ = true;
   for (auto& [session, lines] : std::exchange(lines_, {})) {
     for (const std::shared_ptr<ClassicLine>& line : lines) line->End();
   }

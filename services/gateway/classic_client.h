@@ -27,6 +27,9 @@ class ClassicClients {
   ClassicClients(ShardsClient& shards, common::Executor& loop, common::Clock& clock);
   ~ClassicClients();
 
+  common::Executor& loop() const { return loop_; }
+  common::Clock& clock() const { return clock_; }
+
   // To the leader of this shard.
   void Pass(const std::string& shard, classic::Call call, classic::Reply reply);
   // The shards to which this client has lines, in the order in which it got them.
@@ -42,6 +45,7 @@ class ClassicClients {
   common::Executor& loop_;
   common::Clock& clock_;
   absl::flat_hash_map<const classic::Session*, std::vector<std::shared_ptr<ClassicLine>>> lines_;
+  bool stopped_ = false;
 };
 
 }  // namespace fulmar::gateway

@@ -92,7 +92,23 @@ struct Asked {
 
 }  // namespace
 
+ClassicShards::ClassicShards(ClassicClients& clients, ShardsClient& leaders, registry::ShardDirectory& directory)
+    : clients_(clients),
+      leaders_(leaders),
+      directory_(directory),
+      ends_(std::make_shared<classic::KeptEnds>(
+          clients.loop(), clients.clock(),
+          [this](classic::Call call, classic::Reply reply) { PassOnce(std::move(call), std::move(reply)); })) {}
+
 void ClassicShards::Pass(classic::Call call, classic::Reply reply) {
+  // One that names none of several shards would only hold up others.
+  if (call.request.code == classic::kEndTransaction &&
+      (!ShardNamedIn(call.request).empty() || directory_.Shards({}).size() <= 1))
+    return ends_->End(std::move(call), std::move(reply));
+  PassOnce(std::move(call), std::move(reply));
+}
+
+void ClassicShards::PassOnce(classic::Call call, classic::Reply reply) {
   const Reach reach = ReachOf(call.request.code);
   if (reach == Reach::kNamed) {
     const std::string named = ShardNamedIn(call.request);

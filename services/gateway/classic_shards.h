@@ -2,11 +2,13 @@
 #define FULMAR_GATEWAY_CLASSIC_SHARDS_H_
 
 #include <cstddef>
+#include <memory>
 #include <string>
 #include <vector>
 
 #include "absl/container/flat_hash_map.h"
 #include "services/classic/base/calls.h"
+#include "services/classic/base/kept_ends.h"
 #include "services/gateway/classic_client.h"
 #include "services/gateway/shards_client.h"
 #include "services/registry/route_source.h"
@@ -24,14 +26,14 @@ namespace fulmar::gateway {
 // Borrows: everything given. Threads: the loop's.
 class ClassicShards {
  public:
-  ClassicShards(ClassicClients& clients, ShardsClient& leaders, registry::ShardDirectory& directory)
-      : clients_(clients), leaders_(leaders), directory_(directory) {}
+  ClassicShards(ClassicClients& clients, ShardsClient& leaders, registry::ShardDirectory& directory);
 
   void Pass(classic::Call call, classic::Reply reply);
 
  private:
   using Names = std::vector<std::string>;
 
+  void PassOnce(classic::Call call, classic::Reply reply);
   void PassToNamed(const std::string& shard, classic::Call call, classic::Reply reply);
   void PassUnnamed(const Names& all, classic::Call call, classic::Reply reply);
   void PassToAll(const Names& shards, const classic::Call& call, classic::Reply reply);
@@ -43,6 +45,7 @@ class ClassicShards {
   ClassicClients& clients_;
   ShardsClient& leaders_;
   registry::ShardDirectory& directory_;
+  const std::shared_ptr<classic::KeptEnds> ends_;
   // For each client, how many shards have had a question, by its hash.
   absl::flat_hash_map<const classic::Session*, absl::flat_hash_map<size_t, size_t>> turns_;
 };

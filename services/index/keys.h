@@ -34,7 +34,7 @@
 //   held messages (timers, half messages), a broker shard only; see broker/held_messages.h:
 //   'w' 'i' id u64                                            state of one held message
 //   'w' 't' | 'h' | 'p'  due i64 ms | id u64                  nothing; timers, half messages, parked half messages, in the order of their time
-//   'w' 'b' position u64                                      id i64: whose body lies there
+//   'w' 'b' position u64                                      id i64: whose body lies there | queue + 1 u32 | producer group u64, unless both are 0
 //   'w' 'd' position u64                                      id i64: who ended (was released or dropped) by the record there
 //   'w' 'n'                                                   counts and bytes of what waits
 //   'd' ...                                                   messages inside dedup windows, a broker shard only; see broker/dedup_index.h

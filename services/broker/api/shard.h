@@ -50,12 +50,15 @@ struct SendCommand {
   ClientRef client;
   std::string topic;
   uint8_t type = 1;  // v2 MessageType number; LITE is refused with NotImplemented
-  int32_t queue = -1;  // that the producer chose, because it keeps an order there; -1: in turn. Only normal messages have a choice.
+  int32_t queue = -1;  // that the producer chose, because it keeps an order there; -1: in turn
   std::vector<NewMessage> messages;
   absl::Duration remaining = absl::InfiniteDuration();  // until the caller's deadline: nothing is stored behind it
   absl::Duration arrived;                               // on the steady clock; set by Shard::Send()
   // Of messages that another cluster has made visible. Topics of any type but priority take them, and some may have a message group and others none.
   bool are_copies = false;
+  // Topics of every type take what a classic producer sends, and some of its messages may have a message group and others none.
+  bool is_classic = false;
+  std::string producer_group;  // of a classic producer
 };
 struct SendOutcome {
   absl::Status status;
@@ -67,7 +70,12 @@ struct SendOutcome {
   std::string transaction_id;  // TRANSACTION; the same
 };
 
-struct EndTransactionCommand { ClientRef client; std::string topic, transaction_id; Resolution resolution = Resolution::kUnknown; };
+struct EndTransactionCommand {
+  ClientRef client;
+  std::string topic, transaction_id;
+  Resolution resolution = Resolution::kUnknown;
+  std::optional<HalfByNumber> by_number;  // instead of topic and transaction id
+};
 
 struct ReceiveCommand {
   ClientRef client;

@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "absl/functional/any_invocable.h"
+#include "absl/status/status.h"
 #include "services/common/bytes.h"
 
 namespace fulmar::broker {
@@ -16,12 +17,24 @@ namespace fulmar::broker {
 // What becomes of a half message. A producer that cannot tell yet says kUnknown, which changes nothing; kCheckAgain is an operator's.
 enum class Resolution : uint8_t { kUnknown = 0, kCommit = 1, kRollback = 2, kCheckAgain = 3 };
 
+// How classic clients name a half message: without its topic, and without a transaction id.
+struct HalfByNumber {
+  int64_t number = 0;
+  std::string producer_group;
+  bool was_asked = false;  // the client answers a question of the shard
+  std::function<absl::Status(const std::string& topic)> check_topic;  // whether the client may send there; runs on the shard executor
+};
+
 // A half message whose end did not come: the question to a producer of its topic.
 struct OrphanedTransaction {
   std::string topic;            // whole name
   common::SharedBytes record;   // ParseMessageRecord()
   std::string transaction_id;
 };
+// Stands for a producer group of classic clients among the topics of Shard::ClientProduces(); no topic can have this name.
+// `group`: ClientHash() of the group's name.
+inline std::string ProducerGroupKey(uint64_t group) { return " producer group " + std::to_string(group); }
+
 // Passes the question to a client. `done` exactly once, on any thread: whether the client's telemetry stream took it.
 using AskProducer = std::function<void(const std::string& client_id, OrphanedTransaction question, absl::AnyInvocable<void(bool taken) &&> done)>;
 

@@ -47,7 +47,7 @@ class HeldEnds {
   // What may be done with a waiting message, the state of which was looked at inside the turn. `done` when the record is applied. Errors: the
   // client's own (TooManyRequests, HaNotAvailable, InternalServerError); after HaNotAvailable it may have happened all the same.
   using Done = absl::AnyInvocable<void(absl::Status) &&>;
-  // Into a queue of its topic. Dropped instead when the topic is gone: NotFound.
+  // Into the queue that was chosen for it, or the next in turn. Dropped instead when the topic is gone: NotFound.
   void Release(Turn turn, const HeldState& state, Done done);
   void Drop(Turn turn, const HeldState& state, DropReason reason, Done done);
   void Update(Turn turn, const HeldUpdated& updated, Done done);

@@ -15,7 +15,7 @@ namespace fulmar::broker {
 
 // Who may be asked about the half messages of a topic: the clients that sent one there (many never name their topics in their settings), and those
 // that said that they produce to it. Forgotten with the client, and by a new leader, whom the half messages themselves tell who sent them. Clients
-// go by their numbers in the client table, which outlives this.
+// go by their numbers in the client table, which outlives this. A producer group of classic clients is kept like a topic, under ProducerGroupKey().
 class Producers {
  public:
   explicit Producers(ClientTable& clients) : clients_(clients) {}

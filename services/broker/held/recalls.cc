@@ -18,10 +18,11 @@ void Recalls::Recall(const std::string& topic, const std::string& handle, Done<s
 
 void Recalls::RecallFrom(const Topic& topic, const std::string& text, Done<std::string> done) {
   const index::TopicType type = topic.definition.type;
-  if (type != index::TopicType::kDelay && type != index::TopicType::kMixed) {
+  absl::StatusOr<RecallHandle> handle = CheckHeldHandle(context_, HeldKind::kTimed, text, topic.definition.name);
+  // Classic producers get handles in topics of every type.
+  if (!handle.ok() && type != index::TopicType::kDelay && type != index::TopicType::kMixed) {
     return std::move(done)(errors::MessagePropertyConflict(absl::StrCat("topic '", topic.definition.name, "' does not take delayed messages")));
   }
-  absl::StatusOr<RecallHandle> handle = CheckHeldHandle(context_, HeldKind::kTimed, text, topic.definition.name);
   if (!handle.ok()) return std::move(done)(errors::BadRequest(absl::StrCat("the recall handle ", handle.status().message())));
   const int64_t id = handle->id;
   ends_.With(id, [this, id, message_id = std::move(handle->message_id), done = std::move(done)](absl::StatusOr<HeldEnds::Turn> turn) mutable {

@@ -49,18 +49,18 @@ void TransactionChecks::Look() {
   // Not while the line is still walked: those at its end would never have their turn.
   if (passed_over_.empty() || !line_.caught_up()) return;
   const bool long_ago = !producers_.answers().empty() && context_.NowMs() - looked_ms_ >= absl::ToInt64Milliseconds(kLookAnyway);
-  const auto came = [this](const auto& topic) { return SomebodyCame(topic.first, topic.second); };
+  const auto came = [this](const auto& topic) { return SomebodyCame(topic.first.first, topic.first.second, topic.second); };
   if (!long_ago && std::none_of(passed_over_.begin(), passed_over_.end(), came)) return;
   passed_over_.clear();
   line_.Again();
 }
 
-bool TransactionChecks::SomebodyCame(uint32_t topic_id, const PassedOver& passed) {
+bool TransactionChecks::SomebodyCame(uint32_t topic_id, const std::string& circle, const PassedOver& passed) {
   const Topic* topic = context_.state.FindTopic(topic_id);
   if (topic == nullptr) return true;
-  const std::vector<Producers::Producer> there = producers_.Reachable(topic->definition.name);
+  const std::vector<Producers::Producer> there = producers_.Reachable(circle);
   if (std::any_of(there.begin(), there.end(), [&](const Producers::Producer& one) { return !passed.present.contains(one.number); })) return true;
-  return std::any_of(passed.senders.begin(), passed.senders.end(), [&](uint64_t sender) { return producers_.AddSender(sender, topic->definition.name); });
+  return std::any_of(passed.senders.begin(), passed.senders.end(), [&](uint64_t sender) { return producers_.AddSender(sender, circle); });
 }
 
 bool TransactionChecks::Waits(HeldDue due) const {
@@ -87,9 +87,11 @@ void TransactionChecks::FireIn(HeldEnds::Turn turn, HeldDue due, HeldTimers::Fir
   };
   if (topic == nullptr || topic->deleting) return ends_.Drop(std::move(turn), state, DropReason::kTopicDeleted, changed());
   const std::string& name = topic->definition.name;
-  if (state.sender != 0) producers_.AddSender(state.sender, name);
-  std::vector<std::string> clients = WhoMayKnow(due.id, state, *topic);
-  const bool rolled_back = OthersRolledBack(due.id, *topic);
+  const uint64_t group = context_.state.held().ChoiceOf(state).producer_group;
+  const std::string circle = group == 0 ? name : ProducerGroupKey(group);
+  if (state.sender != 0) producers_.AddSender(state.sender, circle);
+  std::vector<std::string> clients = WhoMayKnow(due.id, state, circle);
+  const bool rolled_back = OthersRolledBack(due.id, *topic, circle);
   if (state.checks >= static_cast<uint32_t>(context_.options.transaction_max_checks) && !rolled_back) {
     FULMAR_LOG_EVERY(kLogPeriod, kWarn, "transaction_parked",
                      {{"shard", context_.options.name}, {"topic", name}, {"id", due.id}, {"checks", state.checks}});
@@ -101,14 +103,14 @@ void TransactionChecks::FireIn(HeldEnds::Turn turn, HeldDue due, HeldTimers::Fir
     context_.observer().OnTransactionEnd(ShardObserver::TransactionEnd::kRolledBack);
     return ends_.Drop(std::move(turn), state, DropReason::kRolledBack, changed());
   }
-  PassOver(state, name, std::move(done));
+  PassOver(state, circle, std::move(done));
 }
 
-std::vector<std::string> TransactionChecks::WhoMayKnow(int64_t id, const HeldState& state, const Topic& topic) {
+std::vector<std::string> TransactionChecks::WhoMayKnow(int64_t id, const HeldState& state, const std::string& circle) {
   const TransactionAnswers& answers = producers_.answers();
   const bool spent = state.checks >= static_cast<uint32_t>(context_.options.transaction_max_checks);
   std::vector<std::pair<std::tuple<bool, uint32_t, bool, uint64_t>, std::string>> ranked;
-  for (Producers::Producer& one : producers_.Reachable(topic.definition.name)) {
+  for (Producers::Producer& one : producers_.Reachable(circle)) {
     const uint64_t hash = ClientHash(one.client_id);
     const TransactionAnswers::Answer answer = answers.Of(id, hash);
     // When no check is left, only those who came since are asked.
@@ -121,24 +123,24 @@ std::vector<std::string> TransactionChecks::WhoMayKnow(int64_t id, const HeldSta
   return clients;
 }
 
-bool TransactionChecks::OthersRolledBack(int64_t id, const Topic& topic) {
+bool TransactionChecks::OthersRolledBack(int64_t id, const Topic& topic, const std::string& circle) {
   const TransactionAnswers& answers = producers_.answers();
   if (!answers.AnyRolledBack(id)) return false;
-  const std::vector<Producers::Producer> there = producers_.Reachable(topic.definition.name);
+  const std::vector<Producers::Producer> there = producers_.Reachable(circle);
   return std::none_of(there.begin(), there.end(), [&](const Producers::Producer& one) {
     const TransactionAnswers::Answer answer = answers.Of(id, ClientHash(one.client_id));
     // Who only sends other messages to the topic has nothing that could answer, and never will.
-    const bool must_know = one.why == Producers::Because::kSentHalf || topic.definition.type == index::TopicType::kTransaction;
+    const bool must_know = one.why == Producers::Because::kSentHalf || topic.definition.type == index::TopicType::kTransaction || circle != topic.definition.name;
     return must_know && answer.asked > 0 && !answer.rolled_back;
   });
 }
 
-void TransactionChecks::PassOver(const HeldState& state, const std::string& topic, HeldTimers::Fired done) {
+void TransactionChecks::PassOver(const HeldState& state, const std::string& circle, HeldTimers::Fired done) {
   if (passed_over_.empty()) looked_ms_ = context_.NowMs();
-  PassedOver& passed = passed_over_[state.topic_id];
+  PassedOver& passed = passed_over_[{state.topic_id, circle}];
   if (state.sender != 0 && passed.senders.size() < kMaxSenders) passed.senders.insert(state.sender);
   if (passed.present.empty()) {
-    for (const Producers::Producer& one : producers_.Reachable(topic)) passed.present.insert(one.number);
+    for (const Producers::Producer& one : producers_.Reachable(circle)) passed.present.insert(one.number);
   }
   // In a task of its own, for there may be very many of them.
   context_.Post([done = std::move(done)]() mutable { std::move(done)(true); });

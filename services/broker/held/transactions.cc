@@ -34,11 +34,27 @@ std::optional<int64_t> NumberOf(std::string_view text, std::string_view shard) {
 }  // namespace
 
 void Transactions::End(const EndTransactionCommand& command, DoneStatus done) {
+  if (command.by_number.has_value()) return EndByNumber(command, std::move(done));
   if (Topic* topic = context_.state.FindTopic(command.topic); topic != nullptr && !topic->deleting) return EndIn(*topic, command, std::move(done));
   definitions_.WithCurrentTopic(command.topic, [this, command, done = std::move(done)](absl::StatusOr<Topic*> topic) mutable {
     if (!topic.ok()) return std::move(done)(topic.status());
     EndIn(**topic, command, std::move(done));
   });
+}
+
+void Transactions::EndByNumber(const EndTransactionCommand& command, DoneStatus done) {
+  const HalfByNumber& half = *command.by_number;
+  std::string name = absl::StrCat("transaction '", context_.options.name, ":", half.number, "'");
+  const std::optional<HeldState> state = context_.state.held().Find(half.number);
+  const Topic* const topic = state && state->kind == HeldKind::kHalf ? context_.state.FindTopic(state->topic_id) : nullptr;
+  if (topic == nullptr) return std::move(done)(errors::InvalidTransactionId(absl::StrCat(name, " is not known, or ended long ago")));
+  if (absl::Status allowed = half.check_topic(topic->definition.name); !allowed.ok()) return std::move(done)(std::move(allowed));
+  if (command.resolution == Resolution::kUnknown) return std::move(done)(absl::OkStatus());
+  // A connection has its client's id only from its first heartbeat on. But only the sender knows the number without being asked.
+  const uint64_t group = context_.state.held().ChoiceOf(*state).producer_group;
+  const bool is_sender = !half.was_asked && group != 0 && group == ClientHash(half.producer_group);
+  Settle(half.number, std::move(name), is_sender ? 0 : ClientHash(command.client.client_id), command.resolution,
+         [done = std::move(done)](const absl::Status& status) mutable { std::move(done)(ForProducer(status)); });
 }
 
 void Transactions::EndIn(const Topic& topic, const EndTransactionCommand& command, DoneStatus done) {

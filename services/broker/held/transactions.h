@@ -30,8 +30,9 @@ class Transactions {
   void Resolve(const std::string& id, Resolution resolution, DoneStatus done);
 
  private:
+  void EndByNumber(const EndTransactionCommand& command, DoneStatus done);
   void EndIn(const Topic& topic, const EndTransactionCommand& command, DoneStatus done);
-  // `name`: of the transaction, for errors. `client`: ClientHash() of who says so; 0: an operator.
+  // `name`: of the transaction, for errors. `client`: ClientHash() of who says so; 0: an operator, or who is known to be the sender.
   void Settle(int64_t id, std::string name, uint64_t client, Resolution resolution, DoneStatus done);
 
   ShardContext& context_;

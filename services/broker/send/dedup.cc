@@ -42,14 +42,24 @@ std::optional<DedupKey> Dedup::Begin(const Topic& topic, const ClientRef& client
     }
     return std::nullopt;
   }
-  const std::optional<DedupEntry> known = context_.state.dedup().Find(topic_id, key);
-  // Store times never go back, also when the clock does.
-  const int64_t now_ms = std::max(context_.last_store_ms, absl::ToUnixMillis(context_.env.clock.Now()));
-  if (!known || now_ms - known->store_time_ms >= absl::ToInt64Milliseconds(topic.definition.dedup_window)) return key;
+  const std::optional<DedupEntry> known = FindInWindow(topic, key);
+  if (!known) return key;
   pending_.erase(pending);
   context_.observer().OnDeduplicated(topic.definition.name, 1);
   std::move(answer)(Place{known->queue, known->offset});
   return std::nullopt;
+}
+
+std::optional<DedupEntry> Dedup::FindInWindow(const Topic& topic, const DedupKey& key) const {
+  const std::optional<DedupEntry> known = context_.state.dedup().Find(topic.definition.topic_id, key);
+  // Store times never go back, also when the clock does.
+  const int64_t now_ms = std::max(context_.last_store_ms, absl::ToUnixMillis(context_.env.clock.Now()));
+  if (!known || now_ms - known->store_time_ms >= absl::ToInt64Milliseconds(topic.definition.dedup_window)) return std::nullopt;
+  return known;
+}
+
+bool Dedup::Knows(const Topic& topic, const DedupKey& key) const {
+  return pending_.contains({topic.definition.topic_id, key}) || FindInWindow(topic, key).has_value();
 }
 
 void Dedup::End(uint32_t topic_id, const DedupKey& key, const absl::StatusOr<Place>& place) {

@@ -42,12 +42,16 @@ class Dedup {
   // Errors in `answer`: TooManyRequests (too many repeats wait already), those of the first one.
   std::optional<DedupKey> Begin(const Topic& topic, const ClientRef& client, std::string_view message_id, std::string_view body_digest,
                                 Answer answer);
+  // Whether Begin() would take the message for a repeat.
+  bool Knows(const Topic& topic, const DedupKey& key) const;
   void End(uint32_t topic_id, const DedupKey& key, const absl::StatusOr<Place>& place);
 
   // Removes a slice of what is over at `now_ms` (wall clock) from the index; to be called now and then, on every replica.
   void Expire(int64_t now_ms);
 
  private:
+  std::optional<DedupEntry> FindInWindow(const Topic& topic, const DedupKey& key) const;
+
   ShardContext& context_;
   absl::btree_map<std::pair<uint32_t, DedupKey>, std::vector<Answer>> pending_;
 };

@@ -2,12 +2,13 @@
 
 #include <algorithm>
 #include <memory>
+#include <optional>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
 #include "services/broker/retention/compaction.h"
 #include "services/broker/held/held_handles.h"
-#include "services/broker/groups/priority_order.h"
+#include "services/broker/send/placement.h"
 #include "services/broker/delivery/topic_moves.h"
 #include "services/common/errors.h"
 #include "services/common/log.h"
@@ -15,15 +16,17 @@
 namespace fulmar::broker {
 namespace {
 
-constexpr uint8_t kNormalMessage = 1, kFifoMessage = 2, kDelayMessage = 3, kTransactionMessage = 4, kPriorityMessage = 6;  // MessageType of the protocol
-
-// Clients of different languages would choose different queues; all messages of a group must lie in one.
-Queue& HomeOf(Topic& topic, uint64_t group_hash) { return *topic.queues[group_hash % topic.queues.size()]; }
 Queue& QueueInTurn(Topic& topic) { return *topic.queues[topic.next_queue++ % topic.queues.size()]; }
 
-// A classic producer whose first route is late takes the topic for a new one, and chooses among the queues of such a one until it asks again.
-size_t QueuesToChooseFrom(const Topic& topic, const ShardOptions& options) {
-  return std::max(topic.queues.size(), options.auto_create_topics ? static_cast<size_t>(options.auto_create_queues) : 0);
+// Whose repeats a dedup window looks for. A classic producer repeats over a new connection, which has no client id before its first heartbeat.
+const std::string& Repeater(const SendCommand& command, const std::string& client_id) { return command.is_classic ? command.producer_group : client_id; }
+
+// A mixed topic may get one message as several kinds, whose answers differ; and for another time it is another message.
+// Classic delays count from each arrival, so their edge has put what the producer asked for into the digest.
+std::string DedupDigest(const SendCommand& command, const NewMessage& message) {
+  if (command.type == sent_as::kTransaction) return absl::StrCat(message.body_digest, "/half");
+  if (command.type == sent_as::kDelay && !command.is_classic) return absl::StrCat(message.body_digest, "/at ", message.delivery_ms);
+  return message.body_digest;
 }
 
 absl::Status ClientError(const absl::Status& status) {
@@ -34,18 +37,11 @@ absl::Status ClientError(const absl::Status& status) {
   return errors::HaNotAvailable(status.message());
 }
 
-absl::Status NoSuchQueue(const Topic& topic, int32_t queue) {
-  return errors::BadRequest(absl::StrCat("topic '", topic.definition.name, "' has queues 0 to ", topic.queues.size() - 1, ", not ", queue));
-}
-
 // The log has room for all or for none, so that a small one cannot overtake a large one that was refused.
-absl::Status CheckCopies(const log::ReplicatedLog& log, const Topic& topic, const SendCommand& command) {
+absl::Status CheckCopies(const log::ReplicatedLog& log, const SendCommand& command) {
   constexpr uint64_t kAroundEach = 64;  // the record's header, and the key of a dedup window
   uint64_t bytes = 0;
-  for (const NewMessage& message : command.messages) {
-    if (static_cast<size_t>(message.queue) >= topic.queues.size()) return NoSuchQueue(topic, message.queue);
-    bytes += message.record.size() + kAroundEach;
-  }
+  for (const NewMessage& message : command.messages) bytes += message.record.size() + kAroundEach;
   const absl::Status room = log.CanAppend(bytes, log::AppendClass::kUser);
   return room.ok() ? room : ClientError(room);
 }
@@ -87,8 +83,8 @@ void Sender::Send(SendCommand command, Done<std::vector<SendOutcome>> done) {
   clients_.Touch(command.client, context_.NowMs());
   if (command.messages.empty()) return std::move(done)(errors::MessageCorrupted("no message to send"));
   // Never stored as something they are not.
-  if (command.type != kNormalMessage && command.type != kFifoMessage && command.type != kDelayMessage && command.type != kTransactionMessage &&
-      command.type != kPriorityMessage) {
+  if (command.type != sent_as::kNormal && command.type != sent_as::kFifo && command.type != sent_as::kDelay && command.type != sent_as::kTransaction &&
+      command.type != sent_as::kPriority) {
     return std::move(done)(errors::NotImplemented(absl::StrCat("messages of type ", static_cast<int>(command.type), " cannot be sent yet")));
   }
   if (Topic* topic = context_.state.FindTopic(command.topic); topic != nullptr && !topic->deleting) {
@@ -108,7 +104,7 @@ void Sender::SendTo(Topic& topic, SendCommand command, Done<std::vector<SendOutc
     context_.observer().OnSendRefused(command.messages.size());
     return std::move(done)(errors::ProxyTimeout("the deadline of the call passed before the message could be stored"));
   }
-  if (absl::Status elsewhere = CheckTakes(topic, context_.options.name, /*has_group=*/command.type == kFifoMessage); !elsewhere.ok()) {
+  if (absl::Status elsewhere = CheckTakes(topic, context_.options.name, NeedsHomeShard(topic, command)); !elsewhere.ok()) {
     context_.observer().OnSendRefused(command.messages.size());
     return std::move(done)(std::move(elsewhere));
   }
@@ -128,36 +124,14 @@ void Sender::SendTo(Topic& topic, SendCommand command, Done<std::vector<SendOutc
 }
 
 void Sender::Place(Topic& topic, SendCommand command, Done<std::vector<SendOutcome>> done) {
-  if (command.type == kDelayMessage || command.type == kTransactionMessage) return SendHeld(topic, std::move(command), std::move(done));
-  const bool priority = command.type == kPriorityMessage;
-  if (priority != (topic.definition.type == index::TopicType::kPriority)) {
-    return std::move(done)(errors::MessagePropertyConflict(absl::StrCat("topic '", command.topic, "' ", priority ? "does not take" : "takes only",
-                                                                        " messages with a priority")));
-  }
-  const bool fifo = command.type == kFifoMessage;
-  const index::TopicType own = fifo ? index::TopicType::kFifo : index::TopicType::kNormal;
-  if (!priority && !command.are_copies && topic.definition.type != own && topic.definition.type != index::TopicType::kMixed) {
-    return std::move(done)(errors::MessagePropertyConflict(
-        absl::StrCat("topic '", command.topic, "' does not take ", fifo ? "messages with a message group" : "normal messages")));
-  }
-  for (const NewMessage& message : command.messages) {
-    if (fifo && message.group_hash == 0 && !command.are_copies) {
-      return std::move(done)(errors::IllegalMessageGroup(absl::StrCat("message '", message.message_id, "' of type FIFO has no message group")));
-    }
-  }
-  const bool chosen = command.queue >= 0 && !priority && !fifo;
-  if (chosen && static_cast<size_t>(command.queue) >= QueuesToChooseFrom(topic, context_.options)) {
-    return std::move(done)(NoSuchQueue(topic, command.queue));
-  }
-  if (Capacity::IsLimited(topic) && !capacity_.Admit(topic, command, done, Capacity::Needs::kPlace)) return;
-  if (absl::Status fit = command.are_copies ? CheckCopies(*context_.log, topic, command) : absl::OkStatus(); !fit.ok()) return std::move(done)(std::move(fit));
+  if (absl::Status fits = CheckPlaces(topic, command, context_.options); !fits.ok()) return std::move(done)(std::move(fits));
+  if (command.type == sent_as::kDelay || command.type == sent_as::kTransaction) return SendHeld(topic, std::move(command), std::move(done));
+  if (Capacity::IsLimited(topic) && !IsRepeat(topic, command) && !capacity_.Admit(topic, command, done, Capacity::Needs::kPlace)) return;
+  if (absl::Status fit = command.are_copies ? CheckCopies(*context_.log, command) : absl::OkStatus(); !fit.ok()) return std::move(done)(std::move(fit));
   std::shared_ptr<Batch> batch = MakeBatch(command, std::move(done));
   for (size_t i = 0; i < command.messages.size(); ++i) {
-    Queue& queue = priority ? *topic.queues[static_cast<size_t>(PriorityLevel(command.messages[i].priority, topic.queues.size()))]
-                   : command.are_copies && command.messages[i].group_hash == 0 ? *topic.queues[static_cast<size_t>(command.messages[i].queue)]
-                   : fifo   ? HomeOf(topic, command.messages[i].group_hash)
-                   : chosen ? *topic.queues[static_cast<size_t>(command.queue) % topic.queues.size()]
-                            : QueueInTurn(topic);
+    const std::optional<int32_t> chosen = QueueOf(topic, command, command.messages[i]);
+    Queue& queue = chosen.has_value() ? *topic.queues[static_cast<size_t>(*chosen)] : QueueInTurn(topic);
     const auto settle = [this, batch, topic_id = topic.definition.topic_id, i](const absl::StatusOr<Placed>& placed) {
       SendOutcome& outcome = batch->outcomes[i];
       if (placed.ok()) {
@@ -172,11 +146,14 @@ void Sender::Place(Topic& topic, SendCommand command, Done<std::vector<SendOutco
     };
     std::string& record = command.messages[i].record;
     const uint64_t bytes = record.size();
+    if (command.is_classic && topic.definition.type == index::TopicType::kFifo && command.messages[i].group_hash == 0) {
+      JoinGroupOfQueue(command.messages[i], queue.id.queue);
+    }
     if (topic.definition.dedup_window > absl::ZeroDuration()) {
       const auto append = [&](std::string keyed, Dedup::Answer done) {
         Append(context_, topic, queue, std::move(keyed), log::Durability::kSync, std::move(done));
       };
-      AppendOnce(topic, {.client_id = batch->client}, batch->outcomes[i].message_id, command.messages[i].body_digest, std::move(record), append,
+      AppendOnce(topic, {.client_id = Repeater(command, batch->client)}, batch->outcomes[i].message_id, command.messages[i].body_digest, std::move(record), append,
                  [batch, settle, bytes](const absl::StatusOr<Placed>& placed, bool repeat) {
                    if (repeat) batch->CountRepeat(bytes);
                    settle(placed);
@@ -185,6 +162,13 @@ void Sender::Place(Topic& topic, SendCommand command, Done<std::vector<SendOutco
       Append(context_, topic, queue, std::move(record), topic.definition.durability, settle);
     }
   }
+}
+
+bool Sender::IsRepeat(const Topic& topic, const SendCommand& command) const {
+  if (topic.definition.dedup_window == absl::ZeroDuration()) return false;
+  return std::all_of(command.messages.begin(), command.messages.end(), [&](const NewMessage& message) {
+    return dedup_.Knows(topic, MakeDedupKey(Repeater(command, command.client.client_id), message.message_id, DedupDigest(command, message)));
+  });
 }
 
 void Sender::AppendOnce(const Topic& topic, const ClientRef& client, const std::string& message_id, const std::string& body_digest,
@@ -203,15 +187,10 @@ void Sender::AppendOnce(const Topic& topic, const ClientRef& client, const std::
 }
 
 void Sender::SendHeld(Topic& topic, SendCommand command, Done<std::vector<SendOutcome>> done) {
-  const bool half = command.type == kTransactionMessage;
-  const index::TopicType type = topic.definition.type;
-  if (type != (half ? index::TopicType::kTransaction : index::TopicType::kDelay) && type != index::TopicType::kMixed) {
-    return std::move(done)(errors::MessagePropertyConflict(
-        absl::StrCat("topic '", command.topic, "' does not take ", half ? "transactional" : "delayed", " messages")));
-  }
+  const bool half = command.type == sent_as::kTransaction;
   // Asked first: a stored message without a handle would be sent again, and both would come.
   if (context_.state.newest_key() == nullptr) return std::move(done)(errors::HaNotAvailable("the shard has no key for handles yet"));
-  if (Capacity::IsLimited(topic) && !capacity_.Admit(topic, command, done, Capacity::Needs::kHandle)) return;
+  if (Capacity::IsLimited(topic) && !IsRepeat(topic, command) && !capacity_.Admit(topic, command, done, Capacity::Needs::kHandle)) return;
   const uint64_t sender = half ? ClientHash(command.client.client_id) : 0;
   if (half) producers_.Add(clients_.Touch(command.client, context_.NowMs()), command.topic, Producers::Because::kSentHalf);
   const HeldKind kind = half ? HeldKind::kHalf : HeldKind::kTimed;
@@ -224,6 +203,8 @@ void Sender::SendHeld(Topic& topic, SendCommand command, Done<std::vector<SendOu
       due_ms = absl::ToUnixMillis(context_.env.clock.Now() + wait);
       if (sender != 0) AddSender(message.record, sender);
     }
+    const HeldChoice choice{.queue = QueueOf(topic, command, message).value_or(-1), .producer_group = half ? ClientHash(command.producer_group) : 0};
+    batch->outcomes[i].queue = std::max(choice.queue, 0);
     const auto settle = [this, batch, kind, name = topic.definition.name, topic_id = topic.definition.topic_id, i](const absl::StatusOr<Placed>& placed) {
       SendOutcome& outcome = batch->outcomes[i];
       outcome.status = placed.status();
@@ -235,15 +216,14 @@ void Sender::SendHeld(Topic& topic, SendCommand command, Done<std::vector<SendOu
       }
       batch->Settle(context_);
     };
-    const auto append = [&](std::string record, Dedup::Answer placed) { Hold(context_, topic, kind, due_ms, std::move(record), std::move(placed)); };
+    const auto append = [&](std::string record, Dedup::Answer placed) { Hold(context_, topic, kind, due_ms, std::move(record), std::move(placed), choice); };
     if (topic.definition.dedup_window == absl::ZeroDuration()) {
       append(std::move(message.record), settle);
       continue;
     }
     const uint64_t bytes = message.record.size();
-    // A mixed topic may get one message as several kinds, whose answers differ; and for another time it is another message.
-    const std::string digest = half ? absl::StrCat(message.body_digest, "/half") : absl::StrCat(message.body_digest, "/at ", message.delivery_ms);
-    AppendOnce(topic, {.client_id = batch->client}, batch->outcomes[i].message_id, digest, std::move(message.record), append,
+    const std::string digest = DedupDigest(command, message);
+    AppendOnce(topic, {.client_id = Repeater(command, batch->client)}, batch->outcomes[i].message_id, digest, std::move(message.record), append,
                [batch, settle, bytes](const absl::StatusOr<Placed>& placed, bool repeat) {
                  if (repeat) batch->CountRepeat(bytes);
                  settle(placed);
@@ -251,9 +231,9 @@ void Sender::SendHeld(Topic& topic, SendCommand command, Done<std::vector<SendOu
   }
 }
 
-void Sender::Hold(ShardContext& context, Topic& topic, HeldKind kind, int64_t due_ms, std::string record, Dedup::Answer done) {
+void Sender::Hold(ShardContext& context, Topic& topic, HeldKind kind, int64_t due_ms, std::string record, Dedup::Answer done, HeldChoice choice) {
   context.last_store_ms = std::max(context.last_store_ms, absl::ToUnixMillis(context.env.clock.Now()));
-  PlaceMessage(record, topic.definition.topic_id, 0, 0, context.last_store_ms);
+  PlaceMessage(record, topic.definition.topic_id, choice.queue + 1, static_cast<int64_t>(choice.producer_group), context.last_store_ms);
   ++topic.messages_in;
   topic.bytes_in += record.size();
   HeldMessageRecord held;

@@ -18,7 +18,7 @@
 
 namespace fulmar::broker {
 
-// Sends: gives each message its queue (by its message group or priority; else the one that the client chose, or in turn) and offset, and appends it.
+// Sends: gives each message its queue (placement.h, or in turn) and offset, and appends it.
 // Leader only.
 class Sender {
  public:
@@ -35,7 +35,7 @@ class Sender {
   static void Append(ShardContext& context, Topic& topic, std::string record, log::Durability durability,
                      absl::AnyInvocable<void(absl::StatusOr<Placed>) &&> done);
   // Delayed messages and half messages wait in the log. The place is queue -1 and the number of the held message as its offset. Errors: those of Append().
-  static void Hold(ShardContext& context, Topic& topic, HeldKind kind, int64_t due_ms, std::string record, Dedup::Answer done);
+  static void Hold(ShardContext& context, Topic& topic, HeldKind kind, int64_t due_ms, std::string record, Dedup::Answer done, HeldChoice choice = {});
   // At the end of this one.
   static void Append(ShardContext& context, Topic& topic, Queue& queue, std::string record, log::Durability durability,
                      absl::AnyInvocable<void(absl::StatusOr<Placed>) &&> done);
@@ -47,6 +47,8 @@ class Sender {
   void Place(Topic& topic, SendCommand command, Done<std::vector<SendOutcome>> done);
   // Delayed messages and half messages: they wait in the log before they come into a queue. Answered when durable, whatever the topic says.
   void SendHeld(Topic& topic, SendCommand command, Done<std::vector<SendOutcome>> done);
+  // All its messages are stored already, so it needs no room.
+  bool IsRepeat(const Topic& topic, const SendCommand& command) const;
   static std::shared_ptr<Batch> MakeBatch(SendCommand& command, Done<std::vector<SendOutcome>> done);
 
   // In a topic with a dedup window: `append` brings the record into the log (durable), unless it is a `repeat` of one that is there.

@@ -44,6 +44,16 @@ int64_t DecodeId(std::string_view bytes) {
   return reader.I64();
 }
 
+// The choice stands here because older versions read only the id of this row, and would refuse a longer state.
+std::string EncodeBodyRow(int64_t id, const MessageView& message) {
+  std::string bytes = EncodeId(id);
+  if (message.queue == 0 && message.offset == 0) return bytes;
+  ByteWriter writer(bytes);
+  writer.U32(static_cast<uint32_t>(message.queue));
+  writer.I64(message.offset);
+  return bytes;
+}
+
 std::string EncodeState(const HeldState& state) {
   std::string bytes;
   ByteWriter writer(bytes);
@@ -147,6 +157,14 @@ std::optional<HeldState> HeldMessages::Find(int64_t id) const {
   return *state;
 }
 
+HeldChoice HeldMessages::ChoiceOf(const HeldState& waiting) const {
+  const std::string row = kv_.Get(BodyKey(waiting.body)).value_or("");
+  ByteReader reader(row);
+  reader.I64();
+  const HeldChoice choice{.queue = static_cast<int32_t>(reader.U32() - 1), .producer_group = reader.U64()};
+  return reader.ok() ? choice : HeldChoice();
+}
+
 void HeldMessages::Disprove(int64_t id, std::string_view how) {
   damage_.Update(absl::DataLossError(absl::StrCat("held message ", id, " is ", how, " behind its end")));
 }
@@ -184,7 +202,7 @@ void HeldMessages::ApplyMessage(LogPosition position, uint32_t body_bytes, const
     if (known->body.value != 0) batch.Delete(BodyKey(known->body));
     known->body = position;
     known->body_bytes = body_bytes;
-    batch.Put(BodyKey(position), EncodeId(id));
+    batch.Put(BodyKey(position), EncodeBodyRow(id, message));
     return Put(id, *known, batch);
   }
   if (known && known->stage != HeldStage::kWaiting) return Disprove(id, "carried forward");
@@ -203,7 +221,7 @@ void HeldMessages::ApplyMessage(LogPosition position, uint32_t body_bytes, const
   state.tag_hash = message.tag_hash;
   state.sender = message.sender;
   List(id, state, batch);
-  batch.Put(BodyKey(position), EncodeId(id));
+  batch.Put(BodyKey(position), EncodeBodyRow(id, message));
   Put(id, state, batch);
 }
 

@@ -75,6 +75,7 @@ class HeldMessages {
   void Trim(LogPosition begin, index::KvBatch& batch);
 
   std::optional<HeldState> Find(int64_t id) const;
+  HeldChoice ChoiceOf(const HeldState& waiting) const;
   // At most `max` of a line behind `after`, in order.
   std::vector<HeldDue> Read(HeldLine line, HeldDue after, size_t max) const;
   // Ids of at most `max` messages whose bodies lie in [from, to), with the place of the body, in the order of the log.

@@ -24,6 +24,13 @@ enum class DropReason : uint8_t { kRecalled = 1, kRolledBack = 2, kTopicDeleted 
 
 inline constexpr size_t kHeldHeaderBytes = 24;
 
+// What a classic producer has decided about a held message. Its message record has no place yet, and keeps `queue` + 1 as its queue and
+// `producer_group` as its offset.
+struct HeldChoice {
+  int32_t queue = -1;           // that it enters; -1: any
+  uint64_t producer_group = 0;  // ClientHash() of the group whose members are asked about a half message; 0: the producers of its topic are
+};
+
 struct HeldMessageRecord {
   HeldKind kind = HeldKind::kTimed;
   bool released = false;  // copies only: its place is given, only the body is still needed
@@ -31,7 +38,7 @@ struct HeldMessageRecord {
   uint32_t checks = 0;    // half messages: really asked so far
   int64_t id = 0;
   int64_t due_ms = 0;     // timers: delivery time; half messages: next check (parked: when it was parked)
-  std::string_view message;  // EncodeMessageRecord(); placed with its topic and the time of its send, no queue
+  std::string_view message;  // EncodeMessageRecord(); placed with its topic and the time of its send, and its HeldChoice
 };
 std::string EncodeHeldMessage(const HeldMessageRecord& record);
 absl::StatusOr<HeldMessageRecord> DecodeHeldMessage(std::string_view body);

@@ -1,6 +1,8 @@
 #include "services/classic/base/client_calls.h"
 
+#include <string>
 #include <utility>
+#include <vector>
 
 #include "services/common/status.h"
 
@@ -16,9 +18,17 @@ absl::Status CheckGroups(const Heartbeat& beat, const security::Caller& caller) 
 // lives.
 void KeepAlive(const Core& core, Session& session) {
   core.shard.ClientStream(session.client(), +1);
-  if (const auto& topics = session.half_topics(); !topics.empty())
-    core.shard.ClientProduces(session.client(), std::vector<std::string>(topics.begin(), topics.end()));
   session.OnEnd([&core, client = session.client()] { core.shard.ClientStream(client, -1); });
+}
+
+// So that the shard can ask the client about the half messages of these groups.
+void NameProducerGroups(const Core& core, const Session& session) {
+  std::vector<std::string> keys;
+  for (const std::string& group : session.heartbeat().producer_groups) {
+    // Every Java client has this one, for its own purposes.
+    if (group != "CLIENT_INNER_PRODUCER") keys.push_back(broker::ProducerGroupKey(broker::ClientHash(group)));
+  }
+  if (!keys.empty()) core.shard.ClientProduces(session.client(), std::move(keys));
 }
 
 void TakeHeartbeat(const Calls& calls, const Call& call, Reply reply) {
@@ -28,7 +38,9 @@ void TakeHeartbeat(const Calls& calls, const Call& call, Reply reply) {
   Session& session = *call.session;
   const bool is_first = session.client_id() != beat->client_id;
   session.Take(*std::move(beat));
+  session.SetCaller(call.caller);
   if (is_first) KeepAlive(calls.core(), session);
+  NameProducerGroups(calls.core(), session);
   calls.core().shard.TouchClient(session.client(), "");
   for (ConsumerWatcher* const watcher : calls.watchers()) watcher->OnHeartbeat(session);
   std::move(reply)({});

@@ -44,12 +44,10 @@ TEST_F(ClientCallsTest, AHeartbeatSaysWhoIsThereUntilTheConnectionEnds) {
   EXPECT_EQ(Streams(), 0);
 }
 
-// Otherwise nobody would be asked about what a producer sent in its first moments.
-TEST_F(ClientCallsTest, TheFirstHeartbeatSaysWhoHasSentTheHalfMessages) {
-  session_->SendsHalvesTo("orders");
+TEST_F(ClientCallsTest, AHeartbeatSaysWhoCanBeAskedAboutTheHalfMessagesOfAGroup) {
   Serve(Request(kHeartBeat, {}, kBeat));
   EXPECT_EQ(shard_.Peek([](broker::FakeShard::State& state) { return state.produces["c"]; }),
-            (std::vector<std::string>{"orders"}));
+            (std::vector<std::string>{broker::ProducerGroupKey(broker::ClientHash("p"))}));
 }
 
 TEST_F(ClientCallsTest, AGroupOfOthersIsRefused) {

@@ -21,7 +21,6 @@ namespace {
 
 constexpr int32_t kMd5Type = 2, kIdentity = 1, kGzip = 2;  // v2 DigestType and Encoding
 constexpr size_t kUsualBytes = 190;                        // of the system properties
-constexpr absl::Duration kMaxRecovery = absl::Hours(1);
 constexpr std::array<int, 18> kDelaySeconds = {1,   5,   10,  30,  60,  120,  180,  240,  300,
                                                360, 420, 480, 540, 600, 1200, 1800, 3600, 7200};
 
@@ -53,10 +52,30 @@ absl::Status CheckSent(const SentMessage& sent, const SendLimits& limits) {
   return absl::OkStatus();
 }
 
+std::string_view MessageGroupOf(const std::vector<Property>& properties) {
+  const std::string_view group = FindProperty(properties, property::kMessageGroup);
+  return group.empty() ? FindProperty(properties, property::kGoMessageGroup) : group;
+}
+
+int32_t SentPriority(const std::vector<Property>& properties) {
+  const std::string_view text = FindProperty(properties, property::kPriority);
+  int32_t priority = 0;
+  return !text.empty() && absl::SimpleAtoi(text, &priority) ? std::max(priority, 0) : 0;
+}
+
+// What a repeat of a delayed message has in common with the first, although it would be due later.
+std::string AskedDelay(const std::vector<Property>& properties) {
+  std::string text;
+  for (const std::string_view name : {property::kDelayLevel, property::kTimerDelaySeconds, property::kTimerDelayMs,
+                                      property::kTimerDeliverMs, property::kOnsDeliverMs})
+    absl::StrAppend(&text, "/", FindProperty(properties, name));
+  return text;
+}
+
 MessageType TypeOf(const std::vector<Property>& properties, absl::Time delivery) {
   if (FindProperty(properties, property::kHalf) == "true") return kTransaction;
   if (delivery != absl::InfinitePast()) return kDelay;
-  return FindProperty(properties, property::kMessageGroup).empty() ? kNormal : kFifo;
+  return MessageGroupOf(properties).empty() ? kNormal : kFifo;
 }
 
 std::string HiddenProperties(const std::vector<Property>& properties, MessageType type) {
@@ -74,6 +93,7 @@ struct Placed {
   MessageType type;
   std::string_view message_id, md5;
   absl::Time delivery;
+  int32_t priority;
 };
 
 // As the gRPC edge writes it, and field 1000.
@@ -95,7 +115,8 @@ std::string SystemOf(const SentMessage& sent, const Placed& placed) {
   write.TimeMs(7, sent.born_ms);
   write.Bytes(8, sent.born_host.ToText());
   if (placed.type == kDelay) write.TimeMs(11, absl::ToUnixMillis(placed.delivery));
-  if (placed.type == kFifo) write.Bytes(17, FindProperty(placed.properties, property::kMessageGroup));
+  if (placed.type == kFifo) write.Bytes(17, MessageGroupOf(placed.properties));
+  write.NumberIfSet(22, placed.priority);
   write.Message(kClassicField, [&] {
     write.NumberIfSet(1, sent.flag);
     write.BytesIfSet(2, HiddenProperties(placed.properties, placed.type));
@@ -142,6 +163,8 @@ absl::StatusOr<absl::Time> DeliveryTimeOf(const std::vector<Property>& propertie
     time = now + absl::Milliseconds(ms);
   else if (const int64_t at = number(property::kTimerDeliverMs); at > 0)
     time = absl::FromUnixMillis(at);
+  else if (const int64_t start = number(property::kOnsDeliverMs); start > 0)
+    time = absl::FromUnixMillis(start);
   if (time > now + max_delay)
     return errors::IllegalDeliveryTime(absl::StrCat("the message is to be delivered more than ",
                                                     max_delay / absl::Hours(24), " days from now, which is the limit"));
@@ -158,11 +181,12 @@ absl::StatusOr<RecordToSend> ToRecord(const SentMessage& sent, const SendLimits&
   out.message.message_id = std::string(FindProperty(properties, property::kUniqueKey));
   if (out.message.message_id.empty()) out.message.message_id = MakeUniqueKey(now, random);
   out.message.body_digest = digester.Md5(sent.body);
+  out.message.priority = SentPriority(properties);
 
   SentMessage born = sent;
   if (born.born_ms <= 0) born.born_ms = absl::ToUnixMillis(now);
-  const std::string system =
-      SystemOf(born, {properties, out.type, out.message.message_id, out.message.body_digest, delivery});
+  const std::string system = SystemOf(
+      born, {properties, out.type, out.message.message_id, out.message.body_digest, delivery, out.message.priority});
   const std::string user = UserOf(properties, out.type, sent.retries);
   broker::MessageView view;
   view.type = out.type;
@@ -170,7 +194,9 @@ absl::StatusOr<RecordToSend> ToRecord(const SentMessage& sent, const SendLimits&
   view.tag_hash = broker::TagHash(view.tag);
   view.born_time_ms = born.born_ms;
   view.message_id = out.message.message_id;
-  if (out.type == kFifo) view.group_hash = broker::MessageGroupHash(FindProperty(properties, property::kMessageGroup));
+  // The message group of a held message only chooses its queue.
+  if (out.type != kNormal) out.message.group_hash = broker::MessageGroupHash(MessageGroupOf(properties));
+  if (out.type == kFifo) view.group_hash = out.message.group_hash;
   view.system = system;
   view.user = user;
   view.body = sent.body;
@@ -179,12 +205,14 @@ absl::StatusOr<RecordToSend> ToRecord(const SentMessage& sent, const SendLimits&
       view.origin_topic.empty() ? std::string_view() : FindProperty(properties, property::kOriginMessageId);
   out.message.record = broker::EncodeMessageRecord(view);
   out.message.tag_hash = view.tag_hash;
-  out.message.group_hash = view.group_hash;
-  if (out.type == kDelay) out.message.delivery_ms = absl::ToUnixMillis(delivery);
+  if (out.type == kDelay) {
+    out.message.delivery_ms = absl::ToUnixMillis(delivery);
+    out.message.body_digest += AskedDelay(properties);
+  }
   int64_t check_after = 0;
   if (out.type == kTransaction &&
       absl::SimpleAtoi(FindProperty(properties, property::kCheckAfterSeconds), &check_after) && check_after > 0)
-    out.message.recovery = std::min(absl::Seconds(check_after), kMaxRecovery);
+    out.message.recovery = std::min(absl::Seconds(check_after), limits.max_delay);
   return out;
 }
 

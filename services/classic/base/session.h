@@ -19,6 +19,7 @@
 #include "services/classic/wire/heartbeat.h"
 #include "services/classic/wire/host.h"
 #include "services/common/executor.h"
+#include "services/common/security/access_control.h"
 
 namespace fulmar::classic {
 
@@ -60,12 +61,9 @@ class Session : public std::enable_shared_from_this<Session> {
   // The client has left these groups; either may be empty.
   void Leave(std::string_view producer_group, std::string_view consumer_group);
 
-  // Where it has sent half messages. Those that it sent before its first heartbeat bear another client id, and the
-  // shard must learn whom to ask.
-  void SendsHalvesTo(const std::string& topic) {
-    if (half_topics_.size() < kMaxHalfTopics) half_topics_.insert(topic);
-  }
-  const absl::btree_set<std::string>& half_topics() const { return half_topics_; }
+  // Who has sent the last heartbeat.
+  const security::Caller& caller() const { return caller_; }
+  void SetCaller(security::Caller caller) { caller_ = std::move(caller); }
 
   // Requests of the server to this client. Number, form, language and version are set here.
   void Tell(Frame request);  // without an answer
@@ -109,8 +107,7 @@ class Session : public std::enable_shared_from_this<Session> {
   Write write_;  // null: ended
   Heartbeat heartbeat_;
   size_t heartbeat_bytes_ = 0, kept_bytes_ = 0;
-  static constexpr size_t kMaxHalfTopics = 100;
-  absl::btree_set<std::string> half_topics_;
+  security::Caller caller_;
   HeaderForm form_ = HeaderForm::kJson;  // of the client's last request; C++ clients understand only their own
   Language language_ = kJava;
   int32_t version_ = 0;

@@ -1,5 +1,6 @@
 #include "services/classic/send/held_calls.h"
 
+#include <memory>
 #include <optional>
 #include <utility>
 #include <vector>
@@ -8,43 +9,38 @@
 #include "absl/strings/str_split.h"
 #include "services/broker/state/recall_handle.h"
 #include "services/classic/base/consume_message.h"
+#include "services/classic/base/kept_ends.h"
 #include "services/classic/wire/message_id.h"
 #include "services/classic/wire/properties.h"
 #include "services/classic/wire/stored_message.h"
-#include "services/common/errors.h"
-#include "services/common/log.h"
 #include "services/common/status.h"
 
 namespace fulmar::classic {
 namespace {
-
-constexpr absl::Duration kUnknownHalfLogPeriod = absl::Seconds(10);
 
 broker::Resolution ResolutionOf(int64_t commit_or_rollback) {
   if (commit_or_rollback == kCommitted) return broker::Resolution::kCommit;
   return commit_or_rollback == kRolledBack ? broker::Resolution::kRollback : broker::Resolution::kUnknown;
 }
 
-absl::StatusOr<broker::EndTransactionCommand> ToEnd(const Call& call, const HalfMessages& halves) {
+absl::StatusOr<broker::EndTransactionCommand> ToEnd(const Call& call) {
   FULMAR_ASSIGN_OR_RETURN(const int64_t number, call.fields().Number("commitLogOffset"));
   FULMAR_ASSIGN_OR_RETURN(const int64_t resolution, call.fields().Number("commitOrRollback"));
-  const HalfMessages::Half* const half = halves.Find(number);
-  if (half == nullptr)
-    return errors::InvalidTransactionId("this server does not know the half message; it will ask for it again");
-  FULMAR_RETURN_IF_ERROR(call.caller.CheckPub(half->topic));
+  broker::HalfByNumber half{
+      .number = number,
+      .producer_group = std::string(call.fields().Text("producerGroup")),
+      .was_asked = call.fields().Text("fromTransactionCheck") == "1" || call.fields().Flag("fromTransactionCheck"),
+      .check_topic = [caller = call.caller](const std::string& topic) { return caller.CheckPub(topic); }};
   return broker::EndTransactionCommand{.client = call.session->client(),
-                                       .topic = half->topic,
-                                       .transaction_id = half->transaction_id,
-                                       .resolution = ResolutionOf(resolution)};
+                                       .topic = {},
+                                       .transaction_id = {},
+                                       .resolution = ResolutionOf(resolution),
+                                       .by_number = std::move(half)};
 }
 
-void EndTransaction(const Core& core, const HalfMessages& halves, const Call& call, Reply reply) {
-  absl::StatusOr<broker::EndTransactionCommand> end = ToEnd(call, halves);
-  if (!end.ok()) {
-    FULMAR_LOG_EVERY(kUnknownHalfLogPeriod, kWarn, "classic_transaction_not_ended",
-                     {{"client", call.session->client_id()}, {"why", end.status()}});
-    return std::move(reply)(ErrorAnswer(end.status()));
-  }
+void EndTransaction(const Core& core, const Call& call, Reply reply) {
+  absl::StatusOr<broker::EndTransactionCommand> end = ToEnd(call);
+  if (!end.ok()) return std::move(reply)(ErrorAnswer(end.status()));
   core.shard.EndTransaction(
       *std::move(end), OnLoop<absl::Status>(core.loop, [reply = std::move(reply)](const absl::Status& status) mutable {
         std::move(reply)(ErrorAnswer(status));
@@ -78,28 +74,19 @@ void Recall(const Core& core, const Call& call, Reply reply) {
 
 }  // namespace
 
-void HalfMessages::Add(int64_t number, Half half) {
-  if (!halves_.insert_or_assign(number, std::move(half)).second) return;
-  order_.push_back(number);
-  if (order_.size() <= kMost) return;
-  halves_.erase(order_.front());
-  order_.pop_front();
-}
-
-const HalfMessages::Half* HalfMessages::Find(int64_t number) const {
-  const auto found = halves_.find(number);
-  return found == halves_.end() ? nullptr : &found->second;
-}
-
-void AddHeldCalls(Calls& calls, HalfMessages& halves) {
-  calls.Add(kEndTransaction, [&core = calls.core(), &halves](const Call& call, Reply reply) {
-    EndTransaction(core, halves, call, std::move(reply));
+void AddHeldCalls(Calls& calls) {
+  const Core& core = calls.core();
+  const auto attempt = [&core](const Call& call, Reply reply) { EndTransaction(core, call, std::move(reply)); };
+  const auto kept = std::make_shared<KeptEnds>(core.loop, core.clock, attempt);
+  calls.Add(kEndTransaction, [kept, attempt](Call call, Reply reply) {
+    // A registry keeps the request itself, and knows the next leader.
+    if (call.session->is_passed_on() && !call.request.is_one_way) return attempt(call, std::move(reply));
+    kept->End(std::move(call), std::move(reply));
   });
-  calls.Add(kRecallMessage,
-            [&core = calls.core()](const Call& call, Reply reply) { Recall(core, call, std::move(reply)); });
+  calls.Add(kRecallMessage, [&core](const Call& call, Reply reply) { Recall(core, call, std::move(reply)); });
 }
 
-void AskClassicProducer(const Calls& calls, const Clients& clients, HalfMessages& halves, const std::string& client_id,
+void AskClassicProducer(const Calls& calls, const Clients& clients, const std::string& client_id,
                         const broker::OrphanedTransaction& question, absl::AnyInvocable<void(bool taken) &&> taken) {
   const std::optional<broker::ParsedRecallHandle> handle = broker::ParseRecallHandle(question.transaction_id);
   if (!handle.has_value()) return std::move(taken)(false);
@@ -113,9 +100,8 @@ void AskClassicProducer(const Calls& calls, const Clients& clients, HalfMessages
   const std::string_view group = FindProperty(properties, property::kProducerGroup),
                          id = FindProperty(properties, property::kUniqueKey);
   const std::shared_ptr<Session> session = group.empty() ? nullptr : clients.FindProducer(client_id, group);
-  if (session == nullptr) return std::move(taken)(false);
+  if (session == nullptr || !session->caller().CheckPub(question.topic).ok()) return std::move(taken)(false);
 
-  halves.Add(handle->handle.id, {.topic = question.topic, .transaction_id = question.transaction_id});
   Frame request{.code = kCheckTransactionState};
   request.fields.Add("tranStateTableOffset", int64_t{0});
   request.fields.Add("commitLogOffset", handle->handle.id);

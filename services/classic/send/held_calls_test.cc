@@ -18,7 +18,7 @@ class HeldCallsTest : public CallsTest {
   HeldCallsTest() {
     calls_.AddWatcher(clients_);
     AddClientCalls(calls_);
-    AddHeldCalls(calls_, halves_);
+    AddHeldCalls(calls_);
     Serve(Request(kHeartBeat, {}, R"({"clientID":"c","producerDataSet":[{"groupName":"p"}]})"));
   }
   std::vector<broker::EndTransactionCommand> Ends() {
@@ -34,9 +34,8 @@ class HeldCallsTest : public CallsTest {
     const broker::OrphanedTransaction question{
         .topic = "orders", .record = common::SharedBytes(half->message.record), .transaction_id = kTransactionId};
     bool asked = false;
-    loop_.Invoke([&] {
-      AskClassicProducer(calls_, clients_, halves_, client_id, question, [&asked](bool taken) { asked = taken; });
-    });
+    loop_.Invoke(
+        [&] { AskClassicProducer(calls_, clients_, client_id, question, [&asked](bool taken) { asked = taken; }); });
     return asked;
   }
 
@@ -44,18 +43,15 @@ class HeldCallsTest : public CallsTest {
       broker::EncodeRecallHandle({.shard = "shard-0", .kind = broker::HeldKind::kHalf, .id = 4711, .message_id = "ID"},
                                  broker::HandleKey(), "orders");
   Clients clients_;
-  HalfMessages halves_;
 };
 
 TEST_F(HeldCallsTest, AHalfMessageIsEndedByItsNumber) {
-  halves_.Add(4711, {.topic = "orders", .transaction_id = "t"});
-
   EXPECT_EQ(Serve(Request(kEndTransaction, {{"commitLogOffset", "4711"}, {"commitOrRollback", "12"}}))->code, kSuccess);
 
   ASSERT_EQ(Ends().size(), 1u);
-  EXPECT_EQ(Ends()[0].transaction_id, "t");
+  EXPECT_EQ(Ends()[0].by_number->number, 4711);
   EXPECT_EQ(Ends()[0].resolution, broker::Resolution::kRollback);
-  EXPECT_NE(Serve(Request(kEndTransaction, {{"commitLogOffset", "4712"}, {"commitOrRollback", "8"}}))->code, kSuccess);
+  EXPECT_NE(Serve(Request(kEndTransaction, {{"commitLogOffset", "none"}, {"commitOrRollback", "8"}}))->code, kSuccess);
   EXPECT_EQ(Ends().size(), 1u);
 }
 
@@ -76,13 +72,7 @@ TEST_F(HeldCallsTest, TheProducerGroupThatHasSentItIsAskedAndCanThenEndIt) {
   Serve(Request(kEndTransaction, {{"commitLogOffset", std::string(told_[0].fields.Text("commitLogOffset"))},
                                   {"commitOrRollback", "8"}}));
   ASSERT_EQ(Ends().size(), 1u);
-  EXPECT_EQ(Ends()[0].transaction_id, kTransactionId);
-}
-
-TEST_F(HeldCallsTest, OldHalvesMakeRoom) {
-  for (size_t i = 0; i <= HalfMessages::kMost; ++i) halves_.Add(static_cast<int64_t>(i), {});
-  EXPECT_EQ(halves_.Find(0), nullptr);
-  EXPECT_NE(halves_.Find(1), nullptr);
+  EXPECT_EQ(Ends()[0].by_number->number, 4711);
 }
 
 TEST_F(HeldCallsTest, ARecallHandleThatIsNoneIsRefused) {

@@ -31,7 +31,7 @@ int64_t PositionOf(const broker::SendOutcome& outcome) {
 
 class Sender {
  public:
-  Sender(const Core& core, SendLimits limits, HalfMessages& halves) : core_(core), limits_(limits), halves_(halves) {}
+  Sender(const Core& core, SendLimits limits) : core_(core), limits_(limits) {}
 
   void Send(const Call& call, Reply reply) {
     const absl::StatusOr<SendHeader> header = ParseSendHeader(call.request);
@@ -40,7 +40,6 @@ class Sender {
     absl::StatusOr<broker::SendCommand> command = ToCommand(call, *header);
     if (!command.ok()) return std::move(reply)(ErrorAnswer(command.status()));
     const std::string topic = command->topic;
-    if (command->type == kTransaction) call.session->SendsHalvesTo(topic);
     core_.shard.Send(*std::move(command),
                      OnLoop<Outcomes>(core_.loop, [this, topic, here = call.session->local(),
                                                    reply = std::move(reply)](const Outcomes& outcomes) mutable {
@@ -52,9 +51,13 @@ class Sender {
   absl::StatusOr<broker::SendCommand> ToCommand(const Call& call, const SendHeader& header) {
     FULMAR_RETURN_IF_ERROR(index::CheckTopicName(header.topic));
     FULMAR_RETURN_IF_ERROR(call.caller.CheckPub(header.topic));
-    broker::SendCommand command{
-        .client = call.session->client(), .topic = header.topic, .queue = std::max(-1, header.queue), .messages = {}};
-    if (call.request.code != kSendBatchMessage) {
+    broker::SendCommand command{.client = call.session->client(),
+                                .topic = header.topic,
+                                .queue = std::max(-1, header.queue),
+                                .messages = {},
+                                .is_classic = true,
+                                .producer_group = header.producer_group};
+    if (!header.is_batch) {
       FULMAR_RETURN_IF_ERROR(
           Add(call, header, {.body = call.request.body.view(), .properties = header.properties, .flag = header.flag},
               command));
@@ -105,10 +108,11 @@ class Sender {
     message.born_host = call.session->peer();
     FULMAR_ASSIGN_OR_RETURN(RecordToSend record,
                             ToRecord(message, limits_, core_.clock.Now(), digester_, core_.random));
-    if (!command.messages.empty() && command.type != record.type)
+    const auto is_held = [](uint8_t type) { return type == kDelay || type == kTransaction; };
+    if (!command.messages.empty() && command.type != record.type && (is_held(command.type) || is_held(record.type)))
       return errors::MessagePropertyConflict(
-          "the messages of one batch have different types: all or none may have a __SHARDINGKEY, and none a delay");
-    command.type = record.type;
+          "a batch mixes delayed or transactional messages with others: send them one by one");
+    if (record.type != kNormal) command.type = record.type;
     command.messages.push_back(std::move(record.message));
     return absl::OkStatus();
   }
@@ -119,8 +123,6 @@ class Sender {
     std::string ids;
     for (const broker::SendOutcome& outcome : *outcomes) {
       if (!outcome.status.ok()) return ErrorAnswer(outcome.status);
-      if (!outcome.transaction_id.empty())
-        halves_.Add(PositionOf(outcome), {.topic = topic, .transaction_id = outcome.transaction_id});
       absl::StrAppend(&ids, ids.empty() ? "" : ",",
                       OffsetMessageId{.store = here, .position = PositionOf(outcome)}.ToText());
     }
@@ -145,14 +147,13 @@ class Sender {
 
   const Core& core_;
   const SendLimits limits_;
-  HalfMessages& halves_;
   broker::BodyDigester digester_;
 };
 
 }  // namespace
 
-void AddSendCalls(Calls& calls, SendLimits limits, HalfMessages& halves) {
-  const auto sender = std::make_shared<Sender>(calls.core(), limits, halves);
+void AddSendCalls(Calls& calls, SendLimits limits) {
+  const auto sender = std::make_shared<Sender>(calls.core(), limits);
   for (const RequestCode code : {kSendMessage, kSendMessageV2, kSendBatchMessage})
     calls.Add(code, [sender](const Call& call, Reply reply) { sender->Send(call, std::move(reply)); });
 }

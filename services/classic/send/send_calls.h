@@ -3,12 +3,11 @@
 
 #include "services/classic/base/calls.h"
 #include "services/classic/base/record_convert.h"
-#include "services/classic/send/held_calls.h"
 
 namespace fulmar::classic {
 
-// SEND_MESSAGE, SEND_MESSAGE_V2, SEND_BATCH_MESSAGE. Half messages are noted in `halves`.
-void AddSendCalls(Calls& calls, SendLimits limits, HalfMessages& halves);
+// SEND_MESSAGE, SEND_MESSAGE_V2, SEND_BATCH_MESSAGE.
+void AddSendCalls(Calls& calls, SendLimits limits);
 
 }  // namespace fulmar::classic
 

@@ -12,11 +12,10 @@ namespace {
 
 class SendCallsTest : public CallsTest {
  protected:
-  SendCallsTest() { AddSendCalls(calls_, SendLimits(), halves_); }
+  SendCallsTest() { AddSendCalls(calls_, SendLimits()); }
   broker::SendCommand LastSend() {
     return shard_.Peek([](broker::FakeShard::State& state) { return state.sends.back(); });
   }
-  HalfMessages halves_;
   std::string LastBody() {
     return shard_.Peek([](broker::FakeShard::State& state) {
       return std::string(broker::ParseMessageRecord(state.waiting.back().record.view())->body);

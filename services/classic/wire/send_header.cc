@@ -51,6 +51,9 @@ absl::StatusOr<SendHeader> ParseSendHeader(const Frame& request) {
   out.flag = static_cast<int32_t>(flag);
   out.reconsume_times = static_cast<int32_t>(times);
   out.properties = std::string(in.Text({"properties", "i"}));
+  // The C++ client sends batches with the code of single messages, and up to 2.2.0 writes 1 for true.
+  const std::string_view batch = in.Text({"batch", "m"});
+  out.is_batch = request.code == kSendBatchMessage || batch == "true" || batch == "1";
   return out;
 }
 

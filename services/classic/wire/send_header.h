@@ -16,6 +16,7 @@ struct SendHeader {
   int32_t flag = 0, sys_flag = 0;
   int64_t born_ms = 0;
   std::string properties;
+  bool is_batch = false;
   int32_t reconsume_times = 0, max_reconsume_times = -1;  // of a failed message that a consumer sends again
 };
 
