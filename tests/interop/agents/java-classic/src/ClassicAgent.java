@@ -49,6 +49,7 @@ public class ClassicAgent {
   private final PrintStream out = System.out;
   private final Map<String, DefaultMQProducer> producers = new ConcurrentHashMap<>();
   private final Map<String, DefaultMQPushConsumer> consumers = new ConcurrentHashMap<>();
+  private final Map<String, DefaultLitePullConsumer> pullers = new ConcurrentHashMap<>();
   private final Map<String, Integer> checks = new ConcurrentHashMap<>();
 
   private void write(JsonObject value) {
@@ -178,6 +179,10 @@ public class ClassicAgent {
       producers.put(name, producer);
       return;
     }
+    if (r.get("kind").getAsString().equals("simple")) {
+      startLitePull(name, r);
+      return;
+    }
     if (r.has("replies")) {
       DefaultMQProducer replies = new DefaultMQProducer("replies-" + name, hook(r));
       replies.setNamesrvAddr(r.get("endpoint").getAsString());
@@ -190,7 +195,9 @@ public class ClassicAgent {
     consumer.setNamesrvAddr(r.get("endpoint").getAsString());
     consumer.setInstanceName(name);
     consumer.setUseTLS(tls);
-    consumer.setConsumeFromWhere(ConsumeFromWhere.CONSUME_FROM_FIRST_OFFSET);
+    if (!r.has("default_start")) {
+      consumer.setConsumeFromWhere(ConsumeFromWhere.CONSUME_FROM_FIRST_OFFSET);
+    }
     if (r.has("broadcast")) { // The versions have this type in different packages.
       consumer.setMessageModel(Enum.valueOf(consumer.getMessageModel().getDeclaringClass(), "BROADCASTING"));
     }
@@ -219,6 +226,18 @@ public class ClassicAgent {
       throw e;
     }
     consumers.put(name, consumer);
+  }
+
+  private void startLitePull(String name, JsonObject r) throws Exception {
+    DefaultLitePullConsumer consumer = new DefaultLitePullConsumer(r.get("group").getAsString(), hook(r));
+    consumer.setNamesrvAddr(r.get("endpoint").getAsString());
+    consumer.setInstanceName(name);
+    for (Map.Entry<String, JsonElement> entry : r.getAsJsonObject("subscriptions").entrySet()) {
+      String filter = entry.getValue().getAsString();
+      consumer.subscribe(entry.getKey(), r.get("sql").getAsBoolean() ? MessageSelector.bySql(filter) : MessageSelector.byTag(filter));
+    }
+    consumer.start();
+    pullers.put(name, consumer);
   }
 
   private static Message messageOf(JsonObject r) {
@@ -284,7 +303,7 @@ public class ClassicAgent {
     reply.add("by_key", found);
   }
 
-  // `how`: sync, async, one_way, batch (of `count` messages), queue (the chosen one), request (and waits for the reply).
+  // `how`: sync, async, one_way, batch (of `count` messages), queue (the chosen one), request (and waits for the reply), prepare (for "commit").
   void send(JsonObject r, JsonObject reply) throws Exception {
     DefaultMQProducer producer = producers.get(r.get("client").getAsString());
     Message message = messageOf(r);
@@ -292,6 +311,9 @@ public class ClassicAgent {
     switch (r.has("half") ? "half" : r.has("how") ? r.get("how").getAsString() : "sync") {
       case "half":
         sent = producer.sendMessageInTransaction(message, r.get("half").getAsString());
+        break;
+      case "prepare":
+        sent = TwoPhaseSink.prepare(producer, message);
         break;
       case "async":
         sent = sendAsync(producer, message);
@@ -328,6 +350,7 @@ public class ClassicAgent {
     }
     reply.addProperty("message_id", sent.getMsgId());
     reply.addProperty("queue", sent.getMessageQueue().getQueueId());
+    reply.addProperty("broker", sent.getMessageQueue().getBrokerName());
     reply.addProperty("offset", sent.getQueueOffset());
     reply.addProperty("offset_message_id", sent.getOffsetMsgId());
     reply.add("recall_handle", GSON.toJsonTree(sent).getAsJsonObject().get("recallHandle")); // Version 4 has none.
@@ -364,6 +387,8 @@ public class ClassicAgent {
   void stop(String client) {
     if (producers.containsKey(client)) {
       producers.remove(client).shutdown();
+    } else if (pullers.containsKey(client)) {
+      pullers.remove(client).shutdown();
     } else {
       consumers.remove(client).shutdown();
     }
@@ -377,6 +402,12 @@ public class ClassicAgent {
         break;
       case "send":
         send(r, reply);
+        break;
+      case "commit":
+        TwoPhaseSink.commit(producers.get(client), r.getAsJsonObject("sent"));
+        break;
+      case "receive":
+        reply.add("messages", GSON.toJsonTree(pullers.get(client).poll(200).stream().map(ClassicAgent::describe).toArray()));
         break;
       case "look":
         look(r, producers.get(client), reply);
