@@ -23,8 +23,8 @@ const std::vector<std::string> kRightsKeys = {"pub", "sub", "groups", "admin", "
 const std::vector<std::string> kUserKeys = {"secret", "roles", "from", "enabled", "pub", "sub", "groups", "admin", "service"};
 const std::vector<std::string> kAnonymousKeys = {"roles", "from", "pub", "sub", "groups", "admin", "service"};
 
-// Reads the file and collects what is wrong with it. Messages quote names, keys and networks, never other values: one may be a
-// secret in a wrong place.
+// Reads the file and collects what is wrong with it. Messages give the line and quote nothing but the keys above: one typo
+// makes a secret part of a name, a key or a list, and the messages appear on /healthz, which needs no login.
 class Reader {
  public:
   explicit Reader(std::string_view name) : name_(name) {}
@@ -35,13 +35,13 @@ class Reader {
     EachKey(root, "the file", kSections, [&](const std::string& key, const YAML::Node& value) {
       (key == "roles" ? roles_node_ : key == "users" ? users_node_ : anonymous_node_).reset(value);
     });
-    EachName(roles_node_, "role", [&](const std::string& role, const YAML::Node& value) {
-      const std::string what = absl::StrCat("role '", role, "'");
+    EachName(roles_node_, "role", [&](const YAML::Node& role, const YAML::Node& value) {
+      const std::string what = "this role";
       Rights rights;
       EachKey(value, what, kRightsKeys, [&](const std::string& key, const YAML::Node& item) { ReadRight(what, key, item, rights); });
-      roles_[role] = std::move(rights);
+      roles_[role.Scalar()] = std::move(rights);
     });
-    EachName(users_node_, "user", [&](const std::string& access_key, const YAML::Node& value) { ReadUser(access_key, value); });
+    EachName(users_node_, "user", [&](const YAML::Node& access_key, const YAML::Node& value) { ReadUser(access_key.Scalar(), value); });
     if (anonymous_node_.IsDefined()) ReadUser("", anonymous_node_);
   }
 
@@ -63,27 +63,27 @@ class Reader {
     for (const auto& entry : map) {
       if (!entry.first.IsScalar()) {
         Problem(entry.first, absl::StrCat("a ", what, " has no name"));
-      } else if (const std::string& name = entry.first.Scalar(); !seen.insert(name).second) {
-        Problem(entry.first, absl::StrCat(what, MayShow(map, name) ? absl::StrCat(" '", name, "'") : "", " is there twice"));
+      } else if (!seen.insert(entry.first.Scalar()).second) {
+        Problem(entry.first, absl::StrCat("this ", what, " is there twice"));
       } else {
-        take(name, entry.second);
+        take(entry.first, entry.second);
       }
     }
   }
 
-  // `{secret: p4ss,REST}` makes a key of the secret's end. So beside a secret only the names are shown that have a meaning.
-  static bool MayShow(const YAML::Node& map, const std::string& key) {
-    return !map["secret"].IsDefined() || std::find(kUserKeys.begin(), kUserKeys.end(), key) != kUserKeys.end();
+  static std::string HintFor(const YAML::Node& map, const std::string& key, const std::vector<std::string>& known) {
+    if (key.find_first_of(":= ") != std::string::npos) return "a key needs a colon and a blank after it";
+    if (const std::string nearest = common::NearestName(key, known); !nearest.empty()) return absl::StrCat("did you mean '", nearest, "'?");
+    // `{secret: p4ss,REST}` makes a key of the secret's end.
+    return absl::StrCat("expected ", absl::StrJoin(known, ", "), map["secret"].IsDefined() ? "; a secret with a comma needs quotes" : "");
   }
 
   template <class Take>
   void EachKey(const YAML::Node& map, const std::string& what, const std::vector<std::string>& known, Take take) {
     if (!map.IsMap()) return Problem(map, absl::StrCat(what, " must be a map with the keys ", absl::StrJoin(known, ", ")));
-    EachName(map, absl::StrCat("in ", what, ": key"), [&](const std::string& key, const YAML::Node& value) {
-      if (std::find(known.begin(), known.end(), key) != known.end()) return take(key, value);
-      const std::string nearest = common::NearestName(key, known);
-      const std::string hint = !nearest.empty() ? absl::StrCat("; did you mean '", nearest, "'?") : MayShow(map, key) ? "" : "; a secret with a comma needs quotes";
-      Problem(map, absl::StrCat(what, " has an unknown key", MayShow(map, key) ? absl::StrCat(" '", key, "'") : "", hint));
+    EachName(map, "key", [&](const YAML::Node& key, const YAML::Node& value) {
+      if (std::find(known.begin(), known.end(), key.Scalar()) != known.end()) return take(key.Scalar(), value);
+      Problem(key, absl::StrCat(what, " has an unknown key; ", HintFor(map, key.Scalar(), known)));
     });
   }
 
@@ -97,9 +97,8 @@ class Reader {
 
   void ReadUser(const std::string& access_key, const YAML::Node& value) {
     const bool anonymous = access_key.empty();
-    // Whoever writes `{app: p4ss,REST}` makes a user of the secret's end.
     if (!anonymous && !value.IsMap()) return Problem(value, absl::StrCat("a user must be a map with the keys ", absl::StrJoin(kUserKeys, ", ")));
-    const std::string what = anonymous ? "anonymous" : absl::StrCat("user '", access_key, "'");
+    const std::string what = anonymous ? "anonymous" : "this user";
     auto user = std::make_shared<User>();
     user->access_key = access_key;
     // It stands in a header, where it ends at the first of these.
@@ -117,7 +116,7 @@ class Reader {
       Problem(value, absl::StrCat(what, " needs a secret of at least ", kMinSecretBytes, " characters"));
     for (const std::string& role : user->roles) {
       const auto found = roles_.find(role);
-      if (found == roles_.end()) Problem(value, absl::StrCat(what, " has the role '", role, "', which is not there"));
+      if (found == roles_.end()) Problem(value, absl::StrCat(what, " has a role that is not listed below roles"));
       else user->rights.Add(found->second);
     }
     if (user->rights.admin) user->rights.Add({.pub = kCheckNames, .sub = kCheckNames, .groups = kCheckNames});
@@ -143,7 +142,7 @@ class Reader {
     for (const std::string& text : Texts(what, "from", value)) {
       const absl::StatusOr<Network> network = Network::Parse(text);
       if (network.ok()) networks.push_back(*network);
-      else Problem(value, absl::StrCat(what, ": ", network.status().message()));
+      else Problem(value, absl::StrCat(what, ": from takes addresses, and networks such as 10.0.0.0/8 with no bits set after the prefix"));
     }
     return networks;
   }

@@ -65,11 +65,11 @@ users:
 anonymous: {secret: hush-hush-hush}
 )");
 
-  EXPECT_THAT(problem, AllOf(HasSubstr("acl.yaml:2: role 'a' has an unknown key 'pubs'; did you mean 'pub'?"),
-                             HasSubstr("acl.yaml:4: user 'u1' needs a secret of at least 8"), HasSubstr("has the role 'b', which is not there"),
-                             HasSubstr("acl.yaml:5: user 'u2': '10.0.0.1/8' has bits set"), HasSubstr("admin must be true or false"),
-                             HasSubstr("acl.yaml:6: user 'a/b': an access key has"), HasSubstr("acl.yaml:7: user 'u1' is there twice"),
-                             HasSubstr("acl.yaml:8: anonymous has an unknown key 'secret'")));
+  EXPECT_THAT(problem, AllOf(HasSubstr("acl.yaml:2: this role has an unknown key; did you mean 'pub'?"),
+                             HasSubstr("acl.yaml:4: this user needs a secret of at least 8"), HasSubstr("has a role that is not listed"),
+                             HasSubstr("acl.yaml:5: this user: from takes addresses"), HasSubstr("admin must be true or false"),
+                             HasSubstr("acl.yaml:6: this user: an access key has"), HasSubstr("acl.yaml:7: this user is there twice"),
+                             HasSubstr("acl.yaml:8: anonymous has an unknown key")));
   EXPECT_THAT(problem, AllOf(Not(HasSubstr("hush")), Not(HasSubstr("tooshrt"))));
 }
 
@@ -79,6 +79,17 @@ TEST(AclTest, ASecretWithoutQuotesIsNotShown) {
                                  "roles: {app: {secret: p4ss-word,REST}}", "users: {app: p4ss-word,REST}", "users: {app: {secret: *REST}}"})
     EXPECT_THAT(ProblemOf(file), AllOf(HasSubstr("acl.yaml:1: "), Not(HasSubstr("REST")), Not(HasSubstr("p4ss")))) << file;
   EXPECT_THAT(ProblemOf("users: {app: {secret: p4ss-word,REST}}"), HasSubstr("a secret with a comma needs quotes"));
+}
+
+TEST(AclTest, NoSlipOfOneCharacterShowsASecret) {
+  for (const std::string good : {"users:\n  app: {roles: [], from: [], secret: QQQQQQQQQ, pub: [a]}\n", "users:\n  app:\n    roles: []\n    secret: QQQQQQQQQ\n    pub: [a]\n"}) {
+    for (size_t at = 0; at < good.size(); ++at) {
+      for (const char* const slip : {"", " ", ":", ",", "\n", "\"", "[", "{", "*", "\\"}) {
+        const std::string file = std::string(good).replace(at, 1, slip);
+        EXPECT_THAT(Acl::Parse(file, "acl.yaml").status().ToString(), Not(HasSubstr("Q"))) << file;
+      }
+    }
+  }
 }
 
 // A failed export leaves an empty file. In force it would lock everybody out.
