@@ -1,8 +1,11 @@
+#include <algorithm>
 #include <iostream>
 #include <memory>
 #include <nlohmann/json.hpp>
 
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "services/common/status.h"
 #include "tools/fulmarctl/commands.h"
 #include "tools/fulmarctl/routes.h"
 
@@ -22,6 +25,43 @@ absl::Status MakeDefinitions(Session& session) {
   group.mutable_group()->set_name(session.WholeName(kName));
   const auto made = CallAdmin(session, &admin::v1::AdminService::Stub::CreateGroup, group);
   return made.ok() || absl::IsAlreadyExists(made.status()) ? absl::OkStatus() : made.status();
+}
+
+// Puts the topic on the shards that came after it, and returns all that it should reach. Errors: Unavailable (one does not serve).
+absl::StatusOr<std::vector<std::string>> SpreadCheckTopic(Session& session) {
+  using Stub = admin::v1::AdminService::Stub;
+  FULMAR_ASSIGN_OR_RETURN(const auto status, CallAdmin(session, &Stub::GetClusterStatus, admin::v1::GetClusterStatusRequest()));
+  for (const admin::v1::ShardStatus& shard : status.shards())
+    if (!shard.serving()) return absl::UnavailableError(absl::StrCat("shard ", shard.name(), " does not serve; `fulmarctl cluster status` says why"));
+  FULMAR_ASSIGN_OR_RETURN(const auto topics, CallAdmin(session, &Stub::ListTopics, admin::v1::ListTopicsRequest()));
+  std::vector<std::string> shards;
+  for (const admin::v1::Topic& topic : topics.topics())
+    if (topic.name() == session.WholeName(kName)) shards.assign(topic.shards().begin(), topic.shards().end());
+  for (const admin::v1::ShardStatus& shard : status.shards()) {
+    if (std::find(shards.begin(), shards.end(), shard.name()) != shards.end()) continue;
+    admin::v1::UpdateTopicRequest update;
+    update.mutable_topic()->set_name(session.WholeName(kName));
+    update.mutable_topic()->mutable_shards()->Add(shards.begin(), shards.end());
+    update.mutable_topic()->add_shards(shard.name());
+    const absl::Status updated = CallAdmin(session, &Stub::UpdateTopic, update).status();
+    if (absl::StrContains(updated.message(), "is being drained")) continue;
+    FULMAR_RETURN_IF_ERROR(updated);
+    shards.push_back(shard.name());
+  }
+  return shards;
+}
+
+// A route leaves out the shards that are away, or have not heard of the topic yet.
+absl::StatusOr<std::vector<v2::MessageQueue>> BrokersOfAllShards(Session& session) {
+  FULMAR_ASSIGN_OR_RETURN(const std::vector<std::string> shards, SpreadCheckTopic(session));
+  for (const absl::Time until = absl::Now() + session.options().timeout;; absl::SleepFor(absl::Milliseconds(100))) {
+    FULMAR_ASSIGN_OR_RETURN(std::vector<v2::MessageQueue> brokers, BrokersOf(session, session.Name(kName)));
+    const auto missing = std::find_if(shards.begin(), shards.end(), [&](const std::string& shard) {
+      return std::none_of(brokers.begin(), brokers.end(), [&](const v2::MessageQueue& queue) { return queue.broker().name() == shard; });
+    });
+    if (missing == shards.end()) return brokers;
+    if (absl::Now() > until) return absl::UnavailableError(absl::StrCat("the route does not lead to shard ", *missing, "; `fulmarctl cluster status` says why"));
+  }
 }
 
 absl::Status Send(Session& session, const v2::MessageQueue& queue, const std::string& id) {
@@ -74,7 +114,7 @@ absl::Status ReceiveIt(Session& session, const v2::MessageQueue& queue, const st
 absl::Status Check(Session& session, bool json) {
   const absl::Time begin = absl::Now();
   if (absl::Status made = MakeDefinitions(session); !made.ok()) return made;
-  const auto brokers = BrokersOf(session, session.Name(kName));
+  const auto brokers = BrokersOfAllShards(session);
   if (!brokers.ok()) return brokers.status();
   for (const v2::MessageQueue& queue : *brokers) {
     const std::string& shard = queue.broker().name();
