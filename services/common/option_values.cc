@@ -33,9 +33,10 @@ absl::StatusOr<int64_t> ParseBytes(std::string_view text) {
   const absl::Status error = Wants("a number of bytes, such as 65536, 64KiB, 256MiB or 1GiB");
   int shift = 0;
   for (const auto& unit : kByteUnits) {
-    if (!absl::EndsWithIgnoreCase(text, unit.name)) continue;
+    const std::string_view name = absl::EndsWithIgnoreCase(text, "B") ? unit.name : unit.name.substr(0, 2);  // Gi, as in Kubernetes
+    if (!absl::EndsWithIgnoreCase(text, name)) continue;
     shift = unit.shift;
-    text = absl::StripAsciiWhitespace(text.substr(0, text.size() - unit.name.size()));
+    text = absl::StripAsciiWhitespace(text.substr(0, text.size() - name.size()));
     break;
   }
   int64_t number = 0;
@@ -43,6 +44,17 @@ absl::StatusOr<int64_t> ParseBytes(std::string_view text) {
   const int64_t limit = std::numeric_limits<int64_t>::max() >> shift;
   if (number > limit || number < -limit) return error;
   return number * (int64_t{1} << shift);
+}
+
+// As absl::ParseDuration(), with days in front: 7d, 1.5d, 1d12h.
+bool ParseWithDays(std::string_view text, absl::Duration& value) {
+  const size_t unit = text.find_first_not_of("0123456789.");
+  if (unit == text.npos || text[unit] != 'd') return absl::ParseDuration(text, &value);
+  const std::string as_hours = absl::StrCat(text.substr(0, unit), "h");
+  absl::Duration hours;
+  if (!absl::ParseDuration(as_hours, &hours) || !absl::ParseDuration(absl::StrCat("0h", text.substr(unit + 1)), &value)) return false;
+  value += 24 * hours;
+  return true;
 }
 
 template <class Int>
@@ -102,7 +114,7 @@ std::string OptionValue<double>::ToText(const double& value, OptionFormat) { ret
 std::string OptionValue<absl::Duration>::TypeName(OptionFormat) { return "duration"; }
 absl::StatusOr<absl::Duration> OptionValue<absl::Duration>::Parse(const std::string& text, OptionFormat) {
   absl::Duration value;
-  if (!absl::ParseDuration(text, &value) || value == absl::InfiniteDuration() || value == -absl::InfiniteDuration())
+  if (!ParseWithDays(text, value) || value == absl::InfiniteDuration() || value == -absl::InfiniteDuration())
     return Wants("a duration, such as 0, 20ms, 1.5s, 10m, 72h or 1h30m");
   return value;
 }

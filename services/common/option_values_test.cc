@@ -23,6 +23,7 @@ TEST(OptionValueTest, BytesTakeUnits) {
   EXPECT_EQ(bytes("64KiB").value(), 65536);
   EXPECT_EQ(bytes("64 kib").value(), 65536);
   EXPECT_EQ(bytes("256MiB").value(), 268435456);
+  EXPECT_EQ(bytes("60Gi").value(), int64_t{60} << 30);
   EXPECT_EQ(bytes("-1GiB").value(), -(int64_t{1} << 30));
   EXPECT_EQ(bytes("8388607TiB").value(), int64_t{8388607} << 40);
   for (const char* text : {"", "MiB", "1MB", "1M", "1.5MiB", "1 000", "8388608TiB", "9223372036854775808", "x"})
@@ -49,7 +50,9 @@ TEST(OptionValueTest, DurationsAreFinite) {
   EXPECT_EQ(Parse<absl::Duration>("72h").value(), absl::Hours(72));
   EXPECT_EQ(Parse<absl::Duration>("1h30m").value(), absl::Minutes(90));
   EXPECT_EQ(Parse<absl::Duration>("0").value(), absl::ZeroDuration());
-  for (const char* text : {"", "5", "inf", "-inf", "3d", "ms"}) EXPECT_FALSE(Parse<absl::Duration>(text).ok()) << text;
+  EXPECT_EQ(Parse<absl::Duration>("7d").value(), absl::Hours(168));
+  EXPECT_EQ(Parse<absl::Duration>("1.5d30m").value(), absl::Hours(36.5));
+  for (const char* text : {"", "5", "inf", "-inf", "d", "1d5", "1d-1h", "1h1d", "9000000000000000d", "ms"}) EXPECT_FALSE(Parse<absl::Duration>(text).ok()) << text;
   EXPECT_EQ(OptionValue<absl::Duration>::ToText(absl::Hours(72), OptionFormat::kPlain), "72h");
 }
 

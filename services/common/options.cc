@@ -47,7 +47,7 @@ struct YamlLeaf {
 };
 
 void Flatten(const YAML::Node& node, const std::string& prefix, int line, std::vector<YamlLeaf>& out) {
-  if (!node.IsMap()) {
+  if (!node.IsMap() || (node.size() == 0 && !prefix.empty())) {
     out.push_back({prefix, line, node});
     return;
   }
@@ -55,6 +55,18 @@ void Flatten(const YAML::Node& node, const std::string& prefix, int line, std::v
     const std::string name = entry.first.IsScalar() ? entry.first.Scalar() : "?";
     Flatten(entry.second, prefix.empty() ? name : absl::StrCat(prefix, ".", name), entry.first.Mark().line + 1, out);
   }
+}
+
+// Without the blank after its colon, a key includes its value, which may be a password.
+std::string QuotedKey(std::string_view key) {
+  const size_t end = key.find_first_of(":= ");
+  return end == key.npos ? Quoted(key) : absl::StrCat(Quoted(key.substr(0, end + 1)), " (a key needs a colon and a blank after it)");
+}
+
+// "key:" is what a template leaves of a variable that is not set. It is clear only where the default is empty too, and
+// must never switch off a protection.
+bool MayLackValue(const Option& option) {
+  return option.default_value.empty() && !absl::StartsWith(option.key, "security.") && !absl::StrContains(option.key, ".tls.");
 }
 
 // The text of a scalar or of a list of scalars.
@@ -187,15 +199,18 @@ void OptionSet::LoadYaml(const OptionSources& sources, Problems& problems) {
     const std::string where = absl::StrCat(sources.yaml_name, ":", leaf.line);
     const Option* option = Find(leaf.key);
     if (option == nullptr) {
-      const bool empty_section = leaf.node.IsNull() && std::any_of(options_.begin(), options_.end(), [&](const Option& o) {
+      const bool empty_section = (leaf.node.IsNull() || leaf.node.IsMap()) && std::any_of(options_.begin(), options_.end(), [&](const Option& o) {
                                    return absl::StartsWith(o.key, leaf.key + ".");
                                  });
       if (!empty_section)
-        problems.AddUnknown(where, "key " + Quoted(leaf.key), leaf.key, [](const std::string& key) { return key; });
+        problems.AddUnknown(where, "key " + QuotedKey(leaf.key), leaf.key, [](const std::string& key) { return key; });
       continue;
     }
     if (!seen.insert(leaf.key).second) problems.Add(where, absl::StrCat(Quoted(leaf.key), " is there twice"));
-    if (leaf.node.IsNull()) continue;  // "key:" with nothing behind it leaves the default
+    if (leaf.node.IsNull()) {
+      if (!MayLackValue(*option)) problems.Add(where, absl::StrCat(Quoted(leaf.key), " has no value; give it one, or remove the line"));
+      continue;
+    }
     const absl::StatusOr<std::string> text = YamlText(leaf.node, option->is_list);
     if (text.ok()) {
       Set(where, leaf.key, *text, problems);

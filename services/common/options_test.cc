@@ -149,7 +149,8 @@ TEST_F(OptionsTest, AFileThatIsNotYamlIsNamedWithItsLine) {
 TEST_F(OptionsTest, AnEmptyFileAndEmptySectionsAreFine) {
   EXPECT_THAT(Errors({.yaml = "", .yaml_name = "f.yaml"}), ElementsAre());
   EXPECT_THAT(Errors({.yaml = "# nothing\n", .yaml_name = "f.yaml"}), ElementsAre());
-  EXPECT_THAT(Errors({.yaml = "broker:\n  log:\nstorage:\n  dir:\n", .yaml_name = "f.yaml"}), ElementsAre());
+  EXPECT_THAT(Errors({.yaml = "broker:\n  log:\nstorage: {}\n", .yaml_name = "f.yaml"}), ElementsAre());
+  EXPECT_THAT(Errors({.yaml = "storage:\n  dir:\n", .yaml_name = "f.yaml"}), ElementsAre("f.yaml:2: 'storage.dir' has no value; give it one, or remove the line"));
   EXPECT_EQ(storage_.dir, "data");
 }
 

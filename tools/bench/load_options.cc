@@ -1,6 +1,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/time/clock.h"
 #include "fulmar/admin/v1/admin.pb.h"
+#include "services/common/option_values.h"
 #include "services/common/status.h"
 #include "tools/bench/commands.h"
 #include "tools/bench/messages.h"
@@ -31,7 +32,8 @@ void AddDuration(CLI::App* command, const std::string& name, absl::Duration& val
       ->add_option_function<std::string>(
           name,
           [&value, name](const std::string& text) {
-            if (!absl::ParseDuration(text, &value) || value < absl::ZeroDuration()) {
+            value = common::OptionValue<absl::Duration>::Parse(text, common::OptionFormat::kPlain).value_or(-absl::Seconds(1));
+            if (value < absl::ZeroDuration()) {
               throw CLI::ValidationError(name, "'" + text + "' is not a duration such as 500ms, 10s or 1m");
             }
           },

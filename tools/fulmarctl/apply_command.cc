@@ -8,7 +8,10 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
+#include "services/common/status.h"
+#include "services/common/yaml_text.h"
 #include "tools/fulmarctl/commands.h"
+#include "tools/fulmarctl/yaml_file.h"
 
 namespace fulmar::ctl {
 namespace {
@@ -29,23 +32,53 @@ absl::Status RunWords(Session& session, bool json, std::vector<std::string> word
   return inner.run(session);
 }
 
+// A topic or group of the file, as the words of the command that creates it.
+struct Definition {
+  YAML::Node name;
+  std::vector<std::string> words;  // "topic", "create", NAME, options
+};
+
 // "a", or "a,b" of a list.
-std::string ValueText(const YAML::Node& value) {
-  if (!value.IsSequence()) return value.as<std::string>();
-  return absl::StrJoin(value.as<std::vector<std::string>>(), ",");
+absl::StatusOr<std::string> ValueText(const std::string& path, const YAML::Node& key, const YAML::Node& value) {
+  if (value.IsScalar() && !value.Scalar().empty()) return value.Scalar();
+  const auto is_text = [](const YAML::Node& item) { return item.IsScalar(); };
+  if (value.IsSequence() && std::all_of(value.begin(), value.end(), is_text)) return absl::StrJoin(value.as<std::vector<std::string>>(), ",");
+  return common::YamlError(path, key, absl::StrCat("'", key.Scalar(), "' needs a value or a list of values, after a colon and a blank"));
 }
 
-// Makes one; one that exists with other settings gets those of the file. `kind` is "topic" or "group", the command.
-absl::Status ApplyOne(Session& session, bool json, const std::string& kind, const std::string& name, const YAML::Node& settings) {
-  std::vector<std::string> words = {kind, "create", name};
-  try {  // yaml-cpp reports by exceptions; they end here
-    for (const auto& setting : settings) {
-      words.push_back("--" + setting.first.as<std::string>());
-      words.push_back(ValueText(setting.second));
+// `kind` is "topic" or "group", the command.
+absl::Status ReadSection(const std::string& path, const std::string& kind, const YAML::Node& section, std::vector<Definition>& all) {
+  if (!section.IsDefined()) return absl::OkStatus();
+  const std::string example = kind == "topic" ? "{type: fifo}" : "{max-attempts: 5}";
+  FULMAR_RETURN_IF_ERROR(common::CheckYamlMap(path, section, absl::StrCat("{NAME: ", example, "}")));
+  for (const auto& entry : section) {
+    FULMAR_RETURN_IF_ERROR(common::CheckYamlMap(path, entry.second, example));
+    std::vector<std::string> words = {kind, "create", entry.first.Scalar()};
+    for (const auto& setting : entry.second) {
+      FULMAR_ASSIGN_OR_RETURN(const std::string value, ValueText(path, setting.first, setting.second));
+      words.insert(words.end(), {"--" + setting.first.Scalar(), value});
     }
-  } catch (const YAML::Exception& error) {
-    return absl::InvalidArgumentError(error.what());
+    all.push_back({entry.first, std::move(words)});
   }
+  return absl::OkStatus();
+}
+
+// The whole file is read before anything is changed.
+absl::StatusOr<std::vector<Definition>> ReadDefinitions(const std::string& path) {
+  FULMAR_ASSIGN_OR_RETURN(const YAML::Node root, ReadYamlFile(path));
+  FULMAR_RETURN_IF_ERROR(common::CheckYamlMap(path, root, "{topics: {orders: {type: fifo}}}"));
+  for (const auto& section : root) {
+    const std::string& name = section.first.Scalar();
+    if (name != "topics" && name != "groups") return common::YamlError(path, section.first, absl::StrCat("there are topics and groups, but no ", name));
+  }
+  std::vector<Definition> all;
+  FULMAR_RETURN_IF_ERROR(ReadSection(path, "topic", root["topics"], all));
+  FULMAR_RETURN_IF_ERROR(ReadSection(path, "group", root["groups"], all));
+  return all;
+}
+
+// Makes one; one that exists with other settings gets those of the file.
+absl::Status ApplyOne(Session& session, bool json, std::vector<std::string> words) {
   const absl::Status created = RunWords(session, json, words);
   if (!absl::IsAlreadyExists(created)) return created;
   words[1] = "update";
@@ -65,32 +98,17 @@ struct Applied {
   }
 };
 
-void ApplyAll(Session& session, bool json, const std::string& kind, const YAML::Node& definitions, Applied& applied) {
-  for (const auto& definition : definitions) {
-    const std::string name = definition.first.as<std::string>();
+absl::Status Apply(Session& session, bool json, const std::string& path) {
+  FULMAR_ASSIGN_OR_RETURN(const std::vector<Definition> definitions, ReadDefinitions(path));
+  Applied applied;
+  for (const auto& [name, words] : definitions) {
     ++applied.all;
-    const absl::Status done = ApplyOne(session, json, kind, name, definition.second);
+    const absl::Status done = ApplyOne(session, json, words);
     if (done.ok()) continue;
     if (applied.failed++ == 0) applied.first = done;
-    std::cerr << kind << " " << name << ": " << done.message() << "\n";
+    std::cerr << words[0] << " " << name.Scalar() << ": " << done.message() << " (line " << name.Mark().line + 1 << ")\n";
   }
-}
-
-absl::Status Apply(Session& session, bool json, const std::string& path) {
-  try {
-    const YAML::Node root = YAML::LoadFile(path);
-    for (const auto& section : root) {
-      const std::string name = section.first.as<std::string>();
-      if (name != "topics" && name != "groups") return absl::InvalidArgumentError(absl::StrCat(path, ": there are topics and groups, but no ", name));
-      if (!section.second.IsNull() && !section.second.IsMap()) return absl::InvalidArgumentError(absl::StrCat(path, ": ", name, " must be a map of names"));
-    }
-    Applied applied;
-    ApplyAll(session, json, "topic", root["topics"], applied);
-    ApplyAll(session, json, "group", root["groups"], applied);
-    return applied.End(path);
-  } catch (const YAML::Exception& error) {
-    return absl::InvalidArgumentError(absl::StrCat(path, ": ", error.what()));
-  }
+  return applied.End(path);
 }
 
 }  // namespace

@@ -40,9 +40,12 @@ void AddArchiveCommand(CLI::App& app);
 void AddSupportCommand(CLI::App& app, Invocation& invocation);
 void AddCompletionCommand(CLI::App& app, Invocation& invocation);
 
-// A validator for options like "30s", "1h30m".
+// For transform(): turns "60Gi" into a number of bytes.
+CLI::Validator SizeText();
+// A validator for options like "30s", "1h30m", "7d".
 CLI::Validator DurationText();
 // Of a text that it let pass.
+absl::Duration DurationOfText(const std::string& text);
 google::protobuf::Duration DurationProto(const std::string& text);
 google::protobuf::Timestamp TimeProto(absl::Time time);
 // "2026-01-31T12:00:00Z", or an age such as "2h". Errors: InvalidArgument.

@@ -74,9 +74,8 @@ void AddSettings(CLI::App& command, const std::shared_ptr<GroupArguments>& argum
 // Errors: InvalidArgument.
 absl::StatusOr<std::vector<std::string>> RetryDelays(const GroupArguments& arguments) {
   if (arguments.retry_exponential.empty()) return arguments.retry_delays;
-  absl::Duration next, last;
-  absl::ParseDuration(arguments.retry_exponential.front(), &next);
-  absl::ParseDuration(arguments.retry_exponential.back(), &last);
+  absl::Duration next = DurationOfText(arguments.retry_exponential.front());
+  const absl::Duration last = DurationOfText(arguments.retry_exponential.back());
   if (next <= absl::ZeroDuration() || next > last) {
     return absl::InvalidArgumentError(absl::StrCat("--retry-exponential ", absl::StrJoin(arguments.retry_exponential, ","),
                                                    ": expected a first delay above 0 and a last one that is not shorter"));

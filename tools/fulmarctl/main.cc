@@ -16,16 +16,6 @@
 
 namespace fulmar::ctl {
 
-CLI::Validator DurationText() {
-  return CLI::Validator(
-      [](std::string& text) -> std::string {
-        absl::Duration value;
-        if (absl::ParseDuration(text, &value) && value >= absl::ZeroDuration()) return {};
-        return "'" + text + "' is not a duration such as 500ms, 30s or 1h30m";
-      },
-      "DURATION");
-}
-
 namespace {
 
 absl::Status ReadSecret(const std::string& file, SessionOptions& session) {
@@ -107,7 +97,7 @@ int Main(int argc, char** argv) {
     return kUsage;
   }
   invocation.json = absl::EqualsIgnoreCase(output, "json");
-  absl::ParseDuration(invocation.timeout, &invocation.session.timeout);
+  invocation.session.timeout = DurationOfText(invocation.timeout);
   if (const absl::Status read = ReadSecret(secret_file, invocation.session); !read.ok()) {
     std::cerr << "fulmarctl: " << read.message() << "\n";
     return kUsage;
@@ -115,6 +105,10 @@ int Main(int argc, char** argv) {
   invocation.session.endpoint = FirstThatAnswers(invocation.session);
   Session session(invocation.session);
   const absl::Status status = invocation.run(session);
+  if (status.ok() && !std::cout.flush()) {
+    std::cerr << "fulmarctl: cannot write the output\n";
+    return kFailed;
+  }
   if (status.ok()) return invocation.exit_code;
   std::cerr << "fulmarctl: " << status.message() << "\n";
   return ExitCodeOf(status);

@@ -86,17 +86,15 @@ absl::Status Send(Session& session, const SendArguments& arguments, bool json) {
   if (!arguments.delay.empty() || !arguments.deliver_at.empty()) {
     absl::Time at;
     std::string why;
-    absl::Duration delay;
     if (arguments.delay.empty() && !absl::ParseTime(absl::RFC3339_full, arguments.deliver_at, &at, &why)) {
       return absl::InvalidArgumentError(absl::StrCat("--deliver-at '", arguments.deliver_at, "': expected a time such as 2030-01-31T08:00:00Z"));
     }
-    if (absl::ParseDuration(arguments.delay, &delay)) at = absl::Now() + delay;
+    if (!arguments.delay.empty()) at = absl::Now() + DurationOfText(arguments.delay);
     system->set_message_type(v2::DELAY);
     *system->mutable_delivery_timestamp() = TimeProto(at);
   }
   if (!arguments.ttl.empty()) {
-    absl::Duration ttl;
-    absl::ParseDuration(arguments.ttl, &ttl);
+    const absl::Duration ttl = DurationOfText(arguments.ttl);
     (*message->mutable_user_properties())["FULMAR_TTL_MS"] = absl::StrCat(absl::ToInt64Milliseconds(ttl));
   }
   message->set_body(*std::move(body));
@@ -218,15 +216,13 @@ absl::StatusOr<std::vector<v2::Message>> Poll(Session& session, const ReceiveArg
   request.mutable_filter_expression()->set_type(arguments.sql.empty() ? v2::TAG : v2::SQL);
   request.mutable_filter_expression()->set_expression(arguments.sql.empty() ? arguments.tag : arguments.sql);
   request.set_batch_size(want);
-  absl::Duration invisible;
-  absl::ParseDuration(arguments.invisible, &invisible);
+  const absl::Duration invisible = DurationOfText(arguments.invisible);
   request.mutable_invisible_duration()->set_seconds(absl::ToInt64Seconds(invisible));
   return ReceiveFrom(session, std::move(request), queue, wait);
 }
 
 absl::Status Receive(Session& session, const ReceiveArguments& arguments, bool json) {
-  absl::Duration wait;
-  absl::ParseDuration(arguments.wait, &wait);
+  const absl::Duration wait = DurationOfText(arguments.wait);
   absl::StatusOr<std::vector<v2::MessageQueue>> brokers = BrokersOf(session, session.Name(arguments.topic));
   if (!brokers.ok()) return brokers.status();
   // Several brokers share the waiting time, so that a message on any of them is met soon.

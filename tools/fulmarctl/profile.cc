@@ -6,24 +6,28 @@
 #include <filesystem>
 
 #include "absl/strings/str_cat.h"
+#include "services/common/status.h"
+#include "services/common/yaml_text.h"
+#include "tools/fulmarctl/yaml_file.h"
 
 namespace fulmar::ctl {
 namespace {
 
-absl::Status ApplyNode(const YAML::Node& profile, const std::string& where, CLI::App& app) {
-  if (!profile.IsMap())
-    return absl::InvalidArgumentError(absl::StrCat(where, " is not a map of options, such as {endpoint: HOST:PORT}"));
+absl::Status ApplyNode(const YAML::Node& profile, const std::string& path, CLI::App& app) {
+  FULMAR_RETURN_IF_ERROR(common::CheckYamlMap(path, profile, "{endpoint: HOST:PORT}"));
   for (const auto& entry : profile) {
+    if (!entry.second.IsScalar())
+      return common::YamlError(path, entry.first, "this key needs one value, after a colon and a blank");
     const auto key = entry.first.as<std::string>();
     CLI::Option* const option = key == "profile" ? nullptr : app.get_option_no_throw("--" + key);
     if (option == nullptr)
-      return absl::InvalidArgumentError(absl::StrCat(where, ": fulmarctl has no global option --", key));
+      return common::YamlError(path, entry.first, absl::StrCat("fulmarctl has no global option --", key));
     if (option->count() > 0) continue;
     try {
       option->add_result(entry.second.as<std::string>());
       option->run_callback();
     } catch (const CLI::Error& error) {
-      return absl::InvalidArgumentError(absl::StrCat(where, ": ", key, ": ", error.what()));
+      return common::YamlError(path, entry.first, absl::StrCat(key, ": ", error.what()));
     }
   }
   return absl::OkStatus();
@@ -42,14 +46,10 @@ absl::Status ApplyProfile(const std::string& path, const std::string& name, CLI:
   if (std::error_code ignored; path.empty() || !std::filesystem::exists(path, ignored))
     return name.empty() ? absl::OkStatus()
                         : absl::NotFoundError(absl::StrCat("--profile ", name, ": there is no file ", path));
-  try {
-    const YAML::Node profiles = YAML::LoadFile(path);
-    const YAML::Node profile = profiles.IsMap() ? profiles[wanted] : YAML::Node();
-    if (profile.IsDefined() && !profile.IsNull())
-      return ApplyNode(profile, absl::StrCat(path, ": profile '", wanted, "'"), app);
-  } catch (const YAML::Exception& error) {
-    return absl::InvalidArgumentError(absl::StrCat(path, ": ", error.what()));
-  }
+  FULMAR_ASSIGN_OR_RETURN(const YAML::Node profiles, ReadYamlFile(path));
+  FULMAR_RETURN_IF_ERROR(common::CheckYamlMap(path, profiles, "{default: {endpoint: HOST:PORT}}"));
+  const YAML::Node profile = profiles[wanted];
+  if (profile.IsDefined() && !profile.IsNull()) return ApplyNode(profile, path, app);
   return name.empty() ? absl::OkStatus() : absl::NotFoundError(absl::StrCat(path, " has no profile '", name, "'"));
 }
 

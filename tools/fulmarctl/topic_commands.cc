@@ -95,13 +95,13 @@ struct TopicArguments {
 void AddLimits(CLI::App& command, TopicArguments& arguments) {
   command.add_option("--retention-time", arguments.retention_time, "Messages older than this, such as 12h, are removed. 0: only the server's retention applies")->check(DurationText());
   command.add_option("--retention-messages", arguments.retention_messages, "Only this many of the newest messages are kept on each shard; 0: any number");
-  command.add_option("--retention-bytes", arguments.retention_bytes, "Only this many bytes of the newest messages are kept on each shard; 0: any number");
+  command.add_option("--retention-bytes", arguments.retention_bytes, "Only this many bytes of the newest messages are kept on each shard; 0: any number")->transform(SizeText());
   command.add_option("--keep-unconsumed", arguments.keep_unconsumed, "Messages that a consumer group has not consumed are kept until they are this old, whatever the retention says. 0: off")
       ->check(DurationText());
   command.add_option("--compact", arguments.compact, "on: of messages with the same key, only the latest is kept, also beyond the server's retention. Every message needs a key")
       ->check(CLI::IsMember({"on", "off", "true", "false"}));
   command.add_option("--max-messages", arguments.max_messages, "The topic is full when its groups have not consumed this many messages of a shard; 0: any number");
-  command.add_option("--max-bytes", arguments.max_bytes, "The same in bytes");
+  command.add_option("--max-bytes", arguments.max_bytes, "The same in bytes")->transform(SizeText());
   command.add_option("--overflow", arguments.overflow,
                      "When the topic is full: reject new messages, slow-down their producers, drop-oldest or drop-newest messages, or drop-idle, the oldest of the queue that was consumed least recently; archive drops the oldest once `fulmar archive` has stored them")
       ->check(CLI::IsMember({"reject", "slow-down", "drop-oldest", "drop-newest", "drop-idle", "archive"}, CLI::ignore_case));
