@@ -6,7 +6,9 @@
 #include <utility>
 #include <vector>
 
+#include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_split.h"
 #include "services/common/status.h"
 #include "services/log/frame_scanner.h"
 #include "services/log/raft_state.h"
@@ -20,6 +22,14 @@ constexpr uint64_t kChunkBytes = 1 << 20;
 constexpr int kTries = 5;  // retention removes segments meanwhile, as a rule none
 // More elections than the lost log can have seen since the copy was made.
 constexpr int64_t kTermsAhead = 1'000'000;
+// A prime number of steps, so that a daily job does not meet the same one again. The largest is 2e8; the offset service takes up to 1e9.
+constexpr int64_t kTermsOfHistory = 10'000, kHistorySteps = 10'007;
+
+Term FirstTermAfter(Term last, std::optional<absl::Time> now) {
+  if (!now) return {last.value + kTermsAhead};
+  const int64_t history = (last.value + kTermsAhead) / kTermsOfHistory + 1 + 2 * (absl::ToUnixSeconds(*now) % kHistorySteps);
+  return {(history | 1) * kTermsOfHistory};  // odd, so never a multiple of kTermsAhead
+}
 
 std::string UnfinishedCopyPath(const std::string& dir) { return absl::StrCat(SegmentsDir(dir), "/copy.tmp"); }
 
@@ -82,20 +92,104 @@ absl::Status RemoveOthers(common::Files& files, const std::string& dir, const st
   return files.SyncDir(SegmentsDir(dir));
 }
 
-// Closed segments that are in `to` with the right size are there; the last one is copied anew each time. `last` is where the copy ends.
-absl::StatusOr<CopiedLog> CopySegments(common::Files& files, const std::vector<RecoveredSegment>& segments, const std::string& to, LogCursor& last) {
+// What a copy must hold, as the text "BEGIN END". It is "0 0" until the first backup has ended.
+struct CopyExtent {
+  int64_t begin = 0, end = 0;
+};
+std::string ExtentPath(const std::string& dir) { return dir + "/extent"; }
+
+absl::Status WriteExtent(common::Files& files, const std::string& dir, CopyExtent extent) {
+  return common::ReplaceFile(files, ExtentPath(dir), absl::StrCat(extent.begin, " ", extent.end));
+}
+
+// Nothing: `dir` is a data folder, or a copy by an earlier version.
+absl::StatusOr<std::optional<CopyExtent>> ReadExtent(common::Files& files, const std::string& dir) {
+  FULMAR_ASSIGN_OR_RETURN(const bool exists, files.Exists(ExtentPath(dir)));
+  FULMAR_ASSIGN_OR_RETURN(const bool is_log, files.Exists(RaftStatePath(dir)));
+  if (!exists || is_log) return std::nullopt;
+  FULMAR_ASSIGN_OR_RETURN(const std::string text, common::ReadWholeFile(files, ExtentPath(dir)));
+  const std::pair<std::string, std::string> words = absl::StrSplit(text, ' ');
+  CopyExtent extent;
+  return absl::SimpleAtoi(words.first, &extent.begin) && absl::SimpleAtoi(words.second, &extent.end) ? extent : CopyExtent();
+}
+
+// Empty: nothing.
+std::string MissingOf(const CopyExtent& wanted, const CopyExtent& found) {
+  if (wanted.end == 0) return "its end, because the backup did not finish";
+  if (found.begin <= wanted.begin && found.end >= wanted.end) return "";
+  return absl::StrCat("a part: it has the positions ", found.begin, " to ", found.end, " instead of ", wanted.begin, " to ", wanted.end);
+}
+
+// At the first end of an entry from `position` on, or at the end of the log.
+absl::StatusOr<LogCursor> CursorNear(common::Files& files, const std::vector<RecoveredSegment>& segments, LogPosition position) {
+  const RecoveredSegment* segment = &segments.front();
+  for (const RecoveredSegment& each : segments)
+    if (each.header.base <= position) segment = &each;
+  FULMAR_ASSIGN_OR_RETURN(const std::unique_ptr<common::File> file, files.Open(segment->path, common::OpenMode::kRead));
+  FrameScanner scanner(*file, segment->header.base, LogCursor::AtBeginOf(segment->header));
+  while (scanner.cursor().position < position) {
+    FULMAR_ASSIGN_OR_RETURN(const std::optional<ScannedFrame> frame, scanner.Next());
+    if (!frame.has_value()) break;
+  }
+  return scanner.cursor();
+}
+
+// Replicas differ in the chain.
+bool AfterSameEntry(const LogCursor& a, const LogCursor& b) { return a.position == b.position && a.next_index == b.next_index && a.term == b.term && a.time_ms == b.time_ms; }
+
+// Whether the logs are the same up to the first records of the copy's last segment. Entries before the very first record have no time, and are alike in all logs.
+absl::StatusOr<bool> ShareLastSegment(common::Files& files, const std::vector<RecoveredSegment>& log, const std::vector<RecoveredSegment>& copy, LogPosition end) {
+  LogCursor shared = LogCursor::AtBeginOf(copy.back().header);
+  while (shared.time_ms == 0 && shared.position < end) {
+    FULMAR_ASSIGN_OR_RETURN(shared, CursorNear(files, copy, {shared.position.value + 1}));
+  }
+  FULMAR_ASSIGN_OR_RETURN(const LogCursor own, CursorNear(files, log, shared.position));
+  return AfterSameEntry(own, shared);
+}
+
+enum class Reuse { kNothing, kClosedSegments };
+
+// A backup replaces the copy in `to`, which may be all that is left of a log. So `log` must go on where that copy ends.
+absl::StatusOr<Reuse> PrepareTarget(common::Files& files, const std::vector<RecoveredSegment>& log, const std::string& to) {
+  FULMAR_ASSIGN_OR_RETURN(const std::vector<RecoveredSegment> copy, ListSegments(files, to));
+  if (copy.empty()) {
+    FULMAR_RETURN_IF_ERROR(WriteExtent(files, to, {}));
+    return Reuse::kNothing;
+  }
+  FULMAR_ASSIGN_OR_RETURN(const LogCursor end, CursorNear(files, copy, {INT64_MAX}));
+  FULMAR_ASSIGN_OR_RETURN(const LogCursor own, CursorNear(files, log, end.position));
+  if (copy.back().header.shard_name == log.back().header.shard_name) {
+    if (AfterSameEntry(own, end)) return own.chain == end.chain ? Reuse::kClosedSegments : Reuse::kNothing;
+    // Retention has passed the whole copy, so there is no entry to compare.
+    if (end.position < log.front().header.base && end.term <= own.term && end.time_ms <= own.time_ms) return Reuse::kNothing;
+    // The copy may end with entries that were never committed, and that the next leader has replaced.
+    FULMAR_ASSIGN_OR_RETURN(const bool shared, ShareLastSegment(files, log, copy, end.position));
+    if (shared && end.term < own.term && own.term.value - end.term.value < kTermsAhead / 2) return Reuse::kNothing;
+  }
+  return absl::FailedPreconditionError(absl::StrCat(to, " holds a backup of '", copy.back().header.shard_name, "' up to entry ", end.next_index.value - 1,
+                                                    ", which this log does not continue: it is another one, or has lost entries. That backup stays as it is; name another folder"));
+}
+
+// The last segment is copied anew each time. `last` is where the copy ends.
+absl::StatusOr<CopiedLog> CopySegments(common::Files& files, const std::vector<RecoveredSegment>& segments, const std::string& to, Reuse reuse,
+                                       const CopyOptions& options, LogCursor& last) {
   CopiedLog copied{.shard_name = segments.front().header.shard_name, .segments = static_cast<int64_t>(segments.size())};
   for (const RecoveredSegment& segment : segments) {
     const bool closed = &segment != &segments.back();
     uint64_t size = kSegmentHeaderBytes + static_cast<uint64_t>(segment.end.value - segment.header.base.value);
     FULMAR_ASSIGN_OR_RETURN(const uint64_t had, SizeOf(files, SegmentPath(to, segment.header.base)));
-    if (!closed || had != size) {
+    if (reuse == Reuse::kNothing && &segment != &segments.front() && last.chain != segment.header.chain)
+      return absl::DataLossError(absl::StrCat(segment.path, " does not continue the segment before it"));
+    if (!closed || had != size || reuse == Reuse::kNothing) {
       FULMAR_ASSIGN_OR_RETURN(last, CopySegment(files, segment, closed ? std::optional(segment.end) : std::nullopt, to));
       size = kSegmentHeaderBytes + static_cast<uint64_t>(last.position.value - segment.header.base.value);
       copied.new_bytes += size;
     }
     copied.bytes += size;
+    const int64_t begin = segments.front().header.base.value;
+    if (closed) options.progress(segment.end.value - begin, segments.back().header.base.value - begin);
   }
+  copied.last_time = absl::FromUnixMillis(last.time_ms);
   copied.last_index = {last.next_index.value - 1};
   return copied;
 }
@@ -132,19 +226,25 @@ absl::StatusOr<StoppedLog> OpenStopped(common::Files& files, const std::string& 
 
 }  // namespace
 
-absl::StatusOr<CopiedLog> CopyLog(common::Files& files, const std::string& from, const std::string& to) {
+int64_t HistoryOf(Term term) { return term.value < kTermsAhead || term.value % kTermsAhead < kTermsOfHistory ? 0 : term.value / kTermsOfHistory; }
+
+absl::StatusOr<CopiedLog> CopyLog(common::Files& files, const std::string& from, const std::string& to, const CopyOptions& options) {
   FULMAR_ASSIGN_OR_RETURN(const bool exists, files.Exists(SegmentsDir(from)));
   if (!exists) return absl::NotFoundError(absl::StrCat("no log in ", from));
+  FULMAR_RETURN_IF_ERROR(CheckNoLog(files, to));
   FULMAR_RETURN_IF_ERROR(files.MakeDirs(SegmentsDir(to)));
   for (int tries = 1;; ++tries) {
     LogCursor last;
     const absl::StatusOr<std::vector<RecoveredSegment>> segments = ListSegments(files, from);
     if (segments.ok() && segments->empty()) return absl::NotFoundError(absl::StrCat("the log in ", from, " has no segment yet"));
-    const absl::StatusOr<CopiedLog> copied = segments.ok() ? CopySegments(files, *segments, to, last) : segments.status();
+    const absl::StatusOr<Reuse> reuse = segments.ok() ? PrepareTarget(files, *segments, to) : segments.status();
+    const absl::StatusOr<CopiedLog> copied = reuse.ok() ? CopySegments(files, *segments, to, *reuse, options, last) : reuse.status();
+    if (absl::IsFailedPrecondition(copied.status())) return copied;
     if (copied.ok()) {
       // A log that lost segments in the middle of this is whole from its next one on, which says again what lived only in them.
       const absl::StatusOr<std::vector<RecoveredSegment>> now = ListSegments(files, from);
       if (now.ok() && now->front().header.base == segments->front().header.base) {
+        FULMAR_RETURN_IF_ERROR(WriteExtent(files, to, {segments->front().header.base.value, last.position.value}));
         FULMAR_RETURN_IF_ERROR(RemoveOthers(files, to, *segments));
         return copied;
       }
@@ -159,12 +259,12 @@ absl::StatusOr<LeftReplica> FindLeftReplica(common::Files& files, const std::str
   return LeftReplica{.shard_name = state.shard_name, .id = state.node_id, .voters = state.voters, .last_index = {log.end.next_index.value - 1}, .term = log.end.term};
 }
 
-absl::Status GoOnAlone(common::Files& files, const std::string& dir) {
+absl::Status GoOnAlone(common::Files& files, const std::string& dir, std::optional<absl::Time> now) {
   FULMAR_ASSIGN_OR_RETURN(const StoppedLog log, OpenStopped(files, dir));
   const RaftState& had = log.state->state();
   const LogIndex last = {log.end.next_index.value - 1};
   return log.state->Write({.shard_name = had.shard_name,
-                           .term = {std::max(had.term.value, log.end.term.value) + kTermsAhead},
+                           .term = FirstTermAfter(std::max(had.term, log.end.term), now),
                            .node_id = had.node_id,
                            .members_index = last,
                            .voters = {had.node_id},
@@ -172,16 +272,21 @@ absl::Status GoOnAlone(common::Files& files, const std::string& dir) {
                            .committed_end = log.end.position});
 }
 
-absl::StatusOr<CopiedLog> RestoreLog(common::Files& files, const std::string& from, const std::string& to, uint64_t node_id) {
+absl::StatusOr<CopiedLog> RestoreLog(common::Files& files, const std::string& from, const std::string& to, uint64_t node_id, const CopyOptions& options) {
   FULMAR_ASSIGN_OR_RETURN(const bool exists, files.Exists(SegmentsDir(from)));
   if (!exists) return absl::NotFoundError(absl::StrCat("no copy of a log in ", from));
   FULMAR_RETURN_IF_ERROR(CheckNoLog(files, to));
   FULMAR_ASSIGN_OR_RETURN(const std::vector<RecoveredSegment> segments, ListSegments(files, from));
   if (segments.empty()) return absl::NotFoundError(absl::StrCat("no segment in ", from));
+  FULMAR_ASSIGN_OR_RETURN(const std::optional<CopyExtent> extent, ReadExtent(files, from));
   FULMAR_RETURN_IF_ERROR(files.MakeDirs(SegmentsDir(to)));
   LogCursor last;
-  FULMAR_ASSIGN_OR_RETURN(CopiedLog restored, CopySegments(files, segments, to, last));
-  FULMAR_RETURN_IF_ERROR(FinishRestore(files, to, segments.back().header, last, node_id));
+  FULMAR_ASSIGN_OR_RETURN(CopiedLog restored, CopySegments(files, segments, to, Reuse::kNothing, options, last));
+  if (extent) restored.missing = MissingOf(*extent, {segments.front().header.base.value, last.position.value});
+  if (!restored.missing.empty() && !options.partial)
+    return absl::DataLossError(absl::StrCat(from, " lacks ", restored.missing, ". With --partial, you get what is there"));
+  FULMAR_RETURN_IF_ERROR(RemoveOthers(files, to, segments));  // of an attempt with another copy
+  FULMAR_RETURN_IF_ERROR(FinishRestore(files, to, segments.back().header, last, node_id, options.now));
   return restored;
 }
 
@@ -191,7 +296,7 @@ absl::Status BeginRestore(common::Files& files, const std::string& to) {
   return RemoveOthers(files, to, {});
 }
 
-absl::Status FinishRestore(common::Files& files, const std::string& to, const SegmentHeader& open, const LogCursor& last, uint64_t node_id) {
+absl::Status FinishRestore(common::Files& files, const std::string& to, const SegmentHeader& open, const LogCursor& last, uint64_t node_id, std::optional<absl::Time> now) {
   const LogIndex last_index = {last.next_index.value - 1};
   // Written on in place, the last one needs the room that its header speaks of.
   const uint64_t size = kSegmentHeaderBytes + static_cast<uint64_t>(last.position.value - open.base.value);
@@ -204,7 +309,7 @@ absl::Status FinishRestore(common::Files& files, const std::string& to, const Se
   // Last, and in one step: until then no log is here.
   const std::string path = RaftStatePath(to);
   RaftState state{.shard_name = open.shard_name,
-                  .term = {last.term.value + kTermsAhead},
+                  .term = FirstTermAfter(last.term, now),
                   .node_id = node_id,
                   .members_index = last_index,
                   .voters = {node_id},

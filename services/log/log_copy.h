@@ -2,11 +2,14 @@
 #define FULMAR_LOG_LOG_COPY_H_
 
 #include <cstdint>
+#include <functional>
+#include <optional>
 #include <string>
 #include <vector>
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
+#include "absl/time/time.h"
 #include "services/common/files.h"
 #include "services/common/ids.h"
 #include "services/log/frame_scanner.h"
@@ -21,21 +24,35 @@ struct CopiedLog {
   int64_t segments = 0;
   uint64_t bytes = 0;       // of the whole copy
   uint64_t new_bytes = 0;   // written this time
+  absl::Time last_time = {};  // of the last entry
+  std::string missing = {};   // what a partial restore lacks
 };
+
+struct CopyOptions {
+  std::function<void(int64_t done_bytes, int64_t all_bytes)> progress = [](int64_t, int64_t) {};
+  // Of a restore:
+  std::optional<absl::Time> now = {};  // see HistoryOf()
+  bool partial = false;                // go on although the beginning or the end is missing
+};
+
+// A log that is restored or goes on alone begins a new history. Its term jumps by a step that depends on `now`, so all its replicas can tell it from the original
+// and from other copies. 0: the first history, or one that began without `now`.
+int64_t HistoryOf(Term term);
 
 // Makes the folder `to` hold what the log in `from` holds now, which may be in use meanwhile: every entry that was durable when this began is there
 // afterwards. What an earlier copy in `to` has already is not written again; what retention has removed goes there, too. Blocking.
-// Errors: NotFound (no log there), DataLoss (damage, with file and byte; the copy then ends before it), as Files.
-absl::StatusOr<CopiedLog> CopyLog(common::Files& files, const std::string& from, const std::string& to);
+// Errors: NotFound (no log there), DataLoss (damage, with file and byte; the copy then ends before it), FailedPrecondition (`to` holds something that this log does not
+// continue, and stays as it is), as Files.
+absl::StatusOr<CopiedLog> CopyLog(common::Files& files, const std::string& from, const std::string& to, const CopyOptions& options = {});
 
 // Makes a log in `to`, where none is, of the copy in `from`: that of a replica `node_id` which is alone, and from which others can be filled.
 // Its term is so high that nobody takes it for a leader of old. After a crash it may be done again. Blocking.
-// Errors: NotFound (no copy), AlreadyExists (a log is there), DataLoss (damage), as Files.
-absl::StatusOr<CopiedLog> RestoreLog(common::Files& files, const std::string& from, const std::string& to, uint64_t node_id);
+// Errors: NotFound (no copy), AlreadyExists (a log is there), DataLoss (damage, or a part is missing), as Files.
+absl::StatusOr<CopiedLog> RestoreLog(common::Files& files, const std::string& from, const std::string& to, uint64_t node_id, const CopyOptions& options = {});
 // Its first and last step, for those who get the segments elsewhere. The first removes what an earlier attempt has left. `open` is the last segment,
 // whose file ends at `last`.
 absl::Status BeginRestore(common::Files& files, const std::string& to);
-absl::Status FinishRestore(common::Files& files, const std::string& to, const SegmentHeader& open, const LogCursor& last, uint64_t node_id);
+absl::Status FinishRestore(common::Files& files, const std::string& to, const SegmentHeader& open, const LogCursor& last, uint64_t node_id, std::optional<absl::Time> now = {});
 
 // A replica as its files say, for the recovery of a log that has lost most of its replicas.
 struct LeftReplica {
@@ -50,7 +67,7 @@ absl::StatusOr<LeftReplica> FindLeftReplica(common::Files& files, const std::str
 
 // Makes that replica the only one, with all that it has: as RestoreLog(), but in place. Entries that only the others had are lost, and they must never
 // run again with what they have: they begin anew with nothing, and are filled from this one. Errors as above.
-absl::Status GoOnAlone(common::Files& files, const std::string& dir);
+absl::Status GoOnAlone(common::Files& files, const std::string& dir, std::optional<absl::Time> now = {});
 
 }  // namespace fulmar::log
 
