@@ -53,7 +53,8 @@ GATE = [
 FULL = [
     CHECKS,
     Part("unit", "tests beside the code, ASan + UBSan", ["fuzz"], [], {"dev": ["fulmar_unit_tests"]}, 2400),
-    Part("integration", "a running server, from outside", [], ["grpcurl", "postgresql", "s3"], {"release": INTEGRATION}, 1200),
+    Part("integration", "a running server, from outside", [], ["grpcurl", "postgresql", "s3"], {"release": INTEGRATION}, 1200,
+         [["tools/build-released", PREVIOUS]]),
     Part("deploy", "image, chart, alert rules", ["deploy"], ["containers"], {"release": SERVER}, 2700),
     Part("interop", "official and classic clients, upgrades", [], LANGUAGES, {"release": SERVER}, 3000,
          [CLIENTS, ["tools/build-released", PREVIOUS]], ["--previous-commit", PREVIOUS]),

@@ -21,7 +21,7 @@ absl::StatusOr<std::string> SetLevelByName(std::string_view name) {
 
 admin::v1::ServiceStatus OwnRow(const char* role, const Process& process, const absl::Status& health) {
   admin::v1::ServiceStatus row = ServiceRow(role, process.advertised(), health);
-  if (health.ok()) row.set_problem(std::string(process.file_problem().message()));
+  if (health.ok()) row.set_problem(process.Warnings());
   return row;
 }
 

@@ -3,11 +3,19 @@
 #include <array>
 #include <cstdlib>
 #include <iostream>
+#include <memory>
+#include <optional>
+#include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "absl/strings/strip.h"
+#include "absl/time/clock.h"
 #include "services/common/status.h"
+#include "services/fulmar/interruption.h"
 #include "services/fulmar/nodes.h"
 #include "services/log/log_copy.h"
+#include "services/log/segment_names.h"
+#include "services/tier/log_folders.h"
 #include "services/tier/object_files.h"
 #include "services/tier/restore.h"
 
@@ -19,56 +27,133 @@ namespace {
 struct Part {
   const char* name;
   std::string DataDirs::* log;
+  std::string DataDirs::* index;
 };
-constexpr std::array<Part, 2> kParts = {{{"broker", &DataDirs::broker_log}, {"offset service", &DataDirs::offset_log}}};
+constexpr std::array<Part, 2> kParts = {{{"broker", &DataDirs::broker_log, &DataDirs::broker_index}, {"offset service", &DataDirs::offset_log, &DataDirs::offset_index}}};
 
 std::string Text(const log::CopiedLog& copied) {
-  return absl::StrCat("log '", copied.shard_name, "' up to entry ", copied.last_index.value, ", ", copied.segments, copied.segments == 1 ? " segment, " : " segments, ",
-                      copied.bytes >> 10, " KiB");
+  return absl::StrCat("log '", copied.shard_name, "' up to entry ", copied.last_index.value, " (", absl::FormatTime(absl::RFC3339_sec, copied.last_time, absl::UTCTimeZone()), "), ",
+                      copied.segments, copied.segments == 1 ? " segment, " : " segments, ", copied.bytes >> 10, " KiB");
 }
 
-// `copy(from, to)` for each log that is in one of the folders; NotFound when none is.
-template <class Copy>
-absl::Status ForEachLog(const std::string& from, const std::string& to, const char* done, Copy copy) {
-  common::PosixFiles local;
-  LogFiles log_files(local);
-  const char* const temporary = std::getenv("TMPDIR");
-  tier::ObjectFiles files(log_files.files, tier::S3OptionsOfProcess, temporary == nullptr || *temporary == '\0' ? "/tmp" : temporary);
-  const DataDirs source(from), target(to);
-  bool any = false;
-  for (const Part& part : kParts) {
-    FULMAR_ASSIGN_OR_RETURN(const bool there, files.Exists(source.*part.log));
-    if (!there) continue;
-    any = true;
-    const absl::StatusOr<log::CopiedLog> copied = copy(files, source.*part.log, target.*part.log);
-    if (!copied.ok()) return Annotate(copied.status(), part.name);
-    std::cerr << part.name << ": " << done << " " << Text(*copied) << ", of which " << (copied->new_bytes >> 10) << " KiB written now\n";
+// A line every two seconds at most.
+auto ProgressOf(const Part& part) {
+  return [name = part.name, shown = absl::Now()](int64_t done, int64_t all) mutable {
+    if (absl::Now() < shown + absl::Seconds(2)) return;
+    shown = absl::Now();
+    std::cerr << name << ": " << (done >> 20) << " of " << (all >> 20) << " MiB\n";
+  };
+}
+
+// Disks and object storage.
+struct AllFiles {
+  static std::string Temporary() {
+    const char* const folder = std::getenv("TMPDIR");
+    return folder == nullptr || *folder == '\0' ? "/tmp" : folder;
   }
-  return any ? absl::OkStatus() : absl::NotFoundError(absl::StrCat("no log below ", from));
+
+  common::PosixFiles local;
+  LogFiles logs{local};
+  tier::ObjectFiles files{logs.files, tier::S3OptionsOfProcess, Temporary()};
+};
+
+// Some storages refuse "a//b". In the others, a backup that was made with a slash at the end of its name is found there.
+DataDirs DirsBelow(common::Files& files, const std::string& folder) {
+  const DataDirs as_given(folder);
+  const bool doubled = folder.ends_with('/') && (files.Exists(as_given.broker_log).value_or(false) || files.Exists(as_given.offset_log).value_or(false));
+  return doubled ? as_given : DataDirs(std::string(absl::StripSuffix(folder, "/")));
 }
 
-// False: `from` is no folder of a shard in broker.tier.location.
-absl::StatusOr<bool> RestoreFromTier(const std::string& from, const std::string& data, uint64_t id) {
-  if (!tier::IsObjectName(from)) return false;
-  common::PosixFiles local;
-  LogFiles log_files(local);
-  FULMAR_ASSIGN_OR_RETURN(const std::optional<std::string> folder, tier::FindLog(log_files.objects, from));
-  if (!folder) return false;
-  FULMAR_ASSIGN_OR_RETURN(const log::CopiedLog restored, tier::RestoreFromPieces(log_files.files, log_files.objects, *folder, DataDirs(data).broker_log, id));
-  std::cerr << "broker: restored " << Text(restored) << ", which stay in " << *folder << "\n";
-  return true;
+// Errors: NotFound (there is none).
+absl::StatusOr<std::vector<Part>> PartsIn(common::Files& files, const std::string& folder) {
+  std::vector<Part> parts;
+  for (const Part& part : kParts) {
+    FULMAR_ASSIGN_OR_RETURN(const bool there, files.Exists(DirsBelow(files, folder).*part.log));
+    if (there) parts.push_back(part);
+  }
+  if (parts.empty()) return absl::NotFoundError(absl::StrCat("no log below ", folder));
+  return parts;
+}
+
+// Lies in the folder of each log until all of them are restored.
+std::string RestoreMark(const std::string& log_dir) { return log_dir + "/restore.unfinished"; }
+
+// Refuses a folder that has one of the logs, and undoes an attempt that did not end. Returns the locks of the logs.
+absl::StatusOr<std::vector<std::unique_ptr<common::File>>> PrepareRestore(common::Files& files, const DataDirs& dirs, const std::vector<Part>& parts) {
+  for (const Part& part : parts) {
+    FULMAR_ASSIGN_OR_RETURN(const bool has_log, files.Exists(log::RaftStatePath(dirs.*part.log)));
+    FULMAR_ASSIGN_OR_RETURN(const bool unfinished, files.Exists(RestoreMark(dirs.*part.log)));
+    if (has_log && !unfinished) return absl::AlreadyExistsError(absl::StrCat(dirs.*part.log, " holds a log already"));
+  }
+  std::vector<std::unique_ptr<common::File>> locks;
+  for (const Part& part : parts) {
+    const std::string& dir = dirs.*part.log;
+    FULMAR_RETURN_IF_ERROR(files.MakeDirs(dir));
+    FULMAR_ASSIGN_OR_RETURN(locks.emplace_back(), files.Lock(log::LockPath(dir)));
+    FULMAR_RETURN_IF_ERROR(common::ReplaceFile(files, RestoreMark(dir), ""));
+    if (const absl::Status removed = files.Remove(log::RaftStatePath(dir)); !absl::IsNotFound(removed)) FULMAR_RETURN_IF_ERROR(removed);
+    FULMAR_RETURN_IF_ERROR(index::RocksKv::Remove(dirs.*part.index));  // it is that of the lost log
+  }
+  return locks;
+}
+
+// `restore(part, log folder, options)` for each part.
+template <class RestoreOne>
+absl::Status RestoreParts(common::Files& files, const std::vector<Part>& parts, const RestoreArguments& arguments, RestoreOne restore) {
+  const DataDirs dirs(arguments.data);
+  FULMAR_ASSIGN_OR_RETURN(const auto locks, PrepareRestore(files, dirs, parts));
+  const absl::Time now = absl::Now();
+  for (const Part& part : parts) {
+    const absl::StatusOr<log::CopiedLog> restored = restore(part, dirs.*part.log, log::CopyOptions{ProgressOf(part), now, arguments.partial});
+    if (!restored.ok()) return Annotate(restored.status(), part.name);
+    std::cerr << part.name << ": restored " << Text(*restored) << "\n";
+    if (!restored->missing.empty()) std::cerr << part.name << ": INCOMPLETE: the source lacks " << restored->missing << "\n";
+  }
+  absl::SleepFor(absl::FromUnixSeconds(absl::ToUnixSeconds(now) + 1) - absl::Now());  // so that the next copy gets another history
+  for (const Part& part : parts) {
+    FULMAR_RETURN_IF_ERROR(files.Remove(RestoreMark(dirs.*part.log)));
+    FULMAR_RETURN_IF_ERROR(files.SyncDir(dirs.*part.log));
+  }
+  return absl::OkStatus();
 }
 
 }  // namespace
 
-absl::Status BackUp(const std::string& data, const std::string& to) { return ForEachLog(data, to, "copied", &log::CopyLog); }
+absl::Status BackUp(const std::string& data, const std::string& to) {
+  const Interruption interruption("the backup is not complete until you run the command again");
+  AllFiles all;
+  FULMAR_ASSIGN_OR_RETURN(const std::vector<Part> parts, PartsIn(all.files, data));
+  for (const Part& part : parts) {
+    FULMAR_RETURN_IF_ERROR(CheckRestoreHasEnded(DataDirs(data).*part.log));
+    const absl::StatusOr<log::CopiedLog> copied = log::CopyLog(all.files, DataDirs(data).*part.log, DirsBelow(all.files, to).*part.log, {.progress = ProgressOf(part)});
+    if (!copied.ok()) return Annotate(copied.status(), part.name);
+    std::cerr << part.name << ": copied " << Text(*copied) << ", of which " << (copied->new_bytes >> 10) << " KiB written now\n";
+  }
+  return absl::OkStatus();
+}
 
-absl::Status Restore(const std::string& from, const std::string& data, uint64_t id) {
-  FULMAR_ASSIGN_OR_RETURN(const bool restored, RestoreFromTier(from, data, id));
-  if (restored) return absl::OkStatus();
-  return ForEachLog(from, data, "restored", [id](common::Files& files, const std::string& source, const std::string& target) {
-    return log::RestoreLog(files, source, target, id);
+absl::Status Restore(const RestoreArguments& arguments) {
+  const Interruption interruption("run the command again before you start the server");
+  AllFiles all;
+  std::optional<std::string> folder;
+  if (tier::IsObjectName(arguments.from)) {
+    FULMAR_ASSIGN_OR_RETURN(folder, tier::FindLog(all.logs.objects, arguments.from));
+  }
+  if (folder) {
+    std::cerr << "broker: reading " << *folder << "; keep it until the metric fulmar_tier_elsewhere_bytes of the restored shard is 0\n";
+    return RestoreParts(all.local, {kParts.front()}, arguments, [&](const Part&, const std::string& dir, const log::CopyOptions& options) {
+      return tier::RestoreFromPieces(all.logs.files, all.logs.objects, *folder, dir, arguments.replica, options);
+    });
+  }
+  FULMAR_ASSIGN_OR_RETURN(const std::vector<Part> parts, PartsIn(all.files, arguments.from));
+  return RestoreParts(all.local, parts, arguments, [&](const Part& part, const std::string& dir, const log::CopyOptions& options) {
+    return log::RestoreLog(all.files, DirsBelow(all.files, arguments.from).*part.log, dir, arguments.replica, options);
   });
+}
+
+absl::Status CheckRestoreHasEnded(const std::string& log_dir) {
+  if (!common::PosixFiles().Exists(RestoreMark(log_dir)).value_or(false)) return absl::OkStatus();
+  return absl::FailedPreconditionError(absl::StrCat("`fulmar restore` has not finished ", log_dir, ": run it again, or empty the data folder"));
 }
 
 }  // namespace fulmar

@@ -12,8 +12,16 @@ namespace fulmar {
 // Blocking. Errors: NotFound (there is none), those of log::CopyLog.
 absl::Status BackUp(const std::string& data, const std::string& to);
 
-// `fulmar restore`: makes a data folder of what BackUp() left in `from`, for a replica `id` that is alone. Errors: those of log::RestoreLog.
-absl::Status Restore(const std::string& from, const std::string& data, uint64_t id);
+struct RestoreArguments {
+  std::string from, data;
+  uint64_t replica = 1;
+  bool partial = false;
+};
+// `fulmar restore`: makes a data folder of what BackUp() or a broker's object storage left in `from`, for a replica that is alone. Errors: those of log::RestoreLog.
+absl::Status Restore(const RestoreArguments& arguments);
+
+// Errors: FailedPrecondition (a restore into this folder has failed or was interrupted).
+absl::Status CheckRestoreHasEnded(const std::string& log_dir);
 
 }  // namespace fulmar
 

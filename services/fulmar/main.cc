@@ -13,12 +13,15 @@
 #include "fulmar/version.h"
 #include "services/common/command_line.h"
 #include "services/common/log.h"
+#include "services/common/option_values.h"
 #include "services/fulmar/backup_command.h"
 #include "services/fulmar/config.h"
 #include "services/fulmar/exec_beside.h"
 #include "services/fulmar/health_command.h"
 #include "services/fulmar/index_command.h"
+#include "services/fulmar/interruption.h"
 #include "services/fulmar/library_log.h"
+#include "services/fulmar/nodes.h"
 #include "services/fulmar/recover_command.h"
 #include "services/fulmar/roles.h"
 #include "services/fulmar/rpc_rights.h"
@@ -59,6 +62,12 @@ std::unique_ptr<Config> ConfigOf(const RoleArguments& arguments, std::vector<std
   return std::make_unique<Config>(arguments.config, std::move(flags));
 }
 
+// For options that count seconds: "2m" is 120.
+std::string AsSeconds(const std::string& text) {
+  const absl::StatusOr<absl::Duration> duration = common::OptionValue<absl::Duration>::Parse(text, common::OptionFormat::kPlain);
+  return duration.ok() ? std::to_string(absl::ToDoubleSeconds(*duration)) : text;
+}
+
 // One sentence on stderr: what start-up cannot use, and the remedy.
 int Fail(const absl::Status& status, int code) {
   std::cerr << "fulmar: " << status.message() << "\n";
@@ -77,6 +86,11 @@ void ForbidCoreFiles() {
 int RunRoleOf(Role role, const RoleArguments& arguments, std::vector<std::string> flags) {
   const std::unique_ptr<Config> config = ConfigOf(arguments, std::move(flags));
   if (const absl::Status loaded = config->Load(); !loaded.ok()) return Fail(loaded, kUsage);
+  const DataDirs dirs(config->options().server.data);
+  absl::Status restored;
+  if (role == Role::kStandalone || role == Role::kBroker) restored.Update(CheckRestoreHasEnded(dirs.broker_log));
+  if (role == Role::kStandalone || role == Role::kOffset) restored.Update(CheckRestoreHasEnded(dirs.offset_log));
+  if (!restored.ok()) return Fail(restored, kFailed);
   const LoggingOptions& logging = config->options().logging;
   common::StartLogging({.json = logging.format == "json", .level = *common::ParseLogLevel(logging.level)});
   TakeLibraryLogs();
@@ -94,7 +108,7 @@ void AddMirrorCommand(CLI::App& app, int& exit_code) {
   const auto arguments = std::make_shared<Arguments>();
   CLI::App* command = app.add_subcommand("mirror", "Copy a running RocketMQ cluster to Fulmar: topics, groups, messages, and how far each group is")->require_subcommand(0, 1);
   CLI::App* status = command->add_subcommand("status", "Show how far the mirror is. Use the same mirror.data as for the mirror");
-  status->add_option("--wait", arguments->wait_seconds, "Wait up to so many seconds until Fulmar has all that RocketMQ has now")->check(CLI::PositiveNumber);
+  status->add_option("--wait", arguments->wait_seconds, "Wait up to so many seconds until Fulmar has all that RocketMQ has now")->transform(AsSeconds)->check(CLI::PositiveNumber);
   status->add_option("--output", arguments->output, "text or json")->check(CLI::IsMember({"text", "json"}));
   for (CLI::App* const each : {command, status}) {
     each->add_option("--config", arguments->config, "Configuration file (YAML); see fulmar config --describe")->check(CLI::ExistingFile);
@@ -173,8 +187,9 @@ int Main(int argc, char** argv) {
   std::string service;
   double timeout_seconds = 3;
   health->add_option("--service", service, "Check only this gRPC service; or \"live\": the process answers, or \"ready\": clients can use it");
-  health->add_option("--timeout", timeout_seconds, "Seconds to wait for an answer")->check(CLI::PositiveNumber)->capture_default_str();
+  health->add_option("--timeout", timeout_seconds, "Seconds to wait for an answer, or a duration such as 500ms")->transform(AsSeconds)->check(CLI::PositiveNumber)->capture_default_str();
   health->callback([&exit_code, &service, &timeout_seconds, health, health_arguments] {
+    const Interruption interruption("the server has not answered");
     const std::unique_ptr<Config> config = ConfigOf(*health_arguments, health->remaining());
     if (const absl::Status loaded = config->Load(); !loaded.ok()) {
       exit_code = Fail(loaded, kUsage);
@@ -190,6 +205,7 @@ int Main(int argc, char** argv) {
   auto rebuild_arguments = std::make_shared<RoleArguments>();
   AddRoleOptions(*rebuild, rebuild_arguments);
   rebuild->callback([&exit_code, rebuild, rebuild_arguments] {
+    const Interruption interruption("nothing is lost; run the command again");
     const std::unique_ptr<Config> config = ConfigOf(*rebuild_arguments, rebuild->remaining());
     if (const absl::Status loaded = config->Load(); !loaded.ok()) {
       exit_code = Fail(loaded, kUsage);
@@ -200,18 +216,19 @@ int Main(int argc, char** argv) {
 
   CLI::App* backup = app.add_subcommand("backup", "Copy the logs of a data folder, even while its server runs. Repeated with the same target, it copies only what is new");
   std::string from, to;
-  uint64_t id = 1;
+  RestoreArguments restoring;
   backup->add_option("--data", from, "Data folder to copy (server.data)")->required()->check(CLI::ExistingDirectory);
   backup->add_option("--to", to, "Folder with the copy, or s3://BUCKET/FOLDER")->required();
   backup->callback([&] {
     if (const absl::Status copied = BackUp(from, to); !copied.ok()) exit_code = Fail(copied, kFailed);
   });
   CLI::App* restore = app.add_subcommand("restore", "Make a data folder from a backup. Start the shard's other replicas empty: they copy everything from this one");
-  restore->add_option("--from", from, "Folder with the copy, or s3://BUCKET/FOLDER; or broker.tier.location followed by /SHARD")->required();
-  restore->add_option("--data", to, "Data folder to create (server.data)")->required();
-  restore->add_option("--replica", id, "The server's replica.id, if the shard has several replicas")->check(CLI::PositiveNumber)->capture_default_str();
+  restore->add_option("--from", restoring.from, "Folder with the copy, or s3://BUCKET/FOLDER; or broker.tier.location followed by /SHARD")->required();
+  restore->add_option("--data", restoring.data, "Data folder to create (server.data)")->required();
+  restore->add_option("--replica", restoring.replica, "The server's replica.id, if the shard has several replicas")->check(CLI::PositiveNumber)->capture_default_str();
+  restore->add_flag("--partial", restoring.partial, "Restore what is there although a part is missing for good, with its messages, topics and groups");
   restore->callback([&] {
-    if (const absl::Status restored = Restore(from, to, id); !restored.ok()) exit_code = Fail(restored, kFailed);
+    if (const absl::Status restored = Restore(restoring); !restored.ok()) exit_code = Fail(restored, kFailed);
   });
 
   CLI::App* archive = app.add_subcommand("archive", "Store messages in PostgreSQL");
@@ -247,6 +264,7 @@ int Main(int argc, char** argv) {
   self_test->add_option("ROLE", tested_role, "standalone, registry, broker or offset")->required()->check(CLI::IsMember({"standalone", "registry", "broker", "offset"}));
   AddRoleOptions(*self_test, self_test_arguments);
   self_test->callback([&exit_code, &tested_role, self_test, self_test_arguments] {
+    const Interruption interruption("the test is not complete");
     const std::unique_ptr<Config> config = ConfigOf(*self_test_arguments, self_test->remaining());
     if (const absl::Status loaded = config->Load(); !loaded.ok()) {
       exit_code = Fail(loaded, kUsage);

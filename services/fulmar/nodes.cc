@@ -238,7 +238,7 @@ absl::StatusOr<std::unique_ptr<BrokerNode>> BrokerNode::Open(const ProcessOption
   std::unique_ptr<BrokerNode> node(new BrokerNode(machine, options, shard_options.log.dir));
   if (!options.broker.tier_location.empty()) {
     FULMAR_RETURN_IF_ERROR(ShardTier::Check(options.broker));
-    node->tier_ = std::make_unique<ShardTier>(options.broker, shard_options.log.dir, node->files_, machine.metrics);
+    node->tier_ = std::make_unique<ShardTier>(options, shard_options.log.dir, node->files_, machine.metrics);
   }
   LogThreads& threads = node->threads_;
   const index::RocksKvOptions index_options = BrokerIndexOptions(options);

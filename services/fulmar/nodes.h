@@ -131,6 +131,7 @@ class BrokerNode {
   // Borrows it until this node is gone. Once.
   void ShareShard(common::EventLoop& data_plane);
   broker::Shard& shard() { return *shard_; }
+  std::string storage_problem() const { return tier_ == nullptr ? "" : tier_->problem(); }
   ShardMetrics& metrics() { return shard_metrics_; }
   LogMetrics& log_metrics() { return log_metrics_; }
   LogCare& log_care() { return log_care_; }

@@ -95,8 +95,17 @@ class Process {
     return health_;
   }
 
-  // Why a changed certificate or file of users is not in force. Any thread.
-  absl::Status file_problem() const { return files_.problem(); }
+  // ShardTier::problem(). It never makes the process unhealthy, because a restart would not help. Any thread.
+  void SetStorageProblem(std::string problem) {
+    absl::MutexLock lock(&mutex_);
+    storage_problem_ = std::move(problem);
+  }
+  // That problem, and why a changed certificate or file of users is not in force. Any thread.
+  std::string Warnings() const {
+    const std::string file(files_.problem().message());
+    absl::MutexLock lock(&mutex_);
+    return Lines(storage_problem_, file);
+  }
 
   // Ends the process in good order, as SIGTERM would, but with an error. Any thread.
   void End(absl::Status why);
@@ -123,11 +132,14 @@ class Process {
  private:
   void ShowClientMemory();
   void WaitBeforeStop() const;
-  // What is wrong with a file that is looked after, else the note.
+  static std::string Lines(const std::string& first, const std::string& second) {
+    return first + (first.empty() || second.empty() ? "" : "\n") + second;
+  }
+  // The lines of /healthz after the first.
   std::string Note() const {
-    if (const absl::Status problem = files_.problem(); !problem.ok()) return std::string(problem.message());
+    const std::string warnings = Warnings();
     absl::MutexLock lock(&mutex_);
-    return note_;
+    return Lines(warnings, note_);
   }
   absl::Status SetUpTls(common::GrpcServerOptions& server);
 
@@ -158,6 +170,7 @@ class Process {
   bool told_health_ ABSL_GUARDED_BY(mutex_) = false;
   absl::Status health_ ABSL_GUARDED_BY(mutex_) = absl::UnavailableError("starting");
   absl::Status end_ ABSL_GUARDED_BY(mutex_);
+  std::string storage_problem_ ABSL_GUARDED_BY(mutex_);
   std::string note_ ABSL_GUARDED_BY(mutex_);
   std::vector<index::DoneStatus> when_drained_ ABSL_GUARDED_BY(mutex_);
   std::unique_ptr<common::GrpcServer> server_;

@@ -5,6 +5,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
+#include "absl/time/clock.h"
 #include "services/common/posix_files.h"
 #include "services/common/status.h"
 #include "services/fulmar/health_command.h"
@@ -67,7 +68,7 @@ absl::Status Recover(const ProcessOptions& options, const std::string& role, con
   FULMAR_RETURN_IF_ERROR(CheckOthersAreGone(options.server, replicas, replica.id));
   const std::string wanted = ConfirmationFor(replica);
   if (confirmation != wanted) return absl::FailedPreconditionError(Warning(replica, wanted));
-  FULMAR_RETURN_IF_ERROR(log::GoOnAlone(files, dir));
+  FULMAR_RETURN_IF_ERROR(log::GoOnAlone(files, dir, absl::Now()));
   std::cout
       << "replica " << replica.id << " of '" << replica.shard_name
       << "' is the only one now. Start it as before; then start the others with empty data folders: it fills them\n";

@@ -7,7 +7,6 @@
 #include <string_view>
 #include <vector>
 
-#include "absl/cleanup/cleanup.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
@@ -51,7 +50,7 @@ absl::Status TestDisk(const std::string& folder) {
   FULMAR_RETURN_IF_ERROR(files.MakeDirs(folder));
   const std::string path = absl::StrCat(folder, "/self-test.tmp");
   FULMAR_ASSIGN_OR_RETURN(const std::unique_ptr<common::File> file, files.Open(path, common::OpenMode::kCreateOrOpen));
-  const absl::Cleanup remove = [&] { files.Remove(path).IgnoreError(); };
+  FULMAR_RETURN_IF_ERROR(files.Remove(path));  // now, so that an interruption leaves nothing behind
 
   const absl::Time begin = absl::Now();
   FULMAR_RETURN_IF_ERROR(file->ZeroFill(0, kFileBytes));

@@ -1,19 +1,37 @@
 #include "services/fulmar/shard_tier.h"
 
+#include <unistd.h>
+
 #include <algorithm>
+#include <filesystem>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_replace.h"
 #include "absl/synchronization/notification.h"
+#include "services/admin/problem_kinds.h"
+#include "services/common/crc32c.h"
 #include "services/common/log.h"
 #include "services/common/status.h"
 #include "services/index/keys.h"
-#include "services/tier/restore.h"
+#include "services/log/log_copy.h"
+#include "services/tier/credentials.h"
+#include "services/tier/log_folders.h"
 
 namespace fulmar {
 namespace {
 
 constexpr absl::Duration kBetweenRounds = absl::Seconds(1), kAfterFailedRound = absl::Seconds(5);
+constexpr absl::Duration kFailedReadShows = absl::Seconds(70);  // an unreadable message is tried every minute
+
+// The same after a restart, and different for a copy of the data folder.
+uint32_t PlaceOfData(const ServerOptions& server) {
+  char host[256] = {};
+  if (gethostname(host, sizeof(host) - 1) != 0) host[0] = '\0';
+  std::error_code ignored;
+  return common::Crc32c(
+      absl::StrCat(host, " ", server.advertise, " ", std::filesystem::weakly_canonical(server.data, ignored).string()));
+}
 
 absl::StatusOr<broker::ShardStatus> AwaitStatus(broker::Shard& shard) {
   absl::Notification answered;
@@ -32,13 +50,15 @@ absl::Status ShardTier::Check(const BrokerOptions& options) {
   if (!tier::IsObjectName(options.tier_location) || tier::ParseObjectName(options.tier_location).bucket.empty())
     return absl::InvalidArgumentError(
         absl::StrCat("broker.tier.location is '", options.tier_location, "', expected s3://BUCKET/FOLDER"));
-  const absl::Status found = tier::S3OptionsOfProcess().status();
+  FULMAR_ASSIGN_OR_RETURN(const tier::S3Options storage, tier::S3OptionsOfProcess());
+  const absl::Status found = storage.credentials->Get(absl::Now()).status();
   return absl::IsUnavailable(found) ? absl::OkStatus() : Annotate(found, "broker.tier.location");
 }
 
-ShardTier::ShardTier(BrokerOptions options, std::string log_dir, LogFiles& files, common::Metrics& metrics)
-    : options_(std::move(options)),
+ShardTier::ShardTier(const ProcessOptions& options, std::string log_dir, LogFiles& files, common::Metrics& metrics)
+    : options_(options.broker),
       log_dir_(std::move(log_dir)),
+      place_(PlaceOfData(options.server)),
       files_(files),
       uploaded_(metrics.AddCounter("fulmar_tier_uploaded_bytes_total",
                                    "Bytes of the log that this replica has uploaded to object storage.")),
@@ -46,6 +66,9 @@ ShardTier::ShardTier(BrokerOptions options, std::string log_dir, LogFiles& files
           metrics.AddGauge("fulmar_tier_waiting_bytes", "Bytes of the log that this leader has not uploaded yet.")),
       local_(metrics.AddGauge("fulmar_tier_local_bytes", "Size of the closed segments that are on the disk.")),
       moved_(metrics.AddGauge("fulmar_tier_moved_bytes", "Size of the segments that are only in object storage.")),
+      elsewhere_(metrics.AddGauge("fulmar_tier_elsewhere_bytes",
+                                  "Size of the segments that this replica still reads from an earlier folder of the "
+                                  "object storage; -1 until it has looked.")),
       failing_(
           metrics.AddGauge("fulmar_tier_failing", "1 while uploading, verifying or removing in object storage fails.")),
       read_(metrics.AddCounterCallback("fulmar_tier_read_bytes_total",
@@ -53,7 +76,9 @@ ShardTier::ShardTier(BrokerOptions options, std::string log_dir, LogFiles& files
                                        [&files] { return static_cast<double>(files.blocks.fetched_bytes()); })),
       read_failures_(metrics.AddCounterCallback("fulmar_tier_read_failures_total",
                                                 "Reads from object storage that failed or brought wrong bytes.", {},
-                                                [&files] { return static_cast<double>(files.blocks.failures()); })) {}
+                                                [&files] { return static_cast<double>(files.blocks.failures()); })) {
+  elsewhere_.Set(-1);
+}
 
 void ShardTier::Start(broker::Shard& shard, index::KvStore& index) {
   thread_.Post([this, &shard, &index] { Round(shard, index); });
@@ -65,9 +90,26 @@ void ShardTier::Stop() {
   thread_.Stop();
 }
 
+std::string ShardTier::problem() const {
+  const absl::MutexLock lock(&mutex_);
+  return problem_;
+}
+
+void ShardTier::ShowProblem(const absl::Status& moved) {
+  const uint64_t failures = files_.blocks.failures();
+  if (std::exchange(seen_read_failures_, failures) != failures)
+    reads_fail_until_ = files_.clock.Steady() + kFailedReadShows;
+  std::string why = absl::StrReplaceAll(moved.message(), {{"\n", " "}});
+  if (moved.ok() && files_.clock.Steady() < reads_fail_until_)
+    why = "old messages could not be read in the last minute";
+  const absl::MutexLock lock(&mutex_);
+  problem_ = why.empty() ? "" : absl::StrCat(admin::kStorageFails, why);
+}
+
 void ShardTier::Round(broker::Shard& shard, index::KvStore& index) {
   const absl::Status moved = Move(shard, index);
   if (stopped_) return;
+  ShowProblem(moved);
   failing_.Set(moved.ok() ? 0 : 1);
   if (!moved.ok())
     FULMAR_LOG_EVERY(
@@ -79,11 +121,14 @@ void ShardTier::Round(broker::Shard& shard, index::KvStore& index) {
 absl::Status ShardTier::Move(broker::Shard& shard, index::KvStore& index) {
   FULMAR_ASSIGN_OR_RETURN(const broker::ShardStatus status, AwaitStatus(shard));
   if (status.log_identity == 0) return absl::OkStatus();
-  if (std::exchange(identity_, status.log_identity) != status.log_identity) {
+  const std::string folder = tier::FolderOfLog(options_.tier_location, options_.shard, status.log_identity,
+                                               log::HistoryOf(status.replicas.term));
+  if (std::exchange(folder_, folder) != folder) {
     const tier::Mover::Options options{
         .dir = log_dir_,
-        .folder = tier::FolderOfLog(options_.tier_location, options_.shard, identity_),
+        .folder = folder,
         .replica = status.replicas.own,
+        .place = place_,
         .local_bytes = options_.tier_local_bytes,
         .upload_interval = options_.tier_upload_interval,
         .on_moved = [this](int64_t end) { far_.below = std::max(far_.below.load(), end); }};
@@ -105,6 +150,7 @@ absl::Status ShardTier::Move(broker::Shard& shard, index::KvStore& index) {
   waiting_.Set(static_cast<double>(bytes.waiting));
   local_.Set(static_cast<double>(bytes.local));
   moved_.Set(static_cast<double>(bytes.moved));
+  elsewhere_.Set(static_cast<double>(bytes.elsewhere));
   return moved;
 }
 

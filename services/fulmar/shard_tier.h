@@ -5,6 +5,7 @@
 #include <optional>
 #include <string>
 
+#include "absl/synchronization/mutex.h"
 #include "services/broker/api/shard.h"
 #include "services/common/metrics.h"
 #include "services/common/pool_executor.h"
@@ -33,7 +34,10 @@ class ShardTier {
  public:
   // Errors: InvalidArgument (the location), and that there are no credentials.
   static absl::Status Check(const BrokerOptions& options);
-  ShardTier(BrokerOptions options, std::string log_dir, LogFiles& files, common::Metrics& metrics);
+  ShardTier(const ProcessOptions& options, std::string log_dir, LogFiles& files, common::Metrics& metrics);
+
+  // Why the storage fails, in one line that begins with admin::kStorageFails; empty: it works. Any thread.
+  std::string problem() const;
 
   log::FarReader& reader() { return far_; }
   void Start(broker::Shard& shard, index::KvStore& index);
@@ -44,16 +48,22 @@ class ShardTier {
 
  private:
   void Round(broker::Shard& shard, index::KvStore& index);
+  void ShowProblem(const absl::Status& moved);
   absl::Status Move(broker::Shard& shard, index::KvStore& index);
 
   const BrokerOptions options_;
   const std::string log_dir_;
+  const uint32_t place_;
   LogFiles& files_;
   std::optional<tier::Mover> mover_;  // once the log has its identity
-  uint64_t identity_ = 0;
+  std::string folder_;
+  uint64_t seen_read_failures_ = 0;
+  absl::Duration reads_fail_until_;
+  mutable absl::Mutex mutex_;
+  std::string problem_ ABSL_GUARDED_BY(mutex_);
   std::atomic<bool> stopped_{false};
   common::Counter& uploaded_;
-  common::Gauge &waiting_, &local_, &moved_, &failing_;
+  common::Gauge &waiting_, &local_, &moved_, &elsewhere_, &failing_;
   const common::Metrics::Callback read_, read_failures_;
   common::PoolExecutor readers_{"tier-read", 4};
   log::FarReader far_{readers_};

@@ -36,6 +36,7 @@ void ShardWatch::Seen(absl::StatusOr<broker::ShardStatus> status) {
     const absl::Status& note =
         status->serving ? status->health : status->log.space;  // a follower that is full is healthy, too
     process_.SetNote(std::string(note.message()));
+    process_.SetStorageProblem(node_.storage_problem());
     if (++looks_ % kStatusesPerMetrics == 1) ShowMetrics(*std::move(status));
   }
   process_.control().After(kStatusPeriod, [self = shared_from_this()] {

@@ -7,6 +7,7 @@
 #include "services/common/status.h"
 #include "services/log/recovery.h"
 #include "services/log/segment_names.h"
+#include "services/tier/log_folders.h"
 
 namespace fulmar::tier {
 namespace {
@@ -14,12 +15,14 @@ namespace {
 // A leader knows what it has uploaded, and looks only whether something has vanished. The others wait for it.
 constexpr absl::Duration kLeaderLists = absl::Minutes(10), kFollowerLists = absl::Seconds(5);
 constexpr absl::Duration kLongestUploads = absl::Seconds(10);  // then the disk is relieved, before they go on
+// For so long, what a data folder needs is kept without a word from it.
+constexpr absl::Duration kUserLife = absl::Hours(7 * 24);
 
 absl::Status OtherHistory(const std::string& piece) {
   return absl::FailedPreconditionError(
       absl::StrCat(piece,
-                   " has entries that this log has not. If the shard was restored from a backup or has lost its "
-                   "majority, give it another broker.tier.location"));
+                   " has entries that this log has not. Stop any copy of this data folder that runs, and "
+                   "give this shard another broker.tier.location"));
 }
 
 }  // namespace
@@ -35,12 +38,11 @@ absl::Status Mover::Round(const LogState& log) {
 absl::Status Mover::Work(const LogState& log) {
   FULMAR_RETURN_IF_ERROR(FindSegments(log.applied));
   if (segments_.empty()) return absl::OkStatus();  // the log is just beginning anew
-  if (segments_.front().begin != noted_begin_) {
-    uploaded_to_.reset();
-    FULMAR_RETURN_IF_ERROR(pieces_.NoteBegin(options_.replica, segments_.front().begin));
-    noted_begin_ = segments_.front().begin;
+  FULMAR_RETURN_IF_ERROR(WriteNotes());
+  if (!log.leads) {
+    FULMAR_RETURN_IF_ERROR(MoveOut(log));
+    return BringHere(log);
   }
-  if (!log.leads) return MoveOut(log);
   FULMAR_RETURN_IF_ERROR(ListPieces(kLeaderLists));
   FULMAR_RETURN_IF_ERROR(CheckHistory(log));
   const absl::Duration began = clock_.Steady();
@@ -52,7 +54,59 @@ absl::Status Mover::Work(const LogState& log) {
   }
   absl::Status status = MoveOut(log);
   status.Update(RemoveOldPieces(log));
+  status.Update(BringHere(log));
   return status;
+}
+
+absl::Status Mover::WriteNotes() {
+  if (!earlier_.empty()) FULMAR_RETURN_IF_ERROR(NoteEarlierFolders());
+  const int64_t begin = segments_.front().begin;
+  if (begin == noted_begin_ && clock_.Steady() < next_note_) return absl::OkStatus();
+  const int64_t uploaded = pieces_.all().empty() ? 0 : pieces_.all().rbegin()->end;
+  FULMAR_RETURN_IF_ERROR(
+      NoteUser(objects_, options_.folder, options_.place, {options_.replica, begin, uploaded, clock_.Now()}));
+  next_note_ = clock_.Steady() + std::min(options_.upload_interval, absl::Hours(1));
+  if (begin == noted_begin_) return absl::OkStatus();
+  uploaded_to_.reset();
+  FULMAR_RETURN_IF_ERROR(pieces_.NoteBegin(options_.replica, begin));
+  noted_begin_ = begin;
+  return absl::OkStatus();
+}
+
+absl::Status Mover::NoteEarlierFolders() {
+  FULMAR_ASSIGN_OR_RETURN(Earlier noted, EarlierOf(objects_, options_.folder));
+  if (noted.folders.empty()) noted.until = clock_.Now();
+  noted.folders.insert(earlier_.begin(), earlier_.end());
+  FULMAR_RETURN_IF_ERROR(NoteEarlier(objects_, options_.folder, noted));
+  earlier_.clear();
+  return absl::OkStatus();
+}
+
+// The newest first, since retention may take the oldest meanwhile. Also finds pieces that have vanished.
+absl::Status Mover::BringHere(const LogState& log) {
+  const absl::Duration until = clock_.Steady() + kLongestUploads;
+  const int64_t first_gap = pieces_.EndFrom(segments_.front().begin);
+  absl::Status status;
+  for (auto segment = segments_.rbegin(); segment != segments_.rend() && clock_.Steady() <= until; ++segment) {
+    if (log.leads && segment->moved && first_gap < segment->end) status.Update(Upload(*segment, segment->end));
+    if (!segment->elsewhere) continue;
+    if (!log.leads) FULMAR_RETURN_IF_ERROR(ListPieces(kFollowerLists));
+    if (pieces_.EndFrom(segment->begin) < segment->end) continue;
+    const absl::Status moved = files_.MoveOut(log::SegmentPath(options_.dir, {segment->begin}), segment->end, pieces_);
+    segment->elsewhere = !moved.ok();
+    status.Update(moved);
+  }
+  return status;
+}
+
+absl::StatusOr<Mover::Segment> Mover::LookAt(int64_t begin) {
+  absl::StatusOr<std::set<std::string>> folders = files_.FoldersOf(log::SegmentPath(options_.dir, {begin}));
+  if (absl::IsNotFound(folders.status())) return Segment{.begin = begin};  // retention was faster
+  FULMAR_RETURN_IF_ERROR(folders.status());
+  const bool moved = !folders->empty();
+  folders->erase(options_.folder);
+  earlier_.insert(folders->begin(), folders->end());
+  return Segment{.begin = begin, .moved = moved, .elsewhere = !folders->empty()};
 }
 
 absl::Status Mover::FindSegments(int64_t applied) {
@@ -64,14 +118,16 @@ absl::Status Mover::FindSegments(int64_t applied) {
     if (!base) continue;
     while (known != segments_.end() && known->begin < base->value) ++known;
     const bool is_known = known != segments_.end() && known->begin == base->value && known->closed;
-    const absl::StatusOr<bool> moved = is_known ? known->moved : files_.HasMoved(log::SegmentPath(options_.dir, *base));
-    if (!absl::IsNotFound(moved.status())) FULMAR_RETURN_IF_ERROR(moved.status());
+    FULMAR_ASSIGN_OR_RETURN(const Segment segment, is_known ? *known : LookAt(base->value));
     if (!found.empty()) {
       found.back().end = base->value;
       found.back().closed = true;
       if (found.back().moved) options_.on_moved(base->value);
     }
-    found.push_back({.begin = base->value, .end = std::max(applied, base->value), .moved = moved.value_or(false)});
+    found.push_back({.begin = base->value,
+                     .end = std::max(applied, base->value),
+                     .moved = segment.moved,
+                     .elsewhere = segment.elsewhere});
   }
   segments_ = std::move(found);
   return absl::OkStatus();
@@ -167,14 +223,21 @@ absl::Status Mover::RemoveOldPieces(const LogState& log) {
     FULMAR_ASSIGN_OR_RETURN(const int64_t begin, pieces_.BeginOf(replica));
     below = std::min(below, begin);
   }
+  // A copy of a data folder has the same replica id, and has overwritten that note.
+  FULMAR_ASSIGN_OR_RETURN(const std::vector<User> users, UsersOf(objects_, options_.folder));
+  for (const User& user : users) {
+    const bool member = std::find(log.replicas.begin(), log.replicas.end(), user.replica) != log.replicas.end();
+    if (member && clock_.Now() < user.time + kUserLife) below = std::min(below, user.begin);
+  }
   return pieces_.RemoveBelow(below);
 }
 
 void Mover::Count(const LogState& log) {
-  bytes_.waiting = bytes_.local = bytes_.moved = 0;
+  bytes_.waiting = bytes_.local = bytes_.moved = bytes_.elsewhere = 0;
   int64_t uploaded_to = 0;
   for (const Segment& segment : segments_) {
     if (segment.closed) (segment.moved ? bytes_.moved : bytes_.local) += segment.end - segment.begin;
+    if (segment.elsewhere) bytes_.elsewhere += segment.end - segment.begin;
     if (!log.leads || segment.moved) continue;
     uploaded_to = pieces_.EndFrom(std::max(uploaded_to, segment.begin));
     bytes_.waiting += std::max<int64_t>(segment.end - uploaded_to, 0);

@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <functional>
 #include <optional>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
@@ -16,7 +17,8 @@
 namespace fulmar::tier {
 
 // The work of one replica for a log in object storage. The leader uploads what is committed, and removes what no
-// replica has any more. Every replica replaces its oldest segments by stubs.
+// replica has any more. Every replica replaces its oldest segments by stubs. Segments that are in an earlier folder are
+// copied into this one; nothing is ever changed there.
 // Borrows: files, objects, clock. Threads: one at a time; calls block. Crash: it keeps nothing but what it finds again.
 class Mover {
  public:
@@ -24,6 +26,7 @@ class Mover {
     std::string dir;     // of the log
     std::string folder;  // in the storage, for this log alone
     uint64_t replica = 1;
+    uint32_t place = 0;              // tells this data folder from a copy of it
     int64_t local_bytes = 0;         // of closed segments that stay on the disk
     absl::Duration upload_interval;  // of the open segment
     int64_t piece_bytes = 16 << 20;
@@ -39,10 +42,15 @@ class Mover {
     int64_t uploaded = 0;          // since the start
     int64_t waiting = 0;           // that the leader has not uploaded
     int64_t local = 0, moved = 0;  // of closed segments
+    int64_t elsewhere = 0;         // of the moved ones: still in an earlier folder
   };
 
   Mover(Options options, TieredFiles& files, Objects& objects, const common::Clock& clock)
-      : options_(std::move(options)), files_(files), pieces_(objects, options_.folder), clock_(clock) {}
+      : options_(std::move(options)),
+        files_(files),
+        objects_(objects),
+        pieces_(objects, options_.folder),
+        clock_(clock) {}
 
   // Does what is due. After an error, the next round tries again.
   absl::Status Round(const LogState& log);
@@ -51,10 +59,14 @@ class Mover {
  private:
   struct Segment {
     int64_t begin = 0, end = 0;  // the open one ends where `applied` is
-    bool closed = false, moved = false;
+    bool closed = false, moved = false, elsewhere = false;
   };
   absl::Status Work(const LogState& log);
   absl::Status FindSegments(int64_t applied);
+  absl::StatusOr<Segment> LookAt(int64_t begin);
+  absl::Status WriteNotes();
+  absl::Status NoteEarlierFolders();
+  absl::Status BringHere(const LogState& log);
   absl::Status ListPieces(absl::Duration if_older);
   absl::Status CheckHistory(const LogState& log) const;
   absl::Status Upload(const Segment& segment, int64_t until);
@@ -66,6 +78,7 @@ class Mover {
 
   const Options options_;
   TieredFiles& files_;
+  Objects& objects_;
   Pieces pieces_;
   const common::Clock& clock_;
   std::vector<Segment> segments_;
@@ -74,6 +87,8 @@ class Mover {
   bool led_ = false;
   std::optional<log::LogCursor> uploaded_to_;  // saves reading the open segment from its beginning
   int64_t noted_begin_ = -1;
+  absl::Duration next_note_;
+  std::set<std::string> earlier_;  // folders that are still to be noted
   struct Removal {
     int64_t below = 0;
     int64_t after = -1;  // once the storage has the log up to here; -1: not known yet

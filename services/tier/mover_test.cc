@@ -12,6 +12,7 @@
 #include "services/common/status.h"
 #include "services/log/log_test_group.h"
 #include "services/log/segment_names.h"
+#include "services/tier/log_folders.h"
 #include "services/tier/restore.h"
 
 namespace fulmar::tier {
@@ -39,7 +40,9 @@ class FakeObjects final : public Objects {
   absl::StatusOr<std::vector<std::string>> List(const std::string& folder) override {
     FULMAR_RETURN_IF_ERROR(Call());
     std::vector<std::string> names;
-    for (const auto& [name, bytes] : all) names.push_back(name.substr(folder.size() + 1));
+    for (const auto& [name, bytes] : all) {
+      if (name.starts_with(folder + "/")) names.push_back(name.substr(folder.size() + 1));
+    }
     return names;
   }
 
@@ -74,7 +77,7 @@ class MoverTest : public testing::Test {
   MoverTest() {
     group.files_of = [this](uint64_t id, sim::SimFiles& disk) -> common::Files& {
       const Mover::Options options{.dir = group.options.dir,
-                                   .folder = kFolder,
+                                   .folder = folder,
                                    .replica = id,
                                    .upload_interval = absl::Seconds(1),
                                    .piece_bytes = 6000};
@@ -108,7 +111,7 @@ class MoverTest : public testing::Test {
   absl::StatusOr<Records> Restored() {
     sim::SimFiles disk(1);
     Process process({}, disk, objects, group.clock);
-    FULMAR_RETURN_IF_ERROR(RestoreFromPieces(process.files, objects, kFolder, "/log", 1).status());
+    FULMAR_RETURN_IF_ERROR(RestoreFromPieces(process.files, objects, folder, "/log", 1).status());
     disk.LosePower();
     log::LogNode node(process.files, group.scheduler, group.random, log::SmallLog());
     FULMAR_RETURN_IF_ERROR(node.OpenAndLead());
@@ -124,6 +127,7 @@ class MoverTest : public testing::Test {
   }
 
   common::LogCapture quiet;
+  std::string folder = kFolder;
   FakeObjects objects;
   std::map<uint64_t, std::unique_ptr<Process>> processes;
   log::LogGroup group{sim::TestSeed()};
@@ -228,6 +232,59 @@ TEST_F(MoverTest, RetentionRemovesPiecesWhenTheLastReplicaHasGivenThemUp) {
 
   EXPECT_FALSE(objects.all.contains(first));
   for (const auto& [id, process] : processes) ExpectWhole(RecordsIn(process->files, group.options.dir), below.value);
+}
+
+TEST_F(MoverTest, ARestoreMissesAnyOnePiece) {
+  Append(100);
+  Settle();
+
+  for (const auto& [name, bytes] : std::map(objects.all)) {
+    if (!name.ends_with(".piece")) continue;
+    objects.all.erase(name);
+    EXPECT_THAT(Restored().status().ToString(), HasSubstr("lacks the pieces")) << name;
+    objects.all[name] = bytes;
+  }
+}
+
+TEST_F(MoverTest, ALogTakesItsSegmentsAlongToANewFolderAndCanBeRestoredMeanwhile) {
+  Append(100);
+  Settle();
+  const auto before = objects.all;
+  folder = "s3://bucket/new";
+  for (uint64_t id = 1; id <= 3; ++id) {
+    const log::AppliedPoint applied = group.Node(id).machine.applied;
+    group.Crash(id);
+    Start(id, applied);
+  }
+  Append(50);
+  Settle();
+  Settle();
+  EXPECT_TRUE(std::includes(objects.all.begin(), objects.all.end(), before.begin(), before.end()));
+
+  auto not_copied_yet = objects.all.extract(objects.all.lower_bound(folder));
+  ExpectWhole(Restored());
+  objects.all.insert(std::move(not_copied_yet));
+
+  for (const auto& [name, bytes] : before) objects.all.erase(name);
+  ExpectWhole(Restored());
+  for (const auto& [id, process] : processes) {
+    EXPECT_EQ(process->mover.bytes().elsewhere, 0);
+    ExpectWhole(RecordsIn(process->files, group.options.dir));
+  }
+}
+
+TEST_F(MoverTest, WhatAnotherDataFolderOfTheSameReplicaNeedsStaysForAWeek) {
+  Append(200);
+  Settle();
+  const std::string first = objects.all.begin()->first;
+  for (uint64_t id = 1; id <= 3; ++id) group.Node(id).RemoveSegmentsBelow({stored.rbegin()->first / 2});
+
+  for (const int days : {6, 8}) {
+    const User other{.replica = 1, .time = group.clock.Now() - absl::Hours(24 * days)};
+    ASSERT_EQ(NoteUser(objects, folder, 77, other), absl::OkStatus());
+    Settle();
+    EXPECT_EQ(objects.all.contains(first), days == 6);
+  }
 }
 
 TEST_F(MoverTest, ALogWithAnotherHistoryUploadsNothing) {

@@ -33,6 +33,18 @@ absl::Status Pieces::List() {
   return absl::OkStatus();
 }
 
+absl::Status Pieces::FillGapsFrom(const std::string& folder) {
+  Pieces other(objects_, folder);
+  FULMAR_RETURN_IF_ERROR(other.List());
+  for (const Piece& piece : other.all_) {
+    // One of ours must follow it: that proves that it is of our history.
+    if (all_.empty() || piece.end >= all_.rbegin()->end || EndFrom(piece.begin) >= piece.end) continue;
+    all_.insert(piece);
+    elsewhere_[piece.Name()] = folder;
+  }
+  return absl::OkStatus();
+}
+
 const Piece* Pieces::At(int64_t position) const {
   const auto found = std::find_if(all_.lower_bound({.end = position + 1}), all_.end(),
                                   [&](const Piece& piece) { return piece.begin <= position; });
@@ -44,7 +56,10 @@ int64_t Pieces::EndFrom(int64_t position) const {
   return position;
 }
 
-std::string Pieces::PathOf(std::string_view name) const { return absl::StrCat(folder_, "/", name); }
+std::string Pieces::PathOf(std::string_view name) const {
+  const auto other = elsewhere_.find(name);
+  return absl::StrCat(other == elsewhere_.end() ? folder_ : other->second, "/", name);
+}
 
 absl::StatusOr<std::string> Pieces::Read(const Piece& piece) const {
   const uint64_t size = log::kSegmentHeaderBytes + static_cast<uint64_t>(piece.end - piece.begin);

@@ -2,6 +2,7 @@
 #define FULMAR_TIER_PIECES_H_
 
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <set>
 #include <string>
@@ -31,6 +32,8 @@ class Pieces {
   Pieces(Objects& objects, std::string folder) : objects_(objects), folder_(std::move(folder)) {}
 
   absl::Status List();
+  // Adds the pieces of another folder that lie in gaps of this one; only to read them.
+  absl::Status FillGapsFrom(const std::string& folder);
   const std::set<Piece>& all() const { return all_; }
   // One that has the byte at `position`; null: none.
   const Piece* At(int64_t position) const;
@@ -51,6 +54,7 @@ class Pieces {
   Objects& objects_;
   const std::string folder_;
   std::set<Piece> all_;
+  std::map<std::string, std::string, std::less<>> elsewhere_;  // folders, by the name of the piece
 };
 
 }  // namespace fulmar::tier

@@ -1,14 +1,18 @@
 #include "services/tier/restore.h"
 
+#include <algorithm>
+#include <optional>
 #include <utility>
 #include <vector>
 
+#include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "absl/strings/strip.h"
 #include "services/common/status.h"
 #include "services/log/recovery.h"
 #include "services/log/segment_names.h"
+#include "services/tier/log_folders.h"
 #include "services/tier/read_only_file.h"
 
 namespace fulmar::tier {
@@ -42,12 +46,13 @@ class Joiner {
     return frames_.size() >= kRestoredSegmentBytes ? CloseSegment() : absl::OkStatus();
   }
 
-  absl::StatusOr<log::CopiedLog> Finish(uint64_t replica) {
+  absl::StatusOr<log::CopiedLog> Finish(uint64_t replica, std::optional<absl::Time> now) {
     if (!frames_.empty()) FULMAR_RETURN_IF_ERROR(CloseSegment());
     const log::SegmentHeader open = end_.ToHeader(copied_.shard_name, log::MinSpareBytes({}));
     FULMAR_RETURN_IF_ERROR(
         common::ReplaceFile(files_, log::SegmentPath(dir_, open.base), log::EncodeSegmentHeader(open)));
-    FULMAR_RETURN_IF_ERROR(log::FinishRestore(files_, dir_, open, end_, replica));
+    FULMAR_RETURN_IF_ERROR(log::FinishRestore(files_, dir_, open, end_, replica, now));
+    copied_.last_time = absl::FromUnixMillis(end_.time_ms);
     copied_.last_index = {end_.next_index.value - 1};
     return copied_;
   }
@@ -73,41 +78,84 @@ class Joiner {
   log::CopiedLog copied_;
 };
 
-}  // namespace
+// The positions that a folder must have.
+struct Needed {
+  int64_t begin = 0, end = 0;
+};
 
-std::string FolderOfLog(std::string_view location, std::string_view shard, uint64_t identity) {
-  return absl::StrCat(absl::StripSuffix(location, "/"), "/", shard, "/log-", absl::Hex(identity, absl::kZeroPad16));
-}
-
-absl::StatusOr<std::optional<std::string>> FindLog(Objects& objects, std::string_view from) {
-  const std::string folder(absl::StripSuffix(from, "/"));
+// The log of each replica is whole, so the shortest one is enough.
+absl::StatusOr<Needed> NeededIn(Objects& objects, const std::string& folder, const Pieces& pieces) {
+  Needed needed;
   FULMAR_ASSIGN_OR_RETURN(const std::vector<std::string> names, objects.List(folder));
-  std::vector<std::string> logs;
   for (const std::string& name : names) {
-    if (Piece::Parse(name)) return std::optional(folder);
-    if (name.starts_with("log-")) logs.push_back(absl::StrCat(folder, "/", name));
+    uint64_t replica = 0;
+    if (!name.starts_with("replica-") || !absl::SimpleAtoi(absl::StripPrefix(name, "replica-"), &replica)) continue;
+    FULMAR_ASSIGN_OR_RETURN(const int64_t begin, pieces.BeginOf(replica));
+    // Beyond the last piece, retention has gone on while uploads failed.
+    if (begin < pieces.all().rbegin()->end) needed.begin = std::max(needed.begin, begin);
   }
-  if (logs.size() > 1)
-    return absl::FailedPreconditionError(
-        absl::StrCat("several logs had the name of this shard; name one of ", absl::StrJoin(logs, ", ")));
-  return logs.empty() ? std::nullopt : std::optional(logs.front());
+  FULMAR_ASSIGN_OR_RETURN(const std::vector<User> users, UsersOf(objects, folder));
+  for (const User& user : users) needed.end = std::max(needed.end, user.uploaded);
+  return needed;
 }
 
-absl::StatusOr<log::CopiedLog> RestoreFromPieces(TieredFiles& files, Objects& objects, const std::string& folder,
-                                                 const std::string& dir, uint64_t replica) {
-  Pieces pieces(objects, folder);
+// From where the pieces reach their end without a gap.
+int64_t BeginOfLastRun(const Pieces& pieces) {
+  int64_t begin = pieces.all().rbegin()->begin;
+  while (const Piece* const before = pieces.At(begin - 1)) begin = before->begin;
+  return begin;
+}
+
+// Empty: nothing.
+std::string MissingPieces(const Pieces& pieces, const Needed& needed) {
+  const int64_t begin = BeginOfLastRun(pieces), end = pieces.all().rbegin()->end;
+  std::vector<std::string> gaps;
+  if (begin > needed.begin) gaps.push_back(absl::StrCat(pieces.EndFrom(needed.begin), " to ", begin));
+  if (end < needed.end) gaps.push_back(absl::StrCat(end, " to ", needed.end));
+  return gaps.empty() ? "" : "the pieces from position " + absl::StrJoin(gaps, " and from ");
+}
+
+// Looks into earlier folders if the log has not finished moving here. Returns what is still missing.
+absl::StatusOr<std::string> GatherPieces(Objects& objects, const std::string& folder, Pieces& pieces) {
   FULMAR_RETURN_IF_ERROR(pieces.List());
   if (pieces.all().empty()) return absl::NotFoundError(absl::StrCat("no piece of a log in ", folder));
-  int64_t at = pieces.all().begin()->begin;
-  if (const int64_t end = pieces.EndFrom(at); end < pieces.all().rbegin()->end)
-    return absl::DataLossError(absl::StrCat(folder, " lacks the piece that begins at ", end));
+  FULMAR_ASSIGN_OR_RETURN(const Needed needed, NeededIn(objects, folder, pieces));
+  FULMAR_RETURN_IF_ERROR(pieces.List());  // a shard that still runs may have noted more since
+  if (pieces.all().empty()) return absl::NotFoundError(absl::StrCat(folder, " is being deleted"));
+  FULMAR_ASSIGN_OR_RETURN(const Earlier earlier, EarlierOf(objects, folder));
+  std::string unreadable;
+  for (const std::string& other : earlier.folders) {
+    if (BeginOfLastRun(pieces) <= needed.begin) break;
+    if (const absl::Status filled = pieces.FillGapsFrom(other); !filled.ok())
+      absl::StrAppend(&unreadable, " (", filled.message(), ")");
+  }
+  const std::string missing = MissingPieces(pieces, needed);
+  return missing.empty() ? missing : missing + unreadable;
+}
+
+}  // namespace
+
+absl::StatusOr<log::CopiedLog> RestoreFromPieces(TieredFiles& files, Objects& objects, const std::string& folder,
+                                                 const std::string& dir, uint64_t replica,
+                                                 const log::CopyOptions& options) {
+  Pieces pieces(objects, folder);
+  FULMAR_ASSIGN_OR_RETURN(const std::string missing, GatherPieces(objects, folder, pieces));
+  if (!missing.empty() && !options.partial) {
+    return absl::DataLossError(
+        absl::StrCat(folder, " lacks ", missing,
+                     ". If the shard had another broker.tier.location before, copy its pieces from there into this "
+                     "folder. With --partial, you get what follows the last gap"));
+  }
   FULMAR_RETURN_IF_ERROR(log::BeginRestore(files, dir));
   Joiner joiner(files, pieces, dir);
-  while (const Piece* const piece = pieces.At(at)) {
+  const int64_t begin = BeginOfLastRun(pieces);
+  for (const Piece* piece = pieces.At(begin); piece != nullptr; piece = pieces.At(piece->end)) {
     FULMAR_RETURN_IF_ERROR(joiner.Add(*piece));
-    at = piece->end;
+    options.progress(piece->end - begin, pieces.all().rbegin()->end - begin);
   }
-  return joiner.Finish(replica);
+  FULMAR_ASSIGN_OR_RETURN(log::CopiedLog restored, joiner.Finish(replica, options.now));
+  restored.missing = missing;
+  return restored;
 }
 
 }  // namespace fulmar::tier

@@ -19,6 +19,7 @@
 #include "absl/time/clock.h"
 #include "absl/time/time.h"
 #include "services/common/status.h"
+#include "services/tier/credentials.h"
 
 namespace fulmar::tier {
 namespace {
@@ -43,11 +44,14 @@ std::string Escape(std::string_view text, std::string_view kept) {
 std::string EscapeKey(std::string_view key) { return Escape(key, "-._~/"); }
 std::string EscapeValue(std::string_view value) { return Escape(value, "-._~"); }
 
-std::string Sha256(std::string_view bytes) {
+// It becomes part of a host name.
+bool IsRegion(std::string_view text) { return !text.empty() && Escape(text, "-") == text; }
+
+std::string Digest(const EVP_MD* kind, std::string_view bytes) {
   std::array<unsigned char, EVP_MAX_MD_SIZE> digest;
   unsigned int size = 0;
-  EVP_Digest(bytes.data(), bytes.size(), digest.data(), &size, EVP_sha256(), nullptr);
-  return absl::BytesToHexString({reinterpret_cast<const char*>(digest.data()), size});
+  EVP_Digest(bytes.data(), bytes.size(), digest.data(), &size, kind, nullptr);
+  return {reinterpret_cast<const char*>(digest.data()), size};
 }
 
 size_t TakeBody(char* data, size_t one, size_t count, void* body) {
@@ -113,10 +117,7 @@ S3Client::S3Client(S3Options options, std::string bucket)
 S3Client::~S3Client() { curl_easy_cleanup(curl_); }
 
 std::string S3Client::UrlOf(const Request& request) const {
-  std::string url = options_.endpoint.empty()
-                        ? absl::StrCat("https://", bucket_, ".s3.", options_.region, ".amazonaws.com/")
-                        : absl::StrCat(options_.endpoint, "/", bucket_, "/");
-  absl::StrAppend(&url, EscapeKey(request.key));
+  std::string url = UrlOfBucket(options_, bucket_) + EscapeKey(request.key);
   const char* separator = "?";
   for (const auto& [name, value] : request.query) {
     absl::StrAppend(&url, std::exchange(separator, "&"), name, "=", EscapeValue(value));
@@ -126,13 +127,17 @@ std::string S3Client::UrlOf(const Request& request) const {
 
 // Errors: Unavailable, where another try may help.
 absl::StatusOr<S3Client::Answer> S3Client::CallOnce(const Request& request) {
+  FULMAR_ASSIGN_OR_RETURN(const Credentials credentials, options_.credentials->Get(absl::Now()));
   CURL* const curl = static_cast<CURL*>(curl_);
   curl_easy_reset(curl);
   CurlList headers;
-  headers.Add(absl::StrCat("x-amz-content-sha256: ", Sha256(request.body)));
-  headers.Add("Content-Type:");  // none
-  headers.Add("Expect:");
-  if (!options_.session_token.empty()) headers.Add(absl::StrCat("x-amz-security-token: ", options_.session_token));
+  // libcurl 7.88 also signs a header that it is told to leave out, so each one here has a value.
+  const std::string_view method = request.method;
+  headers.Add("x-amz-content-sha256: " + absl::BytesToHexString(Digest(EVP_sha256(), request.body)));
+  if (method == "PUT" || method == "POST") headers.Add("Content-Type: application/octet-stream");
+  // Buckets with Object Lock ask for it.
+  if (!request.body.empty()) headers.Add("Content-MD5: " + absl::Base64Escape(Digest(EVP_md5(), request.body)));
+  if (!credentials.session_token.empty()) headers.Add("x-amz-security-token: " + credentials.session_token);
   for (const std::string& header : request.headers) headers.Add(header);
   Answer answer;
   answer.body.reserve(std::min<size_t>(request.answer_bytes, 2 * kPartBytes));
@@ -144,8 +149,8 @@ absl::StatusOr<S3Client::Answer> S3Client::CallOnce(const Request& request) {
   curl_easy_setopt(curl, CURLOPT_LOW_SPEED_LIMIT, 1L);
   curl_easy_setopt(curl, CURLOPT_LOW_SPEED_TIME, kSilentSeconds);
   curl_easy_setopt(curl, CURLOPT_AWS_SIGV4, absl::StrCat("aws:amz:", options_.region, ":s3").c_str());
-  curl_easy_setopt(curl, CURLOPT_USERNAME, options_.access_key.c_str());
-  curl_easy_setopt(curl, CURLOPT_PASSWORD, options_.secret_key.c_str());
+  curl_easy_setopt(curl, CURLOPT_USERNAME, credentials.access_key.c_str());
+  curl_easy_setopt(curl, CURLOPT_PASSWORD, credentials.secret_key.c_str());
   curl_easy_setopt(curl, CURLOPT_HTTPHEADER, headers.list);
   curl_easy_setopt(curl, CURLOPT_WRITEFUNCTION, &TakeBody);
   curl_easy_setopt(curl, CURLOPT_WRITEDATA, &answer.body);
@@ -154,7 +159,7 @@ absl::StatusOr<S3Client::Answer> S3Client::CallOnce(const Request& request) {
   curl_easy_setopt(curl, CURLOPT_NOPROGRESS, 0L);
   curl_easy_setopt(curl, CURLOPT_XFERINFOFUNCTION, &EndIfStopped);
   curl_easy_setopt(curl, CURLOPT_XFERINFODATA, &options_);
-  const std::string_view method = request.method;
+  if (!options_.authority.empty()) curl_easy_setopt(curl, CURLOPT_CAINFO, options_.authority.c_str());
   if (method == "HEAD") curl_easy_setopt(curl, CURLOPT_NOBODY, 1L);
   if (method == "PUT" || method == "POST") {
     curl_easy_setopt(curl, CURLOPT_POSTFIELDSIZE_LARGE, static_cast<curl_off_t>(request.body.size()));
@@ -162,11 +167,40 @@ absl::StatusOr<S3Client::Answer> S3Client::CallOnce(const Request& request) {
   }
   curl_easy_setopt(curl, CURLOPT_CUSTOMREQUEST, request.method);
   if (const CURLcode done = curl_easy_perform(curl); done != CURLE_OK) {
-    return absl::UnavailableError(
-        absl::StrCat(UrlOf({request.method, "", {}, {}, {}}), ": ", curl_easy_strerror(done)));
+    const std::string text = absl::StrCat(UrlOfBucket(options_, bucket_), ": ", curl_easy_strerror(done));
+    if (done != CURLE_PEER_FAILED_VERIFICATION && done != CURLE_SSL_CACERT_BADFILE) return absl::UnavailableError(text);
+    return absl::FailedPreconditionError(
+        text + "; check the host name, and that AWS_CA_BUNDLE names the file of its certificate authority");
   }
   curl_easy_getinfo(curl, CURLINFO_RESPONSE_CODE, &answer.status);
   return answer;
+}
+
+// Unavailable, where another try may help.
+absl::Status S3Client::Judge(const Request& request, const Answer& answer) {
+  // An upload can also fail in an answer that began as a success. A part of an object is users' bytes, whatever they
+  // say.
+  const std::string error = answer.status != 206 ? ErrorText(answer.body) : "";
+  if (answer.status / 100 == 2 && error.empty()) return absl::OkStatus();
+  const std::string text = absl::StrCat("s3://", bucket_, "/", request.key, ": ",
+                                        error.empty() ? absl::StrCat("status ", answer.status) : error);
+  if (answer.status == 404) return absl::NotFoundError(text);
+  const auto region = answer.headers.find("x-amz-bucket-region");
+  if (region != answer.headers.end() && region->second != options_.region && IsRegion(region->second)) {
+    options_.region = region->second;
+    return absl::UnavailableError(absl::StrCat(text, "; set AWS_REGION to ", options_.region));
+  }
+  if (answer.status / 100 == 3)
+    return absl::FailedPreconditionError(text +
+                                         "; the storage redirects, so correct AWS_ENDPOINT_URL_S3 or AWS_REGION");
+  const bool expired = error.starts_with("ExpiredToken:");
+  if (expired || answer.status == 401 || answer.status == 403) {
+    options_.credentials->Doubt();
+    return expired ? absl::UnavailableError(text) : absl::PermissionDeniedError(text);
+  }
+  const bool later =
+      answer.status / 100 != 4 || answer.status == 429 || answer.status == 408 || error.starts_with("RequestTimeout:");
+  return later ? absl::UnavailableError(text) : absl::InternalError(text);
 }
 
 absl::StatusOr<S3Client::Answer> S3Client::Call(const Request& request) {
@@ -174,32 +208,20 @@ absl::StatusOr<S3Client::Answer> S3Client::Call(const Request& request) {
   const absl::Time end = absl::Now() + options_.patience;
   for (absl::Duration pause = kFirstPause;; pause = std::min(2 * pause, kLongestPause)) {
     absl::StatusOr<Answer> answer = CallOnce(request);
-    // An upload can also fail in an answer that began as a success. A part of an object is users' bytes, whatever they
-    // say.
-    const std::string error = answer.ok() && answer->status != 206 ? ErrorText(answer->body) : "";
-    const bool good = answer.ok() && answer->status / 100 == 2 && error.empty();
-    if (good) return answer;
-    const std::string where = absl::StrCat("s3://", bucket_, "/", request.key);
-    absl::Status status = answer.status();
-    if (answer.ok()) {
-      const std::string text =
-          absl::StrCat(where, ": ", error.empty() ? absl::StrCat("status ", answer->status) : error);
-      if (answer->status == 404) return absl::NotFoundError(text);
-      if (answer->status == 401 || answer->status == 403) {
-        return absl::PermissionDeniedError(
-            absl::StrCat(text, error.empty() ? ": the storage refuses these credentials" : ""));
-      }
-      const bool later = answer->status / 100 != 4 || answer->status == 429 || answer->status == 408;
-      if (!later) return absl::InternalError(text);
-      status = absl::UnavailableError(text);
-    }
-    if (absl::Now() + pause > end || IsStopped(options_)) return status;
+    const absl::Status status = answer.ok() ? Judge(request, *answer) : answer.status();
+    if (status.ok()) return answer;
+    if (!absl::IsUnavailable(status) || absl::Now() + pause > end || IsStopped(options_)) return status;
     absl::SleepFor(pause * absl::Uniform(random, 0.5, 1.0));
   }
 }
 
 absl::StatusOr<uint64_t> S3Client::SizeOf(const std::string& key) {
-  FULMAR_ASSIGN_OR_RETURN(const Answer answer, Call({"HEAD", key, {}, {}, {}}));
+  absl::StatusOr<Answer> head = Call({"HEAD", key, {}, {}, {}});
+  if (absl::IsPermissionDenied(head.status()) || absl::IsInternal(head.status())) {
+    FULMAR_RETURN_IF_ERROR(Read(key, 0, 1).status());  // the answer to HEAD has no body that could say why
+    head = Call({"HEAD", key, {}, {}, {}});
+  }
+  FULMAR_ASSIGN_OR_RETURN(const Answer answer, std::move(head));
   const auto length = answer.headers.find("content-length");
   uint64_t size = 0;
   if (length == answer.headers.end() || !absl::SimpleAtoi(length->second, &size)) {

@@ -18,8 +18,8 @@ namespace fulmar::tier {
 
 // One bucket of an S3-compatible storage. Every request is signed together with its body, so nothing arrives there that
 // was changed on its way. What may succeed later (no connection, 5xx, 429) is tried again for S3Options::patience.
-// Blocking. Threads: one at a time. Errors: NotFound, PermissionDenied, Unavailable, and Internal for answers that
-// nobody understands; the text has the storage's own words.
+// Blocking. Threads: one at a time. Errors: NotFound, PermissionDenied, Unavailable, FailedPrecondition (settings), and
+// Internal for answers that nobody understands; the text has the storage's own words.
 class S3Client {
  public:
   S3Client(S3Options options, std::string bucket);
@@ -43,12 +43,13 @@ class S3Client {
   struct Answer;
   absl::StatusOr<Answer> Call(const Request& request);
   absl::StatusOr<Answer> CallOnce(const Request& request);
+  absl::Status Judge(const Request& request, const Answer& answer);
   std::string UrlOf(const Request& request) const;
   absl::Status WriteParts(const std::string& key, const common::File& content, uint64_t size);
   absl::StatusOr<std::string> WritePart(const std::string& key, const std::string& upload, int number,
                                         std::string_view bytes);
 
-  const S3Options options_;
+  S3Options options_;  // the storage may correct the region
   const std::string bucket_;
   void* const curl_;  // CURL; keeps its connection
 };

@@ -6,12 +6,13 @@
 #include "absl/time/clock.h"
 #include "services/common/posix_files.h"
 #include "services/common/status.h"
+#include "services/tier/credentials.h"
 #include "services/tier/read_only_file.h"
 
 namespace fulmar::tier {
 namespace {
 
-constexpr absl::Duration kClientLife = absl::Minutes(1), kAfterFailure = absl::Seconds(2);
+constexpr absl::Duration kAfterFailure = absl::Seconds(2);
 
 const absl::Status& StatusOf(const absl::Status& status) { return status; }
 template <class T>
@@ -19,34 +20,31 @@ const absl::Status& StatusOf(const absl::StatusOr<T>& result) {
   return result.status();
 }
 
+std::string VariableOfProcess(const char* name) {
+  const char* const value = std::getenv(name);
+  return value == nullptr ? "" : value;
+}
+
 }  // namespace
 
 absl::StatusOr<S3Options> S3OptionsOfProcess() {
-  common::PosixFiles files;
-  const auto variable = [](const char* name) {
-    const char* const value = std::getenv(name);
-    return std::string(value == nullptr ? "" : value);
-  };
-  return S3OptionsOf(variable, files);
+  FULMAR_ASSIGN_OR_RETURN(S3Options options, S3OptionsOf(VariableOfProcess));
+  options.credentials = std::make_shared<CredentialCache>([] {
+    common::PosixFiles files;
+    return FindCredentials(VariableOfProcess, files);
+  });
+  return options;
 }
 
 absl::StatusOr<S3Objects::Client> S3Objects::Borrow(std::string_view bucket) {
   if (stopped_) return absl::UnavailableError("the server is stopping");
-  const absl::Time now = absl::Now();
-  {
-    const absl::MutexLock lock(&mutex_);
-    if (absl::AbsDuration(now - failed_) < kAfterFailure) return failure_;
-    while (!idle_.empty()) {
-      Client client = std::move(idle_.back());
-      idle_.pop_back();
-      if (client.bucket == bucket && now < client.until) return client;
-    }
-  }
-  FULMAR_ASSIGN_OR_RETURN(S3Options options, S3OptionsOfProcess());
+  const absl::MutexLock lock(&mutex_);
+  if (absl::AbsDuration(absl::Now() - failed_) < kAfterFailure) return failure_;
+  if (auto idle = idle_.extract(std::string(bucket))) return std::move(idle.mapped());
+  FULMAR_ASSIGN_OR_RETURN(S3Options options, options_);
   options.patience = patience_;
   options.stopped = &stopped_;
-  return Client{std::string(bucket), now + kClientLife,
-                std::make_unique<S3Client>(std::move(options), std::string(bucket))};
+  return std::make_unique<S3Client>(std::move(options), std::string(bucket));
 }
 
 template <class Result, class Use>
@@ -54,13 +52,13 @@ Result S3Objects::Call(const std::string& name, Use use) {
   if (!IsObjectName(name)) return absl::InvalidArgumentError("'" + name + "' does not begin with s3://");
   const ObjectName parts = ParseObjectName(name);
   FULMAR_ASSIGN_OR_RETURN(Client client, Borrow(parts.bucket));
-  Result result = use(*client.s3, std::string(parts.key));
+  Result result = use(*client, std::string(parts.key));
   const absl::MutexLock lock(&mutex_);
   if (absl::IsUnavailable(StatusOf(result))) {
     failure_ = StatusOf(result);
     failed_ = absl::Now();
   }
-  if (!absl::IsPermissionDenied(StatusOf(result))) idle_.push_back(std::move(client));
+  idle_.emplace(parts.bucket, std::move(client));
   return result;
 }
 

@@ -2,6 +2,7 @@
 #define FULMAR_TIER_S3_OBJECTS_H_
 
 #include <atomic>
+#include <map>
 #include <memory>
 #include <string>
 #include <vector>
@@ -12,11 +13,10 @@
 
 namespace fulmar::tier {
 
-// Where the environment of this process says that S3 is, with credentials (S3OptionsOf).
+// Where the environment of this process says that S3 is. Credentials are looked up when they are first needed.
 absl::StatusOr<S3Options> S3OptionsOfProcess();
 
-// S3 for a process that lives long. Credentials are looked up at the first call and again every minute, since they may
-// be replaced. While the storage does not answer, most calls fail at once.
+// S3 for a process that lives long. While the storage does not answer, most calls fail at once.
 class S3Objects final : public Objects {
  public:
   // `patience`: for how long a call is tried again.
@@ -31,19 +31,16 @@ class S3Objects final : public Objects {
   void Stop() { stopped_ = true; }
 
  private:
-  struct Client {
-    std::string bucket;
-    absl::Time until;
-    std::unique_ptr<S3Client> s3;
-  };
+  using Client = std::unique_ptr<S3Client>;
   absl::StatusOr<Client> Borrow(std::string_view bucket);
   template <class Result, class Use>
   Result Call(const std::string& name, Use use);
 
+  const absl::StatusOr<S3Options> options_ = S3OptionsOfProcess();
   const absl::Duration patience_;
   std::atomic<bool> stopped_{false};
   absl::Mutex mutex_;
-  std::vector<Client> idle_ ABSL_GUARDED_BY(mutex_);
+  std::multimap<std::string, Client> idle_ ABSL_GUARDED_BY(mutex_);  // by bucket
   absl::Status failure_ ABSL_GUARDED_BY(mutex_);
   absl::Time failed_ ABSL_GUARDED_BY(mutex_);
 };

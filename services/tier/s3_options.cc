@@ -1,69 +1,60 @@
 #include "services/tier/s3_options.h"
 
-#include <map>
-#include <utility>
-
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
-#include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
-#include "services/common/status.h"
-#include "services/tier/instance_role.h"
 
 namespace fulmar::tier {
 namespace {
 
 constexpr std::string_view kScheme = "s3://";
 
-// The lines "name = value" below "[profile]".
-std::map<std::string, std::string> ReadProfile(std::string_view text, std::string_view profile) {
-  std::map<std::string, std::string> values;
-  bool ours = false;
-  for (std::string_view line : absl::StrSplit(text, absl::ByAnyChar("\r\n"))) {
-    line = absl::StripAsciiWhitespace(line);
-    if (absl::StartsWith(line, "[")) ours = line == absl::StrCat("[", profile, "]");
-    const std::pair<std::string_view, std::string_view> parts = absl::StrSplit(line, absl::MaxSplits('=', 1));
-    if (ours && !absl::StartsWith(line, "#")) {
-      values[std::string(absl::StripAsciiWhitespace(parts.first))] = absl::StripAsciiWhitespace(parts.second);
-    }
-  }
-  return values;
+std::string AmazonUrl(std::string_view service, std::string_view region) {
+  return absl::StrCat("https://", service, ".", region, ".amazonaws.com", region.starts_with("cn-") ? ".cn" : "");
+}
+
+bool BucketIsInHost(const S3Options& options, std::string_view bucket) {
+  if (options.addressing != S3Options::Addressing::kAuto) return options.addressing == S3Options::Addressing::kVirtual;
+  // Amazon's certificates cover no name with further dots. Alibaba takes no other form.
+  return options.endpoint.empty() ? !absl::StrContains(bucket, '.')
+                                  : absl::StrContains(options.endpoint, ".aliyuncs.com");
 }
 
 }  // namespace
 
-absl::StatusOr<S3Options> S3OptionsOf(const std::function<std::string(const char*)>& variable, common::Files& files) {
-  const auto first = [&](std::initializer_list<const char*> names, std::string otherwise) {
-    for (const char* name : names) {
-      if (std::string value = variable(name); !value.empty()) return value;
-    }
-    return otherwise;
-  };
-  S3Options options{.endpoint = first({"AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL"}, ""),
-                    .region = first({"AWS_REGION", "AWS_DEFAULT_REGION"}, "us-east-1"),
-                    .access_key = variable("AWS_ACCESS_KEY_ID"),
-                    .secret_key = variable("AWS_SECRET_ACCESS_KEY"),
-                    .session_token = variable("AWS_SESSION_TOKEN")};
-  options.endpoint = std::string(absl::StripSuffix(options.endpoint, "/"));
-  if (!options.access_key.empty() && !options.secret_key.empty()) return options;
-  const std::string path = first({"AWS_SHARED_CREDENTIALS_FILE"}, absl::StrCat(variable("HOME"), "/.aws/credentials"));
-  const std::string profile = first({"AWS_PROFILE"}, "default");
-  FULMAR_ASSIGN_OR_RETURN(const bool exists, files.Exists(path));
-  if (exists) {
-    FULMAR_ASSIGN_OR_RETURN(const std::string text, common::ReadWholeFile(files, path));
-    std::map<std::string, std::string> values = ReadProfile(text, profile);
-    options.access_key = values["aws_access_key_id"];
-    options.secret_key = values["aws_secret_access_key"];
-    options.session_token = values["aws_session_token"];
+std::string FirstOf(const Variables& variable, std::initializer_list<const char*> names, std::string otherwise) {
+  for (const char* name : names) {
+    if (std::string value = variable(name); !value.empty()) return value;
   }
-  if (!options.access_key.empty() && !options.secret_key.empty()) return options;
-  if (const std::string service = variable("AWS_EC2_METADATA_SERVICE_ENDPOINT"); !service.empty()) {
-    FULMAR_RETURN_IF_ERROR(TakeInstanceRole(service, options));
-    return options;
+  return otherwise;
+}
+
+absl::StatusOr<S3Options> S3OptionsOf(const Variables& variable) {
+  S3Options options;
+  options.endpoint =
+      std::string(absl::StripSuffix(FirstOf(variable, {"AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL"}), "/"));
+  options.region = FirstOf(variable, {"AWS_REGION", "AWS_DEFAULT_REGION"}, options.region);
+  options.authority = variable("AWS_CA_BUNDLE");
+  // The token of somebody who has named another storage never goes to Amazon by default.
+  options.token_service = FirstOf(variable, {"AWS_ENDPOINT_URL_STS", "AWS_ENDPOINT_URL"},
+                                  options.endpoint.empty() ? AmazonUrl("sts", options.region) : "");
+  const std::string style = FirstOf(variable, {"AWS_S3_ADDRESSING_STYLE"}, "auto");
+  if (style == "path") {
+    options.addressing = S3Options::Addressing::kPath;
+  } else if (style == "virtual") {
+    options.addressing = S3Options::Addressing::kVirtual;
+  } else if (style != "auto") {
+    return absl::InvalidArgumentError(
+        absl::StrCat("AWS_S3_ADDRESSING_STYLE is '", style, "', expected auto, path or virtual"));
   }
-  return absl::FailedPreconditionError(
-      absl::StrCat("no credentials for s3://: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or the profile '",
-                   profile, "' in ", path, ", or AWS_EC2_METADATA_SERVICE_ENDPOINT"));
+  return options;
+}
+
+std::string UrlOfBucket(const S3Options& options, std::string_view bucket) {
+  std::string url = options.endpoint.empty() ? AmazonUrl("s3", options.region) : options.endpoint;
+  if (!BucketIsInHost(options, bucket)) return absl::StrCat(url, "/", bucket, "/");
+  const size_t scheme = url.find("://");
+  return url.insert(scheme == url.npos ? 0 : scheme + 3, absl::StrCat(bucket, ".")) + "/";
 }
 
 bool IsObjectName(std::string_view path) { return absl::StartsWith(path, kScheme); }

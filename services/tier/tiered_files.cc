@@ -101,6 +101,14 @@ absl::StatusOr<bool> TieredFiles::HasMoved(const std::string& path) {
   return Stub::IsIn(*file);
 }
 
+absl::StatusOr<std::set<std::string>> TieredFiles::FoldersOf(const std::string& path) {
+  FULMAR_ASSIGN_OR_RETURN(const std::shared_ptr<const Content> content, ContentOf(path));
+  std::set<std::string> folders;
+  if (!content->stub) return folders;
+  for (const Stub::Block& block : content->stub->blocks) folders.insert(FolderOf(block.object));
+  return folders;
+}
+
 absl::Status TieredFiles::Remove(const std::string& path) {
   if (!IsSegment(path)) return local_.Remove(path);
   const absl::MutexLock lock(&mutex_);
@@ -130,8 +138,7 @@ absl::Status TieredFiles::WriteStub(const std::string& path, std::string_view by
 absl::Status TieredFiles::MoveOut(const std::string& path, int64_t end, const Pieces& pieces) {
   FULMAR_ASSIGN_OR_RETURN(const std::shared_ptr<Opened> opened, OpenSegment(path));
   const std::shared_ptr<const Content> segment = opened->Get();  // closing it takes time, and comes after the lock
-  if (segment->stub) return absl::OkStatus();
-  FULMAR_ASSIGN_OR_RETURN(const std::string stub, MakeStub(*segment->file, end, pieces));
+  FULMAR_ASSIGN_OR_RETURN(const std::string stub, MakeStub(SegmentFile(path, opened, blocks_), end, pieces));
   const std::string unfinished = FolderOf(path) + "/stub.tmp";
   FULMAR_RETURN_IF_ERROR(WriteStub(unfinished, stub));
   {

@@ -3,6 +3,7 @@
 
 #include <map>
 #include <memory>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -24,9 +25,12 @@ class TieredFiles final : public common::Files {
   TieredFiles(common::Files& local, BlockCache& blocks) : local_(local), blocks_(blocks) {}
 
   // Replaces a closed segment, which ends at the position `end`, by its stub. After a crash, one of the two is there.
+  // A stub is replaced by one that uses `pieces`.
   // Threads: one at a time. Errors: as MakeStub().
   absl::Status MoveOut(const std::string& path, int64_t end, const Pieces& pieces);
   absl::StatusOr<bool> HasMoved(const std::string& path);
+  // Where a segment is in the storage; none: it is on the disk.
+  absl::StatusOr<std::set<std::string>> FoldersOf(const std::string& path);
 
   absl::StatusOr<std::unique_ptr<common::File>> Open(const std::string& path, common::OpenMode mode) override;
   absl::Status Remove(const std::string& path) override;

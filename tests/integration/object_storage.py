@@ -1,61 +1,7 @@
 """Backups in object storage: a server of others, which checks signatures."""
 
-import contextlib
-import subprocess
-import urllib.error
-import urllib.request
-
-from harness import ROOT, START_SECONDS, Skip, case, check, free_address, same, until
-
-SERVER = ROOT / "build/tools/bin/versitygw"
-KEYS = {"AWS_ACCESS_KEY_ID": "backup", "AWS_SECRET_ACCESS_KEY": "secret/+="}
-
-
-class Storage:
-    """The variables with which programs find it."""
-
-    def __init__(self, folder, address):
-        self.folder, self.address, self.process = folder, address, None
-        self.environment = {**KEYS, "AWS_ENDPOINT_URL_S3": f"http://{address}", "AWS_REGION": "us-east-1"}
-
-    def answers(self):
-        try:
-            urllib.request.urlopen(f"http://{self.address}/", timeout=5).close()
-        except urllib.error.HTTPError:
-            return True
-        except OSError:
-            return False
-        return True
-
-
-@contextlib.contextmanager
-def storage(context, folder=None):
-    """With the bucket `backups`."""
-    if not SERVER.exists():
-        raise Skip("no object storage to test with: tools/install-deps s3")
-    found = Storage(folder or context.dir / "objects", free_address())
-    (found.folder / "backups").mkdir(parents=True)
-    (context.dir / "about-objects").mkdir()
-    command = [
-        SERVER,
-        "--port",
-        found.address,
-        "--access",
-        KEYS["AWS_ACCESS_KEY_ID"],
-        "--secret",
-        KEYS["AWS_SECRET_ACCESS_KEY"],
-        "posix",
-        "--sidecar",
-        context.dir / "about-objects",
-        found.folder,
-    ]
-    with open(context.dir / "storage.log", "wb") as log, subprocess.Popen(command, stdout=log, stderr=log) as process:
-        found.process = process
-        try:
-            until(found.answers, START_SECONDS, "the object storage answers")
-            yield found
-        finally:
-            process.kill()
+from harness import case, check, same
+from s3_servers import storage
 
 
 @case("a server is restored from a backup in object storage alone, and a second backup brings only what is new")
@@ -100,11 +46,11 @@ def _(context):
         server.ctl("send", "t", "m")
         wrong = {**objects.environment, "AWS_SECRET_ACCESS_KEY": "wrong"}
         for bucket, environment, said in (
-            ("backups", wrong, "refuses these credentials"),
+            ("backups", wrong, "SignatureDoesNotMatch"),
             ("nowhere", objects.environment, "NoSuchBucket"),
             (
                 "backups",
-                {"AWS_ACCESS_KEY_ID": "", "HOME": str(context.dir), "AWS_EC2_METADATA_SERVICE_ENDPOINT": ""},
+                objects.environment | {"AWS_ACCESS_KEY_ID": ""},
                 "AWS_ACCESS_KEY_ID",
             ),
         ):

@@ -1,5 +1,6 @@
 """Logs whose old segments are in object storage only."""
 
+import functools
 import http.server
 import json
 import pathlib
@@ -9,8 +10,8 @@ import threading
 
 from classic_client import Client
 from harness import case, check, same, until
-from object_storage import KEYS, storage
 from replicas import FILL_SECONDS, Cluster
+from s3_servers import KEYS, storage
 
 FLAGS = [
     "--broker.tier.location=s3://backups/live",
@@ -38,12 +39,13 @@ def check_whole(server, bodies):
     check([body for _, body in Client(server).read("t")] == bodies, "other messages were read than were sent")
 
 
-def pieces(objects):
-    return sorted((objects.folder / "backups").glob("live/shard-0/log-*/*.piece"))
+def pieces(objects, location="live"):
+    return objects.find(f"{location}/shard-0/", ".piece")
 
 
-def await_uploaded(objects, body):
-    until(lambda: any(body in piece.read_bytes() for piece in pieces(objects)), SECONDS, "the last message is uploaded")
+def await_uploaded(objects, body, location="live"):
+    has_it = functools.cache(lambda piece: body in piece.read_bytes())
+    until(lambda: any(map(has_it, pieces(objects, location))), SECONDS, "the last message is uploaded")
 
 
 def state_of(server, group):

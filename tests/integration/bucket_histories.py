@@ -1,0 +1,147 @@
+"""Copies, changed locations and missing objects: a bucket is restored whole or not at all, and no copy harms it."""
+
+import shutil
+import signal
+import subprocess
+
+from harness import ROOT, Skip, case, check, same, until
+from s3_access import mock
+from s3_servers import environment_for, storage
+from tier import FLAGS, SECONDS, await_moved, await_uploaded, check_whole, fill, pieces, tiered
+
+SHORT_RETENTION = ["--broker.retention.bytes=2MiB", "--broker.retention.check_interval=100ms"]
+
+
+def restore(context, objects, source, name, *flags, **options):
+    arguments = ("restore", "--from", source, "--data", context.dir / name, *flags)
+    return context.fulmar(*arguments, environment=objects.environment, **options)
+
+
+def start(context, objects, name, *flags):
+    return context.server(*FLAGS, *flags, data=context.dir / name, environment=objects.environment)
+
+
+def folder_of(server):
+    def logged():
+        return [event["folder"] for event in server.events() if event["event"] == "object_storage_in_use"]
+
+    return until(logged, SECONDS, "it names its folder")[-1]
+
+
+def filled(context, objects):
+    server = tiered(context, objects)
+    bodies = fill(server, 120)
+    await_moved(server, 3)
+    await_uploaded(objects, bodies[-1])
+    return server, bodies
+
+
+def await_independent(server):
+    await_moved(server, 3)
+    until(lambda: server.metric("fulmar_tier_elsewhere_bytes") == 0, SECONDS, "it needs no earlier folder")
+
+
+@case("bucket: after a change of the location, the new one alone restores every message")
+def _(context):
+    with storage(context) as objects:
+        server, bodies = filled(context, objects)
+        server.stop()
+        server.flags.append("--broker.tier.location=s3://backups/new")
+        bodies += fill(server.start(), 5)
+        await_uploaded(objects, bodies[-1], "new")
+        await_independent(server)
+        server.stop(signal.SIGKILL)
+        for old in objects.find("live/"):
+            old.unlink()
+
+        restore(context, objects, "s3://backups/new/shard-0", "restored")
+
+        check_whole(context.server(data=context.dir / "restored", environment=objects.environment), bodies)
+
+
+@case("bucket: a restore without the first objects is refused, unless it is told to be partial")
+def _(context):
+    with storage(context) as objects:
+        filled(context, objects)[0].stop()
+        pieces(objects)[0].unlink()
+
+        said = restore(context, objects, "s3://backups/live/shard-0", "restored", status=1)
+
+        check("lacks the pieces from position 0 to" in said, said)
+        restore(context, objects, "s3://backups/live/shard-0", "restored", "--partial")
+        start(context, objects, "restored")
+
+
+@case("bucket: copies from a backup, from the bucket and of the data folder delete nothing of the original")
+def _(context):
+    with storage(context) as objects:
+        original, bodies = filled(context, objects)
+        context.fulmar("backup", "--data", original.data, "--to", "backup", environment=objects.environment)
+        restore(context, objects, "backup", "first")
+        restore(context, objects, "s3://backups/live/shard-0", "second")
+        before, folders = set(pieces(objects)), {folder_of(original)}
+
+        def run_copy(name):
+            copy = start(context, objects, name, *SHORT_RETENTION)
+            fill(copy, 60)
+            until(lambda: not list(copy.data.glob(f"broker/log/segments/{0:020}.seg")), SECONDS, "its retention works")
+            for _ in range(4):  # rounds of uploads, in which it would remove pieces
+                uploaded = copy.metric("fulmar_tier_uploaded_bytes_total")
+                fill(copy, 1)
+                until(lambda was=uploaded: copy.metric("fulmar_tier_uploaded_bytes_total") > was, SECONDS, "a round")
+            copy.stop()
+            same(before - set(pieces(objects)), set(), f"deleted by the {name} copy")
+            return folder_of(copy)
+
+        folders |= {run_copy("first"), run_copy("second")}
+        same(len(folders), 3, "folders")
+        said = restore(context, objects, "s3://backups/live/shard-0", "which", status=1)
+        check(all(folder in said for folder in folders), said)
+
+        original.stop()
+        shutil.copytree(original.data, context.dir / "third")
+        run_copy("third")
+        check_whole(original.start(), bodies)
+
+
+def signing_again(objects):
+    """For a mock in front of the storage, which refuses the signatures of commit f34cc78."""
+
+    def answer(request, body):
+        path, _, query = request.path.partition("?")
+        headers = {"range": request.headers["Range"]} if request.headers["Range"] else {}
+        return 206 if headers else 200, {}, objects.call(request.command, path, body, query, headers)
+
+    return answer
+
+
+@case("bucket: what commit f34cc78 has uploaded is read, continued and restored, and that version reads it again")
+def _(context):
+    built = subprocess.run([ROOT / "tools/build-released", "f34cc78"], capture_output=True, text=True, check=False)
+    if built.returncode != 0:
+        raise Skip(built.stderr.strip()[-200:])
+    old, new = context.dir, context.bin
+    for name in ("fulmar", "fulmarctl"):  # without a variable of the harness that they do not know
+        script = f'#!/bin/sh\nunset FULMAR_SERVER_CLASSIC_LISTEN\nexec "{built.stdout.strip()}/{name}" "$@"\n'
+        context.write(name, script).chmod(0o755)
+    with storage(context) as objects, mock(signing_again(objects)) as url:
+        direct, relayed = objects.environment, environment_for(url)
+        context.bin, objects.environment = old, relayed
+        server, bodies = filled(context, objects)
+        folder = folder_of(server)
+        context.fulmar("backup", "--data", server.data, "--to", "backup", environment=relayed)
+        server.stop()
+
+        context.bin, objects.environment, server.environment = new, direct, direct
+        for name, source in (("first", "s3://backups/live/shard-0"), ("second", "backup")):
+            restore(context, objects, source, name)
+            check_whole(context.server(data=context.dir / name, environment=direct), bodies)
+        bodies += fill(server.start(), 5)
+        await_uploaded(objects, bodies[-1])
+        same(folder_of(server), folder, "its folder")
+        context.fulmar("backup", "--data", server.data, "--to", "backup", environment=direct)
+        server.stop()
+
+        context.bin, objects.environment, server.environment = old, relayed, relayed
+        restore(context, objects, "s3://backups/live/shard-0", "third")
+        check_whole(server.start(), bodies)
