@@ -63,7 +63,7 @@ target_compile_definitions(fulmar_dep_httplib INTERFACE
   CPPHTTPLIB_OPENSSL_SUPPORT CPPHTTPLIB_ZLIB_SUPPORT CPPHTTPLIB_BROTLI_SUPPORT)
 fulmar_imported(curl SHARED_LIBS curl)
 fulmar_imported(pugixml LIBS pugixml)
-fulmar_imported(pqxx SHARED_LIBS pqxx pq)
+fulmar_imported(pq SHARED_LIBS pq)
 fulmar_imported(json)   # nlohmann-json, headers only
 fulmar_imported(simdjson SHARED_LIBS simdjson)
 fulmar_imported(cli11)  # headers only

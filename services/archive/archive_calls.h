@@ -5,29 +5,42 @@
 
 #include <map>
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
 #include "absl/functional/any_invocable.h"
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
+#include "absl/synchronization/notification.h"
 #include "absl/time/time.h"
 #include "apache/rocketmq/v2/service.pb.h"
+#include "services/archive/place.h"
 #include "services/common/clock.h"
 #include "services/common/executor.h"
 #include "services/common/grpc/rpc_client.h"
 
 namespace fulmar::archive {
 
-namespace pb = ::apache::rocketmq::v2;
+template <class T>
+using Done = absl::AnyInvocable<void(absl::StatusOr<T>) &&>;
 
 struct Pulled {
   std::vector<pb::Message> messages;
   int64_t next = 0;  // where to go on; messages that the filter leaves out are passed over
+  // Older servers say none of these.
+  std::string topic_key;            // see Place
+  std::optional<int64_t> gone;      // offsets that were passed over because their messages are deleted
+  std::vector<std::string> shards;  // all that hold the topic
 };
+
+inline bool TakesAll(const pb::FilterExpression& filter) {
+  return filter.type() == pb::TAG && filter.expression() == "*";
+}
 
 // Calls to the servers, as one client of theirs.
 // Borrows: `executor` and `clock`. Threads: the executor's, where the answers come, too.
+// Errors:  NotFound, InvalidArgument and PermissionDenied say that another try will not help.
 class ArchiveCalls {
  public:
   struct Options {
@@ -35,36 +48,76 @@ class ArchiveCalls {
     std::shared_ptr<grpc::ChannelCredentials> credentials;
     std::string group, access_key, secret;
   };
-  template <class T>
-  using Done = absl::AnyInvocable<void(absl::StatusOr<T>) &&>;
 
   ArchiveCalls(Options options, common::Executor& executor, common::Clock& clock);
   // Ends all calls. Their answers are posted before it returns.
   void Close() { clients_.CancelAll(); }
 
-  // All queues of the topic that can be read. The next call asks the next endpoint when this one did not answer.
+  // The queues of the topic, which the server may create for this. The next call asks the next endpoint when this one
+  // did not answer.
   void Queues(const std::string& topic, Done<std::vector<pb::MessageQueue>> done);
+  // The same, but creates no topic.
+  void ExistingQueues(const std::string& topic, Done<std::vector<pb::MessageQueue>> done);
   void Pull(const pb::MessageQueue& queue, const pb::FilterExpression& filter, int64_t offset, int32_t max,
             absl::Duration wait, Done<Pulled> done);
+  // The first message from `offset` on, whatever the group's state and quota. An empty filter takes all.
+  void Look(const pb::MessageQueue& queue, const pb::FilterExpression& filter, int64_t offset, Done<Pulled> done);
   void Offset(const pb::MessageQueue& queue, pb::QueryOffsetPolicy which, Done<int64_t> done);
+  // From which on all messages were stored after this time.
+  void OffsetAfter(const pb::MessageQueue& queue, int64_t time_ms, Done<int64_t> done);
   // Tells the server how far the group is, which shows its lag and lets topics with the overflow policy `archive` drop.
-  void SaveOffset(const pb::MessageQueue& queue, int64_t offset);
+  void SaveOffset(const pb::MessageQueue& queue, int64_t offset, Done<pb::UpdateOffsetResponse> done);
+  // A transactional message is committed at once. Returns the message's id.
   void Send(const pb::MessageQueue& queue, pb::Message message, Done<std::string> done);
+  // Joins the group under a name by which `fulmarctl cluster status` knows a stalled archive; repeat it every few
+  // seconds.
+  void SayStalled();
+  void SayRecovered();
 
  private:
+  const std::string& endpoint() const { return options_.endpoints[endpoint_ % options_.endpoints.size()]; }
   common::RpcClient& ClientOf(const std::string& address);
-  common::RpcMetadata Metadata() const;
+  // Brokers give expired messages, and the last three fields of Pulled, to clients whose id ends with the usual role.
+  static constexpr std::string_view kUsualRole = "fulmar-archive", kStalledRole = "archive-stalled";
+  common::RpcMetadata Metadata(std::string_view role) const;
   template <class Response, class Request>
-  void Call(const std::string& address, const std::string& method, const Request& request, Done<Response> done);
+  void Call(const std::string& address, const std::string& method, const Request& request, Done<Response> done,
+            std::string_view role = kUsualRole);
+  void StartPull(pb::PullMessageRequest request, absl::Duration wait, Done<Pulled> done);
+  void QueryOffset(const pb::QueryOffsetRequest& request, Done<int64_t> done);
 
   const Options options_;
-  const std::string client_id_;
+  const std::string process_;
   common::Executor& executor_;
   common::Clock& clock_;
   size_t endpoint_ = 0;
   common::RpcClients clients_{nullptr};
   std::map<std::string, std::unique_ptr<common::RpcClient>> by_address_;
 };
+
+// Passes an error on to `done`, and a value to `then(value, done)`.
+template <class T, class Result, class F>
+Done<T> Then(Done<Result> done, F then) {
+  return [done = std::move(done), then = std::move(then)](absl::StatusOr<T> answer) mutable {
+    if (!answer.ok()) return std::move(done)(answer.status());
+    then(*std::move(answer), std::move(done));
+  };
+}
+
+// The answer of a call, for commands that have nothing else to do. Not on the executor's thread.
+template <class T, class F>
+absl::StatusOr<T> WaitFor(common::Executor& executor, F ask) {
+  absl::Notification answered;
+  absl::StatusOr<T> answer;
+  executor.Post([&] {
+    ask(Done<T>([&](absl::StatusOr<T> said) {
+      answer = std::move(said);
+      answered.Notify();
+    }));
+  });
+  answered.WaitForNotification();
+  return answer;
+}
 
 }  // namespace fulmar::archive
 

@@ -1,343 +1,274 @@
 #include "services/archive/archive_store.h"
 
-#include <algorithm>
 #include <nlohmann/json.hpp>
-#include <optional>
-#include <pqxx/pqxx>
-#include <pqxx/tablewriter>
-#include <utility>
 
-#include "absl/strings/match.h"
+#include "absl/strings/escaping.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
-#include "absl/strings/str_replace.h"
-#include "absl/types/span.h"
-#include "services/common/log.h"
+#include "absl/strings/str_join.h"
+#include "absl/strings/substitute.h"
+#include "services/archive/message_row.h"
+#include "services/archive/tables.h"
 #include "services/common/status.h"
 
 namespace fulmar::archive {
 namespace {
 
-namespace pb = ::apache::rocketmq::v2;
+constexpr size_t kReadAtOnce = 500;
+constexpr absl::Duration kForTheAnswer = absl::Seconds(2);  // so that the database can say which limit was reached
 
-// Each brings the tables from the version before to the next one; $T is the name of the table. Never change one that
-// was released.
-constexpr const char* kMigrations[] = {
-    R"sql(
-CREATE TABLE $T_sources (
-  source bigserial PRIMARY KEY,
-  consumer_group text NOT NULL, topic text NOT NULL, shard text NOT NULL, queue int NOT NULL, generation int NOT NULL,
-  next_offset bigint NOT NULL DEFAULT 0, last_offset bigint NOT NULL DEFAULT -1, last_message_id text NOT NULL DEFAULT '',
-  rows bigint NOT NULL DEFAULT 0, rejected bigint NOT NULL DEFAULT 0, updated_at timestamptz NOT NULL DEFAULT now(),
-  UNIQUE (consumer_group, topic, shard, queue, generation));
-CREATE TABLE $T (
-  source bigint NOT NULL, queue_offset bigint NOT NULL, topic text NOT NULL, message_id text NOT NULL,
-  tag text, keys text[] NOT NULL, message_group text, properties jsonb NOT NULL,
-  body text, body_json jsonb, body_bytes bytea,
-  attempt int NOT NULL, born_at timestamptz NOT NULL, stored_at timestamptz NOT NULL, archived_at timestamptz NOT NULL DEFAULT now(),
-  PRIMARY KEY (source, queue_offset));
-CREATE INDEX $T_message_id ON $T (message_id);
-)sql",
-};
-constexpr int kVersion = static_cast<int>(std::size(kMigrations));
+// By way of JSON for the columns that older tables lack.
+constexpr char kSelectSources[] = R"sql(
+SELECT topic, shard, queue, source, to_json(s)->>'topic_key', next_offset, last_offset, last_message_id,
+  coalesce((to_json(s)->>'last_stored_ms')::bigint, (extract(epoch FROM updated_at) * 1000)::bigint),
+  rows, rejected, to_json(s)->>'missed', to_char(updated_at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS"Z"')
+FROM $T_sources s WHERE consumer_group = $1 AND ($2 = '' OR (topic, shard, queue) = ($2, $3, $4))
+ORDER BY generation DESC)sql";
 
-constexpr size_t kMaxTableName = 48;  // PostgreSQL cuts names off after 63 bytes
-constexpr int kReadAtOnce = 500;
-// When the database rejects this many rows and takes none, it is the table that is wrong.
-constexpr size_t kRejectsAll = 10;
+// No timeout of PostgreSQL ends a session that waits for the rest of a statement, such as the lines of a COPY.
+constexpr char kEndSilentHolder[] = R"sql(
+SELECT pg_terminate_backend(pid) FROM pg_locks JOIN pg_stat_activity USING (pid)
+WHERE locktype = 'advisory' AND granted AND (classid::int, objid::int, objsubid) = ($0, 2) AND datname = current_database()
+  AND usename = current_user AND state = 'active' AND wait_event = 'ClientRead' AND query_start < now() - interval '$1 ms')sql";
 
-absl::Status CheckTable(std::string_view name) {
-  const auto fits = [](char c) { return (c >= 'a' && c <= 'z') || (c >= '0' && c <= '9') || c == '_'; };
-  const bool good = !name.empty() && name.size() <= kMaxTableName && !(name[0] >= '0' && name[0] <= '9') &&
-                    std::all_of(name.begin(), name.end(), fits);
-  if (good) return absl::OkStatus();
-  return absl::InvalidArgumentError(absl::StrCat("archive.table '", name, "': a name has up to ", kMaxTableName,
-                                                 " characters of a-z, 0-9 and _, and begins with no digit"));
+constexpr char kSelectMessages[] = R"sql(
+SELECT source, queue_offset, message_id, tag, message_group, (extract(epoch FROM born_at) * 1000)::bigint,
+  properties, to_json(keys), body, encode(body_bytes, 'hex'), )sql";
+
+int64_t NumberOf(const std::string& text) {
+  int64_t number = 0;
+  return absl::SimpleAtoi(text, &number) ? number : 0;
 }
 
-// What is wrong with one row and not with the next one: bad data, a broken constraint, a limit, an exception of a
-// trigger.
-bool IsAboutRow(const std::string& state) {
-  return absl::StartsWith(state, "22") || absl::StartsWith(state, "23") || absl::StartsWith(state, "54") ||
-         state == "P0001";
+template <class... Values>
+std::vector<std::string> Texts(const Values&... values) {
+  return {absl::StrCat(values)...};
 }
 
-std::string FirstLine(std::string_view text) {
-  std::string line(text.substr(0, text.find('\n')));
-  return line;
+SourceRow SourceOf(const std::vector<std::string>& row) {
+  return {.queue = {row[0], row[1], static_cast<int32_t>(NumberOf(row[2]))},
+          .place = {.source = NumberOf(row[3]),
+                    .topic_key = row[4],
+                    .next = NumberOf(row[5]),
+                    .last = {NumberOf(row[6]), row[7], NumberOf(row[8])}},
+          .rows = NumberOf(row[9]),
+          .rejected = NumberOf(row[10]),
+          .missed = NumberOf(row[11]),
+          .updated = row[12]};
 }
 
-// A message on its way into the table.
-struct Outgoing {
-  int64_t source;
-  const pb::Message* message;
-  size_t piece, in_piece;
-  bool with_json = true;
-};
-
-class Copier {
- public:
-  Copier(pqxx::work& work, std::string table) : work_(work), table_(std::move(table)) {}
-
-  // Finds those that the database rejects, by halves. A row whose JSON is too much for it goes without that.
-  void Copy(absl::Span<Outgoing> rows, std::vector<Rejected>& rejected) {
-    const std::optional<std::string> why = Try(rows);
-    if (!why) return;
-    if (rows.size() > 1) {
-      Copy(rows.first(rows.size() / 2), rejected);
-      return Copy(rows.subspan(rows.size() / 2), rejected);
-    }
-    if (RowToSend(rows[0])[kBodyJson].has_value()) {
-      rows[0].with_json = false;
-      return Copy(rows, rejected);
-    }
-    rejected.push_back({rows[0].piece, rows[0].in_piece, *why});
-  }
-
- private:
-  static MessageRow RowToSend(const Outgoing& outgoing) {
-    MessageRow row = RowOf(outgoing.source, *outgoing.message);
-    if (!outgoing.with_json) row[kBodyJson].reset();
-    return row;
-  }
-
-  // Each row is made when it is sent: the database works meanwhile, and only one body is unpacked at a time.
-  std::optional<std::string> Try(absl::Span<const Outgoing> rows) {
-    pqxx::subtransaction part(work_, "rows");
-    try {
-      // Its successor, stream_to, takes no whole lines, and its escaping costs as much as all else that this thread
-      // does.
-#pragma GCC diagnostic push
-#pragma GCC diagnostic ignored "-Wdeprecated-declarations"
-      const std::vector<std::string> columns(kColumnNames.begin(), kColumnNames.end());
-      pqxx::tablewriter out(part, table_, columns.begin(), columns.end());
-#pragma GCC diagnostic pop
-      for (const Outgoing& outgoing : rows) out.write_raw_line(CopyLineOf(RowToSend(outgoing)));
-      out.complete();
-      part.commit();
-      return std::nullopt;
-    } catch (const pqxx::sql_error& error) {
-      if (!IsAboutRow(error.sqlstate())) throw;
-      part.abort();
-      return FirstLine(error.what());
-    }
-  }
-
-  pqxx::work& work_;
-  const std::string table_;
-};
-
-Place PlaceOf(const pqxx::row& row) {
-  return {.source = row["source"].as<int64_t>(),
-          .next = row["next_offset"].as<int64_t>(),
-          .last = row["last_offset"].as<int64_t>(),
-          .last_id = row["last_message_id"].as<std::string>()};
-}
-
-google::protobuf::Timestamp TimeOf(double seconds) {
-  google::protobuf::Timestamp time;
-  time.set_seconds(static_cast<int64_t>(seconds));
-  return time;
-}
-
-ArchiveStore::Stored StoredOf(const pqxx::row& row) {
-  ArchiveStore::Stored stored{
-      .source = row["source"].as<int64_t>(), .offset = row["queue_offset"].as<int64_t>(), .message = {}};
-  pb::Message& message = stored.message;
+pb::Message MessageOf(const std::vector<std::string>& row) {
+  pb::Message message;
   pb::SystemProperties& system = *message.mutable_system_properties();
-  message.mutable_topic()->set_name(row["topic"].as<std::string>());
-  system.set_message_id(row["message_id"].as<std::string>());
-  if (!row["tag"].is_null()) system.set_tag(row["tag"].as<std::string>());
-  if (!row["message_group"].is_null()) system.set_message_group(row["message_group"].as<std::string>());
-  *system.mutable_born_timestamp() = TimeOf(row["born"].as<double>());
-  const nlohmann::json properties = nlohmann::json::parse(row["properties"].c_str());
-  for (const auto& [name, value] : properties.items()) {
-    (*message.mutable_user_properties())[name] = value.get<std::string>();
+  system.set_message_id(row[2]);
+  if (!row[3].empty()) system.set_tag(row[3]);
+  if (!row[4].empty()) system.set_message_group(row[4]);
+  const timespec born = absl::ToTimespec(absl::FromUnixMillis(NumberOf(row[5])));
+  system.mutable_born_timestamp()->set_seconds(born.tv_sec);
+  system.mutable_born_timestamp()->set_nanos(static_cast<int32_t>(born.tv_nsec));
+  // Somebody may have edited the row.
+  const auto text = [](const nlohmann::json& value) {
+    return value.is_string() ? value.get<std::string>() : value.dump();
+  };
+  const nlohmann::json properties = nlohmann::json::parse(row[6], nullptr, /*allow_exceptions=*/false);
+  if (properties.is_object()) {
+    for (const auto& [name, value] : properties.items()) (*message.mutable_user_properties())[name] = text(value);
   }
-  pqxx::array_parser keys = row["keys"].as_array();
-  for (auto next = keys.get_next(); next.first != pqxx::array_parser::done; next = keys.get_next()) {
-    if (next.first == pqxx::array_parser::string_value) system.add_keys(next.second);
+  const nlohmann::json keys = nlohmann::json::parse(row[7], nullptr, /*allow_exceptions=*/false);
+  if (keys.is_array()) {
+    for (const nlohmann::json& key : keys) system.add_keys(text(key));
   }
-  if (!row["body"].is_null()) {
-    message.set_body(row["body"].as<std::string>());
-  } else if (!row["body_bytes"].is_null()) {
-    message.set_body(pqxx::binarystring(row["body_bytes"]).str());
-  }
-  return stored;
-}
-
-// pqxx reports by exceptions, which end here.
-template <class F>
-absl::Status Try(F work) {
-  try {
-    return work();
-  } catch (const pqxx::sql_error& error) {
-    return absl::UnavailableError(absl::StrCat("the database says: ", FirstLine(error.what())));
-  } catch (const std::exception& error) {
-    return absl::UnavailableError(absl::StrCat("database: ", FirstLine(error.what())));
-  }
-}
-
-void Advance(pqxx::work& work, const std::string& sql, const Piece& piece) {
-  const pqxx::result moved =
-      work.exec_params(sql, piece.from.source, piece.from.next, piece.to.next, piece.to.last, piece.to.last_id,
-                       static_cast<int64_t>(piece.messages.size()), piece.rejected);
-  if (moved.affected_rows() == 1) return;
-  throw pqxx::failure(absl::StrCat("another archive has written queue ", piece.queue.queue, " of topic '",
-                                   piece.queue.topic, "' meanwhile"));
+  message.set_body(row[8].empty() ? absl::HexStringToBytes(row[9]) : row[8]);
+  if (!row[10].empty()) system.set_priority(static_cast<int32_t>(NumberOf(row[10])));
+  return message;
 }
 
 }  // namespace
 
-struct ArchiveStore::Connection {
-  explicit Connection(const std::string& database) : to(database) {}
-  pqxx::connection to;
-};
-
-ArchiveStore::ArchiveStore(Options options) : options_(std::move(options)) {}
-ArchiveStore::~ArchiveStore() = default;
-
-std::string ArchiveStore::Sql(std::string_view text) const {
-  return absl::StrReplaceAll(text, {{"$T", options_.table}});
+absl::StatusOr<std::unique_ptr<ArchiveStore>> ArchiveStore::Connect(Options options) {
+  FULMAR_RETURN_IF_ERROR(CheckTableName(options.table));
+  FULMAR_ASSIGN_OR_RETURN(Database database,
+                          Database::Connect({options.database, options.timeout + kForTheAnswer, options.stop}));
+  return std::unique_ptr<ArchiveStore>(new ArchiveStore(std::move(options), std::move(database)));
 }
 
-absl::StatusOr<std::unique_ptr<ArchiveStore>> ArchiveStore::Open(Options options) {
-  FULMAR_RETURN_IF_ERROR(CheckTable(options.table));
-  std::unique_ptr<ArchiveStore> store(new ArchiveStore(std::move(options)));
-  FULMAR_RETURN_IF_ERROR(store->Connect());
-  FULMAR_RETURN_IF_ERROR(store->Migrate());
-  FULMAR_RETURN_IF_ERROR(store->TakeGroup());
-  return store;
+std::string ArchiveStore::Sql(std::string_view text) const { return WithTables(text, options_.table); }
+
+// Settings and locks belong to a transaction, because a pooler gives the session to others afterwards.
+std::string ArchiveStore::Begin() const {
+  return absl::Substitute(
+      "BEGIN ISOLATION LEVEL READ COMMITTED; SET LOCAL statement_timeout = $0; SET LOCAL lock_timeout = $1; "
+      "SET LOCAL idle_in_transaction_session_timeout = $0;",
+      absl::ToInt64Milliseconds(options_.timeout), absl::ToInt64Milliseconds(options_.timeout / 2));
 }
 
-absl::StatusOr<std::unique_ptr<ArchiveStore>> ArchiveStore::OpenToRead(Options options) {
-  FULMAR_RETURN_IF_ERROR(CheckTable(options.table));
-  std::unique_ptr<ArchiveStore> store(new ArchiveStore(std::move(options)));
-  FULMAR_RETURN_IF_ERROR(store->Connect());
-  return store;
+absl::Status ArchiveStore::Prepare() {
+  FULMAR_RETURN_IF_ERROR(database_.Run(Begin()).status());
+  FULMAR_RETURN_IF_ERROR(PrepareTables(database_, options_.table));
+  return database_.Run("COMMIT").status();
 }
 
-absl::Status ArchiveStore::Connect() {
-  return Try([this] {
-    connection_ = std::make_unique<Connection>(options_.database);
-    connection_->to.set_client_encoding("UTF8");
-    return absl::OkStatus();
-  });
-}
-
-absl::Status ArchiveStore::Migrate() {
-  return Try([this] {
-    pqxx::work work(connection_->to);
-    work.exec_params("SELECT pg_advisory_xact_lock(hashtext($1))", options_.table);  // several may start at once
-    work.exec(Sql("CREATE TABLE IF NOT EXISTS $T_version (version int NOT NULL)"));
-    const pqxx::result found = work.exec(Sql("SELECT version FROM $T_version"));
-    const int version = found.empty() ? 0 : found[0][0].as<int>();
-    if (version > kVersion) {
-      return absl::FailedPreconditionError(absl::StrCat("table ", options_.table, " has version ", version,
-                                                        ", which a newer archive made; this one knows ", kVersion));
-    }
-    for (int at = version; at < kVersion; ++at) work.exec(Sql(kMigrations[at]));
-    if (version < kVersion) {
-      work.exec(Sql("DELETE FROM $T_version"));
-      work.exec_params(Sql("INSERT INTO $T_version VALUES ($1)"), kVersion);
-      FULMAR_LOG(kInfo, "archive_tables_made", {{"table", options_.table}, {"version", kVersion}});
-    }
-    work.commit();
-    return absl::OkStatus();
-  });
-}
-
-// For as long as the connection lives. Two would only disturb each other: Advance() keeps them from writing anything
-// twice.
+// The archive at work always has a transaction open, with the group's lock. The lock only saves work: it is Advance()
+// that keeps two archives from storing anything twice.
 absl::Status ArchiveStore::TakeGroup() {
-  return Try([this] {
-    pqxx::nontransaction work(connection_->to);
-    const pqxx::result taken =
-        work.exec_params("SELECT pg_try_advisory_lock(hashtext($1), hashtext($2))", options_.table, options_.group);
-    if (taken[0][0].as<bool>()) return absl::OkStatus();
-    return absl::UnavailableError(
-        absl::StrCat("another archive of group '", options_.group, "' is at work; this one takes over when it ends"));
-  });
+  FULMAR_ASSIGN_OR_RETURN(const Database::Rows numbers,
+                          database_.Run("SELECT hashtext($1), hashtext($2)", {options_.table, options_.group}));
+  lock_ = absl::StrJoin(numbers.front(), ", ");
+  // Some databases allow no look at other sessions.
+  const absl::Status ended =
+      database_.Run(absl::Substitute(kEndSilentHolder, lock_, absl::ToInt64Milliseconds(options_.timeout))).status();
+  if (!absl::IsFailedPrecondition(ended)) FULMAR_RETURN_IF_ERROR(ended);
+  FULMAR_RETURN_IF_ERROR(TryLock(""));
+  return TryLock("SELECT pg_sleep(0.05); COMMIT;");  // a holder that was between two transactions gets it back here
 }
 
-absl::StatusOr<std::vector<SourceRow>> ArchiveStore::Sources() {
+absl::Status ArchiveStore::TryLock(std::string_view before) {
+  FULMAR_ASSIGN_OR_RETURN(
+      const Database::Rows taken,
+      database_.Run(absl::StrCat(before, Begin(), "SELECT 1 WHERE pg_try_advisory_xact_lock(", lock_, ")")));
+  if (!taken.empty()) return absl::OkStatus();
+  FULMAR_RETURN_IF_ERROR(database_.Run("COMMIT").status());
+  return absl::AlreadyExistsError(
+      absl::StrCat("another archive of group '", options_.group, "' is at work; this one takes over when it ends"));
+}
+
+absl::Status ArchiveStore::NextTransaction(std::string_view before) {
+  return database_.Run(absl::StrCat(before, Begin(), "SELECT pg_advisory_xact_lock(", lock_, ")")).status();
+}
+
+// In two requests, so that a pooler can take its connection back in between.
+absl::Status ArchiveStore::KeepGroup() {
+  FULMAR_RETURN_IF_ERROR(database_.Run("COMMIT").status());
+  return NextTransaction("");
+}
+
+absl::StatusOr<std::vector<SourceRow>> ArchiveStore::Sources(const std::optional<QueueName>& queue) {
+  const QueueName name = queue.value_or(QueueName());
+  FULMAR_ASSIGN_OR_RETURN(
+      const Database::Rows rows,
+      database_.Run(Sql(kSelectSources), Texts(options_.group, name.topic, name.shard, name.queue)));
   std::vector<SourceRow> sources;
-  FULMAR_RETURN_IF_ERROR(Try([&] {
-    pqxx::read_transaction work(connection_->to);
-    const pqxx::result rows =
-        work.exec_params(Sql("SELECT DISTINCT ON (topic, shard, queue) *, "
-                             "to_char(updated_at AT TIME ZONE 'UTC', 'YYYY-MM-DD\"T\"HH24:MI:SS\"Z\"') AS updated "
-                             "FROM $T_sources WHERE consumer_group = $1 ORDER BY topic, shard, queue, generation DESC"),
-                         options_.group);
-    for (const pqxx::row& row : rows) {
-      sources.push_back(
-          {.queue = {row["topic"].as<std::string>(), row["shard"].as<std::string>(), row["queue"].as<int32_t>()},
-           .place = PlaceOf(row),
-           .rows = row["rows"].as<int64_t>(),
-           .rejected = row["rejected"].as<int64_t>(),
-           .updated = row["updated"].as<std::string>()});
-    }
-    return absl::OkStatus();
-  }));
+  for (const auto& row : rows) sources.push_back(SourceOf(row));
   return sources;
 }
 
-absl::StatusOr<Place> ArchiveStore::AddSource(const QueueName& queue) {
-  Place place;
-  FULMAR_RETURN_IF_ERROR(Try([&] {
-    pqxx::work work(connection_->to);
-    place = PlaceOf(work.exec_params1(
-        Sql("INSERT INTO $T_sources (consumer_group, topic, shard, queue, generation) SELECT $1, $2, $3, $4, "
-            "coalesce(max(generation) + 1, 0) FROM $T_sources "
-            "WHERE consumer_group = $1 AND topic = $2 AND shard = $3 AND queue = $4 RETURNING *"),
-        options_.group, queue.topic, queue.shard, queue.queue));
-    work.commit();
-    return absl::OkStatus();
-  }));
+absl::StatusOr<std::set<Mark>> ArchiveStore::Marks(const RowRange& range) {
+  const std::string sql =
+      Sql("SELECT queue_offset, message_id, (extract(epoch FROM stored_at) * 1000)::bigint FROM $T "
+          "WHERE source = ANY ($1) AND queue_offset BETWEEN $2 AND $3");
+  const std::string sources = absl::StrCat("{", absl::StrJoin(range.sources, ","), "}");
+  FULMAR_ASSIGN_OR_RETURN(const Database::Rows rows, database_.Run(sql, Texts(sources, range.first, range.last)));
+  std::set<Mark> marks;
+  for (const auto& row : rows) marks.insert({NumberOf(row[0]), row[1], NumberOf(row[2])});
+  return marks;
+}
+
+absl::StatusOr<Place> ArchiveStore::AddSource(const QueueName& queue, Place place) {
+  const std::string sql = Sql(R"sql(
+INSERT INTO $T_sources (consumer_group, topic, shard, queue, generation, topic_key, next_offset, last_offset, last_message_id, last_stored_ms)
+SELECT $1, $2, $3, $4, coalesce(max(generation) + 1, 0), $5, $6, $7, $8, $9 FROM $T_sources
+WHERE consumer_group = $1 AND topic = $2 AND shard = $3 AND queue = $4 RETURNING source)sql");
+  FULMAR_ASSIGN_OR_RETURN(
+      const Database::Rows added,
+      database_.Run(sql, Texts(options_.group, queue.topic, queue.shard, queue.queue, place.topic_key, place.next,
+                               place.last.offset, place.last.id, place.last.stored_ms)));
+  if (added.empty())
+    return absl::FailedPreconditionError(Sql("a trigger or rule keeps new rows out of table $T_sources"));
+  FULMAR_RETURN_IF_ERROR(NextTransaction("COMMIT;"));
+  place.source = NumberOf(added[0][0]);
   return place;
 }
 
+absl::Status ArchiveStore::Advance(const Piece& piece) {
+  const std::string sql = Sql(R"sql(
+UPDATE $T_sources SET next_offset = $3, last_offset = $4, last_message_id = $5, last_stored_ms = $6, topic_key = $7,
+  rows = rows + $8, rejected = rejected + $9, missed = missed + $10, updated_at = now()
+WHERE source = $1 AND next_offset = $2 RETURNING 1)sql");
+  const Place& to = piece.to;
+  FULMAR_ASSIGN_OR_RETURN(
+      const Database::Rows moved,
+      database_.Run(sql, Texts(to.source, piece.from.next, to.next, to.last.offset, to.last.id, to.last.stored_ms,
+                               to.topic_key, piece.messages.size(), piece.rejected, piece.missed)));
+  if (!moved.empty()) return absl::OkStatus();
+  return absl::AbortedError(absl::StrCat("another archive has written queue ", piece.queue.queue, " of topic '",
+                                         piece.queue.topic, "' meanwhile"));
+}
+
+absl::Status ArchiveStore::UndoIfRejected(absl::Status tried) {
+  if (absl::IsInvalidArgument(tried))
+    FULMAR_RETURN_IF_ERROR(database_.Run("ROLLBACK TO tried; RELEASE tried").status());
+  return tried;
+}
+
+// Deferred constraints are checked here, too: at the commit, nobody could tell which row breaks them.
+absl::Status ArchiveStore::TryCopy(absl::Span<const Outgoing> rows) {
+  const std::string sql =
+      Sql(absl::StrCat("SAVEPOINT tried; SET CONSTRAINTS ALL DEFERRED; COPY $T (", absl::StrJoin(kColumnNames, ", "),
+                       ") FROM STDIN; SET CONSTRAINTS ALL IMMEDIATE; RELEASE tried"));
+  return UndoIfRejected(database_.Copy(sql, rows.size(), [&](size_t at) {
+    MessageRow row = RowOf(rows[at].source, *rows[at].message);
+    if (!rows[at].with_json) row[kBodyJson].reset();
+    return CopyLineOf(row);
+  }));
+}
+
+absl::Status ArchiveStore::TryJson(const std::string& json) {
+  FULMAR_RETURN_IF_ERROR(database_.Run("SAVEPOINT tried").status());
+  FULMAR_RETURN_IF_ERROR(UndoIfRejected(database_.Run("SELECT $1::jsonb IS NULL", {json}).status()));
+  return database_.Run("RELEASE tried").status();
+}
+
+// Finds the rows that the database rejects, by halves. A row whose JSON does not fit into jsonb goes without it.
+absl::Status ArchiveStore::Copy(absl::Span<Outgoing> rows, std::vector<Rejected>& rejected) {
+  absl::Status tried = TryCopy(rows);
+  if (!absl::IsInvalidArgument(tried)) return tried;
+  if (rows.size() > 1) {
+    FULMAR_RETURN_IF_ERROR(Copy(rows.first(rows.size() / 2), rejected));
+    return Copy(rows.subspan(rows.size() / 2), rejected);
+  }
+  Outgoing& row = rows.front();
+  const std::optional<std::string> json = RowOf(row.source, *row.message)[kBodyJson];
+  absl::Status fits = json && row.with_json ? TryJson(*json) : absl::OkStatus();
+  if (fits.ok()) rejected.push_back({row.piece, row.in_piece, std::string(tried.message())});
+  if (!absl::IsInvalidArgument(fits)) return fits;
+  row.with_json = false;
+  return Copy(rows, rejected);
+}
+
 absl::StatusOr<std::vector<Rejected>> ArchiveStore::Write(const std::vector<Piece>& pieces) {
+  FULMAR_RETURN_IF_ERROR(NextTransaction("COMMIT;"));  // archived_at is the time at which the transaction began
   std::vector<Outgoing> rows;
   for (size_t piece = 0; piece < pieces.size(); ++piece) {
+    FULMAR_RETURN_IF_ERROR(Advance(pieces[piece]));
     for (size_t at = 0; at < pieces[piece].messages.size(); ++at)
       rows.push_back({pieces[piece].from.source, &pieces[piece].messages[at], piece, at});
   }
-  const std::string advance =
-      Sql("UPDATE $T_sources SET next_offset = $3, last_offset = $4, last_message_id = $5, rows = rows + $6, "
-          "rejected = rejected + $7, updated_at = now() WHERE source = $1 AND next_offset = $2");
-  std::vector<Rejected> refused;
-  FULMAR_RETURN_IF_ERROR(Try([&] {
-    pqxx::work work(connection_->to);
-    for (const Piece& piece : pieces) Advance(work, advance, piece);
-    if (!rows.empty()) Copier(work, options_.table).Copy(absl::MakeSpan(rows), refused);
-    if (refused.size() >= kRejectsAll && refused.size() == rows.size()) {
-      return absl::UnavailableError(absl::StrCat("the database rejects every message: ", refused.front().why));
-    }
-    if (refused.empty()) work.commit();
-    return absl::OkStatus();
-  }));
-  return refused;
+  std::vector<Rejected> rejected;
+  if (!rows.empty()) FULMAR_RETURN_IF_ERROR(Copy(absl::MakeSpan(rows), rejected));
+  FULMAR_RETURN_IF_ERROR(NextTransaction(rejected.empty() ? "COMMIT;" : "ROLLBACK;"));
+  return rejected;
 }
 
-absl::Status ArchiveStore::Read(Selection selection, const std::function<absl::Status(const Stored&)>& take) {
-  const std::string condition = selection.condition.empty() ? "true" : selection.condition;
-  const std::string query =
-      Sql(absl::StrCat("SELECT *, extract(epoch FROM born_at)::float8 AS born FROM $T WHERE (", condition,
-                       "\n) AND (source, queue_offset) > ($1, $2) ORDER BY source, queue_offset LIMIT ", kReadAtOnce));
-  for (;;) {
-    std::vector<Stored> page;
-    FULMAR_RETURN_IF_ERROR(Try([&] {
-      pqxx::read_transaction work(connection_->to);
-      for (const pqxx::row& row : work.exec_params(query, selection.source, selection.offset)) {
-        page.push_back(StoredOf(row));
-      }
-      return absl::OkStatus();
-    }));
-    for (const Stored& stored : page) {
-      FULMAR_RETURN_IF_ERROR(take(stored));
-      selection.source = stored.source;
-      selection.offset = stored.offset;
+absl::Status ArchiveStore::Read(Selection& rest, const std::function<absl::Status(pb::Message)>& take) {
+  if (rest.until_us == 0) {
+    FULMAR_ASSIGN_OR_RETURN(const Database::Rows now,
+                            database_.Run("SELECT (extract(epoch FROM now()) * 1e6)::bigint"));
+    rest.until_us = NumberOf(now[0][0]);
+  }
+  const std::string until = absl::FormatTime(absl::FromUnixMicros(rest.until_us), absl::UTCTimeZone());
+  const std::string query = absl::StrCat(
+      kSelectMessages, Sql(rest.with_priority ? "(SELECT queue FROM $T_sources WHERE source = $T.source)" : "NULL"),
+      Sql(" FROM $T WHERE ("), rest.condition.empty() ? "true" : rest.condition,
+      "\n) AND (source, queue_offset) > ($1, $2) AND archived_at <= $3 ORDER BY source, queue_offset LIMIT ",
+      kReadAtOnce);
+  while (true) {
+    FULMAR_RETURN_IF_ERROR(database_.Run("BEGIN READ ONLY").status());
+    FULMAR_ASSIGN_OR_RETURN(const Database::Rows page, database_.Run(query, Texts(rest.source, rest.offset, until)));
+    FULMAR_RETURN_IF_ERROR(database_.Run("COMMIT").status());
+    for (const auto& row : page) {
+      FULMAR_RETURN_IF_ERROR(take(MessageOf(row)));
+      rest.source = NumberOf(row[0]);
+      rest.offset = NumberOf(row[1]);
     }
     if (page.size() < kReadAtOnce) return absl::OkStatus();
   }

@@ -1,41 +1,22 @@
 #ifndef FULMAR_ARCHIVE_ARCHIVE_STORE_H_
 #define FULMAR_ARCHIVE_ARCHIVE_STORE_H_
 
+#include <atomic>
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <optional>
+#include <set>
 #include <string>
+#include <utility>
 #include <vector>
 
-#include "absl/status/status.h"
 #include "absl/status/statusor.h"
-#include "apache/rocketmq/v2/definition.pb.h"
-#include "services/archive/message_row.h"
+#include "absl/types/span.h"
+#include "services/archive/database.h"
+#include "services/archive/place.h"
 
 namespace fulmar::archive {
-
-// One queue of a topic on one shard.
-struct QueueName {
-  std::string topic, shard;
-  int32_t queue = 0;
-  friend auto operator<=>(const QueueName&, const QueueName&) = default;
-};
-
-// How far a queue is archived, as the database has it.
-struct Place {
-  int64_t source = 0;   // the number of the queue in the database. A topic that is made anew gets new ones
-  int64_t next = 0;     // everything below is archived, or was not wanted
-  int64_t last = -1;    // the newest message that was archived; -1: none
-  std::string last_id;  // its id, which shows later whether this is still the same queue
-};
-
-// What one transaction adds for one queue.
-struct Piece {
-  QueueName queue;
-  Place from, to;
-  std::vector<apache::rocketmq::v2::Message> messages;
-  int64_t rejected = 0;  // of this piece: not among the messages any more
-};
 
 struct Rejected {
   size_t piece = 0, message = 0;
@@ -45,54 +26,74 @@ struct Rejected {
 struct SourceRow {
   QueueName queue;
   Place place;
-  int64_t rows = 0, rejected = 0;
+  int64_t rows = 0, rejected = 0, missed = 0;
   std::string updated;
 };
 
-// The archive's tables in PostgreSQL. Messages and the place behind them are written in one transaction, so each
-// message is there once, whoever dies when. Any error but those of Write()'s answer leaves the connection useless: open
-// a new one, and ask for the places again. Threads: one at a time. Every call waits for the database.
+// The rows of these sources with offsets from `first` to `last`.
+struct RowRange {
+  std::vector<int64_t> sources;
+  int64_t first = 0, last = 0;
+};
+
+// The archive's tables in PostgreSQL. Messages and the place after them are written in one transaction, so each message
+// is there once, whoever dies when. Errors:  those of Database. After any of them, open a new store and ask for the
+// places again. Threads: one at a time. Every call waits for the database.
 class ArchiveStore {
  public:
   struct Options {
     std::string database, table, group;
+    absl::Duration timeout;
+    const std::atomic<bool>* stop;
   };
-  // Creates or migrates the tables. Errors: InvalidArgument (the name of the table), Unavailable (no connection, or
-  // another archive of the same group is at work), and what the database says.
-  static absl::StatusOr<std::unique_ptr<ArchiveStore>> Open(Options options);
-  // For reading beside an archive at work.
-  static absl::StatusOr<std::unique_ptr<ArchiveStore>> OpenToRead(Options options);
-  ~ArchiveStore();
+  static absl::StatusOr<std::unique_ptr<ArchiveStore>> Connect(Options options);
 
-  // All queues of this group, each with its newest source.
-  absl::StatusOr<std::vector<SourceRow>> Sources();
-  // For a queue that the archive has not seen, or that is another one under the same name.
-  absl::StatusOr<Place> AddSource(const QueueName& queue);
-  // All or nothing. Rows that the database rejects are the answer, and then nothing was written. Aborted: another
-  // archive was faster.
+  // Creates or migrates the tables.
+  absl::Status Prepare();
+  // Needed before writing. Errors: AlreadyExists (another archive of this group is at work).
+  absl::Status TakeGroup();
+  // The database gives the group to another archive unless this or Write() is called within the timeout.
+  absl::Status KeepGroup();
+
+  // The sources of this group, the newest first: all, or those of one queue.
+  absl::StatusOr<std::vector<SourceRow>> Sources(const std::optional<QueueName>& queue);
+  absl::StatusOr<std::set<Mark>> Marks(const RowRange& range);
+  // Begins a history at `place`, and returns that with its number.
+  absl::StatusOr<Place> AddSource(const QueueName& queue, Place place);
+  // All or nothing. Returns the rows that the database rejects, and then nothing was written.
   absl::StatusOr<std::vector<Rejected>> Write(const std::vector<Piece>& pieces);
 
-  // Calls `take` with the messages that match `condition`, the oldest of each queue first, until it returns an error.
   struct Selection {
     std::string condition;            // SQL; empty: all
-    int64_t source = 0, offset = -1;  // behind this message
+    int64_t source = 0, offset = -1;  // after this message
+    int64_t until_us = 0;             // only rows that were archived by then; 0: now
+    bool with_priority = false;       // each message gets the number of its queue as its priority
   };
-  struct Stored {
-    int64_t source = 0, offset = 0;
-    apache::rocketmq::v2::Message message;
-  };
-  absl::Status Read(Selection selection, const std::function<absl::Status(const Stored&)>& take);
+  // Calls `take` with the selected messages, the oldest of each queue first, until it returns an error. Afterwards,
+  // `rest` selects those that were not taken.
+  absl::Status Read(Selection& rest, const std::function<absl::Status(pb::Message)>& take);
 
  private:
-  explicit ArchiveStore(Options options);
-  absl::Status Connect();
-  absl::Status Migrate();
-  absl::Status TakeGroup();
+  struct Outgoing {
+    int64_t source;
+    const pb::Message* message;
+    size_t piece, in_piece;
+    bool with_json = true;
+  };
+  ArchiveStore(Options options, Database database) : options_(std::move(options)), database_(std::move(database)) {}
   std::string Sql(std::string_view text) const;
+  std::string Begin() const;
+  absl::Status TryLock(std::string_view before);
+  absl::Status NextTransaction(std::string_view before);
+  absl::Status Advance(const Piece& piece);
+  absl::Status Copy(absl::Span<Outgoing> rows, std::vector<Rejected>& rejected);
+  absl::Status TryCopy(absl::Span<const Outgoing> rows);
+  absl::Status TryJson(const std::string& json);
+  absl::Status UndoIfRejected(absl::Status tried);
 
-  struct Connection;
   const Options options_;
-  std::unique_ptr<Connection> connection_;
+  Database database_;
+  std::string lock_;  // the two numbers of the group's advisory lock
 };
 
 }  // namespace fulmar::archive

@@ -1,294 +1,219 @@
 #include "services/archive/archiver.h"
 
-#include <algorithm>
 #include <utility>
 
+#include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "services/common/log.h"
+#include "services/common/status.h"
 
 namespace fulmar::archive {
 namespace {
 
-constexpr absl::Duration kRefresh = absl::Seconds(30), kBeginAgain = absl::Seconds(1), kSaveInterval = absl::Seconds(5);
-constexpr size_t kMaxRows = 16384;
-// User properties of a dead letter.
-constexpr char kError[] = "ARCHIVE_ERROR", kOriginTopic[] = "ARCHIVE_TOPIC";
-
-std::string DeadLetterTopicOf(const std::string& group) { return absl::StrCat("%DLQ%", group); }
-
-// What the sender of a dead letter may say.
-pb::Message DeadLetterOf(const pb::Message& from, const std::string& topic, const std::string& why) {
-  pb::Message letter;
-  const pb::SystemProperties& was = from.system_properties();
-  pb::SystemProperties& system = *letter.mutable_system_properties();
-  letter.mutable_topic()->set_name(topic);
-  letter.set_body(from.body());
-  *letter.mutable_user_properties() = from.user_properties();
-  (*letter.mutable_user_properties())[kError] = why;
-  (*letter.mutable_user_properties())[kOriginTopic] = from.topic().name();
-  system.set_message_id(was.message_id());
-  system.set_message_type(pb::NORMAL);
-  system.set_body_encoding(was.body_encoding());
-  *system.mutable_keys() = was.keys();
-  *system.mutable_born_timestamp() = was.born_timestamp();
-  if (was.has_tag()) system.set_tag(was.tag());
-  return letter;
-}
+constexpr absl::Duration kTick = absl::Milliseconds(100), kBetweenHeartbeats = absl::Seconds(3);
+constexpr absl::Duration kRefresh = absl::Seconds(30), kRefreshInTrouble = absl::Seconds(1);
 
 }  // namespace
 
-Archiver::Archiver(Options options, const Env& env, absl::AnyInvocable<void() &&> ended)
+Archiver::Archiver(Options options, const Env& env, absl::AnyInvocable<void(absl::Status) &&> ended)
     : options_(std::move(options)),
       env_(env),
       ended_(std::move(ended)),
-      rows_(env.metrics.AddCounter("fulmar_archive_rows_total", "Messages written to the database")),
-      rejected_(env.metrics.AddCounter("fulmar_archive_rejected_total",
-                                       "Messages that the database rejected. They are dead letters of archive.group")),
-      missed_(env.metrics.AddCounter("fulmar_archive_missed_total",
-                                     "Messages that were deleted before they could be archived")),
-      write_seconds_(env.metrics.AddHistogram("fulmar_archive_write_seconds", "Duration of the archive's transactions",
-                                              common::LatencyBuckets())) {}
+      stalled_seconds_(env.metrics.AddGauge(
+          "fulmar_archive_stalled_seconds",
+          "For how long the archive has been unable to store the messages of some queue. 0: it works",
+          {{"group", options_.writer.store.group}})),
+      writer_(options_.writer, env,
+              {.opened =
+                   [this] {
+                     for (auto& [name, topic] : topics_) StartReaders(name, topic);
+                   },
+               .closed =
+                   [this] {
+                     for (auto& [name, topic] : topics_) topic.readers.clear();
+                   },
+               .written = [this](const Piece& piece) { OnWritten(piece); },
+               .made_room = [this] { WakeReaders(); }}) {
+  for (const std::string& name : options_.topics) topics_[name];
+}
 
 void Archiver::Start() {
-  env_.executor.Post([this] { Open(); });
+  env_.executor.Post([this] {
+    writer_.Open();
+    Tick();
+  });
 }
 
-void Archiver::SetHealth(const absl::Status& health) {
-  bool changed = false;
-  {
-    absl::MutexLock lock(&mutex_);
-    changed = health != health_;
-    health_ = health;
+void Archiver::Tick() {
+  for (auto& [name, topic] : topics_) {
+    CheckShards(name, topic);
+    Refresh(name, topic);
   }
-  if (!changed) return;
-  if (health.ok())
-    FULMAR_LOG(kInfo, "archiving", {{"table", options_.store.table}, {"group", options_.store.group}});
-  else
-    FULMAR_LOG(kWarn, "not_archiving", {{"why", health}});
+  if (HasNothingToWrite()) {
+    has_started_ = true;
+    writer_.ForgetTrouble();
+  }
+  ShowHealth();
+  const Writer::Totals& totals = writer_.totals();
+  if (options_.reader.once && has_started_)
+    FULMAR_LOG_EVERY(absl::Seconds(10), kInfo, "archive_progress",
+                     {{"rows", totals.rows}, {"rejected", totals.rejected}, {"missed", totals.missed}});
+  if (options_.reader.once && ended_) MaybeEnd();
+  env_.executor.After(kTick, [this] { Tick(); });
 }
 
-template <class F, class G>
-void Archiver::InDatabase(F work, G then) {
-  env_.database.Post([this, store = store_, round = round_, work = std::move(work), then = std::move(then)]() mutable {
-    auto answer = work(*store);
-    env_.executor.Post([this, round, answer = std::move(answer), then = std::move(then)]() mutable {
-      if (round != round_) return;
-      if (!answer.ok()) return BeginAnew(answer.status());
-      then(*std::move(answer));
+// ---- routes and readers
+
+void Archiver::Refresh(const std::string& name, Topic& topic) {
+  const absl::Duration now = env_.clock.Steady();
+  if (topic.asking || now < topic.asked_at + (TroublesOf(topic).empty() ? kRefresh : kRefreshInTrouble)) return;
+  topic.asking = true;
+  topic.asked_at = now;
+  // Like any consumer, an archive that keeps running may start before its topic. It brings no deleted topic back.
+  const bool may_create = !options_.reader.once && topic.route.empty();
+  env_.calls.ExistingQueues(name, [this, name, may_create](absl::StatusOr<std::vector<pb::MessageQueue>> route) {
+    if (!may_create || !absl::IsNotFound(route.status())) return OnRoute(name, std::move(route));
+    env_.calls.Queues(name, [this, name](absl::StatusOr<std::vector<pb::MessageQueue>> made) {
+      if (made.ok()) FULMAR_LOG(kWarn, "archive_created_topic", {{"topic", name}, {"remedy", "check archive.topics"}});
+      OnRoute(name, std::move(made));
     });
   });
 }
 
-void Archiver::Open() {
-  env_.database.Post([this, round = round_] {
-    absl::StatusOr<std::unique_ptr<ArchiveStore>> opened = ArchiveStore::Open(options_.store);
-    env_.executor.Post([this, round, opened = std::move(opened)]() mutable {
-      if (round != round_) return;
-      if (!opened.ok()) return BeginAnew(opened.status());
-      store_ = *std::move(opened);
-      InDatabase([](ArchiveStore& store) { return store.Sources(); },
-                 [this](const std::vector<SourceRow>& sources) { OnOpened(sources); });
-    });
+void Archiver::OnRoute(const std::string& name, absl::StatusOr<std::vector<pb::MessageQueue>> route) {
+  Topic& topic = topics_[name];
+  topic.asking = false;
+  if (!route.ok())
+    return topic.no_route.Set(Annotate(route.status(), absl::StrCat("topic '", name, "'")), env_.clock.Steady());
+  topic.no_route = {};
+  topic.route = *std::move(route);
+  std::erase_if(topic.readers, [&](const auto& reader) {
+    const auto is_its = [&](const pb::MessageQueue& queue) {
+      return queue.broker().name() == reader.first.shard && queue.id() == reader.first.queue;
+    };
+    return reader.second->is_written() && absl::c_none_of(topic.route, is_its);
   });
+  StartReaders(name, topic);
 }
 
-void Archiver::OnOpened(const std::vector<SourceRow>& sources) {
-  for (const SourceRow& source : sources) places_[source.queue] = source.place;
-  Refresh();
-}
-
-void Archiver::BeginAnew(const absl::Status& why) {
-  SetHealth(why);
-  ++round_;
-  readers_.clear();
-  places_.clear();
-  writing_ = refreshing_ = false;
-  // Where its connection is closed, which may take time.
-  env_.database.Post([store = std::exchange(store_, nullptr)]() mutable { store.reset(); });
-  env_.executor.After(kBeginAgain, [this, round = round_] {
-    if (round == round_) Open();
-  });
-}
-
-void Archiver::Refresh() {
-  if (store_ == nullptr || std::exchange(refreshing_, true)) return;
-  routes_asked_ = options_.topics.size();
-  routes_known_ = 0;
-  for (const std::string& topic : options_.topics) {
-    env_.calls.Queues(topic, [this, round = round_, topic](absl::StatusOr<std::vector<pb::MessageQueue>> queues) {
-      if (round == round_) OnRoute(topic, std::move(queues));
-    });
-  }
-}
-
-void Archiver::OnRoute(const std::string& topic, absl::StatusOr<std::vector<pb::MessageQueue>> queues) {
-  if (queues.ok()) {
-    ++routes_known_;
-    for (const pb::MessageQueue& queue : *queues) {
-      const QueueName name{.topic = topic, .shard = queue.broker().name(), .queue = queue.id()};
-      const auto reader = readers_.find(name);
-      if (reader == readers_.end())
-        AddReader(queue, name);
-      else if (reader->second != nullptr)
-        reader->second->UseRoute(queue);
-    }
-  } else {
-    SetHealth(absl::Status(queues.status().code(), absl::StrCat("topic '", topic, "': ", queues.status().message())));
-  }
-  if (--routes_asked_ > 0) return;
-  refreshing_ = false;
-  const bool all = routes_known_ == options_.topics.size();
-  if (all) SetHealth(absl::OkStatus());
-  MaybeEnd();
-  if (refresh_timer_ != 0) env_.executor.Cancel(refresh_timer_);
-  refresh_timer_ = env_.executor.After(all ? kRefresh : kBeginAgain, [this, round = round_] {
-    refresh_timer_ = 0;
-    if (round == round_) Refresh();
-  });
-}
-
-void Archiver::AddReader(const pb::MessageQueue& queue, const QueueName& name) {
-  if (const auto place = places_.find(name); place != places_.end()) return StartReader(queue, name, place->second);
-  readers_[name] = nullptr;  // on its way
-  InDatabase([name](ArchiveStore& store) { return store.AddSource(name); },
-             [this, queue, name](const Place& place) { StartReader(queue, name, place); });
-}
-
-void Archiver::StartReader(const pb::MessageQueue& queue, const QueueName& name, const Place& place) {
+void Archiver::StartReaders(const std::string& name, Topic& topic) {
+  if (!writer_.is_open()) return;
   const QueueReader::Env env{.calls = env_.calls,
+                             .writer = writer_,
                              .executor = env_.executor,
                              .clock = env_.clock,
-                             .held_bytes = held_bytes_,
-                             .changed = [this] { OnChanged(); },
-                             .lost_way = [this] { Refresh(); },
-                             .missed = [this](int64_t messages) { missed_.Add(static_cast<uint64_t>(messages)); }};
-  std::shared_ptr<QueueReader>& reader = readers_[name];
-  reader = std::make_shared<QueueReader>(options_.reader, env, name, queue, place);
-  reader->Start();
+                             .held_by = [&topic](const std::vector<std::string>& shards) { topic.shards = shards; }};
+  for (const pb::MessageQueue& queue : topic.route) {
+    const QueueName its{.topic = name, .shard = queue.broker().name(), .queue = queue.id()};
+    std::shared_ptr<QueueReader>& reader = topic.readers[its];
+    if (reader == nullptr) reader = std::make_shared<QueueReader>(options_.reader, env, its);
+    reader->UseRoute(queue);
+    reader->GoOn();
+  }
 }
 
-void Archiver::OnChanged() {
-  // Not inside the reader that says so: it may have to go.
-  env_.executor.Post([this, round = round_] {
-    if (round != round_) return;
-    for (auto& [name, reader] : readers_) {
-      if (reader == nullptr || !reader->is_another() || reader->waiting() > 0) continue;
-      const pb::MessageQueue queue = reader->queue();
-      places_.erase(name);
-      AddReader(queue, name);
+void Archiver::WakeReaders() {
+  for (const auto& [name, topic] : topics_) {
+    for (const auto& [queue, reader] : topic.readers) reader->GoOn();
+  }
+}
+
+void Archiver::OnWritten(const Piece& piece) {
+  has_started_ = true;
+  const auto& readers = topics_[piece.queue.topic].readers;
+  if (const auto reader = readers.find(piece.queue); reader != readers.end()) reader->second->OnWritten(piece.to);
+}
+
+// ---- progress
+
+void Archiver::CheckShards(const std::string& name, Topic& topic) {
+  for (const std::string& shard : topic.shards) {
+    if (absl::c_none_of(topic.route, [&](const pb::MessageQueue& queue) { return queue.broker().name() == shard; }))
+      return topic.no_shard.Set(
+          absl::UnavailableError(absl::StrCat("topic '", name, "': shard '", shard, "' has no leader")),
+          env_.clock.Steady());
+  }
+  topic.no_shard = {};
+}
+
+std::vector<const Trouble*> Archiver::TroublesOf(const Topic& topic) const {
+  std::vector<const Trouble*> troubles = {&topic.no_route, &topic.no_shard};
+  for (const auto& [queue, reader] : topic.readers) troubles.push_back(&reader->trouble());
+  std::erase_if(troubles, [](const Trouble* trouble) { return trouble->why.ok(); });
+  return troubles;
+}
+
+bool Archiver::HasNothingToWrite() const {
+  for (const auto& [name, topic] : topics_) {
+    if (topic.route.empty() && !IsSerious(topic.no_route)) return false;
+    for (const auto& [queue, reader] : topic.readers) {
+      if (!reader->has_caught_up() && !IsSerious(reader->trouble())) return false;
     }
-    Write();
-  });
+  }
+  return writer_.is_open() && writer_.is_idle();
 }
 
-std::vector<Piece> Archiver::TakePieces() {
-  const size_t most = options_.rows_per_second > 0 ? std::min<size_t>(kMaxRows, options_.rows_per_second) : kMaxRows;
+// A change of leader or a slow transaction is not.
+bool Archiver::IsSerious(const Trouble& trouble) const {
+  return trouble.needs_operator() ||
+         (!trouble.why.ok() && env_.clock.Steady() - trouble.since >= options_.writer.store.timeout / 3);
+}
+
+bool Archiver::IsGivenUp(const Trouble& trouble) const {
+  return trouble.needs_operator() ||
+         (!trouble.why.ok() && env_.clock.Steady() - trouble.since >= 2 * options_.writer.store.timeout);
+}
+
+Trouble Archiver::WorstTrouble() const {
+  if (!writer_.trouble().why.ok()) return writer_.trouble();
+  Trouble oldest = IsSerious(writer_.unanswered()) ? writer_.unanswered() : Trouble();
+  for (const auto& [name, topic] : topics_) {
+    for (const Trouble* trouble : TroublesOf(topic)) {
+      if (IsSerious(*trouble) && (oldest.why.ok() || trouble->since < oldest.since)) oldest = *trouble;
+    }
+  }
+  return oldest;
+}
+
+void Archiver::ShowHealth() {
+  const Trouble trouble = WorstTrouble();
+  if (trouble.why.ok() && !has_started_) return;
   const absl::Duration now = env_.clock.Steady();
-  size_t rows = 0;
-  for (const auto& [name, reader] : readers_) rows += reader == nullptr ? 0 : reader->waiting();
-  std::vector<Piece> pieces;
-  if (rows == 0 && now < saved_at_ + kSaveInterval && !options_.reader.once) return pieces;
-  saved_at_ = now;
-  rows = 0;
-  for (const auto& [name, reader] : readers_) {
-    if (reader == nullptr || !reader->has_moved() || rows >= most) continue;
-    pieces.push_back(reader->Take(most - rows));
-    rows += pieces.back().messages.size();
+  const absl::Duration stalled = trouble.why.ok() ? absl::ZeroDuration() : now - trouble.since;
+  stalled_seconds_.Set(absl::ToDoubleSeconds(stalled));
+  if (trouble.why.ok() || absl::IsAlreadyExists(trouble.why)) {  // a standby is no fault of the cluster
+    if (std::exchange(said_stalled_at_, -absl::InfiniteDuration()) > -absl::InfiniteDuration())
+      env_.calls.SayRecovered();
+  } else if (stalled >= options_.writer.store.timeout && now >= said_stalled_at_ + kBetweenHeartbeats) {
+    said_stalled_at_ = now;
+    env_.calls.SayStalled();
   }
-  return pieces;
+  {
+    absl::MutexLock lock(&mutex_);
+    if (std::exchange(health_, trouble.why) == trouble.why) return;
+  }
+  if (trouble.why.ok())
+    FULMAR_LOG(kInfo, "archiving", {{"table", options_.writer.store.table}, {"group", options_.writer.store.group}});
+  else
+    FULMAR_LOG(kWarn, "not_archiving", {{"why", trouble.why}});
 }
 
-void Archiver::Write() {
-  if (writing_ || store_ == nullptr) return;
-  if (const absl::Duration wait = not_before_ - env_.clock.Steady(); wait > absl::ZeroDuration()) {
-    writing_ = true;
-    env_.executor.After(wait, [this, round = round_] {
-      if (round != round_) return;
-      writing_ = false;
-      Write();
-    });
-    return;
-  }
-  std::vector<Piece> pieces = TakePieces();
-  if (pieces.empty()) return MaybeEnd();
-  writing_ = true;
-  WritePieces(std::move(pieces));
-}
-
-void Archiver::WritePieces(std::vector<Piece> pieces) {
-  const auto shared = std::make_shared<std::vector<Piece>>(std::move(pieces));
-  InDatabase(
-      [this, shared](ArchiveStore& store) {
-        const absl::Duration begun = env_.clock.Steady();
-        auto rejected = store.Write(*shared);
-        write_seconds_.Observe(env_.clock.Steady() - begun);
-        return rejected;
-      },
-      [this, shared](const std::vector<Rejected>& rejected) { OnWritten(std::move(*shared), rejected); });
-}
-
-void Archiver::OnWritten(std::vector<Piece> pieces, const std::vector<Rejected>& rejected) {
-  if (!rejected.empty()) return BuryRejected(std::move(pieces), rejected);
-  OnDone(pieces);
-}
-
-void Archiver::OnDone(const std::vector<Piece>& pieces) {
-  uint64_t rows = 0;
-  for (const Piece& piece : pieces) {
-    rows += piece.messages.size();
-    rejected_.Add(static_cast<uint64_t>(piece.rejected));
-    places_[piece.queue] = piece.to;
-    const auto reader = readers_.find(piece.queue);
-    if (reader == readers_.end() || reader->second == nullptr) continue;
-    reader->second->GoOnAfter(piece.to.next);
-  }
-  rows_.Add(rows);
-  if (options_.rows_per_second > 0) {
-    not_before_ = env_.clock.Steady() + absl::Seconds(static_cast<double>(rows) / options_.rows_per_second);
-  }
-  writing_ = false;
-  Write();
-}
-
-// They become dead letters first. If the end comes between that and the next try, they are sent once more.
-void Archiver::BuryRejected(std::vector<Piece> pieces, const std::vector<Rejected>& rejected) {
-  const std::string topic = DeadLetterTopicOf(options_.store.group);
-  std::vector<pb::Message> letters;
-  for (const Rejected& one : rejected) {
-    const pb::Message& message = pieces[one.piece].messages[one.message];
-    FULMAR_LOG(kWarn, "archive_rejected_message",
-               {{"topic", message.topic().name()},
-                {"message_id", message.system_properties().message_id()},
-                {"why", one.why}});
-    letters.push_back(DeadLetterOf(message, topic, one.why));
-  }
-  for (auto one = rejected.rbegin(); one != rejected.rend(); ++one) {  // from behind, so that numbers stay right
-    std::vector<pb::Message>& messages = pieces[one->piece].messages;
-    messages.erase(messages.begin() + static_cast<ptrdiff_t>(one->message));
-    ++pieces[one->piece].rejected;
-  }
-  const auto left = std::make_shared<std::vector<Piece>>(std::move(pieces));
-  env_.calls.Queues(topic, [this, round = round_, left,
-                            letters = std::move(letters)](const absl::StatusOr<std::vector<pb::MessageQueue>>& queues) {
-    if (round != round_) return;
-    if (!queues.ok() || queues->empty()) return BeginAnew(absl::UnavailableError("no dead letters can be stored"));
-    const auto unsent = std::make_shared<size_t>(letters.size());
-    for (const pb::Message& letter : letters) {
-      env_.calls.Send(queues->front(), letter, [this, round, left, unsent](const absl::StatusOr<std::string>& sent) {
-        if (round != round_) return;
-        if (!sent.ok()) return BeginAnew(sent.status());
-        if (--*unsent == 0) WritePieces(std::move(*left));
-      });
-    }
-  });
-}
-
+// A topic or queue that fails does not keep the others from being archived.
 void Archiver::MaybeEnd() {
-  if (!options_.reader.once || writing_ || refreshing_ || routes_known_ != options_.topics.size() || !ended_) return;
-  for (const auto& [name, reader] : readers_) {
-    if (reader == nullptr || !reader->is_at_end() || reader->waiting() > 0) return;
+  if (!writer_.is_writing() && IsGivenUp(writer_.trouble()))
+    return std::exchange(ended_, nullptr)(writer_.trouble().why);
+  if (!HasNothingToWrite()) return;
+  absl::Status failure;
+  for (const auto& [name, topic] : topics_) {
+    for (const Trouble* trouble : TroublesOf(topic)) {
+      if (!IsGivenUp(*trouble)) return;
+      failure.Update(trouble->why);
+    }
+    for (const auto& [queue, reader] : topic.readers) {
+      if (!reader->is_done() && reader->trouble().why.ok()) return;
+    }
   }
-  std::exchange(ended_, nullptr)();
+  std::exchange(ended_, nullptr)(std::move(failure));
 }
 
 }  // namespace fulmar::archive

@@ -1,174 +1,222 @@
 #include "services/archive/queue_reader.h"
 
 #include <algorithm>
-#include <utility>
 
+#include "absl/strings/str_cat.h"
 #include "services/common/log.h"
+#include "services/common/status.h"
 
 namespace fulmar::archive {
 namespace {
 
-constexpr int32_t kAtOnce = 1024;  // the server has a limit of its own
-constexpr absl::Duration kPoll = absl::Seconds(20), kPause = absl::Seconds(1), kLongestPause = absl::Minutes(1);
-constexpr size_t kMaxAhead = 8192, kMaxHeldBytes = 64 << 20;
-// Gaps are usual with a filter. Only large ones can come from deleted segments.
-constexpr int64_t kGap = 1, kGapWithFilter = 100;
-
-absl::Time StoredAt(const pb::Message& message) {
-  const google::protobuf::Timestamp& time = message.system_properties().store_timestamp();
-  return absl::UnixEpoch() + absl::Seconds(time.seconds()) + absl::Nanoseconds(time.nanos());
-}
-
-int64_t OffsetOf(const pb::Message& message) { return message.system_properties().queue_offset(); }
+constexpr absl::Duration kPoll = absl::Seconds(20), kPause = absl::Seconds(1);
+// Neither a restore nor an election is this fast, so answers that follow each other so closely are of one history.
+constexpr absl::Duration kSameHistory = absl::Milliseconds(50);
 
 }  // namespace
 
-QueueReader::QueueReader(const Options& options, const Env& env, QueueName name, pb::MessageQueue queue, Place place)
-    : options_(options),
-      env_(env),
-      name_(std::move(name)),
-      queue_(std::move(queue)),
-      place_(std::move(place)),
-      next_(place_.next),
-      archived_(place_.next) {}
-
-QueueReader::~QueueReader() { env_.held_bytes -= bytes_; }
-
-// The answer to a call, unless this reader has gone. Errors are tried again.
-template <class T, class F>
-ArchiveCalls::Done<T> QueueReader::Here(F then) {
+template <class T>
+Done<T> QueueReader::Next(void (QueueReader::*step)(T)) {
   busy_ = true;
-  return [weak = weak_from_this(), then = std::move(then)](absl::StatusOr<T> answer) mutable {
+  return [weak = weak_from_this(), step](absl::StatusOr<T> answer) {
     const std::shared_ptr<QueueReader> self = weak.lock();
     if (self == nullptr) return;
     self->busy_ = false;
-    if (!answer.ok()) return self->Retry(answer.status());
-    then(*self, *std::move(answer));
+    if (answer.ok()) return (*self.*step)(*std::move(answer));
+    self->Note(self->reading_, answer.status());
+    self->Rest(kPause);
   };
 }
 
-void QueueReader::Check() {
-  env_.calls.Offset(queue_, pb::END, Here<int64_t>([](QueueReader& self, int64_t end) {
-                      if (end < self.next_) return self.FoundAnother();
-                      self.CheckLast();
-                    }));
+void QueueReader::Note(Trouble& trouble, const absl::Status& status) {
+  trouble.Set(Annotate(status, absl::StrCat("queue ", name_.queue, " of topic '", name_.topic, "' on ", name_.shard)),
+              env_.clock.Steady());
+  FULMAR_LOG_EVERY(absl::Seconds(10), kWarn, "archive_cannot_read",
+                   {{"topic", name_.topic}, {"queue", name_.queue}, {"shard", name_.shard}, {"why", status}});
 }
 
-void QueueReader::CheckLast() {
-  if (place_.last < 0 || !read_.empty()) return GoOnAfter(archived_);
-  env_.calls.Pull(queue_, options_.filter, place_.last, 1, absl::ZeroDuration(),
-                  Here<Pulled>([](QueueReader& self, const Pulled& pulled) {
-                    const bool is_other = !pulled.messages.empty() &&
-                                          OffsetOf(pulled.messages[0]) == self.place_.last &&
-                                          pulled.messages[0].system_properties().message_id() != self.place_.last_id;
-                    if (is_other) return self.FoundAnother();
-                    self.GoOnAfter(self.archived_);
-                  }));
+void QueueReader::Rest(absl::Duration time) {
+  busy_ = true;
+  env_.executor.After(time, [weak = weak_from_this()] {
+    if (const std::shared_ptr<QueueReader> self = weak.lock()) {
+      self->busy_ = false;
+      self->GoOn();
+    }
+  });
 }
 
-void QueueReader::FoundAnother() {
-  FULMAR_LOG(kWarn, "archive_found_new_queue",
-             {{"topic", name_.topic}, {"queue", name_.queue}, {"shard", name_.shard}, {"archived_to", place_.next}});
-  is_another_ = true;
-  env_.changed();
+void QueueReader::GoOn() {
+  if (busy_ || (options_.once && has_caught_up_)) return;
+  if (located_ && env_.writer.has_room()) return Pull(options_.at_once);
+  if (!located_ && is_written())
+    env_.writer.InDatabase([name = name_](ArchiveStore& store) { return store.Sources(name); },
+                           Next(&QueueReader::OnSources));
 }
 
-// Also after each check: a server that was killed may have forgotten it, and a full topic would wait for ever.
-void QueueReader::GoOnAfter(int64_t archived) {
-  archived_ = archived;
-  if (!is_another_) env_.calls.SaveOffset(queue_, archived);
-  Read();
+void QueueReader::OnSources(std::vector<SourceRow> sources) {
+  is_known_ = !sources.empty();
+  const auto marks = [weak = weak_from_this()](RowRange rows, Done<std::set<Mark>> done) {
+    if (const std::shared_ptr<QueueReader> self = weak.lock())
+      self->env_.writer.InDatabase([rows](ArchiveStore& store) { return store.Marks(rows); }, std::move(done));
+  };
+  FindPlace(env_.calls, {queue_, options_.filter, std::move(sources), marks}, Next(&QueueReader::OnFound));
 }
 
-void QueueReader::Read() {
-  if (busy_ || is_another_ || read_.size() >= kMaxAhead || env_.held_bytes >= kMaxHeldBytes) return;
-  const absl::Duration wait = options_.once ? absl::ZeroDuration() : kPoll;
-  env_.calls.Pull(queue_, options_.filter, next_, kAtOnce, wait,
-                  Here<Pulled>([](QueueReader& self, Pulled pulled) { self.OnPulled(std::move(pulled)); }));
+void QueueReader::OnFound(FoundPlace found) {
+  end_ = found.end;
+  shared_ = std::move(found.shared);
+  if (found.place.source != 0) return OnPlace(std::move(found.place));
+  if (is_known_)
+    FULMAR_LOG(kWarn, "archive_found_new_queue",
+               {{"topic", name_.topic},
+                {"queue", name_.queue},
+                {"shard", name_.shard},
+                {"goes_on_at", found.place.next},
+                {"why", "the queue has lost messages, was created again, or is of another cluster"}});
+  env_.writer.InDatabase(
+      [name = name_, place = found.place](ArchiveStore& store) { return store.AddSource(name, place); },
+      Next(&QueueReader::OnPlace));
+}
+
+void QueueReader::OnPlace(Place place) {
+  place_ = std::move(place);
+  located_ = true;
+  saved_ = -1;
+  OnWritten(place_);
+}
+
+void QueueReader::Pull(int32_t max) {
+  asked_ = max;
+  const bool may_wait = has_caught_up_ && place_.next >= end_ && reading_.why.ok();
+  env_.calls.Pull(queue_, options_.filter, place_.next, max, may_wait ? kPoll : absl::ZeroDuration(),
+                  Next(&QueueReader::OnPulled));
 }
 
 void QueueReader::OnPulled(Pulled pulled) {
-  const int64_t first = pulled.messages.empty() ? pulled.next : OffsetOf(pulled.messages.front());
-  const bool takes_all = options_.filter.type() == pb::TAG && options_.filter.expression() == "*";
-  if (first - next_ >= (takes_all ? kGap : kGapWithFilter)) CountMissed(next_, first);
-  const absl::Time newest = env_.clock.Now() - options_.older_than;
-  for (pb::Message& message : pulled.messages) {
-    if (options_.older_than > absl::ZeroDuration() && StoredAt(message) > newest) {
-      next_ = OffsetOf(message);
-      is_at_end_ = options_.once;
-      env_.changed();
-      return ReadAfter(std::min(StoredAt(message) - newest, kLongestPause));
-    }
-    const size_t size = message.ByteSizeLong();
-    bytes_ += size;
-    env_.held_bytes += size;
-    read_.push_back(std::move(message));
+  env_.held_by(pulled.shards);
+  std::vector<pb::Message>& messages = pulled.messages;
+  const auto too_young = [newest = env_.clock.Now() - options_.older_than](const pb::Message& message) {
+    return absl::FromUnixMillis(MarkOf(message).stored_ms) - newest;
+  };
+  const auto young = options_.older_than == absl::ZeroDuration()
+                         ? messages.end()
+                         : std::find_if(messages.begin(), messages.end(),
+                                        [&](const pb::Message& one) { return too_young(one) > absl::ZeroDuration(); });
+  too_young_ = absl::ZeroDuration();
+  if (young != messages.end()) {
+    const int64_t offset = MarkOf(*young).offset;
+    // Some of the deleted ones may lie after it, and would be counted twice.
+    if (pulled.gone > 0 && pulled.next > offset + 1 && asked_ > 1)
+      return Pull(std::max(1, static_cast<int32_t>(young - messages.begin())));
+    too_young_ = too_young(*young);
+    pulled.next = offset;
+    messages.erase(young, messages.end());
   }
-  next_ = pulled.next;
-  is_at_end_ = options_.once && pulled.messages.empty();
-  env_.changed();
-  if (is_at_end_) return;
-  if (pulled.messages.empty()) return Check();  // the topic may have been made anew meanwhile
-  Read();
+  const int64_t passed = pulled.next - place_.next - std::ssize(messages);
+  piece_ = {.queue = name_,
+            .from = place_,
+            .to = place_,
+            .messages = std::move(messages),
+            .missed = std::min(pulled.gone.value_or(passed), passed)};
+  piece_.to.next = pulled.next;
+  if (!pulled.topic_key.empty()) piece_.to.topic_key = pulled.topic_key;
+  if (!piece_.messages.empty()) piece_.to.last = MarkOf(piece_.messages.back());
+  if (passed == 0 || TakesAll(options_.filter)) return Check();
+  if (pulled.gone) return FindLast();
+  env_.calls.Offset(queue_, pb::BEGINNING, Next(&QueueReader::OnBegin));
 }
 
-void QueueReader::CountMissed(int64_t from, int64_t to) {
-  env_.calls.Offset(queue_, pb::BEGINNING, [weak = weak_from_this(), from, to](const absl::StatusOr<int64_t>& begin) {
+// An older server does not say which gaps are the filter's.
+void QueueReader::OnBegin(int64_t begin) {
+  const int64_t first = piece_.messages.empty() ? piece_.to.next : MarkOf(piece_.messages.front()).offset;
+  piece_.missed = std::max<int64_t>(0, std::min(begin, first) - place_.next);
+  FindLast();
+}
+
+// A place names the message right before it, also one that the filter has left out.
+void QueueReader::FindLast() {
+  if (piece_.to.last.offset + 1 == piece_.to.next) return Check();
+  env_.calls.Look(queue_, {}, piece_.to.next - 1, Next(&QueueReader::OnLast));
+}
+
+void QueueReader::OnLast(Pulled last) {
+  Mark& mark = piece_.to.last;
+  if (!last.messages.empty() && MarkOf(last.messages.front()).offset + 1 == piece_.to.next)
+    mark = MarkOf(last.messages.front());
+  else
+    mark.stored_ms = std::max(mark.stored_ms, absl::ToUnixMillis(env_.clock.Now()));
+  Check();
+}
+
+// After the pull and not before it: the history can change while a pull waits at a registry.
+void QueueReader::Check() {
+  const bool same_topic = piece_.to.topic_key == place_.topic_key && !place_.topic_key.empty();
+  if (same_topic && env_.clock.Steady() < fitted_at_ + kSameHistory) return OnChecked(Fit::kProven);
+  CheckPlace(env_.calls, queue_, place_, Next(&QueueReader::OnChecked));
+}
+
+void QueueReader::OnChecked(Fit fit) {
+  if (fit == Fit::kNo) {
+    piece_ = {};
+    located_ = has_caught_up_ = false;
+    return Rest(kPause);
+  }
+  fitted_at_ = env_.clock.Steady();
+  if (piece_.to.next == place_.next) {
+    saved_ = -1;  // a server that was killed may have forgotten it, and a full topic would wait for ever
+    SaveOffset();
+    if (too_young_ == absl::ZeroDuration()) return env_.calls.Offset(queue_, pb::END, Next(&QueueReader::OnEnd));
+  }
+  if (piece_.messages.empty() || place_.next > shared_.last) return OnStored({});
+  const RowRange rows{shared_.sources, place_.next, piece_.to.next - 1};
+  env_.writer.InDatabase([rows](ArchiveStore& store) { return store.Marks(rows); }, Next(&QueueReader::OnStored));
+}
+
+// Nothing came, which is right only at the end of the queue.
+void QueueReader::OnEnd(int64_t end) {
+  if (std::min(std::exchange(end_, end), end) <= place_.next) return OnStored({});
+  Note(reading_, absl::UnavailableError("it has messages, but the archive's group gets none; is the group suspended?"));
+  Rest(kPause);
+}
+
+void QueueReader::OnStored(std::set<Mark> stored) {
+  if (!stored.empty())
+    std::erase_if(piece_.messages, [&](const pb::Message& one) { return stored.contains(MarkOf(one)); });
+  reading_ = {};
+  if (piece_.to.next != place_.next || piece_.to.topic_key != place_.topic_key) {
+    place_ = piece_.to;
+    env_.writer.Add(std::exchange(piece_, {}));
+  }
+  if (place_.next >= end_ || too_young_ > absl::ZeroDuration()) has_caught_up_ = true;
+  if (too_young_ > absl::ZeroDuration()) return Rest(std::min(too_young_, kPoll));
+  GoOn();
+}
+
+void QueueReader::OnWritten(const Place& place) {
+  if (place.source != place_.source) return;
+  written_ = place.next;
+  SaveOffset();
+  GoOn();
+}
+
+// One at a time, or an earlier offset could overtake a later one.
+void QueueReader::SaveOffset() {
+  if (!located_ || saved_ == written_ || std::exchange(is_saving_, true)) return;
+  env_.calls.SaveOffset(queue_, written_, [weak = weak_from_this(), offset = written_](const auto& answer) {
     const std::shared_ptr<QueueReader> self = weak.lock();
-    if (self == nullptr || !begin.ok() || *begin <= from) return;
-    const int64_t missed = std::min(*begin, to) - from;
-    FULMAR_LOG(kError, "archive_missed_messages",
-               {{"topic", self->name_.topic},
-                {"queue", self->name_.queue},
-                {"shard", self->name_.shard},
-                {"from", from},
-                {"messages", missed},
-                {"remedy", "they were deleted before they were archived: keep messages for longer"}});
-    self->env_.missed(missed);
+    if (self == nullptr) return;
+    self->saved_ = answer.ok() ? offset : -1;
+    if (answer.ok())
+      self->saving_ = {};
+    else
+      self->Note(self->saving_, answer.status());
+    self->env_.executor.After(answer.ok() ? absl::ZeroDuration() : kPause, [weak] {
+      const std::shared_ptr<QueueReader> later = weak.lock();
+      if (later == nullptr) return;
+      later->is_saving_ = false;
+      if (later->reading_.why.ok()) later->SaveOffset();  // else the place may not fit any more
+    });
   });
-}
-
-void QueueReader::Retry(const absl::Status& why) {
-  FULMAR_LOG_EVERY(absl::Seconds(10), kWarn, "archive_cannot_read",
-                   {{"topic", name_.topic}, {"queue", name_.queue}, {"shard", name_.shard}, {"why", why}});
-  env_.lost_way();
-  busy_ = true;
-  env_.executor.After(kPause, [weak = weak_from_this()] {
-    if (const std::shared_ptr<QueueReader> self = weak.lock()) {
-      self->busy_ = false;
-      self->Check();
-    }
-  });
-}
-
-void QueueReader::ReadAfter(absl::Duration wait) {
-  if (is_at_end_) return;
-  busy_ = true;
-  env_.executor.After(wait, [weak = weak_from_this()] {
-    if (const std::shared_ptr<QueueReader> self = weak.lock()) {
-      self->busy_ = false;
-      self->Read();
-    }
-  });
-}
-
-Piece QueueReader::Take(size_t max) {
-  Piece piece{.queue = name_, .from = place_, .to = place_, .messages = {}};
-  const auto end = read_.begin() + static_cast<ptrdiff_t>(std::min(max, read_.size()));
-  for (auto it = read_.begin(); it != end; ++it) {
-    const size_t size = it->ByteSizeLong();
-    bytes_ -= size;
-    env_.held_bytes -= size;
-    piece.messages.push_back(std::move(*it));
-  }
-  read_.erase(read_.begin(), end);
-  if (!piece.messages.empty()) {
-    piece.to.last = OffsetOf(piece.messages.back());
-    piece.to.last_id = piece.messages.back().system_properties().message_id();
-  }
-  piece.to.next = read_.empty() ? next_ : OffsetOf(read_.front());
-  place_ = piece.to;
-  return piece;
 }
 
 }  // namespace fulmar::archive

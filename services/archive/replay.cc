@@ -1,58 +1,72 @@
 #include "services/archive/replay.h"
 
+#include <algorithm>
 #include <utility>
 #include <vector>
 
 #include "absl/strings/str_cat.h"
 #include "absl/time/clock.h"
+#include "services/common/status.h"
 
 namespace fulmar::archive {
 namespace {
 
 constexpr int kTries = 5;
-constexpr absl::Duration kSendAgain = absl::Seconds(1);
+constexpr absl::Duration kSendAgain = absl::Seconds(1), kNap = absl::Milliseconds(100),
+                         kBetweenReports = absl::Seconds(5);
+
+absl::Status Sleep(absl::Duration time, const std::atomic<bool>& stop) {
+  for (; time > absl::ZeroDuration() && !stop; time -= kNap) absl::SleepFor(std::min(time, kNap));
+  return stop ? absl::CancelledError("interrupted") : absl::OkStatus();
+}
 
 class Sender {
  public:
   Sender(const ReplayOptions& options, ArchiveCalls& calls, common::Executor& executor)
       : options_(options), calls_(calls), executor_(executor) {}
 
+  absl::Status Open() {
+    return WithTries([] { return absl::OkStatus(); });
+  }
+  // The only type that the topic takes; NORMAL if it takes several.
+  pb::MessageType type() const { return type_; }
+
   absl::Status Send(pb::Message message) {
     pb::SystemProperties& system = *message.mutable_system_properties();
-    system.set_message_type(system.has_message_group() ? pb::FIFO : pb::NORMAL);
-    message.mutable_topic()->set_name(options_.to);
-    absl::Status status;
-    for (int tried = 0; tried < kTries; ++tried) {
-      if (tried > 0) absl::SleepFor(kSendAgain);
-      status = TrySend(message);
-      if (!absl::IsUnavailable(status)) return status;
-      queues_.clear();
-    }
-    return status;
+    system.set_message_type(system.has_message_group() ? pb::FIFO : type_);
+    if (system.message_type() == pb::DELAY)
+      system.mutable_delivery_timestamp()->set_seconds(absl::ToUnixSeconds(absl::Now()));
+    absl::Status sent = WithTries([&] {
+      const pb::MessageQueue& queue = queues_[next_++ % queues_.size()];
+      return WaitFor<std::string>(executor_, [&](auto done) { calls_.Send(queue, message, std::move(done)); }).status();
+    });
+    return sent.ok() ? sent : Annotate(sent, absl::StrCat("message ", system.message_id()));
   }
 
  private:
-  absl::Status TrySend(const pb::Message& message) {
-    if (queues_.empty()) {
-      auto found = WaitFor<std::vector<pb::MessageQueue>>(
-          executor_, [this](ArchiveCalls::Done<std::vector<pb::MessageQueue>> done) {
-            calls_.Queues(options_.to, std::move(done));
-          });
-      if (!found.ok()) return found.status();
-      if (found->empty()) return absl::UnavailableError(absl::StrCat("topic '", options_.to, "' has no queue"));
-      queues_ = *std::move(found);
+  absl::Status WithTries(const std::function<absl::Status()>& call) {
+    for (int tried = 1;; ++tried) {
+      absl::Status status = queues_.empty() ? FindQueues() : absl::OkStatus();
+      if (status.ok()) status = call();
+      if (!absl::IsUnavailable(status) || tried == kTries) return status;
+      queues_.clear();
+      FULMAR_RETURN_IF_ERROR(Sleep(kSendAgain, *options_.stop));
     }
-    return WaitFor<std::string>(executor_,
-                                [&](ArchiveCalls::Done<std::string> done) {
-                                  calls_.Send(queues_[next_++ % queues_.size()], message, std::move(done));
-                                })
-        .status();
+  }
+
+  absl::Status FindQueues() {
+    FULMAR_ASSIGN_OR_RETURN(queues_, WaitFor<std::vector<pb::MessageQueue>>(executor_, [this](auto done) {
+                              calls_.Queues(options_.to, std::move(done));
+                            }));
+    type_ = queues_.front().accept_message_types_size() == 1 ? queues_.front().accept_message_types(0) : pb::NORMAL;
+    return absl::OkStatus();
   }
 
   const ReplayOptions& options_;
   ArchiveCalls& calls_;
   common::Executor& executor_;
   std::vector<pb::MessageQueue> queues_;
+  pb::MessageType type_ = pb::NORMAL;
   size_t next_ = 0;
 };
 
@@ -60,17 +74,21 @@ class Sender {
 
 Replayed Replay(const ReplayOptions& options, ArchiveStore& store, ArchiveCalls& calls, common::Executor& executor,
                 common::Clock& clock) {
-  Replayed replayed{.source = options.rows.source, .offset = options.rows.offset, .end = {}};
   Sender sender(options, calls, executor);
+  Replayed replayed{.rest = options.rows, .end = sender.Open()};
+  if (!replayed.end.ok()) return replayed;
+  replayed.rest.with_priority = sender.type() == pb::PRIORITY;
   const absl::Duration begun = clock.Steady();
-  replayed.end = store.Read(options.rows, [&](const ArchiveStore::Stored& stored) {
-    if (options.rate > 0) {
-      absl::SleepFor(begun + absl::Seconds(static_cast<double>(replayed.messages) / options.rate) - clock.Steady());
-    }
-    if (absl::Status sent = sender.Send(stored.message); !sent.ok()) return sent;
+  absl::Duration reported = begun;
+  replayed.end = store.Read(replayed.rest, [&](pb::Message message) -> absl::Status {
+    const absl::Duration due = options.rate > 0 ? begun + absl::Seconds(replayed.messages) / options.rate : begun;
+    FULMAR_RETURN_IF_ERROR(Sleep(due - clock.Steady(), *options.stop));
+    FULMAR_RETURN_IF_ERROR(sender.Send(std::move(message)));
     ++replayed.messages;
-    replayed.source = stored.source;
-    replayed.offset = stored.offset;
+    if (clock.Steady() >= reported + kBetweenReports) {
+      reported = clock.Steady();
+      options.progress(replayed.messages);
+    }
     return absl::OkStatus();
   });
   return replayed;

@@ -10,7 +10,7 @@ import signal
 import subprocess
 
 from classic_client import Client
-from harness import ROOT, START_SECONDS, Skip, case, check, free_address, same, until
+from harness import ROOT, START_SECONDS, Server, Skip, case, check, free_address, same, until
 
 PLACES = ["/usr/lib/postgresql/15/bin", ROOT / "build/tools/postgresql/usr/lib/postgresql/15/bin"]
 
@@ -31,7 +31,17 @@ class Database:
         if os.geteuid() == 0:
             context.dir.chmod(0o755)
             shutil.chown(self.folder, "nobody")
-        self._run("initdb", "-D", self.folder / "data", "-U", "fulmar", "--auth=trust", "--encoding=UTF8", "--locale=C")
+        self._run(
+            "initdb",
+            "-D",
+            self.folder / "data",
+            "-U",
+            "fulmar",
+            "--auth=trust",
+            "--encoding=UTF8",
+            "--locale=C",
+            "--no-sync",
+        )
 
     def _command(self, program, *arguments):
         return [str(self.bin / program), *map(str, arguments)]
@@ -82,6 +92,9 @@ class Database:
         check(done.returncode == 0, done.stderr)
         return [line.split("\t") for line in done.stdout.splitlines()]
 
+    def bodies(self):
+        return sorted(row[0] for row in self.ask("SELECT body FROM fulmar_messages"))
+
     def count(self):
         """Rows of the archive; None before it has made its tables."""
         if "fulmar_messages" not in str(self.ask("\\dt")):
@@ -94,12 +107,38 @@ class Archive:
 
     def __init__(self, context, server, database, *flags):
         self.context, self.process, self.number = context, None, 0
+        self.metrics = free_address()
         self.flags = [
             f"--archive.endpoints={server.endpoint}",
             f"--archive.database={database.uri}",
-            "--archive.metrics=",
+            f"--archive.metrics={self.metrics}",
             *flags,
         ]
+
+    http, metric = Server.http, Server.metric
+
+    def set(self, **settings):
+        for name, value in settings.items():
+            start = f"--archive.{name}="
+            self.flags = [*(flag for flag in self.flags if not flag.startswith(start)), f"{start}{value}"]
+        return self
+
+    def once(self, status=0):
+        """Runs it to its end, and returns what it logged."""
+        done = self.context.run_fulmar("archive", *self.flags, "--archive.once=true", seconds=120)
+        same(done.returncode, status, f"status of the archive, which said {done.stderr[-1500:]}")
+        return done.stderr + done.stdout
+
+    def total(self, column):
+        return sum(queue[column] for queue in self.run("status", "--output", "json"))
+
+    def await_health(self, status, text=""):
+        def holds():
+            with contextlib.suppress(OSError):
+                answer = self.http("/healthz")
+                return answer[0] == status and text in answer[1]
+
+        until(holds, 60, f"/healthz says {status} {text}")
 
     def run(self, name, *arguments, json_output=True):
         """What another command says."""
@@ -134,18 +173,31 @@ class Archive:
 
 
 @contextlib.contextmanager
-def archived(context, *flags):
+def archived(context, *flags, server=None):
     """A server, a database, and an archive that has not started."""
     database = Database(context)
     database.start()
-    archive = Archive(context, context.server(), database, *flags)
+    server = server or context.server()
+    archive = Archive(context, server, database, *flags)
     try:
-        yield context.servers[0], database, archive
+        yield server, database, archive
     finally:
         for process in (archive.process, database.process):
             if process and process.poll() is None:
                 process.kill()
                 process.wait()
+
+
+def send_all(server, topic, bodies, **properties):
+    """To the topic's first queue. Returns the bodies."""
+    client, text = Client(server), "".join(f"{name}\1{value}\2" for name, value in properties.items())
+    for body in bodies:
+        same(client.try_send(topic, body.encode(), properties=text), (0, ""), "a send")
+    return list(bodies)
+
+
+def numbered(word, count):
+    return [f"{word}{number}" for number in range(count)]
 
 
 def load_program(context):
@@ -228,7 +280,8 @@ def _(context):
         database.start()
         server.ctl("send", "t", "after")
         until(lambda: database.count() == 2, 60, "the second row")
-        same(database.ask("SELECT count(*) FROM pg_locks WHERE locktype = 'advisory'"), [["1"]], "locks of groups")
+        locks = "SELECT count(*) FROM pg_locks WHERE locktype = 'advisory'"
+        until(lambda: database.ask(locks) == [["1"]], 10, "the lock of the group")
         archive.stop()
         check("CANCELLED" not in (context.dir / "archive.log").read_text(), "a regular end is logged as a fault")
 

@@ -1,14 +1,12 @@
 // `fulmar-archive`: what `fulmar archive` and `fulmarctl archive` start.
 #include <grpcpp/grpcpp.h>
-#include <unistd.h>
 
 #include <CLI/CLI.hpp>
 #include <algorithm>
+#include <atomic>
 #include <csignal>
-#include <iomanip>
 #include <iostream>
 #include <memory>
-#include <nlohmann/json.hpp>
 #include <string>
 #include <utility>
 #include <vector>
@@ -16,10 +14,14 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_split.h"
 #include "absl/synchronization/mutex.h"
+#include "absl/synchronization/notification.h"
 #include "fulmar/version.h"
+#include "services/archive/archive_status.h"
 #include "services/archive/archiver.h"
 #include "services/archive/replay.h"
+#include "services/archive/tables.h"
 #include "services/common/files.h"
 #include "services/common/log.h"
 #include "services/common/metrics_server.h"
@@ -33,7 +35,25 @@
 namespace fulmar::archive {
 namespace {
 
-constexpr int kFailed = 1, kUsage = 2;
+constexpr int kFailed = 1, kUsage = 2, kNotAllStored = 3;
+
+std::atomic<bool> stopping = false;
+
+// The first signal asks the command to stop; a second one ends it at once.
+void StopOnSignal() {
+  struct sigaction action = {};
+  action.sa_handler = [](int) { stopping = true; };
+  action.sa_flags = static_cast<int>(SA_RESETHAND | SA_RESTART);
+  for (const int signal : {SIGTERM, SIGINT}) sigaction(signal, &action, nullptr);
+}
+
+// `fulmar archive` starts this program with both blocked.
+void UnblockSignals() {
+  sigset_t signals;
+  sigemptyset(&signals);
+  for (const int signal : {SIGTERM, SIGINT}) sigaddset(&signals, signal);
+  pthread_sigmask(SIG_UNBLOCK, &signals, nullptr);
+}
 
 int Fail(const absl::Status& status, int code) {
   std::cerr << "fulmar-archive: " << status.message() << "\n";
@@ -66,7 +86,11 @@ absl::StatusOr<ArchiveCalls::Options> CallOptionsOf(const ArchiveOptions& option
 }
 
 ArchiveStore::Options StoreOptionsOf(const ArchiveOptions& options) {
-  return {.database = options.database, .table = options.table, .group = options.group};
+  return {.database = options.database,
+          .table = options.table,
+          .group = options.group,
+          .timeout = options.timeout,
+          .stop = &stopping};
 }
 
 pb::FilterExpression FilterOf(const ArchiveOptions& options) {
@@ -89,136 +113,106 @@ struct Parts {
   ArchiveCalls calls;
 };
 
-// Until SIGTERM, SIGINT, or the end of the work.
-void WaitForSignal() {
-  sigset_t signals;
-  sigemptyset(&signals);
-  for (int signal : {SIGTERM, SIGINT}) sigaddset(&signals, signal);
-  int signal = 0;
-  sigwait(&signals, &signal);
+Archiver::Options ArchiverOptionsOf(const ArchiveOptions& options) {
+  QueueReader::Options reader{.filter = FilterOf(options), .older_than = options.older_than, .once = options.once};
+  if (options.rows_per_second > 0) reader.at_once = std::min(reader.at_once, options.rows_per_second);
+  return {.writer = {.store = StoreOptionsOf(options),
+                     .rows_per_second = options.rows_per_second,
+                     .max_rejected = options.max_rejected,
+                     .once = options.once},
+          .topics = options.topics,
+          .reader = reader};
 }
 
-int Run(const Config& config) {
-  const ProcessOptions& options = config.options();
-  if (options.archive.topics.empty()) {
-    return Fail(absl::InvalidArgumentError("archive.topics names no topic"), kUsage);
-  }
-  absl::StatusOr<ArchiveCalls::Options> call_options = CallOptionsOf(options.archive);
-  if (!call_options.ok()) return Fail(call_options.status(), kUsage);
-  common::StartLogging(
-      {.json = options.logging.format == "json", .level = *common::ParseLogLevel(options.logging.level)});
+// Until a signal comes, or the end of the work.
+absl::StatusOr<Writer::Totals> Archive(const ArchiveOptions& options, Parts& parts) {
   common::Metrics metrics;
   const std::vector<common::Metrics::Callback> process_metrics = common::AddProcessMetrics(metrics);
-  absl::StatusOr<std::unique_ptr<common::MetricsServer>> page;
-  {
-    Parts parts(*std::move(call_options));
-    const Archiver::Env env{.calls = parts.calls,
-                            .executor = parts.executor,
-                            .database = parts.database,
-                            .clock = parts.clock,
-                            .metrics = metrics};
-    Archiver archiver({.store = StoreOptionsOf(options.archive),
-                       .topics = options.archive.topics,
-                       .reader = {.filter = FilterOf(options.archive),
-                                  .older_than = options.archive.older_than,
-                                  .once = options.archive.once},
-                       .rows_per_second = options.archive.rows_per_second},
-                      env, [] { kill(getpid(), SIGTERM); });
-    if (!options.archive.metrics.empty()) {
-      page = common::MetricsServer::Start(options.archive.metrics, metrics, [&archiver] { return archiver.health(); });
-      if (!page.ok()) return Fail(page.status(), kFailed);
-    }
-    FULMAR_LOG(kInfo, "archive_started",
-               {{"metrics_port", page.ok() ? (*page)->port() : 0}, {"version", std::string(Version())}});
-    archiver.Start();
-    WaitForSignal();
-    if (page.ok()) page->reset();
-    parts.executor.Stop();  // first, or it would warn of the calls that are cancelled now
-    parts.calls.Close();
-    parts.database.Stop();
+  absl::Status end =
+      options.once ? absl::CancelledError("interrupted; the next run goes on from here") : absl::OkStatus();
+  absl::Notification ended;
+  const Archiver::Env env{.calls = parts.calls,
+                          .executor = parts.executor,
+                          .database = parts.database,
+                          .clock = parts.clock,
+                          .metrics = metrics};
+  Archiver archiver(ArchiverOptionsOf(options), env, [&](absl::Status how) {
+    end = std::move(how);
+    ended.Notify();
+  });
+  std::unique_ptr<common::MetricsServer> page;
+  if (!options.metrics.empty()) {
+    FULMAR_ASSIGN_OR_RETURN(
+        page, common::MetricsServer::Start(options.metrics, metrics, [&archiver] { return archiver.health(); }));
   }
-  FULMAR_LOG(kInfo, "archive_stopped", {});
+  FULMAR_LOG(kInfo, "archive_started",
+             {{"metrics_port", page == nullptr ? 0 : page->port()}, {"version", std::string(Version())}});
+  archiver.Start();
+  while (!stopping) {
+    if (ended.WaitForNotificationWithTimeout(absl::Milliseconds(50))) stopping = true;
+  }
+  parts.executor.Stop();  // first, or it would warn of the calls that are cancelled now
+  parts.calls.Close();
+  parts.database.Stop();
+  const Writer::Totals totals = archiver.totals();
+  FULMAR_LOG(kInfo, "archive_stopped",
+             {{"rows", totals.rows}, {"rejected", totals.rejected}, {"missed", totals.missed}});
+  FULMAR_RETURN_IF_ERROR(end);
+  return totals;
+}
+
+int Run(const ProcessOptions& options, Parts& parts) {
+  if (options.archive.topics.empty()) return Fail(absl::InvalidArgumentError("archive.topics names no topic"), kUsage);
+  common::StartLogging(
+      {.json = options.logging.format == "json", .level = *common::ParseLogLevel(options.logging.level)});
+  const absl::StatusOr<Writer::Totals> totals = Archive(options.archive, parts);
   common::StopLogging();
+  if (!totals.ok()) return Fail(totals.status(), kFailed);
+  if (!options.archive.once || totals->missed + totals->rejected == 0) return 0;
+  return Fail(absl::DataLossError(absl::StrCat(totals->rows, " messages were stored, ", totals->missed,
+                                               " were deleted before they could be archived, and ", totals->rejected,
+                                               " were rejected by the database")),
+              kNotAllStored);
+}
+
+int Prepare(const ArchiveOptions& options) {
+  const auto store = ArchiveStore::Connect(StoreOptionsOf(options));
+  const absl::Status prepared = store.ok() ? (*store)->Prepare() : store.status();
+  if (!prepared.ok()) return Fail(prepared, kFailed);
+  std::cout << "the tables of " << options.table << " are ready\n";
   return 0;
 }
 
-// How many messages the queue has that are not archived; -1: its server does not say.
-int64_t BehindOf(Parts& parts, const SourceRow& source) {
-  const auto queues = WaitFor<std::vector<pb::MessageQueue>>(
-      parts.executor, [&](ArchiveCalls::Done<std::vector<pb::MessageQueue>> done) {
-        parts.calls.Queues(source.queue.topic, std::move(done));
-      });
-  if (!queues.ok()) return -1;
-  for (const pb::MessageQueue& queue : *queues) {
-    if (queue.broker().name() != source.queue.shard || queue.id() != source.queue.queue) continue;
-    const auto end = WaitFor<int64_t>(
-        parts.executor, [&](ArchiveCalls::Done<int64_t> done) { parts.calls.Offset(queue, pb::END, std::move(done)); });
-    return end.ok() ? std::max<int64_t>(0, *end - source.place.next) : -1;
-  }
-  return -1;
+int ShowStatus(const ArchiveOptions& options, Parts& parts, bool json) {
+  const auto store = ArchiveStore::Connect(StoreOptionsOf(options));
+  if (!store.ok()) return Fail(store.status(), kFailed);
+  const auto status = ArchiveStatus::Read({**store, parts.calls, parts.executor}, options.topics, FilterOf(options));
+  if (!status.ok()) return Fail(status.status(), kFailed);
+  std::cout << (json ? status->ToJson() : status->ToText());
+  return status->problem.ok() ? 0 : Fail(status->problem, kFailed);
 }
 
-int ShowStatus(const Config& config, bool json) {
-  const ArchiveOptions& options = config.options().archive;
-  absl::StatusOr<ArchiveCalls::Options> call_options = CallOptionsOf(options);
-  if (!call_options.ok()) return Fail(call_options.status(), kUsage);
-  auto store = ArchiveStore::OpenToRead(StoreOptionsOf(options));
+int RunReplay(const ArchiveOptions& options, Parts& parts, ReplayOptions replay) {
+  ArchiveStore::Options reading = StoreOptionsOf(options);
+  reading.timeout = absl::InfiniteDuration();  // the condition may need a scan of the whole table
+  const auto store = ArchiveStore::Connect(reading);
   if (!store.ok()) return Fail(store.status(), kFailed);
-  const auto sources = (*store)->Sources();
-  if (!sources.ok()) return Fail(sources.status(), kFailed);
-  Parts parts(*std::move(call_options));
-  nlohmann::ordered_json rows = nlohmann::ordered_json::array();
-  for (const SourceRow& source : *sources) {
-    const int64_t behind = BehindOf(parts, source);
-    rows.push_back({{"topic", source.queue.topic},
-                    {"shard", source.queue.shard},
-                    {"queue", source.queue.queue},
-                    {"archivedTo", source.place.next},
-                    {"behind", behind < 0 ? nlohmann::ordered_json(nullptr) : nlohmann::ordered_json(behind)},
-                    {"rows", source.rows},
-                    {"rejected", source.rejected},
-                    {"updated", source.updated}});
-  }
-  if (json) {
-    std::cout << rows.dump(2) << "\n";
-    return 0;
-  }
-  const auto line = [](const std::vector<std::string>& cells) {
-    constexpr int kWidths[] = {28, 12, 6, 12, 10, 12, 9, 20};
-    for (size_t i = 0; i < cells.size(); ++i) std::cout << std::left << std::setw(kWidths[i]) << cells[i] << " ";
-    std::cout << "\n";
-  };
-  line({"TOPIC", "SHARD", "QUEUE", "ARCHIVED TO", "BEHIND", "ROWS", "REJECTED", "UPDATED"});
-  for (const auto& row : rows) {
-    std::vector<std::string> cells;
-    for (const auto& [name, value] : row.items()) {
-      cells.push_back(value.is_null() ? "?" : value.is_string() ? value.get<std::string>() : value.dump());
-    }
-    line(cells);
-  }
-  return 0;
-}
-
-int RunReplay(const Config& config, const ReplayOptions& replay) {
-  const ArchiveOptions& options = config.options().archive;
-  absl::StatusOr<ArchiveCalls::Options> call_options = CallOptionsOf(options);
-  if (!call_options.ok()) return Fail(call_options.status(), kUsage);
-  auto store = ArchiveStore::OpenToRead(StoreOptionsOf(options));
-  if (!store.ok()) return Fail(store.status(), kFailed);
-  Parts parts(*std::move(call_options));
+  replay.stop = &stopping;
+  replay.progress = [](int64_t messages) { std::cerr << messages << " messages so far\n"; };
   const Replayed replayed = Replay(replay, **store, parts.calls, parts.executor, parts.clock);
   std::cout << "sent " << replayed.messages << " messages to topic " << replay.to << "\n";
   if (replayed.end.ok()) return 0;
   std::cerr << "fulmar-archive: " << replayed.end.message()
-            << "\nTo go on behind the last message that was sent, add --after " << replayed.source << ":"
-            << replayed.offset << "\n";
+            << "\nTo go on after the last message that was sent, add --after " << replayed.rest.source << ":"
+            << replayed.rest.offset << ":" << replayed.rest.until_us << "\n";
   return kFailed;
 }
 
+// SOURCE:OFFSET, and then perhaps the time at which the first run began.
 bool ParsePlace(const std::string& text, ArchiveStore::Selection& rows) {
-  const size_t colon = text.find(':');
-  return colon != std::string::npos && absl::SimpleAtoi(text.substr(0, colon), &rows.source) &&
-         absl::SimpleAtoi(text.substr(colon + 1), &rows.offset);
+  const std::vector<std::string> parts = absl::StrSplit(text, absl::MaxSplits(':', 2));
+  return parts.size() >= 2 && absl::SimpleAtoi(parts[0], &rows.source) && absl::SimpleAtoi(parts[1], &rows.offset) &&
+         (parts.size() == 2 || absl::SimpleAtoi(parts[2], &rows.until_us));
 }
 
 int Main(int argc, char** argv) {
@@ -234,6 +228,7 @@ int Main(int argc, char** argv) {
     return command;
   };
   CLI::App* run = add("run", "Archive messages until it is told to end");
+  CLI::App* prepare = add("prepare", "Create or migrate the tables, for an archive that may not do so itself");
   CLI::App* status = add("status", "How far each queue is archived");
   std::string output = "text";
   status->add_option("--output", output, "text or json")->check(CLI::IsMember({"text", "json"}));
@@ -246,7 +241,7 @@ int Main(int argc, char** argv) {
                    "SQL condition on the table's columns, such as \"topic = 'orders' AND stored_at > '2026-01-31'\"")
       ->required();
   replay_command->add_option("--rate", replay.rate, "At most so many messages a second")->check(CLI::NonNegativeNumber);
-  replay_command->add_option("--after", after, "Begin behind this message: SOURCE:OFFSET, as an earlier run said it");
+  replay_command->add_option("--after", after, "Go on where an earlier run said it stopped, or after SOURCE:OFFSET");
   try {
     app.parse(argc, argv);
   } catch (const CLI::ParseError& error) {
@@ -258,19 +253,22 @@ int Main(int argc, char** argv) {
   CLI::App* const command = app.get_subcommands().front();
   Config config(file, command->remaining());
   if (const absl::Status loaded = config.Load(); !loaded.ok()) return Fail(loaded, kUsage);
-  if (command == run) return Run(config);
-  return command == status ? ShowStatus(config, output == "json") : RunReplay(config, replay);
+  const ArchiveOptions& options = config.options().archive;
+  if (const absl::Status named = CheckTableName(options.table); !named.ok()) return Fail(named, kUsage);
+  if (command == run || command == replay_command) StopOnSignal();
+  UnblockSignals();
+  if (command == prepare) return Prepare(options);
+  absl::StatusOr<ArchiveCalls::Options> calls = CallOptionsOf(options);
+  if (!calls.ok()) return Fail(calls.status(), kUsage);
+  Parts parts(*std::move(calls));
+  if (command == run) return Run(config.options(), parts);
+  return command == status ? ShowStatus(options, parts, output == "json") : RunReplay(options, parts, replay);
 }
 
 }  // namespace
 }  // namespace fulmar::archive
 
 int main(int argc, char** argv) {
-  // The main thread alone takes signals.
-  sigset_t signals;
-  sigemptyset(&signals);
-  for (int signal : {SIGTERM, SIGINT}) sigaddset(&signals, signal);
-  pthread_sigmask(SIG_BLOCK, &signals, nullptr);
   std::signal(SIGPIPE, SIG_IGN);
   absl::SetMutexDeadlockDetectionMode(absl::OnDeadlockCycle::kIgnore);
   return fulmar::archive::Main(argc, argv);

@@ -1,0 +1,127 @@
+#include "services/archive/database.h"
+
+#include <poll.h>
+#include <postgresql/libpq-fe.h>
+
+#include <algorithm>
+#include <initializer_list>
+#include <string_view>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "services/common/status.h"
+
+namespace fulmar::archive {
+namespace {
+
+constexpr int kBetweenLooksAtStopMs = 100;
+constexpr size_t kCopyBytes = 64 << 10;
+
+std::string_view FirstLine(std::string_view text) { return text.substr(0, text.find('\n')); }
+
+absl::StatusCode CodeOf(std::string_view sqlstate) {
+  const auto is = [&](std::initializer_list<std::string_view> classes) {
+    return std::any_of(classes.begin(), classes.end(), [&](std::string_view one) { return sqlstate.starts_with(one); });
+  };
+  // Bad data, a constraint, a check option, a limit, an exception of a trigger.
+  if (is({"22", "23", "44", "54", "P0"})) return absl::StatusCode::kInvalidArgument;
+  if (is({"0A", "3F", "42"})) return absl::StatusCode::kFailedPrecondition;
+  return is({"57014"}) ? absl::StatusCode::kDeadlineExceeded : absl::StatusCode::kUnavailable;
+}
+
+absl::Status ErrorOf(const PGresult* result) {
+  const char* const state = PQresultErrorField(result, PG_DIAG_SQLSTATE);
+  return absl::Status(CodeOf(state == nullptr ? "" : state),
+                      absl::StrCat("database: ", FirstLine(PQresultErrorMessage(result))));
+}
+
+Database::Rows RowsOf(const PGresult* result) {
+  Database::Rows rows;
+  for (int row = 0; row < PQntuples(result); ++row) {
+    rows.emplace_back();
+    for (int column = 0; column < PQnfields(result); ++column)
+      rows.back().emplace_back(PQgetvalue(result, row, column));
+  }
+  return rows;
+}
+
+}  // namespace
+
+Database::Database(Options options, pg_conn* connection)
+    : options_(std::move(options)), connection_(connection, PQfinish) {}
+
+// Only the blocking form of libpq goes on to the next host when one does not answer.
+absl::StatusOr<Database> Database::Connect(const Options& options) {
+  // The address overrides the settings before it.
+  const char* const names[] = {"connect_timeout",
+                               "keepalives_idle",
+                               "keepalives_interval",
+                               "fallback_application_name",
+                               "dbname",
+                               "client_encoding",
+                               nullptr};
+  const char* const values[] = {"10", "30", "5", "fulmar-archive", options.address.c_str(), "UTF8", nullptr};
+  Database database(options, PQconnectdbParams(names, values, /*expand_dbname=*/1));
+  PGconn* const connection = database.connection_.get();
+  if (PQstatus(connection) != CONNECTION_OK || PQsetnonblocking(connection, 1) != 0) return database.Broken();
+  PQsetNoticeProcessor(
+      connection, [](void*, const char*) {}, nullptr);  // they may quote messages
+  return database;
+}
+
+absl::Status Database::Broken() const {
+  return absl::UnavailableError(absl::StrCat("database: ", FirstLine(PQerrorMessage(connection_.get()))));
+}
+
+absl::Status Database::Wait(short events) {
+  pollfd socket{.fd = PQsocket(connection_.get()), .events = events, .revents = 0};
+  if (socket.fd < 0) return Broken();
+  for (absl::Duration waited; waited < options_.silence; waited += absl::Milliseconds(kBetweenLooksAtStopMs)) {
+    if (*options_.stop) return absl::CancelledError("interrupted");
+    if (poll(&socket, 1, kBetweenLooksAtStopMs) > 0)
+      return PQconsumeInput(connection_.get()) == 1 ? absl::OkStatus() : Broken();
+  }
+  return absl::DeadlineExceededError(
+      absl::StrCat("database: no answer within ", absl::FormatDuration(options_.silence), " (see archive.timeout)"));
+}
+
+absl::Status Database::Flush() {
+  while (const int left = PQflush(connection_.get()))
+    FULMAR_RETURN_IF_ERROR(left < 0 ? Broken() : Wait(POLLIN | POLLOUT));
+  return absl::OkStatus();
+}
+
+absl::StatusOr<Database::Rows> Database::Collect() {
+  FULMAR_RETURN_IF_ERROR(Flush());
+  absl::StatusOr<Rows> answer = Rows();
+  while (true) {
+    while (PQisBusy(connection_.get()) == 1) FULMAR_RETURN_IF_ERROR(Wait(POLLIN));
+    const std::unique_ptr<PGresult, void (*)(PGresult*)> result(PQgetResult(connection_.get()), PQclear);
+    const ExecStatusType kind = PQresultStatus(result.get());
+    if (result == nullptr || kind == PGRES_COPY_IN) return answer;
+    if (!answer.ok() || kind == PGRES_COMMAND_OK) continue;
+    answer = kind == PGRES_TUPLES_OK ? absl::StatusOr<Rows>(RowsOf(result.get())) : ErrorOf(result.get());
+  }
+}
+
+absl::StatusOr<Database::Rows> Database::Run(const std::string& sql, const std::vector<std::string>& parameters) {
+  std::vector<const char*> values;
+  for (const std::string& parameter : parameters) values.push_back(parameter.c_str());
+  const int sent = values.empty() ? PQsendQuery(connection_.get(), sql.c_str())
+                                  : PQsendQueryParams(connection_.get(), sql.c_str(), static_cast<int>(values.size()),
+                                                      nullptr, values.data(), nullptr, nullptr, 0);
+  return sent == 1 ? Collect() : Broken();
+}
+
+absl::Status Database::Copy(const std::string& sql, size_t lines, absl::FunctionRef<std::string(size_t)> line_at) {
+  FULMAR_RETURN_IF_ERROR(Run(sql).status());
+  std::string text;
+  for (size_t at = 0; at < lines; text.clear()) {
+    while (at < lines && text.size() < kCopyBytes) absl::StrAppend(&text, line_at(at++), "\n");
+    if (PQputCopyData(connection_.get(), text.data(), static_cast<int>(text.size())) != 1) return Broken();
+    FULMAR_RETURN_IF_ERROR(Flush());
+  }
+  return PQputCopyEnd(connection_.get(), nullptr) == 1 ? Collect().status() : Broken();
+}
+
+}  // namespace fulmar::archive
