@@ -183,7 +183,8 @@ void AutoCreate::AnswerTopic(const std::string& name, const absl::Status& status
 }
 
 void AutoCreate::WithGroup(const std::string& name, UseGroup use) {
-  if (Group* group = context_.state.FindGroup(name); group != nullptr) {
+  // The watch may bring a new group before the answer does. A later call must not overtake those that wait for that.
+  if (Group* group = context_.state.FindGroup(name); group != nullptr && !waiting_groups_.contains(name)) {
     if (group->deleting) {
       return std::move(use)(errors::ConsumerGroupNotFound(absl::StrCat("group '", name, "' is being deleted")));
     }
