@@ -1,5 +1,7 @@
 #include "services/classic/wire/heartbeat.h"
 
+#include <initializer_list>
+
 #include "absl/strings/str_cat.h"
 #include "services/classic/wire/json_body.h"
 #include "services/common/status.h"
@@ -17,6 +19,14 @@ absl::Status BadHeartbeat(std::string_view what) {
 std::string Text(const Json& object, const char* name) {
   const auto found = object.find(name);
   return found != object.end() && found->is_string() ? found->get<std::string>() : std::string();
+}
+
+// The C++ client writes the number of an enum's value instead of its name.
+std::string NameOfValue(const Json& object, const char* name, std::initializer_list<const char*> values) {
+  const auto found = object.find(name);
+  if (found == object.end() || !found->is_number_integer()) return Text(object, name);
+  const auto number = found->get<uint64_t>();
+  return number < values.size() ? values.begin()[number] : "";
 }
 
 // An absent list is an empty one. Some clients write null.
@@ -39,9 +49,12 @@ absl::StatusOr<Subscription> ParseSubscription(const Json& json) {
 absl::StatusOr<ConsumerGroup> ParseConsumerGroup(const Json& json) {
   ConsumerGroup group{.name = json.is_object() ? Text(json, "groupName") : ""};
   if (group.name.empty()) return BadHeartbeat("has a consumer group without a name");
-  group.is_broadcast = Text(json, "messageModel") == "BROADCASTING";
-  group.type = Text(json, "consumeType");
-  group.from = Text(json, "consumeFromWhere");
+  group.is_broadcast = NameOfValue(json, "messageModel", {"BROADCASTING", "CLUSTERING"}) == "BROADCASTING";
+  group.type = NameOfValue(json, "consumeType", {"CONSUME_ACTIVELY", "CONSUME_PASSIVELY"});
+  group.from = NameOfValue(
+      json, "consumeFromWhere",
+      {"CONSUME_FROM_LAST_OFFSET", "CONSUME_FROM_LAST_OFFSET_AND_FROM_MIN_WHEN_BOOT_FIRST", "CONSUME_FROM_MIN_OFFSET",
+       "CONSUME_FROM_MAX_OFFSET", "CONSUME_FROM_FIRST_OFFSET", "CONSUME_FROM_TIMESTAMP"});
   const Json& subscriptions = List(json, "subscriptionDataSet");
   if (subscriptions.size() > kMaxSubscriptions)
     return BadHeartbeat(absl::StrCat("has more than ", kMaxSubscriptions, " subscriptions of one group"));
