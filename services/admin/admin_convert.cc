@@ -235,6 +235,7 @@ absl::StatusOr<index::GroupDefinition> GroupFrom(const admin::v1::Group& proto, 
   if (proto.order() == admin::v1::DELIVERY_ORDER_FIFO) base.order = index::DeliveryOrder::kFifo;
   if (proto.from() == admin::v1::START_FROM_EARLIEST) base.from = index::StartFrom::kEarliest;
   if (proto.from() == admin::v1::START_FROM_LATEST) base.from = index::StartFrom::kLatest;
+  if (proto.from() != admin::v1::START_FROM_UNSPECIFIED) base.earliest_was_chosen = base.from == index::StartFrom::kEarliest;
   if (proto.max_attempts() != 0) {
     if (proto.max_attempts() < 1 || proto.max_attempts() > kMaxAttempts) {
       return absl::InvalidArgumentError(absl::StrCat("group '", proto.name(), "': max attempts of ", proto.max_attempts(),

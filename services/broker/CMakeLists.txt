@@ -57,6 +57,8 @@ fulmar_library(fulmar_broker HOT
     # Groups whose members share the queues among themselves.
     settle/failed_messages.cc
     groups/group_members.cc
+    groups/group_start.cc
+    delivery/member_queues.cc
     groups/queue_locks.cc
     shard_group_calls.cc
   DEPS fulmar_broker_filter fulmar_broker_queue fulmar_broker_state fulmar_common fulmar_log fulmar_index)

@@ -11,28 +11,48 @@ void ShardImpl::TellMembersBy(TellMember tell) {
   context_.Post([this, tell = std::move(tell)]() mutable { members_.TellBy(std::move(tell)); });
 }
 
+void ShardImpl::TellPlacesBy(TellPlaces tell) {
+  context_.Post([this, tell = std::move(tell)]() mutable { members_.TellPlacesBy(std::move(tell)); });
+}
+
 // Also while this replica does not lead: it may a moment later, and then knows its members.
 void ShardImpl::Join(GroupMember member) {
   context_.Post([this, member = std::move(member)]() mutable {
     clients_.Touch(member.client, context_.NowMs());
-    if (phase_ == Phase::kServing) definitions_.WithGroup(member.group, [](const absl::StatusOr<Group*>&) {});
+    if (phase_ == Phase::kServing) {
+      const bool may_save_nothing = (member.is_broadcast || member.topics.empty()) && member.group != kToolsGroup;
+      definitions_.WithGroup(member.group, [this, may_save_nothing](const absl::StatusOr<Group*>& group) {
+        if (group.ok() && may_save_nothing) NoteFirstMember((*group)->definition.name);
+      });
+    }
     members_.Join(std::move(member));
+  });
+}
+
+// A group without any place counts as one that waits for its first consumer (FirstLags). So a group whose members keep
+// their offsets themselves gets a place in its retry topic, as other classic groups have.
+void ShardImpl::NoteFirstMember(const std::string& group) {
+  bool has_place = false;
+  consumers_.ForEachOfGroup(group, [&](const Subscription&) { has_place = true; });
+  if (has_place) return;
+  definitions_.WithRetryTopic(group, [this, group](const absl::StatusOr<Topic*>& topic) {
+    Group* const found = context_.state.FindGroup(group);
+    if (!topic.ok() || found == nullptr || found->deleting || phase_ != Phase::kServing) return;
+    for (const auto& queue : consumers_.Ensure(*found, **topic).queues) queue_changes_.Changed(*queue);
   });
 }
 
 void ShardImpl::Leave(uint64_t connection, std::string group, bool said_so) {
   context_.Post([this, connection, group = std::move(group), said_so] {
-    for (const GroupMember& left : members_.Leave(connection, group)) {
-      if (said_so) locks_.UnlockAll(left.group, left.client.client_id);
-      pulls_.MemberLeft(left.client.client_id, left.group);
-    }
+    for (const GroupMember& left : members_.Leave(connection, group)) member_queues_.Left(left, said_so);
   });
 }
 
-void ShardImpl::ListMembers(std::string group, Done<std::vector<std::string>> done) {
-  When(Need::kServe, [this, group = std::move(group), done = std::move(done)](const absl::Status& ready) mutable {
+void ShardImpl::ListMembers(ClientRef client, std::string group, Done<std::vector<std::string>> done) {
+  When(Need::kServe, [this, client = std::move(client), group = std::move(group),
+                      done = std::move(done)](const absl::Status& ready) mutable {
     if (!ready.ok()) return std::move(done)(ready);
-    std::move(done)(members_.List(group));
+    std::move(done)(members_.List(group, client.client_id));
   });
 }
 
@@ -43,34 +63,49 @@ void ShardImpl::DescribeMembers(std::string group, Done<std::vector<GroupMember>
 }
 
 // The group first: its retry topic is made only for one that exists.
-void ShardImpl::WhenGroupKnown(const std::string& group, const std::string& topic, Gated task) {
+void ShardImpl::WhenGroupKnown(const std::string& group, const std::string& topic, AutoCreate::UseGroup task) {
   When(Need::kServe, [this, group, topic, task = std::move(task)](const absl::Status& ready) mutable {
     if (!ready.ok()) return std::move(task)(ready);
     if (const absl::Status own = CheckReader(topic, group); !own.ok()) return std::move(task)(own);
-    definitions_.WithGroup(group, [this, topic, task = std::move(task)](const absl::StatusOr<Group*>& found) mutable {
-      if (!found.ok()) return std::move(task)(found.status());
-      WhenKnown(topic, std::move(task));
-    });
+    definitions_.WithGroup(group,
+                           [this, group, topic, task = std::move(task)](const absl::StatusOr<Group*>& found) mutable {
+                             if (!found.ok()) return std::move(task)(found.status());
+                             WhenKnown(topic, [this, group, task = std::move(task)](const absl::Status& known) mutable {
+                               if (!known.ok() || phase_ != Phase::kServing)
+                                 return std::move(task)(known.ok() ? WhyNot() : known);
+                               definitions_.WithGroup(group, std::move(task));  // it may have been deleted meanwhile
+                             });
+                           });
   });
 }
 
 void ShardImpl::TakeQueue(TakeQueueCommand command, Done<int64_t> done) {
-  const std::string group = command.group, topic = command.queue.topic;
-  WhenGroupKnown(group, topic,
-                 [this, command = std::move(command), done = std::move(done)](const absl::Status& ready) mutable {
-                   if (!ready.ok()) return std::move(done)(ready);
-                   pulls_.TakeQueue(std::move(command), std::move(done));
+  if (command.only_asks) {
+    return WhenKnown(command.queue.topic, [this, command, done = std::move(done)](const absl::Status& ready) mutable {
+      if (!ready.ok() || phase_ != Phase::kServing) return std::move(done)(ready.ok() ? WhyNot() : ready);
+      std::move(done)(member_queues_.Peek(command.group, command.queue, command.client));
+    });
+  }
+  WhenGroupKnown(command.group, command.queue.topic,
+                 [this, command, done = std::move(done)](const absl::StatusOr<Group*>& group) mutable {
+                   if (!group.ok()) return std::move(done)(group.status());
+                   clients_.Touch(command.client, context_.NowMs());
+                   std::move(done)(member_queues_.Take(**group, command.queue, command.client));
                  });
 }
 
 void ShardImpl::SaveOffset(ClientRef client, std::string group, QueueName queue, int64_t offset, DoneStatus done) {
   const std::string topic = queue.topic;
-  WhenGroupKnown(group, topic,
-                 [this, client = std::move(client), group, queue = std::move(queue), offset,
-                  done = std::move(done)](const absl::Status& ready) mutable {
-                   if (!ready.ok()) return std::move(done)(ready);
-                   pulls_.SaveOffset(client, group, queue, offset, std::move(done));
-                 });
+  auto save = [this, client = std::move(client), queue = std::move(queue), offset,
+               done = std::move(done)](const absl::StatusOr<Group*>& found) mutable {
+    // Go's clients say -1 of a queue that they have never read.
+    if (!found.ok() || offset < 0) return std::move(done)(found.status());
+    const absl::StatusOr<bool> changed = member_queues_.Save(**found, queue, client, offset);
+    if (changed.value_or(false) && context_.options.progress_flush_interval <= absl::ZeroDuration())
+      return progress_.WhenKept(std::move(done));
+    std::move(done)(changed.status());
+  };
+  WhenGroupKnown(group, topic, std::move(save));
 }
 
 void ShardImpl::LockQueues(ClientRef client, std::string group, std::vector<QueueName> queues,
@@ -83,16 +118,8 @@ void ShardImpl::LockQueues(ClientRef client, std::string group, std::vector<Queu
       if (!found.ok()) return std::move(done)(found.status());
       std::vector<QueueName> locked;
       for (QueueName& queue : queues) {
-        const Topic* const topic = context_.state.FindTopic(queue.topic);
-        if (topic == nullptr) continue;
-        const index::QueueId id{topic->definition.topic_id, queue.queue};
-        if (!locks_.Lock((*found)->definition.name, id, client.client_id, context_.NowMs())) continue;
-        // Not while receivers are at work there.
-        if (pulls_.MayTake(**found, queue, client).ok()) {
+        if (CheckReader(queue.topic, (*found)->definition.name).ok() && member_queues_.Lock(**found, queue, client))
           locked.push_back(std::move(queue));
-        } else {
-          locks_.Unlock((*found)->definition.name, id, client.client_id);
-        }
       }
       std::move(done)(std::move(locked));
     });
@@ -101,11 +128,7 @@ void ShardImpl::LockQueues(ClientRef client, std::string group, std::vector<Queu
 
 void ShardImpl::UnlockQueues(ClientRef client, std::string group, std::vector<QueueName> queues) {
   context_.Post([this, client = std::move(client), group = std::move(group), queues = std::move(queues)] {
-    for (const QueueName& queue : queues) {
-      if (const Topic* topic = context_.state.FindTopic(queue.topic); topic != nullptr) {
-        locks_.Unlock(group, {topic->definition.topic_id, queue.queue}, client.client_id);
-      }
-    }
+    for (const QueueName& queue : queues) member_queues_.Unlock(group, queue, client);
   });
 }
 
@@ -134,8 +157,7 @@ absl::Status ShardImpl::CheckReader(std::string_view topic, std::string_view gro
 
 void ShardImpl::SweepMembers() {
   members_.Sweep();
-  pulls_.SweepTaken([this](const std::string& group) { members_.Tell(group); });
-  locks_.Expire(context_.NowMs());
+  member_queues_.Sweep();
 }
 
 }  // namespace fulmar::broker

@@ -65,8 +65,9 @@ ShardImpl::ShardImpl(const ShardOptions& options, Env env)
       moves_(context_, consumers_, definitions_, queue_changes_, [this](Subscription& subscription) { delivery_.Wake(subscription); }),
       delivery_(context_, consumers_, definitions_, clients_, queue_changes_, moves_),
       acknowledgements_(context_, consumers_, progress_, queue_changes_, dead_letters_, clients_),
-      pulls_(context_, consumers_, definitions_, progress_, queue_changes_, delivery_, clients_),
-      members_(context_, clients_),
+      members_(context_, consumers_, clients_),
+      member_queues_(context_, consumers_, queue_changes_, delivery_, clients_, members_, locks_),
+      pulls_(context_, consumers_, definitions_, progress_, queue_changes_, delivery_, clients_, moves_, member_queues_),
       failed_messages_(context_, definitions_, locks_),
       dedup_(context_),
       removals_(context_, consumers_, queue_changes_),
@@ -178,6 +179,10 @@ void ShardImpl::OnChanges() {
           },
           [this](SubscribedQueue& queue) { queue_changes_.Changed(queue); });
       consumers_.AdoptWaiting();
+      for (const std::string& name : changes_.topics) {
+        const Topic* const topic = context_.state.FindTopic(name);
+        if (topic != nullptr) consumers_.AddNewQueues(*topic, [this](SubscribedQueue& queue) { queue_changes_.Changed(queue); });
+      }
       moves_.OnTopics(changes_.topics);
       capacity_.OnTopics(changes_.topics);
     }
@@ -830,8 +835,7 @@ GroupState ShardImpl::StateOf(const Group& group) {
   const std::string& name = group.definition.name;
   GroupState state;
   state.definition = group.definition;
-  state.clients = clients_.MembersOf(name);
-  for (const GroupMember& member : members_.Describe(name)) state.clients.push_back(member.client.client_id);
+  state.clients = members_.ClientsOf(name);
   if (group.definition.mode == index::ConsumeMode::kBroadcast) {
     consumers_.instances().ForEachOf(name, [&](const BroadcastInstances::Instance& instance) {
       state.instances.push_back({instance.client_id, instance.here, absl::UnixEpoch() + context_.WallMinusSteady() + absl::Milliseconds(instance.seen_ms)});

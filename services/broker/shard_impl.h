@@ -28,6 +28,7 @@
 #include "services/broker/held/producers.h"
 #include "services/broker/groups/progress_copies.h"
 #include "services/broker/groups/progress_flusher.h"
+#include "services/broker/delivery/member_queues.h"
 #include "services/broker/delivery/pulls.h"
 #include "services/broker/delivery/queue_changes.h"
 #include "services/broker/groups/queue_locks.h"
@@ -104,9 +105,10 @@ class ShardImpl final : public Shard, private log::StateMachine {
 
   // GroupCalls, in shard_group_calls.cc
   void TellMembersBy(TellMember tell) override;
+  void TellPlacesBy(TellPlaces tell) override;
   void Join(GroupMember member) override;
   void Leave(uint64_t connection, std::string group, bool said_so) override;
-  void ListMembers(std::string group, Done<std::vector<std::string>> done) override;
+  void ListMembers(ClientRef client, std::string group, Done<std::vector<std::string>> done) override;
   void DescribeMembers(std::string group, Done<std::vector<GroupMember>> done) override;
   void TakeQueue(TakeQueueCommand command, Done<int64_t> done) override;
   void SaveOffset(ClientRef client, std::string group, QueueName queue, int64_t offset, DoneStatus done) override;
@@ -165,10 +167,11 @@ class ShardImpl final : public Shard, private log::StateMachine {
   void When(Need need, Gated task, uint64_t bytes = 0);
   // When it serves, and with the news of a topic that was just made fetched first.
   void WhenKnown(const std::string& topic, Gated task);
-  void WhenGroupKnown(const std::string& group, const std::string& topic, Gated task);
+  void WhenGroupKnown(const std::string& group, const std::string& topic, AutoCreate::UseGroup task);
   // Whether the group may read the topic: not the retries of another group.
   static absl::Status CheckReader(std::string_view topic, std::string_view group);
   void SweepMembers();
+  void NoteFirstMember(const std::string& group);
   void RunWaiting();
   void FailWaiting(const absl::Status& why);
   absl::Status WhyNot() const;
@@ -193,9 +196,10 @@ class ShardImpl final : public Shard, private log::StateMachine {
   TopicMoves moves_;
   Delivery delivery_;
   Acknowledgements acknowledgements_;
-  Pulls pulls_;
   GroupMembers members_;
   QueueLocks locks_;
+  MemberQueues member_queues_;
+  Pulls pulls_;
   FailedMessages failed_messages_;
   Dedup dedup_;
   Removals removals_;

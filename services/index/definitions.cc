@@ -243,6 +243,10 @@ std::string Encode(const GroupDefinition& group) {
   writer.U8(static_cast<uint8_t>(group.from));
   writer.U32(static_cast<uint32_t>(group.retry.max_attempts));
   writer.Varint(group.retry.delays.size());
+  if (group.earliest_was_chosen) {  // a count that is padded with a zero byte is the same number to older versions
+    bytes.back() = static_cast<char>(bytes.back() | 0x80);
+    writer.U8(0);
+  }
   for (absl::Duration delay : group.retry.delays) writer.Duration(delay);
   writer.Time(group.created);
   writer.U8(group.suspended ? 1 : 0);
@@ -261,6 +265,8 @@ absl::StatusOr<GroupDefinition> DecodeGroup(std::string_view bytes) {
   group.order = ReadEnum(reader, {DeliveryOrder::kConcurrent, DeliveryOrder::kFifo, DeliveryOrder::kByTopic});
   group.from = ReadEnum(reader, {StartFrom::kEarliest, StartFrom::kLatest});
   group.retry.max_attempts = static_cast<int32_t>(reader.U32());
+  const std::string_view count = reader.rest();
+  group.earliest_was_chosen = count.size() >= 2 && (count[0] & 0x80) != 0 && count[1] == 0;
   for (size_t left = reader.Count(1); left > 0 && reader.ok(); --left) group.retry.delays.push_back(reader.Duration());
   group.created = reader.Time();
   if (format >= 2) {

@@ -116,6 +116,8 @@ struct GroupDefinition {
   bool suspended = false;       // nothing is delivered; what is in flight can be acknowledged
   ConsumeMode mode = ConsumeMode::kClustering;
   RateQuota quota;              // of deliveries
+  // Somebody asked for kEarliest, which is also the default. Then it overrules the starting point of classic clients.
+  bool earliest_was_chosen = false;
   friend bool operator==(const GroupDefinition&, const GroupDefinition&) = default;
 };
 // Whether the group gets the message groups of the topic in order.

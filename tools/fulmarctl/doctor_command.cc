@@ -12,6 +12,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "grpc/health/v1/health.grpc.pb.h"
+#include "services/broker/api/duplicate_id.h"
 #include "services/common/host_port.h"
 #include "services/common/system_clock.h"
 #include "services/mirror/caller.h"
@@ -171,6 +172,13 @@ void LookForReaders(Session& session, Findings& findings) {
   if (!topics.ok() || !readers.ok()) {
     const absl::Status& status = topics.ok() ? readers.status() : topics.status();
     return findings.Add({Verdict::kDoubtful, absl::StrCat("cannot find out who reads the topics: ", status.message())});
+  }
+  for (const Reader& reader : *readers) {
+    for (const std::string& client : reader.clients) {
+      if (!client.ends_with(broker::kDuplicateIdMark)) continue;
+      findings.Add({Verdict::kDoubtful, absl::StrCat("two processes of group '", reader.group, "' get the same messages: ", client),
+                    "give each process an instance name of its own"});
+    }
   }
   std::vector<std::string> unread;
   for (const admin::v1::Topic& topic : topics->topics()) {

@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <functional>
 #include <string>
+#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -13,6 +14,9 @@
 #include "services/index/ports.h"
 
 namespace fulmar::broker {
+
+// The group in which RocketMQ's tools read. It consumes nothing.
+inline constexpr std::string_view kToolsGroup = "TOOLS_CONSUMER";
 
 // One client in one consumer group whose members share the queues among themselves.
 struct GroupMember {
@@ -25,11 +29,20 @@ struct GroupMember {
     friend bool operator==(const Topic&, const Topic&) = default;
   };
   std::vector<Topic> topics;  // what it subscribes to
+  bool is_broadcast = false;  // it reads all queues and keeps its place itself, whatever the group's mode is
+  bool is_passed_on = false;  // its connection is one of a registry
 };
 
 // The members of `group` are others than before, and this one has to look who gets which queue. Any thread may be
 // asked; must not call back.
 using TellMember = std::function<void(uint64_t connection, const std::string& group)>;
+
+// Where a reset has put the group, for a member that does not pull at the moment. Told as TellMember is.
+struct NewPlaces {
+  std::string group, topic;
+  std::vector<std::pair<int32_t, int64_t>> offsets;  // by queue
+};
+using TellPlaces = std::function<void(uint64_t connection, const NewPlaces& places)>;
 
 struct QueueName {
   std::string topic;
@@ -40,9 +53,7 @@ struct TakeQueueCommand {
   ClientRef client;
   std::string group;
   QueueName queue;
-  // A group that never saved an offset begins at 0 while the queue is young (Pulls::IsYoung), whatever its clients are
-  // configured to do: so they get what was sent just before they started.
-  bool young_from_begin = true;
+  bool only_asks = false;  // the caller may be a tool: it gets the same answer, but nothing changes
 };
 
 // A message that a member could not consume.
@@ -78,6 +89,7 @@ class GroupCalls {
 
   // How members hear of changes.
   virtual void TellMembersBy(TellMember /*tell*/) {}
+  virtual void TellPlacesBy(TellPlaces /*tell*/) {}
   // It is there, with these topics: to be repeated at least every GroupMembers::kSilence.
   virtual void Join(GroupMember /*member*/) {}
   // Of one group; or of all of them ("") when the connection ends. `said_so`: its locks are free at once, since it
@@ -85,8 +97,8 @@ class GroupCalls {
   virtual void Leave(uint64_t /*connection*/, std::string /*group*/, bool /*said_so*/) {}
   // Client ids, sorted, among which the queues are to be shared; those of gRPC clients too, behind a "~". Errors:
   // ConsumerGroupNotFound (there is none); HaNotAvailable (a new leader does not know all of them yet; they are told
-  // when it does).
-  virtual void ListMembers(std::string /*group*/, Done<std::vector<std::string>> done) {
+  // when it does). In a broadcast group the client that asks is the only one.
+  virtual void ListMembers(ClientRef /*client*/, std::string /*group*/, Done<std::vector<std::string>> done) {
     std::move(done)(absl::UnimplementedError(""));
   }
   virtual void DescribeMembers(std::string /*group*/, Done<std::vector<GroupMember>> done) {
@@ -94,12 +106,13 @@ class GroupCalls {
   }
 
   // The member has this queue from now on, and goes on at the answered offset. It keeps the queue as long as it pulls
-  // or saves offsets. Errors: OffsetNotFound (the group never saved one, and the topic is not young); HaNotAvailable
+  // or saves offsets. Errors: OffsetNotFound (the client chooses, and its first pull says where); TooManyRequests
   // (gRPC clients still work on messages of the queue: ask again when members are told of a change).
   virtual void TakeQueue(TakeQueueCommand /*command*/, Done<int64_t> done) {
     std::move(done)(absl::UnimplementedError(""));
   }
   // Everything below `offset` is done. An offset below the last one takes the group back.
+  // Errors: IllegalOffset (it is above the end of the queue, or would undo a reset).
   virtual void SaveOffset(ClientRef /*client*/, std::string /*group*/, QueueName /*queue*/, int64_t /*offset*/,
                           DoneStatus done) {
     std::move(done)(absl::UnimplementedError(""));

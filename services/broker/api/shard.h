@@ -123,14 +123,21 @@ struct PullCommand {
   absl::Duration wait;
   uint64_t max_bytes = 0;        // of all records together, unless the first is larger; 0: only the shard's own bound
   bool has_queue = false;        // the member got the queue by TakeQueue(), and keeps it as long as it pulls
-  bool refuse_outside = false;   // an offset outside of the queue is answered at once (PullOutcome::outside); else reading begins at the first one
+  bool refuse_outside = false;   // an offset above the end of the queue is answered at once (PullOutcome::outside); else the pull waits
   bool only_looks = false;       // for an administrator: it is no delivery, and may read any group's retries
+  bool lacks_place = false;      // the member was not told where its group is, and has chosen the offset itself
+  bool archives = false;         // the client gets expired messages, too, and PullOutcome::for_archive
 };
 struct PullOutcome {
   std::vector<Delivered> messages;
   int64_t next_offset = 0;                 // behind everything that was looked at
   int64_t min_offset = 0, end_offset = 0;  // of the queue: its first message, and the offset that its next one gets
-  bool outside = false;                    // the offset asked for was below the first or above the end: `next_offset` is the nearest one that is not
+  bool outside = false;                    // the client is in the wrong place: it has to drop what it has fetched, and go on at `next_offset`
+  struct ForArchive {
+    index::TopicDefinition topic;
+    int64_t missing;  // offsets from the one asked for up to `next_offset` whose messages were removed
+  };
+  std::optional<ForArchive> for_archive = std::nullopt;
 };
 
 enum class OffsetPolicy { kBeginning, kEnd, kTime };
@@ -160,7 +167,12 @@ struct GroupState {
   std::vector<std::string> clients;
   std::vector<InstanceState> instances;
 };
-struct ResetOffset { OffsetPolicy policy = OffsetPolicy::kBeginning; absl::Time time; std::optional<int64_t> offset; };
+struct ResetOffset {
+  OffsetPolicy policy = OffsetPolicy::kBeginning;
+  absl::Time time;
+  std::optional<int64_t> offset;
+  std::optional<int32_t> queue = std::nullopt;  // only this one
+};
 
 struct ShardStatus {
   std::string name;

@@ -105,8 +105,10 @@ TEST_F(EveryCallTest, EveryFieldOfACommandReachesTheShard) {
     }
     {
       const auto& [client, topic, group, queue, offset, max_messages, filter, wait, max_bytes, has_queue,
-                   refuse_outside, only_looks] = s.pulls.at(0);
+                   refuse_outside, only_looks, lacks_place, archives] = s.pulls.at(0);
       EXPECT_FALSE(only_looks);
+      EXPECT_FALSE(lacks_place);
+      EXPECT_FALSE(archives);
       EXPECT_EQ(client, rust);
       EXPECT_EQ(topic, "orders");
       EXPECT_EQ(group, "billing");

@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "google/protobuf/unknown_field_set.h"
 #include "services/broker/edge/call_names_convert.h"
 #include "services/broker/edge/client_of.h"
 #include "services/broker/edge/message_convert.h"
@@ -46,6 +47,7 @@ absl::StatusOr<PullCommand> ToPullCommand(const pb::PullMessageRequest& request,
   FULMAR_ASSIGN_OR_RETURN(command.filter, ToFilter(filters, request.filter_expression().type(), request.filter_expression().expression()));
   command.queue = request.message_queue().id();
   command.offset = request.offset();
+  command.archives = command.client.client_id.ends_with("@fulmar-archive");
   command.max_messages = std::max(1, request.batch_size());
   std::optional<absl::Duration> asked;
   if (request.has_long_polling_timeout()) asked = v2edge::FromProto(request.long_polling_timeout());
@@ -67,6 +69,15 @@ common::OutBytes StatusPart(const absl::Status& status) {
   return common::ToOutBytes(part);
 }
 
+// In fields that the official protocol does not have: which topic of this name it is, how many messages are gone, and who holds the topic.
+void AddForArchive(const PullOutcome::ForArchive& facts, PullReply::Part& part) {
+  constexpr int kIdentity = 1000, kMissing = 1001, kHolders = 1002;
+  google::protobuf::UnknownFieldSet& fields = *part.GetReflection()->MutableUnknownFields(&part);
+  fields.AddLengthDelimited(kIdentity, absl::StrCat(facts.topic.topic_id, "-", absl::ToUnixMillis(facts.topic.created)));
+  fields.AddVarint(kMissing, static_cast<uint64_t>(facts.missing));
+  for (const std::string& shard : index::HoldersOf(facts.topic)) fields.AddLengthDelimited(kHolders, shard);
+}
+
 // Bodies are not copied: clients may ask for many at once that they do not read.
 std::vector<common::OutBytes> ToParts(const absl::StatusOr<PullOutcome>& outcome, const DeliveryTarget& target) {
   if (!outcome.ok()) return {StatusPart(outcome.status())};
@@ -79,6 +90,7 @@ std::vector<common::OutBytes> ToParts(const absl::StatusOr<PullOutcome>& outcome
   }
   PullReply::Part next;
   next.set_next_offset(outcome->next_offset);
+  if (outcome->for_archive) AddForArchive(*outcome->for_archive, next);
   parts.push_back(common::ToOutBytes(next));
   return parts;
 }

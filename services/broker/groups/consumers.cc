@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "absl/strings/str_cat.h"
+#include "services/broker/groups/group_start.h"
 #include "services/common/errors.h"
 #include "services/common/log.h"
 #include "services/common/status.h"
@@ -94,7 +95,15 @@ absl::StatusOr<Subscription*> Consumers::Enter(Group& group, Topic& topic, std::
     return errors::TooManyRequests(absl::StrCat("group '", group.definition.name, "' cannot begin to receive from topic '", topic.definition.name, "': the shard keeps the places of ",
                                                 by_id_.size(), " pairs of group and topic and has no memory for more; delete groups that nobody uses"));
   }
-  if (group.definition.mode != index::ConsumeMode::kBroadcast) return &Ensure(group, topic);
+  if (group.definition.mode != index::ConsumeMode::kBroadcast) {
+    Subscription& subscription = Ensure(group, topic);
+    if (when == Subscribes::kBefore && !subscription.queues.empty()) {
+      subscription.received_ms = context_.NowMs();
+      subscription.undecided.clear();
+      subscription.queues.front()->kept = true;  // a group that has only waited so far counts after a restart, too
+    }
+    return &subscription;
+  }
   FULMAR_ASSIGN_OR_RETURN(BroadcastInstances::Instance* const instance,
                           instances_.Enter(group.definition.name, client_id, context_.NowMs(),
                                            [this](std::string_view other) { return clients_.Connected(other); }));
@@ -131,6 +140,14 @@ Subscription& Consumers::Ensure(Group& group, Topic& topic, BroadcastInstances::
   of_topic_[{topic_id, subscription->id}] = subscription.get();
   AddQueues(*subscription, when);
   return *subscription;
+}
+
+void Consumers::AddNewQueues(const Topic& topic, absl::FunctionRef<void(SubscribedQueue&)> added) {
+  ForEachOfTopic(topic.definition.topic_id, [&](Subscription& subscription) {
+    const size_t before = subscription.queues.size();
+    AddQueues(subscription, Subscribes::kNow);
+    for (size_t i = before; i < subscription.queues.size(); ++i) added(*subscription.queues[i]);
+  });
 }
 
 void Consumers::AddQueues(Subscription& subscription, Subscribes when) {
@@ -180,11 +197,7 @@ int64_t Consumers::FirstSince(absl::Time time, const Queue& queue) const {
   return context_.state.index().FindByTime(queue.id, queue.counters, time).value_or(queue.counters.next);
 }
 
-// "Latest" is when the group was made: what came since is for it, though nobody consumed.
-int64_t Consumers::BeginOf(const Group& group, const Queue& queue) const {
-  if (group.definition.from != index::StartFrom::kLatest) return queue.counters.min;
-  return group.definition.created <= absl::UnixEpoch() ? queue.counters.next : FirstSince(group.definition.created, queue);
-}
+int64_t Consumers::BeginOf(const Group& group, const Queue& queue) const { return StartOf(context_, group, queue); }
 
 // A client of a broadcast group begins when it subscribes.
 int64_t Consumers::BeginOf(const BroadcastInstances::Instance& instance, const Queue& queue, Subscribes when) const {
@@ -246,6 +259,7 @@ void Consumers::Reorder(absl::FunctionRef<void(Subscription&)> before, absl::Fun
       anew->sequence = queue->sequence;
       anew->confirmed = queue->confirmed;
       anew->kept = queue->kept;
+      anew->taken_until_ms = queue->taken_until_ms;
       anew->changes_at_service = queue->changes_at_service;
       anew->changes_in_log = queue->changes_in_log;
       if (OrderedQueue* const order = anew->progress.ordered(); order != nullptr) order->TakeOver(queue->progress);

@@ -43,7 +43,7 @@ struct SubscribedQueue {
   bool changes_at_service = false, changes_in_log = false;  // copies of changes were written there, and not replaced
   size_t whole_bytes = 0, changes_bytes = 0;                // of the last whole copy, and of the changes behind it
   int64_t armed_ms = INT64_MAX;  // RetryTimes will look at it then
-  // Until then a member that reads by offset has the queue to itself, and receives get nothing of it (Pulls::TakeQueue).
+  // Until then a member that reads by offset has the queue to itself, and receives get nothing of it (MemberQueues).
   int64_t taken_until_ms = 0;
   bool IsTaken(int64_t now_ms) const { return now_ms < taken_until_ms; }
   std::vector<index::QueueEntry> window;  // index entries read ahead, ascending
@@ -70,6 +70,10 @@ struct Subscription {
   BroadcastInstances::Instance* instance = nullptr;  // broadcast only
   uint64_t caught_up = 0;        // TopicMoves: the version of the topic's definition whose closed shards the group is done with
   bool asked = false;            // and the offset service is being asked
+  int64_t received_ms = INT64_MIN;  // when the last receive came
+  // Queues in which a classic client may still choose where the group starts, and until when (MemberQueues).
+  absl::btree_set<int32_t> undecided;
+  int64_t decided_at_ms = INT64_MAX;
 
   uint64_t instance_id() const { return instance == nullptr ? 0 : instance->id; }
   // A group that was made a broadcast group keeps its common progress, and the other way round, in case that it is changed back.
@@ -104,6 +108,9 @@ class Consumers {
   // Made at the group's first contact with the topic, at the start that the group's definition names; an instance starts where its
   // predecessor stood, else at the latest. A topic that got more queues gets them here too.
   Subscription& Ensure(Group& group, Topic& topic, BroadcastInstances::Instance* instance = nullptr, Subscribes when = Subscribes::kNow);
+
+  // Gives the groups of a topic their place in queues that were added to it, also while they are away. `added`: that place must be written.
+  void AddNewQueues(const Topic& topic, absl::FunctionRef<void(SubscribedQueue&)> added);
 
   // Where a group without progress begins in the queue.
   int64_t BeginOf(const Group& group, const Queue& queue) const;

@@ -26,6 +26,7 @@ bool FirstLags::IsUnread(const Topic& topic) const {
 
 bool FirstLags::HasNoPlace(const Group& group) const {
   if (group.deleting || group.definition.mode != index::ConsumeMode::kClustering) return false;
+  if (group.definition.name == kToolsGroup) return false;
   bool has_place = false;
   consumers_.ForEachOfGroup(group.definition.name, [&](const Subscription&) { has_place = true; });
   return !has_place && clients_.MembersOf(group.definition.name).empty();

@@ -5,16 +5,36 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "services/broker/api/duplicate_id.h"
 #include "services/common/errors.h"
+#include "services/common/log.h"
 
 namespace fulmar::broker {
 namespace {
 
 constexpr std::string_view kBehindAll = "~";  // sorts behind the addresses with which the ids of classic clients begin
+constexpr int64_t kNextHeartbeatMs = 40'000;  // clients send one every 30 s
+constexpr int64_t kNextReceiveMs = 35'000;    // long polls take up to 30 s
+
+bool HasReceivers(const Subscription* subscription, int64_t now_ms) {
+  if (subscription == nullptr) return false;
+  return !subscription->waiting.empty() || subscription->received_ms > now_ms - kNextReceiveMs ||
+         std::any_of(subscription->queues.begin(), subscription->queues.end(),
+                     [](const auto& queue) { return queue->progress.out() > 0; });
+}
+
+void WarnOfTwin(const GroupMember& member) {
+  FULMAR_LOG_EVERY(absl::Seconds(10), kWarn, "duplicate_client_id",
+                   {{"group", member.group},
+                    {"client", member.client.client_id},
+                    {"effect", "two processes read the same queues, so messages and their retries come twice"},
+                    {"remedy", "give each process an instance name of its own"}});
+}
 
 }  // namespace
 
 void GroupMembers::Start() {
+  started_ = context_.env.clock.Now();
   gathered_ms_ = context_.NowMs() + absl::ToInt64Milliseconds(kGathering);
   earlier_groups_.clear();
   for (const auto& [name, group] : context_.state.groups()) earlier_groups_.insert(name);
@@ -24,25 +44,59 @@ bool GroupMembers::Gathers(std::string_view group) const {
   return context_.NowMs() < gathered_ms_ && earlier_groups_.contains(group);
 }
 
+bool GroupMembers::MayHave(const Group& group) const {
+  return Has(group.definition.name) ||
+         (group.definition.created < started_ && context_.NowMs() < gathered_ms_ + kNextHeartbeatMs);
+}
+
+const GroupMember* GroupMembers::Find(std::string_view group, std::string_view client_id) const {
+  const auto found = groups_.find(group);
+  if (found == groups_.end()) return nullptr;
+  const auto entry = found->second.members.find(client_id);
+  return entry == found->second.members.end() ? nullptr : &entry->second.member;
+}
+
+bool GroupMembers::AllTopicsHaveReceivers(const std::string& name, const OfGroup& group) const {
+  for (const auto& [client_id, entry] : group.members) {
+    for (const GroupMember::Topic& subscribed : entry.member.topics) {
+      const Topic* const topic = context_.state.FindTopic(subscribed.name);
+      if (topic == nullptr || topic->left || subscribed.name.starts_with(index::kRetryPrefix)) continue;
+      if (!HasReceivers(consumers_.Find(name, topic->definition.topic_id), context_.NowMs())) return false;
+    }
+  }
+  return true;
+}
+
 absl::btree_map<std::string, std::vector<std::string>> GroupMembers::FindOthers(std::string_view only) const {
   absl::btree_map<std::string, std::vector<std::string>> others;
   clients_.ForEachMember([&](const std::string& client_id, const std::string& group) {
-    if (only.empty() ? groups_.contains(group) : group == only)
+    if ((only.empty() ? groups_.contains(group) : group == only) && Find(group, client_id) == nullptr)
       others[group].push_back(absl::StrCat(kBehindAll, client_id));
   });
-  for (auto& [group, ids] : others) std::sort(ids.begin(), ids.end());
+  for (auto& [group, ids] : others) {
+    if (!AllTopicsHaveReceivers(group, groups_.at(group))) ids.clear();
+    std::sort(ids.begin(), ids.end());
+  }
   return others;
 }
 
 void GroupMembers::Join(GroupMember member) {
   const std::string name = member.group;
-  const auto [found, is_new] = groups_.try_emplace(name);
-  OfGroup& group = found->second;
-  if (is_new) group.others = FindOthers(name)[name];
+  OfGroup& group = groups_[name];
   Entry& known = group.members[member.client.client_id];
+  // A client that has connected anew says nothing more on its old connection. But it may use two ways at once.
+  if (member.connection < known.member.connection && member.is_passed_on == known.member.is_passed_on) {
+    WarnOfTwin(member);
+    known.twin = std::move(member);
+    known.twin_heard_ms = context_.NowMs();
+    return;
+  }
   const bool changed = known.heard_ms == 0 || known.member.topics != member.topics;
-  known = {std::move(member), std::max<int64_t>(context_.NowMs(), 1)};
-  if (changed) Tell(name);
+  known.member = std::move(member);
+  known.heard_ms = std::max<int64_t>(context_.NowMs(), 1);
+  if (!changed) return;
+  group.others = FindOthers(name)[name];
+  Tell(name);
 }
 
 std::vector<GroupMember> GroupMembers::Leave(uint64_t connection, std::string_view group) {
@@ -55,7 +109,10 @@ std::vector<GroupMember> GroupMembers::Leave(uint64_t connection, std::string_vi
     auto& members = it->second.members;
     const size_t before = left.size();
     for (auto entry = members.begin(); entry != members.end();) {
-      if (entry->second.member.connection != connection) {
+      Entry& known = entry->second;
+      if (known.twin && known.member.connection == connection) std::swap(known.member, *known.twin);
+      if (known.twin && known.twin->connection == connection) known.twin.reset();
+      if (known.member.connection != connection) {
         ++entry;
         continue;
       }
@@ -78,6 +135,9 @@ void GroupMembers::Sweep() {
     const size_t gone = absl::erase_if(group.members, [&](const auto& entry) {
       return now_ms - entry.second.heard_ms >= absl::ToInt64Milliseconds(kSilence);
     });
+    for (auto& [client_id, entry] : group.members) {
+      if (now_ms - entry.twin_heard_ms > kNextHeartbeatMs) entry.twin.reset();
+    }
     std::vector<std::string> its_others = std::move(others[name]);
     const bool changed = gone > 0 || its_others != group.others;
     group.others = std::move(its_others);
@@ -90,10 +150,24 @@ void GroupMembers::Sweep() {
 void GroupMembers::Tell(std::string_view group) {
   const auto found = groups_.find(group);
   if (found == groups_.end() || Gathers(group)) return;
-  for (const auto& [client_id, entry] : found->second.members) tell_(entry.member.connection, found->first);
+  for (const auto& [client_id, entry] : found->second.members) {
+    tell_(entry.member.connection, found->first);
+    if (entry.twin) tell_(entry.twin->connection, found->first);
+  }
 }
 
-absl::StatusOr<std::vector<std::string>> GroupMembers::List(const std::string& group) const {
+void GroupMembers::Tell(std::string_view client_id, const NewPlaces& places) {
+  if (const GroupMember* const member = Find(places.group, client_id); member != nullptr)
+    tell_places_(member->connection, places);
+}
+
+absl::StatusOr<std::vector<std::string>> GroupMembers::List(const std::string& group, const std::string& asker) const {
+  const Group* const known = context_.state.FindGroup(group);
+  if (known != nullptr && known->definition.mode == index::ConsumeMode::kBroadcast) {
+    if (Find(group, asker) != nullptr) return std::vector<std::string>{asker};
+    return errors::ConsumerGroupNotFound(
+        absl::StrCat("the broadcast group '", group, "' has had no heartbeat on this connection"));
+  }
   if (Gathers(group)) {
     return errors::HaNotAvailable(
         absl::StrCat("the shard has a new leader, which does not know all members of group '", group, "' yet"));
@@ -104,6 +178,18 @@ absl::StatusOr<std::vector<std::string>> GroupMembers::List(const std::string& g
   std::vector<std::string> ids = found->second.others;
   for (const auto& [client_id, entry] : found->second.members) ids.push_back(client_id);
   std::sort(ids.begin(), ids.end());
+  return ids;
+}
+
+std::vector<std::string> GroupMembers::ClientsOf(std::string_view group) const {
+  std::vector<std::string> ids = clients_.MembersOf(group);
+  const auto found = groups_.find(group);
+  if (found == groups_.end()) return ids;
+  std::erase_if(ids, [&](const std::string& id) { return found->second.members.contains(id); });
+  for (const auto& [client_id, entry] : found->second.members) {
+    ids.push_back(client_id);
+    if (entry.twin) ids.push_back(absl::StrCat(client_id, kDuplicateIdMark));
+  }
   return ids;
 }
 

@@ -2,6 +2,7 @@
 #define FULMAR_BROKER_GROUP_MEMBERS_H_
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -11,6 +12,7 @@
 #include "services/broker/api/group_calls.h"
 #include "services/broker/base/client_table.h"
 #include "services/broker/base/shard_context.h"
+#include "services/broker/groups/consumers.h"
 
 namespace fulmar::broker {
 
@@ -19,8 +21,10 @@ namespace fulmar::broker {
 // to all of them.
 //
 // gRPC clients that receive for such a group are in the list, too: the others leave them a part of the queues
-// (Pulls::TakeQueue). They stand behind all others, because the first ones get the queue of a topic that has only one,
-// and nobody but classic clients reads the retry topic. A member leaves when it says so, when its connection ends, or
+// (MemberQueues). One list serves all topics, so they are in it only while every topic of the members has receivers.
+// They stand behind all others, because the first ones get the queue of a topic that has only one.
+//
+// A member leaves when it says so, when its connection ends, or
 // when it is silent for kSilence. The others are told at once. A new leader knows nobody at first. For kGathering it
 // gives no list of a group that is older than its term, so that nobody takes the queues of those who are about to
 // announce themselves again.
@@ -29,9 +33,11 @@ class GroupMembers {
   static constexpr absl::Duration kSilence = absl::Seconds(120);
   static constexpr absl::Duration kGathering = absl::Seconds(5);
 
-  GroupMembers(ShardContext& context, const ClientTable& clients) : context_(context), clients_(clients) {}
+  GroupMembers(ShardContext& context, Consumers& consumers, const ClientTable& clients)
+      : context_(context), consumers_(consumers), clients_(clients) {}
 
   void TellBy(TellMember tell) { tell_ = std::move(tell); }
+  void TellPlacesBy(TellPlaces tell) { tell_places_ = std::move(tell); }
   // This replica serves from now on.
   void Start();
   void Join(GroupMember member);
@@ -41,15 +47,24 @@ class GroupMembers {
   void Sweep();
   // Everyone looks again who gets which queue: something is free that was not.
   void Tell(std::string_view group);
+  void Tell(std::string_view client_id, const NewPlaces& places);
 
-  absl::StatusOr<std::vector<std::string>> List(const std::string& group) const;
+  absl::StatusOr<std::vector<std::string>> List(const std::string& group, const std::string& asker) const;
   std::vector<GroupMember> Describe(std::string_view group) const;
   bool Has(std::string_view group) const { return groups_.contains(group); }
+  // The same, or this leader is so new that members may not have announced themselves yet.
+  bool MayHave(const Group& group) const;
+  // Null: it is no member.
+  const GroupMember* Find(std::string_view group, std::string_view client_id) const;
+  // The clients of both kinds, for people. A second process with one id has kDuplicateIdMark.
+  std::vector<std::string> ClientsOf(std::string_view group) const;
 
  private:
   struct Entry {
     GroupMember member;
     int64_t heard_ms = 0;
+    std::optional<GroupMember> twin;  // an older connection with the same id that still sends heartbeats
+    int64_t twin_heard_ms = 0;
   };
   struct OfGroup {
     absl::btree_map<std::string, Entry> members;  // by client id
@@ -57,12 +72,16 @@ class GroupMembers {
   };
   using Groups = absl::btree_map<std::string, OfGroup>;
   bool Gathers(std::string_view group) const;
+  bool AllTopicsHaveReceivers(const std::string& name, const OfGroup& group) const;
   // gRPC clients in the groups that have members here; in all, or in `only`.
   absl::btree_map<std::string, std::vector<std::string>> FindOthers(std::string_view only = "") const;
 
   ShardContext& context_;
+  Consumers& consumers_;
   const ClientTable& clients_;
   TellMember tell_ = [](uint64_t, const std::string&) {};
+  TellPlaces tell_places_ = [](uint64_t, const NewPlaces&) {};
+  absl::Time started_;
   Groups groups_;
   int64_t gathered_ms_ = 0;                      // the lists are complete from then on
   absl::btree_set<std::string> earlier_groups_;  // until then: those that an earlier leader knew

@@ -46,4 +46,11 @@ void QueueLocks::Expire(int64_t now_ms) {
   }
 }
 
+int64_t QueueLocks::UntilMs(std::string_view group, index::QueueId queue) const {
+  const auto locks = groups_.find(group);
+  if (locks == groups_.end()) return 0;
+  const auto lease = locks->second.find(queue);
+  return lease == locks->second.end() ? 0 : lease->second.until_ms;
+}
+
 }  // namespace fulmar::broker

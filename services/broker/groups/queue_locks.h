@@ -30,6 +30,8 @@ class QueueLocks {
   bool InUse(std::string_view group, int64_t now_ms) const;
   // Forgets the locks whose time is over.
   void Expire(int64_t now_ms);
+  // When the lock of the queue ends; 0: it has none.
+  int64_t UntilMs(std::string_view group, index::QueueId queue) const;
   void Clear() { groups_.clear(); }
 
  private:

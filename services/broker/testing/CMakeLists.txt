@@ -36,7 +36,7 @@ fulmar_test(shard_limits_test HOT SRCS shard_capacity_model_test.cc shard_cleani
 fulmar_test(lookups_test SRCS ../lookups_test.cc DEPS fulmar_shard_world)
 
 # Consumption by offset, as classic clients do it.
-fulmar_test(shard_by_offset_test SRCS shard_group_calls_test.cc shard_pulls_test.cc DEPS fulmar_shard_world)
+fulmar_test(shard_by_offset_test SRCS shard_group_calls_test.cc shard_model_pulls_test.cc shard_pulls_test.cc DEPS fulmar_shard_world)
 
 # Delayed messages, recall, transactions; the same way.
 fulmar_test(shard_held_test HOT

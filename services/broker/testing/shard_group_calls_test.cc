@@ -6,7 +6,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "gtest/gtest.h"
-#include "services/broker/delivery/pulls.h"
+#include "services/broker/delivery/member_queues.h"
 #include "services/broker/groups/group_members.h"
 #include "services/broker/state/message_retries.h"
 #include "services/broker/testing/shard_world.h"
@@ -34,7 +34,8 @@ class GroupCallsTest : public testing::Test {
   }
   absl::StatusOr<Strings> Members(const std::string& group = "g") {
     std::optional<absl::StatusOr<Strings>> answer;
-    world_.shard->ListMembers(group, [&](absl::StatusOr<Strings> result) { answer = std::move(result); });
+    world_.shard->ListMembers({.client_id = "a"}, group,
+                              [&](absl::StatusOr<Strings> result) { answer = std::move(result); });
     return world_.Await(answer);
   }
   void SendTo(int32_t queue, const Strings& bodies) {
@@ -48,11 +49,10 @@ class GroupCallsTest : public testing::Test {
     }
   }
   absl::StatusOr<int64_t> Take(const std::string& client, const std::string& topic = "t",
-                               const std::string& group = "g", bool young_from_begin = true) {
+                               const std::string& group = "g") {
     std::optional<absl::StatusOr<int64_t>> answer;
-    world_.shard->TakeQueue(
-        {.client = {.client_id = client}, .group = group, .queue = {topic, 0}, .young_from_begin = young_from_begin},
-        [&](absl::StatusOr<int64_t> result) { answer = result; });
+    world_.shard->TakeQueue({.client = {.client_id = client}, .group = group, .queue = {topic, 0}},
+                            [&](absl::StatusOr<int64_t> result) { answer = result; });
     return world_.Await(answer);
   }
   absl::StatusOr<PullOutcome> Pull(const std::string& client, int64_t offset, const std::string& topic = "t",
@@ -178,7 +178,6 @@ TEST_F(GroupCallsTest, ANewGroupBeginsWithWhatWasSentJustBefore) {
   SendTo(0, {"1", "2"});
 
   EXPECT_EQ(Take("a").value(), 0);
-  EXPECT_EQ(V2CodeOf(Take("a", "t", "g", /*young_from_begin=*/false).status()), 40404);
 }
 
 TEST_F(GroupCallsTest, AMemberGoesOnWhereTheGroupWasAlsoAfterARestart) {
@@ -190,6 +189,24 @@ TEST_F(GroupCallsTest, AMemberGoesOnWhereTheGroupWasAlsoAfterARestart) {
 
   EXPECT_EQ(Take("b").value(), 2);
   EXPECT_EQ(Bodies(Pull("b", 2)), (Strings{"3"}));
+}
+
+TEST_F(GroupCallsTest, AnOffsetDoesNotOvertakeOneThatWaitsForItsNewGroup) {
+  SendTo(0, {"1", "2"});
+  const auto update = [this](int64_t offset) {
+    world_.shard->UpdateOffset({.client_id = "a"}, "t", "g", 0, offset, [](const absl::Status&) {});
+    world_.scheduler.RunFor(absl::Seconds(1));
+  };
+  world_.definitions.hold = true;
+  update(0);
+  world_.definitions.EnsureGroup({.name = "g"}, [](const auto&) {});  // the watch brings it before any answer does
+  world_.scheduler.RunFor(absl::Seconds(1));
+
+  update(2);
+  world_.definitions.Release();
+  world_.scheduler.RunFor(absl::Seconds(1));
+
+  EXPECT_EQ(Take("a").value(), 2);
 }
 
 TEST_F(GroupCallsTest, ANegativeOffsetChangesNothing) {
@@ -233,6 +250,21 @@ TEST_F(GroupCallsTest, ALockEndsAMinuteAfterItsOwnerWasLastHeard) {
   EXPECT_EQ(Lock("b", {{"t", 0}}), 0U);
   world_.scheduler.RunFor(absl::Seconds(6));
   EXPECT_EQ(Lock("b", {{"t", 0}}), 1U);
+}
+
+TEST_F(GroupCallsTest, ALockedQueueWaitsForTheShardFromWhichItsTopicCame) {
+  SendTo(0, {"1"});
+  index::TopicDefinition topic = world_.definitions.topics.at("t");
+  topic.shards = {world_.options.name};
+  topic.closed = {{.shard = "earlier", .ends = {1, 0, 0, 0}}};
+  world_.definitions.UpdateTopic(topic, [](const auto&) {});
+  world_.progress.behind.insert("g");
+  world_.scheduler.RunFor(absl::Seconds(1));
+  ASSERT_EQ(Lock("a", {{"t", 0}}), 1U);
+
+  EXPECT_EQ(Bodies(Pull("a", 0, "t", "g", absl::Seconds(5))), Strings{});
+  world_.progress.behind.clear();
+  EXPECT_EQ(Bodies(Pull("a", 0, "t", "g", absl::Seconds(5))), (Strings{"1"}));
 }
 
 // ---- failures
@@ -317,7 +349,7 @@ TEST_F(GroupCallsTest, AMemberGetsAQueueWhenReceiversAreDoneWithIt) {
   ASSERT_TRUE(world_.Ack("t", "g", received->front().receipt_handle).ok());
   world_.scheduler.RunFor(absl::Seconds(2));
 
-  EXPECT_EQ(V2CodeOf(busy.status()), 50002) << busy.status();
+  EXPECT_EQ(V2CodeOf(busy.status()), 42900) << busy.status();
   EXPECT_EQ(V2CodeOf(none.status()), 40401) << none.status();
   EXPECT_GE((told_[{1, "g"}]), 1);
   EXPECT_EQ(Take("a").value(), 1);
@@ -360,7 +392,7 @@ TEST_F(GroupCallsTest, ReceiversGetTheQueueWhenItsMemberIsSilent) {
   ASSERT_EQ(Take("a").value(), 0);
   ASSERT_EQ(Bodies(Pull("a", 0)).size(), 2U);
 
-  world_.scheduler.RunFor(Pulls::kSilence - absl::Seconds(2));
+  world_.scheduler.RunFor(MemberQueues::kSilence - absl::Seconds(2));
   EXPECT_EQ(world_.Drain("t", "g"), Strings{});
   world_.scheduler.RunFor(absl::Seconds(4));
   EXPECT_EQ(world_.Drain("t", "g"), (Strings{"1", "2"}));

@@ -209,9 +209,7 @@ TEST_F(AdminCallsTest, ProgressIsShownAndTakenBackWithItsMembers) {
   const absl::StatusOr<broker::GroupState> group = world_.Group("g");
   ASSERT_TRUE(group.ok());
   for (const broker::GroupQueueState& queue : group->queues) EXPECT_EQ(queue.cursor, 0);
-  ASSERT_EQ(told_.size(), 1u);
-  EXPECT_EQ(told_[0].code, kResetConsumerClientOffset);
-  EXPECT_EQ(told_[0].body.view(), offsets);
+  EXPECT_TRUE(told_.empty()) << "the shard decides who is told: tests/integration/classic_groups.py";
 }
 
 TEST_F(AdminCallsTest, OneQueueCanBeSetToAnOffset) {

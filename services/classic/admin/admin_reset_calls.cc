@@ -5,7 +5,6 @@
 #include <vector>
 
 #include "services/classic/admin/admin_call.h"
-#include "services/classic/consume/consume_members.h"
 #include "services/common/errors.h"
 #include "services/common/status.h"
 
@@ -42,40 +41,16 @@ std::string TableOf(const Core& core, const Queues& queues) {
   return table.Text();
 }
 
-// C++ clients read plain JSON.
-std::string ListOf(const Core& core, const Queues& queues) {
-  nlohmann::json list = nlohmann::json::array();
-  for (const broker::GroupQueueState& queue : queues)
-    list.push_back(
-        {{"brokerName", core.shard_name}, {"queueId", queue.queue}, {"topic", queue.topic}, {"offset", queue.cursor}});
-  return JsonAnswer({{"offsetTable", list}}).body;
-}
-
-void TellMembers(const Core& core, const Clients& clients, const Reset& reset, const Queues& queues) {
-  clients.ForEach([&](Session& session) {
-    const ConsumerGroup* const member = FindGroup(session, reset.group);
-    if (member == nullptr || member->is_broadcast) return;
-    Frame notice{.code = kResetConsumerClientOffset};
-    notice.fields.Add("topic", reset.topic);
-    notice.fields.Add("group", reset.group);
-    notice.fields.Add("timestamp", reset.time_ms);
-    notice.fields.Add("isForce", "true");
-    notice.body = common::SharedBytes(session.language() == kCpp ? ListOf(core, queues) : TableOf(core, queues));
-    session.Tell(std::move(notice));
-  });
-}
-
-void ResetOffsets(const Core& core, const Clients& clients, const Call& call, Reply reply) {
+void ResetOffsets(const Core& core, const Call& call, Reply reply) {
   absl::StatusOr<Reset> reset = ParseReset(call.fields());
   if (!reset.ok()) return std::move(reply)(ErrorAnswer(reset.status()));
   using State = absl::StatusOr<broker::GroupState>;
-  auto answer = [&core, &clients, reset = *reset, reply = std::move(reply)](const State& state) mutable {
+  auto answer = [&core, reset = *reset, reply = std::move(reply)](const State& state) mutable {
     if (!state.ok()) return std::move(reply)(ErrorAnswer(state.status()));
     Queues queues;
     for (const broker::GroupQueueState& queue : state->queues) {
       if (queue.topic == reset.topic && (reset.queue < 0 || queue.queue == reset.queue)) queues.push_back(queue);
     }
-    TellMembers(core, clients, reset, queues);
     Answer done;
     done.body = TableOf(core, queues);
     std::move(reply)(std::move(done));
@@ -85,22 +60,21 @@ void ResetOffsets(const Core& core, const Clients& clients, const Call& call, Re
         if (!done.ok()) return answer(done);
         core.shard.DescribeGroup(group, OnLoop<State>(core.loop, std::move(answer)));
       });
-  if (reset->queue >= 0)
-    return core.shard.UpdateOffset(call.session->client(), reset->topic, reset->group, reset->queue, reset->offset,
-                                   std::move(look));
   broker::ResetOffset to;
   to.policy = reset->time_ms < 0 ? broker::OffsetPolicy::kEnd : broker::OffsetPolicy::kTime;
   to.time = absl::FromUnixMillis(reset->time_ms);
+  if (reset->queue >= 0) {
+    to.queue = reset->queue;
+    to.offset = reset->offset;
+  }
   core.shard.ResetGroupOffset(reset->group, reset->topic, to, std::move(look));
 }
 
 }  // namespace
 
-void AddAdminResetCalls(Calls& calls, const Clients& clients) {
+void AddAdminResetCalls(Calls& calls, const Clients& /*clients*/) {
   AddAdminCall(calls, kInvokeBrokerToResetOffset, "INVOKE_BROKER_TO_RESET_OFFSET",
-               [&core = calls.core(), &clients](const Call& call, Reply reply) {
-                 ResetOffsets(core, clients, call, std::move(reply));
-               });
+               [&core = calls.core()](const Call& call, Reply reply) { ResetOffsets(core, call, std::move(reply)); });
 }
 
 }  // namespace fulmar::classic

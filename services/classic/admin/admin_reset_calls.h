@@ -6,8 +6,8 @@
 
 namespace fulmar::classic {
 
-// INVOKE_BROKER_TO_RESET_OFFSET: a group goes on in a topic where it was at some time. Its classic members keep their
-// places themselves and would overwrite the new ones, so they are told. The official ones need ten seconds for that.
+// INVOKE_BROKER_TO_RESET_OFFSET: a group goes on in a topic where it was at some time. The shard makes the members
+// follow.
 void AddAdminResetCalls(Calls& calls, const Clients& clients);
 
 }  // namespace fulmar::classic

@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "services/classic/consume/consume_members.h"
 #include "services/classic/wire/json_body.h"
 #include "services/classic/wire/json_text.h"
 #include "services/common/errors.h"
@@ -70,15 +71,18 @@ std::string LockedText(const std::vector<broker::QueueName>& queues, std::string
 void Lock(const Core& core, const Call& call, Reply reply) {
   absl::StatusOr<LockRequest> request = AllowedRequest(call);
   if (!request.ok()) return std::move(reply)(ErrorAnswer(request.status()));
-  core.shard.LockQueues(request->client, request->group, std::move(request->queues),
-                        OnLoop<absl::StatusOr<std::vector<broker::QueueName>>>(
-                            core.loop, [&core, reply = std::move(reply)](
-                                           const absl::StatusOr<std::vector<broker::QueueName>>& locked) mutable {
-                              if (!locked.ok()) return std::move(reply)(ErrorAnswer(locked.status()));
-                              Answer answer;
-                              answer.body = LockedText(*locked, core.shard_name);
-                              std::move(reply)(std::move(answer));
-                            }));
+  using Locked = absl::StatusOr<std::vector<broker::QueueName>>;
+  auto done = OnLoop<Locked>(core.loop, [&core, reply = std::move(reply)](const Locked& locked) mutable {
+    if (!locked.ok()) return std::move(reply)(ErrorAnswer(locked.status()));
+    Answer answer;
+    answer.body = LockedText(*locked, core.shard_name);
+    std::move(reply)(std::move(answer));
+  });
+  // Clients ask for the first lock of a queue in a request of its own.
+  const std::string topic = request->queues.empty() ? "" : request->queues.front().topic;
+  WithConsumedTopic(core, call, topic, [&core, asked = *std::move(request), done = std::move(done)]() mutable {
+    core.shard.LockQueues(asked.client, asked.group, std::move(asked.queues), std::move(done));
+  });
 }
 
 void Unlock(const Core& core, const Call& call, Reply reply) {

@@ -8,6 +8,7 @@
 #include "services/broker/filter/filter.h"
 #include "services/classic/wire/json_body.h"
 #include "services/classic/wire/json_text.h"
+#include "services/common/log.h"
 
 namespace fulmar::classic {
 namespace {
@@ -16,6 +17,8 @@ broker::GroupMember MemberOf(const Session& session, const ConsumerGroup& group,
   broker::GroupMember member{.client = session.client(), .group = group.name, .connection = connection, .topics = {}};
   for (const Subscription& each : group.subscriptions)
     member.topics.push_back({each.topic, each.expression, each.is_sql});
+  member.is_broadcast = group.is_broadcast;
+  member.is_passed_on = session.is_passed_on();
   return member;
 }
 
@@ -28,7 +31,29 @@ std::string ListText(const std::vector<std::string>& client_ids) {
   return text + "]}";
 }
 
+// Java and Go read a map whose keys are queues, which is not JSON. C++ reads a list.
+std::string PlacesText(const broker::NewPlaces& places, std::string_view broker_name, Language language) {
+  const bool is_list = language == kCpp;
+  std::string entries;
+  for (const auto& [queue, offset] : places.offsets) {
+    absl::StrAppend(&entries, entries.empty() ? "" : ",", R"({"brokerName":)");
+    AppendJsonText(entries, broker_name);
+    absl::StrAppend(&entries, R"(,"queueId":)", queue, R"(,"topic":)");
+    AppendJsonText(entries, places.topic);
+    entries += is_list ? absl::StrCat(R"(,"offset":)", offset, "}") : absl::StrCat("}:", offset);
+  }
+  return absl::StrCat(R"({"offsetTable":)", is_list ? "[" : "{", entries, is_list ? "]}" : "}}");
+}
+
 }  // namespace
+
+void WithConsumedTopic(const Core& core, const Call& call, const std::string& topic,
+                       absl::AnyInvocable<void() &&> then) {
+  if (topic.empty() || topic.starts_with('%') || !call.caller.CheckSub(topic).ok()) return std::move(then)();
+  using Found = absl::StatusOr<index::TopicDefinition>;
+  core.shard.ResolveTopic(
+      topic, OnLoop<Found>(core.loop, [then = std::move(then)](const Found&) mutable { std::move(then)(); }));
+}
 
 const ConsumerGroup* FindGroup(const Session& session, std::string_view group) {
   const std::vector<ConsumerGroup>& groups = session.heartbeat().consumer_groups;
@@ -41,12 +66,14 @@ ConsumeMembers::ConsumeMembers(Calls& calls) : core_(calls.core()) {
   calls.AddWatcher(*this);
   calls.Add(kGetConsumerListByGroup, [this](Call call, Reply reply) { List(std::move(call), std::move(reply)); });
   calls.Add(kCheckClientConfig, [this](Call call, Reply reply) { CheckClient(std::move(call), std::move(reply)); });
-  core_.shard.TellMembersBy(
-      [this, &loop = core_.loop, alive = std::weak_ptr<bool>(alive_)](uint64_t connection, const std::string& group) {
-        loop.Post([this, alive, connection, group] {
-          if (!alive.expired()) Tell(connection, group);
-        });
-      });
+  const auto tell = [this, &loop = core_.loop, alive = std::weak_ptr<bool>(alive_)](uint64_t connection,
+                                                                                    const auto& news) {
+    loop.Post([this, alive, connection, news] {
+      if (!alive.expired()) this->Tell(connection, news);
+    });
+  };
+  core_.shard.TellMembersBy(tell);
+  core_.shard.TellPlacesBy(tell);
 }
 
 ConsumeMembers::~ConsumeMembers() = default;
@@ -81,9 +108,26 @@ void ConsumeMembers::OnEnd(Session& session) {
   connections_.erase(found);
 }
 
-void ConsumeMembers::Tell(uint64_t connection, const std::string& group) {
+std::shared_ptr<Session> ConsumeMembers::SessionOf(uint64_t connection) const {
   const auto found = by_number_.find(connection);
-  const std::shared_ptr<Session> session = found == by_number_.end() ? nullptr : found->second.lock();
+  return found == by_number_.end() ? nullptr : found->second.lock();
+}
+
+void ConsumeMembers::Tell(uint64_t connection, const broker::NewPlaces& places) {
+  const std::shared_ptr<Session> session = SessionOf(connection);
+  if (session == nullptr) return;
+  Frame notice;
+  notice.code = kResetConsumerClientOffset;
+  notice.fields.Add("topic", places.topic);
+  notice.fields.Add("group", places.group);
+  notice.fields.Add("timestamp", "0");  // clients need it, but only for their logs
+  notice.fields.Add("isForce", "true");
+  notice.body = common::SharedBytes(PlacesText(places, core_.shard_name, session->language()));
+  session->Tell(std::move(notice));
+}
+
+void ConsumeMembers::Tell(uint64_t connection, const std::string& group) {
+  const std::shared_ptr<Session> session = SessionOf(connection);
   if (session == nullptr) return;
   Frame notice;
   notice.code = kNotifyConsumerIdsChanged;
@@ -95,15 +139,22 @@ void ConsumeMembers::List(Call call, Reply reply) {
   const absl::StatusOr<std::string> group = call.fields().Required("consumerGroup");
   absl::Status allowed = group.ok() ? call.caller.CheckGroup(*group) : group.status();
   if (!allowed.ok()) return std::move(reply)(ErrorAnswer(allowed));
+  if (call.fields().Has("ns")) {
+    FULMAR_LOG_EVERY(absl::Minutes(1), kWarn, "namespace_v2_ignored",
+                     {{"group", *group},
+                      {"client", call.session->client_id()},
+                      {"remedy", "setNamespaceV2 separates nothing: use setNamespace"}});
+  }
   core_.shard.ListMembers(
-      *group,
+      call.session->client(), *group,
       OnLoop<absl::StatusOr<std::vector<std::string>>>(
           core_.loop, [reply = std::move(reply)](const absl::StatusOr<std::vector<std::string>>& members) mutable {
             Answer answer;
             if (members.ok()) {
               answer.body = ListText(*members);
             } else {
-              // With this code clients keep the queues that they have, and ask again.
+              // Java and C++ keep the queues that they have. Go saves its offsets and gives them up until it has a
+              // list.
               answer.code = kSystemError;
               answer.remark = std::string(members.status().message());
             }

@@ -7,6 +7,7 @@
 
 #include "absl/container/btree_set.h"
 #include "absl/container/flat_hash_map.h"
+#include "absl/functional/any_invocable.h"
 #include "services/classic/base/calls.h"
 
 namespace fulmar::classic {
@@ -30,7 +31,9 @@ class ConsumeMembers final : public ConsumerWatcher {
   };
   void List(Call call, Reply reply);
   void CheckClient(Call call, Reply reply);
+  std::shared_ptr<Session> SessionOf(uint64_t connection) const;
   void Tell(uint64_t connection, const std::string& group);
+  void Tell(uint64_t connection, const broker::NewPlaces& places);
 
   const Core& core_;
   absl::flat_hash_map<const Session*, Connection> connections_;
@@ -42,6 +45,11 @@ class ConsumeMembers final : public ConsumerWatcher {
 // What the client's last heartbeat says of the group; null: it is no member, as far as we know. A client may ask before
 // we have heard its heartbeat, when this server has just begun.
 const ConsumerGroup* FindGroup(const Session& session, std::string_view group);
+
+// A consumer may start before the first message of its topic. Creates the topic if that is allowed; `then` runs on the
+// loop in any case.
+void WithConsumedTopic(const Core& core, const Call& call, const std::string& topic,
+                       absl::AnyInvocable<void() &&> then);
 
 }  // namespace fulmar::classic
 

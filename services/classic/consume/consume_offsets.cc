@@ -5,6 +5,7 @@
 #include <string>
 #include <utility>
 
+#include "absl/strings/match.h"
 #include "services/classic/base/message_reads.h"
 #include "services/classic/consume/consume_members.h"
 #include "services/common/errors.h"
@@ -43,26 +44,50 @@ auto AnswerOffset(common::Executor& loop, Reply reply) {
                                          });
 }
 
+// Java 4 and C++ take every refusal for "the group has no offset", and skip to the end of the queue. After the offset
+// -2, their own sign of a failure, they ask again at their next rebalance.
+Reply RefuseWithoutSkip(const Call& call, Reply reply) {
+  constexpr int32_t kJava5 = 413;
+  const Frame& request = call.request;
+  if (request.language != kCpp && (request.language != kJava || request.version >= kJava5)) return reply;
+  return [is_passed_on = call.session->is_passed_on(), reply = std::move(reply)](Answer answer) mutable {
+    // A registry needs the code to look for the leader.
+    if (answer.code == kSystemBusy || answer.code == kSystemError ||
+        (answer.code == kServiceNotAvailable && !is_passed_on)) {
+      answer.code = kSuccess;
+      answer.fields.Add("offset", "-2");
+    }
+    std::move(reply)(std::move(answer));
+  };
+}
+
 void QueryGroupOffset(const Core& core, const Call& call, Reply reply) {
   absl::StatusOr<Place> place = PlaceOf(call);
   if (!place.ok()) return std::move(reply)(ErrorAnswer(place.status()));
-  const ConsumerGroup* const group = FindGroup(*call.session, place->group);
-  if (group == nullptr || group->is_broadcast) {  // a tool, or a client that only looks
+  if (call.fields().Has("setZeroIfNotFound") && !call.fields().Flag("setZeroIfNotFound")) {
     return core.shard.GetOffset(call.session->client(), place->topic, place->group, place->queue,
                                 AnswerOffset(core.loop, std::move(reply)));
   }
-  const bool young_from_begin = !call.fields().Has("setZeroIfNotFound") || call.fields().Flag("setZeroIfNotFound");
-  core.shard.TakeQueue({.client = call.session->client(),
-                        .group = place->group,
-                        .queue = {place->topic, place->queue},
-                        .young_from_begin = young_from_begin},
-                       AnswerOffset(core.loop, std::move(reply)));
+  const ConsumerGroup* const group = FindGroup(*call.session, place->group);
+  broker::TakeQueueCommand command{
+      .client = call.session->client(),
+      .group = place->group,
+      .queue = {place->topic, place->queue},
+      .only_asks = group == nullptr || group->is_broadcast || place->group == broker::kToolsGroup};
+  auto done = AnswerOffset(core.loop, RefuseWithoutSkip(call, std::move(reply)));
+  WithConsumedTopic(core, call, place->topic, [&core, command = std::move(command), done = std::move(done)]() mutable {
+    core.shard.TakeQueue(std::move(command), std::move(done));
+  });
 }
 
 void SaveGroupOffset(const Core& core, const Call& call, Reply reply) {
   absl::StatusOr<Place> place = PlaceOf(call);
   const absl::StatusOr<int64_t> offset = call.fields().Number("commitOffset");
   if (!place.ok() || !offset.ok()) return std::move(reply)(ErrorAnswer(place.ok() ? offset.status() : place.status()));
+  // cloneGroupOffset also copies the place in the first group's retries, which the second group never reads.
+  const bool is_foreign =
+      place->topic.starts_with(index::kRetryPrefix) && place->topic.substr(index::kRetryPrefix.size()) != place->group;
+  if (is_foreign && call.caller.CheckAdmin("UPDATE_CONSUMER_OFFSET").ok()) return std::move(reply)({});
   core.shard.SaveOffset(call.session->client(), place->group, {place->topic, place->queue}, *offset,
                         OnLoop<absl::Status>(core.loop, [reply = std::move(reply)](const absl::Status& saved) mutable {
                           std::move(reply)(ErrorAnswer(saved));
@@ -73,7 +98,13 @@ void QueryEnd(const Core& core, const Call& call, broker::OffsetPolicy policy, R
   absl::StatusOr<Place> place = QueueOf(call);
   absl::Status allowed = place.ok() ? call.caller.CheckRoute(place->topic) : place.status();
   if (!allowed.ok()) return std::move(reply)(ErrorAnswer(allowed));
-  core.shard.QueryOffset(place->topic, place->queue, policy, absl::Time(), AnswerOffset(core.loop, std::move(reply)));
+  auto ask = [&core, place = *place, policy, reply = std::move(reply)]() mutable {
+    core.shard.QueryOffset(place.topic, place.queue, policy, absl::Time(), AnswerOffset(core.loop, std::move(reply)));
+  };
+  const bool is_tool =
+      call.session->heartbeat().consumer_groups.empty() || FindGroup(*call.session, broker::kToolsGroup) != nullptr;
+  if (is_tool) return ask();
+  WithConsumedTopic(core, call, place->topic, std::move(ask));
 }
 
 void SearchOffset(const Core& core, const Call& call, Reply reply) {
@@ -82,9 +113,15 @@ void SearchOffset(const Core& core, const Call& call, Reply reply) {
   absl::Status allowed = place.ok() ? call.caller.CheckRoute(place->topic) : place.status();
   if (allowed.ok()) allowed = time_ms.status();
   if (!allowed.ok()) return std::move(reply)(ErrorAnswer(allowed));
-  core.shard.QueryOffset(place->topic, place->queue, broker::OffsetPolicy::kTime,
-                         absl::FromUnixMillis(std::max<int64_t>(*time_ms, 0)),
-                         AnswerOffset(core.loop, std::move(reply)));
+  // The upper boundary is the last message up to that time: the one before the first that is later.
+  const bool is_upper = absl::EqualsIgnoreCase(call.fields().Text("boundaryType"), "upper");
+  const absl::Time time = absl::FromUnixMillis(std::max<int64_t>(*time_ms, 0)) + absl::Milliseconds(is_upper ? 1 : 0);
+  core.shard.QueryOffset(
+      place->topic, place->queue, broker::OffsetPolicy::kTime, time,
+      [is_upper, done = AnswerOffset(core.loop, std::move(reply))](absl::StatusOr<int64_t> offset) mutable {
+        if (is_upper && offset.ok() && *offset > 0) --*offset;
+        std::move(done)(std::move(offset));
+      });
 }
 
 void GetEarliestStoreTime(const Core& core, const Call& call, Reply reply) {

@@ -41,8 +41,7 @@ Answer ToAnswer(const absl::StatusOr<broker::PullOutcome>& outcome, int64_t aske
   Answer answer = OffsetsOf(*outcome, replica);
   if (outcome->outside) {
     answer.code = kPullOffsetMoved;
-    answer.remark = absl::StrCat("offset ", asked_offset, " is not in the queue, which has ", outcome->min_offset,
-                                 " to ", outcome->end_offset);
+    answer.remark = absl::StrCat("go on at offset ", outcome->next_offset, " instead of ", asked_offset);
   } else if (outcome->messages.empty()) {
     answer.code = outcome->next_offset == asked_offset ? kPullNotFound : kPullRetryImmediately;
   }
@@ -124,7 +123,13 @@ absl::StatusOr<broker::PullCommand> ConsumePull::ToCommand(const Call& call) {
   command.max_bytes = static_cast<uint64_t>(std::max<int64_t>(max_bytes, 0));
   FULMAR_ASSIGN_OR_RETURN(command.filter, FilterOf(call, command.group, command.topic, (flags & kHasFilter) != 0));
   const ConsumerGroup* const member = FindGroup(*call.session, command.group);
-  command.has_queue = member == nullptr || !member->is_broadcast;
+  const bool is_tool = command.group == broker::kToolsGroup;
+  command.has_queue = !is_tool && (member == nullptr || !member->is_broadcast);
+  command.only_looks =
+      is_tool && command.topic.starts_with(index::kRetryPrefix) && call.caller.CheckAdmin("PULL_MESSAGE").ok();
+  // Push consumers say this until they have been told an offset or have consumed something. Other clients say 0.
+  command.lacks_place = fields.Text("commitOffset").starts_with('-');
+  if (command.lacks_place) command.offset = std::max<int64_t>(command.offset, 0);
   command.refuse_outside = true;
   if (command.offset < 0) return errors::IllegalOffset(absl::StrCat("queueOffset ", command.offset, " is negative"));
   return command;

@@ -212,7 +212,7 @@ TEST_F(ConsumeTest, EveryAnswerToAPullHasAllFourNumbers) {
   EXPECT_EQ(filtered->code, kPullRetryImmediately);
   EXPECT_EQ(Numbers(*filtered), (Strings{"2", "0", "2", "0"}));
   EXPECT_EQ(too_far->code, kPullOffsetMoved);
-  EXPECT_EQ(Numbers(*too_far), (Strings{"2", "0", "2", "0"}));
+  EXPECT_EQ(Numbers(*too_far), (Strings{"0", "0", "2", "0"}));  // the group has consumed nothing
   EXPECT_EQ(nothing->code, kPullNotFound);
   EXPECT_EQ(Numbers(*nothing), (Strings{"2", "0", "2", "0"}));
 }

@@ -1,0 +1,321 @@
+#include "services/broker/delivery/member_queues.h"
+
+#include <algorithm>
+#include <iterator>
+
+#include "absl/container/btree_set.h"
+#include "absl/strings/str_cat.h"
+#include "services/broker/groups/group_start.h"
+#include "services/common/errors.h"
+#include "services/common/status.h"
+
+namespace fulmar::broker {
+namespace {
+
+constexpr absl::Duration kLastOffsets = absl::Seconds(2);  // of a client that has left
+// From a group's first place in a topic until its members have taken all queues: three of their rebalances.
+constexpr absl::Duration kTimeToChoose = absl::Seconds(60);
+// A member that does not pull for so long has fetched all that it has room for.
+constexpr absl::Duration kPullsPause = absl::Seconds(2);
+
+std::string PlaceText(const SubscribedQueue& queue) {
+  return absl::StrCat("queue ", queue.queue.id.queue, " of topic '", queue.subscription.topic_name(), "'");
+}
+
+absl::Status NoOffset(const std::string& group, const QueueName& name) {
+  return errors::OffsetNotFound(
+      absl::StrCat("group '", group, "' has no offset in queue ", name.queue, " of topic '", name.topic, "'"));
+}
+
+// Before its first heartbeat a connection has no client id, and so no progress of its own.
+absl::Status NotAnnounced(const std::string& group) {
+  return errors::TooManyRequests(
+      absl::StrCat("the broadcast group '", group, "' knows this client after its next heartbeat"));
+}
+
+bool EachGetsAll(const Group& group) { return group.definition.mode == index::ConsumeMode::kBroadcast; }
+
+}  // namespace
+
+absl::StatusOr<Queue*> FindQueue(ShardContext& context, const std::string& topic, int32_t queue) {
+  Topic* const found = context.state.FindTopic(topic);
+  if (found == nullptr || found->deleting)
+    return errors::TopicNotFound(absl::StrCat("topic '", topic, "' does not exist"));
+  if (queue < 0 || static_cast<size_t>(queue) >= found->queues.size()) {
+    return errors::BadRequest(
+        absl::StrCat("topic '", topic, "' has queues 0 to ", found->queues.size() - 1, ", not ", queue));
+  }
+  return found->queues[static_cast<size_t>(queue)];
+}
+
+// ---- the group's place
+
+SubscribedQueue* MemberQueues::Find(const Group& group, const Queue& queue, const ClientRef& client) {
+  const uint64_t instance = EachGetsAll(group) ? BroadcastInstances::IdOf(client.client_id) : 0;
+  Subscription* const subscription = consumers_.Find(group.definition.name, queue.id.topic_id, instance);
+  const auto number = static_cast<size_t>(queue.id.queue);
+  return subscription == nullptr || number >= subscription->queues.size() ? nullptr
+                                                                          : subscription->queues[number].get();
+}
+
+absl::StatusOr<SubscribedQueue*> MemberQueues::Enter(Group& group, const QueueName& name, const ClientRef& client) {
+  FULMAR_ASSIGN_OR_RETURN(const Queue* const queue, FindQueue(context_, name.topic, name.queue));
+  if (SubscribedQueue* const known = Find(group, *queue, client); known != nullptr) return known;
+  if (EachGetsAll(group) && members_.Find(group.definition.name, client.client_id) == nullptr)
+    return NotAnnounced(group.definition.name);
+  Topic& topic = *context_.state.FindTopic(name.topic);
+  FULMAR_ASSIGN_OR_RETURN(Subscription* const subscription, delivery_.Enter(group, topic, client));
+  for (const auto& each : subscription->queues) {
+    if (!each->kept && ClientMayChooseStart(context_, group, topic, each->queue))
+      subscription->undecided.insert(each->queue.id.queue);
+  }
+  return subscription->queues[static_cast<size_t>(name.queue)].get();
+}
+
+bool MemberQueues::IsUndecided(const SubscribedQueue& queue) const {
+  const Subscription& subscription = queue.subscription;
+  return subscription.undecided.contains(queue.queue.id.queue) && context_.NowMs() < subscription.decided_at_ms &&
+         !subscription.group->definition.earliest_was_chosen;
+}
+
+void MemberQueues::Decide(SubscribedQueue& queue) {
+  Subscription& subscription = queue.subscription;
+  if (subscription.undecided.erase(queue.queue.id.queue) == 0 && queue.kept) return;
+  subscription.decided_at_ms = std::min(subscription.decided_at_ms, In(kTimeToChoose));
+  changes_.Changed(queue);
+}
+
+absl::StatusOr<int64_t> MemberQueues::Peek(const std::string& group, const QueueName& name, const ClientRef& client) {
+  FULMAR_ASSIGN_OR_RETURN(const Queue* const queue, FindQueue(context_, name.topic, name.queue));
+  const Group* const known = context_.state.FindGroup(group);
+  const Group by_default{};
+  const Group& its_group = known != nullptr ? *known : by_default;
+  if (const SubscribedQueue* const own = Find(its_group, *queue, client); own != nullptr) {
+    if (IsUndecided(*own)) return NoOffset(group, name);
+    return own->progress.cursor();
+  }
+  if (EachGetsAll(its_group)) return NotAnnounced(group);
+  if (ClientMayChooseStart(context_, its_group, *context_.state.FindTopic(name.topic), *queue))
+    return NoOffset(group, name);
+  return StartOf(context_, its_group, *queue);
+}
+
+absl::StatusOr<int64_t> MemberQueues::Take(Group& group, const QueueName& name, const ClientRef& client) {
+  FULMAR_ASSIGN_OR_RETURN(SubscribedQueue* const queue, Enter(group, name, client));
+  Loan& loan = loans_[KeyOf(*queue)];
+  loan.reader.clear();
+  FULMAR_RETURN_IF_ERROR(Lend(*queue, loan, client, kSilence));
+  if (IsUndecided(*queue)) return NoOffset(group.definition.name, name);
+  Decide(*queue);
+  if (loan.fence) loan.fence->Inform(client.client_id);
+  return queue->progress.cursor();
+}
+
+absl::StatusOr<bool> MemberQueues::Save(Group& group, const QueueName& name, const ClientRef& client, int64_t offset) {
+  FULMAR_ASSIGN_OR_RETURN(const Queue* const stored, FindQueue(context_, name.topic, name.queue));
+  if (offset > stored->counters.next) {
+    return errors::IllegalOffset(
+        absl::StrCat("offset ", offset, " is above the end of the queue, ", stored->counters.next));
+  }
+  FULMAR_ASSIGN_OR_RETURN(SubscribedQueue* const queue, Enter(group, name, client));
+  const int64_t cursor = queue->progress.cursor(), place = std::max(offset, stored->counters.min);
+  const auto found = loans_.find(KeyOf(*queue));
+  if (found != loans_.end()) FULMAR_RETURN_IF_ERROR(CheckFence(*queue, found->second, client, offset));
+  // Late words of a member whose queue has gone to receivers.
+  if (!queue->IsTaken(context_.NowMs()) &&
+      (queue->progress.flights() > 0 || (place < cursor && !clients_.MembersOf(group.definition.name).empty()))) {
+    return false;
+  }
+  if (found != loans_.end()) {
+    Loan& loan = found->second;
+    if (loan.waits) return false;
+    if (loan.client_id == client.client_id && queue->IsTaken(context_.NowMs())) {
+      loan.until_ms = std::max(loan.until_ms, In(kSilence));
+      Publish(*queue, loan);
+    }
+    // Members repeat their offset, also when the cursor has gone on over what receivers had finished.
+    if (std::exchange(loan.saved, offset) == offset && place < cursor) return false;
+  }
+  const bool is_first = !queue->kept;
+  Decide(*queue);
+  if (place == cursor) return is_first;
+  if (place > cursor) {
+    queue->progress.MoveUp(place);  // what receivers were done with above it stays done
+  } else {
+    queue->progress.ResetTo(place);
+  }
+  changes_.Changed(*queue);
+  return true;
+}
+
+// ---- pulls
+
+SubscribedQueue* MemberQueues::Of(const PullCommand& pull) {
+  const Group* const group = pull.has_queue ? context_.state.FindGroup(pull.group) : nullptr;
+  if (group == nullptr) return nullptr;
+  const absl::StatusOr<Queue*> queue = FindQueue(context_, pull.topic, pull.queue);
+  return queue.ok() ? Find(*group, **queue, pull.client) : nullptr;
+}
+
+absl::StatusOr<std::optional<int64_t>> MemberQueues::Admit(const PullCommand& pull, const Queue& queue) {
+  using Elsewhere = std::optional<int64_t>;
+  const std::string& client = pull.client.client_id;
+  const bool is_beyond = pull.refuse_outside && pull.offset > queue.counters.next;
+  SubscribedQueue* own = Of(pull);
+  if (own == nullptr && pull.has_queue && pull.lacks_place) {
+    if (Group* const group = context_.state.FindGroup(pull.group); group != nullptr && !group->deleting) {
+      FULMAR_ASSIGN_OR_RETURN(own, Enter(*group, {pull.topic, pull.queue}, pull.client));
+    }
+  }
+  if (own == nullptr) {
+    if (!is_beyond) return Elsewhere();
+    // The offset of a member is then one of an earlier topic with this name.
+    const bool consumes = pull.has_queue && members_.Find(pull.group, client) != nullptr;
+    return Elsewhere(consumes ? queue.counters.min : queue.counters.next);
+  }
+  Loan& loan = loans_[KeyOf(*own)];
+  FULMAR_RETURN_IF_ERROR(Lend(*own, loan, pull.client, pull.wait + kSilence));  // the answer sets the time anew
+  if (IsUndecided(*own)) own->progress.MoveUp(std::min(pull.offset, queue.counters.next));
+  Decide(*own);
+  const int64_t cursor = own->progress.cursor();
+  const bool has_guessed =
+      pull.lacks_place && loan.reader != client && std::max(pull.offset, queue.counters.min) != cursor;
+  if (is_beyond || has_guessed || (loan.fence && !loan.fence->AdmitPull(client, pull.offset, cursor)))
+    return Elsewhere(cursor);
+  loan.reader = client;
+  return Elsewhere();
+}
+
+void MemberQueues::Answered(SubscribedQueue& queue, const ClientRef& client, const PullOutcome& outcome) {
+  Loan& loan = loans_[KeyOf(queue)];
+  if (loan.fence && outcome.outside) loan.fence->Inform(client.client_id);
+  if (loan.fence && !outcome.outside) loan.fence->Served(outcome.next_offset);
+  if (loan.client_id != client.client_id || loan.waits) return;
+  // After an empty answer, a member that still has the queue asks again at once.
+  loan.until_ms = In(outcome.messages.empty() && !outcome.outside ? kSilence / 3 : kSilence);
+  Publish(queue, loan);
+}
+
+// ---- who has the queue
+
+absl::Status MemberQueues::Lend(SubscribedQueue& queue, Loan& loan, const ClientRef& client, absl::Duration time) {
+  loan.client_id = client.client_id;
+  loan.waits = queue.progress.busy() > 0;
+  if (!loan.waits) loan.until_ms = std::max(loan.until_ms, In(time));
+  if (loan.waits && !queue.IsTaken(context_.NowMs())) loan.until_ms = In(kWaitForReceivers);
+  Publish(queue, loan);
+  if (!loan.waits) return absl::OkStatus();
+  return errors::TooManyRequests(absl::StrCat("other members of group '", queue.subscription.group_name(),
+                                              "' still work on messages of ", PlaceText(queue)));
+}
+
+void MemberQueues::Publish(SubscribedQueue& queue, const Loan& loan) {
+  queue.taken_until_ms = std::max(loan.until_ms, locks_.UntilMs(queue.subscription.group_name(), queue.queue.id));
+}
+
+bool MemberQueues::IsLocked(const SubscribedQueue& queue) const {
+  return locks_.UntilMs(queue.subscription.group_name(), queue.queue.id) > context_.NowMs();
+}
+
+bool MemberQueues::Lock(Group& group, const QueueName& name, const ClientRef& client) {
+  const std::string& group_name = group.definition.name;
+  const GroupMember* const member = members_.Find(group_name, client.client_id);
+  // A client that gets every message shares its queues with nobody.
+  if (EachGetsAll(group) || (member != nullptr && member->is_broadcast))
+    return FindQueue(context_, name.topic, name.queue).ok();
+  const absl::StatusOr<SubscribedQueue*> entered = Enter(group, name, client);
+  if (!entered.ok()) return false;
+  SubscribedQueue& queue = **entered;
+  const bool receivers_work = queue.progress.busy() > 0;
+  if (!receivers_work && !locks_.Lock(group_name, queue.queue.id, client.client_id, context_.NowMs())) return false;
+  return Lend(queue, loans_[KeyOf(queue)], client, kSilence).ok();
+}
+
+void MemberQueues::Unlock(const std::string& group, const QueueName& name, const ClientRef& client) {
+  if (const absl::StatusOr<Queue*> queue = FindQueue(context_, name.topic, name.queue); queue.ok())
+    locks_.Unlock(group, (*queue)->id, client.client_id);
+}
+
+void MemberQueues::Left(const GroupMember& member, bool said_so) {
+  if (said_so) locks_.UnlockAll(member.group, member.client.client_id);
+  for (auto& [key, loan] : loans_) {
+    if (loan.client_id != member.client.client_id) continue;
+    const Subscription* const subscription = consumers_.Find(key.first);
+    if (subscription == nullptr || subscription->group_name() != member.group) continue;
+    loan.client_id.clear();  // so that the offsets which still come do not keep the queue
+    loan.waits = false;
+    SubscribedQueue& queue = *subscription->queues[static_cast<size_t>(key.second)];
+    loan.until_ms = std::min(queue.taken_until_ms, In(kLastOffsets));
+    Publish(queue, loan);
+  }
+}
+
+void MemberQueues::Sweep() {
+  const int64_t now_ms = context_.NowMs();
+  locks_.Expire(now_ms);
+  absl::erase_if(loans_, [this](const auto& loan) { return consumers_.Find(loan.first.first) == nullptr; });
+  TellResets();
+  absl::btree_set<std::string> may_take;
+  for (auto it = loans_.begin(); it != loans_.end();) {
+    Loan& loan = it->second;
+    SubscribedQueue& queue = *consumers_.Find(it->first.first)->queues[static_cast<size_t>(it->first.second)];
+    if (std::exchange(loan.may_retake, false) || (loan.waits && queue.progress.busy() == 0)) {
+      loan.waits = false;
+      loan.until_ms = std::max(loan.until_ms, In(kWaitForReceivers));  // for the member, which is told now
+      may_take.insert(queue.subscription.group_name());
+    }
+    if (loan.fence && !loan.fence->is_followed() && IsLocked(queue)) loan.fence_until_ms = In(GroupMembers::kSilence);
+    if (loan.fence_until_ms <= now_ms) loan.fence.reset();
+    Publish(queue, loan);
+    if (!queue.IsTaken(now_ms)) {
+      loan.waits = false;
+      delivery_.Wake(queue.subscription);
+    }
+    const bool is_over = !loan.fence && queue.taken_until_ms < In(-GroupMembers::kSilence);
+    it = is_over ? loans_.erase(it) : std::next(it);
+  }
+  for (const std::string& group : may_take) members_.Tell(group);
+}
+
+// ---- resets
+
+void MemberQueues::Moved(SubscribedQueue& queue) {
+  Decide(queue);
+  if (!loans_.contains(KeyOf(queue)) && !members_.MayHave(*queue.subscription.group)) return;
+  Loan& loan = loans_[KeyOf(queue)];
+  loan.saved = -1;
+  loan.fence.emplace(queue.progress.cursor());
+  loan.fence_until_ms = In(GroupMembers::kSilence);
+  loan.tell_at_ms = In(kPullsPause);
+}
+
+absl::Status MemberQueues::CheckFence(const SubscribedQueue& queue, Loan& loan, const ClientRef& client,
+                                      int64_t offset) {
+  if (!loan.fence) return absl::OkStatus();
+  const std::string& group = queue.subscription.group_name();
+  const bool is_admitted = loan.fence->AdmitsSave(offset) || offset == queue.progress.cursor();
+  const bool lags = !is_admitted || !loan.fence->is_followed();
+  if (lags && members_.Find(group, client.client_id) != nullptr) loan.fence_until_ms = In(GroupMembers::kSilence);
+  if (is_admitted && lags && loan.client_id == client.client_id) loan.may_retake = true;
+  if (is_admitted) return absl::OkStatus();
+  return errors::IllegalOffset(absl::StrCat("group '", group, "' was reset in ", PlaceText(queue), " and is at ",
+                                            queue.progress.cursor(), " now; offset ", offset, " would undo that"));
+}
+
+// One request for all queues of a topic: a client pauses for ten seconds after each.
+void MemberQueues::TellResets() {
+  absl::btree_map<std::pair<uint64_t, std::string>, NewPlaces> news;  // by subscription and client
+  for (auto& [key, loan] : loans_) {
+    if (loan.tell_at_ms > context_.NowMs()) continue;
+    loan.tell_at_ms = INT64_MAX;
+    if (!loan.fence || loan.fence->Knows(loan.client_id)) continue;
+    const Subscription& subscription = *consumers_.Find(key.first);
+    NewPlaces& places = news[{key.first, loan.client_id}];
+    places.group = subscription.group_name();
+    places.topic = subscription.topic_name();
+    places.offsets.emplace_back(key.second, subscription.queues[static_cast<size_t>(key.second)]->progress.cursor());
+  }
+  for (const auto& [to, places] : news) members_.Tell(to.second, places);
+}
+
+}  // namespace fulmar::broker

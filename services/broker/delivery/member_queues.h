@@ -1,0 +1,109 @@
+#ifndef FULMAR_BROKER_MEMBER_QUEUES_H_
+#define FULMAR_BROKER_MEMBER_QUEUES_H_
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <utility>
+
+#include "absl/container/btree_map.h"
+#include "services/broker/base/shard_context.h"
+#include "services/broker/delivery/delivery.h"
+#include "services/broker/delivery/queue_changes.h"
+#include "services/broker/groups/consumers.h"
+#include "services/broker/groups/group_members.h"
+#include "services/broker/groups/queue_locks.h"
+#include "services/broker/groups/reset_fence.h"
+
+namespace fulmar::broker {
+
+// Errors: TopicNotFound, BadRequest (no such queue).
+absl::StatusOr<Queue*> FindQueue(ShardContext& context, const std::string& topic, int32_t queue);
+
+// Lends a group's queues to members that read by offset. The group's progress is the truth for them as for receivers:
+// a member whose own offset disagrees with it is sent back to the cursor.
+//
+// A queue belongs to one kind of clients at a time:
+//
+//   receivers have it ── a member asks ─► nothing new goes out ── what was out is done ─► the member has it
+//        ▲                                     │ for kWaitForReceivers                          │
+//        └─────────────────────────────────────┴─────── it is silent, and has no lock ◄─────────┘
+//
+// Borrows everything. Crash: a new leader knows nothing of this, and learns who has a queue from the next pull or lock.
+class MemberQueues {
+ public:
+  static constexpr absl::Duration kWaitForReceivers = absl::Seconds(10), kSilence = absl::Seconds(15);
+
+  MemberQueues(ShardContext& context, Consumers& consumers, QueueChanges& changes, Delivery& delivery,
+               const ClientTable& clients, GroupMembers& members, QueueLocks& locks)
+      : context_(context),
+        consumers_(consumers),
+        changes_(changes),
+        delivery_(delivery),
+        clients_(clients),
+        members_(members),
+        locks_(locks) {}
+
+  // As in GroupCalls.
+  absl::StatusOr<int64_t> Take(Group& group, const QueueName& name, const ClientRef& client);
+  // True: the progress has changed.
+  absl::StatusOr<bool> Save(Group& group, const QueueName& name, const ClientRef& client, int64_t offset);
+  bool Lock(Group& group, const QueueName& name, const ClientRef& client);
+  void Unlock(const std::string& group, const QueueName& name, const ClientRef& client);
+  // What Take() would answer. Changes nothing.
+  absl::StatusOr<int64_t> Peek(const std::string& group, const QueueName& name, const ClientRef& client);
+
+  // The progress that this pull consumes. Null: it only reads, or the group has no place in the topic.
+  SubscribedQueue* Of(const PullCommand& pull);
+  // A pull has come. Returns an offset if the client has to go on there instead. Errors: as Take().
+  absl::StatusOr<std::optional<int64_t>> Admit(const PullCommand& pull, const Queue& queue);
+  void Answered(SubscribedQueue& queue, const ClientRef& client, const PullOutcome& outcome);
+  bool IsLocked(const SubscribedQueue& queue) const;
+
+  // The progress was moved, and not by a member: the members have to follow.
+  void Moved(SubscribedQueue& queue);
+  // Its queues are free in a moment, when its last offsets have come; locked ones only if it `said_so`.
+  void Left(const GroupMember& member, bool said_so);
+  // Each second: gives back what no member has any more, and tells members what they have to know.
+  void Sweep();
+
+ private:
+  // Times are milliseconds of the steady clock.
+  struct Loan {
+    std::string client_id;    // who asked for the queue last
+    int64_t until_ms = 0;     // it has the queue until then, even without a lock
+    bool waits = false;       // for receivers to finish
+    bool may_retake = false;  // it has given the queue up because of a reset, and is ready to take it again
+    std::string reader;       // whose pulls go on from the group's place
+    int64_t saved = -1;       // the last offset that was saved
+    std::optional<ResetFence> fence;
+    int64_t fence_until_ms = 0;
+    int64_t tell_at_ms = INT64_MAX;  // of the reset, if it has not pulled by then
+  };
+  using Key = std::pair<uint64_t, int32_t>;  // subscription, queue
+
+  static Key KeyOf(const SubscribedQueue& queue) { return {queue.subscription.id, queue.queue.id.queue}; }
+  int64_t In(absl::Duration time) const { return context_.NowMs() + absl::ToInt64Milliseconds(time); }
+  SubscribedQueue* Find(const Group& group, const Queue& queue, const ClientRef& client);
+  absl::StatusOr<SubscribedQueue*> Enter(Group& group, const QueueName& name, const ClientRef& client);
+  bool IsUndecided(const SubscribedQueue& queue) const;
+  void Decide(SubscribedQueue& queue);
+  absl::Status Lend(SubscribedQueue& queue, Loan& loan, const ClientRef& client, absl::Duration time);
+  // Lets receivers see until when the queue is not theirs.
+  void Publish(SubscribedQueue& queue, const Loan& loan);
+  absl::Status CheckFence(const SubscribedQueue& queue, Loan& loan, const ClientRef& client, int64_t offset);
+  void TellResets();
+
+  ShardContext& context_;
+  Consumers& consumers_;
+  QueueChanges& changes_;
+  Delivery& delivery_;
+  const ClientTable& clients_;
+  GroupMembers& members_;
+  QueueLocks& locks_;
+  absl::btree_map<Key, Loan> loans_;
+};
+
+}  // namespace fulmar::broker
+
+#endif  // FULMAR_BROKER_MEMBER_QUEUES_H_

@@ -1,0 +1,55 @@
+#include "services/broker/groups/group_start.h"
+
+#include <algorithm>
+#include <vector>
+
+namespace fulmar::broker {
+namespace {
+
+constexpr int64_t kYoungBytes = 1 << 30;  // of the log, since the first message of a queue
+
+bool IsYoung(const ShardContext& context, const Queue& queue) {
+  if (queue.counters.min > 0) return false;
+  if (queue.counters.next == 0) return true;
+  const absl::StatusOr<std::vector<index::QueueEntry>> first = context.state.index().Read(queue.id, 0, 1, 1);
+  return first.ok() && !first->empty() &&
+         context.state.applied().position.value - first->front().position.value < kYoungBytes;
+}
+
+int64_t FirstSinceCreation(const ShardContext& context, const Group& group, const Queue& queue) {
+  const absl::Time created = group.definition.created;
+  if (created <= absl::UnixEpoch()) return queue.counters.next;
+  return context.state.index().FindByTime(queue.id, queue.counters, created).value_or(queue.counters.next);
+}
+
+}  // namespace
+
+// "Latest" is when the group was made: what came since is for it, though nobody consumed.
+int64_t StartOf(const ShardContext& context, const Group& group, const Queue& queue) {
+  if (group.definition.from == index::StartFrom::kLatest) return FirstSinceCreation(context, group, queue);
+  return queue.counters.min;
+}
+
+bool ClientMayChooseStart(const ShardContext& context, const Group& group, const Topic& topic, const Queue& queue) {
+  if (group.definition.from == index::StartFrom::kLatest || group.definition.earliest_was_chosen) return false;
+  if (group.definition.mode == index::ConsumeMode::kBroadcast) return false;
+  if (topic.definition.retention.latest_of_key || topic.definition.name.starts_with(index::kRetryPrefix)) return false;
+  // While a topic moves, the group may have its place on another shard.
+  if (!topic.definition.closed.empty() && FirstSinceCreation(context, group, queue) == queue.counters.min) return false;
+  return !IsYoung(context, queue);
+}
+
+absl::StatusOr<int64_t> ResetTarget(const ShardContext& context, const Queue& queue, const ResetOffset& reset) {
+  if (reset.offset) return std::clamp(*reset.offset, queue.counters.min, queue.counters.next);
+  switch (reset.policy) {
+    case OffsetPolicy::kBeginning:
+      return queue.counters.min;
+    case OffsetPolicy::kEnd:
+      return queue.counters.next;
+    case OffsetPolicy::kTime:
+      return context.state.index().FindByTime(queue.id, queue.counters, reset.time);
+  }
+  return absl::InvalidArgumentError("unknown offset policy");
+}
+
+}  // namespace fulmar::broker

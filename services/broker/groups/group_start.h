@@ -1,0 +1,26 @@
+#ifndef FULMAR_BROKER_GROUP_START_H_
+#define FULMAR_BROKER_GROUP_START_H_
+
+#include <cstdint>
+
+#include "absl/status/statusor.h"
+#include "services/broker/api/shard.h"
+#include "services/broker/base/shard_context.h"
+
+// Where a group begins in a queue, and where a reset puts it. The same for all kinds of consumers.
+namespace fulmar::broker {
+
+// Of a group that has no place in the topic yet.
+int64_t StartOf(const ShardContext& context, const Group& group, const Queue& queue);
+
+// Whether a client that has a starting point of its own, as classic clients do, may use that instead of StartOf().
+// It may not if the group's start was chosen, if the topic holds a state or the group's retries, or if the queue is
+// young: a consumer that is started for the first time gets what was sent just before.
+bool ClientMayChooseStart(const ShardContext& context, const Group& group, const Topic& topic, const Queue& queue);
+
+// Errors: those of the index.
+absl::StatusOr<int64_t> ResetTarget(const ShardContext& context, const Queue& queue, const ResetOffset& reset);
+
+}  // namespace fulmar::broker
+
+#endif  // FULMAR_BROKER_GROUP_START_H_

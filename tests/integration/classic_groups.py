@@ -1,0 +1,279 @@
+"""Groups with classic members: where they start, resets, locks and lag."""
+
+import json
+import time
+
+import classic_consumer as classic
+from classic_client import Client
+from classic_consumer import Consumer, Member
+from classic_port import NO_PERMISSION, SUCCESS
+from harness import case, check, same, until
+
+QUICK_RETENTION = "--broker.retention.check_interval=100ms"
+JAVA_4_9_8, CONNECTIONS, MQADMIN_RESET = 409, 203, 222
+
+
+def topic_with(server, count, *flags, name="t", queues=1):
+    server.ctl("topic", "create", name, "--queues", queues, *flags)
+    fill(server, count, name)
+
+
+def fill(server, count, topic="t", queue=0, **more):
+    client = Client(server)
+    for number in range(count):
+        same(client.try_send(topic, b"%d" % number, queue, **more), (SUCCESS, ""), "a send")
+
+
+def offsets(messages):
+    return [message.offset for message in messages]
+
+
+def rows(server, field, group="g", topic="t"):
+    return [row[field] for row in server.json("group", "describe", group)["queueStates"] if row["topic"] == topic]
+
+
+def await_oldest(server, offset, topic="t", queue=0):
+    def oldest():
+        return server.json("topic", "describe", topic)["queueStates"][queue]["minOffset"]
+
+    until(lambda: oldest() == offset, 30, f"{topic} begins at {offset}")
+
+
+def reset(server, to):
+    server.ctl("group", "reset-offset", "g", "--topic", "t", "--to", to)
+
+
+def restart(server):
+    server.stop()
+    server.start()
+
+
+def receive(server, *flags, topic="t", wait="1s"):
+    done = server.run_ctl("--output", "json", "receive", topic, "--group", "g", "--wait", wait, *flags)
+    return [json.loads(line) for line in done.stdout.splitlines()]
+
+
+@case("classic groups: a member behind an overflow goes on at the oldest message", gate=True)
+def _(context):
+    server = context.server()
+    topic_with(server, 0, "--max-messages", 5, "--overflow", "drop-oldest")
+    member = Member(server, "g", ["t"])
+    member.poll()
+    fill(server, 20)
+    await_oldest(server, 15)
+    same(offsets(member.poll()), [15, 16, 17, 18, 19], "the first pull")
+
+
+@case("classic groups: running members follow a reset, and their old offsets do not undo it", gate=True)
+def _(context):
+    for lite in (False, True):
+        server = context.server()
+        topic_with(server, 16)
+        member = Member(server, "g", ["t"], lite=lite)
+        member.consume(16)
+        reset(server, "earliest")
+        member.save("t", 16)
+        same(rows(server, "cursor"), [0], "after an old offset")
+        same(offsets(member.consume(16)), list(range(16)), "again")
+
+        fill(server, 10)
+        same(len(member.pull("t", 16).messages), 10, "fetched")
+        member.start_pull("t", 26, wait_ms=20000)
+        reset(server, "latest")
+        same(member.pulled(26).code, classic.MOVED, "it must drop what it has fetched")
+        same(member.pull("t", 26).code, classic.NOTHING_NEW, "at the new place")
+        member.save("t", 17)
+        same(rows(server, "cursor"), [26], "after an old offset")
+        same(offsets(member.pull("t", 3, most=2).messages), [3, 4], "a seek")
+        same(member.save("t", 5), (SUCCESS, ""), "an offset after the seek")
+
+
+@case("classic groups: a member that does not pull is told of a reset, also of one by mqadmin")
+def _(context):
+    server = context.server()
+    topic_with(server, 4, queues=2)
+    queue = '{"brokerName":"shard-0","queueId":0,"topic":"t"'
+    for language, table in (("JAVA", "{" + queue + "}:1}"), ("CPP", "[" + queue + ',"offset":1}]')):
+        member = Member(server, language, ["t"], language=language)
+        member.consume(4)
+        same(member.ask(MQADMIN_RESET, group=language, topic="t", timestamp=0, queueId=0, offset=1), (SUCCESS, ""))
+        (told,) = until(lambda member=member: member.told(classic.RESET), 30, "the request of the server")
+        same(told.body.decode(), '{"offsetTable":' + table + "}")
+        same(offsets(member.consume(3)), [1, 2, 3])
+
+
+@case("classic groups: a queue that is added while the group is away counts, and is read from its start", gate=True)
+def _(context):
+    server = context.server(QUICK_RETENTION)
+    topic_with(server, 1, "--retention-messages", 20)
+    member = Member(server, "g", ["t"])
+    member.consume(1)
+    member.leave()
+    server.ctl("topic", "update", "t", "--queues", 2)
+    fill(server, 24, queue=1)
+    await_oldest(server, 4, queue=1)
+    same(rows(server, "lag"), [0, 20], "the lag")
+    restart(server)
+    same(Consumer(server, "g", ["t"]).heartbeat().take("t", 1), 4, "the start")
+
+
+@case("classic groups: the client chooses the start only if neither group nor topic does", gate=True)
+def _(context):
+    server = context.server(QUICK_RETENTION)
+    server.ctl("group", "create", "told", "--from", "earliest")
+    server.ctl("group", "update", "told", "--max-attempts", 5)
+    server.ctl("group", "create", "untold")
+    restart(server)
+    topic_with(server, 8, "--retention-messages", 5)
+    topic_with(server, 3, name="young")
+    topic_with(server, 0, "--compact", "on", name="state")
+    fill(server, 3, "state", properties="KEYS\1k\2")
+    await_oldest(server, 3)
+    await_oldest(server, 2, "state")
+    for group, topic, start in (("told", "t", 3), ("untold", "t", 8), ("new", "young", 0), ("new", "state", 2)):
+        consumer = Consumer(server, group, [topic])
+        same(consumer.take(topic), start, f"{group} in {topic} before a heartbeat, as with assign()")
+        same(consumer.heartbeat().take(topic), start, f"{group} in {topic}")
+
+    consumer = Consumer(server, "untold", ["t"]).heartbeat()
+    same(consumer.pull("t", 8, save=-1).code, classic.NOTHING_NEW, "the first pull")
+    fill(server, 2)
+    same(Consumer(server, "untold", ["t"], "c2").heartbeat().take("t"), 8, "the next member, though nothing was saved")
+
+
+@case("classic groups: clients that take a refusal for a missing offset skip nothing", gate=True)
+def _(context):
+    server = context.server()
+    topic_with(server, 5)
+    same(len(receive(server, "--max", 1, wait="20s")), 1, "a receiver is at work")
+    for client in ({"version": JAVA_4_9_8}, {"language": "CPP"}):
+        same(Consumer(server, "g", ["t"], **client).heartbeat().take("t"), -2, f"{client} asks again")
+    same(Consumer(server, "g", ["t"], language="GO").heartbeat().take("t"), None, "Go understands a refusal")
+
+    consumer = Consumer(server, "other", ["t"]).heartbeat()
+    consumer.save("t", 2)
+    for offset, save in ((5, -1), (-1, -1), (99, None)):
+        pulled = consumer.pull("t", offset, save=save)
+        same((pulled.code, pulled.next), (classic.MOVED, 2), f"a pull at {offset}")
+
+
+@case("classic groups: receivers get nothing of a locked queue", gate=True)
+def _(context):
+    server = context.server()
+    topic_with(server, 3)
+    member = Consumer(server, "g", ["t"]).heartbeat()
+    same(member.lock("t", 0), [0], "the lock")
+    member.socket.close()  # its listener may still be at work
+    same(receive(server, wait="6s"), [], "while the lock lasts")
+    Consumer(server, "g").unlock("t", 0)
+    same(len(receive(server, "--max", 3, wait="20s")), 3, "afterwards")
+
+
+@case("classic groups: members leave queues only to receivers of their own topics", gate=True)
+def _(context):
+    server = context.server()
+    topic_with(server, 1, queues=2)
+    topic_with(server, 1, name="other")
+    receive(server, "--max", 1, "--ack", topic="other", wait="20s")
+    member = Consumer(server, "g", ["t"]).heartbeat()
+    same(member.members(), ["c1"], "with a receiver of another topic")
+    receive(server, "--max", 1, "--ack", wait="20s")
+    until(lambda: len(member.members()) > 1, 20, "the receiver of this topic is listed")
+
+
+@case("classic groups: broadcast consumers get every lock, and have no lag anywhere", gate=True)
+def _(context):
+    server = context.server()
+    topic_with(server, 3)
+    topic_with(server, 3, name="unread")
+    for client in ("c1", "c2"):
+        Member(server, "g", ["t"], client, broadcast=True, ordered=True, start=classic.FIRST).consume(3, seconds=5)
+    server.ctl("group", "create", "TOOLS_CONSUMER")
+    until(lambda: rows(server, "lag", topic="unread") == [], 20, "the group is known to have had a member")
+    restart(server)
+    for group in ("g", "TOOLS_CONSUMER"):
+        same(server.json("group", "describe", group)["lag"], 0, group)
+
+
+@case("classic groups: with --mode broadcast each member gets every message", gate=True)
+def _(context):
+    server = context.server()
+    topic_with(server, 1, queues=2)
+    server.ctl("group", "create", "g", "--mode", "broadcast")
+    members = [Member(server, "g", ["t"], client, ordered=True) for client in ("one@1", "two@1")]
+    same([member.poll() for member in members], [[], []], "what was sent before")
+    for queue in (0, 1):
+        fill(server, 3, queue=queue)
+    for member in members:
+        member.consume(6, seconds=5)
+    reset(server, "earliest")
+    for member in members:
+        member.consume(7)
+
+
+@case("classic groups: the numbers in a heartbeat of the C++ client are understood")
+def _(context):
+    server = context.server()
+    server.ctl("group", "create", "g")
+    consumer = Consumer(server, "g", ["t"], language="CPP").heartbeat(messageModel=0, consumeType=1, consumeFromWhere=4)
+    same(consumer.ask(CONNECTIONS, consumerGroup="g"), (SUCCESS, ""))
+    shown = json.loads(consumer.body)
+    same(
+        [shown["messageModel"], shown["consumeType"], shown["consumeFromWhere"]],
+        ["BROADCASTING", "CONSUME_PASSIVELY", classic.FIRST],
+    )
+
+
+@case("classic groups: two processes with one client id, and setNamespaceV2, are reported")
+def _(context):
+    server = context.server()
+    topic_with(server, 0)
+    server.ctl("group", "create", "g")
+    first, second = Member(server, "g", ["t"]), Member(server, "g", ["t"])
+    same(server.json("group", "describe", "g")["clients"], ["c1"], "it may have connected anew")
+    first.heartbeat()
+    check("c1 (duplicate id)" in server.run_ctl("doctor").stdout, "doctor says nothing")
+    second.leave()
+    same(server.json("group", "describe", "g")["clients"], ["c1"], "the one that stays")
+    first.ask(classic.LIST_MEMBERS, consumerGroup="g", ns="space", nsd="true")
+    until(
+        lambda: {"duplicate_client_id", "namespace_v2_ignored"} <= {each["event"] for each in server.events()},
+        10,
+        "warnings",
+    )
+
+
+@case("classic groups: tools may read the retries of a group and clone its offsets")
+def _(context):
+    server = context.server()
+    topic_with(server, 1)
+    Member(server, "g", ["t"]).consume(1, fails=lambda message: True, delay_level=1)
+    same(offsets(Consumer(server, "TOOLS_CONSUMER").pull("%RETRY%g", 0, wait_ms=20000).messages), [0])
+    same(Consumer(server, "clone").save("%RETRY%g", 1), (SUCCESS, ""))
+    same(Consumer(server, "clone").pull("%RETRY%g", 0).code, NO_PERMISSION, "another group")
+    same(rows(server, "lag", topic="%RETRY%g"), [1], "the group's own lag")
+
+
+@case("classic groups: what members pass over is counted as expired or filtered")
+def _(context):
+    server = context.server()
+    topic_with(server, 3, "--message-ttl", "1ms")
+    topic_with(server, 2, name="untagged")
+    time.sleep(0.01)
+    same(Member(server, "g", {"t": "*", "untagged": "red"}).poll(), [])
+    same([server.metric(f"fulmar_broker_{what}_total") for what in ("expired", "filtered")], [3, 2])
+
+
+@case("classic groups: a group of either kind that has only waited keeps its messages over a restart", gate=True)
+def _(context):
+    server = context.server(QUICK_RETENTION)
+    for name in ("t", "pulled"):
+        topic_with(server, 0, "--retention-messages", 1, "--keep-unconsumed", "1h", name=name)
+    same(receive(server), [])
+    same(Consumer(server, "c", ["pulled"]).heartbeat().take("pulled"), 0)
+    restart(server)
+    for name in ("t", "pulled"):
+        fill(server, 8, name)
+    topic_with(server, 8, "--retention-messages", 1, name="witness")
+    await_oldest(server, 7, "witness")
+    same([rows(server, "lag"), rows(server, "lag", "c", "pulled")], [[8], [8]], "the lags")
