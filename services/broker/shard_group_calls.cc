@@ -25,7 +25,9 @@ void ShardImpl::Join(GroupMember member) {
         if (group.ok() && may_save_nothing) NoteFirstMember((*group)->definition.name);
       });
     }
+    const std::string group = member.group;
     members_.Join(std::move(member));
+    member_queues_.AwaitMembers(group);
   });
 }
 

@@ -300,6 +300,7 @@ void ShardImpl::OnClaimed(Term term, absl::StatusOr<std::vector<index::QueueProg
   FULMAR_LOG(kInfo, "shard_serves", {{"shard", context_.options.name}, {"term", term.value}, {"groups", context_.state.groups().size()}});
   definitions_.Start();
   members_.Start();
+  for (const auto& [name, group] : context_.state.groups()) member_queues_.AwaitMembers(name);
   claim_keeper_.Start();
   progress_copies_.Start();
   moves_.Start();

@@ -236,6 +236,18 @@ void MemberQueues::Unlock(const std::string& group, const QueueName& name, const
     locks_.Unlock(group, (*queue)->id, client.client_id);
 }
 
+void MemberQueues::AwaitMembers(const std::string& group) {
+  if (!members_.Has(group) || !members_.Gathers(group)) return;
+  consumers_.ForEachOfGroup(group, [this](Subscription& subscription) {
+    if (subscription.instance != nullptr) return;
+    for (const auto& queue : subscription.queues) {
+      const auto [loan, is_new] = loans_.try_emplace(KeyOf(*queue));
+      if (is_new) loan->second.until_ms = In(GroupMembers::kGathering);
+      Publish(*queue, loan->second);
+    }
+  });
+}
+
 void MemberQueues::Left(const GroupMember& member, bool said_so) {
   if (said_so) locks_.UnlockAll(member.group, member.client.client_id);
   for (auto& [key, loan] : loans_) {
@@ -264,7 +276,8 @@ void MemberQueues::Sweep() {
       loan.until_ms = std::max(loan.until_ms, In(kWaitForReceivers));  // for the member, which is told now
       may_take.insert(queue.subscription.group_name());
     }
-    if (loan.fence && !loan.fence->is_followed() && IsLocked(queue)) loan.fence_until_ms = In(GroupMembers::kSilence);
+    if (loan.fence && !loan.fence->is_followed() && members_.Has(queue.subscription.group_name()))
+      loan.fence_until_ms = In(GroupMembers::kSilence);
     if (loan.fence_until_ms <= now_ms) loan.fence.reset();
     Publish(queue, loan);
     if (!queue.IsTaken(now_ms)) {
@@ -293,11 +306,11 @@ absl::Status MemberQueues::CheckFence(const SubscribedQueue& queue, Loan& loan, 
                                       int64_t offset) {
   if (!loan.fence) return absl::OkStatus();
   const std::string& group = queue.subscription.group_name();
-  const bool is_admitted = loan.fence->AdmitsSave(offset) || offset == queue.progress.cursor();
-  const bool lags = !is_admitted || !loan.fence->is_followed();
-  if (lags && members_.Find(group, client.client_id) != nullptr) loan.fence_until_ms = In(GroupMembers::kSilence);
-  if (is_admitted && lags && loan.client_id == client.client_id) loan.may_retake = true;
-  if (is_admitted) return absl::OkStatus();
+  if (loan.fence->AdmitsSave(offset) || offset == queue.progress.cursor()) {
+    loan.may_retake = !loan.fence->is_followed() && loan.client_id == client.client_id;
+    return absl::OkStatus();
+  }
+  if (members_.Find(group, client.client_id) != nullptr) loan.fence_until_ms = In(GroupMembers::kSilence);
   return errors::IllegalOffset(absl::StrCat("group '", group, "' was reset in ", PlaceText(queue), " and is at ",
                                             queue.progress.cursor(), " now; offset ", offset, " would undo that"));
 }

@@ -60,6 +60,8 @@ class MemberQueues {
   void Answered(SubscribedQueue& queue, const ClientRef& client, const PullOutcome& outcome);
   bool IsLocked(const SubscribedQueue& queue) const;
 
+  // A new leader that knows members of the group gives them time to pull again before receivers get their queues.
+  void AwaitMembers(const std::string& group);
   // The progress was moved, and not by a member: the members have to follow.
   void Moved(SubscribedQueue& queue);
   // Its queues are free in a moment, when its last offsets have come; locked ones only if it `said_so`.

@@ -54,6 +54,8 @@ class GroupMembers {
   bool Has(std::string_view group) const { return groups_.contains(group); }
   // The same, or this leader is so new that members may not have announced themselves yet.
   bool MayHave(const Group& group) const;
+  // This leader is too new to give a list of the group.
+  bool Gathers(std::string_view group) const;
   // Null: it is no member.
   const GroupMember* Find(std::string_view group, std::string_view client_id) const;
   // The clients of both kinds, for people. A second process with one id has kDuplicateIdMark.
@@ -71,7 +73,6 @@ class GroupMembers {
     std::vector<std::string> others;              // gRPC clients, as the list names them; sorted
   };
   using Groups = absl::btree_map<std::string, OfGroup>;
-  bool Gathers(std::string_view group) const;
   bool AllTopicsHaveReceivers(const std::string& name, const OfGroup& group) const;
   // gRPC clients in the groups that have members here; in all, or in `only`.
   absl::btree_map<std::string, std::vector<std::string>> FindOthers(std::string_view only = "") const;

@@ -387,6 +387,18 @@ TEST_F(GroupCallsTest, ReceiversGetTheQueueWhenItsMemberHasLeft) {
   EXPECT_EQ(world_.Drain("t", "g"), (Strings{"3"}));
 }
 
+TEST_F(GroupCallsTest, ANewLeaderGivesMembersTimeToReturnToTheirQueues) {
+  SendTo(0, {"1"});
+  ASSERT_TRUE(Take("a").ok());
+  world_.Stop();
+  world_.Start(/*wait=*/false);
+  Join("a", 1);
+
+  EXPECT_EQ(world_.Drain("t", "g"), Strings{});
+  world_.scheduler.RunFor(GroupMembers::kGathering);
+  EXPECT_EQ(world_.Drain("t", "g"), (Strings{"1"}));
+}
+
 TEST_F(GroupCallsTest, ReceiversGetTheQueueWhenItsMemberIsSilent) {
   SendTo(0, {"1", "2"});
   ASSERT_EQ(Take("a").value(), 0);
