@@ -144,7 +144,7 @@ class PullsRun {
     if (dice < 15) return Send(queue);
     if (dice < 25) return Receive(groups_[1]);
     if (dice < 31) return Acknowledge(groups_[1]);
-    if (dice < 36) return PassTime(1 + Below(OneIn(10) ? 15 : 3));
+    if (dice < 36) return PassTime(OneIn(12) ? 7 : 1);
     if (dice < 40) return Reset(group);
     if (dice < 41) return Restart();
     if (dice < 42) return AddQueue();
@@ -268,7 +268,7 @@ class PullsRun {
       return;
     Expect(!for_good, group.name, ": a message that failed for good is no dead letter");
     group.retries.insert(ShardWorld::Body(message));
-    PassTime(1);
+    world_.scheduler.RunFor(absl::Milliseconds(1100));  // until it is due
   }
 
   void ConsumeRetries(ModelGroup& group) {
@@ -303,12 +303,12 @@ class PullsRun {
   }
 
   void PassTime(int32_t rounds) {
-    Note(10 * rounds, " s pass");
+    Note(20 * rounds, " s pass");
     for (; rounds > 0; --rounds) {
-      world_.scheduler.RunFor(absl::Seconds(10));
       for (ModelGroup& group : groups_) {
         for (auto& [queue, member] : group.members) Announce(group, member);
       }
+      world_.scheduler.RunFor(absl::Seconds(20));  // so often do clients renew their locks
     }
   }
 
