@@ -47,7 +47,7 @@ ENV PATH=/usr/bin \
     FULMAR_SERVER_DATA=/data
 USER 10001:10001
 WORKDIR /data
-# Without it, recreating a container that was started without -v would lose its messages.
+# Without it, recreating a container that was started without -v would lose its messages, and one with --read-only would not start.
 VOLUME /data
 EXPOSE 8081 9464
 STOPSIGNAL SIGTERM

@@ -12,7 +12,8 @@ shards: 1
 # direct: clients connect to the brokers themselves, each of which has a service of its own. This saves a hop, but clients must run in the same Kubernetes cluster.
 routes: gateway
 
-# An upgrade is refused if it would remove a shard or replicas, or change the mode. `true` allows that once you have followed "Fewer servers" in UPGRADING.md.
+# An upgrade is refused if it would remove a shard or replicas, or change the mode. Follow "Fewer servers" in UPGRADING.md, and name what may shrink
+# to how many replicas: ["shard-1:0", "offset:1"]. `true` allows everything.
 allowRemoval: false
 
 image:

@@ -65,6 +65,11 @@ tests:
       - {series: 'fulmar_log_space_low{instance="a",log="broker"}', values: '1x60'}
       - {series: 'fulmar_tier_failing{instance="a"}', values: '1x60'}
       - {series: 'fulmar_tier_read_failures_total{instance="b"}', values: '0+1x60'}
+      - {series: 'fulmar_archive_stalled_seconds{instance="a",group="stuck"}', values: '0+60x60'}
+      - {series: 'fulmar_archive_stalled_seconds{instance="b",group="with-standby"}', values: '0+60x60'}
+      - {series: 'fulmar_archive_stalled_seconds{instance="c",group="with-standby"}', values: '0x60'}
+      - {series: 'fulmar_archive_missed_total{instance="a"}', values: '0x9 1x50'}
+      - {series: 'fulmar_archive_rejected_total{instance="a"}', values: '0x9 1x50'}
     promql_expr_test:
       # One line for each alert that is on after a quarter of an hour; a name that is missing here is an alert that never fires.
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
@@ -76,6 +81,9 @@ tests:
           - {labels: '{alertname="FulmarDiskFull"}', value: 1}
           - {labels: '{alertname="FulmarDiskLow"}', value: 1}
           - {labels: '{alertname="FulmarObjectStorageFails"}', value: 2}
+          - {labels: '{alertname="FulmarArchiveStalled"}', value: 1}
+          - {labels: '{alertname="FulmarArchiveMissedMessages"}', value: 1}
+          - {labels: '{alertname="FulmarArchiveRejectsMessages"}', value: 1}
           - {labels: '{alertname="FulmarShardFull"}', value: 1}
           - {labels: '{alertname="FulmarIndexUnhealthy"}', value: 1}
           - {labels: '{alertname="FulmarUnreadableMessages"}', value: 1}

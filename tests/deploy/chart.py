@@ -317,6 +317,48 @@ def more_registries_restart_no_broker(_):
 
 
 @test
+def more_registries_restart_no_broker_with_tls_either(_):
+    def cluster(count):
+        tls = {"enabled": True, "authority": True, "existingSecret": "tls"}
+        return values(mode="cluster", tls=tls, registry={"replicas": count})
+
+    def brokers(*arguments):
+        return render(*arguments)[f"StatefulSet/{RELEASE}-fulmar-shard-0"]["spec"]["template"]
+
+    assert brokers(*cluster(2)) == brokers(*cluster(3))
+    with installed(*cluster(1)) as upgrade:
+        assert brokers(*upgrade, *cluster(3)) == brokers(*cluster(1))
+
+
+@test
+def null_means_no_limits_and_off_stays_off(_):
+    for mode, component, name in (("cluster", "broker", "-shard-0"), ("standalone", "standalone", "")):
+        own = {component: {"resources": {"limits": None}}}
+        objects = render(*values(mode=mode, config={"server.tls.mode": False}, **own))
+        assert list(pod_of(objects, name)["containers"][0]["resources"]) == ["requests"], component
+        assert 'server.tls.mode: "off"' in objects[f"ConfigMap/{RELEASE}-fulmar{name}"]["data"]["fulmar.yaml"]
+
+
+@test
+def a_removal_that_was_allowed_allows_no_other(_):
+    allowed = ("--set", "allowRemoval={shard-2:0,offset:3}")
+    with installed(*values(mode="cluster", shards=3, offset={"replicas": 5})) as upgrade:
+        render(*upgrade, *allowed, *values(mode="cluster", shards=2, offset={"replicas": 3}))
+        assert "{shard-1:0}" in refusal(*upgrade, *allowed, *values(mode="cluster", shards=1, offset={"replicas": 3}))
+        assert "{offset:1}" in refusal(*upgrade, *allowed, *values(mode="cluster", shards=2))
+
+
+@test
+def a_failing_archive_stays_visible(_):
+    config = {"config": {"archive.topics": ["t"]}}
+    archives = {"always": config, "nightly": config | {"schedule": "0 3 * * *"}}
+    objects = render(*values(archives=archives, metrics={"serviceMonitor": {"enabled": True}}))
+    assert objects[f"Service/{RELEASE}-fulmar-archive-always"]["spec"]["publishNotReadyAddresses"]
+    job = objects[f"CronJob/{RELEASE}-fulmar-archive-nightly"]["spec"]["jobTemplate"]["spec"]
+    assert (job["backoffLimit"], job["template"]["spec"]["restartPolicy"]) == (0, "Never")
+
+
+@test
 def a_network_policy_keeps_clients_away_from_the_servers_own_apis(_):
     def open_to_clients(**some):
         policy = render(*values(networkPolicy={"enabled": True, "clients": [CLIENTS]}, **some))[

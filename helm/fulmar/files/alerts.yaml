@@ -102,6 +102,24 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot use its object storage"
           description: "New segments stay on the disk, and consumers of old messages wait. The log events object_storage_fails and message_unreadable say why."
+      - alert: FulmarArchiveStalled
+        expr: min by (namespace, group) (fulmar_archive_stalled_seconds) > 300
+        labels: {severity: warning}
+        annotations:
+          summary: "The archive {{ $labels.group }} makes no progress"
+          description: "Its /healthz and its log say why."
+      - alert: FulmarArchiveMissedMessages
+        expr: increase(fulmar_archive_missed_total[15m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "The archive {{ $labels.instance }} has missed messages"
+          description: "They were deleted before it read them."
+      - alert: FulmarArchiveRejectsMessages
+        expr: increase(fulmar_archive_rejected_total[15m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "The database of the archive {{ $labels.instance }} rejects messages"
+          description: "The archive's log has the reason."
       - alert: FulmarIndexUnhealthy
         expr: fulmar_index_healthy == 0
         for: 1m

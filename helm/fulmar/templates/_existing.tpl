@@ -17,16 +17,16 @@ Refuses an upgrade that would take servers away, as one does that was given no v
 all workloads that are to be.
 */}}
 {{- define "fulmar.keepServers" -}}
-{{- $why := "If you left out your values, add them (-f FILE, or --reuse-values). If you mean it, see \"Fewer servers\" in the chart's UPGRADING.md, and then set allowRemoval=true" -}}
-{{- if not .root.Values.allowRemoval -}}
+{{- $allowed := .root.Values.allowRemoval -}}
 {{- range $name, $old := .existing -}}
-{{- if not (hasKey $.names $name) -}}
-{{- fail (printf "this upgrade would remove %s, and clients could not reach its messages any more. %s" $name $why) -}}
-{{- end -}}
 {{- $wanted := int (get $.names $name) -}}
-{{- if and (gt $wanted 0) (gt (dig "spec" "replicas" 1 $old | int) $wanted) -}}
+{{- $step := printf "%s:%d" (trimPrefix (include "fulmar.fullname" $.root) $name | trimPrefix "-" | default "standalone") $wanted -}}
+{{- $why := printf "If you left out your values, add them (-f FILE, or --reuse-values). If you mean it, see \"Fewer servers\" in the chart's UPGRADING.md, and then add --set 'allowRemoval={%s}'" $step -}}
+{{- if or (eq (toString $allowed) "true") (has $step (kindIs "slice" $allowed | ternary $allowed list)) -}}
+{{- else if not (hasKey $.names $name) -}}
+{{- fail (printf "this upgrade would remove %s, and clients could not reach its messages any more. %s" $name $why) -}}
+{{- else if and (gt $wanted 0) (gt (dig "spec" "replicas" 1 $old | int) $wanted) -}}
 {{- fail (printf "this upgrade would leave %s with %d of %d replicas, and the rest may be no majority. %s" $name $wanted (int $old.spec.replicas) $why) -}}
-{{- end -}}
 {{- end -}}
 {{- end -}}
 {{- end -}}

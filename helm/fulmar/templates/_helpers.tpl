@@ -87,12 +87,27 @@ annotations: {{- toYaml . | nindent 2 }}
 {{- end -}}
 {{- end -}}
 
+{{/* Removes the keys without a value from a map and the maps in it: `limits: null` means no limits. */}}
+{{- define "fulmar.dropNulls" -}}
+{{- range $key, $value := . -}}
+{{- if kindIs "invalid" $value }}{{ $_ := unset $ $key }}{{ else if kindIs "map" $value }}{{ include "fulmar.dropNulls" $value }}{{ end -}}
+{{- end -}}
+{{- end -}}
+
+{{/* Helm reads `on` and `off` as true and false. Turns them back in the modes of a configuration. */}}
+{{- define "fulmar.spellModes" -}}
+{{- range $key, $value := . -}}
+{{- if and (kindIs "bool" $value) (hasSuffix "mode" $key) }}{{ $_ := set $ $key (ternary "on" "off" $value) }}{{ end -}}
+{{- end -}}
+{{- end -}}
+
 {{/* Fills the empty map `into` with the values of one workload: `defaults`, the section of its component, and for a broker that of its shard. */}}
 {{- define "fulmar.fillValues" -}}
 {{- $shards := .root.Values.perShard -}}
 {{- range list .root.Values.defaults (get .root.Values .component) (.shard | empty | ternary dict (get $shards (default "" .shard))) -}}
 {{- include "fulmar.overlay" (dict "base" $.into "over" (deepCopy (default dict .))) -}}
 {{- end -}}
+{{- include "fulmar.dropNulls" (default dict .into.resources) -}}
 {{- end -}}
 
 {{/* Takes root, and image: what a component sets differently. Its own tag is stronger than the digest of all. */}}
@@ -159,15 +174,23 @@ imagePullSecrets: {{- toYaml . | nindent 2 }}
 
 {{/*
 Where brokers announce themselves, a JSON list. Each registry has a service of its own whose name exists before its pod does: a name that does not exist yet would be
-looked up again only after minutes, and the new registry would know no broker until then. With tls.authority, the registries that run are called by their pods' names,
-for which existing certificates are good.
+looked up again only after minutes, and the new registry would know no broker until then. With tls.authority, the first two are called by their pods' names, for which older
+certificates are good. An installed release keeps its number of such names, because a change would restart all brokers. Takes root, existing.
 */}}
 {{- define "fulmar.registryAddresses" -}}
-{{- $name := printf "%s-registry" (include "fulmar.fullname" .) -}}
-{{- $pods := and .Values.tls.enabled .Values.tls.authority | ternary (include "fulmar.podAddresses" (dict "root" . "component" "registry" "name" $name) | fromJsonArray) list -}}
-{{- $addresses := $pods -}}
-{{- range $ordinal := untilStep (len $pods) (include "fulmar.registryRoom" . | int) 1 -}}
-{{- $addresses = append $addresses (printf "%s-%d.%s:8081" $name $ordinal (include "fulmar.domain" $)) -}}
+{{- $root := .root -}}
+{{- $name := printf "%s-registry" (include "fulmar.fullname" $root) -}}
+{{- $byPod := 0 -}}
+{{- if and $root.Values.tls.enabled $root.Values.tls.authority -}}
+  {{- $byPod = min 2 $root.Values.registry.replicas -}}
+  {{- with get .existing (printf "%s-shard-0" (include "fulmar.fullname" $root)) -}}
+    {{- $byPod = regexFindAll "-registry-pods[.]" (dig "spec" "template" "metadata" "annotations" "fulmar.yaml" "" .) -1 | len | default $root.Values.registry.replicas -}}
+  {{- end -}}
+{{- end -}}
+{{- $addresses := list -}}
+{{- range $ordinal := until (include "fulmar.registryRoom" $root | int) -}}
+{{- $pods := lt $ordinal (int $byPod) | ternary (printf "%s-pods." $name) "" -}}
+{{- $addresses = append $addresses (printf "%s-%d.%s%s:8081" $name $ordinal $pods (include "fulmar.domain" $root)) -}}
 {{- end -}}
 {{- $addresses | toJson -}}
 {{- end -}}
@@ -197,9 +220,9 @@ for which existing certificates are good.
 
 {{/* A duration of the configuration, such as 1h30m, in seconds, rounded up. */}}
 {{- define "fulmar.seconds" -}}
-{{- $units := dict "ms" 0.001 "s" 1 "m" 60 "h" 3600 -}}
+{{- $units := dict "ms" 0.001 "s" 1 "m" 60 "h" 3600 "d" 86400 -}}
 {{- $seconds := 0.0 -}}
-{{- range regexFindAll "[0-9.]+(ms|s|m|h)" (toString .) -1 -}}
+{{- range regexFindAll "[0-9.]+(ms|s|m|h|d)" (toString .) -1 -}}
 {{- $seconds = addf $seconds (mulf (regexFind "^[0-9.]+" . | float64) (get $units (regexFind "[a-z]+$" .))) -}}
 {{- end -}}
 {{- ceil $seconds | int64 -}}

@@ -153,6 +153,7 @@ Takes root, values, component, own.
 {{- end -}}
 {{- if .root.Values.acl.existingSecret }}{{ $_ := set $config "security.acl" "/etc/fulmar/acl/acl.yaml" }}{{ end -}}
 {{- range list .own .root.Values.config .values.config }}{{ include "fulmar.overlay" (dict "base" $config "over" .) }}{{ end -}}
+{{- include "fulmar.spellModes" $config -}}
 {{- toYaml $config -}}
 {{- end -}}
 

@@ -12,7 +12,8 @@ spec:
   concurrencyPolicy: Forbid
   jobTemplate:
     spec:
-      template: {{- include "fulmar.archivePod" (dict "root" $ "archive" $archive "labels" $labels "restartPolicy" "OnFailure") | nindent 8 }}
+      backoffLimit: 0  # a second run would succeed, and hide that the first one has missed messages
+      template: {{- include "fulmar.archivePod" (dict "root" $ "archive" $archive "labels" $labels "restartPolicy" "Never") | nindent 8 }}
 {{- else }}
 apiVersion: apps/v1
 kind: Deployment
@@ -23,6 +24,18 @@ spec:
   selector:
     matchLabels: {{- merge (dict) (include "fulmar.selectorLabels" $ | fromYaml) $labels | toYaml | nindent 6 }}
   template: {{- include "fulmar.archivePod" (dict "root" $ "archive" $archive "labels" $labels "restartPolicy" "Always") | nindent 4 }}
+{{- if $.Values.metrics.serviceMonitor.enabled }}
+---
+apiVersion: v1
+kind: Service
+metadata: {{- include "fulmar.metadata" (dict "root" $ "name" ($metadata.name | trunc 63 | trimSuffix "-") "labels" $labels) | nindent 2 }}
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true  # the metrics of a stalled archive matter most
+  selector: {{- merge (dict) (include "fulmar.selectorLabels" $ | fromYaml) $labels | toYaml | nindent 4 }}
+  ports:
+    - {name: metrics, port: 9464, targetPort: metrics}
+{{- end }}
 {{- end }}
 {{- end }}
 
@@ -36,6 +49,7 @@ spec:
 {{- if $tls }}{{ $config = merge $config (dict "archive.tls.mode" "on" "archive.tls.authority" "/etc/fulmar/tls/ca.crt") }}{{ end -}}
 {{- if .archive.schedule }}{{ $_ := set $config "archive.once" true }}{{ end -}}
 {{- include "fulmar.overlay" (dict "base" $config "over" (default dict .archive.config)) -}}
+{{- include "fulmar.spellModes" $config -}}
 metadata:
   labels: {{- merge (dict) .labels (include "fulmar.selectorLabels" $root | fromYaml) $root.Values.commonLabels (default dict .archive.podLabels) | toYaml | nindent 4 }}
   annotations:

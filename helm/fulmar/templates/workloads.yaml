@@ -15,7 +15,7 @@
 {{- $name := printf "%s-%s" $fullname $shard -}}
 {{- $brokers := include "fulmar.podAddresses" (dict "root" $ "component" "broker" "shard" $shard "name" $name) | fromJsonArray -}}
 {{- $config := include "fulmar.replicas" (dict "component" "broker" "pods" $brokers) | fromJson -}}
-{{- $config = merge $config (dict "broker.shard" $shard "broker.registries" (include "fulmar.registryAddresses" $ | fromJsonArray) "broker.offset_endpoints" $offsets) -}}
+{{- $config = merge $config (dict "broker.shard" $shard "broker.registries" (include "fulmar.registryAddresses" (dict "root" $ "existing" $existing) | fromJsonArray) "broker.offset_endpoints" $offsets) -}}
 {{- $workloads = append $workloads (dict "component" "broker" "shard" $shard "name" $name "config" $config) -}}
 {{- end -}}
 {{- end -}}
