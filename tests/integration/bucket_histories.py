@@ -4,7 +4,9 @@ import shutil
 import signal
 import subprocess
 
+from classic_client import Client
 from harness import ROOT, Skip, case, check, same, until
+from replicas import Cluster, replicas
 from s3_access import mock
 from s3_servers import environment_for, storage
 from tier import FLAGS, SECONDS, await_moved, await_uploaded, check_whole, fill, pieces, tiered
@@ -102,6 +104,41 @@ def _(context):
         shutil.copytree(original.data, context.dir / "third")
         run_copy("third")
         check_whole(original.start(), bodies)
+
+
+@case("bucket: a survivor that was behind goes on in the same location, and its history is the one that is restored")
+def _(context):
+    with storage(context) as objects:
+
+        class TieredCluster(Cluster):
+            def broker(self, address, *flags):
+                broker = super().broker(address, *flags)
+                broker.environment = objects.environment
+                return broker
+
+        cluster = TieredCluster(context, *FLAGS)
+        cluster.ctl("topic", "create", "t", "--queues", 1)
+        until(lambda: Client(cluster.registry).try_pull("t", 0)[0] == 19, SECONDS, "the registry is ready")
+        bodies, place = fill(cluster.registry, 120), (cluster.leader() + 1) % 3
+        left = cluster.brokers[place]
+        await_moved(left, 3)
+        until(lambda: cluster.follows(place), SECONDS, "it has everything")
+        left.stop()
+        await_uploaded(objects, fill(cluster.registry, 10)[-1])
+        for broker in cluster.brokers:
+            broker.close()
+        recover = ["recover", "broker", "--data", left.data, "--broker.replicas=" + replicas(cluster.addresses)]
+        asked = context.fulmar(*recover, environment=objects.environment, status=1)
+        context.fulmar(*recover, "--confirm", asked.split("--confirm")[-1].strip(), environment=objects.environment)
+
+        bodies += fill(left.start(), 3)
+        await_uploaded(objects, bodies[-1])
+        await_independent(left)
+        left.stop(signal.SIGKILL)
+        shutil.rmtree(left.data)
+        restore(context, objects, "s3://backups/live/shard-0", left.data.name, "--replica", place + 1)
+
+        check_whole(left.start(), bodies)
 
 
 def signing_again(objects):
