@@ -1,6 +1,7 @@
 """RocketMQ's classic clients consume: alone, together, in order, and in one group with clients of the gRPC protocol."""
 
 import collections
+import signal
 import time
 
 from agent import AgentError, to_message
@@ -203,6 +204,81 @@ def classic_broadcast_and_sql_filters_work_over_tls(c):
         seen, _ = member.wait(has_all([wanted]), PATIENCE)
         check(ids(seen) == [wanted.message_id], f"{ids(seen)} came, not {wanted.message_id}")
         member.stop()
+
+
+@scenario(CLASSIC, standalone=True)
+def classic_consumers_go_on_after_an_overflow(c):
+    """A consumer that has fallen behind in a topic that drops its oldest messages catches up while the producer sends."""
+    topic, group, producer = c.topic(queues=1), c.group(), c.producer()
+    c.cluster.control("topic", "update", topic, "--max-messages", 10, "--overflow", "drop-oldest")
+    push = listen(c, group, topic)
+    check_once([push], send_some(c, producer, topic, 1))
+    c.cluster.control("group", "suspend", group)
+    send_some(c, producer, topic, 40)
+    c.cluster.control("group", "resume", group)
+
+    sent = []
+    for _ in range(60):
+        sent += send_some(c, producer, topic, 1)
+        time.sleep(0.2)
+
+    came = set(ids(push.deliveries())) & set(ids(sent))
+    check(len(came) >= 30, f"{len(came)} of 60 came while they were sent")
+    push.stop()
+
+
+@scenario(CLASSIC, standalone=True)
+def classic_consumers_follow_a_reset(c):
+    """A running consumer gets everything again after a reset to the beginning."""
+    topic, group = c.topic(queues=2), c.group()
+    push, sent = listen(c, group, topic), send_some(c, c.producer(), topic, 16)
+    check_once([push], sent)
+
+    c.cluster.control("group", "reset-offset", group, "--topic", topic, "--to", "earliest")
+
+    began = time.monotonic()
+    seen, _ = push.wait(lambda seen: len(seen) >= 32, PATIENCE)
+    check(sorted(ids(seen)) == sorted(2 * ids(sent)), f"{len(seen)} deliveries of 16 messages")
+    c.note = f"after {time.monotonic() - began:.1f} s"
+    push.stop()
+
+
+@scenario(CLASSIC_JAVA, standalone=True)
+def a_reset_frees_a_stuck_classic_consumer(c):
+    """An ordered listener fails on and on, and its client has stopped pulling. A reset to the end gets it going."""
+    topic, group, producer = c.topic(queues=1), c.group(), c.producer()
+    for _ in range(11):  # clients fetch a thousand
+        classic_send(c, producer, topic, body=b"bad", how="batch", count=100, tag="bad")
+    push = listen(c, group, topic, ordered=True, fail_tag="bad")
+    check(push.wait(lambda seen: len(seen) >= 5, PATIENCE)[1], "the listener is not called")
+
+    c.cluster.control("group", "reset-offset", group, "--topic", topic, "--to", "latest")
+
+    began = time.monotonic()
+    check_once([push], send_some(c, producer, topic, 3))
+    c.note = f"after {time.monotonic() - began:.1f} s"
+    push.stop()
+
+
+@scenario(CLASSIC_JAVA, standalone=True)
+def receivers_respect_a_classic_lock(c):
+    """An ordered classic member stalls in its first message. A gRPC member gets nothing until the queue is unlocked."""
+    topic, group, producer = c.topic(kind="fifo", queues=1), c.group(ordered=True), c.producer()
+    sent = [classic_send(c, producer, topic, message_group="key", tag="slow")[1] for _ in range(3)]
+    agent = c.own_agent()
+    classic = listen(c, group, topic, agent=agent, ordered=True, fail_tag="slow")
+    check(classic.wait(len, PATIENCE)[1], "the classic member got nothing")
+    modern = listen(c, group, topic, agent=c.pool.shared(READER))
+
+    agent.process.send_signal(signal.SIGSTOP)
+    early, _ = modern.wait(len, 30)  # the lock is at most 20 s old, and lasts for 60
+    agent.process.send_signal(signal.SIGCONT)
+    classic.stop()
+
+    check(not early, f"{len(early)} messages of the locked queue went to the other member")
+    seen, _ = modern.wait(has_all(sent), 2 * PATIENCE)
+    check(ids(seen) == ids(sent), f"{len(seen)} messages came afterwards, or in another order")
+    modern.stop()
 
 
 @scenario(CLASSIC_JAVA, standalone=True)
