@@ -5,6 +5,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "services/admin/admin_convert.h"
+#include "services/admin/message_rights.h"
 #include "services/admin/transaction_convert.h"
 #include "services/common/status.h"
 
@@ -25,6 +26,15 @@ auto Answer(common::UnaryCall* reply, Response* response, Fill fill) {
     if (result.ok()) fill(*std::move(result), response);
     reply->Finish(ToGrpc(result.status()));
   };
+}
+
+// The same for an answer whose `rows` are messages, of which the caller may not see all.
+template <class Response, class Row>
+auto AnswerVisible(common::UnaryCall* reply, Response* response, google::protobuf::RepeatedPtrField<Row>* (Response::*rows)()) {
+  return Answer(reply, response, [reply, rows](Response all, Response* out) {
+    *out = std::move(all);
+    HideForbidden(reply->context().caller(), (out->*rows)());
+  });
 }
 
 auto AnswerStatus(common::UnaryCall* reply) {
@@ -246,8 +256,9 @@ void AdminHandler::ResetGroupOffset(common::UnaryCall* reply, const admin::v1::R
 
 void AdminHandler::ListTransactions(common::UnaryCall* reply, const admin::v1::ListTransactionsRequest* request, admin::v1::ListTransactionsResponse* response) {
   if (absl::StatusOr<broker::ListTransactionsCommand> command = ListFrom(*request); !command.ok()) return Fail(reply, command.status());
+  if (absl::Status allowed = CheckSeesMessages(reply->context().caller(), request->topic()); !allowed.ok()) return Fail(reply, allowed);
   const auto list = [this, reply, request, response] {
-    view_.ListTransactions(*request, Answer(reply, response, [](auto transactions, auto* out) { *out = std::move(transactions); }));
+    view_.ListTransactions(*request, AnswerVisible(reply, response, &admin::v1::ListTransactionsResponse::mutable_transactions));
   };
   if (request->topic().empty()) return list();
   definitions_.GetTopic(request->topic(), [reply, list](const absl::StatusOr<index::TopicDefinition>& found) {
@@ -262,11 +273,13 @@ void AdminHandler::ResolveTransaction(common::UnaryCall* reply, const admin::v1:
 }
 
 void AdminHandler::FindMessages(common::UnaryCall* reply, const admin::v1::FindMessagesRequest* request, admin::v1::FindMessagesResponse* response) {
-  view_.FindMessages(*request, Answer(reply, response, [](auto found, auto* out) { *out = std::move(found); }));
+  if (absl::Status allowed = CheckSeesMessages(reply->context().caller(), *request); !allowed.ok()) return Fail(reply, allowed);
+  view_.FindMessages(*request, AnswerVisible(reply, response, &admin::v1::FindMessagesResponse::mutable_messages));
 }
 
 void AdminHandler::TraceMessage(common::UnaryCall* reply, const admin::v1::TraceMessageRequest* request, admin::v1::TraceMessageResponse* response) {
-  view_.TraceMessage(*request, Answer(reply, response, [](auto traces, auto* out) { *out = std::move(traces); }));
+  if (absl::Status allowed = CheckSeesMessages(reply->context().caller(), request->topic()); !allowed.ok()) return Fail(reply, allowed);
+  view_.TraceMessage(*request, AnswerVisible(reply, response, &admin::v1::TraceMessageResponse::mutable_traces));
 }
 
 void AdminHandler::GetClusterStatus(common::UnaryCall* reply, const admin::v1::GetClusterStatusRequest* request, admin::v1::GetClusterStatusResponse* response) {

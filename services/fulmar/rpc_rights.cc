@@ -28,12 +28,17 @@ constexpr Row kRows[] = {
     {"apache.rocketmq.v2.MessagingService", Need::kKnown,
      "Telemetry Heartbeat NotifyClientTermination SyncLiteSubscription"},
     {"fulmar.ledger.v1.LedgerService", Need::kGroup, "Begin Complete Abandon Get"},
+    {"fulmar.admin.v1.AdminService", Need::kView,
+     "ListTopics DescribeTopic ListGroups DescribeGroup ListTransactions FindMessages TraceMessage GetClusterStatus "
+     "ListReplicas"},
     {"fulmar.admin.v1.AdminService", Need::kAdmin,
-     "CreateTopic UpdateTopic DeleteTopic ListTopics DescribeTopic CreateGroup UpdateGroup DeleteGroup ListGroups "
-     "DescribeGroup ResetGroupOffset "
-     "ListTransactions ResolveTransaction FindMessages TraceMessage GetClusterStatus ListReplicas ChangeReplicas "
-     "TransferLeader DrainShard DrainNode "
-     "SetLogLevel"},
+     "CreateTopic UpdateTopic DeleteTopic CreateGroup UpdateGroup DeleteGroup ResetGroupOffset ResolveTransaction "
+     "ChangeReplicas TransferLeader DrainShard DrainNode SetLogLevel"},
+    {"fulmar.admin.v1.InsightService", Need::kView,
+     "GetHealth RankTopics RankGroups ExplainTopic ExplainGroup GetHistory PreviewReset SearchMessages SearchTraces "
+     "SearchTransactions"},
+    {"fulmar.admin.v1.InsightService", Need::kAdmin, "GetAccess"},
+    {"fulmar.admin.v1.ShardReportService", Need::kService, "Report"},
     {"apache.rocketmq.v2.Admin", Need::kAdmin,
      "ChangeLogLevel DescribeTopicStatus ListSubscription DescribeSubscription DeleteSubscription "
      "DescribeGroupAccumulation ListConsumerConnection "
@@ -67,6 +72,8 @@ std::string_view Describe(Need need) {
       return "`groups` with the group";
     case Need::kConsume:
       return "`sub` on the topic and `groups` with the group; without a group in the request, with any";
+    case Need::kView:
+      return "`admin` or `view`; with `view`, messages need `sub` on their topic";
     case Need::kAdmin:
       return "`admin`";
     case Need::kService:

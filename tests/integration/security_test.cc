@@ -38,6 +38,7 @@ users:
   powerless: {secret: a-secret-of-the-tests}
   app: {secret: a-secret-of-the-tests, pub: ["orders*"], sub: ["orders*"], groups: ["billing*"]}
   other: {secret: a-secret-of-the-tests, pub: ["invoices*"], sub: ["invoices*"], groups: ["audit*"]}
+  viewer: {secret: a-secret-of-the-tests, view: true}
   operator: {secret: a-secret-of-the-tests, admin: true}
   fulmar: {secret: a-secret-of-the-tests, service: true}
   producer: {secret: a-secret-of-the-tests, pub: ["*"]}
@@ -103,8 +104,9 @@ bool IsEnough(const std::string& user, security::Need need) {
       {"producer", {Need::kPub, Need::kRoute}},
       {"reader", {Need::kRoute}},
       {"consumer", {Need::kRoute, Need::kGroup, Need::kConsume}},
-      {"operator", {Need::kAdmin}},
-      {"fulmar", {Need::kPub, Need::kRoute, Need::kGroup, Need::kConsume, Need::kAdmin, Need::kService}},
+      {"viewer", {Need::kView}},
+      {"operator", {Need::kView, Need::kAdmin}},
+      {"fulmar", {Need::kPub, Need::kRoute, Need::kGroup, Need::kConsume, Need::kView, Need::kAdmin, Need::kService}},
   };
   return need == Need::kNothing || need == Need::kKnown || kAllowed.at(user).contains(need);
 }
@@ -115,7 +117,7 @@ void CompareWithTable(const std::string& endpoint) {
     const std::optional<security::Need> need = NeedOf(PathOf(*method));
     ASSERT_TRUE(need.has_value()) << method->full_name() << " has no row in services/fulmar/rpc_rights.cc";
     if (*need == security::Need::kKnown) continue;  // the rights on what the request names decide
-    for (const std::string user : {"producer", "reader", "consumer", "operator", "fulmar"}) {
+    for (const std::string user : {"producer", "reader", "consumer", "viewer", "operator", "fulmar"}) {
       SCOPED_TRACE(absl::StrCat(method->full_name(), " as ", user));
       Client client(endpoint, {.access_key = user, .secret = kSecret});
       const bool may = IsEnough(user, *need);

@@ -32,6 +32,7 @@ std::string PatternsText(const std::vector<std::string>& patterns) { return patt
 
 std::string OthersText(const User& user) {
   std::vector<std::string> others;
+  if (user.rights.view) others.push_back("view");
   if (user.rights.admin) others.push_back("admin");
   if (user.rights.service) others.push_back("service");
   if (!user.enabled) others.push_back("SWITCHED OFF");
@@ -46,7 +47,7 @@ absl::Status Show(const std::string& path, bool json) {
     for (const auto& [access_key, user] : (*acl)->users()) {
       const security::Rights& rights = user->rights;
       out.push_back({{"accessKey", access_key}, {"enabled", user->enabled}, {"roles", user->roles}, {"pub", rights.pub}, {"sub", rights.sub},
-                     {"groups", rights.groups}, {"admin", rights.admin}, {"service", rights.service}});
+                     {"groups", rights.groups}, {"view", rights.view}, {"admin", rights.admin}, {"service", rights.service}});
     }
     std::cout << out.dump() << "\n";
     return absl::OkStatus();
@@ -89,7 +90,7 @@ absl::Status Ask(const AskArguments& arguments, bool json) {
 struct NewUserArguments {
   std::string name;
   std::vector<std::string> pub, sub, groups, from;
-  bool admin = false, service = false;
+  bool view = false, admin = false, service = false;
 };
 
 std::string MakeSecret() {
@@ -109,6 +110,7 @@ absl::Status NewUser(const NewUserArguments& arguments, bool json) {
   add("sub", arguments.sub);
   add("groups", arguments.groups);
   add("from", arguments.from);
+  if (arguments.view) user["view"] = true;
   if (arguments.admin) user["admin"] = true;
   if (arguments.service) user["service"] = true;
   const ordered_json whole = {{"users", {{arguments.name, user}}}};
@@ -151,6 +153,7 @@ void AddAclCommands(CLI::App& app, Invocation& invocation) {
   user->add_option("--sub", user_arguments->sub, "A topic that the user may receive from (may be repeated)")->expected(1)->take_all();
   user->add_option("--group", user_arguments->groups, "A consumer group that the user may join (may be repeated)")->expected(1)->take_all();
   user->add_option("--from", user_arguments->from, "A network that the user may connect from, such as 10.0.0.0/8 (may be repeated)")->expected(1)->take_all();
+  user->add_flag("--view", user_arguments->view, "The user may look at topics, groups and the cluster, and change nothing");
   user->add_flag("--admin", user_arguments->admin, "The user is an administrator");
   user->add_flag("--service", user_arguments->service, "The user is for the servers of a cluster, which call each other with it");
   user->callback([&invocation, user_arguments] {

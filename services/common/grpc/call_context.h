@@ -28,6 +28,10 @@ class CallContext {
   bool is_certified() const { return is_certified_; }
   // Who makes the call, and what he may do. Everything, where nobody is asked who he is.
   const security::Caller& caller() const { return caller_; }
+  // The call came through RpcDispatcher::CallLocally().
+  bool is_local() const { return is_local_; }
+  // Its method is one that the right `view` allows.
+  bool only_views() const { return only_views_; }
   // Until the client's deadline; InfiniteDuration() without one, below 0 after it.
   absl::Duration Remaining() const;
 
@@ -43,10 +47,13 @@ class CallContext {
   void SetCaller(security::Caller caller) { caller_ = std::move(caller); }
 
  private:
+  friend class RpcDispatcher;
+
   std::string headers_;  // each: two sizes, name, value. One piece of memory for all
   std::string peer_;
   uint64_t connection_id_ = 0;
   bool is_certified_ = false;
+  bool is_local_ = false, only_views_ = false;
   security::Caller caller_;
   absl::Duration deadline_ = absl::InfiniteDuration();  // on the steady clock
   std::vector<Field> trailers_;

@@ -29,6 +29,7 @@ struct GrpcServerOptions {
   std::function<std::optional<security::Need>(std::string_view path)> need_of = nullptr;  // the same
   int request_ticks = 120;                // seconds that a client may take for the one request of a call; its own deadline may be earlier
   security::AccessControl* access = nullptr;  // who knows the users; borrowed. Null: everybody may do everything
+  HttpVersion http_version = HttpVersion::k2;  // of a Listener
 };
 
 }  // namespace fulmar::common

@@ -66,7 +66,17 @@ absl::Status GrpcServer::AlsoListenOn(const std::string& address) {
   return absl::OkStatus();
 }
 
+absl::StatusOr<Listener*> GrpcServer::ListenForHttp1(const std::string& address, int max_connections) {
+  GrpcServerOptions options = options_;
+  options.listen = address;
+  options.max_connections = max_connections;
+  options.http_version = HttpVersion::k1;
+  FULMAR_ASSIGN_OR_RETURN(http1_listener_, Listener::Bind(options, metrics_));
+  return http1_listener_.get();
+}
+
 absl::Status GrpcServer::UseIdentity(const TlsIdentity& identity) {
+  if (http1_listener_ != nullptr) FULMAR_RETURN_IF_ERROR(http1_listener_->UseIdentity(identity));
   FULMAR_RETURN_IF_ERROR(listener_->UseIdentity(identity));
   for (const std::unique_ptr<Listener>& listener : more_listeners_) FULMAR_RETURN_IF_ERROR(listener->UseIdentity(identity));
   return absl::OkStatus();

@@ -66,7 +66,7 @@ absl::StatusOr<std::unique_ptr<Listener>> Listener::Bind(const GrpcServerOptions
   const int port = PortOf(socket);
   std::unique_ptr<TlsContext> tls;
   if (options.tls != TlsMode::kPlaintextOnly) {
-    FULMAR_ASSIGN_OR_RETURN(tls, TlsContext::Create(options.identity));
+    FULMAR_ASSIGN_OR_RETURN(tls, TlsContext::Create(options.identity, options.http_version));
   }
   return std::unique_ptr<Listener>(new Listener(options, metrics, std::move(tls), std::move(socket), std::move(epoll), std::move(stop), port));
 }
@@ -84,7 +84,7 @@ void Listener::Start(OnConnection on_connection, OnConnection on_classic) {
 }
 
 absl::Status Listener::UseIdentity(const TlsIdentity& identity) {
-  FULMAR_ASSIGN_OR_RETURN(std::unique_ptr<TlsContext> tls, TlsContext::Create(identity));
+  FULMAR_ASSIGN_OR_RETURN(std::unique_ptr<TlsContext> tls, TlsContext::Create(identity, options_.http_version));
   absl::MutexLock lock(&tls_mutex_);
   tls_ = std::move(tls);
   return absl::OkStatus();

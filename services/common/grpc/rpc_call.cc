@@ -173,6 +173,10 @@ void ServerCall::SendHeadersOnce() {
 }
 
 void ServerCall::SendMessage(OutBytes message) {
+  if (local_ != nullptr) {
+    local_->response = message.Flat();
+    return;
+  }
   if (gave_way_ && begun_) return;  // it is being reset
   if (message.size() > kSmallBytes && IsTooMuchHeld()) {
     gave_way_ = true;
@@ -187,6 +191,7 @@ void ServerCall::SendMessage(OutBytes message) {
 void ServerCall::SendStatus(grpc::Status status) {
   if (std::exchange(status_sent_, true)) return;
   status_ = std::move(status);
+  if (local_ != nullptr) return React(&ServerCall::EndLocally);
   if (headers_sent_) return SendEnd();
   Http2Fields fields = {kOk, kGrpc};
   if (status_.error_code() == grpc::StatusCode::UNIMPLEMENTED) fields.push_back({"grpc-accept-encoding", "identity"});
@@ -263,7 +268,14 @@ void ServerCall::Answer(std::vector<OutBytes> parts) {
 
 // --- The end.
 
+void ServerCall::EndLocally() {
+  if (status_.ok()) std::move(local_->done)(std::move(local_->response));
+  else std::move(local_->done)(absl::Status(static_cast<absl::StatusCode>(status_.error_code()), status_.error_message()));
+  OnClosed(/*complete=*/true);
+}
+
 void ServerCall::Cancel() {
+  if (local_ != nullptr) return OnLoop([this] { SendStatus(grpc::Status::CANCELLED); });
   loop_.Post([self = shared_from_this()] { self->Reset(NGHTTP2_CANCEL); });
 }
 

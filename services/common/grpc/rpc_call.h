@@ -11,6 +11,8 @@
 #include <utility>
 #include <vector>
 
+#include "absl/functional/any_invocable.h"
+#include "absl/status/statusor.h"
 #include "services/common/event_loop.h"
 #include "services/common/grpc/call_context.h"
 #include "services/common/grpc/message_reader.h"
@@ -42,6 +44,9 @@ class ServerCall final : public Http2Stream, public std::enable_shared_from_this
     virtual ~Kept() = default;
   };
 
+  // Gets the serialized response of a call that has no connection.
+  using LocalDone = absl::AnyInvocable<void(absl::StatusOr<std::string>) &&>;
+
   explicit ServerCall(RpcDispatcher& dispatcher);
 
   CallContext& context() { return context_; }
@@ -69,6 +74,11 @@ class ServerCall final : public Http2Stream, public std::enable_shared_from_this
   friend class RpcDispatcher;
   friend class ServerReactor;
   enum class Wanted { kNothing, kRequest, kMessage };
+  // Takes the place of the connection.
+  struct Local {
+    LocalDone done;
+    std::string response;
+  };
 
   // Http2Stream.
   void OnHeader(std::string_view name, std::string_view value) override;
@@ -99,6 +109,7 @@ class ServerCall final : public Http2Stream, public std::enable_shared_from_this
   void SendHeadersOnce();
   void SendMessage(OutBytes message);
   void SendStatus(grpc::Status status);
+  void EndLocally();
   void MaybeRelease();
   // Brings the count of what is held for this call's requests up to date, and ends it if that is much and there is no room for it.
   void CountRequest();
@@ -112,6 +123,7 @@ class ServerCall final : public Http2Stream, public std::enable_shared_from_this
   CallContext context_;
   std::unique_ptr<Kept> kept_;
   ServerReactor* reactor_ = nullptr;
+  std::unique_ptr<Local> local_;  // null: the call came over HTTP/2
 
   // Of the loop.
   MessageReader reader_;

@@ -6,6 +6,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "services/common/errors.h"
+#include "services/common/security/audit_trail.h"
 #include "services/common/status.h"
 
 namespace fulmar::common {
@@ -33,12 +34,22 @@ void RpcService::Refuse(ServerCall& call, const absl::Status& why) const {
   call.Finish({static_cast<grpc::StatusCode>(why.code()), std::string(why.message())});
 }
 
-void RpcService::Audit(const CallContext& context, const google::protobuf::Message& request) const {
-  if (for_ != For::kAdmins || !context.caller().is_limited()) return;
+std::string AuditText(const google::protobuf::Message& request) {
   const std::unique_ptr<google::protobuf::Message> shown(request.New());
   shown->CopyFrom(request);
   DropContents(*shown);
-  security::LogAdminCall(context.caller(), context.Header(":path"), shown->ShortDebugString());
+  return shown->ShortDebugString();
+}
+
+void RpcService::Audit(const CallContext& context, const google::protobuf::Message& request) const {
+  const security::Caller& caller = context.caller();
+  if (for_ != For::kAdmins || !caller.is_limited() || context.is_local()) return;
+  const std::string text = AuditText(request);
+  const security::AuditedCall call{caller.name(), caller.address(), context.Header(":path"), text};
+  if (!context.only_views()) return caller.audit_trail().LogAndKeep(call);
+  // While a console is open, its registry asks the other processes every few seconds.
+  if (caller.rights()->service) return caller.audit_trail().LogOncePerMinute(call, request.SerializeAsString());
+  security::AuditTrail::Log(call);
 }
 
 security::Need RpcService::need() const {
@@ -71,6 +82,31 @@ Http2Stream* RpcDispatcher::Accept() {
   auto call = std::make_shared<ServerCall>(*this);
   call->self_ = call;
   return call.get();
+}
+
+void RpcDispatcher::CallLocally(LocalCall local, ServerCall::LocalDone done) {
+  auto* const call = static_cast<ServerCall*>(Accept());
+  if (call == nullptr) return std::move(done)(errors::TooManyRequests("the server has too many open calls, try again later"));
+  call->local_ = std::make_unique<ServerCall::Local>(ServerCall::Local{std::move(done), {}});
+  loop_.Post([this, call, local = std::move(local)] { BeginLocally(*call, local); });
+}
+
+void RpcDispatcher::BeginLocally(ServerCall& call, const LocalCall& local) {
+  CallContext& context = call.context();
+  context.AddHeader(":path", local.path);
+  for (const auto& [name, value] : local.headers) context.AddHeader(name, value);
+  context.Begin(local.address);
+  context.SetCaller(local.caller);
+  context.is_local_ = true;
+  const auto found = methods_.find(local.path);
+  if (found == methods_.end()) return call.Finish({grpc::StatusCode::UNIMPLEMENTED, absl::StrCat("this server does not offer ", local.path)});
+  call.service_ = found->second.service;
+  Start(call, found->second);
+  const size_t size = local.request.size();
+  const char head[] = {0, static_cast<char>(size >> 24), static_cast<char>(size >> 16), static_cast<char>(size >> 8), static_cast<char>(size)};
+  call.OnData({head, sizeof head});
+  call.OnData(local.request);
+  call.OnDataEnd();
 }
 
 void RpcDispatcher::Begin(ServerCall& call) {
@@ -115,6 +151,7 @@ void RpcDispatcher::Start(ServerCall& call, const Served& served) {
     call.is_refused_ = true;
     return;
   }
+  call.context().only_views_ = served.need == security::Need::kView;
   const RpcService::Method& method = *served.method;
   if (!method.reads_request) {
     call.begun_ = true;

@@ -10,6 +10,7 @@
 #include <string>
 #include <string_view>
 #include <utility>
+#include <vector>
 
 #include "absl/base/thread_annotations.h"
 #include "absl/container/flat_hash_map.h"
@@ -135,6 +136,18 @@ class RpcService {
   absl::flat_hash_map<std::string, Method> methods_;
 };
 
+// A request for the audit log, on one line, without bodies, properties and keys.
+std::string AuditText(const google::protobuf::Message& request);
+
+// A unary call that has reached this process by another protocol.
+struct LocalCall {
+  std::string path;  // "/package.Service/Method"
+  std::vector<CallContext::Field> headers;
+  std::string address;
+  security::Caller caller;
+  std::string request;  // serialized
+};
+
 // Finds the method of each call, lets in who may call it, and knows which calls are open.
 // Borrows: the loop, the services, and who knows the users. Threads: Add() before the server starts; the loop's, unless said otherwise.
 class RpcDispatcher {
@@ -163,6 +176,9 @@ class RpcDispatcher {
   void Add(const RpcService& service);
   // The stream of a call that begins. Null: too many are open.
   Http2Stream* Accept();
+  // Runs the call as if it had come over HTTP/2, with the same check of rights. Finding out who calls, and the audit log, are left to the other
+  // protocol. Any thread; `done` runs on the loop, or inside this call if too many are open.
+  void CallLocally(LocalCall local, ServerCall::LocalDone done);
   // Any other thread: until every call has been answered by whoever owes it and is gone, but no longer than `patience`.
   void WaitUntilEmpty(absl::Duration patience);
 
@@ -178,6 +194,7 @@ class RpcDispatcher {
   };
 
   void Begin(ServerCall& call);
+  void BeginLocally(ServerCall& call, const LocalCall& local);
   void Start(ServerCall& call, const Served& served);
   // Finds out who calls. False: the call has been refused already.
   bool Identify(ServerCall& call, const Served& served);

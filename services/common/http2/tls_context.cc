@@ -14,6 +14,7 @@ namespace fulmar::common {
 namespace {
 
 constexpr unsigned char kProtocols[] = {2, 'h', '2'};
+constexpr unsigned char kHttp1Protocols[] = {8, 'h', 't', 't', 'p', '/', '1', '.', '1'};
 
 template <auto Free>
 struct Deleter {
@@ -61,9 +62,10 @@ absl::Status TrustAuthority(SSL_CTX* context, const std::string& pem) {
   return absl::OkStatus();
 }
 
+template <const auto& kOurs>
 int ChooseProtocol(SSL*, const unsigned char** out, unsigned char* out_size, const unsigned char* offered, unsigned int size, void*) {
   unsigned char* chosen = nullptr;
-  if (SSL_select_next_proto(&chosen, out_size, kProtocols, sizeof kProtocols, offered, size) != OPENSSL_NPN_NEGOTIATED) return SSL_TLSEXT_ERR_ALERT_FATAL;
+  if (SSL_select_next_proto(&chosen, out_size, kOurs, sizeof kOurs, offered, size) != OPENSSL_NPN_NEGOTIATED) return SSL_TLSEXT_ERR_ALERT_FATAL;
   *out = chosen;
   return SSL_TLSEXT_ERR_OK;
 }
@@ -74,7 +76,7 @@ void FreeSsl::operator()(SSL* ssl) const { SSL_free(ssl); }
 
 TlsContext::~TlsContext() { SSL_CTX_free(context_); }
 
-absl::StatusOr<std::unique_ptr<TlsContext>> TlsContext::Create(const TlsIdentity& identity) {
+absl::StatusOr<std::unique_ptr<TlsContext>> TlsContext::Create(const TlsIdentity& identity, HttpVersion version) {
   SSL_CTX* const context = SSL_CTX_new(TLS_method());
   if (context == nullptr) return Problem("context");
   std::unique_ptr<TlsContext> made(new TlsContext(context));
@@ -90,7 +92,7 @@ absl::StatusOr<std::unique_ptr<TlsContext>> TlsContext::Create(const TlsIdentity
   SSL_CTX_set_session_cache_mode(context, SSL_SESS_CACHE_OFF);  // tickets are enough, and kept by the clients
   SSL_CTX_set_mode(context, SSL_MODE_RELEASE_BUFFERS);          // silent connections are many
   SSL_CTX_set_read_ahead(context, 1);                           // a record is one call of the system, not two
-  SSL_CTX_set_alpn_select_cb(context, ChooseProtocol, nullptr);
+  SSL_CTX_set_alpn_select_cb(context, version == HttpVersion::k1 ? &ChooseProtocol<kHttp1Protocols> : &ChooseProtocol<kProtocols>, nullptr);
   return made;
 }
 

@@ -22,12 +22,15 @@ struct FreeSsl {
 };
 using SslPtr = std::unique_ptr<SSL, FreeSsl>;
 
+// What a server agrees on by ALPN.
+enum class HttpVersion { k1, k2 };
+
 // What the TLS connections of a process have in common: who it is, TLS 1.2 at least, HTTP/2 by ALPN. A client need not show a certificate, but one of
 // another authority ends the handshake. A server must show one of the authority, for the name that it is called by. Threads: any.
 class TlsContext {
  public:
   // Errors: InvalidArgument, with what OpenSSL says of the identity.
-  static absl::StatusOr<std::unique_ptr<TlsContext>> Create(const TlsIdentity& identity);
+  static absl::StatusOr<std::unique_ptr<TlsContext>> Create(const TlsIdentity& identity, HttpVersion version = HttpVersion::k2);
   ~TlsContext();
   TlsContext(const TlsContext&) = delete;
   TlsContext& operator=(const TlsContext&) = delete;

@@ -5,6 +5,7 @@ fulmar_library(fulmar_security
     acl.cc
     acl_file.cc
     address.cc
+    audit_trail.cc
     file_watch.cc
     guess_turns.cc
     signature.cc

@@ -10,12 +10,12 @@
 #include "services/common/cut_text.h"
 #include "services/common/errors.h"
 #include "services/common/log.h"
+#include "services/common/security/audit_trail.h"
 #include "services/common/status.h"
 
 namespace fulmar::security {
 namespace {
 
-constexpr size_t kMaxLoggedRequest = 1000;
 constexpr size_t kMaxToldName = 300;  // in logs and answers; longer ones are nobody's
 constexpr absl::Duration kLogPeriod = absl::Milliseconds(100);  // of refusals; the next line says how many were left out
 
@@ -73,6 +73,7 @@ struct AccessControl::Counters {
 AccessControl::AccessControl(common::Clock& clock, common::Metrics& metrics, int guesses_per_second)
     : clock_(clock),
       counters_(std::make_unique<Counters>(metrics)),
+      audit_trail_(std::make_unique<AuditTrail>(clock)),
       guesses_per_second_(guesses_per_second),
       failures_left_(guesses_per_second),
       refilled_(clock.Steady()) {}
@@ -263,6 +264,7 @@ absl::Status Caller::CheckNeed(Need need, std::string_view method) const {
     case Need::kConsume:
       FULMAR_RETURN_IF_ERROR(CheckNeed(Need::kGroup, method));
       return Check("sub", "topic", kAny, [](const Rights& rights) { return !rights.sub.empty(); });
+    case Need::kView: return Check("admin", "method", method, [](const Rights& rights) { return rights.view || rights.admin; });
     case Need::kAdmin: return CheckAdmin(method);
     case Need::kService: break;
   }
@@ -283,11 +285,12 @@ std::string_view Caller::name() const {
   return seen_->user->access_key.empty() ? "anonymous" : std::string_view(seen_->user->access_key);
 }
 
+AuditTrail& Caller::audit_trail() const { return seen_->control.audit_trail(); }
+
 std::string Caller::ToPassOn() const { return absl::StrCat(seen_->address, "/", seen_->user->access_key); }
 
 void LogAdminCall(const Caller& caller, std::string_view method, std::string_view request) {
-  common::WriteLog(common::LogLevel::kInfo, "admin_call", 0,
-                   {{"user", caller.name()}, {"from", caller.address()}, {"method", method}, {"request", request.substr(0, kMaxLoggedRequest)}});
+  AuditTrail::Log({caller.name(), caller.address(), method, request});
 }
 
 }  // namespace fulmar::security

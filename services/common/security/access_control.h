@@ -22,6 +22,7 @@
 namespace fulmar::security {
 
 class AccessControl;
+class AuditTrail;
 
 // With it a process of the cluster names the user in whose name it asks: Caller::ToPassOn(). From others it means nothing.
 inline constexpr const char* kPassedForHeader = "x-fulmar-for";
@@ -34,6 +35,7 @@ enum class Need {
   kRoute,    // to send to some topic or to receive from one
   kGroup,    // to be a member of some group
   kConsume,  // to receive from some topic as some group
+  kView,     // `view` or `admin`; such a call changes nothing
   kAdmin,
   kService,
 };
@@ -65,6 +67,11 @@ class Caller {
   absl::Status CheckNeed(Need need, std::string_view method) const;
   // He may still do everything that he might when the call began.
   absl::Status CheckKept() const;
+
+  // The caller's rights when the call began, for answers that leave out what the caller may not see. Null: nobody is asked, or the caller was refused.
+  const Rights* rights() const { return seen_ == nullptr || seen_->user == nullptr ? nullptr : &seen_->user->rights; }
+  // The trail of this process. Only for a limited caller.
+  AuditTrail& audit_trail() const;
 
   // For logs: the access key, "anonymous", or "-" when nobody is asked.
   std::string_view name() const;
@@ -114,6 +121,9 @@ class AccessControl {
 
   // From now on, for calls under way too.
   void Use(std::shared_ptr<const Acl> acl);
+  // Null while it is off.
+  std::shared_ptr<const Acl> acl() const;
+  AuditTrail& audit_trail() { return *audit_trail_; }
   int guesses_per_second() const { return guesses_per_second_; }
   bool is_on() const { return is_on_.load(std::memory_order_acquire); }
   // Another one after each Use().
@@ -144,7 +154,6 @@ class AccessControl {
     Mac mac;
   };
 
-  std::shared_ptr<const Acl> acl() const;
   // Who signed, or the user in whose name a process of the cluster asks. `seen` gets his address, and what was shown.
   absl::StatusOr<std::shared_ptr<const User>> Authenticate(const Proof& proof, Caller::Seen& seen);
   // The same user as the ACL of this moment knows it. Error: it has gone, or may not call any more.
@@ -155,6 +164,7 @@ class AccessControl {
 
   common::Clock& clock_;
   const std::unique_ptr<Counters> counters_;
+  const std::unique_ptr<AuditTrail> audit_trail_;
   const int guesses_per_second_;
   std::atomic<bool> is_on_ = false;
   std::atomic<uint64_t> version_ = 0;

@@ -42,6 +42,7 @@ void Rights::Add(const Rights& more) {
   Append(more.groups, groups);
   admin = admin || more.admin;
   service = service || more.service;
+  view = view || more.view;
 }
 
 // What matches a pattern as if that were a name also matches whatever the pattern stands for.
@@ -49,7 +50,8 @@ bool Rights::Covers(const Rights& less) const {
   const auto covers = [](const std::vector<std::string>& patterns, const std::vector<std::string>& others) {
     return std::all_of(others.begin(), others.end(), [&](const std::string& other) { return MatchesAny(patterns, other); });
   };
-  return covers(pub, less.pub) && covers(sub, less.sub) && covers(groups, less.groups) && admin >= less.admin && service >= less.service;
+  return covers(pub, less.pub) && covers(sub, less.sub) && covers(groups, less.groups) && admin >= less.admin && service >= less.service &&
+         (view || admin) >= less.view;
 }
 
 bool User::MayComeFrom(const Address& address) const {

@@ -20,6 +20,7 @@ struct Rights {
   std::vector<std::string> groups;  // consumer groups to receive as
   bool admin = false;               // definitions, offsets, log level, state of the cluster
   bool service = false;             // Fulmar's own processes. Who has it has all the others: they pass on what clients and administrators ask
+  bool view = false;                // the calls of administrators that change nothing; messages only of the topics in `sub`
 
   bool MayPub(std::string_view topic) const;
   bool MaySub(std::string_view topic) const;

@@ -19,9 +19,9 @@ constexpr size_t kMinSecretBytes = 8;
 const std::vector<std::string> kCheckNames = {"fulmar-check", "*%fulmar-check"};
 
 const std::vector<std::string> kSections = {"users", "roles", "anonymous"};
-const std::vector<std::string> kRightsKeys = {"pub", "sub", "groups", "admin", "service"};
-const std::vector<std::string> kUserKeys = {"secret", "roles", "from", "enabled", "pub", "sub", "groups", "admin", "service"};
-const std::vector<std::string> kAnonymousKeys = {"roles", "from", "pub", "sub", "groups", "admin", "service"};
+const std::vector<std::string> kRightsKeys = {"pub", "sub", "groups", "admin", "service", "view"};
+const std::vector<std::string> kUserKeys = {"secret", "roles", "from", "enabled", "pub", "sub", "groups", "admin", "service", "view"};
+const std::vector<std::string> kAnonymousKeys = {"roles", "from", "pub", "sub", "groups", "admin", "service", "view"};
 
 // Reads the file and collects what is wrong with it. Messages give the line and quote nothing but the keys above: one typo
 // makes a secret part of a name, a key or a list, and the messages appear on /healthz, which needs no login.
@@ -91,6 +91,7 @@ class Reader {
     if (key == "pub") rights.pub = Texts(what, key, value);
     else if (key == "sub") rights.sub = Texts(what, key, value);
     else if (key == "groups") rights.groups = Texts(what, key, value);
+    else if (key == "view") rights.view = Bool(what, key, value);
     else if (key == "admin") rights.admin = Bool(what, key, value);
     else rights.service = Bool(what, key, value);
   }
