@@ -120,6 +120,16 @@ static void SumDropped(const admin::v1::DescribeTopicResponse& one, admin::v1::D
   }
 }
 
+void AddDescription(const admin::v1::DescribeTopicResponse& one, admin::v1::DescribeTopicResponse& merged) {
+  if (merged.topic().version() <= one.topic().version()) *merged.mutable_topic() = one.topic();
+  merged.mutable_queues()->MergeFrom(one.queues());
+  merged.mutable_moving_from()->MergeFrom(one.moving_from());
+  merged.set_messages_in(merged.messages_in() + one.messages_in());
+  merged.set_bytes_in(merged.bytes_in() + one.bytes_in());
+  merged.set_dropped(merged.dropped() + one.dropped());
+  SumDropped(one, merged);
+}
+
 void RemoteAdminView::DescribeTopic(std::string topic, index::Done<admin::v1::DescribeTopicResponse> done) {
   using Response = admin::v1::DescribeTopicResponse;
   absl::StatusOr<std::vector<registry::BrokerView>> leaders = LeadersOf(topic);
@@ -131,17 +141,16 @@ void RemoteAdminView::DescribeTopic(std::string topic, index::Done<admin::v1::De
       *std::move(leaders), std::move(request),
       "DescribeTopic",
       [all](const registry::BrokerView&, const absl::StatusOr<Response>& answer) {
-        all->Take(answer, [](const Response& one, Response& merged) {
-          if (merged.topic().version() <= one.topic().version()) *merged.mutable_topic() = one.topic();
-          merged.mutable_queues()->MergeFrom(one.queues());
-          merged.mutable_moving_from()->MergeFrom(one.moving_from());
-          merged.set_messages_in(merged.messages_in() + one.messages_in());
-          merged.set_bytes_in(merged.bytes_in() + one.bytes_in());
-          merged.set_dropped(merged.dropped() + one.dropped());
-          SumDropped(one, merged);
-        });
+        all->Take(answer, [](const Response& one, Response& merged) { AddDescription(one, merged); });
       },
       [all, done = std::move(done)]() mutable { std::move(done)(all->Result()); }, timeout_);
+}
+
+void AddDescription(const admin::v1::DescribeGroupResponse& one, admin::v1::DescribeGroupResponse& merged) {
+  *merged.mutable_group() = one.group();
+  merged.mutable_queues()->MergeFrom(one.queues());
+  merged.mutable_client_ids()->MergeFrom(one.client_ids());
+  merged.mutable_broadcast_clients()->MergeFrom(one.broadcast_clients());
 }
 
 void RemoteAdminView::DescribeGroup(std::string group, index::Done<admin::v1::DescribeGroupResponse> done) {
@@ -155,12 +164,7 @@ void RemoteAdminView::DescribeGroup(std::string group, index::Done<admin::v1::De
       *std::move(leaders), std::move(request),
       "DescribeGroup",
       [all](const registry::BrokerView&, const absl::StatusOr<Response>& answer) {
-        all->Take(answer, [](const Response& one, Response& merged) {
-          *merged.mutable_group() = one.group();
-          merged.mutable_queues()->MergeFrom(one.queues());
-          merged.mutable_client_ids()->MergeFrom(one.client_ids());
-          merged.mutable_broadcast_clients()->MergeFrom(one.broadcast_clients());
-        });
+        all->Take(answer, [](const Response& one, Response& merged) { AddDescription(one, merged); });
       },
       [all, done = std::move(done)]() mutable { std::move(done)(all->Result()); }, timeout_);
 }

@@ -23,6 +23,10 @@ class RpcClients;
 
 namespace fulmar::admin {
 
+// Adds the description by one shard to those by others.
+void AddDescription(const admin::v1::DescribeTopicResponse& one, admin::v1::DescribeTopicResponse& merged);
+void AddDescription(const admin::v1::DescribeGroupResponse& one, admin::v1::DescribeGroupResponse& merged);
+
 // The admin view of a registry: asks the leader of every shard and merges. A shard that does not answer fails a description:
 // half a lag is a lie. Borrows table and the data plane behind `clients`. Threads: any.
 class RemoteAdminView : public AdminView {

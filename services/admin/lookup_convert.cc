@@ -44,6 +44,8 @@ FindPlace PlaceOf(const StoredMessage& message) {
   return {absl::ToUnixMillis(v2edge::FromProto(system.store_timestamp())), message.shard(), system.queue_id(), system.queue_offset()};
 }
 
+FindPlace DuePlaceOf(const StoredMessage& message) { return {absl::ToUnixMillis(v2edge::FromProto(message.due())), message.shard()}; }
+
 }  // namespace
 
 absl::StatusOr<broker::FindCommand> FindFrom(const FindMessagesRequest& request) {
@@ -116,20 +118,22 @@ admin::v1::TraceEvent ToProto(const broker::TraceEvent& event) {
   return out;
 }
 
-FindMessagesResponse Merge(const FindMessagesRequest& request, std::vector<FindMessagesResponse> answers) {
-  const bool by_time = ByTime(request);
+FindMessagesResponse Merge(const FindMessagesRequest& request, std::vector<FindMessagesResponse> answers, ListOrder order) {
+  const bool by_due = order == ListOrder::kNextDueFirst, by_time = ByTime(request) && !by_due;
+  const bool ascending = by_due || (by_time && order == ListOrder::kOldestFirst);
+  const auto precedes = [ascending](const FindPlace& a, const FindPlace& b) { return ascending ? a < b : a > b; };
   FindMessagesResponse merged;
   std::vector<std::pair<FindPlace, StoredMessage*>> messages;
   // A shard that stopped at its page's end may have others behind it: nobody's messages from behind the first such end count yet.
   std::optional<FindPlace> end;
   for (FindMessagesResponse& answer : answers) {
     if (answer.more()) merged.set_more(true);
-    if (const std::optional<FindPlace> reached = ParsePage(answer.next_page()); reached && (!end || *reached < *end)) end = reached;
-    for (StoredMessage& message : *answer.mutable_messages()) messages.emplace_back(PlaceOf(message), &message);
+    if (const std::optional<FindPlace> reached = ParsePage(answer.next_page()); reached && (!end || precedes(*reached, *end))) end = reached;
+    for (StoredMessage& message : *answer.mutable_messages()) messages.emplace_back(by_due ? DuePlaceOf(message) : PlaceOf(message), &message);
   }
-  std::stable_sort(messages.begin(), messages.end(), [by_time](const auto& a, const auto& b) { return by_time ? a.first < b.first : a.first > b.first; });
+  std::stable_sort(messages.begin(), messages.end(), [&](const auto& a, const auto& b) { return precedes(a.first, b.first); });
   for (auto& [place, message] : messages) {
-    if (by_time && end && place > *end) break;
+    if (by_time && end && precedes(*end, place)) break;
     if (merged.messages_size() == MaxOf(request)) {
       merged.set_more(true);
       if (by_time) end = PlaceOf(*merged.messages().rbegin());

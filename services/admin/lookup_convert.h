@@ -24,8 +24,12 @@ admin::v1::StoredMessage ToProto(const std::string& shard, const broker::FoundMe
 admin::v1::FindMessagesResponse ToProto(const std::string& shard, const broker::FindOutcome& outcome, size_t body_bytes);
 admin::v1::TraceEvent ToProto(const broker::TraceEvent& event);
 
+// Of a list. A search by id or key always has the newest first.
+enum class ListOrder { kOldestFirst, kNewestFirst, kNextDueFirst };
+
 // The answers of several shards to one request, as if one had given them.
-admin::v1::FindMessagesResponse Merge(const admin::v1::FindMessagesRequest& request, std::vector<admin::v1::FindMessagesResponse> answers);
+admin::v1::FindMessagesResponse Merge(const admin::v1::FindMessagesRequest& request, std::vector<admin::v1::FindMessagesResponse> answers,
+                                      ListOrder order = ListOrder::kOldestFirst);
 
 }  // namespace fulmar::admin
 

@@ -61,6 +61,7 @@ fulmar_library(fulmar_broker HOT
     delivery/member_queues.cc
     groups/queue_locks.cc
     shard_group_calls.cc
+    shard_inspector.cc
   DEPS fulmar_broker_filter fulmar_broker_queue fulmar_broker_state fulmar_common fulmar_log fulmar_index)
 
 # Each class by itself.

@@ -1,6 +1,7 @@
 #include "services/broker/lookups.h"
 
 #include <algorithm>
+#include <cstring>
 #include <queue>
 
 #include "absl/strings/str_cat.h"
@@ -18,8 +19,42 @@ namespace {
 constexpr size_t kSliceEntries = 8192;
 constexpr size_t kKeysAhead = 64;         // entries of one queue at a time
 constexpr int64_t kMaxLooked = 500'000;   // entries of one call with a filter that takes few; then the caller asks for more
+// Of a search for a text in bodies, or for delayed messages.
+constexpr size_t kScannedAtOnce = 256;
+constexpr uint64_t kMaxScanned = 20'000, kMaxScannedBytes = 64 << 20;
 // How far the clock of a client may be off, or its message late, for the short way.
 constexpr absl::Duration kClockError = absl::Hours(1);
+
+// The entries of one queue, from either end.
+struct EntryStream {
+  index::QueueId queue;
+  int64_t next = 0, end = 0;  // what has not been read
+  std::vector<index::QueueEntry> ahead;
+  size_t at = 0;
+  int64_t span = kKeysAhead;  // of offsets that ReadLast() looks at
+
+  absl::Status ReadFirst(const index::QueueIndex& index) {
+    FULMAR_ASSIGN_OR_RETURN(ahead, index.Read(queue, next, end, kKeysAhead));
+    next = ahead.empty() ? end : ahead.back().offset + 1;
+    return absl::OkStatus();
+  }
+
+  // May find nothing, and is then called again. The index reads only forward, so the span grows over the gaps of a compacted queue, and shrinks
+  // when it holds too much.
+  absl::Status ReadLast(const index::QueueIndex& index) {
+    const int64_t from = std::max(next, end - span);
+    FULMAR_ASSIGN_OR_RETURN(ahead, index.Read(queue, from, end, kKeysAhead + 1));
+    if (ahead.size() > kKeysAhead) {
+      ahead.clear();
+      span /= 2;
+      return absl::OkStatus();
+    }
+    if (ahead.empty()) span *= 2;
+    end = from;
+    std::reverse(ahead.begin(), ahead.end());
+    return absl::OkStatus();
+  }
+};
 
 absl::Status Annotated(const absl::Status& status) {
   return absl::IsDataLoss(status) ? errors::InternalServerError(absl::StrCat("the index is damaged: ", status.message())) : status;
@@ -44,7 +79,7 @@ Lookups::Search* Lookups::Get(uint64_t id) {
 }
 
 void Lookups::Find(FindCommand command, Done<FindOutcome> done) {
-  const bool by_time = command.message_id.empty() && command.key.empty();
+  const bool by_time = command.message_id.empty() && command.key.empty() && !command.delayed;
   const Topic* topic = context_.state.FindTopic(command.topic);
   if (command.topic.empty()) {
     if (by_time) return std::move(done)(errors::BadRequest("name a topic, a message id or a key to search for"));
@@ -61,7 +96,7 @@ void Lookups::Find(FindCommand command, Done<FindOutcome> done) {
   search->by_time = by_time;
   if (by_time) {
     for (const Queue* queue : topic->queues) search->queues.emplace_back(queue->id, queue->counters);
-  } else {
+  } else if (!command.delayed) {
     const bool by_id = !command.message_id.empty();
     const auto add = [&](const Topic& one) {
       search->query.hashes.push_back(
@@ -101,54 +136,51 @@ absl::StatusOr<Lookups::Slice> Lookups::FindByHash(const index::KvStore& kv, con
 absl::StatusOr<Lookups::Slice> Lookups::ListByTime(const index::KvStore& kv, const Search& search, const std::string& shard) {
   const FindCommand& command = search.command;
   const index::QueueIndex index(kv);
-  struct Stream {
-    index::QueueId queue;
-    int64_t next = 0, end = 0;
-    std::vector<index::QueueEntry> ahead;
-    size_t at = 0;
-  };
-  std::vector<Stream> streams;
+  std::vector<EntryStream> streams;
   const int64_t to_ms = command.to == absl::InfiniteFuture() ? std::numeric_limits<int64_t>::max() : absl::ToUnixMillis(command.to);
-  absl::Time from = command.from;
-  if (command.after) from = std::max(from, absl::FromUnixMillis(command.after->store_time_ms));
+  absl::Time from = command.from, to = command.to;
+  if (command.after && command.newest_first) to = std::min(to, absl::FromUnixMillis(command.after->store_time_ms) + absl::Milliseconds(1));
+  if (command.after && !command.newest_first) from = std::max(from, absl::FromUnixMillis(command.after->store_time_ms));
   const auto behind = [&](const index::QueueEntry& entry, int32_t queue) {
-    return !command.after || FindPlace{entry.store_time_ms, shard, queue, entry.offset} > *command.after;
+    if (command.newest_first && entry.store_time_ms >= to_ms) return false;
+    if (!command.after) return true;
+    const FindPlace place{entry.store_time_ms, shard, queue, entry.offset};
+    return command.newest_first ? place < *command.after : place > *command.after;
   };
   // The first entry of each stream; streams at their end are dropped.
-  const auto refill = [&](Stream& stream) -> absl::Status {
+  const auto refill = [&](EntryStream& stream) -> absl::Status {
     while (stream.at == stream.ahead.size() && stream.next < stream.end) {
-      FULMAR_ASSIGN_OR_RETURN(stream.ahead, index.Read(stream.queue, stream.next, stream.end, kKeysAhead));
+      FULMAR_RETURN_IF_ERROR(command.newest_first ? stream.ReadLast(index) : stream.ReadFirst(index));
       stream.at = 0;
-      if (stream.ahead.empty()) {
-        stream.next = stream.end;
-        break;
-      }
-      stream.next = stream.ahead.back().offset + 1;
       while (stream.at < stream.ahead.size() && !behind(stream.ahead[stream.at], stream.queue.queue)) ++stream.at;
     }
     return absl::OkStatus();
   };
   for (const auto& [queue, counters] : search.queues) {
     FULMAR_ASSIGN_OR_RETURN(const int64_t first, index.FindByTime(queue, counters, from));
-    Stream& stream = streams.emplace_back(Stream{.queue = queue, .next = first, .end = counters.next, .ahead = {}});
+    EntryStream& stream = streams.emplace_back(EntryStream{.queue = queue, .next = first, .end = counters.next, .ahead = {}});
+    if (command.newest_first && to != absl::InfiniteFuture()) {
+      FULMAR_ASSIGN_OR_RETURN(stream.end, index.FindByTime(queue, counters, to));
+    }
     FULMAR_RETURN_IF_ERROR(refill(stream));
   }
-  using Head = std::tuple<int64_t, int32_t, size_t>;  // store time, queue, stream
+  using Head = std::tuple<int64_t, int32_t, size_t>;  // store time and queue (both negative for the newest first), stream
   std::priority_queue<Head, std::vector<Head>, std::greater<>> heads;
+  const int32_t sign = command.newest_first ? -1 : 1;
   const auto push = [&](size_t i) {
-    const Stream& stream = streams[i];
+    const EntryStream& stream = streams[i];
     if (stream.at < stream.ahead.size() && stream.ahead[stream.at].store_time_ms < to_ms) {
-      heads.emplace(stream.ahead[stream.at].store_time_ms, stream.queue.queue, i);
+      heads.emplace(sign * stream.ahead[stream.at].store_time_ms, sign * stream.queue.queue, i);
     }
   };
   for (size_t i = 0; i < streams.size(); ++i) push(i);
 
   Slice slice;
-  const size_t wanted = static_cast<size_t>(command.max_messages) - search.outcome.messages.size();
+  const size_t wanted = command.body_contains.empty() ? static_cast<size_t>(command.max_messages) - search.outcome.messages.size() : kScannedAtOnce;
   while (!heads.empty() && slice.candidates.size() < wanted && slice.looked < static_cast<int64_t>(kSliceEntries)) {
     const size_t i = std::get<2>(heads.top());
     heads.pop();
-    Stream& stream = streams[i];
+    EntryStream& stream = streams[i];
     const index::QueueEntry& entry = stream.ahead[stream.at];
     ++slice.looked;
     slice.reached = FindPlace{entry.store_time_ms, shard, stream.queue.queue, entry.offset};
@@ -161,8 +193,25 @@ absl::StatusOr<Lookups::Slice> Lookups::ListByTime(const index::KvStore& kv, con
   return slice;
 }
 
+// On the shard, which owns the held messages.
+Lookups::Slice Lookups::ListDelayed(Search& search) {
+  const std::vector<HeldDue> timers = context_.state.held().Read(HeldLine::kTimers, search.timer, kScannedAtOnce);
+  Slice slice;
+  slice.finished = timers.size() < kScannedAtOnce;
+  slice.looked = std::ssize(timers);
+  search.held.clear();  // each comes only once here
+  for (const HeldDue& timer : timers) {
+    search.timer = timer;
+    const std::optional<HeldState> state = context_.state.held().Find(timer.id);
+    if (!state || (search.topic_id != 0 && state->topic_id != search.topic_id)) continue;
+    slice.candidates.push_back({.queue = {}, .entry = {}, .hit = {.position = state->body, .length = state->body_bytes, .tagged = true}});
+  }
+  return slice;
+}
+
 void Lookups::ReadSlice(uint64_t id) {
   auto back = context_.OnShard<absl::StatusOr<Slice>>([this, id](absl::StatusOr<Slice> slice) { OnSlice(id, std::move(slice)); });
+  if (Search& search = *Get(id); search.command.delayed) return std::move(back)(ListDelayed(search));
   // The shard leaves the search alone until the slice is back, but for dropping it.
   context_.env.reader.Post([&kv = std::as_const(context_.env.kv), search = running_.at(id), shard = context_.options.name, back = std::move(back)]() mutable {
     std::move(back)(search->by_time ? ListByTime(kv, *search, shard) : FindByHash(kv, *search));
@@ -185,7 +234,8 @@ void Lookups::Next(uint64_t id) {
   Search* search = Get(id);
   if (search == nullptr) return;
   const FindCommand& command = search->command;
-  const bool full = search->outcome.messages.size() >= static_cast<size_t>(command.max_messages) || search->bytes >= command.max_bytes;
+  const bool full = search->outcome.messages.size() >= static_cast<size_t>(command.max_messages) || search->bytes >= command.max_bytes ||
+                    search->scanned >= kMaxScanned || search->scanned_bytes >= kMaxScannedBytes;
   const bool drained = search->next >= search->slice.candidates.size();
   if (full) return Finish(id, absl::OkStatus(), !drained || !search->slice.finished);
   if (!drained) {
@@ -209,6 +259,8 @@ void Lookups::Next(uint64_t id) {
     if (search->by_time) {
       if (search->looked >= kMaxLooked) return Finish(id, absl::OkStatus(), true);
       search->command.after = search->slice.reached;
+    } else if (command.delayed) {
+      if (search->looked >= static_cast<int64_t>(kMaxScanned)) return Finish(id, absl::OkStatus(), true);
     } else {
       search->query.below = search->slice.below;
     }
@@ -272,6 +324,13 @@ void Lookups::Take(uint64_t id, FoundMessage found) {
   const Topic* topic = message.ok() ? context_.state.FindTopic(message->topic_id) : nullptr;
   bool takes = topic != nullptr && (search.topic_id == 0 || message->topic_id == search.topic_id) &&
                (command.filter.takes_all() || command.filter.Matches(*message));
+  if (command.delayed && found.stage != MessageStage::kTimer) takes = false;
+  if (takes && !command.body_contains.empty()) {
+    ++search.scanned;
+    search.scanned_bytes += message->body.size();
+    // Unlike find(), memmem() takes linear time whatever the text is.
+    takes = memmem(message->body.data(), message->body.size(), command.body_contains.data(), command.body_contains.size()) != nullptr;
+  }
   // Removed by the limits of its topic, though its segment is still there.
   if (takes && found.stage == MessageStage::kInQueue && static_cast<size_t>(found.queue) < topic->queues.size()) {
     const Queue& queue = *topic->queues[static_cast<size_t>(found.queue)];

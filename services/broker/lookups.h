@@ -56,12 +56,15 @@ class Lookups {
     size_t next = 0;             // of the slice's candidates
     int64_t looked = 0;
     uint64_t bytes = 0;
+    uint64_t scanned = 0, scanned_bytes = 0;  // bodies that were searched for a text
+    HeldDue timer;                            // the last delayed message that was looked at
     FindOutcome outcome;
     std::vector<int64_t> held;   // ids of held messages that were met: their records may lie in the log more than once
   };
 
   static absl::StatusOr<Slice> ListByTime(const index::KvStore& kv, const Search& search, const std::string& shard);
   static absl::StatusOr<Slice> FindByHash(const index::KvStore& kv, const Search& search);
+  Slice ListDelayed(Search& search);
   Search* Get(uint64_t id);
   void ReadSlice(uint64_t id);
   void OnSlice(uint64_t id, absl::StatusOr<Slice> slice);

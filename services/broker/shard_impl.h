@@ -95,6 +95,7 @@ class ShardImpl final : public Shard, private log::StateMachine {
   void ResetGroupOffset(std::string group, std::string topic, ResetOffset reset, DoneStatus done) override;
   void Status(Done<ShardStatus> done) override;
   void CollectLag(Done<std::vector<GroupLag>> done) override;
+  void Inspect(Done<Inspector*> look) override;  // in shard_inspector.cc
   void FindMessages(FindCommand command, Done<FindOutcome> done) override;
   void TraceMessage(FoundMessage message, Done<std::vector<TraceEvent>> done) override;
   void Step(log::ReplicaMessage message) override;

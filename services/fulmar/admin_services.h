@@ -32,6 +32,8 @@ class AdminServices {
   using Known = std::function<std::vector<admin::v1::ServiceStatus>()>;
   AdminServices(Process& process, index::DefinitionStore& definitions, admin::AdminView& view, Known known = nullptr);
 
+  admin::ClusterSurvey& survey() { return survey_; }
+
  private:
   admin::ClusterSurvey survey_;
   admin::AdminHandler own_;

@@ -21,6 +21,7 @@
 #include "services/fulmar/broker_parts.h"
 #include "services/fulmar/classic_edge.h"
 #include "services/fulmar/crowded_leader.h"
+#include "services/fulmar/insight_services.h"
 #include "services/fulmar/log_care.h"
 #include "services/fulmar/nodes.h"
 #include "services/fulmar/process.h"
@@ -150,12 +151,14 @@ absl::Status RunBroker(Config& config) {
     for (auto& row : KnownReplicas("broker", options.broker.shard, link->known())) known.push_back(std::move(row));
     return known;
   });
+  ShardInsight insight(process, admin, stores, broker->shard(), view);
   offset::LedgerForwarder ledger(process.server().clients(), offset_channels, process.control());
   process.server().AddService(ledger);
   FULMAR_RETURN_IF_ERROR(process.Serve());
   broker->Start();
   broker->ShareShard(process.server().data_plane());
   announcer.Start();
+  insight.Start();
   auto watch = std::make_shared<ShardWatch>(process, *broker, [&announcer] { announcer.Changed(); });
   watch->Start();
   auto crowded = std::make_shared<CrowdedLeader>(

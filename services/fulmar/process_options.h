@@ -239,12 +239,26 @@ FULMAR_OPTIONS(BrokerOptions, "broker", "replica log receive delay quota client 
   OPTION(int64_t, index_block_cache_bytes, 8_MiB, Between(1_MiB, 65536_MiB), kRestart, "Read cache of the index.")
 FULMAR_OPTIONS(OffsetOptions, "offset", "replica log index", OFFSET_OPTIONS);
 
+#define CONSOLE_OPTIONS(OPTION)                                                                                                 \
+  OPTION(std::string, listen, "auto", AutoNoneOrHostPort(), kRestart,                                                           \
+         "Address of the web console and its HTTP API, on a standalone server or a registry. auto: 127.0.0.1:9480 for a "       \
+         "standalone server if that is free, and none for a registry.")                                                         \
+  OPTION(bool, read_only, true, Any(), kRestart, "Whether the console refuses all changes, whatever rights the user has.")      \
+  OPTION(std::string, url, "", Any(), kRestart,                                                                                 \
+         "The address that browsers use, such as https://ops.example.com/fulmar/. Without it, the console answers only for IP " \
+         "addresses and localhost.")                                                                                            \
+  OPTION(std::vector<std::string>, proxies, {}, Any(), kRestart,                                                                \
+         "Addresses or networks of proxies whose headers X-Forwarded-For and X-Forwarded-Proto the console believes.")          \
+  OPTION(bool, allow_plaintext, false, Any(), kRestart, "Whether users on other machines may log in without TLS.")
+FULMAR_OPTIONS(ConsoleOptions, "console", "", CONSOLE_OPTIONS);
+
 // All sections together.
 struct ProcessOptions {
   ServerOptions server;
   SecurityOptions security;
   LoggingOptions logging;
   MetricsOptions metrics;
+  ConsoleOptions console;
   DefinitionsOptions definitions;
   RegistryOptions registry;
   BrokerOptions broker;
@@ -257,6 +271,7 @@ struct ProcessOptions {
     security.Join(set);
     logging.Join(set);
     metrics.Join(set);
+    console.Join(set);
     definitions.Join(set);
     registry.Join(set);
     broker.Join(set);

@@ -12,6 +12,8 @@
 #include "services/common/status.h"
 #include "services/fulmar/admin_services.h"
 #include "services/fulmar/classic_registry.h"
+#include "services/fulmar/console_port.h"
+#include "services/fulmar/insight_services.h"
 #include "services/fulmar/process.h"
 #include "services/fulmar/registry_parts.h"
 #include "services/fulmar/registry_readiness.h"
@@ -82,6 +84,8 @@ absl::Status RunRegistry(Config& config) {
   Process process(Role::kRegistry, config);
   const ProcessOptions& options = process.options();
   FULMAR_RETURN_IF_ERROR(process.Bind());
+  ConsolePort console;
+  FULMAR_RETURN_IF_ERROR(console.Open(process, Role::kRegistry));
   const offset::OffsetClient::Channels offset_channels = process.ChannelsTo(options.registry.offset_endpoints);
   offset::OffsetClient stores(process.server().clients(), offset_channels, process.control());
   registry::RouteTable table(process.machine().clock);
@@ -98,6 +102,7 @@ absl::Status RunRegistry(Config& config) {
   admin::RemoteAdminView view(process.server().clients(), table, channel_to,
                               [&process] { return std::vector<admin::v1::ServiceStatus>{RegistryRow(process)}; });
   AdminServices admin(process, stores, view, [&options, &table] { return KnownToRegistry(options, table); });
+  RegistryInsight insight(process, admin, stores, table);
   offset::LedgerForwarder ledger(process.server().clients(), offset_channels, process.control());
   registry::RegistryHandler registry(table);
   process.server().AddService(ledger);
@@ -106,6 +111,7 @@ absl::Status RunRegistry(Config& config) {
   absl::StatusOr<std::unique_ptr<Watchdog>> watchdog =
       Watchdog::Start(process.server().data_plane(), process.machine().clock, options.registry.hang_limit);
   if (!watchdog.ok()) process.End(watchdog.status());
+  console.Start();
   process.SetHealth(absl::OkStatus());
   process.SetReady(false);
   process.control().Post([watch = std::make_shared<ReadinessWatch>(process, table, classic)] { watch->Look(); });
@@ -113,6 +119,7 @@ absl::Status RunRegistry(Config& config) {
   if (watchdog.ok()) watchdog->reset();
   // A client that is sent away must not get in here again: each time would cost it one of its attempts.
   process.server().StopListening();
+  console.Stop();
   process.StopServing();
   gateway.Stop();
   registry.Stop();

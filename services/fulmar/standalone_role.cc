@@ -13,6 +13,8 @@
 #include "services/fulmar/admin_services.h"
 #include "services/fulmar/broker_parts.h"
 #include "services/fulmar/classic_edge.h"
+#include "services/fulmar/console_port.h"
+#include "services/fulmar/insight_services.h"
 #include "services/fulmar/nodes.h"
 #include "services/fulmar/offset_watch.h"
 #include "services/fulmar/process.h"
@@ -34,6 +36,8 @@ absl::Status RunStandalone(Config& config) {
   FULMAR_RETURN_IF_ERROR(process.machine().files.MakeDirs(options.server.data));
   FULMAR_RETURN_IF_ERROR(process.Bind());
   FULMAR_RETURN_IF_ERROR(ListenOnClassicPort(process));
+  ConsolePort console;
+  FULMAR_RETURN_IF_ERROR(console.Open(process, Role::kStandalone));
   FULMAR_ASSIGN_OR_RETURN(std::unique_ptr<OffsetNode> offset, OffsetNode::Open(options, process.machine()));
   common::AioWrites async_writes(process.server().data_plane());
   FULMAR_ASSIGN_OR_RETURN(std::unique_ptr<BrokerNode> broker,
@@ -64,6 +68,7 @@ absl::Status RunStandalone(Config& config) {
       });
   view.ShowDropped(broker->metrics().drop_counts());
   AdminServices admin(process, offset->core(), view);
+  ShardInsight insight(process, admin, offset->core(), broker->shard(), view);
   registry::RegistryHandler registry(table);
   offset::OffsetHandler offset_service(offset->core());
   offset::LedgerHandler ledger_service(offset->core());
@@ -77,12 +82,15 @@ absl::Status RunStandalone(Config& config) {
   broker->Start();
   broker->ShareShard(process.server().data_plane());
   announcer.Start();
+  insight.Start();
+  console.Start();
   auto watch = std::make_shared<ShardWatch>(process, *broker, [&announcer] { announcer.Changed(); });
   watch->Start();
   offset->log_care().Scrub(options.offset.log_scrub_interval, nullptr);
   broker->log_care().Scrub(options.broker.log_scrub_interval, nullptr);
 
   process.WaitForEnd();
+  console.Stop();
   process.StopServing();
   watch->Stop();
   offset_watch->Stop();

@@ -26,7 +26,7 @@ class Server:
         self.port, self.metrics = port or free_port(), free_port()
         self.endpoint = f"127.0.0.1:{self.port}"
         self.log = directory / f"{name}.log"
-        self.environment = {**os.environ, "FULMAR_SERVER_CLASSIC_LISTEN": "none", **(environment or {})}
+        self.environment = {**os.environ, "FULMAR_SERVER_CLASSIC_LISTEN": "none", "FULMAR_CONSOLE_LISTEN": "none", **(environment or {})}
         config_file = directory / f"{name}.yaml"
         config_file.write_text(json.dumps(config, indent=2) + "\n")  # JSON is YAML
         self.command = [str(binaries / "fulmar"), role, "--listen", self.endpoint, "--metrics", f"127.0.0.1:{self.metrics}",

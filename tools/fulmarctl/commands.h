@@ -36,6 +36,7 @@ void AddShardCommands(CLI::App& app, Invocation& invocation);
 void AddCheckCommand(CLI::App& cluster, Invocation& invocation);
 void AddApplyCommand(CLI::App& app, Invocation& invocation);
 void AddAclCommands(CLI::App& app, Invocation& invocation);
+void AddInsightCommands(CLI::App& app, Invocation& invocation);  // after the commands for topics, groups and the cluster
 void AddArchiveCommand(CLI::App& app);
 void AddSupportCommand(CLI::App& app, Invocation& invocation);
 void AddCompletionCommand(CLI::App& app, Invocation& invocation);

@@ -9,6 +9,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "tools/fulmarctl/commands.h"
+#include "tools/fulmarctl/insight_commands.h"
 #include "tools/fulmarctl/output.h"
 #include "tools/fulmarctl/readers.h"
 
@@ -260,6 +261,7 @@ absl::Status SetSuspended(Session& session, const std::string& name, bool suspen
 struct ResetArguments {
   std::string group, topic, to, time;
   int64_t offset = -1;
+  bool dry_run = false;
 };
 
 absl::Status Reset(Session& session, const ResetArguments& arguments, bool json) {
@@ -282,6 +284,7 @@ absl::Status Reset(Session& session, const ResetArguments& arguments, bool json)
   } else {
     return absl::InvalidArgumentError("name the new position with --to earliest|latest, --time TIME or --offset N");
   }
+  if (arguments.dry_run) return PrintResetPreview(session, request, json);
   const auto answer = CallAdmin(session, &AdminService::Stub::ResetGroupOffset, request);
   if (!answer.ok()) return answer.status();
   if (json) {
@@ -376,6 +379,7 @@ void AddGroupCommands(CLI::App& app, Invocation& invocation) {
                                                             CLI::ignore_case));
   CLI::Option* time = reset->add_option("--time", reset_arguments->time, "To the first message stored at this time (RFC 3339) or this long ago (2h)");
   CLI::Option* offset = reset->add_option("--offset", reset_arguments->offset, "To this offset in every queue")->check(CLI::NonNegativeNumber);
+  reset->add_flag("--dry-run", reset_arguments->dry_run, "Only say how many messages would come again, and how many would be skipped");
   to->excludes(time)->excludes(offset);
   time->excludes(offset);
   reset->callback([&invocation, reset_arguments] {

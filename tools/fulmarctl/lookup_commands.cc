@@ -9,6 +9,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "tools/fulmarctl/commands.h"
+#include "tools/fulmarctl/insight_commands.h"
 #include "tools/fulmarctl/message_output.h"
 #include "tools/fulmarctl/output.h"
 
@@ -29,7 +30,8 @@ struct GetArguments {
 };
 
 struct FindArguments {
-  std::string topic, key, from, to, tag, sql, page;
+  std::string topic, key, from, to, tag, sql, page, contains;
+  bool newest_first = false, delayed = false;
   int max = 20;
 };
 
@@ -121,6 +123,19 @@ absl::StatusOr<FindMessagesRequest> RequestOf(const Session& session, const Find
   return request;
 }
 
+// Older servers know only FindMessages, so that is used where it is enough.
+absl::StatusOr<admin::v1::FindMessagesResponse> FindPage(Session& session, const FindArguments& arguments, const FindMessagesRequest& find) {
+  if (arguments.contains.empty() && !arguments.newest_first && !arguments.delayed) return CallAdmin(session, &AdminService::Stub::FindMessages, find);
+  admin::v1::SearchMessagesRequest request;
+  *request.mutable_find() = find;
+  request.set_body_contains(arguments.contains);
+  request.set_newest_first(arguments.newest_first);
+  request.set_delayed(arguments.delayed);
+  const auto answer = CallInsight(session, &InsightStub::SearchMessages, request);
+  if (!answer.ok()) return answer.status();
+  return answer->found();
+}
+
 absl::Status Find(Session& session, const FindArguments& arguments, bool json) {
   auto request = RequestOf(session, arguments);
   if (!request.ok()) return request.status();
@@ -129,7 +144,7 @@ absl::Status Find(Session& session, const FindArguments& arguments, bool json) {
   std::string go_on;  // which option shows what is missing here
   for (int left = arguments.max;;) {
     request->set_max_messages(std::min(left, kPageMessages));
-    const auto found = CallAdmin(session, &AdminService::Stub::FindMessages, *request);
+    const auto found = FindPage(session, arguments, *request);
     if (!found.ok()) return found.status();
     absl::Time last;
     for (const StoredMessage& stored : found->messages()) {
@@ -139,7 +154,8 @@ absl::Status Find(Session& session, const FindArguments& arguments, bool json) {
     }
     left -= found->messages_size();
     if (found->next_page().empty()) {
-      if (found->more()) go_on = absl::StrCat("--to ", TimeText(last + absl::Milliseconds(1)));
+      go_on.clear();
+      if (found->more()) go_on = arguments.delayed ? "--max, up to 1000" : absl::StrCat("--to ", TimeText(last + absl::Milliseconds(1)));
       break;
     }
     go_on = absl::StrCat("--page ", found->next_page());
@@ -245,6 +261,9 @@ void AddLookupCommands(CLI::App& app, Invocation& invocation) {
   find->add_option("--to", find_arguments->to, "Stored before this time; or an age");
   CLI::Option* tag = find->add_option("--tag", find_arguments->tag, "Only these tags: \"a || b\"");
   find->add_option("--sql", find_arguments->sql, "Only messages that match this expression (docs/sql-filters.md)")->excludes(tag);
+  find->add_option("--contains", find_arguments->contains, "Only messages with this text in their body");
+  find->add_flag("--newest-first", find_arguments->newest_first, "Begin with the newest message");
+  find->add_flag("--delayed", find_arguments->delayed, "List the messages that wait for their time, the next one first");
   find->add_option("--max", find_arguments->max, "At most this many messages")->check(CLI::Range(1, 1000000))->capture_default_str();
   find->add_option("--page", find_arguments->page, "Continue an earlier list. Repeat its other options");
   find->callback([&invocation, find_arguments] {

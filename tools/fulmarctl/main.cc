@@ -80,6 +80,7 @@ int Main(int argc, char** argv) {
   AddShardCommands(app, invocation);
   AddApplyCommand(app, invocation);
   AddAclCommands(app, invocation);
+  AddInsightCommands(app, invocation);
   AddArchiveCommand(app);
   AddSupportCommand(app, invocation);
   AddCompletionCommand(app, invocation);

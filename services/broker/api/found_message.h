@@ -55,6 +55,9 @@ struct FindCommand {
   int32_t max_messages = 32;
   uint64_t max_bytes = 8 << 20;            // an answer ends with the message that reaches it
   std::optional<FindPlace> after;          // a list by time goes on behind this place
+  std::string body_contains = {};          // only messages whose stored body has these bytes
+  bool newest_first = false;               // turns a list by time around
+  bool delayed = false;                    // lists the messages that wait for their time instead, the next one first; `topic` may be empty
 };
 struct FindOutcome {
   std::vector<FoundMessage> messages;

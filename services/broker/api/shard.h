@@ -189,6 +189,7 @@ struct ShardStatus {
 };
 
 struct ShardOptions;  // shard_options.h
+class Inspector;      // inspector.h
 
 // One shard of a broker: the log's state machine and every rule of delivery.
 // Owns:    the log, queues, groups, parked receives, timers. Borrows: Env (outlives it).
@@ -281,6 +282,9 @@ class Shard : public log::ReplicaControl, public GroupCalls {
   virtual void Status(Done<ShardStatus> done) = 0;
   // Lag per group and topic, for metrics; sorted by group, then topic.
   virtual void CollectLag(Done<std::vector<GroupLag>> done) { std::move(done)(std::vector<GroupLag>()); }
+
+  // Lends `look` an inspector until it returns. Errors: those of a shard that does not serve.
+  virtual void Inspect(Done<Inspector*> look) { std::move(look)(absl::UnimplementedError("this shard cannot be inspected")); }
 
   // Look-ups for people; they never hold up messages. Errors: TopicNotFound, BadRequest (neither topic, id nor key), TooManyRequests (too many at
   // once), InternalServerError.

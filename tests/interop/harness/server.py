@@ -3,6 +3,7 @@
 Everything that knows the command line or a configuration key of Fulmar is in this file.
 """
 import json
+import os
 import pathlib
 import signal
 import subprocess
@@ -56,7 +57,8 @@ class Process:
     def start(self):
         self.wanted = True
         with open(self.log, "ab") as output:
-            self._process = subprocess.Popen(self.command, stdin=subprocess.DEVNULL, stdout=output, stderr=output, group=self.gid)
+            environment = {**os.environ, "FULMAR_CONSOLE_LISTEN": "none"}  # older versions would refuse the key in a file
+            self._process = subprocess.Popen(self.command, stdin=subprocess.DEVNULL, stdout=output, stderr=output, group=self.gid, env=environment)
 
     def is_alive(self):
         return self._process is not None and self._process.poll() is None

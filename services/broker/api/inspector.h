@@ -1,0 +1,88 @@
+#ifndef FULMAR_BROKER_API_INSPECTOR_H_
+#define FULMAR_BROKER_API_INSPECTOR_H_
+
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "absl/status/statusor.h"
+#include "absl/time/time.h"
+#include "services/broker/api/shard.h"
+
+namespace fulmar::broker {
+
+// The progress of this group says which dead letters were sent again. It belongs to no application, so its lag is
+// nobody's.
+inline bool IsRedriveGroup(const std::string& name) {
+  return name == "FULMAR_REDRIVE" || name.ends_with("%FULMAR_REDRIVE");
+}
+
+// A look at a shard that changes nothing. The fields are explained in protos/fulmar/admin/v1/insight.proto.
+// Threads: only inside the callback of Shard::Inspect(). The shard does nothing else meanwhile, so ask for a few
+// hundred rows at a time.
+class Inspector {
+ public:
+  struct TopicRow {
+    std::string name;
+    index::TopicType type{};
+    int32_t queues = 0;
+    int64_t messages = 0;
+    int64_t end = 0;  // the sum of the queues' next offsets: it grows by one with each message
+  };
+  struct Obstacle {
+    int32_t queue = 0;
+    int64_t offset = 0;
+    absl::Time stored;
+    int32_t attempt = 0;
+    std::optional<absl::Time> out_since;
+    std::string client_id;
+  };
+  // One group in one topic.
+  struct Reading {
+    std::string topic;
+    int64_t lag = 0, in_flight = 0, waiting_retry = 0, waiting_in_order = 0;
+    int64_t done = 0;  // grows by one with each message that the group finishes
+    // With Detail::kAll:
+    std::optional<absl::Time> oldest;
+    std::optional<Obstacle> obstacle;
+    std::vector<std::string> filters;
+    bool throttled = false;
+  };
+  struct GroupRow {
+    std::string name;
+    bool suspended = false;
+    uint64_t quota_messages = 0;
+    std::vector<Reading> readings;  // sorted by topic
+    // With Detail::kAll:
+    int32_t consumers = 0;
+    int64_t dead_letters = 0, waiting_dead_letters = 0;
+  };
+  struct QueueMove {
+    std::string topic, client_id;
+    int32_t queue = 0;
+    int64_t from = 0, to = 0, again = 0, skipped = 0;
+    bool approximate = false;
+    absl::Time way_back;
+  };
+  // kAll reads one entry of the index for each queue that has a lag.
+  enum class Detail : uint8_t { kCounters, kAll };
+
+  virtual ~Inspector() = default;
+
+  // At most `max` rows, sorted by name, beginning with the first name that is not before `from`.
+  virtual std::vector<TopicRow> Topics(const std::string& from, size_t max) = 0;
+  virtual std::vector<GroupRow> Groups(const std::string& from, size_t max, Detail detail) = 0;
+  // The groups that have progress in the topic, each with that reading alone.
+  virtual std::vector<GroupRow> ReadersOf(const std::string& topic) = 0;
+  // Messages that wait for their time.
+  virtual int64_t Delayed() = 0;
+  // What Shard::ResetGroupOffset() would do. Errors: ConsumerGroupNotFound, TopicNotFound.
+  virtual absl::StatusOr<std::vector<QueueMove>> PreviewReset(const std::string& group, const std::string& topic,
+                                                              const ResetOffset& reset) = 0;
+};
+
+}  // namespace fulmar::broker
+
+#endif  // FULMAR_BROKER_API_INSPECTOR_H_

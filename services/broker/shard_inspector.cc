@@ -1,0 +1,274 @@
+#include <algorithm>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "absl/container/btree_map.h"
+#include "absl/strings/str_cat.h"
+#include "services/broker/api/inspector.h"
+#include "services/broker/groups/first_lags.h"
+#include "services/broker/shard_impl.h"
+#include "services/common/errors.h"
+#include "services/common/status.h"
+
+namespace fulmar::broker {
+namespace {
+
+class ShardInspector final : public Inspector {
+ public:
+  ShardInspector(ShardContext& context, Consumers& consumers, const ClientTable& clients, const GroupMembers& members)
+      : context_(context), consumers_(consumers), clients_(clients), members_(members) {}
+
+  std::vector<TopicRow> Topics(const std::string& from, size_t max) override {
+    std::vector<TopicRow> rows;
+    const auto& topics = context_.state.topics();
+    for (auto it = topics.lower_bound(from); it != topics.end() && rows.size() < max; ++it) {
+      if (!it->second->deleting && !it->second->left) rows.push_back(RowOf(*it->second));
+    }
+    return rows;
+  }
+
+  std::vector<GroupRow> Groups(const std::string& from, size_t max, Detail detail) override {
+    if (detail == Detail::kAll) IndexClients();
+    std::vector<GroupRow> rows;
+    const auto& groups = context_.state.groups();
+    for (auto it = groups.lower_bound(from); it != groups.end() && rows.size() < max; ++it) {
+      if (!it->second->deleting) rows.push_back(RowOf(*it->second, detail));
+    }
+    return rows;
+  }
+
+  std::vector<GroupRow> ReadersOf(const std::string& name) override {
+    const Topic* topic = context_.state.FindTopic(name);
+    if (topic == nullptr) return {};
+    Readings by_group;
+    consumers_.ForEachOfTopic(topic->definition.topic_id, [&](Subscription& subscription) {
+      KeepFurthestBehind(subscription, Detail::kAll, subscription.group_name(), by_group);
+    });
+    std::vector<GroupRow> rows;
+    for (auto& [group, reading] : by_group) rows.push_back({.name = group, .readings = {std::move(reading)}});
+    return rows;
+  }
+
+  int64_t Delayed() override { return context_.state.held().counts().timers; }
+
+  absl::StatusOr<std::vector<QueueMove>> PreviewReset(const std::string& group_name, const std::string& topic_name,
+                                                      const ResetOffset& reset) override {
+    const Group* group = context_.state.FindGroup(group_name);
+    const Topic* topic = context_.state.FindTopic(topic_name);
+    if (group == nullptr) return errors::ConsumerGroupNotFound(absl::StrCat("group '", group_name, "' does not exist"));
+    if (topic == nullptr && !topic_name.empty())
+      return errors::TopicNotFound(absl::StrCat("topic '", topic_name, "' does not exist"));
+
+    std::vector<QueueMove> moves;
+    absl::Status status;
+    consumers_.ForEachOfGroup(group_name, [&](const Subscription& subscription) {
+      if (subscription.in_use() && (topic == nullptr || subscription.topic == topic))
+        status.Update(AddMoves(*group, *subscription.topic, &subscription, reset, moves));
+    });
+    if (moves.empty() && topic != nullptr && group->definition.mode != index::ConsumeMode::kBroadcast)
+      status.Update(AddMoves(*group, *topic, nullptr, reset, moves));
+    FULMAR_RETURN_IF_ERROR(status);
+    return moves;
+  }
+
+ private:
+  using Readings = absl::btree_map<std::string, Reading>;
+
+  static TopicRow RowOf(const Topic& topic) {
+    TopicRow row{.name = topic.definition.name,
+                 .type = topic.definition.type,
+                 .queues = static_cast<int32_t>(topic.queues.size())};
+    for (const Queue* queue : topic.queues) {
+      row.messages += queue->counters.next - queue->counters.min;
+      row.end += queue->counters.next;
+    }
+    return row;
+  }
+
+  GroupRow RowOf(const Group& group, Detail detail) {
+    const index::GroupDefinition& definition = group.definition;
+    GroupRow row{
+        .name = definition.name, .suspended = definition.suspended, .quota_messages = definition.quota.messages};
+    Readings by_topic;
+    consumers_.ForEachOfGroup(row.name, [&](Subscription& subscription) {
+      KeepFurthestBehind(subscription, detail, subscription.topic_name(), by_topic);
+    });
+    if (by_topic.empty()) AddFirstLags(group, detail, by_topic);
+    if (detail == Detail::kAll) {
+      AddConsumers(row, by_topic);
+      CountDeadLetters(row);
+    }
+    for (auto& [topic, reading] : by_topic) row.readings.push_back(std::move(reading));
+    return row;
+  }
+
+  // Only a broadcast group has several subscriptions for one key.
+  void KeepFurthestBehind(Subscription& subscription, Detail detail, const std::string& key, Readings& readings) {
+    if (!subscription.in_use() || subscription.topic->left ||
+        (subscription.instance != nullptr && !subscription.instance->here))
+      return;
+    Reading reading = ReadingOf(subscription, detail);
+    if (Reading& kept = readings[key]; reading.lag >= kept.lag) kept = std::move(reading);
+  }
+
+  Reading ReadingOf(Subscription& subscription, Detail detail) {
+    Reading reading{.topic = subscription.topic_name()};
+    for (const auto& queue : subscription.queues) {
+      GroupQueue& progress = queue->progress;
+      const int64_t lag = progress.Lag(queue->queue.counters.next);
+      reading.lag += lag;
+      reading.done += queue->queue.counters.next - lag;
+      reading.in_flight += progress.out();
+      reading.waiting_retry += progress.flights() - progress.out();
+      if (const OrderedQueue* ordered = progress.ordered())
+        reading.waiting_in_order += ordered->waiting() + ordered->flights() - ordered->lines();
+      if (lag > 0 && detail == Detail::kAll) LookAtOldest(queue->queue, progress, reading);
+    }
+    if (detail == Detail::kCounters) return reading;
+    reading.throttled = subscription.quota_timer ||
+                        context_.quotas.DeliveryWaitMs(subscription.group->definition, context_.NowMs()) > 0;
+    for (const Takers::Taker& taker : subscription.takers.all()) {
+      if (!taker.unheard && taker.until_ms > context_.NowMs()) reading.filters.push_back(taker.filter.ToString());
+    }
+    return reading;
+  }
+
+  void LookAtOldest(const Queue& queue, const GroupQueue& progress, Reading& reading) {
+    const int64_t offset = progress.first_open();
+    const std::optional<absl::Time> stored = StoreTimeAt(queue, offset);
+    if (!stored) return;
+    reading.oldest = std::min(reading.oldest.value_or(*stored), *stored);
+    const Flight* flight = progress.Find(offset);
+    if (flight == nullptr || flight->attempt == 0 || (reading.obstacle && reading.obstacle->stored <= *stored)) return;
+    reading.obstacle = Obstacle{.queue = queue.id.queue,
+                                .offset = offset,
+                                .stored = *stored,
+                                .attempt = flight->attempt,
+                                .client_id = client_ids_[flight->client]};
+    if (flight->state == Flight::State::kOut && !flight->nacked && !flight->ready)
+      reading.obstacle->out_since =
+          absl::UnixEpoch() + context_.WallMinusSteady() + absl::Milliseconds(flight->since_ms);
+  }
+
+  // Of the first message at or after `offset`. Consumers::Entry() would discard what the group has read ahead.
+  std::optional<absl::Time> StoreTimeAt(const Queue& queue, int64_t offset) const {
+    if (offset >= queue.counters.next) return std::nullopt;
+    const auto entries = context_.state.index().Read(queue.id, offset, queue.counters.next, 1);
+    if (!entries.ok() || entries->empty()) return std::nullopt;
+    return absl::FromUnixMillis(entries->front().store_time_ms);
+  }
+
+  void AddFirstLags(const Group& group, Detail detail, Readings& by_topic) {
+    if (!first_lags_) first_lags_.emplace(context_, consumers_, clients_);
+    first_lags_->ForEachOf(group, [&](const Topic& topic, const Queue& queue, int64_t from) {
+      Reading& reading = by_topic[topic.definition.name];
+      reading.topic = topic.definition.name;
+      reading.lag += queue.counters.next - from;
+      reading.done += from;
+      if (detail == Detail::kAll) LookAtOldest(queue, GroupQueue(from), reading);
+    });
+  }
+
+  // One walk over all clients serves all groups.
+  void IndexClients() {
+    consumers_of_.clear();
+    clients_.ForEachMember([this](const std::string& client_id, const std::string& group) {
+      ++consumers_of_[group];
+      client_ids_[clients_.NumberOf(ClientHash(client_id))] = client_id;
+    });
+  }
+
+  void AddConsumers(GroupRow& row, Readings& by_topic) {
+    row.consumers = consumers_of_[row.name];
+    for (const GroupMember& member : members_.Describe(row.name)) {
+      ++row.consumers;
+      for (const GroupMember::Topic& topic : member.topics) {
+        const auto reading = by_topic.find(topic.name);
+        if (reading == by_topic.end()) continue;
+        std::vector<std::string>& filters = reading->second.filters;
+        if (std::find(filters.begin(), filters.end(), topic.filter) == filters.end()) filters.push_back(topic.filter);
+      }
+    }
+  }
+
+  void CountDeadLetters(GroupRow& row) {
+    const Topic* topic = context_.state.FindTopic(index::DeadLetterTopicOf(row.name));
+    if (topic == nullptr) return;
+    row.dead_letters = row.waiting_dead_letters = RowOf(*topic).messages;
+    consumers_.ForEachOfTopic(topic->definition.topic_id, [&](Subscription& reader) {
+      if (IsRedriveGroup(reader.group_name()))
+        row.waiting_dead_letters = std::min(row.waiting_dead_letters, ReadingOf(reader, Detail::kCounters).lag);
+    });
+  }
+
+  // `subscription` is null if the group has no progress in the topic yet.
+  absl::Status AddMoves(const Group& group, const Topic& topic, const Subscription* subscription,
+                        const ResetOffset& reset, std::vector<QueueMove>& moves) {
+    for (size_t i = 0; i < topic.queues.size(); ++i) {
+      const Queue& queue = *topic.queues[i];
+      FULMAR_ASSIGN_OR_RETURN(const int64_t to, TargetOf(queue, reset));
+      QueueMove move = subscription != nullptr && i < subscription->queues.size()
+                           ? MoveOf(queue, subscription->queues[i]->progress, to)
+                           : MoveOf(queue, GroupQueue(consumers_.BeginOf(group, queue)), to);
+      move.topic = topic.definition.name;
+      if (topic.definition.retention.latest_of_key) move.approximate = true;
+      if (subscription != nullptr && subscription->instance != nullptr)
+        move.client_id = subscription->instance->client_id;
+      moves.push_back(std::move(move));
+    }
+    return absl::OkStatus();
+  }
+
+  absl::StatusOr<int64_t> TargetOf(const Queue& queue, const ResetOffset& reset) const {
+    if (reset.offset) return std::clamp(*reset.offset, queue.counters.min, queue.counters.next);
+    if (reset.policy == OffsetPolicy::kTime)
+      return context_.state.index().FindByTime(queue.id, queue.counters, reset.time);
+    return reset.policy == OffsetPolicy::kBeginning ? queue.counters.min : queue.counters.next;
+  }
+
+  //   done done │ open done open │ open done open      skipped: 2, again: 1
+  //           from               to
+  QueueMove MoveOf(const Queue& queue, const GroupQueue& progress, int64_t to) {
+    const int64_t end = queue.counters.next, from = progress.cursor(), lag = progress.Lag(end);
+    QueueMove move{.queue = queue.id.queue,
+                   .from = from,
+                   .to = to,
+                   .way_back = StoreTimeAt(queue, from).value_or(context_.env.clock.Now())};
+    const int64_t done_above = end - from - lag;
+    int64_t done_between = to == end ? done_above : 0;
+    for (int64_t offset = from; offset < to && done_between < done_above; ++offset) {
+      if (--steps_left_ < 0) {
+        move.approximate = true;
+        done_between += std::min(done_above - done_between, to - offset);  // groups work from the front
+        break;
+      }
+      if (progress.Done(offset)) ++done_between;
+    }
+    move.skipped = std::max<int64_t>(0, to - from - done_between);
+    move.again = end - to - (lag - move.skipped);
+    return move;
+  }
+
+  ShardContext& context_;
+  Consumers& consumers_;
+  const ClientTable& clients_;
+  const GroupMembers& members_;
+  std::optional<FirstLags> first_lags_;
+  absl::btree_map<std::string, int32_t> consumers_of_;  // gRPC clients, by group
+  absl::btree_map<uint64_t, std::string> client_ids_;   // by their number
+  int64_t steps_left_ = 10'000;                         // of a preview; in an ordered queue, each may read the index
+};
+
+}  // namespace
+
+void ShardImpl::Inspect(Done<Inspector*> look) {
+  When(Need::kServe, [this, look = std::move(look)](const absl::Status& ready) mutable {
+    if (!ready.ok()) return std::move(look)(ready);
+    ShardInspector inspector(context_, consumers_, clients_, members_);
+    std::move(look)(&inspector);
+  });
+}
+
+}  // namespace fulmar::broker

@@ -1,0 +1,47 @@
+#ifndef FULMAR_CONSOLE_BRIDGE_H_
+#define FULMAR_CONSOLE_BRIDGE_H_
+
+#include <string>
+
+#include "services/common/executor.h"
+#include "services/common/grpc/rpc_service.h"
+#include "services/common/security/access_control.h"
+#include "services/common/security/audit_trail.h"
+#include "services/console/http_server.h"
+
+namespace fulmar::console {
+
+// A caller who has proved who they are.
+struct Visitor {
+  security::Caller caller;
+  std::string address;
+};
+
+// Offers gRPC methods as unary calls of the Connect protocol: POST /package.Service/Method, with JSON or protobuf. It
+// knows methods only by their descriptors, so a new method of the admin API needs no code here. Borrows: Env. Threads:
+// `loop`.
+class Bridge {
+ public:
+  struct Env {
+    common::Executor& loop;
+    common::RpcDispatcher& dispatcher;
+    security::AuditTrail& audit;
+  };
+  Bridge(bool read_only, Env env) : read_only_(read_only), env_(env) {}
+
+  void Serve(const ExchangePtr& exchange, const Visitor& visitor);
+  // No further call reaches the dispatcher.
+  void Stop() { stopped_ = true; }
+
+ private:
+  struct Call;
+  void Dispatch(const Call& call, const std::string& body);
+
+  const bool read_only_;
+  const Env env_;
+  bool stopped_ = false;
+};
+
+}  // namespace fulmar::console
+
+#endif  // FULMAR_CONSOLE_BRIDGE_H_

@@ -1,0 +1,68 @@
+#ifndef FULMAR_CONSOLE_CONSOLE_H_
+#define FULMAR_CONSOLE_CONSOLE_H_
+
+#include <string>
+
+#include "services/common/clock.h"
+#include "services/common/event_loop.h"
+#include "services/common/grpc/listener.h"
+#include "services/common/random.h"
+#include "services/common/security/guess_turns.h"
+#include "services/console/bridge.h"
+#include "services/console/guards.h"
+#include "services/console/http_server.h"
+#include "services/console/logins.h"
+
+namespace fulmar::console {
+
+inline constexpr int kMaxConnections = 256;
+
+// The web console's port.
+//
+//   request ─► guards ─┬─ GET ──► the page
+//                      └─ POST ─► who calls? ─┬─ /session ─► name, rights and a token
+//                                             └─ a method ─► bridge ─► "data-plane"
+//
+// Owns:    the thread "console". Borrows: Env. The dispatcher must have finished its calls before this is destroyed.
+// Threads: the one that made it.
+class Console {
+ public:
+  struct Options {
+    Guards guards;
+    bool read_only = true;
+    bool allow_plaintext = false;
+    std::string version;
+  };
+  struct Env {
+    common::Listener& listener;
+    common::RpcDispatcher& dispatcher;
+    security::AccessControl& access;
+    common::Clock& clock;
+    common::Random& random;
+  };
+  Console(Options options, Env env);
+  ~Console();
+
+  void Start();
+  // Takes no new connections and calls. Those under way are still answered.
+  void Stop();
+
+ private:
+  void OnRequest(const ExchangePtr& exchange);
+  void Authenticate(const ExchangePtr& exchange, const Sender& sender);
+  void OnJudged(const ExchangePtr& exchange, const Visitor& visitor);
+  Response SessionOf(const RequestHead& head, const Visitor& visitor);
+  bool AcceptsSecretsOf(const Sender& sender) const { return sender.is_private || options_.allow_plaintext; }
+
+  const Options options_;
+  const Env env_;
+  common::EventLoop loop_{"console"};
+  Logins logins_;
+  security::GuessTurns guess_turns_;
+  Bridge bridge_;
+  HttpServer server_;
+};
+
+}  // namespace fulmar::console
+
+#endif  // FULMAR_CONSOLE_CONSOLE_H_

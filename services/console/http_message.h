@@ -1,0 +1,43 @@
+#ifndef FULMAR_CONSOLE_HTTP_MESSAGE_H_
+#define FULMAR_CONSOLE_HTTP_MESSAGE_H_
+
+#include <cstddef>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "absl/status/status.h"
+
+namespace fulmar::console {
+
+using Headers = std::vector<std::pair<std::string, std::string>>;
+
+// A request without its body.
+struct RequestHead {
+  std::string method;
+  std::string path;                  // without the query
+  Headers headers;                   // with names in lower case
+  std::optional<size_t> body_bytes;  // not known if the body comes in chunks
+  bool keep_alive = false;
+  std::string peer;  // the address of the other end, without a port
+  bool is_tls = false;
+
+  // Several headers of one name are joined with commas. Empty: there is none.
+  std::string Header(std::string_view name) const;
+};
+
+struct Response {
+  int status = 200;
+  Headers headers;
+  std::string body;
+};
+
+// An error in the form of the Connect protocol: {"code": "not_found", "message": "…"}. The HTTP status follows from the
+// code, unless it is given.
+Response ErrorResponse(const absl::Status& error, std::optional<int> http_status = std::nullopt);
+
+}  // namespace fulmar::console
+
+#endif  // FULMAR_CONSOLE_HTTP_MESSAGE_H_

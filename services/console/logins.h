@@ -1,0 +1,49 @@
+#ifndef FULMAR_CONSOLE_LOGINS_H_
+#define FULMAR_CONSOLE_LOGINS_H_
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "absl/status/statusor.h"
+#include "services/common/clock.h"
+#include "services/common/security/access_control.h"
+
+namespace fulmar::console {
+
+// What the header `Authorization` says:
+//
+//   Basic base64(ACCESS-KEY:SECRET)
+//   Bearer ACCESS-KEY/EXPIRY/MAC        MAC: HMAC-SHA256 of the first two parts, keyed with the user's secret
+//
+// A token needs no state, so every registry accepts it, and a new secret ends it. Unlike a cookie, no browser sends it
+// by itself.
+struct Credentials {
+  std::string access_key;
+  std::string proof;              // the secret, or the MAC
+  std::optional<int64_t> expiry;  // of a token, in seconds since 1970
+};
+std::optional<Credentials> ParseCredentials(std::string_view authorization);
+
+// Turns credentials into the same callers as gRPC has. Borrows both. Threads: any.
+class Logins {
+ public:
+  Logins(security::AccessControl& access, common::Clock& clock) : access_(access), clock_(clock) {}
+
+  // A wrong secret or token gives a caller who may do nothing. Errors: Unauthenticated, for a malformed header or an
+  // expired token.
+  absl::StatusOr<security::Caller> Identify(std::string_view authorization, const std::string& address);
+  // A token for eight hours. Empty unless `authorization` has a secret: a token cannot prolong itself.
+  std::string TokenFor(std::string_view authorization) const;
+
+ private:
+  std::string SecretOf(const Credentials& credentials) const;
+
+  security::AccessControl& access_;
+  common::Clock& clock_;
+};
+
+}  // namespace fulmar::console
+
+#endif  // FULMAR_CONSOLE_LOGINS_H_

@@ -1,0 +1,69 @@
+#include "services/console/page.h"
+
+#include <string>
+#include <string_view>
+
+#include "absl/strings/escaping.h"
+#include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_replace.h"
+#include "services/common/crc32c.h"
+#include "services/common/gunzip.h"
+#include "services/console/page_files.h"
+
+namespace fulmar::console {
+namespace {
+
+// The component library writes its theme into style elements, which need the nonce.
+constexpr std::string_view kPolicy =
+    "default-src 'none'; script-src 'self'; style-src 'self' 'nonce-{nonce}'; connect-src 'self'; img-src 'self' "
+    "data:; "
+    "base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
+
+std::string Unpacked(std::string_view file) { return common::Gunzip(file, 16 << 20).value_or(""); }
+
+Response Document(std::string_view html, common::Random& random) {
+  std::string bytes(16, '\0');
+  random.Fill(bytes.data(), bytes.size());
+  const std::string nonce = absl::BytesToHexString(bytes);
+  return {.headers = {{"Content-Type", "text/html; charset=utf-8"},
+                      {"Content-Security-Policy", absl::StrReplaceAll(kPolicy, {{"{nonce}", nonce}})},
+                      {"Referrer-Policy", "same-origin"},
+                      {"Cache-Control", "no-store"}},
+          .body = absl::StrReplaceAll(Unpacked(html), {{"{nonce}", nonce}})};
+}
+
+Response Asset(const RequestHead& head, std::string_view file, const char* type) {
+  const std::string tag = absl::StrCat("W/\"", common::Crc32c(file), "\"");
+  Response response{
+      .headers = {{"Content-Type", type}, {"ETag", tag}, {"Cache-Control", "no-cache"}, {"Vary", "Accept-Encoding"}}};
+  if (head.Header("if-none-match") == tag) {
+    response.status = 304;
+  } else if (absl::StrContains(head.Header("accept-encoding"), "gzip")) {
+    response.headers.emplace_back("Content-Encoding", "gzip");
+    response.body = file;
+  } else {
+    response.body = Unpacked(file);
+  }
+  return response;
+}
+
+}  // namespace
+
+Response ServePage(const RequestHead& head, common::Random& random) {
+  const PageFiles files = EmbeddedPageFiles();
+  if (files.html.empty()) {
+    return ErrorResponse(
+        absl::NotFoundError("this program was built without the console's page: run tools/build-console, and build "
+                            "again. The HTTP API works without it"));
+  }
+  if (head.path == "/") return Document(files.html, random);
+  if (head.path == "/console.js") return Asset(head, files.script, "text/javascript; charset=utf-8");
+  if (head.path == "/console.css") return Asset(head, files.style, "text/css; charset=utf-8");
+  if (head.path == "/icon.svg") return Asset(head, files.icon, "image/svg+xml");
+  if (head.path == "/licenses.txt") return Asset(head, files.licenses, "text/plain; charset=utf-8");
+  return ErrorResponse(
+      absl::NotFoundError("there is no such page. The console is at /, and methods of the API take POST"));
+}
+
+}  // namespace fulmar::console

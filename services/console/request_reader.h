@@ -1,0 +1,45 @@
+#ifndef FULMAR_CONSOLE_REQUEST_READER_H_
+#define FULMAR_CONSOLE_REQUEST_READER_H_
+
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+#include <string>
+#include <string_view>
+
+#include "services/console/http_message.h"
+
+namespace fulmar::console {
+
+// Parses one HTTP/1.1 request with Boost.Beast, which no other file includes.
+class RequestReader {
+ public:
+  static constexpr size_t kMaxHeadBytes = 16 << 10;
+  enum class Result : uint8_t { kNeedsMore, kDone, kTooLarge, kMalformed };
+
+  RequestReader();
+  ~RequestReader();
+
+  // Both remove what they have used from the front of `input`.
+  Result ReadHead(std::string& input);
+  Result ReadBody(std::string& input, size_t max_bytes);
+
+  // Each after its Read has returned kDone.
+  RequestHead Head() const;
+  std::string TakeBody();
+  // The whole request was read, so the next one can follow.
+  bool is_done() const;
+
+ private:
+  struct Parser;
+  Result Step(std::string_view& input);
+
+  const std::unique_ptr<Parser> parser_;
+};
+
+// "Not Found" for 404.
+std::string ReasonPhrase(int status);
+
+}  // namespace fulmar::console
+
+#endif  // FULMAR_CONSOLE_REQUEST_READER_H_

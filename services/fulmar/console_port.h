@@ -1,0 +1,29 @@
+#ifndef FULMAR_FULMAR_CONSOLE_PORT_H_
+#define FULMAR_FULMAR_CONSOLE_PORT_H_
+
+#include <memory>
+
+#include "absl/status/status.h"
+#include "services/console/console.h"
+#include "services/fulmar/process.h"
+#include "services/fulmar/roles.h"
+
+namespace fulmar {
+
+// The web console of a process, if console.listen asks for one. Outlives process.Shutdown().
+class ConsolePort {
+ public:
+  // Binds the port. Before process.Serve().
+  absl::Status Open(Process& process, Role role);
+  // After process.Serve().
+  void Start();
+  // Before process.Shutdown(), which waits for the calls under way.
+  void Stop();
+
+ private:
+  std::unique_ptr<console::Console> console_;
+};
+
+}  // namespace fulmar
+
+#endif  // FULMAR_FULMAR_CONSOLE_PORT_H_

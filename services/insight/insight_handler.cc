@@ -1,0 +1,258 @@
+#include "services/insight/insight_handler.h"
+
+#include <algorithm>
+#include <memory>
+#include <set>
+#include <string>
+#include <utility>
+
+#include "services/admin/admin_remote_client.h"
+#include "services/admin/cluster_problems.h"
+#include "services/admin/lookup_convert.h"
+#include "services/admin/message_rights.h"
+#include "services/admin/transaction_convert.h"
+#include "services/common/security/audit_trail.h"
+#include "services/insight/history.h"
+#include "services/insight/ranking.h"
+#include "services/v2/status_convert.h"
+
+namespace fulmar::insight {
+namespace {
+
+// A summary is kept in proportion to what it costs, so a small cluster always shows fresh figures.
+constexpr absl::Duration kKeptPerRow = absl::Microseconds(500), kLongestKept = absl::Seconds(5);
+constexpr int kMaxReadings = 1000;
+
+v1::Finding FindingOf(const admin::Problem& problem) {
+  v1::Finding finding;
+  finding.set_code(problem.code);
+  finding.mutable_arguments()->insert(problem.arguments.begin(), problem.arguments.end());
+  finding.set_severity(static_cast<v1::Finding::Severity>(problem.severity));  // same numbers
+  finding.set_text(problem.text);
+  finding.set_remedy(problem.remedy);
+  return finding;
+}
+
+v1::GetAccessResponse::User UserProto(const security::User& user) {
+  const security::Rights& rights = user.rights;
+  v1::GetAccessResponse::User out;
+  out.set_name(user.access_key);
+  out.set_enabled(user.enabled);
+  out.mutable_roles()->Add(user.roles.begin(), user.roles.end());
+  out.mutable_pub()->Add(rights.pub.begin(), rights.pub.end());
+  out.mutable_sub()->Add(rights.sub.begin(), rights.sub.end());
+  out.mutable_groups()->Add(rights.groups.begin(), rights.groups.end());
+  if (rights.view) out.add_rights("view");
+  if (rights.admin) out.add_rights("admin");
+  if (rights.service) out.add_rights("service");
+  return out;
+}
+
+// Takes one field out of each report.
+template <class Part>
+std::vector<Part> TakeParts(Reports& reports, Part* (v1::ShardReport::*field)()) {
+  std::vector<Part> parts;
+  for (v1::ShardReport& report : reports.answers) parts.push_back(std::move(*(report.*field)()));
+  return parts;
+}
+
+// Returns true if it has finished the call.
+bool Refused(common::UnaryCall* call, const absl::Status& allowed) {
+  if (!allowed.ok()) call->Finish(ToGrpc(allowed));
+  return !allowed.ok();
+}
+
+void AddMove(const v1::QueueMove& move, v1::PreviewResetResponse& preview) {
+  preview.set_again(preview.again() + move.again());
+  preview.set_skipped(preview.skipped() + move.skipped());
+  preview.set_approximate(preview.approximate() || move.approximate());
+  if (!preview.has_way_back() || v2edge::FromProto(move.way_back()) < v2edge::FromProto(preview.way_back()))
+    *preview.mutable_way_back() = move.way_back();
+  *preview.add_queues() = move;
+}
+
+}  // namespace
+
+InsightHandler::InsightHandler(Env env) : RpcService("fulmar.admin.v1.InsightService", For::kAdmins), env_(env) {
+  AddUnary("GetHealth", &InsightHandler::GetHealth);
+  AddUnary("RankTopics", &InsightHandler::RankTopics);
+  AddUnary("RankGroups", &InsightHandler::RankGroups);
+  AddUnary("ExplainTopic", &InsightHandler::ExplainTopic);
+  AddUnary("ExplainGroup", &InsightHandler::ExplainGroup);
+  AddUnary("GetHistory", &InsightHandler::GetHistory);
+  AddUnary("PreviewReset", &InsightHandler::PreviewReset);
+  AddUnary("SearchMessages", &InsightHandler::SearchMessages);
+  AddUnary("SearchTraces", &InsightHandler::SearchTraces);
+  AddUnary("SearchTransactions", &InsightHandler::SearchTransactions);
+  AddUnary("GetAccess", &InsightHandler::GetAccess);
+}
+
+void InsightHandler::GetHealth(Call* call, const v1::GetHealthRequest*, v1::GetHealthResponse* response) {
+  env_.survey.AskAll([call, response](absl::StatusOr<v1::GetClusterStatusResponse> status) {
+    if (Refused(call, status.status())) return;
+    for (const admin::Problem& problem : admin::ProblemsOf(*status)) *response->add_problems() = FindingOf(problem);
+    *response->mutable_status() = *std::move(status);
+    call->Finish(grpc::Status::OK);
+  });
+}
+
+void InsightHandler::RankTopics(Call* call, const v1::RankRequest* request, v1::RankTopicsResponse* response) {
+  AnswerFromSummary(call, [request, response](const Summary& summary) { *response = TopicsPage(summary, *request); });
+}
+
+void InsightHandler::RankGroups(Call* call, const v1::RankRequest* request, v1::RankGroupsResponse* response) {
+  AnswerFromSummary(call, [request, response](const Summary& summary) { *response = GroupsPage(summary, *request); });
+}
+
+void InsightHandler::ExplainTopic(Call* call, const v1::ExplainRequest* request, v1::ExplainTopicResponse* response) {
+  v1::ShardQuestion question;
+  question.set_topic(request->name());
+  AnswerFromReports(call, question, response->mutable_missing(), [this, response](Reports& reports) {
+    for (const v1::ShardReport& report : reports.answers)
+      admin::AddDescription(report.topic(), *response->mutable_description());
+    const Summary summary = Summarize(reports, env_.clock.Now());
+    if (!summary.topics.empty()) *response->mutable_figures() = summary.topics[0];
+    v1::RankRequest by_lag;
+    by_lag.set_order(v1::RankRequest::LAG);
+    by_lag.set_max(kMaxReadings);
+    const v1::RankGroupsResponse readers = GroupsPage(summary, by_lag);
+    for (const v1::GroupFigures& group : readers.groups()) response->mutable_readings()->MergeFrom(group.readings());
+  });
+}
+
+void InsightHandler::ExplainGroup(Call* call, const v1::ExplainRequest* request, v1::ExplainGroupResponse* response) {
+  v1::ShardQuestion question;
+  question.set_group(request->name());
+  AnswerFromReports(call, question, response->mutable_missing(), [this, response](Reports& reports) {
+    v1::DescribeGroupResponse& description = *response->mutable_description();
+    for (const v1::ShardReport& report : reports.answers) admin::AddDescription(report.group(), description);
+    const std::set<std::string> clients(description.client_ids().begin(), description.client_ids().end());
+    description.mutable_client_ids()->Assign(clients.begin(), clients.end());
+    const Summary summary = Summarize(reports, env_.clock.Now());
+    if (!summary.groups.empty()) *response->mutable_figures() = summary.groups[0];
+  });
+}
+
+void InsightHandler::GetHistory(Call* call, const v1::GetHistoryRequest* request, v1::GetHistoryResponse* response) {
+  v1::ShardQuestion question;
+  *question.mutable_history() = *request;
+  AnswerFromReports(call, question, response->mutable_missing(),
+                    [response](Reports& reports) { *response->mutable_history() = SumOfHistories(reports.answers); });
+}
+
+void InsightHandler::PreviewReset(Call* call, const v1::ResetGroupOffsetRequest* request,
+                                  v1::PreviewResetResponse* response) {
+  v1::ShardQuestion question;
+  *question.mutable_reset() = *request;
+  AnswerFromReports(call, question, response->mutable_missing(), [response](Reports& reports) {
+    for (const v1::ShardReport& report : reports.answers) {
+      for (const v1::QueueMove& move : report.moves()) AddMove(move, *response);
+    }
+  });
+}
+
+void InsightHandler::SearchMessages(Call* call, const v1::SearchMessagesRequest* request,
+                                    v1::SearchMessagesResponse* response) {
+  if (Refused(call, admin::CheckSeesMessages(call->context().caller(), request->find(), request->body_contains())))
+    return;
+  v1::ShardQuestion question;
+  *question.mutable_messages() = *request;
+  AnswerFromReports(call, question, response->mutable_missing(), [call, request, response](Reports& reports) {
+    using admin::ListOrder;
+    const ListOrder order = request->delayed()        ? ListOrder::kNextDueFirst
+                            : request->newest_first() ? ListOrder::kNewestFirst
+                                                      : ListOrder::kOldestFirst;
+    *response->mutable_found() =
+        admin::Merge(request->find(), TakeParts(reports, &v1::ShardReport::mutable_messages), order);
+    admin::HideForbidden(call->context().caller(), response->mutable_found()->mutable_messages());
+  });
+}
+
+void InsightHandler::SearchTraces(Call* call, const v1::TraceMessageRequest* request,
+                                  v1::SearchTracesResponse* response) {
+  if (Refused(call, admin::CheckSeesMessages(call->context().caller(), request->topic()))) return;
+  v1::ShardQuestion question;
+  *question.mutable_traces() = *request;
+  AnswerFromReports(call, question, response->mutable_missing(), [call, response](Reports& reports) {
+    for (const v1::ShardReport& report : reports.answers) response->mutable_found()->MergeFrom(report.traces());
+    admin::HideForbidden(call->context().caller(), response->mutable_found()->mutable_traces());
+  });
+}
+
+void InsightHandler::SearchTransactions(Call* call, const v1::ListTransactionsRequest* request,
+                                        v1::SearchTransactionsResponse* response) {
+  if (Refused(call, admin::CheckSeesMessages(call->context().caller(), request->topic()))) return;
+  v1::ShardQuestion question;
+  *question.mutable_transactions() = *request;
+  AnswerFromReports(call, question, response->mutable_missing(), [call, request, response](Reports& reports) {
+    *response->mutable_found() = admin::Merge(*request, TakeParts(reports, &v1::ShardReport::mutable_transactions));
+    admin::HideForbidden(call->context().caller(), response->mutable_found()->mutable_transactions());
+  });
+}
+
+void InsightHandler::GetAccess(Call* call, const v1::GetAccessRequest*, v1::GetAccessResponse* response) {
+  if (const std::shared_ptr<const security::Acl> acl = env_.access.acl()) {
+    for (const auto& [name, user] : acl->users()) *response->add_users() = UserProto(*user);
+  }
+  for (const security::AuditTrail::Event& event : env_.access.audit_trail().Kept()) {
+    v1::GetAccessResponse::Event& out = *response->add_events();
+    *out.mutable_time() = v2edge::ToProto(event.time);
+    out.set_user(event.user);
+    out.set_address(event.address);
+    out.set_method(event.method);
+    out.set_request(event.request);
+  }
+  call->Finish(grpc::Status::OK);
+}
+
+void InsightHandler::AnswerFromReports(Call* call, v1::ShardQuestion question, MissingShards* missing,
+                                       std::function<void(Reports&)> fill) {
+  auto finish = [call, missing, fill = std::move(fill)](absl::StatusOr<Reports> reports) {
+    if (Refused(call, reports.status())) return;
+    *missing = reports->missing;
+    fill(*reports);
+    call->Finish(grpc::Status::OK);
+  };
+  env_.executor.Post(
+      [this, question = std::move(question), finish] { env_.shards.Ask(question, OnExecutor<Reports>(finish)); });
+}
+
+void InsightHandler::AnswerFromSummary(Call* call, std::function<void(const Summary&)> fill) {
+  env_.executor.Post([this, waiting = Waiting{call, std::move(fill)}] {
+    waiting_.push_back(waiting);
+    if (summary_.ok()) return AnswerWaiting();
+    if (waiting_.size() == 1) RenewSummary();
+  });
+}
+
+void InsightHandler::RenewSummary() {
+  using Definitions = std::vector<index::TopicDefinition>;
+  v1::ShardQuestion question;
+  question.set_everything(true);
+  env_.shards.Ask(
+      question, OnExecutor<Reports>([this](absl::StatusOr<Reports> reports) {
+        if (!reports.ok()) return KeepSummary(reports.status());
+        if (reports->missing.empty()) return KeepSummary(Summarize(*reports, env_.clock.Now()));
+        auto summarize = [this, reports = *std::move(reports)](const absl::StatusOr<Definitions>& topics) mutable {
+          KeepSummary(Summarize(reports, env_.clock.Now(), topics.ok() ? &*topics : nullptr));
+        };
+        env_.definitions.ListTopics(OnExecutor<Definitions>(std::move(summarize)));
+      }));
+}
+
+void InsightHandler::KeepSummary(absl::StatusOr<Summary> summary) {
+  summary_ = std::move(summary);
+  AnswerWaiting();
+  if (!summary_.ok()) return;
+  const absl::Duration kept = std::min(kKeptPerRow * (summary_->topics.size() + summary_->groups.size()), kLongestKept);
+  env_.executor.After(kept, [this] { summary_ = absl::UnavailableError("the summary has expired"); });
+}
+
+void InsightHandler::AnswerWaiting() {
+  for (const Waiting& waiting : std::exchange(waiting_, {})) {
+    if (summary_.ok()) waiting.fill(*summary_);
+    waiting.call->Finish(ToGrpc(summary_.status()));
+  }
+}
+
+}  // namespace fulmar::insight

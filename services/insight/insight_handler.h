@@ -1,0 +1,79 @@
+#ifndef FULMAR_INSIGHT_INSIGHT_HANDLER_H_
+#define FULMAR_INSIGHT_INSIGHT_HANDLER_H_
+
+#include <functional>
+#include <utility>
+#include <vector>
+
+#include "absl/status/statusor.h"
+#include "services/admin/cluster_survey.h"
+#include "services/common/clock.h"
+#include "services/common/executor.h"
+#include "services/common/grpc/rpc_service.h"
+#include "services/common/security/access_control.h"
+#include "services/insight/reports.h"
+#include "services/insight/summary.h"
+
+namespace fulmar::insight {
+
+// fulmar.admin.v1.InsightService: asks the shards, and makes one answer of their reports.
+// Borrows: Env. Threads: calls begin on "data-plane"; everything that grows with the number of topics runs on
+// `executor`.
+class InsightHandler final : public common::RpcService {
+ public:
+  struct Env {
+    ReportSource& shards;
+    admin::ClusterSurvey& survey;
+    index::DefinitionStore& definitions;
+    security::AccessControl& access;
+    common::Executor& executor;
+    common::Clock& clock;
+  };
+  explicit InsightHandler(Env env);
+
+ private:
+  using Call = common::UnaryCall;
+  struct Waiting {
+    Call* call;
+    std::function<void(const Summary&)> fill;
+  };
+
+  void GetHealth(Call* call, const v1::GetHealthRequest* request, v1::GetHealthResponse* response);
+  void RankTopics(Call* call, const v1::RankRequest* request, v1::RankTopicsResponse* response);
+  void RankGroups(Call* call, const v1::RankRequest* request, v1::RankGroupsResponse* response);
+  void ExplainTopic(Call* call, const v1::ExplainRequest* request, v1::ExplainTopicResponse* response);
+  void ExplainGroup(Call* call, const v1::ExplainRequest* request, v1::ExplainGroupResponse* response);
+  void GetHistory(Call* call, const v1::GetHistoryRequest* request, v1::GetHistoryResponse* response);
+  void PreviewReset(Call* call, const v1::ResetGroupOffsetRequest* request, v1::PreviewResetResponse* response);
+  void SearchMessages(Call* call, const v1::SearchMessagesRequest* request, v1::SearchMessagesResponse* response);
+  void SearchTraces(Call* call, const v1::TraceMessageRequest* request, v1::SearchTracesResponse* response);
+  void SearchTransactions(Call* call, const v1::ListTransactionsRequest* request,
+                          v1::SearchTransactionsResponse* response);
+  void GetAccess(Call* call, const v1::GetAccessRequest* request, v1::GetAccessResponse* response);
+
+  // Both run `fill` on the executor and finish the call.
+  void AnswerFromReports(Call* call, v1::ShardQuestion question, MissingShards* missing,
+                         std::function<void(Reports&)> fill);
+  void AnswerFromSummary(Call* call, std::function<void(const Summary&)> fill);
+  void RenewSummary();
+  void KeepSummary(absl::StatusOr<Summary> summary);
+  void AnswerWaiting();
+
+  // A callback for any thread, which runs `done` on the executor.
+  template <class T>
+  index::Done<T> OnExecutor(index::Done<T> done) {
+    return [this, done = std::move(done)](absl::StatusOr<T> result) mutable {
+      env_.executor.Post(
+          [done = std::move(done), result = std::move(result)]() mutable { std::move(done)(std::move(result)); });
+    };
+  }
+
+  const Env env_;
+  // Of the executor. All consoles share one summary.
+  absl::StatusOr<Summary> summary_;
+  std::vector<Waiting> waiting_;
+};
+
+}  // namespace fulmar::insight
+
+#endif  // FULMAR_INSIGHT_INSIGHT_HANDLER_H_

@@ -1,0 +1,132 @@
+#include "services/insight/lag_causes.h"
+
+#include <algorithm>
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <string>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_format.h"
+#include "absl/strings/str_replace.h"
+#include "services/v2/status_convert.h"
+
+namespace fulmar::insight {
+namespace {
+
+// Younger messages are merely on their way. Classic consumers report their progress only every five seconds.
+constexpr absl::Duration kUsualWait = absl::Seconds(15);
+
+struct Cause {
+  const char* code;
+  v1::Finding::Severity severity;
+  const char* text;
+  const char* remedy;
+};
+
+constexpr Cause kSuspended{"suspended", v1::Finding::DEGRADED, "The group is suspended, so it receives nothing.",
+                           "Resume it: `fulmarctl group resume {group}`."};
+constexpr Cause kNoConsumers{
+    "no_consumers", v1::Finding::DEGRADED, "No consumer of the group is connected.",
+    "Start the application, and check its endpoint and group name. If nobody needs the group, delete it."};
+constexpr Cause kBlocked{
+    "blocked", v1::Finding::DEGRADED,
+    "A message in {topic} fails (attempt {attempt}), and later messages of its message group must wait for it.",
+    "Fix the consumer, or lower the group's maximum of attempts so that the message becomes a dead letter."};
+constexpr Cause kUnacknowledged{
+    "unacknowledged", v1::Finding::DEGRADED,
+    "A consumer has had a message of {topic} for {seconds} s without acknowledging it.",
+    "Check whether the client {client} hangs. The message comes again when its invisible time ends."};
+constexpr Cause kQuota{"quota", v1::Finding::DEGRADED, "The group's quota slows down the deliveries from {topic}.",
+                       "Raise or remove the quota in the group's settings."};
+constexpr Cause kRetries{
+    "retries", v1::Finding::DEGRADED, "Consumers fail to process messages of {topic}, which are delivered again.",
+    "Look for errors in the consumers' logs. After the last attempt, a message becomes a dead letter."};
+constexpr Cause kStalled{"stalled", v1::Finding::DEGRADED,
+                         "Consumers are connected, but they finish no messages of {topic}.",
+                         "Check that they still subscribe to this topic, and that they do not hang."};
+constexpr Cause kTooSlow{"too_slow", v1::Finding::DEGRADED,
+                         "{topic} gets {in_rate} messages a second, and the consumers finish only {done_rate}.",
+                         "Add consumers or threads, or make the processing faster."};
+constexpr Cause kCatchingUp{"catching_up", v1::Finding::NOTE,
+                            "The group is catching up in {topic}, and needs about {seconds} s more.",
+                            "Wait, or add consumers."};
+constexpr Cause kMeasuring{"measuring", v1::Finding::NOTE,
+                           "Messages wait in {topic}, and the rates are not measured yet.",
+                           "Look again in ten seconds."};
+
+using Arguments = std::map<std::string, std::string>;
+
+v1::Finding FindingOf(const Cause& cause, const Arguments& arguments) {
+  Arguments placeholders;
+  for (const auto& [name, value] : arguments) placeholders[absl::StrCat("{", name, "}")] = value;
+  v1::Finding finding;
+  finding.set_code(cause.code);
+  finding.mutable_arguments()->insert(arguments.begin(), arguments.end());
+  finding.set_severity(cause.severity);
+  finding.set_text(absl::StrReplaceAll(cause.text, placeholders));
+  finding.set_remedy(absl::StrReplaceAll(cause.remedy, placeholders));
+  return finding;
+}
+
+std::string Rounded(double value) { return absl::StrFormat("%.*f", value < 10 ? 1 : 0, value); }
+
+// A single message explains the lag only if others must wait for it, or if the consumers have taken most of the rest.
+std::optional<v1::Finding> CauseInDeliveries(const v1::Reading& reading, absl::Time now) {
+  const v1::Backlog& backlog = reading.backlog();
+  const v1::Obstacle& obstacle = reading.obstacle();
+  if (!reading.has_obstacle()) return std::nullopt;
+  const int64_t begun = backlog.in_flight() + backlog.waiting_retry();
+  if (backlog.waiting_in_order() == 0 && 2 * begun < backlog.lag() && backlog.done_rate() > 0) return std::nullopt;
+
+  if (obstacle.has_out_since()) {
+    const absl::Duration out = now - v2edge::FromProto(obstacle.out_since());
+    if (out > kUsualWait) {
+      return FindingOf(kUnacknowledged, {{"topic", reading.topic()},
+                                         {"seconds", Rounded(absl::ToDoubleSeconds(out))},
+                                         {"client", obstacle.client_id()}});
+    }
+    if (obstacle.attempt() == 1) return std::nullopt;
+  }
+  return FindingOf(backlog.waiting_in_order() > 0 ? kBlocked : kRetries,
+                   {{"topic", reading.topic()}, {"attempt", absl::StrCat(obstacle.attempt())}});
+}
+
+v1::Finding CauseInRates(const v1::Reading& reading) {
+  const v1::Backlog& backlog = reading.backlog();
+  const std::string& topic = reading.topic();
+  if (!backlog.has_done_rate()) return FindingOf(kMeasuring, {{"topic", topic}});
+  if (backlog.done_rate() == 0) return FindingOf(kStalled, {{"topic", topic}});
+  const double gain = backlog.done_rate() - backlog.in_rate();
+  if (gain <= 0)
+    return FindingOf(
+        kTooSlow,
+        {{"topic", topic}, {"in_rate", Rounded(backlog.in_rate())}, {"done_rate", Rounded(backlog.done_rate())}});
+  return FindingOf(kCatchingUp, {{"topic", topic}, {"seconds", Rounded(static_cast<double>(backlog.lag()) / gain)}});
+}
+
+std::optional<v1::Finding> CauseIn(const v1::Reading& reading, absl::Time now) {
+  const v1::Backlog& backlog = reading.backlog();
+  if (backlog.lag() == 0) return std::nullopt;
+  if (std::optional<v1::Finding> cause = CauseInDeliveries(reading, now)) return cause;
+  if (reading.throttled()) return FindingOf(kQuota, {{"topic", reading.topic()}});
+  if (!backlog.has_oldest() || now - v2edge::FromProto(backlog.oldest()) <= kUsualWait) return std::nullopt;
+  return CauseInRates(reading);
+}
+
+}  // namespace
+
+std::vector<v1::Finding> CausesOfLag(const v1::GroupFigures& group, absl::Time now) {
+  if (group.suspended()) return {FindingOf(kSuspended, {{"group", group.name()}})};
+  if (group.backlog().lag() > 0 && group.consumers() == 0) return {FindingOf(kNoConsumers, {{"group", group.name()}})};
+  std::vector<v1::Finding> causes;
+  for (const v1::Reading& reading : group.readings()) {
+    if (std::optional<v1::Finding> cause = CauseIn(reading, now)) causes.push_back(*std::move(cause));
+  }
+  std::stable_sort(causes.begin(), causes.end(),
+                   [](const v1::Finding& a, const v1::Finding& b) { return a.severity() > b.severity(); });
+  return causes;
+}
+
+}  // namespace fulmar::insight

@@ -1,0 +1,49 @@
+#include "services/insight/lag_causes.h"
+
+#include <google/protobuf/text_format.h>
+#include <gtest/gtest.h>
+
+#include <string>
+#include <vector>
+
+namespace fulmar::insight {
+namespace {
+
+// At second 100, for a group with one consumer and this reading.
+std::string CauseOf(const std::string& reading) {
+  v1::GroupFigures group;
+  group.set_consumers(1);
+  EXPECT_TRUE(google::protobuf::TextFormat::ParseFromString(reading, group.add_readings()));
+  const std::vector<v1::Finding> causes = CausesOfLag(group, absl::FromUnixSeconds(100));
+  if (causes.empty()) return "none";
+  EXPECT_EQ((causes[0].text() + causes[0].remedy()).find('{'), std::string::npos) << "an argument is missing";
+  return causes[0].code();
+}
+
+TEST(LagCausesTest, MessagesOnTheirWayNeedNoCause) {
+  EXPECT_EQ(CauseOf("backlog {lag: 9 in_flight: 9 oldest {seconds: 99}} obstacle {attempt: 1 out_since {seconds: 99}}"),
+            "none");
+}
+
+TEST(LagCausesTest, TheRatesExplainOldMessages) {
+  EXPECT_EQ(CauseOf("backlog {lag: 9 oldest {seconds: 1}}"), "measuring");
+  EXPECT_EQ(CauseOf("backlog {lag: 9 oldest {seconds: 1} in_rate: 5 done_rate: 0}"), "stalled");
+  EXPECT_EQ(CauseOf("backlog {lag: 9 oldest {seconds: 1} in_rate: 5 done_rate: 4}"), "too_slow");
+  EXPECT_EQ(CauseOf("backlog {lag: 9 oldest {seconds: 1} in_rate: 5 done_rate: 6}"), "catching_up");
+  EXPECT_EQ(CauseOf("backlog {lag: 9 oldest {seconds: 1} in_rate: 5 done_rate: 4} throttled: true"), "quota");
+}
+
+TEST(LagCausesTest, TheOldestDeliveryExplainsWhatWaitsForIt) {
+  EXPECT_EQ(CauseOf("backlog {lag: 9 waiting_retry: 1 waiting_in_order: 8} obstacle {attempt: 3}"), "blocked");
+  EXPECT_EQ(CauseOf("backlog {lag: 9 waiting_retry: 9} obstacle {attempt: 1}"), "retries");
+  EXPECT_EQ(CauseOf("backlog {lag: 1 in_flight: 1} obstacle {attempt: 1 out_since {seconds: 1}}"), "unacknowledged");
+}
+
+TEST(LagCausesTest, OneFailingMessageDoesNotHideThatConsumersAreTooSlow) {
+  EXPECT_EQ(
+      CauseOf("backlog {lag: 900 waiting_retry: 1 oldest {seconds: 1} in_rate: 5 done_rate: 4} obstacle {attempt: 3}"),
+      "too_slow");
+}
+
+}  // namespace
+}  // namespace fulmar::insight

@@ -1,0 +1,60 @@
+#ifndef FULMAR_INSIGHT_LOCAL_REPORTS_H_
+#define FULMAR_INSIGHT_LOCAL_REPORTS_H_
+
+#include <cstddef>
+#include <functional>
+#include <string>
+
+#include "services/admin/admin_handler.h"
+#include "services/common/clock.h"
+#include "services/common/executor.h"
+#include "services/common/grpc/rpc_service.h"
+#include "services/insight/history.h"
+#include "services/insight/meters.h"
+#include "services/insight/reports.h"
+#include "services/insight/snapshot.h"
+
+namespace fulmar::insight {
+
+// Answers questions about the shard of this process, also those of registries, and samples it every five seconds.
+// Owns: rates and history, which only `executor` touches. Borrows: Env. After Start(), the executor must stop before
+// this is destroyed.
+class LocalReports final : public ReportSource, public common::RpcService {
+ public:
+  struct Env {
+    broker::Shard& shard;
+    admin::AdminView& view;
+    common::Executor& executor;
+    common::Clock& clock;
+  };
+  LocalReports(std::string shard_name, size_t max_series, Env env);
+
+  void Start() { Sample(); }
+  void Ask(const v1::ShardQuestion& question, index::Done<Reports> done) override;
+
+ private:
+  using Done = index::Done<v1::ShardReport>;
+
+  void Sample();
+  void Report(common::UnaryCall* call, const v1::ShardQuestion* question, v1::ShardReport* report);
+  void Answer(const v1::ShardQuestion& question, Done done);
+  void AboutEverything(Done done);
+  void AboutTopic(const std::string& name, Done done);
+  void AboutGroup(const std::string& name, Done done);
+  void AboutHistory(const v1::GetHistoryRequest& request, Done done);
+  void AboutReset(const v1::ResetGroupOffsetRequest& request, Done done);
+  void AboutMessages(const v1::SearchMessagesRequest& request, Done done);
+  // Returns a callback that adds the rows which `look` finds to a report, and passes that on to `done`.
+  Done WithRows(std::function<Snapshot(Inspector&)> look, Done done);
+  void AddRows(const Snapshot& snapshot, v1::ShardReport& report) const;
+  v1::Reading ToProto(const Inspector::GroupRow& group, const Inspector::Reading& reading) const;
+
+  const std::string shard_name_;
+  const Env env_;
+  Meters meters_;
+  History history_;
+};
+
+}  // namespace fulmar::insight
+
+#endif  // FULMAR_INSIGHT_LOCAL_REPORTS_H_

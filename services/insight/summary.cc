@@ -1,0 +1,164 @@
+#include "services/insight/summary.h"
+
+#include <algorithm>
+#include <string>
+#include <utility>
+
+#include "absl/algorithm/container.h"
+#include "services/insight/lag_causes.h"
+#include "services/v2/status_convert.h"
+
+namespace fulmar::insight {
+namespace {
+
+using google::protobuf::RepeatedPtrField;
+
+const std::string& SortKey(const v1::TopicFigures& topic) { return topic.name(); }
+const std::string& SortKey(const v1::GroupFigures& group) { return group.name(); }
+const std::string& SortKey(const v1::Reading& reading) { return reading.topic(); }
+
+// Merges two sorted lists. `add` combines rows with the same key.
+template <class Row, class Add>
+void MergeRows(RepeatedPtrField<Row>& more, RepeatedPtrField<Row>& all, Add add) {
+  if (all.empty()) return all.Swap(&more);
+  const int before = all.size();
+  int at = 0;
+  for (Row& row : more) {
+    while (at < before && SortKey(all[at]) < SortKey(row)) ++at;
+    if (at < before && SortKey(all[at]) == SortKey(row)) {
+      add(row, all[at]);
+    } else {
+      all.Add(std::move(row));
+    }
+  }
+  std::inplace_merge(all.pointer_begin(), all.pointer_begin() + before, all.pointer_end(),
+                     [](const Row* a, const Row* b) { return SortKey(*a) < SortKey(*b); });
+}
+
+// A sum of rates is unknown if one of them is.
+template <class One, class Sum>
+void AddInRate(const One& one, Sum& sum) {
+  if (!one.has_in_rate()) sum.clear_in_rate();
+  if (sum.has_in_rate()) sum.set_in_rate(sum.in_rate() + one.in_rate());
+}
+
+template <class Sum>
+void AddDoneRate(const v1::Backlog& one, Sum& sum) {
+  if (!one.has_done_rate()) sum.clear_done_rate();
+  if (sum.has_done_rate()) sum.set_done_rate(sum.done_rate() + one.done_rate());
+}
+
+bool IsBefore(const google::protobuf::Timestamp& a, const google::protobuf::Timestamp& b) {
+  return v2edge::FromProto(a) < v2edge::FromProto(b);
+}
+
+void AddTopic(const v1::TopicFigures& one, v1::TopicFigures& sum) {
+  sum.set_queues(sum.queues() + one.queues());
+  sum.set_messages(sum.messages() + one.messages());
+  AddInRate(one, sum);
+}
+
+void AddBacklog(const v1::Backlog& one, v1::Backlog& sum) {
+  sum.set_lag(sum.lag() + one.lag());
+  sum.set_in_flight(sum.in_flight() + one.in_flight());
+  sum.set_waiting_retry(sum.waiting_retry() + one.waiting_retry());
+  sum.set_waiting_in_order(sum.waiting_in_order() + one.waiting_in_order());
+  if (one.has_oldest() && (!sum.has_oldest() || IsBefore(one.oldest(), sum.oldest())))
+    *sum.mutable_oldest() = one.oldest();
+  AddInRate(one, sum);
+  AddDoneRate(one, sum);
+}
+
+void AddReading(const v1::Reading& one, v1::Reading& sum) {
+  AddBacklog(one.backlog(), *sum.mutable_backlog());
+  if (one.has_obstacle() && (!sum.has_obstacle() || IsBefore(one.obstacle().stored(), sum.obstacle().stored())))
+    *sum.mutable_obstacle() = one.obstacle();
+  sum.set_throttled(sum.throttled() || one.throttled());
+  for (const std::string& filter : one.filters()) {
+    if (!absl::c_linear_search(sum.filters(), filter)) sum.add_filters(filter);
+  }
+}
+
+void AddGroup(v1::GroupFigures& one, v1::GroupFigures& sum) {
+  sum.set_consumers(std::max(sum.consumers(), one.consumers()));  // a consumer talks to every shard of its topics
+  sum.set_dead_letters(sum.dead_letters() + one.dead_letters());
+  sum.set_waiting_dead_letters(sum.waiting_dead_letters() + one.waiting_dead_letters());
+  MergeRows(*one.mutable_readings(), *sum.mutable_readings(), AddReading);
+}
+
+void AddTopicsOfMissingShards(const std::vector<index::TopicDefinition>& definitions, Summary& summary) {
+  RepeatedPtrField<v1::TopicFigures> affected;
+  for (const index::TopicDefinition& definition : definitions) {
+    const std::vector<std::string> holders = index::HoldersOf(definition);
+    const auto holds_it = [&holders](const v1::MissingShard& missing) {
+      return absl::c_linear_search(holders, missing.shard());
+    };
+    if (absl::c_none_of(summary.missing, holds_it)) continue;
+    v1::TopicFigures& topic = *affected.Add();
+    topic.set_name(definition.name);
+    topic.set_type(static_cast<v1::TopicType>(definition.type));  // same numbers
+    topic.set_incomplete(true);
+  }
+  std::sort(affected.pointer_begin(), affected.pointer_end(),
+            [](const auto* a, const auto* b) { return a->name() < b->name(); });
+  MergeRows(affected, summary.topics,
+            [](const v1::TopicFigures&, v1::TopicFigures& known) { known.set_incomplete(true); });
+}
+
+void CountReader(const v1::Reading& reading, RepeatedPtrField<v1::TopicFigures>& topics) {
+  const auto topic = std::partition_point(
+      topics.begin(), topics.end(), [&reading](const v1::TopicFigures& one) { return one.name() < reading.topic(); });
+  if (topic == topics.end() || topic->name() != reading.topic()) return;
+  topic->set_groups(topic->groups() + 1);
+  topic->set_lag(std::max(topic->lag(), reading.backlog().lag()));
+}
+
+void CompleteGroup(v1::GroupFigures& group, absl::Time now, Summary& summary) {
+  group.set_incomplete(!summary.missing.empty());
+  group.mutable_backlog()->set_in_rate(0);
+  group.mutable_backlog()->set_done_rate(0);
+  for (const v1::Reading& reading : group.readings()) {
+    AddBacklog(reading.backlog(), *group.mutable_backlog());
+    CountReader(reading, summary.topics);
+  }
+  for (v1::Finding& cause : CausesOfLag(group, now)) group.mutable_causes()->Add(std::move(cause));
+}
+
+void AddTotals(Summary& summary) {
+  v1::Totals& totals = summary.totals;
+  totals.set_in_rate(0);
+  totals.set_done_rate(0);
+  for (const v1::TopicFigures& topic : summary.topics) {
+    if (topic.queues() > 0) AddInRate(topic, totals);  // the others are only on missing shards
+    if (!topic.name().starts_with('%')) totals.set_topics(totals.topics() + 1);
+  }
+  for (const v1::GroupFigures& group : summary.groups) {
+    AddDoneRate(group.backlog(), totals);
+    totals.set_lag(totals.lag() + group.backlog().lag());
+    totals.set_waiting_dead_letters(totals.waiting_dead_letters() + group.waiting_dead_letters());
+    if (!group.causes().empty() && group.causes(0).severity() != v1::Finding::NOTE)
+      totals.set_troubled_groups(totals.troubled_groups() + 1);
+  }
+}
+
+}  // namespace
+
+Summary Summarize(Reports& reports, absl::Time now, const std::vector<index::TopicDefinition>* definitions) {
+  Summary summary;
+  summary.missing = reports.missing;
+  for (v1::ShardReport& report : reports.answers) {
+    MergeRows(*report.mutable_topics(), summary.topics, AddTopic);
+    MergeRows(*report.mutable_groups(), summary.groups, AddGroup);
+    summary.totals.set_delayed(summary.totals.delayed() + report.delayed());
+  }
+  if (definitions != nullptr) {
+    AddTopicsOfMissingShards(*definitions, summary);
+  } else if (!summary.missing.empty()) {
+    for (v1::TopicFigures& topic : summary.topics) topic.set_incomplete(true);
+  }
+  for (v1::GroupFigures& group : summary.groups) CompleteGroup(group, now, summary);
+  AddTotals(summary);
+  return summary;
+}
+
+}  // namespace fulmar::insight

@@ -1,0 +1,227 @@
+// What the web console shows, for the command line. With --output json, these commands print the API's answer as it is.
+#include "tools/fulmarctl/insight_commands.h"
+
+#include <google/protobuf/util/json_util.h>
+
+#include <cmath>
+#include <iostream>
+#include <map>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_format.h"
+#include "absl/strings/str_join.h"
+#include "tools/fulmarctl/commands.h"
+#include "tools/fulmarctl/output.h"
+
+namespace fulmar::ctl {
+namespace insight {
+namespace {
+
+namespace v1 = admin::v1;
+using Rows = std::vector<std::vector<std::string>>;
+
+std::string Count(int64_t count, bool incomplete) {
+  return !incomplete ? absl::StrCat(count) : count == 0 ? "?" : absl::StrCat(count, "+");
+}
+std::string Rate(bool known, double rate) { return known ? absl::StrFormat("%.1f", rate) : "?"; }
+std::string Oldest(const v1::Backlog& backlog) {
+  return backlog.has_oldest() ? AgeText(absl::Now() - TimeOf(backlog.oldest())) : "-";
+}
+
+std::string ReadingsTable(const google::protobuf::RepeatedPtrField<v1::Reading>& readings, bool incomplete) {
+  Rows rows;
+  for (const v1::Reading& reading : readings) {
+    const v1::Backlog& backlog = reading.backlog();
+    rows.push_back({reading.group(), reading.topic(), Count(backlog.lag(), incomplete), Oldest(backlog),
+                    Rate(backlog.has_in_rate(), backlog.in_rate()),
+                    Rate(backlog.has_done_rate(), backlog.done_rate())});
+  }
+  return Table({"GROUP", "TOPIC", "LAG", "OLDEST", "IN/S", "DONE/S"}, rows);
+}
+
+std::string Text(const v1::ExplainGroupResponse& answer) {
+  const v1::GroupFigures& group = answer.figures();
+  std::string text;
+  if (group.causes().empty())
+    text = answer.missing().empty() ? "The group keeps up.\n" : "The shards that answer show no cause.\n";
+  for (const v1::Finding& cause : group.causes()) absl::StrAppend(&text, cause.text(), "\n  ", cause.remedy(), "\n");
+  for (const v1::Reading& reading : group.readings()) {
+    if (group.causes().empty() || !reading.has_obstacle()) continue;
+    const v1::Obstacle& oldest = reading.obstacle();
+    absl::StrAppend(&text, "The oldest unfinished delivery has offset ", oldest.offset(), " in queue ", oldest.queue(),
+                    " of ", oldest.shard(), ":\n  fulmarctl message find ", reading.topic(), " --from ",
+                    TimeText(TimeOf(oldest.stored())), "\n");
+  }
+  return absl::StrCat(text, "\n", ReadingsTable(group.readings(), group.incomplete()));
+}
+
+std::string Text(const v1::ExplainTopicResponse& answer) {
+  return ReadingsTable(answer.readings(), !answer.missing().empty());
+}
+
+std::string Text(const v1::RankTopicsResponse& answer) {
+  Rows rows;
+  for (const v1::TopicFigures& topic : answer.topics()) {
+    const bool incomplete = topic.incomplete();
+    rows.push_back({topic.name(), Rate(topic.has_in_rate(), topic.in_rate()), Count(topic.messages(), incomplete),
+                    Count(topic.groups(), incomplete), Count(topic.lag(), incomplete)});
+  }
+  return absl::StrCat(Table({"TOPIC", "IN/S", "MESSAGES", "GROUPS", "LAG"}, rows), rows.size(), " of ", answer.total(),
+                      "\n");
+}
+
+std::string Text(const v1::RankGroupsResponse& answer) {
+  Rows rows;
+  for (const v1::GroupFigures& group : answer.groups()) {
+    const v1::Backlog& backlog = group.backlog();
+    const bool incomplete = group.incomplete();
+    rows.push_back({group.name(), Count(backlog.lag(), incomplete), Oldest(backlog),
+                    Rate(backlog.has_done_rate(), backlog.done_rate()), Count(group.consumers(), incomplete),
+                    Count(group.waiting_dead_letters(), incomplete),
+                    group.causes().empty() ? "-" : group.causes(0).code()});
+  }
+  return absl::StrCat(Table({"GROUP", "LAG", "OLDEST", "DONE/S", "CONSUMERS", "DEAD LETTERS", "CAUSE"}, rows),
+                      rows.size(), " of ", answer.total(), "\n");
+}
+
+std::string Text(const v1::GetHistoryResponse& answer) {
+  const v1::History& history = answer.history();
+  Rows rows;
+  for (int i = 0; i < history.lag_size(); ++i) {
+    if (std::isnan(history.lag(i))) continue;
+    rows.push_back({TimeText(absl::FromUnixSeconds(history.first_second() + int64_t{i} * history.step_seconds())),
+                    Rate(true, history.in_rate(i)), Rate(true, history.done_rate(i)),
+                    absl::StrFormat("%.0f", history.lag(i))});
+  }
+  return Table({"TIME", "IN/S", "DONE/S", "LAG"}, rows);
+}
+
+std::string Text(const v1::PreviewResetResponse& answer) {
+  Rows rows;
+  for (const v1::QueueMove& move : answer.queues()) {
+    rows.push_back({move.shard(), absl::StrCat(move.queue()), absl::StrCat(move.from()), absl::StrCat(move.to()),
+                    absl::StrCat(move.again()), absl::StrCat(move.skipped()), move.client_id()});
+  }
+  const bool incomplete = !answer.missing().empty();
+  return absl::StrCat(answer.approximate() ? "about " : "", Count(answer.again(), incomplete),
+                      " messages would come again, and ", Count(answer.skipped(), incomplete),
+                      " would be skipped; nothing was changed\n\n",
+                      Table({"SHARD", "QUEUE", "FROM", "TO", "AGAIN", "SKIPPED", ""}, rows));
+}
+
+std::string Text(const v1::GetAccessResponse& answer) {
+  Rows users, events;
+  for (const auto& user : answer.users()) {
+    users.push_back({user.name().empty() ? "anonymous" : user.name(),
+                     user.enabled() ? absl::StrJoin(user.rights(), ",") : "switched off",
+                     absl::StrJoin(user.pub(), ","), absl::StrJoin(user.sub(), ","),
+                     absl::StrJoin(user.groups(), ",")});
+  }
+  for (const auto& event : answer.events()) {
+    events.push_back({TimeText(TimeOf(event.time())), event.user(), event.address(),
+                      event.method().substr(event.method().rfind('/') + 1), event.request()});
+  }
+  return Table({"USER", "RIGHTS", "PUB", "SUB", "GROUPS"}, users) + "\n" +
+         Table({"TIME", "USER", "FROM", "CALL", "REQUEST"}, events);
+}
+
+template <class Response>
+absl::Status Show(const absl::StatusOr<Response>& answer, bool json) {
+  if (!answer.ok()) return answer.status();
+  google::protobuf::util::JsonPrintOptions options;
+  options.always_print_primitive_fields = true;
+  std::string text;
+  if (json && !google::protobuf::util::MessageToJsonString(*answer, &text, options).ok())
+    return absl::InternalError("the answer has no form in JSON");
+  std::cout << (json ? text + "\n" : Text(*answer));
+  return absl::OkStatus();
+}
+
+// Makes `command` call `method`. Returns the request, for its options to fill; it lives as long as the command.
+template <class Request, class Response>
+Request& Calls(CLI::App& command, Invocation& invocation,
+               grpc::Status (InsightStub::*method)(grpc::ClientContext*, const Request&, Response*)) {
+  const auto request = std::make_shared<Request>();
+  command.callback([&invocation, method, request] {
+    invocation.run = [&invocation, method, request](Session& session) {
+      return Show(CallInsight(session, method, *request), invocation.json);
+    };
+  });
+  return *request;
+}
+
+void AddRankOptions(CLI::App& command, v1::RankRequest& request,
+                    const std::map<std::string, v1::RankRequest::Order>& orders) {
+  request.set_order(v1::RankRequest::LAG);
+  command.add_option("--filter", *request.mutable_filter(), "Only names that contain this text");
+  command
+      .add_option_function<std::string>(
+          "--by", [&request, orders](const std::string& by) { request.set_order(orders.at(by)); },
+          "The order; lag unless you set it")
+      ->check(CLI::IsMember(orders));
+  command
+      .add_option_function<uint32_t>(
+          "--max", [&request](uint32_t max) { request.set_max(max); }, "At most this many rows; 50 unless you set it")
+      ->check(CLI::Range(1, 1000));
+  command.add_option_function<uint32_t>(
+      "--skip", [&request](uint32_t skip) { request.set_skip(skip); }, "Leave out this many rows at the beginning");
+}
+
+void AddHistory(CLI::App& cluster, Invocation& invocation) {
+  CLI::App& command = *cluster.add_subcommand("history", "Show the rates and the lag of the last hour");
+  v1::GetHistoryRequest& request = Calls(command, invocation, &InsightStub::GetHistory);
+  command.add_option_function<std::string>(
+      "--topic", [&request](const std::string& name) { request.set_topic(name); }, "Only of this topic");
+  command
+      .add_option_function<std::string>(
+          "--group", [&request](const std::string& name) { request.set_group(name); }, "Only of this consumer group")
+      ->excludes("--topic");
+  command.add_flag_callback(
+      "--day", [&request] { request.set_day(true); }, "Of the last 24 hours");
+}
+
+}  // namespace
+}  // namespace insight
+
+absl::Status PrintResetPreview(Session& session, const admin::v1::ResetGroupOffsetRequest& request, bool json) {
+  return insight::Show(CallInsight(session, &InsightStub::PreviewReset, request), json);
+}
+
+void AddInsightCommands(CLI::App& app, Invocation& invocation) {
+  using insight::Calls;
+  using Rank = admin::v1::RankRequest;
+  CLI::App &topic = *app.get_subcommand("topic"), &group = *app.get_subcommand("group"),
+           &cluster = *app.get_subcommand("cluster");
+
+  CLI::App& why = *group.add_subcommand("why", "Say why a consumer group is behind, and what to do about it");
+  why.add_option("NAME", *Calls(why, invocation, &InsightStub::ExplainGroup).mutable_name(),
+                 "The consumer group's name")
+      ->required();
+
+  CLI::App& readers = *topic.add_subcommand("groups", "List the consumer groups of a topic, with their lag and rates");
+  readers
+      .add_option("NAME", *Calls(readers, invocation, &InsightStub::ExplainTopic).mutable_name(), "The topic's name")
+      ->required();
+
+  CLI::App& topics = *topic.add_subcommand("top", "List topics with their rates and lag");
+  insight::AddRankOptions(
+      topics, Calls(topics, invocation, &InsightStub::RankTopics),
+      {{"name", Rank::NAME}, {"rate", Rank::RATE}, {"lag", Rank::LAG}, {"messages", Rank::MESSAGES}});
+
+  CLI::App& groups = *group.add_subcommand("top", "List consumer groups with their lag and its cause");
+  insight::AddRankOptions(groups, Calls(groups, invocation, &InsightStub::RankGroups),
+                          {{"name", Rank::NAME},
+                           {"rate", Rank::RATE},
+                           {"lag", Rank::LAG},
+                           {"age", Rank::AGE},
+                           {"dead-letters", Rank::DEAD_LETTERS}});
+
+  insight::AddHistory(cluster, invocation);
+  Calls(*cluster.add_subcommand("access", "Show the users, and the latest logins and changes at this server"),
+        invocation, &InsightStub::GetAccess);
+}
+
+}  // namespace fulmar::ctl

@@ -1,0 +1,40 @@
+#ifndef FULMAR_TOOLS_FULMARCTL_INSIGHT_COMMANDS_H_
+#define FULMAR_TOOLS_FULMARCTL_INSIGHT_COMMANDS_H_
+
+#include <iostream>
+
+#include "absl/status/statusor.h"
+#include "fulmar/admin/v1/insight.grpc.pb.h"
+#include "tools/fulmarctl/session.h"
+
+namespace fulmar::ctl {
+
+using InsightStub = admin::v1::InsightService::Stub;
+
+// Calls one method of InsightService, and warns of shards that are missing from its answer.
+template <class Request, class Response>
+absl::StatusOr<Response> CallInsight(Session& session,
+                                     grpc::Status (InsightStub::*method)(grpc::ClientContext*, const Request&,
+                                                                         Response*),
+                                     const Request& request) {
+  Response response;
+  InsightStub stub(session.channel());
+  const grpc::Status status = (stub.*method)(session.NewContext().get(), request, &response);
+  if (status.error_code() == grpc::StatusCode::UNIMPLEMENTED) {
+    return absl::UnimplementedError(
+        "this needs a registry, broker or standalone server of the same version as fulmarctl");
+  }
+  if (!status.ok()) return session.ToStatus(status);
+  if constexpr (requires { response.missing(); }) {
+    for (const auto& missing : response.missing())
+      std::cerr << "warning: shard " << missing.shard() << " is missing: " << missing.why() << "\n";
+  }
+  return response;
+}
+
+// For `group reset-offset --dry-run`.
+absl::Status PrintResetPreview(Session& session, const admin::v1::ResetGroupOffsetRequest& request, bool json);
+
+}  // namespace fulmar::ctl
+
+#endif  // FULMAR_TOOLS_FULMARCTL_INSIGHT_COMMANDS_H_
