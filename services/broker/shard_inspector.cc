@@ -8,6 +8,7 @@
 #include "absl/strings/str_cat.h"
 #include "services/broker/api/inspector.h"
 #include "services/broker/groups/first_lags.h"
+#include "services/broker/groups/group_start.h"
 #include "services/broker/shard_impl.h"
 #include "services/common/errors.h"
 #include "services/common/status.h"
@@ -208,7 +209,7 @@ class ShardInspector final : public Inspector {
                         const ResetOffset& reset, std::vector<QueueMove>& moves) {
     for (size_t i = 0; i < topic.queues.size(); ++i) {
       const Queue& queue = *topic.queues[i];
-      FULMAR_ASSIGN_OR_RETURN(const int64_t to, TargetOf(queue, reset));
+      FULMAR_ASSIGN_OR_RETURN(const int64_t to, ResetTarget(context_, queue, reset));
       QueueMove move = subscription != nullptr && i < subscription->queues.size()
                            ? MoveOf(queue, subscription->queues[i]->progress, to)
                            : MoveOf(queue, GroupQueue(consumers_.BeginOf(group, queue)), to);
@@ -219,13 +220,6 @@ class ShardInspector final : public Inspector {
       moves.push_back(std::move(move));
     }
     return absl::OkStatus();
-  }
-
-  absl::StatusOr<int64_t> TargetOf(const Queue& queue, const ResetOffset& reset) const {
-    if (reset.offset) return std::clamp(*reset.offset, queue.counters.min, queue.counters.next);
-    if (reset.policy == OffsetPolicy::kTime)
-      return context_.state.index().FindByTime(queue.id, queue.counters, reset.time);
-    return reset.policy == OffsetPolicy::kBeginning ? queue.counters.min : queue.counters.next;
   }
 
   //   done done │ open done open │ open done open      skipped: 2, again: 1
