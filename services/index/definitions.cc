@@ -20,12 +20,11 @@ constexpr size_t kMaxTopicName = 127;
 constexpr size_t kMaxDerivedTopicName = 255;  // %RETRY%<group>, %DLQ%<group>
 constexpr size_t kMaxGroupName = 120;
 
-constexpr std::array<std::string_view, 10> kSystemTopics = {
+constexpr std::array<std::string_view, 9> kSystemTopics = {
     "TBW102",
     "SCHEDULE_TOPIC_XXXX",
     "BenchmarkTest",
     "RMQ_SYS_TRANS_HALF_TOPIC",
-    "RMQ_SYS_TRACE_TOPIC",
     "RMQ_SYS_TRANS_OP_HALF_TOPIC",
     "TRANS_CHECK_MAX_TIME_TOPIC",
     "SELF_TEST_TOPIC",

@@ -190,7 +190,7 @@ TEST(TopicNameTest, OtherNamesAreRefusedWithTheCodeOfTheProtocol) {
 
 TEST(TopicNameTest, SystemTopicsAreRefused) {
   for (std::string_view name : {"TBW102", "SCHEDULE_TOPIC_XXXX", "BenchmarkTest", "RMQ_SYS_TRANS_HALF_TOPIC",
-                                "RMQ_SYS_TRACE_TOPIC", "RMQ_SYS_TRANS_OP_HALF_TOPIC", "TRANS_CHECK_MAX_TIME_TOPIC",
+                                "RMQ_SYS_TRANS_OP_HALF_TOPIC", "TRANS_CHECK_MAX_TIME_TOPIC",
                                 "SELF_TEST_TOPIC", "OFFSET_MOVED_EVENT", "CHECKPOINT_TOPIC", "rmq_sys_x", "rmq_sys_"}) {
     EXPECT_EQ(V2CodeOf(CheckTopicName(name)), 40002) << name;
   }

@@ -140,7 +140,7 @@ std::vector<SendRule> SendRules() {
       Digest("DigestCrc32Wrong", v2::CRC32, "CBF43927", v2::MESSAGE_CORRUPTED),
       Digest("DigestThatIsNone", v2::MD5, "no hex", v2::MESSAGE_CORRUPTED),
   };
-  for (const char* topic : {"TBW102", "SCHEDULE_TOPIC_XXXX", "BenchmarkTest", "RMQ_SYS_TRANS_HALF_TOPIC", "RMQ_SYS_TRACE_TOPIC", "RMQ_SYS_TRANS_OP_HALF_TOPIC",
+  for (const char* topic : {"TBW102", "SCHEDULE_TOPIC_XXXX", "BenchmarkTest", "RMQ_SYS_TRANS_HALF_TOPIC", "RMQ_SYS_TRANS_OP_HALF_TOPIC",
                             "TRANS_CHECK_MAX_TIME_TOPIC", "SELF_TEST_TOPIC", "OFFSET_MOVED_EVENT", "CHECKPOINT_TOPIC"})
     rules.push_back(Topic(absl::StrCat("TopicOfTheSystem_", topic), topic, v2::ILLEGAL_TOPIC));
   for (const char* key : {"TRACE_ON", "MSG_REGION", "KEYS", "TAGS", "WAIT", "DELAY", "RETRY_TOPIC", "REAL_TOPIC", "REAL_QID", "TRAN_MSG", "PGROUP", "MIN_OFFSET",
