@@ -3,7 +3,10 @@
 #include <errno.h>
 #include <netdb.h>
 #include <netinet/in.h>
+#include <poll.h>
 #include <sys/socket.h>
+#include <sys/un.h>
+#include <unistd.h>
 
 #include <cstring>
 #include <memory>
@@ -17,13 +20,34 @@ namespace {
 
 constexpr int kBacklog = 4096;
 
+// Between taking a port and offering it; and until a server that is starting answers.
+constexpr int kForOfferMs = 100, kForPortMs = 5000;
+
+// `use` is bind or connect. Abstract names belong to the network namespace, as ports do, and go with their process.
+Fd SocketOfOffer(int port, int (*use)(int, const sockaddr*, socklen_t)) {
+  sockaddr_un address = {};
+  address.sun_family = AF_UNIX;
+  absl::StrCat("fulmar-offers-port-", port).copy(address.sun_path + 1, sizeof address.sun_path - 1);
+  Fd fd(socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0));
+  if (!fd.valid() || use(fd.get(), reinterpret_cast<const sockaddr*>(&address), sizeof address) != 0) return Fd();
+  return fd;
+}
+
+void AskForPort(int port) {
+  poll(nullptr, 0, kForOfferMs);
+  const Fd request = SocketOfOffer(port, connect);
+  pollfd closed = {.fd = request.get(), .events = POLLIN, .revents = 0};
+  if (request.valid()) poll(&closed, 1, kForPortMs);
+}
+
 absl::StatusOr<Fd> BindOne(const addrinfo& address) {
   Fd fd(socket(address.ai_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0));
   if (!fd.valid()) return absl::UnavailableError(std::strerror(errno));
   const int on = 1;
   setsockopt(fd.get(), SOL_SOCKET, SO_REUSEADDR, &on, sizeof on);
   if (bind(fd.get(), address.ai_addr, address.ai_addrlen) != 0 || listen(fd.get(), kBacklog) != 0)
-    return absl::UnavailableError(std::strerror(errno));
+    return errno == EADDRINUSE ? absl::AlreadyExistsError(std::strerror(errno))
+                               : absl::UnavailableError(std::strerror(errno));
   return fd;
 }
 
@@ -42,10 +66,30 @@ absl::StatusOr<Fd> ListenOn(const std::string& address) {
   absl::Status problem = absl::UnavailableError("no address");
   for (const addrinfo* one = addresses.get(); one != nullptr; one = one->ai_next) {
     absl::StatusOr<Fd> fd = BindOne(*one);
+    if (absl::IsAlreadyExists(fd.status())) {
+      AskForPort(where.port);
+      fd = BindOne(*one);
+    }
     if (fd.ok()) return fd;
     problem = fd.status();
   }
   return absl::UnavailableError(absl::StrCat("cannot listen on '", address, "': ", problem.message()));
+}
+
+Fd OfferPort(int port) {
+  Fd offer = SocketOfOffer(port, bind);
+  if (!offer.valid() || listen(offer.get(), kBacklog) != 0) return Fd();
+  return offer;
+}
+
+Fd TakePortRequest(const Fd& offer) {
+  Fd request(accept4(offer.get(), nullptr, nullptr, SOCK_CLOEXEC));
+  ucred asker = {};
+  socklen_t size = sizeof asker;
+  if (!request.valid() || getsockopt(request.get(), SOL_SOCKET, SO_PEERCRED, &asker, &size) != 0 ||
+      asker.uid != geteuid())
+    return Fd();
+  return request;
 }
 
 int PortOf(const Fd& socket) {

@@ -58,6 +58,18 @@ void GrpcServer::AddService(const RpcService& service) {
   if (std::find(names_.begin(), names_.end(), service.name()) == names_.end()) names_.push_back(service.name());
 }
 
+std::vector<HostPort> GrpcServer::Addresses() const {
+  std::vector<HostPort> addresses = {listener_->address()};
+  for (const std::unique_ptr<Listener>& listener : more_listeners_) addresses.push_back(listener->address());
+  return addresses;
+}
+
+absl::Status GrpcServer::BorrowPort(const std::string& address) {
+  FULMAR_RETURN_IF_ERROR(AlsoListenOn(address));
+  more_listeners_.back()->Borrow();
+  return absl::OkStatus();
+}
+
 absl::Status GrpcServer::AlsoListenOn(const std::string& address) {
   GrpcServerOptions options = options_;
   options.listen = address;

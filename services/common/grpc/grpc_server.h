@@ -38,6 +38,10 @@ class GrpcServer {
   void AddService(const RpcService& service);
   // Before Start(): connections of RocketMQ's classic clients go to `take`, as Listener says. Without it the server speaks HTTP/2 only.
   void TakeClassic(Listener::OnConnection take) { take_classic_ = std::move(take); }
+  // Where it listens, with the ports that it has got.
+  std::vector<HostPort> Addresses() const;
+  // As AlsoListenOn(), but see Listener::Borrow().
+  absl::Status BorrowPort(const std::string& address);
   // Before Start(): everything is served on this address, too. Errors as Listener::Bind().
   absl::Status AlsoListenOn(const std::string& address);
   // Before Start(), once: a port for HTTP/1.1 with the TLS settings and certificates of this server. The server owns it, and the caller starts

@@ -24,7 +24,7 @@
 namespace fulmar::common {
 namespace {
 
-constexpr uint64_t kSocketId = 1, kStopId = 2;
+constexpr uint64_t kSocketId = 1, kStopId = 2, kOfferId = 3;
 constexpr uint8_t kTlsHandshake = 0x16;
 constexpr int kClassicFrame = 0;  // the highest byte of its length
 constexpr absl::Duration kAcceptPause = absl::Milliseconds(100);  // when descriptors have run out
@@ -77,7 +77,23 @@ Listener::Listener(const GrpcServerOptions& options, Metrics& metrics, std::uniq
 
 Listener::~Listener() { Stop(); }
 
+void Listener::Borrow() {
+  is_borrowed_ = true;
+  offer_ = OfferPort(port_);
+  if (offer_.valid()) Watch(epoll_, offer_.get(), kOfferId, EPOLLIN);
+}
+
+void Listener::GiveBack() {
+  const Fd request = TakePortRequest(offer_);
+  if (!request.valid()) return;
+  Watch(epoll_, socket_.get(), kSocketId, 0, EPOLL_CTL_DEL);
+  shutdown(socket_.get(), SHUT_RDWR);
+  offer_ = Fd();
+  FULMAR_LOG(kInfo, "port_given_back", {{"address", options_.listen}, {"why", "a server was told to listen there"}});
+}
+
 void Listener::Start(OnConnection on_connection, OnConnection on_classic) {
+  if (is_borrowed_) on_connection = [](std::unique_ptr<Socket>, std::shared_ptr<void>) {};  // closes it
   on_connection_ = std::move(on_connection);
   on_classic_ = std::move(on_classic);
   thread_ = std::thread([this] { Run(); });
@@ -113,6 +129,7 @@ void Listener::Run() {
       const uint64_t id = events[i].data.u64;
       if (id == kStopId) return;
       if (id == kSocketId) AcceptAll();
+      else if (id == kOfferId) GiveBack();
       else OnReady(id);
     }
     CloseLate();

@@ -16,6 +16,7 @@
 #include "absl/time/time.h"
 #include "services/common/fd.h"
 #include "services/common/grpc/grpc_options.h"
+#include "services/common/host_port.h"
 #include "services/common/http2/socket.h"
 #include "services/common/http2/tls_context.h"
 #include "services/common/metrics.h"
@@ -44,6 +45,9 @@ class Listener {
   Listener(const Listener&) = delete;
   Listener& operator=(const Listener&) = delete;
 
+  // Before Start(): nobody has asked for this port. It goes to a server that is told to listen there (OfferPort), and until then only classic
+  // clients are served, so that those who look for that server do not take this one for it.
+  void Borrow();
   // Without `on_classic`, all connections are for HTTP/2.
   void Start(OnConnection on_connection, OnConnection on_classic = nullptr);
   // For connections from now on. Errors as TlsContext::Create(); then everything stays as it is. Any thread, if the listener takes TLS.
@@ -52,6 +56,7 @@ class Listener {
   void Stop();
 
   int port() const { return port_; }
+  HostPort address() const { return {ParseHostPort(options_.listen)->host, port_}; }
 
  private:
   struct Connection {
@@ -66,6 +71,7 @@ class Listener {
   Listener(const GrpcServerOptions& options, Metrics& metrics, std::unique_ptr<TlsContext> tls, Fd socket, Fd epoll, Fd stop, int port);
   void Run();
   void AcceptAll();
+  void GiveBack();
   void Take(Fd fd);
   void OnReady(uint64_t id);
   SslPtr AcceptTls();
@@ -83,13 +89,15 @@ class Listener {
   std::unique_ptr<TlsContext> tls_ ABSL_GUARDED_BY(tls_mutex_);  // null: plaintext only
   const Fd socket_, epoll_, stop_;
   const int port_;
+  bool is_borrowed_ = false;
+  Fd offer_;  // of a borrowed port
   const std::shared_ptr<Counters> counters_;
   OnConnection on_connection_, on_classic_;
 
   // Of the thread only. Ids, not descriptors, name connections: numbers of descriptors are used again at once.
   absl::flat_hash_map<uint64_t, Connection> connections_;
   std::deque<std::pair<absl::Duration, uint64_t>> due_;  // when a connection is to be looked at; in order
-  uint64_t last_id_ = 2;         // 1 and 2 are the listening socket and the stop event
+  uint64_t last_id_ = 3;         // 1 to 3 are the listening socket, the stop event and the offer
   absl::Duration accept_again_ = absl::ZeroDuration();
 
   std::thread thread_;
