@@ -23,6 +23,7 @@ fulmar_library(fulmar_broker HOT
     lookups.cc
     delivery/lost_answers.cc
     base/message_bodies.cc
+    base/oldest_message.cc
     delivery/parked_receives.cc
     groups/priority_order.cc
     held/producers.cc
@@ -41,6 +42,7 @@ fulmar_library(fulmar_broker HOT
     held/timers.cc
     delivery/topic_moves.cc
     api/trace.cc
+    api/traffic.cc
     held/transaction_answers.cc
     held/transaction_checks.cc
     held/transaction_lists.cc

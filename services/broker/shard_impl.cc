@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "absl/strings/str_cat.h"
+#include "services/broker/base/oldest_message.h"
 #include "services/broker/groups/first_lags.h"
 #include "services/broker/state/records.h"
 #include "services/common/errors.h"
@@ -814,6 +815,7 @@ void ShardImpl::DescribeTopic(std::string name, Done<TopicState> done) {
       TopicState state;
       if (phase_ == Phase::kServing) state.waits_for = moves_.WaitsFor(topic);
       state.definition = topic.definition;
+      for (const Queue* queue : topic.queues) state.has_message_groups |= queue->has_groups;
       state.messages_in = topic.messages_in;
       state.bytes_in = topic.bytes_in;
       for (const Queue* queue : topic.queues) state.queues.push_back({queue->id.queue, queue->counters.min, queue->counters.next});
@@ -908,6 +910,12 @@ void ShardImpl::CollectLag(Done<std::vector<GroupLag>> done) {
     std::sort(lags.begin(), lags.end(),
               [](const GroupLag& a, const GroupLag& b) { return std::tie(a.group, a.topic) < std::tie(b.group, b.topic); });
     std::move(done)(FurthestBehind(std::move(lags)));
+  });
+}
+
+void ShardImpl::OldestStoreTime(Done<absl::Time> done) {
+  context_.Post([this, done = std::move(done)]() mutable {
+    FindOldestStoreTime(context_, std::move(done));
   });
 }
 

@@ -94,6 +94,7 @@ class ShardImpl final : public Shard, private log::StateMachine {
   void DescribeGroup(std::string group, Done<GroupState> done) override;
   void ResetGroupOffset(std::string group, std::string topic, ResetOffset reset, DoneStatus done) override;
   void Status(Done<ShardStatus> done) override;
+  void OldestStoreTime(Done<absl::Time> done) override;
   void CollectLag(Done<std::vector<GroupLag>> done) override;
   void Inspect(Done<Inspector*> look) override;  // in shard_inspector.cc
   void FindMessages(FindCommand command, Done<FindOutcome> done) override;

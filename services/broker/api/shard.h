@@ -146,6 +146,7 @@ struct QueueState { int32_t queue = 0; int64_t min_offset = 0, next_offset = 0; 
 struct TopicState {
   index::TopicDefinition definition;
   std::vector<QueueState> queues;
+  bool has_message_groups = false;  // in some of its messages here
   uint64_t messages_in = 0, bytes_in = 0;
   std::string waits_for;  // of a topic that moves to other shards: why this one still holds it
 };
@@ -280,6 +281,8 @@ class Shard : public log::ReplicaControl, public GroupCalls {
   virtual void DescribeGroup(std::string group, Done<GroupState> done) = 0;
   virtual void ResetGroupOffset(std::string group, std::string topic, ResetOffset reset, DoneStatus done) = 0;
   virtual void Status(Done<ShardStatus> done) = 0;
+  // Of all messages in queues; now, if there is none. Reads one entry of each queue, on another thread.
+  virtual void OldestStoreTime(Done<absl::Time> done) { std::move(done)(absl::UnimplementedError("")); }
   // Lag per group and topic, for metrics; sorted by group, then topic.
   virtual void CollectLag(Done<std::vector<GroupLag>> done) { std::move(done)(std::vector<GroupLag>()); }
 

@@ -18,6 +18,8 @@ class ShardObserver {
   virtual void OnDelivered(std::string_view /*topic*/, std::string_view /*group*/, uint64_t /*messages*/, uint64_t /*bytes*/,
                            uint64_t /*redelivered*/) {}
   virtual void OnAcknowledged(std::string_view /*topic*/, std::string_view /*group*/, uint64_t /*messages*/) {}
+  // A member that pulls has failed to process a message.
+  virtual void OnHandedBack(std::string_view /*topic*/, std::string_view /*group*/) {}
   virtual void OnDeadLettered(std::string_view /*topic*/, std::string_view /*group*/) {}
   // A client of a broadcast group has no attempt left for a message.
   virtual void OnGivenUp(std::string_view /*topic*/, std::string_view /*group*/) {}
