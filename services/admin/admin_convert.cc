@@ -124,6 +124,7 @@ admin::v1::DescribeTopicResponse ToProto(const std::string& shard, const broker:
   *proto.mutable_topic() = ToProto(state.definition);
   for (const broker::QueueState& queue : state.queues) {
     admin::v1::QueueState* out = proto.add_queues();
+    out->set_without_message_groups(!state.has_message_groups);
     out->set_shard(shard);
     out->set_queue(queue.queue);
     out->set_min_offset(queue.min_offset);

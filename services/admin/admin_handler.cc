@@ -158,7 +158,9 @@ void AdminHandler::Redefine(common::UnaryCall* reply, const index::TopicDefiniti
     if (!state.ok()) return reply->Finish(ToGrpc(state.status()));
     const bool used = state->messages_in() > 0 ||
                       std::any_of(state->queues().begin(), state->queues().end(), [](const admin::v1::QueueState& queue) { return queue.next_offset() > 0; });
-    if (used) {
+    const bool may_grow = wanted.type == now.type && wanted.queues > now.queues && index::HoldersOf(now).size() == 1 && !state->queues().empty() &&
+                          state->queues(0).without_message_groups();
+    if (used && !may_grow) {
       const std::string what = wanted.type != now.type ? "its type" : "the number of its queues, which its message groups depend on,";
       return reply->Finish(ToGrpc(absl::InvalidArgumentError(absl::StrCat("topic '", now.name, "' has had messages, so ", what, " cannot change; make another topic"))));
     }
