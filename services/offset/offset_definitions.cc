@@ -5,6 +5,7 @@
 #include "absl/strings/str_cat.h"
 #include "services/common/errors.h"
 #include "services/common/status.h"
+#include "services/index/pop_marks.h"
 #include "services/offset/offset_core.h"
 
 namespace fulmar::offset {
@@ -200,7 +201,19 @@ absl::StatusOr<std::optional<OffsetCore::Planned>> OffsetCore::PlanUpdateTopic(T
   return Planned{log::RecordType::kTopicDefinition, Encode(TopicRecord{counters, std::move(topic)})};
 }
 
+OffsetCore::WithStatus OffsetCore::ThenDeletePopMarks(std::string part, WithStatus done) {
+  return [this, part = std::move(part), done = std::move(done)](absl::Status deleted) mutable {
+    if (!deleted.ok()) return std::move(done)(std::move(deleted));
+    kShardThread.AssertHeld(env_.shard);
+    for (const std::string& mark : state_.TopicNames(index::kPopMarkPrefix)) {
+      if (mark.find(part) != mark.npos) return DeleteTopic(mark, ThenDeletePopMarks(part, std::move(done)));
+    }
+    std::move(done)(absl::OkStatus());
+  };
+}
+
 void OffsetCore::DeleteTopic(std::string name, index::DoneStatus done) {
+  done = ThenDeletePopMarks(index::TopicInPopMark(name), std::move(done));
   std::string object = absl::StrCat("t", name);
   Change(
       std::move(object),
@@ -229,7 +242,9 @@ void OffsetCore::ListTopics(index::Done<std::vector<TopicDefinition>> done) {
   WhenLeading([this, done = std::move(done)](absl::Status status) mutable {
     kShardThread.AssertHeld(env_.shard);
     if (!status.ok()) return std::move(done)(std::move(status));
-    std::move(done)(state_.Topics());
+    std::vector<TopicDefinition> topics = state_.Topics();
+    std::erase_if(topics, [](const TopicDefinition& topic) { return topic.name.starts_with(index::kPopMarkPrefix); });
+    std::move(done)(std::move(topics));
   });
 }
 
@@ -297,6 +312,7 @@ absl::StatusOr<std::optional<OffsetCore::Planned>> OffsetCore::PlanUpdateGroup(G
 }
 
 void OffsetCore::DeleteGroup(std::string name, index::DoneStatus done) {
+  done = ThenDeletePopMarks(index::GroupInPopMark(name), std::move(done));
   std::string object = absl::StrCat("g", name);
   Change(
       std::move(object),

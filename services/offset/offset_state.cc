@@ -131,6 +131,12 @@ const GroupDefinition* OffsetState::FindGroup(std::string_view name) const {
   return it == groups_.end() ? nullptr : &it->second.value;
 }
 
+std::vector<std::string> OffsetState::TopicNames(std::string_view prefix) const {
+  std::vector<std::string> names;
+  for (auto it = topics_.lower_bound(prefix); it != topics_.end() && it->first.starts_with(prefix); ++it) names.push_back(it->first);
+  return names;
+}
+
 std::vector<TopicDefinition> OffsetState::Topics() const {
   std::vector<TopicDefinition> topics;
   topics.reserve(topics_.size());

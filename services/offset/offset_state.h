@@ -53,6 +53,7 @@ class OffsetState {
   const index::GroupDefinition* FindGroup(std::string_view name) const;
   bool HasTopicId(uint32_t topic_id) const { return topic_names_.contains(topic_id); }
   std::vector<index::TopicDefinition> Topics() const;
+  std::vector<std::string> TopicNames(std::string_view prefix) const;
   std::vector<index::GroupDefinition> Groups() const;
   // Every definition and the deletions above `since_version`, by version.
   std::vector<index::DefinitionEvent> Events(uint64_t since_version) const;
