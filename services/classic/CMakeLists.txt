@@ -72,12 +72,15 @@ fulmar_fuzzer(classic_message_fuzzer SRCS wire/message_fuzzer.cc DEPS fulmar_cla
 fulmar_library(fulmar_classic_consume
   SRCS
     admin/admin_group_calls.cc
+    admin/admin_member_calls.cc
     admin/admin_reset_calls.cc
+    consume/assignment_calls.cc
     consume/consume_failures.cc
     consume/consume_locks.cc
     consume/consume_members.cc
     consume/consume_offsets.cc
     consume/consume_pull.cc
+    consume/pop_calls.cc
   DEPS fulmar_classic z)
 
 fulmar_test(classic_consume_test SRCS admin/admin_calls_test.cc consume/consume_test.cc DEPS fulmar_classic_consume fulmar_shard_world)

@@ -9,6 +9,7 @@
 #include <algorithm>
 #include <cstring>
 #include <utility>
+#include <vector>
 
 #include "services/classic/server.h"
 #include "services/common/log.h"
@@ -43,6 +44,12 @@ Host EndOf(int fd, int (*name)(int, sockaddr*, socklen_t*)) {
   socklen_t size = sizeof address;
   if (name(fd, reinterpret_cast<sockaddr*>(&address), &size) != 0) return {};
   return HostOf(address);
+}
+
+Host ToldEndOf(int fd, const std::vector<int>& vip_ports) {
+  Host local = EndOf(fd, getsockname);
+  if (std::find(vip_ports.begin(), vip_ports.end(), local.port) != vip_ports.end()) local.port += kVipPortDistance;
+  return local;
 }
 
 // Whether the system resets the connection when it is closed, also by the death of this process. Java 4.9 gives up its
@@ -87,7 +94,7 @@ Connection::Connection(Server& server, std::unique_ptr<common::Socket> socket)
     : server_(server),
       socket_(std::move(socket)),
       held_(std::make_shared<common::HeldBytes>(server.held_)),
-      session_(std::make_shared<Session>(EndOf(socket_->fd(), getpeername), EndOf(socket_->fd(), getsockname),
+      session_(std::make_shared<Session>(EndOf(socket_->fd(), getpeername), ToldEndOf(socket_->fd(), server.vip_ports_),
                                          server.loop_, [this](const Frame& frame) { Write(frame); })) {
   held_->Add(kIdleBytes);
   out_.CountIn(*held_);

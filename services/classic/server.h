@@ -18,6 +18,9 @@
 
 namespace fulmar::classic {
 
+// Java 4.3, 4.4 and the dashboard send most requests to the "VIP port", so far below the one that they were told.
+inline constexpr int kVipPortDistance = 2;
+
 // The connections of classic clients.
 // Owns: them. Borrows: the loop, the calls, and the server of the gRPC clients, with which it shares the memory for
 // clients: at most half of it is for classic ones, and beyond that the connection goes that holds most. Threads: the
@@ -37,6 +40,9 @@ class Server {
   ~Server();  // after Stop(), or once the loop has stopped
   Server(const Server&) = delete;
   Server& operator=(const Server&) = delete;
+
+  // Before the first connection. Clients of this port are told the main one, from which they subtract again.
+  void KnowVipPort(int port) { vip_ports_.push_back(port); }
 
   // Any thread. `closed` is destroyed when the connection has ended.
   void Add(std::unique_ptr<common::Socket> socket, std::shared_ptr<void> closed);
@@ -71,6 +77,7 @@ class Server {
   common::HeldBytes held_;                // a part of what the gRPC server counts
   const std::unique_ptr<char[]> buffer_;  // what the connections read into, one after the other
   absl::flat_hash_map<Connection*, Entry> connections_;
+  std::vector<int> vip_ports_;
   bool ticking_ = false;
   bool making_room_ = false;
   bool stopped_ = false;

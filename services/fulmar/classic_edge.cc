@@ -7,21 +7,23 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
-#include "fulmar/version.h"
 #include "services/classic/admin/admin_broker_calls.h"
 #include "services/classic/admin/admin_group_calls.h"
+#include "services/classic/admin/admin_member_calls.h"
 #include "services/classic/admin/admin_reset_calls.h"
 #include "services/classic/admin/admin_topic_calls.h"
 #include "services/classic/admin/copy_calls.h"
 #include "services/classic/admin/lookup_calls.h"
 #include "services/classic/admin/name_server_calls.h"
 #include "services/classic/base/client_calls.h"
+#include "services/classic/consume/assignment_calls.h"
 #include "services/classic/routes/route_calls.h"
 #include "services/classic/send/reply_calls.h"
 #include "services/classic/send/send_calls.h"
 #include "services/common/host_port.h"
 #include "services/common/log.h"
 #include "services/common/status.h"
+#include "services/fulmar/classic_facts.h"
 
 namespace fulmar {
 namespace {
@@ -52,6 +54,7 @@ ClassicEdge::ClassicEdge(Process& process, broker::Shard& shard, registry::Route
     : process_(process),
       calls_(CoreOf(process, shard, routes, replica)),
       consume_(calls_),
+      pops_(calls_, process.options().broker.receive_min_invisible_duration),
       server_(process.server().data_plane(), calls_, process.server().connections(), process.machine().metrics) {
   calls_.AddWatcher(clients_);
   classic::AddClientCalls(calls_);
@@ -63,6 +66,7 @@ ClassicEdge::ClassicEdge(Process& process, broker::Shard& shard, registry::Route
   process.server().TakeClassic([this](std::unique_ptr<common::Socket> socket, std::shared_ptr<void> counted) {
     server_.Add(std::move(socket), std::move(counted));
   });
+  ListenOnVipPorts(process, server_);
 }
 
 void ClassicEdge::AnswerRoutes(registry::ShardDirectory& directory) {
@@ -93,13 +97,13 @@ void ClassicEdge::Administer(index::DefinitionStore& definitions, const ShardMet
   classic::AddNameServerCalls(calls_, core.loop, definitions, core.cluster, [&core](const classic::Session& session) {
     return std::map<std::string, std::string>{{core.shard_name, classic::AddressFor(session, core.advertised)}};
   });
-  classic::AddAdminTopicCalls(calls_, definitions);
-  classic::AddAdminGroupCalls(calls_, definitions, clients_);
+  classic::AddAdminTopicCalls(calls_, definitions, *metrics.traffic());
+  classic::AddAdminGroupCalls(calls_, definitions, clients_, *metrics.traffic());
   classic::AddAdminResetCalls(calls_, clients_);
   classic::AddLookupCalls(calls_, definitions);
-  classic::AddAdminBrokerCalls(calls_, absl::StrCat("Fulmar ", Version()), [&metrics] {
-    return classic::Throughput{.in = metrics.messages_in(), .out = metrics.messages_out()};
-  });
+  classic::AddAdminMemberCalls(calls_, definitions, clients_);
+  classic::AddAssignmentCalls(calls_, definitions);
+  classic::AddAdminBrokerCalls(calls_, *metrics.traffic(), WatchBrokerFacts(process_, core, metrics.traffic()));
 }
 
 void ClassicEdge::AskProducersOfBothKinds(broker::Shard& shard, broker::AskProducer ask_others) {
@@ -131,6 +135,20 @@ absl::Status ListenOnClassicPort(Process& process) {
     return Annotate(listens, "server.classic_listen");
   }
   return absl::OkStatus();
+}
+
+void ListenOnVipPorts(Process& process, classic::Server& server) {
+  if (process.options().server.classic_listen == "none") return;
+  for (common::HostPort where : process.server().Addresses()) {
+    where.port -= classic::kVipPortDistance;
+    const std::string address = common::FormatHostPort(where);
+    if (const absl::Status listens = process.server().BorrowPort(address); !listens.ok()) {
+      FULMAR_LOG(kInfo, "vip_port_not_used", {{"address", address}, {"why", listens}});
+      continue;
+    }
+    server.KnowVipPort(where.port);
+    FULMAR_LOG(kInfo, "vip_port", {{"address", address}});
+  }
 }
 
 }  // namespace fulmar

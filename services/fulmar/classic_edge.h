@@ -10,6 +10,7 @@
 #include "services/classic/base/calls.h"
 #include "services/classic/base/clients.h"
 #include "services/classic/consume/consume_calls.h"
+#include "services/classic/consume/pop_calls.h"
 #include "services/classic/send/held_calls.h"
 #include "services/classic/server.h"
 #include "services/fulmar/process.h"
@@ -36,7 +37,7 @@ class ClassicEdge {
   // For clients that registries pass on.
   classic::CallTable& calls() { return calls_; }
 
-  // What mqadmin asks for. Before process.Serve(). `metrics`: of the shard.
+  // What tools ask for, and the queues that the server assigns. Before process.Serve(). `metrics`: of the shard.
   void Administer(index::DefinitionStore& definitions, const ShardMetrics& metrics);
 
   // After the shard has stopped, which answers whatever waits, and before process.Shutdown().
@@ -49,12 +50,17 @@ class ClassicEdge {
   classic::Calls calls_;
   classic::Clients clients_;
   classic::ConsumeCalls consume_;
+  classic::PopCalls pops_;
   classic::Server server_;
 };
 
 // Opens the second port of a standalone server, as server.classic_listen says. Before process.Serve().
 // Fails if the key names an address on which the process cannot listen.
 absl::Status ListenOnClassicPort(Process& process);
+
+// Opens the VIP port of each port that the process has, where it is free, unless server.classic_listen is "none".
+// Just before process.Serve().
+void ListenOnVipPorts(Process& process, classic::Server& server);
 
 }  // namespace fulmar
 

@@ -16,6 +16,7 @@
 #include "services/common/host_port.h"
 #include "services/common/log.h"
 #include "services/common/run_and_wait.h"
+#include "services/fulmar/classic_edge.h"
 
 namespace fulmar {
 namespace {
@@ -31,6 +32,10 @@ class WhenReady final : public registry::ShardDirectory {
                  absl::AnyInvocable<void(absl::StatusOr<index::TopicDefinition>) &&> done) override {
     if (is_ready_) return directory_.FindTopic(name, std::move(done));
     std::move(done)(errors::HaNotAvailable("this registry has just started, and does not know all brokers yet"));
+  }
+  void LookUpTopic(const std::string& name,
+                   absl::AnyInvocable<void(absl::StatusOr<index::TopicDefinition>) &&> done) override {
+    is_ready_ ? directory_.LookUpTopic(name, std::move(done)) : FindTopic(name, std::move(done));
   }
   std::vector<registry::ShardPlace> Shards(const std::vector<std::string>& names) override {
     return is_ready_ ? directory_.Shards(names) : std::vector<registry::ShardPlace>();
@@ -75,6 +80,7 @@ ClassicRegistry::ClassicRegistry(Process& process, registry::ShardDirectory& dir
   process.server().TakeClassic([this](std::unique_ptr<common::Socket> socket, std::shared_ptr<void> counted) {
     server_.Add(std::move(socket), std::move(counted));
   });
+  ListenOnVipPorts(process, server_);
   const std::string here = ToldAddress(options).empty() ? "the one that each client connects to" : ToldAddress(options);
   FULMAR_LOG(kInfo, "classic_clients",
              {{"name_server", process.advertised()},
@@ -110,6 +116,7 @@ void ClassicRegistry::StandIn(classic::Call call, classic::Reply reply) {
     case classic::kGetConsumerListByGroup:
     case classic::kCheckClientConfig:
     case classic::kGetTopicConfig:
+    case classic::kQueryAssignment:
       // All shards know the same.
       if (const std::vector<registry::ShardPlace> places = directory_->Shards({}); !places.empty())
         return passed_.Pass(places.front().name, std::move(call), std::move(reply));

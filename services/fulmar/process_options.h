@@ -24,7 +24,8 @@ struct AutoNoneOrHostPort {
          "one.")                                                                                                                  \
   OPTION(std::string, classic_listen, "auto", AutoNoneOrHostPort(), kRestart,                                                     \
          "Second port of a standalone server, for classic clients that expect their name server there. It serves the same "       \
-         "as server.listen. auto: 127.0.0.1:9876 if that is free.")                                                               \
+         "as server.listen. auto: 127.0.0.1:9876 if that is free. Unless this is none, standalone servers, registries and "       \
+         "brokers also serve classic clients two below each of their ports (the VIP port), if that is free.")                     \
   OPTION(std::string, metrics, "127.0.0.1:9464", HostPortOrEmpty(), kRestart,                                                     \
          "Address of the HTTP port for Prometheus (/metrics) and simple health checks (/healthz). Empty: none.")                  \
   OPTION(std::string, advertise, "", HostPortOrEmpty(), kRestart,                                                                 \

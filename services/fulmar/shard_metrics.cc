@@ -116,6 +116,7 @@ void ShardMetrics::ForEach(GroupSeries& series, const Visit& visit) {
 template <class Series>
 Series ShardMetrics::Make(common::SeriesCap& cap, const std::vector<std::string>& values) {
   Series series;
+  series.tally = values.size() == 1 ? &traffic_->TallyOf(values[0]) : &traffic_->TallyOf(values[0], values[1]);
   ForEach(series, [&, labels = cap.Labels(values)](common::Counter*& counter, const char* name, const char* help) { counter = &metrics_.AddCounter(name, help, labels); });
   return series;
 }
@@ -146,6 +147,7 @@ void ShardMetrics::OnTopicDeleted(std::string_view topic) {
   drop_counts_.Forget(topic);
   if (const auto it = topics_.find(topic); it != topics_.end()) {
     Remove(topic_cap_, {std::string(topic)}, it->second);
+    traffic_->Forget(topic);
     topics_.erase(it);
   }
   RemoveGroups([topic](const std::vector<std::string>& topic_and_group) { return topic_and_group[0] == topic; });
@@ -161,20 +163,23 @@ void ShardMetrics::RemoveGroups(const Which& which) {
     const std::vector<std::string> topic_and_group = absl::StrSplit(entry.first, '\n');
     if (!which(topic_and_group)) return false;
     Remove(group_cap_, topic_and_group, entry.second);
+    traffic_->Forget(topic_and_group[0], topic_and_group[1]);
     return true;
   });
 }
 
 void ShardMetrics::OnStored(std::string_view topic, uint64_t messages, uint64_t bytes) {
-  messages_in_.Add(messages);
+  traffic_->stored().Add(messages, bytes);
   TopicSeries& series = Of(topic);
+  series.tally->Add(messages, bytes);
   series.messages_in->Add(messages);
   series.bytes_in->Add(bytes);
 }
 
 void ShardMetrics::OnDelivered(std::string_view topic, std::string_view group, uint64_t messages, uint64_t bytes, uint64_t redelivered) {
-  messages_out_.Add(messages);
+  traffic_->delivered().Add(messages, bytes);
   GroupSeries& series = Of(topic, group);
+  series.tally->Add(messages, bytes);
   series.messages_out->Add(messages);
   series.bytes_out->Add(bytes);
   series.redelivered->Add(redelivered);

@@ -1,6 +1,7 @@
 #ifndef FULMAR_FULMAR_SHARD_METRICS_H_
 #define FULMAR_FULMAR_SHARD_METRICS_H_
 
+#include <memory>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -9,6 +10,7 @@
 #include "services/broker/api/drop_counts.h"
 #include "services/broker/api/shard.h"
 #include "services/broker/api/shard_observer.h"
+#include "services/broker/api/traffic.h"
 #include "services/common/metrics.h"
 #include "services/fulmar/replica_metrics.h"
 #include "services/log/replicated_log.h"
@@ -55,6 +57,7 @@ class ShardMetrics final : public broker::ShardObserver {
   void OnStored(std::string_view topic, uint64_t messages, uint64_t bytes) override;
   void OnDelivered(std::string_view topic, std::string_view group, uint64_t messages, uint64_t bytes, uint64_t redelivered) override;
   void OnAcknowledged(std::string_view topic, std::string_view group, uint64_t messages) override;
+  void OnHandedBack(std::string_view topic, std::string_view group) override { Of(topic, group).tally->AddHandedBack(); }
   void OnDeadLettered(std::string_view topic, std::string_view group) override;
   void OnGivenUp(std::string_view topic, std::string_view group) override;
   void OnLost(std::string_view topic, std::string_view group, uint64_t messages) override;
@@ -84,13 +87,13 @@ class ShardMetrics final : public broker::ShardObserver {
   // Of every topic, also of those that share a series.
   const broker::DropCounts& drop_counts() const { return drop_counts_; }
 
-  // Of all topics, since the process began. Threads: any.
-  uint64_t messages_in() const { return messages_in_.value(); }
-  uint64_t messages_out() const { return messages_out_.value(); }
+  // The same for what was stored and delivered. Shared with the timer that samples it, which may last longer. Threads: any.
+  const std::shared_ptr<broker::Traffic>& traffic() const { return traffic_; }
 
  private:
-  common::Counter messages_in_, messages_out_;
+  const std::shared_ptr<broker::Traffic> traffic_ = std::make_shared<broker::Traffic>();
   struct TopicSeries {
+    broker::Traffic::Tally* tally;
     common::Counter* messages_in;
     common::Counter* bytes_in;
     common::Counter* deduplicated;
@@ -98,6 +101,7 @@ class ShardMetrics final : public broker::ShardObserver {
     common::Counter* dropped;
   };
   struct GroupSeries {
+    broker::Traffic::Tally* tally;
     common::Counter* messages_out;
     common::Counter* bytes_out;
     common::Counter* redelivered;

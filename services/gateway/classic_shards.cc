@@ -18,18 +18,25 @@ namespace {
 // Of one client, that not all shards have had yet. Tools ask one at a time.
 constexpr size_t kMaxOpenQuestions = 64;
 
-enum class Reach { kNamed, kAll, kInTurn, kHoldersInTurn, kFinder, kAny };
+enum class Reach { kNamed, kAll, kInTurn, kHoldersInTurn, kFinder, kHolder, kAny };
 
 Reach ReachOf(int32_t code) {
   switch (code) {
+    case classic::kUpdateAndCreateTopic:
+    case classic::kQueryTopicConsumeByWho:
+    case classic::kConsumeMessageDirectly:
+      return Reach::kHolder;
     case classic::kHeartBeat:
     case classic::kUnregisterClient:
       return Reach::kAll;
     case classic::kGetBrokerRuntimeInfo:
+    case classic::kGetBrokerConfig:
+    case classic::kGetBrokerConsumeStats:
     case classic::kGetConsumeStats:
     case classic::kGetAllConsumerOffset:
       return Reach::kInTurn;
     case classic::kGetTopicStatsInfo:
+    case classic::kViewBrokerStatsData:
     case classic::kInvokeBrokerToResetOffset:
     case classic::kQueryMessage:
       return Reach::kHoldersInTurn;
@@ -42,6 +49,9 @@ Reach ReachOf(int32_t code) {
     case classic::kRecallMessage:
     case classic::kPullMessage:
     case classic::kLitePullMessage:
+    case classic::kPopMessage:
+    case classic::kAckMessage:
+    case classic::kChangeInvisibleTime:
     case classic::kQueryConsumerOffset:
     case classic::kUpdateConsumerOffset:
     case classic::kSearchOffsetByTimestamp:
@@ -130,7 +140,10 @@ void ClassicShards::PassOnce(classic::Call call, classic::Reply reply) {
     return clients_.Pass(led.empty() ? all.front() : led.front().shard, std::move(call), std::move(reply));
   }
   const Names shards = reach == Reach::kInTurn ? all : HoldersFor(call, all);
-  const size_t turn = TakeTurn(call, shards.size());
+  if (call.request.code == classic::kConsumeMessageDirectly && shards.size() > 1)
+    return std::move(reply)(classic::ErrorAnswer(errors::BadRequest(
+        "the topic is on several shards, and the message's id names none: use fulmarctl dlq retry")));
+  const size_t turn = reach == Reach::kHolder ? 0 : TakeTurn(call, shards.size());
   clients_.Pass(shards[turn], std::move(call), std::move(reply));
 }
 
@@ -187,8 +200,9 @@ size_t ClassicShards::TakeTurn(const classic::Call& call, size_t shards) {
   auto& open = found->second;
   if (open.size() >= kMaxOpenQuestions) open.clear();
   const classic::Fields& fields = call.fields();
-  const size_t question = absl::HashOf(call.request.code, fields.Text("topic"), fields.Text("consumerGroup"),
-                                       fields.Text("group"), fields.Text("key"));
+  const size_t question =
+      absl::HashOf(call.request.code, fields.Text("topic"), fields.Text("consumerGroup"), fields.Text("group"),
+                   fields.Text("key"), fields.Text("statsName"), fields.Text("statsKey"));
   const size_t turn = open[question]++ % shards;
   if (turn + 1 == shards) open.erase(question);
   if (is_new) call.session->OnEnd([this, session = call.session.get()] { turns_.erase(session); });
@@ -196,7 +210,9 @@ size_t ClassicShards::TakeTurn(const classic::Call& call, size_t shards) {
 }
 
 ClassicShards::Names ClassicShards::HoldersFor(const classic::Call& call, const Names& all) {
-  Names holders = leaders_.NamesOfHolders(std::string(call.fields().Text("topic")));
+  // The key of a statistic is TOPIC or TOPIC@GROUP.
+  const std::string_view key = call.fields().Text(call.fields().Has("statsKey") ? "statsKey" : "topic");
+  Names holders = leaders_.NamesOfHolders(std::string(key.substr(0, key.find('@'))));
   std::erase_if(holders, [&all](const std::string& shard) { return !absl::c_linear_search(all, shard); });
   return holders.empty() ? all : holders;
 }

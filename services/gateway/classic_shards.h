@@ -21,6 +21,7 @@ namespace fulmar::gateway {
 //   heartbeat, good-bye        all, since the client sends one for each address
 //   a tool asks every broker   each shard in turn: the requests are alike, and the tool puts the answers together
 //   a message by its position  all that have its topic
+//   about a topic as a whole   the first one that has it
 //   anything else              any: all know the same definitions and members
 //
 // Borrows: everything given. Threads: the loop's.

@@ -38,6 +38,16 @@ void RouteService::FindTopic(const std::string& name, TopicDone done) {
   });
 }
 
+void RouteService::LookUpTopic(const std::string& name, TopicDone done) {
+  if (std::optional<index::TopicDefinition> known = table_.FindTopic(name)) return std::move(done)(*std::move(known));
+  if (absl::Status legal = index::CheckTopicName(name); !legal.ok()) return std::move(done)(std::move(legal));
+  definitions_.GetTopic(name, [this, name, done = std::move(done)](absl::StatusOr<index::TopicDefinition> topic) mutable {
+    if (topic.ok()) table_.Learn(*topic);
+    if (absl::IsNotFound(topic.status())) topic = NoSuchTopic(name);
+    std::move(done)(std::move(topic));
+  });
+}
+
 RouteService::TopicDone RouteService::Made(TopicDone done) {
   return [this, done = std::move(done)](absl::StatusOr<index::TopicDefinition> topic) mutable {
     if (topic.ok()) {

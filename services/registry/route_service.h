@@ -46,6 +46,7 @@ class RouteService : public RouteSource, public ShardDirectory {
 
   using TopicDone = absl::AnyInvocable<void(absl::StatusOr<index::TopicDefinition>) &&>;
   void FindTopic(const std::string& name, TopicDone done) override;
+  void LookUpTopic(const std::string& name, TopicDone done) override;
   std::vector<ShardPlace> Shards(const std::vector<std::string>& names) override { return table_.Places(names); }
 
  private:

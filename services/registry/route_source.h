@@ -93,6 +93,8 @@ class ShardDirectory {
   virtual ~ShardDirectory() = default;
   // Errors and callbacks as RouteSource's.
   virtual void FindTopic(const std::string& name, absl::AnyInvocable<void(absl::StatusOr<index::TopicDefinition>) &&> done) = 0;
+  // The same, but a missing topic is never created. A directory whose FindTopic() creates topics must override it.
+  virtual void LookUpTopic(const std::string& name, absl::AnyInvocable<void(absl::StatusOr<index::TopicDefinition>) &&> done) { FindTopic(name, std::move(done)); }
   // Those of `names` that have ever been there, in this order; no names: all, by name.
   virtual std::vector<ShardPlace> Shards(const std::vector<std::string>& names) = 0;
 };

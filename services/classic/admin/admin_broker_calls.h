@@ -3,19 +3,28 @@
 
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <string>
 
+#include "services/broker/api/traffic.h"
 #include "services/classic/base/calls.h"
 
 namespace fulmar::classic {
 
-// Messages that a shard has stored and delivered since this process began.
-struct Throughput {
-  uint64_t in = 0, out = 0;
+struct DiskSpace {
+  uint64_t total_bytes = 0, free_bytes = 0;
 };
 
-// GET_BROKER_RUNTIME_INFO: the state of a shard, for mqadmin's clusterList and brokerStatus. `version`: of this server.
-void AddAdminBrokerCalls(Calls& calls, std::string version, std::function<Throughput()> throughput);
+// What the process knows about itself, and its shard does not.
+struct BrokerFacts {
+  std::string version;
+  std::map<std::string, std::string> settings;  // under RocketMQ's names
+  std::function<DiskSpace()> disk;              // of the log; must not wait
+};
+
+// The state, rates and settings of a shard: GET_BROKER_RUNTIME_INFO, VIEW_BROKER_STATS_DATA, GET_BROKER_CONFIG.
+// Borrows: the traffic.
+void AddAdminBrokerCalls(Calls& calls, const broker::Traffic& traffic, BrokerFacts facts);
 
 }  // namespace fulmar::classic
 

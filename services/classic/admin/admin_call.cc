@@ -4,7 +4,9 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "services/classic/wire/json_body.h"
 #include "services/classic/wire/json_text.h"
+#include "services/common/errors.h"
 
 namespace fulmar::classic {
 namespace {
@@ -32,7 +34,35 @@ auto AnswerAfterDescription(common::Executor& loop, Reply reply) {
   return OnLoop<absl::StatusOr<State>>(loop, [answer](const absl::StatusOr<State>&) { answer(); });
 }
 
+void RunSteps(size_t next, size_t count, const std::function<void(size_t, Reply)>& step, Reply reply) {
+  if (next == count) return std::move(reply)({});
+  step(next, [next, count, step, reply = std::move(reply)](Answer answer) mutable {
+    if (answer.code != kSuccess) return std::move(reply)(std::move(answer));
+    RunSteps(next + 1, count, step, std::move(reply));
+  });
+}
+
 }  // namespace
+
+void OneAfterTheOther(size_t count, std::function<void(size_t, Reply)> step, Reply reply) {
+  RunSteps(0, count, step, std::move(reply));
+}
+
+void ForEachListed(const Call& call, const char* name, std::function<void(nlohmann::json, Reply)> step, Reply reply) {
+  absl::StatusOr<nlohmann::json> body = ParseJsonBody(call.request.body.view(), "the list of configurations");
+  if (!body.ok()) return std::move(reply)(ErrorAnswer(body.status()));
+  const auto list = std::make_shared<nlohmann::json>(std::move((*body)[name]));
+  if (!list->is_array())
+    return std::move(reply)(ErrorAnswer(errors::BadRequest(absl::StrCat("the request has no list ", name))));
+  OneAfterTheOther(
+      list->size(),
+      [list, step = std::move(step)](size_t number, Reply done) { step(std::move((*list)[number]), std::move(done)); },
+      std::move(reply));
+}
+
+Answer ToolError(std::string remark) {
+  return {.code = kSystemError, .remark = std::move(remark), .fields = {}, .body = {}};
+}
 
 void AnswerOnceTopicIsCurrent(const Core& core, std::string topic, Reply reply) {
   core.shard.DescribeTopic(std::move(topic), AnswerAfterDescription<broker::TopicState>(core.loop, std::move(reply)));

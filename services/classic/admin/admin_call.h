@@ -1,7 +1,9 @@
 #ifndef FULMAR_CLASSIC_ADMIN_CALL_H_
 #define FULMAR_CLASSIC_ADMIN_CALL_H_
 
+#include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <string>
 #include <string_view>
 
@@ -19,10 +21,14 @@ void AddAdminCall(CallTable& calls, RequestCode code, std::string_view name, Cal
 void AnswerOnceTopicIsCurrent(const Core& core, std::string topic, Reply reply);
 void AnswerOnceGroupIsCurrent(const Core& core, std::string group, Reply reply);
 
-// For rates, what counts is looked at twice.
-inline constexpr absl::Duration kRatePeriod = absl::Seconds(1);
+// Runs the steps 0 to `count` - 1, each after the answer of the one before. The first error ends it, and is the answer.
+void OneAfterTheOther(size_t count, std::function<void(size_t, Reply)> step, Reply reply);
+// The same for each entry of the list `name` in the request's body.
+void ForEachListed(const Call& call, const char* name, std::function<void(nlohmann::json, Reply)> step, Reply reply);
 
 Answer JsonAnswer(const nlohmann::json& body);
+// With SYSTEM_ERROR, which tools take for "there is none", and which a registry does not repeat.
+Answer ToolError(std::string remark);
 
 // A JSON object whose keys are queues:
 //

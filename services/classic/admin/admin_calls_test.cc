@@ -41,9 +41,10 @@ class AdminCallsTest : public testing::Test {
                         .random = world_.random,
                         .access = &access_,
                         .shard_name = "broker-a"});
-    AddAdminBrokerCalls(*calls_, "Fulmar 1", [this] { return Throughput{.in = passed_ += 5, .out = 0}; });
-    AddAdminTopicCalls(*calls_, world_.definitions);
-    AddAdminGroupCalls(*calls_, world_.definitions, clients_);
+    const auto disk = [] { return DiskSpace{.total_bytes = 4 << 20, .free_bytes = 1 << 20}; };
+    AddAdminBrokerCalls(*calls_, traffic_, {.version = "Fulmar 1", .settings = {}, .disk = disk});
+    AddAdminTopicCalls(*calls_, world_.definitions, traffic_);
+    AddAdminGroupCalls(*calls_, world_.definitions, clients_, traffic_);
     AddAdminResetCalls(*calls_, clients_);
     AddLookupCalls(*calls_, world_.definitions);
     AddOffsetHandlers(*calls_);
@@ -101,10 +102,10 @@ class AdminCallsTest : public testing::Test {
   security::AccessControl access_{world_.clock, metrics_};
   UnusedRoutes routes_;
   Clients clients_;
+  broker::Traffic traffic_;
   std::optional<Calls> calls_;
   std::shared_ptr<Session> tool_ =
       std::make_shared<Session>(Host::Of("10.0.0.8", 4712), Host::Of("10.0.0.1", 10911), loop_, [](const Frame&) {});
-  uint64_t passed_ = 0;      // 5 more with each look
   std::vector<Frame> told_;  // to the members
   std::vector<common::SharedBytes> kept_;
 };
@@ -263,10 +264,36 @@ TEST_F(AdminCallsTest, AMessageIsFoundByItsIdAndThenByItsPlace) {
 }
 
 TEST_F(AdminCallsTest, TheStateOfTheBrokerHasWhatClusterListReads) {
+  traffic_.stored().Add(25, 2500);
+  traffic_.Sample(absl::Milliseconds(4500), world_.clock.Now());
+
   const std::string state = Body(kGetBrokerRuntimeInfo, {});
-  for (const char* const text : {R"("brokerActive":"true")", R"("brokerVersionDesc":"Fulmar 1")", R"("putTps":"5.00")",
-                                 R"("getTransferredTps":"0.00")", R"("health":"ok")"})
+  for (const char* const text :
+       {R"("brokerActive":"true")", R"("brokerVersionDesc":"Fulmar 1")", R"("putTps":"5.00 5.00 5.00")",
+        R"("getTransferredTps":"0.00 0.00 0.00")", R"("commitLogDiskRatio":"0.75")", R"("health":"ok")"})
     EXPECT_THAT(state, HasSubstr(text));
+}
+
+// Two messages a second from midnight on for 50 hours, and then none for two minutes.
+TEST_F(AdminCallsTest, CountsAreThoseOfTheirWindowsAndDays) {
+  constexpr int kBusySeconds = 50 * 3600;
+  for (int second = 0; second <= kBusySeconds + 120; second += 10) {
+    traffic_.Sample(absl::Seconds(second), absl::FromUnixSeconds(86400 + second));
+    if (second >= kBusySeconds) continue;
+    traffic_.stored().Add(20, 2000);
+    traffic_.TallyOf("t").Add(20, 2000);
+  }
+  const Values asked = {{"statsName", "TOPIC_PUT_NUMS"}, {"statsKey", "t"}};
+
+  const std::string windows = Body(kViewBrokerStatsData, asked), days = Body(kGetBrokerRuntimeInfo, {});
+
+  EXPECT_THAT(windows, HasSubstr(R"("statsMinute":{"avgpt":0.0,"sum":0,"tps":0.0})"));
+  EXPECT_THAT(windows, HasSubstr(R"("statsHour":{"avgpt":20.0,"sum":7200,"tps":1.93)"));
+  EXPECT_THAT(windows, HasSubstr(R"("statsDay":{"avgpt":20.0,"sum":172800,"tps":1.99)"));
+  EXPECT_THAT(days, HasSubstr(R"("msgPutTotalYesterdayMorning":"172800")"));
+  EXPECT_THAT(days, HasSubstr(R"("msgPutTotalTodayMorning":"345600","msgPutTotalTodayNow":"360000")"));
+  traffic_.Forget("t");
+  EXPECT_THAT(Body(kViewBrokerStatsData, asked), HasSubstr(R"("statsDay":{"avgpt":0.0,"sum":0,)"));
 }
 
 TEST_F(AdminCallsTest, OnlyAdministratorsMayAsk) {

@@ -8,8 +8,8 @@
 #include <vector>
 
 #include "absl/container/btree_set.h"
-#include "absl/container/flat_hash_map.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
 #include "services/classic/admin/admin_call.h"
 #include "services/classic/base/message_reads.h"
@@ -75,18 +75,17 @@ absl::StatusOr<GroupDefinition> WantedGroup(const json& config, GroupDefinition 
   }
   if (std::vector<absl::Duration> delays = RetryDelaysOf(config); !delays.empty())
     group.retry.delays = std::move(delays);
-  if (Flag(config, "consumeMessageOrderly", false)) group.order = index::DeliveryOrder::kFifo;
+  // Tools say "false" by default, so a group that leaves the order to its topics stays as it is.
+  const bool was_ordered = group.order == index::DeliveryOrder::kFifo;
+  if (Flag(config, "consumeMessageOrderly", was_ordered) != was_ordered)
+    group.order = was_ordered ? index::DeliveryOrder::kConcurrent : index::DeliveryOrder::kFifo;
   group.suspended = !Flag(config, "consumeEnable", true);
   return group;
 }
 
-absl::StatusOr<json> ParseGroup(const Call& call) {
-  FULMAR_ASSIGN_OR_RETURN(json config, ParseJsonBody(call.request.body.view(), "the group's configuration"));
-  const auto name = config.find("groupName");
-  if (name == config.end() || !name->is_string())
-    return errors::BadRequest("the group's configuration has no groupName");
-  FULMAR_RETURN_IF_ERROR(index::CheckGroupName(name->get<std::string>()));
-  return config;
+absl::Status CheckNameIn(const json& config) {
+  const std::string name = TextIn(config, "groupName");
+  return name.empty() ? errors::BadRequest("the group's configuration has no groupName") : index::CheckGroupName(name);
 }
 
 auto AnswerDefinition(const Core& core, Reply reply) {
@@ -96,10 +95,10 @@ auto AnswerDefinition(const Core& core, Reply reply) {
   });
 }
 
-void UpdateGroup(const Core& core, index::DefinitionStore& definitions, const Call& call, Reply reply) {
-  absl::StatusOr<json> config = ParseGroup(call);
-  if (!config.ok()) return std::move(reply)(ErrorAnswer(config.status()));
-  const std::string name = (*config)["groupName"].get<std::string>();
+void UpdateGroup(const Core& core, index::DefinitionStore& definitions, absl::StatusOr<json> config, Reply reply) {
+  if (const absl::Status named = config.ok() ? CheckNameIn(*config) : config.status(); !named.ok())
+    return std::move(reply)(ErrorAnswer(named));
+  const std::string name = TextIn(*config, "groupName");
   definitions.GetGroup(name, OnLoop<FoundGroup>(core.loop, [&core, &definitions, name, config = *std::move(config),
                                                             reply = std::move(reply)](const FoundGroup& known) mutable {
                          if (!known.ok() && !absl::IsNotFound(known.status()))
@@ -113,6 +112,13 @@ void UpdateGroup(const Core& core, index::DefinitionStore& definitions, const Ca
                          if (*wanted == *known) return AnswerOnceGroupIsCurrent(core, known->name, std::move(reply));
                          definitions.UpdateGroup(*std::move(wanted), AnswerDefinition(core, std::move(reply)));
                        }));
+}
+
+void UpdateGroups(const Core& core, index::DefinitionStore& definitions, const Call& call, Reply reply) {
+  const auto update = [&core, &definitions](json config, Reply done) {
+    UpdateGroup(core, definitions, absl::StatusOr<json>(absl::in_place, std::move(config)), std::move(done));
+  };
+  ForEachListed(call, "groupConfigList", update, std::move(reply));
 }
 
 void DeleteGroup(const Core& core, index::DefinitionStore& definitions, const Call& call, Reply reply) {
@@ -129,6 +135,30 @@ Answer NoSuchGroup(std::string_view group) {
   return ErrorAnswer(errors::ConsumerGroupNotFound(absl::StrCat("group '", group, "' does not exist")));
 }
 
+json ConfigOf(const GroupDefinition& group) {
+  json config = {{"groupName", group.name},
+                 {"consumeEnable", !group.suspended},
+                 {"consumeBroadcastEnable", true},
+                 {"consumeMessageOrderly", group.order == index::DeliveryOrder::kFifo},
+                 {"retryQueueNums", 1},
+                 {"retryMaxTimes", group.retry.max_attempts - 1}};
+  if (group.retry.delays.empty()) return config;
+  std::vector<int64_t> levels(2, absl::ToInt64Milliseconds(group.retry.delays.front()));  // see RetryDelaysOf()
+  for (const absl::Duration delay : group.retry.delays) levels.push_back(absl::ToInt64Milliseconds(delay));
+  config["groupRetryPolicy"] = {{"type", "CUSTOMIZED"}, {"customizedRetryPolicy", {{"next", levels}}}};
+  return config;
+}
+
+void GetAllGroupConfigs(const Core& core, index::DefinitionStore& definitions, Reply reply) {
+  using All = absl::StatusOr<std::vector<GroupDefinition>>;
+  definitions.ListGroups(OnLoop<All>(core.loop, [reply = std::move(reply)](const All& groups) mutable {
+    if (!groups.ok()) return std::move(reply)(ErrorAnswer(groups.status()));
+    json table = json::object();
+    for (const GroupDefinition& group : *groups) table[group.name] = ConfigOf(group);
+    std::move(reply)(JsonAnswer({{"subscriptionGroupTable", std::move(table)}}));
+  }));
+}
+
 void GetGroupConfig(const Core& core, index::DefinitionStore& definitions, const Call& call, Reply reply) {
   absl::StatusOr<std::string> name = call.fields().Required("group");
   if (!name.ok()) return std::move(reply)(ErrorAnswer(name.status()));
@@ -136,41 +166,24 @@ void GetGroupConfig(const Core& core, index::DefinitionStore& definitions, const
       *name, OnLoop<FoundGroup>(core.loop, [name = *name, reply = std::move(reply)](const FoundGroup& group) mutable {
         if (absl::IsNotFound(group.status())) return std::move(reply)(NoSuchGroup(name));
         if (!group.ok()) return std::move(reply)(ErrorAnswer(group.status()));
-        std::move(reply)(JsonAnswer({{"groupName", group->name},
-                                     {"consumeEnable", !group->suspended},
-                                     {"consumeBroadcastEnable", true},
-                                     {"consumeMessageOrderly", group->order == index::DeliveryOrder::kFifo},
-                                     {"retryQueueNums", 1},
-                                     {"retryMaxTimes", group->retry.max_attempts - 1}}));
+        std::move(reply)(JsonAnswer(ConfigOf(*group)));
       }));
 }
 
 // ---- progress
 
-// What a group consumes in a second, between two looks at it.
-class Rates {
- public:
-  // The first look has nothing to compare with: 0.
-  double Of(const std::string& group, int64_t consumed, absl::Duration now) {
-    if (looks_.size() > kMost) looks_.clear();
-    const auto [found, is_first] = looks_.try_emplace(group, Look{consumed, now});
-    Look& last = found->second;
-    if (is_first || now - last.at < absl::Seconds(1)) return last.rate;
-    const auto rate =
-        static_cast<double>(std::max<int64_t>(consumed - last.consumed, 0)) / absl::ToDoubleSeconds(now - last.at);
-    last = {consumed, now, rate};
-    return rate;
+// Messages that the group gets in a second from the topics of these queues.
+double DeliveryRate(const broker::Traffic& traffic, const std::string& group,
+                    const std::vector<broker::GroupQueueState>& queues) {
+  absl::btree_set<std::string_view> topics;
+  double rate = 0;
+  for (const broker::GroupQueueState& queue : queues) {
+    if (!topics.insert(queue.topic).second) continue;
+    const broker::Traffic::Recent delivered = traffic.Of(queue.topic, group).in[broker::Traffic::kMinute];
+    rate += delivered.PerSecond(delivered.messages);
   }
-
- private:
-  static constexpr size_t kMost = 10'000;
-  struct Look {
-    int64_t consumed = 0;
-    absl::Duration at;
-    double rate = 0;
-  };
-  absl::flat_hash_map<std::string, Look> looks_;
-};
+  return rate;
+}
 
 // With the time of the last message that the group has consumed in each queue.
 void AnswerProgress(const Core& core, std::vector<broker::GroupQueueState> queues, double rate, Reply reply) {
@@ -194,25 +207,61 @@ void AnswerProgress(const Core& core, std::vector<broker::GroupQueueState> queue
   });
 }
 
-void GetConsumeStats(const Core& core, Rates& rates, const Call& call, Reply reply) {
-  absl::StatusOr<std::string> group = call.fields().Required("consumerGroup");
+// `topic` empty: in all topics.
+void GetProgress(const Core& core, const broker::Traffic& traffic, const std::string& group, const std::string& topic,
+                 Reply reply) {
+  auto answer = [&core, &traffic, group, topic, reply = std::move(reply)](const GroupState& state) mutable {
+    if (absl::IsNotFound(state.status())) return std::move(reply)(NoSuchGroup(group));
+    if (!state.ok()) return std::move(reply)(ErrorAnswer(state.status()));
+    std::vector<broker::GroupQueueState> queues;
+    for (const broker::GroupQueueState& queue : state->queues) {
+      // Each client of a broadcast group has progress of its own, which has no place in this table.
+      if (queue.client_id.empty() && (topic.empty() || queue.topic == topic)) queues.push_back(queue);
+    }
+    const double rate = DeliveryRate(traffic, group, queues);
+    AnswerProgress(core, std::move(queues), rate, std::move(reply));
+  };
+  core.shard.DescribeGroup(group, OnLoop<GroupState>(core.loop, std::move(answer)));
+}
+
+void GetConsumeStats(const Core& core, const broker::Traffic& traffic, const Call& call, Reply reply) {
+  const absl::StatusOr<std::string> group = call.fields().Required("consumerGroup");
   if (!group.ok()) return std::move(reply)(ErrorAnswer(group.status()));
-  core.shard.DescribeGroup(
-      *group,
-      OnLoop<GroupState>(core.loop, [&core, &rates, group = *group, topic = std::string(call.fields().Text("topic")),
-                                     reply = std::move(reply)](const GroupState& state) mutable {
-        if (absl::IsNotFound(state.status())) return std::move(reply)(NoSuchGroup(group));
-        if (!state.ok()) return std::move(reply)(ErrorAnswer(state.status()));
-        std::vector<broker::GroupQueueState> queues;
-        int64_t consumed = 0;
-        for (const broker::GroupQueueState& queue : state->queues) {
-          consumed += queue.cursor;
-          // Each client of a broadcast group has progress of its own, which has no place in this table.
-          if (queue.client_id.empty() && (topic.empty() || queue.topic == topic)) queues.push_back(queue);
-        }
-        const double rate = rates.Of(group, consumed, core.clock.Steady());
-        AnswerProgress(core, std::move(queues), rate, std::move(reply));
-      }));
+  GetProgress(core, traffic, *group, std::string(call.fields().Text("topic")), std::move(reply));
+}
+
+void AnswerAllProgress(const Core& core, const broker::Traffic& traffic, const std::vector<broker::GroupLag>& lags,
+                       Reply reply) {
+  struct All {
+    std::vector<std::string> groups, entries;
+    int64_t lag = 0, in_flight = 0;
+  };
+  const auto all = std::make_shared<All>();
+  for (const broker::GroupLag& lag : lags) {
+    if (all->groups.empty() || all->groups.back() != lag.group) all->groups.push_back(lag.group);
+    all->lag += lag.lag;
+    all->in_flight += lag.in_flight;
+  }
+  const auto add = [&core, &traffic, all](size_t number, Reply done) {
+    GetProgress(core, traffic, all->groups[number], "", [all, number, done = std::move(done)](Answer one) mutable {
+      all->entries.push_back(absl::StrCat(R"({")", all->groups[number], R"(":[)", one.body, "]}"));
+      std::move(done)(std::move(one));
+    });
+  };
+  OneAfterTheOther(all->groups.size(), add, [all, reply = std::move(reply)](Answer answer) mutable {
+    if (answer.code == kSuccess)
+      answer.body = absl::StrCat(R"({"consumeStatsList":[)", absl::StrJoin(all->entries, ","), R"(],"totalDiff":)",
+                                 all->lag, R"(,"totalInflightDiff":)", all->in_flight, "}");
+    std::move(reply)(std::move(answer));
+  });
+}
+
+void GetAllProgress(const Core& core, const broker::Traffic& traffic, Reply reply) {
+  using Lags = absl::StatusOr<std::vector<broker::GroupLag>>;
+  core.shard.CollectLag(OnLoop<Lags>(core.loop, [&core, &traffic, reply = std::move(reply)](const Lags& lags) mutable {
+    if (!lags.ok()) return std::move(reply)(ErrorAnswer(lags.status()));
+    AnswerAllProgress(core, traffic, *lags, std::move(reply));
+  }));
 }
 
 // ---- clients
@@ -315,19 +364,37 @@ void GetProducers(const Clients& clients, const Call& call, Reply reply) {
     if (std::find(groups.begin(), groups.end(), *group) != groups.end()) connections.push_back(ConnectionOf(session));
   });
   if (!connections.empty()) return std::move(reply)(JsonAnswer({{"connectionSet", connections}}));
-  std::move(reply)({.code = kSystemError,
-                    .remark = absl::StrCat("no producer of group '", *group, "' is connected"),
-                    .fields = {},
-                    .body = {}});
+  std::move(reply)(ToolError(absl::StrCat("no producer of group '", *group, "' is connected")));
+}
+
+Answer AllProducersAnswer(const Clients& clients, absl::Time now) {
+  json groups = json::object();
+  clients.ForEach([&](Session& session) {
+    json producer = ConnectionOf(session);
+    producer["remoteIP"] = TextIn(producer, "clientAddr");
+    producer["lastUpdateTimestamp"] = absl::ToUnixMillis(now);  // it is connected
+    for (const std::string& group : session.heartbeat().producer_groups) groups[group].push_back(producer);
+  });
+  return JsonAnswer({{"data", std::move(groups)}});
 }
 
 }  // namespace
 
-void AddAdminGroupCalls(Calls& calls, index::DefinitionStore& definitions, const Clients& clients) {
+void AddAdminGroupCalls(Calls& calls, index::DefinitionStore& definitions, const Clients& clients,
+                        const broker::Traffic& traffic) {
   const Core& core = calls.core();
+  AddAdminCall(calls, kUpdateAndCreateSubscriptionGroup, "UPDATE_AND_CREATE_SUBSCRIPTIONGROUP",
+               [&core, &definitions](const Call& call, Reply reply) {
+                 UpdateGroup(core, definitions, ParseJsonBody(call.request.body.view(), "the group's configuration"),
+                             std::move(reply));
+               });
+  AddAdminCall(calls, kUpdateAndCreateSubscriptionGroupList, "UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST",
+               [&core, &definitions](const Call& call, Reply reply) {
+                 UpdateGroups(core, definitions, call, std::move(reply));
+               });
   AddAdminCall(
-      calls, kUpdateAndCreateSubscriptionGroup, "UPDATE_AND_CREATE_SUBSCRIPTIONGROUP",
-      [&core, &definitions](const Call& call, Reply reply) { UpdateGroup(core, definitions, call, std::move(reply)); });
+      calls, kGetAllSubscriptionGroupConfig, "GET_ALL_SUBSCRIPTIONGROUP_CONFIG",
+      [&core, &definitions](const Call&, Reply reply) { GetAllGroupConfigs(core, definitions, std::move(reply)); });
   AddAdminCall(
       calls, kDeleteSubscriptionGroup, "DELETE_SUBSCRIPTIONGROUP",
       [&core, &definitions](const Call& call, Reply reply) { DeleteGroup(core, definitions, call, std::move(reply)); });
@@ -335,10 +402,14 @@ void AddAdminGroupCalls(Calls& calls, index::DefinitionStore& definitions, const
                [&core, &definitions](const Call& call, Reply reply) {
                  GetGroupConfig(core, definitions, call, std::move(reply));
                });
-  AddAdminCall(calls, kGetConsumeStats, "GET_CONSUME_STATS",
-               [&core, rates = std::make_shared<Rates>()](const Call& call, Reply reply) {
-                 GetConsumeStats(core, *rates, call, std::move(reply));
-               });
+  AddAdminCall(calls, kGetConsumeStats, "GET_CONSUME_STATS", [&core, &traffic](const Call& call, Reply reply) {
+    GetConsumeStats(core, traffic, call, std::move(reply));
+  });
+  AddAdminCall(calls, kGetBrokerConsumeStats, "GET_BROKER_CONSUME_STATS",
+               [&core, &traffic](const Call&, Reply reply) { GetAllProgress(core, traffic, std::move(reply)); });
+  AddAdminCall(calls, kGetAllProducerInfo, "GET_ALL_PRODUCER_INFO", [&core, &clients](const Call&, Reply reply) {
+    std::move(reply)(AllProducersAnswer(clients, core.clock.Now()));
+  });
   AddAdminCall(
       calls, kGetConsumerConnectionList, "GET_CONSUMER_CONNECTION_LIST",
       [&core, &clients](const Call& call, Reply reply) { GetConsumers(core, clients, call, std::move(reply)); });

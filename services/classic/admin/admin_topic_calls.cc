@@ -12,6 +12,7 @@
 #include "absl/strings/str_split.h"
 #include "services/classic/admin/admin_call.h"
 #include "services/classic/base/message_reads.h"
+#include "services/classic/wire/json_body.h"
 #include "services/classic/wire/route_json.h"
 #include "services/common/errors.h"
 #include "services/common/status.h"
@@ -22,6 +23,7 @@ namespace {
 using index::TopicDefinition;
 using index::TopicType;
 using FoundTopic = absl::StatusOr<TopicDefinition>;
+using DescribedTopic = absl::StatusOr<broker::TopicState>;
 
 constexpr std::string_view kTypeAttribute = "message.type";
 
@@ -29,12 +31,13 @@ struct TypeName {
   std::string_view name;
   TopicType type;
 };
-constexpr std::array<TypeName, 6> kTypes = {{{"NORMAL", TopicType::kNormal},
+constexpr std::array<TypeName, 7> kTypes = {{{"NORMAL", TopicType::kNormal},
                                              {"FIFO", TopicType::kFifo},
                                              {"DELAY", TopicType::kDelay},
                                              {"TRANSACTION", TopicType::kTransaction},
                                              {"PRIORITY", TopicType::kPriority},
-                                             {"MIXED", TopicType::kMixed}}};
+                                             {"MIXED", TopicType::kMixed},
+                                             {"UNSPECIFIED", TopicType::kMixed}}};
 
 std::string_view NameOf(TopicType type) {
   const auto found =
@@ -51,7 +54,7 @@ absl::Status TakeAttributes(std::string_view attributes, TopicDefinition& topic)
     if (parts.first != absl::StrCat("+", kTypeAttribute) || type == kTypes.end())
       return errors::BadRequest(absl::StrCat("topic '", topic.name, "': attribute '", each,
                                              "' is not known, expected +message.type= with NORMAL, FIFO, DELAY, "
-                                             "TRANSACTION, PRIORITY or MIXED"));
+                                             "TRANSACTION, PRIORITY, MIXED or UNSPECIFIED"));
     topic.type = type->type;
   }
   return absl::OkStatus();
@@ -97,19 +100,72 @@ auto AnswerDefinition(const Core& core, Reply reply) {
   });
 }
 
-void UpdateTopic(const Core& core, index::DefinitionStore& definitions, const Call& call, Reply reply) {
-  const std::string name(call.fields().Text("topic"));
-  definitions.GetTopic(name, OnLoop<FoundTopic>(core.loop, [&core, &definitions, fields = call.fields(),
-                                                            reply = std::move(reply)](const FoundTopic& known) mutable {
-                         if (!known.ok() && !absl::IsNotFound(known.status()))
-                           return std::move(reply)(ErrorAnswer(known.status()));
-                         absl::StatusOr<TopicDefinition> wanted = WantedTopic(fields, known.ok() ? &*known : nullptr);
-                         if (!wanted.ok()) return std::move(reply)(ErrorAnswer(wanted.status()));
-                         if (!known.ok())
-                           return definitions.EnsureTopic(*std::move(wanted), AnswerDefinition(core, std::move(reply)));
-                         if (*wanted == *known) return AnswerOnceTopicIsCurrent(core, known->name, std::move(reply));
-                         definitions.UpdateTopic(*std::move(wanted), AnswerDefinition(core, std::move(reply)));
-                       }));
+// A message group has its queue by the number of queues, so that can change only while there is none.
+absl::Status CheckGrowth(const Core& core, const TopicDefinition& known, const DescribedTopic& state) {
+  const std::vector<std::string> holders = index::HoldersOf(known);
+  if (holders.size() > 1 || !index::IsHeldBy(known, core.shard_name))
+    return errors::BadRequest(absl::StrCat("topic '", known.name, "' is not on shard '", core.shard_name,
+                                           "' alone: add its queues with fulmarctl topic update"));
+  FULMAR_RETURN_IF_ERROR(state.status());
+  if (!state->has_message_groups) return absl::OkStatus();
+  return errors::BadRequest(
+      absl::StrCat("topic '", known.name, "' keeps its ", known.queues,
+                   " queues, because messages with a sharding key would lose their order; make another topic"));
+}
+
+// The store lets the queues of such a topic grow only with a change of its type, so it is a normal one for a moment.
+void GrowTopic(const Core& core, index::DefinitionStore& definitions, const TopicDefinition& known,
+               const TopicDefinition& wanted, Reply reply) {
+  auto grow = [&core, &definitions, known, wanted, reply = std::move(reply)](const DescribedTopic& state) mutable {
+    if (const absl::Status may = CheckGrowth(core, known, state); !may.ok()) return std::move(reply)(ErrorAnswer(may));
+    TopicDefinition between = known;
+    between.type = TopicType::kNormal;
+    auto change = [&definitions, wanted,
+                   answer = AnswerDefinition(core, std::move(reply))](const FoundTopic& normal) mutable {
+      if (!normal.ok()) return answer(normal);
+      definitions.UpdateTopic(wanted, std::move(answer));
+    };
+    definitions.UpdateTopic(std::move(between), std::move(change));
+  };
+  core.shard.DescribeTopic(known.name, OnLoop<DescribedTopic>(core.loop, std::move(grow)));
+}
+
+void UpdateTopic(const Core& core, index::DefinitionStore& definitions, const Fields& fields, Reply reply) {
+  auto update = [&core, &definitions, fields, reply = std::move(reply)](const FoundTopic& known) mutable {
+    if (!known.ok() && !absl::IsNotFound(known.status())) return std::move(reply)(ErrorAnswer(known.status()));
+    absl::StatusOr<TopicDefinition> wanted = WantedTopic(fields, known.ok() ? &*known : nullptr);
+    if (!wanted.ok()) return std::move(reply)(ErrorAnswer(wanted.status()));
+    if (!known.ok()) return definitions.EnsureTopic(*std::move(wanted), AnswerDefinition(core, std::move(reply)));
+    if (*wanted == *known) return AnswerOnceTopicIsCurrent(core, known->name, std::move(reply));
+    if (wanted->queues > known->queues && index::HasMessageGroups(known->type))
+      return GrowTopic(core, definitions, *known, *wanted, std::move(reply));
+    definitions.UpdateTopic(*std::move(wanted), AnswerDefinition(core, std::move(reply)));
+  };
+  definitions.GetTopic(std::string(fields.Text("topic")), OnLoop<FoundTopic>(core.loop, std::move(update)));
+}
+
+// An entry of a list, as a request for this topic alone. The attributes of exported topics have no "+".
+Fields FieldsOfConfig(const nlohmann::json& config) {
+  Fields fields;
+  fields.Add("topic", TextIn(config, "topicName"));
+  for (const char* const name : {"readQueueNums", "writeQueueNums", "perm"}) {
+    if (config.contains(name)) fields.Add(name, config[name].is_number() ? config[name].dump() : TextIn(config, name));
+  }
+  std::string attributes;
+  if (const auto given = config.find("attributes"); given != config.end() && given->is_object()) {
+    for (const auto& each : given->items())
+      absl::StrAppend(&attributes, each.key().starts_with('+') ? "" : "+", each.key(), "=",
+                      TextIn(*given, each.key().c_str()), ",");
+  }
+  fields.Add("attributes", std::move(attributes));
+  return fields;
+}
+
+void UpdateTopics(const Core& core, index::DefinitionStore& definitions, const Call& call, Reply reply) {
+  const auto update = [&core, &definitions](const nlohmann::json& config, Reply done) {
+    UpdateTopic(core, definitions, FieldsOfConfig(config), std::move(done));
+  };
+  ForEachListed(call, "topicConfigList", update, std::move(reply));
 }
 
 void DeleteAtBroker(const Core& core, index::DefinitionStore& definitions, const Call& call, Reply reply) {
@@ -121,27 +177,54 @@ void DeleteAtBroker(const Core& core, index::DefinitionStore& definitions, const
       });
 }
 
+nlohmann::json ConfigOf(const TopicDefinition& topic) {
+  return {{"topicName", topic.name},
+          {"readQueueNums", topic.queues},
+          {"writeQueueNums", topic.queues},
+          {"perm", kReadable | kWritable},
+          {"topicFilterType", "SINGLE_TAG"},
+          {"topicSysFlag", 0},
+          {"order", false},
+          {"attributes", {{kTypeAttribute, NameOf(topic.type)}}}};
+}
+
+// Name servers list a retry topic for each group, also before it is needed.
+bool IsUnusedRetryTopic(std::string_view name, const absl::Status& found) {
+  return absl::IsNotFound(found) && name.starts_with(index::kRetryPrefix);
+}
+
+broker::TopicState EmptyRetryTopic(const std::string& name) {
+  broker::TopicState topic;
+  topic.definition.name = name;
+  topic.definition.type = TopicType::kMixed;
+  topic.definition.queues = 1;
+  topic.queues.emplace_back();
+  return topic;
+}
+
+// Tools add up the queues of all brokers. Behind a registry they see only one address, which has all topics.
+void GetAllTopicConfigs(const Core& core, index::DefinitionStore& definitions, const Call& call, Reply reply) {
+  using All = absl::StatusOr<std::vector<TopicDefinition>>;
+  auto answer = [&core, has_all = call.session->is_passed_on(), reply = std::move(reply)](const All& topics) mutable {
+    if (!topics.ok()) return std::move(reply)(ErrorAnswer(topics.status()));
+    nlohmann::json table = nlohmann::json::object();
+    for (const TopicDefinition& topic : *topics) {
+      if (has_all || index::IsHeldBy(topic, core.shard_name)) table[topic.name] = ConfigOf(topic);
+    }
+    std::move(reply)(JsonAnswer({{"topicConfigTable", std::move(table)}}));
+  };
+  definitions.ListTopics(OnLoop<All>(core.loop, std::move(answer)));
+}
+
 void GetTopicConfig(const Core& core, index::DefinitionStore& definitions, const Call& call, Reply reply) {
   absl::StatusOr<std::string> name = call.fields().Required("topic");
   if (!name.ok()) return std::move(reply)(ErrorAnswer(name.status()));
   definitions.GetTopic(
       *name, OnLoop<FoundTopic>(core.loop, [name = *name, reply = std::move(reply)](const FoundTopic& topic) mutable {
-        if (!topic.ok()) return std::move(reply)(TopicAnswer(topic.status(), name));
-        std::move(reply)(JsonAnswer({{"topicName", topic->name},
-                                     {"readQueueNums", topic->queues},
-                                     {"writeQueueNums", topic->queues},
-                                     {"perm", kReadable | kWritable},
-                                     {"topicFilterType", "SINGLE_TAG"},
-                                     {"topicSysFlag", 0},
-                                     {"order", false},
-                                     {"attributes", {{kTypeAttribute, NameOf(topic->type)}}}}));
+        if (IsUnusedRetryTopic(name, topic.status()))
+          return std::move(reply)(JsonAnswer(ConfigOf(EmptyRetryTopic(name).definition)));
+        std::move(reply)(topic.ok() ? JsonAnswer(ConfigOf(*topic)) : TopicAnswer(topic.status(), name));
       }));
-}
-
-uint64_t StoredIn(const broker::TopicState& topic) {
-  uint64_t stored = 0;
-  for (const broker::QueueState& queue : topic.queues) stored += static_cast<uint64_t>(queue.next_offset);
-  return stored;
 }
 
 // With the time of each queue's last message.
@@ -165,25 +248,16 @@ void AnswerStats(const Core& core, const broker::TopicState& topic, double rate,
   });
 }
 
-// Looks twice, for the rate at which messages come.
-void GetTopicStats(const Core& core, const Call& call, Reply reply) {
+void GetTopicStats(const Core& core, const broker::Traffic& traffic, const Call& call, Reply reply) {
   const absl::StatusOr<std::string> name = call.fields().Required("topic");
   if (!name.ok()) return std::move(reply)(ErrorAnswer(name.status()));
-  using State = absl::StatusOr<broker::TopicState>;
-  auto second = [&core, name = *name, reply = std::move(reply)](uint64_t before) mutable {
-    core.shard.DescribeTopic(
-        name, OnLoop<State>(core.loop, [&core, name, before, reply = std::move(reply)](const State& topic) mutable {
-          if (!topic.ok()) return std::move(reply)(TopicAnswer(topic.status(), name));
-          const uint64_t now = StoredIn(*topic);
-          const double come = now < before ? 0 : static_cast<double>(now - before);
-          AnswerStats(core, *topic, come / absl::ToDoubleSeconds(kRatePeriod), std::move(reply));
-        }));
+  const broker::Traffic::Recent stored = traffic.Of(*name).in[broker::Traffic::kMinute];
+  auto answer = [&core, name = *name, stored, reply = std::move(reply)](DescribedTopic topic) mutable {
+    if (IsUnusedRetryTopic(name, topic.status())) topic = EmptyRetryTopic(name);
+    if (!topic.ok()) return std::move(reply)(TopicAnswer(topic.status(), name));
+    AnswerStats(core, *topic, stored.PerSecond(stored.messages), std::move(reply));
   };
-  core.shard.DescribeTopic(*name, OnLoop<State>(core.loop, [&core,
-                                                            second = std::move(second)](const State& topic) mutable {
-    if (!topic.ok()) return second(0);  // which answers the error
-    core.loop.After(kRatePeriod, [before = StoredIn(*topic), second = std::move(second)]() mutable { second(before); });
-  }));
+  core.shard.DescribeTopic(*name, OnLoop<DescribedTopic>(core.loop, std::move(answer)));
 }
 
 void GetGroupsOf(const Core& core, const Call& call, Reply reply) {
@@ -211,11 +285,19 @@ void DeleteTopic(common::Executor& loop, index::DefinitionStore& definitions, co
                           }));
 }
 
-void AddAdminTopicCalls(Calls& calls, index::DefinitionStore& definitions) {
+void AddAdminTopicCalls(Calls& calls, index::DefinitionStore& definitions, const broker::Traffic& traffic) {
   const Core& core = calls.core();
-  AddAdminCall(
-      calls, kUpdateAndCreateTopic, "UPDATE_AND_CREATE_TOPIC",
-      [&core, &definitions](const Call& call, Reply reply) { UpdateTopic(core, definitions, call, std::move(reply)); });
+  AddAdminCall(calls, kUpdateAndCreateTopic, "UPDATE_AND_CREATE_TOPIC",
+               [&core, &definitions](const Call& call, Reply reply) {
+                 UpdateTopic(core, definitions, call.fields(), std::move(reply));
+               });
+  AddAdminCall(calls, kUpdateAndCreateTopicList, "UPDATE_AND_CREATE_TOPIC_LIST",
+               [&core, &definitions](const Call& call, Reply reply) {
+                 UpdateTopics(core, definitions, call, std::move(reply));
+               });
+  AddAdminCall(calls, kGetAllTopicConfig, "GET_ALL_TOPIC_CONFIG", [&core, &definitions](const Call& call, Reply reply) {
+    GetAllTopicConfigs(core, definitions, call, std::move(reply));
+  });
   AddAdminCall(calls, kDeleteTopicInBroker, "DELETE_TOPIC_IN_BROKER",
                [&core, &definitions](const Call& call, Reply reply) {
                  DeleteAtBroker(core, definitions, call, std::move(reply));
@@ -223,8 +305,9 @@ void AddAdminTopicCalls(Calls& calls, index::DefinitionStore& definitions) {
   AddAdminCall(calls, kGetTopicConfig, "GET_TOPIC_CONFIG", [&core, &definitions](const Call& call, Reply reply) {
     GetTopicConfig(core, definitions, call, std::move(reply));
   });
-  AddAdminCall(calls, kGetTopicStatsInfo, "GET_TOPIC_STATS_INFO",
-               [&core](const Call& call, Reply reply) { GetTopicStats(core, call, std::move(reply)); });
+  AddAdminCall(calls, kGetTopicStatsInfo, "GET_TOPIC_STATS_INFO", [&core, &traffic](const Call& call, Reply reply) {
+    GetTopicStats(core, traffic, call, std::move(reply));
+  });
   AddAdminCall(calls, kQueryTopicConsumeByWho, "QUERY_TOPIC_CONSUME_BY_WHO",
                [&core](const Call& call, Reply reply) { GetGroupsOf(core, call, std::move(reply)); });
 }

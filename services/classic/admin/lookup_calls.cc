@@ -39,24 +39,6 @@ void ViewMessage(const Core& core, const Call& call, std::vector<std::string> to
                  });
 }
 
-// Clients before version 5 do not say the topic.
-void ViewMessageOfAnyTopic(const Core& core, index::DefinitionStore& definitions, const Call& call, Reply reply) {
-  const absl::StatusOr<int64_t> position = call.fields().Number("offset");
-  if (!position.ok()) return std::move(reply)(ErrorAnswer(position.status()));
-  const std::string topic(call.fields().Text("topic"));
-  if (!topic.empty()) return ViewMessage(core, call, {topic}, LogPosition{*position}, std::move(reply));
-  using Topics = absl::StatusOr<std::vector<index::TopicDefinition>>;
-  definitions.ListTopics(OnLoop<Topics>(
-      core.loop, [&core, call, position = *position, reply = std::move(reply)](const Topics& topics) mutable {
-        if (!topics.ok()) return std::move(reply)(ErrorAnswer(topics.status()));
-        std::vector<std::string> names;
-        for (const index::TopicDefinition& one : *topics) {
-          if (index::IsHeldBy(one, core.shard_name)) names.push_back(one.name);
-        }
-        ViewMessage(core, call, std::move(names), LogPosition{position}, std::move(reply));
-      }));
-}
-
 // ---- by id or key
 
 absl::StatusOr<broker::FindCommand> ParseQuery(const Fields& fields) {
@@ -130,10 +112,28 @@ void QueryMessage(const Core& core, const Call& call, Reply reply) {
 
 }  // namespace
 
+void ViewMessageAt(const Core& core, index::DefinitionStore& definitions, const Call& call, LogPosition position,
+                   Reply reply) {
+  const std::string topic(call.fields().Text("topic"));
+  if (!topic.empty()) return ViewMessage(core, call, {topic}, position, std::move(reply));
+  using Topics = absl::StatusOr<std::vector<index::TopicDefinition>>;
+  definitions.ListTopics(
+      OnLoop<Topics>(core.loop, [&core, call, position, reply = std::move(reply)](const Topics& topics) mutable {
+        if (!topics.ok()) return std::move(reply)(ErrorAnswer(topics.status()));
+        std::vector<std::string> names;
+        for (const index::TopicDefinition& one : *topics) {
+          if (index::IsHeldBy(one, core.shard_name)) names.push_back(one.name);
+        }
+        ViewMessage(core, call, std::move(names), position, std::move(reply));
+      }));
+}
+
 void AddLookupCalls(Calls& calls, index::DefinitionStore& definitions) {
   const Core& core = calls.core();
   AddAdminCall(calls, kViewMessageById, "VIEW_MESSAGE_BY_ID", [&core, &definitions](const Call& call, Reply reply) {
-    ViewMessageOfAnyTopic(core, definitions, call, std::move(reply));
+    const absl::StatusOr<int64_t> position = call.fields().Number("offset");
+    if (!position.ok()) return std::move(reply)(ErrorAnswer(position.status()));
+    ViewMessageAt(core, definitions, call, LogPosition{*position}, std::move(reply));
   });
   AddAdminCall(calls, kQueryMessage, "QUERY_MESSAGE",
                [&core](const Call& call, Reply reply) { QueryMessage(core, call, std::move(reply)); });

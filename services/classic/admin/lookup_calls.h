@@ -11,6 +11,10 @@ namespace fulmar::classic {
 // definitions.
 void AddLookupCalls(Calls& calls, index::DefinitionStore& definitions);
 
+// Answers the message at this position, in the request's topic. Clients before version 5 name none: then in any.
+void ViewMessageAt(const Core& core, index::DefinitionStore& definitions, const Call& call, LogPosition position,
+                   Reply reply);
+
 }  // namespace fulmar::classic
 
 #endif  // FULMAR_CLASSIC_LOOKUP_CALLS_H_

@@ -22,6 +22,7 @@ void ReadFrom(const Core& core, const MessagePlace& place, Then then) {
   command.queue = place.queue;
   command.offset = place.offset;
   command.max_messages = 1;
+  command.only_looks = true;
   core.shard.Pull(std::move(command), OnLoop<Outcome>(core.loop, std::move(then)));
 }
 

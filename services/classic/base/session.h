@@ -41,6 +41,9 @@ class Session : public std::enable_shared_from_this<Session> {
   // A registry stands between, which finds the leader: the client knows no other address.
   bool is_passed_on() const { return is_passed_on_; }
   void SetPassedOn() { is_passed_on_ = true; }
+  // It has asked for the list of brokers or topics, which producers and consumers never do.
+  bool is_tool() const { return is_tool_; }
+  void SetTool() { is_tool_ = true; }
 
   // What the last heartbeat said; empty before the first one, which comes at the same time as the first send. The
   // client id is never empty: until then, it is made from the address.
@@ -114,6 +117,7 @@ class Session : public std::enable_shared_from_this<Session> {
   int32_t last_opaque_ = 0;
   bool is_doubtful_ = false;
   bool is_passed_on_ = false;
+  bool is_tool_ = false;
   absl::btree_set<std::shared_ptr<void>> waiting_;
   absl::btree_map<int32_t, Question> questions_;
   std::vector<absl::AnyInvocable<void() &&>> at_end_;

@@ -23,6 +23,13 @@ absl::Status NoSuchTopic(std::string_view topic) {
       absl::StrCat("topic '", topic, "' does not exist, and topics are not created automatically"));
 }
 
+// A consumer whose queues the server assigns also asks for %RETRY%GROUP_TOPIC, and after a refusal every second. All
+// retry topics have the same route, so any consumer may know it.
+absl::Status CheckRetryRoute(const security::Caller& caller, std::string_view topic) {
+  const std::string_view group = topic.substr(kRetryPrefix.size());
+  return group.find('_') == group.npos ? caller.CheckGroup(group) : caller.CheckNeed(security::Need::kGroup, "");
+}
+
 class Routes {
  public:
   Routes(common::Executor& loop, registry::ShardDirectory& directory, RouteOptions options)
@@ -38,24 +45,12 @@ class Routes {
                         std::move(reply));
     }
     if (topic->starts_with(kRetryPrefix))
-      return Everywhere(call, call.caller.CheckGroup(topic->substr(kRetryPrefix.size())), 1, kReadable | kWritable,
-                        std::move(reply));
+      return Everywhere(call, CheckRetryRoute(call.caller, *topic), 1, kReadable | kWritable, std::move(reply));
     if (const absl::Status allowed = call.caller.CheckRoute(*topic); !allowed.ok())
       return std::move(reply)(ErrorAnswer(allowed));
     if (*topic == ReplyTopicOf(options_.cluster) || *topic == options_.cluster)
       return Everywhere(call, absl::OkStatus(), 1, kReadable | kWritable, std::move(reply));
-    using Found = absl::StatusOr<index::TopicDefinition>;
-    directory_.FindTopic(*topic, OnLoop<Found>(loop_, [this, asker = AskerOf(call),
-                                                       reply = std::move(reply)](const Found& found) mutable {
-      if (!found.ok()) return std::move(reply)(ErrorAnswer(found.status()));
-      std::vector<RouteShard> shards = Shards(asker, index::HoldersOf(*found));
-      for (RouteShard& shard : shards) {
-        shard.queues = found->queues;
-        if (index::FindClosed(*found, shard.name) != nullptr) shard.perm = kReadable;
-      }
-      AddDetour(*asker.session, shards);
-      std::move(reply)(ToAnswer(shards, asker.wants_quoted_ids));
-    }));
+    GetOfTopic(*topic, AskerOf(call), std::move(reply));
   }
 
  private:
@@ -70,6 +65,34 @@ class Routes {
             .wants_quoted_ids = WantsQuotedIds(call.request),
             .language = call.request.language,
             .version = call.request.version};
+  }
+
+  // The route of a missing topic is known beforehand if there is only one way to one shard.
+  bool IsForeseeable(std::string_view topic) {
+    return options_.auto_create_topics && options_.takes_everything && !topic.starts_with(index::kDeadLetterPrefix) &&
+           (!options_.own_shard.empty() || directory_.Shards({}).size() == 1);
+  }
+
+  void GetOfTopic(const std::string& topic, const Asker& asker, Reply reply) {
+    using Found = absl::StatusOr<index::TopicDefinition>;
+    const bool is_tool = asker.session->is_tool(), foresees = !is_tool && IsForeseeable(topic);
+    auto answer = OnLoop<Found>(loop_, [this, asker, foresees, reply = std::move(reply)](Found found) mutable {
+      if (foresees && absl::IsNotFound(found.status())) found.emplace().queues = options_.auto_create_queues;
+      std::move(reply)(found.ok() ? RouteOf(*found, asker) : ErrorAnswer(found.status()));
+    });
+    if (is_tool || foresees) return directory_.LookUpTopic(topic, std::move(answer));
+    directory_.FindTopic(topic, std::move(answer));
+  }
+
+  Answer RouteOf(const index::TopicDefinition& topic, const Asker& asker) {
+    std::vector<RouteShard> shards = Shards(asker, index::HoldersOf(topic));
+    for (RouteShard& shard : shards) {
+      shard.queues = topic.queues;
+      if (index::FindClosed(topic, shard.name) != nullptr) shard.perm = kReadable;
+    }
+    // Tools expect every broker of a route in the list of the cluster.
+    if (!asker.session->is_tool()) AddDetour(*asker.session, shards);
+    return ToAnswer(shards, asker.wants_quoted_ids);
   }
 
   void Everywhere(const Call& call, const absl::Status& allowed, int32_t queues, int32_t perm, Reply reply) {

@@ -31,8 +31,9 @@ bool CanPassOn(Language language, int32_t version, size_t shards);
 
 // GET_ROUTEINFO_BY_TOPIC: the port of a registry or a standalone server is a name server.
 //
-// Clients ask for a topic before it exists, and again only 30 s later. So a topic is made when it is asked for, where
-// that is allowed, and some names have a route though they are no topics:
+// Clients ask for a topic before it exists, and again only 30 s later. So where topics are created automatically,
+// a missing one has a route, except for tools. Its first use creates it; with several shards or direct routes, this
+// request does. Some names have a route though they are no topics:
 //
 //   TBW102            what producers take instead of a topic that is unknown; they need it only where topics are not
 //                     made automatically, and then it does not exist either

@@ -56,6 +56,14 @@ TEST_F(RouteCallsTest, AStandaloneNamesTheAddressThatTheClientHasConnectedTo) {
   EXPECT_THAT(route, HasSubstr(R"("brokerAddrs":{"0":"10.0.0.1:8081"},"brokerName":"shard-0")"));
   EXPECT_THAT(route, HasSubstr(R"("perm":6,"readQueueNums":8)"));
   EXPECT_THAT(route, Not(HasSubstr("shard-1")));
+}
+
+TEST_F(RouteCallsTest, AMissingTopicHasTheRouteThatItWillGetExceptForTools) {
+  AddRouteCalls(calls_, loop_, directory_, {.takes_everything = true, .own_shard = "shard-0"});
+  EXPECT_THAT(Route("absent"), HasSubstr(R"("perm":6,"readQueueNums":4)"));
+
+  session_->SetTool();
+
   EXPECT_EQ(Route("absent"), "code 17");
 }
 
@@ -131,6 +139,7 @@ TEST_F(RouteCallsTest, WithoutAutomaticTopicsThereIsNoTemplate) {
   AddRouteCalls(calls_, loop_, directory_, {.auto_create_topics = false});
 
   EXPECT_EQ(Route("TBW102"), "code 17");
+  EXPECT_EQ(Route("absent"), "code 17");
 }
 
 }  // namespace

@@ -18,4 +18,9 @@ absl::StatusOr<nlohmann::json> ParseJsonBody(std::string_view body, std::string_
   return json;
 }
 
+std::string TextIn(const nlohmann::json& object, const char* name) {
+  const auto found = object.find(name);
+  return found != object.end() && found->is_string() ? found->get<std::string>() : std::string();
+}
+
 }  // namespace fulmar::classic

@@ -2,6 +2,7 @@
 #define FULMAR_CLASSIC_JSON_BODY_H_
 
 #include <cstddef>
+#include <string>
 #include <string_view>
 
 #include "absl/status/statusor.h"
@@ -16,6 +17,9 @@ inline constexpr size_t kMaxJsonParts = 256 * 1024;
 // too many parts is refused before memory is used for it.
 // Errors: InvalidArgument says what is wrong; `what` names the body: "the heartbeat".
 absl::StatusOr<nlohmann::json> ParseJsonBody(std::string_view body, std::string_view what);
+
+// A member of the object. Empty: it is absent, or no text.
+std::string TextIn(const nlohmann::json& object, const char* name);
 
 }  // namespace fulmar::classic
 

@@ -6,7 +6,8 @@ import threading
 
 # Below the range from which the kernel takes the ports of outgoing connections, so that a port
 # stays ours while its server is down between kill and restart.
-PORTS = range(10000, 32000)
+# Servers also take the port two below their own, which is never one of these.
+PORTS = [port for port in range(10000, 32000) if port % 4 < 2]
 
 
 class Ports:
