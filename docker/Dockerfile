@@ -49,7 +49,7 @@ USER 10001:10001
 WORKDIR /data
 # Without it, recreating a container that was started without -v would lose its messages, and one with --read-only would not start.
 VOLUME /data
-EXPOSE 8081 9464
+EXPOSE 8079 8081 9464
 STOPSIGNAL SIGTERM
 HEALTHCHECK --interval=10s --timeout=5s --start-period=60s --retries=3 CMD ["fulmar", "health"]
 ENTRYPOINT ["fulmar"]

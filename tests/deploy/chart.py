@@ -248,6 +248,12 @@ def a_registry_that_hangs_ends_only_if_there_is_another(_):
 
 
 @test
+def the_vip_port_is_two_below_that_of_the_service(_):
+    ports = render(*values(service={"port": 9876}))[f"Service/{RELEASE}-fulmar"]["spec"]["ports"]
+    assert [(port["port"], port["targetPort"]) for port in ports] == [(9876, "grpc"), (9874, "vip")], ports
+
+
+@test
 def classic_clients_are_told_the_service_unless_brokers_are_as_good(_):
     def config(**more):
         objects = render(*values(mode="cluster", service={"port": 9876}, **more))
@@ -364,7 +370,9 @@ def a_network_policy_keeps_clients_away_from_the_servers_own_apis(_):
         policy = render(*values(networkPolicy={"enabled": True, "clients": [CLIENTS]}, **some))[
             f"NetworkPolicy/{RELEASE}-fulmar-clients"
         ]["spec"]
-        assert policy["ingress"] == [{"ports": [{"port": "grpc"}], "from": [CLIENTS]}], policy["ingress"]
+        assert policy["ingress"] == [{"ports": [{"port": "grpc"}, {"port": "vip"}], "from": [CLIENTS]}], policy[
+            "ingress"
+        ]
         return policy["podSelector"]["matchExpressions"][0]["values"]
 
     name = f"{RELEASE}-fulmar"

@@ -63,6 +63,7 @@ spec:
       {{- end }}
       ports:
         - {name: grpc, containerPort: 8081}
+        - {name: vip, containerPort: 8079}
         - {name: metrics, containerPort: 9464}
       {{- with $values.lifecycle }}
       lifecycle: {{- toYaml . | nindent 8 }}

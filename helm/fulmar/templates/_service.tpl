@@ -33,4 +33,5 @@ spec:
     statefulset.kubernetes.io/pod-name: {{ .pod }}
   ports:
     - {{ include "fulmar.grpcPort" (dict "root" .root "port" 8081) | indent 6 | trim }}
+    - {name: vip, port: 8079, targetPort: vip}
 {{- end -}}

@@ -49,7 +49,7 @@ spec:
           {{- end }}
   policyTypes: [Ingress]
   ingress:
-    - ports: [{port: grpc}]
+    - ports: [{port: grpc}, {port: vip}]
       {{- with .Values.networkPolicy.clients }}
       from: {{- toYaml . | nindent 8 }}
       {{- end }}

@@ -16,6 +16,9 @@ spec:
       {{- with .Values.service.nodePort }}
       nodePort: {{ . }}
       {{- end }}
+    {{- if gt (int .Values.service.port) 2 }}
+    - {name: vip, port: {{ sub .Values.service.port 2 }}, targetPort: vip}  # where Java 4.3, 4.4 and RocketMQ's dashboard connect
+    {{- end }}
   {{- with .Values.service.loadBalancerClass }}
   loadBalancerClass: {{ . }}
   {{- end }}
