@@ -1,0 +1,167 @@
+#include "services/broker/groups/history_check.h"
+
+#include <string>
+
+#include "services/broker/state/records.h"
+#include "services/common/log.h"
+#include "services/common/status.h"
+
+namespace fulmar::broker {
+namespace {
+
+constexpr char kMarkGroup[] = "(unchecked)";                  // no group can have this name
+constexpr absl::Duration kMarkAfter = absl::Milliseconds(100);  // a claim usually takes less
+constexpr size_t kCorrectedBytesAtOnce = 512 << 10;
+// More copies than the lost log can have written, of which a backup of the offset service may bring back any.
+constexpr uint64_t kSequencesAhead = uint64_t{1} << 32;
+// Restore and recovery add a million or more to the term (log/log_copy.cc). No handle outlives half as many elections.
+constexpr int64_t kTermsOfOneHistory = 500'000;
+
+ShardState::ProgressId MarkId() { return {kMarkGroup, {0, 0}, "", 0}; }
+
+// Without a position: the record that removes the mark.
+index::QueueProgress MarkAt(std::optional<LogPosition> position) {
+  index::QueueProgress mark;
+  mark.group = kMarkGroup;
+  mark.cursor = position.value_or(LogPosition()).value;
+  mark.deleted = !position.has_value();
+  return mark;
+}
+
+bool LogHasNewerCopy(const ShardState& state, const index::QueueProgress& copy) {
+  const auto logged = state.logged_progress().find({copy.group, {copy.topic_id, copy.queue}, copy.instance, 0});
+  return logged != state.logged_progress().end() && logged->second.sequence > copy.sequence;
+}
+
+}  // namespace
+
+bool HistoryCheck::IsMark(const ShardState::ProgressId& id) { return id == MarkId(); }
+
+void HistoryCheck::Start() {
+  Stop();
+  context_.leads_from = context_.state.applied().position;
+  const absl::StatusOr<std::optional<LogPosition>> mark = ReadMark();
+  context_.state.ReportDamage(mark.status());
+  may_store_ = marked_ = mark.ok() && mark->has_value();
+  if (mark.ok() && !marked_) MarkSoon();
+}
+
+void HistoryCheck::Stop() {
+  if (timer_ != 0) context_.env.shard.Cancel(std::exchange(timer_, 0));
+}
+
+absl::StatusOr<std::optional<LogPosition>> HistoryCheck::ReadMark() const {
+  if (!context_.state.logged_progress().contains(MarkId())) return std::nullopt;
+  FULMAR_ASSIGN_OR_RETURN(const index::QueueProgress mark, context_.state.ReadLoggedProgress(MarkId()));
+  if (mark.deleted) return std::nullopt;
+  return LogPosition{mark.cursor};
+}
+
+void HistoryCheck::MarkSoon() {
+  timer_ = context_.After(kMarkAfter, [this] {
+    timer_ = 0;
+    if (may_store_) return;
+    MarkSoon();
+    if (!marked_ && sends_.wait()) Mark();
+  });
+}
+
+// As a user's record: a full disk takes no sends anyway, and might have no room to remove the mark.
+void HistoryCheck::Mark() {
+  marked_ = true;
+  Append({MarkAt(context_.leads_from)}, log::AppendClass::kUser, [this](const absl::Status& logged) {
+    marked_ = logged.ok();
+    if (!logged.ok()) return;
+    may_store_ = true;
+    sends_.resume();
+  });
+}
+
+void HistoryCheck::Check(Progress claimed, Done<Progress> done) {
+  const absl::StatusOr<Progress> corrections = Corrections(claimed);
+  context_.state.ReportDamage(corrections.status());
+  if (!corrections.ok()) return std::move(done)(corrections.status());
+  const size_t written = claimed.size();
+  claimed.insert(claimed.end(), corrections->begin(), corrections->end());
+  WriteBack(std::make_unique<Pass>(Pass{std::move(claimed), written, std::move(done)}));
+}
+
+absl::StatusOr<HistoryCheck::Progress> HistoryCheck::Corrections(const Progress& claimed) {
+  FULMAR_ASSIGN_OR_RETURN(const std::optional<LogPosition> mark, ReadMark());
+  Progress corrections;
+  for (const index::QueueProgress& copy : index::MergeChanges(claimed)) {
+    if (LogHasNewerCopy(context_.state, copy)) continue;
+    FULMAR_ASSIGN_OR_RETURN(const int64_t end, EndOf({copy.topic_id, copy.queue}, mark));
+    index::QueueProgress cut = copy;
+    index::CutAt(end, cut);
+    if (cut == copy) continue;
+    const Topic* const topic = context_.state.FindTopic(copy.topic_id);
+    FULMAR_LOG(kWarn, "progress_taken_back",
+               {{"shard", context_.options.name},
+                {"group", copy.group},
+                {"topic", topic == nullptr ? "id " + std::to_string(copy.topic_id) : topic->definition.name},
+                {"queue", copy.queue},
+                {"cursor", copy.cursor},
+                {"queue_end", end},
+                {"why", "the log has lost messages that the group had received"}});
+    cut.sequence += kSequencesAhead;
+    cut.replaces_changes = true;
+    corrections.push_back(std::move(cut));
+  }
+  return corrections;
+}
+
+absl::StatusOr<int64_t> HistoryCheck::EndOf(index::QueueId id, std::optional<LogPosition> mark) {
+  const Queue* const queue = context_.state.FindQueue(id);
+  if (queue == nullptr) return 0;  // it was created in the lost part of the log
+  if (!mark.has_value() || queue->newest_record < *mark) return queue->counters.next;
+  return context_.state.index().FindByPosition(id, queue->counters, *mark);
+}
+
+void HistoryCheck::WriteBack(std::unique_ptr<Pass> pass) {
+  Progress piece;
+  for (size_t bytes = 0; pass->written < pass->progress.size() && bytes < kCorrectedBytesAtOnce; ++pass->written)
+    bytes += index::MaxEncodedBytes(piece.emplace_back(pass->progress[pass->written]));
+  if (piece.empty()) return RemoveMark(std::move(pass));
+  auto next = [this, term = context_.term, piece, pass = std::move(pass)](const absl::Status& written) mutable {
+    if (context_.term != term) return;
+    if (!written.ok()) return std::move(pass->done)(written);
+    // In case that the offset service is restored next. Nothing waits for this copy.
+    Append(piece, log::AppendClass::kUser, [](const absl::Status&) {});
+    WriteBack(std::move(pass));
+  };
+  context_.env.progress.Write(context_.Self(), context_.term, std::move(piece),
+                              context_.OnShard<absl::Status>(std::move(next)));
+}
+
+void HistoryCheck::RemoveMark(std::unique_ptr<Pass> pass) {
+  auto finish = [this, pass = std::move(pass)](const absl::Status& removed) {
+    if (!removed.ok()) return std::move(pass->done)(removed);
+    marked_ = false;
+    may_store_ = true;
+    std::move(pass->done)(std::move(pass->progress));
+  };
+  Stop();  // a mark must not follow its removal
+  if (!marked_) return finish(absl::OkStatus());
+  Append({MarkAt(std::nullopt)}, log::AppendClass::kInternal, std::move(finish));
+}
+
+void HistoryCheck::Append(const Progress& copies, log::AppendClass append_class, DoneStatus done) {
+  std::vector<std::string> encoded;
+  for (const index::QueueProgress& copy : copies) encoded.push_back(index::Encode(copy));
+  context_.log->Append(
+      log::RecordType::kProgressBatch, EncodeProgressBatch(encoded), log::Durability::kSync, append_class,
+      [this, term = context_.term, done = std::move(done)](const absl::StatusOr<log::RecordPlace>& place) mutable {
+        if (context_.term == term) std::move(done)(place.status());
+      });
+}
+
+bool IsOfLostHistory(const ShardContext& context, const ReceiptHandle& handle) {
+  if (handle.term == context.term) return false;
+  if (handle.term > context.term || context.term.value - handle.term.value > kTermsOfOneHistory) return true;
+  // A snapshot of a volume leaves the terms as they were. But no earlier leader delivered what this one has stored.
+  const auto entry = context.state.index().Read({handle.topic_id, handle.queue}, handle.offset, handle.offset + 1, 1);
+  return entry.ok() && !entry->empty() && entry->front().position >= context.leads_from;
+}
+
+}  // namespace fulmar::broker

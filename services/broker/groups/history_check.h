@@ -1,0 +1,81 @@
+#ifndef FULMAR_BROKER_GROUPS_HISTORY_CHECK_H_
+#define FULMAR_BROKER_GROUPS_HISTORY_CHECK_H_
+
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <utility>
+#include <vector>
+
+#include "absl/functional/any_invocable.h"
+#include "absl/status/status.h"
+#include "absl/status/statusor.h"
+#include "services/broker/base/shard_context.h"
+
+namespace fulmar::broker {
+
+// Keeps progress that was made with lost messages from counting for new ones.
+//
+// A log that was restored, recovered or set back by a snapshot gives offsets a second time, while the offset service
+// still has progress for them. The log cannot know that it was shortened. So every new leader cuts the claimed progress
+// at the ends of its queues, and writes that back before it stores a message.
+//
+// While the service is away, sends go on behind a *mark* in the log, which says where the queues ended. Whoever claims
+// next cuts there. No leader delivers before it has removed the mark, so all progress beyond it is that of a lost log.
+//
+//   leads ─► claims ─────────────────────────► cuts, writes back ─► removes the mark, if any ─► serves
+//              └► sends wait for 100 ms ─► mark ─► sends go on
+//
+// Borrows: the context. Threads: the shard's. Crash: the next leader repeats what is not durable.
+class HistoryCheck {
+ public:
+  using Progress = std::vector<index::QueueProgress>;
+  struct Sends {
+    absl::AnyInvocable<bool()> wait;    // whether some wait for MayStore()
+    absl::AnyInvocable<void()> resume;  // a mark has made it true
+  };
+  HistoryCheck(ShardContext& context, Sends sends) : context_(context), sends_(std::move(sends)) {}
+
+  // This replica has begun to lead, and has applied the whole log.
+  void Start();
+  // No mark is written from now on.
+  void Stop();
+  // Whether messages may enter queues.
+  bool MayStore() const { return may_store_; }
+
+  // Answers `claimed`, with a newer copy for each one that had to be cut; inside the call if there is nothing to write.
+  // Errors: those of the offset service and of the log; claim again.
+  void Check(Progress claimed, Done<Progress> done);
+
+  // The mark has the form of logged progress, which earlier versions pass over.
+  static bool IsMark(const ShardState::ProgressId& id);
+
+ private:
+  struct Pass {
+    Progress progress;
+    size_t written = 0;  // the service has the copies before this one
+    Done<Progress> done;
+  };
+  absl::StatusOr<std::optional<LogPosition>> ReadMark() const;
+  void MarkSoon();
+  void Mark();
+  absl::StatusOr<Progress> Corrections(const Progress& claimed);
+  absl::StatusOr<int64_t> EndOf(index::QueueId id, std::optional<LogPosition> mark);
+  void WriteBack(std::unique_ptr<Pass> pass);
+  void RemoveMark(std::unique_ptr<Pass> pass);
+  void Append(const Progress& copies, log::AppendClass append_class, DoneStatus done);
+
+  ShardContext& context_;
+  Sends sends_;
+  bool may_store_ = false;
+  bool marked_ = false;  // a mark is in the log, or on its way there
+  common::Executor::TimerId timer_ = 0;
+};
+
+// Whether the handle may name another message than the one that now has its offset.
+bool IsOfLostHistory(const ShardContext& context, const ReceiptHandle& handle);
+
+}  // namespace fulmar::broker
+
+#endif  // FULMAR_BROKER_GROUPS_HISTORY_CHECK_H_

@@ -1,0 +1,93 @@
+// A shard whose log has lost its end, beside an offset service that has not.
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <memory>
+#include <string>
+
+#include "services/broker/testing/shard_world.h"
+#include "services/common/log.h"
+#include "services/common/sim/test_seed.h"
+#include "services/log/log_copy.h"
+
+namespace fulmar::broker {
+namespace {
+
+using testing::ElementsAre;
+
+class HistoryCheckTest : public testing::Test {
+ protected:
+  // The group has consumed two messages that the log loses, and holds a third.
+  void SetUp() override {
+    world.definitions.topics["t"] = {.name = "t", .topic_id = 7, .version = 1, .queues = 1};
+    world.Start();
+    ASSERT_TRUE(world.Send("t", {"kept"}).ok());
+    ASSERT_EQ(world.Drain("t", "g").size(), 1u);
+    ASSERT_TRUE(log::CopyLog(world.files, world.options.log.dir, "/backup").ok());
+    ASSERT_TRUE(world.Send("t", {"lost-1", "lost-2"}).ok());
+    ASSERT_EQ(world.Drain("t", "g").size(), 2u);
+    ASSERT_TRUE(world.Send("t", {"lost-3"}).ok());
+    old_handle = world.Receive("t", "g").value().front().receipt_handle;
+    world.Stop();
+    world.options.log.dir = "/restored";
+    world.kv = std::make_unique<index::MemKv>();
+    ASSERT_TRUE(log::RestoreLog(world.files, "/backup", world.options.log.dir, 1).ok());
+  }
+  void SendNew() { ASSERT_TRUE(world.Send("t", {"a", "b", "c", "d"}).ok()); }
+  void ExpectNewOnes() { EXPECT_THAT(world.Drain("t", "g"), ElementsAre("a", "b", "c", "d")); }
+
+  common::LogCapture quiet;
+  ShardWorld world{sim::TestSeed()};
+  std::string old_handle;
+};
+
+TEST_F(HistoryCheckTest, AnIdleGroupGetsWhatWasSentRightAtTheStart) {
+  world.Start(/*wait=*/false);
+  SendNew();
+  world.LosePower();
+  world.Start();
+
+  ExpectNewOnes();
+}
+
+TEST_F(HistoryCheckTest, SendsGoOnWithoutTheOffsetServiceAndItsProgressIsCutOnce) {
+  world.progress.away = true;
+  for (const char* const body : {"a", "b", "c", "d"}) {
+    world.Start(/*wait=*/false);
+    ASSERT_TRUE(world.Send("t", {body}).ok());
+    world.LosePower();
+  }
+  world.progress.away = false;
+  world.Start();
+  ExpectNewOnes();
+
+  world.Stop();
+  world.kv = std::make_unique<index::MemKv>();
+  world.Start();
+  EXPECT_THAT(world.Drain("t", "g"), testing::IsEmpty());
+}
+
+TEST_F(HistoryCheckTest, ARestoredOffsetServiceDoesNotBringTheOldProgressBack) {
+  const auto old_progress = world.progress.kept;
+  world.Start();
+  SendNew();
+  world.Kill();
+  world.progress.kept = old_progress;
+  world.Start();
+
+  ExpectNewOnes();
+}
+
+TEST_F(HistoryCheckTest, TheHandleOfALostMessageDoesNotEndTheNewOneAtItsOffset) {
+  world.Start();
+  SendNew();
+
+  EXPECT_FALSE(world.Ack("t", "g", old_handle).ok());
+  world.Kill();
+  world.Start();
+  EXPECT_FALSE(world.Ack("t", "g", old_handle).ok());
+  ExpectNewOnes();
+}
+
+}  // namespace
+}  // namespace fulmar::broker
