@@ -164,6 +164,7 @@ def _(context):
         tool.text(GET_ROUTE, topic=kind)
         tool.store(kind, [b"first"])
         member.consume(1)
+    tool.text(GET_ROUTE, topic="%DLQ%lite")  # as the mirror does before it copies dead letters
 
 
 @case("classic tools: traces are stored under their usual name, and found by each message id", gate=True)

@@ -68,14 +68,16 @@ class Routes {
   }
 
   // The route of a missing topic is known beforehand if there is only one way to one shard.
-  bool IsForeseeable(std::string_view topic) {
-    return options_.auto_create_topics && options_.takes_everything && !topic.starts_with(index::kDeadLetterPrefix) &&
+  bool IsForeseeable() {
+    return options_.auto_create_topics && options_.takes_everything &&
            (!options_.own_shard.empty() || directory_.Shards({}).size() == 1);
   }
 
   void GetOfTopic(const std::string& topic, const Asker& asker, Reply reply) {
     using Found = absl::StatusOr<index::TopicDefinition>;
-    const bool is_tool = asker.session->is_tool(), foresees = !is_tool && IsForeseeable(topic);
+    // A dead-letter topic is made only for a group that exists, and the mirror has no other way to get one.
+    const bool is_ordinary = !topic.starts_with(index::kDeadLetterPrefix);
+    const bool is_tool = is_ordinary && asker.session->is_tool(), foresees = is_ordinary && !is_tool && IsForeseeable();
     auto answer = OnLoop<Found>(loop_, [this, asker, foresees, reply = std::move(reply)](Found found) mutable {
       if (foresees && absl::IsNotFound(found.status())) found.emplace().queues = options_.auto_create_queues;
       std::move(reply)(found.ok() ? RouteOf(*found, asker) : ErrorAnswer(found.status()));
