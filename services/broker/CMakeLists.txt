@@ -18,6 +18,7 @@ fulmar_library(fulmar_broker HOT
     delivery/delivery_in_order.cc
     delivery/delivery_to_takers.cc
     groups/first_lags.cc
+    groups/history_check.cc
     held/held_ends.cc
     held/held_handles.cc
     lookups.cc

@@ -56,6 +56,7 @@ ShardImpl::ShardImpl(const ShardOptions& options, Env env)
       definitions_(context_),
       progress_(context_, consumers_, [this](const absl::Status& why) { OnRefused(why); }),
       progress_copies_(context_, consumers_, progress_),
+      history_(context_, {.wait = [this] { return SendsWait(); }, .resume = [this] { RunWaiting(); }}),
       claim_keeper_(context_, {.refused = [this](const absl::Status& why) { OnRefused(why); },
                                .new_leader = [this] { progress_.WriteAll(); },
                                .lost = [this] { progress_.WriteAll(); }}),  // into the own log, since the service does not take it
@@ -227,6 +228,7 @@ void ShardImpl::OnLeader(Term term) {
     context_.last_store_ms = std::max(context_.last_store_ms, absl::ToUnixMillis(segment.last_entry_time));
   }
   context_.state.ResetProjections();
+  history_.Start();
   phase_ = Phase::kClaiming;
   claim_backoff_ = kFirstClaimBackoff;
   claims_again_ = false;
@@ -257,7 +259,8 @@ void ShardImpl::Claim() {
   context_.env.progress.Claim(context_.Self(), context_.term,
                               context_.OnShard<absl::StatusOr<std::vector<index::QueueProgress>>>(
                                   [this, term = context_.term](absl::StatusOr<std::vector<index::QueueProgress>> progress) {
-                                    OnClaimed(term, std::move(progress));
+                                    if (!Claims(term) || !progress.ok()) return OnClaimed(term, std::move(progress));
+                                    history_.Check(*std::move(progress), [this, term](auto checked) { OnClaimed(term, std::move(checked)); });
                                   }));
 }
 
@@ -441,6 +444,7 @@ void ShardImpl::StepDown(Phase phase, const absl::Status& why) {
 }
 
 void ShardImpl::EndWork(const absl::Status& why, const absl::Status& to_polls) {
+  history_.Stop();
   claim_keeper_.Stop();
   compaction_.Stop();
   progress_copies_.Stop();
@@ -464,8 +468,13 @@ void ShardImpl::EndWork(const absl::Status& why, const absl::Status& to_polls) {
 
 // ---- who may when
 
+bool ShardImpl::SendsWait() const {
+  return std::any_of(waiting_.begin(), waiting_.end(), [](const WaitingTask& task) { return task.need == Need::kStore || task.need == Need::kKnow; });
+}
+
 bool ShardImpl::Ready(Need need) const {
-  if (need != Need::kServe) return (phase_ == Phase::kServing || phase_ == Phase::kClaiming) && (need == Need::kLead || context_.MayServe());
+  if (need != Need::kLead && !history_.MayStore()) return false;
+  if (need != Need::kServe) return (phase_ == Phase::kServing || phase_ == Phase::kClaiming) && (need != Need::kKnow || context_.MayServe());
   return phase_ == Phase::kServing && !handover_.has_value() && context_.MayServe();
 }
 
@@ -550,7 +559,7 @@ void ShardImpl::Send(SendCommand command, Done<std::vector<SendOutcome>> done) {
     if (!ready.ok()) return std::move(done)(ready);
     sender_.Send(std::move(command), std::move(done));
   };
-  When(Need::kLead, std::move(send), bytes);
+  When(Need::kStore, std::move(send), bytes);
 }
 
 void ShardImpl::Recall(std::string topic, std::string recall_handle, Done<std::string> done) {

@@ -23,6 +23,7 @@
 #include "services/broker/delivery/delivery.h"
 #include "services/broker/settle/failed_messages.h"
 #include "services/broker/groups/group_members.h"
+#include "services/broker/groups/history_check.h"
 #include "services/broker/lookups.h"
 #include "services/broker/held/held_ends.h"
 #include "services/broker/held/producers.h"
@@ -122,7 +123,8 @@ class ShardImpl final : public Shard, private log::StateMachine {
  private:
   enum class Phase { kStarting, kFollowing, kClaiming, kServing, kFenced, kDamaged, kStopping, kStopped };
   // kLead: the log takes appends. kKnow: nobody else can lead, so that "there is no such thing" is true. kServe: progress is claimed, too.
-  enum class Need { kLead, kKnow, kServe };
+  // kStore and kKnow: messages may enter queues, too (HistoryCheck).
+  enum class Need { kLead, kStore, kKnow, kServe };
   using Gated = absl::AnyInvocable<void(const absl::Status&) &&>;
 
   GroupState StateOf(const Group& group);
@@ -164,6 +166,7 @@ class ShardImpl final : public Shard, private log::StateMachine {
   // Before another leader takes over.
   void NoteReceived();
   bool Ready(Need need) const;
+  bool SendsWait() const;
   // Runs `task` on the shard executor as soon as the need is met, or with an error when options.start_grace is over.
   // `bytes`: what the task keeps in memory while it waits; what waits is bounded by count and bytes.
   void When(Need need, Gated task, uint64_t bytes = 0);
@@ -192,6 +195,7 @@ class ShardImpl final : public Shard, private log::StateMachine {
   AutoCreate definitions_;
   ProgressFlusher progress_;
   ProgressCopies progress_copies_;
+  HistoryCheck history_;
   ClaimKeeper claim_keeper_;
   RetryTimes retry_;
   DeadLetters dead_letters_;

@@ -32,6 +32,7 @@ class Machine;
 // Mistakes that no machine's files, clock or options can make.
 struct Mistakes {
   bool claims_give_nothing = false, progress_is_dropped = false, new_homes_do_not_wait = false, copies_lack_rows = false;
+  bool progress_is_cut_only_in_memory = false;  // at the ends of a shortened log
 };
 
 // What all machines share.

@@ -5,6 +5,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "services/common/status.h"
+#include "services/index/queue_index.h"
 #include "tests/simulation/call.h"
 
 namespace fulmar::simulation {
@@ -22,6 +23,15 @@ index::DoneStatus FromStatus(index::Done<bool> done) {
     if (status.ok()) return std::move(done)(true);
     std::move(done)(std::move(status));
   };
+}
+
+// The claimant then finds nothing to correct, and the offset service keeps what it has.
+void CutAtEndsOf(const Machine* claimant, std::vector<index::QueueProgress>& progress) {
+  if (claimant == nullptr) return;
+  for (index::QueueProgress& entry : progress) {
+    const auto stored = index::QueueIndex(*claimant->kv).ReadCounters({entry.topic_id, entry.queue}).value();
+    index::CutAt(stored.has_value() ? stored->counters.next : 0, entry);
+  }
 }
 
 }  // namespace
@@ -54,11 +64,12 @@ void OffsetLink::Claim(index::ShardLog shard, Term term, index::Done<std::vector
   shard.address = address_;
   using Progress = std::vector<index::QueueProgress>;
   Ask<Progress>(
-      [&world = world_, shard, term](offset::OffsetCore& core, index::Done<Progress> answer) {
-        core.Claim(shard, term, [&world, shard, answer = std::move(answer)](absl::StatusOr<Progress> progress) mutable {
+      [&world = world_, self = self_, shard, term](offset::OffsetCore& core, index::Done<Progress> answer) {
+        core.Claim(shard, term, [&world, self, shard, answer = std::move(answer)](absl::StatusOr<Progress> progress) mutable {
           if (progress.ok()) {
             world.history.Claimed(shard.name, *progress);
             if (world.mistakes.claims_give_nothing) progress->clear();
+            if (world.mistakes.progress_is_cut_only_in_memory) CutAtEndsOf(world.Find(self), *progress);
           }
           std::move(answer)(std::move(progress));
         });

@@ -39,6 +39,7 @@ struct ShardContext {
   Trace trace;
   log::ReplicatedLog* log = nullptr;  // set right after it is opened
   Term term;                          // that this replica leads
+  LogPosition leads_from;             // the end of what earlier leaders wrote
   uint32_t last_serial = 0;           // of deliveries in this term
   uint32_t restored_serial = 0;       // the last one before the progress was claimed: what is out since then is known in full
   Quotas quotas{options};

@@ -5,6 +5,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "services/broker/delivery/retry.h"
+#include "services/broker/groups/history_check.h"
 #include "services/common/errors.h"
 #include "services/common/status.h"
 
@@ -59,6 +60,7 @@ absl::StatusOr<Acknowledgements::Target> Acknowledgements::Resolve(std::string_v
   Target target;
   target.queue = subscription->queues[static_cast<size_t>(handle.queue)].get();
   if (handle.offset < 0 || handle.offset >= target.queue->queue.counters.next) return Refuse("its message does not exist");
+  if (IsOfLostHistory(context_, handle)) return Refuse("the shard was restored since");
   target.state = target.queue->progress.Check(handle.offset, handle.attempt, handle.serial, context_.IsOwn(handle));
   target.handle = handle;
   return target;
