@@ -132,6 +132,12 @@ admin::v1::DescribeTopicResponse ToProto(const std::string& shard, const broker:
   }
   proto.set_messages_in(state.messages_in);
   proto.set_bytes_in(state.bytes_in);
+  admin::v1::ShardRetention* const retention = proto.add_shard_retentions();
+  retention->set_shard(shard);
+  SetDuration(state.retention.server_time, retention->mutable_server_time());
+  retention->set_server_bytes(state.retention.server_bytes);
+  retention->set_removed_early(state.retention.removed_early);
+  retention->set_has_old_keys(state.retention.has_old_keys);
   if (!state.waits_for.empty()) {
     admin::v1::MovingFrom* const moving = proto.add_moving_from();
     moving->set_shard(shard);

@@ -823,6 +823,7 @@ void ShardImpl::DescribeTopic(std::string name, Done<TopicState> done) {
       const Topic& topic = **found;
       TopicState state;
       if (phase_ == Phase::kServing) state.waits_for = moves_.WaitsFor(topic);
+      topic_retention_.Describe(topic, state);
       state.definition = topic.definition;
       for (const Queue* queue : topic.queues) state.has_message_groups |= queue->has_groups;
       state.messages_in = topic.messages_in;

@@ -205,7 +205,7 @@ FULMAR_OPTIONS(RegistryOptions, "registry", "", REGISTRY_OPTIONS);
          "Number of questions that reach a producer. After them, the message is parked until somebody decides with fulmarctl "      \
          "transaction.")                                                                                                            \
   OPTION(absl::Duration, retention_time, absl::Hours(72), AtLeast(absl::Seconds(1)), kRestart,                                      \
-         "Messages older than this are deleted.")                                                                                   \
+         "Messages older than this are deleted, unless their topic keeps them for longer.")                                         \
   OPTION(int64_t, retention_bytes, 0, AtLeast(int64_t{0}), kRestart,                                                                \
          "Maximum size of the log. Above it, the oldest segments are deleted. 0: no limit.")                                        \
   OPTION(absl::Duration, retention_check_interval, absl::Seconds(30), Between(absl::Milliseconds(10), absl::Hours(1)), kRestart,    \

@@ -75,6 +75,7 @@ class ShardMetrics final : public broker::ShardObserver {
   void OnTopicDeleted(std::string_view topic) override;
   void OnGroupDeleted(std::string_view group) override;
   void OnThrottled(Throttled what) override { (what == Throttled::kSend ? throttled_sends_ : throttled_receives_).Add(); }
+  void OnRemovedEarly(std::string_view topic, uint64_t messages) override { Of(topic).removed_early->Add(messages); }
   void OnCompacted(std::string_view topic, uint64_t messages) override { Of(topic).compacted->Add(messages); }
   void OnCarried(uint64_t bytes) override { carried_.Add(bytes); }
   void OnUnreadable() override { unreadable_.Add(); }
@@ -98,6 +99,7 @@ class ShardMetrics final : public broker::ShardObserver {
     common::Counter* bytes_in;
     common::Counter* deduplicated;
     common::Counter* compacted;
+    common::Counter* removed_early;
     common::Counter* dropped;
   };
   struct GroupSeries {

@@ -114,7 +114,7 @@ them matter, and what to do. Topics and groups have series of their own, up to `
 """
 # A name with its help text behind it; before it, at times, what kind it is, and behind it its labels.
 DECLARED = re.compile(r'(?:Add(Histogram)\()?"((?:fulmar|process)_\w+)",\s*"([^"]+)"(?=(.{0,160}))', re.S)
-LABELS_OF_SERIES = {"messages_in": "topic", "bytes_in": "topic", "deduplicated": "topic", "compacted": "topic", "dropped": "topic", "labels": "group, topic"}
+LABELS_OF_SERIES = {"messages_in": "topic", "bytes_in": "topic", "deduplicated": "topic", "compacted": "topic", "removed_early": "topic", "dropped": "topic", "labels": "group, topic"}
 
 
 def page_of_all():

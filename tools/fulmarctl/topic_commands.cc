@@ -90,10 +90,11 @@ struct TopicArguments {
   QuotaArguments quota;
   std::string retention_time, keep_unconsumed, compact, overflow;
   std::optional<uint64_t> retention_messages, retention_bytes, max_messages, max_bytes;
+  bool force = false;
 };
 
 void AddLimits(CLI::App& command, TopicArguments& arguments) {
-  command.add_option("--retention-time", arguments.retention_time, "Messages older than this, such as 12h, are removed. 0: only the server's retention applies")->check(DurationText());
+  command.add_option("--retention-time", arguments.retention_time, "Messages older than this, such as 12h, are removed. It may be longer than the server's retention. 0: only the server's retention applies")->check(DurationText());
   command.add_option("--retention-messages", arguments.retention_messages, "Only this many of the newest messages are kept on each shard; 0: any number");
   command.add_option("--retention-bytes", arguments.retention_bytes, "Only this many bytes of the newest messages are kept on each shard; 0: any number")->transform(SizeText());
   command.add_option("--keep-unconsumed", arguments.keep_unconsumed, "Messages that a consumer group has not consumed are kept until they are this old, whatever the retention says. 0: off")
@@ -128,7 +129,7 @@ void AddSettings(CLI::App& command, const std::shared_ptr<TopicArguments>& argum
   command.add_option("--type", arguments->type, "normal, fifo, delay, transaction, priority or mixed")
       ->check(CLI::IsMember({"normal", "fifo", "delay", "transaction", "priority", "mixed"}, CLI::ignore_case));
   command.add_option("--queues", arguments->queues, "Queues per shard")->check(CLI::Range(1, 1024));
-  command.add_option("--shards", arguments->shards, "Shards that store its messages, such as a,b. Without it, all shards. Topics of type fifo and mixed have one")->delimiter(',');
+  command.add_option("--shards", arguments->shards, "Shards that store its messages, such as a,b. Without it, all shards. Compacted topics and those of type fifo and mixed have one")->delimiter(',');
   command.add_option("--durability", arguments->durability, "sync: a send is answered when the message is on the disk; async: before that")
       ->check(CLI::IsMember({"sync", "async"}, CLI::ignore_case));
   command.add_option("--replication", arguments->replication, "With several replicas, a send is answered when this many have the message. quorum: a majority; leader: only the leader, so a failover can lose it")
@@ -165,7 +166,49 @@ admin::v1::Topic ToProto(const TopicArguments& arguments) {
   return topic;
 }
 
+// Settings that keep less than they seem to.
+void WarnAboutLimits(const admin::v1::Topic& topic) {
+  const admin::v1::Capacity& capacity = topic.capacity();
+  const bool limited = capacity.messages() > 0 || capacity.bytes() > 0;
+  const bool drops = capacity.overflow() != admin::v1::OVERFLOW_REJECT && capacity.overflow() != admin::v1::OVERFLOW_SLOW_DOWN;
+  if (limited && drops && SecondsOf(topic.retention().unconsumed()) > 0) {
+    std::cerr << "warning: when topic " << topic.name() << " is full, --overflow " << OverflowText(capacity.overflow())
+              << " drops unconsumed messages in spite of --keep-unconsumed; reject and slow-down keep them\n";
+  }
+  if (topic.retention().latest_of_key() && topic.shards_size() + topic.closed_shards_size() > 1) {
+    std::cerr << "warning: topic " << topic.name() << " is on several shards, and each keeps its own latest message of a key; a new compacted topic gets one shard\n";
+  }
+}
+
+// Without compaction and without a time of its own, a topic loses the keys that are older than the server's retention.
+absl::Status CheckEndOfCompaction(Session& session, const admin::v1::Topic& wanted) {
+  const admin::v1::Retention& change = wanted.retention();
+  if (!change.has_latest_of_key() || change.latest_of_key()) return absl::OkStatus();
+  admin::v1::DescribeTopicRequest request;
+  request.set_name(wanted.name());
+  const auto now = CallAdmin(session, &AdminService::Stub::DescribeTopic, request);
+  if (!now.ok()) return now.status();
+  const admin::v1::Retention& retention = now->topic().retention();
+  if (!retention.latest_of_key() || SecondsOf(change.has_time() ? change.time() : retention.time()) > 0) return absl::OkStatus();
+  for (const admin::v1::ShardRetention& shard : now->shard_retentions()) {
+    if (!shard.has_old_keys()) continue;
+    return absl::FailedPreconditionError(absl::StrCat("topic '", wanted.name(), "' has keys that are older than the server's retention (", DurationOrNone(shard.server_time()),
+                                                      "), and would lose them at once without compaction. Add a --retention-time that covers them, or --force"));
+  }
+  std::cerr << "warning: without compaction, the server's retention also removes the latest message of each key of " << wanted.name() << "\n";
+  return absl::OkStatus();
+}
+
+void PrintShardRetention(const admin::v1::Retention& own, const admin::v1::ShardRetention& shard) {
+  if (own.latest_of_key()) return;  // the server's limits don't apply
+  const std::string on = absl::StrCat("            on ", shard.shard(), ": ");
+  if (SecondsOf(own.time()) == 0) std::cout << on << DurationOrNone(shard.server_time()) << " (broker.retention.time)\n";
+  if (shard.server_bytes() > 0) std::cout << on << "may be less when the log reaches " << BytesText(shard.server_bytes()) << " (broker.retention.bytes)\n";
+  if (shard.removed_early() > 0) std::cout << on << "this limit has removed " << shard.removed_early() << " messages before their time since the broker started\n";
+}
+
 void PrintTopic(const admin::v1::Topic& topic, bool json, const std::string& did) {
+  WarnAboutLimits(topic);
   if (json) {
     ordered_json out = ToJson(topic);
     out["result"] = did;
@@ -181,6 +224,7 @@ absl::Status Describe(Session& session, const std::string& name, bool json) {
   request.set_name(name);
   const auto answer = CallAdmin(session, &AdminService::Stub::DescribeTopic, request);
   if (!answer.ok()) return answer.status();
+  WarnAboutLimits(answer->topic());
   if (json) {
     ordered_json out = ToJson(answer->topic());
     out["messagesIn"] = answer->messages_in();
@@ -188,6 +232,11 @@ absl::Status Describe(Session& session, const std::string& name, bool json) {
     out["dropped"] = answer->dropped();
     out["droppedOfGroups"] = ordered_json::object();
     for (const auto& of : answer->dropped_of_groups()) out["droppedOfGroups"][of.group()] = of.messages();
+    out["shardRetentions"] = ordered_json::array();
+    for (const admin::v1::ShardRetention& shard : answer->shard_retentions()) {
+      out["shardRetentions"].push_back(
+          {{"shard", shard.shard()}, {"serverSeconds", SecondsOf(shard.server_time())}, {"serverBytes", shard.server_bytes()}, {"removedEarly", shard.removed_early()}});
+    }
     out["queueStates"] = ordered_json::array();
     for (const admin::v1::QueueState& queue : answer->queues()) {
       out["queueStates"].push_back({{"shard", queue.shard()},
@@ -207,8 +256,9 @@ absl::Status Describe(Session& session, const std::string& name, bool json) {
             << "Message TTL " << DurationOrNone(topic.message_ttl()) << "\n"
             << "Dedup       " << DurationOrNone(topic.dedup_window()) << "\n"
             << "Quota       " << QuotaText(topic.quota()) << "\n"
-            << "Retention   " << RetentionText(topic.retention()) << "\n"
-            << "Capacity    " << CapacityText(topic.capacity()) << "\n"
+            << "Retention   " << RetentionText(topic.retention()) << "\n";
+  for (const admin::v1::ShardRetention& shard : answer->shard_retentions()) PrintShardRetention(topic.retention(), shard);
+  std::cout << "Capacity    " << CapacityText(topic.capacity()) << "\n"
             << "Shards      " << absl::StrJoin(topic.shards(), ", ") << "\n";
   for (const admin::v1::MovingFrom& moving : answer->moving_from()) std::cout << "Leaves      " << moving.shard() << ": " << moving.waits_for() << "\n";
   std::cout << "Created     " << TimeText(TimeOf(topic.created())) << "\n"
@@ -249,10 +299,12 @@ void AddTopicCommands(CLI::App& app, Invocation& invocation) {
   auto update_arguments = std::make_shared<TopicArguments>();
   CLI::App* update = topic->add_subcommand("update", "Change settings of a topic. The number of queues can only grow. The type can change while it is mixed, or before the first message");
   AddSettings(*update, update_arguments);
+  update->add_flag("--force", update_arguments->force, "With --compact off: go ahead even if the server's retention then removes keys at once");
   update->callback([&invocation, update_arguments] {
     invocation.run = [&invocation, update_arguments](Session& session) -> absl::Status {
       admin::v1::UpdateTopicRequest request;
       *request.mutable_topic() = ToProto(*update_arguments);
+      if (absl::Status safe = update_arguments->force ? absl::OkStatus() : CheckEndOfCompaction(session, request.topic()); !safe.ok()) return safe;
       const auto answer = CallAdmin(session, &AdminService::Stub::UpdateTopic, request);
       if (!answer.ok()) return answer.status();
       PrintTopic(answer->topic(), invocation.json, "updated");

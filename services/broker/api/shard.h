@@ -143,12 +143,20 @@ struct PullOutcome {
 enum class OffsetPolicy { kBeginning, kEnd, kTime };
 
 struct QueueState { int32_t queue = 0; int64_t min_offset = 0, next_offset = 0; };
+// What the broker's own limits mean for a topic.
+struct RetentionState {
+  absl::Duration server_time;
+  uint64_t server_bytes = 0;   // 0: no limit
+  uint64_t removed_early = 0;  // messages that this limit removed before the topic's own time, since the process began
+  bool has_old_keys = false;   // it is compacted, and has messages older than `server_time`
+};
 struct TopicState {
   index::TopicDefinition definition;
   std::vector<QueueState> queues;
   bool has_message_groups = false;  // in some of its messages here
   uint64_t messages_in = 0, bytes_in = 0;
   std::string waits_for;  // of a topic that moves to other shards: why this one still holds it
+  RetentionState retention;
 };
 struct GroupQueueState {
   std::string topic;

@@ -24,6 +24,8 @@ class ShardObserver {
   // A client of a broadcast group has no attempt left for a message.
   virtual void OnGivenUp(std::string_view /*topic*/, std::string_view /*group*/) {}
   virtual void OnLost(std::string_view /*topic*/, std::string_view /*group*/, uint64_t /*messages*/) {}
+  // Removed by the broker's limit of size before the topic's own time.
+  virtual void OnRemovedEarly(std::string_view /*topic*/, uint64_t /*messages*/) {}
   // Removed because a later message has the same key.
   virtual void OnCompacted(std::string_view /*topic*/, uint64_t /*messages*/) {}
   // A message was written again, so that its segment can go.

@@ -44,21 +44,32 @@ void Carrier::Step(const absl::Status& last) {
   });
 }
 
-absl::Status Carrier::BeginQueue(const Queue& queue) {
+absl::StatusOr<int64_t> Carrier::FirstToStay(const Queue& queue) {
+  if (task_.doomed.value == 0) return queue.counters.min;
   const index::QueueIndex& index = context_.state.index();
-  FULMAR_ASSIGN_OR_RETURN(const int64_t end, index.FindByPosition(queue.id, queue.counters, task_.end));
-  int64_t first = queue.counters.min;
-  if (task_.doomed.value > 0) {
-    FULMAR_ASSIGN_OR_RETURN(const int64_t doomed,
-                            index.FindByPosition(queue.id, queue.counters, std::min(task_.doomed, task_.end)));
-    FULMAR_ASSIGN_OR_RETURN(const int64_t kept, topics_.KeptFrom(queue.id));
-    first = std::min(doomed, kept);
-  }
+  FULMAR_ASSIGN_OR_RETURN(const int64_t doomed,
+                          index.FindByPosition(queue.id, queue.counters, std::min(task_.doomed, task_.end)));
+  FULMAR_ASSIGN_OR_RETURN(const int64_t kept, topics_.KeptFrom(queue.id));
+  FULMAR_ASSIGN_OR_RETURN(const int64_t longer, topics_.KeptLongerFrom(queue.id));
+  FULMAR_ASSIGN_OR_RETURN(const int64_t spared, index.FindByPosition(queue.id, queue.counters, task_.spared));
+  return std::min({doomed, kept, std::max(longer, spared)});
+}
+
+absl::Status Carrier::BeginQueue(const Queue& queue) {
+  FULMAR_ASSIGN_OR_RETURN(const int64_t end,
+                          context_.state.index().FindByPosition(queue.id, queue.counters, task_.end));
+  FULMAR_ASSIGN_OR_RETURN(const int64_t first, FirstToStay(queue));
+  FULMAR_ASSIGN_OR_RETURN(const int64_t young, topics_.YoungFrom(queue.id));
+  const int64_t early = first - young;
   walk_ = QueueWalk({{queue.id, first, end}});
   // Without copies, the log's begin says as much. With them, a new index would bring the messages back.
   Removals::Cuts cuts;
-  if (first > queue.counters.min && (queue.has_copies() || first < end)) cuts[queue.id] = first;
-  removals_.Remove(cuts, Removals::Why::kRetention, ThenStep());
+  if (first > queue.counters.min && (queue.has_copies() || first < end || early > 0)) cuts[queue.id] = first;
+  removals_.Remove(cuts, Removals::Why::kRetention,
+                   [this, id = queue.id, early, next = ThenStep()](const absl::Status& removed) mutable {
+                     if (removed.ok() && early > 0) topics_.OnRemovedEarly(id.topic_id, early);
+                     std::move(next)(removed);
+                   });
   return absl::OkStatus();
 }
 

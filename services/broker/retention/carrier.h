@@ -22,6 +22,7 @@ class Carrier {
   struct Task {
     LogPosition end;     // no message of a queue lies below afterwards
     LogPosition doomed;  // messages that were stored below are removed instead, unless their topic keeps them
+    LogPosition spared;  // a topic's longer time keeps only those that were stored from here on
     log::AppendClass append_class = log::AppendClass::kUser;
   };
   // One task at a time. `done` does not run after Stop(). Errors: those of reading and appending; the segments must
@@ -32,6 +33,7 @@ class Carrier {
  private:
   void Step(const absl::Status& last);
   DoneStatus ThenStep();
+  absl::StatusOr<int64_t> FirstToStay(const Queue& queue);
   absl::Status BeginQueue(const Queue& queue);
   void Append(index::QueueId id, std::vector<WalkedMessage> messages);
 

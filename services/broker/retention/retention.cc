@@ -4,6 +4,7 @@
 #include <optional>
 #include <utility>
 
+#include "services/broker/groups/history_check.h"
 #include "services/common/log.h"
 
 namespace fulmar::broker {
@@ -45,20 +46,28 @@ void Retention::Arm(absl::Duration delay) {
   });
 }
 
-LogPosition Retention::DoomedEnd(Limits limits) {
+LogPosition Retention::TooOldEnd() const {
+  const absl::Time oldest = context_.env.clock.Now() - context_.options.retention_time;
+  LogPosition end;
+  for (const log::SegmentInfo& segment : context_.log->Segments()) {
+    if (!segment.sealed || segment.last_entry_time >= oldest) break;
+    end = segment.end;
+  }
+  return end;
+}
+
+LogPosition Retention::TooMuchEnd() const {
+  if (context_.options.retention_bytes == 0) return {};
   const std::vector<log::SegmentInfo> segments = context_.log->Segments();
-  const ShardOptions& options = context_.options;
-  const absl::Time now = context_.env.clock.Now();
   uint64_t bytes = 0;
   for (const log::SegmentInfo& segment : segments) bytes += segment.file_bytes;
   // What waits is carried forward, not removed: it does not count, else a full log would copy it round and round.
   bytes -= std::min(bytes, static_cast<uint64_t>(context_.state.held().counts().bytes));
   LogPosition end;
   for (const log::SegmentInfo& segment : segments) {
-    const bool too_old = segment.last_entry_time < now - options.retention_time;
-    const bool too_much = limits == Limits::kTimeAndSize && options.retention_bytes > 0 && bytes > options.retention_bytes;
-    if (!segment.sealed || (!too_old && !too_much)) break;
+    if (!segment.sealed || bytes <= context_.options.retention_bytes) break;
     bytes -= std::min(bytes, segment.file_bytes);
+    bytes += survey_.Of(segment).spared;
     end = segment.end;
   }
   return end;
@@ -77,7 +86,8 @@ void Retention::Check() {
       FollowPlan();
     });
   }
-  const LogPosition end = DoomedEnd(Limits::kTimeAndSize);
+  survey_.Stop();  // its figures are of topics that had limits
+  const LogPosition end = std::max(TooOldEnd(), TooMuchEnd());
   if (end > context_.log->Stats().begin && MayRemoveBelow(end)) RemoveBelow(end);
 }
 
@@ -97,32 +107,38 @@ void Retention::RemoveBelow(LogPosition end) {
 
 // Cleaning comes before the limit of size, because it makes room without any loss.
 Retention::Plan Retention::MakePlan() {
-  const LogPosition too_old = DoomedEnd(Limits::kTime), doomed = DoomedEnd(Limits::kTimeAndSize);
-  const bool is_short = doomed > too_old || context_.log->Stats().space_low || context_.log->Stats().space_exhausted;
+  const LogPosition too_old = TooOldEnd(), too_much = TooMuchEnd();
+  const Plan by_time = Best({too_old, too_old}), by_size = Best({too_much, too_much, true});
+  const bool is_short = too_much > by_time.end || context_.log->Stats().space_low || context_.log->Stats().space_exhausted;
   const absl::Time settled = context_.env.clock.Now() - kChecksBeforeCleaning * context_.options.retention_check_interval;
-  LogPosition limit = doomed;
+  LogPosition limit = std::max(too_old, too_much);
   for (const log::SegmentInfo& segment : context_.log->Segments()) {
     if (segment.sealed && (is_short || segment.last_entry_time < settled)) limit = std::max(limit, segment.end);
   }
-  const Plan cleaning{BestEnd(limit, too_old), too_old}, by_limits{BestEnd(doomed, doomed), doomed};
+  const Plan cleaning = Best({limit, too_old}), by_limits = by_size.end > by_time.end ? by_size : by_time;
   return by_limits.end > cleaning.end || (carry_failed_ && by_limits.end.value > 0) ? by_limits : cleaning;
 }
 
-uint64_t Retention::BytesToCarry(const log::SegmentInfo& segment, LogPosition doomed) const {
-  return segment.end <= doomed ? survey_.Of(segment).kept : survey_.Of(segment).all;
+uint64_t Retention::BytesToCarry(const log::SegmentInfo& segment, const Plan& plan) const {
+  const SegmentSurvey::Alive alive = survey_.Of(segment);
+  if (segment.end > plan.doomed) return alive.all;
+  return alive.kept + (plan.by_size ? alive.spared : alive.longer);
 }
 
-LogPosition Retention::BestEnd(LogPosition limit, LogPosition doomed) const {
+Retention::Plan Retention::Best(Plan most) const {
   LogPosition end;
   int64_t gain = 0, best = 0;
   for (const log::SegmentInfo& segment : context_.log->Segments()) {
-    if (segment.end > limit) break;
-    gain += segment.end.value - segment.base.value - 2 * static_cast<int64_t>(BytesToCarry(segment, doomed));
+    if (segment.end > most.end) break;
+    // What is spared is carried whatever it costs, or it would hold the log above its limit.
+    const uint64_t cost = most.by_size ? survey_.Of(segment).kept : BytesToCarry(segment, most);
+    gain += segment.end.value - segment.base.value - 2 * static_cast<int64_t>(cost);
     if (gain <= best) continue;
     best = gain;
     end = segment.end;
   }
-  return end;
+  most.end = end;
+  return most;
 }
 
 void Retention::FollowPlan() {
@@ -131,9 +147,10 @@ void Retention::FollowPlan() {
   // So little may use the reserve of a full disk, which would otherwise stay full for the sake of a few messages.
   const auto little = static_cast<uint64_t>(context_.options.log.segment_bytes / 8);
   Carrier::Task task{.doomed = plan_.doomed > begin ? plan_.doomed : LogPosition{}};
+  if (plan_.by_size) task.spared = survey_.spared_from();
   uint64_t bytes = 0;
   for (const log::SegmentInfo& segment : context_.log->Segments()) {
-    const uint64_t more = BytesToCarry(segment, plan_.doomed);
+    const uint64_t more = BytesToCarry(segment, plan_);
     if (segment.end > plan_.end || (task.end.value > 0 && more > 0 && bytes + more > little)) break;
     bytes += more;
     task.end = segment.end;
@@ -196,6 +213,7 @@ void Retention::OnAppended(const absl::Status& status, LogPosition end) {
 void Retention::AppendSnapshots(LogPosition end) {
   if (CarryHeld(end)) return;
   auto records = context_.state.SnapshotsBelow(end, kSnapshotsAtOnce, [this](const ShardState::ProgressId& id, uint64_t sequence) {
+    if (HistoryCheck::IsMark(id)) return true;  // it was removed before this leader served
     Subscription* subscription = consumers_.Find(id.group, id.queue.topic_id, BroadcastInstances::IdOf(id.instance));
     if (subscription == nullptr || static_cast<size_t>(id.queue.queue) >= subscription->queues.size()) return false;
     return subscription->queues[static_cast<size_t>(id.queue.queue)]->confirmed >= sequence;

@@ -31,9 +31,9 @@ class Retention {
  private:
   void Arm(absl::Duration delay);
   void Check();
-  // The end of the segments that are beyond the broker's limits.
-  enum class Limits : uint8_t { kTime, kTimeAndSize };
-  LogPosition DoomedEnd(Limits limits);
+  // The end of the segments that are beyond the broker's limit of time, and beyond its limit of size.
+  LogPosition TooOldEnd() const;
+  LogPosition TooMuchEnd() const;
   // False: the index is not durable up to there yet, and the next check comes soon.
   bool MayRemoveBelow(LogPosition end);
   void RemoveBelow(LogPosition end);
@@ -42,11 +42,12 @@ class Retention {
   struct Plan {
     LogPosition end;
     LogPosition doomed;  // as in Carrier::Task
+    bool by_size = false;  // so a longer time of a topic keeps only what the survey spares
   };
   Plan MakePlan();
-  uint64_t BytesToCarry(const log::SegmentInfo& segment, LogPosition doomed) const;
-  // Where removing the oldest segments gains most, at most `limit`, if a carried byte counts as two lost ones.
-  LogPosition BestEnd(LogPosition limit, LogPosition doomed) const;
+  uint64_t BytesToCarry(const log::SegmentInfo& segment, const Plan& plan) const;
+  // The plan that ends where removing the oldest segments gains most, at `most.end` or before, if a carried byte counts as two lost ones.
+  Plan Best(Plan most) const;
   void FollowPlan();
   // Starts to copy bodies of held messages that are still needed and lie below `end` to the head of the log, some at a time; AppendSnapshots()
   // follows them. False: none is left.

@@ -7,6 +7,11 @@
 #include "services/common/status.h"
 
 namespace fulmar::broker {
+namespace {
+
+constexpr uint64_t kAroundCarried = 12 + kCarriedHeaderBytes;  // with the header of every record
+
+}  // namespace
 
 SegmentSurvey::Alive SegmentSurvey::Of(const log::SegmentInfo& segment) const {
   const auto it = found_.find(segment.end);
@@ -19,8 +24,17 @@ void SegmentSurvey::Stop() {
   rests_until_ms_ = 0;
 }
 
+bool SegmentSurvey::HasRested() const {
+  if (context_.NowMs() >= rests_until_ms_) return true;
+  // spared_from() must keep up with a log that grows fast, or it would spare everything.
+  const auto limit = static_cast<int64_t>(context_.options.retention_bytes);
+  return limit > 0 && context_.log->Stats().end.value - log_end_.value > limit / 4 && topics_.SomeKeepLonger();
+}
+
 void SegmentSurvey::Refresh(absl::AnyInvocable<void() &&> done) {
-  if (context_.NowMs() < rests_until_ms_) return std::move(done)();
+  if (!HasRested()) return std::move(done)();
+  log_end_ = context_.log->Stats().end;
+  longer_.clear();
   found_.clear();
   for (const log::SegmentInfo& segment : context_.log->Segments()) {
     if (segment.sealed) found_[segment.end] = {};
@@ -48,6 +62,7 @@ void SegmentSurvey::Step() {
       if (run == run_) Step();
     });
   }
+  ChooseSpared();
   rests_until_ms_ = context_.NowMs() + counted_ / kCountedForEachMsOfRest;
   std::exchange(done_, nullptr)();
 }
@@ -56,7 +71,11 @@ absl::Status SegmentSurvey::CountQueued() {
   FULMAR_ASSIGN_OR_RETURN(const QueueWalk::Step step, walk_.Next(context_.state));
   if (step.entries.empty()) return absl::OkStatus();
   FULMAR_ASSIGN_OR_RETURN(const int64_t kept_from, topics_.KeptFrom(step.queue));
-  for (const index::QueueEntry& entry : step.entries) Count(entry.record(), entry.length, entry.offset >= kept_from);
+  FULMAR_ASSIGN_OR_RETURN(const int64_t longer_from, topics_.KeptLongerFrom(step.queue));
+  for (const index::QueueEntry& entry : step.entries) {
+    Count(entry.record(), entry.length, entry.offset >= kept_from);
+    if (entry.offset >= longer_from && entry.offset < kept_from) CountLonger(entry);
+  }
   return absl::OkStatus();
 }
 
@@ -77,12 +96,32 @@ bool SegmentSurvey::CountHeld() {
 }
 
 void SegmentSurvey::Count(LogPosition position, uint64_t bytes, bool kept) {
-  constexpr uint64_t kAround = 12 + kCarriedHeaderBytes;  // with the header of every record
   ++counted_;
   const auto segment = found_.upper_bound(position);
   if (segment == found_.end()) return;
-  segment->second.all += bytes + kAround;
-  if (kept) segment->second.kept += bytes + kAround;
+  segment->second.all += bytes + kAroundCarried;
+  if (kept) segment->second.kept += bytes + kAroundCarried;
+}
+
+void SegmentSurvey::CountLonger(const index::QueueEntry& entry) {
+  const auto segment = found_.upper_bound(entry.record());
+  if (segment == found_.end()) return;
+  const LogPosition stored{entry.position.value - entry.position.value % context_.options.log.segment_bytes};
+  segment->second.longer += entry.length + kAroundCarried;
+  longer_[{stored, segment->first}] += entry.length + kAroundCarried;
+}
+
+void SegmentSurvey::ChooseSpared() {
+  spared_from_ = {};
+  uint64_t newer = 0;
+  for (auto it = longer_.rbegin(); it != longer_.rend() && spared_from_.value == 0; ++it) {
+    newer += it->second;
+    if (newer > context_.options.retention_bytes / 2)
+      spared_from_ = {it->first.first.value + context_.options.log.segment_bytes};
+  }
+  for (const auto& [places, bytes] : std::exchange(longer_, {})) {
+    if (places.first >= spared_from_) found_[places.second].spared += bytes;
+  }
 }
 
 }  // namespace fulmar::broker

@@ -2,6 +2,7 @@
 #define FULMAR_BROKER_SEGMENT_SURVEY_H_
 
 #include <cstdint>
+#include <utility>
 #include <vector>
 
 #include "absl/container/btree_map.h"
@@ -13,7 +14,7 @@
 namespace fulmar::broker {
 
 // Finds out how many bytes of each closed segment are still needed. Retention decides by this which segments are worth
-// cleaning, but never which messages stay: so old figures do no harm. Leader only.
+// cleaning, so old figures do no harm. Leader only.
 // Cost: it reads the index entry of each message (0.3 µs), and then rests a hundred times as long.
 class SegmentSurvey {
  public:
@@ -21,10 +22,15 @@ class SegmentSurvey {
 
   struct Alive {
     uint64_t all = 0;
-    uint64_t kept = 0;  // of these, what stays beyond the broker's own limits
+    uint64_t kept = 0;    // of these, what stays beyond the broker's own limits
+    uint64_t longer = 0;  // of the others, what stays beyond the broker's time because its topic has a longer one
+    uint64_t spared = 0;  // of those, what the broker's limit of size leaves, too
   };
   // As the last survey found it. Of a segment that was closed since, everything counts as alive.
   Alive Of(const log::SegmentInfo& segment) const;
+  // The limit of size spares the newest messages of topics with a longer time, up to half of the limit: those that were
+  // first stored here or later. With more, the log would mostly copy them round and round.
+  LogPosition spared_from() const { return spared_from_; }
 
   // Makes a new survey if it has rested. `done` runs then, or at once, but not after Stop().
   void Refresh(absl::AnyInvocable<void() &&> done);
@@ -36,10 +42,17 @@ class SegmentSurvey {
   // False: all are counted.
   bool CountHeld();
   void Count(LogPosition position, uint64_t bytes, bool kept);
+  void CountLonger(const index::QueueEntry& entry);
+  void ChooseSpared();
+  bool HasRested() const;
 
   ShardContext& context_;
   TopicRetention& topics_;
   absl::btree_map<LogPosition, Alive> found_;  // by the end of the segment
+  // Alive::longer, by where the messages were first stored (in steps of one segment) and the end of their segment now.
+  absl::btree_map<std::pair<LogPosition, LogPosition>, uint64_t> longer_;
+  LogPosition spared_from_;
+  LogPosition log_end_;  // at the last survey
   QueueWalk walk_;
   LogPosition held_from_;
   int64_t counted_ = 0, rests_until_ms_ = 0;

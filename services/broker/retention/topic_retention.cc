@@ -42,6 +42,7 @@ void TopicRetention::Arm() {
 void TopicRetention::Check() {
   Arm();
   if (!left_.empty()) return;
+  absl::erase_if(removed_early_, [this](const auto& of) { return context_.state.FindTopic(of.first) == nullptr; });
   for (const auto& [name, topic] : context_.state.topics()) {
     if (HasLimits(topic->definition.retention) || HasCopies(*topic)) left_.push_back(topic->definition.topic_id);
   }
@@ -118,8 +119,7 @@ absl::StatusOr<bool> TopicRetention::Find(const Topic& topic, Removals::Cuts& cu
 absl::Duration TopicRetention::MaxAge(const Topic& topic, const Queue& queue) const {
   const index::Retention& limits = topic.definition.retention;
   if (!queue.has_copies() || limits.latest_of_key) return limits.time;
-  const absl::Duration of_broker = context_.options.retention_time;
-  return limits.time > absl::ZeroDuration() ? std::min(limits.time, of_broker) : of_broker;
+  return limits.time > absl::ZeroDuration() ? limits.time : context_.options.retention_time;
 }
 
 absl::StatusOr<int64_t> TopicRetention::KeptFrom(index::QueueId queue) {
@@ -128,6 +128,52 @@ absl::StatusOr<int64_t> TopicRetention::KeptFrom(index::QueueId queue) {
   if (topic.definition.retention.latest_of_key) return topic.queues[number]->counters.min;
   if (topic.definition.retention.unconsumed == absl::ZeroDuration()) return topic.queues[number]->counters.next;
   return AwaitedFrom(topic, BacklogOf(consumers_, topic), number);
+}
+
+absl::StatusOr<int64_t> TopicRetention::YoungFrom(index::QueueId queue) const {
+  const Topic& topic = *context_.state.FindTopic(queue.topic_id);
+  const index::QueueCounters& counters = topic.queues[static_cast<size_t>(queue.queue)]->counters;
+  const absl::Duration time = topic.definition.retention.time;
+  if (time == absl::ZeroDuration()) return counters.next;
+  return context_.state.index().FindByTime(queue, counters, context_.env.clock.Now() - time);
+}
+
+absl::StatusOr<int64_t> TopicRetention::KeptLongerFrom(index::QueueId queue) const {
+  const Topic& topic = *context_.state.FindTopic(queue.topic_id);
+  if (topic.definition.retention.time > context_.options.retention_time) return YoungFrom(queue);
+  return topic.queues[static_cast<size_t>(queue.queue)]->counters.next;
+}
+
+bool TopicRetention::SomeKeepLonger() const {
+  const auto& topics = context_.state.topics();
+  return std::any_of(topics.begin(), topics.end(), [this](const auto& named) {
+    return named.second->definition.retention.time > context_.options.retention_time;
+  });
+}
+
+void TopicRetention::OnRemovedEarly(uint32_t topic_id, int64_t messages) {
+  const Topic* const topic = context_.state.FindTopic(topic_id);
+  if (topic == nullptr) return;
+  removed_early_[topic_id] += static_cast<uint64_t>(messages);
+  context_.observer().OnRemovedEarly(topic->definition.name, static_cast<uint64_t>(messages));
+  FULMAR_LOG_EVERY(absl::Minutes(1), kWarn, "messages_removed_early",
+                   {{"shard", context_.options.name},
+                    {"topic", topic->definition.name},
+                    {"messages", messages},
+                    {"why", "the log has reached broker.retention.bytes before the topic's retention time"}});
+}
+
+void TopicRetention::Describe(const Topic& topic, TopicState& state) const {
+  state.retention.server_time = context_.options.retention_time;
+  state.retention.server_bytes = context_.options.retention_bytes;
+  if (const auto of = removed_early_.find(topic.definition.topic_id); of != removed_early_.end())
+    state.retention.removed_early = of->second;
+  if (!topic.definition.retention.latest_of_key) return;
+  const int64_t oldest_ms = absl::ToUnixMillis(context_.env.clock.Now() - context_.options.retention_time);
+  state.retention.has_old_keys = std::any_of(topic.queues.begin(), topic.queues.end(), [&](const Queue* queue) {
+    const auto first = context_.state.index().Read(queue->id, queue->counters.min, queue->counters.next, 1);
+    return !first.ok() || (!first->empty() && first->front().store_time_ms < oldest_ms);
+  });
 }
 
 bool TopicRetention::InUse() const {

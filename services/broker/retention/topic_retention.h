@@ -31,6 +31,16 @@ class TopicRetention {
   absl::StatusOr<int64_t> AwaitedFrom(const Topic& topic, const Backlog& backlog, size_t queue) const;
   // From here on the messages of the queue, which must exist, stay whatever the broker's limits say.
   absl::StatusOr<int64_t> KeptFrom(index::QueueId queue);
+  // From here on they are younger than their topic's own time; the end of the queue if the topic has none.
+  absl::StatusOr<int64_t> YoungFrom(index::QueueId queue) const;
+  // The same, but only for a topic whose time is longer than the broker's.
+  absl::StatusOr<int64_t> KeptLongerFrom(index::QueueId queue) const;
+  bool SomeKeepLonger() const;
+
+  // The broker's limit of size has removed so many messages before their topic's time.
+  void OnRemovedEarly(uint32_t topic_id, int64_t messages);
+  // Adds what `state` says about retention.
+  void Describe(const Topic& topic, TopicState& state) const;
 
  private:
   void Arm();
@@ -48,6 +58,7 @@ class TopicRetention {
   uint64_t round_ = 0;          // steps of earlier ones do nothing
   std::vector<uint32_t> left_;  // topics to look at
   absl::btree_map<index::QueueId, QueueBytes> bytes_;
+  absl::btree_map<uint32_t, uint64_t> removed_early_;  // by topic id
 };
 
 }  // namespace fulmar::broker
