@@ -129,8 +129,13 @@ absl::Status Send(Session& session, const SendArguments& arguments, bool json) {
     }
     return absl::OkStatus();
   }
+  const bool dropped = entry.offset() < 0;
   if (json) {
-    std::cout << ordered_json({{"topic", arguments.topic}, {"messageId", entry.message_id()}, {"broker", target.broker().name()}, {"offset", entry.offset()}}).dump() << "\n";
+    ordered_json out = {{"topic", arguments.topic}, {"messageId", entry.message_id()}, {"broker", target.broker().name()}, {"offset", entry.offset()}};
+    if (dropped) out["dropped"] = true;
+    std::cout << out.dump() << "\n";
+  } else if (dropped) {
+    std::cout << "dropped " << entry.message_id() << ": topic " << arguments.topic << " is full on " << target.broker().name() << ", and its policy is drop-newest\n";
   } else {
     std::cout << "stored " << entry.message_id() << " in topic " << arguments.topic << " on " << target.broker().name() << ", offset " << entry.offset() << "\n";
   }

@@ -21,6 +21,10 @@ struct Backlog {
 };
 // `groups`: only those whose names begin so.
 Backlog BacklogOf(Consumers& consumers, const Topic& topic, std::string_view groups = "");
+// What the subscription has not consumed, in all queues of its topic.
+int64_t UnconsumedOf(const Subscription& reader);
+// The name of the group that has most left; empty if there is none.
+std::string_view SlowestGroup(const Backlog& backlog);
 
 }  // namespace fulmar::broker
 

@@ -103,7 +103,7 @@ bool Capacity::Admit(const Topic& topic, SendCommand& command, Answer& done, Nee
     case index::Overflow::kReject:
       break;
   }
-  Refuse(topic, command, done);
+  Refuse(topic, room, command, done);
   return false;
 }
 
@@ -116,8 +116,9 @@ bool Capacity::TakeRoom(const Topic& topic, Room& room, const Amount& size) {
   const int64_t now_ms = context_.NowMs();
   if (now_ms - room.measured_ms >= (fits() ? kLaterMs : kSoonMs)) {
     room.measured_ms = now_ms;
-    const absl::StatusOr<Amount> used =
-        Measure(topic, room, BacklogOf(consumers_, topic, Archives(topic) ? kArchiveGroups : ""));
+    const Backlog backlog = BacklogOf(consumers_, topic, Archives(topic) ? kArchiveGroups : "");
+    room.slowest = SlowestGroup(backlog);
+    const absl::StatusOr<Amount> used = Measure(topic, room, backlog);
     if (!used.ok()) {
       context_.state.ReportDamage(used.status());
       return true;
@@ -158,7 +159,7 @@ absl::StatusOr<Capacity::Amount> Capacity::Measure(const Topic& topic, Room& roo
   return used;
 }
 
-absl::Status Capacity::Full(const Topic& topic) const {
+absl::Status Capacity::Full(const Topic& topic, const Room& room) const {
   if (Archives(topic)) {
     return errors::TooManyRequests(absl::StrCat(
         "topic '", topic.definition.name, "' is full: ", LimitText(topic.definition.capacity), " on shard '",
@@ -166,16 +167,20 @@ absl::Status Capacity::Full(const Topic& topic) const {
         "' are not archived yet. Check that `fulmar archive` runs for it, with an archive.group that begins with '",
         kArchiveGroups, "'"));
   }
+  const std::string who = room.slowest.empty() ? "No group consumes it yet"
+                                               : absl::StrCat("Group '", room.slowest,
+                                                              "' is furthest behind; if nobody uses it, delete it");
   return errors::TooManyRequests(absl::StrCat(
       "topic '", topic.definition.name, "' is full: its consumers have not yet consumed ",
       LimitText(topic.definition.capacity), " on shard '", context_.options.name,
       "', which is its limit. Try again when they have caught up, start more consumers, or raise the limit "
-      "(fulmarctl topic update --max-messages, --max-bytes)"));
+      "(fulmarctl topic update --max-messages, --max-bytes). ",
+      who));
 }
 
-void Capacity::Refuse(const Topic& topic, const SendCommand& command, Answer& done) {
+void Capacity::Refuse(const Topic& topic, const Room& room, const SendCommand& command, Answer& done) {
   context_.observer().OnSendRefused(command.messages.size());
-  std::move(done)(Full(topic));
+  std::move(done)(Full(topic, room));
 }
 
 void Capacity::DropNew(const Topic& topic, SendCommand& command, Answer& done) {
@@ -191,13 +196,16 @@ void Capacity::DropNew(const Topic& topic, SendCommand& command, Answer& done) {
                     {"messages", messages},
                     {"why", "the topic was full"}});
   std::vector<SendOutcome> outcomes(command.messages.size());
-  for (size_t i = 0; i < outcomes.size(); ++i) outcomes[i].message_id = std::move(command.messages[i].message_id);
+  for (size_t i = 0; i < outcomes.size(); ++i) {
+    outcomes[i].message_id = std::move(command.messages[i].message_id);
+    outcomes[i].offset = -1;  // the protocols have no status for this that clients take as a success
+  }
   std::move(done)(std::move(outcomes));
 }
 
 void Capacity::Wait(const Topic& topic, Room& room, const Amount& size, SendCommand& command, Answer& done) {
   if (waiting_ == kMaxWaitingSends || waiting_bytes_ + size.bytes > kMaxWaitingSendBytes)
-    return Refuse(topic, command, done);
+    return Refuse(topic, room, command, done);
   const absl::Duration left =
       std::min(command.remaining - (context_.env.clock.Steady() - command.arrived), kLongestWait);
   // A tenth of the time is for the answer to arrive in.
@@ -237,7 +245,7 @@ void Capacity::ServeWaiting(uint32_t topic_id, Room& room) {
       again_(*topic, std::move(waiting.command), std::move(waiting.done));
       resuming_ = false;
     } else {
-      Refuse(*topic, waiting.command, waiting.done);
+      Refuse(*topic, room, waiting.command, waiting.done);
     }
   }
   room.waiting = std::move(stay);

@@ -36,6 +36,7 @@ struct TopicRoom {
 
   int64_t measured_ms = INT64_MIN / 2;
   Amount left;            // when it was measured, without what was taken since
+  std::string slowest;    // the group that was furthest behind then; empty: the topic has none
   bool dropping = false;  // a look at the excess is on its way
   std::deque<Waiting> waiting;
   std::vector<QueueBytes> bytes;
@@ -83,8 +84,8 @@ class Capacity {
   // behind it.
   absl::StatusOr<Amount> Measure(const Topic& topic, Room& room, const Backlog& backlog);
   bool TakeRoom(const Topic& topic, Room& room, const Amount& size);
-  absl::Status Full(const Topic& topic) const;
-  void Refuse(const Topic& topic, const SendCommand& command, Answer& done);
+  absl::Status Full(const Topic& topic, const Room& room) const;
+  void Refuse(const Topic& topic, const Room& room, const SendCommand& command, Answer& done);
   void DropNew(const Topic& topic, SendCommand& command, Answer& done);
   void Wait(const Topic& topic, Room& room, const Amount& size, SendCommand& command, Answer& done);
   void ServeWaiting();
