@@ -187,6 +187,7 @@ absl::StatusOr<std::optional<OffsetCore::Planned>> OffsetCore::PlanUpdateTopic(T
                                            " queues for good, because its message groups are spread over them"));
   }
   topic.topic_id = now->topic_id;
+  if (topic.shards.empty() && topic.retention.latest_of_key && now->shards.size() == 1) topic.shards = now->shards;
   if (topic.shards.empty() && index::HasMessageGroups(topic.type) != index::HasMessageGroups(now->type)) {
     FULMAR_ASSIGN_OR_RETURN(topic.shards, PlacesFor(topic));
   }

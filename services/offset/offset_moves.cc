@@ -36,6 +36,30 @@ bool IsDone(const ClosedShard& closed, const std::vector<index::QueueProgress>& 
   return true;
 }
 
+// Each shard compacts by itself, and nothing carries the keys from one to another.
+absl::Status CheckKeysStay(const TopicDefinition& now, const TopicDefinition& topic) {
+  if (!topic.retention.latest_of_key) return absl::OkStatus();
+  const std::vector<std::string> holders = index::HoldersOf(now);
+  if (!now.retention.latest_of_key && holders.size() > 1) {
+    return errors::BadRequest(absl::StrCat("topic '", topic.name, "' cannot be compacted while it is on ", absl::StrJoin(holders, ", "),
+                                           ": each would keep its own latest message of a key. Give it one shard (--shards), and wait until it has left the others"));
+  }
+  if (std::is_permutation(topic.shards.begin(), topic.shards.end(), now.shards.begin(), now.shards.end())) return absl::OkStatus();
+  return errors::BadRequest(absl::StrCat("topic '", topic.name, "' is compacted, so it stays with its keys on ", absl::StrJoin(now.shards, ", "),
+                                         ". To move them, send them to a new topic on the other shard"));
+}
+
+absl::Status CheckHasNoKeys(const std::string& shard, const std::vector<TopicDefinition>& topics) {
+  constexpr size_t kNamed = 10;
+  std::vector<std::string> compacted;
+  for (const TopicDefinition& topic : topics) {
+    if (topic.retention.latest_of_key && index::IsHeldBy(topic, shard) && compacted.size() < kNamed) compacted.push_back(topic.name);
+  }
+  if (compacted.empty()) return absl::OkStatus();
+  return absl::FailedPreconditionError(absl::StrCat("shard '", shard, "' cannot be drained: it has the only state of compacted topics (", absl::StrJoin(compacted, ", "),
+                                                    "). Send their keys to new topics on another shard and delete them, or give the state up with --compact off"));
+}
+
 absl::Status NoSuchTopic(uint32_t topic_id) { return errors::TopicNotFound(absl::StrCat("no topic has the id ", topic_id)); }
 
 }  // namespace
@@ -60,7 +84,7 @@ absl::StatusOr<std::vector<std::string>> OffsetCore::PlacesFor(const TopicDefini
   std::vector<std::string> shards = ShardsInUse();
   if (shards.empty()) return absl::UnavailableError("no broker has connected to the offset service yet");
   // On several, clients that choose the shard themselves would send a message group elsewhere whenever one of them is away.
-  if (index::HasMessageGroups(topic.type)) shards = {shards[topic.topic_id % shards.size()]};
+  if (index::HasMessageGroups(topic.type) || topic.retention.latest_of_key) shards = {shards[topic.topic_id % shards.size()]};
   return shards;
 }
 
@@ -71,6 +95,9 @@ absl::Status OffsetCore::CheckShards(const TopicDefinition& topic, const std::ve
     if (!Has(known, shard))
       return errors::BadRequest(absl::StrCat("topic '", topic.name, "': there is no shard '", shard, "'; there are: ", absl::StrJoin(known, ", ")));
     if (IsDraining(shard)) return errors::BadRequest(absl::StrCat("topic '", topic.name, "': shard '", shard, "' is being drained"));
+  }
+  if (topic.retention.latest_of_key && topic.shards.size() > 1 && now.empty()) {
+    return errors::BadRequest(absl::StrCat("topic '", topic.name, "' is compacted, so it can be on only one shard, not on ", absl::StrJoin(topic.shards, ", ")));
   }
   if (index::HasMessageGroups(topic.type) && topic.shards.size() > 1 && topic.shards != now) {
     return errors::BadRequest(absl::StrCat("topic '", topic.name, "': because of its message groups, it can be on only one shard, not on ", absl::StrJoin(topic.shards, ", ")));
@@ -86,6 +113,7 @@ absl::Status OffsetCore::Move(const TopicDefinition& now, TopicDefinition& topic
   if (topic.shards.empty()) {
     FULMAR_ASSIGN_OR_RETURN(topic.shards, PlacesFor(now));
   }
+  FULMAR_RETURN_IF_ERROR(CheckKeysStay(now, topic));
   if (topic.shards == now.shards) return absl::OkStatus();
   const bool groups = index::HasMessageGroups(now.type);
   if (groups && now.shards.size() > 1) {
@@ -144,11 +172,13 @@ absl::StatusOr<std::optional<OffsetCore::Planned>> OffsetCore::PlanReport(const 
       }
       break;
     case HolderReport::What::kClosed:
-      if (closed == topic.closed.end() || !closed->ends.empty()) return std::nullopt;
-      closed->ends = report.ends;
+      if (closed == topic.closed.end()) return std::nullopt;
+      if (closed->ends.empty()) closed->ends = report.ends;
+      // They change only when the shard's log was shortened.
+      for (size_t i = 0; i < std::min(closed->ends.size(), report.ends.size()); ++i) closed->ends[i] = std::min(closed->ends[i], report.ends[i]);
       break;
     case HolderReport::What::kConsumed:  // groups that come later begin with what lies there, as long as the shard stays
-      if (!IsDraining(report.shard)) return std::nullopt;
+      if (!IsDraining(report.shard) || topic.retention.latest_of_key) return std::nullopt;
       [[fallthrough]];
     case HolderReport::What::kLeaves:
       if (closed == topic.closed.end()) return std::nullopt;
@@ -210,6 +240,7 @@ void OffsetCore::DrainShard(std::string shard, bool drain, index::DoneStatus don
     if (status.ok() && drain && in_use == std::vector<std::string>{shard}) {
       status = absl::FailedPreconditionError(absl::StrCat("shard '", shard, "' is the only one in use, so its topics could not go anywhere"));
     }
+    if (status.ok() && drain) status = CheckHasNoKeys(shard, state_.Topics());
     if (!status.ok()) return std::move(done)(std::move(status));
     PassGate([this, record = ClaimRecord{shard, *claim, drain}, done = std::move(done)](absl::Status gate) mutable {
       kShardThread.AssertHeld(env_.shard);

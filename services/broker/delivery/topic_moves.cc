@@ -7,6 +7,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
+#include "services/broker/groups/backlog.h"
 #include "services/common/errors.h"
 #include "services/common/log.h"
 
@@ -130,6 +131,8 @@ absl::Duration TopicMoves::Close(Topic& topic, Leaving& leaving) {
 void TopicMoves::Report(const Topic& topic, What what, Leaving& leaving) {
   index::HolderReport report{.shard = context_.options.name, .topic_id = topic.definition.topic_id, .what = what, .ends = {}};
   if (what == What::kClosed) report.ends = index::FindClosed(topic.definition, context_.options.name)->ends;
+  // A log that was restored has less, and ordered groups would wait for the rest at the next shard.
+  for (size_t i = 0; i < std::min(report.ends.size(), topic.queues.size()); ++i) report.ends[i] = std::min(report.ends[i], topic.queues[i]->counters.next);
   leaving.asking = true;
   context_.env.definitions.ReportHolder(std::move(report), context_.OnShard<absl::StatusOr<index::TopicDefinition>>(
                                                                [this, topic_id = topic.definition.topic_id, what, name = topic.definition.name](const absl::StatusOr<index::TopicDefinition>& answer) {
@@ -170,6 +173,7 @@ std::string TopicMoves::WaitsFor(const Topic& topic) {
 std::string TopicMoves::Wanted(const Topic& topic) {
   if (std::string held = Held(topic); !held.empty()) return held;
   if (std::string unconsumed = Unconsumed(topic); !unconsumed.empty()) return unconsumed;
+  if (std::string kept = Kept(topic); !kept.empty()) return kept;
   if (!absl::StartsWith(topic.definition.name, index::kDeadLetterPrefix)) return "";
   for (const auto& [name, other] : context_.state.topics()) {
     if (!other->left && !absl::StartsWith(name, index::kDeadLetterPrefix)) return absl::StrCat("dead letters of topic '", name, "' may still come");
@@ -185,11 +189,19 @@ std::string TopicMoves::Unconsumed(const Topic& topic) {
   consumers_.ForEachOfTopic(topic.definition.topic_id, [&](Subscription& subscription) {
     if (!subscription.in_use()) return;
     consumed = true;
-    int64_t lag = 0;
-    for (const auto& queue : subscription.queues) lag += queue->progress.Lag(queue->queue.counters.next);
+    const int64_t lag = UnconsumedOf(subscription);
     if (lag > 0 && waits.empty()) waits = absl::StrCat("group '", subscription.group_name(), "' lacks ", lag, " messages");
   });
   return consumed ? waits : absl::StrCat("no group has consumed its ", messages, " messages: they stay until retention deletes them");
+}
+
+std::string TopicMoves::Kept(const Topic& topic) const {
+  const index::Retention& retention = topic.definition.retention;
+  const int64_t messages = MessagesOf(topic);
+  if (messages == 0) return "";
+  if (retention.latest_of_key) return "it is compacted, and the latest message of some keys may be only here";
+  if (retention.time <= context_.options.retention_time) return "";
+  return absl::StrCat("it keeps its ", messages, " messages for ", absl::FormatDuration(retention.time), ", also when they are consumed (--retention-time)");
 }
 
 std::string TopicMoves::Held(const Topic& topic) {

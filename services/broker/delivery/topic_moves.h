@@ -59,6 +59,7 @@ class TopicMoves {
   // What some consumer still needs, or may come to need; empty: nothing.
   std::string Wanted(const Topic& topic);
   std::string Unconsumed(const Topic& topic);
+  std::string Kept(const Topic& topic) const;
   std::string Held(const Topic& topic);
   bool HasCaughtUp(Subscription& subscription);
 
