@@ -1,6 +1,8 @@
 #include "services/fulmar/recover_command.h"
 
+#include <csignal>
 #include <iostream>
+#include <memory>
 #include <vector>
 
 #include "absl/strings/str_cat.h"
@@ -11,7 +13,9 @@
 #include "services/fulmar/health_command.h"
 #include "services/fulmar/nodes.h"
 #include "services/fulmar/replicas.h"
+#include "services/log/frame_scanner.h"
 #include "services/log/log_copy.h"
+#include "services/log/recovery.h"
 
 namespace fulmar {
 namespace {
@@ -20,7 +24,7 @@ constexpr absl::Duration kTimeToAnswer = absl::Seconds(2);
 
 // Differs for each log and each state of it, so that no script and no old command line confirms another loss.
 std::string ConfirmationFor(const log::LeftReplica& replica) {
-  return absl::StrCat("lose-", replica.shard_name, "-after-", replica.last_index.value);
+  return absl::StrCat("lose-", replica.shard_name, "-after-", replica.last_index.value, "-term-", replica.term.value);
 }
 
 // Whoever still runs has messages that would be lost, and would go on beside this one.
@@ -36,21 +40,61 @@ absl::Status CheckOthersAreGone(const ServerOptions& server, const std::vector<s
   return absl::OkStatus();
 }
 
-std::string Warning(const log::LeftReplica& replica, const std::string& command) {
+absl::Status VerifySegment(tier::TieredFiles& files, const log::RecoveredSegment& segment) {
+  FULMAR_ASSIGN_OR_RETURN(const bool moved, files.HasMoved(segment.path));
+  if (moved) return absl::OkStatus();
+  FULMAR_ASSIGN_OR_RETURN(const std::unique_ptr<common::File> file, files.Open(segment.path, common::OpenMode::kRead));
+  log::FrameScanner scanner(*file, segment.header.base, log::LogCursor::AtBeginOf(segment.header));
+  while (scanner.cursor().position < segment.end) FULMAR_RETURN_IF_ERROR(log::NextFrame(*file, scanner).status());
+  return absl::OkStatus();
+}
+
+// This is about to be the only copy. FindLeftReplica() has read the last segment.
+absl::Status VerifyClosedSegments(tier::TieredFiles& files, const std::string& dir) {
+  constexpr absl::Duration kBetweenReports = absl::Seconds(2);
+  FULMAR_ASSIGN_OR_RETURN(const std::vector<log::RecoveredSegment> segments, log::ListSegments(files, dir));
+  absl::Time told = absl::InfinitePast();
+  for (size_t i = 0; i + 1 < segments.size(); ++i) {
+    if (absl::Now() - told > kBetweenReports) {
+      std::cerr << "verifying segment " << i + 1 << " of " << segments.size() << "; this changes nothing\n";
+      told = absl::Now();
+    }
+    FULMAR_RETURN_IF_ERROR(VerifySegment(files, segments[i]));
+  }
+  return absl::OkStatus();
+}
+
+// main() blocks these signals for the servers' sake. The only change here is one atomic write.
+void LetSignalsEndRecovery() {
+  sigset_t signals;
+  sigemptyset(&signals);
+  for (const int number : {SIGINT, SIGTERM}) sigaddset(&signals, number);
+  pthread_sigmask(SIG_UNBLOCK, &signals, nullptr);
+}
+
+std::string Warning(const log::LeftReplica& replica, const absl::Status& verified) {
+  std::vector<uint64_t> others = replica.voters;
+  std::erase(others, replica.id);
+  const std::string damage = verified.ok() ? ""
+                                           : absl::StrCat("- This copy is DAMAGED: ", verified.message(),
+                                                          ". It cannot deliver those messages or fill other replicas. "
+                                                          "Use another replica or a backup if there is one.\n");
   return absl::StrCat("nothing was changed.\n\nReplica ", replica.id, " of '", replica.shard_name,
-                      "' would go on alone. It has everything up to entry ", replica.last_index.value,
-                      ". What was acknowledged later, and is only on the other replicas (",
-                      absl::StrJoin(replica.voters, ", "),
-                      "), is LOST FOR EVER. Do this only if a majority of their disks is gone.\n",
-                      "- If several replicas are left, choose the one that names the highest entry here.\n",
+                      "' would go on alone. Its log ends with term ", replica.term.value, ", entry ",
+                      replica.last_index.value, ". What was acknowledged later, and is only on the other replicas (",
+                      absl::StrJoin(others, ", "),
+                      "), is LOST FOR EVER. Do this only if a majority of their disks is gone.\n", damage,
+                      "- If several replicas are left, choose the one with the highest term, and only among equal "
+                      "terms the highest entry.\n",
                       "- The others must never start again with their old data: empty their folders first. They are "
                       "filled from this one.\n\n",
-                      "To go ahead, give this command again with\n\n    --confirm ", command, "\n");
+                      "To go ahead, give this command again with\n\n    --confirm ", ConfirmationFor(replica), "\n");
 }
 
 }  // namespace
 
 absl::Status Recover(const ProcessOptions& options, const std::string& role, const std::string& confirmation) {
+  LetSignalsEndRecovery();
   const DataDirs dirs(options.server.data);
   const bool broker = role == "broker";
   const std::string& dir = broker ? dirs.broker_log : dirs.offset_log;
@@ -66,8 +110,9 @@ absl::Status Recover(const ProcessOptions& options, const std::string& role, con
     return absl::InvalidArgumentError(absl::StrCat("give the configuration of this server, with ", role,
                                                    ".replicas: the others are asked whether they are really gone"));
   FULMAR_RETURN_IF_ERROR(CheckOthersAreGone(options.server, replicas, replica.id));
-  const std::string wanted = ConfirmationFor(replica);
-  if (confirmation != wanted) return absl::FailedPreconditionError(Warning(replica, wanted));
+  if (confirmation != ConfirmationFor(replica))
+    return absl::FailedPreconditionError(Warning(replica, VerifyClosedSegments(log_files.files, dir)));
+
   FULMAR_RETURN_IF_ERROR(log::GoOnAlone(files, dir, absl::Now()));
   std::cout
       << "replica " << replica.id << " of '" << replica.shard_name
