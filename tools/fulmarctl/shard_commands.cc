@@ -1,9 +1,14 @@
+#include <unistd.h>
+
 #include <algorithm>
+#include <csignal>
 #include <iostream>
 #include <memory>
 #include <nlohmann/json.hpp>
 #include <string>
+#include <string_view>
 #include <thread>
+#include <utility>
 #include <vector>
 
 #include "absl/strings/str_cat.h"
@@ -77,6 +82,39 @@ absl::Status List(Session& session, const std::string& shard, bool json) {
   return absl::OkStatus();
 }
 
+// The replica as the shard knows it. One that is no member has no role.
+absl::StatusOr<Replica> MemberOf(Session& session, const std::string& shard, uint64_t id) {
+  const absl::StatusOr<std::vector<ShardReplicas>> shards = ListOf(session, shard);
+  if (!shards.ok()) return shards.status();
+  for (const ShardReplicas& one : *shards) {
+    if (!one.problem().empty()) return absl::UnavailableError(absl::StrCat("shard '", shard, "': ", one.problem()));
+    for (const Replica& replica : one.replicas()) {
+      if (replica.id() == id) return replica;
+    }
+  }
+  return Replica();
+}
+
+bool HasVote(const Replica& replica) { return replica.role() == admin::v1::REPLICA_ROLE_LEADER || replica.role() == admin::v1::REPLICA_ROLE_FOLLOWER; }
+
+// Raft removes an unknown id without complaint, so a typo would pass for a success.
+absl::Status CheckIsMember(Session& session, const std::string& shard, uint64_t id) {
+  const absl::StatusOr<Replica> replica = MemberOf(session, shard, id);
+  if (!replica.ok() || HasVote(*replica) || replica->role() == admin::v1::REPLICA_ROLE_LEARNER) return replica.status();
+  return absl::NotFoundError(absl::StrCat("shard '", shard, "' has no replica ", id, ", so nothing was changed; `fulmarctl shard list` shows the ids"));
+}
+
+// Each step of these commands is whole at the servers, so they may end between any two.
+void EndOnInterrupt() {
+  for (const int number : {SIGINT, SIGTERM}) {
+    std::signal(number, [](int received) {
+      constexpr std::string_view kText = "\nfulmarctl: interrupted before the end, so stop no server yet. Nothing is undone; the same command goes on from here\n";
+      [[maybe_unused]] const ssize_t written = write(STDERR_FILENO, kText.data(), kText.size());
+      _exit(128 + received);
+    });
+  }
+}
+
 admin::v1::ReplicaChange ChangeOf(admin::v1::ReplicaChangeKind kind, uint64_t id) {
   admin::v1::ReplicaChange change;
   change.set_kind(kind);
@@ -97,6 +135,7 @@ absl::Status AwaitCaughtUp(Session& session, const std::string& shard, uint64_t 
   const absl::Time begun = absl::Now();
   absl::Time told_at = absl::InfinitePast(), heard = begun;
   std::string told;
+  uint64_t wanted = 0;  // the leader's last entry when the replica was first seen
   for (;;) {
     const absl::StatusOr<std::vector<ShardReplicas>> shards = ListOf(session, shard);
     if (!shards.ok()) return shards.status();
@@ -105,9 +144,10 @@ absl::Status AwaitCaughtUp(Session& session, const std::string& shard, uint64_t 
     for (const ShardReplicas& one : *shards) {
       for (const Replica& replica : one.replicas()) {
         if (replica.id() != id || replica.matched() == 0) continue;
-        if (replica.lag() < kSmallLag) return absl::OkStatus();
-        state = absl::StrCat("lacks ", replica.lag(), " entries");
-        found = replica.active();
+        if (wanted == 0) wanted = replica.matched() + replica.lag();
+        found = replica.active() && !replica.disk_full();
+        if (found && replica.matched() >= wanted && replica.lag() < kSmallLag) return absl::OkStatus();
+        state = found ? absl::StrCat("lacks ", replica.lag(), " entries") : replica.active() ? "has a full disk" : "does not answer";
       }
     }
     const absl::Time now = absl::Now();
@@ -123,10 +163,32 @@ absl::Status AwaitCaughtUp(Session& session, const std::string& shard, uint64_t 
     const bool over = session.options().timeout_given ? now - begun > session.options().timeout : now - heard > kSilence;
     if (over) {
       return absl::DeadlineExceededError(absl::StrCat("replica ", id, " of ", shard, " ", state, " after ", AgeText(now - begun),
-                                                      ". It is a learner now, and no replica was taken out; the same command goes on from there"));
+                                                      ". It got no vote, and no replica was taken out; the same command goes on from there"));
     }
     std::this_thread::sleep_for(absl::ToChronoMilliseconds(kLookPeriod));
   }
+}
+
+// Makes it a learner, unless it has a vote already, which it would lose; then waits for it.
+absl::Status Fill(Session& session, const std::string& shard, uint64_t id) {
+  const absl::StatusOr<Replica> replica = MemberOf(session, shard, id);
+  absl::Status status = replica.status();
+  if (status.ok() && !HasVote(*replica)) status = Change(session, shard, {ChangeOf(admin::v1::REPLICA_CHANGE_KIND_ADD_LEARNER, id)});
+  return status.ok() ? AwaitCaughtUp(session, shard, id) : status;
+}
+
+// The old leader answers as soon as it has stepped down, whoever wins the election. Returns who did.
+absl::StatusOr<uint64_t> AwaitLeaderAfter(Session& session, const std::string& shard, uint64_t term) {
+  const absl::Time end = absl::Now() + (session.options().timeout_given ? session.options().timeout : kSilence);
+  while (absl::Now() < end) {
+    for (const ShardReplicas& one : ListOf(session, shard).value_or(std::vector<ShardReplicas>())) {
+      for (const Replica& replica : one.replicas()) {
+        if (one.term() > term && replica.role() == admin::v1::REPLICA_ROLE_LEADER) return replica.id();
+      }
+    }
+    std::this_thread::sleep_for(absl::ToChronoMilliseconds(kLookPeriod / 10));
+  }
+  return absl::DeadlineExceededError(absl::StrCat("the leader of ", shard, " has stepped down, but no new one is known; see `fulmarctl cluster status`"));
 }
 
 struct Arguments {
@@ -144,34 +206,31 @@ void Told(bool json, const Arguments& arguments, const std::string& what) {
 }
 
 absl::Status Add(Session& session, const Arguments& arguments, bool json) {
-  using admin::v1::REPLICA_CHANGE_KIND_ADD_LEARNER;
-  using admin::v1::REPLICA_CHANGE_KIND_ADD_VOTER;
-  absl::Status status = Change(session, arguments.shard, {ChangeOf(REPLICA_CHANGE_KIND_ADD_LEARNER, arguments.id)});
+  const auto kind = arguments.learner ? admin::v1::REPLICA_CHANGE_KIND_ADD_LEARNER : admin::v1::REPLICA_CHANGE_KIND_ADD_VOTER;
+  absl::Status status = arguments.learner ? absl::OkStatus() : Fill(session, arguments.shard, arguments.id);
+  if (status.ok()) status = Change(session, arguments.shard, {ChangeOf(kind, arguments.id)});
   if (!status.ok()) return status;
-  if (!arguments.learner) {
-    if (status = AwaitCaughtUp(session, arguments.shard, arguments.id); !status.ok()) return status;
-    if (status = Change(session, arguments.shard, {ChangeOf(REPLICA_CHANGE_KIND_ADD_VOTER, arguments.id)}); !status.ok()) return status;
-  }
   Told(json, arguments, absl::StrCat("replica ", arguments.id, arguments.learner ? " is a learner" : " takes part"));
   return absl::OkStatus();
 }
 
 absl::Status Promote(Session& session, const Arguments& arguments, bool json) {
-  const absl::Status status = Change(session, arguments.shard, {ChangeOf(admin::v1::REPLICA_CHANGE_KIND_ADD_VOTER, arguments.id)});
-  if (status.ok()) Told(json, arguments, absl::StrCat("replica ", arguments.id, " takes part"));
-  return status;
+  const absl::Status known = CheckIsMember(session, arguments.shard, arguments.id);
+  return known.ok() ? Add(session, arguments, json) : known;
 }
 
 absl::Status Remove(Session& session, const Arguments& arguments, bool json) {
-  const absl::Status status = Change(session, arguments.shard, {ChangeOf(admin::v1::REPLICA_CHANGE_KIND_REMOVE, arguments.id)});
+  absl::Status status = CheckIsMember(session, arguments.shard, arguments.id);
+  if (status.ok()) status = Change(session, arguments.shard, {ChangeOf(admin::v1::REPLICA_CHANGE_KIND_REMOVE, arguments.id)});
   if (status.ok()) Told(json, arguments, absl::StrCat("replica ", arguments.id, " is removed; stop it, and never use its id again"));
   return status;
 }
 
 // In one step, so that at no moment fewer replicas than before hold what is acknowledged.
 absl::Status Replace(Session& session, const Arguments& arguments, bool json) {
-  absl::Status status = Change(session, arguments.shard, {ChangeOf(admin::v1::REPLICA_CHANGE_KIND_ADD_LEARNER, arguments.with)});
-  if (status.ok()) status = AwaitCaughtUp(session, arguments.shard, arguments.with);
+  if (arguments.id == arguments.with) return absl::InvalidArgumentError("the new replica needs another id than the old one");
+  absl::Status status = CheckIsMember(session, arguments.shard, arguments.id);
+  if (status.ok()) status = Fill(session, arguments.shard, arguments.with);
   if (status.ok()) {
     status = Change(session, arguments.shard, {ChangeOf(admin::v1::REPLICA_CHANGE_KIND_ADD_VOTER, arguments.with),
                                                ChangeOf(admin::v1::REPLICA_CHANGE_KIND_REMOVE, arguments.id)});
@@ -184,9 +243,23 @@ absl::Status Transfer(Session& session, const Arguments& arguments, bool json) {
   admin::v1::TransferLeaderRequest request;
   request.set_shard(arguments.shard);
   request.set_to(arguments.id);
-  const absl::Status status = CallAdmin(session, &AdminService::Stub::TransferLeader, request).status();
-  if (status.ok()) Told(json, arguments, arguments.id == 0 ? "another replica leads" : absl::StrCat("replica ", arguments.id, " leads"));
-  return status;
+  const absl::StatusOr<std::vector<ShardReplicas>> before = ListOf(session, arguments.shard);
+  if (!before.ok()) return before.status();
+  uint64_t term = 0, old = 0;
+  for (const ShardReplicas& one : *before) {
+    term = one.term();
+    for (const Replica& replica : one.replicas()) {
+      if (replica.role() == admin::v1::REPLICA_ROLE_LEADER) old = replica.id();
+    }
+  }
+  if (absl::Status asked = CallAdmin(session, &AdminService::Stub::TransferLeader, request).status(); !asked.ok()) return asked;
+  const absl::StatusOr<uint64_t> leader = AwaitLeaderAfter(session, arguments.shard, old == arguments.id ? 0 : term);
+  if (!leader.ok()) return leader.status();
+  if (arguments.id == 0 ? *leader == old : *leader != arguments.id) {
+    return absl::UnavailableError(absl::StrCat("replica ", *leader, " has won the election in ", arguments.shard, " instead; try again"));
+  }
+  Told(json, arguments, arguments.id == 0 ? "another replica leads" : absl::StrCat("replica ", arguments.id, " leads"));
+  return absl::OkStatus();
 }
 
 // Topics that still have messages there.
@@ -213,28 +286,43 @@ std::string WaitsFor(Session& session, const std::string& topic, const std::stri
   return "it is just leaving";
 }
 
+// Names the first few, the user's own before those of the system, which wait for them.
+std::string DrainState(Session& session, std::vector<std::string> topics, const std::string& shard) {
+  constexpr size_t kNamed = 5;
+  std::stable_partition(topics.begin(), topics.end(), [](const std::string& topic) { return !topic.starts_with('%'); });
+  std::string state = absl::StrCat(topics.size(), topics.size() == 1 ? " topic is" : " topics are", " still there");
+  for (size_t i = 0; i < std::min(kNamed, topics.size()); ++i) absl::StrAppend(&state, "; ", topics[i], ": ", WaitsFor(session, topics[i], shard));
+  return state;
+}
+
 absl::Status Drain(Session& session, const Arguments& arguments, bool json) {
   admin::v1::DrainShardRequest request;
   request.set_shard(arguments.shard);
   request.set_cancel(arguments.cancel);
+  const absl::Time begun = absl::Now();
+  const auto is_late = [&] { return session.options().timeout_given && absl::Now() - begun >= session.options().timeout; };
   absl::Status status;
-  do status = CallAdmin(session, &AdminService::Stub::DrainShard, request).status();
-  while (absl::IsDeadlineExceeded(status));  // it has many topics: the rest of them follows
+  // With many topics, one call is not enough.
+  while (absl::IsDeadlineExceeded(status = CallAdmin(session, &AdminService::Stub::DrainShard, request).status()) && !is_late()) {
+    std::cerr << "no answer yet, asking again: " << status.message() << "\n";
+  }
   if (!status.ok()) return status;
   if (arguments.cancel || arguments.no_wait) {
     Told(json, arguments, arguments.cancel ? "new topics may begin there again" : "takes no new messages; its topics leave when their messages there are consumed");
     return absl::OkStatus();
   }
   std::string told;
-  const absl::Time begun = absl::Now();
+  absl::Time told_at = begun;
   for (;;) {
     const absl::StatusOr<std::vector<std::string>> topics = TopicsOn(session, arguments.shard);
     if (!topics.ok()) return topics.status();
     if (topics->empty()) break;
-    const std::string state = absl::StrCat(topics->size(), topics->size() == 1 ? " topic is" : " topics are", " still there; ", topics->front(), ": ",
-                                           WaitsFor(session, topics->front(), arguments.shard));
-    if (state != std::exchange(told, state)) std::cerr << state << "\n";
-    if (session.options().timeout_given && absl::Now() - begun > session.options().timeout)
+    const std::string state = DrainState(session, *topics, arguments.shard);
+    if (state != std::exchange(told, state) || absl::Now() - told_at > kSilence) {
+      std::cerr << state << "\n";
+      told_at = absl::Now();
+    }
+    if (is_late())
       return absl::DeadlineExceededError(absl::StrCat(arguments.shard, " is not empty yet: ", state, ". It goes on by itself"));
     std::this_thread::sleep_for(absl::ToChronoMilliseconds(2 * kLookPeriod));
   }
@@ -250,7 +338,10 @@ void AddShardCommands(CLI::App& app, Invocation& invocation) {
     auto arguments = std::make_shared<Arguments>();
     CLI::App* command = shard->add_subcommand(name, help);
     command->callback([&invocation, arguments, run] {
-      invocation.run = [&invocation, arguments, run](Session& session) { return run(session, *arguments, invocation.json); };
+      invocation.run = [&invocation, arguments, run](Session& session) {
+        EndOnInterrupt();
+        return run(session, *arguments, invocation.json);
+      };
     });
     return std::pair(command, arguments);
   };
