@@ -4,6 +4,7 @@
 #include "absl/strings/str_cat.h"
 #include "services/classic/wire/signed_text.h"
 #include "services/common/errors.h"
+#include "services/common/log.h"
 #include "services/common/status.h"
 
 namespace fulmar::classic {
@@ -27,6 +28,20 @@ std::string Authorization(const Fields& fields) {
   absl::Base64Unescape(fields.Text("Signature"), &signature);
   return absl::StrCat("MQv2-HMAC-SHA1 Credential=", fields.Text("AccessKey"),
                       ", Signature=", absl::BytesToHexString(signature));
+}
+
+// The Go client (2.1.2) takes any answer to a send-back for a success, and forgets the message. Without an answer, it
+// gives the message to its listener again. A registry in between needs the refusal, and withholds it itself.
+bool OverlooksRefusals(const Session& session, const Frame& request) {
+  return request.code == kConsumerSendMessageBack && request.language == kGo && !session.is_passed_on();
+}
+
+// A message that its topic no longer has could never be taken back, and would block its queue for good.
+bool WithholdRefusal(const Answer& answer) {
+  if (answer.code == kSuccess || answer.code == kQueryNotFound) return false;
+  FULMAR_LOG_EVERY(absl::Seconds(10), kWarn, "failed_message_not_taken_back",
+                   {{"error", answer.remark}, {"effect", "the Go client gets no answer, and retries by itself"}});
+  return true;
 }
 
 struct WaitingCall {
@@ -55,8 +70,8 @@ void CallTable::Serve(std::shared_ptr<Session> session, Frame request, std::func
   security::Caller caller = Admit(*session, request);
   const absl::Duration penalty = caller.penalty();
   Reply reply = [this, form = request.form, opaque = request.opaque, is_one_way = request.is_one_way, penalty,
-                 write = std::move(write)](Answer answer) {
-    if (is_one_way) return;
+                 overlooks = OverlooksRefusals(*session, request), write = std::move(write)](Answer answer) {
+    if (is_one_way || (overlooks && WithholdRefusal(answer))) return;
     Frame frame = AnswerFrame(form, opaque, std::move(answer));
     if (penalty == absl::ZeroDuration()) return write(std::move(frame));
     loop_.After(penalty, [write, frame = std::move(frame)]() mutable { write(std::move(frame)); });
