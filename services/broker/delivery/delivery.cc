@@ -530,7 +530,8 @@ void Delivery::Deliver(const TakenMessage& taken, const WaitingReceive& receive,
   }
   if (ExpiredByItself(*message, taken.visible_since_ms, absl::ToUnixMillis(context_.env.clock.Now()))) return Expire(queue, taken.offset);
 
-  if (receive.command.auto_renew && GoesAlone(queue.subscription, *queue.progress.Find(taken.offset))) LeaveAlone(queue, taken.offset, receive.client);
+  const bool alone = receive.command.auto_renew && GoesAlone(queue.subscription, *queue.progress.Find(taken.offset));
+  if (alone) LeaveAlone(queue, taken.offset, receive.client);
   const uint32_t serial = context_.NextSerial();
   const int64_t until_ms = receive.command.auto_renew ? AutoRenew(context_.options).FirstLook(receive.batch, now_ms)
                                                       : now_ms + absl::ToInt64Milliseconds(receive.command.invisible_duration);
@@ -540,7 +541,8 @@ void Delivery::Deliver(const TakenMessage& taken, const WaitingReceive& receive,
                                                                .serial = serial,
                                                                .auto_renew = receive.command.auto_renew,
                                                                .again = taken.again,
-                                                               .batch = receive.batch});
+                                                               .batch = receive.batch,
+                                                               .alone = alone});
   changes_.Changed(queue);
   Delivered& delivered = out.emplace_back();
   delivered.record = taken.body;

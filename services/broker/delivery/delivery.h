@@ -83,6 +83,7 @@ class Delivery {
   void LookAgain(Subscription& subscription);
   // Suspects: suspects.cc.
   static bool GoesAlone(const Subscription& subscription, const Flight& flight);
+  bool HasMessages(const Subscription& subscription, uint64_t client) const;
   void LeaveAlone(SubscribedQueue& queue, int64_t offset, uint64_t client);
   bool WorksAlone(Subscription& subscription, uint64_t client);
   bool MustFinish(Subscription& subscription, uint64_t client);

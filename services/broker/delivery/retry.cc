@@ -4,7 +4,17 @@
 #include <utility>
 #include <vector>
 
+#include "absl/container/btree_map.h"
+
 namespace fulmar::broker {
+namespace {
+
+// One is no proof: the consumer may just have been stopped, or killed by a message of another topic or shard.
+constexpr uint8_t kLoneTries = 2;
+// Between the shards of a topic, so that their suspects do not meet in one consumer twice.
+constexpr absl::Duration kShardsApart = absl::Seconds(15);
+
+}  // namespace
 
 absl::Duration RetryDelay(const index::RetryPolicy& policy, int32_t attempt) {
   const std::vector<absl::Duration>& delays = policy.delays.empty() ? index::DefaultRetryDelays() : policy.delays;
@@ -43,10 +53,35 @@ void RetryTimes::EndSpentHeads(SubscribedQueue& queue) {
   }
 }
 
+void RetryTimes::Blame(Flight& flight, bool with_others, const index::RetryPolicy& policy) {
+  if (std::exchange(flight.suspect, true) || flight.ready) return;
+  if (with_others && !flight.alone) flight.lone_tries = kLoneTries;
+  else if (flight.lone_tries > 0) --flight.lone_tries;
+  if (flight.lone_tries > 0) flight.attempt = std::min(flight.attempt, policy.max_attempts - 1);  // it was not the last one
+}
+
+absl::Duration RetryTimes::WaitAfterClient(const Subscription& subscription, const Flight& flight) const {
+  const index::RetryPolicy& policy = subscription.group->definition.retry;
+  // One that did it before lets the others go first.
+  const bool waits = flight.suspect && (flight.attempt > 1 || flight.alone) && flight.attempt < policy.max_attempts;
+  if (!waits) return context_.options.give_back_delay;
+  const std::vector<std::string>& shards = subscription.topic->definition.shards;
+  const int64_t turn = flight.alone ? std::find(shards.begin(), shards.end(), context_.options.name) - shards.begin() : 0;
+  return RetryDelay(policy, flight.attempt) + turn * kShardsApart;
+}
+
 void RetryTimes::ClientsGone(const std::vector<uint64_t>& clients, Gone how) {
   if (clients.empty()) return;
   const int64_t now_ms = context_.NowMs();
   const auto gone = [&clients](uint64_t client) { return std::binary_search(clients.begin(), clients.end(), client); };
+  absl::btree_map<uint64_t, int64_t> messages_of;
+  consumers_.ForEach([&](Subscription& subscription) {
+    for (auto& queue : subscription.queues) {
+      queue->progress.ForEachOut([&](const Flight& flight) {
+        if (gone(flight.client)) ++messages_of[flight.client];
+      });
+    }
+  });
   consumers_.ForEach([&](Subscription& subscription) {
     for (const uint64_t client : clients) {
       subscription.last_asked.erase(client);
@@ -54,10 +89,8 @@ void RetryTimes::ClientsGone(const std::vector<uint64_t>& clients, Gone how) {
     }
     const index::RetryPolicy& policy = subscription.group->definition.retry;
     const auto end_ms = [&](Flight& flight) {
-      flight.suspect = how == Gone::kVanished;
-      // One that did it before lets the others go first.
-      const bool waits = flight.suspect && flight.attempt > 1 && flight.attempt < policy.max_attempts;
-      return now_ms + absl::ToInt64Milliseconds(waits ? RetryDelay(policy, flight.attempt) : context_.options.give_back_delay);
+      if (how == Gone::kVanished) Blame(flight, messages_of[flight.client] > 1, policy);
+      return now_ms + absl::ToInt64Milliseconds(WaitAfterClient(subscription, flight));
     };
     for (auto& queue : subscription.queues) {
       if (queue->progress.GiveBack(gone, now_ms, end_ms) > 0) changes_.Changed(*queue);
@@ -143,7 +176,10 @@ void RetryTimes::OnTimer() {
       if (flight.client != 0 && flight.state == Flight::State::kOut && !flight.nacked && !clients_.Alive(flight.client)) flight.suspect = true;
       const std::optional<int64_t> renewed = auto_renew_.Renew(flight, clients_.Alive(flight.client), now_ms);
       // Its connection ended right after the delivery, and no new one has come: the client may be dead before it counts as gone.
-      if (!renewed && flight.in_doubt && flight.state == Flight::State::kOut && !flight.nacked && !clients_.Reachable(flight.client)) flight.suspect = true;
+      if (!renewed && flight.in_doubt && flight.state == Flight::State::kOut && !flight.nacked && !clients_.Reachable(flight.client)) {
+        if (flight.auto_renew) Blame(flight, /*with_others=*/true, subscription->group->definition.retry);
+        flight.suspect = true;
+      }
       // One that waits for its predecessors waits with its end, too.
       if (!renewed && flight.attempt >= max_attempts && !flight.passed_over && queue.progress.IsNext(offset)) exhausted.push_back(offset);
       return renewed;

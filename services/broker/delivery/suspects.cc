@@ -14,18 +14,23 @@ namespace {
 constexpr int64_t kAloneMs = 60'000;
 constexpr int64_t kLookAgainMs = 200;
 
-bool HasMessages(const Subscription& subscription, uint64_t client) {
-  return std::any_of(subscription.queues.begin(), subscription.queues.end(),
-                     [client](const auto& queue) { return queue->progress.IsOutAt(client); });
-}
-
 }  // namespace
 
-// Clients often vanish for other reasons: the first time everything is simply delivered again, unless only one attempt
-// is left.
+// Clients often vanish for other reasons: the first time everything is simply delivered again, unless the attempts that
+// are left are needed to tell the messages apart.
 bool Delivery::GoesAlone(const Subscription& subscription, const Flight& flight) {
-  return flight.suspect &&
-         (flight.attempt > 1 || flight.attempt + 1 >= subscription.group->definition.retry.max_attempts);
+  const int32_t left = subscription.group->definition.retry.max_attempts - flight.attempt;
+  return flight.suspect && (flight.attempt > 1 || left <= std::max<int32_t>(1, flight.lone_tries));
+}
+
+// Any message of this topic, or a suspect of another one.
+bool Delivery::HasMessages(const Subscription& subscription, uint64_t client) const {
+  bool has = std::any_of(subscription.queues.begin(), subscription.queues.end(),
+                         [client](const auto& queue) { return queue->progress.IsOutAt(client); });
+  consumers_.ForEachOfGroup(subscription.group_name(), [&](const Subscription& other) {
+    has = has || (other.alone.contains(client) && AloneForMs(other, client) > 0);
+  });
+  return has;
 }
 
 // A client that has other messages must finish them first: if one of these killed it, the suspect would be blamed
@@ -72,7 +77,7 @@ bool Delivery::WorksAlone(Subscription& subscription, uint64_t client) {
   if (!subscription.alone.contains(client)) return false;
   const int64_t left_ms = AloneForMs(subscription, client);
   if (left_ms > 0) {
-    WakeAfter(subscription, left_ms);
+    WakeAfter(subscription, std::min(left_ms, kLookAgainMs));  // a later time would put off all other looks
     return true;
   }
   subscription.alone.erase(client);

@@ -69,6 +69,7 @@ const Flight& GroupQueue::Deliver(int64_t offset, const Delivery& delivery) {
   flight.serial = delivery.serial;
   flight.since_ms = delivery.now_ms;
   flight.batch = delivery.batch;
+  flight.alone = delivery.alone || (delivery.again && flight.alone);
   if (!delivery.again || flight.untried) ++flight.attempt;
   flight.untried = flight.passed_over = flight.suspect = false;
   ++out_;
@@ -123,6 +124,7 @@ bool GroupQueue::Return(int64_t offset, uint32_t serial, int64_t now_ms) {
   ClearTime(offset, flight);
   flight.state = Flight::State::kWaiting;
   flight.auto_renew = flight.acked = false;
+  flight.suspect = flight.alone;
   if (!flight.untried) --flight.attempt;
   flight.until_ms = now_ms;
   Changed(offset);
@@ -176,7 +178,7 @@ void GroupQueue::OnTime(int64_t now_ms,
       if (CountsAsOut(flight)) {
         --out_;
         flight.untried = !flight.acked && (flight.passed_over || !IsNext(offset));
-        if (flight.untried) --flight.attempt;
+        if (flight.untried && flight.attempt > 0) --flight.attempt;
       }
       SetReady(offset, flight);
     }
@@ -193,16 +195,22 @@ int64_t GroupQueue::GiveBack(absl::FunctionRef<bool(uint64_t client)> gone, int6
   for (auto& [offset, flight] : flights_) {
     if (flight.state != Flight::State::kOut || !flight.auto_renew || !gone(flight.client)) continue;
     flight.auto_renew = false;
-    flight.client = 0;
     ++given;
     Changed(offset);
     const int64_t at_ms = end_ms(flight);
+    flight.client = 0;
     if (flight.ready) continue;
     times_.erase({flight.until_ms, offset});
     flight.until_ms = std::max(at_ms, now_ms);
     times_.emplace(flight.until_ms, offset);
   }
   return given;
+}
+
+void GroupQueue::ForEachOut(absl::FunctionRef<void(const Flight&)> visit) const {
+  for (const auto& [offset, flight] : flights_) {
+    if (CountsAsOut(flight)) visit(flight);
+  }
 }
 
 bool GroupQueue::Doubt(absl::FunctionRef<bool(const Flight&)> in_doubt) {

@@ -37,6 +37,8 @@ struct Flight {
   bool in_doubt = false;   // its client may not have got it: it is renewed no more
   bool nacked = false;     // the consumer gave it back (shown as waiting for its retry)
   bool suspect = false;    // its client vanished while it had it, and may have died of it
+  bool alone = false;      // it was delivered as a suspect, without others
+  uint8_t lone_tries = 0;  // that it is owed, since a push consumer vanished with it and others (RetryTimes::Blame)
   bool acked = false;      // ordered groups: counts when the messages of its message group before it are done
   bool untried = false;    // ordered groups: its time ended behind an open message, so its last attempt does not count
   bool passed_over = false;  // the same when its time ends: one before it became a dead letter meanwhile, and consumers stop at such a message
@@ -76,7 +78,7 @@ class GroupQueue {
   virtual uint32_t Hold(int64_t offset);
   bool IsHeld(int64_t offset, uint32_t hold) const;
   // `again`: the answer of this attempt was lost, the attempt is the same.
-  struct Delivery { int64_t now_ms, until_ms; uint64_t client; uint32_t serial; bool auto_renew; bool again = false; uint64_t batch = 0; };
+  struct Delivery { int64_t now_ms, until_ms; uint64_t client; uint32_t serial; bool auto_renew; bool again = false; uint64_t batch = 0; bool alone = false; };
   // A held offset is out from now on; counts the attempt.
   const Flight& Deliver(int64_t offset, const Delivery& delivery);
   // A held offset is not taken after all: ready again at `at_ms`. The attempt does not count. With kKeep the handle of the last
@@ -120,6 +122,8 @@ class GroupQueue {
   std::optional<int64_t> next_time_ms() const;
   // Every auto-renewed delivery to a client that is gone ends when `end_ms` says, and is renewed no more. Returns how many.
   int64_t GiveBack(absl::FunctionRef<bool(uint64_t client)> gone, int64_t now_ms, absl::FunctionRef<int64_t(Flight&)> end_ms);
+  // Visits those that are with a client now.
+  void ForEachOut(absl::FunctionRef<void(const Flight&)> visit) const;
   // Deliveries that may not have reached their client. True: the progress said that one had.
   bool Doubt(absl::FunctionRef<bool(const Flight&)> in_doubt);
   // Notes the auto-renewed deliveries that have. True: of one that was not known.

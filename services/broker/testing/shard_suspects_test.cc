@@ -3,6 +3,7 @@
 #include <gtest/gtest.h>
 
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "absl/strings/str_cat.h"
@@ -18,6 +19,7 @@ using testing::ElementsAre;
 struct Victims {
   bool push = false;
   int32_t max_attempts = 0;
+  bool is_killed_once = false;
 };
 class ShardSuspectsTest : public testing::TestWithParam<Victims> {
  protected:
@@ -37,6 +39,7 @@ class ShardSuspectsTest : public testing::TestWithParam<Victims> {
       for (const Delivered& message : mine) {
         if (ShardWorld::Body(message) == "killer") return;
       }
+      if (std::exchange(is_killed_once, false)) return;
       for (const Delivered& message : mine) {
         ++done;
         EXPECT_TRUE(world.Ack("t", "g", message.receipt_handle).ok());
@@ -46,11 +49,13 @@ class ShardSuspectsTest : public testing::TestWithParam<Victims> {
   common::LogCapture quiet;
   ShardWorld world{sim::TestSeed()};
   int done = 0;
+  bool is_killed_once = false;  // by somebody else, while it works on a good message
 };
 
 TEST_P(ShardSuspectsTest, ItEndsAsADeadLetterWithoutTheGoodOnesThatWentOutWithIt) {
   world.definitions.groups["g"] = {
       .name = "g", .version = 50, .retry = {.max_attempts = GetParam().max_attempts, .delays = {absl::Seconds(10)}}};
+  is_killed_once = GetParam().is_killed_once;
   world.Start();
   std::vector<std::string> bodies;
   for (int i = 0; i < 31; ++i) bodies.push_back(absl::StrCat("good ", i));
@@ -65,7 +70,8 @@ TEST_P(ShardSuspectsTest, ItEndsAsADeadLetterWithoutTheGoodOnesThatWentOutWithIt
 }
 INSTANTIATE_TEST_SUITE_P(Consumers, ShardSuspectsTest,
                          testing::Values(Victims{true, 17}, Victims{true, 3}, Victims{true, 2}, Victims{false, 17},
-                                         Victims{false, 2}));
+                                         Victims{false, 2}, Victims{true, 1}, Victims{true, 3, true},
+                                         Victims{true, 2, true}));
 
 }  // namespace
 }  // namespace fulmar::broker
