@@ -238,6 +238,8 @@ absl::Status Caller::CheckRoute(std::string_view topic) const {
 
 absl::Status Caller::CheckConsume(std::string_view group, std::string_view topic) const {
   FULMAR_RETURN_IF_ERROR(group.empty() ? CheckNeed(Need::kGroup, "") : CheckGroup(group));
+  // A group's retries belong to it, and classic clients read them without being told to.
+  if (topic.starts_with("%RETRY%") && topic == absl::StrCat("%RETRY%", group)) return absl::OkStatus();
   return CheckSub(topic);
 }
 
