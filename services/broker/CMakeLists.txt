@@ -65,6 +65,13 @@ fulmar_library(fulmar_broker HOT
     groups/queue_locks.cc
     shard_group_calls.cc
     shard_inspector.cc
+    # Retries of a group.
+    base/attempts.cc
+    base/retry_topics.cc
+    delivery/delivery_of_retries.cc
+    delivery/retry_finder.cc
+    settle/dead_letter_retries.cc
+    shard_dead_letter_calls.cc
   DEPS fulmar_broker_filter fulmar_broker_queue fulmar_broker_state fulmar_common fulmar_log fulmar_index)
 
 # Each class by itself.

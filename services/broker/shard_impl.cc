@@ -4,6 +4,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "services/broker/base/oldest_message.h"
+#include "services/broker/base/retry_topics.h"
 #include "services/broker/groups/first_lags.h"
 #include "services/broker/state/records.h"
 #include "services/common/errors.h"
@@ -70,7 +71,8 @@ ShardImpl::ShardImpl(const ShardOptions& options, Env env)
       members_(context_, consumers_, clients_),
       member_queues_(context_, consumers_, queue_changes_, delivery_, clients_, members_, locks_),
       pulls_(context_, consumers_, definitions_, progress_, queue_changes_, delivery_, clients_, moves_, member_queues_),
-      failed_messages_(context_, definitions_, locks_),
+      failed_messages_(context_, definitions_, consumers_),
+      dead_letter_retries_(context_, consumers_, definitions_, progress_, queue_changes_),
       dedup_(context_),
       removals_(context_, consumers_, queue_changes_),
       capacity_(context_, consumers_, removals_),
@@ -456,6 +458,7 @@ void ShardImpl::EndWork(const absl::Status& why, const absl::Status& to_polls) {
   transaction_checks_.Stop();
   held_ends_.Clear(why);
   dead_letters_.Clear(why);
+  dead_letter_retries_.Stop();
   delivery_.EndAll(to_polls);
   pulls_.EndAll(to_polls);
   locks_.Clear();
@@ -839,6 +842,7 @@ void ShardImpl::DescribeGroup(std::string name, Done<GroupState> done) {
     if (!ready.ok()) return std::move(done)(ready);
     definitions_.WithCurrentGroup(name, [this, name, done = std::move(done)](absl::StatusOr<Group*> found) mutable {
       if (!found.ok()) return std::move(done)(found.status());
+      if (phase_ == Phase::kServing) RetriesOfGroup(context_, consumers_, **found);  // they count before anybody reads them
       std::move(done)(StateOf(**found));
     });
   });
@@ -867,6 +871,9 @@ GroupState ShardImpl::StateOf(const Group& group) {
       out.lag = queue->progress.Lag(out.next_offset);
       out.in_flight = queue->progress.out();
       out.waiting_retry = queue->progress.flights() - queue->progress.out();
+      const int64_t not_due = out.queue == 0 ? RetriesNotDue(context_, *subscription.topic) : 0;
+      out.lag += not_due;
+      out.waiting_retry += not_due;
       if (out.lag == 0) continue;
       if (const auto entry = consumers_.Entry(*queue, queue->progress.first_open()); entry.ok()) {
         out.oldest_unconsumed = absl::FromUnixMillis((*entry)->store_time_ms);
@@ -892,12 +899,16 @@ GroupState ShardImpl::StateOf(const Group& group) {
 void ShardImpl::CollectLag(Done<std::vector<GroupLag>> done) {
   context_.Post([this, done = std::move(done)]() mutable {
     std::vector<GroupLag> lags;
+    for (const auto& entry : context_.state.groups()) {
+      if (phase_ == Phase::kServing) RetriesOfGroup(context_, consumers_, *entry.second);  // they count before anybody reads them
+    }
     consumers_.ForEach([&](Subscription& subscription) {
       // Nobody is behind where nobody consumes.
       if (!subscription.in_use() || subscription.topic->left || (subscription.instance != nullptr && !subscription.instance->here)) return;
       GroupLag& lag = lags.emplace_back();
       lag.group = subscription.group_name();
       lag.topic = subscription.topic_name();
+      lag.lag = lag.waiting_retry = RetriesNotDue(context_, *subscription.topic);
       for (auto& queue : subscription.queues) {
         lag.lag += queue->progress.Lag(queue->queue.counters.next);
         lag.in_flight += queue->progress.out();

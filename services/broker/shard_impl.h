@@ -18,6 +18,7 @@
 #include "services/broker/base/client_table.h"
 #include "services/broker/retention/compaction.h"
 #include "services/broker/groups/consumers.h"
+#include "services/broker/settle/dead_letter_retries.h"
 #include "services/broker/settle/dead_letters.h"
 #include "services/broker/send/dedup.h"
 #include "services/broker/delivery/delivery.h"
@@ -120,6 +121,11 @@ class ShardImpl final : public Shard, private log::StateMachine {
   void SendBack(FailedMessage message, DoneStatus done) override;
   void SendBack(FailedCopy copy, DoneStatus done) override;
 
+  // DeadLetterCalls, in shard_dead_letter_calls.cc
+  void RetryDeadLetters(RetryLettersCommand command, Done<RetriedLetters> done) override;
+  void StoreRetry(std::string group, std::string copy, DoneStatus done) override;
+  void MarkRetried(LettersOf letters, LetterPlace place, DoneStatus done) override;
+
  private:
   enum class Phase { kStarting, kFollowing, kClaiming, kServing, kFenced, kDamaged, kStopping, kStopped };
   // kLead: the log takes appends. kKnow: nobody else can lead, so that "there is no such thing" is true. kServe: progress is claimed, too.
@@ -207,6 +213,7 @@ class ShardImpl final : public Shard, private log::StateMachine {
   MemberQueues member_queues_;
   Pulls pulls_;
   FailedMessages failed_messages_;
+  DeadLetterRetries dead_letter_retries_;
   Dedup dedup_;
   Removals removals_;
   Capacity capacity_;

@@ -138,6 +138,7 @@ const std::vector<absl::Duration>& DefaultRetryDelays() {
 
 bool InOrder(const GroupDefinition& group, const TopicDefinition& topic) {
   if (topic.type == TopicType::kPriority) return false;
+  if (topic.name.starts_with(kRetryPrefix)) return false;  // its messages are of different topics, and are taken in any order
   if (group.order != DeliveryOrder::kByTopic) return group.order == DeliveryOrder::kFifo;
   return HasMessageGroups(topic.type);
 }

@@ -13,6 +13,7 @@
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
 #include "services/broker/api/client_ref.h"
+#include "services/broker/api/dead_letter_calls.h"
 #include "services/broker/filter/filter.h"
 #include "services/broker/api/found_message.h"
 #include "services/broker/api/group_calls.h"
@@ -204,7 +205,7 @@ class Inspector;      // inspector.h
 // Owns:    the log, queues, groups, parked receives, timers. Borrows: Env (outlives it).
 // Threads: any thread may call the commands; each posts to the shard executor and answers from there.
 // Crash:   nothing acknowledged is lost; what progress.flush_interval covers may be delivered again.
-class Shard : public log::ReplicaControl, public GroupCalls {
+class Shard : public log::ReplicaControl, public GroupCalls, public DeadLetterCalls {
  public:
   struct Env : log::LogEnv {
     index::KvStore& kv;

@@ -6,7 +6,9 @@
 
 #include "absl/strings/str_cat.h"
 #include "services/broker/delivery/auto_renew.h"
+#include "services/broker/base/attempts.h"
 #include "services/broker/base/message_bodies.h"
+#include "services/broker/base/retry_topics.h"
 #include "services/broker/delivery/order_kept.h"
 #include "services/broker/state/message_ttl.h"
 #include "services/broker/groups/priority_order.h"
@@ -40,7 +42,8 @@ Delivery::Delivery(ShardContext& context, Consumers& consumers, AutoCreate& defi
       clients_(clients),
       changes_(changes),
       moves_(moves),
-      parked_(context, [this](WaitingReceive& receive) { OnDeadline(receive); }) {}
+      parked_(context, [this](WaitingReceive& receive) { OnDeadline(receive); }),
+      retry_finder_(context, consumers, [this](Subscription& reader) { Wake(reader); }) {}
 
 // ---- arrival and end
 
@@ -117,6 +120,7 @@ void Delivery::Start(std::unique_ptr<WaitingReceive> receive, const std::string&
   receive->taker = Ask(subscription, *receive);
   WaitingReceive& parked = parked_.Add(std::move(receive));
   if (TakeAgain(subscription, parked)) return StartReads(parked);
+  if (Subscription* const retries = RetriesFor(subscription); retries != nullptr && TakeAgain(*retries, parked)) return StartReads(parked);
   subscription.waiting.push_back(parked.id);
   // Those who wait longer were served when there was something.
   if (subscription.waiting.size() == 1) {
@@ -178,8 +182,10 @@ void Delivery::EndAll(const std::vector<ReceiveId>& ids, const absl::Status& why
 // What was taken for a receive that will not be answered with it: open again at once.
 void Delivery::Release(WaitingReceive& receive) {
   if (receive.taken.empty()) return;
-  Subscription* subscription = consumers_.Find(receive.subscription);
-  if (subscription == nullptr) return;
+  if (consumers_.Find(receive.taken_from) == nullptr) return;
+  // Several deletions in one entry of the log: the subscription of the retries is about to go, too.
+  const std::string& group = receive.command.group;
+  if (receive.taken_from != receive.subscription && (FindRetryTopic(context_, group) == nullptr || context_.state.FindGroup(group) == nullptr)) return;
   const int64_t now_ms = context_.NowMs();
   for (const TakenMessage& taken : receive.taken) {
     if (!taken.queue->progress.IsHeld(taken.offset, taken.hold)) continue;
@@ -192,6 +198,7 @@ void Delivery::Release(WaitingReceive& receive) {
 // ---- waking
 
 void Delivery::Wake(Subscription& subscription) {
+  retry_finder_.OnChange(subscription.id);
   if (subscription.waiting.empty() || subscription.scheduled) return;
   subscription.scheduled = true;
   woken_.push_back(subscription.id);
@@ -212,6 +219,9 @@ void Delivery::WakeAfter(Subscription& subscription, int64_t wait_ms) {
 }
 
 void Delivery::WakeTopic(uint32_t topic_id) {
+  if (const Topic* const topic = context_.state.FindTopic(topic_id); topic != nullptr && topic->definition.name.starts_with(kRetryPrefix)) {
+    return WakeGroup(topic->definition.name.substr(kRetryPrefix.size()));
+  }
   consumers_.ForEachOfTopic(topic_id, [this](Subscription& subscription) { Wake(subscription); });
 }
 
@@ -224,6 +234,7 @@ void Delivery::WakeAll() {
 }
 
 void Delivery::WakeForRoom(Subscription& subscription) {
+  retry_finder_.OnChange(subscription.id);
   if (!subscription.alone.empty()) Wake(subscription);
   if (without_room_.empty()) return;
   consumers_.ForEachOfGroup(subscription.group_name(), [this](Subscription& other) {
@@ -305,6 +316,7 @@ bool Delivery::IsFull(const WaitingReceive& receive, uint64_t bytes) const {
 }
 
 Delivery::Pass Delivery::Fill(Subscription& subscription, WaitingReceive& receive, int32_t& budget) {
+  if (const Pass retries = FillWithRetries(subscription, receive, budget); retries != Pass::kNothing) return retries;
   if (subscription.topic->definition.type == index::TopicType::kPriority) return FillByPriority(subscription, receive, budget);
   if (subscription.ordered) return FillInOrder(subscription, receive, budget);
   const size_t queues = subscription.queues.size();
@@ -381,14 +393,14 @@ Delivery::Taken Delivery::Take(SubscribedQueue& queue, int64_t offset, WaitingRe
   const Filter& filter = receive.command.filter;
   Takers::Message looks{.tag_hash = entry->tag_hash, .bytes = SizeOfMessage(context_, *entry)};
   const bool too_large = receive.command.max_bytes > 0 && looks.bytes > receive.command.max_bytes;
-  if (too_large || (!filter.takes_all() && !filter.MayMatch(entry->tag_hash))) return Decline(queue, offset, receive, looks);
+  if (too_large || (IsFiltered(queue, receive) && !filter.MayMatch(entry->tag_hash))) return Decline(queue, offset, receive, looks);
   if (!receive.taken.empty() && bytes + looks.bytes > context_.options.max_batch_bytes) {
     bytes = context_.options.max_batch_bytes;
     return Taken::kNoRoom;
   }
   TakenMessage taken{.queue = &queue, .offset = offset, .visible_since_ms = entry->store_time_ms};
   if (std::optional<common::SharedBytes> body = TryBody(queue, *entry)) taken.body = *std::move(body);
-  if (!filter.takes_all() && !taken.body.empty()) {  // without a body the exact test comes after its reading
+  if (IsFiltered(queue, receive) && !taken.body.empty()) {  // without a body the exact test comes after its reading
     const absl::StatusOr<MessageView> message = ParseMessageRecord(taken.body.view());
     if (message.ok() && !filter.Matches(*message)) {
       looks.view = &*message;
@@ -432,6 +444,7 @@ void Delivery::SkipGap(SubscribedQueue& queue, int64_t offset) {
 // ---- bodies
 
 void Delivery::StartReads(WaitingReceive& receive) {
+  receive.taken_from = receive.taken.front().queue->subscription.id;
   for (size_t i = 0; i < receive.taken.size(); ++i) {
     TakenMessage& taken = receive.taken[i];
     if (!taken.body.empty()) continue;
@@ -472,7 +485,8 @@ void Delivery::Finish(WaitingReceive& receive) {
   std::vector<Delivered> out;
   out.reserve(receive.taken.size());
   uint64_t bytes = 0, redelivered = 0;
-  OrderKept order(subscription->ordered);
+  Subscription& taken_from = *consumers_.Find(receive.taken_from);
+  OrderKept order(taken_from.ordered);
   const bool may_serve = context_.MayServe();
   for (const TakenMessage& taken : receive.taken) {
     if (!taken.queue->progress.IsHeld(taken.offset, taken.hold)) {  // acknowledged or reset while its body was read
@@ -500,10 +514,10 @@ void Delivery::Finish(WaitingReceive& receive) {
     subscription->waiting.push_front(receive.id);  // it keeps its place
     return Wake(*subscription);
   }
-  Remember(*subscription, receive, out);
+  Remember(taken_from, receive, out);
   clients_.Sent(receive.client, now_ms, receive.command.auto_renew);
   const std::unique_ptr<WaitingReceive> answered = parked_.Remove(receive.id);
-  context_.observer().OnDelivered(subscription->topic_name(), subscription->group_name(), out.size(), bytes, redelivered);
+  context_.observer().OnDelivered(taken_from.topic_name(), subscription->group_name(), out.size(), bytes, redelivered);
   context_.quotas.Delivered(subscription->group->definition, answered->command.client.client_id, out.size(), bytes, now_ms);
   std::move(answered->done)(std::move(out));
 }
@@ -522,13 +536,15 @@ void Delivery::Deliver(const TakenMessage& taken, const WaitingReceive& receive,
   if (message->topic_id != queue.queue.id.topic_id || message->queue != queue.queue.id.queue || message->offset != taken.offset) {
     return Quarantine(taken, now_ms, absl::DataLossError(absl::StrCat("found offset ", message->offset, " of queue ", message->queue)));
   }
-  if (!receive.command.filter.takes_all() && !receive.command.filter.Matches(*message)) {
+  if (IsFiltered(queue, receive) && !receive.command.filter.Matches(*message)) {
     Decline(queue, taken.offset, receive, {.tag_hash = message->tag_hash, .bytes = taken.body.size(), .view = &*message});
     if (!queue.progress.IsHeld(taken.offset, taken.hold)) return;
     queue.progress.Release(taken.offset, now_ms, now_ms);  // its turn comes later
     return changes_.Changed(queue);
   }
-  if (ExpiredByItself(*message, taken.visible_since_ms, absl::ToUnixMillis(context_.env.clock.Now()))) return Expire(queue, taken.offset);
+  if (HasExpired(context_, *message, taken.visible_since_ms)) return Expire(queue, taken.offset);
+  const bool is_retry = receive.taken_from != receive.subscription;
+  if (is_retry) queue.progress.CountEarlier(taken.offset, std::min(RetriesOf(*message), queue.subscription.group->definition.retry.max_attempts - 1));
 
   const bool alone = receive.command.auto_renew && GoesAlone(queue.subscription, *queue.progress.Find(taken.offset));
   if (alone) LeaveAlone(queue, taken.offset, receive.client);
@@ -545,7 +561,7 @@ void Delivery::Deliver(const TakenMessage& taken, const WaitingReceive& receive,
                                                                .alone = alone});
   changes_.Changed(queue);
   Delivered& delivered = out.emplace_back();
-  delivered.record = taken.body;
+  delivered.record = is_retry ? common::SharedBytes(EncodeAsOriginal(*message, receive.command.topic)) : taken.body;
   delivered.queue = queue.queue.id.queue;
   delivered.offset = taken.offset;
   delivered.attempt = flight.attempt;

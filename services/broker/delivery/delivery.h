@@ -13,6 +13,7 @@
 #include "services/broker/groups/consumers.h"
 #include "services/broker/delivery/parked_receives.h"
 #include "services/broker/delivery/queue_changes.h"
+#include "services/broker/delivery/retry_finder.h"
 #include "services/broker/base/shard_context.h"
 #include "services/broker/delivery/topic_moves.h"
 
@@ -48,10 +49,16 @@ class Delivery {
   // These wait for nothing any more.
   void EndAll(const std::vector<ReceiveId>& ids, const absl::Status& why);
   void EndOf(const std::vector<uint64_t>& subscriptions, const absl::Status& why) {
-    for (const uint64_t id : subscriptions) without_room_.erase(id);
+    for (const uint64_t id : subscriptions) {
+      without_room_.erase(id);
+      retry_finder_.Forget(id);
+    }
     EndAll(parked_.Of(subscriptions), why);
   }
-  void EndAll(const absl::Status& why) { EndAll(parked_.All(), why); }
+  void EndAll(const absl::Status& why) {
+    retry_finder_.Clear();
+    EndAll(parked_.All(), why);
+  }
   int64_t parked() const { return parked_.size(); }
 
  private:
@@ -61,6 +68,11 @@ class Delivery {
   Pass Fill(Subscription& subscription, WaitingReceive& receive, int32_t& budget);
   Pass FillByPriority(Subscription& subscription, WaitingReceive& receive, int32_t& budget);
   Pass FillInOrder(Subscription& subscription, WaitingReceive& receive, int32_t& budget);
+  // Retries: delivery_of_retries.cc. Null: the reader gets none.
+  Subscription* RetriesFor(Subscription& reader);
+  Pass FillWithRetries(Subscription& reader, WaitingReceive& receive, int32_t& budget);
+  // False: it may have left some that another receive could take.
+  bool TakeRetries(RetryFinder::Search& search, bool in_order, WaitingReceive& receive);
   void TakeBehind(WaitingReceive& receive, int64_t room, uint64_t& bytes, int32_t& budget);
   // What an earlier answer to this attempt id held and is still out, for a client that did not get it.
   bool TakeAgain(Subscription& subscription, WaitingReceive& receive);
@@ -74,6 +86,10 @@ class Delivery {
   bool IsFull(const WaitingReceive& receive, uint64_t bytes) const;
   // Notes what the receive asks for, and says whose it is.
   uint64_t Ask(Subscription& subscription, const WaitingReceive& receive);
+  // A retry has passed the filter of its group before, and goes to any member.
+  static bool IsFiltered(const SubscribedQueue& queue, const WaitingReceive& receive) {
+    return !receive.command.filter.takes_all() && queue.subscription.id == receive.subscription;
+  }
   // The receive does not take the message: others may (kLeft), or it is over for the group (kDone).
   Taken Decline(SubscribedQueue& queue, int64_t offset, const WaitingReceive& receive, const Takers::Message& message);
   void FailForSize(SubscribedQueue& queue, int64_t offset, const WaitingReceive& receive, uint64_t bytes);
@@ -108,6 +124,7 @@ class Delivery {
   QueueChanges& changes_;
   TopicMoves& moves_;
   ParkedReceives parked_;
+  RetryFinder retry_finder_;
   int64_t delayed_errors_ = 0;
   std::deque<uint64_t> woken_;  // Subscription ids
   absl::btree_set<uint64_t> without_room_;  // the same

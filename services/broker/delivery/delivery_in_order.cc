@@ -3,6 +3,7 @@
 #include <utility>
 #include <vector>
 
+#include "services/broker/base/attempts.h"
 #include "services/broker/delivery/delivery.h"
 
 namespace fulmar::broker {
@@ -70,7 +71,7 @@ Delivery::Pass Delivery::FillInOrder(Subscription& subscription, WaitingReceive&
 
 void Delivery::TakeBehind(WaitingReceive& receive, int64_t room, uint64_t& bytes, int32_t& budget) {
   if (receive.taken.empty()) return;
-  const int32_t max_attempts = receive.taken.front().queue->subscription.group->definition.retry.max_attempts;
+  const index::RetryPolicy& policy = receive.taken.front().queue->subscription.group->definition.retry;
   std::vector<std::pair<SubscribedQueue*, int64_t>> chain;
   for (const TakenMessage& taken : receive.taken) chain.emplace_back(taken.queue, taken.offset);
   for (size_t i = 0; i < chain.size() && !IsFull(receive, bytes) && budget > 0; ++i) {
@@ -80,7 +81,7 @@ void Delivery::TakeBehind(WaitingReceive& receive, int64_t room, uint64_t& bytes
     const Flight* const flight = queue->progress.Find(*next);
     const bool fresh = flight == nullptr;
     if (fresh && room <= 0) continue;
-    if (!fresh && flight->attempt >= max_attempts) continue;  // a dead letter, as soon as those before it are done
+    if (!fresh && AttemptsAreUsedUp(policy, flight->attempt)) continue;  // a dead letter, as soon as those before it are done
     --budget;
     switch (Take(*queue, *next, receive, bytes)) {
       case Taken::kHeld:

@@ -78,6 +78,10 @@ Delivery::Taken Delivery::Decline(SubscribedQueue& queue, int64_t offset, const 
                                   const Takers::Message& message) {
   Subscription& subscription = queue.subscription;
   const int64_t now_ms = context_.NowMs();
+  if (subscription.id != receive.subscription) {  // a retry, which only its size keeps from a member
+    FailForSize(queue, offset, receive, message.bytes);
+    return Taken::kLeft;
+  }
   std::vector<Takers::Taker*> others;
   if (!subscription.takers.alike()) others = subscription.takers.Others(receive.taker, message, now_ms);
   const Takers::Taker* const own = subscription.takers.Find(receive.taker);

@@ -34,9 +34,10 @@ std::vector<ReceiveId> ParkedReceives::All() const {
 }
 
 std::vector<ReceiveId> ParkedReceives::Of(const std::vector<uint64_t>& subscriptions) const {
+  const auto is_meant = [&](uint64_t id) { return std::find(subscriptions.begin(), subscriptions.end(), id) != subscriptions.end(); };
   std::vector<ReceiveId> ids;
   for (const auto& [id, receive] : receives_) {
-    if (std::find(subscriptions.begin(), subscriptions.end(), receive->subscription) != subscriptions.end()) ids.push_back(id);
+    if (is_meant(receive->subscription) || (!receive->taken.empty() && is_meant(receive->taken_from))) ids.push_back(id);
   }
   return ids;
 }

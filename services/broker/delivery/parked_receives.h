@@ -34,6 +34,7 @@ struct WaitingReceive {
   int64_t deadline_ms = 0;
   uint64_t client = 0;
   uint64_t subscription = 0;  // Subscription::id
+  uint64_t taken_from = 0;    // the same, or that of the group's retry topic
   uint64_t taker = 0;         // Takers::Taker::id
   uint64_t batch = 0;         // DeliveredBatches::NameOf(); 0: its answer is not remembered
   std::vector<TakenMessage> taken;

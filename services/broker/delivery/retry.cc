@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "absl/container/btree_map.h"
+#include "services/broker/base/attempts.h"
 
 namespace fulmar::broker {
 namespace {
@@ -45,7 +46,7 @@ void RetryTimes::EndSpentHeads(SubscribedQueue& queue) {
     for (const int64_t offset : heads) {
       const Flight* flight = order->Find(offset);
       if (flight == nullptr || !flight->ready || !order->IsNext(offset)) continue;
-      if (flight->attempt < queue.subscription.group->definition.retry.max_attempts) continue;
+      if (!AttemptsAreUsedUp(queue.subscription.group->definition.retry, flight->attempt)) continue;
       // What was acknowledged, though too early to count, is no dead letter.
       if (flight->acked) order->MarkDone(offset);
       else hooks_.exhausted(queue, offset);
@@ -63,7 +64,7 @@ void RetryTimes::Blame(Flight& flight, bool with_others, const index::RetryPolic
 absl::Duration RetryTimes::WaitAfterClient(const Subscription& subscription, const Flight& flight) const {
   const index::RetryPolicy& policy = subscription.group->definition.retry;
   // One that did it before lets the others go first.
-  const bool waits = flight.suspect && (flight.attempt > 1 || flight.alone) && flight.attempt < policy.max_attempts;
+  const bool waits = flight.suspect && (flight.attempt > 1 || flight.alone) && !AttemptsAreUsedUp(policy, flight.attempt);
   if (!waits) return context_.options.give_back_delay;
   const std::vector<std::string>& shards = subscription.topic->definition.shards;
   const int64_t turn = flight.alone ? std::find(shards.begin(), shards.end(), context_.options.name) - shards.begin() : 0;
@@ -170,18 +171,18 @@ void RetryTimes::OnTimer() {
       continue;
     }
     std::vector<int64_t> exhausted;
-    const int32_t max_attempts = subscription->group->definition.retry.max_attempts;
+    const index::RetryPolicy& policy = subscription->group->definition.retry;
     queue.progress.OnTime(now_ms, [&](int64_t offset, Flight& flight) {
       Look(*subscription, flight);
       if (flight.client != 0 && flight.state == Flight::State::kOut && !flight.nacked && !clients_.Alive(flight.client)) flight.suspect = true;
       const std::optional<int64_t> renewed = auto_renew_.Renew(flight, clients_.Alive(flight.client), now_ms);
       // Its connection ended right after the delivery, and no new one has come: the client may be dead before it counts as gone.
       if (!renewed && flight.in_doubt && flight.state == Flight::State::kOut && !flight.nacked && !clients_.Reachable(flight.client)) {
-        if (flight.auto_renew) Blame(flight, /*with_others=*/true, subscription->group->definition.retry);
+        if (flight.auto_renew) Blame(flight, /*with_others=*/true, policy);
         flight.suspect = true;
       }
       // One that waits for its predecessors waits with its end, too.
-      if (!renewed && flight.attempt >= max_attempts && !flight.passed_over && queue.progress.IsNext(offset)) exhausted.push_back(offset);
+      if (!renewed && AttemptsAreUsedUp(policy, flight.attempt) && !flight.passed_over && queue.progress.IsNext(offset)) exhausted.push_back(offset);
       return renewed;
     });
     for (const int64_t offset : exhausted) hooks_.exhausted(queue, offset);

@@ -8,6 +8,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "services/broker/groups/backlog.h"
+#include "services/broker/delivery/retry_finder.h"
 #include "services/common/errors.h"
 #include "services/common/log.h"
 
@@ -172,6 +173,12 @@ std::string TopicMoves::WaitsFor(const Topic& topic) {
 
 std::string TopicMoves::Wanted(const Topic& topic) {
   if (std::string held = Held(topic); !held.empty()) return held;
+  // Receivers get their retries from this shard only while it has their topic.
+  std::vector<Group*> groups;
+  consumers_.ForEachOfTopic(topic.definition.topic_id, [&](Subscription& subscription) { groups.push_back(subscription.group); });
+  for (Group* const group : groups) {
+    if (HasOpenRetries(context_, consumers_, *group)) return absl::StrCat("group '", group->definition.name, "' has retries here");
+  }
   if (std::string unconsumed = Unconsumed(topic); !unconsumed.empty()) return unconsumed;
   if (std::string kept = Kept(topic); !kept.empty()) return kept;
   if (!absl::StartsWith(topic.definition.name, index::kDeadLetterPrefix)) return "";

@@ -5,6 +5,7 @@
 
 #include "services/broker/filter/filter.h"
 #include "services/broker/state/message_record.h"
+#include "services/broker/state/message_retries.h"
 #include "services/common/status.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
@@ -18,6 +19,9 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
     if (!message->dedup_key.empty()) AddDedupKey(again, message->dedup_key);
     FULMAR_CHECK(again == bytes);
     FULMAR_CHECK(ParseMessageRecord(again)->body == message->body);
+    const MessageSource source = SourceOf(*message, "%RETRY%g", 1);
+    const std::string copy = EncodeCopy(*message, source);
+    FULMAR_CHECK(SourceOfCopy(*ParseMessageRecord(copy), "g").topic == source.topic);
   }
   const absl::StatusOr<Filter> filter = Filter::Parse(FilterKind::kTag, bytes);
   if (filter.ok() && message.ok()) (void)filter->Matches(*message);

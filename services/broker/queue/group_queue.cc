@@ -59,6 +59,11 @@ bool GroupQueue::IsWaiting(int64_t offset, uint32_t hold) const {
   return flight != nullptr && flight->hold == hold && flight->state != Flight::State::kHeld && flight->nacked;
 }
 
+void GroupQueue::CountEarlier(int64_t offset, int32_t attempts) {
+  Flight& flight = flights_.find(offset)->second;
+  flight.attempt = std::max(flight.attempt, attempts);
+}
+
 const Flight& GroupQueue::Deliver(int64_t offset, const Delivery& delivery) {
   Flight& flight = flights_.find(offset)->second;
   flight.state = Flight::State::kOut;
@@ -239,6 +244,7 @@ bool GroupQueue::NoteReceived(absl::FunctionRef<bool(const Flight&)> received) {
 }
 
 void GroupQueue::ResetTo(int64_t cursor) {
+  ++resets_;
   noting_ = false;
   cursor_.Reset(cursor);
   flights_.clear();

@@ -79,6 +79,8 @@ class GroupQueue {
   bool IsHeld(int64_t offset, uint32_t hold) const;
   // `again`: the answer of this attempt was lost, the attempt is the same.
   struct Delivery { int64_t now_ms, until_ms; uint64_t client; uint32_t serial; bool auto_renew; bool again = false; uint64_t batch = 0; bool alone = false; };
+  // A held offset has had at least so many attempts, elsewhere.
+  void CountEarlier(int64_t offset, int32_t attempts);
   // A held offset is out from now on; counts the attempt.
   const Flight& Deliver(int64_t offset, const Delivery& delivery);
   // A held offset is not taken after all: ready again at `at_ms`. The attempt does not count. With kKeep the handle of the last
@@ -131,6 +133,8 @@ class GroupQueue {
 
   // ---- moving
   virtual void ResetTo(int64_t cursor);
+  // Grows whenever messages that were done may have become open again.
+  uint64_t resets() const { return resets_; }
   // Everything below `to` is gone. Returns how many were not done.
   virtual int64_t MoveUp(int64_t to);
 
@@ -187,6 +191,7 @@ class GroupQueue {
   absl::btree_set<int64_t> ready_;
   int64_t next_new_ = 0;  // no open offset lies between the cursor and here
   int64_t out_ = 0;
+  uint64_t resets_ = 0;
   uint32_t last_hold_ = 0;
   bool noting_ = false;
   std::vector<int64_t> changed_;  // since the last copy; some more than once

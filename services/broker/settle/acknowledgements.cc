@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "services/broker/base/attempts.h"
 #include "services/broker/delivery/retry.h"
 #include "services/broker/groups/history_check.h"
 #include "services/common/errors.h"
@@ -20,7 +21,7 @@ absl::StatusOr<absl::Duration> InvisibleFor(absl::Duration asked, const Flight* 
   // A push consumer hands a message back because it failed. When it comes again is for the policy of its group to say: some clients misread the policy,
   // and all learn late of a change.
   if (flight != nullptr && flight->auto_renew) {
-    if (flight->attempt >= policy.max_attempts) return absl::Milliseconds(1);  // it need not wait for its dead letter
+    if (AttemptsAreUsedUp(policy, flight->attempt)) return absl::Milliseconds(1);  // it need not wait for its dead letter
     return std::max(RetryDelay(policy, flight->attempt), absl::Milliseconds(1));
   }
   if (asked < absl::ZeroDuration()) return errors::IllegalInvisibleTime("the invisibleTime is too small: it is negative");
@@ -47,7 +48,8 @@ absl::StatusOr<Acknowledgements::Target> Acknowledgements::Resolve(std::string_v
   if (handle.shard != context_.options.name) return Refuse(absl::StrCat("it belongs to shard '", handle.shard, "'"));
   const HandleKey* key = context_.state.FindKey(KeyIdOfHandle(scratch));
   Topic* found = context_.state.FindTopic(handle.topic_id);
-  if (found != nullptr && topic.empty()) topic = found->definition.name;
+  // A retry is delivered under its own topic, but its handle is one of the group's retry topic.
+  if (found != nullptr && (topic.empty() || found->definition.name.starts_with(kRetryPrefix))) topic = found->definition.name;
   if (key == nullptr || !VerifyHandle(scratch, *key, group, topic)) return Refuse("it was not made for this group and topic");
   if (found == nullptr || found->definition.name != topic) return Refuse("its topic was deleted");
   Group* its_group = context_.state.FindGroup(group);

@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "services/broker/base/attempts.h"
 #include "services/broker/base/message_bodies.h"
 #include "services/broker/send/sender.h"
 #include "services/broker/state/message_record.h"
@@ -54,7 +55,7 @@ void DeadLetters::OnBody(const Key& key, absl::StatusOr<common::SharedBytes> bod
   if (queue == nullptr) return Finish(key, End::kFailed, errors::ConsumerGroupNotFound("the topic or group was deleted"));
   if (!body.ok()) return Finish(key, absl::IsNotFound(body.status()) ? End::kGone : End::kFailed, body.status());
   const absl::StatusOr<MessageView> message = ParseMessageRecord(body->view());
-  if (message.ok() && ExpiredByItself(*message, moving_.at(key).visible_since_ms, absl::ToUnixMillis(context_.env.clock.Now()))) {
+  if (message.ok() && HasExpired(context_, *message, moving_.at(key).visible_since_ms)) {
     return Finish(key, End::kExpired, absl::OkStatus());
   }
   definitions_.WithDeadLetterTopic(queue->subscription.group_name(), [this, key, body = *std::move(body)](absl::StatusOr<Topic*> topic) {
@@ -69,12 +70,8 @@ void DeadLetters::Append(const Key& key, const common::SharedBytes& body, Topic&
   if (queue == nullptr) return Finish(key, End::kFailed, errors::ConsumerGroupNotFound("the topic or group was deleted"));
   absl::StatusOr<MessageView> message = ParseMessageRecord(body.view());
   if (!message.ok()) return Finish(key, End::kFailed, message.status());
-  // A dead letter that dies again keeps its first origin.
-  if (message->origin_topic.empty()) {
-    message->origin_topic = queue->subscription.topic_name();
-    message->origin_id = message->message_id;
-  }
-  Sender::Append(context_, topic, EncodeMessageRecord(*message), log::Durability::kSync,
+  const MessageSource source = SourceOf(*message, queue->subscription.topic_name(), 0);
+  Sender::Append(context_, topic, EncodeCopy(*message, {.topic = source.topic}), log::Durability::kSync,
                  [this, key, topic_id = topic.definition.topic_id](const absl::StatusOr<Sender::Placed>& placed) {
                    if (placed.ok()) context_.trace.Add(TraceKind::kStored, {topic_id, placed->queue}, placed->offset, 0, "", "");
                    Finish(key, placed.ok() ? End::kMoved : End::kFailed, placed.status());

@@ -4,125 +4,186 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "services/broker/base/attempts.h"
 #include "services/broker/base/message_bodies.h"
+#include "services/broker/base/retry_topics.h"
 #include "services/broker/delivery/retry.h"
 #include "services/broker/send/sender.h"
-#include "services/broker/state/message_retries.h"
 #include "services/common/errors.h"
-#include "services/common/wire_reader.h"
-#include "services/common/wire_writer.h"
+#include "services/common/status.h"
 
 namespace fulmar::broker {
 namespace {
 
 // Classic clients know the first failure as level 3, 10 s.
 constexpr int32_t kFirstRetryLevel = 3;
+constexpr int32_t kMostFailures = 1 << 30;  // that a client may claim, so that counting on cannot overflow
+constexpr size_t kMaxBroadcastFailures = 100'000;
 
 absl::Duration DelayOf(const index::GroupDefinition& group, int32_t level, int32_t retries) {
   if (level == 0 && !group.retry.delays.empty()) return RetryDelay(group.retry, retries);
   return RetryDelay({}, level > 0 ? level : kFirstRetryLevel + retries - 1);
 }
 
-// The entries of `user` without the count of an earlier copy, and with the new one.
-std::string WithRetries(std::string_view user, int32_t retries) {
-  std::string out;
-  wire::Writer writer(out);
-  const auto add = [&](std::string_view key, std::string_view value) {
-    writer.Message(2, [&] {
-      writer.Bytes(1, key);
-      writer.Bytes(2, value);
-    });
-  };
-  for (wire::Reader entries(user); entries.Next();) {
-    std::string_view key, value;
-    for (wire::Reader entry(entries.bytes()); entry.Next();) (entry.field() == 1 ? key : value) = entry.bytes();
-    if (key != kRetriesProperty) add(key, value);
-  }
-  add(kRetriesProperty, absl::StrCat(retries));
-  return out;
+// An ordered listener tries a message in its place, and sends a copy when it gives up. Java 4 leaves the last failure
+// out of that copy's count, which shows in its delay level.
+int32_t FailuresOf(const FailedCopy& copy) {
+  const int32_t said = std::clamp(copy.retries, 0, kMostFailures);
+  return said == copy.max_retries && copy.delay_level == kFirstRetryLevel + said ? said + 1 : said;
 }
 
 }  // namespace
 
-absl::StatusOr<FailedMessages::Place> FailedMessages::Find(const FailedMessage& message) {
-  for (const std::string& name : {message.topic, absl::StrCat(kRetryPrefix, message.group)}) {
-    const Topic* const topic = context_.state.FindTopic(name);
-    if (topic == nullptr) continue;
-    for (const Queue* const queue : topic->queues) {
-      const absl::StatusOr<int64_t> offset =
-          context_.state.index().FindByPosition(queue->id, queue->counters, message.position);
-      if (!offset.ok()) return offset.status();
-      const auto entries = context_.state.index().Read(queue->id, *offset, queue->counters.next, 1);
-      if (!entries.ok()) return entries.status();
-      if (!entries->empty() && entries->front().position == message.position)
-        return Place{queue->id, entries->front(), name};
-    }
+absl::StatusOr<FailedMessages::Place> FailedMessages::FindIn(const Topic* topic, LogPosition position) const {
+  if (topic == nullptr) return absl::NotFoundError("");
+  const index::QueueIndex& index = context_.state.index();
+  for (const Queue* const queue : topic->queues) {
+    FULMAR_ASSIGN_OR_RETURN(const int64_t offset, index.FindByPosition(queue->id, queue->counters, position));
+    FULMAR_ASSIGN_OR_RETURN(const auto entries, index.Read(queue->id, offset, queue->counters.next, 1));
+    if (!entries.empty() && entries.front().position == position)
+      return Place{queue->id, entries.front(), topic->definition.name};
   }
-  return errors::MessageNotFound(
-      absl::StrCat("no message of topic '", message.topic, "' lies at position ", message.position.value));
+  return absl::NotFoundError("");
+}
+
+absl::StatusOr<FailedMessages::Place> FailedMessages::Find(const FailedMessage& message) {
+  for (const Topic* const topic : {context_.state.FindTopic(message.topic), FindRetryTopic(context_, message.group)}) {
+    if (absl::StatusOr<Place> place = FindIn(topic, message.position); !absl::IsNotFound(place.status())) return place;
+  }
+  // Clients give up a message that is not found. So that must not be said of one whose topic the listener has changed.
+  bool is_gone = true;
+  consumers_.ForEachOfGroup(message.group, [&](const Subscription& other) {
+    is_gone = is_gone && absl::IsNotFound(FindIn(other.topic, message.position).status());
+  });
+  const std::string text =
+      absl::StrCat("no message of topic '", message.topic, "' lies at position ", message.position.value);
+  return is_gone ? errors::MessageNotFound(text) : errors::BadRequest(text);
+}
+
+int32_t FailedMessages::AttemptsOfReceivers(const std::string& group, const Place& place) {
+  const Subscription* const subscription = consumers_.Find(group, place.queue.topic_id);
+  const auto queue = static_cast<size_t>(place.queue.queue);
+  if (subscription == nullptr || queue >= subscription->queues.size()) return 0;
+  const Flight* const flight = subscription->queues[queue]->progress.Find(place.entry.offset);
+  return flight == nullptr ? 0 : flight->attempt;
 }
 
 void FailedMessages::SendBack(FailedMessage message, index::DoneStatus done) {
-  const absl::StatusOr<Place> place = Find(message);
-  if (!place.ok()) return std::move(done)(place.status());
-  ReadMessage(context_, place->queue, place->entry,
-              [this, message = std::move(message), topic = place->topic,
-               done = std::move(done)](absl::StatusOr<common::SharedBytes> body) mutable {
-                if (!body.ok()) return std::move(done)(body.status());
-                absl::StatusOr<MessageView> view = ParseMessageRecord(body->view());
-                if (!view.ok()) return std::move(done)(view.status());
-                SendBack(FailedCopy{.client = std::move(message.client),
-                                    .group = std::move(message.group),
-                                    .topic = topic,
-                                    .record = EncodeMessageRecord(*view),
-                                    .delay_level = message.delay_level,
-                                    .retries = RetriesOf(*view) + 1,
-                                    .max_retries = message.max_retries},
-                         std::move(done));
-              });
+  const absl::StatusOr<Place> found = Find(message);
+  if (!found.ok()) return std::move(done)(found.status());
+  auto on_read = [this, message = std::move(message), place = *found,
+                  done = std::move(done)](const absl::StatusOr<common::SharedBytes>& record) mutable {
+    const absl::StatusOr<MessageView> view = record.ok() ? ParseMessageRecord(record->view()) : record.status();
+    if (!view.ok()) return std::move(done)(view.status());
+    const MessageSource source = SourceOf(*view, place.topic, place.entry.store_time_ms);
+    const int32_t before = std::max(source.failures, AttemptsOfReceivers(message.group, place));
+    Settle({.group = message.group,
+            .record = *record,
+            .topic = std::string(source.topic),
+            .since_ms = source.since_ms,
+            .failures = std::max(std::min(before, kMostFailures) + 1, CountInBroadcast(message)),
+            .delay_level = message.delay_level,
+            .client_retries = message.max_retries},
+           std::move(done));
+  };
+  ReadMessage(context_, found->queue, found->entry, std::move(on_read));
 }
 
 void FailedMessages::SendBack(FailedCopy copy, index::DoneStatus done) {
-  const std::string group = copy.group;
-  definitions_.WithGroup(group,
-                         [this, copy = std::move(copy), done = std::move(done)](absl::StatusOr<Group*> found) mutable {
-                           if (!found.ok()) return std::move(done)(found.status());
-                           Store(**found, copy, std::move(done));
-                         });
+  const absl::StatusOr<MessageView> view = ParseMessageRecord(copy.record);
+  if (!view.ok()) return std::move(done)(view.status());
+  std::string topic = view->origin_topic.empty() ? copy.topic : std::string(view->origin_topic);
+  // Ordered Java listeners name it without the namespace, which the group has too.
+  if (const size_t end = copy.group.find('%'); end != std::string::npos) {
+    std::string whole = absl::StrCat(copy.group.substr(0, end + 1), topic);
+    if (context_.state.FindTopic(whole) != nullptr) topic = std::move(whole);
+  }
+  const int32_t failures = FailuresOf(copy);
+  Settle({.group = copy.group,
+          .record = common::SharedBytes(std::move(copy.record)),
+          .topic = std::move(topic),
+          .since_ms = absl::ToUnixMillis(context_.env.clock.Now()),
+          .failures = failures,
+          .delay_level = copy.delay_level,
+          .client_retries = copy.max_retries,
+          .may_be_of_other_shard = true},
+         std::move(done));
 }
 
-void FailedMessages::Store(const Group& group, const FailedCopy& copy, index::DoneStatus done) {
-  absl::StatusOr<MessageView> message = ParseMessageRecord(copy.record);
-  if (!message.ok()) return std::move(done)(message.status());
-  const std::string user = WithRetries(message->user, copy.retries);
-  message->user = user;
-  message->group_hash = 0;  // a retry comes whatever the others of its message group do
-  if (message->origin_topic.empty()) {
-    message->origin_topic = copy.topic;
-    message->origin_id = message->message_id;
+int32_t FailedMessages::CountInBroadcast(const FailedMessage& message) {
+  const Group* const group = context_.state.FindGroup(message.group);
+  if (group == nullptr || group->definition.mode != index::ConsumeMode::kBroadcast) return 0;
+  if (broadcast_failures_.size() >= kMaxBroadcastFailures) broadcast_failures_.erase(broadcast_failures_.begin());
+  const uint64_t member = ClientHash(absl::StrCat(message.group, "/", message.client.client_id));
+  return ++broadcast_failures_[{message.position.value, member}];
+}
+
+void FailedMessages::Settle(Failure failure, index::DoneStatus done) {
+  const std::string group = failure.group;
+  definitions_.WithGroup(
+      group, [this, failure = std::move(failure), done = std::move(done)](absl::StatusOr<Group*> found) mutable {
+        if (!found.ok()) return std::move(done)(found.status());
+        Decide((*found)->definition, failure, std::move(done));
+      });
+}
+
+void FailedMessages::Decide(const index::GroupDefinition& group, const Failure& failure, index::DoneStatus done) {
+  MessageView message = *ParseMessageRecord(failure.record.view());
+  MessageSource source{.topic = failure.topic, .since_ms = failure.since_ms, .failures = failure.failures};
+  if (HasExpired(context_, message, source)) {
+    context_.observer().OnExpired(failure.topic, group.name, 1);
+    return std::move(done)(absl::OkStatus());
   }
-  const int32_t max_retries = copy.max_retries >= 0 ? copy.max_retries : group.definition.retry.max_attempts - 1;
-  const std::string& name = group.definition.name;
-  // A client that keeps an order has tried the message in its place already, as often as it wanted to.
-  const bool dead = copy.delay_level < 0 || copy.retries > max_retries || locks_.InUse(name, context_.NowMs());
-  std::string record = EncodeMessageRecord(*message);
-  if (dead) {
-    return definitions_.WithDeadLetterTopic(
-        name, [this, name, origin = std::string(message->origin_topic), record = std::move(record),
-               done = std::move(done)](absl::StatusOr<Topic*> topic) mutable {
-          if (!topic.ok()) return std::move(done)(topic.status());
-          Sender::Append(
-              context_, **topic, std::move(record), log::Durability::kSync,
-              [this, name, origin, done = std::move(done)](const absl::StatusOr<Sender::Placed>& placed) mutable {
-                if (placed.ok()) context_.observer().OnDeadLettered(origin, name);
-                std::move(done)(placed.status());
-              });
-        });
+  const bool is_last =
+      failure.delay_level < 0 || AttemptsAreUsedUp(group.retry, failure.failures, failure.client_retries);
+  if (group.mode == index::ConsumeMode::kBroadcast) return std::move(done)(EndInBroadcast(failure, is_last));
+  if (is_last) {
+    source.since_ms = 0;
+    return StoreDeadLetter(failure, EncodeCopy(message, source), std::move(done));
   }
-  const int64_t due_ms =
-      absl::ToUnixMillis(context_.env.clock.Now() + DelayOf(group.definition, copy.delay_level, copy.retries));
+  if (absl::Status here = CheckShard(failure); !here.ok()) return std::move(done)(std::move(here));
+  message.group_hash = 0;  // a retry comes whatever the others of its message group do
+  StoreRetry(group.name, DelayOf(group, failure.delay_level, failure.failures), EncodeCopy(message, source),
+             std::move(done));
+}
+
+// A copy would reach every member. After a refusal, the one that failed tries again by itself.
+absl::Status FailedMessages::EndInBroadcast(const Failure& failure, bool is_last) {
+  if (!is_last) {
+    return errors::BadRequest(
+        absl::StrCat("the members of the broadcast group '", failure.group, "' retry by themselves"));
+  }
+  context_.observer().OnGivenUp(failure.topic, failure.group);
+  return absl::OkStatus();
+}
+
+// Receivers ask only the shards of their topics. Clients send a refused copy to the next shard.
+absl::Status FailedMessages::CheckShard(const Failure& failure) const {
+  if (!failure.may_be_of_other_shard || failure.topic.empty()) return absl::OkStatus();
+  const Topic* const topic = context_.state.FindTopic(failure.topic);
+  if (topic != nullptr && !topic->left) return absl::OkStatus();
+  return errors::TopicNotFound(absl::StrCat("shard '", context_.options.name, "' does not have topic '", failure.topic,
+                                            "', and takes none of its retries"));
+}
+
+void FailedMessages::StoreDeadLetter(const Failure& failure, std::string record, index::DoneStatus done) {
+  auto stored = [this, topic = failure.topic, group = failure.group,
+                 done = std::move(done)](const absl::StatusOr<Sender::Placed>& placed) mutable {
+    if (placed.ok()) context_.observer().OnDeadLettered(topic, group);
+    std::move(done)(placed.status());
+  };
+  definitions_.WithDeadLetterTopic(failure.group, [this, record = std::move(record),
+                                                   stored = std::move(stored)](absl::StatusOr<Topic*> topic) mutable {
+    if (!topic.ok()) return stored(topic.status());
+    Sender::Append(context_, **topic, std::move(record), log::Durability::kSync, std::move(stored));
+  });
+}
+
+void FailedMessages::StoreRetry(const std::string& group, absl::Duration delay, std::string record,
+                                index::DoneStatus done) {
+  const int64_t due_ms = absl::ToUnixMillis(context_.env.clock.Now() + delay);
   definitions_.WithRetryTopic(
-      name, [this, due_ms, record = std::move(record), done = std::move(done)](absl::StatusOr<Topic*> topic) mutable {
+      group, [this, due_ms, record = std::move(record), done = std::move(done)](absl::StatusOr<Topic*> topic) mutable {
         if (!topic.ok()) return std::move(done)(topic.status());
         Sender::Hold(context_, **topic, HeldKind::kTimed, due_ms, std::move(record),
                      [done = std::move(done)](const absl::StatusOr<Sender::Placed>& placed) mutable {

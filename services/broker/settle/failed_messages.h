@@ -1,13 +1,16 @@
 #ifndef FULMAR_BROKER_FAILED_MESSAGES_H_
 #define FULMAR_BROKER_FAILED_MESSAGES_H_
 
+#include <cstdint>
 #include <string>
+#include <utility>
 
+#include "absl/container/btree_map.h"
 #include "absl/status/statusor.h"
 #include "services/broker/api/group_calls.h"
 #include "services/broker/base/auto_create.h"
 #include "services/broker/base/shard_context.h"
-#include "services/broker/groups/queue_locks.h"
+#include "services/broker/groups/consumers.h"
 
 namespace fulmar::broker {
 
@@ -16,8 +19,8 @@ namespace fulmar::broker {
 // offset behind it. So a crash between the two leaves a second copy, never none. Leader only.
 class FailedMessages {
  public:
-  FailedMessages(ShardContext& context, AutoCreate& definitions, const QueueLocks& locks)
-      : context_(context), definitions_(definitions), locks_(locks) {}
+  FailedMessages(ShardContext& context, AutoCreate& definitions, Consumers& consumers)
+      : context_(context), definitions_(definitions), consumers_(consumers) {}
 
   void SendBack(FailedMessage message, index::DoneStatus done);
   void SendBack(FailedCopy copy, index::DoneStatus done);
@@ -28,13 +31,35 @@ class FailedMessages {
     index::QueueEntry entry;
     std::string topic;
   };
+  struct Failure {
+    std::string group;
+    common::SharedBytes record;  // known to be whole
+    std::string topic;           // these three: MessageSource, with this failure
+    int64_t since_ms = 0;
+    int32_t failures = 0;
+    int32_t delay_level = 0;
+    int32_t client_retries = -1;
+    bool may_be_of_other_shard = false;
+  };
+
   // The message whose record lies there, in its topic or in the group's retry topic.
   absl::StatusOr<Place> Find(const FailedMessage& message);
-  void Store(const Group& group, const FailedCopy& copy, index::DoneStatus done);
+  absl::StatusOr<Place> FindIn(const Topic* topic, LogPosition position) const;
+  // Before the member took the queue.
+  int32_t AttemptsOfReceivers(const std::string& group, const Place& place);
+  // How often this member of a broadcast group has failed with it, now included; 0 in other groups.
+  int32_t CountInBroadcast(const FailedMessage& message);
+  void Settle(Failure failure, index::DoneStatus done);
+  void Decide(const index::GroupDefinition& group, const Failure& failure, index::DoneStatus done);
+  absl::Status EndInBroadcast(const Failure& failure, bool is_last);
+  absl::Status CheckShard(const Failure& failure) const;
+  void StoreDeadLetter(const Failure& failure, std::string record, index::DoneStatus done);
+  void StoreRetry(const std::string& group, absl::Duration delay, std::string record, index::DoneStatus done);
 
   ShardContext& context_;
   AutoCreate& definitions_;
-  const QueueLocks& locks_;
+  Consumers& consumers_;
+  absl::btree_map<std::pair<int64_t, uint64_t>, int32_t> broadcast_failures_;  // by position and member
 };
 
 }  // namespace fulmar::broker

@@ -121,6 +121,8 @@ HeldLine HeldMessages::LineOf(const HeldState& state) {
 
 absl::Status HeldMessages::Load() {
   counts_ = {};
+  counted_to_ = {};
+  timers_of_.clear();
   counts_changed_ = false;
   const std::optional<std::string> bytes = kv_.Get(kCountsKey);
   if (!bytes) return absl::OkStatus();
@@ -173,15 +175,28 @@ void HeldMessages::Put(int64_t id, const HeldState& state, index::KvBatch& batch
 
 void HeldMessages::List(int64_t id, const HeldState& state, index::KvBatch& batch) {
   batch.Put(DueKey(LineOf(state), {state.due_ms, id}), "");
-  Count(state, +1);
+  Count(id, state, +1);
 }
 
 void HeldMessages::Unlist(int64_t id, const HeldState& state, index::KvBatch& batch) {
   batch.Delete(DueKey(LineOf(state), {state.due_ms, id}));
-  Count(state, -1);
+  Count(id, state, -1);
 }
 
-void HeldMessages::Count(const HeldState& state, int64_t change) {
+bool HeldMessages::CountMoreTimers(size_t max) const {
+  constexpr HeldDue kAll{INT64_MAX, INT64_MAX};
+  if (counted_to_ == kAll) return true;
+  const std::vector<HeldDue> more = Read(HeldLine::kTimers, counted_to_, max);
+  for (const HeldDue& due : more) {
+    if (const std::optional<HeldState> state = Find(due.id)) ++timers_of_[state->topic_id];
+  }
+  counted_to_ = more.size() < max ? kAll : more.back();
+  return counted_to_ == kAll;
+}
+
+void HeldMessages::Count(int64_t id, const HeldState& state, int64_t change) {
+  const bool is_counted = state.kind == HeldKind::kTimed && HeldDue{state.due_ms, id} <= counted_to_;
+  if (is_counted && (timers_of_[state.topic_id] += change) == 0) timers_of_.erase(state.topic_id);
   switch (LineOf(state)) {
     case HeldLine::kTimers: counts_.timers += change; break;
     case HeldLine::kHalves: counts_.halves += change; break;

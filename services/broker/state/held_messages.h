@@ -7,6 +7,7 @@
 #include <string_view>
 #include <vector>
 
+#include "absl/container/btree_map.h"
 #include "absl/status/status.h"
 #include "services/broker/state/held_records.h"
 #include "services/broker/state/message_record.h"
@@ -85,6 +86,11 @@ class HeldMessages {
   };
   std::vector<BodyAt> Bodies(LogPosition from, LogPosition to, size_t max) const;
   const HeldCounts& counts() const { return counts_; }
+  // The index does not say how many timers each topic has. They are counted when somebody wants to know, `max` in one call, and kept up to date
+  // from then on. True: all are counted.
+  bool CountMoreTimers(size_t max) const;
+  bool counts_timers() const { return counted_to_ != HeldDue(); }
+  int64_t TimersOf(uint32_t topic_id) const { return timers_of_.contains(topic_id) ? timers_of_.at(topic_id) : 0; }
   // Not OK: the index says what cannot be, and an answer since may have been too short. The owner applies and removes nothing any more.
   const absl::Status& damage() const { return damage_; }
 
@@ -96,11 +102,13 @@ class HeldMessages {
   // Takes a waiting message out of its line and of the counters.
   void Unlist(int64_t id, const HeldState& state, index::KvBatch& batch);
   void List(int64_t id, const HeldState& state, index::KvBatch& batch);
-  void Count(const HeldState& state, int64_t change);
+  void Count(int64_t id, const HeldState& state, int64_t change);
 
   index::KvStore& kv_;
   HeldCounts counts_;
   bool counts_changed_ = false;
+  mutable HeldDue counted_to_;
+  mutable absl::btree_map<uint32_t, int64_t> timers_of_;  // by topic, up to `counted_to_`
   mutable absl::Status damage_;
 };
 

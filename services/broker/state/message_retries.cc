@@ -4,14 +4,106 @@
 #include <optional>
 
 #include "absl/strings/numbers.h"
+#include "absl/strings/str_cat.h"
 #include "services/broker/state/message_ttl.h"
+#include "services/common/wire_reader.h"
+#include "services/common/wire_writer.h"
+#include "services/index/definitions.h"
 
 namespace fulmar::broker {
+namespace {
+
+// Of the system properties; readers that do not know it skip it. 1: since_ms. 2: the topic, unless it is the origin.
+constexpr uint32_t kSourceField = 1001;
+
+// The server writes only numbers and bytes there.
+std::string WithoutSourceField(std::string_view system) {
+  std::string out;
+  wire::Writer write(out);
+  for (wire::Reader in(system); in.Next();) {
+    if (in.Is(wire::WireType::kVarint)) write.Number(in.field(), static_cast<int64_t>(in.varint()));
+    if (in.Is(wire::WireType::kBytes) && in.field() != kSourceField) write.Bytes(in.field(), in.bytes());
+  }
+  return out;
+}
+
+// RocketMQ's retries of gRPC consumers name their topic only by where they lay: %RETRY%group_topic or
+// %RETRY%group+topic.
+std::string_view TopicOfMirrored(const MessageView& copy, std::string_view group) {
+  std::string_view lay_in = FindUserProperty(copy.user, "FULMAR_MIRRORED").value_or("");
+  lay_in = lay_in.substr(0, lay_in.find('/'));
+  const std::string prefix = absl::StrCat(index::kRetryPrefix, group);
+  return lay_in.size() > prefix.size() && lay_in.starts_with(prefix) ? lay_in.substr(prefix.size() + 1) : "";
+}
+
+}  // namespace
 
 int32_t RetriesOf(const MessageView& message) {
   int32_t retries = 0;
   const std::optional<std::string_view> text = FindUserProperty(message.user, kRetriesProperty);
   return text && absl::SimpleAtoi(*text, &retries) ? std::max(retries, 0) : 0;
+}
+
+MessageSource SourceOfCopy(const MessageView& copy, std::string_view group) {
+  MessageSource source{.topic = copy.origin_topic, .failures = RetriesOf(copy)};
+  for (wire::Reader system(copy.system); system.Next();) {
+    if (system.field() != kSourceField) continue;
+    for (wire::Reader in(system.bytes()); in.Next();) {
+      if (in.field() == 1) source.since_ms = static_cast<int64_t>(in.varint());
+      if (in.field() == 2) source.topic = in.bytes();
+    }
+  }
+  if (source.topic.empty()) source.topic = TopicOfMirrored(copy, group);
+  return source;
+}
+
+MessageSource SourceOf(const MessageView& message, std::string_view topic, int64_t entered_ms) {
+  if (!topic.starts_with(index::kRetryPrefix)) return {.topic = topic, .since_ms = entered_ms};
+  MessageSource source = SourceOfCopy(message, topic.substr(index::kRetryPrefix.size()));
+  if (source.topic.empty()) source.topic = topic;
+  if (source.since_ms <= 0) source.since_ms = entered_ms;
+  return source;
+}
+
+std::string EncodeCopy(MessageView message, const MessageSource& source) {
+  // A dead letter that fails again keeps its first origin.
+  if (message.origin_topic.empty() || !source.topic.starts_with(index::kDeadLetterPrefix))
+    message.origin_topic = source.topic;
+  if (message.origin_id.empty()) message.origin_id = message.message_id;
+  std::string noted, system = WithoutSourceField(message.system);
+  wire::Writer note(noted);
+  note.NumberIfSet(1, source.since_ms);
+  if (source.topic != message.origin_topic) note.Bytes(2, source.topic);
+  wire::Writer(system).BytesIfSet(kSourceField, noted);
+  const std::string user =
+      WithUserProperty(message.user, kRetriesProperty, source.failures > 0 ? absl::StrCat(source.failures) : "");
+  message.system = system;
+  message.user = user;
+  return EncodeMessageRecord(message);
+}
+
+std::string EncodeAsOriginal(MessageView retry, std::string_view topic) {
+  const std::string system = WithoutSourceField(retry.system),
+                    user = WithUserProperty(retry.user, kRetriesProperty, "");
+  retry.system = system;
+  retry.user = user;
+  if (!topic.starts_with(index::kDeadLetterPrefix)) retry.origin_topic = retry.origin_id = {};
+  return EncodeMessageRecord(retry);
+}
+
+std::string WithUserProperty(std::string_view user, std::string_view key, std::string_view value) {
+  std::string out;
+  wire::Writer write(out);
+  for (wire::Reader entries(user); entries.Next();) {
+    wire::Reader entry(entries.bytes());
+    if (!entry.Next() || entry.field() != 1 || entry.bytes() != key) write.Bytes(2, entries.bytes());
+  }
+  if (value.empty()) return out;
+  write.Message(2, [&] {
+    write.Bytes(1, key);
+    write.Bytes(2, value);
+  });
+  return out;
 }
 
 }  // namespace fulmar::broker

@@ -2,6 +2,7 @@
 #define FULMAR_BROKER_STATE_MESSAGE_RETRIES_H_
 
 #include <cstdint>
+#include <string>
 #include <string_view>
 
 #include "services/broker/state/message_record.h"
@@ -13,6 +14,25 @@ namespace fulmar::broker {
 inline constexpr std::string_view kRetriesProperty = "RECONSUME_TIME";
 // 0: never, or the property is not there.
 int32_t RetriesOf(const MessageView& message);
+
+// How a group came by a message. Copies in its retry topic and its dead letters carry this with them.
+struct MessageSource {
+  std::string_view topic;  // that the group read it from; empty: not known
+  int64_t since_ms = 0;    // wall clock: when its time to live began; 0: when the copy enters its queue
+  int32_t failures = 0;
+};
+// Of a retry or a dead letter of `group`. Views into the copy.
+MessageSource SourceOfCopy(const MessageView& copy, std::string_view group);
+// Of any message that came into a queue of `topic` at `entered_ms`. Views into the arguments.
+MessageSource SourceOf(const MessageView& message, std::string_view topic, int64_t entered_ms);
+
+// The record of a retry or a dead letter.
+std::string EncodeCopy(MessageView message, const MessageSource& source);
+// The record of a retry as its consumer first saw it in `topic`, without what EncodeCopy() has added.
+std::string EncodeAsOriginal(MessageView retry, std::string_view topic);
+
+// MessageView::user with another value for `key`; an empty value removes it.
+std::string WithUserProperty(std::string_view user, std::string_view key, std::string_view value);
 
 }  // namespace fulmar::broker
 

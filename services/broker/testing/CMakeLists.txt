@@ -41,6 +41,9 @@ fulmar_test(lookups_test SRCS ../lookups_test.cc DEPS fulmar_shard_world)
 # Consumption by offset, as classic clients do it.
 fulmar_test(shard_by_offset_test SRCS shard_group_calls_test.cc shard_model_pulls_test.cc shard_pulls_test.cc DEPS fulmar_shard_world)
 
+# Failed messages of groups with both kinds of members.
+fulmar_test(shard_retries_test SRCS shard_retries_test.cc DEPS fulmar_shard_world)
+
 # Delayed messages, recall, transactions; the same way.
 fulmar_test(shard_held_test HOT
   SRCS

@@ -94,8 +94,10 @@ std::string PropertiesOf(const broker::MessageView& message, const SystemFields&
   AppendProperty(text, property::kKeys, absl::StrJoin(system.keys, " "));
   AppendProperty(text, property::kMessageGroup, system.message_group);
   AppendProperty(text, property::kCluster, from.cluster);
-  if (from.topic.starts_with(index::kRetryPrefix)) {
-    AppendProperty(text, property::kRetryTopic, message.origin_topic);
+  if (from.topic.starts_with(index::kRetryPrefix) || from.topic.starts_with(index::kDeadLetterPrefix)) {
+    const bool is_retry = from.topic.starts_with(index::kRetryPrefix);
+    AppendProperty(text, property::kRetryTopic,
+                   is_retry ? broker::SourceOf(message, from.topic, 0).topic : message.origin_topic);
     AppendProperty(text, property::kOriginMessageId, message.origin_id);
   }
   for (wire::Reader entries(message.user); entries.Next();) {

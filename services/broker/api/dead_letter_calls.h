@@ -1,0 +1,82 @@
+#ifndef FULMAR_BROKER_API_DEAD_LETTER_CALLS_H_
+#define FULMAR_BROKER_API_DEAD_LETTER_CALLS_H_
+
+#include <compare>
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "absl/status/status.h"
+#include "services/broker/api/found_message.h"
+#include "services/broker/filter/filter.h"
+#include "services/index/ports.h"
+
+namespace fulmar::broker {
+
+// In a dead-letter topic.
+struct LetterPlace {
+  int32_t queue = 0;
+  int64_t offset = 0;
+  friend auto operator<=>(const LetterPlace&, const LetterPlace&) = default;
+};
+
+struct LettersOf {
+  std::string group;
+  std::string progress_group;  // what this group is done with in the dead-letter topic was sent again
+};
+
+// Where a run of several batches goes on.
+struct LetterPage {
+  LetterPlace from;
+  int64_t until_ms = 0;  // later dead letters are not part of the run, which may have caused them; 0: it begins now
+};
+
+struct RetryLettersCommand {
+  LettersOf letters;
+  Filter tags;
+  std::vector<std::pair<std::string, std::string>> properties;  // all must match
+  std::optional<std::vector<LetterPlace>> only;                 // sorted
+  size_t max_messages = 100;
+  int32_t max_redrives = 3;
+  LetterPage page;
+  bool is_preview = false;
+};
+
+struct RetriedLetter {
+  // Numbers are those of fulmar.admin.v1.
+  enum class Outcome : uint8_t { kRetried = 1, kHeldBack = 2, kRefused = 3, kSentBefore = 4 };
+  FoundMessage letter;
+  Outcome outcome = Outcome::kRetried;
+  std::string error;
+  std::string topic;  // under which the group gets it
+  std::string copy;   // if it was refused because this shard lacks that topic: for StoreRetry() of another one
+};
+
+struct RetriedLetters {
+  std::vector<RetriedLetter> results;
+  std::optional<LetterPage> next;
+};
+
+// Gives dead letters back to their group. Threads and callbacks as Shard's.
+class DeadLetterCalls {
+ public:
+  virtual ~DeadLetterCalls() = default;
+
+  // One batch. Errors: those of a send, such as a full disk; repeat the batch then.
+  virtual void RetryDeadLetters(RetryLettersCommand /*command*/, index::Done<RetriedLetters> done) {
+    std::move(done)(absl::UnimplementedError("this shard has no dead letters"));
+  }
+  // The two steps for a dead letter whose topic is on another shard.
+  virtual void StoreRetry(std::string /*group*/, std::string /*copy*/, index::DoneStatus done) {
+    std::move(done)(absl::UnimplementedError("this shard has no retries"));
+  }
+  virtual void MarkRetried(LettersOf /*letters*/, LetterPlace /*place*/, index::DoneStatus done) {
+    std::move(done)(absl::UnimplementedError("this shard has no dead letters"));
+  }
+};
+
+}  // namespace fulmar::broker
+
+#endif  // FULMAR_BROKER_API_DEAD_LETTER_CALLS_H_

@@ -1,0 +1,29 @@
+#include "services/broker/base/attempts.h"
+
+#include "services/broker/state/message_ttl.h"
+
+namespace fulmar::broker {
+
+bool AttemptsAreUsedUp(const index::RetryPolicy& policy, int32_t failures, int32_t client_retries) {
+  constexpr int32_t kDefaultRetries = 16;  // of clients and of groups
+  const bool by_group = failures >= policy.max_attempts;
+  if (client_retries < 0 || client_retries == kDefaultRetries) return by_group;
+  return failures > client_retries || (by_group && policy.max_attempts != kDefaultRetries + 1);
+}
+
+bool HasExpired(ShardContext& context, const MessageView& message, const MessageSource& source) {
+  const int64_t now_ms = absl::ToUnixMillis(context.env.clock.Now());
+  const Topic* const topic = context.state.FindTopic(source.topic);
+  if (topic != nullptr && ExpiredByTopic(topic->definition, source.since_ms, now_ms)) return true;
+  MessageView as_read = message;
+  if (!source.topic.starts_with(index::kDeadLetterPrefix)) as_read.origin_topic = {};
+  return ExpiredByItself(as_read, source.since_ms, now_ms);
+}
+
+bool HasExpired(ShardContext& context, const MessageView& message, int64_t entered_ms) {
+  const Topic* const holder = message.origin_topic.empty() ? nullptr : context.state.FindTopic(message.topic_id);
+  if (holder != nullptr) return HasExpired(context, message, SourceOf(message, holder->definition.name, entered_ms));
+  return ExpiredByItself(message, entered_ms, absl::ToUnixMillis(context.env.clock.Now()));
+}
+
+}  // namespace fulmar::broker

@@ -1,0 +1,26 @@
+#ifndef FULMAR_BROKER_BASE_ATTEMPTS_H_
+#define FULMAR_BROKER_BASE_ATTEMPTS_H_
+
+#include <cstdint>
+
+#include "services/broker/base/shard_context.h"
+#include "services/broker/state/message_record.h"
+#include "services/broker/state/message_retries.h"
+
+// How often and for how long a group tries a message, whatever kind of consumer it has.
+namespace fulmar::broker {
+
+// Whether a message that has failed `failures` times gets no further attempt.
+// `client_retries` is the limit that a classic client names. Clients that were told nothing name 16, which therefore
+// counts as no limit of their own. If both the group and the client have set one, the lower one counts.
+bool AttemptsAreUsedUp(const index::RetryPolicy& policy, int32_t failures, int32_t client_retries = -1);
+
+// Whether its own time to live, or that of its topic, is over. Both run on through all retries.
+bool HasExpired(ShardContext& context, const MessageView& message, const MessageSource& source);
+// The same for a stored message, which came into its queue at `entered_ms`. The time to live of that queue's topic
+// needs no body, so callers ask ExpiredByTopic() before they read one.
+bool HasExpired(ShardContext& context, const MessageView& message, int64_t entered_ms);
+
+}  // namespace fulmar::broker
+
+#endif  // FULMAR_BROKER_BASE_ATTEMPTS_H_

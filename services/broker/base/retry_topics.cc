@@ -1,0 +1,26 @@
+#include "services/broker/base/retry_topics.h"
+
+#include "absl/strings/str_cat.h"
+
+namespace fulmar::broker {
+namespace {
+
+void CountAllTimers(ShardContext& context) {
+  constexpr size_t kAtOnce = 1000;
+  if (!context.state.held().CountMoreTimers(kAtOnce)) context.Post([&context] { CountAllTimers(context); });
+}
+
+}  // namespace
+
+Topic* FindRetryTopic(ShardContext& context, std::string_view group) {
+  Topic* const topic = context.state.FindTopic(absl::StrCat(index::kRetryPrefix, group));
+  return topic == nullptr || topic->deleting ? nullptr : topic;
+}
+
+int64_t RetriesNotDue(ShardContext& context, const Topic& topic) {
+  if (!topic.definition.name.starts_with(index::kRetryPrefix)) return 0;
+  if (!context.state.held().counts_timers()) CountAllTimers(context);
+  return context.state.held().TimersOf(topic.definition.topic_id);
+}
+
+}  // namespace fulmar::broker

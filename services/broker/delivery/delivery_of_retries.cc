@@ -1,0 +1,55 @@
+// A receive also gets those messages of its topic that wait in the retry topic of its group. Their progress is that of
+// the retry topic, which classic members pull from, so each goes to one member of either kind. An answer holds either
+// retries or other messages, never both.
+#include <utility>
+
+#include "absl/container/btree_set.h"
+#include "services/broker/delivery/delivery.h"
+
+namespace fulmar::broker {
+
+Subscription* Delivery::RetriesFor(Subscription& reader) {
+  Subscription* const retries = RetriesOfGroup(context_, consumers_, *reader.group);
+  return retries == &reader ? nullptr : retries;
+}
+
+Delivery::Pass Delivery::FillWithRetries(Subscription& reader, WaitingReceive& receive, int32_t& budget) {
+  Subscription* const retries = RetriesFor(reader);
+  if (retries == nullptr) return Pass::kNothing;
+  RetryFinder::Search& search = retry_finder_.SearchOf(reader, *retries);
+  const auto is_busy = [&] { return WorksAlone(*retries, receive.client) || MustFinish(*retries, receive.client); };
+  while (search.pending_reads == 0 && !is_busy()) {
+    if (std::exchange(search.has_news, false) && !TakeRetries(search, reader.ordered, receive)) search.has_news = true;
+    if (!receive.taken.empty()) return Pass::kTook;
+    if (budget <= 0) return Pass::kOutOfBudget;
+    if (is_busy() || !retry_finder_.ReadOn(search, budget)) break;
+  }
+  return Pass::kNothing;
+}
+
+bool Delivery::TakeRetries(RetryFinder::Search& search, bool in_order, WaitingReceive& receive) {
+  Subscription& retries = *consumers_.Find(search.retries);
+  int64_t room = RoomIn(retries);
+  uint64_t bytes = 0;
+  absl::btree_set<uint64_t> begun;  // message groups with an earlier retry that is open
+  for (auto it = search.open.begin(); it != search.open.end();) {
+    const auto [place, message_group] = *it;
+    SubscribedQueue& queue = *retries.queues[static_cast<size_t>(place.first)];
+    const Flight* const flight = queue.progress.Find(place.second);
+    const bool is_free = flight == nullptr ? room > 0 && !queue.progress.Done(place.second) : flight->ready;
+    if (is_free && !begun.contains(message_group)) {
+      const Taken taken = Take(queue, place.second, receive, bytes);
+      if (taken == Taken::kUnreadable || IsFull(receive, bytes)) return false;
+      if (taken == Taken::kHeld) --room;
+    }
+    if (queue.progress.Done(place.second)) {
+      it = search.open.erase(it);
+      continue;
+    }
+    if (in_order && message_group != 0) begun.insert(message_group);
+    ++it;
+  }
+  return true;
+}
+
+}  // namespace fulmar::broker

@@ -1,0 +1,268 @@
+#include "services/broker/settle/dead_letter_retries.h"
+
+#include <algorithm>
+#include <string_view>
+#include <utility>
+
+#include "absl/algorithm/container.h"
+#include "absl/strings/numbers.h"
+#include "absl/strings/str_cat.h"
+#include "services/broker/base/message_bodies.h"
+#include "services/broker/send/sender.h"
+#include "services/broker/state/message_retries.h"
+#include "services/broker/state/message_ttl.h"
+#include "services/common/errors.h"
+
+namespace fulmar::broker {
+namespace {
+
+using LetterOutcome = RetriedLetter::Outcome;
+
+constexpr std::string_view kRedrivesProperty = "FULMAR_REDRIVE_COUNT";
+// A batch ends after so much work, also if it has selected nothing.
+constexpr int32_t kMaxLettersLookedAt = 2000;
+constexpr uint64_t kMaxLetterBytesRead = 4 << 20;
+
+absl::Status RetryInterrupted() {
+  return errors::HaNotAvailable("the shard stopped serving while it sent dead letters again; repeat the command");
+}
+
+bool IsSelected(const RetryLettersCommand& command, const MessageView& letter) {
+  const auto has = [&](const auto& wanted) { return FindUserProperty(letter.user, wanted.first) == wanted.second; };
+  return (command.tags.takes_all() || command.tags.Matches(letter)) && absl::c_all_of(command.properties, has);
+}
+
+int32_t RedrivesOf(const MessageView& letter) {
+  int32_t count = 0;
+  return absl::SimpleAtoi(FindUserProperty(letter.user, kRedrivesProperty).value_or(""), &count) ? std::max(count, 0)
+                                                                                                 : 0;
+}
+
+std::string RetryOf(MessageView letter, std::string_view topic) {
+  const std::string user = WithUserProperty(letter.user, kRedrivesProperty, absl::StrCat(RedrivesOf(letter) + 1));
+  letter.user = user;
+  return EncodeCopy(letter, {.topic = topic});
+}
+
+void RefuseLetter(RetriedLetter& result, std::string_view why) {
+  result.outcome = LetterOutcome::kRefused;
+  result.error = why;
+}
+
+bool IsBeingSent(const Flight* flight) {
+  if (flight == nullptr) return false;
+  return flight->state == Flight::State::kHeld ||
+         (flight->state == Flight::State::kOut && !flight->nacked && !flight->ready);
+}
+
+}  // namespace
+
+struct DeadLetterRetries::Batch {
+  RetryLettersCommand command;  // its page moves on
+  Done<RetriedLetters> done;
+  uint64_t life = 0;
+  RetriedLetters answer;
+  int32_t looked_at = 0;
+  uint64_t bytes_read = 0;
+  size_t unfinished = 0;
+
+  bool is_full() const {
+    return answer.results.size() >= command.max_messages || looked_at >= kMaxLettersLookedAt ||
+           bytes_read >= kMaxLetterBytesRead;
+  }
+  void End(const absl::Status& status) {
+    if (!status.ok()) return std::move(done)(status);
+    std::move(done)(std::move(answer));
+  }
+};
+
+SubscribedQueue* DeadLetterRetries::MarksOf(const LettersOf& letters, int32_t queue) {
+  const Topic* const topic = context_.state.FindTopic(index::DeadLetterTopicOf(letters.group));
+  if (topic == nullptr) return nullptr;
+  Subscription* const marks = consumers_.Find(letters.progress_group, topic->definition.topic_id);
+  if (marks == nullptr || marks->ordered || static_cast<size_t>(queue) >= marks->queues.size()) return nullptr;
+  return marks->queues[static_cast<size_t>(queue)].get();
+}
+
+void DeadLetterRetries::WithMarks(const LettersOf& letters, DoneStatus then) {
+  definitions_.WithGroup(letters.progress_group,
+                         [this, letters, then = std::move(then)](absl::StatusOr<Group*> group) mutable {
+                           Topic* const topic = context_.state.FindTopic(index::DeadLetterTopicOf(letters.group));
+                           if (group.ok() && topic != nullptr) consumers_.Ensure(**group, *topic);
+                           std::move(then)(group.status());
+                         });
+}
+
+void DeadLetterRetries::Retry(RetryLettersCommand command, Done<RetriedLetters> done) {
+  if (command.page.until_ms == 0) command.page.until_ms = context_.last_store_ms;
+  const auto batch = std::make_shared<Batch>();
+  batch->command = std::move(command);
+  batch->done = std::move(done);
+  batch->life = life_;
+  if (batch->command.is_preview) return Select(batch);
+  WithMarks(batch->command.letters,
+            [this, batch](const absl::Status& made) { made.ok() ? Select(batch) : batch->End(made); });
+}
+
+std::optional<LetterPlace> DeadLetterRetries::NextPlace(const Batch& batch, const Topic& topic) {
+  const RetryLettersCommand& command = batch.command;
+  if (command.only) {
+    const auto named = absl::c_lower_bound(*command.only, command.page.from);
+    return named == command.only->end() ? std::nullopt : std::optional(*named);
+  }
+  for (LetterPlace at = command.page.from; at.queue < std::ssize(topic.queues); at = {at.queue + 1, 0}) {
+    const index::QueueCounters& counters = topic.queues[static_cast<size_t>(at.queue)]->counters;
+    const SubscribedQueue* const marks = MarksOf(command.letters, at.queue);
+    at.offset = std::max({at.offset, counters.min, marks == nullptr ? 0 : marks->progress.cursor()});
+    if (at.offset < counters.next) return at;
+  }
+  return std::nullopt;
+}
+
+void DeadLetterRetries::Select(const Running& batch) {
+  if (batch->life != life_) return batch->End(RetryInterrupted());
+  RetryLettersCommand& command = batch->command;
+  const Topic* const topic = context_.state.FindTopic(index::DeadLetterTopicOf(command.letters.group));
+  for (std::optional<LetterPlace> at; topic != nullptr && (at = NextPlace(*batch, *topic));) {
+    if (at->queue >= std::ssize(topic->queues)) break;
+    if (batch->is_full()) {
+      batch->answer.next = command.page;
+      break;
+    }
+    ++batch->looked_at;
+    command.page.from = {at->queue, at->offset + 1};
+    const Queue& queue = *topic->queues[static_cast<size_t>(at->queue)];
+    const SubscribedQueue* const marks = MarksOf(command.letters, at->queue);
+    if (at->offset < queue.counters.min || (!command.only && marks != nullptr && marks->progress.Done(at->offset)))
+      continue;
+    const auto entries = context_.state.index().Read(queue.id, at->offset, at->offset + 1, 1);
+    if (!entries.ok()) return batch->End(entries.status());
+    if (entries->empty()) continue;
+    if (entries->front().store_time_ms <= command.page.until_ms) return Read(batch, queue.id, entries->front());
+    command.page.from = {at->queue + 1, 0};
+  }
+  EndSelection(batch);
+}
+
+void DeadLetterRetries::Read(const Running& batch, index::QueueId queue, const index::QueueEntry& entry) {
+  batch->bytes_read += SizeOfMessage(context_, entry);
+  ReadMessage(context_, queue, entry, [this, batch, queue, entry](const absl::StatusOr<common::SharedBytes>& record) {
+    const absl::StatusOr<MessageView> letter = record.ok() ? ParseMessageRecord(record->view()) : record.status();
+    if (letter.ok() ? IsSelected(batch->command, *letter) : !absl::IsNotFound(letter.status())) {
+      RetriedLetter& result = batch->answer.results.emplace_back();
+      result.letter.topic = index::DeadLetterTopicOf(batch->command.letters.group);
+      result.letter.record = record.value_or(common::SharedBytes());
+      result.letter.queue = queue.queue;
+      result.letter.offset = entry.offset;
+      result.letter.store_time_ms = entry.store_time_ms;
+      if (!letter.ok())
+        RefuseLetter(result, absl::StrCat("offset ", entry.offset, " cannot be read: ", letter.status().message()));
+    }
+    context_.Post([this, batch] { Select(batch); });
+  });
+}
+
+void DeadLetterRetries::Judge(const RetryLettersCommand& command, RetriedLetter& result) {
+  if (result.outcome == LetterOutcome::kRefused) return;
+  const MessageView letter = *ParseMessageRecord(result.letter.record.view());
+  const SubscribedQueue* const marks = MarksOf(command.letters, result.letter.queue);
+  result.topic = SourceOfCopy(letter, command.letters.group).topic;
+  const Topic* const topic = context_.state.FindTopic(result.topic);
+  if (marks != nullptr && marks->progress.Done(result.letter.offset)) {
+    result.outcome = LetterOutcome::kSentBefore;
+  } else if (RedrivesOf(letter) >= command.max_redrives) {
+    result.outcome = LetterOutcome::kHeldBack;
+  } else if (marks == nullptr && !command.is_preview) {
+    RefuseLetter(result, absl::StrCat("group '", command.letters.progress_group, "' must exist and be concurrent"));
+  } else if (marks != nullptr && IsBeingSent(marks->progress.Find(result.letter.offset))) {
+    RefuseLetter(result, "another run of `dlq retry` or `dlq redrive` holds it");
+  } else if (result.topic.empty()) {
+    RefuseLetter(result, "a client sent it to the dead letters; use `dlq redrive`");
+  } else if (topic == nullptr || topic->left ||
+             index::FindClosed(topic->definition, context_.options.name) != nullptr) {
+    RefuseLetter(result,
+                 absl::StrCat("topic '", result.topic, "' is not on shard '", context_.options.name,
+                              "': ask a registry if it has moved, or use `dlq redrive --to` if it was deleted"));
+    result.copy = RetryOf(letter, result.topic);
+  }
+}
+
+void DeadLetterRetries::EndSelection(const Running& batch) {
+  if (batch->command.is_preview || batch->answer.results.empty()) {
+    for (RetriedLetter& result : batch->answer.results) Judge(batch->command, result);
+    return batch->End(absl::OkStatus());
+  }
+  definitions_.WithRetryTopic(batch->command.letters.group, [this, batch](absl::StatusOr<Topic*> retries) {
+    retries.ok() ? StoreAll(batch, **retries) : batch->End(retries.status());
+  });
+}
+
+void DeadLetterRetries::StoreAll(const Running& batch, Topic& retries) {
+  // Room for all or for none, so that a small one cannot overtake a large one.
+  if (const absl::Status room = context_.log->CanAppend(batch->bytes_read, log::AppendClass::kUser); !room.ok())
+    return batch->End(room);
+  batch->unfinished = 1;
+  for (RetriedLetter& result : batch->answer.results) {
+    Judge(batch->command, result);
+    if (result.outcome == LetterOutcome::kRetried) Store(batch, retries, result);
+  }
+  EndOne(batch);
+}
+
+void DeadLetterRetries::Store(const Running& batch, Topic& retries, RetriedLetter& result) {
+  ++batch->unfinished;
+  const int64_t offset = result.letter.offset;
+  const uint32_t hold = MarksOf(batch->command.letters, result.letter.queue)->progress.Hold(offset);
+  auto stored = [this, batch, &result, offset, hold](const absl::StatusOr<Sender::Placed>& placed) {
+    if (!placed.ok()) RefuseLetter(result, placed.status().message());
+    SubscribedQueue* const marks =
+        batch->life == life_ ? MarksOf(batch->command.letters, result.letter.queue) : nullptr;
+    if (marks != nullptr && marks->progress.IsHeld(offset, hold)) {
+      if (placed.ok()) {
+        marks->progress.MarkDone(offset);
+      } else {
+        marks->progress.Release(offset, context_.NowMs(), context_.NowMs());
+      }
+      changes_.Changed(*marks);
+    }
+    EndOne(batch);
+  };
+  Sender::Append(context_, retries, *retries.queues.front(),
+                 RetryOf(*ParseMessageRecord(result.letter.record.view()), result.topic), log::Durability::kSync,
+                 std::move(stored));
+}
+
+void DeadLetterRetries::EndOne(const Running& batch) {
+  if (--batch->unfinished > 0) return;
+  if (batch->life != life_) return batch->End(RetryInterrupted());
+  progress_.WhenKept([batch](const absl::Status& kept) { batch->End(kept); });
+}
+
+void DeadLetterRetries::StoreCopy(const std::string& group, std::string copy, DoneStatus done) {
+  if (const absl::Status whole = ParseMessageRecord(copy).status(); !whole.ok())
+    return std::move(done)(errors::MessageCorrupted(whole.message()));
+  definitions_.WithRetryTopic(
+      group, [this, copy = std::move(copy), done = std::move(done)](absl::StatusOr<Topic*> retries) mutable {
+        if (!retries.ok()) return std::move(done)(retries.status());
+        Sender::Append(context_, **retries, *(*retries)->queues.front(), std::move(copy), log::Durability::kSync,
+                       [done = std::move(done)](const absl::StatusOr<Sender::Placed>& placed) mutable {
+                         std::move(done)(placed.status());
+                       });
+      });
+}
+
+void DeadLetterRetries::Mark(const LettersOf& letters, LetterPlace place, DoneStatus done) {
+  WithMarks(letters, [this, letters, place, done = std::move(done)](const absl::Status& made) mutable {
+    if (!made.ok()) return std::move(done)(made);
+    SubscribedQueue* const marks = MarksOf(letters, place.queue);
+    if (marks == nullptr || place.offset < 0 || place.offset >= marks->queue.counters.next) {
+      return std::move(done)(errors::MessageNotFound(
+          absl::StrCat("group '", letters.group, "' has no dead letter ", place.offset, " here")));
+    }
+    marks->progress.MarkDone(place.offset);
+    changes_.Changed(*marks);
+    progress_.WhenKept(std::move(done));
+  });
+}
+
+}  // namespace fulmar::broker

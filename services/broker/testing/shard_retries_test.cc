@@ -1,0 +1,252 @@
+// Failed messages of a group that has members of both kinds: those that pull and hand back, and those that receive.
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "services/broker/delivery/retry_finder.h"
+#include "services/broker/state/message_retries.h"
+#include "services/broker/testing/shard_world.h"
+#include "services/common/log.h"
+#include "services/common/sim/test_seed.h"
+
+namespace fulmar::broker {
+namespace {
+
+using testing::ElementsAre;
+using testing::IsEmpty;
+using testing::SizeIs;
+
+class ShardRetriesTest : public testing::Test {
+ protected:
+  ShardRetriesTest() {
+    world.definitions.groups["g"] = {
+        .name = "g", .version = 50, .retry = {.max_attempts = 3, .delays = {absl::Seconds(10)}}};
+    world.definitions.topics["t"] = {
+        .name = "t", .topic_id = 51, .version = 51, .type = index::TopicType::kMixed, .queues = 1};
+    world.definitions.topics["u"] = {.name = "u", .topic_id = 52, .version = 52, .queues = 1};
+  }
+
+  template <class T, class Call>
+  absl::StatusOr<T> Ask(Call call) {
+    std::optional<absl::StatusOr<T>> answer;
+    call([&answer](absl::StatusOr<T> result) { answer = std::move(result); });
+    return world.Await(answer);
+  }
+  template <class Call>
+  absl::Status Do(Call call) {
+    std::optional<absl::StatusOr<bool>> answer;
+    call([&answer](const absl::Status& status) { answer = status.ok() ? absl::StatusOr<bool>(true) : status; });
+    return world.Await(answer).status();
+  }
+  void MoveTo(const std::string& topic, int64_t offset) {
+    EXPECT_TRUE(
+        Do([&](auto done) { world.shard->UpdateOffset({.client_id = "a"}, topic, "g", 0, offset, done); }).ok());
+  }
+  absl::Status HandBack(const std::string& topic, LogPosition position, int32_t level = 0) {
+    const FailedMessage failed{
+        .client = {.client_id = "a"}, .group = "g", .topic = topic, .position = position, .delay_level = level};
+    return Do([&](auto done) { world.shard->SendBack(failed, done); });
+  }
+  // A classic member fails with these new messages, and goes on behind them.
+  void Fail(const SendCommand& send, int32_t level = 0) {
+    const auto sent = Ask<std::vector<SendOutcome>>([&](auto done) { world.shard->Send(send, done); });
+    ASSERT_TRUE(sent.ok()) << sent.status();
+    for (const SendOutcome& one : *sent) ASSERT_EQ(HandBack(send.topic, one.position, level), absl::OkStatus());
+    MoveTo(send.topic, sent->back().offset + 1);
+  }
+  void Fail(const std::string& topic, const std::vector<std::string>& bodies) {
+    Fail(ShardWorld::MakeSend(topic, bodies, ""));
+  }
+  std::vector<Delivered> Receive(const std::string& topic, ReceiveCommand command = {}) {
+    command.wait = absl::Seconds(15);
+    return world.Receive(topic, "g", std::move(command)).value_or(std::vector<Delivered>());
+  }
+  std::vector<std::string> Consume(const std::string& topic) {
+    std::vector<std::string> bodies;
+    for (const Delivered& one : Receive(topic)) {
+      EXPECT_EQ(world.Ack(topic, "g", one.receipt_handle), absl::OkStatus());
+      bodies.push_back(ShardWorld::Body(one));
+    }
+    return bodies;
+  }
+  int64_t Lag() {
+    const GroupState group = world.Group("g").value();
+    int64_t lag = 0;
+    for (const GroupQueueState& queue : group.queues) lag += queue.lag;
+    return lag;
+  }
+  RetriedLetters Retry(size_t most = 100, LetterPage page = {}) {
+    RetryLettersCommand command;
+    command.letters = {"g", "marks"};
+    command.max_messages = most;
+    command.page = page;
+    return Ask<RetriedLetters>([&](auto done) { world.shard->RetryDeadLetters(command, done); }).value();
+  }
+
+  common::LogCapture quiet;
+  ShardWorld world{sim::TestSeed()};
+};
+
+TEST_F(ShardRetriesTest, AReceiverGoesOnWithTheAttemptsThatAreLeft) {
+  world.Start();
+  Fail("t", {"m"});
+
+  for (const int32_t attempt : {2, 3}) {
+    ReceiveCommand push;
+    push.auto_renew = true;
+    const std::vector<Delivered> got = Receive("t", push);
+    ASSERT_THAT(got, SizeIs(1));
+    EXPECT_EQ(got[0].attempt, attempt);
+    EXPECT_EQ(ParseMessageRecord(got[0].record.view())->origin_topic, "");
+    ASSERT_TRUE(world.Change("t", "g", got[0].receipt_handle, absl::Seconds(1)).ok());
+  }
+
+  EXPECT_THAT(Receive("t"), IsEmpty());
+  EXPECT_EQ(Lag(), 0);
+  const std::vector<Delivered> dead = world.Receive("%DLQ%g", "undertaker").value();
+  EXPECT_EQ(ParseMessageRecord(dead.at(0).record.view())->origin_topic, "t");
+}
+
+TEST_F(ShardRetriesTest, AClassicMemberGoesOnWithTheAttemptsOfReceivers) {
+  world.Start();
+  const LogPosition position = world.Send("u", {"m"})->at(0).position;
+  for (int i = 0; i < 2; ++i)
+    ASSERT_TRUE(world.Change("u", "g", Receive("u").at(0).receipt_handle, absl::Seconds(1)).ok());
+
+  ASSERT_TRUE(HandBack("u", position).ok());
+
+  EXPECT_EQ(world.counts.dead_lettered, 1U);
+}
+
+TEST_F(ShardRetriesTest, ManyRetriesOfAnotherTopicAreCountedAndDelayNobodyAlsoAfterARestart) {
+  constexpr int64_t kMany = RetryFinder::kMaxOpen + 10;
+  world.definitions.groups["g"].retry.delays = {absl::Minutes(5)};
+  world.Start();
+  Fail("u", std::vector<std::string>(kMany, "other"));
+  Fail("t", {"mine"});
+  world.Stop();
+  world.Start();
+
+  EXPECT_GT(Lag(), 0);
+  world.scheduler.RunFor(absl::Seconds(1));
+  EXPECT_EQ(Lag(), kMany + 1);
+  world.scheduler.RunFor(absl::Minutes(5));
+  EXPECT_THAT(Consume("t"), ElementsAre("mine"));
+  EXPECT_EQ(Lag(), kMany);
+  while (!Consume("u").empty()) {
+  }
+  EXPECT_EQ(Lag(), 0);
+}
+
+TEST_F(ShardRetriesTest, ALostAnswerComesAgainAndItsHandleOutlivesTheServer) {
+  world.Start();
+  Fail("t", {"m"});
+  ReceiveCommand push;
+  push.auto_renew = true;
+  push.attempt_id = "same";
+  ASSERT_THAT(Receive("t", push), SizeIs(1));
+
+  const Delivered again = Receive("t", push).at(0);
+  world.Stop();
+  world.Start();
+
+  EXPECT_EQ(again.attempt, 2);
+  EXPECT_FALSE(world.Ack("t", "other", again.receipt_handle).ok());
+  EXPECT_TRUE(world.Ack("t", "g", again.receipt_handle).ok());
+  EXPECT_EQ(Lag(), 0);
+}
+
+TEST_F(ShardRetriesTest, ReceiversFollowAResetAndADeletionOfTheRetryTopic) {
+  world.Start();
+  Fail("t", {"m"});
+  ASSERT_THAT(Consume("t"), ElementsAre("m"));
+
+  MoveTo("%RETRY%g", 0);
+  EXPECT_THAT(Receive("t"), SizeIs(1));
+  ASSERT_TRUE(Do([&](auto done) { world.definitions.DeleteTopic("%RETRY%g", done); }).ok());
+  EXPECT_THAT(Receive("t"), IsEmpty());
+  Fail("t", {"next"});
+  EXPECT_THAT(Consume("t"), ElementsAre("next"));
+}
+
+TEST_F(ShardRetriesTest, TheTimeToLiveRunsOnInARetryAndMakesNoDeadLetter) {
+  world.definitions.topics["t"].message_ttl = absl::Seconds(5);
+  world.Start();
+  Fail("t", {"waits"});
+  const LogPosition slow = world.Send("t", {"slow"})->at(0).position;
+  world.scheduler.RunFor(absl::Seconds(11));
+
+  ASSERT_TRUE(HandBack("t", slow, /*level=*/-1).ok());
+
+  EXPECT_THAT(Receive("t"), IsEmpty());
+  EXPECT_EQ(world.counts.dead_lettered, 0U);
+}
+
+TEST_F(ShardRetriesTest, DeadLettersOfAMessageGroupComeBackInTheirOrderAndOnce) {
+  world.Start();
+  Fail(ShardWorld::MakeFifo("t", {"a-1", "a-2", "b-1"}), /*level=*/-1);
+
+  EXPECT_THAT(Retry().results, SizeIs(3));
+  world.Kill();
+  world.Start();
+
+  EXPECT_THAT(Retry().results, IsEmpty());
+  EXPECT_THAT(Consume("t"), ElementsAre("a-1", "b-1"));
+  EXPECT_THAT(Consume("t"), ElementsAre("a-2"));
+}
+
+TEST_F(ShardRetriesTest, ARunLeavesOutWhatDiesAgainMeanwhile) {
+  world.Start();
+  Fail(ShardWorld::MakeSend("u", {"1", "2"}, ""), /*level=*/-1);
+  const RetriedLetters first = Retry(1);
+  world.scheduler.RunFor(absl::Seconds(1));
+  ASSERT_TRUE(world.Forward("u", "g", Receive("u").at(0).receipt_handle).ok());
+
+  const RetriedLetters rest = Retry(100, first.next.value());
+
+  EXPECT_FALSE(rest.next.has_value());
+  EXPECT_THAT(Consume("u"), ElementsAre("2"));
+}
+
+TEST_F(ShardRetriesTest, AMemberOfABroadcastGroupRetriesByItselfUntilItsAttemptsAreUsedUp) {
+  world.definitions.groups["g"].mode = index::ConsumeMode::kBroadcast;
+  world.Start();
+  const LogPosition position = world.Send("u", {"m"})->at(0).position;
+  ASSERT_TRUE(world.Group("g").ok());
+
+  EXPECT_FALSE(HandBack("u", position).ok());
+  EXPECT_FALSE(HandBack("u", position).ok());
+  EXPECT_TRUE(HandBack("u", position).ok());
+
+  EXPECT_EQ(world.counts.given_up, 1U);
+}
+
+TEST(MessageSourceTest, CopiesOfEarlierVersionsAndOfTheMirrorNameTheirTopic) {
+  MessageView copy;
+  const std::string user = ShardWorld::UserProperty("FULMAR_MIRRORED", "%RETRY%my_g+my_t/broker-a/0/7/1");
+  copy.user = user;
+  EXPECT_EQ(SourceOf(copy, "%RETRY%my_g", 5).topic, "my_t");
+
+  copy.origin_topic = "t";
+  EXPECT_EQ(SourceOf(copy, "%RETRY%my_g", 5).topic, "t");
+  EXPECT_EQ(SourceOf(copy, "%RETRY%my_g", 5).since_ms, 5);
+}
+
+TEST(MessageSourceTest, TheRetryOfADeadLetterKeepsItsOriginAndBelongsToTheDeadLetterTopic) {
+  MessageView letter;
+  letter.origin_topic = "t";
+
+  const std::string record = EncodeCopy(letter, {.topic = "%DLQ%g", .since_ms = 7, .failures = 1});
+
+  const MessageView copy = ParseMessageRecord(record).value();
+  EXPECT_EQ(copy.origin_topic, "t");
+  EXPECT_EQ(copy.system, "\xca\x3e\x0a\x08\x07\x12\x06%DLQ%g");
+  EXPECT_EQ(SourceOfCopy(copy, "undertaker").topic, "%DLQ%g");
+}
+
+}  // namespace
+}  // namespace fulmar::broker
