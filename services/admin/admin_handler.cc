@@ -97,6 +97,9 @@ AdminHandler::AdminHandler(index::DefinitionStore& definitions, AdminView& view,
   AddUnary("ResetGroupOffset", &AdminHandler::ResetGroupOffset);
   AddUnary("ListTransactions", &AdminHandler::ListTransactions);
   AddUnary("ResolveTransaction", &AdminHandler::ResolveTransaction);
+  AddUnary("RetryDeadLetters", &AdminHandler::RetryDeadLetters);
+  AddUnary("PreviewRetryDeadLetters", &AdminHandler::PreviewRetryDeadLetters);
+  AddUnary("ForwardRetry", &AdminHandler::ForwardRetry);
   AddUnary("FindMessages", &AdminHandler::FindMessages);
   AddUnary("TraceMessage", &AdminHandler::TraceMessage);
   AddUnary("GetClusterStatus", &AdminHandler::GetClusterStatus);

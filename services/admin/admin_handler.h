@@ -23,6 +23,13 @@ class AdminView {
   virtual void ResetGroupOffset(admin::v1::ResetGroupOffsetRequest request, index::DoneStatus done) = 0;
   virtual void ListTransactions(admin::v1::ListTransactionsRequest request, index::Done<admin::v1::ListTransactionsResponse> done) = 0;
   virtual void ResolveTransaction(admin::v1::ResolveTransactionRequest request, index::DoneStatus done) = 0;
+  enum class Retrying { kReally, kPreview };
+  virtual void RetryDeadLetters(Retrying /*how*/, admin::v1::RetryDeadLettersRequest /*request*/, index::Done<admin::v1::RetryDeadLettersResponse> done) {
+    std::move(done)(absl::UnimplementedError("this server has no dead letters: ask a registry or a broker"));
+  }
+  virtual void ForwardRetry(admin::v1::ForwardRetryRequest /*request*/, index::DoneStatus done) {
+    std::move(done)(absl::UnimplementedError("this server has no shard: ask a broker"));
+  }
   virtual void FindMessages(admin::v1::FindMessagesRequest request, index::Done<admin::v1::FindMessagesResponse> done) = 0;
   virtual void TraceMessage(admin::v1::TraceMessageRequest request, index::Done<admin::v1::TraceMessageResponse> done) = 0;
   // What this process knows without asking others: its shard, its services.
@@ -56,6 +63,9 @@ class AdminHandler final : public common::RpcService {
   void ResetGroupOffset(common::UnaryCall* reply, const admin::v1::ResetGroupOffsetRequest* request, admin::v1::ResetGroupOffsetResponse* response);
   void ListTransactions(common::UnaryCall* reply, const admin::v1::ListTransactionsRequest* request, admin::v1::ListTransactionsResponse* response);
   void ResolveTransaction(common::UnaryCall* reply, const admin::v1::ResolveTransactionRequest* request, admin::v1::ResolveTransactionResponse* response);
+  void RetryDeadLetters(common::UnaryCall* reply, const admin::v1::RetryDeadLettersRequest* request, admin::v1::RetryDeadLettersResponse* response);
+  void PreviewRetryDeadLetters(common::UnaryCall* reply, const admin::v1::RetryDeadLettersRequest* request, admin::v1::RetryDeadLettersResponse* response);
+  void ForwardRetry(common::UnaryCall* reply, const admin::v1::ForwardRetryRequest* request, admin::v1::ForwardRetryResponse* response);
   void FindMessages(common::UnaryCall* reply, const admin::v1::FindMessagesRequest* request, admin::v1::FindMessagesResponse* response);
   void TraceMessage(common::UnaryCall* reply, const admin::v1::TraceMessageRequest* request, admin::v1::TraceMessageResponse* response);
   void GetClusterStatus(common::UnaryCall* reply, const admin::v1::GetClusterStatusRequest* request, admin::v1::GetClusterStatusResponse* response);
@@ -67,6 +77,7 @@ class AdminHandler final : public common::RpcService {
   void SetLogLevel(common::UnaryCall* reply, const admin::v1::SetLogLevelRequest* request, admin::v1::SetLogLevelResponse* response);
 
  private:
+  void Retry(AdminView::Retrying how, common::UnaryCall* reply, const admin::v1::RetryDeadLettersRequest* request, admin::v1::RetryDeadLettersResponse* response);
   void ChangeTopic(common::UnaryCall* reply, index::TopicDefinition wanted, admin::v1::UpdateTopicResponse* response);
   // `wanted` changes what is tied to the messages of a topic: its type, or the queues in which its message groups are at home.
   void Redefine(common::UnaryCall* reply, const index::TopicDefinition& now, const index::TopicDefinition& wanted, admin::v1::UpdateTopicResponse* response);

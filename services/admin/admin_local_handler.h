@@ -33,6 +33,8 @@ class LocalAdminView : public AdminView {
   void ResetGroupOffset(admin::v1::ResetGroupOffsetRequest request, index::DoneStatus done) override;
   void ListTransactions(admin::v1::ListTransactionsRequest request, index::Done<admin::v1::ListTransactionsResponse> done) override;
   void ResolveTransaction(admin::v1::ResolveTransactionRequest request, index::DoneStatus done) override;
+  void RetryDeadLetters(Retrying how, admin::v1::RetryDeadLettersRequest request, index::Done<admin::v1::RetryDeadLettersResponse> done) override;
+  void ForwardRetry(admin::v1::ForwardRetryRequest request, index::DoneStatus done) override;
   void FindMessages(admin::v1::FindMessagesRequest request, index::Done<admin::v1::FindMessagesResponse> done) override;
   void TraceMessage(admin::v1::TraceMessageRequest request, index::Done<admin::v1::TraceMessageResponse> done) override;
   void ClusterStatus(index::Done<admin::v1::GetClusterStatusResponse> done) override;

@@ -41,6 +41,7 @@ class RemoteAdminView : public AdminView {
   void ResetGroupOffset(admin::v1::ResetGroupOffsetRequest request, index::DoneStatus done) override;
   void ListTransactions(admin::v1::ListTransactionsRequest request, index::Done<admin::v1::ListTransactionsResponse> done) override;
   void ResolveTransaction(admin::v1::ResolveTransactionRequest request, index::DoneStatus done) override;
+  void RetryDeadLetters(Retrying how, admin::v1::RetryDeadLettersRequest request, index::Done<admin::v1::RetryDeadLettersResponse> done) override;
   void FindMessages(admin::v1::FindMessagesRequest request, index::Done<admin::v1::FindMessagesResponse> done) override;
   void TraceMessage(admin::v1::TraceMessageRequest request, index::Done<admin::v1::TraceMessageResponse> done) override;
   void ClusterStatus(index::Done<admin::v1::GetClusterStatusResponse> done) override;
@@ -49,6 +50,7 @@ class RemoteAdminView : public AdminView {
   void TransferLeader(admin::v1::TransferLeaderRequest request, index::DoneStatus done) override;
 
  private:
+  class RetryBatch;  // dead_letter_client.cc
   common::RpcClient& ClientOf(const std::string& endpoint);
   // Of the shards that hold the topic; of all that are there when it is not known. Unavailable: one of them is away.
   absl::StatusOr<std::vector<registry::BrokerView>> LeadersOf(const std::string& topic) const;

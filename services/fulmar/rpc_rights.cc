@@ -39,6 +39,8 @@ constexpr Row kRows[] = {
      "SearchTransactions"},
     {"fulmar.admin.v1.InsightService", Need::kAdmin, "GetAccess"},
     {"fulmar.admin.v1.ShardReportService", Need::kService, "Report"},
+    {"fulmar.admin.v1.AdminService", Need::kAdmin, "RetryDeadLetters PreviewRetryDeadLetters"},
+    {"fulmar.admin.v1.AdminService", Need::kService, "ForwardRetry"},
     {"apache.rocketmq.v2.Admin", Need::kAdmin,
      "ChangeLogLevel DescribeTopicStatus ListSubscription DescribeSubscription DeleteSubscription "
      "DescribeGroupAccumulation ListConsumerConnection "

@@ -1,0 +1,128 @@
+// How a registry gives dead letters back to their group: each batch is one of a single shard. Receivers ask only the
+// shards of their topics, so a letter whose topic is elsewhere is forwarded there.
+#include <algorithm>
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "absl/strings/str_cat.h"
+#include "services/admin/admin_remote_client.h"
+#include "services/admin/dead_letter_convert.h"
+#include "services/common/grpc/rpc_client.h"
+
+namespace fulmar::admin {
+
+class RemoteAdminView::RetryBatch : public std::enable_shared_from_this<RetryBatch> {
+ public:
+  using Response = admin::v1::RetryDeadLettersResponse;
+  RetryBatch(RemoteAdminView& view, Retrying how, admin::v1::RetryDeadLettersRequest request,
+             index::Done<Response> done)
+      : view_(view), is_preview_(how == Retrying::kPreview), request_(std::move(request)), done_(std::move(done)) {}
+
+  // `shards`: those that the run has not finished, in its order.
+  void Start(const std::vector<std::string>& shards) {
+    if (shards.empty()) return std::move(done_)(Response());
+    request_.set_forwards(true);
+    const std::string next_shard = shards.size() > 1 ? ToText(RetryPage{shards[1], {}}) : "";
+    Ask<Response>(shards.front(), is_preview_ ? "PreviewRetryDeadLetters" : "RetryDeadLetters", request_,
+                  [this, next_shard](absl::StatusOr<Response> batch) {
+                    if (!batch.ok()) return std::move(done_)(batch.status());
+                    response_ = *std::move(batch);
+                    if (response_.next_page().empty()) response_.set_next_page(next_shard);
+                    ForwardNext();
+                  });
+  }
+
+ private:
+  using Forwarded = admin::v1::ForwardRetryResponse;
+  static constexpr absl::Duration kTimeout = absl::Seconds(60);
+
+  // This batch lives until `then` has run.
+  template <class Answer, class Request>
+  void Ask(const std::string& shard, const char* method, const Request& request, index::Done<Answer> then) {
+    const std::optional<registry::BrokerView> leader = view_.table_.LeaderOf(shard);
+    if (!leader) return std::move(then)(absl::UnavailableError(absl::StrCat("shard '", shard, "' has no leader now")));
+    auto answered = [self = shared_from_this(), shard, then = std::move(then)](
+                        const grpc::Status& status, const grpc::ClientContext&, Answer& answer) mutable {
+      if (status.ok()) return std::move(then)(std::move(answer));
+      std::move(then)(absl::Status(static_cast<absl::StatusCode>(status.error_code()),
+                                   absl::StrCat("shard '", shard, "': ", status.error_message())));
+    };
+    view_.ClientOf(ToString(leader->endpoint)).Unary<Answer>(method, request, kTimeout, std::move(answered));
+  }
+
+  // One after the other, and none after a failure, which keeps their order.
+  void ForwardNext() {
+    while (next_ < response_.results_size()) {
+      admin::v1::RetriedDeadLetter& result = *response_.mutable_results(next_++);
+      std::string copy = std::exchange(*result.mutable_copy(), {});
+      if (copy.empty()) continue;
+      const std::optional<index::TopicDefinition> topic = view_.table_.FindTopic(result.topic());
+      if (!topic || topic->shards.empty()) {
+        result.set_error(absl::StrCat("topic '", result.topic(), "' does not exist; use `dlq redrive --to`"));
+      } else if (is_preview_ || !failure_.ok()) {
+        Note(result);
+      } else {
+        return Forward(result, topic->shards.front(), std::move(copy));
+      }
+    }
+    std::move(done_)(std::move(response_));
+  }
+
+  void Forward(admin::v1::RetriedDeadLetter& result, const std::string& shard, std::string copy) {
+    admin::v1::ForwardRetryRequest step;
+    step.set_group(request_.group());
+    step.set_copy(std::move(copy));
+    Ask<Forwarded>(shard, "ForwardRetry", step, [this, &result](const absl::StatusOr<Forwarded>& stored) {
+      failure_ = stored.status();
+      Note(result);
+      stored.ok() ? Mark(result) : ForwardNext();
+    });
+  }
+
+  void Mark(admin::v1::RetriedDeadLetter& result) {
+    admin::v1::ForwardRetryRequest step;
+    step.set_group(request_.group());
+    step.set_progress_namespace(request_.progress_namespace());
+    step.mutable_sent()->set_queue(result.letter().message().system_properties().queue_id());
+    step.mutable_sent()->set_offset(result.letter().message().system_properties().queue_offset());
+    Ask<Forwarded>(result.letter().shard(), "ForwardRetry", step,
+                   [this, &result](const absl::StatusOr<Forwarded>& marked) {
+                     failure_ = marked.status();
+                     if (!marked.ok())
+                       result.set_error(absl::StrCat("the next run may send it again: ", failure_.message()));
+                     ForwardNext();
+                   });
+  }
+
+  void Note(admin::v1::RetriedDeadLetter& result) const {
+    result.set_outcome(failure_.ok() ? admin::v1::RETRY_OUTCOME_RETRIED : admin::v1::RETRY_OUTCOME_REFUSED);
+    result.set_error(std::string(failure_.message()));
+  }
+
+  RemoteAdminView& view_;
+  const bool is_preview_;
+  admin::v1::RetryDeadLettersRequest request_;
+  index::Done<Response> done_;
+  Response response_;
+  int next_ = 0;  // of its results
+  absl::Status failure_;
+};
+
+void RemoteAdminView::RetryDeadLetters(Retrying how, admin::v1::RetryDeadLettersRequest request,
+                                       index::Done<admin::v1::RetryDeadLettersResponse> done) {
+  const absl::StatusOr<RetryPage> page = ParseRetryPage(request.page());
+  if (!page.ok()) return std::move(done)(page.status());
+  const auto leaders = LeadersOf(index::DeadLetterTopicOf(request.group()));
+  if (!leaders.ok()) return std::move(done)(leaders.status());
+  std::vector<std::string> shards;
+  for (const registry::BrokerView& leader : *leaders) {
+    if (leader.shard >= page->shard) shards.push_back(leader.shard);
+  }
+  std::sort(shards.begin(), shards.end());
+  std::make_shared<RetryBatch>(*this, how, std::move(request), std::move(done))->Start(shards);
+}
+
+}  // namespace fulmar::admin

@@ -1,0 +1,87 @@
+// The calls that give dead letters back to their group: in the service, and at a shard of the own process.
+#include <string>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "services/admin/admin_handler.h"
+#include "services/admin/admin_local_handler.h"
+#include "services/admin/dead_letter_convert.h"
+
+namespace fulmar::admin {
+namespace {
+
+void EndRetryCall(common::UnaryCall* reply, const absl::Status& status) {
+  reply->Finish({static_cast<grpc::StatusCode>(status.code()), std::string(status.message())});
+}
+
+absl::Status CheckTakesRetries(const absl::StatusOr<index::GroupDefinition>& group) {
+  if (!group.ok() || group->mode != index::ConsumeMode::kBroadcast) return group.status();
+  return absl::FailedPreconditionError(absl::StrCat(
+      "group '", group->name, "' is a broadcast group, whose members share no retries; use `dlq redrive`"));
+}
+
+}  // namespace
+
+void AdminHandler::RetryDeadLetters(common::UnaryCall* reply, const admin::v1::RetryDeadLettersRequest* request,
+                                    admin::v1::RetryDeadLettersResponse* response) {
+  Retry(AdminView::Retrying::kReally, reply, request, response);
+}
+
+void AdminHandler::PreviewRetryDeadLetters(common::UnaryCall* reply, const admin::v1::RetryDeadLettersRequest* request,
+                                           admin::v1::RetryDeadLettersResponse* response) {
+  Retry(AdminView::Retrying::kPreview, reply, request, response);
+}
+
+void AdminHandler::Retry(AdminView::Retrying how, common::UnaryCall* reply,
+                         const admin::v1::RetryDeadLettersRequest* request,
+                         admin::v1::RetryDeadLettersResponse* response) {
+  absl::Status valid = RetryFrom(*request, "").status();
+  if (request->forwards()) valid.Update(reply->context().caller().CheckService("ForwardRetry"));
+  if (!valid.ok()) return EndRetryCall(reply, valid);
+  const auto retry = [this, how, reply, request, response](const absl::Status& ready) {
+    if (!ready.ok()) return EndRetryCall(reply, ready);
+    view_.RetryDeadLetters(how, *request, [reply, response](absl::StatusOr<admin::v1::RetryDeadLettersResponse> batch) {
+      if (batch.ok()) response->Swap(&*batch);
+      EndRetryCall(reply, batch.status());
+    });
+  };
+  definitions_.GetGroup(
+      request->group(), [this, how, request, retry](const absl::StatusOr<index::GroupDefinition>& group) {
+        const absl::Status takes = CheckTakesRetries(group);
+        if (!takes.ok() || how == AdminView::Retrying::kPreview || !view_.has_shard()) return retry(takes);
+        definitions_.EnsureGroup(RedriveGroup(request->progress_namespace()),
+                                 [retry](const absl::StatusOr<index::GroupDefinition>& made) { retry(made.status()); });
+      });
+}
+
+void AdminHandler::ForwardRetry(common::UnaryCall* reply, const admin::v1::ForwardRetryRequest* request,
+                                admin::v1::ForwardRetryResponse* /*response*/) {
+  if (const absl::Status named = index::CheckGroupName(request->group()); !named.ok())
+    return EndRetryCall(reply, named);
+  view_.ForwardRetry(*request, [reply](const absl::Status& status) { EndRetryCall(reply, status); });
+}
+
+void LocalAdminView::RetryDeadLetters(Retrying how, admin::v1::RetryDeadLettersRequest request,
+                                      index::Done<admin::v1::RetryDeadLettersResponse> done) {
+  absl::StatusOr<broker::RetryLettersCommand> command = RetryFrom(request, shard_name_);
+  if (!command.ok()) return std::move(done)(command.status());
+  command->is_preview = how == Retrying::kPreview;
+  auto answer = [name = shard_name_, forwards = request.forwards(),
+                 done = std::move(done)](absl::StatusOr<broker::RetriedLetters> letters) mutable {
+    if (!letters.ok()) return std::move(done)(letters.status());
+    for (broker::RetriedLetter& result : letters->results) {
+      if (!forwards) result.copy.clear();
+    }
+    std::move(done)(ToProto(name, *std::move(letters)));
+  };
+  shard_.RetryDeadLetters(*std::move(command), std::move(answer));
+}
+
+void LocalAdminView::ForwardRetry(admin::v1::ForwardRetryRequest request, index::DoneStatus done) {
+  if (!request.has_sent())
+    return shard_.StoreRetry(request.group(), std::move(*request.mutable_copy()), std::move(done));
+  shard_.MarkRetried({request.group(), RedriveGroup(request.progress_namespace()).name},
+                     {request.sent().queue(), request.sent().offset()}, std::move(done));
+}
+
+}  // namespace fulmar::admin
