@@ -4,19 +4,24 @@
 // sends a message once more, and never loses one. What a filter leaves out is given back at the end of the run; after a crash the server
 // takes it back soon (auto_renew), and the next run waits for that: so dead letters of one message group are sent in their order, however
 // many runs it takes.
+//
+// `retry` is done by the server, in batches. It notes what it has sent in the progress of the same group.
 #include <algorithm>
 #include <iostream>
 #include <map>
 #include <memory>
 #include <nlohmann/json.hpp>
+#include <optional>
 #include <random>
 #include <set>
 
-#include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
 #include "tools/fulmarctl/commands.h"
+#include "tools/fulmarctl/dead_letter_message.h"
 #include "tools/fulmarctl/output.h"
+#include "tools/fulmarctl/readers.h"
 #include "tools/fulmarctl/routes.h"
 
 namespace fulmar::ctl {
@@ -25,7 +30,6 @@ namespace {
 using admin::v1::AdminService;
 using nlohmann::ordered_json;
 
-constexpr char kRedriveCount[] = "FULMAR_REDRIVE_COUNT";  // user property: how often this message was redriven
 constexpr char kRedriveGroup[] = "FULMAR_REDRIVE";          // one for all: its progress is kept for each dead-letter topic
 constexpr absl::Duration kGivenBack = absl::Milliseconds(1300);  // what an earlier run gave back is there again after a second
 constexpr absl::Duration kTakenBack = absl::Seconds(40);         // and what a killed one held after this, at the latest
@@ -59,6 +63,15 @@ void AddSelection(CLI::App& command, Selection& selection) {
   command.add_option("--max", selection.max, "At most this many messages")->check(CLI::Range(1, 1000000));
 }
 
+void AddPace(CLI::App& command, RedriveArguments& arguments) {
+  // Slower, the server would take a redrive for gone between two messages.
+  command.add_option("--rate", arguments.rate, "At most this many messages a second, at least 0.1")->check(CLI::Range(0.1, 1e6));
+  command.add_option("--max-redrives", arguments.max_redrives, "Skip messages that were already sent again this many times (the property FULMAR_REDRIVE_COUNT)")
+      ->check(CLI::Range(1, 1000000))
+      ->capture_default_str();
+  command.add_flag("--dry-run", arguments.dry_run, "Only show what would be sent");
+}
+
 absl::Status CheckSelection(const Selection& selection) {
   for (const std::string& property : selection.properties) {
     const size_t equals = property.find('=');
@@ -82,16 +95,10 @@ bool Matches(const Selection& selection, const v2::Message& message) {
   });
 }
 
-int RedrivesOf(const v2::Message& message) {
-  const auto it = message.user_properties().find(kRedriveCount);
-  int count = 0;
-  return it != message.user_properties().end() && absl::SimpleAtoi(it->second, &count) && count > 0 ? count : 0;
-}
-
 ordered_json ToJson(const v2::Message& message, int64_t body_bytes, const std::string& result) {
   const v2::SystemProperties& system = message.system_properties();
   ordered_json out = {{"messageId", system.message_id()},
-                      {"originTopic", system.dead_letter_queue().topic()},
+                      {"originTopic", OriginOf(message)},
                       {"tag", nullptr},
                       {"keys", std::vector<std::string>(system.keys().begin(), system.keys().end())},
                       {"redrives", RedrivesOf(message)},
@@ -101,6 +108,17 @@ ordered_json ToJson(const v2::Message& message, int64_t body_bytes, const std::s
   if (system.has_tag()) out["tag"] = system.tag();
   if (!result.empty()) out["result"] = result;
   return out;
+}
+
+// `letter`: of ToJson(), with a result.
+void SayResult(ordered_json letter, std::string_view why, bool json) {
+  if (json) {
+    if (!why.empty()) letter["error"] = why;
+    std::cout << letter.dump() << std::endl;
+    return;
+  }
+  const auto text = [&letter](const char* key) { return letter[key].get<std::string>(); };
+  std::cout << text("messageId") << " of topic " << text("originTopic") << " " << text("result") << (why.empty() ? "" : ": ") << why << "\n";
 }
 
 // The brokers of the dead-letter topic; none when no message ever died. (Asking for a route could make the topic.)
@@ -137,7 +155,7 @@ absl::Status List(Session& session, const Selection& selection, bool json) {
         continue;
       }
       const v2::SystemProperties& system = message.system_properties();
-      rows.push_back({system.message_id(), system.dead_letter_queue().topic(), system.has_tag() ? system.tag() : "-", absl::StrCat(RedrivesOf(message)),
+      rows.push_back({system.message_id(), OriginOf(message), system.has_tag() ? system.tag() : "-", absl::StrCat(RedrivesOf(message)),
                       absl::StrCat(system.queue_offset()), TimeText(TimeOf(system.store_timestamp())), BytesText(static_cast<uint64_t>(letter.body_bytes()))});
     }
     request.set_page(page->next_page());
@@ -150,6 +168,86 @@ absl::Status List(Session& session, const Selection& selection, bool json) {
   }
   return absl::OkStatus();
 }
+
+// ---- retry
+
+class LetterRetry {
+ public:
+  LetterRetry(Session& session, const RedriveArguments& arguments, bool json) : session_(session), arguments_(arguments), json_(json) {}
+
+  absl::Status Run() {
+    if (absl::Status wrong = MakeRequest(); !wrong.ok()) return wrong;
+    absl::Status status = NextBatch();
+    if (!status.ok()) return status;
+    while (status.ok() && !request_.page().empty() && retried_ < arguments_.max) status = NextBatch();
+    Report();
+    if (!status.ok() || refused_ == 0) return status;
+    return absl::UnknownError(absl::StrCat(refused_, " of the dead letters were refused and stay where they are"));
+  }
+
+ private:
+  absl::Status MakeRequest() {
+    if (absl::Status wrong = CheckSelection(arguments_); !wrong.ok()) return wrong;
+    request_.set_group(session_.WholeName(arguments_.group));
+    request_.set_progress_namespace(session_.options().resource_namespace);
+    request_.set_tags(arguments_.tags);
+    request_.set_max_redrives(arguments_.max_redrives);
+    for (const std::string& property : arguments_.properties) {
+      const std::string key = property.substr(0, property.find('='));
+      if (request_.properties().contains(key)) return absl::InvalidArgumentError(absl::StrCat("property '", key, "' is named twice"));
+      (*request_.mutable_properties())[key] = property.substr(key.size() + 1);
+    }
+    return absl::OkStatus();
+  }
+
+  absl::Status NextBatch() {
+    const bool is_paced = arguments_.rate > 0 && !arguments_.dry_run;
+    const int size = is_paced ? std::clamp(static_cast<int>(arguments_.rate / 10), 1, kRetryBatch) : kRetryBatch;  // ten batches a second
+    request_.set_max_messages(std::min(size, arguments_.max - retried_));
+    absl::SleepFor(next_ - absl::Now());
+    next_ = absl::Now();
+    admin::v1::RetryDeadLettersResponse batch;
+    const auto method = arguments_.dry_run ? &AdminService::Stub::PreviewRetryDeadLetters : &AdminService::Stub::RetryDeadLetters;
+    const auto context = session_.NewContext(session_.options().timeout_given ? absl::ZeroDuration() : kColdReads);
+    const grpc::Status status = (session_.admin().*method)(context.get(), request_, &batch);
+    if (!status.ok()) return session_.ToStatus(status);
+    const int before = retried_;
+    for (const admin::v1::RetriedDeadLetter& result : batch.results()) {
+      SayResult(ToJson(result.letter().message(), result.letter().body_bytes(), Count(result.outcome())), result.error(), json_);
+    }
+    if (is_paced) next_ += absl::Seconds(retried_ - before) / arguments_.rate;
+    request_.set_page(batch.next_page());
+    return absl::OkStatus();
+  }
+
+  // Returns the word for it.
+  std::string Count(admin::v1::RetryOutcome outcome) {
+    switch (outcome) {
+      case admin::v1::RETRY_OUTCOME_RETRIED: ++retried_; return arguments_.dry_run ? "would be retried" : "retried";
+      case admin::v1::RETRY_OUTCOME_HELD_BACK: ++held_back_; return "held back";
+      case admin::v1::RETRY_OUTCOME_SENT_BEFORE: return "sent before";
+      default: ++refused_; return "refused";
+    }
+  }
+
+  void Report() const {
+    if (json_) return;
+    std::cout << retried_ << (arguments_.dry_run ? " would be retried" : " retried");
+    if (held_back_ > 0) std::cout << ", " << held_back_ << " held back: sent again " << arguments_.max_redrives << " times before (--max-redrives)";
+    if (refused_ > 0) std::cout << ", " << refused_ << " refused";
+    std::cout << "\n";
+  }
+
+  static constexpr int kRetryBatch = 200;
+  static constexpr absl::Duration kColdReads = absl::Seconds(60);  // a batch may read from object storage
+
+  Session& session_;
+  const RedriveArguments& arguments_;
+  const bool json_;
+  admin::v1::RetryDeadLettersRequest request_;
+  absl::Time next_ = absl::Now();
+  int retried_ = 0, held_back_ = 0, refused_ = 0;
+};
 
 // ---- redrive
 
@@ -253,6 +351,10 @@ class Redrive {
       Say(message, "held back");
       return false;
     }
+    if (const std::string to = TargetOf(message); !to.empty() && warned_of_.insert(to).second) {
+      WarnOfOtherGroups(to);
+      WarnOfCompaction(to);
+    }
     if (arguments_.dry_run) {
       ++redriven_;
       Say(message, "would be redriven");
@@ -276,6 +378,32 @@ class Redrive {
     return true;
   }
 
+  std::string TargetOf(const v2::Message& dead) const { return arguments_.to.empty() ? OriginOf(dead) : session_.WholeName(arguments_.to); }
+
+  void WarnOfOtherGroups(const std::string& topic) {
+    if (!readers_) readers_.emplace(AllReaders(session_));
+    if (!readers_->ok()) {
+      std::cerr << "warning: every group of topic " << topic << " gets these messages; they cannot be listed: " << readers_->status().message() << "\n";
+      return;
+    }
+    std::vector<std::string> others;
+    for (const Reader& reader : **readers_) {
+      if (reader.topics.contains(topic) && reader.group != session_.WholeName(arguments_.group) && reader.group != own_group_) others.push_back(reader.group);
+    }
+    if (others.empty()) return;
+    std::cerr << "warning: other groups read topic " << topic << " and get these messages too: " << absl::StrJoin(others, ", ") << ". `dlq retry "
+              << arguments_.group << "` reaches that group alone\n";
+  }
+
+  void WarnOfCompaction(const std::string& topic) {
+    admin::v1::DescribeTopicRequest request;
+    request.set_name(topic);
+    const auto described = CallAdmin(session_, &AdminService::Stub::DescribeTopic, request);
+    if (!described.ok() || !described->topic().retention().latest_of_key()) return;
+    std::cerr << "warning: topic " << topic << " is compacted: each of these messages replaces newer ones with its key, for all groups. `dlq retry "
+              << arguments_.group << "` leaves the topic as it is\n";
+  }
+
   void Pace() {
     if (arguments_.rate <= 0) return;
     const absl::Time now = absl::Now();
@@ -294,36 +422,8 @@ class Redrive {
   }
 
   absl::Status Send(const v2::Message& dead) {
-    const v2::SystemProperties& old = dead.system_properties();
-    const std::string to = arguments_.to.empty() ? old.dead_letter_queue().topic() : session_.WholeName(arguments_.to);
+    const std::string to = TargetOf(dead);
     if (to.empty()) return absl::FailedPreconditionError("it does not say where it came from; name a topic with --to");
-    v2::SendMessageRequest request;
-    v2::Message* message = request.add_messages();
-    *message->mutable_topic() = Whole(to);
-    *message->mutable_user_properties() = dead.user_properties();
-    (*message->mutable_user_properties())[kRedriveCount] = absl::StrCat(RedrivesOf(dead) + 1);
-    message->set_body(dead.body());
-    v2::SystemProperties* system = message->mutable_system_properties();
-    system->set_message_id(old.message_id());
-    if (old.has_tag()) system->set_tag(old.tag());
-    *system->mutable_keys() = old.keys();
-    system->set_body_encoding(old.body_encoding());
-    *system->mutable_born_timestamp() = old.born_timestamp();
-    system->set_born_host(old.born_host());
-    if (old.has_trace_context()) system->set_trace_context(old.trace_context());
-    system->set_message_type(v2::NORMAL);
-    if (old.has_message_group()) {
-      system->set_message_type(v2::FIFO);
-      system->set_message_group(old.message_group());
-    } else if (old.has_priority() || old.message_type() == v2::PRIORITY) {
-      system->set_message_type(v2::PRIORITY);
-      system->set_priority(old.priority());
-    } else if (old.message_type() == v2::TRANSACTION && arguments_.to.empty()) {
-      system->set_message_type(v2::TRANSACTION);  // its topic takes nothing else; committed below
-    } else if (old.message_type() == v2::DELAY) {
-      system->set_message_type(v2::DELAY);  // its topic takes nothing else; its time is over, so it comes at once
-      *system->mutable_delivery_timestamp() = old.has_delivery_timestamp() ? old.delivery_timestamp() : old.born_timestamp();
-    }
     std::vector<v2::MessageQueue>& brokers = brokers_of_[to];
     if (brokers.empty()) {
       auto found = BrokersOf(session_, Whole(to));
@@ -331,7 +431,8 @@ class Redrive {
       brokers = *std::move(found);
     }
     const v2::MessageQueue& target = brokers[std::random_device()() % brokers.size()];
-    system->set_queue_id(target.id());
+    v2::SendMessageRequest request;
+    const v2::Message& message = *request.add_messages() = RedriveOf(dead, to, target);
     const std::string address = AddressText(target.broker());
     v2::SendMessageResponse response;
     const auto context = session_.NewContext();
@@ -340,7 +441,8 @@ class Redrive {
     if (absl::Status refused = Session::ToStatus(response.status()); !refused.ok()) return refused;
     if (response.entries_size() != 1) return absl::InternalError(absl::StrCat("the answer has ", response.entries_size(), " entries, expected 1"));
     absl::Status sent = Session::ToStatus(response.entries(0).status());
-    return sent.ok() && system->message_type() == v2::TRANSACTION ? Commit(*message, response.entries(0).transaction_id(), address) : sent;
+    if (sent.ok() && response.entries(0).offset() < 0) return absl::FailedPreconditionError(absl::StrCat("dropped, because topic '", to, "' is full"));
+    return sent.ok() && message.system_properties().message_type() == v2::TRANSACTION ? Commit(message, response.entries(0).transaction_id(), address) : sent;
   }
 
   absl::Status Commit(const v2::Message& half, const std::string& transaction_id, const std::string& address) {
@@ -394,14 +496,7 @@ class Redrive {
   }
 
   void Say(const v2::Message& message, const std::string& result, std::string_view why = "") {
-    if (json_) {
-      ordered_json out = ToJson(message, static_cast<int64_t>(message.body().size()), result);
-      if (!why.empty()) out["error"] = why;
-      std::cout << out.dump() << std::endl;
-    } else {
-      std::cout << message.system_properties().message_id() << " of topic " << message.system_properties().dead_letter_queue().topic() << " "
-                << result << (why.empty() ? "" : ": ") << why << "\n";
-    }
+    SayResult(ToJson(message, static_cast<int64_t>(message.body().size()), result), why, json_);
   }
 
   void Report() {
@@ -419,6 +514,8 @@ class Redrive {
   std::set<std::tuple<std::string, int32_t, int64_t>> seen_;
   std::vector<v2::Message> give_back_;  // of the broker that is being drained
   std::map<std::string, std::vector<v2::MessageQueue>> brokers_of_;
+  std::set<std::string> warned_of_;  // topics
+  std::optional<absl::StatusOr<std::vector<Reader>>> readers_;
   absl::Time next_ = absl::InfinitePast();
   int redriven_ = 0, held_back_ = 0, refused_ = 0;
 };
@@ -436,15 +533,17 @@ void AddDeadLetterCommands(CLI::App& app, Invocation& invocation) {
   });
 
   auto arguments = std::make_shared<RedriveArguments>();
-  CLI::App* redrive = dlq->add_subcommand("redrive", "Send dead letters to their original topics again, each of them once");
+  CLI::App* retry = dlq->add_subcommand("retry", "Give dead letters back to this group and to no other, each of them once");
+  AddSelection(*retry, *arguments);
+  AddPace(*retry, *arguments);
+  retry->callback([&invocation, arguments] {
+    invocation.run = [&invocation, arguments](Session& session) { return LetterRetry(session, *arguments, invocation.json).Run(); };
+  });
+
+  CLI::App* redrive = dlq->add_subcommand("redrive", "Send dead letters to their original topics again, for all groups, each of them once");
   AddSelection(*redrive, *arguments);
   redrive->add_option("--to", arguments->to, "Send them to this topic instead");
-  // Slower, the server would take this client for gone between two messages.
-  redrive->add_option("--rate", arguments->rate, "At most this many messages a second, at least 0.1")->check(CLI::Range(0.1, 1e6));
-  redrive->add_option("--max-redrives", arguments->max_redrives, "Skip messages that were already sent again this many times (the property FULMAR_REDRIVE_COUNT)")
-      ->check(CLI::Range(1, 1000000))
-      ->capture_default_str();
-  redrive->add_flag("--dry-run", arguments->dry_run, "Only show what would be sent");
+  AddPace(*redrive, *arguments);
   redrive->callback([&invocation, arguments] {
     invocation.run = [&invocation, arguments](Session& session) { return Redrive(session, *arguments, invocation.json).Run(); };
   });
