@@ -55,6 +55,9 @@ class Listener(MessageListener):
         name = self.start["client"]
         failed = message.delivery_attempt <= self.start.get("fail_attempts", 0) or message.tag is not None and message.tag == self.start.get("fail_tag")
         write({"event": "delivery", "client": name, "fails": failed, "message": describe(message)})
+        if message.tag is not None and message.tag == self.start.get("exit_tag"):
+            os._exit(1)
+        time.sleep(self.start.get("work_ms", 0) / 1000)
         if self.start.get("hold"):
             holds[name].wait()
         return ConsumeResult.FAILURE if failed else ConsumeResult.SUCCESS
