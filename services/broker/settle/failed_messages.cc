@@ -128,6 +128,7 @@ void FailedMessages::Settle(Failure failure, index::DoneStatus done) {
 }
 
 void FailedMessages::Decide(const index::GroupDefinition& group, const Failure& failure, index::DoneStatus done) {
+  if (context_.state.FindTopic(failure.topic) != nullptr) context_.observer().OnHandedBack(failure.topic, group.name);
   MessageView message = *ParseMessageRecord(failure.record.view());
   MessageSource source{.topic = failure.topic, .since_ms = failure.since_ms, .failures = failure.failures};
   if (HasExpired(context_, message, source)) {
