@@ -22,7 +22,7 @@ import org.apache.rocketmq.tools.command.MQAdminStartup;
  * Each line of input is a JSON list of words; each line of output is a JSON string with what the command has printed.
  * It runs from its source, with the jars of java-classic. Its argument is the secret of the users "admin" and "app".
  */
-public class ToolAgent {
+public class ToolAgent extends MQAdminStartup {
   private final Queue<String> seen = new ConcurrentLinkedQueue<>();
   private final RPCHook admin;
   private final RPCHook app;
@@ -57,15 +57,27 @@ public class ToolAgent {
       case "consume" -> consume(words[1], words[2]);
       case "send" -> System.out.print(producer.send(new Message(words[1], words[2].getBytes())).getMsgId());
       case "seen" -> System.out.print(String.join(" ", seen));
-      default -> MQAdminStartup.main0(words, admin);
+      default -> {
+        SUB_COMMANDS.clear(); // Some keep the client that they have shut down.
+        main0(words, admin);
+      }
     }
   }
 
-  public static void main(String[] args) throws Exception {
+  public static void main(String[] args) {
+    try {
+      serve(args[0]);
+    } catch (Exception e) {
+      e.printStackTrace();
+    }
+    Runtime.getRuntime().halt(0);
+  }
+
+  private static void serve(String secret) throws Exception {
     PrintStream out = System.out;
     var printed = new ByteArrayOutputStream();
     System.setOut(new PrintStream(printed, true));
-    var agent = new ToolAgent(args[0]);
+    var agent = new ToolAgent(secret);
     System.setErr(System.out);
     var gson = new Gson();
     var in = new BufferedReader(new InputStreamReader(System.in));
@@ -78,6 +90,5 @@ public class ToolAgent {
       }
       out.println(gson.toJson(printed.toString()));
     }
-    Runtime.getRuntime().halt(0);
   }
 }
