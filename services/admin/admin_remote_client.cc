@@ -124,6 +124,7 @@ void AddDescription(const admin::v1::DescribeTopicResponse& one, admin::v1::Desc
   if (merged.topic().version() <= one.topic().version()) *merged.mutable_topic() = one.topic();
   merged.mutable_queues()->MergeFrom(one.queues());
   merged.mutable_moving_from()->MergeFrom(one.moving_from());
+  merged.mutable_shard_retentions()->MergeFrom(one.shard_retentions());
   merged.set_messages_in(merged.messages_in() + one.messages_in());
   merged.set_bytes_in(merged.bytes_in() + one.bytes_in());
   merged.set_dropped(merged.dropped() + one.dropped());
