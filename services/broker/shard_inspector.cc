@@ -7,6 +7,7 @@
 #include "absl/container/btree_map.h"
 #include "absl/strings/str_cat.h"
 #include "services/broker/api/inspector.h"
+#include "services/broker/base/retry_topics.h"
 #include "services/broker/groups/first_lags.h"
 #include "services/broker/groups/group_start.h"
 #include "services/broker/shard_impl.h"
@@ -116,6 +117,7 @@ class ShardInspector final : public Inspector {
 
   Reading ReadingOf(Subscription& subscription, Detail detail) {
     Reading reading{.topic = subscription.topic_name()};
+    reading.lag = reading.waiting_retry = RetriesNotDue(context_, *subscription.topic);
     for (const auto& queue : subscription.queues) {
       GroupQueue& progress = queue->progress;
       const int64_t lag = progress.Lag(queue->queue.counters.next);

@@ -10,6 +10,8 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_replace.h"
+#include "services/admin/cluster_problems.h"
+#include "services/index/definitions.h"
 #include "services/v2/status_convert.h"
 
 namespace fulmar::insight {
@@ -110,6 +112,9 @@ std::optional<v1::Finding> CauseIn(const v1::Reading& reading, absl::Time now) {
   const v1::Backlog& backlog = reading.backlog();
   if (backlog.lag() == 0) return std::nullopt;
   if (std::optional<v1::Finding> cause = CauseInDeliveries(reading, now)) return cause;
+  // What classic consumers have handed back waits in the group's retry topic.
+  if (backlog.waiting_retry() > 0 && reading.topic().starts_with(index::kRetryPrefix))
+    return FindingOf(kRetries, {{"topic", reading.topic()}});
   if (reading.throttled()) return FindingOf(kQuota, {{"topic", reading.topic()}});
   if (!backlog.has_oldest() || now - v2edge::FromProto(backlog.oldest()) <= kUsualWait) return std::nullopt;
   return CauseInRates(reading);
@@ -119,7 +124,11 @@ std::optional<v1::Finding> CauseIn(const v1::Reading& reading, absl::Time now) {
 
 std::vector<v1::Finding> CausesOfLag(const v1::GroupFigures& group, absl::Time now) {
   if (group.suspended()) return {FindingOf(kSuspended, {{"group", group.name()}})};
-  if (group.backlog().lag() > 0 && group.consumers() == 0) return {FindingOf(kNoConsumers, {{"group", group.name()}})};
+  if (group.backlog().lag() > 0 && group.consumers() == 0) {
+    v1::Finding absent = FindingOf(kNoConsumers, {{"group", group.name()}});
+    if (admin::IsArchiveGroup(group.name())) absent.set_severity(v1::Finding::NOTE);  // it may run on a schedule
+    return {absent};
+  }
   std::vector<v1::Finding> causes;
   for (const v1::Reading& reading : group.readings()) {
     if (std::optional<v1::Finding> cause = CauseIn(reading, now)) causes.push_back(*std::move(cause));

@@ -104,6 +104,16 @@ def _(context):
     check(any(rate != "NaN" and rate > 0 for rate in history["doneRate"]), "the rate is in the history")
 
 
+@case("insight: what a classic consumer has handed back counts as lag, with its cause")
+def _(context):
+    server, api = standalone(context)
+    api.topic("orders")
+    api.send("orders", "a", "b")
+    member = Member(server, "billing", ["orders"], start=FIRST)
+    member.consume(2, fails=lambda _: True, delay_level=18)
+    until(lambda: (api.lag("billing"), api.causes("billing")) == (2, ["retries"]), 30, "the waiting retries")
+
+
 @case("insight: the preview of a reset changes nothing, and its numbers come true", gate=True)
 def _(context):
     server, api = standalone(context)
