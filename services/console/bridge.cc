@@ -136,6 +136,8 @@ void Bridge::Dispatch(const Call& call, const std::string& body) {
   const security::AuditedCall audited{call.visitor.caller.name(), call.visitor.address, path, *text};
   if (call.only_reads) {
     env_.audit.LogOncePerMinute(audited, *request);
+  } else if (path == kSendPath) {
+    security::AuditTrail::Log(audited);  // a busy sender would push everything else out of the trail
   } else {
     env_.audit.LogAndKeep(audited);
   }

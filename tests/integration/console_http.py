@@ -197,10 +197,7 @@ def _(context):
     check(logged.count("RankTopics") in (1, 2) and logged.count("FindMessages") == 2, logged)
     check("miller" not in server.text(), "a key or body is in the log")
     events = server.json("cluster", "access")["events"]
-    same(
-        [(event["method"], event["address"]) for event in events],
-        [(PATHS[name], "127.0.0.1") for name in ("SendMessage", "CreateTopic")],
-    )
+    same([(event["method"], event["address"]) for event in events], [(PATHS["CreateTopic"], "127.0.0.1")])
 
 
 @case("console: oversized and malformed requests are refused at once, and the largest message passes", gate=True)
