@@ -1,0 +1,114 @@
+import { timestampFromMs } from "@bufbuild/protobuf/wkt";
+import { Button, SimpleGrid, Text, Textarea, TextInput } from "@mantine/core";
+import { Code } from "@v2/definition";
+import { Send as SendIcon } from "lucide-react";
+import { useState } from "react";
+import { messaging } from "../api";
+import { Notice } from "../parts/states";
+import { TopicInput } from "../parts/topic-input";
+import { linkWith } from "../route";
+import { t } from "../text";
+import { Change, Confirm, Outcome, useCloseDialog } from "./change";
+import { parseDuration } from "./fields";
+
+const blank = { topic: "", body: "", key: "", tag: "", messageGroup: "", delay: "", priority: "", properties: "" };
+type Draft = typeof blank;
+
+const propertyLines = (draft: Draft) => draft.properties.split("\n").filter((line) => line.trim());
+const newId = () =>
+  Array.from(crypto.getRandomValues(new Uint8Array(16)), (byte) => byte.toString(16).padStart(2, "0"))
+    .join("")
+    .toUpperCase();
+
+async function send(draft: Draft, messageId: string) {
+  const delay = parseDuration(draft.delay);
+  const message = {
+    topic: { name: draft.topic },
+    body: new TextEncoder().encode(draft.body),
+    userProperties: Object.fromEntries(propertyLines(draft).map((line) => line.split(/=(.*)/, 2))),
+    systemProperties: {
+      messageId,
+      keys: draft.key ? [draft.key] : [],
+      tag: draft.tag || undefined,
+      messageGroup: draft.messageGroup || undefined,
+      priority: draft.priority ? Number(draft.priority) : undefined,
+      deliveryTimestamp: delay ? timestampFromMs(Date.now() + delay) : undefined,
+    },
+  };
+  const { status } = await messaging.sendMessage({ messages: [message] });
+  if (status?.code !== Code.OK) throw new Error(status?.message);
+}
+
+function commandOf(draft: Draft) {
+  const flags = {
+    key: draft.key,
+    tag: draft.tag,
+    "message-group": draft.messageGroup,
+    delay: draft.delay,
+    priority: draft.priority,
+  };
+  const options = Object.entries(flags).flatMap(([flag, value]) => (value ? [`--${flag}`, value] : []));
+  const body = draft.body.length > 200 ? ["--file", "BODY"] : [draft.body];
+  return ["send", draft.topic, ...body, ...options, ...propertyLines(draft).flatMap((line) => ["--property", line])];
+}
+
+function SendForm({ topic }: { topic: string }) {
+  const close = useCloseDialog();
+  const [draft, setDraft] = useState({ ...blank, topic });
+  const [id] = useState(newId); // the same for a second try, so that a dedup window recognizes it
+  const [isSent, setSent] = useState(false);
+  const bind = (name: keyof Draft) => ({
+    label: t[name],
+    value: draft[name],
+    onChange: (event: { target: { value: string } }) => setDraft({ ...draft, [name]: event.target.value }),
+  });
+  const wrongDelay = draft.delay !== "" && parseDuration(draft.delay) === undefined;
+  const wrongProperties = propertyLines(draft).some((line) => line.indexOf("=") < 1);
+
+  if (isSent) {
+    return (
+      <Outcome
+        actions={
+          <Button variant="default" component="a" href={linkWith({ message: id })} onClick={close}>
+            {t.showMessage}
+          </Button>
+        }
+      >
+        <Notice tone="good" title={t.send.done}>
+          <span className="mono">{id}</span>
+        </Notice>
+      </Outcome>
+    );
+  }
+  return (
+    <Confirm
+      action={t.send.action}
+      command={commandOf(draft)}
+      disabled={!draft.topic || !draft.body || wrongDelay || wrongProperties}
+      run={() => send(draft, id).then(() => setSent(true))}
+      staysOpen
+    >
+      <TopicInput value={draft.topic} onChange={(topic) => setDraft({ ...draft, topic })} />
+      <Textarea {...bind("body")} data-autofocus rows={5} resize="vertical" classNames={{ input: "mono" }} />
+      <SimpleGrid cols={{ base: 2, xs: 3 }} verticalSpacing="xs">
+        <TextInput {...bind("key")} />
+        <TextInput {...bind("tag")} />
+        <TextInput {...bind("messageGroup")} />
+        <TextInput {...bind("delay")} error={wrongDelay && t.hints.duration} />
+        <TextInput {...bind("priority")} type="number" min={0} />
+      </SimpleGrid>
+      <Textarea
+        {...bind("properties")}
+        placeholder={t.send.propertiesHint}
+        error={wrongProperties && t.send.propertiesHint}
+      />
+      <Text c="dimmed">{t.send.effect}</Text>
+    </Confirm>
+  );
+}
+
+export const Send = ({ topic = "" }: { topic?: string }) => (
+  <Change label={t.send.label} needs="maySend" leftSection={<SendIcon />}>
+    <SendForm topic={topic} />
+  </Change>
+);

@@ -1,0 +1,81 @@
+import { type StoredMessage, StoredMessageSchema } from "@admin";
+import { toJsonString } from "@bufbuild/protobuf";
+import { base64Encode } from "@bufbuild/protobuf/wire";
+import { timestampDate } from "@bufbuild/protobuf/wkt";
+import { Button, Menu } from "@mantine/core";
+import { useMutation } from "@tanstack/react-query";
+import { Download } from "lucide-react";
+import { Failure } from "../parts/states";
+import { t } from "../text";
+import { asText, bodyOf, loadMessage, placeOf, systemOf, topicOf } from "./message";
+
+export function download(name: string, parts: BlobPart[]) {
+  const href = URL.createObjectURL(new Blob(parts, { type: "application/octet-stream" }));
+  Object.assign(document.createElement("a"), { href, download: name }).click();
+  setTimeout(() => URL.revokeObjectURL(href), 60_000);
+}
+
+/** A leading apostrophe keeps a spreadsheet from running the text as a formula, and from rounding a long number. */
+function csvCell(text: string) {
+  const guard = /^(\s*[=+\-@＝＋－＠]|[\t\r\n']|\d{16,}$)/.test(text) ? "'" : "";
+  return `"${guard}${text.replaceAll('"', '""')}"`;
+}
+
+function csvLine(stored: StoredMessage) {
+  const { messageId, storeTimestamp, tag = "", keys } = systemOf(stored);
+  const text = asText(bodyOf(stored));
+  const time = storeTimestamp ? timestampDate(storeTimestamp).toISOString() : "";
+  const properties = JSON.stringify(stored.message?.userProperties);
+  const cells = [
+    messageId,
+    topicOf(stored),
+    time,
+    tag,
+    keys.join(" "),
+    properties,
+    text === undefined ? "base64" : "text",
+    text ?? base64Encode(bodyOf(stored)),
+  ];
+  return `${cells.map(csvCell).join(",")}\r\n`;
+}
+
+const formats = {
+  // Without the byte order mark, Excel does not read UTF-8.
+  csv: { head: "\ufeffid,topic,stored,tag,keys,properties,encoding,body\r\n", line: csvLine },
+  jsonl: { head: "", line: (stored: StoredMessage) => `${toJsonString(StoredMessageSchema, stored)}\n` },
+};
+
+async function exportAs(format: keyof typeof formats, messages: StoredMessage[]) {
+  const parts: BlobPart[] = [formats[format].head];
+  for (const listed of messages) {
+    const whole =
+      bodyOf(listed).length < listed.bodyBytes
+        ? await loadMessage(systemOf(listed).messageId, placeOf(listed))
+        : listed;
+    parts.push(new Blob([formats[format].line(whole)]));
+  }
+  download(`messages.${format}`, parts);
+}
+
+export function Export({ messages }: { messages: StoredMessage[] }) {
+  const { mutate, isPending, error } = useMutation({
+    mutationFn: (format: keyof typeof formats) => exportAs(format, messages),
+  });
+  if (messages.length === 0) return null;
+  return (
+    <>
+      <Menu position="bottom-end" shadow="md" withInitialFocusPlaceholder={false}>
+        <Menu.Target>
+          <Button variant="default" size="xs" leftSection={<Download />} loading={isPending}>
+            {t.export(messages.length)}
+          </Button>
+        </Menu.Target>
+        <Menu.Dropdown>
+          <Menu.Item onClick={() => mutate("csv")}>CSV</Menu.Item>
+          <Menu.Item onClick={() => mutate("jsonl")}>JSON Lines</Menu.Item>
+        </Menu.Dropdown>
+      </Menu>
+      {error && <Failure error={error} />}
+    </>
+  );
+}

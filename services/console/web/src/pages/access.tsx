@@ -1,0 +1,86 @@
+import type { GetAccessResponse_Event as AuditEvent, GetAccessResponse_User as User } from "@insight";
+import { useInsight } from "../api";
+import { Card, Page, Time } from "../parts/layout";
+import { Empty, Loaded, Notice, State } from "../parts/states";
+import { type Column, PagedTable } from "../parts/table";
+import { useSession } from "../session";
+import { t } from "../text";
+
+const list = (field: "roles" | "rights" | "pub" | "sub" | "groups") => (user: User) => (
+  <span className="mono">{user[field].join(", ") || "–"}</span>
+);
+
+const userColumns: Column<User>[] = [
+  { title: t.user, cell: ({ name }) => name || t.anonymous },
+  {
+    title: t.state,
+    cell: ({ enabled }) => <State tone={enabled ? "good" : "unknown"}>{enabled ? t.enabled : t.disabled}</State>,
+  },
+  { title: t.role, cell: list("roles") },
+  { title: t.rights, cell: list("rights") },
+  { title: t.sendsTo, cell: list("pub") },
+  { title: t.receivesFrom, cell: list("sub") },
+  { title: t.pages.groups, cell: list("groups") },
+];
+
+const unbroken = (text?: string) => <span style={{ whiteSpace: "nowrap" }}>{text}</span>;
+const eventColumns: Column<AuditEvent>[] = [
+  { title: t.time, cell: ({ time }) => <Time of={time} /> },
+  { title: t.user, cell: ({ user }) => unbroken(user) },
+  { title: t.address, cell: ({ address }) => unbroken(address) },
+  { title: t.call, cell: ({ method }) => unbroken(method.split("/").at(-1)) },
+  {
+    title: t.request,
+    cell: ({ request }) => (
+      <bdi className="excerpt mono" title={request}>
+        {request}
+      </bdi>
+    ),
+  },
+];
+
+function UsersAndEvents() {
+  const query = useInsight("getAccess", {});
+  return (
+    <Loaded query={query}>
+      {({ users, events }) => (
+        <>
+          {users.length > 0 && (
+            <Card title={t.users}>
+              <PagedTable rows={users} columns={userColumns} keyOf={({ name }) => name} />
+              <span className="muted">{t.usersHint}</span>
+            </Card>
+          )}
+          <Card title={t.audit}>
+            <span className="muted">{t.auditHint}</span>
+            <PagedTable
+              rows={events}
+              columns={eventColumns}
+              keyOf={({ time }) => `${time?.seconds}.${time?.nanos}`}
+              empty={<Empty title={t.nothingSoFar} />}
+            />
+          </Card>
+        </>
+      )}
+    </Loaded>
+  );
+}
+
+export function Access() {
+  const { hasUsers, readOnly, mayAdminister } = useSession();
+  return (
+    <Page title={t.pages.access}>
+      {!hasUsers && (
+        <Notice tone="warning" title={t.noUsers}>
+          {t.noUsersHint}
+        </Notice>
+      )}
+      {readOnly && (
+        <Notice tone="note" title={t.readOnly}>
+          {t.readOnlyHint}
+        </Notice>
+      )}
+      {mayAdminister ? <UsersAndEvents /> : <Notice tone="note" title={t.lacksRight.mayAdminister} />}
+    </Page>
+  );
+}

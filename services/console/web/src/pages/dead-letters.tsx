@@ -1,0 +1,151 @@
+import { RetryOutcome, type StoredMessage } from "@admin";
+import type { GroupFigures } from "@insight";
+import { Checkbox } from "@mantine/core";
+import { useSet } from "@mantine/hooks";
+import { keepPreviousData, useQuery } from "@tanstack/react-query";
+import { RotateCcw } from "lucide-react";
+import { useEffect } from "react";
+import { admin, once, useInsight } from "../api";
+import { Change } from "../changes/change";
+import { batches, RetryForm, retryRequest } from "../changes/retry";
+import { Export } from "../messages/export";
+import { MessageList, messageColumns, useMessages } from "../messages/list";
+import { keyOfMessage, systemOf } from "../messages/message";
+import { GroupState } from "../parts/findings";
+import { Card, Figure, NameLink, Page, Tile } from "../parts/layout";
+import { RankedTable, useRanking } from "../parts/ranking";
+import { Empty, Loaded, State } from "../parts/states";
+import type { Column } from "../parts/table";
+import { useSession } from "../session";
+import { t } from "../text";
+
+const MAX_PREVIEWED = 1000;
+const none = <Empty title={t.noDeadLetters}>{t.noDeadLettersHint}</Empty>;
+
+const groupColumns: Column<GroupFigures>[] = [
+  { title: t.group, cell: ({ name }) => <NameLink page="dead-letters" name={name} /> },
+  { title: t.state, cell: (group) => <GroupState group={group} /> },
+  {
+    title: t.retry.waiting,
+    number: true,
+    cell: (group) => <Figure value={group.waitingDeadLetters} incomplete={group.incomplete} />,
+  },
+  {
+    title: t.retry.sentBefore,
+    number: true,
+    cell: (group) => <Figure value={group.deadLetters - group.waitingDeadLetters} incomplete={group.incomplete} />,
+  },
+];
+
+export function DeadLetters() {
+  const ranking = useRanking("dead");
+  const query = useInsight("rankGroups", ranking.request, { placeholderData: keepPreviousData });
+  return (
+    <Page title={t.deadLetters}>
+      <Loaded query={query}>
+        {(answer) => (
+          <RankedTable ranking={ranking} answer={answer} rows={answer.groups} columns={groupColumns} empty={none} />
+        )}
+      </Loaded>
+    </Page>
+  );
+}
+
+/** What sending each of these letters again would do, by its key. Only administrators may ask. */
+function useOutcomes(group: string, letters: StoredMessage[]) {
+  const request = retryRequest(group, letters.slice(0, MAX_PREVIEWED));
+  async function preview() {
+    const outcomes = new Map<string, RetryOutcome>();
+    for await (const results of batches(admin.previewRetryDeadLetters, request)) {
+      for (const { letter, outcome } of results) outcomes.set(keyOfMessage(letter), outcome);
+    }
+    return outcomes;
+  }
+  const enabled = useSession().mayAdminister === true && letters.length > 0;
+  return useQuery({
+    queryKey: ["outcomes", request],
+    queryFn: preview,
+    enabled,
+    placeholderData: keepPreviousData,
+    ...once,
+  }).data;
+}
+
+function LetterState({ outcome }: { outcome?: RetryOutcome }) {
+  if (outcome === undefined) return <Figure />;
+  return outcome === RetryOutcome.SENT_BEFORE ? (
+    <State tone="good">{t.retry.sentBefore}</State>
+  ) : (
+    <State tone="warning">{t.retry.waiting}</State>
+  );
+}
+
+export function DeadLettersOfGroup({ name }: { name: string }) {
+  const figures = useInsight("explainGroup", { name }).data?.figures;
+  const list = useMessages({ find: { topic: `%DLQ%${name}` } });
+  // New dead letters appear without polling the list itself.
+  const stored = figures?.deadLetters;
+  useEffect(() => {
+    if (stored) void list.query.refetch({ cancelRefetch: false });
+  }, [stored, list.query.refetch]);
+  const outcomes = useOutcomes(name, list.messages);
+  const ticked = useSet<string>();
+  const isSent = (letter: StoredMessage) => outcomes?.get(keyOfMessage(letter)) === RetryOutcome.SENT_BEFORE;
+  const selected = list.messages.filter((letter) => ticked.has(keyOfMessage(letter)) && !isSent(letter));
+  const waiting = Number(figures?.waitingDeadLetters ?? 0);
+
+  const tick = (letter: StoredMessage) => (
+    <Checkbox
+      size="xs"
+      aria-label={`${t.select} ${systemOf(letter).messageId}`}
+      disabled={isSent(letter)}
+      checked={selected.includes(letter)}
+      onChange={(event) => ticked[event.target.checked ? "add" : "delete"](keyOfMessage(letter))}
+    />
+  );
+  const columns: Column<StoredMessage>[] = [
+    { title: t.select, cell: tick },
+    ...messageColumns,
+    {
+      title: t.originalTopic,
+      cell: (letter) => <NameLink page="topics" name={systemOf(letter).deadLetterQueue?.topic ?? ""} />,
+    },
+    { title: t.state, cell: (letter) => <LetterState outcome={outcomes?.get(keyOfMessage(letter))} /> },
+  ];
+  const sendAgain = (
+    <Change
+      label={selected.length > 0 ? t.retry.selected : t.retry.label}
+      subject={name}
+      variant="filled"
+      leftSection={<RotateCcw />}
+      disabled={waiting === 0}
+    >
+      <RetryForm group={name} waiting={waiting} selected={selected} />
+    </Change>
+  );
+  return (
+    <Page title={name} parent="dead-letters" actions={sendAgain}>
+      <div className="tiles">
+        <Tile label={t.retry.waiting}>
+          <Figure value={figures?.waitingDeadLetters} incomplete={figures?.incomplete} />
+        </Tile>
+        <Tile label={t.retry.sentBefore}>
+          <Figure
+            value={figures && figures.deadLetters - figures.waitingDeadLetters}
+            incomplete={figures?.incomplete}
+          />
+        </Tile>
+        <Tile label={t.consumers}>
+          <Figure value={figures?.consumers} incomplete={figures?.incomplete} />
+        </Tile>
+      </div>
+      <Card title={t.newestFirst} actions={<Export messages={selected.length > 0 ? selected : list.messages} />}>
+        {figures?.deadLetters === 0n && !figures.incomplete ? (
+          none
+        ) : (
+          <MessageList list={list} columns={columns} empty={none} />
+        )}
+      </Card>
+    </Page>
+  );
+}

@@ -1,0 +1,201 @@
+import type { DescribeGroupResponse, Group, GroupQueueState } from "@admin";
+import { timestampFromMs, timestampMs } from "@bufbuild/protobuf/wkt";
+import type { Finding, GroupFigures, Obstacle } from "@insight";
+import { Button } from "@mantine/core";
+import { History, Pause, Play } from "lucide-react";
+import { admin, once, useInsight } from "../api";
+import { Change, Confirm } from "../changes/change";
+import { MoveForm } from "../changes/move";
+import { Remove } from "../changes/remove";
+import { EditSettings, SettingsCard } from "../changes/settings";
+import { age, count } from "../format";
+import { linkToMessage, placeOf } from "../messages/message";
+import { HistoryCard } from "../parts/charts";
+import { FindingNotice } from "../parts/findings";
+import { Card, Figure, Page, Tile } from "../parts/layout";
+import { Readings } from "../parts/readings";
+import { Empty, Loaded, Missing, Notice } from "../parts/states";
+import { type Column, PagedTable } from "../parts/table";
+import { t } from "../text";
+import { DeadLetterCount } from "./groups";
+
+interface Props {
+  group: Group;
+  figures: GroupFigures;
+}
+
+/** Without the topics that Fulmar keeps for retries; the one with the most lag first. */
+const topicsOf = ({ readings }: GroupFigures) =>
+  readings
+    .toSorted((a, b) => Number(b.backlog?.lag) - Number(a.backlog?.lag))
+    .map(({ topic }) => topic)
+    .filter((topic) => !topic.startsWith("%RETRY%"));
+
+function SuspendOrResume({ group: { name, suspended } }: { group: Group }) {
+  const verb = suspended ? "resume" : "suspend";
+  return (
+    <Change
+      label={t[verb].label}
+      subject={name}
+      variant={suspended ? "filled" : "default"}
+      leftSection={suspended ? <Play /> : <Pause />}
+    >
+      <Confirm
+        action={t[verb].action}
+        command={["group", verb, name]}
+        run={() => admin.updateGroup({ group: { name, suspended: !suspended } })}
+      >
+        {t[verb].effect}
+      </Confirm>
+    </Change>
+  );
+}
+
+function Actions({ group, figures }: Props) {
+  return (
+    <>
+      <Change label={t.move.label} subject={group.name} leftSection={<History />}>
+        <MoveForm group={group.name} topics={topicsOf(figures)} />
+      </Change>
+      {!group.suspended && <SuspendOrResume group={group} />}
+      <EditSettings of={group} />
+      <Remove
+        kind="group"
+        name={group.name}
+        effect={figures.incomplete ? t.remove.unknownEffect : t.remove.groupEffect(figures.consumers)}
+      />
+    </>
+  );
+}
+
+/** The explanation names only the message's place, so that reading it takes the usual right. */
+function ObstacleLink({ topic, obstacle: { shard, queue, offset, stored } }: { topic: string; obstacle: Obstacle }) {
+  const to = stored && timestampFromMs(timestampMs(stored) + 1);
+  const { data } = useInsight(
+    "searchMessages",
+    { find: { topic, from: stored, to, maxMessages: 1000, bodyBytes: 0 } },
+    once,
+  );
+  const message = data?.found?.messages.find((message) => placeOf(message) === [topic, shard, queue, offset].join("/"));
+  return (
+    message && (
+      <Button component="a" href={linkToMessage(message)}>
+        {t.showMessage}
+      </Button>
+    )
+  );
+}
+
+function Remedy({ cause, group, figures }: Props & { cause: Finding }) {
+  const reading = figures.readings.find(({ topic }) => topic === cause.arguments.topic);
+  return (
+    <>
+      {cause.code === "suspended" && <SuspendOrResume group={group} />}
+      {["blocked", "retries", "unacknowledged"].includes(cause.code) && reading?.obstacle && (
+        <ObstacleLink topic={reading.topic} obstacle={reading.obstacle} />
+      )}
+      {["blocked", "quota"].includes(cause.code) && <EditSettings of={group} />}
+    </>
+  );
+}
+
+function Diagnosis({ group, figures }: Props) {
+  const { backlog, causes, incomplete } = figures;
+  return (
+    <>
+      {causes.length === 0 && !incomplete && (
+        <Notice tone="good" title={backlog?.lag ? t.groupKeepsUp : t.nothingWaits} />
+      )}
+      {causes.map((cause) => (
+        <FindingNotice
+          key={cause.code + cause.arguments.topic}
+          finding={cause}
+          actions={<Remedy cause={cause} group={group} figures={figures} />}
+        />
+      ))}
+      <div className="tiles">
+        <Tile label={t.lag}>
+          <Figure value={backlog?.lag} incomplete={incomplete} short />
+        </Tile>
+        <Tile label={t.oldest}>{age(backlog?.oldest)}</Tile>
+        <Tile label={t.inRate}>
+          <Figure value={backlog?.inRate} incomplete={incomplete} short />
+        </Tile>
+        <Tile label={t.doneRate}>
+          <Figure value={backlog?.doneRate} incomplete={incomplete} short />
+        </Tile>
+        <Tile label={t.consumers}>
+          <Figure value={figures.consumers} incomplete={incomplete} />
+        </Tile>
+        <Tile label={t.deadLetters}>
+          <DeadLetterCount group={figures} />
+        </Tile>
+      </div>
+      <HistoryCard of={{ case: "group", value: group.name }} topic={topicsOf(figures)[0]} />
+      <Card title={t.pages.topics}>
+        <Readings
+          readings={figures.readings}
+          by="topic"
+          incomplete={incomplete}
+          empty={<Empty title={t.noReadings}>{t.noConsumersHint}</Empty>}
+        />
+      </Card>
+    </>
+  );
+}
+
+const queueName = ({ topic, shard, queue, clientId }: GroupQueueState) => `${topic} / ${shard} / ${queue} ${clientId}`;
+const queueColumns: Column<GroupQueueState>[] = [
+  { title: t.queue, cell: queueName },
+  { title: t.cursor, number: true, cell: (queue) => count(queue.cursor) },
+  { title: t.nextOffset, number: true, cell: (queue) => count(queue.nextOffset) },
+  { title: t.lag, number: true, cell: (queue) => count(queue.lag) },
+  { title: t.inFlight, number: true, cell: (queue) => count(queue.inFlight) },
+  { title: t.oldest, number: true, cell: (queue) => age(queue.oldestUnconsumed) },
+];
+
+function Details({ description: { group, clientIds, queues } }: { description: DescribeGroupResponse }) {
+  return (
+    <>
+      <div className="pair">
+        <Card title={t.consumers}>
+          <PagedTable
+            rows={clientIds}
+            keyOf={String}
+            columns={[{ title: t.clientId, cell: (id) => <bdi className="mono">{id}</bdi> }]}
+            empty={<Empty title={t.causes.no_consumers}>{t.noConsumersHint}</Empty>}
+          />
+        </Card>
+        {group && <SettingsCard of={group} />}
+      </div>
+      {queues.length > 0 && (
+        <Card title={t.queues}>
+          <PagedTable
+            rows={queues.toSorted((a, b) => Number(b.lag - a.lag))}
+            columns={queueColumns}
+            keyOf={queueName}
+          />
+        </Card>
+      )}
+    </>
+  );
+}
+
+export function GroupPage({ name }: { name: string }) {
+  const query = useInsight("explainGroup", { name });
+  const group = query.data?.description?.group;
+  const figures = query.data?.figures;
+  return (
+    <Page title={name} parent="groups" actions={group && figures && <Actions group={group} figures={figures} />}>
+      <Loaded query={query}>
+        {({ description, missing }) => (
+          <>
+            <Missing shards={missing} />
+            {group && figures && <Diagnosis group={group} figures={figures} />}
+            {description?.group && <Details description={description} />}
+          </>
+        )}
+      </Loaded>
+    </Page>
+  );
+}

@@ -1,0 +1,99 @@
+import type { DescribeTopicResponse, QueueState, Topic } from "@admin";
+import type { TopicFigures } from "@insight";
+import { Button } from "@mantine/core";
+import { Mail } from "lucide-react";
+import { useInsight } from "../api";
+import { Remove } from "../changes/remove";
+import { Send } from "../changes/send";
+import { EditSettings, SettingsCard } from "../changes/settings";
+import { count } from "../format";
+import { HistoryCard } from "../parts/charts";
+import { Card, Figure, Page, Tile } from "../parts/layout";
+import { Readings } from "../parts/readings";
+import { Empty, Loaded, Missing, Notice } from "../parts/states";
+import { type Column, PagedTable } from "../parts/table";
+import { linkTo } from "../route";
+import { t } from "../text";
+
+const queueName = ({ shard, queue }: QueueState) => `${shard} / ${queue}`;
+const queueColumns: Column<QueueState>[] = [
+  { title: t.queue, cell: queueName },
+  { title: t.firstOffset, number: true, cell: (queue) => count(queue.minOffset) },
+  { title: t.nextOffset, number: true, cell: (queue) => count(queue.nextOffset) },
+];
+
+function Actions({ topic, figures }: { topic: Topic; figures?: TopicFigures }) {
+  const effect =
+    figures && !figures.incomplete ? t.remove.topicEffect(figures.messages, figures.groups) : t.remove.unknownEffect;
+  return (
+    <>
+      <Button component="a" href={linkTo("messages", { topic: topic.name })} leftSection={<Mail />}>
+        {t.browseMessages}
+      </Button>
+      <Send topic={topic.name} />
+      <EditSettings of={topic} />
+      <Remove kind="topic" name={topic.name} effect={effect} />
+    </>
+  );
+}
+
+function Warnings({ description: { dropped, movingFrom } }: { description: DescribeTopicResponse }) {
+  return (
+    <>
+      {dropped > 0 && <Notice tone="warning" title={t.dropped(dropped)} />}
+      {movingFrom.map(({ shard, waitsFor }) => (
+        <Notice key={shard} tone="note" title={t.movingFrom(shard)}>
+          {waitsFor}
+        </Notice>
+      ))}
+    </>
+  );
+}
+
+export function TopicPage({ name }: { name: string }) {
+  const query = useInsight("explainTopic", { name });
+  const topic = query.data?.description?.topic;
+  return (
+    <Page title={name} parent="topics" actions={topic && <Actions topic={topic} figures={query.data?.figures} />}>
+      <Loaded query={query}>
+        {({ description, figures, readings, missing }) => (
+          <>
+            <Missing shards={missing} />
+            {description && <Warnings description={description} />}
+            <div className="tiles">
+              <Tile label={t.inRate}>
+                <Figure value={figures?.inRate} incomplete={figures?.incomplete} short />
+              </Tile>
+              <Tile label={t.storedMessages}>
+                <Figure value={figures?.messages} incomplete={figures?.incomplete} short />
+              </Tile>
+              <Tile label={t.largestLag}>
+                <Figure value={figures?.lag} incomplete={figures?.incomplete} short />
+              </Tile>
+              <Tile label={t.queues}>
+                <Figure value={figures?.queues} incomplete={figures?.incomplete} />
+              </Tile>
+            </div>
+            <HistoryCard of={{ case: "topic", value: name }} topic={name} />
+            <Card title={t.pages.groups}>
+              <Readings
+                readings={readings}
+                by="group"
+                incomplete={missing.length > 0}
+                empty={<Empty title={t.noReaders}>{t.noGroupsHint}</Empty>}
+              />
+            </Card>
+            {description?.topic && (
+              <div className="pair">
+                <SettingsCard of={description.topic} />
+                <Card title={t.queues}>
+                  <PagedTable rows={description.queues} columns={queueColumns} keyOf={queueName} />
+                </Card>
+              </div>
+            )}
+          </>
+        )}
+      </Loaded>
+    </Page>
+  );
+}

@@ -1,0 +1,48 @@
+import type { Reading } from "@insight";
+import type { ReactNode } from "react";
+import { age } from "../format";
+import { t } from "../text";
+import { Figure, NameLink } from "./layout";
+import { PagedTable } from "./table";
+
+/** The groups of a topic, or the topics of a group. */
+export function Readings({
+  readings,
+  by,
+  incomplete,
+  empty,
+}: {
+  readings: Reading[];
+  by: "topic" | "group";
+  incomplete: boolean;
+  empty: ReactNode;
+}) {
+  return (
+    <PagedTable
+      rows={readings}
+      keyOf={(reading) => reading[by]}
+      empty={incomplete ? t.unknown : empty}
+      columns={[
+        { title: t[by], cell: (reading) => <NameLink page={`${by}s`} name={reading[by]} /> },
+        { title: t.filter, cell: ({ filters }) => <bdi className="mono">{filters.join(" · ") || "–"}</bdi> },
+        { title: t.lag, number: true, cell: ({ backlog }) => <Figure value={backlog?.lag} incomplete={incomplete} /> },
+        { title: t.oldest, number: true, cell: ({ backlog }) => age(backlog?.oldest) },
+        {
+          title: t.inFlight,
+          number: true,
+          cell: ({ backlog }) => <Figure value={backlog?.inFlight} incomplete={incomplete} />,
+        },
+        {
+          title: t.waitingRetry,
+          number: true,
+          cell: ({ backlog }) => <Figure value={backlog?.waitingRetry} incomplete={incomplete} />,
+        },
+        {
+          title: t.doneRate,
+          number: true,
+          cell: ({ backlog }) => <Figure value={backlog?.doneRate} incomplete={incomplete} short />,
+        },
+      ]}
+    />
+  );
+}

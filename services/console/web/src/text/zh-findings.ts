@@ -1,0 +1,88 @@
+const election = "副本会在几秒内完成选举；否则请查看各副本的日志。";
+const startMissing = "请启动副本 {missing}。仅当它们连同磁盘永久丢失时，才使用 `fulmar recover --help`。";
+const makeRoom = "请清理或扩容磁盘，之后会自动恢复。";
+const withoutOffsets = "无法创建或修改主题和消费者组，分片也无法切换 Leader。";
+
+/** Text and remedy for each code of services/insight/lag_causes.cc and services/admin/problem_kinds.cc. */
+export const findings: Record<string, [string, string]> = {
+  suspended: ["此消费者组已暂停，不会收到任何消息。", "请在消费者就绪后恢复投递。"],
+  no_consumers: [
+    "此消费者组没有在线的消费者。",
+    "请启动应用，并检查其接入点和消费者组名称。如果不再需要此组，请将其删除。",
+  ],
+  blocked: [
+    "{topic} 中有一条消息消费失败（第 {attempt} 次），同一消息组的后续消息都在等待。",
+    "请修复消费者，或调低最大投递次数，使这条消息转为死信。",
+  ],
+  unacknowledged: [
+    "有消费者收到 {topic} 的消息已有 {duration}，仍未确认。",
+    "请检查客户端 {client} 是否卡住。不可见时间结束后，消息会重新投递。",
+  ],
+  quota: ["消费者组的配额限制了 {topic} 的投递速度。", "请在消费者组的设置中调高或取消配额。"],
+  retries: [
+    "消费者处理 {topic} 的消息失败，消息正在重试。",
+    "请查看消费者日志中的错误。最后一次重试失败后，消息会转为死信。",
+  ],
+  stalled: ["消费者在线，但没有完成 {topic} 的任何消息。", "请检查消费者是否仍订阅此主题，以及是否卡住。"],
+  too_slow: [
+    "{topic} 每秒写入 {in_rate} 条消息，而消费者每秒只完成 {done_rate} 条。",
+    "请增加消费者或消费线程，或加快处理速度。",
+  ],
+  catching_up: ["此消费者组正在追赶 {topic} 的进度，预计还需 {duration}。", "请等待，或增加消费者。"],
+  measuring: ["{topic} 有消息堆积，速率尚未测出。", "请在十秒后再查看。"],
+
+  shard_electing: ["{log} 当前没有 Leader，无法收发消息。", election],
+  offset_electing: [`位点服务当前没有 Leader：${withoutOffsets}`, election],
+  shard_without_majority: [
+    "{log} 没有 Leader，无法收发消息。{voters} 个副本中有 {answering} 个响应，至少需要 {majority} 个。",
+    startMissing,
+  ],
+  offset_without_majority: [
+    `位点服务没有 Leader：${withoutOffsets}{voters} 个副本中有 {answering} 个响应，至少需要 {majority} 个。`,
+    startMissing,
+  ],
+  majority_lost: [
+    "{log} 已失去多数派：{voters} 个副本中有 {empty} 个以空数据启动，无法投票。",
+    "请使用原有磁盘启动它们。如果磁盘已永久丢失，请停止所有副本，再从有数据的副本恢复：`fulmar recover --help`。",
+  ],
+  leader_full: ["{log} 拒绝写入：{endpoint} 的磁盘已满。", makeRoom],
+  majority_full: [
+    "{log} 无法存储新数据：{voters} 个副本中只有 {able} 个在运行且有磁盘空间，至少需要 {majority} 个。",
+    makeRoom,
+  ],
+  shard_away: [
+    "{log} 已离线：其所有 Broker 均无响应。",
+    "请启动这些 Broker。如需下线分片，请先迁空：`fulmarctl shard drain`。",
+  ],
+  shard_not_serving: ["{endpoint} 上的 {log} 不可用：{detail}", "详情请见 {endpoint} 的日志。"],
+  offset_away: [`位点服务不可用：${withoutOffsets}`, "请启动位点服务，或查看其日志。"],
+  no_broker: ["没有 Broker 向此注册中心注册。", "请启动 Broker，并在其 broker.registries 中填写此注册中心。"],
+  shard_unhealthy: ["{log} 状态异常：{detail}", "详情请见 {endpoint} 的日志。"],
+  replica_full: ["{log} 的副本 {replica}（{endpoint}）磁盘已满。", makeRoom],
+  replica_silent: [
+    "{log} 的副本 {replica}（{endpoint}）没有响应。",
+    "请启动它；如果磁盘已丢失，请使用空目录。如果无法恢复，请用新副本替换：`fulmarctl shard replace {log} {replica} NEW`。",
+  ],
+  replica_not_back: [
+    "日志恢复后，{log} 的副本 {replica} 尚未加入。",
+    "请使用空目录启动它，或将其从 {role}.replicas 中移除并重启其他副本。",
+  ],
+  process_silent: ["{role} {endpoint} 没有响应。", "请启动它，或查看其日志。"],
+  process_not_serving: ["{role} {endpoint} 不可用：{detail}", "详情请见其日志。"],
+  file_refused: ["{role} {endpoint} 无法加载文件：{detail}", "请修正该文件；在此之前，进程继续使用上一个版本。"],
+  object_storage_fails: [
+    "{endpoint} 访问对象存储失败：{detail}",
+    "请检查对象存储和凭证；在此之前，磁盘占用会持续增长，存储桶中也不会有新消息。",
+  ],
+  archive_stalled: ["{host} 上消费者组 {group} 的归档已停滞。", "原因请见其 /healthz 和日志。"],
+  archive_behind: [
+    "消费者组 {group} 还有 {lag} 条消息未归档，最早的一条在 {age} 之前。",
+    "如果它不是定时运行，也不是在等待 archive.older_than，请启动它。",
+  ],
+  archives_unknown: ["未能检查归档：{detail}", "请改为查询注册中心，或重试。"],
+  two_voters: [
+    "{log} 只有两个有投票权的副本，缺一不可。",
+    "如果第三个副本不是正在同步数据，也不是有意移除，请启动它。",
+  ],
+  never_seen: ["{role} {endpoint} 已配置，但从未连通。", "如果不是计划稍后上线，请启动它或修正 broker.registries。"],
+};

@@ -1,0 +1,112 @@
+"""The console of a registry, and one behind a proxy."""
+
+import contextlib
+import http.server
+import itertools
+import signal
+import threading
+
+from browser import opened
+from console_client import LISTEN, SECRET, WRITABLE, Api, with_users
+from harness import case, free_address, until
+from insight import ShardsWithConsole
+from playwright.sync_api import expect
+from replicas import Cluster
+
+
+@case("with a silent shard, pages show the rest, name what is missing, and show nothing unknown as 0")
+def _(context):
+    cluster = ShardsWithConsole(context, "east", "west")
+    for shard in cluster.brokers:
+        cluster.api.topic(f"in-{shard}", shards=[shard])
+        cluster.api.send(f"in-{shard}", f"from the {shard}", keys=["4711"])
+        cluster.api.group("billing", f"in-{shard}")
+    cluster.brokers["west"].process.send_signal(signal.SIGSTOP)
+    with opened(context, cluster.api.address) as tab:
+        tab.sees("A part of the cluster does not serve.", "No answer from west.")
+        tab.sees("≥ 1", within=tab.row("billing"))
+        tab.sees("?", within=tab.box("Dead letters"))
+        tab.screenshot("silent-shard")
+        tab.go("topics")
+        expect(tab.row("in-west")).to_have_text("in-westNormal?????")
+        tab.go("messages?key=4711")
+        tab.sees("from the east", "No answer from west.")
+        tab.go("groups?name=billing")
+        tab.sees("in-east", "No answer from west.")
+        cluster.brokers["west"].process.send_signal(signal.SIGCONT)
+        expect(tab.box("Lag")).to_have_text("Lag2")
+
+
+@case("replicas are shown, one is made the leader, and a lost one comes with its remedy")
+def _(context):
+    cluster = Cluster(context)
+    cluster.registry.stop()
+    cluster.registry.flags += [LISTEN, WRITABLE]
+    api = Api(cluster.registry.start())
+    old = cluster.leader()
+    new = (old + 1) % 3
+    with opened(context, api.address, "cluster") as tab:
+        tab.sees("Every process serves.")
+        tab.click("Make leader", within=tab.row(cluster.brokers[new].listen))
+        tab.confirm("Change the leader")
+        until(lambda: cluster.leader() == new, 30, "the new leader")
+        cluster.brokers[old].close()
+        tab.sees("Degraded", "Does not answer", "fulmarctl shard replace")
+        tab.screenshot("lost-replica")
+
+
+@contextlib.contextmanager
+def proxy(address, apis):
+    """Serves them in turn under /fulmar/."""
+    turns = itertools.cycle(apis)
+
+    class Handler(http.server.BaseHTTPRequestHandler):
+        def pass_on(self):
+            body = self.rfile.read(int(self.headers["Content-Length"] or 0))
+            headers = {name.title(): value for name, value in self.headers.items() if name != "Host"}
+            answer = next(turns).request(self.path.removeprefix("/fulmar"), body, self.command, headers)
+            with contextlib.suppress(ConnectionError):
+                self.send_response_only(answer.status)
+                for name, value in answer.headers.items():
+                    self.send_header(name, value)
+                self.end_headers()
+                self.wfile.write(answer.body)
+
+        do_GET = do_POST = pass_on
+
+    with http.server.ThreadingHTTPServer(("127.0.0.1", int(address.split(":")[1])), Handler) as server:
+        threading.Thread(target=server.serve_forever).start()
+        try:
+            yield
+        finally:
+            server.shutdown()
+
+
+@case("one login works at two registries behind a proxy with a path")
+def _(context):
+    address, users = free_address(), with_users(context)
+    offset = context.server(users, role="offset").endpoint
+    flags = [
+        users,
+        LISTEN,
+        WRITABLE,
+        f"--console.url=http://{address}/fulmar/",
+        f"--registry.offset_endpoints={offset}",
+    ]
+    registries = [context.server(*flags, role="registry") for _ in range(2)]
+    known = ",".join(registry.endpoint for registry in registries)
+    context.server(users, f"--broker.offset_endpoints={offset}", f"--broker.registries={known}", role="broker")
+    for registry in registries:
+        until(
+            lambda registry=registry: Api(registry, "viewer").request("RankTopics").json.get("missing") == [],
+            30,
+            "the shard",
+        )
+    with proxy(address, map(Api, registries)), opened(context, f"{address}/fulmar") as tab:
+        tab.log_in("operator", SECRET)
+        tab.click("Send a message")
+        tab.fill("Topic", "orders")
+        tab.fill("Body", "through the proxy")
+        tab.click("Send 1 message")
+        tab.click("Show the message", "link")
+        tab.sees("through the proxy", "Producer", within=tab.dialog)

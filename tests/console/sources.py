@@ -1,0 +1,25 @@
+"""Checks that need no browser."""
+
+import re
+import subprocess
+
+from harness import ROOT, case, check, same
+
+
+@case("the page passes strict TypeScript and its linter", gate=True)
+def _(context):
+    done = subprocess.run([ROOT / "tools/build-console", "--check"], capture_output=True, text=True, check=False)
+    check(done.returncode == 0, done.stdout[-3000:], done.stderr[-3000:])
+
+
+@case("every problem and every cause of lag has a Chinese text", gate=True)
+def _(context):
+    tables = "".join(
+        (ROOT / "services" / name).read_text() for name in ("admin/problem_kinds.cc", "insight/lag_causes.cc")
+    )
+    codes = set(re.findall(r'"(\w+)",\s+(?:Severity|v1::Finding)::', tables))
+    translated = set(
+        re.findall(r"^  (\w+): \[", (ROOT / "services/console/web/src/text/zh-findings.ts").read_text(), re.MULTILINE)
+    )
+    check(codes, "no code was found")
+    same(codes ^ translated, set(), "codes that only one side has")
