@@ -1,4 +1,4 @@
-# One image for all servers and tools, built from a clean clone with nothing but Debian 12's packages and the crates in Cargo.lock:
+# One image for all servers and tools, built from a clean clone with nothing but Debian 12's packages and what Cargo.lock and package-lock.json name:
 #
 #   docker build -f docker/Dockerfile -t fulmar:0.1.0 --build-arg VERSION=0.1.0 --build-arg REVISION="$(git rev-parse --short=12 HEAD)" .
 #
@@ -11,8 +11,10 @@ ARG DEBIAN=debian:bookworm-slim
 FROM ${DEBIAN} AS build
 WORKDIR /src
 COPY tools/install-deps tools/install-deps
-RUN tools/install-deps build && rm -rf /var/lib/apt/lists/*
+RUN tools/install-deps build node && rm -rf /var/lib/apt/lists/*
 COPY . .
+# Node.js does not use the certificates of the system by itself.
+RUN NODE_EXTRA_CA_CERTS=/etc/ssl/certs/ca-certificates.crt tools/build-console
 # If a version is given, it must be that of the sources.
 ARG VERSION
 ARG REVISION=unknown

@@ -6,6 +6,7 @@ import subprocess
 import sys
 import tempfile
 import time
+import urllib.request
 
 import containers
 from containers import PODMAN, ROOT, podman, run, wait_until
@@ -70,14 +71,16 @@ def send_and_receive(endpoint):
 def the_image_serves_as_it_is_deployed_and_ends_in_time(_):
     name = f"fulmar-test-{os.getpid()}"
     ports = Ports()
-    listen, metrics = (f"127.0.0.1:{ports.free()}" for _ in range(2))
+    listen, metrics, console = (f"127.0.0.1:{ports.free()}" for _ in range(3))
     hardened = ["--read-only", "--cap-drop", "ALL", "--security-opt", "no-new-privileges", "--memory", "512m", "--pids-limit", "200"]
     podman("run", "-d", "--name", name, *hardened, "--network", "host", "-e", f"FULMAR_SERVER_LISTEN={listen}", "-e", f"FULMAR_SERVER_METRICS={metrics}",
-           "-e", "FULMAR_SERVER_CLASSIC_LISTEN=none", "-v", f"{name}:/data", IMAGE)
+           "-e", "FULMAR_SERVER_CLASSIC_LISTEN=none", "-e", f"FULMAR_CONSOLE_LISTEN={console}", "-v", f"{name}:/data", IMAGE)
     try:
         wait_until(lambda: subprocess.run([*PODMAN, "healthcheck", "run", name], capture_output=True, check=False).returncode == 0, START_SECONDS, "healthy",
                    lambda: podman("logs", name))
         send_and_receive(listen)
+        with urllib.request.urlopen(f"http://{console}/", timeout=10) as page:
+            assert b"console.js" in page.read(), "the console's page is not in the image"
         said = podman("exec", name, "fulmarctl", "--endpoint", listen, "topic", "list")
         assert re.search(r"^t +mixed ", said, re.MULTILINE), said
         started = time.monotonic()

@@ -120,7 +120,7 @@ class Debian:
         return podman("exec", self.name, "fulmarctl", "--endpoint", self.endpoint, *words)
 
     def start(self):
-        words = f"fulmar standalone --config /etc/fulmar/fulmar.yaml --listen {self.endpoint} --metrics ''"
+        words = f"env FULMAR_CONSOLE_LISTEN=none fulmar standalone --config /etc/fulmar/fulmar.yaml --listen {self.endpoint} --metrics ''"
         self.sh(f"setpriv --reuid fulmar --regid fulmar --clear-groups {words} >>/tmp/log 2>&1 & echo $! >/tmp/pid")
         wait_until(
             lambda: self.runs(f"fulmar health --listen {self.endpoint}"),
