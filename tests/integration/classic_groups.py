@@ -11,6 +11,7 @@ from harness import case, check, same, until
 
 QUICK_RETENTION = "--broker.retention.check_interval=100ms"
 JAVA_4_9_8, CONNECTIONS, MQADMIN_RESET = 409, 203, 222
+SEARCH_OFFSET, MIN_OFFSET = 29, 31
 
 
 def topic_with(server, count, *flags, name="t", queues=1):
@@ -139,6 +140,14 @@ def _(context):
     same(consumer.pull("t", 8, save=-1).code, classic.NOTHING_NEW, "the first pull")
     fill(server, 2)
     same(Consumer(server, "untold", ["t"], "c2").heartbeat().take("t"), 8, "the next member, though nothing was saved")
+
+
+@case("classic groups: a consumer without a heartbeat learns where a topic begins that has had no message")
+def _(context):
+    consumer = Consumer(context.server(), "g")
+    for code in (SEARCH_OFFSET, classic.MAX_OFFSET, MIN_OFFSET):
+        same(consumer.ask(code, topic=f"new-{code}", queueId=0, timestamp=0), (SUCCESS, ""), code)
+        same(consumer.fields["offset"], "0", code)
 
 
 @case("classic groups: clients that take a refusal for a missing offset skip nothing", gate=True)

@@ -94,17 +94,21 @@ void SaveGroupOffset(const Core& core, const Call& call, Reply reply) {
                         }));
 }
 
+// A consumer that asks where to begin may have sent no heartbeat on this connection.
+void QueryPlace(const Core& core, const Call& call, const Place& place, broker::OffsetPolicy policy, absl::Time time,
+                index::Done<int64_t> done) {
+  auto ask = [&core, place, policy, time, done = std::move(done)]() mutable {
+    core.shard.QueryOffset(place.topic, place.queue, policy, time, std::move(done));
+  };
+  if (call.session->is_tool() || FindGroup(*call.session, broker::kToolsGroup) != nullptr) return ask();
+  WithConsumedTopic(core, call, place.topic, std::move(ask));
+}
+
 void QueryEnd(const Core& core, const Call& call, broker::OffsetPolicy policy, Reply reply) {
   absl::StatusOr<Place> place = QueueOf(call);
   absl::Status allowed = place.ok() ? call.caller.CheckRoute(place->topic) : place.status();
   if (!allowed.ok()) return std::move(reply)(ErrorAnswer(allowed));
-  auto ask = [&core, place = *place, policy, reply = std::move(reply)]() mutable {
-    core.shard.QueryOffset(place.topic, place.queue, policy, absl::Time(), AnswerOffset(core.loop, std::move(reply)));
-  };
-  const bool is_tool =
-      call.session->heartbeat().consumer_groups.empty() || FindGroup(*call.session, broker::kToolsGroup) != nullptr;
-  if (is_tool) return ask();
-  WithConsumedTopic(core, call, place->topic, std::move(ask));
+  QueryPlace(core, call, *place, policy, absl::Time(), AnswerOffset(core.loop, std::move(reply)));
 }
 
 void SearchOffset(const Core& core, const Call& call, Reply reply) {
@@ -116,12 +120,11 @@ void SearchOffset(const Core& core, const Call& call, Reply reply) {
   // The upper boundary is the last message up to that time: the one before the first that is later.
   const bool is_upper = absl::EqualsIgnoreCase(call.fields().Text("boundaryType"), "upper");
   const absl::Time time = absl::FromUnixMillis(std::max<int64_t>(*time_ms, 0)) + absl::Milliseconds(is_upper ? 1 : 0);
-  core.shard.QueryOffset(
-      place->topic, place->queue, broker::OffsetPolicy::kTime, time,
-      [is_upper, done = AnswerOffset(core.loop, std::move(reply))](absl::StatusOr<int64_t> offset) mutable {
-        if (is_upper && offset.ok() && *offset > 0) --*offset;
-        std::move(done)(std::move(offset));
-      });
+  QueryPlace(core, call, *place, broker::OffsetPolicy::kTime, time,
+             [is_upper, done = AnswerOffset(core.loop, std::move(reply))](absl::StatusOr<int64_t> offset) mutable {
+               if (is_upper && offset.ok() && *offset > 0) --*offset;
+               std::move(done)(std::move(offset));
+             });
 }
 
 void GetEarliestStoreTime(const Core& core, const Call& call, Reply reply) {
