@@ -307,6 +307,12 @@ void ShardImpl::OnClaimed(Term term, absl::StatusOr<std::vector<index::QueueProg
   definitions_.Start();
   members_.Start();
   for (const auto& [name, group] : context_.state.groups()) member_queues_.AwaitMembers(name);
+  // Members that read by offset are ahead of what they saved, so they may be in the lost part of any queue.
+  if (history_.TakeShortened()) {
+    consumers_.ForEach([this](Subscription& subscription) {
+      for (auto& queue : subscription.queues) member_queues_.Moved(*queue);
+    });
+  }
   claim_keeper_.Start();
   progress_copies_.Start();
   moves_.Start();

@@ -9,7 +9,7 @@
 namespace fulmar::broker {
 namespace {
 
-constexpr char kMarkGroup[] = "(unchecked)";                  // no group can have this name
+constexpr char kMarkGroup[] = "(unchecked)";                    // no group can have this name
 constexpr absl::Duration kMarkAfter = absl::Milliseconds(100);  // a claim usually takes less
 constexpr size_t kCorrectedBytesAtOnce = 512 << 10;
 // More copies than the lost log can have written, of which a backup of the offset service may bring back any.
@@ -81,6 +81,7 @@ void HistoryCheck::Check(Progress claimed, Done<Progress> done) {
   const absl::StatusOr<Progress> corrections = Corrections(claimed);
   context_.state.ReportDamage(corrections.status());
   if (!corrections.ok()) return std::move(done)(corrections.status());
+  shortened_ |= !corrections->empty();
   const size_t written = claimed.size();
   claimed.insert(claimed.end(), corrections->begin(), corrections->end());
   WriteBack(std::make_unique<Pass>(Pass{std::move(claimed), written, std::move(done)}));

@@ -47,6 +47,8 @@ class HistoryCheck {
   // Answers `claimed`, with a newer copy for each one that had to be cut; inside the call if there is nothing to write.
   // Errors: those of the offset service and of the log; claim again.
   void Check(Progress claimed, Done<Progress> done);
+  // Whether some progress had to be cut since the last call.
+  bool TakeShortened() { return std::exchange(shortened_, false); }
 
   // The mark has the form of logged progress, which earlier versions pass over.
   static bool IsMark(const ShardState::ProgressId& id);
@@ -69,6 +71,7 @@ class HistoryCheck {
   ShardContext& context_;
   Sends sends_;
   bool may_store_ = false;
+  bool shortened_ = false;
   bool marked_ = false;  // a mark is in the log, or on its way there
   common::Executor::TimerId timer_ = 0;
 };

@@ -3,7 +3,9 @@
 #include <gtest/gtest.h>
 
 #include <memory>
+#include <optional>
 #include <string>
+#include <utility>
 
 #include "services/broker/testing/shard_world.h"
 #include "services/common/log.h"
@@ -87,6 +89,23 @@ TEST_F(HistoryCheckTest, TheHandleOfALostMessageDoesNotEndTheNewOneAtItsOffset) 
   world.Start();
   EXPECT_FALSE(world.Ack("t", "g", old_handle).ok());
   ExpectNewOnes();
+}
+
+TEST_F(HistoryCheckTest, AClassicMemberThatKeptRunningIsSentBack) {
+  world.scheduler.RunFor(absl::Seconds(1));
+  world.Start();
+  SendNew();
+  const ClientRef member{.client_id = "classic"};
+
+  world.shard->SaveOffset(member, "g", {"t", 0}, 3, [](const absl::Status&) {});
+  PullCommand pull{.client = member, .topic = "t", .group = "g", .offset = 4};
+  pull.has_queue = pull.refuse_outside = true;
+  std::optional<absl::StatusOr<PullOutcome>> answer;
+  world.shard->Pull(pull, [&](auto result) { answer = std::move(result); });
+
+  const PullOutcome outcome = world.Await(answer).value();
+  EXPECT_TRUE(outcome.outside);
+  EXPECT_EQ(outcome.next_offset, 1);
 }
 
 }  // namespace
