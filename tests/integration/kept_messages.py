@@ -79,6 +79,7 @@ def _(context):
     shards.ctl("send", "prices", "1", "--key", "k")
     same(bodies_of(shards, "prices", "g", 1), ["1"], "consumed")
     shards.ctl("topic", "create", "spread")
+    same([one["shard"] for one in shards.json("topic", "describe", "prices")["shardRetentions"]], homes, "passed on")
 
     check("compacted topics (prices)" in shards.ctl("shard", "drain", *homes, status=4), "the topic is named")
     for refused in (
