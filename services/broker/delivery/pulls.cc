@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "services/broker/base/attempts.h"
 #include "services/broker/base/message_bodies.h"
 #include "services/broker/groups/group_start.h"
 #include "services/broker/state/message_ttl.h"
@@ -221,7 +222,7 @@ void Pulls::Finish(uint64_t id) {
     }
     if (!pull.command.filter.takes_all() && !pull.command.filter.Matches(*message)) {
       PassOver(own, delivered.offset, Why::kFiltered);
-    } else if (!pull.command.archives && ExpiredByItself(*message, pull.visible_since_ms[i], absl::ToUnixMillis(context_.env.clock.Now()))) {
+    } else if (!pull.command.archives && HasExpired(context_, *message, pull.visible_since_ms[i])) {
       PassOver(own, delivered.offset, Why::kExpired);
     } else {
       good.push_back(std::move(delivered));

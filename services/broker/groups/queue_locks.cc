@@ -31,12 +31,6 @@ void QueueLocks::UnlockAll(std::string_view group, std::string_view client) {
   if (locks->second.empty()) groups_.erase(locks);
 }
 
-bool QueueLocks::InUse(std::string_view group, int64_t now_ms) const {
-  const auto locks = groups_.find(group);
-  return locks != groups_.end() && std::any_of(locks->second.begin(), locks->second.end(),
-                                               [now_ms](const auto& lease) { return lease.second.until_ms > now_ms; });
-}
-
 void QueueLocks::Expire(int64_t now_ms) {
   for (auto locks = groups_.begin(); locks != groups_.end();) {
     for (auto lease = locks->second.begin(); lease != locks->second.end();) {

@@ -26,8 +26,6 @@ class QueueLocks {
   void Unlock(std::string_view group, index::QueueId queue, std::string_view client);
   // The client has left the group, and said so: it works on nothing any more.
   void UnlockAll(std::string_view group, std::string_view client);
-  // Whether any queue of the group is locked.
-  bool InUse(std::string_view group, int64_t now_ms) const;
   // Forgets the locks whose time is over.
   void Expire(int64_t now_ms);
   // When the lock of the queue ends; 0: it has none.
