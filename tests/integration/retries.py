@@ -128,6 +128,18 @@ def _(context):
     same(received(server, 3, group="other"), ["m", "Java 4", "Java 5"])
 
 
+@case("retries: a message that expires between two attempts of a classic consumer does not come again")
+def _(context):
+    server = with_messages(context)
+    member = Member(server, "g", ["t"])
+    member.poll()
+    server.ctl("send", "t", "brief", "--ttl", "4s")
+    server.ctl("send", "t", "lasting")
+    member.consume(2, fails=always, delay_level=2)  # 5 s
+
+    same([one.body for one in member.consume(1)], [b"lasting"])
+
+
 @case("retries: dead letters of a classic consumer name their origin, and redrive says who else gets them", gate=True)
 def _(context):
     server = with_messages(context, b"m")

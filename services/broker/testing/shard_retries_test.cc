@@ -181,7 +181,11 @@ TEST_F(ShardRetriesTest, TheTimeToLiveRunsOnInARetryAndMakesNoDeadLetter) {
   world.scheduler.RunFor(absl::Seconds(11));
 
   ASSERT_TRUE(HandBack("t", slow, /*level=*/-1).ok());
+  const PullCommand pull{.client = {.client_id = "a"}, .topic = "%RETRY%g", .group = "g"};
+  const PullOutcome pulled = Ask<PullOutcome>([&](auto done) { world.shard->Pull(pull, done); }).value();
 
+  EXPECT_THAT(pulled.messages, IsEmpty());
+  EXPECT_EQ(pulled.next_offset, 1);
   EXPECT_THAT(Receive("t"), IsEmpty());
   EXPECT_EQ(world.counts.dead_lettered, 0U);
 }
