@@ -165,6 +165,7 @@ def _(context):
         tool.store(kind, [b"first"])
         member.consume(1)
     tool.text(GET_ROUTE, topic="%DLQ%lite")  # as the mirror does before it copies dead letters
+    Tool(server).text(SEARCH_OFFSET, topic="without-heartbeat", queueId="0", timestamp="0")
 
 
 @case("classic tools: traces are stored under their usual name, and found by each message id", gate=True)

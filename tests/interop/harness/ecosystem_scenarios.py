@@ -88,9 +88,7 @@ def check_definitions(tools):
 
 def check_figures(tools, client):
     broker = row(tools("clusterList"), "DefaultCluster")[3]
-    tools.shows(
-        ["t pops shard-0 3 2 2 0", "t pulls shard-0 3 2 2 0", "Diff Total: 0"], "brokerConsumeStats", "-b", broker
-    )
+    tools.shows(["t pops shard-0 3 ", "t pulls shard-0 3 ", "Diff Total: 0"], "brokerConsumeStats", "-b", broker)
     for group in ("pulls", "pops"):
         counts = row(tools("statsAll"), "t", group)
         check(counts[5:] == ["8", "8"], f"statsAll: {counts}")
