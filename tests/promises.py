@@ -17,6 +17,7 @@ PROMISES = {
     "integration": {
         **{f"the data of {commit}": f"the data of {commit}" for commit in RELEASED},
         **{f"the keys and flags of {commit}": f"every key, command and flag of {commit}" for commit in RELEASED},
+        "the promises to every kind of consumer": "promises: every cell",
         "a failed sync": "after fdatasync answered EIO",
         "a full disk": ".* full disk",
         "backups": "a backup of a running server",

@@ -34,6 +34,8 @@ type request struct {
 	Secret           string            `json:"secret"`
 	FailAttempts     int32             `json:"fail_attempts"`
 	Ordered          bool              `json:"ordered"`
+	DefaultStart     bool              `json:"default_start"`
+	SQL              bool              `json:"sql"`
 	Topic            string            `json:"topic"`
 	Body             []byte            `json:"body"`
 	Tag              string            `json:"tag"`
@@ -133,8 +135,10 @@ func (a *agent) startConsumer(r *request) error {
 		consumer.WithNameServer(primitive.NamesrvAddr(strings.Split(r.Endpoint, ";"))),
 		consumer.WithGroupName(r.Group),
 		consumer.WithInstance(r.Client),
-		consumer.WithConsumeFromWhere(consumer.ConsumeFromFirstOffset),
 		consumer.WithConsumerOrder(r.Ordered),
+	}
+	if !r.DefaultStart {
+		options = append(options, consumer.WithConsumeFromWhere(consumer.ConsumeFromFirstOffset))
 	}
 	if r.AccessKey != "" {
 		options = append(options, consumer.WithCredentials(primitive.Credentials{AccessKey: r.AccessKey, SecretKey: r.Secret}))
@@ -143,8 +147,12 @@ func (a *agent) startConsumer(r *request) error {
 	if err != nil {
 		return err
 	}
+	filterType := consumer.TAG
+	if r.SQL {
+		filterType = consumer.SQL92
+	}
 	for topic, expression := range r.Subscriptions {
-		err = c.Subscribe(topic, consumer.MessageSelector{Type: consumer.TAG, Expression: expression},
+		err = c.Subscribe(topic, consumer.MessageSelector{Type: filterType, Expression: expression},
 			func(_ context.Context, messages ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
 				if a.deliver(r, messages) {
 					return consumer.ConsumeSuccess, nil

@@ -1,0 +1,216 @@
+"""A consumer for each column that makes the requests of the real client, with shorter pauses."""
+
+import collections
+import dataclasses
+import json
+import re
+import threading
+import time
+import uuid
+import zlib
+
+from classic_consumer import MEMBERS_CHANGED, MOVED, ROUTE, Member
+from classic_port import SUCCESS
+
+from promise_table.grpc_wire import Channel, decode
+from promise_table.table import GO, JAVA, LITE, ORDERED, PUSH, SIMPLE
+
+PAUSE, REBALANCE_SECONDS = 0.25, 1
+
+# `at`: by the monotonic clock.
+Delivery = collections.namedtuple("Delivery", "topic body tag keys properties attempt at")
+
+
+@dataclasses.dataclass
+class Wish:
+    """What an application asks of its client."""
+
+    group: str
+    topic: str
+    filter: str = "*"
+    sql: bool = False
+    fail_attempts: int = 0  # its listener fails so many attempts of each message
+
+
+class Loop:
+    """Calls step() on a thread of its own, and leave() at the end."""
+
+    def __init__(self, wish):
+        self.wish, self.stopping = wish, threading.Event()
+        self._seen, self._error = [], None
+        self._thread = threading.Thread(target=self._run, daemon=True)
+        self._thread.start()
+
+    def _run(self):
+        try:
+            while not self.stopping.is_set():
+                self.step()
+            self.leave()
+        except Exception as error:  # noqa: BLE001  (the cell's thread raises it)
+            self._error = error
+
+    def listen(self, delivery):
+        """Whether the listener succeeds."""
+        self._seen.append(delivery)
+        return delivery.attempt > self.wish.fail_attempts
+
+    def deliveries(self):
+        if self._error:
+            raise self._error
+        return list(self._seen)
+
+    def stop(self):
+        self.stopping.set()
+        self._thread.join()
+
+
+class Receiver(Loop):
+    def __init__(self, server, column, wish):
+        self.is_push, self.names = column == PUSH, {1: {2: wish.group}, 2: {2: wish.topic}}
+        self.channel = Channel(server.endpoint, "apache.rocketmq.v2.MessagingService", uuid.uuid4().hex)
+        self.channel.call("Heartbeat", {1: self.names[1], 2: 2 if self.is_push else 3})
+        super().__init__(wish)
+
+    def step(self):
+        request = {
+            1: self.names[1],
+            2: {1: self.names[2]},
+            3: {1: 2 if self.wish.sql else 1, 2: self.wish.filter},
+            4: 32 if self.is_push else 1,  # batch size
+            5: {1: 60},  # invisible seconds
+            6: self.is_push,  # auto renew
+            7: {2: 500_000_000},  # nanoseconds to wait
+        }
+        messages = [decode(part[2][0]) for part in self.channel.call("ReceiveMessage", request) if part[2]]
+        for message in messages:
+            system = decode(message[3][0])
+            message_id, handle = system[3][0], system[12][0]
+            if self.listen(self._delivery(message, system)):
+                self.channel.call("AckMessage", {**self.names, 3: {1: message_id, 2: handle}})
+            else:
+                self.channel.call("ChangeInvisibleDuration", {**self.names, 3: handle, 4: {1: 1}, 5: message_id})
+        if not messages:
+            self.stopping.wait(PAUSE)
+
+    @staticmethod
+    def _delivery(message, system):
+        return Delivery(
+            topic=decode(message[1][0])[2][0].decode(),
+            body=zlib.decompress(message[4][0]) if system[5][-1] == 2 else message[4][0],
+            tag=b"".join(system[1]).decode(),
+            keys=[key.decode() for key in system[2]],
+            properties={entry[1][0].decode(): entry[2][0].decode() for entry in map(decode, message[2])},
+            attempt=system[16][-1],
+            at=time.monotonic(),
+        )
+
+    def leave(self):
+        self.channel.call("NotifyClientTermination", {1: self.names[1]})
+        self.channel.close()
+
+
+class ShardMember(Member):
+    """Names its shard in each request."""
+
+    def __init__(self, shard, *arguments, **options):
+        self.shard = shard
+        super().__init__(*arguments, **options)
+
+    def send(self, code, body=b"", **fields):
+        super().send(code, body, **{"bname": self.shard, **fields})
+
+    def _lock_body(self, topic, queues):
+        named = [{"topic": topic, "queueId": queue, "brokerName": self.shard} for queue in queues]
+        return json.dumps({"consumerGroup": self.group, "clientId": self.client, "mqSet": named}).encode()
+
+
+class Puller(Loop):
+    def __init__(self, server, column, wish):
+        self.server, self.column, self.client = server, column, uuid.uuid4().hex
+        self.members, self.rebalance_at = {}, 0
+        super().__init__(wish)
+
+    def _rebalance(self):
+        for shard in self.server.shards_of(self.wish.topic) - self.members.keys():
+            self.members[shard] = ShardMember(
+                shard,
+                self.server,
+                self.wish.group,
+                {self.wish.topic: self.wish.filter},
+                self.client,
+                sql=self.wish.sql,
+                lite=self.column == LITE,
+                ordered=self.column == ORDERED,
+                # With several shards, the real one goes to the brokers themselves.
+                language="GO" if self.column == GO and self.server.shards == 1 else "JAVA",
+            )
+        for member in self.members.values():
+            had = set(member.offsets)
+            member.rebalance()
+            if member.offsets.keys() - had and self.column in (JAVA, ORDERED):
+                self.stopping.wait(2 * PAUSE)  # before its first pull in a queue
+        self.rebalance_at = time.monotonic() + REBALANCE_SECONDS
+
+    def step(self):
+        if time.monotonic() >= self.rebalance_at or any(one.told(MEMBERS_CHANGED) for one in self.members.values()):
+            self._rebalance()
+            for member in self.members.values():
+                for (topic, queue), offset in member.offsets.items():
+                    member.save(topic, offset, queue)
+        for member in self.members.values():
+            for topic, queue in list(member.offsets):
+                self._pull(member, topic, queue)
+        self.stopping.wait(PAUSE)
+
+    def _pull(self, member, topic, queue):
+        offset = member.offsets[topic, queue]
+        pulled = member.pull(topic, offset, queue, save=offset if offset > 0 and self.column != LITE else None)
+        if not all(self._consume(member, message) for message in pulled.messages) or pulled.next == offset:
+            return
+        member.offsets[topic, queue] = pulled.next
+        member.save(topic, pulled.next, queue)
+        if pulled.code == MOVED and self.column != LITE:
+            del member.offsets[topic, queue]
+            self.rebalance_at = time.monotonic() + REBALANCE_SECONDS
+
+    def _consume(self, member, message):
+        """False: it was stopped first."""
+        while not self.listen(self._delivery(message)):
+            # Go takes any answer for success.
+            if self.column != ORDERED and (member.send_back(message)[0] == SUCCESS or self.column == GO):
+                break
+            message.reconsume_times += 1
+            if self.stopping.wait(PAUSE):
+                return False
+        return True
+
+    @staticmethod
+    def _delivery(message):
+        properties = message.properties
+        return Delivery(
+            topic=properties["RETRY_TOPIC"] if message.topic.startswith("%RETRY%") else message.topic,
+            body=zlib.decompress(message.body) if message.sys_flag & 1 else message.body,
+            tag=properties.get("TAGS"),
+            keys=properties.get("KEYS", "").split(),
+            properties=properties,
+            attempt=message.reconsume_times + 1,
+            at=time.monotonic(),
+        )
+
+    def leave(self):
+        for member in self.members.values():
+            for topic, queue in member.offsets if member.ordered else ():
+                member.unlock(topic, queue)
+            if self.column == GO:
+                member.socket.close()
+            else:
+                member.leave()
+
+
+def shards_in_route(connection, topic):
+    connection.ask(ROUTE, topic=topic)
+    return set(re.findall(r'"brokerName":"([^"]+)"', connection.body.decode()))
+
+
+def consumer(server, column, wish):
+    return (Receiver if column in (PUSH, SIMPLE) else Puller)(server, column, wish)
