@@ -104,11 +104,15 @@ void AddMirrorCommand(CLI::App& app, int& exit_code) {
   struct Arguments {
     std::string config, output = "text";
     double wait_seconds = 0;
+    mirror::StatusOptions how;
   };
   const auto arguments = std::make_shared<Arguments>();
   CLI::App* command = app.add_subcommand("mirror", "Copy a running RocketMQ cluster to Fulmar: topics, groups, messages, and how far each group is")->require_subcommand(0, 1);
   CLI::App* status = command->add_subcommand("status", "Show how far the mirror is. Use the same mirror.data as for the mirror");
   status->add_option("--wait", arguments->wait_seconds, "Wait up to so many seconds until Fulmar has all that RocketMQ has now")->transform(AsSeconds)->check(CLI::PositiveNumber);
+  CLI::Option* const final = status->add_flag("--final", arguments->how.final, "Succeed only if RocketMQ may be turned off");
+  status->add_option("--group", arguments->how.group, "Count only the messages that this consumer group would lack")->excludes(final);
+  status->add_option("--accept-loss", arguments->how.accepted_loss, "Succeed although up to so many messages will not be copied")->check(CLI::NonNegativeNumber);
   status->add_option("--output", arguments->output, "text or json")->check(CLI::IsMember({"text", "json"}));
   for (CLI::App* const each : {command, status}) {
     each->add_option("--config", arguments->config, "Configuration file (YAML); see fulmar config --describe")->check(CLI::ExistingFile);
@@ -124,7 +128,9 @@ void AddMirrorCommand(CLI::App& app, int& exit_code) {
     const ProcessOptions& options = config.options();
     common::StartLogging({.json = options.logging.format == "json", .level = *common::ParseLogLevel(options.logging.level)});
     if (!options.server.core_files) ForbidCoreFiles();
-    const absl::Status ended = status->parsed() ? mirror::ShowStatus(options.mirror, {.json = arguments->output == "json", .wait = absl::Seconds(arguments->wait_seconds)})
+    arguments->how.json = arguments->output == "json";
+    arguments->how.wait = absl::Seconds(arguments->wait_seconds);
+    const absl::Status ended = status->parsed() ? mirror::ShowStatus(options.mirror, arguments->how)
                                                 : mirror::Run(options.mirror);
     common::StopLogging();
     if (!ended.ok()) exit_code = Fail(ended, absl::IsInvalidArgument(ended) ? kUsage : kFailed);

@@ -13,6 +13,8 @@ constexpr int64_t kCheckpointFormat = 1;
 std::string Checkpoint::ToText() const {
   nlohmann::json queues = nlohmann::json::array();
   for (const auto& [queue, place] : places) {
+    nlohmann::json samples = nlohmann::json::array();
+    for (const auto& [offset, ms] : place.samples) samples.push_back({{"offset", offset}, {"ms", ms}});
     queues.push_back({{"topic", queue.topic},
                       {"broker", queue.broker},
                       {"queue", queue.id},
@@ -21,9 +23,17 @@ std::string Checkpoint::ToText() const {
                       {"next", place.next},
                       {"lastOffset", place.last_offset},
                       {"lastMs", place.last_ms},
-                      {"missed", place.missed}});
+                      {"missed", place.missed},
+                      {"samples", samples},
+                      {"cut", place.cut},
+                      {"stale", place.stale}});
   }
-  return nlohmann::json{{"format", kCheckpointFormat}, {"queues", queues}, {"ends", ends}}.dump();
+  nlohmann::json all = {{"format", kCheckpointFormat}, {"queues", queues}, {"ends", ends}};
+  for (const auto& [queue, last] : lasts)
+    all["lastCopies"][queue] = {
+        {"topicKey", last.topic_key}, {"offset", last.offset}, {"origin", last.origin}, {"storeMs", last.store_ms}};
+  for (const auto& [group, where] : moved) all["moved"][group] = {{"consumed", where.consumed}, {"to", where.to}};
+  return all.dump();
 }
 
 absl::StatusOr<Checkpoint> Checkpoint::Parse(std::string_view text) {
@@ -31,17 +41,26 @@ absl::StatusOr<Checkpoint> Checkpoint::Parse(std::string_view text) {
   if (NumberIn(json, "format") != kCheckpointFormat) return absl::InvalidArgumentError("its format is not 1");
   Checkpoint checkpoint;
   for (const nlohmann::json& queue : ListIn(json, "queues")) {
-    checkpoint
-        .places[{TextIn(queue, "topic"), TextIn(queue, "broker"), static_cast<int32_t>(NumberIn(queue, "queue"))}] = {
-        .number = NumberIn(queue, "number"),
-        .begin = NumberIn(queue, "begin"),
-        .next = NumberIn(queue, "next"),
-        .last_offset = NumberIn(queue, "lastOffset"),
-        .last_ms = NumberIn(queue, "lastMs"),
-        .missed = NumberIn(queue, "missed")};
+    Place& place =
+        checkpoint
+            .places[{TextIn(queue, "topic"), TextIn(queue, "broker"), static_cast<int32_t>(NumberIn(queue, "queue"))}];
+    place = {.number = NumberIn(queue, "number"),
+             .begin = NumberIn(queue, "begin"),
+             .next = NumberIn(queue, "next"),
+             .last_offset = NumberIn(queue, "lastOffset"),
+             .last_ms = NumberIn(queue, "lastMs"),
+             .missed = NumberIn(queue, "missed"),
+             .cut = NumberIn(queue, "cut"),
+             .stale = NumbersIn(queue, "stale")};
+    for (const nlohmann::json& sample : ListIn(queue, "samples"))
+      place.samples[NumberIn(sample, "offset")] = NumberIn(sample, "ms");
   }
-  const nlohmann::json& ends = ObjectIn(json, "ends");
-  for (const auto& end : ends.items()) checkpoint.ends[end.key()] = NumberIn(ends, end.key().c_str());
+  checkpoint.ends = NumbersIn(json, "ends");
+  for (const auto& [queue, last] : ObjectIn(json, "lastCopies").items())
+    checkpoint.lasts[queue] = {TextIn(last, "topicKey"), NumberIn(last, "offset"), TextIn(last, "origin"),
+                               NumberIn(last, "storeMs")};
+  for (const auto& [group, where] : ObjectIn(json, "moved").items())
+    checkpoint.moved[group] = {NumberIn(where, "consumed"), NumbersIn(where, "to")};
   return checkpoint;
 }
 

@@ -8,6 +8,7 @@
 
 #include "absl/status/statusor.h"
 #include "services/mirror/origin.h"
+#include "services/mirror/sides.h"
 
 namespace fulmar::mirror {
 
@@ -18,13 +19,27 @@ struct Place {
   int64_t next = 0;    // everything from `begin` to here is done
   int64_t last_offset = -1, last_ms = 0;  // of the last message that was copied; -1: there is none to compare
   int64_t missed = 0;                     // messages that the source deleted before they were copied
+  // Times of a few copied messages, by offset. They tell a queue that has lost its end from that of another cluster.
+  std::map<int64_t, int64_t> samples = {};
+  // Where the queue last lost its end, and the positions beyond that which groups had then.
+  int64_t cut = 0;
+  std::map<std::string, int64_t> stale = {};
   bool operator==(const Place&) const = default;
+};
+
+// Where the mirror has put a group.
+struct Moved {
+  int64_t consumed = 0;                    // the sum of its positions in RocketMQ then
+  std::map<std::string, int64_t> to = {};  // by "shard/queue"
+  bool operator==(const Moved&) const = default;
 };
 
 // What the mirror notes of a topic. It may be old: what was copied after `places` lies in Fulmar after `ends`.
 struct Checkpoint {
   std::map<SourceQueue, Place> places;
-  std::map<std::string, int64_t> ends;  // by "shard/queue"
+  std::map<std::string, int64_t> ends;      // by "shard/queue"
+  std::map<std::string, TargetMark> lasts;  // the same; all that was copied up to `places` lies up to these
+  std::map<std::string, Moved> moved;       // by group
 
   std::string ToText() const;
   // Errors: InvalidArgument.

@@ -16,11 +16,13 @@
 #include "services/common/status.h"
 #include "services/common/system_clock.h"
 #include "services/mirror/mirror.h"
+#include "services/mirror/verdict.h"
 
 namespace fulmar::mirror {
 namespace {
 
 constexpr absl::Duration kBetweenReports = absl::Milliseconds(500), kStaleReport = absl::Seconds(10);
+constexpr absl::Duration kBetweenProgress = absl::Seconds(10), kForAnAnswer = absl::Seconds(90);
 
 std::string ReportPath(const MirrorOptions& options) { return options.data + "/status.json"; }
 
@@ -63,15 +65,9 @@ absl::StatusOr<Mirror::Options> OptionsOf(const MirrorOptions& given, common::Fi
   return options;
 }
 
-int64_t SumOf(const Report& report, int64_t TopicProgress::*count) {
-  int64_t sum = 0;
-  for (const auto& [name, topic] : report.topics) sum += topic.progress.*count;
-  return sum;
-}
-
 std::vector<common::Metrics::Callback> AddMetrics(common::Metrics& metrics, const Mirror& mirror) {
   const auto sum = [&mirror](int64_t TopicProgress::*count) {
-    return [&mirror, count] { return static_cast<double>(SumOf(mirror.MakeReport(), count)); };
+    return [&mirror, count] { return static_cast<double>(mirror.MakeReport().Sum(count)); };
   };
   std::vector<common::Metrics::Callback> added = common::AddProcessMetrics(metrics);
   added.push_back(metrics.AddCounterCallback("fulmar_mirror_copied_total", "Messages that were copied from RocketMQ.",
@@ -88,8 +84,8 @@ std::vector<common::Metrics::Callback> AddMetrics(common::Metrics& metrics, cons
 void LogReport(const Report& report) {
   FULMAR_LOG_EVERY(absl::Seconds(30), kInfo, "mirror_progress",
                    {{"topics", report.topics.size()},
-                    {"copied", SumOf(report, &TopicProgress::copied)},
-                    {"behind", SumOf(report, &TopicProgress::behind)}});
+                    {"copied", report.Sum(&TopicProgress::copied)},
+                    {"behind", report.Sum(&TopicProgress::behind)}});
   if (const absl::Status health = report.Health(); !health.ok())
     FULMAR_LOG_EVERY(absl::Seconds(10), kWarn, "mirror_held_up", {{"error", health}, {"effect", "it is tried again"}});
 }
@@ -100,6 +96,24 @@ absl::StatusOr<Report> ReadReport(const MirrorOptions& options) {
   if (absl::IsNotFound(text.status()))
     return absl::NotFoundError(absl::StrCat("no mirror has run with the folder '", options.data, "' (mirror.data)"));
   return text.ok() ? Report::Parse(*text) : text.status();
+}
+
+// Reads reports until the answer is yes. Without a time to wait, a no ends it, too.
+absl::Status AwaitVerdict(const MirrorOptions& options, const StatusOptions& how, const common::Clock& clock,
+                          absl::StatusOr<Report>& report) {
+  const bool waits = how.wait > absl::ZeroDuration();
+  const absl::Time asked = clock.Now(), until = asked + (waits ? how.wait : kForAnAnswer);
+  Verdict verdict(how, asked);
+  for (absl::Time told = asked;; report = ReadReport(options)) {
+    absl::Status answer = report.ok() ? verdict.Judge(*report) : report.status();
+    if (answer.ok() || clock.Now() >= until) return answer;
+    if (!waits && (!absl::IsDeadlineExceeded(answer) || report->written < clock.Now() - kStaleReport)) return answer;
+    if (clock.Now() >= told + kBetweenProgress) {
+      told = clock.Now();
+      std::cerr << "waiting: " << answer.message() << "\n";
+    }
+    if (IsToldToEnd(kBetweenReports / 2)) return absl::CancelledError(absl::StrCat("interrupted; ", answer.message()));
+  }
 }
 
 }  // namespace
@@ -133,22 +147,21 @@ absl::Status Run(const MirrorOptions& options) {
 
 absl::Status ShowStatus(const MirrorOptions& options, const StatusOptions& how) {
   const common::SystemClock clock;
-  const absl::Time asked = clock.Now();
   absl::StatusOr<Report> report = ReadReport(options);
-  const auto is_complete = [&] { return report.ok() && report->Complete() >= asked; };
-  while (!is_complete() && clock.Now() < asked + how.wait && !IsToldToEnd(kBetweenReports / 2))
-    report = ReadReport(options);
+  const bool only_shows = how.wait == absl::ZeroDuration() && !how.final && how.group.empty();
+  absl::Status answer = only_shows ? absl::OkStatus() : AwaitVerdict(options, how, clock, report);
   FULMAR_RETURN_IF_ERROR(report.status());
   std::cout << (how.json ? report->ToJson() : report->ToText(clock.Now()));
-  if (is_complete()) return absl::OkStatus();
   if (report->written < clock.Now() - kStaleReport)
     return absl::UnavailableError(
         absl::StrCat("the mirror does not run; this is what it said at ",
                      absl::FormatTime(absl::RFC3339_sec, report->written, absl::UTCTimeZone())));
   FULMAR_RETURN_IF_ERROR(report->Health());
-  if (how.wait == absl::ZeroDuration()) return absl::OkStatus();
-  return absl::DeadlineExceededError(
-      absl::StrCat("the mirror has not caught up; it is ", SumOf(*report, &TopicProgress::behind), " messages behind"));
+  if (answer.ok() && !only_shows && !how.json)
+    std::cout << (how.final ? "\nRocketMQ may be turned off.\n"
+                            : "\nClients may be switched. Keep RocketMQ and the mirror running until `fulmar mirror "
+                              "status --final` succeeds.\n");
+  return answer;
 }
 
 }  // namespace fulmar::mirror

@@ -1,6 +1,9 @@
 #ifndef FULMAR_MIRROR_COMMANDS_H_
 #define FULMAR_MIRROR_COMMANDS_H_
 
+#include <cstdint>
+#include <string>
+
 #include "absl/status/status.h"
 #include "absl/time/time.h"
 #include "services/mirror/mirror_options.h"
@@ -13,7 +16,10 @@ absl::Status Run(const MirrorOptions& options);
 
 struct StatusOptions {
   bool json = false;
-  absl::Duration wait;  // at most so long, until Fulmar has all that RocketMQ has now
+  absl::Duration wait;        // at most so long, until Fulmar has all that RocketMQ has now
+  bool final = false;         // whether RocketMQ may be turned off
+  std::string group;          // only what this group would lack counts
+  int64_t accepted_loss = 0;  // messages
 };
 // `fulmar mirror status`: prints how far the mirror with this folder is. Errors: what keeps it from working, or from
 // being complete after the wait.

@@ -10,16 +10,19 @@
 
 namespace fulmar::mirror {
 
-absl::Status FulmarTarget::Ensure(const Request& look, const Request& make) {
+absl::StatusOr<classic::Frame> FulmarTarget::CallAnyShard(const Request& request) {
   FULMAR_ASSIGN_OR_RETURN(const classic::Frame answer, caller_.CallNameServer({classic::kGetBrokerClusterInfo}));
   FULMAR_ASSIGN_OR_RETURN(const nlohmann::json info, ParseLooseJson(answer.body.view(), "Fulmar's list of shards"));
-  absl::Status status = absl::UnavailableError("Fulmar knows no shard");
-  for (const auto& [shard, address] : MastersOf(ObjectIn(info, "brokerAddrTable"))) {  // any of them can do it
-    const absl::StatusOr<classic::Frame> known = caller_.Call(address, look);
-    status = known.ok() && known->code != classic::kSuccess ? caller_.Call(address, make).status() : known.status();
-    if (status.ok()) break;
+  absl::StatusOr<classic::Frame> said = absl::UnavailableError("Fulmar knows no shard");
+  for (const auto& [shard, address] : MastersOf(ObjectIn(info, "brokerAddrTable"))) {
+    if (!said.ok()) said = caller_.Call(address, request);
   }
-  return status;
+  return said;
+}
+
+absl::Status FulmarTarget::Ensure(const Request& look, const Request& make) {
+  FULMAR_ASSIGN_OR_RETURN(const classic::Frame known, CallAnyShard(look));
+  return known.code == classic::kSuccess ? absl::OkStatus() : CallAnyShard(make).status();
 }
 
 absl::Status FulmarTarget::EnsureGroup(const std::string& group, const std::string& settings) {
@@ -29,12 +32,24 @@ absl::Status FulmarTarget::EnsureGroup(const std::string& group, const std::stri
                 {.code = classic::kUpdateAndCreateSubscriptionGroup, .body = settings});
 }
 
-absl::StatusOr<std::vector<TargetQueue>> FulmarTarget::Open(const std::string& topic, int32_t queues) {
+absl::StatusOr<std::vector<TargetQueue>> FulmarTarget::Open(const std::string& topic, const TopicPlan& plan) {
   if (!IsOfGroup(topic)) {  // those come with their groups
-    const std::string number = absl::StrCat(queues);
+    const std::string number = absl::StrCat(plan.priorities > 0 ? plan.priorities : std::ssize(plan.queues));
+    Request make{classic::kUpdateAndCreateTopic,
+                 {{"topic", topic}, {"readQueueNums", number}, {"writeQueueNums", number}}};
+    if (plan.priorities > 0) make.fields.push_back({"attributes", "+message.type=PRIORITY"});
     FULMAR_RETURN_IF_ERROR(Ensure(
-        {.code = classic::kGetTopicConfig, .fields = {{"topic", topic}}, .expected = {classic::kTopicNotExist}},
-        {classic::kUpdateAndCreateTopic, {{"topic", topic}, {"readQueueNums", number}, {"writeQueueNums", number}}}));
+        {.code = classic::kGetTopicConfig, .fields = {{"topic", topic}}, .expected = {classic::kTopicNotExist}}, make));
+  }
+  return Find(topic);
+}
+
+absl::StatusOr<std::vector<TargetQueue>> FulmarTarget::Find(const std::string& topic) {
+  bool has_levels = false;
+  if (!IsOfGroup(topic)) {  // first, because asking for its route could make it
+    FULMAR_ASSIGN_OR_RETURN(const classic::Frame known, CallAnyShard({classic::kGetTopicConfig, {{"topic", topic}}}));
+    FULMAR_ASSIGN_OR_RETURN(const nlohmann::json config, ParseLooseJson(known.body.view(), "Fulmar's topic"));
+    has_levels = TextIn(ObjectIn(config, "attributes"), "message.type") == "PRIORITY";
   }
   FULMAR_ASSIGN_OR_RETURN(const classic::Frame answer,
                           caller_.CallNameServer({classic::kGetRouteInfoByTopic, {{"topic", topic}}}));
@@ -45,7 +60,7 @@ absl::StatusOr<std::vector<TargetQueue>> FulmarTarget::Open(const std::string& t
     const int64_t permission = NumberIn(shard, "perm");
     if ((permission & classic::kReadable) == 0) continue;  // a detour
     for (int32_t id = 0; id < NumberIn(shard, "readQueueNums"); ++id)
-      found.push_back({topic, TextIn(shard, "brokerName"), id, (permission & classic::kWritable) != 0});
+      found.push_back({topic, TextIn(shard, "brokerName"), id, (permission & classic::kWritable) != 0, has_levels});
   }
   if (std::none_of(found.begin(), found.end(), [](const TargetQueue& queue) { return queue.writable; }))
     return absl::UnavailableError("no shard of Fulmar takes its messages now");
@@ -69,6 +84,20 @@ absl::StatusOr<int64_t> FulmarTarget::End(const TargetQueue& queue) {
   return answer.fields.Number("offset");
 }
 
+absl::StatusOr<TargetMark> FulmarTarget::MarkAt(const TargetQueue& queue, int64_t offset) {
+  Request request{classic::kListOrigins,
+                  {{"queueOffset", absl::StrCat(std::max<int64_t>(offset, 0))}, {"mark", "true"}}};
+  if (offset < 0 && IsOfGroup(queue.topic)) request.expected = {classic::kTopicNotExist};  // its first message makes it
+  FULMAR_ASSIGN_OR_RETURN(const classic::Frame answer, CallAbout(queue, std::move(request)));
+  if (answer.code != classic::kSuccess) return TargetMark();
+  FULMAR_ASSIGN_OR_RETURN(const nlohmann::json listed, ParseLooseJson(answer.body.view(), "Fulmar's list of origins"));
+  const nlohmann::json& messages = ListIn(listed, "messages");
+  if (messages.empty() || NumberIn(messages[0], "offset") != offset)
+    return TargetMark{.topic_key = TextIn(listed, "topicKey")};
+  return TargetMark{TextIn(listed, "topicKey"), offset, TextIn(messages[0], "origin"),
+                    NumberIn(messages[0], "storeMs")};
+}
+
 absl::StatusOr<Target::Page> FulmarTarget::Origins(const TargetQueue& queue, int64_t offset) {
   FULMAR_ASSIGN_OR_RETURN(const classic::Frame answer,
                           CallAbout(queue, {classic::kListOrigins, {{"queueOffset", absl::StrCat(offset)}}}));
@@ -81,7 +110,7 @@ absl::StatusOr<Target::Page> FulmarTarget::Origins(const TargetQueue& queue, int
 
 absl::StatusOr<std::optional<int64_t>> FulmarTarget::Position(const std::string& group, const TargetQueue& queue) {
   const Request request{.code = classic::kQueryConsumerOffset,
-                        .fields = {{"consumerGroup", group}},
+                        .fields = {{"consumerGroup", group}, {"setZeroIfNotFound", "false"}},
                         .expected = {classic::kQueryNotFound}};
   FULMAR_ASSIGN_OR_RETURN(const classic::Frame answer, CallAbout(queue, request));
   if (answer.code == classic::kQueryNotFound) return std::optional<int64_t>();

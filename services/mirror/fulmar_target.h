@@ -18,14 +18,17 @@ class FulmarTarget final : public Target {
   // Makes the group with RocketMQ's settings. One that is there stays as it is.
   absl::Status EnsureGroup(const std::string& group, const std::string& settings);
 
-  absl::StatusOr<std::vector<TargetQueue>> Open(const std::string& topic, int32_t queues) override;
+  absl::StatusOr<std::vector<TargetQueue>> Open(const std::string& topic, const TopicPlan& plan) override;
+  absl::StatusOr<std::vector<TargetQueue>> Find(const std::string& topic) override;
   absl::Status Store(const TargetQueue& queue, std::string messages) override;
   absl::StatusOr<int64_t> End(const TargetQueue& queue) override;
+  absl::StatusOr<TargetMark> MarkAt(const TargetQueue& queue, int64_t offset) override;
   absl::StatusOr<Page> Origins(const TargetQueue& queue, int64_t offset) override;
   absl::StatusOr<std::optional<int64_t>> Position(const std::string& group, const TargetQueue& queue) override;
   absl::Status SetPosition(const std::string& group, const TargetQueue& queue, int64_t offset) override;
 
  private:
+  absl::StatusOr<classic::Frame> CallAnyShard(const Request& request);
   // Sends `make` unless `look` succeeds.
   absl::Status Ensure(const Request& look, const Request& make);
   absl::StatusOr<classic::Frame> CallAbout(const TargetQueue& queue, Request request);

@@ -60,6 +60,13 @@ int64_t NumberIn(const nlohmann::json& object, const char* name) {
   return found != object.end() && found->is_number_integer() ? found->get<int64_t>() : 0;
 }
 
+std::map<std::string, int64_t> NumbersIn(const nlohmann::json& object, const char* name) {
+  const nlohmann::json& members = ObjectIn(object, name);
+  std::map<std::string, int64_t> numbers;
+  for (const auto& member : members.items()) numbers[member.key()] = NumberIn(members, member.key().c_str());
+  return numbers;
+}
+
 std::map<std::string, std::string> MastersOf(const nlohmann::json& brokers) {
   std::map<std::string, std::string> masters;
   for (const nlohmann::json& broker : brokers)

@@ -20,6 +20,7 @@ const nlohmann::json& ObjectIn(const nlohmann::json& object, const char* name);
 const nlohmann::json& ListIn(const nlohmann::json& object, const char* name);
 std::string TextIn(const nlohmann::json& object, const char* name);
 int64_t NumberIn(const nlohmann::json& object, const char* name);
+std::map<std::string, int64_t> NumbersIn(const nlohmann::json& object, const char* name);
 
 // The address of each broker's master, of brokers as name servers list them. Empty: it has none now.
 std::map<std::string, std::string> MastersOf(const nlohmann::json& brokers);

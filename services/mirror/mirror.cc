@@ -11,7 +11,7 @@
 namespace fulmar::mirror {
 namespace {
 
-constexpr absl::Duration kBetweenSurveys = absl::Seconds(2);
+constexpr absl::Duration kBetweenSurveys = absl::Seconds(2), kLongestBetweenCounts = absl::Seconds(20);
 // Between the turns of a topic: the longer nothing has come, the longer.
 constexpr absl::Duration kShortestPause = absl::Milliseconds(20), kLongestPause = absl::Seconds(1);
 
@@ -91,8 +91,23 @@ absl::Status Mirror::LookAtSource() {
   }
   problem.Update(EnsureGroups(plan));
   if (problem.ok()) all_answered_ = began;
+  if (problem.ok() && clock_.Steady() >= next_count_) CountWhatIsLeft(plan, began);
   Publish({all_answered_, std::move(found.masters), std::move(plan)});
   return problem;
+}
+
+// It takes many requests, so in a large cluster not every survey does it.
+void Mirror::CountWhatIsLeft(const Plan& plan, absl::Time began) {
+  const absl::Duration start = clock_.Steady();
+  Leftovers leftovers;
+  absl::Status problem;
+  for (const auto& [name, contents] : brokers_)
+    problem.Update(CountLeftovers(source_, name, contents, plan, absl::ToUnixMillis(began), leftovers));
+  next_count_ = start + std::min(10 * (clock_.Steady() - start), kLongestBetweenCounts);
+  const absl::MutexLock lock(&mutex_);
+  report_.count_problem = problem.ok() ? problem : Annotate(problem, "what only RocketMQ has cannot be counted");
+  report_.leftovers = std::move(leftovers);
+  report_.counted = began;
 }
 
 // A group that cannot be made now is taken out of the plan: its first position would make it without its settings.

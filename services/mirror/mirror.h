@@ -45,6 +45,7 @@ class Mirror {
   };
   absl::Status LookAtSource();
   absl::Status EnsureGroups(Plan& plan);
+  void CountWhatIsLeft(const Plan& plan, absl::Time began);
   void Publish(Survey survey);
   void CopyTopics(size_t thread);
   void Note(const std::string& topic, const TopicProgress& progress, absl::Time surveyed);
@@ -59,6 +60,7 @@ class Mirror {
   std::map<std::string, BrokerContents> brokers_;
   std::set<std::string> clusters_, groups_made_;
   absl::Time all_answered_;
+  absl::Duration next_count_;
 
   mutable absl::Mutex mutex_;
   std::shared_ptr<const Survey> survey_ ABSL_GUARDED_BY(mutex_) = std::make_shared<Survey>();

@@ -22,15 +22,42 @@ constexpr std::string_view kSystemTopics[] = {
 constexpr std::string_view kSystemGroups[] = {"TOOLS_CONSUMER",     "SCHEDULE_CONSUMER",
                                               "FILTERSRV_CONSUMER", "SELF_TEST_C_GROUP",
                                               "CID_ONS-HTTP-PROXY", "CID_DefaultHeartBeatSyncerTopic"};
+constexpr std::string_view kKeptSettings[] = {"message.type=PRIORITY", "message.type=MIXED", "message.type=UNSPECIFIED",
+                                              "queue.type=SimpleCQ", "cleanup.policy=DELETE"};
 
 bool IsSystemTopic(std::string_view name, const std::set<std::string>& clusters) {
   return name.starts_with("rmq_sys_") || name.starts_with("RMQ_SYS_") || absl::c_linear_search(kSystemTopics, name) ||
          clusters.contains(std::string(absl::StripSuffix(name, "_REPLY_TOPIC")));
 }
 
-bool IsSystemGroup(std::string_view name) {
-  return name.starts_with("CID_RMQ_SYS_") || name.starts_with("CID_SYS_RMQ_") || name.starts_with("CID_ONSAPI_") ||
-         absl::c_linear_search(kSystemGroups, name);
+absl::StatusOr<SourceTopic> TopicOf(const std::string& name, const nlohmann::json& config) {
+  const int64_t readable = NumberIn(config, "readQueueNums"),
+                queues = std::max(readable, NumberIn(config, "writeQueueNums"));
+  if (readable < 0 || queues > kMostQueues)
+    return absl::InvalidArgumentError(absl::StrCat("its topic '", name, "' has ", readable < 0 ? readable : queues,
+                                                   " queues, expected up to ", kMostQueues));
+  const nlohmann::json& attributes = ObjectIn(config, "attributes");
+  SourceTopic topic{static_cast<int32_t>(queues), static_cast<int32_t>(readable),
+                    TextIn(attributes, "message.type") == "PRIORITY"};
+  if (const int64_t permission = NumberIn(config, "perm"); (permission & 6) != 6)
+    topic.not_kept.push_back(absl::StrCat("perm=", permission));
+  if (const int64_t writable = NumberIn(config, "writeQueueNums"); writable < queues)
+    topic.not_kept.push_back(absl::StrCat("writeQueueNums=", writable));
+  if (config.contains("order") && config["order"] == true) topic.not_kept.push_back("order=true");
+  for (const auto& attribute : attributes.items()) {
+    const std::string setting = absl::StrCat(attribute.key(), "=", TextIn(attributes, attribute.key().c_str()));
+    if (!absl::c_linear_search(kKeptSettings, setting)) topic.not_kept.push_back(setting);
+  }
+  return topic;
+}
+
+void AddQueues(SourceQueue queue, const SourceTopic& topic, TopicPlan& plan) {
+  for (; queue.id < topic.queues; ++queue.id) {
+    plan.queues.insert(queue);
+    if (queue.id >= topic.readable) plan.unreadable.insert(queue);
+  }
+  if (topic.has_priorities && !IsOfGroup(queue.topic)) plan.priorities = std::max(plan.priorities, topic.queues);
+  plan.not_kept.insert(topic.not_kept.begin(), topic.not_kept.end());
 }
 
 // The groups that have a position in a topic of the plan, and with `all` the others, too.
@@ -61,17 +88,18 @@ std::string TargetOfGroupTopic(const std::string& topic, const BrokerContents& b
 
 }  // namespace
 
+bool IsSystemGroup(std::string_view name) {
+  return name.starts_with("CID_RMQ_SYS_") || name.starts_with("CID_SYS_RMQ_") || name.starts_with("CID_ONSAPI_") ||
+         absl::c_linear_search(kSystemGroups, name);
+}
+
 absl::StatusOr<BrokerContents> BrokerContents::Parse(const std::string& broker, const Answers& answers) {
   FULMAR_ASSIGN_OR_RETURN(const nlohmann::json topics, ParseLooseJson(answers.topics, "its list of topics"));
   FULMAR_ASSIGN_OR_RETURN(const nlohmann::json groups, ParseLooseJson(answers.groups, "its list of groups"));
   FULMAR_ASSIGN_OR_RETURN(const nlohmann::json positions, ParseLooseJson(answers.positions, "its list of offsets"));
   BrokerContents contents;
   for (const auto& topic : ObjectIn(topics, "topicConfigTable").items()) {
-    const int64_t queues = NumberIn(topic.value(), "readQueueNums");
-    if (queues < 0 || queues > kMostQueues)
-      return absl::InvalidArgumentError(
-          absl::StrCat("its topic '", topic.key(), "' has ", queues, " queues, expected up to ", kMostQueues));
-    contents.topics[topic.key()] = static_cast<int32_t>(queues);
+    FULMAR_ASSIGN_OR_RETURN(contents.topics[topic.key()], TopicOf(topic.key(), topic.value()));
   }
   for (const auto& group : ObjectIn(groups, "subscriptionGroupTable").items())
     contents.groups[group.key()] = group.value().dump();
@@ -92,11 +120,11 @@ Plan MakePlan(const std::map<std::string, BrokerContents>& brokers, const std::s
   std::map<std::string, TopicPlan*> of_source;
   const auto add_topics = [&](const auto& target_of) {
     for (const auto& [broker, contents] : brokers) {
-      for (const auto& [topic, queues] : contents.topics) {
+      for (const auto& [topic, settings] : contents.topics) {
         const std::string target = target_of(topic, contents);
-        if (target.empty() || queues == 0) continue;
-        TopicPlan* const its = of_source[topic] = &plan.topics[target];
-        for (int32_t id = 0; id < queues; ++id) its->queues.insert({topic, broker, id});
+        if (target.empty() || settings.queues == 0) continue;
+        of_source[topic] = &plan.topics[target];
+        AddQueues({topic, broker, 0}, settings, plan.topics[target]);
       }
     }
   };
@@ -109,11 +137,17 @@ Plan MakePlan(const std::map<std::string, BrokerContents>& brokers, const std::s
     return IsOfGroup(topic) ? TargetOfGroupTopic(topic, broker, plan) : "";
   });
   for (const auto& [broker, contents] : brokers) {
+    for (const auto& [topic, settings] : contents.topics) {
+      if (of_source.contains(topic) || IsSystemTopic(topic, clusters) || brokers.contains(topic)) continue;
+      for (int32_t id = 0; id < settings.queues; ++id) plan.not_copied.insert({topic, broker, id});
+    }
     for (const auto& [group, positions] : contents.positions) {
       if (!plan.groups.contains(group)) continue;
+      const auto retries = plan.topics.find(absl::StrCat(kRetryPrefix, group));
       for (const auto& [queue, offset] : positions) {
-        if (const auto topic = of_source.find(queue.topic); topic != of_source.end())
-          topic->second->positions[group][queue] = offset;
+        if (!of_source.contains(queue.topic)) continue;
+        of_source[queue.topic]->positions[group][queue] = offset;
+        if (retries != plan.topics.end() && !IsOfGroup(queue.topic)) retries->second.retried.insert(queue.topic);
       }
     }
   }

@@ -15,9 +15,16 @@ namespace fulmar::mirror {
 
 using Positions = std::map<SourceQueue, int64_t>;  // of one group: the first offset that it has not consumed
 
+struct SourceTopic {
+  int32_t queues = 0;    // that producers or consumers use
+  int32_t readable = 0;  // the first of these
+  bool has_priorities = false;
+  std::vector<std::string> not_kept = {};  // settings that its copy does not get
+};
+
 // What one broker of RocketMQ has.
 struct BrokerContents {
-  std::map<std::string, int32_t> topics;       // with the number of their queues
+  std::map<std::string, SourceTopic> topics;
   std::map<std::string, std::string> groups;   // with their settings, as JSON
   std::map<std::string, Positions> positions;  // by group
 
@@ -30,6 +37,10 @@ struct BrokerContents {
 
 struct TopicPlan {
   std::set<SourceQueue> queues;
+  std::set<SourceQueue> unreadable;            // of these: RocketMQ lets nobody pull them
+  int32_t priorities = 0;                      // levels; 0: it is no priority topic
+  std::set<std::string> not_kept;              // see SourceTopic
+  std::set<std::string> retried;               // of a group's retries: the topics that the group consumes
   std::map<std::string, Positions> positions;  // by group
 };
 
@@ -37,12 +48,15 @@ struct TopicPlan {
 struct Plan {
   std::map<std::string, TopicPlan> topics;    // by their names in Fulmar
   std::map<std::string, std::string> groups;  // with their settings
+  std::set<SourceQueue> not_copied;           // the queues of all other topics of applications
 };
 
 // Leaves out what RocketMQ has for itself. `chosen`: only these topics, their groups, and the retries and dead letters
 // of those; empty: all.
 Plan MakePlan(const std::map<std::string, BrokerContents>& brokers, const std::set<std::string>& clusters,
               const std::vector<std::string>& chosen);
+
+bool IsSystemGroup(std::string_view name);
 
 inline constexpr std::string_view kRetryPrefix = "%RETRY%", kDeadLetterPrefix = "%DLQ%";
 // Whether it has the retries or the dead letters of a group.

@@ -19,7 +19,7 @@ Plan PlanOf(const std::vector<std::string>& chosen) {
   for (const char* topic :
        {"my_t", "news", "%RETRY%my_g", "%RETRY%my_g_my_t", "%RETRY%my_g+my_t", "%DLQ%my_g", "%DLQ%other",
         "%RETRY%TOOLS_CONSUMER", "TBW102", "RMQ_SYS_TRANS_HALF_TOPIC", "a", "Main", "Main_REPLY_TOPIC"})
-    broker.topics[topic] = 1;
+    broker.topics[topic] = {.queues = 1, .readable = 1};
   return MakePlan({{"a", broker}}, {"Main"}, chosen);
 }
 

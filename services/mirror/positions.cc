@@ -11,6 +11,7 @@ namespace {
 struct MovingGroup {
   const std::string* name;
   const Positions* consumed;
+  std::optional<int64_t> began;
   int64_t at;
 
   // False: it has come to a message that it has not consumed.
@@ -27,18 +28,35 @@ struct MovingGroup {
 };
 
 // Its consumers may be at Fulmar already, and may have gone on meanwhile.
-absl::Status MoveForward(Target& target, const TargetQueue& queue, const MovingGroup& group) {
+absl::Status MoveForward(Target& target, const TargetQueue& queue, const MovingGroup& group, Moved& moved) {
+  if (group.at == group.began) {
+    moved.to.try_emplace(queue.name(), group.at);
+    return absl::OkStatus();
+  }
   FULMAR_ASSIGN_OR_RETURN(const std::optional<int64_t> now, target.Position(*group.name, queue));
-  return now && *now >= group.at ? absl::OkStatus() : target.SetPosition(*group.name, queue, group.at);
+  if (now < group.began) return absl::OkStatus();  // it was reset meanwhile
+  if (now < group.at) FULMAR_RETURN_IF_ERROR(target.SetPosition(*group.name, queue, group.at));
+  moved.to[queue.name()] = group.at;
+  return absl::OkStatus();
 }
 
 }  // namespace
 
-absl::Status MoveGroups(Target& target, const TargetQueue& queue, const std::map<std::string, Positions>& groups) {
+absl::StatusOr<std::set<std::string>> MoveGroups(Target& target, const TargetQueue& queue,
+                                                 const std::map<std::string, Positions>& groups,
+                                                 std::map<std::string, Moved>& moved) {
   std::vector<MovingGroup> moving;
+  std::set<std::string> reset;
   for (const auto& [name, consumed] : groups) {
+    int64_t sum = 0;
+    for (const auto& [ignored, position] : consumed) sum += position;
+    Moved& where = moved[name];
+    if (where.consumed != sum) where = {.consumed = sum};
     FULMAR_ASSIGN_OR_RETURN(const std::optional<int64_t> at, target.Position(name, queue));
-    moving.push_back({&name, &consumed, at.value_or(0)});
+    if (const auto was = where.to.find(queue.name()); at && was != where.to.end() && *at < was->second)
+      reset.insert(name);
+    else
+      moving.push_back({&name, &consumed, at, at.value_or(0)});
   }
   // Each page is read once, for all groups.
   while (!moving.empty()) {
@@ -50,11 +68,11 @@ absl::Status MoveGroups(Target& target, const TargetQueue& queue, const std::map
         ++group;
         continue;
       }
-      FULMAR_RETURN_IF_ERROR(MoveForward(target, queue, *group));
+      FULMAR_RETURN_IF_ERROR(MoveForward(target, queue, *group, moved[*group->name]));
       group = moving.erase(group);
     }
   }
-  return absl::OkStatus();
+  return reset;
 }
 
 }  // namespace fulmar::mirror

@@ -1,7 +1,9 @@
 #include "services/mirror/queue_reader.h"
 
 #include <algorithm>
+#include <iterator>
 
+#include "absl/strings/str_cat.h"
 #include "services/classic/wire/properties.h"
 #include "services/classic/wire/stored_message.h"
 #include "services/common/log.h"
@@ -65,13 +67,37 @@ absl::StatusOr<bool> QueueReader::IsUnchanged() {
   return !copies.empty() && copies.front().origin == Origin{queue_, place_.last_offset, place_.last_ms};
 }
 
+absl::Status QueueReader::CheckShared(const Place& was) {
+  std::map<int64_t, int64_t> samples = was.samples;
+  if (was.last_offset >= 0) samples[was.last_offset] = was.last_ms;
+  const auto after = samples.lower_bound(place_.next);
+  if (after == samples.begin()) return absl::OkStatus();
+  const auto [offset, time_ms] = *std::prev(after);
+  FULMAR_ASSIGN_OR_RETURN(const Source::Pulled pulled, source_.Pull(queue_, offset));
+  FULMAR_ASSIGN_OR_RETURN(const std::deque<Copy> copies, CopiesOf(queue_, pulled.messages));
+  if (copies.empty() || copies.front().origin.offset != offset || copies.front().origin.store_ms == time_ms)
+    return absl::OkStatus();
+  return absl::FailedPreconditionError(absl::StrCat("queue ", queue_.id, " of RocketMQ's broker '", queue_.broker,
+                                                    "' has older messages that are not those that were copied, so it "
+                                                    "is of another cluster; use another mirror.data for it"));
+}
+
 absl::Status QueueReader::GoBack() {
+  const Place before = place_;
   const int64_t was = place_.next;
   FULMAR_RETURN_IF_ERROR(Seek(place_.last_ms + 1));
+  if (absl::Status shared = CheckShared(before); !shared.ok()) {
+    place_ = before;
+    Recheck();
+    return shared;
+  }
   if (place_.next >= was) {
     place_.next = was;  // the next pull counts what was deleted meanwhile
     return absl::OkStatus();
   }
+  place_.samples.erase(place_.samples.lower_bound(place_.next), place_.samples.end());
+  place_.cut = place_.next;
+  was_cut_ = true;
   FULMAR_LOG(
       kWarn, "mirror_source_went_back",
       {{"topic", queue_.topic},
@@ -87,6 +113,8 @@ absl::StatusOr<std::deque<Copy>> QueueReader::Read() {
   if (place_.begin < 0) FULMAR_RETURN_IF_ERROR(Seek(from_ms_));
   while (true) {
     FULMAR_ASSIGN_OR_RETURN(const Source::Pulled pulled, source_.Pull(queue_, place_.next));
+    // A topic can be deleted, made anew and filled between two looks.
+    if (place_.next >= end_ && !pulled.messages.empty()) Recheck();
     end_ = pulled.end;
     bool unchanged = place_.next <= pulled.end;
     if (unchanged && pulled.connection != checked_on_) {
@@ -111,6 +139,13 @@ absl::StatusOr<std::deque<Copy>> QueueReader::Read() {
 }
 
 void QueueReader::Done(const Origin& origin) {
+  // The first one stays. Of the others, multiples of 16 stay for 64 messages, those of 32 for 128, and so on.
+  if (place_.samples.empty() || origin.offset % 16 == 0) {
+    place_.samples[origin.offset] = origin.store_ms;
+    std::erase_if(place_.samples, [&, first = place_.samples.begin()->first](const auto& sample) {
+      return sample.first != first && (origin.offset - sample.first) / 4 >= (sample.first & -sample.first);
+    });
+  }
   place_.next = origin.offset + 1;
   place_.last_offset = origin.offset;
   place_.last_ms = origin.store_ms;

@@ -30,6 +30,10 @@ class QueueReader {
   // The next messages; none at the end. The same ones come until they are Done().
   absl::StatusOr<std::deque<Copy>> Read();
   void Done(const Origin& origin);
+  // After somebody else has changed the place.
+  void Recheck() { checked_on_ = 0; }
+  // Whether the queue was found cut since the last call.
+  bool TakeCut() { return std::exchange(was_cut_, false); }
 
   const Place& place() const { return place_; }
   int64_t end() const { return end_; }  // at the last Read()
@@ -40,12 +44,15 @@ class QueueReader {
   // Whether the last message that was copied is still where it was.
   absl::StatusOr<bool> IsUnchanged();
   absl::Status GoBack();
+  // Whether what lies below the place is what was copied up to `was`.
+  absl::Status CheckShared(const Place& was);
 
   Source& source_;
   const SourceQueue queue_;
   Place& place_;
   const int64_t from_ms_;
   int64_t end_ = 0;
+  bool was_cut_ = false;
   uint64_t checked_on_ = 0;  // the connection
 };
 

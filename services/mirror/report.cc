@@ -11,8 +11,8 @@
 namespace fulmar::mirror {
 namespace {
 
-absl::Status ProblemIn(const nlohmann::json& object) {
-  const std::string text = TextIn(object, "problem");
+absl::Status ProblemIn(const nlohmann::json& object, const char* name = "problem") {
+  const std::string text = TextIn(object, name);
   return text.empty() ? absl::OkStatus() : absl::UnavailableError(text);
 }
 
@@ -22,6 +22,17 @@ std::string Ago(absl::Time time, absl::Time now) {
 }
 
 }  // namespace
+
+int64_t Report::Sum(int64_t TopicProgress::*count) const {
+  int64_t sum = 0;
+  for (const auto& [name, topic] : topics) sum += topic.progress.*count;
+  return sum;
+}
+
+int64_t Report::CountOf(const LeftoverKind& kind) const {
+  const auto found = leftovers.find(std::string(kind.name));
+  return found == leftovers.end() ? 0 : found->second;
+}
 
 absl::Time Report::Complete() const {
   absl::Time complete = planned;
@@ -44,6 +55,8 @@ std::string Report::ToJson() const {
     rows[name] = {{"behind", progress.behind},
                   {"copied", progress.copied},
                   {"missed", progress.missed},
+                  {"unreadable", progress.unreadable},
+                  {"notes", progress.notes},
                   {"leftOut", progress.left_out},
                   {"completeMs", absl::ToUnixMillis(topic.complete)},
                   {"problem", progress.problem.message()}};
@@ -52,6 +65,9 @@ std::string Report::ToJson() const {
                               {"plannedMs", absl::ToUnixMillis(planned)},
                               {"brokers", brokers},
                               {"topics", rows},
+                              {"onlyInRocketMq", leftovers},
+                              {"countedMs", absl::ToUnixMillis(counted)},
+                              {"countProblem", count_problem.message()},
                               {"problem", problem.message()}};
   return all.dump(2, ' ', /*ensure_ascii=*/false, nlohmann::json::error_handler_t::replace) + "\n";
 }
@@ -62,6 +78,9 @@ absl::StatusOr<Report> Report::Parse(std::string_view json) {
   report.written = absl::FromUnixMillis(NumberIn(all, "writtenMs"));
   report.planned = absl::FromUnixMillis(NumberIn(all, "plannedMs"));
   report.problem = ProblemIn(all);
+  report.leftovers = NumbersIn(all, "onlyInRocketMq");
+  report.counted = absl::FromUnixMillis(NumberIn(all, "countedMs"));
+  report.count_problem = ProblemIn(all, "countProblem");
   for (const nlohmann::json& broker : ListIn(all, "brokers")) {
     if (broker.is_string()) report.brokers.push_back(broker.get<std::string>());
   }
@@ -71,11 +90,12 @@ absl::StatusOr<Report> Report::Parse(std::string_view json) {
     topic.progress = {.behind = NumberIn(row.value(), "behind"),
                       .copied = NumberIn(row.value(), "copied"),
                       .missed = NumberIn(row.value(), "missed"),
-                      .left_out = {},
+                      .unreadable = NumberIn(row.value(), "unreadable"),
+                      .left_out = NumbersIn(row.value(), "leftOut"),
                       .problem = ProblemIn(row.value())};
-    const nlohmann::json& groups = ObjectIn(row.value(), "leftOut");
-    for (const auto& group : groups.items())
-      topic.progress.left_out[group.key()] = NumberIn(groups, group.key().c_str());
+    for (const nlohmann::json& note : ListIn(row.value(), "notes")) {
+      if (note.is_string()) topic.progress.notes.push_back(note.get<std::string>());
+    }
   }
   return report;
 }
@@ -92,6 +112,10 @@ std::string Report::ToText(absl::Time now) const {
     absl::StrAppendFormat(&table, "%-*s  %10d  %10d  %6d  %s\n", width, name, progress.copied, progress.behind,
                           progress.left_out.size(), Ago(topic.complete, now));
     if (!progress.problem.ok()) absl::StrAppend(&notes, name, ": ", progress.problem.message(), "\n");
+    for (const std::string& note : progress.notes) absl::StrAppend(&notes, name, ": ", note, "\n");
+    if (progress.unreadable > 0)
+      absl::StrAppend(&notes, name, ": ", progress.unreadable,
+                      " messages are in queues that nobody can read; raise readQueueNums in RocketMQ\n");
     if (progress.missed > 0)
       absl::StrAppend(&notes, name, ": RocketMQ deleted ", progress.missed, " messages before they were copied\n");
     for (const auto& [group, messages] : progress.left_out) {
@@ -100,6 +124,10 @@ std::string Report::ToText(absl::Time now) const {
                         " messages from before mirror.from; do not switch it before it has\n");
     }
   }
+  for (const LeftoverKind& kind : kLeftoverKinds) {
+    if (CountOf(kind) > 0) absl::StrAppend(&notes, "only in RocketMQ: ", CountOf(kind), " ", kind.text, "\n");
+  }
+  if (!count_problem.ok()) absl::StrAppend(&notes, count_problem.message(), "\n");
   return notes.empty() ? table : absl::StrCat(table, "\n", notes);
 }
 

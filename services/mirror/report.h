@@ -8,6 +8,7 @@
 
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
+#include "services/mirror/leftovers.h"
 #include "services/mirror/topic_copy.h"
 
 namespace fulmar::mirror {
@@ -22,7 +23,12 @@ struct Report {
   std::vector<std::string> brokers;
   std::map<std::string, Topic> topics;
   absl::Status problem;  // beside those of single topics
+  Leftovers leftovers;
+  absl::Time counted;  // when that count began
+  absl::Status count_problem;
 
+  int64_t Sum(int64_t TopicProgress::*count) const;
+  int64_t CountOf(const LeftoverKind& kind) const;
   // Of all topics. The epoch: never.
   absl::Time Complete() const;
   // The first problem.

@@ -1,5 +1,7 @@
 #include "services/mirror/rocketmq_source.h"
 
+#include <algorithm>
+
 #include "absl/strings/str_cat.h"
 #include "services/common/status.h"
 #include "services/mirror/loose_json.h"
@@ -65,6 +67,19 @@ absl::StatusOr<int64_t> RocketMqSource::OffsetNear(const SourceQueue& queue, int
       {{"topic", queue.topic}, {"queueId", absl::StrCat(queue.id)}, {"timestamp", absl::StrCat(time_ms)}}};
   FULMAR_ASSIGN_OR_RETURN(const classic::Frame answer, Call(queue.broker, request));
   return answer.fields.Number("offset");
+}
+
+absl::StatusOr<Source::Range> RocketMqSource::RangeFrom(const SourceQueue& queue, int64_t offset) {
+  const auto ask = [&](classic::RequestCode code) -> absl::StatusOr<int64_t> {
+    FULMAR_ASSIGN_OR_RETURN(const classic::Frame answer,
+                            Call(queue.broker, {code, {{"topic", queue.topic}, {"queueId", absl::StrCat(queue.id)}}}));
+    return answer.fields.Number("offset");
+  };
+  offset = std::max<int64_t>(offset, 0);
+  FULMAR_ASSIGN_OR_RETURN(const int64_t end, ask(classic::kGetMaxOffset));
+  if (end <= offset) return Range{end, end};
+  FULMAR_ASSIGN_OR_RETURN(const int64_t min, ask(classic::kGetMinOffset));
+  return Range{std::clamp(min, offset, end), end};
 }
 
 }  // namespace fulmar::mirror

@@ -12,7 +12,7 @@
 
 namespace fulmar::mirror {
 
-// Every request that the mirror sends to RocketMQ. None changes anything there: it joins no group, saves no offset, and
+// The mirror's requests to RocketMQ. None changes anything there: it joins no group, saves no offset, and
 // pulls in the name of a group that every broker has for tools.
 class RocketMqSource final : public Source {
  public:
@@ -29,10 +29,10 @@ class RocketMqSource final : public Source {
   absl::StatusOr<BrokerContents> ContentsOf(const std::string& broker);
   absl::StatusOr<Pulled> Pull(const SourceQueue& queue, int64_t offset) override;
   absl::StatusOr<int64_t> OffsetNear(const SourceQueue& queue, int64_t time_ms) override;
-
- private:
+  absl::StatusOr<Range> RangeFrom(const SourceQueue& queue, int64_t offset) override;
   absl::StatusOr<classic::Frame> Call(const std::string& broker, const Request& request);
 
+ private:
   Caller caller_;
   std::map<std::string, std::string> masters_;
 };

@@ -9,6 +9,7 @@
 
 #include "absl/status/statusor.h"
 #include "services/mirror/origin.h"
+#include "services/mirror/plan.h"
 
 // What the copy of a topic needs of the two clusters. All calls wait for their answer.
 namespace fulmar::mirror {
@@ -25,24 +26,46 @@ class Source {
   virtual absl::StatusOr<Pulled> Pull(const SourceQueue& queue, int64_t offset) = 0;
   // At or shortly before the first message that was stored after this time.
   virtual absl::StatusOr<int64_t> OffsetNear(const SourceQueue& queue, int64_t time_ms) = 0;
+
+  struct Range {
+    int64_t first = 0, end = 0;
+    int64_t size() const { return end - first; }
+  };
+  // The messages that the queue has from `offset` on, also where nobody may pull them.
+  virtual absl::StatusOr<Range> RangeFrom(const SourceQueue& queue, int64_t offset) = 0;
 };
 
 struct TargetQueue {
   std::string topic, shard;
   int32_t id = 0;
   bool writable = true;
+  bool is_level = false;  // of a priority topic
+
+  std::string name() const { return shard + "/" + std::to_string(id); }
+};
+
+// Tells a message of Fulmar from any other that gets its offset later. Older servers name only the origin.
+struct TargetMark {
+  std::string topic_key;  // differs between clusters, and when the topic is created again
+  int64_t offset = -1;    // -1: there is no such message
+  std::string origin;
+  int64_t store_ms = 0;
+  bool operator==(const TargetMark&) const = default;
 };
 
 class Target {
  public:
   virtual ~Target() = default;
 
-  // The queues of the topic, of which at least one is writable. If there is no such topic, it is made with `queues`.
-  virtual absl::StatusOr<std::vector<TargetQueue>> Open(const std::string& topic, int32_t queues) = 0;
+  // The queues of the topic, of which at least one is writable. If there is no such topic, it is made as the plan says.
+  virtual absl::StatusOr<std::vector<TargetQueue>> Open(const std::string& topic, const TopicPlan& plan) = 0;
+  // The same, but makes nothing.
+  virtual absl::StatusOr<std::vector<TargetQueue>> Find(const std::string& topic) = 0;
   // On the shard of `queue`, in this order. Each message names its own queue; for those with a sharding key, the shard
   // chooses. After an error, some of them may be stored.
   virtual absl::Status Store(const TargetQueue& queue, std::string messages) = 0;
   virtual absl::StatusOr<int64_t> End(const TargetQueue& queue) = 0;
+  virtual absl::StatusOr<TargetMark> MarkAt(const TargetQueue& queue, int64_t offset) = 0;
 
   struct Page {
     std::vector<std::pair<int64_t, std::optional<Origin>>> messages;  // by offset; no origin: it is no copy

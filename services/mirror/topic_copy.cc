@@ -5,7 +5,9 @@
 #include <limits>
 
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
 #include "services/classic/wire/batch.h"
+#include "services/classic/wire/properties.h"
 #include "services/classic/wire/stored_message.h"
 #include "services/common/status.h"
 #include "services/mirror/positions.h"
@@ -16,19 +18,25 @@ namespace {
 constexpr absl::Duration kTurn = absl::Seconds(1), kBetweenSaves = absl::Seconds(5);
 // Also when nothing has changed: a server that is killed forgets the positions of its last moment.
 constexpr absl::Duration kBetweenMoves = absl::Seconds(10);
+constexpr absl::Duration kMayBeForgotten = absl::Seconds(3);
 constexpr size_t kBatchBytes = 1 << 20;
 constexpr size_t kMostFound = 10'000'000;  // 150 MB; only a lost checkpoint leads to so many
 
 size_t HashOf(const Origin& origin) { return std::hash<std::string>()(origin.ToText()); }
-std::string NameOf(const TargetQueue& queue) { return absl::StrCat(queue.shard, "/", queue.id); }
 
 }  // namespace
 
 const TopicProgress& TopicCopy::Turn(const TopicPlan& plan) {
   progress_.problem = absl::OkStatus();
+  const absl::Duration began = env_.clock.Steady();
   if (absl::Status worked = Work(plan); !worked.ok()) {
     open_ = progress_.complete = false;
     progress_.problem = std::move(worked);
+    GoBackToConfirmed();
+    // If these groups are found further back, that is no reset.
+    for (const auto& [group, time] : moved_at_) {
+      if (time > began - kMayBeForgotten) checkpoint_.moved.erase(group);
+    }
   }
   Count(plan);
   return progress_;
@@ -44,7 +52,68 @@ absl::Status TopicCopy::Work(const TopicPlan& plan) {
   if (!open_) FULMAR_RETURN_IF_ERROR(OpenTarget(plan));
   if (env_.clock.Steady() >= next_save_) FULMAR_RETURN_IF_ERROR(Save());
   FULMAR_RETURN_IF_ERROR(CopyMessages(plan));
-  return CopyPositions(plan);
+  const std::map<std::string, Positions> positions = PositionsOf(plan);
+  FULMAR_RETURN_IF_ERROR(Confirm());
+  return CopyPositions(positions);
+}
+
+// Fulmar may have lost what it has acknowledged since. What it still has is found again.
+void TopicCopy::GoBackToConfirmed() {
+  for (auto& [queue, place] : checkpoint_.places) {
+    const auto was = confirmed_.places.find(queue);
+    place = was == confirmed_.places.end() ? Place{.number = place.number} : was->second;
+  }
+  for (auto& [queue, reader] : readers_) reader.Recheck();
+  checkpoint_.ends = confirmed_.ends;
+  checkpoint_.lasts = confirmed_.lasts;
+  found_ = {};
+}
+
+// The next turn tries the file's checkpoint. Copying everything again is left to the operator: it also brings back what
+// Fulmar has deleted for its age.
+absl::Status TopicCopy::Lost(const TargetQueue& queue) {
+  confirmed_ = saved_;
+  return absl::FailedPreconditionError(
+      absl::StrCat("Fulmar's queue ", queue.name(),
+                   " lacks copies that it had: it was restored or created again, or is of another cluster. To copy "
+                   "what is missing, stop the mirror and delete ",
+                   options_.path));
+}
+
+absl::Status TopicCopy::CheckTarget() {
+  for (const TargetQueue& queue : queues_) {
+    const auto known = checkpoint_.lasts.find(queue.name());
+    const TargetMark was = known == checkpoint_.lasts.end() ? TargetMark() : known->second;
+    if (was.offset < 0 && &queue != &queues_.front()) continue;
+    FULMAR_ASSIGN_OR_RETURN(const TargetMark now, env_.target.MarkAt(queue, was.offset));
+    for (const auto& [name, any] : checkpoint_.lasts) {  // a new topic may be on another shard
+      if (!now.topic_key.empty() && !any.topic_key.empty() && now.topic_key != any.topic_key) return Lost(queue);
+    }
+    if (now.offset != was.offset) {  // deleted for its age, or lost
+      FULMAR_ASSIGN_OR_RETURN(const int64_t end, EndOf(queue));
+      if (end <= was.offset) return Lost(queue);
+    } else if (now.origin != was.origin || (now.store_ms != was.store_ms && now.store_ms != 0 && was.store_ms != 0)) {
+      return Lost(queue);
+    }
+  }
+  return absl::OkStatus();
+}
+
+// Notes the new last messages, and then checks the old ones: so both are of one history.
+absl::Status TopicCopy::Confirm() {
+  std::map<std::string, TargetMark> lasts = checkpoint_.lasts;
+  const bool has_moved = checkpoint_.places != confirmed_.places;
+  for (const TargetQueue& queue : queues_) {
+    if (!has_moved && lasts.contains(queue.name())) continue;
+    FULMAR_ASSIGN_OR_RETURN(const int64_t end, EndOf(queue));
+    TargetMark& last = lasts[queue.name()];
+    if (last.offset == end - 1) continue;
+    FULMAR_ASSIGN_OR_RETURN(last, env_.target.MarkAt(queue, end - 1));
+  }
+  FULMAR_RETURN_IF_ERROR(CheckTarget());
+  checkpoint_.lasts = std::move(lasts);
+  confirmed_ = checkpoint_;
+  return absl::OkStatus();
 }
 
 absl::Status TopicCopy::Load() {
@@ -54,14 +123,15 @@ absl::Status TopicCopy::Load() {
     if (!read.ok())
       return Annotate(read.status(),
                       absl::StrCat(options_.path, " cannot be read; the mirror can go on if you delete it"));
-    checkpoint_ = saved_ = *read;
+    checkpoint_ = confirmed_ = saved_ = *read;
   }
   loaded_ = true;
   return absl::OkStatus();
 }
 
 absl::Status TopicCopy::OpenTarget(const TopicPlan& plan) {
-  FULMAR_ASSIGN_OR_RETURN(queues_, env_.target.Open(options_.topic, static_cast<int32_t>(plan.queues.size())));
+  FULMAR_ASSIGN_OR_RETURN(queues_, env_.target.Open(options_.topic, plan));
+  FULMAR_RETURN_IF_ERROR(CheckTarget());
   writable_.clear();
   for (const TargetQueue& queue : queues_) {
     FULMAR_RETURN_IF_ERROR(FindCopies(queue));
@@ -74,16 +144,13 @@ absl::Status TopicCopy::OpenTarget(const TopicPlan& plan) {
 
 absl::StatusOr<int64_t> TopicCopy::EndOf(const TargetQueue& queue) {
   FULMAR_ASSIGN_OR_RETURN(const int64_t end, env_.target.End(queue));
-  const int64_t was = checkpoint_.ends[NameOf(queue)];
-  if (end >= was) return end;
-  return absl::FailedPreconditionError(absl::StrCat(
-      "Fulmar's queue ", NameOf(queue), " ends at ", end, " and ended at ", was,
-      " before, so it is another one; to copy the topic again, stop the mirror and delete ", options_.path));
+  if (end < checkpoint_.ends[queue.name()]) return Lost(queue);
+  return end;
 }
 
 absl::Status TopicCopy::FindCopies(const TargetQueue& queue) {
   FULMAR_ASSIGN_OR_RETURN(const int64_t end, EndOf(queue));
-  for (int64_t offset = checkpoint_.ends[NameOf(queue)]; offset < end && found_.size() < kMostFound;) {
+  for (int64_t offset = checkpoint_.ends[queue.name()]; offset < end && found_.size() < kMostFound;) {
     FULMAR_ASSIGN_OR_RETURN(const Target::Page page, env_.target.Origins(queue, offset));
     for (const auto& [ignored, origin] : page.messages) {
       const auto place = origin ? checkpoint_.places.find(origin->queue) : checkpoint_.places.end();
@@ -99,12 +166,12 @@ absl::Status TopicCopy::FindCopies(const TargetQueue& queue) {
 absl::Status TopicCopy::Save() {
   if (found_.empty()) {  // else the next mirror must find those, too
     for (const TargetQueue& queue : queues_) {
-      FULMAR_ASSIGN_OR_RETURN(checkpoint_.ends[NameOf(queue)], EndOf(queue));
+      FULMAR_ASSIGN_OR_RETURN(checkpoint_.ends[queue.name()], EndOf(queue));
     }
   }
   if (checkpoint_ != saved_)
     FULMAR_RETURN_IF_ERROR(common::ReplaceFile(env_.files, options_.path, checkpoint_.ToText()));
-  saved_ = checkpoint_;
+  saved_ = confirmed_ = checkpoint_;
   next_save_ = env_.clock.Steady() + kBetweenSaves;
   return absl::OkStatus();
 }
@@ -112,12 +179,21 @@ absl::Status TopicCopy::Save() {
 absl::Status TopicCopy::CopyMessages(const TopicPlan& plan) {
   std::vector<Lane> lanes;
   lanes.reserve(plan.queues.size());
-  for (const SourceQueue& queue : plan.queues) lanes.push_back({&readers_.at(queue)});
+  retried_.clear();
+  progress_.unreadable = 0;
+  for (const SourceQueue& queue : plan.queues) {
+    if (!plan.unreadable.contains(queue)) lanes.push_back({&readers_.at(queue)});
+  }
+  for (const SourceQueue& queue : plan.unreadable) {
+    const absl::StatusOr<Source::Range> rest = env_.source.RangeFrom(queue, checkpoint_.places[queue].next);
+    progress_.problem.Update(rest.status());
+    if (rest.ok()) progress_.unreadable += rest->size();
+  }
   const auto has_work = [](const Lane& lane) { return lane.more || !lane.read.empty(); };
   const absl::Duration until = env_.clock.Steady() + kTurn;
   do {
     for (Lane& lane : lanes) Fill(lane);
-    FULMAR_RETURN_IF_ERROR(StoreOldest(lanes));
+    FULMAR_RETURN_IF_ERROR(StoreOldest(plan, lanes));
   } while (std::any_of(lanes.begin(), lanes.end(), has_work) && env_.clock.Steady() < until);
   progress_.complete = progress_.problem.ok() && std::all_of(lanes.begin(), lanes.end(), [](const Lane& lane) {
                          return lane.reader->place().next >= lane.goal;
@@ -139,7 +215,7 @@ void TopicCopy::Fill(Lane& lane) {
 
 // Where several queues flow into one, a group has one position for all of them. Their messages are merged by time, so
 // that what a group has consumed lies before what it has not.
-absl::Status TopicCopy::StoreOldest(std::vector<Lane>& lanes) {
+absl::Status TopicCopy::StoreOldest(const TopicPlan& plan, std::vector<Lane>& lanes) {
   int64_t until_ms = std::numeric_limits<int64_t>::max();  // nothing older can come
   for (const Lane& lane : lanes) {
     if (lane.more) until_ms = std::min(until_ms, lane.read.back().order_ms);
@@ -149,7 +225,9 @@ absl::Status TopicCopy::StoreOldest(std::vector<Lane>& lanes) {
     const TargetQueue& queue = writable_[static_cast<size_t>(lane.reader->place().number) % writable_.size()];
     for (const Copy& copy : lane.read) {
       if (copy.order_ms > until_ms) break;
-      if (found_.empty() || !found_.contains(HashOf(copy.origin))) by_shard[queue.shard].push_back({&copy, &queue});
+      if (!found_.empty() && found_.contains(HashOf(copy.origin))) continue;
+      FULMAR_ASSIGN_OR_RETURN(const TargetQueue* const its, QueueOfRetry(plan, copy, queue));
+      by_shard[its->shard].push_back({&copy, its});
     }
   }
   for (auto& [shard, copies] : by_shard) FULMAR_RETURN_IF_ERROR(Store(copies));
@@ -160,6 +238,27 @@ absl::Status TopicCopy::StoreOldest(std::vector<Lane>& lanes) {
     }
   }
   return absl::OkStatus();
+}
+
+// gRPC consumers call only the shards of their own topics, so a retry goes to one of those.
+absl::StatusOr<const TargetQueue*> TopicCopy::QueueOfRetry(const TopicPlan& plan, const Copy& copy,
+                                                           const TargetQueue& usual) {
+  if (plan.retried.empty()) return &usual;
+  std::string_view bytes = copy.bytes;
+  FULMAR_ASSIGN_OR_RETURN(const classic::StoredMessage message, classic::TakeStoredMessage(bytes));
+  std::string topic(FindProperty(classic::ParseProperties(message.properties), classic::property::kRetryTopic));
+  if (copy.origin.queue.topic != options_.topic)
+    topic = copy.origin.queue.topic.substr(options_.topic.size() + 1);  // %RETRY%GROUP_TOPIC
+  if (!plan.retried.contains(topic)) return &usual;
+  if (!retried_.contains(topic)) {
+    FULMAR_ASSIGN_OR_RETURN(retried_[topic], env_.target.Find(topic));
+  }
+  for (const TargetQueue& own : retried_[topic]) {
+    for (const TargetQueue& queue : writable_) {
+      if (own.writable && queue.shard == own.shard) return &queue;
+    }
+  }
+  return absl::UnavailableError(absl::StrCat("no shard of topic '", topic, "' takes its retries now"));
 }
 
 absl::Status TopicCopy::Store(std::vector<Routed>& copies) {
@@ -180,17 +279,53 @@ absl::Status TopicCopy::Store(std::vector<Routed>& copies) {
   return absl::OkStatus();
 }
 
-absl::Status TopicCopy::CopyPositions(const TopicPlan& plan) {
-  if (plan.positions == moved_to_ && progress_.copied == moved_at_copied_ && env_.clock.Steady() < next_move_)
+// A position beyond the place where a queue was cut says nothing about the messages that came later, until the group
+// moves.
+std::map<std::string, Positions> TopicCopy::PositionsOf(const TopicPlan& plan) {
+  std::map<std::string, Positions> all = plan.positions;
+  for (auto& [queue, reader] : readers_) {
+    Place& place = checkpoint_.places[queue];
+    const bool was_cut = reader.TakeCut();
+    for (auto& [group, positions] : all) {
+      const auto position = positions.find(queue);
+      if (position == positions.end()) continue;
+      if (was_cut && position->second > place.cut) place.stale[group] = position->second;
+      if (place.stale.contains(group) && place.stale[group] == position->second)
+        position->second = place.cut;
+      else
+        place.stale.erase(group);
+    }
+  }
+  return all;
+}
+
+absl::Status TopicCopy::CopyPositions(const std::map<std::string, Positions>& positions) {
+  if (positions == moved_to_ && progress_.copied == moved_at_copied_ && env_.clock.Steady() < next_move_)
     return absl::OkStatus();
-  for (const TargetQueue& queue : queues_) FULMAR_RETURN_IF_ERROR(MoveGroups(env_.target, queue, plan.positions));
-  moved_to_ = plan.positions;
+  std::map<std::string, Moved> moved = checkpoint_.moved;
+  reset_.clear();
+  for (const TargetQueue& queue : queues_) {
+    FULMAR_ASSIGN_OR_RETURN(std::set<std::string> reset, MoveGroups(env_.target, queue, positions, moved));
+    reset_.merge(reset);
+  }
+  for (const auto& [group, where] : moved) {
+    if (std::exchange(checkpoint_.moved[group], where) != where) moved_at_[group] = env_.clock.Steady();
+  }
+  moved_to_ = positions;
   moved_at_copied_ = progress_.copied;
   next_move_ = env_.clock.Steady() + kBetweenMoves;
-  return absl::OkStatus();
+  return checkpoint_.moved == saved_.moved ? absl::OkStatus() : Save();
 }
 
 void TopicCopy::Count(const TopicPlan& plan) {
+  std::set<std::string> not_kept = plan.not_kept;
+  if (plan.priorities > 0 && !queues_.empty() && !queues_.front().is_level) not_kept.insert("message.type=PRIORITY");
+  progress_.notes.clear();
+  if (!not_kept.empty())
+    progress_.notes.push_back(absl::StrCat("settings that are not taken over: ", absl::StrJoin(not_kept, ", ")));
+  for (const std::string& group : reset_)
+    progress_.notes.push_back(
+        absl::StrCat("group '", group, "' was set back in Fulmar, and stays there unless it consumes in RocketMQ"));
   progress_.behind = progress_.missed = 0;
   progress_.left_out.clear();
   for (const auto& [queue, reader] : readers_) {

@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <deque>
 #include <map>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
@@ -22,9 +23,11 @@ struct TopicProgress {
   int64_t behind = 0;                       // messages of the source that are still to be copied
   int64_t copied = 0;                       // since this mirror started
   int64_t missed = 0;                       // see Place
+  int64_t unreadable = 0;                   // messages in queues that RocketMQ lets nobody pull
   std::map<std::string, int64_t> left_out;  // by group: what it has not consumed, and is too old to be copied
   bool complete = false;                    // all is copied that was there when the turn began, positions too
   absl::Status problem;
+  std::vector<std::string> notes = {};  // where Fulmar differs from RocketMQ
 };
 
 // Copies the messages of one topic, and the positions of its groups.
@@ -62,13 +65,19 @@ class TopicCopy {
   };
   absl::Status Work(const TopicPlan& plan);
   absl::Status Load();
+  void GoBackToConfirmed();
+  absl::Status CheckTarget();
+  absl::Status Confirm();
+  absl::Status Lost(const TargetQueue& queue);
   absl::Status OpenTarget(const TopicPlan& plan);
   absl::Status FindCopies(const TargetQueue& queue);
   absl::Status CopyMessages(const TopicPlan& plan);
   void Fill(Lane& lane);
-  absl::Status StoreOldest(std::vector<Lane>& lanes);
+  absl::Status StoreOldest(const TopicPlan& plan, std::vector<Lane>& lanes);
+  absl::StatusOr<const TargetQueue*> QueueOfRetry(const TopicPlan& plan, const Copy& copy, const TargetQueue& usual);
+  std::map<std::string, Positions> PositionsOf(const TopicPlan& plan);
   absl::Status Store(std::vector<Routed>& copies);
-  absl::Status CopyPositions(const TopicPlan& plan);
+  absl::Status CopyPositions(const std::map<std::string, Positions>& positions);
   absl::StatusOr<int64_t> EndOf(const TargetQueue& queue);
   absl::Status Save();
   void Count(const TopicPlan& plan);
@@ -76,13 +85,16 @@ class TopicCopy {
   const Options options_;
   const Env env_;
   bool loaded_ = false;
-  Checkpoint checkpoint_, saved_;
+  Checkpoint checkpoint_, confirmed_, saved_;  // now; when Fulmar was last seen to have it all; in the file
   absl::Duration next_save_;
   std::map<SourceQueue, QueueReader> readers_;
   bool open_ = false;  // false: nobody knows what the target has stored
   std::vector<TargetQueue> queues_, writable_;
   absl::flat_hash_set<size_t> found_;  // hashes of origins that lie after the places and are copied already
   std::map<std::string, Positions> moved_to_;
+  std::map<std::string, absl::Duration> moved_at_;  // by group
+  std::set<std::string> reset_;
+  std::map<std::string, std::vector<TargetQueue>> retried_;  // the queues of other topics, during one turn
   int64_t moved_at_copied_ = 0;
   absl::Duration next_move_;
   TopicProgress progress_;

@@ -97,7 +97,14 @@ class Clusters final : public Source, public Target {
   }
   absl::StatusOr<int64_t> OffsetNear(const SourceQueue&, int64_t) override { return 0; }
 
-  absl::StatusOr<std::vector<TargetQueue>> Open(const std::string& topic, int32_t) override {
+  absl::StatusOr<Range> RangeFrom(const SourceQueue& name, int64_t offset) override {
+    return Range{offset, std::ssize(source[name].messages)};
+  }
+
+  absl::StatusOr<std::vector<TargetQueue>> Open(const std::string& topic, const TopicPlan&) override {
+    return Find(topic);
+  }
+  absl::StatusOr<std::vector<TargetQueue>> Find(const std::string& topic) override {
     std::vector<TargetQueue> all(static_cast<size_t>(queues), {topic, "s"});
     for (int32_t id = 0; id < queues; ++id) all[static_cast<size_t>(id)].id = id;
     return all;
@@ -116,6 +123,11 @@ class Clusters final : public Source, public Target {
   absl::StatusOr<int64_t> End(const TargetQueue& queue) override {
     FULMAR_RETURN_IF_ERROR(Call());
     return std::ssize(target[queue.id]);
+  }
+  absl::StatusOr<TargetMark> MarkAt(const TargetQueue& queue, int64_t offset) override {
+    FULMAR_RETURN_IF_ERROR(Call());
+    if (offset < 0 || offset >= std::ssize(target[queue.id])) return TargetMark();
+    return TargetMark{.offset = offset, .store_ms = target[queue.id][static_cast<size_t>(offset)].time};
   }
   absl::StatusOr<Page> Origins(const TargetQueue& queue, int64_t offset) override {
     FULMAR_RETURN_IF_ERROR(Call());
@@ -278,6 +290,61 @@ TEST_F(TopicCopyTest, RefusesToGoOnAtATargetThatLacksTheCopies) {
   world.Restart();
 
   EXPECT_THAT(world.copy->Turn(world.plan).problem.ToString(), testing::HasSubstr("delete /mirror/t"));
+}
+
+TEST_F(TopicCopyTest, CopiesAgainWhatTheTargetLostSinceTheCheckpoint) {
+  world.queues = 1;
+  world.Send(10, false);
+  world.CatchUp();
+  world.Send(5, false);
+  world.copy->Turn(world.plan);
+  world.target[0].resize(12);
+  while (world.now < 20) world.target[0].push_back({++world.now, ""});
+
+  EXPECT_TRUE(world.CatchUp().complete);
+  EXPECT_EQ(world.LeftFor("new"), Times(1, 20));
+}
+
+TEST_F(TopicCopyTest, AResetHoldsUntilTheGroupConsumesInRocketMq) {
+  world.queues = 1;
+  world.Send(40, false);
+  world.ConsumeUntil(20);
+  world.CatchUp();
+  world.positions[{"g", 0}] = 3;
+  world.Restart();
+
+  world.CatchUp();
+  EXPECT_EQ(world.LeftFor("g"), Times(4, 40));
+
+  world.ConsumeUntil(30);
+  world.CatchUp();
+  EXPECT_EQ(world.LeftFor("g"), Times(31, 40));
+}
+
+TEST_F(TopicCopyTest, AnOldPositionSkipsNothingOfATopicThatWasMadeAnew) {
+  world.Send(40, false);
+  world.ConsumeUntil(40);
+  world.CatchUp();
+  world.source.clear();
+  world.Send(400, false);
+
+  world.CatchUp();
+
+  EXPECT_EQ(world.LeftFor("g"), Times(41, 440));
+}
+
+TEST_F(TopicCopyTest, RefusesToSkipTheOlderMessagesOfAnotherSource) {
+  world.now = 1000;
+  world.Send(400, false);
+  world.CatchUp();
+  for (const uint64_t messages : {20U, 900U}) {
+    world.source.clear();
+    world.now = 0;
+    world.Send(messages, false);
+    world.Restart();
+
+    EXPECT_THAT(world.copy->Turn(world.plan).problem.ToString(), testing::HasSubstr("another cluster"));
+  }
 }
 
 }  // namespace

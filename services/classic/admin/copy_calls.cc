@@ -21,8 +21,9 @@ constexpr int32_t kInnerBatch = 64 | 128;  // of sys_flag
 
 // Without those that would hold the message back again.
 std::string PropertiesOfCopy(std::string_view text) {
-  constexpr std::string_view kOver[] = {property::kDelayLevel, property::kTimerDelaySeconds, property::kTimerDelayMs,
-                                        property::kTimerDeliverMs, property::kHalf};
+  constexpr std::string_view kOver[] = {property::kDelayLevel,   property::kTimerDelaySeconds,
+                                        property::kTimerDelayMs, property::kTimerDeliverMs,
+                                        "__STARTDELIVERTIME",    property::kHalf};
   std::string kept;
   for (const Property& each : ParseProperties(text)) {
     if (!absl::c_linear_search(kOver, each.name)) AppendProperty(kept, each.name, each.value);
@@ -41,7 +42,7 @@ class Copies {
     core_.shard.Send(*std::move(command),
                      OnLoop<Stored>(core_.loop, [reply = std::move(reply)](const Stored& stored) mutable {
                        absl::Status status = stored.status();
-                       for (size_t i = 0; status.ok() && i < stored->size(); ++i) status = (*stored)[i].status;
+                       for (size_t i = 0; status.ok() && i < stored->size(); ++i) status = StatusOf((*stored)[i]);
                        std::move(reply)(ErrorAnswer(status));
                      }));
   }
@@ -49,14 +50,34 @@ class Copies {
   void List(const Call& call, Reply reply) {
     absl::StatusOr<broker::PullCommand> command = ToPull(call);
     if (!command.ok()) return std::move(reply)(ErrorAnswer(command.status()));
-    using Pulled = absl::StatusOr<broker::PullOutcome>;
-    core_.shard.Pull(*std::move(command),
-                     OnLoop<Pulled>(core_.loop, [reply = std::move(reply)](const Pulled& pulled) mutable {
-                       std::move(reply)(pulled.ok() ? OriginsOf(*pulled) : ErrorAnswer(pulled.status()));
-                     }));
+    if (call.fields().Text("mark") != "true") return Pull(*std::move(command), "", std::move(reply));
+    // One message and the topic's identity, by which the mirror knows the queue again.
+    command->max_messages = 1;
+    using State = absl::StatusOr<broker::TopicState>;
+    core_.shard.DescribeTopic(
+        command->topic,
+        OnLoop<State>(core_.loop, [this, pull = *command, reply = std::move(reply)](const State& topic) mutable {
+          if (!topic.ok()) return std::move(reply)(ErrorAnswer(topic.status()));
+          Pull(std::move(pull),
+               absl::StrCat(topic->definition.topic_id, "-", absl::ToUnixMillis(topic->definition.created)),
+               std::move(reply));
+        }));
   }
 
  private:
+  void Pull(broker::PullCommand command, const std::string& topic_key, Reply reply) {
+    using Pulled = absl::StatusOr<broker::PullOutcome>;
+    core_.shard.Pull(std::move(command),
+                     OnLoop<Pulled>(core_.loop, [topic_key, reply = std::move(reply)](const Pulled& pulled) mutable {
+                       std::move(reply)(pulled.ok() ? OriginsOf(*pulled, topic_key) : ErrorAnswer(pulled.status()));
+                     }));
+  }
+
+  static absl::Status StatusOf(const broker::SendOutcome& sent) {
+    if (!sent.status.ok() || sent.offset >= 0) return sent.status;
+    return errors::TooManyRequests("the topic is full, and drops new messages");
+  }
+
   absl::StatusOr<broker::SendCommand> ToSend(const Call& call) {
     FULMAR_RETURN_IF_ERROR(call.caller.CheckAdmin("STORE_COPIES"));
     broker::SendCommand command{.client = call.session->client(), .topic = {}, .messages = {}, .are_copies = true};
@@ -103,15 +124,16 @@ class Copies {
     return command;
   }
 
-  static Answer OriginsOf(const broker::PullOutcome& pulled) {
+  static Answer OriginsOf(const broker::PullOutcome& pulled, const std::string& topic_key) {
     nlohmann::json messages = nlohmann::json::array();
     for (const broker::Delivered& delivered : pulled.messages) {
       const absl::StatusOr<broker::MessageView> message = broker::ParseMessageRecord(delivered.record.view());
       if (!message.ok()) return ErrorAnswer(message.status());
       messages.push_back({{"offset", delivered.offset},
+                          {"storeMs", message->store_time_ms},
                           {"origin", broker::FindUserProperty(message->user, property::kMirrored).value_or("")}});
     }
-    return JsonAnswer({{"next", pulled.next_offset}, {"messages", std::move(messages)}});
+    return JsonAnswer({{"next", pulled.next_offset}, {"topicKey", topic_key}, {"messages", std::move(messages)}});
   }
 
   const Core& core_;

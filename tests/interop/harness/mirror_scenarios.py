@@ -3,6 +3,7 @@
 import collections
 import concurrent.futures
 import datetime
+import json
 import time
 
 from agent import Producer
@@ -11,13 +12,15 @@ from classic_consuming_scenarios import listen, send_some
 from classic_scenarios import CLASSIC_JAVA, PATIENCE, classic_send
 from classic_tool_scenarios import Mqadmin
 from context import check, has_all, ids, wait_until
-from rocketmq import Mirror, RocketMq
+from rocketmq import Mirror, RocketMq, ask, broker_line
 from scenario import scenario
 from server import write_identity
 
 TOPIC, GROUP = "orders", "billing"
 QUEUES = 3  # on each of RocketMQ's two brokers
 ONE_PULL = 32  # what may be on its way when the mirror is killed
+SEND, CREATE_TOPIC, HEARTBEAT, POP = 10, 17, 34, 200050
+CONSUMER = {"groupName": "idle", "consumeType": "CONSUME_PASSIVELY", "messageModel": "CLUSTERING"}
 
 
 def send_orders(c, producer, count):
@@ -142,6 +145,73 @@ def a_cluster_of_rocketmq_moves_to_several_shards(c):
     """The same with two shards behind the registries, each of which has its part of the retries and dead letters."""
     c.cluster.add_shard("shard-1")
     a_cluster_of_rocketmq_moves_to_fulmar(c)
+
+
+def send_raw(broker, topic, half=False, **properties):
+    """Without a client, which would count as connected, and would decide its transactions."""
+    properties |= {"UNIQ_KEY": f"{time.time_ns():032X}"} | ({"TRAN_MSG": "true", "PGROUP": "p"} if half else {})
+    fields = {"producerGroup": "p", "topic": topic, "defaultTopic": "TBW102", "defaultTopicQueueNums": 1, "flag": 0}
+    text = "".join(f"{name}\1{value}\2" for name, value in properties.items())
+    born = time.time_ns() // 10**6
+    return ask(broker, SEND, b"m", **fields, queueId=1, sysFlag=4 * half, bornTimestamp=born, properties=text)[0]
+
+
+def make_topic(broker, topic, read=2, write=2, **more):
+    fields = {"defaultTopic": "TBW102", "perm": 6, "topicFilterType": "SINGLE_TAG", "order": "false"}
+    ask(broker, CREATE_TOPIC, topic=topic, readQueueNums=read, writeQueueNums=write, **fields, **more)
+
+
+def await_counts(mirror, **wanted):
+    deadline = time.monotonic() + 2 * PATIENCE
+    while not wanted.items() <= (said := json.loads(mirror.status("--output=json").stdout))["onlyInRocketMq"].items():
+        check(time.monotonic() < deadline, f"wanted {wanted}, and the status is {said}")
+        time.sleep(1)
+
+
+def hold_messages(broker, count, seconds):
+    """As a gRPC consumer does that ends without acknowledging them."""
+    now = time.time_ns() // 10**6
+    times = {"invisibleTime": 1000 * seconds, "pollTime": 5000, "bornTime": now}
+    ask(broker, POP, consumerGroup=GROUP, topic=TOPIC, queueId=-1, maxMsgNums=count, initMode=0, **times)
+
+
+@scenario(CLASSIC_JAVA, own_server=True, standalone=True, alone=True)
+def the_mirror_says_when_rocketmq_may_be_turned_off(c):
+    """It counts each kind of message that only RocketMQ has. Priorities and held messages come along."""
+    is_5 = c.lang != "java-classic-4"
+    source = RocketMq(c, brokers=["broker-a"], timers=is_5)
+    (broker,) = source.brokers
+    make_topic(broker, TOPIC, read=1)
+    for _ in range(6):
+        send_raw(broker, TOPIC)
+    mirror = Mirror(c, source, "mirror")
+    wait_until(lambda: "--accept-loss 6" in mirror.status("--wait=5").stderr, "unreadable ones do not count", PATIENCE)
+    make_topic(broker, TOPIC)
+    mirror.catch_up()
+    if is_5:
+        make_topic(broker, "urgent", 4, 4, attributes="+message.type=PRIORITY")
+        send_raw(broker, "urgent", _SYS_MSG_PRIORITY_=3)
+        hold_messages(broker, 2, seconds=10)
+
+    said = mirror.status("--final", "--wait=150", "--output=json")
+    check(said.returncode == 0, f"RocketMQ has nothing left, and the status is {said}")
+    if is_5:
+        check(json.loads(said.stdout)["topics"][f"%RETRY%{GROUP}"]["copied"] == 2, f"the held ones are missing: {said}")
+        levels = [queue["messages"] for queue in c.cluster.control("topic", "describe", "urgent")["queueStates"]]
+        check(levels == [0, 0, 0, 1], f"the levels have {levels}")
+        hold_messages(broker, 3, seconds=3600)
+        send_raw(broker, TOPIC, TIMER_DELAY_SEC=48 * 3600)
+        await_counts(mirror, held=3, timers=1)
+
+    for _ in range(2):
+        send_raw(broker, TOPIC, DELAY=18)
+    send_raw(broker, TOPIC, half=True)
+    clients = {"producerDataSet": [{"groupName": "p"}], "consumerDataSet": [CONSUMER], "clientID": "idle"}
+    with broker_line(broker) as line:
+        ask(broker, HEARTBEAT, json.dumps(clients).encode(), line)
+        await_counts(mirror, delayed=2, undecided=1, producerGroups=1, consumerGroups=1)
+    said = mirror.status("--final")
+    check(said.returncode == 1 and "must keep running" in said.stderr, f"the status is {said}")
 
 
 @scenario(CLASSIC_JAVA, own_server=True, standalone=True, long=True, alone=True)

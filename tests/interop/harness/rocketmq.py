@@ -19,23 +19,29 @@ OPENS = [
 ]
 
 
-def ask(process, code, **fields):
+def broker_line(process):
+    return socket.create_connection(("127.0.0.1", process.health_port), START_SECONDS)
+
+
+def ask(process, code, body=b"", open_line=None, **fields):
     """The fields and the body of the answer to one request."""
     request = {"code": code, "flag": 0, "language": "JAVA", "opaque": 1, "version": 0}
     header = json.dumps(request | {"extFields": {name: str(value) for name, value in fields.items()}}).encode()
-    with socket.create_connection(("127.0.0.1", process.health_port), START_SECONDS) as line:
-        line.sendall(struct.pack(">II", 4 + len(header), len(header)) + header)
+    with open_line.dup() if open_line else broker_line(process) as line:
+        line.sendall(struct.pack(">II", 4 + len(header) + len(body), len(header)) + header + body)
         incoming = line.makefile("rb")
-        length, header_length = struct.unpack(">II", incoming.read(8))
-        answer, body = json.loads(incoming.read(header_length)), incoming.read(length - 4 - header_length)
+        answer = {"flag": 0}
+        while not answer["flag"] & 1:  # the broker's own requests are passed over
+            length, header_length = struct.unpack(">II", incoming.read(8))
+            answer, body = json.loads(incoming.read(header_length)), incoming.read(length - 4 - header_length)
     check(answer["code"] == 0, f"{process.name} refuses the request {code}: {answer}")
     return answer.get("extFields", {}), body
 
 
 class RocketMq:
-    """A name server and two brokers. They end with the scenario's cluster."""
+    """A name server and its brokers. They end with the scenario's cluster."""
 
-    def __init__(self, c, identity=None, administrator=None):
+    def __init__(self, c, identity=None, administrator=None, brokers=("broker-a", "broker-b"), timers=False):
         """`identity`: files of certificate and key. With an `administrator`, brokers serve nobody else."""
         self._cluster, self._home = c.cluster, c.cluster.directory / "rocketmq"
         self._java = c.pool.languages[c.lang].command[0]
@@ -53,7 +59,7 @@ class RocketMq:
         port = c.cluster.free_port()
         self.endpoint = c.cluster.address(port)
         self.name_server = self._process("namesrv", "namesrv.NamesrvStartup", listenPort=port)
-        self.brokers = [self._broker(name) for name in ("broker-a", "broker-b")]
+        self.brokers = [self._broker(name, timers) for name in brokers]
         self.start(self.name_server)
         self.start(*self.brokers)
 
@@ -69,7 +75,7 @@ class RocketMq:
             settings |= {f"{what}Enabled": "true", f"{what}MetadataProvider": provider}
         return settings
 
-    def _broker(self, name):
+    def _broker(self, name, timers):
         return self._process(
             name,
             "broker.BrokerStartup",
@@ -84,7 +90,7 @@ class RocketMq:
             mappedFileSizeConsumeQueue=200_000,
             maxHashSlotNum=1000,
             maxIndexNum=100_000,
-            timerWheelEnable="false",
+            timerWheelEnable=str(timers).lower(),
             flushConsumerOffsetInterval=500,
             waitTimeMillsInSendQueue=20_000,
             osPageCacheBusyTimeOutMills=20_000,
