@@ -286,6 +286,13 @@ void ArchiveCalls::Send(const pb::MessageQueue& queue, pb::Message message, Done
   Call(AddressOf(queue), "SendMessage", request, Then<pb::SendMessageResponse>(std::move(done), finish));
 }
 
+void ArchiveCalls::MakeGroup(const std::string& topic) {
+  pb::QueryAssignmentRequest request;
+  request.mutable_topic()->set_name(topic);
+  request.mutable_group()->set_name(options_.group);
+  Call<pb::QueryAssignmentResponse>(endpoint(), "QueryAssignment", request, [](const auto&) {});
+}
+
 void ArchiveCalls::SayStalled() {
   pb::HeartbeatRequest request;
   request.mutable_group()->set_name(options_.group);

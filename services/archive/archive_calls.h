@@ -69,6 +69,8 @@ class ArchiveCalls {
   void SaveOffset(const pb::MessageQueue& queue, int64_t offset, Done<pb::UpdateOffsetResponse> done);
   // A transactional message is committed at once. Returns the message's id.
   void Send(const pb::MessageQueue& queue, pb::Message message, Done<std::string> done);
+  // Lets the server create the group, as it does for any consumer of this topic.
+  void MakeGroup(const std::string& topic);
   // Joins the group under a name by which `fulmarctl cluster status` knows a stalled archive; repeat it every few
   // seconds.
   void SayStalled();

@@ -85,6 +85,7 @@ void Archiver::OnRoute(const std::string& name, absl::StatusOr<std::vector<pb::M
   topic.asking = false;
   if (!route.ok())
     return topic.no_route.Set(Annotate(route.status(), absl::StrCat("topic '", name, "'")), env_.clock.Steady());
+  if (!has_started_) env_.calls.MakeGroup(name);  // or one that never reaches its database could not be seen stalled
   topic.no_route = {};
   topic.route = *std::move(route);
   std::erase_if(topic.readers, [&](const auto& reader) {

@@ -10,9 +10,11 @@ import socket
 import socketserver
 import subprocess
 import threading
+import types
 
 from archive import Archive, archived, numbered, send_all, stored
 from harness import ROOT, Skip, case, check, free_address, same, until
+from shards import Shards
 
 LETTERS = "%DLQ%fulmar-archive"
 
@@ -98,6 +100,14 @@ def _(context):
         same(database.ask('SELECT body FROM "order"'), [["one"]], "rows of a table with a reserved name")
         check("FILTER" in archive.set(sql="amount >> 3").once(status=1), "the filter")
         archive.start().await_health(503, "FILTER")
+
+
+@case("archive: one that has never reached its database shows in the status of the cluster")
+def _(context):
+    server, nowhere = Shards(context, "a").registry, types.SimpleNamespace(uri=f"postgresql://{free_address()}/none")
+    with ended(Archive(context, server, nowhere, "--archive.topics=t", "--archive.timeout=1s").start().process):
+        until(lambda: "archive_stalled" in json.dumps(server.cluster()), 60, "the status names it")
+        server.ctl("cluster", "status", status=7)
 
 
 @case("archive: a transfer that is interrupted, or whose group is suspended, does not exit with 0")
