@@ -80,7 +80,8 @@ class Copies {
 
   absl::StatusOr<broker::SendCommand> ToSend(const Call& call) {
     FULMAR_RETURN_IF_ERROR(call.caller.CheckAdmin("STORE_COPIES"));
-    broker::SendCommand command{.client = call.session->client(), .topic = {}, .messages = {}, .are_copies = true};
+    broker::SendCommand command{
+        .client = call.session->client(), .topic = {}, .messages = {}, .are_copies = true, .is_classic = true};
     FULMAR_ASSIGN_OR_RETURN(command.topic, call.fields().Required("topic"));
     FULMAR_RETURN_IF_ERROR(call.caller.CheckPub(command.topic));
     for (std::string_view bytes = call.request.body.view(); !bytes.empty();) {

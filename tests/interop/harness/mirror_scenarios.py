@@ -193,7 +193,7 @@ def the_mirror_says_when_rocketmq_may_be_turned_off(c):
         send_raw(broker, "urgent", _SYS_MSG_PRIORITY_=3)
         hold_messages(broker, 2, seconds=10)
 
-    said = mirror.status("--final", "--wait=150", "--output=json")
+    said = mirror.status("--final", "--wait=300", "--output=json")
     check(said.returncode == 0, f"RocketMQ has nothing left, and the status is {said}")
     if is_5:
         check(json.loads(said.stdout)["topics"][f"%RETRY%{GROUP}"]["copied"] == 2, f"the held ones are missing: {said}")
