@@ -34,9 +34,10 @@ bool IsPull(const classic::Frame& request) {
 }
 
 // The mirror looks itself which of its copies were stored, and KeptEnds repeats the ends of transactions in their
-// order.
+// order. A repeated pop could get messages after its client has stopped waiting.
 bool MayRepeat(const classic::Frame& request) {
-  return request.code != classic::kStoreCopies && request.code != classic::kEndTransaction;
+  return request.code != classic::kStoreCopies && request.code != classic::kEndTransaction &&
+         request.code != classic::kPopMessage;
 }
 
 // The client asks again at once, with all its time before it.
