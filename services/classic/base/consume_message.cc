@@ -107,6 +107,9 @@ std::string PropertiesOf(const broker::MessageView& message, const SystemFields&
     AppendProperty(text, name, value);
   }
   if (text.size() + system.classic.properties.size() <= kMaxPropertyBytes) text.append(system.classic.properties);
+  // Without a region, Java consumers drop their message traces.
+  constexpr std::string_view kRegion = "MSG_REGION\1DefaultRegion\2";
+  if (text.size() + kRegion.size() <= kMaxPropertyBytes) text.append(kRegion);
   return text;
 }
 

@@ -74,7 +74,8 @@ TEST_F(RecordConvertTest, AConsumerGetsWhatWasSent) {
                                   {"KEYS", "k1 k2"},
                                   {"CLUSTER", "c"},
                                   {"colour", "blau"},
-                                  {"CORRELATION_ID", "c1"}}));
+                                  {"CORRELATION_ID", "c1"},
+                                  {"MSG_REGION", "DefaultRegion"}}));
 }
 
 TEST_F(RecordConvertTest, AGrpcConsumerFindsEverythingInItsPlace) {
@@ -125,7 +126,7 @@ TEST_F(RecordConvertTest, DelaysAreLevelsOrTimes) {
 
 TEST_F(RecordConvertTest, TheLevelStaysOnTheMessage) {
   EXPECT_EQ(Consume(*Convert(Text({{"UNIQ_KEY", "ID"}, {"DELAY", "3"}}))).properties,
-            Text({{"UNIQ_KEY", "ID"}, {"CLUSTER", "c"}, {"DELAY", "3"}}));
+            Text({{"UNIQ_KEY", "ID"}, {"CLUSTER", "c"}, {"DELAY", "3"}, {"MSG_REGION", "DefaultRegion"}}));
 }
 
 TEST_F(RecordConvertTest, AHalfMessageSaysWhenItIsAskedFor) {
