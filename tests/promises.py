@@ -24,6 +24,10 @@ PROMISES = {
         "the archive": "archive:",
         "grpcurl": "docs/grpcurl.md: every block",
     },
+    "console": {
+        "types and linter of the page": "the page passes",
+        **{f"job {number} of the console": f"job {number}:" for number in range(1, 6)},
+    },
     "torture": {
         "no loss under kill -9": r"series \d+: kill -9",
         "no loss when the power fails": r"series \d+: power loss",

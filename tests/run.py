@@ -32,6 +32,7 @@ class Part:
     limit_seconds: int  # unless --long
     prepares: list[list[str]] = dataclasses.field(default_factory=list)  # commands that install or compile; their failure only skips something
     arguments: list[str] = dataclasses.field(default_factory=list)  # of its runner
+    before_builds: list[list[str]] = dataclasses.field(default_factory=list)  # commands whose results the builds embed; their failure fails this part
 
 
 SERVER = ["fulmar", "fulmarctl", "fulmar-archive", "fulmar-bench"]
@@ -41,12 +42,14 @@ LANGUAGES = ["java", "go", "node", "python", "faults"]
 CLIENTS = ["tests/interop/run", "--install-only"]
 PREVIOUS = promises.RELEASED[-1]
 CHECKS = Part("checks", "layers, protocol tables, new files", ["lint"], [], {"dev": ["fulmar_generated"]}, 1800)
+CONSOLE = Part("console", "the web console in Chromium", ["browser"], [], {"release": SERVER}, 1500, before_builds=[["tools/build-console"]])
 
 # The order in which they run: what is cheap and likely to fail comes first.
 GATE = [
     CHECKS,
     Part("unit", "tests beside the code, models, simulated clusters", [], [], {"release": ["fulmar_unit_tests"]}, 900),
     Part("integration", "a running server, from outside", [], ["grpcurl", "postgresql"], {"release": INTEGRATION}, 600),
+    CONSOLE,
     Part("torture", "kill -9 and power loss under load", [], [], {"release": TORTURE}, 600),
     Part("interop", "official and classic clients", [], LANGUAGES, {"release": SERVER}, 900, [CLIENTS]),
 ]
@@ -55,7 +58,8 @@ FULL = [
     Part("unit", "tests beside the code, ASan + UBSan", ["fuzz"], [], {"dev": ["fulmar_unit_tests"]}, 2400),
     Part("integration", "a running server, from outside", [], ["grpcurl", "postgresql", "s3"], {"release": INTEGRATION}, 1200,
          [["tools/build-released", PREVIOUS]]),
-    Part("deploy", "image, chart, alert rules", ["deploy"], ["containers"], {"release": SERVER}, 2700),
+    CONSOLE,
+    Part("deploy", "image, chart, alert rules", ["deploy", "node"], ["containers"], {"release": SERVER}, 2700),
     Part("interop", "official and classic clients, upgrades", [], LANGUAGES, {"release": SERVER}, 3000,
          [CLIENTS, ["tools/build-released", PREVIOUS]], ["--previous-commit", PREVIOUS]),
     Part("torture", "kill -9 under load, simulated clusters", [], [], {"release": [*TORTURE, "simulation_test"]}, 900),
@@ -75,7 +79,7 @@ def prepare(parts):
         if status == -signal.SIGINT:
             raise KeyboardInterrupt
         for part in needed_by if status != 0 else ():
-            problems.setdefault(part.name, Record("FAIL", "what it needs", f"{command[0]} {command[1]} failed", again=" ".join(command), log=log))
+            problems.setdefault(part.name, Record("FAIL", "what it needs", f"{' '.join(command[:2])} failed", again=" ".join(command), log=log))
 
     def fetch():
         for want in dict.fromkeys(want for part in parts for want in part.wants):
@@ -85,6 +89,9 @@ def prepare(parts):
 
     for need in dict.fromkeys(need for part in parts for need in part.needs):
         do(["tools/install-deps", need], [part for part in parts if need in part.needs])
+    for part in parts:
+        for command in part.before_builds:
+            do(command, [part])
     with concurrent.futures.ThreadPoolExecutor(1) as pool:
         fetched = pool.submit(fetch)  # much of it waits for downloads
         for preset in dict.fromkeys(preset for part in parts for preset in part.builds):

@@ -106,6 +106,14 @@ jobs:
 # and extraEnv, envFrom, extraVolumes and extraVolumeMounts as servers do.
 archives: {}
 
+# The web console (docs/console.md), on the registries or the standalone server, behind the service NAME-console. Without acl, everybody who reaches it can read all messages.
+console:
+  enabled: false
+  readOnly: true
+  url: ""      # its public address, if you put an ingress in front of it
+  proxies: []  # the networks of that ingress
+  from: []     # with networkPolicy: who may connect, written as in `from:`. Empty: only kubectl port-forward
+
 # For Prometheus. A ServiceMonitor and a PrometheusRule need the resource types of the Prometheus operator.
 metrics:
   serviceMonitor:

@@ -55,6 +55,17 @@ spec:
         {{- range list "listen" "metrics" "data" }}
         - {name: FULMAR_SERVER_{{ upper . }}, value: {{ get $.config (printf "server.%s" .) | quote }}}
         {{- end }}
+        {{- $console := and ($root.Values.console).enabled (has .component (list "registry" "standalone")) }}
+        {{- if $console }}
+        - {name: FULMAR_CONSOLE_LISTEN, value: {{ regexReplaceAll "[0-9]+$" (get $.config "server.listen") "9480" | quote }}}
+        - {name: FULMAR_CONSOLE_READ_ONLY, value: {{ dig "readOnly" true $root.Values.console | quote }}}
+        {{- with $root.Values.console.url }}
+        - {name: FULMAR_CONSOLE_URL, value: {{ quote . }}}
+        {{- end }}
+        {{- with $root.Values.console.proxies }}
+        - {name: FULMAR_CONSOLE_PROXIES, value: {{ join "," . | quote }}}
+        {{- end }}
+        {{- end }}
         {{- with $values.extraEnv }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
@@ -65,6 +76,9 @@ spec:
         - {name: grpc, containerPort: 8081}
         - {name: vip, containerPort: 8079}
         - {name: metrics, containerPort: 9464}
+        {{- if $console }}
+        - {name: console, containerPort: 9480}
+        {{- end }}
       {{- with $values.lifecycle }}
       lifecycle: {{- toYaml . | nindent 8 }}
       {{- end }}

@@ -14,6 +14,10 @@ spec:
       from:
         - podSelector:  # the release's own pods and jobs
             matchLabels: {{- include "fulmar.selectorLabels" . | nindent 14 }}
+    {{- with (.Values.console).from }}
+    - ports: [{port: console}]
+      from: {{- toYaml . | nindent 8 }}
+    {{- end }}
     - ports: [{port: metrics}]
       {{- with .Values.networkPolicy.monitoring }}
       from: {{- toYaml . | nindent 8 }}

@@ -28,6 +28,22 @@ spec:
   {{- with .Values.service.externalTrafficPolicy }}
   externalTrafficPolicy: {{ . }}
   {{- end }}
+{{- if (.Values.console).enabled }}
+---
+# A service of its own, so that a load balancer for clients does not publish the console.
+apiVersion: v1
+kind: Service
+metadata: {{- include "fulmar.metadata" (dict "root" . "name" (printf "%s-console" $name)) | nindent 2 }}
+spec:
+  publishNotReadyAddresses: true  # it is needed most when something is wrong
+  {{- with include "fulmar.ipFamilies" . }}
+  {{- . | nindent 2 }}
+  {{- end }}
+  selector: {{- include "fulmar.selectorLabels" . | nindent 4 }}
+    app.kubernetes.io/component: {{ eq .Values.mode "standalone" | ternary $name (printf "%s-registry" $name) }}
+  ports:
+    - {name: console, port: 9480, targetPort: console}
+{{- end }}
 {{- if eq .Values.mode "cluster" }}
 {{- range until (include "fulmar.registryRoom" . | int) }}
 {{- include "fulmar.podService" (dict "root" $ "pod" (printf "%s-registry-%d" $name .)) }}
