@@ -161,7 +161,7 @@ void ShardMetrics::OnGroupDeleted(std::string_view group) {
 template <class Which>
 void ShardMetrics::RemoveGroups(const Which& which) {
   absl::erase_if(groups_, [&](auto& entry) {
-    const std::vector<std::string> topic_and_group = absl::StrSplit(entry.first, '\n');
+    const std::vector<std::string> topic_and_group = absl::StrSplit(entry.first, absl::MaxSplits('\n', 1));
     if (!which(topic_and_group)) return false;
     Remove(group_cap_, topic_and_group, entry.second);
     traffic_->Forget(topic_and_group[0], topic_and_group[1]);

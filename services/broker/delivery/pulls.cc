@@ -271,7 +271,9 @@ void Pulls::Answer(uint64_t id) {
     bytes += delivered.record.size();
     context_.trace.Add(TraceKind::kPulled, {pull->queue.topic_id, delivered.queue}, delivered.offset, 0, pull->command.group, pull->command.client.client_id);
   }
-  context_.observer().OnDelivered(pull->command.topic, pull->command.group, pull->outcome.messages.size(), bytes, 0);
+  // A pull can name any group, and metrics keep each name until its group is deleted.
+  const std::string_view counted = context_.state.FindGroup(pull->command.group) == nullptr ? std::string_view() : pull->command.group;
+  context_.observer().OnDelivered(pull->command.topic, counted, pull->outcome.messages.size(), bytes, 0);
   context_.quotas.Delivered(GroupOf(pull->command), pull->command.client.client_id, pull->outcome.messages.size(), bytes, context_.NowMs());
   std::move(pull->done)(std::move(pull->outcome));
 }

@@ -32,6 +32,11 @@ int32_t FailuresOf(const FailedCopy& copy) {
   return said == copy.max_retries && copy.delay_level == kFirstRetryLevel + said ? said + 1 : said;
 }
 
+// A client can name any topic, and metrics keep each name until its topic is deleted.
+std::string_view CountedTopic(ShardContext& context, const std::string& topic) {
+  return context.state.FindTopic(topic) == nullptr ? std::string_view() : topic;
+}
+
 }  // namespace
 
 absl::StatusOr<FailedMessages::Place> FailedMessages::FindIn(const Topic* topic, LogPosition position) const {
@@ -132,7 +137,7 @@ void FailedMessages::Decide(const index::GroupDefinition& group, const Failure& 
   MessageView message = *ParseMessageRecord(failure.record.view());
   MessageSource source{.topic = failure.topic, .since_ms = failure.since_ms, .failures = failure.failures};
   if (HasExpired(context_, message, source)) {
-    context_.observer().OnExpired(failure.topic, group.name, 1);
+    context_.observer().OnExpired(CountedTopic(context_, failure.topic), group.name, 1);
     return std::move(done)(absl::OkStatus());
   }
   const bool is_last =
@@ -154,7 +159,7 @@ absl::Status FailedMessages::EndInBroadcast(const Failure& failure, bool is_last
     return errors::BadRequest(
         absl::StrCat("the members of the broadcast group '", failure.group, "' retry by themselves"));
   }
-  context_.observer().OnGivenUp(failure.topic, failure.group);
+  context_.observer().OnGivenUp(CountedTopic(context_, failure.topic), failure.group);
   return absl::OkStatus();
 }
 
@@ -170,7 +175,7 @@ absl::Status FailedMessages::CheckShard(const Failure& failure) const {
 void FailedMessages::StoreDeadLetter(const Failure& failure, std::string record, index::DoneStatus done) {
   auto stored = [this, topic = failure.topic, group = failure.group,
                  done = std::move(done)](const absl::StatusOr<Sender::Placed>& placed) mutable {
-    if (placed.ok()) context_.observer().OnDeadLettered(topic, group);
+    if (placed.ok()) context_.observer().OnDeadLettered(CountedTopic(context_, topic), group);
     std::move(done)(placed.status());
   };
   definitions_.WithDeadLetterTopic(failure.group, [this, record = std::move(record),

@@ -6,6 +6,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "services/classic/consume/consume_members.h"
+#include "services/classic/wire/heartbeat.h"
 #include "services/classic/wire/json_body.h"
 #include "services/classic/wire/json_text.h"
 #include "services/common/errors.h"
@@ -34,6 +35,8 @@ absl::StatusOr<LockRequest> ParseLockRequest(std::string_view body) {
   LockRequest request{
       .group = group->get<std::string>(), .client = {.client_id = client->get<std::string>()}, .queues = {}};
   if (request.client.client_id.empty()) return bad("must name a clientId");
+  if (request.client.client_id.size() > kMaxClientIdBytes)
+    return bad(absl::StrCat("must have a clientId of at most ", kMaxClientIdBytes, " bytes"));
   if (queues == json.end() || !queues->is_array()) return request;
   if (queues->size() > kMaxQueues) return bad(absl::StrCat("may name at most ", kMaxQueues, " queues"));
   for (const nlohmann::json& each : *queues) {
@@ -52,6 +55,10 @@ absl::StatusOr<LockRequest> AllowedRequest(const Call& call) {
   FULMAR_RETURN_IF_ERROR(call.caller.CheckNeed(security::Need::kGroup, "LOCK_BATCH_MQ"));
   FULMAR_ASSIGN_OR_RETURN(LockRequest request, ParseLockRequest(call.request.body.view()));
   FULMAR_RETURN_IF_ERROR(call.caller.CheckGroup(request.group));
+  // One request renews the locks of all topics, so a forbidden one must not fail the others.
+  std::erase_if(request.queues, [&](const broker::QueueName& queue) {
+    return !call.caller.CheckConsume(request.group, queue.topic).ok();
+  });
   return request;
 }
 
