@@ -277,3 +277,12 @@ def _(context):
     check("1 retried" in gateway.ctl(*operator, "dlq", "retry", "g"), "an operator")
     got = json.loads(gateway.ctl("-o", "json", *app, "receive", "t", "--group", "g", "--ack", "--wait", "20s"))
     same((got["topic"], got["body"]), ("t", "m"))
+
+
+@case("retries: the preview of a reset does not count old retries, which do not come again", gate=True)
+def _(context):
+    server = context.server()
+    server.ctl("send", "t", "m")
+    Member(server, "g", ["t"]).consume(2, fails=always, delay_level=1, max_retries=1)
+
+    same(server.json("group", "reset-offset", "g", "--topic", "", "--to", "earliest", "--dry-run")["again"], "1")
