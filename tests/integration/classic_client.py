@@ -5,7 +5,7 @@ import struct
 from classic_port import SUCCESS, Connection
 from harness import same
 
-SEND, PULL, SAVE_OFFSET, MOVED, NOTHING_NEW = 10, 11, 15, 21, 19
+SEND, PULL, SAVE_OFFSET, NOTHING_NEW, PULL_AGAIN, MOVED = 10, 11, 15, 19, 20, 21
 
 
 class Client(Connection):
@@ -26,7 +26,7 @@ class Client(Connection):
         """The offset and the body of each message of the queue."""
         offset = 0
         while (answer := self.try_pull(topic, offset, queue))[0] != NOTHING_NEW:
-            same(answer[0] in (SUCCESS, MOVED), True, answer)
+            same(answer[0] in (SUCCESS, PULL_AGAIN, MOVED), True, answer)
             offset, stored, at = int(self.fields["nextBeginOffset"]), self.body, 0
             while at < len(stored):
                 size, its_offset, body_size = struct.unpack_from(">I16xq56xI", stored, at)
