@@ -120,7 +120,9 @@ void CompareWithTable(const std::string& endpoint) {
     for (const std::string user : {"producer", "reader", "consumer", "viewer", "operator", "fulmar"}) {
       SCOPED_TRACE(absl::StrCat(method->full_name(), " as ", user));
       Client client(endpoint, {.access_key = user, .secret = kSecret});
-      const bool may = IsEnough(user, *need);
+      // These requests search all topics by content, for which `view` also needs `sub` on all of them.
+      const bool lacks_sub = user == "viewer" && (method->name() == "FindMessages" || method->name() == "SearchMessages");
+      const bool may = IsEnough(user, *need) && !lacks_sub;
       // Whoever is let in may have to wait for ever: not to be refused by then is enough.
       const RawAnswer answer = client.Raw(PathOf(*method), RequestOf(*method), may ? absl::Milliseconds(500) : absl::Seconds(10));
       if (answer.status.error_code() == grpc::StatusCode::UNIMPLEMENTED) break;
