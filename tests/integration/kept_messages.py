@@ -4,6 +4,7 @@ import signal
 import subprocess
 
 from classic_client import Client
+from classic_consumer import Member
 from harness import case, check, same, until
 from shards import MOVE_SECONDS, Shards
 from shortened_logs import bodies_of
@@ -131,3 +132,22 @@ def _(context):
     check(server.ctl("send", "t", "third").startswith("dropped "), "it says so")
     same(server.json("send", "t", "fourth")["dropped"], True, "in JSON")
     same(bodies_in(server, "t"), [b"first"], "stored")
+
+
+@case("kept: a retry waits for as long as its topic would keep the message", gate=True)
+def _(context):
+    server = context.server(*QUICK)
+    for name, setting in (("awaited", "--keep-unconsumed"), ("long", "--retention-time")):
+        server.ctl("topic", "create", name, "--queues", 1, setting, "1h")
+        server.ctl("send", name, "precious")
+        member = Member(server, name, [name])
+        same(member.send_back(member.consume(1)[0], delay_level=1), (0, ""), "handing it back")
+        member.leave()
+    until(
+        lambda: server.json("topic", "describe", "%RETRY%long")["queueStates"][0]["nextOffset"], SECONDS, "both are due"
+    )
+
+    outlive_retention(server)
+
+    for name in ("awaited", "long"):
+        same(Member(server, name, [name]).consume(1)[0].body, b"precious", name)

@@ -21,6 +21,24 @@ bool HasCopies(const Topic& topic) {
   return std::any_of(topic.queues.begin(), topic.queues.end(), [](const Queue* queue) { return queue->has_copies(); });
 }
 
+// The group whose retries the topic holds; empty for other topics.
+std::string_view RetryingGroup(const Topic& topic) {
+  const std::string_view name = topic.definition.name;
+  return name.starts_with(index::kRetryPrefix) ? name.substr(index::kRetryPrefix.size()) : std::string_view();
+}
+
+// How long unconsumed messages wait. A retry stands for a message of one of its group's topics, so it waits for as long
+// as any of these would keep that.
+absl::Duration UnconsumedTime(Consumers& consumers, const Topic& topic, absl::Duration server_time) {
+  absl::Duration time = topic.definition.retention.unconsumed;
+  if (RetryingGroup(topic).empty()) return time;
+  consumers.ForEachOfGroup(RetryingGroup(topic), [&](const Subscription& subscription) {
+    const index::Retention& limits = subscription.topic->definition.retention;
+    time = std::max({time, limits.unconsumed, limits.time > server_time ? limits.time : absl::ZeroDuration()});
+  });
+  return time;
+}
+
 }  // namespace
 
 void TopicRetention::Start() {
@@ -69,8 +87,9 @@ void TopicRetention::CheckNext() {
 
 absl::StatusOr<int64_t> TopicRetention::AwaitedFrom(const Topic& topic, const Backlog& backlog, size_t queue) const {
   const index::QueueCounters& counters = topic.queues[queue]->counters;
-  if (topic.definition.retention.unconsumed == absl::ZeroDuration() || backlog.readers.empty()) return counters.next;
-  const absl::Time oldest = context_.env.clock.Now() - topic.definition.retention.unconsumed;
+  const absl::Duration time = UnconsumedTime(consumers_, topic, context_.options.retention_time);
+  if (time == absl::ZeroDuration() || (backlog.readers.empty() && RetryingGroup(topic).empty())) return counters.next;
+  const absl::Time oldest = context_.env.clock.Now() - time;
   FULMAR_ASSIGN_OR_RETURN(const int64_t young,
                           context_.state.index().FindByTime(topic.queues[queue]->id, counters, oldest));
   return std::max(young, backlog.queues[queue].first);
@@ -126,7 +145,8 @@ absl::StatusOr<int64_t> TopicRetention::KeptFrom(index::QueueId queue) {
   const Topic& topic = *context_.state.FindTopic(queue.topic_id);
   const auto number = static_cast<size_t>(queue.queue);
   if (topic.definition.retention.latest_of_key) return topic.queues[number]->counters.min;
-  if (topic.definition.retention.unconsumed == absl::ZeroDuration()) return topic.queues[number]->counters.next;
+  if (UnconsumedTime(consumers_, topic, context_.options.retention_time) == absl::ZeroDuration())
+    return topic.queues[number]->counters.next;
   return AwaitedFrom(topic, BacklogOf(consumers_, topic), number);
 }
 
