@@ -159,6 +159,7 @@ std::string ShardImpl::DamageText() const {
 void ShardImpl::OnChanges() {
   for (const auto& [name, topic_id] : changes_.deleted_topics) {
     Consumers::Ended ended = consumers_.RemoveTopic(topic_id);
+    member_queues_.TopicDeleted(name, ended.subscriptions);
     delivery_.EndOf(ended.subscriptions, errors::TopicNotFound(absl::StrCat("topic '", name, "' was deleted")));
     if (phase_ == Phase::kServing) progress_.Forget(std::move(ended.forget));
     for (const auto& [group, flights] : ended.freed) delivery_.WakeGroup(group);

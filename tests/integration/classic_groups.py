@@ -286,3 +286,19 @@ def _(context):
     topic_with(server, 8, "--retention-messages", 1, name="witness")
     await_oldest(server, 7, "witness")
     same([rows(server, "lag"), rows(server, "lag", "c", "pulled")], [[8], [8]], "the lags")
+
+
+@case("classic groups: a running member reads a topic that is created again from its beginning", gate=True)
+def _(context):
+    server = context.server()
+    topic_with(server, 5)
+    pulls_first, saves_first = Member(server, "g", ["t"]), Member(server, "h", ["t"])
+    for member in (pulls_first, saves_first):
+        member.consume(5)
+
+    server.ctl("topic", "delete", "t", "--force")
+    topic_with(server, 8)
+    saves_first.save("t", 5)
+
+    for member in (pulls_first, saves_first):
+        same(offsets(member.consume(8)), list(range(8)), member.group)

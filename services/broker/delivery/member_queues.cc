@@ -59,6 +59,15 @@ SubscribedQueue* MemberQueues::Find(const Group& group, const Queue& queue, cons
 }
 
 absl::StatusOr<SubscribedQueue*> MemberQueues::Enter(Group& group, const QueueName& name, const ClientRef& client) {
+  FULMAR_ASSIGN_OR_RETURN(SubscribedQueue* const queue, FindOrSubscribe(group, name, client));
+  if (!outdated_.empty() &&
+      outdated_.erase(Reading(group.definition.name, client.client_id, name.topic, name.queue)) > 0)
+    Moved(*queue);
+  return queue;
+}
+
+absl::StatusOr<SubscribedQueue*> MemberQueues::FindOrSubscribe(Group& group, const QueueName& name,
+                                                               const ClientRef& client) {
   FULMAR_ASSIGN_OR_RETURN(const Queue* const queue, FindQueue(context_, name.topic, name.queue));
   if (SubscribedQueue* const known = Find(group, *queue, client); known != nullptr) return known;
   if (EachGetsAll(group) && members_.Find(group.definition.name, client.client_id) == nullptr)
@@ -162,7 +171,9 @@ absl::StatusOr<std::optional<int64_t>> MemberQueues::Admit(const PullCommand& pu
   const std::string& client = pull.client.client_id;
   const bool is_beyond = pull.refuse_outside && pull.offset > queue.counters.next;
   SubscribedQueue* own = Of(pull);
-  if (own == nullptr && pull.has_queue && pull.lacks_place) {
+  const bool is_outdated =
+      !outdated_.empty() && outdated_.contains(Reading(pull.group, client, pull.topic, pull.queue));
+  if (pull.has_queue && (is_outdated || (own == nullptr && pull.lacks_place))) {
     if (Group* const group = context_.state.FindGroup(pull.group); group != nullptr && !group->deleting) {
       FULMAR_ASSIGN_OR_RETURN(own, Enter(*group, {pull.topic, pull.queue}, pull.client));
     }
@@ -199,6 +210,7 @@ void MemberQueues::Answered(SubscribedQueue& queue, const ClientRef& client, con
 // ---- who has the queue
 
 absl::Status MemberQueues::Lend(SubscribedQueue& queue, Loan& loan, const ClientRef& client, absl::Duration time) {
+  if (loan.group.empty()) loan.group = queue.subscription.group_name();
   loan.client_id = client.client_id;
   loan.waits = queue.progress.busy() > 0;
   if (!loan.waits) loan.until_ms = std::max(loan.until_ms, In(time));
@@ -266,6 +278,7 @@ void MemberQueues::Sweep() {
   const int64_t now_ms = context_.NowMs();
   locks_.Expire(now_ms);
   absl::erase_if(loans_, [this](const auto& loan) { return consumers_.Find(loan.first.first) == nullptr; });
+  absl::erase_if(outdated_, [this](const Reading& reading) { return !StillSubscribes(reading); });
   TellResets();
   absl::btree_set<std::string> may_take;
   for (auto it = loans_.begin(); it != loans_.end();) {
@@ -300,6 +313,19 @@ void MemberQueues::Moved(SubscribedQueue& queue) {
   loan.fence.emplace(queue.progress.cursor());
   loan.fence_until_ms = In(GroupMembers::kSilence);
   loan.tell_at_ms = In(kPullsPause);
+}
+
+void MemberQueues::TopicDeleted(const std::string& topic, const std::vector<uint64_t>& subscriptions) {
+  for (const uint64_t id : subscriptions) {
+    for (auto it = loans_.lower_bound(Key(id, 0)); it != loans_.end() && it->first.first == id; ++it)
+      outdated_.insert(Reading(it->second.group, it->second.client_id, topic, it->first.second));
+  }
+}
+
+bool MemberQueues::StillSubscribes(const Reading& reading) const {
+  const GroupMember* const member = members_.Find(std::get<0>(reading), std::get<1>(reading));
+  return member != nullptr && std::any_of(member->topics.begin(), member->topics.end(),
+                                          [&reading](const auto& topic) { return topic.name == std::get<2>(reading); });
 }
 
 absl::Status MemberQueues::CheckFence(const SubscribedQueue& queue, Loan& loan, const ClientRef& client,

@@ -4,9 +4,12 @@
 #include <cstdint>
 #include <optional>
 #include <string>
+#include <tuple>
 #include <utility>
+#include <vector>
 
 #include "absl/container/btree_map.h"
+#include "absl/container/btree_set.h"
 #include "services/broker/base/shard_context.h"
 #include "services/broker/delivery/delivery.h"
 #include "services/broker/delivery/queue_changes.h"
@@ -64,6 +67,8 @@ class MemberQueues {
   void AwaitMembers(const std::string& group);
   // The progress was moved, and not by a member: the members have to follow.
   void Moved(SubscribedQueue& queue);
+  // Members keep their offsets of a deleted topic. In a new topic of that name they have to follow, as after Moved().
+  void TopicDeleted(const std::string& topic, const std::vector<uint64_t>& subscriptions);
   // Its queues are free in a moment, when its last offsets have come; locked ones only if it `said_so`.
   void Left(const GroupMember& member, bool said_so);
   // Each second: gives back what no member has any more, and tells members what they have to know.
@@ -72,6 +77,7 @@ class MemberQueues {
  private:
   // Times are milliseconds of the steady clock.
   struct Loan {
+    std::string group;
     std::string client_id;    // who asked for the queue last
     int64_t until_ms = 0;     // it has the queue until then, even without a lock
     bool waits = false;       // for receivers to finish
@@ -82,12 +88,15 @@ class MemberQueues {
     int64_t fence_until_ms = 0;
     int64_t tell_at_ms = INT64_MAX;  // of the reset, if it has not pulled by then
   };
-  using Key = std::pair<uint64_t, int32_t>;  // subscription, queue
+  using Key = std::pair<uint64_t, int32_t>;                                    // subscription, queue
+  using Reading = std::tuple<std::string, std::string, std::string, int32_t>;  // group, client, topic, queue
 
   static Key KeyOf(const SubscribedQueue& queue) { return {queue.subscription.id, queue.queue.id.queue}; }
   int64_t In(absl::Duration time) const { return context_.NowMs() + absl::ToInt64Milliseconds(time); }
   SubscribedQueue* Find(const Group& group, const Queue& queue, const ClientRef& client);
   absl::StatusOr<SubscribedQueue*> Enter(Group& group, const QueueName& name, const ClientRef& client);
+  absl::StatusOr<SubscribedQueue*> FindOrSubscribe(Group& group, const QueueName& name, const ClientRef& client);
+  bool StillSubscribes(const Reading& reading) const;
   bool IsUndecided(const SubscribedQueue& queue) const;
   void Decide(SubscribedQueue& queue);
   absl::Status Lend(SubscribedQueue& queue, Loan& loan, const ClientRef& client, absl::Duration time);
@@ -104,6 +113,7 @@ class MemberQueues {
   GroupMembers& members_;
   QueueLocks& locks_;
   absl::btree_map<Key, Loan> loans_;
+  absl::btree_set<Reading> outdated_;  // their offsets are those of a deleted topic
 };
 
 }  // namespace fulmar::broker
