@@ -114,6 +114,8 @@ absl::Status RestoreParts(common::Files& files, const std::vector<Part>& parts, 
     FULMAR_RETURN_IF_ERROR(files.Remove(RestoreMark(dirs.*part.log)));
     FULMAR_RETURN_IF_ERROR(files.SyncDir(dirs.*part.log));
   }
+  std::cerr << "This folder leads alone, as replica " << arguments.replica << ". Never start it beside replicas that still have their data: acknowledged messages would be lost. "
+            << "A single lost replica needs no restore; start it with an empty folder.\n";
   return absl::OkStatus();
 }
 
