@@ -52,8 +52,11 @@ TEST_F(EveryCallTest, EveryFieldOfACommandReachesTheShard) {
   shard_.Peek([](auto& s) {
     const ClientRef rust = ClientOf({.client_id = "client", .name_space = "", .language = "RUST"});
     {
-      const auto& [client, topic, type, queue, messages, remaining, arrived, are_copies] = s.sends.at(0);
+      const auto& [client, topic, type, queue, messages, remaining, arrived, are_copies, is_classic, producer_group] =
+          s.sends.at(0);
       EXPECT_FALSE(are_copies);
+      EXPECT_FALSE(is_classic);
+      EXPECT_EQ(producer_group, "");
       EXPECT_EQ(client, rust);
       EXPECT_EQ(topic, "orders");
       EXPECT_EQ(type, pb::NORMAL);
@@ -122,7 +125,8 @@ TEST_F(EveryCallTest, EveryFieldOfACommandReachesTheShard) {
       EXPECT_FALSE(refuse_outside);
     }
     {
-      const auto& [client, topic, transaction_id, resolution] = s.ends.at(0);
+      const auto& [client, topic, transaction_id, resolution, by_number] = s.ends.at(0);
+      EXPECT_FALSE(by_number.has_value());
       EXPECT_EQ(client, rust);
       EXPECT_EQ(topic, "orders");
       EXPECT_EQ(transaction_id, "transaction");
