@@ -12,6 +12,7 @@
 #include "absl/strings/str_format.h"
 #include "absl/time/clock.h"
 #include "apache/rocketmq/v2/admin.pb.h"
+#include "fulmar/admin/v1/insight.pb.h"
 #include "fulmar/classic/v1/classic.pb.h"
 #include "fulmar/ledger/v1/ledger.pb.h"
 #include "fulmar/offset/v1/offset.pb.h"
@@ -172,7 +173,7 @@ std::vector<const google::protobuf::MethodDescriptor*> AllMethods() {
   for (const google::protobuf::FileDescriptor* file :
        {v2::QueryRouteRequest::descriptor()->file(), v2::ListSubscriptionRequest::descriptor()->file(), admin::CreateTopicRequest::descriptor()->file(),
         offset::v1::GetTopicRequest::descriptor()->file(), registry::v1::Announcement::descriptor()->file(), ledger::v1::GetRequest::descriptor()->file(),
-        replication::v1::Accepted::descriptor()->file(), fulmar::classic::v1::Passed::descriptor()->file()}) {
+        replication::v1::Accepted::descriptor()->file(), fulmar::classic::v1::Passed::descriptor()->file(), admin::ShardQuestion::descriptor()->file()}) {
     for (int i = 0; i < file->service_count(); ++i) {
       for (int j = 0; j < file->service(i)->method_count(); ++j) methods.push_back(file->service(i)->method(j));
     }

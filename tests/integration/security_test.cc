@@ -152,7 +152,7 @@ class SecurityTest : public testing::Test {
 };
 
 TEST_F(SecurityTest, EveryMethodRefusesWhoIsNobodyOrMayNothing) {
-  EXPECT_THAT(AskForEveryMethod(server->endpoint()), ElementsAre("fulmar.classic.v1.Lines", "fulmar.offset.v1.OffsetService", "fulmar.registry.v1.RegistryService", "fulmar.replication.v1.Replication"));
+  EXPECT_THAT(AskForEveryMethod(server->endpoint()), ElementsAre("fulmar.admin.v1.ShardReportService", "fulmar.classic.v1.Lines", "fulmar.offset.v1.OffsetService", "fulmar.registry.v1.RegistryService", "fulmar.replication.v1.Replication"));
 }
 
 TEST_F(SecurityTest, EveryRpcAsksForTheRightThatTheTableNames) { CompareWithTable(server->endpoint()); }
@@ -194,9 +194,10 @@ TEST_F(SecurityTest, EveryProcessOfAClusterRefusesThemToo) {
   ASSERT_TRUE(Soon([&] { return app.Send(OneOf(NewMessage("orders"))).status().code() == v2::OK; }));
 
   for (const ServerProcess* const process : {&offset, &registry, &broker}) CompareWithTable(process->endpoint());
-  EXPECT_THAT(AskForEveryMethod(registry.endpoint()), ElementsAre("fulmar.classic.v1.Lines", "fulmar.offset.v1.OffsetService", "fulmar.replication.v1.Replication"));
+  EXPECT_THAT(AskForEveryMethod(registry.endpoint()), ElementsAre("fulmar.admin.v1.ShardReportService", "fulmar.classic.v1.Lines", "fulmar.offset.v1.OffsetService", "fulmar.replication.v1.Replication"));
   EXPECT_THAT(AskForEveryMethod(broker.endpoint()), ElementsAre("fulmar.offset.v1.OffsetService", "fulmar.registry.v1.RegistryService"));
-  EXPECT_THAT(AskForEveryMethod(offset.endpoint()), ElementsAre("apache.rocketmq.v2.MessagingService", "fulmar.classic.v1.Lines", "fulmar.registry.v1.RegistryService"));
+  EXPECT_THAT(AskForEveryMethod(offset.endpoint()), ElementsAre("apache.rocketmq.v2.MessagingService", "fulmar.admin.v1.InsightService", "fulmar.admin.v1.ShardReportService",
+                                                                "fulmar.classic.v1.Lines", "fulmar.registry.v1.RegistryService"));
 }
 
 TEST_F(SecurityTest, TheAuditLogTellsWhatAdministratorsAskForWithoutKeys) {
