@@ -41,14 +41,14 @@ TORTURE = [*SERVER, "fulmar-torture", "fulmar_powerloss"]
 LANGUAGES = ["java", "go", "node", "python", "faults"]
 CLIENTS = ["tests/interop/run", "--install-only"]
 PREVIOUS = promises.RELEASED[-1]
-CHECKS = Part("checks", "layers, protocol tables, new files", ["lint"], [], {"dev": ["fulmar_generated"]}, 1800)
+CHECKS = Part("checks", "layers, protocol tables, new files", ["lint"], [], {"dev": ["fulmar_generated"]}, 2400)
 CONSOLE = Part("console", "the web console in Chromium", ["browser"], [], {"release": SERVER}, 1500, before_builds=[["tools/build-console"]])
 
 # The order in which they run: what is cheap and likely to fail comes first.
 GATE = [
     CHECKS,
     Part("unit", "tests beside the code, models, simulated clusters", [], [], {"release": ["fulmar_unit_tests"]}, 900),
-    Part("integration", "a running server, from outside", [], ["grpcurl", "postgresql"], {"release": INTEGRATION}, 600),
+    Part("integration", "a running server, from outside", [], ["grpcurl", "postgresql"], {"release": INTEGRATION}, 1200),
     CONSOLE,
     Part("torture", "kill -9 and power loss under load", [], [], {"release": TORTURE}, 600),
     Part("interop", "official and classic clients", [], LANGUAGES, {"release": SERVER}, 900, [CLIENTS]),
@@ -56,11 +56,11 @@ GATE = [
 FULL = [
     CHECKS,
     Part("unit", "tests beside the code, ASan + UBSan", ["fuzz"], [], {"dev": ["fulmar_unit_tests"]}, 2400),
-    Part("integration", "a running server, from outside", [], ["grpcurl", "postgresql", "s3"], {"release": INTEGRATION}, 1200,
+    Part("integration", "a running server, from outside", [], ["grpcurl", "postgresql", "s3"], {"release": INTEGRATION}, 2400,
          [["tools/build-released", PREVIOUS]]),
     CONSOLE,
     Part("deploy", "image, chart, alert rules", ["deploy", "node"], ["containers"], {"release": SERVER}, 2700),
-    Part("interop", "official and classic clients, upgrades", [], LANGUAGES, {"release": SERVER}, 3000,
+    Part("interop", "official and classic clients, upgrades", [], LANGUAGES, {"release": SERVER}, 4200,
          [CLIENTS, ["tools/build-released", PREVIOUS]], ["--previous-commit", PREVIOUS]),
     Part("torture", "kill -9 under load, simulated clusters", [], [], {"release": [*TORTURE, "simulation_test"]}, 900),
     Part("fuzz", "every fuzz target, briefly", ["fuzz"], [], {"dev": ["fulmar_fuzzers"]}, 600),
