@@ -155,9 +155,9 @@ class Agent:
 class Client:
     _names = itertools.count(1)
 
-    def __init__(self, agent, kind, endpoint, **options):
+    def __init__(self, agent, kind, endpoint, request_timeout_ms=REQUEST_TIMEOUT_MS, **options):
         self.agent, self.name = agent, f"{kind}-{next(Client._names)}"
-        agent.call("start", self.name, kind=kind, endpoint=endpoint, request_timeout_ms=REQUEST_TIMEOUT_MS, timeout=60, **options)
+        agent.call("start", self.name, kind=kind, endpoint=endpoint, request_timeout_ms=request_timeout_ms, timeout=60, **options)
 
     def stop(self, seconds=60):
         self.agent.call("stop", self.name, timeout=seconds)

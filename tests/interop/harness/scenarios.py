@@ -233,7 +233,8 @@ def sends_and_receives(c):
         c.send(producer, topic, c.random.randbytes(LARGE_BODY), tag="large"),
     ]
     check(len({s.message_id for s in sent}) == len(sent), "message ids repeat")
-    consumer = c.simple(group, topic)
+    # Python's client turns the large body into text while the deadline of its receive runs: see Context.expect_large_bodies().
+    consumer = c.simple(group, topic, request_timeout_ms=20000) if c.lang == "python" else c.simple(group, topic)
     seen = {m.message_id: m for m in receive_until(consumer, has_all(sent), SECONDS)}
     for one in sent:
         check_same(seen[one.message_id], one)
