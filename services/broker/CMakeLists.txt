@@ -72,6 +72,13 @@ fulmar_library(fulmar_broker HOT
     delivery/retry_finder.cc
     settle/dead_letter_retries.cc
     shard_dead_letter_calls.cc
+    # The other jobs of ShardImpl.
+    shard_claim.cc
+    shard_clients.cc
+    shard_handover.cc
+    shard_index_upkeep.cc
+    shard_reports.cc
+    shard_waiting_calls.cc
   DEPS fulmar_broker_filter fulmar_broker_queue fulmar_broker_state fulmar_common fulmar_log fulmar_index)
 
 # Each class by itself.

@@ -151,12 +151,16 @@ class ShardImpl final : public Shard, private log::StateMachine {
   absl::Status TakesUserRecords() const override;
   bool TakesEntries() const override { return !context_.env.kv.overfull(); }
 
+  void StartClaiming();
   void MakeHandleKey();
   void Claim();
   bool Claims(Term term) const { return (phase_ == Phase::kClaiming || phase_ == Phase::kFenced) && context_.term == term; }
   void ClaimLater(Term term);
   void OnRefused(const absl::Status& why);
   void OnClaimed(Term term, absl::StatusOr<std::vector<index::QueueProgress>> progress);
+  // Takes the newer of the claimed and the logged progress of each queue into use.
+  void Adopt(std::vector<index::QueueProgress> claimed);
+  void Serve();
   void StepDown(Phase phase, const absl::Status& why);
   void OnChanges();
   // Ends serving when the index turns out to be damaged.

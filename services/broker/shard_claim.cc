@@ -1,0 +1,134 @@
+// How a leader claims the progress of its groups from the offset service.
+#include <algorithm>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "services/broker/shard_impl.h"
+#include "services/broker/state/records.h"
+#include "services/common/errors.h"
+#include "services/common/log.h"
+
+namespace fulmar::broker {
+namespace {
+
+constexpr absl::Duration kFirstClaimBackoff = absl::Milliseconds(50);
+constexpr absl::Duration kMaxClaimBackoff = absl::Seconds(1);
+
+}  // namespace
+
+void ShardImpl::StartClaiming() {
+  phase_ = Phase::kClaiming;
+  claim_backoff_ = kFirstClaimBackoff;
+  claims_again_ = false;
+  RunWaiting();
+  if (context_.state.newest_key() == nullptr) {
+    MakeHandleKey();
+  } else {
+    Claim();
+  }
+}
+
+void ShardImpl::MakeHandleKey() {
+  HandleKey key;
+  key.id = 1;
+  context_.env.random.Fill(key.secret.data(), key.secret.size());
+  log_->Append(
+      log::RecordType::kHandleKey, EncodeHandleKey(key), log::Durability::kSync, log::AppendClass::kInternal,
+      [this, term = context_.term](const absl::StatusOr<log::RecordPlace>& place) {
+        if (phase_ != Phase::kClaiming || context_.term != term) return;
+        if (place.ok()) return Claim();
+        FULMAR_LOG(kError, "handle_key_not_logged", {{"shard", context_.options.name}, {"error", place.status()}});
+        context_.After(kMaxClaimBackoff, [this, term] {
+          if (phase_ == Phase::kClaiming && context_.term == term) MakeHandleKey();
+        });
+      });
+}
+
+void ShardImpl::Claim() {
+  context_.env.progress.Claim(
+      context_.Self(), context_.term,
+      context_.OnShard<absl::StatusOr<std::vector<index::QueueProgress>>>(
+          [this, term = context_.term](absl::StatusOr<std::vector<index::QueueProgress>> progress) {
+            if (!Claims(term) || !progress.ok()) return OnClaimed(term, std::move(progress));
+            history_.Check(*std::move(progress), [this, term](auto checked) { OnClaimed(term, std::move(checked)); });
+          }));
+}
+
+void ShardImpl::OnClaimed(Term term, absl::StatusOr<std::vector<index::QueueProgress>> progress) {
+  if (!Claims(term)) return;
+  if (absl::IsFailedPrecondition(progress.status())) {
+    if (phase_ != Phase::kFenced || health_ != progress.status()) StepDown(Phase::kFenced, progress.status());
+    return ClaimLater(term);
+  }
+  if (!progress.ok()) {
+    health_ = errors::HaNotAvailable(absl::StrCat("progress cannot be claimed: ", progress.status().message()));
+    FULMAR_LOG_EVERY(absl::Seconds(10), kWarn, "progress_not_claimed",
+                     {{"shard", context_.options.name}, {"error", progress.status()}});
+    return ClaimLater(term);
+  }
+  Adopt(*std::move(progress));
+  Serve();
+}
+
+void ShardImpl::Adopt(std::vector<index::QueueProgress> claimed) {
+  std::vector<index::QueueProgress> kept = index::MergeChanges(std::move(claimed));
+  absl::btree_map<ShardState::ProgressId, uint64_t> at_service;
+  for (const index::QueueProgress& entry : kept)
+    at_service[{entry.group, {entry.topic_id, entry.queue}, entry.instance, 0}] = entry.sequence;
+  std::vector<index::QueueProgress> logged;
+  for (const auto& [id, copy] : context_.state.logged_progress()) {
+    absl::StatusOr<index::QueueProgress> entry = context_.state.ReadLoggedProgress(id);
+    if (entry.ok()) logged.push_back(*std::move(entry));
+  }
+  for (index::QueueProgress& entry : index::MergeChanges(std::move(logged))) {
+    const auto old = at_service.find({entry.group, {entry.topic_id, entry.queue}, entry.instance, 0});
+    if (claims_again_ && old != at_service.end()) entry.sequence = std::max(entry.sequence, old->second + 1);
+    kept.push_back(std::move(entry));
+  }
+  claims_again_ = false;
+  context_.restored_serial = context_.last_serial;
+  consumers_.Adopt(std::move(kept));
+  consumers_.ForEach([&](Subscription& subscription) {
+    for (auto& queue : subscription.queues) {
+      const auto known = at_service.find({subscription.group_name(), queue->queue.id,
+                                          subscription.instance == nullptr ? "" : subscription.instance->client_id, 0});
+      queue->confirmed = known == at_service.end() ? 0 : known->second;
+      if (queue->sequence > queue->confirmed) progress_.MarkLacking(*queue);
+    }
+  });
+}
+
+// Whoever is refused asks again: the mistake may be corrected, or the other one gone for good.
+void ShardImpl::ClaimLater(Term term) {
+  context_.After(claim_backoff_, [this, term] {
+    if (Claims(term)) Claim();
+  });
+  claim_backoff_ = std::min(claim_backoff_ * 2, kMaxClaimBackoff);
+}
+
+void ShardImpl::OnRefused(const absl::Status& why) {
+  if (phase_ != Phase::kServing) return;
+  if (!absl::IsAborted(why)) {
+    StepDown(Phase::kFenced, why);
+    return ClaimLater(context_.term);
+  }
+  if (std::exchange(claims_again_, true)) return;
+  FULMAR_LOG(kWarn, "offset_service_has_older_data",
+             {{"shard", context_.options.name},
+              {"effect", "the shard claims its progress again, and gives back what the service lacks"}});
+  progress_.LogAll(why, [this, why, term = context_.term](const absl::Status& logged) {
+    if (phase_ != Phase::kServing || context_.term != term) return;
+    if (!logged.ok()) {
+      claims_again_ = false;  // the next refusal tries it again
+      return;
+    }
+    // Not inside the flusher, which begins anew.
+    context_.Post([this, why, term] {
+      if (phase_ != Phase::kServing || context_.term != term) return;
+      StepDown(Phase::kClaiming, why);
+      Claim();
+    });
+  });
+}
+
+}  // namespace fulmar::broker

@@ -1,0 +1,115 @@
+// How ShardImpl tracks clients and their subscriptions.
+#include <utility>
+
+#include "services/broker/shard_impl.h"
+#include "services/common/errors.h"
+#include "services/common/log.h"
+
+namespace fulmar::broker {
+namespace {
+
+constexpr absl::Duration kClientSweep = absl::Seconds(1);
+
+}  // namespace
+
+void ShardImpl::ClientProduces(const ClientRef& client, std::vector<std::string> topics) {
+  context_.Post([this, client, topics = std::move(topics)] {
+    const uint64_t number = clients_.Touch(client, context_.NowMs());
+    for (const std::string& topic : topics) producers_.Add(number, topic, Producers::Because::kNamedIt);
+  });
+}
+
+void ShardImpl::TouchClient(const ClientRef& client, const std::string& group) {
+  context_.Post([this, client, group] {
+    const uint64_t number = clients_.Touch(client, context_.NowMs());
+    if (!group.empty()) clients_.JoinGroup(number, group);
+  });
+}
+
+void ShardImpl::ClientStream(const ClientRef& client, int delta) {
+  context_.Post([this, client, delta] { clients_.Stream(client, delta, context_.NowMs()); });
+}
+
+void ShardImpl::ClientTerminated(const std::string& client_id, const std::string& group) {
+  context_.Post([this, client_id, group] {
+    const uint64_t number = clients_.Remove(client_id);
+    if (number == 0) return;
+    FULMAR_LOG(kDebug, "client_terminated", {{"group", group}});
+    ClientsGone({number}, RetryTimes::Gone::kSaidSo);
+  });
+}
+
+void ShardImpl::SweepClients() {
+  if (phase_ == Phase::kStopping || phase_ == Phase::kStopped) return;
+  CheckDamage();
+  ClientsGone(clients_.TakeGone(context_.NowMs()), RetryTimes::Gone::kVanished);
+  retry_.ConnectionsEnded(clients_.TakeCut());
+  ExpireDedup();
+  if (phase_ == Phase::kServing) {
+    transaction_checks_.Look();
+    SweepMembers();
+    Consumers::Ended ended =
+        consumers_.SweepInstances([this](SubscribedQueue& queue) { queue_changes_.Changed(queue); });
+    delivery_.EndOf(ended.subscriptions, errors::MessageNotFound("the client was gone for too long"));
+    progress_.Forget(std::move(ended.forget));
+  }
+  context_.quotas.Sweep(context_.NowMs());
+  context_.After(kClientSweep, [this] { SweepClients(); });
+}
+
+void ShardImpl::NoteReceived() {
+  retry_.ConnectionsEnded(clients_.TakeCut());
+  retry_.NoteReceived();
+}
+
+void ShardImpl::ClientsGone(const std::vector<uint64_t>& numbers, RetryTimes::Gone how) {
+  producers_.Remove(numbers);
+  retry_.ClientsGone(numbers, how);
+}
+
+void ShardImpl::Subscribe(ClientRef client, std::string group, std::vector<std::string> topics, DoneStatus done) {
+  When(Need::kServe, [this, client = std::move(client), group = std::move(group), topics = std::move(topics),
+                      done = std::move(done)](const absl::Status& ready) mutable {
+    if (!ready.ok()) return std::move(done)(ready);
+    definitions_.WithGroup(group, [this, client = std::move(client), group, topics = std::move(topics),
+                                   done = std::move(done)](const absl::StatusOr<Group*>& found) mutable {
+      if (!found.ok()) return std::move(done)(found.status());
+      SubscribeNext(std::move(client), std::move(group), std::move(topics), std::move(done));
+    });
+  });
+}
+
+void ShardImpl::SubscribeNext(ClientRef client, std::string group, std::vector<std::string> topics, DoneStatus done) {
+  if (phase_ != Phase::kServing) return std::move(done)(WhyNot());
+  // Kept before the client hears of it: from then on no message may pass it by.
+  if (topics.empty()) return progress_.WhenKept(std::move(done));
+  const std::string topic = std::move(topics.back());
+  topics.pop_back();
+  definitions_.WithTopic(topic, [this, client = std::move(client), group = std::move(group), topics = std::move(topics),
+                                 done = std::move(done)](absl::StatusOr<Topic*> found) mutable {
+    Group* const its_group = context_.state.FindGroup(group);
+    if (found.ok() && its_group != nullptr && !its_group->deleting) {
+      if (const auto entered = delivery_.Enter(*its_group, **found, client); !entered.ok())
+        return std::move(done)(entered.status());
+    }
+    // Not one inside the other: a client may name many.
+    context_.Post([this, client = std::move(client), group = std::move(group), topics = std::move(topics),
+                   done = std::move(done)]() mutable {
+      SubscribeNext(std::move(client), std::move(group), std::move(topics), std::move(done));
+    });
+  });
+}
+
+void ShardImpl::ClientLooksFor(const ClientRef& client, const std::string& topic) {
+  context_.Post([this, client, topic] {
+    Topic* const found = phase_ == Phase::kServing ? context_.state.FindTopic(topic) : nullptr;
+    if (found == nullptr || found->deleting) return;
+    for (const std::string& name : clients_.GroupsOf(client.client_id)) {
+      Group* const group = context_.state.FindGroup(name);
+      if (group == nullptr || group->deleting || group->definition.mode != index::ConsumeMode::kBroadcast) continue;
+      delivery_.Enter(*group, *found, client).IgnoreError();  // a receive will say it
+    }
+  });
+}
+
+}  // namespace fulmar::broker

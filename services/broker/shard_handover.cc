@@ -1,0 +1,38 @@
+// How a leader hands the shard over to another replica.
+#include <utility>
+
+#include "services/broker/shard_impl.h"
+
+namespace fulmar::broker {
+
+void ShardImpl::TransferLeader(uint64_t id, DoneStatus done) {
+  context_.Post([this, to = id, done = std::move(done)]() mutable {
+    if (phase_ != Phase::kServing) return std::move(done)(WhyNot());
+    if (to == context_.options.log.node_id) return std::move(done)(absl::OkStatus());
+    if (handover_.has_value())
+      return std::move(done)(absl::UnavailableError("leadership is being handed over already"));
+    const uint64_t handover = ++last_handover_;
+    handover_ = Handover{handover, to, std::move(done)};
+    // The next leader learns from the offset service what is out at clients.
+    NoteReceived();
+    progress_.WhenKept([this, handover](const absl::Status& kept) {
+      if (!handover_.has_value() || handover_->id != handover) return;
+      const absl::Status asked = kept.ok() ? log_->TransferLeader(handover_->to) : kept;
+      if (!asked.ok()) EndHandover(asked);
+    });
+    context_.After(2 * context_.options.progress_write_timeout, [this, handover] {
+      if (handover_.has_value() && handover_->id == handover)
+        EndHandover(absl::DeadlineExceededError("the other replica did not take over"));
+    });
+  });
+}
+
+void ShardImpl::EndHandover(const absl::Status& result) {
+  if (!handover_.has_value()) return;
+  DoneStatus done = std::move(handover_->done);
+  handover_.reset();
+  std::move(done)(result);
+  if (phase_ == Phase::kServing && context_.MayServe()) OnLease();
+}
+
+}  // namespace fulmar::broker

@@ -1,0 +1,134 @@
+// How ShardImpl flushes, trims, copies and replaces its index, and reports damage.
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "services/broker/shard_impl.h"
+#include "services/common/errors.h"
+#include "services/index/clear_store.h"
+#include "services/index/store_copy.h"
+#include "services/log/frame.h"
+#include "services/log/segment_names.h"
+
+namespace fulmar::broker {
+
+// An index may know messages that lie before the log's begin.
+void ShardImpl::TrimToLog() {
+  ShardState::TrimPlace at;
+  while (context_.state.damage().ok()) {
+    const absl::StatusOr<bool> done = context_.state.Trim(log_->Stats().begin, at, 1000, [](Queue&) {});
+    if (!done.ok() || *done) break;
+  }
+}
+
+void ShardImpl::CheckDamage() {
+  if (context_.state.damage().ok() || phase_ == Phase::kDamaged || phase_ == Phase::kStopping ||
+      phase_ == Phase::kStopped)
+    return;
+  StepDown(Phase::kDamaged, absl::DataLossError(DamageText()));
+}
+
+// What an operator reads in health, log and metrics page.
+std::string ShardImpl::DamageText() const {
+  const std::string_view why = context_.state.damage().message();
+  const std::optional<ShardState::UnreadableRecord>& record = context_.state.unreadable();
+  if (!record) {
+    return absl::StrCat("the index of shard '", context_.options.name, "' is damaged (", why,
+                        "): stop the process and run `fulmar index rebuild`, which makes it again from the log");
+  }
+  std::string file;
+  for (const log::SegmentInfo& segment : log_->Segments()) {
+    if (segment.base <= record->position && record->position < segment.end) {
+      file = absl::StrCat(" in ", log::SegmentPath(context_.options.log.dir, segment.base), " near byte ",
+                          static_cast<int64_t>(log::kSegmentHeaderBytes) + record->position.value - segment.base.value);
+    }
+  }
+  return absl::StrCat("the log of shard '", context_.options.name, "' has a record of type ",
+                      static_cast<int>(record->type), " at position ", record->position.value, file,
+                      " that this version cannot read (", why,
+                      "). Its checksum is right, so nothing is lost: start the newer version that wrote it; if there "
+                      "was none, keep the folder and report this");
+}
+
+void ShardImpl::ScheduleIndexFlush(uint64_t bytes) {
+  unflushed_bytes_ += bytes;
+  if (unflushed_bytes_ >= context_.options.index_flush_bytes) {
+    unflushed_bytes_ = 0;
+    context_.env.kv.FlushAsync();
+  }
+  if (index_flush_armed_) return;
+  index_flush_armed_ = true;
+  context_.After(context_.options.index_flush_interval, [this] {
+    index_flush_armed_ = false;
+    unflushed_bytes_ = 0;
+    context_.env.kv.FlushAsync();
+  });
+}
+
+// What the leader removed goes here, too, as soon as a crash could not bring it back into need.
+void ShardImpl::OnLeaderBegin(LogPosition begin) {
+  if (following_begin_ || phase_ == Phase::kStopping || phase_ == Phase::kStopped || phase_ == Phase::kDamaged) return;
+  following_begin_ = true;
+  if (index::ReadDurableApplied(context_.env.kv).position >= begin) {
+    trim_place_ = {};
+    return TrimBehindLeader(begin);
+  }
+  context_.env.kv.FlushAsync();
+  context_.After(absl::Seconds(1), [this] { following_begin_ = false; });
+}
+
+void ShardImpl::TrimBehindLeader(LogPosition begin) {
+  constexpr size_t kAtOnce = 64;
+  if (forgetting_) {
+    following_begin_ = false;
+    return;
+  }
+  const absl::StatusOr<bool> done = context_.state.Trim(begin, trim_place_, kAtOnce, [](Queue&) {});
+  if (done.ok() && !*done) return context_.Post([this, begin] { TrimBehindLeader(begin); });
+  following_begin_ = false;
+  if (done.ok() && !context_.env.kv.GetStats().damaged) log_->RemoveSegmentsBelow(begin);
+}
+
+void ShardImpl::Forget(absl::AnyInvocable<void() &&> done) {
+  forgetting_ = true;
+  index::ClearStore(context_.env.kv, context_.env.shard, [this, done = std::move(done)]() mutable {
+    forgetting_ = false;
+    LoadAnew();
+    if (phase_ == Phase::kDamaged) phase_ = Phase::kFollowing;  // the new index is whole
+    std::move(done)();
+  });
+}
+
+void ShardImpl::LoadAnew() {
+  context_.ForgetState();
+  changes_.Clear();
+  context_.state.ReportDamage(context_.state.Load());
+}
+
+// A damaged index stays behind the log, which goes on: nobody may have a copy of it.
+std::unique_ptr<log::StoreReader> ShardImpl::ReadStore() {
+  return context_.state.damage().ok() ? index::ReadWholeStore(context_.env.kv) : nullptr;
+}
+std::unique_ptr<log::StoreWriter> ShardImpl::WriteStore() { return index::WriteWholeStore(context_.env.kv); }
+
+void ShardImpl::OnStoreWritten(LogIndex applied) {
+  LoadAnew();
+  if (context_.state.applied().index != applied)
+    context_.state.ReportDamage(absl::DataLossError("the copy of the leader's index is not what it says"));
+  CheckDamage();
+  TrimToLog();  // that of another leader than the one whose log this began with
+}
+
+absl::Status ShardImpl::TakesUserRecords() const {
+  if (!context_.env.kv.crowded()) return absl::OkStatus();
+  return errors::TooManyRequests(absl::StrCat("no disk space for the index of shard '", context_.options.name, "'"));
+}
+
+// A replica that does not lead goes by the log's time: no later leader is behind it. While the log is replayed nothing
+// expires: a topic whose window counts may come behind its messages, where retention wrote it again.
+void ShardImpl::ExpireDedup() {
+  const bool serving = phase_ == Phase::kServing;
+  if (forgetting_ || phase_ == Phase::kDamaged || (!serving && !log_->Replicas().following)) return;
+  dedup_.Expire(serving ? absl::ToUnixMillis(context_.env.clock.Now()) : applied_ms_);
+}
+
+}  // namespace fulmar::broker

@@ -1,0 +1,191 @@
+// What ShardImpl reports about topics, groups and itself.
+#include <algorithm>
+#include <tuple>
+#include <utility>
+
+#include "services/broker/base/oldest_message.h"
+#include "services/broker/base/retry_topics.h"
+#include "services/broker/groups/first_lags.h"
+#include "services/broker/shard_impl.h"
+
+namespace fulmar::broker {
+namespace {
+
+// The clients of a broadcast group have a line each: they become one, with the lag of the one that is furthest behind.
+std::vector<GroupLag> FurthestBehind(std::vector<GroupLag> lags) {
+  std::vector<GroupLag> groups;
+  for (GroupLag& lag : lags) {
+    if (groups.empty() || groups.back().group != lag.group || groups.back().topic != lag.topic) {
+      groups.push_back(std::move(lag));
+      continue;
+    }
+    groups.back().lag = std::max(groups.back().lag, lag.lag);
+    groups.back().in_flight += lag.in_flight;
+    groups.back().waiting_retry += lag.waiting_retry;
+  }
+  return groups;
+}
+
+}  // namespace
+
+void ShardImpl::DescribeTopic(std::string name, Done<TopicState> done) {
+  When(Need::kLead, [this, name = std::move(name), done = std::move(done)](const absl::Status& ready) mutable {
+    if (!ready.ok()) return std::move(done)(ready);
+    definitions_.WithCurrentTopic(name, [this, done = std::move(done)](absl::StatusOr<Topic*> found) mutable {
+      if (!found.ok()) return std::move(done)(found.status());
+      const Topic& topic = **found;
+      TopicState state;
+      if (phase_ == Phase::kServing) state.waits_for = moves_.WaitsFor(topic);
+      topic_retention_.Describe(topic, state);
+      state.definition = topic.definition;
+      for (const Queue* queue : topic.queues) state.has_message_groups |= queue->has_groups;
+      state.messages_in = topic.messages_in;
+      state.bytes_in = topic.bytes_in;
+      for (const Queue* queue : topic.queues)
+        state.queues.push_back({queue->id.queue, queue->counters.min, queue->counters.next});
+      std::move(done)(std::move(state));
+    });
+  });
+}
+
+void ShardImpl::DescribeGroup(std::string name, Done<GroupState> done) {
+  When(Need::kServe, [this, name = std::move(name), done = std::move(done)](const absl::Status& ready) mutable {
+    if (!ready.ok()) return std::move(done)(ready);
+    definitions_.WithCurrentGroup(name, [this, name, done = std::move(done)](absl::StatusOr<Group*> found) mutable {
+      if (!found.ok()) return std::move(done)(found.status());
+      if (phase_ == Phase::kServing)
+        RetriesOfGroup(context_, consumers_, **found);  // they count before anybody reads them
+      std::move(done)(StateOf(**found));
+    });
+  });
+}
+
+GroupState ShardImpl::StateOf(const Group& group) {
+  const std::string& name = group.definition.name;
+  GroupState state;
+  state.definition = group.definition;
+  state.clients = members_.ClientsOf(name);
+  if (group.definition.mode == index::ConsumeMode::kBroadcast) {
+    consumers_.instances().ForEachOf(name, [&](const BroadcastInstances::Instance& instance) {
+      state.instances.push_back(
+          {instance.client_id, instance.here,
+           absl::UnixEpoch() + context_.WallMinusSteady() + absl::Milliseconds(instance.seen_ms)});
+    });
+  }
+  consumers_.ForEachOfGroup(name, [&](Subscription& subscription) {
+    if (!subscription.in_use() || subscription.topic->left) return;
+    for (auto& queue : subscription.queues) {
+      GroupQueueState& out = state.queues.emplace_back();
+      out.topic = subscription.topic_name();
+      out.queue = queue->queue.id.queue;
+      if (subscription.instance != nullptr) out.client_id = subscription.instance->client_id;
+      out.min_offset = queue->queue.counters.min;
+      out.next_offset = queue->queue.counters.next;
+      out.cursor = queue->progress.cursor();
+      out.lag = queue->progress.Lag(out.next_offset);
+      out.in_flight = queue->progress.out();
+      out.waiting_retry = queue->progress.flights() - queue->progress.out();
+      const int64_t not_due = out.queue == 0 ? RetriesNotDue(context_, *subscription.topic) : 0;
+      out.lag += not_due;
+      out.waiting_retry += not_due;
+      if (out.lag == 0) continue;
+      if (const auto entry = consumers_.Entry(*queue, queue->progress.first_open()); entry.ok()) {
+        out.oldest_unconsumed = absl::FromUnixMillis((*entry)->store_time_ms);
+      }
+    }
+  });
+  FirstLags(context_, consumers_, clients_).ForEachOf(group, [&](const Topic& topic, const Queue& queue, int64_t from) {
+    state.queues.push_back({.topic = topic.definition.name,
+                            .queue = queue.id.queue,
+                            .min_offset = queue.counters.min,
+                            .next_offset = queue.counters.next,
+                            .cursor = from,
+                            .lag = queue.counters.next - from,
+                            .oldest_unconsumed = std::nullopt,
+                            .client_id = ""});
+  });
+  std::sort(state.queues.begin(), state.queues.end(), [](const GroupQueueState& a, const GroupQueueState& b) {
+    return std::tie(a.client_id, a.topic, a.queue) < std::tie(b.client_id, b.topic, b.queue);
+  });
+  return state;
+}
+
+void ShardImpl::CollectLag(Done<std::vector<GroupLag>> done) {
+  context_.Post([this, done = std::move(done)]() mutable {
+    std::vector<GroupLag> lags;
+    for (const auto& entry : context_.state.groups()) {
+      if (phase_ == Phase::kServing)
+        RetriesOfGroup(context_, consumers_, *entry.second);  // they count before anybody reads them
+    }
+    consumers_.ForEach([&](Subscription& subscription) {
+      // Nobody is behind where nobody consumes.
+      if (!subscription.in_use() || subscription.topic->left ||
+          (subscription.instance != nullptr && !subscription.instance->here))
+        return;
+      GroupLag& lag = lags.emplace_back();
+      lag.group = subscription.group_name();
+      lag.topic = subscription.topic_name();
+      lag.lag = lag.waiting_retry = RetriesNotDue(context_, *subscription.topic);
+      for (auto& queue : subscription.queues) {
+        lag.lag += queue->progress.Lag(queue->queue.counters.next);
+        lag.in_flight += queue->progress.out();
+        lag.waiting_retry += queue->progress.flights() - queue->progress.out();
+      }
+    });
+    FirstLags first_lags(context_, consumers_, clients_);
+    for (const auto& entry : context_.state.groups()) {
+      if (phase_ != Phase::kServing) break;  // places are known then
+      const Group& group = *entry.second;
+      first_lags.ForEachOf(group, [&lags, &group](const Topic& topic, const Queue& queue, int64_t from) {
+        if (lags.empty() || lags.back().group != group.definition.name || lags.back().topic != topic.definition.name) {
+          GroupLag& lag = lags.emplace_back();
+          lag.group = group.definition.name;
+          lag.topic = topic.definition.name;
+        }
+        lags.back().lag += queue.counters.next - from;
+      });
+    }
+    std::sort(lags.begin(), lags.end(), [](const GroupLag& a, const GroupLag& b) {
+      return std::tie(a.group, a.topic) < std::tie(b.group, b.topic);
+    });
+    std::move(done)(FurthestBehind(std::move(lags)));
+  });
+}
+
+void ShardImpl::OldestStoreTime(Done<absl::Time> done) {
+  context_.Post([this, done = std::move(done)]() mutable { FindOldestStoreTime(context_, std::move(done)); });
+}
+
+void ShardImpl::Status(Done<ShardStatus> done) {
+  context_.Post([this, done = std::move(done)]() mutable {
+    ShardStatus status;
+    status.name = context_.options.name;
+    status.log = log_->Stats();
+    status.index = context_.env.kv.GetStats();
+    status.serving = phase_ == Phase::kServing && status.log.fault.ok();
+    status.health = !status.log.fault.ok()                                   ? status.log.fault
+                    : phase_ == Phase::kServing || phase_ == Phase::kDamaged ? health_
+                                                                             : WhyNot();
+    if (status.health.ok() && !status.index.healthy) status.health = absl::UnavailableError(status.index.problem);
+    if (status.health.ok()) status.health = status.log.space;
+    if (status.health.ok() && !context_.conflicts.empty())
+      status.health = absl::FailedPreconditionError(context_.conflicts.begin()->second);
+    status.replicas = log_->Replicas();
+    status.following = phase_ != Phase::kDamaged && status.replicas.following;
+    status.term = context_.term;
+    status.log_identity = context_.state.log_identity();
+    status.topics = static_cast<int64_t>(context_.state.topics().size());
+    status.groups = static_cast<int64_t>(context_.state.groups().size());
+    status.queues = context_.state.queues();
+    status.parked_receives = delivery_.parked() + pulls_.parked();
+    consumers_.ForEach([&](Subscription& subscription) {
+      for (auto& queue : subscription.queues) status.in_flight += queue->progress.out();
+    });
+    status.clients = clients_.size();
+    status.undecided_transactions = context_.state.held().counts().halves;
+    status.parked_transactions = context_.state.held().counts().parked;
+    std::move(done)(std::move(status));
+  });
+}
+
+}  // namespace fulmar::broker
