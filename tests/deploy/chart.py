@@ -346,6 +346,17 @@ def null_means_no_limits_and_off_stays_off(_):
 
 
 @test
+def config_takes_the_keys_of_the_console_and_wins(_):
+    config = {"console.allow_plaintext": True, "console.read_only": True, "console.proxies": ["10.0.0.0/8"]}
+    objects = render(*values(console={"enabled": True, "readOnly": False, "url": "https://ops"}, config=config))
+    assert "console.allow_plaintext: true" in objects[f"ConfigMap/{RELEASE}-fulmar"]["data"]["fulmar.yaml"]
+    env = {one["name"]: one.get("value") for one in pod_of(objects, "")["containers"][0]["env"]}
+    found = [env[f"FULMAR_CONSOLE_{name}"] for name in ("READ_ONLY", "URL", "PROXIES")]
+    assert found == ["true", "https://ops", "10.0.0.0/8"], env
+    assert env["FULMAR_CONSOLE_LISTEN"].endswith(":9480"), env
+
+
+@test
 def a_removal_that_was_allowed_allows_no_other(_):
     allowed = ("--set", "allowRemoval={shard-2:0,offset:3}")
     with installed(*values(mode="cluster", shards=3, offset={"replicas": 5})) as upgrade:

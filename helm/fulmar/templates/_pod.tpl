@@ -57,12 +57,12 @@ spec:
         {{- end }}
         {{- $console := and ($root.Values.console).enabled (has .component (list "registry" "standalone")) }}
         {{- if $console }}
-        - {name: FULMAR_CONSOLE_LISTEN, value: {{ regexReplaceAll "[0-9]+$" (get $.config "server.listen") "9480" | quote }}}
-        - {name: FULMAR_CONSOLE_READ_ONLY, value: {{ dig "readOnly" true $root.Values.console | quote }}}
-        {{- with $root.Values.console.url }}
+        - {name: FULMAR_CONSOLE_LISTEN, value: {{ dig "console.listen" (regexReplaceAll "[0-9]+$" (get $.config "server.listen") "9480") $.config | quote }}}
+        - {name: FULMAR_CONSOLE_READ_ONLY, value: {{ dig "console.read_only" (dig "readOnly" true $root.Values.console) $.config | quote }}}
+        {{- with dig "console.url" $root.Values.console.url $.config }}
         - {name: FULMAR_CONSOLE_URL, value: {{ quote . }}}
         {{- end }}
-        {{- with $root.Values.console.proxies }}
+        {{- with dig "console.proxies" $root.Values.console.proxies $.config }}
         - {name: FULMAR_CONSOLE_PROXIES, value: {{ join "," . | quote }}}
         {{- end }}
         {{- end }}
