@@ -4,6 +4,7 @@
 #include <limits>
 #include <utility>
 
+#include "absl/numeric/int128.h"
 #include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
 #include "absl/strings/numbers.h"
@@ -29,21 +30,41 @@ std::string BytesToText(int64_t value) {
   return absl::StrCat(value);
 }
 
+// Takes the unit off `text`, and returns its bytes. Gi and G are as in Kubernetes. GB is none, because people mean either by it.
+int64_t TakeByteUnit(std::string_view& text) {
+  for (const auto& unit : kByteUnits) {
+    const std::string_view name = absl::EndsWithIgnoreCase(text, "B") ? unit.name : unit.name.substr(0, 2);
+    if (!absl::EndsWithIgnoreCase(text, name)) continue;
+    text.remove_suffix(name.size());
+    return int64_t{1} << unit.shift;
+  }
+  int64_t bytes = 1;
+  for (const char* name : {"k", "M", "G", "T"}) {
+    bytes *= 1000;
+    if (!text.ends_with(name)) continue;
+    text.remove_suffix(1);
+    return bytes;
+  }
+  return 1;
+}
+
+// A part of a byte counts as one, so that no small size becomes the 0 that turns a limit off.
 absl::StatusOr<int64_t> ParseBytes(std::string_view text) {
   const absl::Status error = Wants("a number of bytes, such as 65536, 64KiB, 256MiB or 1GiB");
-  int shift = 0;
-  for (const auto& unit : kByteUnits) {
-    const std::string_view name = absl::EndsWithIgnoreCase(text, "B") ? unit.name : unit.name.substr(0, 2);  // Gi, as in Kubernetes
-    if (!absl::EndsWithIgnoreCase(text, name)) continue;
-    shift = unit.shift;
-    text = absl::StripAsciiWhitespace(text.substr(0, text.size() - name.size()));
-    break;
+  const int64_t unit = TakeByteUnit(text);
+  std::string digits(absl::StripAsciiWhitespace(text));
+  int64_t divisor = 1;
+  if (const size_t point = digits.find('.'); point != digits.npos && unit > 1) {
+    digits.erase(point, 1);
+    for (size_t at = point; at < digits.size(); ++at, divisor *= 10)
+      if (!absl::ascii_isdigit(digits[at]) || at - point >= std::numeric_limits<int64_t>::digits10) return error;
   }
   int64_t number = 0;
-  if (!absl::SimpleAtoi(text, &number)) return error;
-  const int64_t limit = std::numeric_limits<int64_t>::max() >> shift;
-  if (number > limit || number < -limit) return error;
-  return number * (int64_t{1} << shift);
+  if (!absl::SimpleAtoi(digits, &number)) return error;
+  const absl::int128 bytes = (absl::int128(number) * unit + (number < 0 ? 1 - divisor : divisor - 1)) / divisor;
+  const int64_t limit = std::numeric_limits<int64_t>::max();
+  if (bytes > limit || bytes < -limit) return error;
+  return static_cast<int64_t>(bytes);
 }
 
 // As absl::ParseDuration(), with days in front: 7d, 1.5d, 1d12h.

@@ -24,9 +24,12 @@ TEST(OptionValueTest, BytesTakeUnits) {
   EXPECT_EQ(bytes("64 kib").value(), 65536);
   EXPECT_EQ(bytes("256MiB").value(), 268435456);
   EXPECT_EQ(bytes("60Gi").value(), int64_t{60} << 30);
+  EXPECT_EQ(bytes("1.5Gi").value(), int64_t{3} << 29);
+  EXPECT_EQ(bytes("60G").value(), 60'000'000'000);
+  EXPECT_EQ(bytes("0.0001k").value(), 1);
   EXPECT_EQ(bytes("-1GiB").value(), -(int64_t{1} << 30));
   EXPECT_EQ(bytes("8388607TiB").value(), int64_t{8388607} << 40);
-  for (const char* text : {"", "MiB", "1MB", "1M", "1.5MiB", "1 000", "8388608TiB", "9223372036854775808", "x"})
+  for (const char* text : {"", "MiB", "1MB", "1m", "1.5", ".Gi", "1.2.3G", ".-5G", "9223373T", "1 000", "8388608TiB", "9223372036854775808", "x"})
     EXPECT_FALSE(bytes(text).ok()) << text;
 }
 

@@ -61,3 +61,15 @@ def _(context):
     profiles = {"FULMAR_PROFILES": context.write("p.yaml", "default: {output: json}\ndefault: {tls: true}\n")}
     done = context.run_program("fulmarctl", "-e", server.endpoint, "topic", "list", environment=profiles)
     check(done.returncode == USAGE and "p.yaml:2: " in done.stderr, done.stderr)
+
+
+@case("yaml: sizes may have fractions and the decimal units of Kubernetes")
+def _(context):
+    def shown(size, status=0):
+        file = context.write("sizes.yaml", f"broker:\n  retention:\n    bytes: {size}\n")
+        return context.fulmar("config", "--check", "--config", file, status=status)
+
+    for size, meant in (("1.5Gi", "1536MiB"), ("60G", "58593750KiB"), ("2.0000000001G", "2000000001")):
+        check(meant in shown(size), size)
+    for size in ("60GB", "900000000m", "900000000.5", "1.2.3G", ".Gi", "9223373T"):
+        check("number of bytes" in shown(size, status=2), size)
