@@ -33,9 +33,9 @@ class StandIn(socketserver.ThreadingTCPServer):
     def topic(self, name, queues=1, **settings):
         self.topics[name] = {"readQueueNums": queues, "writeQueueNums": queues, "perm": 6} | settings
 
-    def send(self, topic, bodies, queue=0, **properties):
+    def send(self, topic, bodies, queue=0, now=None, **properties):
         text = "".join(f"{name}\1{value}\2" for name, value in properties.items()).encode()
-        messages, now = self.queues[topic, queue], time.time_ns() // 10**6
+        messages, now = self.queues[topic, queue], now or time.time_ns() // 10**6
         for body in map(str.encode, bodies):
             head = (0xDAA320A7, zlib.crc32(body) & 0x7FFFFFFF, queue, len(messages), now, now, len(body))
             message = struct.pack(">IIi4xq12xq8xq20xI", *head) + body + b"\1t" + struct.pack(">H", len(text)) + text
@@ -212,3 +212,22 @@ def _(context):
     urgent = shards.json("topic", "describe", "urgent")
     same((urgent["type"], [queue["queue"] for queue in urgent["queueStates"] if queue["messages"]]), ("priority", [3]))
     same([(one["topic"], one["body"]) for one in shards.receive("t", "g", 1)], [("t", "held")], "the held message")
+
+
+@case("mirror: it goes on from a checkpoint that f34cc78 wrote", gate=True)
+def _(context):
+    written = (
+        '{"ends":{"shard-0/0":3},"format":1,"queues":[{"begin":0,"broker":"a","lastMs":1798421928608,"lastOffset":2,'
+        '"missed":0,"next":3,"number":0,"queue":0,"topic":"t"}]}'
+    )
+    (context.dir / "fulmar-mirror/topics").mkdir(parents=True)
+    context.write("fulmar-mirror/topics/t.e47f9043.json", written)
+    server = context.server()
+    server.ctl("topic", "create", "t", "--queues", 1)
+    Client(server).store("t", [b"a", b"b", b"c"])  # without origins, so only the checkpoint says that they are copies
+    with StandIn() as source:
+        source.topic("t")
+        source.send("t", "abcde", now=json.loads(written)["queues"][0]["lastMs"])
+        with mirroring(context, source, server):
+            succeeds(context)
+    same(b"".join(body for _, body in Client(server).read("t")), b"abcde", "copies")
