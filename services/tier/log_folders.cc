@@ -76,7 +76,8 @@ absl::StatusOr<std::optional<std::string>> ChooseLog(const std::vector<Candidate
   if (left.size() == 1) return std::optional(left.front());
   return absl::FailedPreconditionError(
       "several logs had the name of this shard. Name the folder that the lost broker logged last "
-      "(object_storage_in_use):" +
+      "(object_storage_in_use) before it lost its data. If it has started with an empty disk since, the newest folder "
+      "has only what came after that:" +
       lines);
 }
 

@@ -4,6 +4,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "services/common/crc32c.h"
+#include "services/common/log.h"
 #include "services/common/status.h"
 #include "services/log/recovery.h"
 #include "services/log/segment_names.h"
@@ -12,11 +13,18 @@
 namespace fulmar::tier {
 namespace {
 
-// A leader knows what it has uploaded, and looks only whether something has vanished. The others wait for it.
-constexpr absl::Duration kLeaderLists = absl::Minutes(10), kFollowerLists = absl::Seconds(5);
+constexpr absl::Duration kFollowerLists = absl::Seconds(5);    // while it waits for an upload
 constexpr absl::Duration kLongestUploads = absl::Seconds(10);  // then the disk is relieved, before they go on
 // For so long, what a data folder needs is kept without a word from it.
 constexpr absl::Duration kUserLife = absl::Hours(7 * 24);
+
+// A leader knows what it has uploaded, and looks only whether something has vanished. It spends about one request on
+// that for each upload, so it lists a large folder less often.
+absl::Duration BetweenLeaderLists(absl::Duration upload_interval, size_t pieces) {
+  constexpr size_t kNamesInAnswer = 1000;
+  const auto requests = static_cast<int64_t>(1 + pieces / kNamesInAnswer);
+  return std::clamp(requests * upload_interval, kFollowerLists, absl::Minutes(10));
+}
 
 absl::Status OtherHistory(const std::string& piece) {
   return absl::FailedPreconditionError(
@@ -43,7 +51,7 @@ absl::Status Mover::Work(const LogState& log) {
     FULMAR_RETURN_IF_ERROR(MoveOut(log));
     return BringHere(log);
   }
-  FULMAR_RETURN_IF_ERROR(ListPieces(kLeaderLists));
+  FULMAR_RETURN_IF_ERROR(ListPieces(BetweenLeaderLists(options_.upload_interval, pieces_.all().size())));
   FULMAR_RETURN_IF_ERROR(CheckHistory(log));
   const absl::Duration began = clock_.Steady();
   for (const Segment& segment : segments_) {
@@ -135,7 +143,15 @@ absl::Status Mover::FindSegments(int64_t applied) {
 
 absl::Status Mover::ListPieces(absl::Duration if_older) {
   if (listed_ && clock_.Steady() < *listed_ + if_older) return absl::OkStatus();
+  const int64_t begin = segments_.front().begin, had = pieces_.EndFrom(begin);
   FULMAR_RETURN_IF_ERROR(pieces_.List());
+  if (led_ && pieces_.EndFrom(begin) < had) {
+    FULMAR_LOG(kWarn, "objects_vanished",
+               {{"folder", options_.folder},
+                {"from", pieces_.EndFrom(begin)},
+                {"effect", "what is still on the disk is uploaded again"}});
+    noted_begin_ = -1;  // the notes may be gone, too
+  }
   listed_ = clock_.Steady();
   return absl::OkStatus();
 }

@@ -182,3 +182,31 @@ def _(context):
         context.bin, objects.environment, server.environment = old, relayed, relayed
         restore(context, objects, "s3://backups/live/shard-0", "third")
         check_whole(server.start(), bodies)
+
+
+@case("bucket: objects that vanish while their segments are on the disk are uploaded again")
+def _(context):
+    with storage(context) as objects:
+        server = context.server(*(flag for flag in FLAGS if "local_bytes" not in flag), environment=objects.environment)
+        server.ctl("topic", "create", "t", "--queues", 1)
+        bodies = fill(server, 70)
+        await_uploaded(objects, bodies[-1])
+
+        for piece in pieces(objects):
+            piece.unlink()
+
+        until(lambda: "objects_vanished" in server.text(), 30, "it notices")
+        for body in (bodies[0], bodies[35], bodies[-1]):
+            await_uploaded(objects, body)
+        restore(context, objects, "s3://backups/live/shard-0", "restored")
+        check_whole(start(context, objects, "restored"), bodies)
+
+
+@case("bucket: a restore warns of the folder of a broker that has started empty")
+def _(context):
+    with storage(context) as objects:
+        for _ in range(2):
+            await_uploaded(objects, fill(tiered(context, objects), 1)[0])
+        check(
+            "empty disk" in restore(context, objects, "s3://backups/live/shard-0", "restored", status=1), "the warning"
+        )
