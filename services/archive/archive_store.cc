@@ -9,6 +9,7 @@
 #include "absl/strings/substitute.h"
 #include "services/archive/message_row.h"
 #include "services/archive/tables.h"
+#include "services/common/log.h"
 #include "services/common/status.h"
 
 namespace fulmar::archive {
@@ -105,6 +106,7 @@ std::string ArchiveStore::Begin() const {
 absl::Status ArchiveStore::Prepare() {
   FULMAR_RETURN_IF_ERROR(database_.Run(Begin()).status());
   FULMAR_RETURN_IF_ERROR(PrepareTables(database_, options_.table));
+  FULMAR_ASSIGN_OR_RETURN(has_filter_column_, PrepareFilterColumn(database_, options_.table));
   return database_.Run("COMMIT").status();
 }
 
@@ -120,6 +122,31 @@ absl::Status ArchiveStore::TakeGroup() {
   if (!absl::IsFailedPrecondition(ended)) FULMAR_RETURN_IF_ERROR(ended);
   FULMAR_RETURN_IF_ERROR(TryLock(""));
   return TryLock("SELECT pg_sleep(0.05); COMMIT;");  // a holder that was between two transactions gets it back here
+}
+
+absl::Status ArchiveStore::NoteFilter() {
+  if (!has_filter_column_) return absl::OkStatus();
+  const std::string sql =
+      Sql("SELECT DISTINCT topic, filter FROM $T_sources WHERE consumer_group = $1 AND filter NOT IN ($2, '*') AND "
+          "next_offset > 0");
+  FULMAR_ASSIGN_OR_RETURN(const Database::Rows changed, database_.Run(sql, Texts(options_.group, options_.filter)));
+  for (const auto& row : changed) {
+    FULMAR_LOG(
+        kWarn, "archive_filter_changed",
+        {{"topic", row[0]},
+         {"before", row[1]},
+         {"now", options_.filter},
+         {"remedy",
+          "messages that the earlier filter passed over are not stored: archive them with another archive.group"}});
+  }
+  return CommitWithFilter();
+}
+
+absl::Status ArchiveStore::CommitWithFilter() {
+  const std::string sql =
+      Sql("UPDATE $T_sources SET filter = $2 WHERE consumer_group = $1 AND filter IS DISTINCT FROM $2");
+  if (has_filter_column_) FULMAR_RETURN_IF_ERROR(database_.Run(sql, Texts(options_.group, options_.filter)).status());
+  return NextTransaction("COMMIT;");
 }
 
 absl::Status ArchiveStore::TryLock(std::string_view before) {
@@ -174,7 +201,7 @@ WHERE consumer_group = $1 AND topic = $2 AND shard = $3 AND queue = $4 RETURNING
                                place.last.offset, place.last.id, place.last.stored_ms)));
   if (added.empty())
     return absl::FailedPreconditionError(Sql("a trigger or rule keeps new rows out of table $T_sources"));
-  FULMAR_RETURN_IF_ERROR(NextTransaction("COMMIT;"));
+  FULMAR_RETURN_IF_ERROR(CommitWithFilter());
   place.source = NumberOf(added[0][0]);
   return place;
 }
@@ -204,12 +231,32 @@ absl::Status ArchiveStore::UndoIfRejected(absl::Status tried) {
 absl::Status ArchiveStore::TryCopy(absl::Span<const Outgoing> rows) {
   const std::string sql =
       Sql(absl::StrCat("SAVEPOINT tried; SET CONSTRAINTS ALL DEFERRED; COPY $T (", absl::StrJoin(kColumnNames, ", "),
-                       ") FROM STDIN; SET CONSTRAINTS ALL IMMEDIATE; RELEASE tried"));
-  return UndoIfRejected(database_.Copy(sql, rows.size(), [&](size_t at) {
+                       ") FROM STDIN; SET CONSTRAINTS ALL IMMEDIATE"));
+  const absl::StatusOr<size_t> taken = database_.Copy(sql, rows.size(), [&](size_t at) {
     MessageRow row = RowOf(rows[at].source, *rows[at].message);
     if (!rows[at].with_json) row[kBodyJson].reset();
     return CopyLineOf(row);
-  }));
+  });
+  FULMAR_RETURN_IF_ERROR(UndoIfRejected(taken.ok() && *taken < rows.size() ? CheckStored(rows) : taken.status()));
+  return database_.Run("RELEASE tried").status();
+}
+
+// COPY counts neither the rows that a trigger drops nor those that it puts into a child table.
+absl::Status ArchiveStore::CheckStored(absl::Span<const Outgoing> rows) {
+  std::vector<int64_t> sources, offsets;
+  for (const Outgoing& row : rows) {
+    sources.push_back(row.source);
+    offsets.push_back(MarkOf(*row.message).offset);
+  }
+  const auto array = [](const std::vector<int64_t>& numbers) {
+    return absl::StrCat("{", absl::StrJoin(numbers, ","), "}");
+  };
+  const std::string sql = Sql(R"sql(
+SELECT 1 FROM unnest($1::bigint[], $2::bigint[]) sent (source, queue_offset)
+WHERE NOT EXISTS (SELECT 1 FROM $T kept WHERE kept.source = sent.source AND kept.queue_offset = sent.queue_offset) LIMIT 1)sql");
+  FULMAR_ASSIGN_OR_RETURN(const Database::Rows dropped, database_.Run(sql, Texts(array(sources), array(offsets))));
+  return dropped.empty() ? absl::OkStatus()
+                         : absl::InvalidArgumentError(Sql("a trigger keeps the row out of table $T"));
 }
 
 absl::Status ArchiveStore::TryJson(const std::string& json) {

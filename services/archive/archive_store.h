@@ -45,6 +45,7 @@ class ArchiveStore {
     std::string database, table, group;
     absl::Duration timeout;
     const std::atomic<bool>* stop;
+    std::string filter = "*";  // tags or SQL
   };
   static absl::StatusOr<std::unique_ptr<ArchiveStore>> Connect(Options options);
 
@@ -52,6 +53,8 @@ class ArchiveStore {
   absl::Status Prepare();
   // Needed before writing. Errors: AlreadyExists (another archive of this group is at work).
   absl::Status TakeGroup();
+  // After TakeGroup(): stores the filter, and warns if another one has passed over messages.
+  absl::Status NoteFilter();
   // The database gives the group to another archive unless this or Write() is called within the timeout.
   absl::Status KeepGroup();
 
@@ -88,12 +91,15 @@ class ArchiveStore {
   absl::Status Advance(const Piece& piece);
   absl::Status Copy(absl::Span<Outgoing> rows, std::vector<Rejected>& rejected);
   absl::Status TryCopy(absl::Span<const Outgoing> rows);
+  absl::Status CheckStored(absl::Span<const Outgoing> rows);
+  absl::Status CommitWithFilter();
   absl::Status TryJson(const std::string& json);
   absl::Status UndoIfRejected(absl::Status tried);
 
   const Options options_;
   Database database_;
   std::string lock_;  // the two numbers of the group's advisory lock
+  bool has_filter_column_ = false;
 };
 
 }  // namespace fulmar::archive

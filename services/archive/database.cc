@@ -8,6 +8,7 @@
 #include <string_view>
 #include <utility>
 
+#include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "services/common/status.h"
 
@@ -99,6 +100,8 @@ absl::StatusOr<Database::Rows> Database::Collect() {
     const std::unique_ptr<PGresult, void (*)(PGresult*)> result(PQgetResult(connection_.get()), PQclear);
     const ExecStatusType kind = PQresultStatus(result.get());
     if (result == nullptr || kind == PGRES_COPY_IN) return answer;
+    const bool ends_copy = kind == PGRES_COMMAND_OK && std::string_view(PQcmdStatus(result.get())).starts_with("COPY");
+    if (ends_copy && !absl::SimpleAtoi(PQcmdTuples(result.get()), &copied_)) copied_ = 0;
     if (!answer.ok() || kind == PGRES_COMMAND_OK) continue;
     answer = kind == PGRES_TUPLES_OK ? absl::StatusOr<Rows>(RowsOf(result.get())) : ErrorOf(result.get());
   }
@@ -113,7 +116,8 @@ absl::StatusOr<Database::Rows> Database::Run(const std::string& sql, const std::
   return sent == 1 ? Collect() : Broken();
 }
 
-absl::Status Database::Copy(const std::string& sql, size_t lines, absl::FunctionRef<std::string(size_t)> line_at) {
+absl::StatusOr<size_t> Database::Copy(const std::string& sql, size_t lines,
+                                      absl::FunctionRef<std::string(size_t)> line_at) {
   FULMAR_RETURN_IF_ERROR(Run(sql).status());
   std::string text;
   for (size_t at = 0; at < lines; text.clear()) {
@@ -121,7 +125,9 @@ absl::Status Database::Copy(const std::string& sql, size_t lines, absl::Function
     if (PQputCopyData(connection_.get(), text.data(), static_cast<int>(text.size())) != 1) return Broken();
     FULMAR_RETURN_IF_ERROR(Flush());
   }
-  return PQputCopyEnd(connection_.get(), nullptr) == 1 ? Collect().status() : Broken();
+  if (PQputCopyEnd(connection_.get(), nullptr) != 1) return Broken();
+  FULMAR_RETURN_IF_ERROR(Collect().status());
+  return copied_;
 }
 
 }  // namespace fulmar::archive

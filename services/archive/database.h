@@ -32,8 +32,9 @@ class Database {
 
   // Without parameters, `sql` may have several statements. Returns the rows of the last one that is a query.
   absl::StatusOr<Rows> Run(const std::string& sql, const std::vector<std::string>& parameters = {});
-  // Runs statements of which one is COPY FROM STDIN. Each line is made when it is sent.
-  absl::Status Copy(const std::string& sql, size_t lines, absl::FunctionRef<std::string(size_t)> line_at);
+  // Runs statements of which one is COPY FROM STDIN. Each line is made when it is sent. Returns the number of
+  // rows that the table took.
+  absl::StatusOr<size_t> Copy(const std::string& sql, size_t lines, absl::FunctionRef<std::string(size_t)> line_at);
 
  private:
   Database(Options options, pg_conn* connection);
@@ -45,6 +46,7 @@ class Database {
 
   Options options_;
   std::unique_ptr<pg_conn, void (*)(pg_conn*)> connection_;
+  size_t copied_ = 0;  // by the last COPY
 };
 
 }  // namespace fulmar::archive

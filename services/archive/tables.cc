@@ -87,4 +87,12 @@ absl::Status PrepareTables(Database& database, const std::string& table) {
   return absl::OkStatus();
 }
 
+absl::StatusOr<bool> PrepareFilterColumn(Database& database, const std::string& table) {
+  FULMAR_ASSIGN_OR_RETURN(const bool there, HasColumn(database, WithTables("$T_sources", table), "filter"));
+  if (there) return true;
+  const absl::Status added = Change(database, table, "SAVEPOINT adding; ALTER TABLE $T_sources ADD filter text");
+  FULMAR_RETURN_IF_ERROR(absl::IsFailedPrecondition(added) ? database.Run("ROLLBACK TO adding").status() : added);
+  return added.ok();
+}
+
 }  // namespace fulmar::archive

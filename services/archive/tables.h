@@ -18,6 +18,10 @@ std::string WithTables(std::string_view sql, std::string_view table);
 // Creates what is missing, in the transaction that is open. If nothing is, it needs no right but to read the version.
 absl::Status PrepareTables(Database& database, const std::string& table);
 
+// The same for the column `filter`, which an archive without the right to add it does without. Returns whether it is
+// there.
+absl::StatusOr<bool> PrepareFilterColumn(Database& database, const std::string& table);
+
 }  // namespace fulmar::archive
 
 #endif  // FULMAR_ARCHIVE_TABLES_H_

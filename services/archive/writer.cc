@@ -19,6 +19,7 @@ absl::StatusOr<std::unique_ptr<ArchiveStore>> OpenToWrite(const ArchiveStore::Op
   FULMAR_ASSIGN_OR_RETURN(std::unique_ptr<ArchiveStore> store, ArchiveStore::Connect(options));
   FULMAR_RETURN_IF_ERROR(store->Prepare());
   FULMAR_RETURN_IF_ERROR(store->TakeGroup());
+  FULMAR_RETURN_IF_ERROR(store->NoteFilter());
   return store;
 }
 

@@ -85,19 +85,20 @@ absl::StatusOr<ArchiveCalls::Options> CallOptionsOf(const ArchiveOptions& option
   return calls;
 }
 
-ArchiveStore::Options StoreOptionsOf(const ArchiveOptions& options) {
-  return {.database = options.database,
-          .table = options.table,
-          .group = options.group,
-          .timeout = options.timeout,
-          .stop = &stopping};
-}
-
 pb::FilterExpression FilterOf(const ArchiveOptions& options) {
   pb::FilterExpression filter;
   filter.set_type(options.sql.empty() ? pb::TAG : pb::SQL);
   filter.set_expression(options.sql.empty() ? options.tags : options.sql);
   return filter;
+}
+
+ArchiveStore::Options StoreOptionsOf(const ArchiveOptions& options) {
+  return {.database = options.database,
+          .table = options.table,
+          .group = options.group,
+          .timeout = options.timeout,
+          .stop = &stopping,
+          .filter = FilterOf(options).expression()};
 }
 
 // What every command works with.
