@@ -1,6 +1,5 @@
 #include "services/fulmar/recover_command.h"
 
-#include <csignal>
 #include <iostream>
 #include <memory>
 #include <vector>
@@ -11,6 +10,7 @@
 #include "services/common/posix_files.h"
 #include "services/common/status.h"
 #include "services/fulmar/health_command.h"
+#include "services/fulmar/interruption.h"
 #include "services/fulmar/nodes.h"
 #include "services/fulmar/replicas.h"
 #include "services/log/frame_scanner.h"
@@ -64,14 +64,6 @@ absl::Status VerifyClosedSegments(tier::TieredFiles& files, const std::string& d
   return absl::OkStatus();
 }
 
-// main() blocks these signals for the servers' sake. The only change here is one atomic write.
-void LetSignalsEndRecovery() {
-  sigset_t signals;
-  sigemptyset(&signals);
-  for (const int number : {SIGINT, SIGTERM}) sigaddset(&signals, number);
-  pthread_sigmask(SIG_UNBLOCK, &signals, nullptr);
-}
-
 std::string Warning(const log::LeftReplica& replica, const absl::Status& verified) {
   std::vector<uint64_t> others = replica.voters;
   std::erase(others, replica.id);
@@ -94,7 +86,7 @@ std::string Warning(const log::LeftReplica& replica, const absl::Status& verifie
 }  // namespace
 
 absl::Status Recover(const ProcessOptions& options, const std::string& role, const std::string& confirmation) {
-  LetSignalsEndRecovery();
+  const Interruption interruption("run the command again");  // the only change is one atomic write
   const DataDirs dirs(options.server.data);
   const bool broker = role == "broker";
   const std::string& dir = broker ? dirs.broker_log : dirs.offset_log;
