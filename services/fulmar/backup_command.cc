@@ -5,9 +5,12 @@
 #include <iostream>
 #include <memory>
 #include <optional>
+#include <set>
 #include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
+#include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
 #include "absl/time/clock.h"
 #include "services/common/status.h"
@@ -26,10 +29,11 @@ namespace {
 // taken back to its end when the shard claims it.
 struct Part {
   const char* name;
+  const char* folder;
   std::string DataDirs::* log;
   std::string DataDirs::* index;
 };
-constexpr std::array<Part, 2> kParts = {{{"broker", &DataDirs::broker_log, &DataDirs::broker_index}, {"offset service", &DataDirs::offset_log, &DataDirs::offset_index}}};
+constexpr std::array<Part, 2> kParts = {{{"broker", "broker", &DataDirs::broker_log, &DataDirs::broker_index}, {"offset service", "offset", &DataDirs::offset_log, &DataDirs::offset_index}}};
 
 std::string Text(const log::CopiedLog& copied) {
   return absl::StrCat("log '", copied.shard_name, "' up to entry ", copied.last_index.value, " (", absl::FormatTime(absl::RFC3339_sec, copied.last_time, absl::UTCTimeZone()), "), ",
@@ -75,6 +79,35 @@ absl::StatusOr<std::vector<Part>> PartsIn(common::Files& files, const std::strin
   return parts;
 }
 
+// The folders that a backup must have, one in each line.
+std::string PartsPath(const std::string& backup) { return absl::StrCat(absl::StripSuffix(backup, "/"), "/parts"); }
+
+// None in a backup by an earlier version.
+absl::StatusOr<std::set<std::string>> NamedParts(common::Files& files, const std::string& backup) {
+  const absl::StatusOr<std::string> text = common::ReadWholeFile(files, PartsPath(backup));
+  if (!absl::IsNotFound(text.status())) FULMAR_RETURN_IF_ERROR(text.status());
+  std::set<std::string> named = absl::StrSplit(text.value_or(""), '\n', absl::SkipEmpty());
+  return named;
+}
+
+// Adds to those that are named: a broker and an offset service may share a target.
+absl::Status NameParts(common::Files& files, const std::string& backup, const std::vector<Part>& parts) {
+  FULMAR_ASSIGN_OR_RETURN(std::set<std::string> named, NamedParts(files, backup));
+  const size_t before = named.size();
+  for (const Part& part : parts) named.insert(part.folder);
+  return named.size() == before ? absl::OkStatus() : common::ReplaceFile(files, PartsPath(backup), absl::StrJoin(named, "\n") + "\n");
+}
+
+absl::Status CheckAllParts(common::Files& files, const RestoreArguments& arguments, const std::vector<Part>& found) {
+  FULMAR_ASSIGN_OR_RETURN(std::set<std::string> missing, NamedParts(files, arguments.from));
+  for (const Part& part : found) missing.erase(part.folder);
+  if (missing.empty()) return absl::OkStatus();
+  const std::string text = absl::StrCat(arguments.from, " lacks its folder '", absl::StrJoin(missing, "', '"), "'");
+  if (!arguments.partial) return absl::DataLossError(text + ". With --partial, you get what is there");
+  std::cerr << "INCOMPLETE: " << text << "\n";
+  return absl::OkStatus();
+}
+
 // Lies in the folder of each log until all of them are restored.
 std::string RestoreMark(const std::string& log_dir) { return log_dir + "/restore.unfinished"; }
 
@@ -114,22 +147,27 @@ absl::Status RestoreParts(common::Files& files, const std::vector<Part>& parts, 
     FULMAR_RETURN_IF_ERROR(files.Remove(RestoreMark(dirs.*part.log)));
     FULMAR_RETURN_IF_ERROR(files.SyncDir(dirs.*part.log));
   }
-  std::cerr << "This folder leads alone, as replica " << arguments.replica << ". Never start it beside replicas that still have their data: acknowledged messages would be lost. "
+  std::cerr << "This folder leads alone, as replica " << arguments.replica << ". It does not start beside replicas that still have their data. "
             << "A single lost replica needs no restore; start it with an empty folder.\n";
   return absl::OkStatus();
 }
 
 }  // namespace
 
-absl::Status BackUp(const std::string& data, const std::string& to) {
+absl::Status BackUp(const BackupArguments& arguments) {
+  const auto& [data, to, no_verify] = arguments;
   const Interruption interruption("the backup is not complete until you run the command again");
   AllFiles all;
   FULMAR_ASSIGN_OR_RETURN(const std::vector<Part> parts, PartsIn(all.files, data));
   for (const Part& part : parts) {
     FULMAR_RETURN_IF_ERROR(CheckRestoreHasEnded(DataDirs(data).*part.log));
-    const absl::StatusOr<log::CopiedLog> copied = log::CopyLog(all.files, DataDirs(data).*part.log, DirsBelow(all.files, to).*part.log, {.progress = ProgressOf(part)});
+    const absl::StatusOr<log::CopiedLog> copied = log::CopyLog(all.files, DataDirs(data).*part.log, DirsBelow(all.files, to).*part.log, {.progress = ProgressOf(part), .verify = !no_verify});
     if (!copied.ok()) return Annotate(copied.status(), part.name);
-    std::cerr << part.name << ": copied " << Text(*copied) << ", of which " << (copied->new_bytes >> 10) << " KiB written now\n";
+    FULMAR_RETURN_IF_ERROR(NameParts(all.files, to, parts));  // only now, because a refused target stays as it is
+    for (const std::string& damage : copied->replaced) std::cerr << part.name << ": replaced a file of the backup: " << damage << "\n";
+    if (!copied->missing.empty()) std::cerr << part.name << ": INCOMPLETE: the source lacks " << copied->missing << "\n";
+    std::cerr << part.name << ": copied " << Text(*copied) << ", of which " << (copied->new_bytes >> 10) << " KiB written now"
+              << (no_verify ? "; the rest was not verified\n" : "\n");
   }
   return absl::OkStatus();
 }
@@ -148,6 +186,7 @@ absl::Status Restore(const RestoreArguments& arguments) {
     });
   }
   FULMAR_ASSIGN_OR_RETURN(const std::vector<Part> parts, PartsIn(all.files, arguments.from));
+  FULMAR_RETURN_IF_ERROR(CheckAllParts(all.files, arguments, parts));
   return RestoreParts(all.local, parts, arguments, [&](const Part& part, const std::string& dir, const log::CopyOptions& options) {
     return log::RestoreLog(all.files, DirsBelow(all.files, arguments.from).*part.log, dir, arguments.replica, options);
   });

@@ -8,9 +8,13 @@
 
 namespace fulmar {
 
+struct BackupArguments {
+  std::string data, to;
+  bool no_verify = false;
+};
 // `fulmar backup`: copies every log below the data folder `data` into `to`, a folder or s3://BUCKET/FOLDER, while a server works there or not. Says what it did on standard error.
 // Blocking. Errors: NotFound (there is none), those of log::CopyLog.
-absl::Status BackUp(const std::string& data, const std::string& to);
+absl::Status BackUp(const BackupArguments& arguments);
 
 struct RestoreArguments {
   std::string from, data;

@@ -221,12 +221,13 @@ int Main(int argc, char** argv) {
   });
 
   CLI::App* backup = app.add_subcommand("backup", "Copy the logs of a data folder, even while its server runs. Repeated with the same target, it copies only what is new");
-  std::string from, to;
+  BackupArguments backing_up;
   RestoreArguments restoring;
-  backup->add_option("--data", from, "Data folder to copy (server.data)")->required()->check(CLI::ExistingDirectory);
-  backup->add_option("--to", to, "Folder with the copy, or s3://BUCKET/FOLDER")->required();
+  backup->add_option("--data", backing_up.data, "Data folder to copy (server.data)")->required()->check(CLI::ExistingDirectory);
+  backup->add_option("--to", backing_up.to, "Folder with the copy, or s3://BUCKET/FOLDER")->required();
+  backup->add_flag("--no-verify", backing_up.no_verify, "Do not read the segments that the copy has already, so damage in them goes unnoticed");
   backup->callback([&] {
-    if (const absl::Status copied = BackUp(from, to); !copied.ok()) exit_code = Fail(copied, kFailed);
+    if (const absl::Status copied = BackUp(backing_up); !copied.ok()) exit_code = Fail(copied, kFailed);
   });
   CLI::App* restore = app.add_subcommand("restore", "Make a data folder from a backup. Start the shard's other replicas empty: they copy everything from this one");
   restore->add_option("--from", restoring.from, "Folder with the copy, or s3://BUCKET/FOLDER; or broker.tier.location followed by /SHARD")->required();

@@ -8,6 +8,7 @@
 #include "services/common/status.h"
 #include "services/fulmar/client_memory.h"
 #include "services/index/keys.h"
+#include "services/log/begin_note.h"
 #include "services/log/segment_names.h"
 #include "services/log/set_aside.h"
 
@@ -207,6 +208,7 @@ absl::StatusOr<std::unique_ptr<OffsetNode>> OffsetNode::Open(const ProcessOption
         core_options, {{machine.files, machine.clock, machine.random, threads.shard, threads.writer, threads.reader, &node->log_metrics_, replicas.transport}, *node->kv_});
     if (!core.ok()) return Annotate(core.status(), "offset service");
     node->core_ = *std::move(core);
+    log::StartBeginNote(machine.files, core_options.log.dir);
     return absl::OkStatus();
   };
   FULMAR_RETURN_IF_ERROR(OpenOrBeginAnew(replicas, core_options.log, machine.files, open, [&] { return OpenEmpty(index_options, threads.background, node->kv_); }));
@@ -254,6 +256,7 @@ absl::StatusOr<std::unique_ptr<BrokerNode>> BrokerNode::Open(const ProcessOption
                         *node->kv_, progress, definitions, &node->shard_metrics_});
     if (!shard.ok()) return Annotate(shard.status(), absl::StrCat("shard '", shard_options.name, "'"));
     node->shard_ = *std::move(shard);
+    log::StartBeginNote(machine.files, shard_options.log.dir);
     return absl::OkStatus();
   };
   FULMAR_RETURN_IF_ERROR(OpenOrBeginAnew(replicas, shard_options.log, machine.files, open, [&] { return OpenEmpty(index_options, threads.background, node->kv_); }));

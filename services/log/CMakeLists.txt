@@ -3,6 +3,7 @@ include(RaftEngine)
 fulmar_library(fulmar_log HOT
   SRCS
     append_queue.cc
+    begin_note.cc
     cold_reader.cc
     entry_cache.cc
     frame.cc

@@ -10,7 +10,9 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
 #include "services/common/status.h"
+#include "services/log/begin_note.h"
 #include "services/log/frame_scanner.h"
+#include "services/log/histories.h"
 #include "services/log/raft_state.h"
 #include "services/log/recovery.h"
 #include "services/log/segment_names.h"
@@ -20,10 +22,8 @@ namespace {
 
 constexpr uint64_t kChunkBytes = 1 << 20;
 constexpr int kTries = 5;  // retention removes segments meanwhile, as a rule none
-// More elections than the lost log can have seen since the copy was made.
-constexpr int64_t kTermsAhead = 1'000'000;
 // A prime number of steps, so that a daily job does not meet the same one again. The largest is 2e8; the offset service takes up to 1e9.
-constexpr int64_t kTermsOfHistory = 10'000, kHistorySteps = 10'007;
+constexpr int64_t kHistorySteps = 10'007;
 
 Term FirstTermAfter(Term last, std::optional<absl::Time> now) {
   if (!now) return {last.value + kTermsAhead};
@@ -65,7 +65,9 @@ absl::StatusOr<LogCursor> CopySegment(common::Files& files, const RecoveredSegme
     FULMAR_RETURN_IF_ERROR(copy->PWrite(offset, bytes));
   }
   // The last block of an open segment may have been written again while it was read.
-  FULMAR_ASSIGN_OR_RETURN(const LogCursor last, FindEnd(*copy, segment, end));
+  const absl::StatusOr<LogCursor> arrived = FindEnd(*copy, segment, end);
+  if (!arrived.ok()) FULMAR_RETURN_IF_ERROR(FindEnd(*source, segment, end).status());  // names the source, if the damage is there
+  FULMAR_ASSIGN_OR_RETURN(const LogCursor last, arrived);
   FULMAR_RETURN_IF_ERROR(copy->Truncate(kSegmentHeaderBytes + static_cast<uint64_t>(last.position.value - segment.header.base.value)));
   FULMAR_RETURN_IF_ERROR(copy->Sync());
   FULMAR_RETURN_IF_ERROR(files.Rename(path, SegmentPath(to, segment.header.base)));
@@ -78,6 +80,37 @@ absl::StatusOr<uint64_t> SizeOf(common::Files& files, const std::string& path) {
   if (!exists) return 0;
   FULMAR_ASSIGN_OR_RETURN(const std::unique_ptr<common::File> file, files.Open(path, common::OpenMode::kRead));
   return file->Size();
+}
+
+// Errors: DataLoss (the file in `to` is not the closed segment before `next`), as Files.
+absl::Status VerifyCopy(common::Files& files, const RecoveredSegment& segment, const SegmentHeader& next, const std::string& to) {
+  FULMAR_ASSIGN_OR_RETURN(const std::unique_ptr<common::File> file, files.Open(SegmentPath(to, segment.header.base), common::OpenMode::kRead));
+  FULMAR_ASSIGN_OR_RETURN(const LogCursor end, FindEnd(*file, segment, segment.end));
+  return end.chain == next.chain ? absl::OkStatus() : absl::DataLossError(absl::StrCat(file->path(), " does not lead to the next segment"));
+}
+
+// In the last segment, damage looks like the end of the log. Errors: DataLoss (`end` is such a place), as Files.
+absl::Status CheckIsEnd(common::Files& files, const RecoveredSegment& segment, const LogCursor& end) {
+  FULMAR_ASSIGN_OR_RETURN(const std::unique_ptr<common::File> file, files.Open(segment.path, common::OpenMode::kRead));
+  FrameScanner scanner(*file, segment.header.base, end);
+  FULMAR_ASSIGN_OR_RETURN(const std::optional<ScannedFrame> newer, scanner.Next());
+  if (newer.has_value()) return absl::OkStatus();
+  FULMAR_ASSIGN_OR_RETURN(const std::optional<FrameHeader> proof, scanner.FindProofOfDamage());
+  if (!proof.has_value()) return absl::OkStatus();
+  FrameScanner again(*file, segment.header.base, end);  // the server may have written both entries meanwhile
+  return NextFrame(*file, again).status();
+}
+
+// What the log in `from` lacks before `begin` although it has not removed it; empty: nothing.
+// Errors: FailedPrecondition (the copy in `to` has some of that), as ListSegments().
+absl::StatusOr<std::string> FindLostBeginning(common::Files& files, const std::string& from, LogPosition begin, const std::string& to) {
+  const LogPosition noted = ReadBeginNote(files, from).value_or(begin);
+  if (noted >= begin) return std::string();
+  std::string lost = absl::StrCat(SegmentPath(from, noted), " and all up to position ", begin.value, ", which retention has not removed");
+  FULMAR_ASSIGN_OR_RETURN(const std::vector<RecoveredSegment> copy, ListSegments(files, to));
+  if (copy.empty() || copy.front().header.base >= begin) return lost;
+  return absl::FailedPreconditionError(absl::StrCat("the log lacks ", lost, ". The backup stays as it is: put the files back from ", SegmentsDir(to),
+                                                    ", or name another folder. If an earlier version of the server has removed them, delete ", BeginNotePath(from)));
 }
 
 // What an earlier copy has and the log has no more.
@@ -151,7 +184,11 @@ enum class Reuse { kNothing, kClosedSegments };
 
 // A backup replaces the copy in `to`, which may be all that is left of a log. So `log` must go on where that copy ends.
 absl::StatusOr<Reuse> PrepareTarget(common::Files& files, const std::vector<RecoveredSegment>& log, const std::string& to) {
-  FULMAR_ASSIGN_OR_RETURN(const std::vector<RecoveredSegment> copy, ListSegments(files, to));
+  absl::StatusOr<std::vector<RecoveredSegment>> listed = ListSegments(files, to);
+  // Without its header, nobody can tell whose segment would be overwritten.
+  if (absl::IsDataLoss(listed.status()))
+    return absl::FailedPreconditionError(absl::StrCat(listed.status().message(), "; delete this file of the backup, and repeat the command"));
+  FULMAR_ASSIGN_OR_RETURN(const std::vector<RecoveredSegment> copy, std::move(listed));
   if (copy.empty()) {
     FULMAR_RETURN_IF_ERROR(WriteExtent(files, to, {}));
     return Reuse::kNothing;
@@ -174,13 +211,18 @@ absl::StatusOr<Reuse> PrepareTarget(common::Files& files, const std::vector<Reco
 absl::StatusOr<CopiedLog> CopySegments(common::Files& files, const std::vector<RecoveredSegment>& segments, const std::string& to, Reuse reuse,
                                        const CopyOptions& options, LogCursor& last) {
   CopiedLog copied{.shard_name = segments.front().header.shard_name, .segments = static_cast<int64_t>(segments.size())};
-  for (const RecoveredSegment& segment : segments) {
+  for (size_t i = 0; i < segments.size(); ++i) {
+    const RecoveredSegment& segment = segments[i];
     const bool closed = &segment != &segments.back();
     uint64_t size = kSegmentHeaderBytes + static_cast<uint64_t>(segment.end.value - segment.header.base.value);
     FULMAR_ASSIGN_OR_RETURN(const uint64_t had, SizeOf(files, SegmentPath(to, segment.header.base)));
     if (reuse == Reuse::kNothing && &segment != &segments.front() && last.chain != segment.header.chain)
       return absl::DataLossError(absl::StrCat(segment.path, " does not continue the segment before it"));
-    if (!closed || had != size || reuse == Reuse::kNothing) {
+    const bool there = closed && had == size && reuse == Reuse::kClosedSegments;
+    const absl::Status whole = there && options.verify ? VerifyCopy(files, segment, segments[i + 1].header, to) : absl::OkStatus();
+    if (absl::IsDataLoss(whole)) copied.replaced.emplace_back(whole.message());
+    else if (!whole.ok()) return whole;
+    if (!there || !whole.ok()) {
       FULMAR_ASSIGN_OR_RETURN(last, CopySegment(files, segment, closed ? std::optional(segment.end) : std::nullopt, to));
       size = kSegmentHeaderBytes + static_cast<uint64_t>(last.position.value - segment.header.base.value);
       copied.new_bytes += size;
@@ -191,6 +233,17 @@ absl::StatusOr<CopiedLog> CopySegments(common::Files& files, const std::vector<R
   }
   copied.last_time = absl::FromUnixMillis(last.time_ms);
   copied.last_index = {last.next_index.value - 1};
+  return copied;
+}
+
+// One try of a backup, which removes nothing yet.
+absl::StatusOr<CopiedLog> UpdateCopy(common::Files& files, const std::string& from, const std::vector<RecoveredSegment>& segments, const std::string& to,
+                                     const CopyOptions& options, LogCursor& last) {
+  FULMAR_ASSIGN_OR_RETURN(const Reuse reuse, PrepareTarget(files, segments, to));
+  FULMAR_ASSIGN_OR_RETURN(std::string lost, FindLostBeginning(files, from, segments.front().header.base, to));
+  FULMAR_ASSIGN_OR_RETURN(CopiedLog copied, CopySegments(files, segments, to, reuse, options, last));
+  FULMAR_RETURN_IF_ERROR(CheckIsEnd(files, segments.back(), last));
+  copied.missing = std::move(lost);
   return copied;
 }
 
@@ -237,8 +290,7 @@ absl::StatusOr<CopiedLog> CopyLog(common::Files& files, const std::string& from,
     LogCursor last;
     const absl::StatusOr<std::vector<RecoveredSegment>> segments = ListSegments(files, from);
     if (segments.ok() && segments->empty()) return absl::NotFoundError(absl::StrCat("the log in ", from, " has no segment yet"));
-    const absl::StatusOr<Reuse> reuse = segments.ok() ? PrepareTarget(files, *segments, to) : segments.status();
-    const absl::StatusOr<CopiedLog> copied = reuse.ok() ? CopySegments(files, *segments, to, *reuse, options, last) : reuse.status();
+    const absl::StatusOr<CopiedLog> copied = segments.ok() ? UpdateCopy(files, from, *segments, to, options, last) : segments.status();
     if (absl::IsFailedPrecondition(copied.status())) return copied;
     if (copied.ok()) {
       // A log that lost segments in the middle of this is whole from its next one on, which says again what lived only in them.
@@ -283,6 +335,7 @@ absl::StatusOr<CopiedLog> RestoreLog(common::Files& files, const std::string& fr
   LogCursor last;
   FULMAR_ASSIGN_OR_RETURN(CopiedLog restored, CopySegments(files, segments, to, Reuse::kNothing, options, last));
   if (extent) restored.missing = MissingOf(*extent, {segments.front().header.base.value, last.position.value});
+  if (extent && last.position.value < extent->end) absl::StrAppend(&restored.missing, "; its last whole entry is in ", segments.back().path);
   if (!restored.missing.empty() && !options.partial)
     return absl::DataLossError(absl::StrCat(from, " lacks ", restored.missing, ". With --partial, you get what is there"));
   FULMAR_RETURN_IF_ERROR(RemoveOthers(files, to, segments));  // of an attempt with another copy
@@ -305,6 +358,8 @@ absl::Status FinishRestore(common::Files& files, const std::string& to, const Se
   if (whole_blocks > size) FULMAR_RETURN_IF_ERROR(file->PWrite(size, std::string(whole_blocks - size, '\0')));
   if (open.file_bytes > whole_blocks) FULMAR_RETURN_IF_ERROR(file->ZeroFill(whole_blocks, open.file_bytes - whole_blocks));
   FULMAR_RETURN_IF_ERROR(file->Sync());
+
+  if (const absl::Status removed = files.Remove(BeginNotePath(to)); !absl::IsNotFound(removed)) FULMAR_RETURN_IF_ERROR(removed);  // of the lost log
 
   // Last, and in one step: until then no log is here.
   const std::string path = RaftStatePath(to);

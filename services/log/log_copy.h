@@ -25,7 +25,8 @@ struct CopiedLog {
   uint64_t bytes = 0;       // of the whole copy
   uint64_t new_bytes = 0;   // written this time
   absl::Time last_time = {};  // of the last entry
-  std::string missing = {};   // what a partial restore lacks
+  std::string missing = {};   // what the source lacks
+  std::vector<std::string> replaced = {};  // the damage that an earlier copy had
 };
 
 struct CopyOptions {
@@ -33,6 +34,8 @@ struct CopyOptions {
   // Of a restore:
   std::optional<absl::Time> now = {};  // see HistoryOf()
   bool partial = false;                // go on although the beginning or the end is missing
+  // Of a backup:
+  bool verify = true;  // read what the target has already
 };
 
 // A log that is restored or goes on alone begins a new history. Its term jumps by a step that depends on `now`, so all its replicas can tell it from the original
@@ -40,7 +43,7 @@ struct CopyOptions {
 int64_t HistoryOf(Term term);
 
 // Makes the folder `to` hold what the log in `from` holds now, which may be in use meanwhile: every entry that was durable when this began is there
-// afterwards. What an earlier copy in `to` has already is not written again; what retention has removed goes there, too. Blocking.
+// afterwards. What an earlier copy in `to` has already is not written again, unless it is damaged; what retention has removed goes there, too. Blocking.
 // Errors: NotFound (no log there), DataLoss (damage, with file and byte; the copy then ends before it), FailedPrecondition (`to` holds something that this log does not
 // continue, and stays as it is), as Files.
 absl::StatusOr<CopiedLog> CopyLog(common::Files& files, const std::string& from, const std::string& to, const CopyOptions& options = {});

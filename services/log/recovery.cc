@@ -6,6 +6,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "services/common/status.h"
+#include "services/log/begin_note.h"
 #include "services/log/segment_names.h"
 
 namespace fulmar::log {
@@ -187,6 +188,7 @@ SegmentHeader FirstSegmentOf(const LogOptions& options, const LogStart& start) {
 }
 
 absl::Status ReplaceSegments(Files& files, const std::string& dir, const SegmentHeader& first) {
+  MoveBeginNote(files, dir, first.base);
   FULMAR_ASSIGN_OR_RETURN(const std::vector<std::string> names, files.List(SegmentsDir(dir)));
   for (const std::string& name : names)
     if (ParseSegmentName(name).has_value()) FULMAR_RETURN_IF_ERROR(files.Remove(absl::StrCat(SegmentsDir(dir), "/", name)));

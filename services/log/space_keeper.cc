@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "services/common/status.h"
+#include "services/log/begin_note.h"
 
 namespace fulmar::log {
 namespace {
@@ -135,8 +136,10 @@ void SpaceKeeper::RecycleNext() {
     recycled_as_ = SpareFile{next_spare_number_++, segment.header.file_bytes};
   RunOn(
       env_.reader,
-      [&files = env_.files, cold = cold_, dir = options_.dir, base = segment.header.base, spare = recycled_as_] {
+      [&files = env_.files, cold = cold_, dir = options_.dir, base = segment.header.base, end = segment.end,
+       spare = recycled_as_] {
         cold->Forget(base);
+        MoveBeginNote(files, dir, end);
         return spare.has_value() ? RecycleSegment(files, dir, base, spare->number) : RemoveSegment(files, dir, base);
       },
       [this](const absl::Status& status) { OnRecycled(status); });

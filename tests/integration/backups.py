@@ -1,6 +1,7 @@
 """A backup is never replaced by something worse, and a restore is whole or fails."""
 
 import os
+import shutil
 import signal
 import socket
 import subprocess
@@ -8,6 +9,7 @@ import subprocess
 from harness import case, check, same, until
 from replicas import Cluster
 from s3_servers import environment_for
+from storage import flip, segments
 from tier import check_whole, fill
 
 
@@ -85,3 +87,72 @@ def _(context):
                     check(b"run the command again" in process.stderr.read(), "what to do")
                 finally:
                     process.kill()
+
+
+@case("backups: a restore names a damaged file, and the next backup replaces it", gate=True)
+def _(context):
+    server, bodies = backed_up(context)
+    backup, restore = (
+        ("backup", "--data", server.data, "--to", "backup"),
+        ("restore", "--from", "backup", "--data", "r"),
+    )
+    for segment in sorted(context.dir.glob("backup/broker/log/segments/*.seg")):
+        whole = segment.read_bytes()
+        flip(segment, len(whole) - 1000)
+        said = context.fulmar(*restore, status=1)
+        check(str(segment.relative_to(context.dir)) in said, said)
+        context.fulmar(*backup)
+        check(segment.read_bytes().startswith(whole), f"{segment.name} is still damaged")
+
+    flip(segment, 20)
+    check("delete this file" in context.fulmar(*backup, status=1), "a damaged header")
+    segment.unlink()
+    check("not verified" in context.run_fulmar(*backup, "--no-verify").stderr, "what was left out")
+    context.fulmar(*restore)
+    check_whole(context.server(data=context.dir / "r"), bodies)
+
+
+@case("backups: damage in the last segment of the source is not taken for its end")
+def _(context):
+    server = context.server()
+    for body in ("the first", "the second", "the third"):
+        server.ctl("send", "t", body)
+    last = segments(server)[-1]
+    flip(last, last.read_bytes().index(b"the first"))
+    check(f"{last} is damaged" in context.fulmar("backup", "--data", server.data, "--to", "backup", status=1), "why")
+
+
+@case("backups: the copy of a segment goes after retention, and stays when the source has lost the file", gate=True)
+def _(context):
+    server, _ = backed_up(context)
+    backup = ("backup", "--data", server.data, "--to")
+    first = segments(server)[0]
+    copy = context.dir / "backup" / first.relative_to(server.data)
+    server.stop()
+    first.unlink()
+    server.start().stop()
+
+    check(first.name in context.fulmar(*backup, "backup", status=1), "the missing file")
+    check("INCOMPLETE" in context.run_fulmar(*backup, "another").stderr, "a new target")
+
+    shutil.copy(copy, first)
+    context.fulmar(*backup, "backup")
+    server.flags += ["--broker.retention.bytes=2MiB", "--broker.retention.check_interval=100ms"]
+    fill(server.start(), 30)
+    until(lambda: not first.exists(), 60, "retention")
+    context.fulmar(*backup, "backup")
+    check(not copy.exists(), "the copy follows retention")
+
+
+@case("backups: a restore fails without the broker's or the offset service's folder")
+def _(context):
+    backed_up(context)
+    for part in ("broker", "offset"):
+        restore = ("restore", "--from", "backup", "--data", f"without-{part}")
+        hidden = (context.dir / "backup" / part).rename(context.dir / "hidden")
+        check(f"lacks its folder '{part}'" in context.fulmar(*restore, status=1), "why")
+        context.fulmar(*restore, "--partial")
+        hidden.rename(context.dir / "backup" / part)
+
+    (context.dir / "backup/parts").unlink()  # as earlier versions leave it
+    context.fulmar("restore", "--from", "backup", "--data", "whole")
