@@ -58,6 +58,7 @@ class MergedSurvey {
     DropAliases();
     AddMembersWithoutAddress();
     FillReplicaEndpoints();
+    for (ServiceStatus& row : *out_.mutable_services()) NoteStall(row);
   }
 
   GetClusterStatusResponse Result() {
@@ -210,6 +211,19 @@ class MergedSurvey {
       for (admin::v1::Replica& replica : *replicas.mutable_replicas())
         for (const ServiceStatus& row : out_.services())
           if (row.log() == name && row.replica() == replica.id()) replica.set_endpoint(row.endpoint());
+    }
+  }
+
+  // A follower believes that it is well as long as it hears heartbeats. Only the leader knows whether it takes entries.
+  void NoteStall(ServiceStatus& row) const {
+    const auto replicas = replicas_.find(row.log());
+    if (!row.serving() || replicas == replicas_.end()) return;
+    for (const admin::v1::Replica& replica : replicas->second.replicas()) {
+      if (replica.id() != row.replica() || replica.active() || (replica.lag() == 0 && !replica.lag_unknown())) continue;
+      row.set_serving(false);
+      row.set_problem(
+          "it takes no entries from its leader. Check its disk, the network and the leader's log; if they are well, "
+          "start it with an empty folder");
     }
   }
 

@@ -25,6 +25,7 @@
 #include "services/fulmar/log_care.h"
 #include "services/fulmar/nodes.h"
 #include "services/fulmar/process.h"
+#include "services/fulmar/restored_replica.h"
 #include "services/fulmar/shard_watch.h"
 #include "services/gateway/classic_lines_handler.h"
 #include "services/offset/ledger_client.h"
@@ -86,6 +87,7 @@ absl::Status RunBroker(Config& config) {
   common::AioWrites async_writes(process.server().data_plane());
   FULMAR_ASSIGN_OR_RETURN(const std::unique_ptr<ReplicaLink> link,
                           process.LinkReplicas("broker", options.broker.shard, options.broker));
+  FULMAR_RETURN_IF_ERROR(CheckMayLeadAlone(process, link->replicas(), DataDirs(options.server.data).broker_log));
   FULMAR_ASSIGN_OR_RETURN(
       std::unique_ptr<BrokerNode> broker,
       BrokerNode::Open(options, process.machine(), stores, stores, &async_writes, link->replicas()));

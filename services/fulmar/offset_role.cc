@@ -14,6 +14,7 @@
 #include "services/fulmar/nodes.h"
 #include "services/fulmar/offset_watch.h"
 #include "services/fulmar/process.h"
+#include "services/fulmar/restored_replica.h"
 #include "services/offset/ledger_handler.h"
 #include "services/offset/offset_handler.h"
 
@@ -30,6 +31,8 @@ absl::Status RunOffset(Config& config) {
   FULMAR_RETURN_IF_ERROR(process.Bind());
   FULMAR_ASSIGN_OR_RETURN(const std::unique_ptr<ReplicaLink> link,
                           process.LinkReplicas("offset", kOffsetLog, process.options().offset));
+  FULMAR_RETURN_IF_ERROR(
+      CheckMayLeadAlone(process, link->replicas(), DataDirs(process.options().server.data).offset_log));
   FULMAR_ASSIGN_OR_RETURN(std::unique_ptr<OffsetNode> offset,
                           OffsetNode::Open(process.options(), process.machine(), link->replicas()));
   link->DeliverTo([&offset](log::ReplicaMessage message) { offset->core().Step(std::move(message)); });

@@ -493,6 +493,8 @@ void LogImpl::Tick() {
   core_->Tick();
   LogWarnings();
   disks_.Tick(space_.exhausted() || !machine_.TakesUserRecords().ok());
+  if (has_peers_ && role_ == RaftRole::kLeader) stalled_.Tick(core_->Peers(), committed_);
+  else stalled_.Clear();
   WeighDisks();
   if (has_peers_ && !stopped_) {
     WatchDisk();

@@ -27,6 +27,7 @@
 #include "services/log/segment_table.h"
 #include "services/log/segment_writer.h"
 #include "services/log/space_keeper.h"
+#include "services/log/stalled_peers.h"
 #include "services/log/store_giver.h"
 #include "services/log/store_intake.h"
 
@@ -119,6 +120,7 @@ class LogImpl final : public ReplicatedLog, private OwnedTasks {
   void SettleChange(LogIndex applied);
   void FailChange(const absl::Status& why);
   bool HandOver();
+  bool TakesPart(const RaftPeer& peer) const;
   void WatchDisk();
   void ReplaceLog();
   void OnReplaced(absl::Status status);
@@ -215,6 +217,7 @@ class LogImpl final : public ReplicatedLog, private OwnedTasks {
   StoreGiver store_giver_;
   StoreIntake store_intake_;
   ReplicaDisks disks_;
+  StalledPeers stalled_;
   absl::Status others_full_;                     // why this leader takes no user records although its own disk has space
   std::optional<absl::Duration> hand_over_until_;  // when stopping
 

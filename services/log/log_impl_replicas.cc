@@ -13,6 +13,7 @@
 #include "services/common/log.h"
 #include "services/common/status.h"
 #include "services/log/coding.h"
+#include "services/log/histories.h"
 #include "services/log/log_impl.h"
 
 namespace fulmar::log {
@@ -24,6 +25,8 @@ constexpr size_t kLaggardCursors = 16;
 constexpr absl::Duration kAfterDamage = absl::Seconds(1);
 // A learner may begin to vote when it lags by less: soon it has the rest, and meanwhile it does not hold up commits for long.
 constexpr int64_t kMaxLagOfVoters = 1000;
+// In election timeouts: a follower that takes no entry for so long counts as away.
+constexpr uint64_t kLongestStall = 5;
 
 bool Contains(const std::vector<uint64_t>& ids, uint64_t id) { return std::find(ids.begin(), ids.end(), id) != ids.end(); }
 
@@ -79,6 +82,10 @@ void LogImpl::Step(ReplicaMessage message) {
   // A leader that stops still has to hear who has what.
   if (!started_ || stopped_ || !fault_.ok() || (stopping_ && role_ != RaftRole::kLeader)) return;
   if (message.store_chunk.copy != 0) return OnStoreChunk(std::move(message.store_chunk));
+  if (const absl::Status same = CheckSenderHasNotJumped(message.raft, state_.term); !same.ok() && last_index_.value > 0) {
+    Fault(same);
+    return SchedulePump();
+  }
   // As if it had been lost: this disk stands still, and the leader goes on sending as long as its heartbeats are answered.
   if (!message.payloads.empty() && end_.value - durable_end_.value > MostUnwritten()) return;
   // The same when there is no space for them: an entry that waits for space would hold up every vote behind it.
@@ -299,6 +306,12 @@ void LogImpl::OnStoreChunk(StoreChunk chunk) {
 
 // ---------------------------------------------------------------- who takes part
 
+// A full disk also stalls a follower, but is reported as such.
+bool LogImpl::TakesPart(const RaftPeer& peer) const {
+  if (peer.id == options_.node_id) return true;
+  return peer.recently_active && (disks_.Of(peer.id).full || stalled_.TicksOf(peer) < kLongestStall * options_.election_ticks);
+}
+
 ReplicaGroup LogImpl::Replicas() const {
   // A learner never campaigns, so Raft does not tell it that its leader is gone.
   const bool silent = env_.clock.Steady() - heard_ > 2 * options_.election_ticks * options_.tick_interval;
@@ -313,7 +326,7 @@ ReplicaGroup LogImpl::Replicas() const {
   for (const RaftPeer& peer : core_->Peers())
     group.replicas.push_back({.id = peer.id,
                               .voter = peer.voter,
-                              .active = peer.id == options_.node_id || peer.recently_active,
+                              .active = TakesPart(peer),
                               .matched = peer.id == options_.node_id ? durable_index_ : peer.matched,
                               .disk = disks_.Of(peer.id)});
   return group;
@@ -329,7 +342,7 @@ absl::Status LogImpl::LeavesMajority(const std::vector<MemberChange>& changes) c
   if (voters.size() >= state_.voters.size()) return absl::OkStatus();
   const std::vector<RaftPeer> peers = core_->Peers();
   const auto active = std::count_if(peers.begin(), peers.end(), [&](const RaftPeer& peer) {
-    return Contains(voters, peer.id) && (peer.id == options_.node_id || peer.recently_active);
+    return Contains(voters, peer.id) && TakesPart(peer);
   });
   if (2 * static_cast<size_t>(active) > voters.size()) return absl::OkStatus();
   return absl::FailedPreconditionError(absl::StrCat("of the ", voters.size(), " replicas that would stay with a vote only ", active,

@@ -55,7 +55,9 @@ absl::StatusOr<std::unique_ptr<RaftStateFile>> OpenState(common::Files& files, c
   if (state.shard_name != options.shard_name || state.node_id != options.node_id)
     return absl::FailedPreconditionError(absl::StrCat(path, " belongs to node ", state.node_id, " of shard '",
                                                       state.shard_name, "', this is node ", options.node_id, " of '",
-                                                      options.shard_name, "'"));
+                                                      options.shard_name, "'",
+                                                      state.shard_name != options.shard_name ? "" : absl::StrCat(
+                                                          ". If the folder was just restored, empty it and restore again with --replica ", options.node_id)));
   return file;
 }
 

@@ -1,0 +1,68 @@
+#include "services/fulmar/restored_replica.h"
+
+#include <cstdint>
+#include <optional>
+#include <vector>
+
+#include "absl/strings/str_cat.h"
+#include "absl/synchronization/notification.h"
+#include "fulmar/admin/v1/admin.pb.h"
+#include "services/common/grpc/rpc_client.h"
+#include "services/log/histories.h"
+#include "services/log/raft_state.h"
+#include "services/log/segment_names.h"
+
+namespace fulmar {
+namespace {
+
+// Nothing: there is no log, or opening it will say what is wrong.
+std::optional<log::RaftState> StoredRaftState(common::Files& files, const std::string& log_dir) {
+  const auto lock = files.Lock(log::LockPath(log_dir));
+  if (!lock.ok()) return std::nullopt;
+  const auto file = log::RaftStateFile::Open(files, log::RaftStatePath(log_dir));
+  return file.ok() ? std::optional((*file)->state()) : std::nullopt;
+}
+
+// Nothing: it does not answer, or has no entry.
+std::optional<Term> AskForTerm(Process& process, const Replica& replica, const std::string& log_name) {
+  constexpr absl::Duration kTimeForTerm = absl::Seconds(5);
+  admin::v1::ListReplicasRequest request;
+  request.set_shard(log_name);
+  admin::v1::ShardReplicas said;
+  absl::Notification answered;
+  common::RpcClient client(process.server().clients(), process.ChannelTo(replica.endpoint),
+                           "fulmar.admin.v1.AdminService");
+  client.Unary<admin::v1::ListReplicasResponse>(
+      "ListReplicas", request, kTimeForTerm,
+      [&](const grpc::Status& status, const grpc::ClientContext&, admin::v1::ListReplicasResponse& response) {
+        if (status.ok() && response.shards_size() == 1) said = response.shards(0);
+        answered.Notify();
+      });
+  answered.WaitForNotification();
+  for (const admin::v1::Replica& one : said.replicas()) {
+    if (one.matched() > 0) return Term{static_cast<int64_t>(said.term())};
+  }
+  return std::nullopt;
+}
+
+}  // namespace
+
+absl::Status CheckMayLeadAlone(Process& process, const ReplicaSet& replicas, const std::string& log_dir) {
+  const std::optional<log::RaftState> own = StoredRaftState(process.machine().files, log_dir);
+  if (!own || own->term.value < log::kTermsAhead || own->voters != std::vector<uint64_t>{replicas.own_id})
+    return absl::OkStatus();
+  for (const Replica& other : replicas.all) {
+    if (other.id == replicas.own_id) continue;
+    const std::optional<Term> term = AskForTerm(process, other, own->shard_name);
+    if (!term || (!log::HasJumpedPast(own->term, *term) && !log::HasJumpedPast(*term, own->term))) continue;
+    return absl::FailedPreconditionError(
+        absl::StrCat(log_dir, " was restored or recovered and would lead alone, but replica ", other.id, " of '",
+                     own->shard_name, "' at ", other.endpoint,
+                     " still has its data. If only this replica was lost, start it with an empty folder: the others "
+                     "fill it. To go on from this folder and give up "
+                     "what only the others have, stop them and empty their folders first"));
+  }
+  return absl::OkStatus();
+}
+
+}  // namespace fulmar

@@ -1,0 +1,106 @@
+"""Two histories of one log never mix, and a follower that takes nothing is reported."""
+
+import shutil
+import signal
+
+from cluster_status import CONFLICT, DEGRADED
+from exit_codes import await_problem
+from harness import case, check, same, until
+from replicas import FILL_SECONDS, Cluster
+from storage import HEADER_BYTES, flip, segments
+
+
+def started(context, role):
+    """A cluster with three replicas of this role, and these."""
+    cluster = Cluster(context) if role == "broker" else Cluster(context, offsets=3, brokers=1)
+    cluster.ctl("topic", "create", "t", "--queues", 1)
+    return cluster, cluster.brokers if role == "broker" else cluster.offsets
+
+
+def restore(context, server):
+    context.fulmar("backup", "--data", server.data, "--to", "backup")
+    server.stop(signal.SIGKILL)
+    shutil.rmtree(server.data)
+    context.fulmar("restore", "--from", "backup", "--data", server.data)
+
+
+def await_well(cluster):
+    until(lambda: cluster.registry.run_ctl("cluster", "status").returncode == 0, FILL_SECONDS, "all is well")
+
+
+for each in ("broker", "offset"):
+
+    @case(f"restored replicas: one {each} does not start beside others that have their data", gate=each == "broker")
+    def _(context, role=each):
+        cluster, (lost, *_) = started(context, role)
+        sent = cluster.send(2, "before")
+        restore(context, lost)
+
+        lost.may_fail = True
+        lost.launch()
+        until(lambda: lost.process.poll() is not None or '"listening"' in lost.text(), FILL_SECONDS, "it decides")
+        sent |= cluster.send(3, "after")
+
+        same(lost.process.poll(), 1, "exit status")
+        check("start it with an empty folder" in lost.text(), lost.text())
+        same(set(cluster.receive("g", len(sent))), sent, "messages")
+
+    @case(f"restored replicas: one {each} keeps what it has acknowledged when the others return with old data")
+    def _(context, role=each):
+        cluster, (restored, *others) = started(context, role)
+        for other in others:
+            other.stop(signal.SIGKILL)
+        restore(context, restored)
+        restored.start()
+        until(lambda: cluster.registry.run_ctl("send", "t", "first").returncode == 0, FILL_SECONDS, "it serves")
+        cluster.ctl("group", "create", "new")
+
+        for other in others:
+            other.may_fail = True
+            other.launch()
+        sent = {"first"} | cluster.send(5, "meanwhile")
+        for other in others:
+            until(lambda one=other: "another history" in one.text() or one.process.poll(), 30, "it gives up")
+        check(any("another history" in other.text() for other in others), "the reason")
+        cluster.ctl("cluster", "status", status=DEGRADED)
+
+        for other in others:
+            other.close()
+            shutil.rmtree(other.data)
+            other.launch()
+        await_well(cluster)
+        cluster.ctl("group", "describe", "new")
+        same(set(cluster.receive("g", len(sent))), sent, "messages")
+
+
+@case("restored replicas: a follower that answers but takes nothing shows in the status, and node check omits it")
+def _(context):
+    flags = ("--broker.log.segment_bytes=1MiB", "--broker.log.cache_bytes=1MiB", "--broker.log.scrub_interval=0")
+    cluster = Cluster(context, *flags)
+    cluster.ctl("topic", "create", "t", "--queues", 1)
+    leader = cluster.brokers[cluster.leader()]
+    stuck, third = (broker for broker in cluster.brokers if broker is not leader)
+    stuck.stop()
+    for _ in range(12):
+        cluster.ctl("send", "t", stdin=context.random.randbytes(200_000).hex())
+    for broker in (leader, third):  # nobody can give it this entry
+        flip(segments(broker)[1], HEADER_BYTES + 1000)
+    stuck.start()
+
+    until(lambda: "takes no entries" in str(cluster.registry.cluster()["troubles"]), 30, "the status says it")
+    same(await_problem(cluster.registry, "process_not_serving", DEGRADED)["arguments"]["endpoint"], stuck.listen, "who")
+    cluster.ctl("node", "check", third.listen, status=CONFLICT)
+    cluster.ctl("node", "check", stuck.listen)
+
+    for broker in (leader, third):
+        flip(segments(broker)[1], HEADER_BYTES + 1000)
+    await_well(cluster)
+
+
+@case("restored replicas: a folder that was restored for another replica names the option")
+def _(context):
+    _, (_, second, _) = started(context, "broker")
+    restore(context, second)
+    second.may_fail = True
+    same(second.launch().wait_end(), 1, "exit status")
+    check("--replica 2" in second.text(), second.text())
