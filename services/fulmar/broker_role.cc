@@ -15,6 +15,7 @@
 #include "services/broker/edge/messaging_handler.h"
 #include "services/broker/edge/registry_routes_client.h"
 #include "services/common/aio_writes.h"
+#include "services/common/errors.h"
 #include "services/common/log.h"
 #include "services/common/status.h"
 #include "services/fulmar/admin_services.h"
@@ -27,6 +28,7 @@
 #include "services/fulmar/process.h"
 #include "services/fulmar/restored_replica.h"
 #include "services/fulmar/shard_watch.h"
+#include "services/gateway/classic_leader_client.h"
 #include "services/gateway/classic_lines_handler.h"
 #include "services/offset/ledger_client.h"
 #include "services/offset/offset_client.h"
@@ -49,6 +51,15 @@ registry::Announcer::AskState AskShardFor(ReplicaLink& link, broker::Shard& shar
       link.KnowLog(state.log);
       std::move(answer)(state);
     });
+  };
+}
+
+classic::PassToReplica PassOver(const ReplicaLink& link, gateway::ClassicLeaderClient& client) {
+  return [&link, &client](uint64_t replica, classic::Call call, classic::Reply reply) {
+    for (const auto& [id, endpoint] : link.known()) {
+      if (id == replica) return client.Pass(endpoint, std::move(call), std::move(reply));
+    }
+    std::move(reply)(classic::ErrorAnswer(errors::HaNotAvailable("this replica does not know where its leader is")));
   };
 }
 
@@ -135,8 +146,10 @@ absl::Status RunBroker(Config& config) {
   broker::MessagingHandler messaging(messaging_options, broker->shard(), &routes, process.server(),
                                      process.machine().clock, process.rpc_metrics());
   const ReplicaSet& replicas = link->replicas();
+  gateway::ClassicLeaderClient leader(process.server().clients(), process.server().data_plane(),
+                                      [&process](const std::string& endpoint) { return process.ChannelTo(endpoint); });
   ClassicEdge classic(process, broker->shard(), routes, messaging.Asker(),
-                      replicas.all.size() > 1 || replicas.joins ? replicas.own_id : 0);
+                      replicas.all.size() > 1 || replicas.joins ? replicas.own_id : 0, PassOver(*link, leader));
   classic.SendToRegistries(options.broker.registries);
   classic.Administer(stores, broker->metrics());
   gateway::ClassicLinesHandler classic_lines(classic.calls(), process.server().data_plane());

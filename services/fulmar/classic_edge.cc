@@ -50,7 +50,7 @@ classic::Core CoreOf(Process& process, broker::Shard& shard, registry::RouteSour
 }  // namespace
 
 ClassicEdge::ClassicEdge(Process& process, broker::Shard& shard, registry::RouteSource& routes,
-                         broker::AskProducer ask_others, uint64_t replica)
+                         broker::AskProducer ask_others, uint64_t replica, classic::PassToReplica pass)
     : process_(process),
       calls_(CoreOf(process, shard, routes, replica)),
       consume_(calls_),
@@ -60,7 +60,7 @@ ClassicEdge::ClassicEdge(Process& process, broker::Shard& shard, registry::Route
   classic::AddClientCalls(calls_);
   classic::AddSendCalls(calls_, {.max_delay = process.options().broker.delay_horizon});
   classic::AddCopyCalls(calls_, {});
-  classic::AddHeldCalls(calls_);
+  classic::AddHeldCalls(calls_, std::move(pass));
   classic::AddReplyCalls(calls_, clients_);
   AskProducersOfBothKinds(shard, std::move(ask_others));
   process.server().TakeClassic([this](std::unique_ptr<common::Socket> socket, std::shared_ptr<void> counted) {
@@ -99,7 +99,7 @@ void ClassicEdge::Administer(index::DefinitionStore& definitions, const ShardMet
   });
   classic::AddAdminTopicCalls(calls_, definitions, *metrics.traffic());
   classic::AddAdminGroupCalls(calls_, definitions, clients_, *metrics.traffic());
-  classic::AddAdminResetCalls(calls_, clients_);
+  classic::AddAdminResetCalls(calls_);
   classic::AddLookupCalls(calls_, definitions);
   classic::AddAdminMemberCalls(calls_, definitions, clients_);
   classic::AddAssignmentCalls(calls_, definitions);

@@ -28,7 +28,7 @@ class ClassicEdge {
   // `ask_others`: how producers of other protocols are asked about their half messages.
   // `replica`: which one of the shard's this is; 0: it is the only one.
   ClassicEdge(Process& process, broker::Shard& shard, registry::RouteSource& routes, broker::AskProducer ask_others,
-              uint64_t replica = 0);
+              uint64_t replica = 0, classic::PassToReplica pass = nullptr);
 
   // One of these, before process.Serve(): the clients' name server is this server, or these registries.
   void AnswerRoutes(registry::ShardDirectory& directory);

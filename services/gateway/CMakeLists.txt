@@ -5,7 +5,7 @@ fulmar_library(fulmar_gateway
 
 fulmar_library(fulmar_gateway_edge
   SRCS classic_client.cc classic_lines_handler.cc classic_shards.cc gateway_handler.cc passed_call_handler.cc passed_receive_handler.cc passed_session_handler.cc passed_stream_handler.cc passed_unary_handler.cc
-       shards_client.cc
+       shards_client.cc classic_leader_client.cc
   DEPS fulmar_classic fulmar_gateway fulmar_registry fulmar_v2_edge fulmar_grpc_server fulmar_protos)
 
 fulmar_test(gateway_test

@@ -6,7 +6,6 @@
 #include "absl/container/btree_map.h"
 #include "absl/strings/str_cat.h"
 #include "services/common/errors.h"
-#include "services/common/host_port.h"
 #include "services/gateway/classic_passed.h"
 
 namespace fulmar::gateway {
@@ -19,15 +18,6 @@ constexpr size_t kMaxOneWayBytes = 4 << 20;
 // Of a client that leaves more groups between two heartbeats, a new leader knows nothing until the next one.
 constexpr size_t kMaxLeavings = 64;
 constexpr size_t kLineBytes = 16 << 10;  // of memory, for a call of the gRPC library
-
-std::string TextOf(const classic::Host& host) { return common::FormatHostPort({host.ToText(), host.port}); }
-
-classic::Answer ToAnswer(classic::Frame frame) {
-  return {.code = frame.code,
-          .remark = std::move(frame.remark),
-          .fields = std::move(frame.fields),
-          .body = std::string(frame.body.view())};
-}
 
 bool IsPull(const classic::Frame& request) {
   return request.code == classic::kPullMessage || request.code == classic::kLitePullMessage;
@@ -143,10 +133,7 @@ class ClassicLine final : public std::enable_shared_from_this<ClassicLine> {
     if (!leader.ok()) return TryLater();
     stream_ = std::make_shared<ToShard>(*leader, shared_from_this());
     stream_->Start();
-    Passed hello;
-    hello.set_client(TextOf(session_->peer()));
-    hello.set_server(TextOf(session_->local()));
-    stream_->Write(hello);
+    stream_->Write(HelloOf(*session_));
     for (classic::Frame said : announced_) {
       said.is_one_way = true;
       stream_->Write(ToPassed(said));

@@ -111,11 +111,16 @@ ClassicShards::ClassicShards(ClassicClients& clients, ShardsClient& leaders, reg
           [this](classic::Call call, classic::Reply reply) { PassOnce(std::move(call), std::move(reply)); })) {}
 
 void ClassicShards::Pass(classic::Call call, classic::Reply reply) {
+  if (call.request.code != classic::kEndTransaction) return PassOnce(std::move(call), std::move(reply));
+  const std::string shard(registry::ShardInName(ShardNamedIn(call.request)));
   // One that names none of several shards would only hold up others.
-  if (call.request.code == classic::kEndTransaction &&
-      (!ShardNamedIn(call.request).empty() || directory_.Shards({}).size() <= 1))
-    return ends_->End(std::move(call), std::move(reply));
-  PassOnce(std::move(call), std::move(reply));
+  if (shard.empty() && directory_.Shards({}).size() > 1) return PassOnce(std::move(call), std::move(reply));
+  const bool is_known = shard.empty() || Knows(*call.session, shard);
+  ends_->End({.shard = shard, .is_known = is_known}, std::move(call), std::move(reply));
+}
+
+bool ClassicShards::Knows(const classic::Session& session, const std::string& shard) {
+  return absl::c_linear_search(clients_.ShardsOf(session), shard) || !directory_.Shards({shard}).empty();
 }
 
 void ClassicShards::PassOnce(classic::Call call, classic::Reply reply) {
@@ -148,8 +153,7 @@ void ClassicShards::PassOnce(classic::Call call, classic::Reply reply) {
 }
 
 void ClassicShards::PassToNamed(const std::string& shard, classic::Call call, classic::Reply reply) {
-  if (absl::c_linear_search(clients_.ShardsOf(*call.session), shard) || !directory_.Shards({shard}).empty())
-    return clients_.Pass(shard, std::move(call), std::move(reply));
+  if (Knows(*call.session, shard)) return clients_.Pass(shard, std::move(call), std::move(reply));
   std::move(reply)(classic::ErrorAnswer(
       errors::HaNotAvailable(absl::StrCat("this registry knows no shard '", shard.substr(0, 255), "'"))));
 }

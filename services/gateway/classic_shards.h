@@ -34,6 +34,7 @@ class ClassicShards {
  private:
   using Names = std::vector<std::string>;
 
+  bool Knows(const classic::Session& session, const std::string& shard);
   void PassOnce(classic::Call call, classic::Reply reply);
   void PassToNamed(const std::string& shard, classic::Call call, classic::Reply reply);
   void PassUnnamed(const Names& all, classic::Call call, classic::Reply reply);

@@ -45,7 +45,7 @@ class AdminCallsTest : public testing::Test {
     AddAdminBrokerCalls(*calls_, traffic_, {.version = "Fulmar 1", .settings = {}, .disk = disk});
     AddAdminTopicCalls(*calls_, world_.definitions, traffic_);
     AddAdminGroupCalls(*calls_, world_.definitions, clients_, traffic_);
-    AddAdminResetCalls(*calls_, clients_);
+    AddAdminResetCalls(*calls_);
     AddLookupCalls(*calls_, world_.definitions);
     AddOffsetHandlers(*calls_);
   }

@@ -72,7 +72,7 @@ void ResetOffsets(const Core& core, const Call& call, Reply reply) {
 
 }  // namespace
 
-void AddAdminResetCalls(Calls& calls, const Clients& /*clients*/) {
+void AddAdminResetCalls(Calls& calls) {
   AddAdminCall(calls, kInvokeBrokerToResetOffset, "INVOKE_BROKER_TO_RESET_OFFSET",
                [&core = calls.core()](const Call& call, Reply reply) { ResetOffsets(core, call, std::move(reply)); });
 }

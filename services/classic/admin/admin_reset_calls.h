@@ -2,13 +2,12 @@
 #define FULMAR_CLASSIC_ADMIN_RESET_CALLS_H_
 
 #include "services/classic/base/calls.h"
-#include "services/classic/base/clients.h"
 
 namespace fulmar::classic {
 
 // INVOKE_BROKER_TO_RESET_OFFSET: a group goes on in a topic where it was at some time. The shard makes the members
 // follow.
-void AddAdminResetCalls(Calls& calls, const Clients& clients);
+void AddAdminResetCalls(Calls& calls);
 
 }  // namespace fulmar::classic
 

@@ -20,10 +20,11 @@ size_t BytesOfEnd(const Frame& request) {
 
 }  // namespace
 
-void KeptEnds::End(Call call, Reply reply) {
-  const std::string name(call.fields().Text("bname"));
+void KeptEnds::End(const Target& target, Call call, Reply reply) {
+  const std::string& name = target.shard;
   const size_t bytes = BytesOfEnd(call.request);
-  if (bytes_ + bytes > kMaxBytes || (shards_.size() >= kMaxShardsWithEnds && !shards_.contains(name)))
+  const bool has_place = target.is_known || shards_.size() < kMaxShardsWithEnds || shards_.contains(name);
+  if (!has_place || bytes_ + bytes > (target.is_known ? kMaxBytes : kMaxBytes / 2))
     return attempt_(std::move(call), std::move(reply));
   bytes_ += bytes;
   call.request.is_one_way = false;

@@ -29,8 +29,13 @@ class KeptEnds : public std::enable_shared_from_this<KeptEnds> {
   KeptEnds(common::Executor& loop, common::Clock& clock, CallTable::Handler attempt)
       : loop_(loop), clock_(clock), attempt_(std::move(attempt)) {}
 
+  struct Target {
+    std::string shard;
+    // An unknown shard may be about to announce itself, or be invented. Those share a part of the room.
+    bool is_known = true;
+  };
   // `reply` gets the outcome, or the last refusal after kLongest.
-  void End(Call call, Reply reply);
+  void End(const Target& target, Call call, Reply reply);
 
  private:
   struct Kept {
@@ -55,7 +60,7 @@ class KeptEnds : public std::enable_shared_from_this<KeptEnds> {
   common::Executor& loop_;
   common::Clock& clock_;
   const CallTable::Handler attempt_;
-  std::map<std::string, OfShard> shards_;  // by the name in the request, which may be empty
+  std::map<std::string, OfShard> shards_;  // by Target::shard, which may be empty
   uint64_t last_number_ = 0;
   size_t bytes_ = 0;
 };

@@ -47,6 +47,19 @@ void EndTransaction(const Core& core, const Call& call, Reply reply) {
       }));
 }
 
+// With direct routes, clients go on sending to a former leader for up to 30 s.
+void EndAtLeader(const Core& core, const PassToReplica& pass, const Call& call, Reply reply) {
+  EndTransaction(core, call, [&core, pass, call, reply = std::move(reply)](Answer answer) mutable {
+    if (pass == nullptr || answer.code != kServiceNotAvailable) return std::move(reply)(std::move(answer));
+    using Replicas = absl::StatusOr<log::ReplicaGroup>;
+    auto pass_on = [pass, call, answer = std::move(answer), reply = std::move(reply)](const Replicas& group) mutable {
+      if (!group.ok() || group->leader == 0 || group->leader == group->own) return std::move(reply)(std::move(answer));
+      pass(group->leader, call, std::move(reply));
+    };
+    core.shard.Replicas(OnLoop<Replicas>(core.loop, std::move(pass_on)));
+  });
+}
+
 // "v1 TOPIC BROKER MS HANDLE" in base64, as SendCalls has given it; the last part is ours.
 absl::StatusOr<std::string> OwnHandle(const Fields& fields) {
   std::string text;
@@ -74,14 +87,16 @@ void Recall(const Core& core, const Call& call, Reply reply) {
 
 }  // namespace
 
-void AddHeldCalls(Calls& calls) {
+void AddHeldCalls(Calls& calls, PassToReplica pass) {
   const Core& core = calls.core();
-  const auto attempt = [&core](const Call& call, Reply reply) { EndTransaction(core, call, std::move(reply)); };
+  const auto attempt = [&core, pass = std::move(pass)](const Call& call, Reply reply) {
+    EndAtLeader(core, pass, call, std::move(reply));
+  };
   const auto kept = std::make_shared<KeptEnds>(core.loop, core.clock, attempt);
-  calls.Add(kEndTransaction, [kept, attempt](Call call, Reply reply) {
-    // A registry keeps the request itself, and knows the next leader.
-    if (call.session->is_passed_on() && !call.request.is_one_way) return attempt(call, std::move(reply));
-    kept->End(std::move(call), std::move(reply));
+  calls.Add(kEndTransaction, [kept, &core](Call call, Reply reply) {
+    // The server that has passed it on keeps the request itself, and knows the next leader.
+    if (call.session->is_passed_on() && !call.request.is_one_way) return EndTransaction(core, call, std::move(reply));
+    kept->End({}, std::move(call), std::move(reply));
   });
   calls.Add(kRecallMessage, [&core](const Call& call, Reply reply) { Recall(core, call, std::move(reply)); });
 }

@@ -1,6 +1,8 @@
 #ifndef FULMAR_CLASSIC_HELD_CALLS_H_
 #define FULMAR_CLASSIC_HELD_CALLS_H_
 
+#include <cstdint>
+#include <functional>
 #include <string>
 
 #include "services/broker/api/transaction.h"
@@ -9,8 +11,12 @@
 
 namespace fulmar::classic {
 
-// END_TRANSACTION and RECALL_MESSAGE.
-void AddHeldCalls(Calls& calls);
+// Passes a request to another replica of the shard, and always answers.
+using PassToReplica = std::function<void(uint64_t replica, Call call, Reply reply)>;
+
+// END_TRANSACTION and RECALL_MESSAGE. `pass` takes the ends of transactions to the leader; null: there is no other
+// replica.
+void AddHeldCalls(Calls& calls, PassToReplica pass = nullptr);
 
 // Asks a classic client for the end of a half message. `taken` is told whether somebody was asked: the client is here,
 // belongs to the message's producer group, and may send to its topic. On the loop.
