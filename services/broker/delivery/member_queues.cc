@@ -193,6 +193,10 @@ absl::StatusOr<std::optional<int64_t>> MemberQueues::Admit(const PullCommand& pu
       pull.lacks_place && loan.reader != client && std::max(pull.offset, queue.counters.min) != cursor;
   if (is_beyond || has_guessed || (loan.fence && !loan.fence->AdmitPull(client, pull.offset, cursor)))
     return Elsewhere(cursor);
+  // Receivers have gone on while this member was silent, and it would repeat their messages.
+  if (pull.offset == own->pulled_to && std::max(pull.offset, queue.counters.min) < cursor &&
+      !clients_.MembersOf(pull.group).empty())
+    return Elsewhere(cursor);
   loan.reader = client;
   return Elsewhere();
 }
@@ -202,6 +206,7 @@ void MemberQueues::Answered(SubscribedQueue& queue, const ClientRef& client, con
   if (loan.fence && outcome.outside) loan.fence->Inform(client.client_id);
   if (loan.fence && !outcome.outside) loan.fence->Served(outcome.next_offset);
   if (loan.client_id != client.client_id || loan.waits) return;
+  queue.pulled_to = outcome.next_offset;
   // After an empty answer, a member that still has the queue asks again at once.
   loan.until_ms = In(outcome.messages.empty() && !outcome.outside ? kSilence / 3 : kSilence);
   Publish(queue, loan);

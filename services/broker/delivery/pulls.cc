@@ -225,6 +225,8 @@ void Pulls::Finish(uint64_t id) {
     } else if (!pull.command.archives && HasExpired(context_, *message, pull.visible_since_ms[i])) {
       PassOver(own, delivered.offset, Why::kExpired);
     } else {
+      const Flight* const tried = own == nullptr ? nullptr : own->progress.Find(delivered.offset);  // by receivers
+      if (tried != nullptr) delivered.attempt = tried->attempt + 1;
       good.push_back(std::move(delivered));
     }
   }

@@ -45,6 +45,7 @@ struct SubscribedQueue {
   int64_t armed_ms = INT64_MAX;  // RetryTimes will look at it then
   // Until then a member that reads by offset has the queue to itself, and receives get nothing of it (MemberQueues).
   int64_t taken_until_ms = 0;
+  int64_t pulled_to = -1;  // where the last answer told such a member to go on
   bool IsTaken(int64_t now_ms) const { return now_ms < taken_until_ms; }
   std::vector<index::QueueEntry> window;  // index entries read ahead, ascending
   uint64_t window_edits = 0;              // Queue::edits when they were read

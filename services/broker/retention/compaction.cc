@@ -188,8 +188,10 @@ bool Compaction::IsInWork(index::QueueId queue, int64_t offset) {
   bool in_work = false;
   consumers_.ForEachOfTopic(queue.topic_id, [&](Subscription& subscription) {
     if (static_cast<size_t>(queue.queue) >= subscription.queues.size()) return;
-    GroupQueue& progress = subscription.queues[static_cast<size_t>(queue.queue)]->progress;
+    const SubscribedQueue& subscribed = *subscription.queues[static_cast<size_t>(queue.queue)];
+    GroupQueue& progress = subscribed.progress;
     if (offset < progress.cursor()) return;
+    in_work |= offset < subscribed.pulled_to && subscribed.IsTaken(context_.NowMs());
     const OrderedQueue* const order = progress.ordered();
     in_work |=
         progress.Find(offset) != nullptr || (order != nullptr && offset < order->front() && !order->Done(offset));
