@@ -84,7 +84,7 @@ class Cell:
         if self.column != MIXED:
             self._add(self.column, wish)
             return
-        # Attempts count anew when a classic member takes a queue over. So it first shows that it has its queues.
+        # A classic member that takes a queue over cuts retry delays short. So it first shows that it has its queues.
         expired = self.send(PROBE, PROBE, FULMAR_TTL_MS=1) if wish.fail_attempts else []
         time.sleep(0.01)
         self._add(JAVA, wish)

@@ -137,24 +137,13 @@ def retries_of_others(c):
     check(c.deliveries()[0].attempt > 1, "the earlier attempt does not count")
 
 
-def retry_arrives(c):
+@ROWS.row("group --retry-delays", group={"retry-delays": ["3s"]})
+def retries_of_receivers(c):
+    """A retry keeps its count of attempts if the gRPC member that failed has left."""
     c.send("a")
     c.fail_elsewhere(PUSH)
     c.start()
     c.expect("a")
-
-
-BY_OFFSET = limit(
-    [JAVA, GO, ORDERED, LITE, MIXED],
-    "A classic member reads by offset. When it takes the queue over, it gets the message at once, as a first attempt.",
-    retry_arrives,
-)
-
-
-@ROWS.row("group --retry-delays", group={"retry-delays": ["3s"]}, notes=[BY_OFFSET])
-def retries_of_receivers(c):
-    """A retry keeps its count of attempts if the gRPC member that failed has left."""
-    retry_arrives(c)
     check(c.deliveries()[0].attempt > 1, "the earlier attempt does not count")
 
 

@@ -14,6 +14,7 @@
 #include "services/classic/wire/properties.h"
 #include "services/classic/wire/stored_message.h"
 #include "services/common/gunzip.h"
+#include "services/common/log.h"
 #include "services/common/status.h"
 #include "services/common/wire_reader.h"
 #include "services/index/definitions.h"
@@ -22,6 +23,7 @@ namespace fulmar::classic {
 namespace {
 
 constexpr size_t kMaxUnpackedBytes = 12 << 20;  // with everything around it, an answer must stay below kMaxFrameBytes
+constexpr std::string_view kRegionProperty = "MSG_REGION";
 
 struct SystemFields {
   std::vector<std::string_view> keys;
@@ -103,17 +105,44 @@ std::string PropertiesOf(const broker::MessageView& message, const SystemFields&
   for (wire::Reader entries(message.user); entries.Next();) {
     std::string_view name, value;
     for (wire::Reader entry(entries.bytes()); entry.Next();) (entry.field() == 1 ? name : value) = entry.bytes();
-    if (name == broker::kRetriesProperty || text.size() + name.size() + value.size() + 2 > kMaxPropertyBytes) continue;
-    AppendProperty(text, name, value);
+    if (name != broker::kRetriesProperty) AppendProperty(text, name, value);
   }
-  if (text.size() + system.classic.properties.size() <= kMaxPropertyBytes) text.append(system.classic.properties);
-  // Without a region, Java consumers drop their message traces.
-  constexpr std::string_view kRegion = "MSG_REGION\1DefaultRegion\2";
-  if (text.size() + kRegion.size() <= kMaxPropertyBytes) text.append(kRegion);
+  text.append(system.classic.properties);
+  AppendProperty(text, kRegionProperty, "DefaultRegion");  // without one, Java consumers drop their message traces
+  if (text.size() > kMaxPropertyBytes) text = FitProperties(text, kMaxPropertyBytes);
   return text;
 }
 
+enum class PropertyRank { kNeededByClient, kOfProducer, kOfServer };
+
+PropertyRank RankOf(const Property& each) {
+  if (each.name == property::kUniqueKey || each.name == property::kTags || each.name == property::kRetryTopic)
+    return PropertyRank::kNeededByClient;
+  const bool is_added =
+      each.name == property::kCluster || each.name == kRegionProperty || each.name == property::kOriginMessageId;
+  return is_added ? PropertyRank::kOfServer : PropertyRank::kOfProducer;
+}
+
 }  // namespace
+
+std::string FitProperties(std::string_view text, size_t max_bytes) {
+  if (text.size() <= max_bytes) return std::string(text);
+  std::vector<Property> properties = ParseProperties(text);
+  std::stable_sort(properties.begin(), properties.end(),
+                   [](const Property& a, const Property& b) { return RankOf(a) < RankOf(b); });
+  std::string fitting;
+  for (const Property& each : properties) {
+    if (fitting.size() + each.name.size() + each.value.size() + 2 <= max_bytes) {
+      AppendProperty(fitting, each.name, each.value);
+    } else if (RankOf(each) != PropertyRank::kOfServer) {
+      FULMAR_LOG_EVERY(absl::Seconds(10), kWarn, "classic_property_left_out",
+                       {{"message_id", std::string(FindProperty(properties, property::kUniqueKey).substr(0, 128))},
+                        {"property", std::string(each.name.substr(0, 128))},
+                        {"remedy", "keep the properties of a message below 31 KiB"}});
+    }
+  }
+  return fitting;
+}
 
 absl::Status AppendDelivered(const broker::Delivered& delivered, const DeliveredFrom& from, std::string& out) {
   FULMAR_ASSIGN_OR_RETURN(const broker::MessageView message, broker::ParseMessageRecord(delivered.record.view()));
@@ -130,7 +159,7 @@ absl::Status AppendDelivered(const broker::Delivered& delivered, const Delivered
   stored.flag = system.classic.flag;
   stored.store_ms = message.store_time_ms;
   stored.store_host = from.store_host;
-  stored.reconsume_times = broker::RetriesOf(message);
+  stored.reconsume_times = std::max(broker::RetriesOf(message), delivered.attempt - 1);
   stored.topic = from.topic;
   stored.properties = properties;
   SetBody(message, system.is_compressed, unpacked, stored);

@@ -22,6 +22,9 @@ struct DeliveredFrom {
 // damaged).
 absl::Status AppendDelivered(const broker::Delivered& delivered, const DeliveredFrom& from, std::string& out);
 
+// Shortens properties to `max_bytes`. What the server has added goes first; any other loss is logged.
+std::string FitProperties(std::string_view text, size_t max_bytes);
+
 }  // namespace fulmar::classic
 
 #endif  // FULMAR_CLASSIC_CONSUME_MESSAGE_H_

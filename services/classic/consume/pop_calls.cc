@@ -51,8 +51,7 @@ absl::Status AppendPopped(const broker::Delivered& delivered, const DeliveredFro
       absl::StrCat(delivered.offset, " ", now_ms, " ", absl::ToInt64Milliseconds(delivered.invisible_duration), " 0 0 ",
                    shard, " ", delivered.queue, " ", delivered.offset, " ", from.topic, " ", delivered.receipt_handle));
   // It comes last, so that it replaces one that the producer has copied from another message.
-  const std::string_view fitting = message.properties.substr(0, kMaxPropertyBytes - checkpoint.size());
-  const std::string properties = absl::StrCat(fitting.substr(0, fitting.rfind('\2') + 1), checkpoint);
+  const std::string properties = FitProperties(message.properties, kMaxPropertyBytes - checkpoint.size()) + checkpoint;
   message.properties = properties;
   message.reconsume_times = std::min(delivered.attempt - 1, kMostRetriesShown);
   AppendStoredMessage(message, out);

@@ -29,6 +29,16 @@ int64_t PositionOf(const broker::SendOutcome& outcome) {
   return held.has_value() ? held->handle.id : outcome.position.value;
 }
 
+// A retry must have room for one more property, the name of its topic.
+absl::Status CheckRoomForRetry(std::string_view properties, std::string_view topic) {
+  constexpr size_t kSeparators = 3;  // two, and the last one before it, which some clients leave out
+  const size_t most = kMaxPropertyBytes - property::kRetryTopic.size() - topic.size() - kSeparators;
+  if (properties.size() <= most) return absl::OkStatus();
+  return errors::MessagePropertiesTooLarge(absl::StrCat("the message properties have ", properties.size(),
+                                                        " bytes, at most ", most, " are allowed in topic '", topic,
+                                                        "'"));
+}
+
 class Sender {
  public:
   Sender(const Core& core, SendLimits limits) : core_(core), limits_(limits) {}
@@ -103,6 +113,7 @@ class Sender {
   }
 
   absl::Status Add(const Call& call, const SendHeader& header, SentMessage message, broker::SendCommand& command) {
+    FULMAR_RETURN_IF_ERROR(CheckRoomForRetry(message.properties, header.topic));
     message.sys_flag = header.sys_flag;
     message.born_ms = header.born_ms;
     message.born_host = call.session->peer();
