@@ -11,9 +11,15 @@ bool AttemptsAreUsedUp(const index::RetryPolicy& policy, int32_t failures, int32
   return failures > client_retries || (by_group && policy.max_attempts != kDefaultRetries + 1);
 }
 
+std::string EncodeRetry(ShardContext& context, const MessageView& message, MessageSource source) {
+  if (const Topic* const topic = context.state.FindTopic(source.topic)) source.topic_id = topic->definition.topic_id;
+  return EncodeCopy(message, source);
+}
+
 bool HasExpired(ShardContext& context, const MessageView& message, const MessageSource& source) {
   const int64_t now_ms = absl::ToUnixMillis(context.env.clock.Now());
   const Topic* const topic = context.state.FindTopic(source.topic);
+  if (topic != nullptr && source.topic_id != 0 && source.topic_id != topic->definition.topic_id) return true;
   if (topic != nullptr && ExpiredByTopic(topic->definition, source.since_ms, now_ms)) return true;
   MessageView as_read = message;
   if (!source.topic.starts_with(index::kDeadLetterPrefix)) as_read.origin_topic = {};

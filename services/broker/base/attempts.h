@@ -2,6 +2,7 @@
 #define FULMAR_BROKER_BASE_ATTEMPTS_H_
 
 #include <cstdint>
+#include <string>
 
 #include "services/broker/base/shard_context.h"
 #include "services/broker/state/message_record.h"
@@ -14,6 +15,9 @@ namespace fulmar::broker {
 // `client_retries` is the limit that a classic client names. Clients that were told nothing name 16, which therefore
 // counts as no limit of their own. If both the group and the client have set one, the lower one counts.
 bool AttemptsAreUsedUp(const index::RetryPolicy& policy, int32_t failures, int32_t client_retries = -1);
+
+// The record of a retry. It expires if this shard gets another topic with the name of its own.
+std::string EncodeRetry(ShardContext& context, const MessageView& message, MessageSource source);
 
 // Whether its own time to live, or that of its topic, is over. Both run on through all retries.
 bool HasExpired(ShardContext& context, const MessageView& message, const MessageSource& source);

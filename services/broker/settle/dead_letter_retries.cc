@@ -7,6 +7,7 @@
 #include "absl/algorithm/container.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
+#include "services/broker/base/attempts.h"
 #include "services/broker/base/message_bodies.h"
 #include "services/broker/send/sender.h"
 #include "services/broker/state/message_retries.h"
@@ -38,10 +39,10 @@ int32_t RedrivesOf(const MessageView& letter) {
                                                                                                  : 0;
 }
 
-std::string RetryOf(MessageView letter, std::string_view topic) {
+std::string RetryOf(ShardContext& context, MessageView letter, std::string_view topic) {
   const std::string user = WithUserProperty(letter.user, kRedrivesProperty, absl::StrCat(RedrivesOf(letter) + 1));
   letter.user = user;
-  return EncodeCopy(letter, {.topic = topic});
+  return EncodeRetry(context, letter, {.topic = topic});
 }
 
 void RefuseLetter(RetriedLetter& result, std::string_view why) {
@@ -183,7 +184,7 @@ void DeadLetterRetries::Judge(const RetryLettersCommand& command, RetriedLetter&
     RefuseLetter(result,
                  absl::StrCat("topic '", result.topic, "' is not on shard '", context_.options.name,
                               "': ask a registry if it has moved, or use `dlq redrive --to` if it was deleted"));
-    result.copy = RetryOf(letter, result.topic);
+    result.copy = RetryOf(context_, letter, result.topic);
   }
 }
 
@@ -228,8 +229,8 @@ void DeadLetterRetries::Store(const Running& batch, Topic& retries, RetriedLette
     EndOne(batch);
   };
   Sender::Append(context_, retries, *retries.queues.front(),
-                 RetryOf(*ParseMessageRecord(result.letter.record.view()), result.topic), log::Durability::kSync,
-                 std::move(stored));
+                 RetryOf(context_, *ParseMessageRecord(result.letter.record.view()), result.topic),
+                 log::Durability::kSync, std::move(stored));
 }
 
 void DeadLetterRetries::EndOne(const Running& batch) {
@@ -239,8 +240,9 @@ void DeadLetterRetries::EndOne(const Running& batch) {
 }
 
 void DeadLetterRetries::StoreCopy(const std::string& group, std::string copy, DoneStatus done) {
-  if (const absl::Status whole = ParseMessageRecord(copy).status(); !whole.ok())
-    return std::move(done)(errors::MessageCorrupted(whole.message()));
+  const absl::StatusOr<MessageView> message = ParseMessageRecord(copy);
+  if (!message.ok()) return std::move(done)(errors::MessageCorrupted(message.status().message()));
+  copy = EncodeRetry(context_, *message, SourceOfCopy(*message, group));
   definitions_.WithRetryTopic(
       group, [this, copy = std::move(copy), done = std::move(done)](absl::StatusOr<Topic*> retries) mutable {
         if (!retries.ok()) return std::move(done)(retries.status());

@@ -87,6 +87,7 @@ void FailedMessages::SendBack(FailedMessage message, index::DoneStatus done) {
             .topic = std::string(source.topic),
             .since_ms = source.since_ms,
             .failures = std::max(std::min(before, kMostFailures) + 1, CountInBroadcast(message)),
+            .topic_id = source.topic_id,
             .delay_level = message.delay_level,
             .client_retries = message.max_retries},
            std::move(done));
@@ -135,7 +136,8 @@ void FailedMessages::Settle(Failure failure, index::DoneStatus done) {
 void FailedMessages::Decide(const index::GroupDefinition& group, const Failure& failure, index::DoneStatus done) {
   if (context_.state.FindTopic(failure.topic) != nullptr) context_.observer().OnHandedBack(failure.topic, group.name);
   MessageView message = *ParseMessageRecord(failure.record.view());
-  MessageSource source{.topic = failure.topic, .since_ms = failure.since_ms, .failures = failure.failures};
+  MessageSource source{
+      .topic = failure.topic, .since_ms = failure.since_ms, .failures = failure.failures, .topic_id = failure.topic_id};
   if (HasExpired(context_, message, source)) {
     context_.observer().OnExpired(CountedTopic(context_, failure.topic), group.name, 1);
     return std::move(done)(absl::OkStatus());
@@ -145,11 +147,12 @@ void FailedMessages::Decide(const index::GroupDefinition& group, const Failure& 
   if (group.mode == index::ConsumeMode::kBroadcast) return std::move(done)(EndInBroadcast(failure, is_last));
   if (is_last) {
     source.since_ms = 0;
+    source.topic_id = 0;
     return StoreDeadLetter(failure, EncodeCopy(message, source), std::move(done));
   }
   if (absl::Status here = CheckShard(failure); !here.ok()) return std::move(done)(std::move(here));
   message.group_hash = 0;  // a retry comes whatever the others of its message group do
-  StoreRetry(group.name, DelayOf(group, failure.delay_level, failure.failures), EncodeCopy(message, source),
+  StoreRetry(group.name, DelayOf(group, failure.delay_level, failure.failures), EncodeRetry(context_, message, source),
              std::move(done));
 }
 

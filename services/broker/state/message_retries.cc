@@ -14,6 +14,7 @@ namespace fulmar::broker {
 namespace {
 
 // Of the system properties; readers that do not know it skip it. 1: since_ms. 2: the topic, unless it is the origin.
+// 3: topic_id.
 constexpr uint32_t kSourceField = 1001;
 
 // The server writes only numbers and bytes there.
@@ -51,6 +52,7 @@ MessageSource SourceOfCopy(const MessageView& copy, std::string_view group) {
     for (wire::Reader in(system.bytes()); in.Next();) {
       if (in.field() == 1) source.since_ms = static_cast<int64_t>(in.varint());
       if (in.field() == 2) source.topic = in.bytes();
+      if (in.field() == 3) source.topic_id = static_cast<uint32_t>(in.varint());
     }
   }
   if (source.topic.empty()) source.topic = TopicOfMirrored(copy, group);
@@ -74,6 +76,7 @@ std::string EncodeCopy(MessageView message, const MessageSource& source) {
   wire::Writer note(noted);
   note.NumberIfSet(1, source.since_ms);
   if (source.topic != message.origin_topic) note.Bytes(2, source.topic);
+  note.NumberIfSet(3, source.topic_id);
   wire::Writer(system).BytesIfSet(kSourceField, noted);
   const std::string user =
       WithUserProperty(message.user, kRetriesProperty, source.failures > 0 ? absl::StrCat(source.failures) : "");

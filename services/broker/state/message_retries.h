@@ -20,6 +20,7 @@ struct MessageSource {
   std::string_view topic;  // that the group read it from; empty: not known
   int64_t since_ms = 0;    // wall clock: when its time to live began; 0: when the copy enters its queue
   int32_t failures = 0;
+  uint32_t topic_id = 0;  // of a retry: tells its topic from a later one with that name; 0: not known
 };
 // Of a retry or a dead letter of `group`. Views into the copy.
 MessageSource SourceOfCopy(const MessageView& copy, std::string_view group);
