@@ -150,7 +150,10 @@ void RemoteAdminView::DescribeTopic(std::string topic, index::Done<admin::v1::De
 void AddDescription(const admin::v1::DescribeGroupResponse& one, admin::v1::DescribeGroupResponse& merged) {
   *merged.mutable_group() = one.group();
   merged.mutable_queues()->MergeFrom(one.queues());
-  merged.mutable_client_ids()->MergeFrom(one.client_ids());
+  auto& ids = *merged.mutable_client_ids();  // a client talks to several shards
+  ids.MergeFrom(one.client_ids());
+  std::sort(ids.begin(), ids.end());
+  ids.erase(std::unique(ids.begin(), ids.end()), ids.end());
   merged.mutable_broadcast_clients()->MergeFrom(one.broadcast_clients());
 }
 
