@@ -10,6 +10,7 @@
 #include "absl/strings/str_cat.h"
 #include "services/admin/admin_remote_client.h"
 #include "services/admin/dead_letter_convert.h"
+#include "services/admin/dead_letter_run_convert.h"
 #include "services/common/grpc/rpc_client.h"
 
 namespace fulmar::admin {
@@ -21,18 +22,9 @@ class RemoteAdminView::RetryBatch : public std::enable_shared_from_this<RetryBat
              index::Done<Response> done)
       : view_(view), is_preview_(how == Retrying::kPreview), request_(std::move(request)), done_(std::move(done)) {}
 
-  // `shards`: those that the run has not finished, in its order.
-  void Start(const std::vector<std::string>& shards) {
-    if (shards.empty()) return std::move(done_)(Response());
-    request_.set_forwards(true);
-    const std::string next_shard = shards.size() > 1 ? ToText(RetryPage{shards[1], {}}) : "";
-    Ask<Response>(shards.front(), is_preview_ ? "PreviewRetryDeadLetters" : "RetryDeadLetters", request_,
-                  [this, next_shard](absl::StatusOr<Response> batch) {
-                    if (!batch.ok()) return std::move(done_)(batch.status());
-                    response_ = *std::move(batch);
-                    if (response_.next_page().empty()) response_.set_next_page(next_shard);
-                    ForwardNext();
-                  });
+  void Start(RetryRun run) {
+    run_ = std::move(run);
+    run_.size() == 1 ? RetryAt(0) : PreviewFrom(0);
   }
 
  private:
@@ -53,6 +45,44 @@ class RemoteAdminView::RetryBatch : public std::enable_shared_from_this<RetryBat
     view_.ClientOf(ToString(leader->endpoint)).Unary<Answer>(method, request, kTimeout, std::move(answered));
   }
 
+  void PreviewFrom(size_t place) {
+    if (place == run_.size()) return TakeTurn();
+    request_.set_page(ToText(run_[place].page));
+    Ask<Response>(run_[place].page.shard, "PreviewRetryDeadLetters", request_,
+                  [this, place](absl::StatusOr<Response> preview) {
+                    if (!preview.ok()) return std::move(done_)(preview.status());
+                    run_[place].preview = *std::move(preview);
+                    PreviewFrom(place + 1);
+                  });
+  }
+
+  void TakeTurn() {
+    const RetryTurn turn = TakeRetryTurn(run_);
+    if (turn.letters == 0) return Finish();
+    request_.set_max_messages(turn.letters);
+    RetryAt(turn.shard);
+  }
+
+  void RetryAt(size_t place) {
+    request_.set_page(ToText(run_[place].page));
+    request_.set_forwards(true);
+    auto retried = [this, place](absl::StatusOr<Response> batch) {
+      const absl::StatusOr<RetryPage> next = batch.ok() ? ParseRetryPage(batch->next_page()) : batch.status();
+      if (!next.ok()) return std::move(done_)(next.status());
+      run_[place].page = *next;
+      std::erase_if(run_, [](const RunShard& shard) { return shard.page.shard.empty(); });
+      response_ = *std::move(batch);
+      ForwardNext();
+    };
+    Ask<Response>(run_[place].page.shard, is_preview_ ? "PreviewRetryDeadLetters" : "RetryDeadLetters", request_,
+                  retried);
+  }
+
+  void Finish() {
+    response_.set_next_page(PageOfRun(run_));
+    std::move(done_)(std::move(response_));
+  }
+
   // One after the other, and none after a failure, which keeps their order.
   void ForwardNext() {
     while (next_ < response_.results_size()) {
@@ -68,7 +98,7 @@ class RemoteAdminView::RetryBatch : public std::enable_shared_from_this<RetryBat
         return Forward(result, topic->shards.front(), std::move(copy));
       }
     }
-    std::move(done_)(std::move(response_));
+    Finish();
   }
 
   void Forward(admin::v1::RetriedDeadLetter& result, const std::string& shard, std::string copy) {
@@ -106,6 +136,7 @@ class RemoteAdminView::RetryBatch : public std::enable_shared_from_this<RetryBat
   const bool is_preview_;
   admin::v1::RetryDeadLettersRequest request_;
   index::Done<Response> done_;
+  RetryRun run_;
   Response response_;
   int next_ = 0;  // of its results
   absl::Status failure_;
@@ -113,16 +144,14 @@ class RemoteAdminView::RetryBatch : public std::enable_shared_from_this<RetryBat
 
 void RemoteAdminView::RetryDeadLetters(Retrying how, admin::v1::RetryDeadLettersRequest request,
                                        index::Done<admin::v1::RetryDeadLettersResponse> done) {
-  const absl::StatusOr<RetryPage> page = ParseRetryPage(request.page());
-  if (!page.ok()) return std::move(done)(page.status());
   const auto leaders = LeadersOf(index::DeadLetterTopicOf(request.group()));
   if (!leaders.ok()) return std::move(done)(leaders.status());
   std::vector<std::string> shards;
-  for (const registry::BrokerView& leader : *leaders) {
-    if (leader.shard >= page->shard) shards.push_back(leader.shard);
-  }
+  for (const registry::BrokerView& leader : *leaders) shards.push_back(leader.shard);
   std::sort(shards.begin(), shards.end());
-  std::make_shared<RetryBatch>(*this, how, std::move(request), std::move(done))->Start(shards);
+  absl::StatusOr<RetryRun> run = ParseRetryRun(request.page(), shards);
+  if (!run.ok()) return std::move(done)(run.status());
+  std::make_shared<RetryBatch>(*this, how, std::move(request), std::move(done))->Start(*std::move(run));
 }
 
 }  // namespace fulmar::admin

@@ -15,7 +15,7 @@ namespace fulmar::admin {
 // The group whose progress says which dead letters were sent again, as `fulmarctl dlq redrive` creates it.
 index::GroupDefinition RedriveGroup(std::string_view name_space);
 
-// A run goes through the shards in the order of their names.
+// Where a run goes on at one shard.
 struct RetryPage {
   std::string shard;  // empty: the first one
   broker::LetterPage within;
