@@ -6,7 +6,7 @@ import time
 from harness import check, same
 
 from promise_table.cell import numbered
-from promise_table.table import GO, JAVA, LITE, MIXED, NO_FAILURES, ORDERED, PUSH, SIMPLE, Section, limit
+from promise_table.table import LITE, NO_FAILURES, ORDERED, PUSH, SIMPLE, Section, limit
 
 ROWS = Section("Settings of groups")
 CONCURRENT = {"order": "concurrent"}
