@@ -19,6 +19,7 @@ fulmar_library(fulmar_broker HOT
     delivery/delivery_to_takers.cc
     groups/first_lags.cc
     groups/history_check.cc
+    groups/lineage.cc
     held/held_ends.cc
     held/held_handles.cc
     lookups.cc

@@ -10,6 +10,7 @@
 #include "services/index/clear_store.h"
 #include "services/index/keys.h"
 #include "services/index/store_copy.h"
+#include "services/index/progress_notes.h"
 
 // A request's way: any thread -> WhenLeading (the shard executor, leading) -> PassGate (compaction does not need the log for
 // itself) -> a record appended -> applied, index written, watchers told -> answered.
@@ -326,7 +327,7 @@ void OffsetCore::AppendProgress(const index::ShardLog& shard, Term term, std::ve
   const size_t given = entries.size();
   std::erase_if(entries, [this](const QueueProgress& entry) {
     kShardThread.AssertHeld(env_.shard);
-    return !entry.deleted && !IsDefined(entry);
+    return !entry.deleted && !IsDefined(entry) && !index::IsLineage(entry);
   });
   counts_.dropped_entries += given - entries.size();
   ++counts_.writes;

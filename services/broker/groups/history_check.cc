@@ -1,10 +1,13 @@
 #include "services/broker/groups/history_check.h"
 
+#include <algorithm>
 #include <string>
 
+#include "services/broker/groups/lineage.h"
 #include "services/broker/state/records.h"
 #include "services/common/log.h"
 #include "services/common/status.h"
+#include "services/index/progress_notes.h"
 
 namespace fulmar::broker {
 namespace {
@@ -43,6 +46,8 @@ void HistoryCheck::Start() {
   const absl::StatusOr<std::optional<LogPosition>> mark = ReadMark();
   context_.state.ReportDamage(mark.status());
   may_store_ = marked_ = mark.ok() && mark->has_value();
+  unchecked_from_ = marked_ ? **mark : context_.leads_from;
+  in_lineage_ = false;
   if (mark.ok() && !marked_) MarkSoon();
 }
 
@@ -78,21 +83,43 @@ void HistoryCheck::Mark() {
 }
 
 void HistoryCheck::Check(Progress claimed, Done<Progress> done) {
-  const absl::StatusOr<Progress> corrections = Corrections(claimed);
-  context_.state.ReportDamage(corrections.status());
-  if (!corrections.ok()) return std::move(done)(corrections.status());
-  shortened_ |= !corrections->empty();
-  const size_t written = claimed.size();
-  claimed.insert(claimed.end(), corrections->begin(), corrections->end());
-  WriteBack(std::make_unique<Pass>(Pass{std::move(claimed), written, std::move(done)}));
+  auto pass = std::make_unique<Pass>();
+  pass->progress = std::move(claimed);
+  const absl::Status prepared = Prepare(*pass);
+  context_.state.ReportDamage(prepared);
+  if (!prepared.ok()) return std::move(done)(prepared);
+  pass->done = std::move(done);
+  LogLineage(std::move(pass));
 }
 
-absl::StatusOr<HistoryCheck::Progress> HistoryCheck::Corrections(const Progress& claimed) {
-  FULMAR_ASSIGN_OR_RETURN(const std::optional<LogPosition> mark, ReadMark());
+absl::StatusOr<index::QueueProgress> HistoryCheck::ReadLineage() const {
+  const ShardState::ProgressId id{index::kLineageGroup, {0, 0}, "", 0};
+  if (!context_.state.logged_progress().contains(id)) return EmptyLineage();
+  return context_.state.ReadLoggedProgress(id);
+}
+
+absl::Status HistoryCheck::Prepare(Pass& pass) {
+  FULMAR_ASSIGN_OR_RETURN(std::optional<LogPosition> limit, ReadMark());
+  FULMAR_ASSIGN_OR_RETURN(pass.lineage, ReadLineage());
+  Progress& claimed = pass.progress;
+  if (const auto theirs = std::find_if(claimed.begin(), claimed.end(), index::IsLineage); theirs != claimed.end()) {
+    if (const auto fork = ForkOf(pass.lineage, *theirs)) limit = std::min(*fork, limit.value_or(*fork));
+    pass.lineage_at_service = theirs->sequence;
+    claimed.erase(theirs);
+  }
+  FULMAR_ASSIGN_OR_RETURN(const Progress corrections, Corrections(claimed, limit));
+  shortened_ |= !corrections.empty();
+  pass.written = claimed.size();
+  claimed.insert(claimed.end(), corrections.begin(), corrections.end());
+  return absl::OkStatus();
+}
+
+absl::StatusOr<HistoryCheck::Progress> HistoryCheck::Corrections(const Progress& claimed,
+                                                                 std::optional<LogPosition> limit) {
   Progress corrections;
   for (const index::QueueProgress& copy : index::MergeChanges(claimed)) {
     if (LogHasNewerCopy(context_.state, copy)) continue;
-    FULMAR_ASSIGN_OR_RETURN(const int64_t end, EndOf({copy.topic_id, copy.queue}, mark));
+    FULMAR_ASSIGN_OR_RETURN(const int64_t end, EndOf({copy.topic_id, copy.queue}, limit));
     index::QueueProgress cut = copy;
     index::CutAt(end, cut);
     if (cut == copy) continue;
@@ -112,18 +139,31 @@ absl::StatusOr<HistoryCheck::Progress> HistoryCheck::Corrections(const Progress&
   return corrections;
 }
 
-absl::StatusOr<int64_t> HistoryCheck::EndOf(index::QueueId id, std::optional<LogPosition> mark) {
+absl::StatusOr<int64_t> HistoryCheck::EndOf(index::QueueId id, std::optional<LogPosition> limit) {
   const Queue* const queue = context_.state.FindQueue(id);
   if (queue == nullptr) return 0;  // it was created in the lost part of the log
-  if (!mark.has_value() || queue->newest_record < *mark) return queue->counters.next;
-  return context_.state.index().FindByPosition(id, queue->counters, *mark);
+  if (!limit.has_value() || queue->newest_record < *limit) return queue->counters.next;
+  return context_.state.index().FindByPosition(id, queue->counters, *limit);
+}
+
+void HistoryCheck::LogLineage(std::unique_ptr<Pass> pass) {
+  if (in_lineage_) return WriteBack(std::move(pass));
+  index::QueueProgress longer = pass->lineage;
+  AddLeader(context_.env.random.Next(), unchecked_from_, longer);
+  Append({longer}, log::AppendClass::kInternal,
+         [this, longer, pass = std::move(pass)](const absl::Status& logged) mutable {
+           // A leader whose disk is full must still deliver. It does so under the name of the one before it.
+           in_lineage_ = logged.ok();
+           if (logged.ok()) pass->lineage = longer;
+           WriteBack(std::move(pass));
+         });
 }
 
 void HistoryCheck::WriteBack(std::unique_ptr<Pass> pass) {
   Progress piece;
   for (size_t bytes = 0; pass->written < pass->progress.size() && bytes < kCorrectedBytesAtOnce; ++pass->written)
     bytes += index::MaxEncodedBytes(piece.emplace_back(pass->progress[pass->written]));
-  if (piece.empty()) return RemoveMark(std::move(pass));
+  if (piece.empty()) return WriteLineage(std::move(pass));
   auto next = [this, term = context_.term, piece, pass = std::move(pass)](const absl::Status& written) mutable {
     if (context_.term != term) return;
     if (!written.ok()) return std::move(pass->done)(written);
@@ -132,6 +172,22 @@ void HistoryCheck::WriteBack(std::unique_ptr<Pass> pass) {
     WriteBack(std::move(pass));
   };
   context_.env.progress.Write(context_.Self(), context_.term, std::move(piece),
+                              context_.OnShard<absl::Status>(std::move(next)));
+}
+
+// After the corrections, because it says that they were made.
+void HistoryCheck::WriteLineage(std::unique_ptr<Pass> pass) {
+  // A service of an earlier version takes only the removal, and is then left without an outdated lineage.
+  index::QueueProgress removal = EmptyLineage();
+  removal.deleted = true;
+  removal.sequence = pass->lineage.sequence = pass->lineage_at_service + 1;
+  Progress entries{removal, pass->lineage};
+  auto next = [this, term = context_.term, pass = std::move(pass)](const absl::Status& written) mutable {
+    if (context_.term != term) return;
+    if (!written.ok()) return std::move(pass->done)(written);
+    RemoveMark(std::move(pass));
+  };
+  context_.env.progress.Write(context_.Self(), context_.term, std::move(entries),
                               context_.OnShard<absl::Status>(std::move(next)));
 }
 

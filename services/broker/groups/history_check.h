@@ -21,6 +21,8 @@ namespace fulmar::broker {
 // still has progress for them. The log cannot know that it was shortened. So every new leader cuts the claimed progress
 // at the ends of its queues, and writes that back before it stores a message.
 //
+// If the progress was made with another copy of the log, it is cut where the two copies parted (lineage.h).
+//
 // While the service is away, sends go on behind a *mark* in the log, which says where the queues ended. Whoever claims
 // next cuts there. No leader delivers before it has removed the mark, so all progress beyond it is that of a lost log.
 //
@@ -44,7 +46,7 @@ class HistoryCheck {
   // Whether messages may enter queues.
   bool MayStore() const { return may_store_; }
 
-  // Answers `claimed`, with a newer copy for each one that had to be cut; inside the call if there is nothing to write.
+  // Answers `claimed`, with a newer copy for each one that had to be cut.
   // Errors: those of the offset service and of the log; claim again.
   void Check(Progress claimed, Done<Progress> done);
   // Whether some progress had to be cut since the last call.
@@ -58,12 +60,18 @@ class HistoryCheck {
     Progress progress;
     size_t written = 0;  // the service has the copies before this one
     Done<Progress> done;
+    index::QueueProgress lineage;     // of this log
+    uint64_t lineage_at_service = 0;  // the sequence of the one that it replaces
   };
   absl::StatusOr<std::optional<LogPosition>> ReadMark() const;
   void MarkSoon();
   void Mark();
-  absl::StatusOr<Progress> Corrections(const Progress& claimed);
-  absl::StatusOr<int64_t> EndOf(index::QueueId id, std::optional<LogPosition> mark);
+  absl::StatusOr<index::QueueProgress> ReadLineage() const;
+  absl::Status Prepare(Pass& pass);
+  absl::StatusOr<Progress> Corrections(const Progress& claimed, std::optional<LogPosition> limit);
+  void LogLineage(std::unique_ptr<Pass> pass);
+  void WriteLineage(std::unique_ptr<Pass> pass);
+  absl::StatusOr<int64_t> EndOf(index::QueueId id, std::optional<LogPosition> limit);
   void WriteBack(std::unique_ptr<Pass> pass);
   void RemoveMark(std::unique_ptr<Pass> pass);
   void Append(const Progress& copies, log::AppendClass append_class, DoneStatus done);
@@ -72,7 +80,9 @@ class HistoryCheck {
   Sends sends_;
   bool may_store_ = false;
   bool shortened_ = false;
-  bool marked_ = false;  // a mark is in the log, or on its way there
+  bool in_lineage_ = false;     // this leader is
+  LogPosition unchecked_from_;  // the mark, or else where this leader began
+  bool marked_ = false;         // a mark is in the log, or on its way there
   common::Executor::TimerId timer_ = 0;
 };
 

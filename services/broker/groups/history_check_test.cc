@@ -40,6 +40,7 @@ class HistoryCheckTest : public testing::Test {
 
   common::LogCapture quiet;
   ShardWorld world{sim::TestSeed()};
+  const std::string original_dir = world.options.log.dir;
   std::string old_handle;
 };
 
@@ -78,6 +79,23 @@ TEST_F(HistoryCheckTest, ARestoredOffsetServiceDoesNotBringTheOldProgressBack) {
   world.Start();
 
   ExpectNewOnes();
+}
+
+TEST_F(HistoryCheckTest, ProgressOfAnotherCopyIsCutWhereTheCopiesParted) {
+  world.Start();
+  SendNew();
+  ExpectNewOnes();
+  world.Stop();
+  world.options.log.dir = original_dir;
+  world.kv = std::make_unique<index::MemKv>();
+  world.progress.claimed = Term();
+
+  world.Start();
+  EXPECT_THAT(world.Drain("t", "g"), ElementsAre("lost-1", "lost-2", "lost-3"));
+
+  world.Stop();
+  world.Start();
+  EXPECT_THAT(world.Drain("t", "g"), testing::IsEmpty());
 }
 
 TEST_F(HistoryCheckTest, TheHandleOfALostMessageDoesNotEndTheNewOneAtItsOffset) {

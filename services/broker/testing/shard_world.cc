@@ -6,6 +6,7 @@
 #include "absl/strings/str_cat.h"
 #include "services/common/errors.h"
 #include "services/common/status.h"
+#include "services/index/progress_notes.h"
 
 namespace fulmar::broker {
 
@@ -19,6 +20,7 @@ void FakeProgressStore::Claim(index::ShardLog, Term term, index::Done<std::vecto
     claimed = term;
     std::vector<index::QueueProgress> all;
     for (const auto& [key, entry] : kept) all.push_back(entry);
+    if (lineage.has_value()) all.push_back(*lineage);
     std::move(done)(std::move(all));
   });
 }
@@ -32,6 +34,10 @@ void FakeProgressStore::Write(index::ShardLog, Term term, std::vector<index::Que
     if (term < claimed) return std::move(done)(absl::FailedPreconditionError("claimed by a higher term"));
     if (term > claimed) return std::move(done)(absl::AbortedError("claimed by a lower term"));
     for (index::QueueProgress& entry : entries) {
+      if (index::IsLineage(entry)) {
+        lineage = index::DecodeProgress(index::Encode(entry)).value();
+        continue;
+      }
       const auto key_of = [&entry](uint64_t changes) { return Key{entry.group, entry.topic_id, entry.queue, entry.instance, changes}; };
       const Key key = key_of(entry.changes_since == 0 ? 0 : entry.sequence);
       if (entry.replaces_changes) kept.erase(kept.lower_bound(key_of(1)), kept.lower_bound(key_of(entry.sequence)));

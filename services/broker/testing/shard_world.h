@@ -33,6 +33,7 @@ class FakeProgressStore final : public index::ProgressStore {
 
   using Key = std::tuple<std::string, uint32_t, int32_t, std::string, uint64_t /*0, or the sequence of changes*/>;
   std::map<Key, index::QueueProgress> kept;
+  std::optional<index::QueueProgress> lineage;
   Term claimed;
   std::set<std::string> behind;  // groups that are not done with what lies on shards before this one
   bool away = false;    // answers Unavailable
