@@ -20,6 +20,7 @@ fulmar_library(fulmar_broker HOT
     groups/first_lags.cc
     groups/history_check.cc
     groups/lineage.cc
+    groups/topic_readers.cc
     held/held_ends.cc
     held/held_handles.cc
     lookups.cc

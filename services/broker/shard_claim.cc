@@ -7,6 +7,7 @@
 #include "services/broker/state/records.h"
 #include "services/common/errors.h"
 #include "services/common/log.h"
+#include "services/index/progress_notes.h"
 
 namespace fulmar::broker {
 namespace {
@@ -66,11 +67,13 @@ void ShardImpl::OnClaimed(Term term, absl::StatusOr<std::vector<index::QueueProg
                      {{"shard", context_.options.name}, {"error", progress.status()}});
     return ClaimLater(term);
   }
-  Adopt(*std::move(progress));
+  Adopt(*progress);
+  readers_.Start(*progress);
   Serve();
 }
 
 void ShardImpl::Adopt(std::vector<index::QueueProgress> claimed) {
+  std::erase_if(claimed, index::IsReaderElsewhere);
   std::vector<index::QueueProgress> kept = index::MergeChanges(std::move(claimed));
   absl::btree_map<ShardState::ProgressId, uint64_t> at_service;
   for (const index::QueueProgress& entry : kept)

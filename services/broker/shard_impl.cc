@@ -25,8 +25,10 @@ ShardImpl::ShardImpl(const ShardOptions& options, Env env)
       producers_(clients_),
       consumers_(context_, clients_, [this](SubscribedQueue& queue) { retry_.Watch(queue); }),
       definitions_(context_),
-      progress_(context_, consumers_, [this](const absl::Status& why) { OnRefused(why); }),
+      progress_(context_, consumers_, [this](const absl::Status& why) { OnRefused(why); },
+                [this](const SubscribedQueue& queue) { progress_copies_.OnFirstWrite(queue); }),
       progress_copies_(context_, consumers_, progress_),
+      readers_(context_, consumers_, progress_),
       history_(context_, {.wait = [this] { return SendsWait(); }, .resume = [this] { RunWaiting(); }}),
       claim_keeper_(context_, {.refused = [this](const absl::Status& why) { OnRefused(why); },
                                .new_leader = [this] { progress_.WriteAll(); },
@@ -53,7 +55,7 @@ ShardImpl::ShardImpl(const ShardOptions& options, Env env)
       transactions_(context_, held_ends_, definitions_, producers_),
       transaction_checks_(context_, held_ends_, producers_),
       transaction_lists_(context_),
-      topic_retention_(context_, consumers_, removals_),
+      topic_retention_(context_, consumers_, readers_, removals_),
       retention_(context_, consumers_, removals_, topic_retention_, held_ends_),
       compaction_(context_, consumers_, removals_, topic_retention_),
       lookups_(context_) {}
@@ -123,6 +125,8 @@ void ShardImpl::OnChanges() {
         const Topic* const topic = context_.state.FindTopic(name);
         if (topic != nullptr) consumers_.AddNewQueues(*topic, [this](SubscribedQueue& queue) { queue_changes_.Changed(queue); });
       }
+      readers_.OnTopics(changes_.topics);
+      progress_copies_.OnTopics(changes_.topics);
       moves_.OnTopics(changes_.topics);
       capacity_.OnTopics(changes_.topics);
     }
@@ -224,6 +228,7 @@ void ShardImpl::EndWork(const absl::Status& why, const absl::Status& to_polls) {
   claim_keeper_.Stop();
   compaction_.Stop();
   progress_copies_.Stop();
+  readers_.Stop();
   retention_.Stop();
   topic_retention_.Stop();
   capacity_.Stop(why);
@@ -366,7 +371,11 @@ void ShardImpl::QueryOffset(std::string topic, int32_t queue, OffsetPolicy polic
   });
 }
 
-void ShardImpl::ResetGroupOffset(std::string group, std::string topic, ResetOffset reset, DoneStatus done) {
+void ShardImpl::ResetGroupOffset(std::string group, std::string topic, ResetOffset reset, DoneStatus answer) {
+  DoneStatus done = [this, group, answer = std::move(answer)](const absl::Status& status) mutable {
+    if (status.ok()) progress_copies_.OnReset(group);
+    std::move(answer)(status);
+  };
   When(Need::kServe, [this, group = std::move(group), topic = std::move(topic), reset,
                       done = std::move(done)](const absl::Status& ready) mutable {
     if (!ready.ok()) return std::move(done)(ready);

@@ -30,6 +30,7 @@
 #include "services/broker/held/producers.h"
 #include "services/broker/groups/progress_copies.h"
 #include "services/broker/groups/progress_flusher.h"
+#include "services/broker/groups/topic_readers.h"
 #include "services/broker/delivery/member_queues.h"
 #include "services/broker/delivery/pulls.h"
 #include "services/broker/delivery/queue_changes.h"
@@ -205,6 +206,7 @@ class ShardImpl final : public Shard, private log::StateMachine {
   AutoCreate definitions_;
   ProgressFlusher progress_;
   ProgressCopies progress_copies_;
+  TopicReaders readers_;
   HistoryCheck history_;
   ClaimKeeper claim_keeper_;
   RetryTimes retry_;

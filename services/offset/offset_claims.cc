@@ -148,7 +148,7 @@ void OffsetCore::AppendClaim(ShardLog shard, Term term, index::Done<std::vector<
     const Term claim = state_.ClaimOf(rows).value_or(term);
     if (term < claim) return std::move(done)(Fenced(shard, claim, term));
     ++counts_.claims;
-    std::move(done)(state_.ReadProgress(rows));
+    std::move(done)(state_.ReadClaimed(rows));
   });
 }
 

@@ -3,11 +3,13 @@
 #include <algorithm>
 #include <utility>
 
+#include "absl/container/btree_set.h"
 #include "absl/strings/match.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "services/common/status.h"
 #include "services/index/keys.h"
+#include "services/index/progress_notes.h"
 
 namespace fulmar::offset {
 
@@ -100,6 +102,28 @@ absl::StatusOr<std::vector<QueueProgress>> OffsetState::ReadProgress(std::string
 
 absl::StatusOr<std::vector<QueueProgress>> OffsetState::ReadProgress(std::string_view shard, std::string_view group, uint32_t topic_id) const {
   return ReadProgressBelow(index::ShardTopicProgressPrefix(shard, group, topic_id));
+}
+
+absl::StatusOr<std::vector<QueueProgress>> OffsetState::ReadClaimed(std::string_view shard) const {
+  FULMAR_ASSIGN_OR_RETURN(std::vector<QueueProgress> claimed, ReadProgress(shard));
+  absl::btree_set<uint32_t> keeping;
+  for (const auto& [name, topic] : topics_) {
+    if (topic.value.retention.unconsumed > absl::ZeroDuration()) keeping.insert(topic.value.topic_id);
+  }
+  if (keeping.empty()) return claimed;
+  absl::btree_set<std::pair<uint32_t, std::string>> readers;
+  const auto add_reader = [&](const QueueProgress& entry) {
+    return entry.instance.empty() && keeping.contains(entry.topic_id) && readers.emplace(entry.topic_id, entry.group).second;
+  };
+  for (const QueueProgress& own : claimed) add_reader(own);
+  for (const std::string& other : ShardsWithProgress()) {
+    if (other == shard) continue;
+    FULMAR_ASSIGN_OR_RETURN(const std::vector<QueueProgress> there, ReadProgress(other));
+    for (const QueueProgress& entry : there) {
+      if (add_reader(entry)) claimed.push_back(index::ReaderElsewhere(entry));
+    }
+  }
+  return claimed;
 }
 
 absl::StatusOr<std::vector<QueueProgress>> OffsetState::ReadProgressBelow(const std::string& prefix) const {

@@ -71,6 +71,8 @@ class OffsetState {
   // Of one group in one topic, as that shard wrote it.
   absl::StatusOr<std::vector<index::QueueProgress>> ReadProgress(std::string_view shard, std::string_view group, uint32_t topic_id) const;
   absl::StatusOr<std::vector<index::QueueProgress>> ReadProgress(std::string_view shard) const;
+  // The same, and who else reads the topics that keep unconsumed messages (index::ReaderElsewhere).
+  absl::StatusOr<std::vector<index::QueueProgress>> ReadClaimed(std::string_view shard) const;
 
   struct Sizes {
     size_t topics = 0, groups = 0, shards = 0, deletions = 0;

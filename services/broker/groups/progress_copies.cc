@@ -9,52 +9,98 @@ namespace {
 
 // Some milliseconds of work, after which others get their turn.
 constexpr size_t kMaxCopiesInRecord = 4096, kMaxBytesOfCopies = 1 << 20;
+constexpr absl::Duration kRefreshCopies = absl::Minutes(1), kCopyAgain = absl::Seconds(1);
 
 }  // namespace
 
+bool ProgressCopies::StaysInLog(const Subscription& subscription) {
+  return subscription.instance == nullptr && subscription.topic->definition.retention.unconsumed > absl::ZeroDuration();
+}
+
 void ProgressCopies::Start() {
-  if (context_.options.progress_copy_interval == absl::ZeroDuration()) return;
-  timer_ = context_.After(context_.options.progress_copy_interval, [this] { Begin(); });
+  AddPeriodically();
+  consumers_.ForEach([this](const Subscription& subscription) {
+    if (StaysInLog(subscription)) Add(subscription);
+  });
 }
 
 void ProgressCopies::Stop() {
   ++run_;
   left_.clear();
+  copying_ = false;
   if (timer_ != 0) context_.env.shard.Cancel(std::exchange(timer_, 0));
 }
 
-void ProgressCopies::Begin() {
-  timer_ = 0;
-  consumers_.ForEach([this](const Subscription& subscription) {
-    for (size_t i = 0; i < subscription.queues.size(); ++i) {
-      if (LogLacks(*subscription.queues[i])) left_.emplace_back(subscription.id, i);
-    }
+void ProgressCopies::OnFirstWrite(const SubscribedQueue& queue) {
+  if (StaysInLog(queue.subscription)) Add(queue);
+}
+
+void ProgressCopies::OnTopics(const std::vector<std::string>& names) {
+  for (const std::string& name : names) {
+    const Topic* const topic = context_.state.FindTopic(name);
+    if (topic == nullptr) continue;
+    consumers_.ForEachOfTopic(topic->definition.topic_id, [this](const Subscription& subscription) {
+      if (StaysInLog(subscription)) Add(subscription);
+    });
+  }
+}
+
+void ProgressCopies::OnReset(const std::string& group) {
+  consumers_.ForEachOfGroup(group, [this](const Subscription& subscription) {
+    // The copy of a broadcast client would outlive the client, and bring it back.
+    if (subscription.instance == nullptr) Add(subscription);
   });
-  CopyNext();
+}
+
+void ProgressCopies::AddPeriodically() {
+  const bool all = context_.options.progress_copy_interval > absl::ZeroDuration();
+  timer_ = context_.After(all ? context_.options.progress_copy_interval : kRefreshCopies, [this, all] {
+    AddPeriodically();
+    consumers_.ForEach([&](const Subscription& subscription) {
+      if (all || StaysInLog(subscription)) Add(subscription);
+    });
+  });
+}
+
+void ProgressCopies::Add(const Subscription& subscription) {
+  for (const auto& queue : subscription.queues) Add(*queue);
+}
+
+void ProgressCopies::Add(const SubscribedQueue& queue) {
+  if (timer_ == 0 || !LogLacks(queue)) return;
+  left_.emplace(queue.subscription.id, static_cast<size_t>(queue.queue.id.queue));
+  if (!std::exchange(copying_, true)) CopyAfter(absl::ZeroDuration());
+}
+
+void ProgressCopies::CopyAfter(absl::Duration pause) {
+  context_.After(pause, [this, run = run_] {
+    if (run == run_) CopyNext();
+  });
 }
 
 void ProgressCopies::CopyNext() {
-  std::vector<std::string> copies;
   // While the service is away, the flusher writes to the log, and its copies build on each other.
-  if (flusher_.away()) left_.clear();
+  if (flusher_.away()) return CopyAfter(kCopyAgain);
+  std::vector<std::string> copies;
+  std::vector<std::pair<uint64_t, size_t>> taken;
   for (size_t bytes = 0; !left_.empty() && copies.size() < kMaxCopiesInRecord && bytes < kMaxBytesOfCopies;
-       left_.pop_back()) {
-    const auto [id, number] = left_.back();
+       left_.erase(left_.begin())) {
+    const auto [id, number] = *left_.begin();
     const Subscription* const subscription = consumers_.Find(id);
     if (subscription == nullptr || !LogLacks(*subscription->queues[number])) continue;
     bytes += copies.emplace_back(index::Encode(flusher_.WholeCopyOf(*subscription->queues[number]))).size();
+    taken.emplace_back(id, number);
   }
-  if (copies.empty()) return Start();
+  copying_ = !copies.empty();
+  if (!copying_) return;
+  auto next = [this, run = run_, taken = std::move(taken)](const absl::StatusOr<log::RecordPlace>& place) {
+    if (run != run_) return;
+    if (!place.ok()) left_.insert(taken.begin(), taken.end());
+    CopyAfter(place.ok() ? absl::ZeroDuration() : kCopyAgain);
+  };
   // As a user's record, it leaves the last space of a full disk to acknowledgements.
   context_.log->Append(log::RecordType::kProgressBatch, EncodeProgressBatch(copies), log::Durability::kSync,
-                       log::AppendClass::kUser, [this, run = run_](const absl::StatusOr<log::RecordPlace>& place) {
-                         if (run != run_) return;
-                         if (!place.ok()) left_.clear();
-                         timer_ = context_.After(absl::ZeroDuration(), [this] {
-                           timer_ = 0;
-                           CopyNext();
-                         });
-                       });
+                       log::AppendClass::kUser, std::move(next));
 }
 
 bool ProgressCopies::LogLacks(const SubscribedQueue& queue) const {

@@ -2,18 +2,23 @@
 #define FULMAR_BROKER_PROGRESS_COPIES_H_
 
 #include <cstdint>
+#include <string>
 #include <utility>
 #include <vector>
 
+#include "absl/container/btree_set.h"
 #include "services/broker/base/shard_context.h"
 #include "services/broker/groups/consumers.h"
 #include "services/broker/groups/progress_flusher.h"
 
 namespace fulmar::broker {
 
-// Writes the progress of groups into the shard's own log, once in each ShardOptions::progress_copy_interval, so that
-// the log is enough to restore the shard. A copy has the sequence of the last write to the offset service, and
-// therefore counts only at a claim that finds the service without that.
+// Writes the progress of groups into the shard's own log:
+// - all of it once in each ShardOptions::progress_copy_interval, so that the log is enough to restore the shard;
+// - in any case what a loss of the offset service's data must not undo: resets, and the places for which a topic keeps
+//   unconsumed messages.
+// A copy has the sequence of the last write to the offset service, and therefore counts only at a claim that finds the
+// service without that.
 // Borrows: everything given. Threads: the shard's.
 class ProgressCopies {
  public:
@@ -22,17 +27,27 @@ class ProgressCopies {
 
   void Start();
   void Stop();
+  void OnFirstWrite(const SubscribedQueue& queue);
+  void OnTopics(const std::vector<std::string>& names);
+  void OnReset(const std::string& group);
+
+  // Whether the log keeps its copy although the offset service has it too.
+  static bool StaysInLog(const Subscription& subscription);
 
  private:
-  void Begin();
+  void AddPeriodically();
+  void Add(const Subscription& subscription);
+  void Add(const SubscribedQueue& queue);
+  void CopyAfter(absl::Duration pause);
   void CopyNext();
   bool LogLacks(const SubscribedQueue& queue) const;
 
   ShardContext& context_;
   Consumers& consumers_;
   const ProgressFlusher& flusher_;
-  std::vector<std::pair<uint64_t, size_t>> left_;  // of this round: Subscription::id, queue
-  common::Executor::TimerId timer_ = 0;
+  absl::btree_set<std::pair<uint64_t, size_t>> left_;  // to be copied: Subscription::id, queue
+  common::Executor::TimerId timer_ = 0;                // 0: stopped
+  bool copying_ = false;
   uint64_t run_ = 0;  // answers to earlier ones are late
 };
 

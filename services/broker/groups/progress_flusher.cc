@@ -21,8 +21,9 @@ void AnswerAll(std::vector<DoneStatus> waiting, const absl::Status& status) {
 
 }  // namespace
 
-ProgressFlusher::ProgressFlusher(ShardContext& context, Consumers& consumers, absl::AnyInvocable<void(absl::Status)> on_fenced)
-    : context_(context), consumers_(consumers), on_fenced_(std::move(on_fenced)), backoff_(kFirstBackoff) {}
+ProgressFlusher::ProgressFlusher(ShardContext& context, Consumers& consumers, absl::AnyInvocable<void(absl::Status)> on_fenced,
+                                 absl::AnyInvocable<void(const SubscribedQueue&)> on_first_write)
+    : context_(context), consumers_(consumers), on_fenced_(std::move(on_fenced)), on_first_write_(std::move(on_first_write)), backoff_(kFirstBackoff) {}
 
 void ProgressFlusher::MarkChanged(SubscribedQueue& queue) {
   if (queue.marked) return;
@@ -127,6 +128,7 @@ void ProgressFlusher::Save(SubscribedQueue& queue, SubscribedQueue::Sink sink, i
   Name(queue, entry);
   if (BroadcastInstances::Instance* const instance = queue.subscription.instance; instance != nullptr) instance->saved_ms = instance->seen_ms;
   entry.sequence = ++queue.sequence;
+  if (queue.last_copied == 0) on_first_write_(queue);
   if (away_ && sink == SubscribedQueue::Sink::kService) {  // an attempt, beside the copies that go to the log
     entry.replaces_changes = true;
     return SaveWhole(queue, entry);

@@ -26,7 +26,9 @@ namespace fulmar::broker {
 class ProgressFlusher {
  public:
   // `on_fenced`: the service refuses what this term writes, with FailedPrecondition or Aborted as ProgressStore::Write says.
-  ProgressFlusher(ShardContext& context, Consumers& consumers, absl::AnyInvocable<void(absl::Status)> on_fenced);
+  // `on_first_write`: of the queue's progress, by this leader.
+  ProgressFlusher(ShardContext& context, Consumers& consumers, absl::AnyInvocable<void(absl::Status)> on_fenced,
+                  absl::AnyInvocable<void(const SubscribedQueue&)> on_first_write);
 
   void MarkChanged(SubscribedQueue& queue);
   // What an earlier leader left in the log only: the service lacks it.
@@ -91,6 +93,7 @@ class ProgressFlusher {
   ShardContext& context_;
   Consumers& consumers_;
   absl::AnyInvocable<void(absl::Status)> on_fenced_;
+  absl::AnyInvocable<void(const SubscribedQueue&)> on_first_write_;
 
   absl::btree_set<QueueKey> changed_;   // since they were last written anywhere
   absl::btree_set<QueueKey> lacking_;   // written to the log, not to the service

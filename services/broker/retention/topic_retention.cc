@@ -88,11 +88,13 @@ void TopicRetention::CheckNext() {
 absl::StatusOr<int64_t> TopicRetention::AwaitedFrom(const Topic& topic, const Backlog& backlog, size_t queue) const {
   const index::QueueCounters& counters = topic.queues[queue]->counters;
   const absl::Duration time = UnconsumedTime(consumers_, topic, context_.options.retention_time);
-  if (time == absl::ZeroDuration() || (backlog.readers.empty() && RetryingGroup(topic).empty())) return counters.next;
+  const bool knows_readers = readers_.KnowsAllOf(topic);
+  if (time == absl::ZeroDuration() || (knows_readers && backlog.readers.empty() && RetryingGroup(topic).empty()))
+    return counters.next;
   const absl::Time oldest = context_.env.clock.Now() - time;
   FULMAR_ASSIGN_OR_RETURN(const int64_t young,
                           context_.state.index().FindByTime(topic.queues[queue]->id, counters, oldest));
-  return std::max(young, backlog.queues[queue].first);
+  return knows_readers ? std::max(young, backlog.queues[queue].first) : young;
 }
 
 absl::StatusOr<bool> TopicRetention::Find(const Topic& topic, Removals::Cuts& cuts) {

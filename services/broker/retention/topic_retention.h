@@ -9,6 +9,7 @@
 #include "services/broker/base/shard_context.h"
 #include "services/broker/groups/backlog.h"
 #include "services/broker/groups/consumers.h"
+#include "services/broker/groups/topic_readers.h"
 #include "services/broker/retention/removals.h"
 #include "services/broker/state/queue_bytes.h"
 
@@ -19,8 +20,8 @@ namespace fulmar::broker {
 // not held for long. Leader only.
 class TopicRetention {
  public:
-  TopicRetention(ShardContext& context, Consumers& consumers, Removals& removals)
-      : context_(context), consumers_(consumers), removals_(removals) {}
+  TopicRetention(ShardContext& context, Consumers& consumers, const TopicReaders& readers, Removals& removals)
+      : context_(context), consumers_(consumers), readers_(readers), removals_(removals) {}
 
   void Start();
   void Stop();
@@ -53,6 +54,7 @@ class TopicRetention {
 
   ShardContext& context_;
   Consumers& consumers_;
+  const TopicReaders& readers_;
   Removals& removals_;
   common::Executor::TimerId timer_ = 0;
   uint64_t round_ = 0;          // steps of earlier ones do nothing

@@ -1,0 +1,86 @@
+#include "services/broker/groups/topic_readers.h"
+
+#include <utility>
+
+#include "services/index/progress_notes.h"
+
+namespace fulmar::broker {
+namespace {
+
+constexpr absl::Duration kAskForReadersAgain = absl::Seconds(1);
+
+bool WaitsForReaders(const Topic& topic) {
+  return topic.definition.retention.unconsumed > absl::ZeroDuration() && !topic.left && !topic.deleting;
+}
+
+}  // namespace
+
+void TopicReaders::Start(const Claimed& claimed) { Take(claimed, Current()); }
+
+void TopicReaders::Stop() {
+  ++run_;
+  asking_ = false;
+}
+
+void TopicReaders::OnTopics(const std::vector<std::string>& names) {
+  for (const std::string& name : names) {
+    const Topic* const topic = context_.state.FindTopic(name);
+    // By then the other shards have written who has asked them until now.
+    if (topic != nullptr && !KnowsAllOf(*topic)) AskAfter(2 * context_.options.progress_flush_interval);
+  }
+}
+
+bool TopicReaders::KnowsAllOf(const Topic& topic) const {
+  if (!WaitsForReaders(topic)) return true;
+  const auto known = known_.find(topic.definition.topic_id);
+  return known != known_.end() && known->second == topic.definition.version;
+}
+
+TopicReaders::Versions TopicReaders::Current() const {
+  Versions versions;
+  for (const auto& [name, topic] : context_.state.topics()) {
+    if (WaitsForReaders(*topic)) versions[topic->definition.topic_id] = topic->definition.version;
+  }
+  return versions;
+}
+
+void TopicReaders::AskAfter(absl::Duration pause) {
+  if (std::exchange(asking_, true)) return;
+  context_.After(pause, [this, run = run_] {
+    if (run == run_) Ask();
+  });
+}
+
+void TopicReaders::Ask() {
+  auto take = [this, run = run_, versions = Current()](const absl::StatusOr<Claimed>& claimed) {
+    if (run != run_) return;
+    asking_ = false;
+    if (!claimed.ok()) return AskAfter(kAskForReadersAgain);  // ClaimKeeper reacts to a refusal
+    Take(*claimed, versions);
+  };
+  if (!context_.MayServe()) return take(absl::UnavailableError("another replica may lead"));
+  context_.env.progress.Claim(context_.Self(), context_.term,
+                              context_.OnShard<absl::StatusOr<Claimed>>(std::move(take)));
+}
+
+void TopicReaders::Take(const Claimed& claimed, Versions asked_for) {
+  known_ = std::move(asked_for);
+  for (const index::QueueProgress& entry : claimed) {
+    Topic* const topic = context_.state.FindTopic(entry.topic_id);
+    if (topic == nullptr || !WaitsForReaders(*topic)) continue;
+    Group* const group = context_.state.FindGroup(entry.group);
+    if (group == nullptr) {
+      known_.erase(entry.topic_id);  // the group's definition is on its way
+    } else if (index::IsReaderElsewhere(entry)) {
+      GivePlace(*group, *topic);
+    }
+  }
+  if (known_ != Current()) AskAfter(kAskForReadersAgain);
+}
+
+void TopicReaders::GivePlace(Group& group, Topic& topic) {
+  if (group.deleting || consumers_.Find(group.definition.name, topic.definition.topic_id) != nullptr) return;
+  for (const auto& queue : consumers_.Ensure(group, topic).queues) flusher_.MarkChanged(*queue);
+}
+
+}  // namespace fulmar::broker
