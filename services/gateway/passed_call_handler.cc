@@ -28,6 +28,19 @@ grpc::ByteBuffer ToBuffer(std::string_view bytes) {
   return grpc::ByteBuffer(&slice, 1);
 }
 
+// A producer may choose one of its topic's shards, except for a message group.
+CallTarget TargetWithChoice(const PassedMethod& method, std::string_view request, const common::CallContext& context, ShardsClient& shards) {
+  CallTarget target = TargetOf(method, request, v2edge::CallInfoOf(context).name_space);
+  const std::string_view chosen = context.Header("x-fulmar-shard");
+  if (chosen.empty() || method.name != std::string_view("SendMessage") || !target.message_group.empty()) return target;
+  std::vector<std::string> holders = shards.NamesOfHolders(target.topic);
+  if (holders.empty()) {
+    for (const ShardsClient::Leader& leader : shards.HoldersOf(target.topic, WritesAhead::kYes)) holders.push_back(leader.shard);
+  }
+  if (holders.size() > 1 && std::find(holders.begin(), holders.end(), chosen) != holders.end()) target.shard = chosen;
+  return target;
+}
+
 }  // namespace
 
 common::RpcMetadata MetadataOf(const common::CallContext& context) {
@@ -86,7 +99,7 @@ PassedCall::PassedCall(common::ServerCall& call, PassedCalls& all, const PassedM
       method_(method),
       request_(ToBuffer(request)),
       metadata_(MetadataOf(call.context())),
-      target_(TargetOf(method, request, v2edge::CallInfoOf(call.context()).name_space)),
+      target_(TargetWithChoice(method, request, call.context(), all.shards)),
       number_(++all.last_number),
       started_(all.clock.Steady()),
       until_(TimeFor(call.context(), started_)) {}
@@ -116,6 +129,9 @@ void PassedCall::FindLeader() {
 }
 
 void PassedCall::Fail(const absl::Status& why) {
+  // A producer that has chosen the shard chooses again. For that it must know whether its messages may be stored.
+  const bool is_chosen = method_.shard_in == ShardIn::kNothing && !target_.shard.empty();
+  if (is_chosen && absl::IsUnavailable(why)) return Refuse(tries_ == 0 ? why : errors::SlavePersistenceTimeout(why.message()));
   const absl::Duration now = all_.clock.Steady();
   if (all_.stopping || method_.repeat == Repeat::kNo || !absl::IsUnavailable(why) || now >= patience_) return Refuse(why);
   step_ = Step::kLooking;
