@@ -65,7 +65,7 @@ FULL = [
     Part("torture", "kill -9 under load, simulated clusters", [], [], {"release": [*TORTURE, "simulation_test"]}, 900),
     Part("fuzz", "every fuzz target, briefly", ["fuzz"], [], {"dev": ["fulmar_fuzzers"]}, 600),
     Part("sanitizers", "thread roles by clang, core under TSan, server under ASan", ["fuzz"], ["grpcurl", "postgresql", "s3"],
-         {"release": INTEGRATION, "dev": ["fulmar_libraries", "fulmar", "fulmarctl", "fulmar-archive"], "tsan": ["fulmar_core_tests"]}, 3600),
+         {"release": INTEGRATION, "dev": ["fulmar_libraries", "fulmar", "fulmarctl", "fulmar-archive", "client_agent"], "tsan": ["fulmar_core_tests"]}, 3600),
 ]
 
 

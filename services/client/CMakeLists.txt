@@ -1,0 +1,14 @@
+# The library as the rest of this repository uses it.
+include(sources.cmake)
+
+fulmar_library(fulmar_client_protocol SRCS ${FULMAR_CLIENT_PROTOCOL} DEPS fulmar_protos fulmar::openssl)
+target_include_directories(fulmar_client_protocol PUBLIC include)
+target_compile_definitions(fulmar_client_protocol PRIVATE FULMAR_CLIENT_VERSION="${FULMAR_VERSION}")
+
+fulmar_library(fulmar_client SRCS ${FULMAR_CLIENT_RULES} DEPS fulmar_client_protocol)
+add_library(Fulmar::client ALIAS fulmar_client)
+
+fulmar_test(client_test
+  SRCS consumer/consumer_test.cc producer/balancers_test.cc producer/producer_test.cc testing/fake_server.cc
+  DEPS fulmar_client
+  LABELS core)

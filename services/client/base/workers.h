@@ -1,0 +1,65 @@
+#ifndef FULMAR_CLIENT_BASE_WORKERS_H_
+#define FULMAR_CLIENT_BASE_WORKERS_H_
+
+#include <condition_variable>
+#include <cstddef>
+#include <deque>
+#include <functional>
+#include <mutex>
+#include <thread>
+#include <vector>
+
+#include "fulmar/client/message.h"
+
+namespace fulmar::client::internal {
+
+using Task = std::function<void()>;
+
+// Something that happens once. A thread that has waited for it may destroy it. Threads: any.
+class Event {
+ public:
+  void Set();
+  bool is_set();
+  void Wait();
+  // Returns is_set().
+  bool WaitFor(Duration time);
+
+ private:
+  std::mutex mutex_;
+  std::condition_variable changed_;
+  bool is_set_ = false;
+};
+
+// Threads for the application's code. They begin tasks in order. Whoever posts must bound their number. Threads: any.
+class Workers {
+ public:
+  explicit Workers(size_t threads);
+  ~Workers() { Stop(); }
+
+  void Post(Task task);
+  void PostAll(std::vector<Task> tasks);
+  bool IsCurrent() const;
+  // Runs what was posted, and joins the threads. Not from one of them.
+  void Stop();
+
+ private:
+  void Run();
+  Task Next();
+
+  std::mutex mutex_;
+  std::condition_variable changed_;
+  std::deque<Task> tasks_;
+  bool stopping_ = false;
+  std::vector<std::thread> threads_;
+};
+
+// A thread cannot join itself, so another one destroys a client that is dropped inside its own callback.
+template <class Impl>
+void Destroy(Impl* impl) {
+  if (impl->IsOwnThread()) return std::thread([impl] { delete impl; }).detach();
+  delete impl;
+}
+
+}  // namespace fulmar::client::internal
+
+#endif  // FULMAR_CLIENT_BASE_WORKERS_H_

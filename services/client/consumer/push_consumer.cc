@@ -1,0 +1,172 @@
+#include <algorithm>
+#include <map>
+#include <mutex>
+#include <utility>
+
+#include "fulmar/client/consumer.h"
+#include "services/client/consumer/feed.h"
+#include "services/client/consumer/ledger_guard.h"
+
+namespace fulmar::client {
+
+using namespace internal;
+
+namespace {
+
+Status CheckPush(const PushConsumerOptions& options) {
+  if (options.threads < 1 || options.threads > 1024) return Invalid("threads must be 1 to 1024");
+  if (options.prefetch.max_messages == 0 || options.prefetch.max_bytes == 0)
+    return Invalid("prefetch.max_messages and prefetch.max_bytes must be above 0");
+  if (!options.ledger) return {};
+  const auto within = [](Duration time, Duration most) { return time >= std::chrono::seconds(1) && time <= most; };
+  if (!within(options.ledger->lease, std::chrono::hours(12))) return Invalid("ledger.lease must be 1 s to 12 h");
+  if (!within(options.ledger->ttl, std::chrono::days(90))) return Invalid("ledger.ttl must be 1 s to 90 days");
+  return {};
+}
+
+}  // namespace
+
+class PushConsumer::Impl {
+ public:
+  Impl(std::unique_ptr<Session> session, PushConsumerOptions options, Listener listener)
+      : session_(std::move(session)), options_(std::move(options)), listener_(std::move(listener)) {}
+
+  ~Impl() {
+    Close(std::chrono::seconds(10));
+    workers_.Stop();
+    session_->Stop();
+  }
+
+  Session& session() { return *session_; }
+  bool IsOwnThread() { return workers_.IsCurrent() || session_->loop().IsCurrent(); }
+
+  Status Start() {
+    if (Status started = session_->Start(); !started.ok()) return started;
+    session_->loop().Post([this] {
+      session_->on_routes = [this] { FollowRoutes(); };
+      FollowRoutes();
+    });
+    return {};
+  }
+
+  void Close(Duration grace) {
+    if (grace <= Duration(0)) giving_up_.Set();
+    session_->loop().Post([this, grace] {
+      is_closing_ = true;
+      session_->loop().At(After(grace), [this] { giving_up_.Set(); });
+      FollowRoutes();
+      EndIfIdle();
+    });
+    if (!IsOwnThread()) closed_.Wait();
+  }
+
+ private:
+  struct Finished {
+    Feed* feed;
+    Delivery message;
+    std::optional<Outcome> outcome;
+  };
+
+  // On the loop.
+
+  void FollowRoutes() {
+    std::map<Feed*, std::string> addresses;
+    for (const auto& [topic, filter] : options_.subscriptions) {
+      if (is_closing_) break;
+      for (const Shard& shard : *session_->routes().Find(topic)) {
+        Feed& feed = feeds_.try_emplace({topic, shard.name}, env_, Place{topic, shard.name}, filter).first->second;
+        if (shard.readable) addresses[&feed] = shard.steady_address();
+      }
+    }
+    for (auto& [name, feed] : feeds_) feed.MoveTo(addresses[&feed]);
+  }
+
+  void EndIfIdle() {
+    if (is_closing_ && std::all_of(feeds_.begin(), feeds_.end(), [](const auto& one) { return one.second.is_idle(); }))
+      session_->Close([this] { closed_.Set(); });
+  }
+
+  void Deliver(Feed& feed, const Deliveries& messages) {
+    const Settings& settings = session_->presence().settings();
+    std::vector<Task> tasks;
+    if (settings.client_keeps_order) {
+      std::map<std::string, Deliveries> groups;
+      for (const Delivery& message : messages) groups[message->message_group].push_back(message);
+      for (const auto& group : groups)
+        tasks.emplace_back([this, &feed, settings, line = group.second] { ProcessInOrder(feed, line, settings); });
+    } else {
+      for (const Delivery& message : messages)
+        tasks.emplace_back([this, &feed, message] { Finish({&feed, message, Process(*message)}); });
+    }
+    workers_.PostAll(std::move(tasks));
+  }
+
+  void SettleFinished() {
+    std::vector<Finished> finished;
+    {
+      const std::lock_guard lock(mutex_);
+      finished.swap(finished_);
+    }
+    for (const Finished& one : finished) one.feed->Settle(one.message, one.outcome);
+  }
+
+  // On the workers.
+
+  std::optional<Outcome> Process(ReceivedMessage& message) {
+    if (giving_up_.is_set()) return std::nullopt;
+    const auto listen = [this](const ReceivedMessage& one) {
+      Outcome outcome = Outcome::kRetry;
+      session_->logger().Report("a message has failed", Guarded("the listener", [&] { outcome = listener_(one); }));
+      return outcome;
+    };
+    if (!options_.ledger) return listen(message);
+    return LedgerGuard(*session_, *options_.ledger, giving_up_).Run(message, listen);
+  }
+
+  // A message that fails is repeated on the spot, because its successors are here already.
+  void ProcessInOrder(Feed& feed, const Deliveries& line, const Settings& settings) {
+    for (const Delivery& message : line) {
+      std::optional<Outcome> outcome = Process(*message);
+      while (outcome == Outcome::kRetry && message->attempt < settings.max_attempts) {
+        giving_up_.WaitFor(RetryDelay(settings, message->attempt++));
+        outcome = Process(*message);
+      }
+      Finish({&feed, message, outcome == Outcome::kRetry ? Outcome::kDeadLetter : outcome});
+    }
+  }
+
+  void Finish(Finished finished) {
+    const std::lock_guard lock(mutex_);
+    finished_.push_back(std::move(finished));
+    if (finished_.size() == 1) session_->loop().Post([this] { SettleFinished(); });
+  }
+
+  const std::unique_ptr<Session> session_;
+  const PushConsumerOptions options_;
+  const Listener listener_;
+  Event giving_up_, closed_;
+  const Feed::Env env_{*session_, options_, giving_up_, std::bind_front(&Impl::Deliver, this), [this] { EndIfIdle(); }};
+  std::map<std::pair<std::string, std::string>, Feed> feeds_;  // by topic and shard
+  bool is_closing_ = false;
+  std::mutex mutex_;  // for finished_
+  std::vector<Finished> finished_;
+  Workers workers_{options_.threads};
+};
+
+void PushConsumer::Deleter::operator()(Impl* impl) const { Destroy(impl); }
+
+Result<PushConsumer> PushConsumer::Create(ConnectionOptions connection, PushConsumerOptions options,
+                                          Listener listener) {
+  if (!listener) return Invalid("the consumer needs a listener");
+  if (Status checked = CheckPush(options); !checked.ok()) return checked;
+  auto session = Session::Create(std::move(connection), {Role::kPush, options.group, options.subscriptions});
+  if (!session.ok()) return session.status();
+  PushConsumer consumer(new Impl(*std::move(session), std::move(options), std::move(listener)));
+  if (Status started = consumer.impl_->Start(); !started.ok()) return started;
+  return consumer;
+}
+
+Statistics PushConsumer::statistics() const { return impl_->session().ReadStatistics(); }
+void PushConsumer::Close(Duration grace) { impl_->Close(grace); }
+
+}  // namespace fulmar::client

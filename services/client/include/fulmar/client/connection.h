@@ -1,0 +1,66 @@
+#ifndef FULMAR_CLIENT_CONNECTION_H_
+#define FULMAR_CLIENT_CONNECTION_H_
+
+#include <chrono>
+#include <cstdint>
+#include <functional>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "fulmar/client/message.h"
+
+namespace fulmar::client {
+
+// The files are PEM, and are read when the client is created.
+struct TlsOptions {
+  std::string ca_file{};           // empty: the system's authorities
+  std::string certificate_file{};  // your own, for servers that ask for one
+  std::string key_file{};
+  bool insecure_skip_verify = false;  // accepts any server; excludes certificate_file
+};
+
+// Calls are signed if there is an access key.
+struct Credentials {
+  std::string access_key{};
+  std::string secret{};
+};
+
+enum class LogLevel { kDebug, kInfo, kWarning, kError };
+
+// Numbers of messages since the client was created. Each kind of client fills those that concern it.
+struct Statistics {
+  uint64_t sent = 0;
+  uint64_t send_failures = 0;  // without those that were refused at once
+  uint64_t send_retries = 0;
+  uint64_t batches = 0;  // calls that carried the messages
+  uint64_t received = 0;
+  uint64_t acknowledged = 0;
+  uint64_t listener_failures = 0;
+  uint64_t pending = 0;  // now: sends under way, or what a push consumer holds
+};
+
+struct ConnectionOptions {
+  // "host:port" of registries or of a standalone server. The client keeps to one until it fails.
+  std::vector<std::string> endpoints{};
+  std::optional<TlsOptions> tls{};  // none: plaintext
+  Credentials credentials{};
+  std::string resource_namespace{};  // of all topics and groups
+  // Empty: a new one that begins with the host's name. No two running clients may have the same.
+  std::string client_id{};
+  // For the answer to one call, on top of the time for which it waits for messages.
+  Duration request_timeout = std::chrono::seconds(5);
+  // For so long, Create(), Ack(), Commit() and the like try again after errors that may pass. Sends have their own.
+  Duration retry_timeout = std::chrono::seconds(10);
+
+  // Both hooks run on the client's network thread, until the client is destroyed. They must not block or call it.
+  // Without on_log, warnings and errors go to standard error.
+  std::function<void(LogLevel, std::string_view text)> on_log{};
+  std::function<void(const Statistics&)> on_statistics{};
+  Duration statistics_interval = std::chrono::seconds(10);
+};
+
+}  // namespace fulmar::client
+
+#endif  // FULMAR_CLIENT_CONNECTION_H_

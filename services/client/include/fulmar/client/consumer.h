@@ -1,0 +1,198 @@
+#ifndef FULMAR_CLIENT_CONSUMER_H_
+#define FULMAR_CLIENT_CONSUMER_H_
+
+#include <chrono>
+#include <compare>
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <span>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "fulmar/client/connection.h"
+#include "fulmar/client/message.h"
+#include "fulmar/client/status.h"
+
+// Three kinds of consumers. See fulmar/client.h for threads and ownership.
+namespace fulmar::client {
+
+// Which messages of a topic the server delivers; by default all.
+struct Filter {
+  enum class Kind { kTags, kSql };
+  // For example "new || paid".
+  static Filter Tags(std::string expression) { return {Kind::kTags, std::move(expression)}; }
+  // For example "amount > 100"; see docs/sql-filters.md.
+  static Filter Sql(std::string expression) { return {Kind::kSql, std::move(expression)}; }
+
+  Kind kind = Kind::kTags;
+  std::string expression = "*";
+};
+
+struct Subscription {
+  std::string topic{};
+  Filter filter{};
+};
+
+enum class Outcome {
+  kAck,         // the message is done
+  kRetry,       // it comes again as the group's policy says, and finally becomes a dead letter
+  kDeadLetter,  // it becomes one now
+};
+
+// Runs on several threads at once. An exception counts as kRetry.
+using Listener = std::function<Outcome(const ReceivedMessage&)>;
+
+// Bounds the messages that are received and not yet settled, for each shard of each topic.
+struct PrefetchOptions {
+  size_t max_messages = 256;
+  size_t max_bytes = 16 << 20;  // of bodies; one answer of the server may exceed it
+};
+
+// The listener is not called for a key for which one has returned kAck before. While somebody else works on the key, or
+// the ledger is away, the message waits. docs/ledger.md says what this cannot promise.
+struct LedgerOptions {
+  // The business key, 1 to 256 bytes of UTF-8. By default the topic, "/" and the message id.
+  std::function<std::string(const ReceivedMessage&)> key{};
+  Duration lease = std::chrono::minutes(1);   // others wait so long for a consumer that has died; 1 s to 12 h
+  Duration ttl = std::chrono::hours(7 * 24);  // a finished key is remembered so long; 1 s to 90 days
+};
+
+struct PushConsumerOptions {
+  std::string group{};
+  std::vector<Subscription> subscriptions{};
+  size_t threads = 4;
+  PrefetchOptions prefetch{};
+  std::optional<LedgerOptions> ledger{};
+};
+
+// Calls a listener for each message, at least once. No other member of the group gets the message meanwhile.
+// The group's settings on the server decide whether message groups keep their order, and whether it is a broadcast.
+// After Create(), errors go to the log, and the consumer keeps trying.
+class PushConsumer {
+ public:
+  // Returns when a server has accepted group, topics and filters. The listener may be called before it returns.
+  static Result<PushConsumer> Create(ConnectionOptions connection, PushConsumerOptions options, Listener listener);
+
+  Statistics statistics() const;
+
+  // Stops receiving, and works on what is prefetched for at most `grace`. The server delivers the rest again.
+  // Returns when no listener runs any more.
+  void Close(Duration grace = std::chrono::seconds(10));
+
+ private:
+  class Impl;
+  struct Deleter {
+    void operator()(Impl* impl) const;
+  };
+  explicit PushConsumer(Impl* impl) : impl_(impl) {}
+
+  std::unique_ptr<Impl, Deleter> impl_;
+};
+
+struct SimpleConsumerOptions {
+  std::string group{};
+  std::vector<Subscription> subscriptions{};
+};
+
+struct ReceiveOptions {
+  size_t max_messages = 32;
+  Duration wait = std::chrono::seconds(20);
+  Duration invisible = std::chrono::seconds(30);  // then they come again unless acknowledged; 10 s to 12 h
+};
+
+// Receives only when you ask, and leaves the acknowledging to you.
+class SimpleConsumer {
+ public:
+  // Returns when a server has accepted group, topics and filters.
+  static Result<SimpleConsumer> Create(ConnectionOptions connection, SimpleConsumerOptions options);
+
+  // Returns as soon as there are messages, or with none after the wait. Process those of a message group in sequence.
+  // Errors that may pass are returned only if no shard has answered during the wait.
+  Result<std::vector<ReceivedMessage>> Receive(const ReceiveOptions& options = {});
+
+  // Errors: kStale (the message was acknowledged, perhaps by an attempt whose answer was lost, or has come again).
+  Status Ack(const ReceivedMessage& message);
+  // Tries all of them, and returns the first error.
+  Status Ack(std::span<const ReceivedMessage> messages);
+  // The message comes again after `invisible` from now. Earlier copies of `message` become stale.
+  Status ChangeInvisible(ReceivedMessage& message, Duration invisible);
+  Status DeadLetter(const ReceivedMessage& message);
+
+  Statistics statistics() const;
+
+  // Calls that wait in other threads return kClosed.
+  void Close();
+
+ private:
+  class Impl;
+  struct Deleter {
+    void operator()(Impl* impl) const;
+  };
+  explicit SimpleConsumer(Impl* impl) : impl_(impl) {}
+
+  std::unique_ptr<Impl, Deleter> impl_;
+};
+
+struct Queue {
+  std::string shard{};
+  int id = 0;
+  friend auto operator<=>(const Queue&, const Queue&) = default;
+};
+
+struct PullConsumerOptions {
+  std::string topic{};
+  Filter filter{};
+  std::string group{};       // whose positions it starts from and commits; empty: it starts at the beginning
+  size_t max_messages = 32;  // that it fetches ahead for each queue, and that one Poll() returns
+};
+
+struct Polled {
+  Queue queue{};
+  std::vector<ReceivedMessage> messages{};  // in the order of their offsets; none: the wait is over
+};
+
+// Reads the queues of one topic by offset. Nothing is acknowledged or delivered again, and consumers do not share the
+// queues unless you Assign() them. Methods that name a queue which the topic lacks return kNotFound.
+class PullConsumer {
+ public:
+  static Result<PullConsumer> Create(ConnectionOptions connection, PullConsumerOptions options);
+
+  Result<std::vector<Queue>> Queues();
+  // Reads only these from now on. Until then it reads all, also those that the topic gets later.
+  Status Assign(const std::vector<Queue>& queues);
+
+  // Returns the next messages of one queue, and moves its position past them. The queues take turns, and so do threads.
+  // Errors that may pass are returned only after the wait, and only if all queues have them.
+  Result<Polled> Poll(Duration wait = std::chrono::seconds(20));
+
+  Status Seek(const Queue& queue, int64_t offset);
+  // The offset of the oldest message; of the next one to come; of the first one that was stored at `time` or later.
+  Result<int64_t> FirstOffset(const Queue& queue);
+  Result<int64_t> EndOffset(const Queue& queue);
+  Result<int64_t> OffsetAt(const Queue& queue, Time time);
+
+  // Stores the positions of the assigned queues for the group. Errors: kInvalidArgument (it has no group).
+  Status Commit();
+
+  Statistics statistics() const;
+
+  // Commits nothing. Calls that wait in other threads return kClosed.
+  void Close();
+
+ private:
+  class Impl;
+  struct Deleter {
+    void operator()(Impl* impl) const;
+  };
+  explicit PullConsumer(Impl* impl) : impl_(impl) {}
+
+  std::unique_ptr<Impl, Deleter> impl_;
+};
+
+}  // namespace fulmar::client
+
+#endif  // FULMAR_CLIENT_CONSUMER_H_

@@ -1,0 +1,46 @@
+#ifndef FULMAR_CLIENT_PRODUCER_LANE_H_
+#define FULMAR_CLIENT_PRODUCER_LANE_H_
+
+#include <chrono>
+#include <cstddef>
+#include <deque>
+#include <string>
+
+#include "services/client/producer/pending_send.h"
+
+namespace fulmar::client::internal {
+
+// The way of one topic to one shard: the sends that wait for it, and how it has behaved. Threads: the loop.
+class Lane {
+ public:
+  // Sends that can share a batch wait apart from those that cannot, because they need far fewer calls.
+  enum Track { kShared, kAlone };
+
+  Shard shard;
+
+  void Add(Track track, SendPtr send);
+  // The next batch, which is under way until End(). Empty: nothing waits, or enough is under way.
+  Sends Begin(Track track, const BatchOptions& limits);
+  void End(Track track, const Sends& batch);
+  Sends TakeWaiting();
+
+  void Succeeded(Instant begun);
+  // `tried`: the address() of that call.
+  void Failed(const std::string& tried, const Status& why, Duration avoid_for);
+
+  bool IsAvoided(Instant now) const { return is_failing_ && (now < avoid_until_ || active_ > 0); }
+  ShardLoad Load(Instant now) const;
+  const std::string& address() const { return Now() < detour_until_ ? shard.steady_address() : shard.address; }
+
+ private:
+  std::deque<SendPtr> waiting_[2];
+  size_t calls_[2] = {};
+  size_t active_ = 0;
+  std::chrono::microseconds response_time_{};
+  bool is_failing_ = false;
+  Instant measured_, avoid_until_, detour_until_;
+};
+
+}  // namespace fulmar::client::internal
+
+#endif  // FULMAR_CLIENT_PRODUCER_LANE_H_

@@ -1,0 +1,288 @@
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <algorithm>
+#include <atomic>
+#include <thread>
+
+#include "services/client/base/workers.h"
+#include "services/client/testing/fake_server.h"
+
+namespace fulmar::client::fake {
+namespace {
+
+using namespace std::chrono_literals;
+using ::testing::HasSubstr;
+using Texts = std::vector<std::string>;
+using Futures = std::vector<std::future<Result<SendReceipt>>>;
+
+pb::Code Silence(const Server::Batch&) { return pb::CODE_UNSPECIFIED; }
+
+auto Refusing(const std::string& body) {
+  return [body](const Server::Batch& batch) {
+    return std::count(batch.bodies.begin(), batch.bodies.end(), body) > 0 ? pb::ILLEGAL_MESSAGE_TAG : pb::OK;
+  };
+}
+
+// Its sends linger until something ends that.
+Producer Lingering(const Server& server, ProducerOptions options = {}) {
+  options.timeout = Duration::max();
+  options.batch.linger = 1h;
+  return Producer::Create(server.connection(), std::move(options)).value();
+}
+
+Futures SendNumbers(Producer& producer, int count, const std::string& group = "") {
+  Futures futures;
+  for (int i = 0; i < count; ++i)
+    futures.push_back(producer.SendAsync({.topic = "t", .body = std::to_string(i), .message_group = group}));
+  return futures;
+}
+
+std::vector<Code> CodesOf(Futures futures) {
+  std::vector<Code> codes;
+  for (auto& future : futures) codes.push_back(future.get().status().code());
+  return codes;
+}
+
+TEST(ProducerTest, WrongOptionsAreNamed) {
+  const Server server({});
+  const Texts endpoints = server.connection().endpoints;
+  const auto error = [](ConnectionOptions connection, ProducerOptions options = {}) {
+    return Producer::Create(std::move(connection), std::move(options)).status().message();
+  };
+
+  EXPECT_THAT(error({}), HasSubstr("endpoints"));
+  EXPECT_THAT(error({.endpoints = {"127.0.0.1"}}), HasSubstr("HOST:PORT"));
+  EXPECT_THAT(error({.endpoints = endpoints, .tls = TlsOptions{.ca_file = "no.pem"}}), HasSubstr("no.pem"));
+  EXPECT_THAT(error({.endpoints = endpoints, .credentials = {"key"}}), HasSubstr("secret"));
+  EXPECT_THAT(error({.endpoints = endpoints, .client_id = "a\nb"}), HasSubstr("ASCII"));
+  EXPECT_THAT(error({.endpoints = endpoints}, {.batch = {.max_messages = 0}}), HasSubstr("batch.max_messages"));
+  EXPECT_THROW(Producer::Create({}).value(), Error);
+}
+
+TEST(ProducerTest, ABatchLeavesWhenItIsFullOrFlushedOrHasLingered) {
+  Server server({});
+  Producer producer = Lingering(server, {.batch = {.max_messages = 5, .max_bytes = 2000}});
+  Producer quick = Producer::Create(server.connection()).value();
+
+  CodesOf(SendNumbers(producer, 5));
+  producer.SendAsync({.topic = "t", .body = std::string(2000, 'x')}).wait();
+  const Futures rest = SendNumbers(producer, 3);
+  producer.Flush();
+  EXPECT_TRUE(rest.back().wait_for(0s) == std::future_status::ready);
+  CodesOf(SendNumbers(quick, 1));
+
+  std::vector<int> sizes;
+  for (const Server::Batch& batch : server.state().batches) sizes.push_back(static_cast<int>(batch.ids.size()));
+  EXPECT_EQ(sizes, (std::vector{5, 1, 3, 1}));
+  EXPECT_EQ(producer.statistics().sent, 9U);
+}
+
+TEST(ProducerTest, OneEntryAnswersAWholeBatchOfRocketMq) {
+  Server server({.is_rocketmq = true});
+  Producer producer = Lingering(server, {.batch = {.max_messages = 3}});
+
+  const SendReceipt last = SendNumbers(producer, 3)[2].get().value();
+
+  EXPECT_EQ(last.offset, 2);
+  EXPECT_EQ(last.message_id, server.state().batches.at(0).ids.at(2));
+}
+
+TEST(ProducerTest, ABadMessageFailsAlone) {
+  Server server({.on_send = Refusing("11")});
+  Producer producer = Lingering(server, {.batch = {.max_messages = 20}, .retry = {.max_attempts = 1}});
+
+  std::vector wanted(20, Code::kOk);
+  wanted[11] = Code::kInvalidArgument;
+  EXPECT_EQ(CodesOf(SendNumbers(producer, 20)), wanted);
+  EXPECT_EQ(server.state().stored.size(), 19U);
+}
+
+TEST(ProducerTest, ARetryKeepsTheIdGoesElsewhereAndAvoidsTheShard) {
+  Server server({.shards = {"a", "b"}, .on_send = [](const Server::Batch& batch) {
+                   return batch.shard == "a" ? pb::HA_NOT_AVAILABLE : pb::OK;
+                 }});
+  Producer producer = Lingering(server, {.retry = {.avoid_for = 1h}, .balancer = WeightedRandom({{"b", 0}})});
+
+  for (int i = 0; i < 5; ++i) EXPECT_EQ(producer.Send({"t", "x"})->shard, "b");
+
+  const std::vector<Server::Batch> batches = server.state().batches;
+  ASSERT_EQ(batches.size(), 6U);
+  EXPECT_EQ(batches[0].shard, "a");
+  EXPECT_EQ(batches[0].ids, batches[1].ids);
+}
+
+TEST(ProducerTest, AMessageLeavesAShardThatStaysSilentAfterALostAnswer) {
+  Server server({.shards = {"a", "b"},
+                 .on_send = [](const Server::Batch& batch) { return batch.shard == "a" ? Silence(batch) : pb::OK; },
+                 .first_answers = {{"SendMessage", {pb::PROXY_TIMEOUT}}}});
+  Producer producer =
+      Lingering(server, {.retry = {.avoid_for = 1h, .failover_after = 200ms}, .balancer = WeightedRandom({{"b", 0}})});
+
+  EXPECT_EQ(producer.Send({"t", "x"}, {.timeout = 50s})->shard, "b");
+}
+
+TEST(ProducerTest, AfterALostAnswerAMessageStaysWithItsShard) {
+  Server server({.shards = {"a", "b", "c"}, .on_send = [](const Server::Batch&) { return pb::PROXY_TIMEOUT; }});
+  Producer producer = Lingering(server, {.retry = {.max_attempts = 4, .first_backoff = 1ms, .failover_after = 1h}});
+
+  EXPECT_EQ(producer.Send({"t", "x"}).status().protocol_code(), pb::PROXY_TIMEOUT);
+
+  Texts shards;
+  for (const Server::Batch& batch : server.state().batches) shards.push_back(batch.shard);
+  EXPECT_EQ(shards, Texts(4, shards.at(0)));
+}
+
+TEST(ProducerTest, AWrongBalancerFailsOnlyItsSend) {
+  Server server({.shards = {"a", "b"}});
+  Producer producer = Lingering(server, {.balancer = [](const Message& one, auto) { return std::stoul(one.body); }});
+
+  EXPECT_THAT(producer.Send({"t", "no number"}).status().message(), HasSubstr("the balancer has thrown"));
+  EXPECT_THAT(producer.Send({"t", "2"}).status().message(), HasSubstr("index 2 of 2"));
+  EXPECT_EQ(producer.Send({"t", "1"})->shard, "b");
+}
+
+TEST(ProducerTest, AMessageGroupKeepsItsOrderThroughRetries) {
+  Server server({.on_send = [calls = 0](const Server::Batch&) mutable {
+    return ++calls % 3 == 0 ? pb::OK : pb::TOO_MANY_REQUESTS;
+  }});
+  Producer producer = Lingering(server, {.retry = {.first_backoff = 1ms}});
+
+  SendNumbers(producer, 6, "g");
+  producer.Flush();
+
+  EXPECT_EQ(server.state().stored, (Texts{"0", "1", "2", "3", "4", "5"}));
+}
+
+TEST(ProducerTest, AFailureStopsItsMessageGroupUntilItIsResumed) {
+  Server server({.on_send = Refusing("1")});
+  Producer producer = Lingering(server, {.batch = {.max_messages = 3}});
+  const Message later{.topic = "t", .body = "later", .message_group = "g"};
+
+  EXPECT_EQ(CodesOf(SendNumbers(producer, 4, "g")),
+            (std::vector{Code::kOk, Code::kInvalidArgument, Code::kGroupStopped, Code::kGroupStopped}));
+  EXPECT_EQ(producer.Send(later).status().code(), Code::kGroupStopped);
+  EXPECT_TRUE(producer.Send({.topic = "t", .body = "other", .message_group = "h"}).ok());
+  producer.Resume("t", "g");
+  EXPECT_TRUE(producer.Send(later).ok());
+
+  EXPECT_EQ(server.state().stored, (Texts{"0", "other", "later"}));
+}
+
+TEST(ProducerTest, ATimeoutEndsOnlyItsOwnSendAndNamesTheAddress) {
+  Server server({.on_send = Silence});
+  Producer producer = Lingering(server);
+  Futures patient = SendNumbers(producer, 1);
+
+  const Status status = producer.Send({"t", "x"}, {.timeout = 200ms}).status();
+  producer.Close(0s);
+
+  EXPECT_EQ(status.code(), Code::kTimeout);
+  EXPECT_THAT(status.message(), HasSubstr(server.connection().endpoints[0]));
+  EXPECT_EQ(CodesOf(std::move(patient)), std::vector{Code::kClosed});
+}
+
+TEST(ProducerTest, AFullBufferRefusesAndThatStopsTheMessageGroup) {
+  Server server({.on_send = Silence});
+  Producer producer = Lingering(server, {.buffer = {.max_messages = 2, .when_full = WhenFull::kRefuse}});
+
+  Futures futures = SendNumbers(producer, 4, "g");
+  producer.Close(0s);
+
+  EXPECT_EQ(CodesOf(std::move(futures)),
+            (std::vector{Code::kClosed, Code::kClosed, Code::kBufferFull, Code::kGroupStopped}));
+}
+
+TEST(ProducerTest, AFullBufferBlocksUntilThereIsRoomOrTheTimeIsOver) {
+  Server server({.on_send = [](const Server::Batch& one) { return one.bodies[0] == "stuck" ? Silence(one) : pb::OK; }});
+  Producer producer = Lingering(server, {.buffer = {.max_bytes = 1}});
+
+  EXPECT_EQ(CodesOf(SendNumbers(producer, 10)), std::vector(10, Code::kOk));
+  producer.SendAsync({"t", "stuck"}, nullptr);
+  EXPECT_EQ(producer.SendAsync({"t", "x"}, {.timeout = 20ms}).get().status().code(), Code::kBufferFull);
+  producer.Close(0s);
+}
+
+TEST(ProducerTest, ClosingAmidSendingThreadsAnswersEverySendOnce) {
+  Server server({.shards = {"a", "b", "c"}, .on_send = [calls = 0](const Server::Batch& one) mutable {
+                   return ++calls > 20 ? Silence(one) : calls % 4 == 0 ? pb::HA_NOT_AVAILABLE : pb::OK;
+                 }});
+  Producer producer = Lingering(server, {.batch = {.max_messages = 4}, .buffer = {.max_messages = 50}});
+  std::vector<std::atomic<int>> answers(2000);
+  std::vector<std::thread> threads;
+  for (size_t first = 0; first < 4; ++first) {
+    threads.emplace_back([&, first] {
+      for (size_t i = first; i < answers.size(); i += 4)
+        producer.SendAsync({.topic = "t", .body = "x", .message_group = i % 7 ? "" : "g"},
+                           [&, i](auto) { ++answers[i]; });
+    });
+  }
+
+  EXPECT_TRUE(server.WaitUntil([](Server::State& state) { return state.batches.size() > 20; }));
+  producer.Close(0s);
+  for (std::thread& thread : threads) thread.join();
+
+  EXPECT_EQ(std::count(answers.begin(), answers.end(), 1), 2000);
+  EXPECT_EQ(producer.Send({"t", "x"}).status().code(), Code::kClosed);
+}
+
+TEST(ProducerTest, DestructionSendsWhatLingers) {
+  Server server({});
+
+  Lingering(server).SendAsync({"t", "x"}, nullptr);
+
+  EXPECT_EQ(server.state().stored, Texts{"x"});
+}
+
+TEST(ProducerTest, DestructionEndsACallUnderWay) {
+  Server server({.first_answers = {{"QueryRoute", {pb::CODE_UNSPECIFIED}}}});
+
+  auto future = Lingering(server).SendAsync({"t", "x"}, {.timeout = 50ms});
+
+  EXPECT_EQ(future.get().status().code(), Code::kTimeout);
+}
+
+TEST(ProducerTest, ACallbackMayThrowSendFlushAndDestroyTheProducer) {
+  Server server({});
+  internal::Event returned, destroyed;
+  ConnectionOptions connection = server.connection();
+  connection.on_log = [last = std::shared_ptr<void>(nullptr, [&](void*) { destroyed.Set(); })](auto, auto) {};
+  std::optional producer = Producer::Create(std::move(connection)).value();
+
+  producer->SendAsync({"t", "first"}, [](auto) { throw 1; });
+  producer->Flush();
+  producer->SendAsync({"t", "second"}, [&](auto) {
+    returned.Wait();
+    EXPECT_TRUE(producer->Send({"t", "third"}).ok());
+    producer->SendAsync({"t", "fourth"}, nullptr);
+    producer->Flush();
+    producer.reset();
+  });
+  returned.Set();
+  destroyed.Wait();
+
+  EXPECT_EQ(server.state().stored, (Texts{"first", "second", "third", "fourth"}));
+}
+
+TEST(ProducerTest, HooksHearOfFailuresAndCounts) {
+  Server server({.first_answers = {{"SendMessage", {pb::HA_NOT_AVAILABLE}}}});
+  std::string warnings;
+  internal::Event counted;
+  ConnectionOptions connection = server.connection();
+  connection.on_log = [&](LogLevel level, std::string_view text) {
+    warnings += level == LogLevel::kWarning ? text : "";
+  };
+  connection.statistics_interval = 5ms;
+  connection.on_statistics = [&](const Statistics& now) {
+    if (now.sent == 1 && now.send_retries == 1 && now.batches == 2 && now.pending == 0) counted.Set();
+  };
+  Producer producer = Producer::Create(connection).value();
+
+  EXPECT_TRUE(producer.Send({"t", "x"}).ok());
+
+  EXPECT_TRUE(counted.WaitFor(1min));
+  EXPECT_THAT(warnings, HasSubstr("HA_NOT_AVAILABLE"));
+}
+
+}  // namespace
+}  // namespace fulmar::client::fake

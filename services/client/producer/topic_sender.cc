@@ -1,0 +1,201 @@
+#include "services/client/producer/topic_sender.h"
+
+#include <algorithm>
+#include <utility>
+
+namespace fulmar::client::internal {
+namespace {
+
+void Stay(PendingSend& send, Duration time) {
+  if (send.stays_until || !send.message.message_group.empty()) return;
+  send.stays_until = After(time >= kForever ? time : std::min(time, Until(send.deadline) / 2));
+}
+
+// A silent shard must not use up the time that the send needs for another one.
+Instant EndOfAttempt(const PendingSend& send) {
+  return send.stays_until && *send.stays_until > Now() ? std::min(*send.stays_until, send.deadline) : send.deadline;
+}
+
+}  // namespace
+
+TopicSender::TopicSender(std::string topic, Session& session, const ProducerOptions& options, Answer answer)
+    : topic_(std::move(topic)),
+      session_(session),
+      options_(options),
+      answer_(std::move(answer)),
+      balancer_(options.balancer ? options.balancer : RoundRobin()) {}
+
+void TopicSender::Add(SendPtr send) {
+  unplaced_.push_back(std::move(send));
+  if (std::exchange(is_scheduled_, true)) return;
+  session_.loop().At(Now(), [this] {
+    is_scheduled_ = false;
+    Advance();
+  });
+}
+
+Status TopicSender::Obstacle(const PendingSend& send) {
+  if (!send.last_error.ok()) return send.last_error;
+  if (send.lane != nullptr) return {Code::kTimeout, "no answer from " + send.lane->address()};
+  if (is_asking_) return {Code::kTimeout, "no answer from " + session_.routes().Resolve({}).address};
+  return {Code::kTimeout, "it has waited for earlier messages"};
+}
+
+void TopicSender::Advance() {
+  if (std::shared_ptr<const Route> route = session_.routes().Find(topic_)) {
+    if (route != route_) Follow(std::move(route));
+    PlaceAll();
+  } else {
+    AskForRoute();
+  }
+  for (auto& [name, lane] : lanes_) {
+    while (Launch(lane, Lane::kShared) || Launch(lane, Lane::kAlone)) continue;
+  }
+}
+
+void TopicSender::AskForRoute() {
+  if (unplaced_.empty() || std::exchange(is_asking_, true)) return;
+  session_.routes().Refresh(topic_, [this](const Status& status) {
+    is_asking_ = false;
+    status.ok() ? Advance() : Fail(std::exchange(unplaced_, {}), status);
+  });
+}
+
+void TopicSender::Follow(std::shared_ptr<const Route> route) {
+  route_ = std::move(route);
+  writable_.clear();
+  for (const Shard& shard : *route_) {
+    Lane& lane = lanes_[shard.name];
+    lane.shard = shard;
+    if (shard.writable) writable_.push_back(&lane);
+  }
+}
+
+void TopicSender::PlaceAll() {
+  Sends sends = std::exchange(unplaced_, {});
+  if (writable_.empty() && !sends.empty()) {
+    const Status why(Code::kUnavailable, "no shard takes messages of topic '" + topic_ + "' now");
+    session_.routes().Suspect({.topic = topic_}, why);
+    return Fail(sends, why);
+  }
+  const Instant now = Now();
+  for (SendPtr& send : sends) {
+    if (send->is_answered) continue;
+    const Result<Lane*> lane = Choose(*send, now);
+    const Lane::Track track = session_.batches().MayShareBatch(*send) ? Lane::kShared : Lane::kAlone;
+    lane.ok() ? (*lane)->Add(track, std::move(send)) : answer_(send, lane.status());
+  }
+}
+
+Result<Lane*> TopicSender::Choose(const PendingSend& send, Instant now) {
+  if (const std::string& group = send.message.message_group; !group.empty()) {
+    return *std::max_element(writable_.begin(), writable_.end(), [&group](const Lane* a, const Lane* b) {
+      return Score(group, a->shard.name) < Score(group, b->shard.name);
+    });
+  }
+  return send.stays_until > now && send.lane->shard.writable ? send.lane : Balance(send.message, now);
+}
+
+Result<Lane*> TopicSender::Balance(const Message& message, Instant now) {
+  candidates_ = writable_;
+  std::erase_if(candidates_, [now](const Lane* lane) { return lane->IsAvoided(now); });
+  if (candidates_.empty()) candidates_ = writable_;
+  if (candidates_.size() == 1) return candidates_[0];
+  loads_.clear();
+  for (const Lane* lane : candidates_) loads_.push_back(lane->Load(now));
+  size_t index = 0;
+  if (Status chosen = Guarded("the balancer", [&] { index = balancer_(message, loads_); }); !chosen.ok()) return chosen;
+  if (index < candidates_.size()) return candidates_[index];
+  return Invalid("the balancer has chosen index " + std::to_string(index) + " of " + std::to_string(loads_.size()));
+}
+
+bool TopicSender::Launch(Lane& lane, Lane::Track track) {
+  Sends sends = lane.Begin(track, options_.batch);
+  if (sends.empty()) return false;
+  SendBatch batch{.to = {.topic = topic_, .address = lane.address()}};
+  // Only a registry knows the home of a message group while its topic moves.
+  if (options_.balancer && sends[0]->message.message_group.empty()) batch.to.shard = lane.shard.name;
+  Instant latest;
+  for (const SendPtr& send : sends) {
+    batch.messages.push_back(send.get());
+    latest = std::max(latest, writable_.size() > 1 ? EndOfAttempt(*send) : send->deadline);
+  }
+  batch.timeout = std::min(session_.options().request_timeout, Until(latest));
+  ++session_.statistics().batches;
+  session_.batches().Send(batch, [this, flight = Flight{lane, track, batch.to, Now(), std::move(sends)}](auto results) {
+    Land(flight, std::move(results));
+    Advance();
+  });
+  return true;
+}
+
+void TopicSender::Land(const Flight& flight, Result<std::vector<Result<SendReceipt>>> results) {
+  flight.lane.End(flight.track, flight.sends);
+  if (!results.ok()) return Refused(flight, flight.sends, results.status());
+  flight.lane.Succeeded(flight.begun);
+  for (size_t i = 0; i < flight.sends.size(); ++i) {
+    const SendPtr& send = flight.sends[i];
+    Result<SendReceipt>& result = (*results)[i];
+    if (!result.ok()) {
+      Refused(flight, {send}, result.status());
+      continue;
+    }
+    result->message_id = std::move(send->message.id);
+    result->topic = topic_;
+    result->shard = flight.lane.shard.name;
+    answer_(send, std::move(result));
+  }
+}
+
+void TopicSender::Refused(const Flight& flight, const Sends& sends, const Status& why) {
+  // Servers refuse a whole batch for one bad message, and for being more than a limited topic may ever hold.
+  const bool is_bad = why.code() == Code::kInvalidArgument;
+  if (sends.size() > 1 && (is_bad || why.code() == Code::kThrottled)) {
+    for (const SendPtr& send : sends) {
+      send->batch_limit = (sends.size() + 1) / 2;
+      if (is_bad) flight.lane.Add(flight.track, send);
+    }
+    if (is_bad) return;
+  }
+  if (IsTransient(why)) {
+    session_.logger().Report("an attempt to send has failed", why);
+    session_.routes().Suspect(flight.to, why);
+    if (MayHaveHappened(why))
+      for (const SendPtr& send : sends) Stay(*send, options_.retry.failover_after);
+    const bool is_news = !flight.lane.IsAvoided(Now());
+    flight.lane.Failed(flight.to.address, why, options_.retry.avoid_for);
+    if (is_news)
+      for (SendPtr& send : flight.lane.TakeWaiting()) Add(std::move(send));
+  }
+  Fail(sends, why);
+}
+
+void TopicSender::Fail(const Sends& sends, const Status& why) {
+  const RetryOptions& retry = options_.retry;
+  std::map<int, Sends> by_failures;
+  for (const SendPtr& send : sends) {
+    if (send->is_answered) continue;
+    if (!IsTransient(why) || ++send->failures == retry.max_attempts) {
+      answer_(send, why);
+      continue;
+    }
+    ++session_.statistics().send_retries;
+    send->last_error = why;
+    CanGoElsewhere(*send) ? Add(send) : by_failures[send->failures].push_back(send);
+  }
+  for (auto& [failures, some] : by_failures) {
+    const Duration pause = Backoff(failures, retry.first_backoff, retry.max_backoff);
+    session_.loop().At(After(pause), [this, resting = std::move(some)] {
+      for (const SendPtr& send : resting)
+        if (!send->is_answered) Add(send);
+    });
+  }
+}
+
+bool TopicSender::CanGoElsewhere(const PendingSend& send) const {
+  if (send.stays_until > Now() || !send.message.message_group.empty()) return false;
+  return send.failures < std::ssize(writable_) &&
+         std::any_of(writable_.begin(), writable_.end(), [](const Lane* lane) { return !lane->IsAvoided(Now()); });
+}
+
+}  // namespace fulmar::client::internal

@@ -1,0 +1,71 @@
+#ifndef FULMAR_CLIENT_PRODUCER_TOPIC_SENDER_H_
+#define FULMAR_CLIENT_PRODUCER_TOPIC_SENDER_H_
+
+#include <functional>
+#include <map>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "services/client/producer/lane.h"
+#include "services/client/session/session.h"
+
+namespace fulmar::client::internal {
+
+// Brings the sends of one topic to its shards: chooses, batches and retries. It knows nothing of order and timeouts.
+//
+//   Add ─► unplaced ─► a lane ─► a batch under way ─► answer
+//             ▲                          │ transient error
+//             └── at once, or backoff ───┘
+//
+// Borrows: the references. Threads: the loop.
+class TopicSender {
+ public:
+  // It may be called for a send that has its answer already, and may call Add().
+  using Answer = std::function<void(const SendPtr&, Result<SendReceipt>)>;
+
+  TopicSender(std::string topic, Session& session, const ProducerOptions& options, Answer answer);
+
+  // What is added within one task of the loop leaves together.
+  void Add(SendPtr send);
+  // Why the send has no answer yet.
+  Status Obstacle(const PendingSend& send);
+
+ private:
+  struct Flight {
+    Lane& lane;
+    Lane::Track track;
+    Place to;
+    Instant begun;
+    Sends sends;
+  };
+
+  void Advance();
+  void AskForRoute();
+  void Follow(std::shared_ptr<const Route> route);
+  void PlaceAll();
+  Result<Lane*> Choose(const PendingSend& send, Instant now);
+  Result<Lane*> Balance(const Message& message, Instant now);
+  bool Launch(Lane& lane, Lane::Track track);
+  void Land(const Flight& flight, Result<std::vector<Result<SendReceipt>>> results);
+  void Refused(const Flight& flight, const Sends& sends, const Status& why);
+  void Fail(const Sends& sends, const Status& why);
+  bool CanGoElsewhere(const PendingSend& send) const;
+
+  const std::string topic_;
+  Session& session_;
+  const ProducerOptions& options_;
+  const Answer answer_;
+  Balancer balancer_;
+  std::shared_ptr<const Route> route_;
+  std::map<std::string, Lane> lanes_;  // of every shard that a route has named
+  std::vector<Lane*> writable_;
+  Sends unplaced_;
+  bool is_scheduled_ = false, is_asking_ = false;
+  std::vector<Lane*> candidates_;  // of Balance(); members only to keep their memory
+  std::vector<ShardLoad> loads_;
+};
+
+}  // namespace fulmar::client::internal
+
+#endif  // FULMAR_CLIENT_PRODUCER_TOPIC_SENDER_H_

@@ -1,0 +1,167 @@
+#include "services/client/protocol/dialer.h"
+
+#include <grpcpp/grpcpp.h>
+#include <grpcpp/security/tls_certificate_verifier.h>
+#include <grpcpp/security/tls_credentials_options.h>
+#include <openssl/evp.h>
+#include <openssl/hmac.h>
+
+#include <algorithm>
+#include <ctime>
+#include <fstream>
+#include <sstream>
+
+#include "services/client/base/chance.h"
+#include "services/client/base/results.h"
+#include "services/client/base/timing.h"
+
+namespace fulmar::client::internal {
+namespace {
+
+Status ReadPem(const std::string& path, std::string& text) {
+  if (path.empty()) return {};
+  const std::ifstream file(path);
+  std::ostringstream content;
+  if (!(content << file.rdbuf())) return Invalid("cannot read " + path + ", or it is empty");
+  text = content.str();
+  return {};
+}
+
+Result<std::shared_ptr<grpc::ChannelCredentials>> CredentialsFor(const TlsOptions& tls) {
+  if (tls.certificate_file.empty() != tls.key_file.empty())
+    return Invalid("tls.certificate_file and tls.key_file belong together: set both or none");
+  if (tls.insecure_skip_verify) {
+    if (!tls.key_file.empty()) return Invalid("tls.insecure_skip_verify excludes tls.certificate_file");
+    grpc::experimental::TlsChannelCredentialsOptions any;
+    any.set_verify_server_certs(false);
+    any.set_check_call_host(false);
+    any.set_certificate_verifier(std::make_shared<grpc::experimental::NoOpCertificateVerifier>());
+    return grpc::experimental::TlsCredentials(any);
+  }
+  grpc::SslCredentialsOptions ssl;
+  Status read = ReadPem(tls.ca_file, ssl.pem_root_certs);
+  if (read.ok()) read = ReadPem(tls.certificate_file, ssl.pem_cert_chain);
+  if (read.ok()) read = ReadPem(tls.key_file, ssl.pem_private_key);
+  if (!read.ok()) return read;
+  return grpc::SslCredentials(ssl);
+}
+
+std::string DateTimeNow() {
+  const std::time_t now = std::time(nullptr);
+  std::tm parts{};
+  char text[32];
+  return {text, std::strftime(text, sizeof text, "%Y%m%dT%H%M%SZ", gmtime_r(&now, &parts))};
+}
+
+std::string AuthorizationOf(const Credentials& credentials, const std::string& date_time) {
+  unsigned char mac[EVP_MAX_MD_SIZE];
+  unsigned size = 0;
+  HMAC(EVP_sha1(), credentials.secret.data(), static_cast<int>(credentials.secret.size()),
+       reinterpret_cast<const unsigned char*>(date_time.data()), date_time.size(), mac, &size);
+  std::string header =
+      "MQv2-HMAC-SHA1 Credential=" + credentials.access_key + ", SignedHeaders=x-mq-date-time, Signature=";
+  constexpr char kDigits[] = "0123456789ABCDEF";
+  for (unsigned i = 0; i < size; ++i) header += {kDigits[mac[i] >> 4], kDigits[mac[i] & 15]};
+  return header;
+}
+
+Code CodeOf(grpc::StatusCode code) {
+  switch (code) {
+    case grpc::StatusCode::INVALID_ARGUMENT:
+      return Code::kInvalidArgument;
+    case grpc::StatusCode::NOT_FOUND:
+      return Code::kNotFound;
+    case grpc::StatusCode::UNAUTHENTICATED:
+    case grpc::StatusCode::PERMISSION_DENIED:
+      return Code::kPermissionDenied;
+    case grpc::StatusCode::FAILED_PRECONDITION:
+      return Code::kStale;
+    case grpc::StatusCode::UNIMPLEMENTED:
+      return Code::kUnsupported;
+    case grpc::StatusCode::RESOURCE_EXHAUSTED:
+      return Code::kThrottled;
+    case grpc::StatusCode::UNAVAILABLE:
+      return Code::kUnavailable;
+    case grpc::StatusCode::DEADLINE_EXCEEDED:
+      return Code::kTimeout;
+    default:
+      return Code::kInternal;
+  }
+}
+
+// gRPC says "unavailable" of servers that it does not reach, and servers say it themselves.
+bool IsFromGrpc(const std::string& text) {
+  for (const char* own : {"failed to connect", "DNS resolution", "Socket closed", "onnection", "Broken pipe", "GOAWAY",
+                          "ransport", "keepalive", "recvmsg", "etwork"})
+    if (text.find(own) != std::string::npos) return true;
+  return text.empty();
+}
+
+}  // namespace
+
+bool MayHaveHappened(const Status& status) {
+  if (status.code() != Code::kUnavailable) return status.code() != Code::kThrottled;
+  // Only by its text does gRPC tell a connection that never was from one that broke.
+  const auto says = [&status](const char* words) { return status.message().find(words) != std::string::npos; };
+  return status.protocol_code() == 0 && !says("failed to connect") && !says("DNS resolution");
+}
+
+bool FitsHeader(const std::string& text) {
+  return std::all_of(text.begin(), text.end(), [](char c) { return c >= ' ' && c <= '~'; });
+}
+
+Result<Dialer> Dialer::Create(ConnectionOptions options) {
+  if (options.client_id.empty()) options.client_id = NewClientId();
+  if (!FitsHeader(options.client_id + options.resource_namespace + options.credentials.access_key))
+    return Invalid("client id, namespace and access key may contain only printable ASCII characters");
+  options.request_timeout = std::min(options.request_timeout, kForever);
+  if (!options.tls) return Dialer(std::move(options), grpc::InsecureChannelCredentials());
+  const auto credentials = CredentialsFor(*options.tls);
+  if (!credentials.ok()) return credentials.status();
+  return Dialer(std::move(options), *credentials);
+}
+
+std::shared_ptr<grpc::Channel> Dialer::Dial(const std::string& address) const {
+  grpc::ChannelArguments arguments;
+  arguments.SetMaxReceiveMessageSize(-1);
+  // Servers judge a client by its connection, so clients share none.
+  arguments.SetInt(GRPC_ARG_USE_LOCAL_SUBCHANNEL_POOL, 1);
+  arguments.SetInt(GRPC_ARG_INITIAL_RECONNECT_BACKOFF_MS, 100);
+  arguments.SetInt(GRPC_ARG_MAX_RECONNECT_BACKOFF_MS, 1000);
+  arguments.SetInt(GRPC_ARG_DNS_MIN_TIME_BETWEEN_RESOLUTIONS_MS, 1000);
+  arguments.SetInt(GRPC_ARG_KEEPALIVE_TIME_MS, 30'000);
+  return grpc::CreateCustomChannel(address, credentials_, arguments);
+}
+
+void Dialer::Prepare(grpc::ClientContext& context, Duration timeout, const std::string& client_id) const {
+  if (timeout < kForever) context.set_deadline(std::chrono::system_clock::now() + timeout);
+  context.AddMetadata("x-mq-client-id", client_id.empty() ? options_.client_id : client_id);
+  context.AddMetadata("x-mq-language", "CPP");
+  context.AddMetadata("x-mq-client-version", "fulmar-" FULMAR_CLIENT_VERSION);
+  context.AddMetadata("x-mq-protocol-version", "v2");
+  if (!options_.resource_namespace.empty()) context.AddMetadata("x-mq-namespace", options_.resource_namespace);
+  if (options_.credentials.access_key.empty()) return;
+  const std::string now = DateTimeNow();
+  context.AddMetadata("x-mq-date-time", now);
+  context.AddMetadata("authorization", AuthorizationOf(options_.credentials, now));
+}
+
+Status Dialer::Explain(const grpc::Status& status, const std::string& address, Duration timeout) const {
+  if (status.ok()) return {};
+  const Code code = CodeOf(status.error_code());
+  const std::string text = status.error_message();
+  if (code != Code::kTimeout && (code != Code::kUnavailable || !IsFromGrpc(text)))
+    return {code, address + " says: " + text};
+  const std::string within = code == Code::kTimeout ? " within " + TextOf(timeout) : "";
+  return {code, "no answer from " + address + within + " (" + text + "); " + RemedyFor(address)};
+}
+
+std::string Dialer::RemedyFor(const std::string& address) const {
+  if (std::find(options_.endpoints.begin(), options_.endpoints.end(), address) == options_.endpoints.end())
+    return "a server advertises this address: check that it is running, and that this machine can reach its "
+           "server.advertise";
+  return std::string("check that the server is running there, and that it accepts ") +
+         (options_.tls ? "TLS with a certificate that this client trusts" : "plaintext");
+}
+
+}  // namespace fulmar::client::internal

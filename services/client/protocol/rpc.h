@@ -1,0 +1,75 @@
+#ifndef FULMAR_CLIENT_PROTOCOL_RPC_H_
+#define FULMAR_CLIENT_PROTOCOL_RPC_H_
+
+#include <cstdint>
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+
+#include "services/client/base/results.h"
+#include "services/client/protocol/dialer.h"
+#include "services/client/protocol/loop.h"
+
+namespace google::protobuf {
+class MessageLite;
+}
+
+namespace fulmar::client::internal {
+
+using CallId = uint64_t;  // 0: none
+
+struct CallOptions {
+  std::string address{};
+  std::optional<Duration> timeout{};  // none: request_timeout
+  std::string shard{};                // to which a gateway is to pass the call
+  std::string client_id{};            // instead of the client's own
+};
+
+// The gRPC calls of one client, without retries. Requests are encoded before a method returns, and callbacks run later.
+// Owns: the loop, and a channel for each address. Threads: the loop, except for loop(), dialer() and Stop().
+class Rpc {
+ public:
+  using Proto = google::protobuf::MessageLite;
+  enum class Writes { kEnd, kStayOpen };
+
+  explicit Rpc(Dialer dialer);
+  ~Rpc();
+
+  Loop& loop() { return loop_; }
+  const Dialer& dialer() const { return dialer_; }
+
+  // `done` must keep `response` alive.
+  CallId Unary(const CallOptions& options, const std::string& method, const Proto& request, Proto& response,
+               DoneStatus done);
+  // Writes one request, and reads each answer into `part`, which `on_part` must keep alive.
+  CallId Stream(const CallOptions& options, const std::string& method, const Proto& request, Writes writes, Proto& part,
+                Task on_part, DoneStatus done);
+  // The call ends with kClosed unless it has its answer. Unknown ids are ignored.
+  void Cancel(CallId id);
+  // Cancels all calls, also later ones.
+  void Close();
+  // From another thread: closes, waits for the callbacks of open calls, and stops the loop.
+  void Stop();
+
+ private:
+  class Call;
+  class UnaryCall;
+  class StreamCall;
+
+  CallId Start(std::unique_ptr<Call> call, const CallOptions& options, const std::string& method, const Proto& request,
+               DoneStatus done);
+  void End(CallId id);
+
+  const Dialer dialer_;
+  Loop loop_;
+  std::map<std::string, std::shared_ptr<grpc::Channel>> channels_;
+  std::map<CallId, std::unique_ptr<Call>> calls_;
+  CallId last_call_ = 0;
+  bool closed_ = false;
+  Event idle_;  // it is closed, and no call is open
+};
+
+}  // namespace fulmar::client::internal
+
+#endif  // FULMAR_CLIENT_PROTOCOL_RPC_H_

@@ -1,0 +1,161 @@
+#ifndef FULMAR_CLIENT_PROTOCOL_TRANSPORT_H_
+#define FULMAR_CLIENT_PROTOCOL_TRANSPORT_H_
+
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <span>
+#include <string>
+#include <vector>
+
+#include "fulmar/client/consumer.h"
+#include "fulmar/client/producer.h"
+#include "services/client/base/results.h"
+#include "services/client/protocol/rpc.h"
+
+// What producers and consumers ask of servers, without a protocol's types. Each method is one attempt, and has read
+// its arguments when it returns. Threads: the loop.
+namespace fulmar::client::internal {
+
+enum class Role { kProducer, kPush, kSimple, kPull };
+
+// What a client tells servers of itself.
+struct Profile {
+  Role role = Role::kProducer;
+  std::string group{};
+  std::vector<Subscription> subscriptions{};  // of a producer: its topics
+  bool is_present = true;                     // it has telemetry streams and heartbeats
+};
+
+// What they answer.
+struct Settings {
+  size_t receive_batch = 32;
+  bool client_keeps_order = false;  // RocketMQ leaves the order within an answer to the client
+  int max_attempts = 17;
+  std::vector<Duration> retry_delays{};  // the last one repeats
+};
+
+struct Shard {
+  std::string name{};
+  std::string address{};
+  std::string detour{};  // of a registry, if `address` is the leader's own
+  bool writable = false, readable = false;
+  std::vector<int> queues{};
+
+  // For everything but sends: a registry waits for the next leader.
+  const std::string& steady_address() const { return detour.empty() ? address : detour; }
+  friend bool operator==(const Shard&, const Shard&) = default;
+};
+using Route = std::vector<Shard>;  // sorted by name; never empty
+
+struct Place {
+  std::string topic{}, shard{}, address{};
+};
+
+struct Outgoing {
+  Message message{};
+  Time born{};
+  bool is_half = false;
+};
+
+struct SendBatch {
+  Place to{};  // without a shard, a gateway chooses
+  Duration timeout{};
+  std::vector<const Outgoing*> messages{};
+};
+
+struct Fetch {
+  Place from{};
+  Filter filter{};
+  size_t max_messages = 0;
+  Duration wait{};
+};
+
+struct Pulled {
+  std::vector<ReceivedMessage> messages{};
+  int64_t next_offset = 0;
+};
+
+// The three calls that carry the load, and that another protocol can do differently.
+class Batches {
+ public:
+  virtual ~Batches() = default;
+
+  virtual bool MayShareBatch(const Outgoing& message) const = 0;
+  // One result for each message, with only the server's fields; or an error for the whole batch.
+  virtual void Send(const SendBatch& batch, Done<std::vector<Result<SendReceipt>>> done) = 0;
+  // Without `invisible`, the server renews the deliveries while the client lives. A receive with the `attempt_id` of
+  // one whose answer was lost gets those messages.
+  virtual CallId Receive(const Fetch& fetch, std::optional<Duration> invisible, const std::string& attempt_id,
+                         Done<std::vector<ReceivedMessage>> done) = 0;
+  // At most kMaxBatch messages of one shard. Of several errors, a transient one is reported.
+  virtual void Ack(const Place& at, std::span<const ReceivedMessage* const> messages, DoneStatus done) = 0;
+};
+inline constexpr size_t kMaxBatch = 1024;
+
+struct TelemetryHooks {
+  std::function<void(Settings)> on_settings{};
+  std::function<void(ReceivedMessage half, std::string transaction_id)> on_check{};
+};
+
+enum class Decider { kApplication, kChecker };
+
+struct OffsetQuery {
+  enum class Of { kFirst, kEnd, kTime };
+  Of of = Of::kFirst;
+  Time time{};
+};
+
+struct LedgerClaim {
+  std::string key{}, holder{};
+  Duration lease{}, ttl{};
+};
+
+struct LedgerEntry {
+  enum class State { kStarted, kHeld, kCompleted };
+  State state = State::kHeld;
+  uint64_t token = 0;
+};
+
+// All other calls. Borrows: `rpc` and `profile`.
+class Control {
+ public:
+  Control(Rpc& rpc, const Profile& profile) : rpc_(rpc), profile_(profile) {}
+
+  void FindRoute(const Place& at, Done<Route> done);
+  // `done` always gets an error, which says why the stream has ended.
+  CallId OpenTelemetry(const std::string& address, TelemetryHooks hooks, DoneStatus done);
+  void Heartbeat(const std::string& address);
+  void SayGoodbye(const std::string& address, DoneStatus done);
+
+  // Answers with the new handle.
+  void ChangeInvisible(const Place& at, const ReceivedMessage& message, Duration invisible, Done<std::string> done);
+  void DeadLetter(const Place& at, const ReceivedMessage& message, DoneStatus done);
+  void EndTransaction(const Place& at, const SendReceipt& half, Resolution resolution, Decider decider,
+                      DoneStatus done);
+  // Answers with the message's id.
+  void Recall(const Place& at, const std::string& handle, Done<std::string> done);
+
+  CallId Pull(const Fetch& fetch, int queue, int64_t offset, Done<Pulled> done);
+  void FindOffset(const Place& at, int queue, OffsetQuery query, Done<int64_t> done);
+  // 0 if the group has stored none.
+  CallId LoadOffset(const Place& at, int queue, Done<int64_t> done);
+  void SaveOffset(const Place& at, int queue, int64_t offset, DoneStatus done);
+
+  void BeginKey(const Place& at, const LedgerClaim& claim, Done<LedgerEntry> done);
+  void CompleteKey(const Place& at, const LedgerClaim& claim, uint64_t token, DoneStatus done);
+  void AbandonKey(const Place& at, const LedgerClaim& claim, uint64_t token, DoneStatus done);
+
+ private:
+  Rpc& rpc_;
+  const Profile& profile_;
+};
+
+// By the official protocol. Borrows: `rpc` and `profile`.
+std::unique_ptr<Batches> MakeV2Batches(Rpc& rpc, const Profile& profile);
+
+}  // namespace fulmar::client::internal
+
+#endif  // FULMAR_CLIENT_PROTOCOL_TRANSPORT_H_

@@ -1,0 +1,243 @@
+#include "services/client/protocol/v2_convert.h"
+
+#include <zlib.h>
+
+#include <algorithm>
+#include <charconv>
+#include <cmath>
+#include <map>
+#include <utility>
+
+namespace fulmar::client::internal {
+namespace {
+
+constexpr char kTtlProperty[] = "FULMAR_TTL_MS";
+constexpr size_t kMaxInflatedBytes = 16 << 20;  // four times the largest body
+
+// Of a Timestamp or Duration. Other clients can name times that nanoseconds cannot hold.
+template <class Proto>
+std::chrono::nanoseconds NanosOf(const Proto& time) {
+  constexpr int64_t kMaxSeconds = 9'000'000'000;
+  return std::chrono::seconds(std::clamp<int64_t>(time.seconds(), -kMaxSeconds, kMaxSeconds)) +
+         std::chrono::nanoseconds(time.nanos());
+}
+
+Time TimeOf(const google::protobuf::Timestamp& time) { return Time(std::chrono::floor<Time::duration>(NanosOf(time))); }
+Duration DurationOf(const google::protobuf::Duration& time) { return std::chrono::ceil<Duration>(NanosOf(time)); }
+
+// Clients label both gzip and zlib as GZIP. False: the body stays as it is.
+bool Inflate(std::string& body) {
+  constexpr int kEitherHeader = 32;
+  z_stream stream{};
+  if (inflateInit2(&stream, MAX_WBITS + kEitherHeader) != Z_OK) return false;
+  stream.next_in = reinterpret_cast<Bytef*>(body.data());
+  stream.avail_in = static_cast<uInt>(body.size());
+  std::string plain;
+  int state = Z_OK;
+  while (state == Z_OK && plain.size() < kMaxInflatedBytes) {
+    plain.resize(std::min(2 * (plain.size() + body.size()), kMaxInflatedBytes));
+    stream.next_out = reinterpret_cast<Bytef*>(plain.data()) + stream.total_out;
+    stream.avail_out = static_cast<uInt>(plain.size() - stream.total_out);
+    state = inflate(&stream, Z_NO_FLUSH);
+  }
+  plain.resize(stream.total_out);
+  inflateEnd(&stream);
+  if (state == Z_STREAM_END) body = std::move(plain);
+  return state == Z_STREAM_END;
+}
+
+void ReadTtl(Message& message) {
+  const auto found = message.properties.find(kTtlProperty);
+  if (found == message.properties.end()) return;
+  const std::string& text = found->second;
+  int64_t ms = 0;
+  if (std::from_chars(text.data(), text.data() + text.size(), ms).ec != std::errc()) return;
+  message.ttl = Duration(ms);
+  message.properties.erase(found);
+}
+
+std::vector<Duration> DelaysOf(const pb::RetryPolicy& policy) {
+  constexpr size_t kMaxSteps = 32;
+  std::vector<Duration> delays;
+  for (const auto& delay : policy.customized_backoff().next()) delays.push_back(DurationOf(delay));
+  if (!policy.has_exponential_backoff()) return delays;
+  const pb::ExponentialBackoff& backoff = policy.exponential_backoff();
+  const auto most = static_cast<double>(DurationOf(backoff.max()).count());
+  for (auto ms = static_cast<double>(DurationOf(backoff.initial()).count()); delays.size() < kMaxSteps;
+       ms *= backoff.multiplier())
+    delays.emplace_back(std::llround(std::min(most, ms)));
+  return delays;
+}
+
+}  // namespace
+
+google::protobuf::Duration ToProto(Duration duration) {
+  google::protobuf::Duration out;
+  out.set_seconds(duration.count() / 1000);
+  out.set_nanos(static_cast<int32_t>(duration.count() % 1000) * 1'000'000);
+  return out;
+}
+
+google::protobuf::Timestamp ToProto(Time time) {
+  const auto since = std::max(time, Time()).time_since_epoch();
+  google::protobuf::Timestamp out;
+  out.set_seconds(since / std::chrono::seconds(1));
+  out.set_nanos(static_cast<int32_t>(std::chrono::nanoseconds(since % std::chrono::seconds(1)).count()));
+  return out;
+}
+
+pb::FilterExpression ToProto(const Filter& filter) {
+  pb::FilterExpression out;
+  out.set_type(filter.kind == Filter::Kind::kSql ? pb::SQL : pb::TAG);
+  out.set_expression(filter.expression);
+  return out;
+}
+
+pb::ClientType ToProto(Role role) {
+  switch (role) {
+    case Role::kProducer:
+      return pb::PRODUCER;
+    case Role::kPush:
+      return pb::PUSH_CONSUMER;
+    case Role::kSimple:
+      return pb::SIMPLE_CONSUMER;
+    case Role::kPull:
+      return pb::PULL_CONSUMER;
+  }
+  return pb::CLIENT_TYPE_UNSPECIFIED;
+}
+
+pb::Resource NameFor(const Rpc& rpc, const std::string& name) {
+  pb::Resource out;
+  out.set_resource_namespace(rpc.dialer().options().resource_namespace);
+  out.set_name(name);
+  return out;
+}
+
+pb::MessageQueue QueueFor(const Rpc& rpc, const Place& place, int queue) {
+  pb::MessageQueue out;
+  *out.mutable_topic() = NameFor(rpc, place.topic);
+  out.set_id(queue);
+  out.mutable_broker()->set_name(place.shard);
+  *out.mutable_broker()->mutable_endpoints() = EndpointsOf(place.address);
+  return out;
+}
+
+pb::Settings SettingsFor(const Rpc& rpc, const Profile& profile, const std::string& address) {
+  pb::Settings out;
+  out.set_client_type(ToProto(profile.role));
+  *out.mutable_access_point() = EndpointsOf(address);
+  *out.mutable_request_timeout() = ToProto(rpc.dialer().options().request_timeout);
+  out.mutable_user_agent()->set_language(pb::CPP);
+  out.mutable_user_agent()->set_version("fulmar-" FULMAR_CLIENT_VERSION);
+  out.mutable_user_agent()->set_hostname(HostName());
+  if (profile.role == Role::kProducer) {
+    pb::Publishing& publishing = *out.mutable_publishing();
+    for (const Subscription& one : profile.subscriptions) *publishing.add_topics() = NameFor(rpc, one.topic);
+    return out;
+  }
+  *out.mutable_subscription()->mutable_group() = NameFor(rpc, profile.group);
+  for (const Subscription& one : profile.subscriptions) {
+    pb::SubscriptionEntry& entry = *out.mutable_subscription()->add_subscriptions();
+    *entry.mutable_topic() = NameFor(rpc, one.topic);
+    *entry.mutable_expression() = ToProto(one.filter);
+  }
+  return out;
+}
+
+pb::MessageType TypeOf(const Outgoing& outgoing) {
+  if (outgoing.is_half) return pb::TRANSACTION;
+  if (outgoing.message.deliver_at) return pb::DELAY;
+  if (outgoing.message.priority) return pb::PRIORITY;
+  return outgoing.message.message_group.empty() ? pb::NORMAL : pb::FIFO;
+}
+
+void Fill(const Outgoing& outgoing, pb::Message& out) {
+  const Message& message = outgoing.message;
+  out.set_body(message.body);
+  for (const auto& [key, value] : message.properties) (*out.mutable_user_properties())[key] = value;
+  if (message.ttl) (*out.mutable_user_properties())[kTtlProperty] = std::to_string(message.ttl->count());
+  pb::SystemProperties& system = *out.mutable_system_properties();
+  system.set_message_id(message.id);
+  system.set_message_type(TypeOf(outgoing));
+  system.set_body_encoding(pb::IDENTITY);
+  *system.mutable_born_timestamp() = ToProto(outgoing.born);
+  for (const std::string& key : message.keys) system.add_keys(key);
+  if (!message.tag.empty()) system.set_tag(message.tag);
+  if (!message.message_group.empty()) system.set_message_group(message.message_group);
+  if (message.deliver_at) *system.mutable_delivery_timestamp() = ToProto(*message.deliver_at);
+  if (message.priority) system.set_priority(*message.priority);
+  if (!message.trace_context.empty()) system.set_trace_context(message.trace_context);
+}
+
+ReceivedMessage Take(pb::Message& message) {
+  pb::SystemProperties& system = *message.mutable_system_properties();
+  ReceivedMessage out;
+  out.topic = message.topic().name();
+  out.body = std::move(*message.mutable_body());
+  out.compressed = system.body_encoding() > pb::IDENTITY && !Inflate(out.body);
+  out.tag = system.tag();
+  out.keys.assign(system.keys().begin(), system.keys().end());
+  for (const auto& property : message.user_properties()) out.properties.emplace(property.first, property.second);
+  ReadTtl(out);
+  out.message_group = system.message_group();
+  if (system.has_delivery_timestamp()) out.deliver_at = TimeOf(system.delivery_timestamp());
+  if (system.has_priority()) out.priority = system.priority();
+  out.trace_context = system.trace_context();
+  out.id = std::move(*system.mutable_message_id());
+  out.attempt = std::max(1, system.delivery_attempt());
+  out.queue = system.queue_id();
+  out.offset = system.queue_offset();
+  out.sent_at = TimeOf(system.born_timestamp());
+  out.stored_at = TimeOf(system.store_timestamp());
+  out.sender_host = system.born_host();
+  out.dead_letter_of = system.dead_letter_queue().topic();
+  out.receipt.handle = std::move(*system.mutable_receipt_handle());
+  return out;
+}
+
+std::vector<ReceivedMessage> Take(std::vector<pb::Message>& messages) {
+  std::vector<ReceivedMessage> out;
+  out.reserve(messages.size());
+  for (pb::Message& message : messages) out.push_back(Take(message));
+  return out;
+}
+
+Settings FromProto(const pb::Settings& settings) {
+  Settings out{.client_keeps_order = settings.subscription().fifo(),
+               .retry_delays = DelaysOf(settings.backoff_policy())};
+  if (const int batch = settings.subscription().receive_batch_size(); batch > 0) out.receive_batch = batch;
+  if (const int attempts = settings.backoff_policy().max_attempts(); attempts > 0) out.max_attempts = attempts;
+  return out;
+}
+
+Result<Route> RouteOf(const std::string& topic, const std::vector<pb::MessageQueue>& queues) {
+  std::map<std::string, Shard> shards;
+  for (const pb::MessageQueue& queue : queues) {
+    if (queue.broker().id() != 0) continue;  // a slave of RocketMQ
+    std::string name = queue.broker().name();
+    const bool is_detour = name.ends_with(kDetourSuffix);
+    if (is_detour) name.resize(name.size() - kDetourSuffix.size());
+    Shard& shard = shards[name];
+    shard.name = name;
+    (is_detour ? shard.detour : shard.address) = AddressOf(queue);
+    shard.readable |= queue.permission() == pb::READ || queue.permission() == pb::READ_WRITE;
+    shard.writable |= queue.permission() == pb::WRITE || queue.permission() == pb::READ_WRITE;
+    if (!is_detour) shard.queues.push_back(queue.id());
+  }
+  Route route;
+  for (auto& [name, shard] : shards)
+    if (!shard.address.empty()) route.push_back(std::move(shard));
+  if (route.empty()) return EmptyRoute(topic);
+  return route;
+}
+
+Status EmptyRoute(const std::string& topic) {
+  return {Code::kUnavailable, "the route of topic '" + topic + "' names no broker"};
+}
+
+Status WrongEntries(const std::string& address) {
+  return {Code::kInternal, "the answer of " + address + " does not have one entry for each message"};
+}
+
+}  // namespace fulmar::client::internal

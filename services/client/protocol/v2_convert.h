@@ -1,0 +1,38 @@
+#ifndef FULMAR_CLIENT_PROTOCOL_V2_CONVERT_H_
+#define FULMAR_CLIENT_PROTOCOL_V2_CONVERT_H_
+
+#include <string>
+#include <vector>
+
+#include "services/client/protocol/transport.h"
+#include "services/client/protocol/v2_calls.h"
+
+// Between the library's types and those of the official protocol.
+namespace fulmar::client::internal {
+
+google::protobuf::Duration ToProto(Duration duration);
+google::protobuf::Timestamp ToProto(Time time);
+pb::FilterExpression ToProto(const Filter& filter);
+pb::ClientType ToProto(Role role);
+
+// In the client's namespace.
+pb::Resource NameFor(const Rpc& rpc, const std::string& name);
+pb::MessageQueue QueueFor(const Rpc& rpc, const Place& place, int queue);
+pb::Settings SettingsFor(const Rpc& rpc, const Profile& profile, const std::string& address);
+
+pb::MessageType TypeOf(const Outgoing& outgoing);
+// Everything but the topic and the host.
+void Fill(const Outgoing& outgoing, pb::Message& out);
+// Both move the larger fields out of their argument.
+ReceivedMessage Take(pb::Message& message);
+std::vector<ReceivedMessage> Take(std::vector<pb::Message>& messages);
+
+Settings FromProto(const pb::Settings& settings);
+Result<Route> RouteOf(const std::string& topic, const std::vector<pb::MessageQueue>& queues);
+
+Status EmptyRoute(const std::string& topic);
+Status WrongEntries(const std::string& address);
+
+}  // namespace fulmar::client::internal
+
+#endif  // FULMAR_CLIENT_PROTOCOL_V2_CONVERT_H_

@@ -1,0 +1,79 @@
+#include "services/client/session/presence.h"
+
+#include <utility>
+
+namespace fulmar::client::internal {
+namespace {
+
+// Not sooner: for half a second after the end of a stream, a broker watches whether receives were lost with it.
+constexpr Duration kReopenAfter = std::chrono::seconds(1);
+
+}  // namespace
+
+void Presence::Follow(const std::set<std::string>& addresses) {
+  for (const auto& [address, link] : links_) {
+    link->is_wanted = addresses.contains(address);
+    if (!link->is_wanted) rpc_.Cancel(link->call);
+  }
+  std::erase_if(links_, [](const auto& one) { return !one.second->is_wanted; });
+  for (const std::string& address : addresses)
+    if (!links_.contains(address)) Open(links_[address] = std::make_shared<Link>(Link{.address = address}));
+}
+
+void Presence::Open(const std::shared_ptr<Link>& link) {
+  if (!link->is_wanted) return;
+  TelemetryHooks hooks;
+  hooks.on_settings = [this, link](Settings settings) {
+    settings_ = std::move(settings);
+    link->state = Status();
+    AnswerWaiter();
+  };
+  if (on_check) hooks.on_check = std::bind_front(on_check, link->address);
+  link->call = control_.OpenTelemetry(link->address, std::move(hooks), [this, link](const Status& why) {
+    if (!link->is_wanted) return;
+    if (!waiter_) logger_.Report("the telemetry stream has ended", why);
+    link->state = why;
+    AnswerWaiter();
+    rpc_.loop().At(After(kReopenAfter), [this, link] { Open(link); });
+  });
+}
+
+void Presence::Beat() {
+  for (const auto& [address, link] : links_) control_.Heartbeat(address);
+}
+
+void Presence::WhenAccepted(Instant deadline, DoneStatus done) {
+  waiter_ = std::move(done);
+  waiter_deadline_ = deadline;
+  rpc_.loop().At(deadline, [this] { AnswerWaiter(); });
+  AnswerWaiter();
+}
+
+void Presence::AnswerWaiter() {
+  if (!waiter_) return;
+  bool all_heard = true, accepted = links_.empty();
+  Status error;
+  for (const auto& [address, link] : links_) {
+    const Status state = link->state.value_or(
+        Status(Code::kTimeout, "no answer from " + address + " to the client's settings; see `fulmarctl doctor`"));
+    if (!state.ok() && !IsTransient(state)) return std::exchange(waiter_, nullptr)(state);
+    all_heard &= link->state.has_value();
+    accepted |= state.ok();
+    if (!state.ok()) error = state;
+  }
+  if ((accepted && all_heard) || Now() >= waiter_deadline_)
+    std::exchange(waiter_, nullptr)(accepted ? Status() : error);
+}
+
+void Presence::Leave(const Task& done) {
+  if (links_.empty()) return done();
+  const auto open = std::make_shared<size_t>(links_.size());
+  for (const auto& [address, link] : std::exchange(links_, {})) {
+    link->is_wanted = false;
+    control_.SayGoodbye(address, [open, done](const Status&) {
+      if (--*open == 0) done();
+    });
+  }
+}
+
+}  // namespace fulmar::client::internal

@@ -1,0 +1,158 @@
+#include "services/client/session/session.h"
+
+#include <algorithm>
+#include <charconv>
+#include <set>
+#include <utility>
+
+namespace fulmar::client::internal {
+namespace {
+
+// A topic that moves counts on push consumers hearing of it within 5 s.
+constexpr Duration kRoutePeriod = std::chrono::seconds(5);
+constexpr Duration kHeartbeatPeriod = std::chrono::seconds(10);
+
+bool IsHostAndPort(const std::string& text) {
+  const size_t colon = text.rfind(':');
+  if (colon == std::string::npos || colon == 0 || text.find_first_of(",; /") != std::string::npos) return false;
+  uint16_t port = 0;
+  const char* const end = text.data() + text.size();
+  return std::from_chars(text.data() + colon + 1, end, port).ptr == end && port != 0;
+}
+
+Status CheckConnection(const ConnectionOptions& options) {
+  if (options.endpoints.empty()) return Invalid("endpoints names no server");
+  for (const std::string& endpoint : options.endpoints)
+    if (!IsHostAndPort(endpoint)) return Invalid("endpoint '" + endpoint + "': expected one HOST:PORT");
+  if (options.credentials.access_key.empty() != options.credentials.secret.empty())
+    return Invalid("credentials.access_key and credentials.secret belong together: set both or none");
+  if (options.request_timeout <= Duration(0) || options.statistics_interval <= Duration(0))
+    return Invalid("request_timeout and statistics_interval must be above 0");
+  return {};
+}
+
+Status CheckProfile(const Profile& profile) {
+  if (profile.role == Role::kProducer) return {};
+  if (profile.group.empty() && profile.role != Role::kPull) return Invalid("the consumer needs a group");
+  if (profile.subscriptions.empty()) return Invalid("the consumer needs a subscription");
+  std::set<std::string> topics;
+  for (const Subscription& one : profile.subscriptions)
+    if (!topics.insert(one.topic).second)
+      return Invalid("topic '" + one.topic + "' has two subscriptions; join their filters");
+  return {};
+}
+
+}  // namespace
+
+Result<std::unique_ptr<Session>> Session::Create(ConnectionOptions options, Profile profile) {
+  if (Status checked = CheckConnection(options); !checked.ok()) return checked;
+  if (Status checked = CheckProfile(profile); !checked.ok()) return checked;
+  Result<Dialer> dialer = Dialer::Create(std::move(options));
+  if (!dialer.ok()) return dialer.status();
+  return std::make_unique<Session>(*std::move(dialer), std::move(profile));
+}
+
+Session::Session(Dialer dialer, Profile profile) : profile_(std::move(profile)), rpc_(std::move(dialer)) {}
+
+Status Session::Start() {
+  for (const Subscription& one : profile_.subscriptions)
+    if (const Result<Route> route = WaitForRoute(one.topic); !route.ok()) return route.status();
+  return loop().Wait([this](DoneStatus done) {
+    is_started_ = true;
+    StartTimers();
+    FollowRoutes();
+    presence_.WhenAccepted(After(std::max(options().request_timeout, options().retry_timeout)), std::move(done));
+  });
+}
+
+void Session::StartTimers() {
+  Every(kRoutePeriod, [this] {
+    for (const Subscription& one : profile_.subscriptions) routes_.Refresh(one.topic);  // so they are never forgotten
+    routes_.RefreshAll();
+  });
+  Every(kHeartbeatPeriod, [this] { presence_.Beat(); });
+  if (!options().on_statistics) return;
+  Every(options().statistics_interval, [this] {
+    logger_.Report("statistics are lost", Guarded("on_statistics", [this] { options().on_statistics(statistics_); }));
+  });
+}
+
+void Session::Every(Duration period, const Task& task) {
+  loop().At(After(period), [this, period, task] {
+    if (is_closed_) return;
+    task();
+    Every(period, task);
+  });
+}
+
+void Session::FollowRoutes() {
+  if (!is_started_ || is_closed_) return;
+  std::set<std::string> addresses;
+  for (const Subscription& one : profile_.subscriptions) {
+    if (const auto route = routes_.Find(one.topic))
+      for (const Shard& shard : *route) addresses.insert(shard.steady_address());
+  }
+  if (profile_.is_present) presence_.Follow(addresses);
+  if (on_routes) on_routes();
+}
+
+void Session::Declare(const std::string& topic) {
+  for (const Subscription& one : profile_.subscriptions)
+    if (one.topic == topic) return;
+  profile_.subscriptions.push_back({topic});
+  FollowRoutes();
+}
+
+Result<Route> Session::WaitForRoute(const std::string& topic) {
+  Route route;
+  const Status status = CallAndWait({}, [&](const Place&, const DoneStatus& done) {
+    const auto take = [&, done](const Status& found) {
+      if (found.ok()) route = *routes_.Find(topic);
+      done(found);
+    };
+    routes_.Find(topic) != nullptr ? take({}) : routes_.Refresh(topic, take);
+  });
+  return ResultOf(status, std::move(route));
+}
+
+void Session::Call(const Place& place, Instant deadline, const Attempt& attempt, const DoneStatus& done, int failures) {
+  if (is_closed_) return done(Closed());
+  const Place at = routes_.Resolve(place);
+  attempt(at, [=, this](const Status& status) {
+    if (!IsTransient(status)) return done(status);
+    routes_.Suspect(at, status);
+    const Instant next = After(Backoff(failures + 1));
+    if (next >= deadline) return done(status);
+    loop().At(next, [=, this] { Call(at, deadline, attempt, done, failures + 1); });
+  });
+}
+
+Status Session::CallAndWait(const Place& place, const Attempt& attempt) {
+  return loop().Wait([&](const DoneStatus& done) { Call(place, After(options().retry_timeout), attempt, done); });
+}
+
+Statistics Session::ReadStatistics() {
+  if (loop().IsCurrent()) return statistics_;
+  Statistics copy;
+  (void)loop().Wait([&](const DoneStatus& done) {
+    copy = statistics_;
+    done({});
+  });
+  return copy;
+}
+
+void Session::Close(const Task& done) {
+  if (std::exchange(is_closed_, true)) return;
+  presence_.Leave([this, done] {
+    rpc_.Close();
+    closed_.Set();
+    done();
+  });
+}
+
+void Session::CloseAndWait() {
+  loop().Post([this] { Close([] {}); });
+  if (!loop().IsCurrent()) closed_.Wait();
+}
+
+}  // namespace fulmar::client::internal

@@ -1,0 +1,81 @@
+#ifndef FULMAR_CLIENT_SESSION_SESSION_H_
+#define FULMAR_CLIENT_SESSION_SESSION_H_
+
+#include <functional>
+#include <memory>
+#include <string>
+
+#include "services/client/protocol/transport.h"
+#include "services/client/session/logger.h"
+#include "services/client/session/presence.h"
+#include "services/client/session/routes.h"
+
+namespace fulmar::client::internal {
+
+// What every producer and consumer has: the loop, connections, routes, presence, log and statistics.
+// Its owner must call Stop() before it destroys anything that tasks of the loop refer to.
+class Session {
+ public:
+  // One attempt of a call.
+  using Attempt = std::function<void(const Place& at, DoneStatus done)>;
+
+  // Checks the arguments, but does not connect. Errors: kInvalidArgument.
+  static Result<std::unique_ptr<Session>> Create(ConnectionOptions options, Profile profile);
+  Session(Dialer dialer, Profile profile);
+  ~Session() { Stop(); }
+
+  // From any thread.
+  Loop& loop() { return rpc_.loop(); }
+  Logger& logger() { return logger_; }
+  const ConnectionOptions& options() const { return rpc_.dialer().options(); }
+  Statistics ReadStatistics();
+
+  // These wait, and are for other threads than the loop.
+  // Returns when the topics of the profile have routes, and a server has accepted the client.
+  Status Start();
+  Result<Route> WaitForRoute(const std::string& topic);
+  // Call() with the retry timeout.
+  Status CallAndWait(const Place& place, const Attempt& attempt);
+  void CloseAndWait();
+  void Stop() { rpc_.Stop(); }
+
+  // The rest is for the loop.
+  Control& control() { return control_; }
+  Batches& batches() { return *batches_; }
+  Routes& routes() { return routes_; }
+  Presence& presence() { return presence_; }
+  Statistics& statistics() { return statistics_; }
+  bool is_closed() const { return is_closed_; }
+  void Cancel(CallId call) { rpc_.Cancel(call); }
+  // Repeats after transient errors until `deadline`, each time at the address that the shard then has.
+  void Call(const Place& place, Instant deadline, const Attempt& attempt, const DoneStatus& done, int failures = 0);
+  // Adds a topic to a producer's profile.
+  void Declare(const std::string& topic);
+  // Says goodbye, and ends all calls. Only the first call counts.
+  void Close(const Task& done);
+
+  Task on_routes;  // one has changed
+
+ private:
+  void Every(Duration period, const Task& task);
+  void StartTimers();
+  void FollowRoutes();
+
+  Profile profile_;
+  Rpc rpc_;
+  Logger logger_{rpc_.loop(), options()};
+  Control control_{rpc_, profile_};
+  const std::unique_ptr<Batches> batches_ = MakeV2Batches(rpc_, profile_);
+  Routes routes_{options().endpoints, control_, logger_, [this] { FollowRoutes(); }};
+  Presence presence_{rpc_, control_, logger_};
+  Statistics statistics_;
+  bool is_started_ = false, is_closed_ = false;
+  Event closed_;
+};
+
+// Servers end longer polls early.
+inline constexpr Duration kLongPoll = std::chrono::seconds(20);
+
+}  // namespace fulmar::client::internal
+
+#endif  // FULMAR_CLIENT_SESSION_SESSION_H_
