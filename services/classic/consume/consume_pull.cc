@@ -63,6 +63,15 @@ Answer GoOnAt(uint64_t leader, int64_t asked_offset) {
   return answer;
 }
 
+// What the last heartbeat says of the topic; null: nothing.
+const Subscription* AnnouncedBy(const Session& session, std::string_view group, std::string_view topic) {
+  const ConsumerGroup* const member = FindGroup(session, group);
+  if (member == nullptr) return nullptr;
+  const auto found = std::find_if(member->subscriptions.begin(), member->subscriptions.end(),
+                                  [topic](const Subscription& each) { return each.topic == topic; });
+  return found == member->subscriptions.end() ? nullptr : &*found;
+}
+
 }  // namespace
 
 ConsumePull::ConsumePull(Calls& calls) : core_(calls.core()) {
@@ -75,25 +84,43 @@ ConsumePull::ConsumePull(Calls& calls) : core_(calls.core()) {
 void ConsumePull::OnEnd(Session& session) {
   const auto found = open_.find(&session);
   if (found == open_.end()) return;
-  const absl::btree_set<broker::ReceiveId> pulls = std::move(found->second);
+  const OpenPulls pulls = std::move(found->second);
   open_.erase(found);
-  for (const broker::ReceiveId pull : pulls) core_.shard.CancelPull(pull);
+  for (const auto& [id, pull] : pulls) core_.shard.CancelPull(id);
 }
 
-// In the request, or as the last heartbeat said. When this server has just begun, the heartbeat may still come: then a
-// consumer of tags gets everything, since it looks at the tags itself.
+void ConsumePull::OnHeartbeat(Session& session) {
+  const auto found = open_.find(&session);
+  if (found == open_.end()) return;
+  for (auto& [id, pull] : found->second) {
+    const Subscription* const now = AnnouncedBy(session, pull.group, pull.topic);
+    if (pull.has_own_filter || now == nullptr) continue;
+    if (pull.announced && pull.announced->is_sql == now->is_sql && pull.announced->expression == now->expression)
+      continue;
+    pull.is_outdated = true;
+    core_.shard.CancelPull(id);
+  }
+}
+
+bool ConsumePull::Close(const Session* session, broker::ReceiveId id) {
+  const auto found = open_.find(session);
+  if (found == open_.end()) return false;
+  const auto pull = found->second.extract(id);
+  if (found->second.empty()) open_.erase(found);
+  return !pull.empty() && pull.mapped().is_outdated;
+}
+
+// In the request, or as the last heartbeat said. The heartbeat may still come, when this server has just begun or the
+// pull names a newer version. Then a consumer of tags gets everything, since it looks at the tags itself. A refusal
+// would make it pause for nothing, because each rebalance raises the version, too.
 absl::StatusOr<broker::Filter> ConsumePull::FilterOf(const Call& call, std::string_view group, std::string_view topic,
                                                      bool is_in_request) {
   bool is_sql = call.fields().Text("expressionType") == "SQL92";
   std::string expression(call.fields().Text("subscription"));
   if (!is_in_request) {
-    const ConsumerGroup* const member = FindGroup(*call.session, group);
-    const Subscription* known = nullptr;
-    if (member != nullptr) {
-      const auto found = std::find_if(member->subscriptions.begin(), member->subscriptions.end(),
-                                      [topic](const Subscription& each) { return each.topic == topic; });
-      if (found != member->subscriptions.end()) known = &*found;
-    }
+    const Subscription* known = AnnouncedBy(*call.session, group, topic);
+    const int64_t version = call.fields().NumberOr("subVersion", 0).value_or(0);
+    if (known != nullptr && known->version != 0 && version > known->version) known = nullptr;
     if (known == nullptr && is_sql)
       return errors::ConsumerGroupNotFound(
           absl::StrCat("the SQL filter of group '", group, "' comes with the client's next heartbeat"));
@@ -153,10 +180,9 @@ void ConsumePull::Pull(Call call, Reply reply) {
                topic = command->topic,
                reply = std::move(reply)](const absl::StatusOr<broker::PullOutcome>& outcome) mutable {
     if (alive.expired()) return;
-    if (const auto open = open_.find(session); open != open_.end()) {
-      open->second.erase(**id);
-      if (open->second.empty()) open_.erase(open);
-    }
+    // What the old filter has passed over is read again.
+    if (Close(session, **id) && (outcome.ok() ? !outcome->outside : absl::IsCancelled(outcome.status())))
+      return std::move(reply)(GoOnAt(replica, asked));
     Answer answer = ToAnswer(outcome, asked, {.topic = topic, .cluster = core_.cluster, .store_host = here}, replica);
     if (replica == 0 || answer.code != kServiceNotAvailable) return std::move(reply)(std::move(answer));
     core_.shard.Replicas(OnLoop<absl::StatusOr<log::ReplicaGroup>>(
@@ -166,8 +192,10 @@ void ConsumePull::Pull(Call call, Reply reply) {
           std::move(reply)(is_elsewhere ? GoOnAt(group->leader, asked) : std::move(answer));
         }));
   };
+  OpenPull open{.group = command->group, .topic = command->topic, .has_own_filter = (flags & kHasFilter) != 0};
+  if (const Subscription* const announced = AnnouncedBy(*session, open.group, open.topic)) open.announced = *announced;
   *id = core_.shard.Pull(*std::move(command), OnLoop<absl::StatusOr<broker::PullOutcome>>(core_.loop, std::move(done)));
-  if (!call.session->has_ended()) open_[session].insert(**id);
+  if (!call.session->has_ended()) open_[session].emplace(**id, std::move(open));
 }
 
 }  // namespace fulmar::classic

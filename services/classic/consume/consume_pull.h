@@ -1,9 +1,10 @@
 #ifndef FULMAR_CLASSIC_CONSUME_PULL_H_
 #define FULMAR_CLASSIC_CONSUME_PULL_H_
 
+#include <optional>
 #include <string>
 
-#include "absl/container/btree_set.h"
+#include "absl/container/btree_map.h"
 #include "absl/container/flat_hash_map.h"
 #include "services/broker/filter/filter_cache.h"
 #include "services/classic/base/calls.h"
@@ -16,12 +17,23 @@ class ConsumePull final : public ConsumerWatcher {
  public:
   explicit ConsumePull(Calls& calls);
 
-  void OnHeartbeat(Session&) override {}
+  // Pulls that wait with a filter which the client has changed are answered, and the client repeats them.
+  void OnHeartbeat(Session& session) override;
   void OnLeave(Session&, const std::string&) override {}
   // Nobody waits for its pulls any more.
   void OnEnd(Session& session) override;
 
  private:
+  struct OpenPull {
+    std::string group, topic;
+    bool has_own_filter = false;
+    std::optional<Subscription> announced;  // when the pull came
+    bool is_outdated = false;
+  };
+  using OpenPulls = absl::btree_map<broker::ReceiveId, OpenPull>;
+
+  // Returns whether its filter was changed meanwhile.
+  bool Close(const Session* session, broker::ReceiveId id);
   void Pull(Call call, Reply reply);
   absl::StatusOr<broker::PullCommand> ToCommand(const Call& call);
   absl::StatusOr<broker::Filter> FilterOf(const Call& call, std::string_view group, std::string_view topic,
@@ -29,7 +41,7 @@ class ConsumePull final : public ConsumerWatcher {
 
   const Core& core_;
   broker::FilterCache filters_;
-  absl::flat_hash_map<const Session*, absl::btree_set<broker::ReceiveId>> open_;
+  absl::flat_hash_map<const Session*, OpenPulls> open_;
   std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);
 };
 

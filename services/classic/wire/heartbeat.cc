@@ -2,6 +2,7 @@
 
 #include <initializer_list>
 
+#include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "services/classic/wire/json_body.h"
 #include "services/common/status.h"
@@ -43,6 +44,8 @@ absl::StatusOr<Subscription> ParseSubscription(const Json& json) {
   subscription.is_sql = Text(json, "expressionType") == "SQL92";
   if (const auto version = json.find("subVersion"); version != json.end() && version->is_number_integer())
     subscription.version = version->get<int64_t>();
+  if (int64_t version = 0; absl::SimpleAtoi(Text(json, "subVersion"), &version))  // C++ sends it as text
+    subscription.version = version;
   return subscription;
 }
 
