@@ -7,6 +7,7 @@
 
 #include "absl/strings/match.h"
 #include "services/classic/base/message_reads.h"
+#include "services/classic/base/offset_refusal.h"
 #include "services/classic/consume/consume_members.h"
 #include "services/common/errors.h"
 #include "services/common/status.h"
@@ -42,23 +43,6 @@ auto AnswerOffset(common::Executor& loop, Reply reply) {
                                            answer.fields.Add("offset", *offset);
                                            std::move(reply)(std::move(answer));
                                          });
-}
-
-// Java 4 and C++ take every refusal for "the group has no offset", and skip to the end of the queue. After the offset
-// -2, their own sign of a failure, they ask again at their next rebalance.
-Reply RefuseWithoutSkip(const Call& call, Reply reply) {
-  constexpr int32_t kJava5 = 413;
-  const Frame& request = call.request;
-  if (request.language != kCpp && (request.language != kJava || request.version >= kJava5)) return reply;
-  return [is_passed_on = call.session->is_passed_on(), reply = std::move(reply)](Answer answer) mutable {
-    // A registry needs the code to look for the leader.
-    if (answer.code == kSystemBusy || answer.code == kSystemError ||
-        (answer.code == kServiceNotAvailable && !is_passed_on)) {
-      answer.code = kSuccess;
-      answer.fields.Add("offset", "-2");
-    }
-    std::move(reply)(std::move(answer));
-  };
 }
 
 void QueryGroupOffset(const Core& core, const Call& call, Reply reply) {
