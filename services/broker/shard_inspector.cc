@@ -72,10 +72,8 @@ class ShardInspector final : public Inspector {
     if (moves.empty() && topic != nullptr && group->definition.mode != index::ConsumeMode::kBroadcast)
       status.Update(AddMoves(*group, *topic, nullptr, reset, moves));
     FULMAR_RETURN_IF_ERROR(status);
-    // As in Pulls::ResetGroupOffset(), old retries do not come again.
-    std::erase_if(moves, [topic](const QueueMove& move) {
-      return topic == nullptr && move.topic.starts_with(index::kRetryPrefix) && move.to <= move.from;
-    });
+    std::erase_if(moves,
+                  [&](const QueueMove& move) { return ResetLeavesAlone(topic_name, move.topic, move.from, move.to); });
     return moves;
   }
 

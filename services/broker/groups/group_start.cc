@@ -52,4 +52,8 @@ absl::StatusOr<int64_t> ResetTarget(const ShardContext& context, const Queue& qu
   return absl::InvalidArgumentError("unknown offset policy");
 }
 
+bool ResetLeavesAlone(std::string_view asked_topic, std::string_view topic, int64_t cursor, int64_t target) {
+  return asked_topic.empty() && topic.starts_with(index::kRetryPrefix) && target <= cursor;
+}
+
 }  // namespace fulmar::broker

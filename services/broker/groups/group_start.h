@@ -2,6 +2,7 @@
 #define FULMAR_BROKER_GROUP_START_H_
 
 #include <cstdint>
+#include <string_view>
 
 #include "absl/status/statusor.h"
 #include "services/broker/api/shard.h"
@@ -20,6 +21,10 @@ bool ClientMayChooseStart(const ShardContext& context, const Group& group, const
 
 // Errors: those of the index.
 absl::StatusOr<int64_t> ResetTarget(const ShardContext& context, const Queue& queue, const ResetOffset& reset);
+
+// A reset of all topics of a group does not go back in its retries, because the messages themselves come again.
+// `asked_topic`: empty for all.
+bool ResetLeavesAlone(std::string_view asked_topic, std::string_view topic, int64_t cursor, int64_t target);
 
 }  // namespace fulmar::broker
 
