@@ -64,6 +64,7 @@ fulmar_library(fulmar_broker HOT
     groups/group_members.cc
     groups/group_start.cc
     delivery/member_queues.cc
+    groups/loan_notes.cc
     groups/queue_locks.cc
     shard_group_calls.cc
     shard_inspector.cc

@@ -123,7 +123,10 @@ void ShardImpl::LockQueues(ClientRef client, std::string group, std::vector<Queu
         if (CheckReader(queue.topic, (*found)->definition.name).ok() && member_queues_.Lock(**found, queue, client))
           locked.push_back(std::move(queue));
       }
-      std::move(done)(std::move(locked));
+      member_queues_.WhenKept([locked = std::move(locked), done = std::move(done)](const absl::Status& kept) mutable {
+        if (!kept.ok()) return std::move(done)(kept);
+        std::move(done)(std::move(locked));
+      });
     });
   });
 }

@@ -96,7 +96,7 @@ void ShardImpl::Apply(const log::AppliedEntry& entry) {
 void ShardImpl::OnChanges() {
   for (const auto& [name, topic_id] : changes_.deleted_topics) {
     Consumers::Ended ended = consumers_.RemoveTopic(topic_id);
-    member_queues_.TopicDeleted(name, ended.subscriptions);
+    member_queues_.TopicDeleted(ended.subscriptions);
     delivery_.EndOf(ended.subscriptions, errors::TopicNotFound(absl::StrCat("topic '", name, "' was deleted")));
     if (phase_ == Phase::kServing) progress_.Forget(std::move(ended.forget));
     for (const auto& [group, flights] : ended.freed) delivery_.WakeGroup(group);
@@ -165,7 +165,7 @@ void ShardImpl::Serve() {
   FULMAR_LOG(kInfo, "shard_serves", {{"shard", context_.options.name}, {"term", context_.term.value}, {"groups", context_.state.groups().size()}});
   definitions_.Start();
   members_.Start();
-  for (const auto& [name, group] : context_.state.groups()) member_queues_.AwaitMembers(name);
+  member_queues_.Start();
   // Members that read by offset are ahead of what they saved, so they may be in the lost part of any queue.
   if (history_.TakeShortened()) {
     consumers_.ForEach([this](Subscription& subscription) {
@@ -240,7 +240,6 @@ void ShardImpl::EndWork(const absl::Status& why, const absl::Status& to_polls) {
   dead_letter_retries_.Stop();
   delivery_.EndAll(to_polls);
   pulls_.EndAll(to_polls);
-  locks_.Clear();
   lookups_.EndAll(why);
   transaction_lists_.EndAll(why);
   definitions_.Stop(why);

@@ -35,6 +35,11 @@ absl::Status NotAnnounced(const std::string& group) {
 
 bool EachGetsAll(const Group& group) { return group.definition.mode == index::ConsumeMode::kBroadcast; }
 
+LentQueue LentTo(const Group& group, const QueueName& name, const ClientRef& client) {
+  return {group.definition.name, name.topic, name.queue,
+          EachGetsAll(group) ? BroadcastInstances::IdOf(client.client_id) : 0};
+}
+
 }  // namespace
 
 absl::StatusOr<Queue*> FindQueue(ShardContext& context, const std::string& topic, int32_t queue) {
@@ -60,9 +65,13 @@ SubscribedQueue* MemberQueues::Find(const Group& group, const Queue& queue, cons
 
 absl::StatusOr<SubscribedQueue*> MemberQueues::Enter(Group& group, const QueueName& name, const ClientRef& client) {
   FULMAR_ASSIGN_OR_RETURN(SubscribedQueue* const queue, FindOrSubscribe(group, name, client));
-  if (!outdated_.empty() &&
-      outdated_.erase(Reading(group.definition.name, client.client_id, name.topic, name.queue)) > 0)
-    Moved(*queue);
+  if (outdated_.empty() || outdated_.erase(LentTo(group, name, client)) == 0) return queue;
+  if (EachGetsAll(group)) {  // the client is older than all messages of the new topic
+    queue->progress.ResetTo(queue->queue.counters.min);
+    changes_.Changed(*queue);
+  }
+  loans_.try_emplace(KeyOf(*queue));
+  Moved(*queue);
   return queue;
 }
 
@@ -159,9 +168,8 @@ absl::StatusOr<bool> MemberQueues::Save(Group& group, const QueueName& name, con
 
 // ---- pulls
 
-SubscribedQueue* MemberQueues::Of(const PullCommand& pull) {
-  const Group* const group = pull.has_queue ? context_.state.FindGroup(pull.group) : nullptr;
-  if (group == nullptr) return nullptr;
+SubscribedQueue* MemberQueues::Of(const PullCommand& pull, const Group* group) {
+  if (group == nullptr || !pull.has_queue) return nullptr;
   const absl::StatusOr<Queue*> queue = FindQueue(context_, pull.topic, pull.queue);
   return queue.ok() ? Find(*group, **queue, pull.client) : nullptr;
 }
@@ -170,11 +178,14 @@ absl::StatusOr<std::optional<int64_t>> MemberQueues::Admit(const PullCommand& pu
   using Elsewhere = std::optional<int64_t>;
   const std::string& client = pull.client.client_id;
   const bool is_beyond = pull.refuse_outside && pull.offset > queue.counters.next;
-  SubscribedQueue* own = Of(pull);
-  const bool is_outdated =
-      !outdated_.empty() && outdated_.contains(Reading(pull.group, client, pull.topic, pull.queue));
-  if (pull.has_queue && (is_outdated || (own == nullptr && pull.lacks_place))) {
-    if (Group* const group = context_.state.FindGroup(pull.group); group != nullptr && !group->deleting) {
+  Group* const group = context_.state.FindGroup(pull.group);
+  SubscribedQueue* own = Of(pull, group);
+  if (pull.has_queue && group != nullptr && !group->deleting) {
+    const bool is_outdated =
+        !outdated_.empty() && outdated_.contains(LentTo(*group, {pull.topic, pull.queue}, pull.client));
+    // Until its heartbeat, a client of a broadcast group would pass its fence and the older shards of its topic.
+    const bool awaits_heartbeat = EachGetsAll(*group) && members_.IsNewTo(*group);
+    if (is_outdated || (own == nullptr && (pull.lacks_place || awaits_heartbeat))) {
       FULMAR_ASSIGN_OR_RETURN(own, Enter(*group, {pull.topic, pull.queue}, pull.client));
     }
   }
@@ -215,7 +226,8 @@ void MemberQueues::Answered(SubscribedQueue& queue, const ClientRef& client, con
 // ---- who has the queue
 
 absl::Status MemberQueues::Lend(SubscribedQueue& queue, Loan& loan, const ClientRef& client, absl::Duration time) {
-  if (loan.group.empty()) loan.group = queue.subscription.group_name();
+  loan.is_read = true;
+  Note(queue, loan);
   loan.client_id = client.client_id;
   loan.waits = queue.progress.busy() > 0;
   if (!loan.waits) loan.until_ms = std::max(loan.until_ms, In(time));
@@ -230,8 +242,9 @@ void MemberQueues::Publish(SubscribedQueue& queue, const Loan& loan) {
   queue.taken_until_ms = std::max(loan.until_ms, locks_.UntilMs(queue.subscription.group_name(), queue.queue.id));
 }
 
-bool MemberQueues::IsLocked(const SubscribedQueue& queue) const {
-  return locks_.UntilMs(queue.subscription.group_name(), queue.queue.id) > context_.NowMs();
+bool MemberQueues::MayNeedOrder(const SubscribedQueue& queue) const {
+  return queue.subscription.instance != nullptr ||
+         locks_.UntilMs(queue.subscription.group_name(), queue.queue.id) > context_.NowMs();
 }
 
 bool MemberQueues::Lock(Group& group, const QueueName& name, const ClientRef& client) {
@@ -249,8 +262,13 @@ bool MemberQueues::Lock(Group& group, const QueueName& name, const ClientRef& cl
 }
 
 void MemberQueues::Unlock(const std::string& group, const QueueName& name, const ClientRef& client) {
-  if (const absl::StatusOr<Queue*> queue = FindQueue(context_, name.topic, name.queue); queue.ok())
-    locks_.Unlock(group, (*queue)->id, client.client_id);
+  const absl::StatusOr<Queue*> queue = FindQueue(context_, name.topic, name.queue);
+  const Group* const known = context_.state.FindGroup(group);
+  if (!queue.ok() || known == nullptr) return;
+  locks_.Unlock(group, (*queue)->id, client.client_id);
+  const SubscribedQueue* const own = Find(*known, **queue, client);
+  if (own == nullptr) return;
+  if (const auto loan = loans_.find(KeyOf(*own)); loan != loans_.end()) Note(*own, loan->second);
 }
 
 void MemberQueues::AwaitMembers(const std::string& group) {
@@ -259,7 +277,7 @@ void MemberQueues::AwaitMembers(const std::string& group) {
     if (subscription.instance != nullptr) return;
     for (const auto& queue : subscription.queues) {
       const auto [loan, is_new] = loans_.try_emplace(KeyOf(*queue));
-      if (is_new) loan->second.until_ms = In(GroupMembers::kGathering);
+      if (is_new || loan->second.client_id.empty()) loan->second.until_ms = In(GroupMembers::kGathering);
       Publish(*queue, loan->second);
     }
   });
@@ -275,6 +293,8 @@ void MemberQueues::Left(const GroupMember& member, bool said_so) {
     loan.waits = false;
     SubscribedQueue& queue = *subscription->queues[static_cast<size_t>(key.second)];
     loan.until_ms = std::min(queue.taken_until_ms, In(kLastOffsets));
+    if (said_so) loan.is_read = false;
+    Note(queue, loan);
     Publish(queue, loan);
   }
 }
@@ -282,8 +302,14 @@ void MemberQueues::Left(const GroupMember& member, bool said_so) {
 void MemberQueues::Sweep() {
   const int64_t now_ms = context_.NowMs();
   locks_.Expire(now_ms);
-  absl::erase_if(loans_, [this](const auto& loan) { return consumers_.Find(loan.first.first) == nullptr; });
-  absl::erase_if(outdated_, [this](const Reading& reading) { return !StillSubscribes(reading); });
+  absl::erase_if(loans_, [this](const auto& each) {
+    if (consumers_.Find(each.first.first) != nullptr) return false;
+    // A client of a broadcast group is forgotten. Other notes have gone with their group.
+    if (each.second.name.instance != 0) notes_.Set(each.second.name, std::nullopt);
+    return true;
+  });
+  SweepOutdated();
+  notes_.Write();
   TellResets();
   absl::btree_set<std::string> may_take;
   for (auto it = loans_.begin(); it != loans_.end();) {
@@ -303,9 +329,50 @@ void MemberQueues::Sweep() {
       delivery_.Wake(queue.subscription);
     }
     const bool is_over = !loan.fence && queue.taken_until_ms < In(-GroupMembers::kSilence);
+    if (is_over) loan.is_read = false;
+    Note(queue, loan);
     it = is_over ? loans_.erase(it) : std::next(it);
   }
   for (const std::string& group : may_take) members_.Tell(group);
+}
+
+// ---- from one leader to the next
+
+void MemberQueues::Note(const SubscribedQueue& queue, Loan& loan) {
+  const Subscription& of = queue.subscription;
+  const std::string_view owner = locks_.OwnerOf(of.group_name(), queue.queue.id);
+  std::optional<LoanNote> note;
+  if (loan.is_read || loan.fence || !owner.empty())
+    note = LoanNote{queue.queue.id.topic_id, loan.fence.has_value(), std::string(owner)};
+  if (note == loan.note) return;
+  loan.name = {of.group_name(), of.topic_name(), queue.queue.id.queue, of.instance_id()};
+  loan.note = note;
+  notes_.Set(loan.name, std::move(note));
+}
+
+void MemberQueues::Start() {
+  locks_.Clear();
+  loans_.clear();
+  outdated_.clear();
+  for (const auto& [name, note] : notes_.Start()) Restore(name, note);
+  for (const auto& [name, group] : context_.state.groups()) AwaitMembers(name);
+}
+
+void MemberQueues::Restore(const LentQueue& name, const LoanNote& note) {
+  if (context_.state.FindTopic(note.topic_id) == nullptr) {
+    outdated_[name] = In(GroupMembers::kSilence);
+    return;
+  }
+  // The note may have been written before the group's first progress.
+  if (Group* const group = context_.state.FindGroup(name.group); group != nullptr && name.instance == 0)
+    FindOrSubscribe(*group, {name.topic, name.queue}, {}).IgnoreError();
+  const Subscription* const subscription = consumers_.Find(name.group, note.topic_id, name.instance);
+  if (subscription == nullptr || name.queue >= std::ssize(subscription->queues)) return notes_.Set(name, std::nullopt);
+  SubscribedQueue& queue = *subscription->queues[static_cast<size_t>(name.queue)];
+  Loan& loan = loans_[KeyOf(queue)] = {.name = name, .note = note, .is_read = true, .until_ms = context_.NowMs()};
+  if (!note.lock_owner.empty()) locks_.Lock(name.group, queue.queue.id, note.lock_owner, context_.NowMs());
+  if (note.is_fenced) Moved(queue);
+  Publish(queue, loan);
 }
 
 // ---- resets
@@ -318,19 +385,25 @@ void MemberQueues::Moved(SubscribedQueue& queue) {
   loan.fence.emplace(queue.progress.cursor());
   loan.fence_until_ms = In(GroupMembers::kSilence);
   loan.tell_at_ms = In(kPullsPause);
+  Note(queue, loan);
 }
 
-void MemberQueues::TopicDeleted(const std::string& topic, const std::vector<uint64_t>& subscriptions) {
+void MemberQueues::TopicDeleted(const std::vector<uint64_t>& subscriptions) {
   for (const uint64_t id : subscriptions) {
-    for (auto it = loans_.lower_bound(Key(id, 0)); it != loans_.end() && it->first.first == id; ++it)
-      outdated_.insert(Reading(it->second.group, it->second.client_id, topic, it->first.second));
+    for (auto it = loans_.lower_bound(Key(id, 0)); it != loans_.end() && it->first.first == id; it = loans_.erase(it)) {
+      if (it->second.note) outdated_[it->second.name] = In(GroupMembers::kSilence);
+    }
   }
 }
 
-bool MemberQueues::StillSubscribes(const Reading& reading) const {
-  const GroupMember* const member = members_.Find(std::get<0>(reading), std::get<1>(reading));
-  return member != nullptr && std::any_of(member->topics.begin(), member->topics.end(),
-                                          [&reading](const auto& topic) { return topic.name == std::get<2>(reading); });
+void MemberQueues::SweepOutdated() {
+  for (auto it = outdated_.begin(); it != outdated_.end();) {
+    const LentQueue& name = it->first;
+    if (members_.Subscribes(name.group, name.topic)) it->second = In(GroupMembers::kSilence);
+    const bool is_over = it->second <= context_.NowMs() || context_.state.FindGroup(name.group) == nullptr;
+    if (is_over) notes_.Set(name, std::nullopt);
+    it = is_over ? outdated_.erase(it) : std::next(it);
+  }
 }
 
 absl::Status MemberQueues::CheckFence(const SubscribedQueue& queue, Loan& loan, const ClientRef& client,

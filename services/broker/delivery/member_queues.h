@@ -4,17 +4,16 @@
 #include <cstdint>
 #include <optional>
 #include <string>
-#include <tuple>
 #include <utility>
 #include <vector>
 
 #include "absl/container/btree_map.h"
-#include "absl/container/btree_set.h"
 #include "services/broker/base/shard_context.h"
 #include "services/broker/delivery/delivery.h"
 #include "services/broker/delivery/queue_changes.h"
 #include "services/broker/groups/consumers.h"
 #include "services/broker/groups/group_members.h"
+#include "services/broker/groups/loan_notes.h"
 #include "services/broker/groups/queue_locks.h"
 #include "services/broker/groups/reset_fence.h"
 
@@ -32,7 +31,7 @@ absl::StatusOr<Queue*> FindQueue(ShardContext& context, const std::string& topic
 //        ▲                                     │ for kWaitForReceivers                          │
 //        └─────────────────────────────────────┴─────── it is silent, and has no lock ◄─────────┘
 //
-// Borrows everything. Crash: a new leader knows nothing of this, and learns who has a queue from the next pull or lock.
+// Borrows everything. Crash: a new leader finds locks, fences and the topics of the members' offsets in LoanNotes.
 class MemberQueues {
  public:
   static constexpr absl::Duration kWaitForReceivers = absl::Seconds(10), kSilence = absl::Seconds(15);
@@ -45,7 +44,13 @@ class MemberQueues {
         delivery_(delivery),
         clients_(clients),
         members_(members),
-        locks_(locks) {}
+        locks_(locks),
+        notes_(context) {}
+
+  // This replica serves from now on.
+  void Start();
+  // `done` runs when the next leader would know of all locks and resets so far.
+  void WhenKept(DoneStatus done) { notes_.WhenKept(std::move(done)); }
 
   // As in GroupCalls.
   absl::StatusOr<int64_t> Take(Group& group, const QueueName& name, const ClientRef& client);
@@ -57,18 +62,20 @@ class MemberQueues {
   absl::StatusOr<int64_t> Peek(const std::string& group, const QueueName& name, const ClientRef& client);
 
   // The progress that this pull consumes. Null: it only reads, or the group has no place in the topic.
-  SubscribedQueue* Of(const PullCommand& pull);
+  SubscribedQueue* Of(const PullCommand& pull) { return Of(pull, context_.state.FindGroup(pull.group)); }
+  SubscribedQueue* Of(const PullCommand& pull, const Group* group);
   // A pull has come. Returns an offset if the client has to go on there instead. Errors: as Take().
   absl::StatusOr<std::optional<int64_t>> Admit(const PullCommand& pull, const Queue& queue);
   void Answered(SubscribedQueue& queue, const ClientRef& client, const PullOutcome& outcome);
-  bool IsLocked(const SubscribedQueue& queue) const;
+  // Ordered listeners lock their queues. The locks of a broadcast group are not kept, so all its clients count.
+  bool MayNeedOrder(const SubscribedQueue& queue) const;
 
   // A new leader that knows members of the group gives them time to pull again before receivers get their queues.
   void AwaitMembers(const std::string& group);
   // The progress was moved, and not by a member: the members have to follow.
   void Moved(SubscribedQueue& queue);
   // Members keep their offsets of a deleted topic. In a new topic of that name they have to follow, as after Moved().
-  void TopicDeleted(const std::string& topic, const std::vector<uint64_t>& subscriptions);
+  void TopicDeleted(const std::vector<uint64_t>& subscriptions);
   // Its queues are free in a moment, when its last offsets have come; locked ones only if it `said_so`.
   void Left(const GroupMember& member, bool said_so);
   // Each second: gives back what no member has any more, and tells members what they have to know.
@@ -77,7 +84,9 @@ class MemberQueues {
  private:
   // Times are milliseconds of the steady clock.
   struct Loan {
-    std::string group;
+    LentQueue name;  // known once there is a note
+    std::optional<LoanNote> note;
+    bool is_read = false;     // a member may have an offset in it
     std::string client_id;    // who asked for the queue last
     int64_t until_ms = 0;     // it has the queue until then, even without a lock
     bool waits = false;       // for receivers to finish
@@ -88,15 +97,17 @@ class MemberQueues {
     int64_t fence_until_ms = 0;
     int64_t tell_at_ms = INT64_MAX;  // of the reset, if it has not pulled by then
   };
-  using Key = std::pair<uint64_t, int32_t>;                                    // subscription, queue
-  using Reading = std::tuple<std::string, std::string, std::string, int32_t>;  // group, client, topic, queue
+  using Key = std::pair<uint64_t, int32_t>;  // subscription, queue
 
   static Key KeyOf(const SubscribedQueue& queue) { return {queue.subscription.id, queue.queue.id.queue}; }
   int64_t In(absl::Duration time) const { return context_.NowMs() + absl::ToInt64Milliseconds(time); }
   SubscribedQueue* Find(const Group& group, const Queue& queue, const ClientRef& client);
   absl::StatusOr<SubscribedQueue*> Enter(Group& group, const QueueName& name, const ClientRef& client);
   absl::StatusOr<SubscribedQueue*> FindOrSubscribe(Group& group, const QueueName& name, const ClientRef& client);
-  bool StillSubscribes(const Reading& reading) const;
+  void Restore(const LentQueue& name, const LoanNote& note);
+  void SweepOutdated();
+  // Writes the loan's note if that has changed.
+  void Note(const SubscribedQueue& queue, Loan& loan);
   bool IsUndecided(const SubscribedQueue& queue) const;
   void Decide(SubscribedQueue& queue);
   absl::Status Lend(SubscribedQueue& queue, Loan& loan, const ClientRef& client, absl::Duration time);
@@ -112,8 +123,10 @@ class MemberQueues {
   const ClientTable& clients_;
   GroupMembers& members_;
   QueueLocks& locks_;
+  LoanNotes notes_;
   absl::btree_map<Key, Loan> loans_;
-  absl::btree_set<Reading> outdated_;  // their offsets are those of a deleted topic
+  // Where members have offsets of a deleted topic, and until when they may come with them.
+  absl::btree_map<LentQueue, int64_t> outdated_;
 };
 
 }  // namespace fulmar::broker

@@ -33,11 +33,10 @@ absl::StatusOr<std::vector<index::QueueEntry>> EntriesFor(const PullCommand& com
 
 }  // namespace
 
-index::GroupDefinition Pulls::GroupOf(const PullCommand& command) const {
-  if (const Group* group = context_.state.FindGroup(command.group)) return group->definition;
-  index::GroupDefinition unknown;
-  unknown.name = command.group;
-  return unknown;
+const index::GroupDefinition& Pulls::DefinitionOf(const Group* group, const std::string& name) {
+  if (group != nullptr) return group->definition;
+  unknown_group_.name = name;
+  return unknown_group_;
 }
 
 void Pulls::Pull(ReceiveId id, PullCommand command, Done<PullOutcome> done) {
@@ -48,7 +47,8 @@ void Pulls::Pull(ReceiveId id, PullCommand command, Done<PullOutcome> done) {
   if (parked() >= context_.options.max_parked_receives) {
     return std::move(done)(errors::TooManyRequests(absl::StrCat(parked(), " pulls already wait here, which is the limit")));
   }
-  if (absl::Status over = context_.quotas.AdmitReceive(GroupOf(command), command.client.client_id, context_.NowMs()); !over.ok()) {
+  const index::GroupDefinition& group = DefinitionOf(context_.state.FindGroup(command.group), command.group);
+  if (absl::Status over = context_.quotas.AdmitReceive(group, command.client.client_id, context_.NowMs()); !over.ok()) {
     context_.observer().OnThrottled(ShardObserver::Throttled::kReceive);
     return std::move(done)(std::move(over));
   }
@@ -99,12 +99,13 @@ void Pulls::Read(uint64_t id) {
   pull.reads.clear();
   // A topic that was made anew under a waiting pull has other offsets.
   if (pull.command.refuse_outside && queue.id != pull.queue) return Redirect(id, queue.counters.min);
-  if (const Group* group = context_.state.FindGroup(pull.command.group); group != nullptr && group->definition.suspended) {
+  const Group* const group = context_.state.FindGroup(pull.command.group);
+  if (group != nullptr && group->definition.suspended) {
     pull.outcome.next_offset = pull.next;
     return Park(id);
   }
-  SubscribedQueue* const own = member_queues_.Of(pull.command);
-  if (const int64_t wait_ms = PauseMs(pull.command, own); wait_ms > 0) {
+  SubscribedQueue* const own = member_queues_.Of(pull.command, group);
+  if (const int64_t wait_ms = PauseMs(pull.command, group, own); wait_ms > 0) {
     pull.outcome.next_offset = pull.next;
     if (!std::exchange(pull.paused, true)) {
       context_.After(absl::Milliseconds(wait_ms), [this, id] {
@@ -149,9 +150,9 @@ void Pulls::Read(uint64_t id) {
   if (--pull.pending_reads == 0) Finish(id);
 }
 
-int64_t Pulls::PauseMs(const PullCommand& command, SubscribedQueue* own) {
-  if (own != nullptr && member_queues_.IsLocked(*own) && !moves_.MayDeliver(own->subscription)) return kLookAtMoveMs;
-  return context_.quotas.DeliveryWaitMs(GroupOf(command), context_.NowMs());
+int64_t Pulls::PauseMs(const PullCommand& command, const Group* group, SubscribedQueue* own) {
+  if (own != nullptr && member_queues_.MayNeedOrder(*own) && !moves_.MayDeliver(own->subscription)) return kLookAtMoveMs;
+  return context_.quotas.DeliveryWaitMs(DefinitionOf(group, command.group), context_.NowMs());
 }
 
 // A pull from below the oldest message begins at the oldest. A client that was sent there instead would come too late again and again.
@@ -266,7 +267,8 @@ void Pulls::Answer(uint64_t id) {
     pull->outcome.end_offset = (*queue)->counters.next;
     if (pull->command.archives) pull->outcome.for_archive = PullOutcome::ForArchive{context_.state.FindTopic(pull->command.topic)->definition, pull->missing};
   }
-  if (SubscribedQueue* const own = member_queues_.Of(pull->command); own != nullptr) member_queues_.Answered(*own, pull->command.client, pull->outcome);
+  const Group* const group = context_.state.FindGroup(pull->command.group);
+  if (SubscribedQueue* const own = member_queues_.Of(pull->command, group); own != nullptr) member_queues_.Answered(*own, pull->command.client, pull->outcome);
   if (pull->outcome.messages.empty() || pull->command.only_looks) return std::move(pull->done)(std::move(pull->outcome));  // how far it looked still counts
   uint64_t bytes = 0;
   for (const Delivered& delivered : pull->outcome.messages) {
@@ -274,9 +276,9 @@ void Pulls::Answer(uint64_t id) {
     context_.trace.Add(TraceKind::kPulled, {pull->queue.topic_id, delivered.queue}, delivered.offset, 0, pull->command.group, pull->command.client.client_id);
   }
   // A pull can name any group, and metrics keep each name until its group is deleted.
-  const std::string_view counted = context_.state.FindGroup(pull->command.group) == nullptr ? std::string_view() : pull->command.group;
+  const std::string_view counted = group == nullptr ? std::string_view() : pull->command.group;
   context_.observer().OnDelivered(pull->command.topic, counted, pull->outcome.messages.size(), bytes, 0);
-  context_.quotas.Delivered(GroupOf(pull->command), pull->command.client.client_id, pull->outcome.messages.size(), bytes, context_.NowMs());
+  context_.quotas.Delivered(DefinitionOf(group, pull->command.group), pull->command.client.client_id, pull->outcome.messages.size(), bytes, context_.NowMs());
   std::move(pull->done)(std::move(pull->outcome));
 }
 
@@ -390,14 +392,16 @@ void Pulls::ResetGroupOffset(const std::string& group, const std::string& topic,
       if (reset.queue && *reset.queue != queue->queue.id.queue) continue;
       const absl::StatusOr<int64_t> target = ResetTarget(context_, queue->queue, reset);
       if (!target.ok()) return std::move(done)(target.status());
-      // The messages themselves come again, so their old retries must not.
-      if (topic.empty() && subscription->topic_name().starts_with(kRetryPrefix) && *target <= queue->progress.cursor()) continue;
+      if (ResetLeavesAlone(topic, subscription->topic_name(), queue->progress.cursor(), *target)) continue;
       MoveTo(*queue, *target);
     }
     delivery_.Wake(*subscription);
   }
   // An operator who reads "done" must not find it undone after a crash.
-  progress_.WhenKept(std::move(done));
+  progress_.WhenKept([this, done = std::move(done)](const absl::Status& kept) mutable {
+    if (!kept.ok()) return std::move(done)(kept);
+    member_queues_.WhenKept(std::move(done));
+  });
 }
 
 }  // namespace fulmar::broker

@@ -64,11 +64,11 @@ class Pulls {
     int64_t missing = 0;   // as PullOutcome::ForArchive's
     std::vector<int64_t> missing_before;  // the same at each message of `outcome`
   };
-  // One that does not exist has the quota that new ones get.
-  index::GroupDefinition GroupOf(const PullCommand& command) const;
+  // `group` is null if it does not exist; then it has the quota that new ones get. Good until the next call.
+  const index::GroupDefinition& DefinitionOf(const Group* group, const std::string& name);
   void Read(uint64_t id);
   // How long the group may get nothing: because of its quota, or of older messages on another shard.
-  int64_t PauseMs(const PullCommand& command, SubscribedQueue* own);
+  int64_t PauseMs(const PullCommand& command, const Group* group, SubscribedQueue* own);
   // The entries whose bodies are to be read. Moves `pull.next` behind them.
   absl::StatusOr<std::vector<index::QueueEntry>> Choose(Waiting& pull, const Queue& queue, const SubscribedQueue* own);
   // Counts a message that the group does not get, as a receive would. `own` may be null.
@@ -94,6 +94,7 @@ class Pulls {
   ClientTable& clients_;
   TopicMoves& moves_;
   MemberQueues& member_queues_;
+  index::GroupDefinition unknown_group_;
   Pulling pulls_;
   absl::btree_set<std::pair<index::QueueId, uint64_t>> of_queue_;  // the same, to wake them
 };

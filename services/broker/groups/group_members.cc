@@ -44,9 +44,10 @@ bool GroupMembers::Gathers(std::string_view group) const {
   return context_.NowMs() < gathered_ms_ && earlier_groups_.contains(group);
 }
 
-bool GroupMembers::MayHave(const Group& group) const {
-  return Has(group.definition.name) ||
-         (group.definition.created < started_ && context_.NowMs() < gathered_ms_ + kNextHeartbeatMs);
+bool GroupMembers::MayHave(const Group& group) const { return Has(group.definition.name) || IsNewTo(group); }
+
+bool GroupMembers::IsNewTo(const Group& group) const {
+  return group.definition.created < started_ && context_.NowMs() < gathered_ms_ + kNextHeartbeatMs;
 }
 
 const GroupMember* GroupMembers::Find(std::string_view group, std::string_view client_id) const {
@@ -54,6 +55,17 @@ const GroupMember* GroupMembers::Find(std::string_view group, std::string_view c
   if (found == groups_.end()) return nullptr;
   const auto entry = found->second.members.find(client_id);
   return entry == found->second.members.end() ? nullptr : &entry->second.member;
+}
+
+bool GroupMembers::Subscribes(std::string_view group, std::string_view topic) const {
+  const auto found = groups_.find(group);
+  if (found == groups_.end()) return false;
+  for (const auto& [client_id, entry] : found->second.members) {
+    for (const GroupMember::Topic& subscribed : entry.member.topics) {
+      if (subscribed.name == topic) return true;
+    }
+  }
+  return false;
 }
 
 bool GroupMembers::AllTopicsHaveReceivers(const std::string& name, const OfGroup& group) const {

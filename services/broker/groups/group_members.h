@@ -54,6 +54,8 @@ class GroupMembers {
   bool Has(std::string_view group) const { return groups_.contains(group); }
   // The same, or this leader is so new that members may not have announced themselves yet.
   bool MayHave(const Group& group) const;
+  bool IsNewTo(const Group& group) const;
+  bool Subscribes(std::string_view group, std::string_view topic) const;
   // This leader is too new to give a list of the group.
   bool Gathers(std::string_view group) const;
   // Null: it is no member.

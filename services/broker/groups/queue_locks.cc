@@ -47,4 +47,11 @@ int64_t QueueLocks::UntilMs(std::string_view group, index::QueueId queue) const 
   return lease == locks->second.end() ? 0 : lease->second.until_ms;
 }
 
+std::string_view QueueLocks::OwnerOf(std::string_view group, index::QueueId queue) const {
+  const auto locks = groups_.find(group);
+  if (locks == groups_.end()) return {};
+  const auto lease = locks->second.find(queue);
+  return lease == locks->second.end() ? std::string_view() : lease->second.client;
+}
+
 }  // namespace fulmar::broker

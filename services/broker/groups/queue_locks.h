@@ -13,9 +13,8 @@ namespace fulmar::broker {
 
 // Which member of a group may work on a queue alone. Classic consumers that keep an order ask for a lock before they
 // take a queue, repeat that every 20 s, and stop work on their own 30 s after the last success. A lock must outlast
-// that: so nobody else gets the queue while its owner may still work. The locks are in the leader's memory only. A new
-// leader starts without any, and every owner has its lock again after its next call. Times are milliseconds of the
-// steady clock.
+// that: so nobody else gets the queue while its owner may still work. MemberQueues tells the next leader who the owners
+// are. Times are milliseconds of the steady clock.
 class QueueLocks {
  public:
   static constexpr absl::Duration kLease = absl::Seconds(60);
@@ -30,6 +29,8 @@ class QueueLocks {
   void Expire(int64_t now_ms);
   // When the lock of the queue ends; 0: it has none.
   int64_t UntilMs(std::string_view group, index::QueueId queue) const;
+  // Empty: it has no lock. Good until the next change.
+  std::string_view OwnerOf(std::string_view group, index::QueueId queue) const;
   void Clear() { groups_.clear(); }
 
  private:

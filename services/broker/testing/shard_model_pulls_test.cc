@@ -68,11 +68,12 @@ class PullsRun {
     int32_t queue = 0;
     int64_t next = 0, commit = -1;
     std::deque<Delivered> fetched = {};
-    bool has_lock = false, missed_reset = false, saw_reset = false;
+    bool has_lock = false, missed_reset = false, may_follow_again = false;
     ClientRef client() const { return {.client_id = absl::StrCat("member-", connection)}; }
   };
   struct ModelGroup {
     std::string name;
+    bool was_reset = false;
     bool filters = false;
     std::map<int32_t, Member> members = {};  // by queue
     std::map<Place, Fate> fates = {};
@@ -233,8 +234,9 @@ class PullsRun {
   }
 
   void Follow(ModelGroup& group, Member& member) {
-    Expect(member.missed_reset || member.commit < 0, group.name, ": a member must give up its queue without need");
-    member.missed_reset = false;
+    Expect(member.missed_reset || member.may_follow_again || member.commit < 0, group.name,
+           ": a member must give up its queue without need");
+    member.missed_reset = member.may_follow_again = false;
     member.fetched.clear();
     if (member.kind == Kind::kLite) return;
     member.commit = member.next;
@@ -320,7 +322,8 @@ class PullsRun {
     Expect(reset.ok(), "a reset: ", reset.message());
     group.fates.clear();
     group.received.clear();
-    for (auto& [queue, member] : group.members) member.missed_reset = member.saw_reset = true;
+    for (auto& [queue, member] : group.members) member.missed_reset = true;
+    group.was_reset = true;
     for (const auto& [queue, row] : Rows(group, "t")) {
       const int64_t place = std::clamp(to, row.min_offset, row.next_offset);
       for (int64_t offset = 0; offset < place; ++offset) group.fates[{queue, offset}] = Fate::kPassedOver;
@@ -332,9 +335,8 @@ class PullsRun {
     OneIn(3) ? world_.Stop() : OneIn(2) ? world_.Kill() : world_.LosePower();
     world_.Start();
     for (ModelGroup& group : groups_) {
-      // A new leader knows neither the locks nor who still has an offset from before a reset.
-      std::erase_if(group.members, [](const auto& member) { return member.second.saw_reset; });
-      for (auto& [queue, member] : group.members) member.has_lock = false;
+      // A new leader does not know who has followed a recent reset.
+      for (auto& [queue, member] : group.members) member.may_follow_again = group.was_reset;
     }
   }
 
