@@ -15,6 +15,8 @@ inline QueueProgress ReaderElsewhere(const QueueProgress& there) {
   QueueProgress note;
   note.group = there.group;
   note.topic_id = there.topic_id;
+  note.instance = there.instance;
+  note.seen = there.seen;
   note.deleted = true;
   return note;
 }

@@ -1,6 +1,7 @@
 #include "services/offset/offset_state.h"
 
 #include <algorithm>
+#include <tuple>
 #include <utility>
 
 #include "absl/container/btree_set.h"
@@ -106,14 +107,14 @@ absl::StatusOr<std::vector<QueueProgress>> OffsetState::ReadProgress(std::string
 
 absl::StatusOr<std::vector<QueueProgress>> OffsetState::ReadClaimed(std::string_view shard) const {
   FULMAR_ASSIGN_OR_RETURN(std::vector<QueueProgress> claimed, ReadProgress(shard));
-  absl::btree_set<uint32_t> keeping;
+  absl::btree_set<uint32_t> wanted;
   for (const auto& [name, topic] : topics_) {
-    if (topic.value.retention.unconsumed > absl::ZeroDuration()) keeping.insert(topic.value.topic_id);
+    if (topic.value.retention.unconsumed > absl::ZeroDuration() || index::HoldersOf(topic.value).size() > 1) wanted.insert(topic.value.topic_id);
   }
-  if (keeping.empty()) return claimed;
-  absl::btree_set<std::pair<uint32_t, std::string>> readers;
+  if (wanted.empty()) return claimed;
+  absl::btree_set<std::tuple<uint32_t, std::string, std::string>> readers;
   const auto add_reader = [&](const QueueProgress& entry) {
-    return entry.instance.empty() && keeping.contains(entry.topic_id) && readers.emplace(entry.topic_id, entry.group).second;
+    return wanted.contains(entry.topic_id) && readers.emplace(entry.topic_id, entry.group, entry.instance).second;
   };
   for (const QueueProgress& own : claimed) add_reader(own);
   for (const std::string& other : ShardsWithProgress()) {

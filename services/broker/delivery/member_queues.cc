@@ -276,9 +276,9 @@ void MemberQueues::AwaitMembers(const std::string& group) {
   consumers_.ForEachOfGroup(group, [this](Subscription& subscription) {
     if (subscription.instance != nullptr) return;
     for (const auto& queue : subscription.queues) {
-      const auto [loan, is_new] = loans_.try_emplace(KeyOf(*queue));
-      if (is_new || loan->second.client_id.empty()) loan->second.until_ms = In(GroupMembers::kGathering);
-      Publish(*queue, loan->second);
+      Loan& loan = loans_[KeyOf(*queue)];
+      if (loan.client_id.empty()) loan.until_ms = std::max(loan.until_ms, In(GroupMembers::kGathering));
+      Publish(*queue, loan);
     }
   });
 }

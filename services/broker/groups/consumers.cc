@@ -14,6 +14,7 @@ namespace {
 constexpr size_t kReadAhead = 64;  // one seek of the index costs as much as some twenty entries
 // Push consumers look every 5 s for topics that were subscribed since, and ask for messages then.
 constexpr int64_t kFindsTopicsMs = 6000;
+constexpr absl::Duration kJustCreated = absl::Seconds(5);
 
 class IndexedGroups final : public MessageGroups {
  public:
@@ -52,7 +53,7 @@ void Consumers::Adopt(std::vector<index::QueueProgress> progress) {
   earlier_groups_.clear();
   for (const auto& [name, group] : context_.state.groups()) earlier_groups_.insert(name);
   for (index::QueueProgress& entry : progress) {
-    if (entry.deleted) continue;
+    if (entry.deleted || entry.topic_id == 0) continue;  // topic 0 has notes, not progress
     ShardState::ProgressId id{entry.group, {entry.topic_id, entry.queue}, entry.instance, 0};
     auto it = adopted_.find(id);
     if (it == adopted_.end()) {
@@ -142,6 +143,19 @@ Subscription& Consumers::Ensure(Group& group, Topic& topic, BroadcastInstances::
   return *subscription;
 }
 
+void Consumers::Arrives(const Topic& topic, Since since) {
+  const auto [arrival, is_new] = arrivals_.try_emplace(topic.definition.topic_id);
+  if (!is_new || since == Since::kOldest) return;
+  for (const Queue* const queue : topic.queues) arrival->second.push_back(queue->counters.next);
+}
+
+Subscription* Consumers::AddReader(Group& group, Topic& topic, const index::QueueProgress& elsewhere) {
+  const uint32_t topic_id = topic.definition.topic_id;
+  if (group.deleting || Find(group.definition.name, topic_id, BroadcastInstances::IdOf(elsewhere.instance)) != nullptr) return nullptr;
+  if (elsewhere.instance.empty()) return &Ensure(group, topic);
+  return IsArriving(topic_id) ? &Ensure(group, topic, RestoreInstance(elsewhere), Subscribes::kElsewhere) : nullptr;
+}
+
 void Consumers::AddNewQueues(const Topic& topic, absl::FunctionRef<void(SubscribedQueue&)> added) {
   ForEachOfTopic(topic.definition.topic_id, [&](Subscription& subscription) {
     const size_t before = subscription.queues.size();
@@ -202,9 +216,15 @@ int64_t Consumers::BeginOf(const Group& group, const Queue& queue) const { retur
 // A client of a broadcast group begins when it subscribes.
 int64_t Consumers::BeginOf(const BroadcastInstances::Instance& instance, const Queue& queue, Subscribes when) const {
   const int64_t now_ms = context_.NowMs();
-  const int64_t subscribed_ms = when == Subscribes::kNow ? now_ms : std::max(instance.came_ms, now_ms - kFindsTopicsMs);
-  if (subscribed_ms >= now_ms) return queue.counters.next;
-  return FirstSince(context_.env.clock.Now() - absl::Milliseconds(now_ms - subscribed_ms), queue);
+  const int64_t subscribed_ms = when != Subscribes::kBefore ? now_ms : std::max(instance.came_ms, now_ms - kFindsTopicsMs);
+  const absl::Time now = context_.env.clock.Now();
+  const int64_t own = subscribed_ms >= now_ms ? queue.counters.next : FirstSince(now - absl::Milliseconds(now_ms - subscribed_ms), queue);
+  const auto arrival = arrivals_.find(queue.id.topic_id);
+  if (arrival == arrivals_.end()) return own;
+  // Any client may be one that reads the topic on another shard, unless the topic is new everywhere.
+  if (when != Subscribes::kElsewhere && now - context_.state.FindTopic(queue.id.topic_id)->definition.created < kJustCreated) return own;
+  const auto number = static_cast<size_t>(queue.id.queue);
+  return std::min(own, std::max(queue.counters.min, number < arrival->second.size() ? arrival->second[number] : 0));
 }
 
 void Consumers::Restore(SubscribedQueue& queue, const index::QueueProgress& progress) {
@@ -303,6 +323,7 @@ void Consumers::Drop(const std::string& group, uint32_t topic_id, Subscription& 
 }
 
 Consumers::Ended Consumers::RemoveTopic(uint32_t topic_id) {
+  Arrived(topic_id);
   Ended ended;
   for (auto it = groups_.begin(); it != groups_.end();) {
     for (auto subscription = it->second.begin(); subscription != it->second.end();) {
@@ -369,6 +390,7 @@ void Consumers::Clear() {
   by_id_.clear();
   groups_.clear();
   adopted_.clear();
+  arrivals_.clear();
   instances_.Clear();
 }
 

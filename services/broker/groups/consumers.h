@@ -104,7 +104,8 @@ class Consumers {
   Subscription* Find(uint64_t id);
   // What the client consumes by: its own subscription in a broadcast group, else the group's. Errors: as BroadcastInstances::Enter().
   // kBefore: it asks for messages, and may have subscribed some seconds ago.
-  enum class Subscribes { kNow, kBefore };
+  // kElsewhere: it has read the topic on another shard.
+  enum class Subscribes { kNow, kBefore, kElsewhere };
   absl::StatusOr<Subscription*> Enter(Group& group, Topic& topic, std::string_view client_id, Subscribes when = Subscribes::kNow);
   // Made at the group's first contact with the topic, at the start that the group's definition names; an instance starts where its
   // predecessor stood, else at the latest. A topic that got more queues gets them here too.
@@ -112,6 +113,15 @@ class Consumers {
 
   // Gives the groups of a topic their place in queues that were added to it, also while they are away. `added`: that place must be written.
   void AddNewQueues(const Topic& topic, absl::FunctionRef<void(SubscribedQueue&)> added);
+
+  // A topic that is on several shards has come or changed. Until Arrived(), the shard does not know who reads it elsewhere, and remembers
+  // where these readers begin.
+  enum class Since { kNow, kOldest };
+  void Arrives(const Topic& topic, Since since);
+  bool IsArriving(uint32_t topic_id) const { return arrivals_.contains(topic_id); }
+  void Arrived(uint32_t topic_id) { arrivals_.erase(topic_id); }
+  // Gives a place to a group, or a client of a broadcast group, that has progress on another shard. Null: it needs none.
+  Subscription* AddReader(Group& group, Topic& topic, const index::QueueProgress& elsewhere);
 
   // Where a group without progress begins in the queue.
   int64_t BeginOf(const Group& group, const Queue& queue) const;
@@ -176,6 +186,7 @@ class Consumers {
   absl::btree_map<uint64_t, Subscription*> by_id_;
   absl::btree_map<std::pair<uint32_t, uint64_t>, Subscription*> of_topic_;
   absl::btree_map<ShardState::ProgressId, index::QueueProgress> adopted_;  // not yet in use
+  absl::btree_map<uint32_t, std::vector<int64_t>> arrivals_;  // by topic id: an offset for each queue; none: the oldest
   // Groups that an earlier leader knew: they may have members of which this one has not heard before then.
   absl::btree_set<std::string> earlier_groups_;
   int64_t heard_all_ms_ = 0;

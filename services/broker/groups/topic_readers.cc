@@ -1,5 +1,6 @@
 #include "services/broker/groups/topic_readers.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "services/index/progress_notes.h"
@@ -13,9 +14,25 @@ bool WaitsForReaders(const Topic& topic) {
   return topic.definition.retention.unconsumed > absl::ZeroDuration() && !topic.left && !topic.deleting;
 }
 
+// Retries are read from their oldest message anyway.
+bool IsAlsoElsewhere(const Topic& topic) {
+  return index::HoldersOf(topic.definition).size() > 1 && !topic.left && !topic.deleting &&
+         !topic.definition.name.starts_with(index::kRetryPrefix);
+}
+
+bool NeedsReaders(const Topic& topic) { return WaitsForReaders(topic) || IsAlsoElsewhere(topic); }
+
 }  // namespace
 
-void TopicReaders::Start(const Claimed& claimed) { Take(claimed, Current()); }
+void TopicReaders::Start(const Claimed& claimed) {
+  // The last leader may have ended between the arrival of a topic and that of its readers.
+  for (const auto& [name, topic] : context_.state.topics()) {
+    bool is_read = false;
+    consumers_.ForEachOfTopic(topic->definition.topic_id, [&](const Subscription&) { is_read = true; });
+    if (!is_read && IsAlsoElsewhere(*topic)) consumers_.Arrives(*topic, Consumers::Since::kOldest);
+  }
+  Take(claimed, Current());
+}
 
 void TopicReaders::Stop() {
   ++run_;
@@ -27,6 +44,9 @@ void TopicReaders::OnTopics(const std::vector<std::string>& names) {
     const Topic* const topic = context_.state.FindTopic(name);
     // By then the other shards have written who has asked them until now.
     if (topic != nullptr && !KnowsAllOf(*topic)) AskAfter(2 * context_.options.progress_flush_interval);
+    if (topic == nullptr || !IsAlsoElsewhere(*topic)) continue;
+    consumers_.Arrives(*topic, Consumers::Since::kNow);
+    AskAfter(std::max(kAskForReadersAgain, 2 * context_.options.progress_flush_interval));  // one claim for many topics
   }
 }
 
@@ -39,7 +59,7 @@ bool TopicReaders::KnowsAllOf(const Topic& topic) const {
 TopicReaders::Versions TopicReaders::Current() const {
   Versions versions;
   for (const auto& [name, topic] : context_.state.topics()) {
-    if (WaitsForReaders(*topic)) versions[topic->definition.topic_id] = topic->definition.version;
+    if (NeedsReaders(*topic)) versions[topic->definition.topic_id] = topic->definition.version;
   }
   return versions;
 }
@@ -67,20 +87,26 @@ void TopicReaders::Take(const Claimed& claimed, Versions asked_for) {
   known_ = std::move(asked_for);
   for (const index::QueueProgress& entry : claimed) {
     Topic* const topic = context_.state.FindTopic(entry.topic_id);
-    if (topic == nullptr || !WaitsForReaders(*topic)) continue;
+    if (topic == nullptr || !NeedsReaders(*topic)) continue;
     Group* const group = context_.state.FindGroup(entry.group);
     if (group == nullptr) {
       known_.erase(entry.topic_id);  // the group's definition is on its way
     } else if (index::IsReaderElsewhere(entry)) {
-      GivePlace(*group, *topic);
+      GivePlace(*group, *topic, entry);
     }
+  }
+  for (const auto& [name, topic] : context_.state.topics()) {
+    const auto known = known_.find(topic->definition.topic_id);
+    if (!NeedsReaders(*topic) || (known != known_.end() && known->second == topic->definition.version))
+      consumers_.Arrived(topic->definition.topic_id);
   }
   if (known_ != Current()) AskAfter(kAskForReadersAgain);
 }
 
-void TopicReaders::GivePlace(Group& group, Topic& topic) {
-  if (group.deleting || consumers_.Find(group.definition.name, topic.definition.topic_id) != nullptr) return;
-  for (const auto& queue : consumers_.Ensure(group, topic).queues) flusher_.MarkChanged(*queue);
+void TopicReaders::GivePlace(Group& group, Topic& topic, const index::QueueProgress& elsewhere) {
+  const Subscription* const added = consumers_.AddReader(group, topic, elsewhere);
+  if (added == nullptr) return;
+  for (const auto& queue : added->queues) flusher_.MarkChanged(*queue);
 }
 
 }  // namespace fulmar::broker

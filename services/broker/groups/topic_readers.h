@@ -12,10 +12,10 @@
 
 namespace fulmar::broker {
 
-// In topics that keep unconsumed messages, gives a place to the groups that have read them only on other shards, or on
-// a lost log of this one. The answer to a claim names these groups, so the leader repeats its claim when such a topic
-// arrives or changes.
-// Borrows: everything given. Threads: the shard's. Leader only.
+// In topics that are on several shards or keep unconsumed messages, gives a place to the groups and broadcast clients
+// that have read them only on other shards, or on a lost log of this one. The answer to a claim names these groups, so
+// the leader repeats its claim when such a topic arrives or changes. Borrows: everything given. Threads: the shard's.
+// Leader only.
 class TopicReaders {
  public:
   using Claimed = std::vector<index::QueueProgress>;
@@ -35,7 +35,7 @@ class TopicReaders {
   void AskAfter(absl::Duration pause);
   void Ask();
   void Take(const Claimed& claimed, Versions asked_for);
-  void GivePlace(Group& group, Topic& topic);
+  void GivePlace(Group& group, Topic& topic, const index::QueueProgress& elsewhere);
 
   ShardContext& context_;
   Consumers& consumers_;

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "services/broker/groups/history_check.h"
+#include "services/broker/groups/loan_notes.h"
 #include "services/broker/groups/progress_copies.h"
 #include "services/common/log.h"
 
@@ -216,7 +217,7 @@ void Retention::AppendSnapshots(LogPosition end) {
   auto records = context_.state.SnapshotsBelow(end, kSnapshotsAtOnce, [this](const ShardState::ProgressId& id, uint64_t sequence) {
     if (HistoryCheck::IsMark(id)) return true;  // it was removed before this leader served
     Subscription* subscription = consumers_.Find(id.group, id.queue.topic_id, BroadcastInstances::IdOf(id.instance));
-    if (subscription == nullptr || static_cast<size_t>(id.queue.queue) >= subscription->queues.size()) return false;
+    if (subscription == nullptr || static_cast<size_t>(id.queue.queue) >= subscription->queues.size()) return LoanNotes::IsRemoved(context_.state, id);
     if (ProgressCopies::StaysInLog(*subscription)) return false;
     return subscription->queues[static_cast<size_t>(id.queue.queue)]->confirmed >= sequence;
   });
