@@ -1,6 +1,8 @@
 #include "services/registry/announcer.h"
 
 #include <algorithm>
+#include <set>
+#include <string>
 #include <utility>
 
 namespace fulmar::registry {
@@ -26,6 +28,7 @@ struct Announcer::Shared : std::enable_shared_from_this<Announcer::Shared> {
   std::vector<Registry> registries;
   absl::btree_map<std::string, index::TopicDefinition> topics;
   absl::btree_map<std::string, uint64_t> deleted;  // name -> version
+  std::set<std::string> changed;  // names, since the last Send(): a new topic must not cost a walk over all
   uint64_t log = 0;  // as last announced
   bool stopped = false;
   bool changed_soon = false;
@@ -38,6 +41,7 @@ struct Announcer::Shared : std::enable_shared_from_this<Announcer::Shared> {
     if (const auto known = deleted.find(event.topic.name); known != deleted.end() && known->second > event.topic.version) return;
     topics.erase(event.topic.name);
     deleted.erase(event.topic.name);  // also when it was made again elsewhere: nobody must take that for deleted
+    changed.insert(event.topic.name);
     if (is_deletion) deleted[event.topic.name] = event.topic.version;
     else if (index::IsHeldBy(event.topic, options.shard)) topics[event.topic.name] = std::move(event.topic);
     else return;
@@ -53,6 +57,17 @@ struct Announcer::Shared : std::enable_shared_from_this<Announcer::Shared> {
     ask_state([self = shared_from_this()](State state) {
       self->executor.Post([self, state] { self->Send(state); });
     });
+  }
+
+  template <class Map, class Visit>
+  void ForAllOrChanged(const Map& map, bool all, Visit visit) const {
+    if (all) {
+      for (const auto& [name, value] : map) visit(name, value);
+      return;
+    }
+    for (const std::string& name : changed) {
+      if (const auto found = map.find(name); found != map.end()) visit(name, found->second);
+    }
   }
 
   void Send(State state) {
@@ -72,19 +87,20 @@ struct Announcer::Shared : std::enable_shared_from_this<Announcer::Shared> {
       announcement.lease = options.lease;
       announcement.log = state.log;
       uint64_t newest = registry.sent_version;
-      for (const auto& [name, topic] : topics) {
-        if (topic.version <= registry.sent_version) continue;
+      ForAllOrChanged(topics, announcement.full, [&](const std::string&, const index::TopicDefinition& topic) {
+        if (topic.version <= registry.sent_version) return;
         announcement.topics.push_back(topic);
         newest = std::max(newest, topic.version);
-      }
-      for (const auto& [name, version] : deleted) {
-        if (version <= registry.sent_version) continue;
+      });
+      ForAllOrChanged(deleted, announcement.full, [&](const std::string& name, uint64_t version) {
+        if (version <= registry.sent_version) return;
         announcement.deleted_topics.emplace_back(name, version);
         newest = std::max(newest, version);
-      }
+      });
       registry.sent_version = newest;
       registry.sink->Send(announcement);
     }
+    changed.clear();
   }
 
   void Period() {
