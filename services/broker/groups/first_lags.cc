@@ -7,8 +7,10 @@
 namespace fulmar::broker {
 
 FirstLags::FirstLags(const ShardContext& context, Consumers& consumers, const ClientTable& clients)
-    : consumers_(consumers), clients_(clients) {
-  for (const auto& [name, topic] : context.state.topics()) {
+    : context_(context), consumers_(consumers), clients_(clients) {}
+
+void FirstLags::FindUnread() {
+  for (const auto& [name, topic] : context_.state.topics()) {
     if (unread_.size() < kMaxTopics && IsUnread(*topic)) unread_.push_back(topic.get());
   }
 }
@@ -33,8 +35,8 @@ bool FirstLags::HasNoPlace(const Group& group) const {
 }
 
 void FirstLags::ForEachOf(const Group& group, Visit visit) {
-  if (unread_.empty() || groups_ == kMaxGroups || !HasNoPlace(group)) return;
-  ++groups_;
+  if (groups_ == kMaxGroups || !HasNoPlace(group)) return;
+  if (++groups_ == 1) FindUnread();
   for (const Topic* topic : unread_) {
     for (const Queue* queue : topic->queues) {
       const int64_t from = consumers_.BeginOf(group, *queue);

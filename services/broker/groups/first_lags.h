@@ -31,7 +31,9 @@ class FirstLags {
 
   bool HasNoPlace(const Group& group) const;
   bool IsUnread(const Topic& topic) const;
+  void FindUnread();  // walks all topics, so it waits for the first group that needs it
 
+  const ShardContext& context_;
   Consumers& consumers_;
   const ClientTable& clients_;
   std::vector<const Topic*> unread_;  // with messages
