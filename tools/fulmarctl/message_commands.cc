@@ -6,10 +6,12 @@
 #include <nlohmann/json.hpp>
 #include <optional>
 #include <random>
+#include <utility>
 #include <vector>
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
+#include "absl/time/clock.h"
 #include "tools/fulmarctl/commands.h"
 #include "tools/fulmarctl/message_output.h"
 #include "tools/fulmarctl/output.h"
@@ -233,11 +235,17 @@ absl::Status Receive(Session& session, const ReceiveArguments& arguments, bool j
   // Several brokers share the waiting time, so that a message on any of them is met soon.
   const absl::Duration each = std::max(wait / static_cast<int64_t>(brokers->size()), absl::Milliseconds(1));
   int received = 0;
+  bool refused = false;
   const absl::Time until = absl::Now() + wait;
   for (size_t turn = 0;; ++turn) {
     const v2::MessageQueue& queue = (*brokers)[turn % brokers->size()];
     const int want = arguments.follow ? 32 : std::min(arguments.max - received, 32);
     absl::StatusOr<std::vector<v2::Message>> messages = Poll(session, arguments, queue, want, arguments.follow ? std::max(each, absl::Seconds(1)) : each);
+    if (arguments.follow && absl::IsResourceExhausted(messages.status())) {  // such as the group's quota
+      if (!std::exchange(refused, true)) std::cerr << "waiting: " << messages.status().message() << "\n";
+      absl::SleepFor(absl::Seconds(1));
+      continue;
+    }
     if (!messages.ok()) return messages.status();
     for (const v2::Message& message : *messages) Print(message, json);
     received += static_cast<int>(messages->size());
