@@ -48,6 +48,7 @@ class ShardInspector final : public Inspector {
     consumers_.ForEachOfTopic(topic->definition.topic_id, [&](Subscription& subscription) {
       KeepFurthestBehind(subscription, Detail::kAll, subscription.group_name(), by_group);
     });
+    if (by_group.empty() && RowOf(*topic).messages > 0) AddFirstReaders(name, by_group);
     std::vector<GroupRow> rows;
     for (auto& [group, reading] : by_group) rows.push_back({.name = group, .readings = {std::move(reading)}});
     return rows;
@@ -174,6 +175,19 @@ class ShardInspector final : public Inspector {
       reading.done += from;
       if (detail == Detail::kAll) LookAtOldest(queue, GroupQueue(from), reading);
     });
+  }
+
+  void AddFirstReaders(const std::string& name, Readings& by_group) {
+    FirstLags lags(context_, consumers_, clients_);
+    for (const auto& entry : context_.state.groups()) {
+      lags.ForEachOf(*entry.second, [&](const Topic& topic, const Queue& queue, int64_t from) {
+        if (topic.definition.name != name) return;
+        Reading& reading = by_group[entry.first];
+        reading.topic = name;
+        reading.lag += queue.counters.next - from;
+        LookAtOldest(queue, GroupQueue(from), reading);
+      });
+    }
   }
 
   // One walk over all clients serves all groups.

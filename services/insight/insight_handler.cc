@@ -5,6 +5,7 @@
 #include <set>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "services/admin/admin_remote_client.h"
 #include "services/admin/cluster_problems.h"
@@ -31,6 +32,24 @@ v1::Finding FindingOf(const admin::Problem& problem) {
   finding.set_text(problem.text);
   finding.set_remedy(problem.remedy);
   return finding;
+}
+
+// Keeps the worst first.
+void AddProblem(const admin::Problem& problem, v1::GetHealthResponse& health) {
+  *health.add_problems() = FindingOf(problem);
+  std::stable_sort(health.mutable_problems()->pointer_begin(), health.mutable_problems()->pointer_end(),
+                   [](const v1::Finding* a, const v1::Finding* b) { return a->severity() > b->severity(); });
+}
+
+// `answer` holds a Summary or Reports. Returns true if it is incomplete, and has then finished the call with a note.
+template <class Answer>
+bool GaveUpOnArchives(common::UnaryCall* call, const absl::StatusOr<Answer>& answer, v1::GetHealthResponse& health) {
+  if (answer.ok() && answer->missing.empty()) return false;
+  const std::string why = answer.ok() ? answer->missing[0].shard() + ": " + answer->missing[0].why()
+                                      : std::string(answer.status().message());
+  AddProblem(admin::MakeProblem("archives_unknown", {{"detail", why}}), health);
+  call->Finish(grpc::Status::OK);
+  return true;
 }
 
 v1::GetAccessResponse::User UserProto(const security::User& user) {
@@ -88,12 +107,43 @@ InsightHandler::InsightHandler(Env env) : RpcService("fulmar.admin.v1.InsightSer
 }
 
 void InsightHandler::GetHealth(Call* call, const v1::GetHealthRequest*, v1::GetHealthResponse* response) {
-  env_.survey.AskAll([call, response](absl::StatusOr<v1::GetClusterStatusResponse> status) {
+  env_.survey.AskAll([this, call, response](absl::StatusOr<v1::GetClusterStatusResponse> status) {
     if (Refused(call, status.status())) return;
     for (const admin::Problem& problem : admin::ProblemsOf(*status)) *response->add_problems() = FindingOf(problem);
     *response->mutable_status() = *std::move(status);
-    call->Finish(grpc::Status::OK);
+    // While a part is down, further questions would only wait for it.
+    if (!response->problems().empty() && response->problems(0).severity() == v1::Finding::DOWN)
+      return call->Finish(grpc::Status::OK);
+    FindArchives(call, response);
   });
+}
+
+void InsightHandler::FindArchives(Call* call, v1::GetHealthResponse* response) {
+  WithSummary([this, call, response](const absl::StatusOr<Summary>& summary) {
+    if (GaveUpOnArchives(call, summary, *response)) return;
+    std::vector<std::string> groups;
+    for (const v1::GroupFigures& group : summary->groups) {
+      if (admin::IsArchiveGroup(group.name())) groups.push_back(group.name());
+    }
+    LookAtArchives(call, std::move(groups), response);
+  });
+}
+
+void InsightHandler::LookAtArchives(Call* call, std::vector<std::string> groups, v1::GetHealthResponse* response) {
+  if (groups.empty()) return call->Finish(grpc::Status::OK);
+  v1::ShardQuestion question;
+  question.set_group(groups.back());
+  groups.pop_back();
+  auto look = [this, call, rest = std::move(groups), response](const absl::StatusOr<Reports>& reports) {
+    if (absl::IsNotFound(reports.status())) return LookAtArchives(call, rest, response);  // deleted since the summary
+    if (GaveUpOnArchives(call, reports, *response)) return;
+    v1::DescribeGroupResponse group;
+    for (const v1::ShardReport& report : reports->answers) admin::AddDescription(report.group(), group);
+    for (const admin::Problem& problem : admin::ProblemsOfArchive(group, env_.clock.Now()))
+      AddProblem(problem, *response);
+    LookAtArchives(call, rest, response);
+  };
+  env_.shards.Ask(question, OnExecutor<Reports>(std::move(look)));
 }
 
 void InsightHandler::RankTopics(Call* call, const v1::RankRequest* request, v1::RankTopicsResponse* response) {
@@ -218,8 +268,15 @@ void InsightHandler::AnswerFromReports(Call* call, v1::ShardQuestion question, M
 }
 
 void InsightHandler::AnswerFromSummary(Call* call, std::function<void(const Summary&)> fill) {
-  env_.executor.Post([this, waiting = Waiting{call, std::move(fill)}] {
-    waiting_.push_back(waiting);
+  WithSummary([call, fill = std::move(fill)](const absl::StatusOr<Summary>& summary) {
+    if (summary.ok()) fill(*summary);
+    call->Finish(ToGrpc(summary.status()));
+  });
+}
+
+void InsightHandler::WithSummary(UseSummary use) {
+  env_.executor.Post([this, use = std::move(use)] {
+    waiting_.push_back(use);
     if (summary_.ok()) return AnswerWaiting();
     if (waiting_.size() == 1) RenewSummary();
   });
@@ -249,10 +306,7 @@ void InsightHandler::KeepSummary(absl::StatusOr<Summary> summary) {
 }
 
 void InsightHandler::AnswerWaiting() {
-  for (const Waiting& waiting : std::exchange(waiting_, {})) {
-    if (summary_.ok()) waiting.fill(*summary_);
-    waiting.call->Finish(ToGrpc(summary_.status()));
-  }
+  for (const UseSummary& use : std::exchange(waiting_, {})) use(summary_);
 }
 
 }  // namespace fulmar::insight

@@ -2,6 +2,7 @@
 #define FULMAR_INSIGHT_INSIGHT_HANDLER_H_
 
 #include <functional>
+#include <string>
 #include <utility>
 #include <vector>
 
@@ -33,10 +34,7 @@ class InsightHandler final : public common::RpcService {
 
  private:
   using Call = common::UnaryCall;
-  struct Waiting {
-    Call* call;
-    std::function<void(const Summary&)> fill;
-  };
+  using UseSummary = std::function<void(const absl::StatusOr<Summary>&)>;
 
   void GetHealth(Call* call, const v1::GetHealthRequest* request, v1::GetHealthResponse* response);
   void RankTopics(Call* call, const v1::RankRequest* request, v1::RankTopicsResponse* response);
@@ -51,10 +49,15 @@ class InsightHandler final : public common::RpcService {
                           v1::SearchTransactionsResponse* response);
   void GetAccess(Call* call, const v1::GetAccessRequest* request, v1::GetAccessResponse* response);
 
+  // Both add the problems of archives, which only their groups show, and finish the call.
+  void FindArchives(Call* call, v1::GetHealthResponse* response);
+  void LookAtArchives(Call* call, std::vector<std::string> groups, v1::GetHealthResponse* response);
+
   // Both run `fill` on the executor and finish the call.
   void AnswerFromReports(Call* call, v1::ShardQuestion question, MissingShards* missing,
                          std::function<void(Reports&)> fill);
   void AnswerFromSummary(Call* call, std::function<void(const Summary&)> fill);
+  void WithSummary(UseSummary use);
   void RenewSummary();
   void KeepSummary(absl::StatusOr<Summary> summary);
   void AnswerWaiting();
@@ -71,7 +74,7 @@ class InsightHandler final : public common::RpcService {
   const Env env_;
   // Of the executor. All consoles share one summary.
   absl::StatusOr<Summary> summary_;
-  std::vector<Waiting> waiting_;
+  std::vector<UseSummary> waiting_;
 };
 
 }  // namespace fulmar::insight

@@ -10,6 +10,7 @@
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
+#include "services/index/pop_marks.h"
 
 namespace fulmar::insight {
 namespace {
@@ -36,6 +37,7 @@ std::optional<double> ScoreOf(const v1::GroupFigures& group, v1::RankRequest::Or
 }
 
 bool IsWanted(const std::string& name, const std::string& lower_filter) {
+  if (name.starts_with(index::kPopMarkPrefix)) return false;
   if (name.starts_with('%') && !absl::StrContains(lower_filter, '%')) return false;
   return lower_filter.empty() || absl::StrContains(absl::AsciiStrToLower(name), lower_filter);
 }

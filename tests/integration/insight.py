@@ -7,6 +7,7 @@ import subprocess
 import time
 
 from classic_consumer import FIRST, Member
+from classic_pop import set_mode
 from console_client import LISTEN, WRITABLE, Api, bodies, encoded, message
 from harness import case, check, same, until
 from shards import Shards
@@ -141,6 +142,59 @@ def _(context):
         same(api.lag(kind), 5 + 2 - 1)
         server.ctl(*reset, "--time", preview["wayBack"])
         check(api.lag(kind) >= 8, "the way back")
+
+
+@case("insight: health names a stalled archive, as cluster status does")
+def _(context):
+    cluster = ShardsWithConsole(context, "a")
+    alone, its_api = standalone(context)
+    for server, broker, api in ((alone, alone, its_api), (cluster.registry, cluster.brokers["a"], cluster.api)):
+        api.topic("orders")
+        api.group("fulmar-archive", "orders")
+        api.group("fulmar-archive-sound", "orders")
+        same(api("GetHealth")["problems"], [])
+        archive = Member(broker, "fulmar-archive", ["orders"], "vault@7@archive-stalled")
+        until(lambda server=server: "archive_stalled" in str(server.cluster()), 30, "the status names it")
+        same(
+            [(problem["code"], problem["arguments"]) for problem in api("GetHealth")["problems"]],
+            [("archive_stalled", {"group": "fulmar-archive", "host": "vault"})],
+        )
+        same(archive.members(), [archive.client])
+
+
+@case("insight: the marks of groups that pop are in no ranking")
+def _(context):
+    server, api = standalone(context)
+    api.topic("orders")
+    api.group("billing", "orders")
+    set_mode(server, "billing", "orders", "POP")
+    api.topic("shop%later")
+    until(lambda: api("RankTopics", filter="later")["total"], 30, "the shard knows both")
+    same([topic["name"] for topic in api("RankTopics", filter="%")["topics"]], ["shop%later"])
+
+
+@case("insight: a topic lists the group that waits for it but has never connected")
+def _(context):
+    _, api = standalone(context)
+    api("CreateGroup", group={"name": "billing"})
+    for topic in ("orders", "parcels"):
+        api.topic(topic)
+        api.send(topic, "a", "b")
+    readings = api("ExplainTopic", name="orders")["readings"]
+    same([(reading["group"], reading["backlog"]["lag"]) for reading in readings], [("billing", "2")])
+
+
+@case("insight: receive --follow outlasts a quota that refuses it")
+def _(context):
+    server, api = standalone(context)
+    api.topic("orders")
+    api.send("orders", *["x" * 100] * 50)
+    api.group("billing", "orders", quota={"bytes": 10})
+    with consuming(server, "orders", "billing", "--ack", "--wait=1s"):
+        until(lambda: server.metric('fulmar_broker_throttled_total{call="receive"') >= 2, 30, "a second refusal")
+        same(api.causes("billing"), ["quota"])
+        server.ctl("group", "update", "billing", "--quota-bytes=0")
+        until(lambda: api.lag("billing") == 0, 30, "the rest")
 
 
 @case("insight: rankings filter, sort and page")
