@@ -39,7 +39,8 @@ constexpr Cause kBlocked{
 constexpr Cause kUnacknowledged{
     "unacknowledged", v1::Finding::DEGRADED,
     "A consumer has had a message of {topic} for {seconds} s without acknowledging it.",
-    "Check whether the client {client} hangs. The message comes again when its invisible time ends."};
+    "Check whether the client {client} hangs. The message comes again when its invisible time ends, or at once if you "
+    "reset the group to the time of its oldest waiting message."};
 constexpr Cause kQuota{"quota", v1::Finding::DEGRADED, "The group's quota slows down the deliveries from {topic}.",
                        "Raise or remove the quota in the group's settings."};
 constexpr Cause kRetries{

@@ -106,10 +106,11 @@ std::string Text(const v1::PreviewResetResponse& answer) {
                     absl::StrCat(move.again()), absl::StrCat(move.skipped()), move.client_id()});
   }
   const bool incomplete = !answer.missing().empty();
-  return absl::StrCat(answer.approximate() ? "about " : "", Count(answer.again(), incomplete),
-                      " messages would come again, and ", Count(answer.skipped(), incomplete),
-                      " would be skipped; nothing was changed\n\n",
-                      Table({"SHARD", "QUEUE", "FROM", "TO", "AGAIN", "SKIPPED", ""}, rows));
+  return absl::StrCat(
+      answer.approximate() ? "about " : "", Count(answer.again(), incomplete), " messages would come again, and ",
+      Count(answer.skipped(), incomplete), " would be skipped; nothing was changed\n",
+      "Messages that are in flight or wait for a retry would also come again, unless they are skipped.\n\n",
+      Table({"SHARD", "QUEUE", "FROM", "TO", "AGAIN", "SKIPPED", ""}, rows));
 }
 
 std::string Text(const v1::GetAccessResponse& answer) {

@@ -35,7 +35,7 @@ const spans = (
 /** In the largest unit that fits twice: "90 sec", "3 min". */
 export function span(seconds: number) {
   const unit = spans.find(({ size }) => seconds >= 2 * size || size === 1);
-  return unit ? unit.format(Math.max(0, seconds) / unit.size) : "";
+  return unit ? unit.format(Math.floor(Math.max(0, seconds) / unit.size)) : "";
 }
 
 export const age = (time?: Timestamp) => (time ? span((Date.now() - timestampMs(time)) / 1000) : "–");

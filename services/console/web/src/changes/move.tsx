@@ -1,5 +1,5 @@
 import type { ResetGroupOffsetRequest } from "@admin";
-import { timestampDate, timestampFromMs } from "@bufbuild/protobuf/wkt";
+import { type Timestamp, timestampDate, timestampFromMs } from "@bufbuild/protobuf/wkt";
 import type { PreviewResetResponse, QueueMove } from "@insight";
 import { Button, NativeSelect, Radio, SimpleGrid, Text, TextInput } from "@mantine/core";
 import { useState } from "react";
@@ -24,6 +24,11 @@ function targetOf(preset: string): Target {
   return { preset, time: minutes === undefined ? "" : new Date(Date.now() - minutes * 60_000).toISOString() };
 }
 
+const targetAt = (time?: Timestamp): Target => ({
+  preset: "custom",
+  time: time ? timestampDate(time).toISOString() : "",
+});
+
 function positionOf({ preset, time }: Target): ResetGroupOffsetRequest["to"] | undefined {
   if (preset === "earliest" || preset === "latest") return { case: preset, value: true };
   return time ? { case: "time", value: timestampFromMs(Date.parse(time)) } : undefined;
@@ -37,11 +42,16 @@ const columns: Column<QueueMove>[] = [
   { title: t.move.skipped, number: true, cell: (move) => count(move.skipped) },
 ];
 
-function Effect({ preview }: { preview: PreviewResetResponse }) {
+/** A preview counts only finished messages as coming again. A move also repeats the `begun` ones. */
+const effectOf = ({ again, skipped }: PreviewResetResponse, begun: bigint) =>
+  begun && !again && !skipped ? t.move.onlyBegun : t.move.effect(again, skipped);
+
+function Effect({ preview, begun }: { preview: PreviewResetResponse; begun: bigint }) {
   if (preview.missing.length > 0) return <Missing shards={preview.missing} />;
   return (
     <>
-      <Notice tone={preview.skipped > 0 ? "warning" : "note"} title={t.move.effect(preview.again, preview.skipped)}>
+      <Notice tone={preview.skipped > 0 ? "warning" : "note"} title={effectOf(preview, begun)}>
+        {begun > 0 && <div>{t.move.begun(begun)}</div>}
         {preview.approximate ? t.move.approximate : t.move.beforeFilters}
       </Notice>
       <details>
@@ -57,22 +67,26 @@ function actionOf(preview?: PreviewResetResponse) {
   return preview?.again ? t.move.replay(preview.again) : t.move.only;
 }
 
-export function MoveForm({ group, topics }: { group: string; topics: string[] }) {
+/** `from` is a time to propose. */
+export function MoveForm({ group, topics, from }: { group: string; topics: string[]; from?: Timestamp }) {
   const [topic, setTopic] = useState(topics[0] ?? "");
-  const [target, setTarget] = useState(targetOf(""));
-  const [moved, setMoved] = useState<PreviewResetResponse>();
+  const [target, setTarget] = useState(from ? targetAt(from) : targetOf(""));
+  const [moved, setMoved] = useState<{ effect: string; wayBack?: Timestamp }>();
   const request = { group, topic, to: positionOf(target) };
   const isComplete = topic !== "" && request.to !== undefined;
   const preview = useInsight("previewReset", request, { enabled: isComplete && !moved, gcTime: 0 });
+  const figures = useInsight("explainGroup", { name: group }).data?.figures;
+  const backlog = figures?.readings.find((reading) => reading.topic === topic)?.backlog;
+  const begun = backlog && target.preset !== "latest" ? backlog.inFlight + backlog.waitingRetry : 0n;
 
   async function move() {
     const latest = await insight.previewReset(request);
     await admin.resetGroupOffset(request);
-    setMoved(latest);
+    setMoved({ effect: effectOf(latest, begun), wayBack: latest.wayBack });
   }
 
   function offerWayBack() {
-    setTarget({ preset: "custom", time: moved?.wayBack ? timestampDate(moved.wayBack).toISOString() : "" });
+    setTarget(targetAt(moved?.wayBack));
     setMoved(undefined);
   }
 
@@ -86,7 +100,7 @@ export function MoveForm({ group, topics }: { group: string; topics: string[] })
         }
       >
         <Notice tone="good" title={t.move.done}>
-          {t.move.effect(moved.again, moved.skipped)}
+          {moved.effect}
         </Notice>
         <Text c="dimmed">{t.move.backHint}</Text>
       </Outcome>
@@ -133,7 +147,7 @@ export function MoveForm({ group, topics }: { group: string; topics: string[] })
           onChange={(event) => setTarget({ preset: "custom", time: fromInputTime(event.target.value) })}
         />
       )}
-      {isComplete && <Loaded query={preview}>{(preview) => <Effect preview={preview} />}</Loaded>}
+      {isComplete && <Loaded query={preview}>{(preview) => <Effect preview={preview} begun={begun} />}</Loaded>}
     </Confirm>
   );
 }

@@ -1,4 +1,4 @@
-import { Combobox, Kbd, Loader, Text, TextInput, useCombobox } from "@mantine/core";
+import { Combobox, Group, Kbd, Loader, Text, TextInput, useCombobox } from "@mantine/core";
 import { useDebouncedValue, useHotkeys } from "@mantine/hooks";
 import { useQuery } from "@tanstack/react-query";
 import { Search as SearchIcon } from "lucide-react";
@@ -6,6 +6,7 @@ import { useEffect, useRef, useState } from "react";
 import { insight, once } from "../api";
 import { searchPage } from "../messages/list";
 import { excerptOf, keyOfMessage, linkToMessage, topicOf } from "../messages/message";
+import { Time } from "../parts/layout";
 import { linkTo } from "../route";
 import { t } from "../text";
 
@@ -31,7 +32,12 @@ function Hits({ hits }: { hits: Awaited<ReturnType<typeof findEverywhere>> }) {
       <Combobox.Group label={t.pages.messages}>
         {hits.messages.map((message) => (
           <Combobox.Option key={keyOfMessage(message)} value={linkToMessage(message)}>
-            <Text fw={600}>{topicOf(message)}</Text>
+            <Group justify="space-between" gap={0}>
+              <Text fw={600} className="wrap">
+                {topicOf(message)}
+              </Text>
+              <Time of={message.message?.systemProperties?.storeTimestamp} />
+            </Group>
             <bdi className="excerpt mono">{excerptOf(message)}</bdi>
           </Combobox.Option>
         ))}

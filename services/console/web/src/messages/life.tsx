@@ -1,7 +1,7 @@
 import { type MessageTrace, type TraceEvent, TraceKind } from "@admin";
 import { timestampMs } from "@bufbuild/protobuf/wkt";
-import { Group, Paper, Text, Timeline } from "@mantine/core";
-import type { ReactNode } from "react";
+import { Anchor, Group, Paper, Text, Timeline } from "@mantine/core";
+import { type ReactNode, useState } from "react";
 import { useInsight } from "../api";
 import { exactMoment } from "../format";
 import { NameLink } from "../parts/layout";
@@ -33,7 +33,51 @@ function eventsByGroup(traces: MessageTrace[]) {
   return byGroup;
 }
 
-function Story({ label, title, events }: { label: string; title: ReactNode; events: TraceEvent[] }) {
+const itemOf = (event: TraceEvent) => (
+  <Timeline.Item key={`${msOf(event)} ${event.kind} ${event.attempt} ${event.clientId}`}>
+    <Text lh={1} mb={4}>
+      {t.events[event.kind]}
+      {event.kind === TraceKind.DELIVERED && ` · ${t.attempt(event.attempt)}`}
+    </Text>
+    <Text size="xs" c="dimmed" className="wrap">
+      {exactMoment(msOf(event))}
+      {event.clientId && " · "}
+      <bdi>{event.clientId}</bdi>
+    </Text>
+  </Timeline.Item>
+);
+
+/** Many attempts would push the other groups out of sight, so only the first event and the last two show at first. */
+function Events({ events }: { events: TraceEvent[] }) {
+  const [showsAll, setShowsAll] = useState(false);
+  const items = events.map(itemOf);
+  const between = events.length - 3;
+  if (between > 1 && !showsAll) {
+    items.splice(
+      1,
+      between,
+      <Timeline.Item key="more">
+        <Anchor component="button" display="block" lh={1} c="var(--accent)" onClick={() => setShowsAll(true)}>
+          {t.moreEvents(between)}
+        </Anchor>
+      </Timeline.Item>,
+    );
+  }
+  return (
+    <Timeline className="events" mt="sm" bulletSize={12} lineWidth={2} active={items.length}>
+      {items}
+    </Timeline>
+  );
+}
+
+interface StoryProps {
+  label: string;
+  title: ReactNode;
+  events: TraceEvent[];
+  filters?: string[];
+}
+
+function Story({ label, title, events, filters = [] }: StoryProps) {
   const last = events.at(-1);
   return (
     <Paper withBorder p="sm" role="group" aria-label={label}>
@@ -47,22 +91,11 @@ function Story({ label, title, events }: { label: string; title: ReactNode; even
           <State tone="unknown">{t.noDelivery}</State>
         )}
       </Group>
-      {last && (
-        <Timeline className="events" mt="sm" bulletSize={12} lineWidth={2} active={events.length}>
-          {events.map((event) => (
-            <Timeline.Item key={`${msOf(event)} ${event.kind} ${event.attempt} ${event.clientId}`}>
-              <Text lh={1} mb={4}>
-                {t.events[event.kind]}
-                {event.kind === TraceKind.DELIVERED && ` · ${t.attempt(event.attempt)}`}
-              </Text>
-              <Text size="xs" c="dimmed" className="wrap">
-                {exactMoment(msOf(event))}
-                {event.clientId && " · "}
-                <bdi>{event.clientId}</bdi>
-              </Text>
-            </Timeline.Item>
-          ))}
-        </Timeline>
+      {last && <Events events={events} />}
+      {!last && filters.some((filter) => filter !== "*") && (
+        <Text size="xs" c="dimmed" className="wrap">
+          {t.filter}: <bdi>{filters.join(", ")}</bdi>
+        </Text>
       )}
     </Paper>
   );
@@ -71,12 +104,12 @@ function Story({ label, title, events }: { label: string; title: ReactNode; even
 /** What each group of the topic has done with a message, including the groups that have not received it. */
 export function Life({ messageId, topic }: { messageId: string; topic: string }) {
   const traces = useInsight("searchTraces", { messageId });
-  const readers = useInsight("explainTopic", { name: topic }).data?.readings.map(({ group }) => group) ?? [];
+  const readings = useInsight("explainTopic", { name: topic }).data?.readings ?? [];
   return (
     <Loaded query={traces}>
       {({ found, missing }) => {
         const events = eventsByGroup(found?.traces ?? []);
-        const groups = [...new Set([...events.keys(), ...readers.toSorted()])];
+        const groups = [...new Set([...events.keys(), ...readings.map(({ group }) => group).sort()])];
         return (
           <>
             <Missing shards={missing} />
@@ -86,6 +119,7 @@ export function Life({ messageId, topic }: { messageId: string; topic: string })
                 label={group || t.producer}
                 title={group ? <NameLink page="groups" name={group} /> : t.producer}
                 events={events.get(group) ?? []}
+                filters={readings.find((reading) => reading.group === group)?.filters}
               />
             ))}
             <Text size="xs" c="dimmed">

@@ -16,6 +16,7 @@ import { Card, Figure, Page, Tile } from "../parts/layout";
 import { Readings } from "../parts/readings";
 import { Empty, Loaded, Missing, Notice } from "../parts/states";
 import { type Column, PagedTable } from "../parts/table";
+import { linkTo } from "../route";
 import { t } from "../text";
 import { DeadLetterCount } from "./groups";
 
@@ -94,16 +95,34 @@ function Remedy({ cause, group, figures }: Props & { cause: Finding }) {
       {["blocked", "retries", "unacknowledged"].includes(cause.code) && reading?.obstacle && (
         <ObstacleLink topic={reading.topic} obstacle={reading.obstacle} />
       )}
+      {cause.code === "unacknowledged" && reading && (
+        <Change label={t.move.now} subject={group.name}>
+          <MoveForm group={group.name} topics={[reading.topic]} from={reading.backlog?.oldest} />
+        </Change>
+      )}
       {["blocked", "quota"].includes(cause.code) && <EditSettings of={group} />}
     </>
   );
 }
 
+function DeadLetterNotice({ figures: { name, waitingDeadLetters } }: { figures: GroupFigures }) {
+  const link = (
+    <Button component="a" variant="default" href={linkTo("dead-letters", { name })}>
+      {t.showDeadLetters}
+    </Button>
+  );
+  return (
+    <Notice tone="note" title={t.failedForGood(waitingDeadLetters)} actions={link}>
+      {t.failedForGoodHint}
+    </Notice>
+  );
+}
+
 function Diagnosis({ group, figures }: Props) {
-  const { backlog, causes, incomplete } = figures;
+  const { backlog, causes, incomplete, waitingDeadLetters } = figures;
   return (
     <>
-      {causes.length === 0 && !incomplete && (
+      {causes.length === 0 && !incomplete && !waitingDeadLetters && (
         <Notice tone="good" title={backlog?.lag ? t.groupKeepsUp : t.nothingWaits} />
       )}
       {causes.map((cause) => (
@@ -113,6 +132,7 @@ function Diagnosis({ group, figures }: Props) {
           actions={<Remedy cause={cause} group={group} figures={figures} />}
         />
       ))}
+      {waitingDeadLetters > 0 && <DeadLetterNotice figures={figures} />}
       <div className="tiles">
         <Tile label={t.lag}>
           <Figure value={backlog?.lag} incomplete={incomplete} short />

@@ -20,6 +20,8 @@ const rateLines: Line[] = [
   { field: "doneRate", color: "good" },
 ];
 const lagLines: Line[] = [{ field: "lag", color: "warning" }];
+// Whole steps of 1, 2 and 5, because labels have one decimal: a line at 1,250 would read 1.3K.
+const steps = Array.from({ length: 16 }, (_, power) => [1, 2, 5].map((step) => step * 10 ** power)).flat();
 const isKnown = (value: number) => !Number.isNaN(value);
 
 /** The last `seconds`, from the first known point on. Unknown points become gaps. */
@@ -64,7 +66,13 @@ function optionsOf(lines: Line[], palette: Palette, width: number, topic?: strin
         grid: { show: false },
         values: (_plot, ticks, _axis, _space, step) => ticks.map((tick) => clock(tick, step < 60)),
       },
-      { ...axis, size: 44, grid: { stroke: palette.border, width: 1 }, values: (_plot, ticks) => ticks.map(compact) },
+      {
+        ...axis,
+        size: 44,
+        incrs: steps,
+        grid: { stroke: palette.border, width: 1 },
+        values: (_plot, ticks) => ticks.map(compact),
+      },
     ],
     series: [
       { label: t.time, value: legend((second) => clock(second, true)) },

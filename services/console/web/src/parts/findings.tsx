@@ -39,5 +39,6 @@ export function GroupState({ group }: { group: GroupFigures }) {
   const labels: Partial<Record<string, string>> = t.causes;
   if (cause) return <State tone={toneOf(cause)}>{labels[cause.code] ?? cause.code}</State>;
   if (group.incomplete) return <State tone="unknown">{t.unknown}</State>;
+  if (group.waitingDeadLetters > 0) return <State tone="note">{t.hasDeadLetters}</State>;
   return <State tone="good">{group.consumers > 0 ? t.keepsUp : t.idle}</State>;
 }

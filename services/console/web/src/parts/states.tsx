@@ -2,7 +2,7 @@ import { Code, ConnectError } from "@connectrpc/connect";
 import type { MissingShard } from "@insight";
 import { Button, Group, Loader, Stack, Text } from "@mantine/core";
 import { CircleCheck, CircleHelp, Inbox, Info, OctagonAlert, TriangleAlert } from "lucide-react";
-import type { ReactNode } from "react";
+import { createContext, type ReactNode, useContext } from "react";
 import { moment } from "../format";
 import { t } from "../text";
 
@@ -83,7 +83,7 @@ export function Failure({ error, retry }: { error: unknown; retry?: () => void }
         )
       }
     >
-      {rawMessage}
+      {!(cause instanceof TypeError) && rawMessage}
     </Notice>
   );
 }
@@ -112,9 +112,13 @@ interface Query<Data> {
   refetch: () => unknown;
 }
 
+/** True inside of data whose refresh has failed, so that one outage makes one notice. */
+const Stale = createContext(false);
+
 /** Shows a query's data, or why there is none. If a refresh fails, the last data stays, in gray and with its time. */
 export function Loaded<Data>({ query, children }: { query: Query<Data>; children: (data: Data) => ReactNode }) {
   const { data, error } = query;
+  const isReported = useContext(Stale);
   const failure = error && <Failure error={error} retry={() => query.refetch()} />;
   if (data === undefined)
     return (
@@ -127,9 +131,11 @@ export function Loaded<Data>({ query, children }: { query: Query<Data>; children
     );
   return (
     <>
-      {failure}
-      {error && <Text c="dimmed">{t.staleSince(moment(query.dataUpdatedAt))}</Text>}
-      <Stack className={error ? "stale" : undefined}>{children(data)}</Stack>
+      {!isReported && failure}
+      {!isReported && error && <Text c="dimmed">{t.staleSince(moment(query.dataUpdatedAt))}</Text>}
+      <Stack className={error ? "stale" : undefined}>
+        <Stale value={isReported || error !== null}>{children(data)}</Stale>
+      </Stack>
     </>
   );
 }

@@ -6,6 +6,10 @@ const some = (amount: Amount, one: string, many = `${one}s`) => `${count(amount)
 /** Text and remedy by code. The server's own English is used for all others. */
 const findings: Partial<Record<string, [string, string]>> = {
   suspended: ["The group is suspended, so it receives nothing.", "Resume it when its consumers are ready."],
+  unacknowledged: [
+    "A consumer has had a message of {topic} for {duration} without acknowledging it.",
+    "Check whether the client {client} hangs or has ended. The message comes again when its invisible time ends.",
+  ],
   catching_up: ["The group is catching up in {topic}, and needs about {duration} more.", "Wait, or add consumers."],
 };
 
@@ -156,6 +160,10 @@ export const en = {
   idle: "No lag",
   keepsUp: "Keeps up",
   groupKeepsUp: "The group keeps up with its messages.",
+  failedForGood: (letters: Amount) => `${some(letters, "message has", "messages have")} failed every attempt.`,
+  failedForGoodHint: "Fix the cause, and then send the dead letters again.",
+  showDeadLetters: "Show the dead letters",
+  hasDeadLetters: "Has dead letters",
   nothingWaits: "No message waits for this group.",
   causes: {
     suspended: "Suspended",
@@ -193,6 +201,10 @@ export const en = {
     },
     effect: (again: Amount, skipped: Amount) =>
       `${again ? some(again, "message comes", "messages come") : "No message comes"} again, and ${skipped ? some(skipped, "is", "are") : "none is"} skipped.`,
+    now: "Deliver again now",
+    onlyBegun: "Only unfinished messages come again, and none is skipped.",
+    begun: (messages: Amount) =>
+      `${some(messages, "message is", "messages are")} in flight or waiting for a retry. Those that are not skipped are delivered again at once.`,
     beforeFilters: "Counted now, and before the consumers' filters. Other groups are not affected.",
     approximate: "These numbers are estimates. Other groups are not affected.",
     byQueue: "By queue",
@@ -319,6 +331,7 @@ export const en = {
   export: (messages: Amount) => `Export ${count(messages)}`,
   life: "What happened to it",
   producer: "Producer",
+  moreEvents: (events: Amount) => `Show ${some(events, "more event")}`,
   noDelivery: "No delivery recorded",
   attempt: (number: number) => `attempt ${number}`,
   traceHint: "Old events are removed. Classic consumers pull messages, and do not acknowledge each one.",
@@ -451,7 +464,8 @@ export const en = {
   sendsTo: "Sends to",
   receivesFrom: "Receives from",
   audit: "Logins and requested changes",
-  auditHint: "The last 1,000 at this server since it started. Its log has all of them, and also sends and searches.",
+  auditHint:
+    "The last 1,000 at this server since it started. Its log has all of them, and also sends and searches. Without users, only calls to the console's port are recorded.",
   call: "Call",
   request: "Request",
 };

@@ -16,7 +16,7 @@ export const findings: Record<string, [string, string]> = {
   ],
   unacknowledged: [
     "有消费者收到 {topic} 的消息已有 {duration}，仍未确认。",
-    "请检查客户端 {client} 是否卡住。不可见时间结束后，消息会重新投递。",
+    "请检查客户端 {client} 是否卡住或已退出。不可见时间结束后，消息会重新投递。",
   ],
   quota: ["消费者组的配额限制了 {topic} 的投递速度。", "请在消费者组的设置中调高或取消配额。"],
   retries: [

@@ -148,6 +148,10 @@ export const zh: typeof en = {
   idle: "无堆积",
   keepsUp: "正常",
   groupKeepsUp: "此消费者组消费正常。",
+  failedForGood: (letters) => `${count(letters)} 条消息的所有投递均已失败。`,
+  failedForGoodHint: "请先排除故障，再重新投递死信。",
+  showDeadLetters: "查看死信",
+  hasDeadLetters: "有死信",
   nothingWaits: "此消费者组没有待消费的消息。",
   causes: {
     suspended: "已暂停",
@@ -184,6 +188,9 @@ export const zh: typeof en = {
       custom: "指定时间",
     },
     effect: (again, skipped) => `${count(again)} 条消息将重新投递，${count(skipped)} 条将被跳过。`,
+    now: "立即重新投递",
+    onlyBegun: "仅重新投递未完成的消息，不跳过任何消息。",
+    begun: (messages) => `${count(messages)} 条消息正在处理或等待重试，其中未被跳过的将立即重新投递。`,
     beforeFilters: "按当前数据统计，未考虑消费者的过滤条件。不影响其他消费者组。",
     approximate: "以上数量为估算值。不影响其他消费者组。",
     byQueue: "按队列查看",
@@ -310,6 +317,7 @@ export const zh: typeof en = {
   export: (messages) => `导出 ${count(messages)} 条`,
   life: "消息轨迹",
   producer: "生产者",
+  moreEvents: (events) => `显示其余 ${count(events)} 条记录`,
   noDelivery: "没有投递记录",
   attempt: (number) => `第 ${number} 次`,
   traceHint: "较早的轨迹会被清理。Remoting 协议的消费者拉取消息，不逐条确认。",
@@ -440,7 +448,8 @@ export const zh: typeof en = {
   sendsTo: "可发送的主题",
   receivesFrom: "可订阅的主题",
   audit: "登录与变更请求",
-  auditHint: "此服务器启动以来的最近 1,000 条记录。完整记录（包括发送和搜索）请见服务器日志。",
+  auditHint:
+    "此服务器启动以来的最近 1,000 条记录。完整记录（包括发送和搜索）请见服务器日志。未配置用户时，只记录通过控制台端口的调用。",
   call: "操作",
   request: "请求",
 };

@@ -1,0 +1,66 @@
+"""What the console says when something is stuck, and the way out that it offers."""
+
+import re
+
+from browser import opened
+from harness import case, same, until
+from insight import consuming, standalone
+from playwright.sync_api import expect
+from shop import fail_all, with_orders
+
+
+@case("stuck: what a hanging consumer holds is delivered again, and the preview says so")
+def _(context):
+    server, api = standalone(context)
+    with_orders(api, 5)
+    server.ctl("receive", "orders", "--group=billing", "--max=5", "--invisible=2h")
+    with consuming(server, "orders", "billing", "--ack"), opened(context, api.address, "groups?name=billing") as tab:
+        tab.click("Deliver again now")
+        tab.sees("Only unfinished messages come again, and none is skipped.", "5 messages are in flight")
+        tab.screenshot("deliver-again")
+        same(api.lag("billing"), 5)
+        tab.click("Move the group")
+        tab.sees("The group has moved.", "Only unfinished messages come again")
+        tab.confirm("Done")
+        tab.sees("No message waits for this group.")
+
+
+@case("stuck: a group whose messages all failed does not look healthy")
+def _(context):
+    server, api = standalone(context)
+    with_orders(api, 3)
+    fail_all(server, api, "shipping", "orders", 3)
+    with opened(context, api.address) as tab:
+        tab.sees("Has dead letters", within=tab.row("shipping"))
+        tab.click("shipping", "link")
+        tab.sees("3 messages have failed every attempt.")
+        expect(tab.main).not_to_contain_text("No message waits")
+        tab.click("Show the dead letters", "link")
+        tab.sees("Waiting", within=tab.row('"order": 4700'))
+
+
+@case("stuck: the life of a message folds many attempts, and shows the filter of a group that did not get it")
+def _(context):
+    server, api = standalone(context)
+    with_orders(api, 1)
+    with consuming(server, "orders", "billing", "--invisible=1s"):
+        until(lambda: api.figures("billing")["readings"][0].get("obstacle", {}).get("attempt", 0) > 5, 60, "attempts")
+    with consuming(server, "orders", "picky", "--tag=paid"), opened(context, api.address) as tab:
+        tab.fill("Search", "4700")
+        tab.click(re.compile(r"orders.*\d\d:\d\d:\d\d.*4700"), "option")
+        tab.sees("No delivery recorded", "Filter: paid", within=tab.box("picky"))
+        expect(tab.box("billing")).not_to_contain_text("attempt 3")
+        tab.screenshot("many-attempts")
+        tab.click(re.compile(r"Show \d+ more events"))
+        tab.sees("attempt 3", within=tab.box("billing"))
+
+
+@case("stuck: a server that stops answering makes one notice")
+def _(context):
+    server, api = standalone(context)
+    with_orders(api, 1)
+    with opened(context, api.address, "groups?name=billing", expected="net::ERR_") as tab:
+        expect(tab.page.locator("canvas").first).to_be_visible()
+        server.stop()
+        expect(tab.page.locator(".stale .stale")).to_be_visible()
+        expect(tab.main.get_by_role("alert")).to_have_count(1)
