@@ -225,8 +225,8 @@ TEST_F(LookupsTest, WhatRetentionRemovedIsNotFoundAndARebuiltIndexIsTheSame) {
   world.Start();
   world.scheduler.RunFor(absl::Milliseconds(1));
   auto after = world.kv->Contents();
-  before.erase("a");
-  after.erase("a");
+  std::erase_if(before, ChangesAtEachStart);
+  std::erase_if(after, ChangesAtEachStart);
   EXPECT_EQ(before, after);
   EXPECT_THAT(ByKey("k"), ElementsAre("new"));
 }

@@ -41,7 +41,7 @@ class ShardHeldTest : public testing::Test {
   // Of the index, but for how far it is.
   std::map<std::string, std::string> Contents() {
     std::map<std::string, std::string> contents = world.kv->Contents();
-    contents.erase("a");
+    std::erase_if(contents, ChangesAtEachStart);
     return contents;
   }
   // What the log alone makes, against what was there.

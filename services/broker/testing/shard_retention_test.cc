@@ -43,7 +43,7 @@ class ShardRetentionTest : public testing::Test {
   // A start appends (an empty entry of the new term), so the applied point differs; everything else must not.
   std::map<std::string, std::string> Comparable() {
     std::map<std::string, std::string> contents = world.kv->Contents();
-    contents.erase("a");
+    std::erase_if(contents, ChangesAtEachStart);
     return contents;
   }
   LogPosition Begin() { return world.Status().log.begin; }

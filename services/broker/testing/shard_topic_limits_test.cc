@@ -54,7 +54,7 @@ class ShardTopicLimitsTest : public testing::Test {
   }
   std::map<std::string, std::string> Index() {
     std::map<std::string, std::string> contents = world.kv->Contents();
-    contents.erase("a");  // a start appends, so the applied point differs
+    std::erase_if(contents, ChangesAtEachStart);
     return contents;
   }
   common::LogCapture quiet;

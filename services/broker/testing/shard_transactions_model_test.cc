@@ -455,7 +455,7 @@ class TransactionWorld {
   void Rebuild() {
     const auto contents = [&] {
       std::map<std::string, std::string> all = world_.kv->Contents();
-      std::erase_if(all, [](const auto& row) { return row.first == "a" || row.first.starts_with("d"); });  // expired dedup rows may differ
+      std::erase_if(all, [](const auto& row) { return ChangesAtEachStart(row) || row.first.starts_with("d"); });  // expired dedup rows may differ
       return all;
     };
     world_.Stop();

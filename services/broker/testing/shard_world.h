@@ -7,6 +7,7 @@
 #include <optional>
 #include <set>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "services/broker/api/shard.h"
@@ -17,10 +18,17 @@
 #include "services/common/sim/sim_clock.h"
 #include "services/common/sim/sim_executor.h"
 #include "services/common/sim/sim_files.h"
+#include "services/index/keys.h"
 #include "services/index/mem_kv.h"
 #include "services/index/ports.h"
+#include "services/index/progress_notes.h"
 
 namespace fulmar::broker {
+
+// Rows of the index that every start writes anew: the applied point, and the list of the log's leaders.
+inline bool ChangesAtEachStart(const std::pair<const std::string, std::string>& row) {
+  return row.first == "a" || row.first == index::ProgressKey(index::kLineageGroup, {0, 0});
+}
 
 // An offset service in memory, for tests: fences by term, and is away on demand. Answers through the executor.
 class FakeProgressStore final : public index::ProgressStore {
