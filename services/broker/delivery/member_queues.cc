@@ -204,10 +204,6 @@ absl::StatusOr<std::optional<int64_t>> MemberQueues::Admit(const PullCommand& pu
       pull.lacks_place && loan.reader != client && std::max(pull.offset, queue.counters.min) != cursor;
   if (is_beyond || has_guessed || (loan.fence && !loan.fence->AdmitPull(client, pull.offset, cursor)))
     return Elsewhere(cursor);
-  // Receivers have gone on while this member was silent, and it would repeat their messages.
-  if (pull.offset == own->pulled_to && std::max(pull.offset, queue.counters.min) < cursor &&
-      !clients_.MembersOf(pull.group).empty())
-    return Elsewhere(cursor);
   loan.reader = client;
   return Elsewhere();
 }

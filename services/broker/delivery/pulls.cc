@@ -58,6 +58,11 @@ void Pulls::Pull(ReceiveId id, PullCommand command, Done<PullOutcome> done) {
   auto waiting = std::make_unique<Waiting>();
   waiting->queue = (*queue)->id;
   waiting->next = command.offset;
+  // Receivers may have gone on while this member was silent. It must not repeat their messages.
+  if (const SubscribedQueue* const own = member_queues_.Of(command);
+      own != nullptr && command.offset == own->pulled_to && command.offset < own->progress.cursor() && !clients_.MembersOf(command.group).empty()) {
+    waiting->next = own->progress.cursor();
+  }
   command.max_messages = std::clamp(command.max_messages, 1, context_.options.max_batch);
   // The clock's millisecond is cut off: one more, so that no poll ends before its time.
   const int64_t wait_ms = absl::ToInt64Milliseconds(command.wait);
