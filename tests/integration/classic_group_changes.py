@@ -136,6 +136,25 @@ def _(context):
     same(offsets(consumer.pull("t", consumer.pulled(0).next).messages), [0, 1, 2])
 
 
+@case("classic groups: an SQL filter that Go's pull consumer calls a tag skips nothing", gate=True)
+def _(context):
+    server = context.server()
+    topic_with(server, 0)
+    for size in (1, 7):
+        fill(server, 1, properties=f"size\1{size}\2TAGS\1a\2")
+    consumer = Consumer(server, "g", language="GO")
+
+    def pull(expression):
+        place = {"consumerGroup": "g", "topic": "t", "queueId": 0, "queueOffset": 0}
+        consumer.send(classic.PULL, **place, maxMsgNums=32, sysFlag=4, subscription=expression, expressionType="TAG")
+        return consumer.pulled(0)
+
+    same(offsets(pull("a || b").messages), [0, 1], "tags need no heartbeat")
+    same(pull("size > 5").next, 0, "before the heartbeat")
+    announce(consumer, "size > 5", 1, "SQL92")
+    same(offsets(pull("size > 5").messages), [1])
+
+
 @case("classic groups: a registry without a leader makes Java 4 ask for its offset again")
 def _(context):
     shards = Shards(context)

@@ -117,16 +117,26 @@ absl::StatusOr<broker::Filter> ConsumePull::FilterOf(const Call& call, std::stri
                                                      bool is_in_request) {
   bool is_sql = call.fields().Text("expressionType") == "SQL92";
   std::string expression(call.fields().Text("subscription"));
+  const auto not_yet = [group] {
+    return errors::ConsumerGroupNotFound(
+        absl::StrCat("the SQL filter of group '", group, "' comes with the client's next heartbeat"));
+  };
   if (!is_in_request) {
     const Subscription* known = AnnouncedBy(*call.session, group, topic);
     const int64_t version = call.fields().NumberOr("subVersion", 0).value_or(0);
     if (known != nullptr && known->version != 0 && version > known->version) known = nullptr;
-    if (known == nullptr && is_sql)
-      return errors::ConsumerGroupNotFound(
-          absl::StrCat("the SQL filter of group '", group, "' comes with the client's next heartbeat"));
+    if (known == nullptr && is_sql) return not_yet();
     if (known == nullptr) return broker::Filter();
     is_sql = known->is_sql;
     expression = known->expression;
+  } else if (!is_sql && call.request.language == kGo && expression.find_first_of(" =<>") != std::string::npos) {
+    // Go's pull consumer calls every filter a tag, except in its heartbeat. As a tag, SQL would skip all messages.
+    const Subscription* const known = AnnouncedBy(*call.session, group, topic);
+    if (known != nullptr && known->expression == expression) {
+      is_sql = known->is_sql;
+    } else if (filters_.Get(broker::FilterKind::kSql, expression).ok()) {
+      return not_yet();
+    }
   }
   return filters_.Get(is_sql ? broker::FilterKind::kSql : broker::FilterKind::kTag, expression);
 }
