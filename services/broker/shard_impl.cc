@@ -28,7 +28,7 @@ ShardImpl::ShardImpl(const ShardOptions& options, Env env)
       progress_(context_, consumers_, [this](const absl::Status& why) { OnRefused(why); },
                 [this](const SubscribedQueue& queue) { progress_copies_.OnFirstWrite(queue); }),
       progress_copies_(context_, consumers_, progress_),
-      readers_(context_, consumers_, progress_),
+      readers_(context_, definitions_, consumers_, progress_),
       history_(context_, {.wait = [this] { return SendsWait(); }, .resume = [this] { RunWaiting(); }}),
       claim_keeper_(context_, {.refused = [this](const absl::Status& why) { OnRefused(why); },
                                .new_leader = [this] { progress_.WriteAll(); },

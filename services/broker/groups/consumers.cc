@@ -153,7 +153,19 @@ Subscription* Consumers::AddReader(Group& group, Topic& topic, const index::Queu
   const uint32_t topic_id = topic.definition.topic_id;
   if (group.deleting || Find(group.definition.name, topic_id, BroadcastInstances::IdOf(elsewhere.instance)) != nullptr) return nullptr;
   if (elsewhere.instance.empty()) return &Ensure(group, topic);
-  return IsArriving(topic_id) ? &Ensure(group, topic, RestoreInstance(elsewhere), Subscribes::kElsewhere) : nullptr;
+  if (!IsArriving(topic_id) || MayInheritBacklog(group, topic, elsewhere.instance)) return nullptr;
+  return &Ensure(group, topic, RestoreInstance(elsewhere), Subscribes::kElsewhere);
+}
+
+bool Consumers::MayInheritBacklog(const Group& group, const Topic& topic, std::string_view client_id) {
+  const std::vector<int64_t>& arrival = arrivals_.at(topic.definition.topic_id);
+  bool may = false;
+  instances_.ForEachOf(group.definition.name, [&](const BroadcastInstances::Instance& other) {
+    if (other.succeeded || !BroadcastInstances::IsSameHost(other.client_id, client_id) || clients_.Connected(other.client_id)) return;
+    const Subscription* const its = Find(group.definition.name, topic.definition.topic_id, other.id);
+    for (size_t i = 0; its != nullptr && i < std::min(its->queues.size(), arrival.size()); ++i) may = may || its->queues[i]->progress.cursor() < arrival[i];
+  });
+  return may;
 }
 
 void Consumers::AddNewQueues(const Topic& topic, absl::FunctionRef<void(SubscribedQueue&)> added) {

@@ -176,6 +176,8 @@ class Consumers {
   BroadcastInstances::Instance* RestoreInstance(const index::QueueProgress& progress);
   // The instance goes on where its predecessor stands. What is out there is open here.
   bool Succeed(SubscribedQueue& queue);
+  // A gone client of the same host has unread messages from before the topic's arrival. This one may be its successor.
+  bool MayInheritBacklog(const Group& group, const Topic& topic, std::string_view client_id);
   void Drop(const std::string& group, uint32_t topic_id, Subscription& subscription, Ended& ended);
 
   ShardContext& context_;

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "absl/container/btree_set.h"
 #include "services/index/progress_notes.h"
 
 namespace fulmar::broker {
@@ -44,14 +45,15 @@ void TopicReaders::OnTopics(const std::vector<std::string>& names) {
     const Topic* const topic = context_.state.FindTopic(name);
     // By then the other shards have written who has asked them until now.
     if (topic != nullptr && !KnowsAllOf(*topic)) AskAfter(2 * context_.options.progress_flush_interval);
-    if (topic == nullptr || !IsAlsoElsewhere(*topic)) continue;
+    if (topic == nullptr || !IsAlsoElsewhere(*topic) || HasAskedFor(*topic)) continue;  // retention repeats definitions
     consumers_.Arrives(*topic, Consumers::Since::kNow);
     AskAfter(std::max(kAskForReadersAgain, 2 * context_.options.progress_flush_interval));  // one claim for many topics
   }
 }
 
-bool TopicReaders::KnowsAllOf(const Topic& topic) const {
-  if (!WaitsForReaders(topic)) return true;
+bool TopicReaders::KnowsAllOf(const Topic& topic) const { return !WaitsForReaders(topic) || HasAskedFor(topic); }
+
+bool TopicReaders::HasAskedFor(const Topic& topic) const {
   const auto known = known_.find(topic.definition.topic_id);
   return known != known_.end() && known->second == topic.definition.version;
 }
@@ -85,21 +87,23 @@ void TopicReaders::Ask() {
 
 void TopicReaders::Take(const Claimed& claimed, Versions asked_for) {
   known_ = std::move(asked_for);
+  absl::btree_set<std::string> unknown_groups;
   for (const index::QueueProgress& entry : claimed) {
     Topic* const topic = context_.state.FindTopic(entry.topic_id);
     if (topic == nullptr || !NeedsReaders(*topic)) continue;
     Group* const group = context_.state.FindGroup(entry.group);
     if (group == nullptr) {
-      known_.erase(entry.topic_id);  // the group's definition is on its way
+      known_.erase(entry.topic_id);
+      unknown_groups.insert(entry.group);
     } else if (index::IsReaderElsewhere(entry)) {
       GivePlace(*group, *topic, entry);
     }
   }
   for (const auto& [name, topic] : context_.state.topics()) {
-    const auto known = known_.find(topic->definition.topic_id);
-    if (!NeedsReaders(*topic) || (known != known_.end() && known->second == topic->definition.version))
-      consumers_.Arrived(topic->definition.topic_id);
+    if (!NeedsReaders(*topic) || HasAskedFor(*topic)) consumers_.Arrived(topic->definition.topic_id);
   }
+  // The watch may have passed over them at a change of leader.
+  for (const std::string& group : unknown_groups) definitions_.WithCurrentGroup(group, [](const auto&) {});
   if (known_ != Current()) AskAfter(kAskForReadersAgain);
 }
 

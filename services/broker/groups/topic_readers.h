@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "absl/container/btree_map.h"
+#include "services/broker/base/auto_create.h"
 #include "services/broker/base/shard_context.h"
 #include "services/broker/groups/consumers.h"
 #include "services/broker/groups/progress_flusher.h"
@@ -19,8 +20,8 @@ namespace fulmar::broker {
 class TopicReaders {
  public:
   using Claimed = std::vector<index::QueueProgress>;
-  TopicReaders(ShardContext& context, Consumers& consumers, ProgressFlusher& flusher)
-      : context_(context), consumers_(consumers), flusher_(flusher) {}
+  TopicReaders(ShardContext& context, AutoCreate& definitions, Consumers& consumers, ProgressFlusher& flusher)
+      : context_(context), definitions_(definitions), consumers_(consumers), flusher_(flusher) {}
 
   // The shard's own progress has been adopted.
   void Start(const Claimed& claimed);
@@ -32,12 +33,14 @@ class TopicReaders {
  private:
   using Versions = absl::btree_map<uint32_t, uint64_t>;  // of definitions, by topic id
   Versions Current() const;
+  bool HasAskedFor(const Topic& topic) const;  // in its current definition
   void AskAfter(absl::Duration pause);
   void Ask();
   void Take(const Claimed& claimed, Versions asked_for);
   void GivePlace(Group& group, Topic& topic, const index::QueueProgress& elsewhere);
 
   ShardContext& context_;
+  AutoCreate& definitions_;
   Consumers& consumers_;
   ProgressFlusher& flusher_;
   Versions known_;

@@ -19,14 +19,16 @@ std::string_view HostOf(std::string_view client_id) {
 
 uint64_t BroadcastInstances::IdOf(std::string_view client_id) { return ClientHash(client_id); }
 
+bool BroadcastInstances::IsSameHost(std::string_view client_id, std::string_view other) {
+  return !HostOf(client_id).empty() && HostOf(client_id) == HostOf(other);
+}
+
 // The one that was here last: its place is the likeliest to be this client's.
 BroadcastInstances::Instance* BroadcastInstances::Predecessor(OfGroup& instances, std::string_view client_id,
                                                               absl::FunctionRef<bool(std::string_view)> connected) {
-  const std::string_view host = HostOf(client_id);
-  if (host.empty()) return nullptr;
   Instance* last = nullptr;
   for (auto& [id, instance] : instances) {
-    if (instance->succeeded || HostOf(instance->client_id) != host || connected(instance->client_id)) continue;
+    if (instance->succeeded || !IsSameHost(instance->client_id, client_id) || connected(instance->client_id)) continue;
     if (last == nullptr || instance->seen_ms > last->seen_ms) last = instance.get();
   }
   return last;

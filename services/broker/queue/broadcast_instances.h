@@ -45,6 +45,7 @@ class BroadcastInstances {
 
   // Names an instance inside its group, in receipt handles too: never changes. 0 for "" alone, which is nobody's.
   static uint64_t IdOf(std::string_view client_id);
+  static bool IsSameHost(std::string_view client_id, std::string_view other);
   static constexpr size_t kMaxClientId = 512;
 
   // The client is here. `connected`: whether another client has a connection open, as far as is known.
