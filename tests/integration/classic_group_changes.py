@@ -203,3 +203,24 @@ def _(context):
     same(count_received(added), 3, "gRPC")
     for group, client, start in (("g", "classic", 2), ("stopped", "classic", 2), ("g", "new", 5), ("new", "new", 5)):
         same(Consumer(added, group, ["t"], client).heartbeat().take("t"), start, f"{client} of {group}")
+
+
+@case("classic groups: a broadcast client that starts again keeps its backlog on a shard that it reaches later")
+def _(context):
+    shards = Shards(context, "a", "b")
+    shards.ctl("topic", "create", "t", "--queues", 1)
+    shards.ctl("group", "create", "g", "--mode", "broadcast")
+
+    def join(shard, client):
+        return Consumer(shards.brokers[shard], "g", ["t"], client).heartbeat()
+
+    before = join("b", "host@1")
+    same(before.take("t"), 0)
+    fill(shards.brokers["b"], 3)
+    before.leave()
+    until(lambda: "host@1" not in join("b", "watcher").members(), 20, "the first process is gone")
+    for client in ("host@2", "other@1"):
+        same(join("a", client).take("t"), 0)
+    shards.ctl("topic", "update", "t", "--retention-time", "1h")
+    until(lambda: len(rows(shards.brokers["b"], "lag")) > 1, 20, "the shard has heard of the readers elsewhere")
+    same(join("b", "host@2").take("t"), 0)
