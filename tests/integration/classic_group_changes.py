@@ -216,11 +216,15 @@ def _(context):
 
     before = join("b", "host@1")
     same(before.take("t"), 0)
+    same(join("a", "early@1").take("t"), 0)
+    shards.ctl("topic", "update", "t", "--retention-time", "2h")
+    until(lambda: len(rows(shards.brokers["b"], "lag")) == 2, 20, "the topic has arrived")
     fill(shards.brokers["b"], 3)
     before.leave()
     until(lambda: "host@1" not in join("b", "watcher").members(), 20, "the first process is gone")
     for client in ("host@2", "other@1"):
         same(join("a", client).take("t"), 0)
+    known = len(rows(shards.brokers["b"], "lag"))
     shards.ctl("topic", "update", "t", "--retention-time", "1h")
-    until(lambda: len(rows(shards.brokers["b"], "lag")) > 1, 20, "the shard has heard of the readers elsewhere")
+    until(lambda: len(rows(shards.brokers["b"], "lag")) > known, 20, "the shard has heard of the readers elsewhere")
     same(join("b", "host@2").take("t"), 0)
