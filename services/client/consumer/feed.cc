@@ -22,7 +22,9 @@ void Feed::Receive() {
   const size_t room = limits.max_messages - held_, batch = env_.session.presence().settings().receive_batch;
   // While all threads have work, it waits until a call is worth its cost.
   if (held_ >= env_.options.threads && room < std::min(batch, limits.max_messages / 2)) return;
-  call_ = env_.session.batches().Receive({from_, filter_, std::min(room, batch), kLongPoll}, std::nullopt, attempt_id_,
+  // A receive that was given up may still wait at the broker. What it takes comes only with the next call.
+  const Duration wait = Now() < wary_until_ ? std::chrono::seconds(1) : kLongPoll;
+  call_ = env_.session.batches().Receive({from_, filter_, std::min(room, batch), wait}, std::nullopt, attempt_id_,
                                          [this, from = from_](auto messages) {
                                            call_ = 0;
                                            OnReceived(from, std::move(messages));
@@ -35,6 +37,7 @@ void Feed::OnReceived(const Place& from, Result<std::vector<ReceivedMessage>> me
   if (!messages.ok()) {
     session.logger().Report("cannot receive", messages.status());
     session.routes().Suspect(from, messages.status());
+    wary_until_ = After(kLongPoll);
     is_resting_ = true;
     session.loop().At(After(Backoff(++failures_)), [this] {
       is_resting_ = false;

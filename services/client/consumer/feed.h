@@ -50,6 +50,7 @@ class Feed {
   std::string attempt_id_ = NewMessageId();
   CallId call_ = 0;
   int failures_ = 0;
+  Instant wary_until_;
   bool is_resting_ = false, is_acking_ = false;
   size_t held_ = 0, held_bytes_ = 0;
   Deliveries acks_;
