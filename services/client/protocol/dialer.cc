@@ -18,32 +18,33 @@
 namespace fulmar::client::internal {
 namespace {
 
-Status ReadPem(const std::string& path, std::string& text) {
+Status ReadPem(std::string& path, std::string& text) {
   if (path.empty()) return {};
   const std::ifstream file(path);
   std::ostringstream content;
   if (!(content << file.rdbuf())) return Invalid("cannot read " + path + ", or it is empty");
   text = content.str();
+  path.clear();  // a pipe cannot be read again by whoever copies these options
   return {};
 }
 
-Result<std::shared_ptr<grpc::ChannelCredentials>> CredentialsFor(const TlsOptions& tls) {
-  if (tls.certificate_file.empty() != tls.key_file.empty())
-    return Invalid("tls.certificate_file and tls.key_file belong together: set both or none");
+Result<std::shared_ptr<grpc::ChannelCredentials>> CredentialsFor(TlsOptions& tls) {
+  Status read = ReadPem(tls.ca_file, tls.ca_pem);
+  if (read.ok()) read = ReadPem(tls.certificate_file, tls.certificate_pem);
+  if (read.ok()) read = ReadPem(tls.key_file, tls.key_pem);
+  if (!read.ok()) return read;
+  if (tls.certificate_pem.empty() != tls.key_pem.empty())
+    return Invalid("the certificate for TLS and its key belong together: set both or none");
   if (tls.insecure_skip_verify) {
-    if (!tls.key_file.empty()) return Invalid("tls.insecure_skip_verify excludes tls.certificate_file");
+    if (!tls.key_pem.empty()) return Invalid("tls.insecure_skip_verify excludes a certificate of the client");
     grpc::experimental::TlsChannelCredentialsOptions any;
     any.set_verify_server_certs(false);
     any.set_check_call_host(false);
     any.set_certificate_verifier(std::make_shared<grpc::experimental::NoOpCertificateVerifier>());
     return grpc::experimental::TlsCredentials(any);
   }
-  grpc::SslCredentialsOptions ssl;
-  Status read = ReadPem(tls.ca_file, ssl.pem_root_certs);
-  if (read.ok()) read = ReadPem(tls.certificate_file, ssl.pem_cert_chain);
-  if (read.ok()) read = ReadPem(tls.key_file, ssl.pem_private_key);
-  if (!read.ok()) return read;
-  return grpc::SslCredentials(ssl);
+  return grpc::SslCredentials(
+      {.pem_root_certs = tls.ca_pem, .pem_private_key = tls.key_pem, .pem_cert_chain = tls.certificate_pem});
 }
 
 std::string DateTimeNow() {

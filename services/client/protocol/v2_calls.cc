@@ -69,7 +69,7 @@ Status StatusOf(const pb::Status& status, const std::string& address) {
 std::string AddressOf(const pb::MessageQueue& queue) {
   if (queue.broker().endpoints().addresses().empty()) return "";
   const pb::Address& address = queue.broker().endpoints().addresses(0);
-  const bool is_ipv6 = address.host().find(':') != std::string::npos && address.host().find('/') == std::string::npos;
+  const bool is_ipv6 = queue.broker().endpoints().scheme() == pb::IPv6;
   return (is_ipv6 ? "[" + address.host() + "]" : address.host()) + ":" + std::to_string(address.port());
 }
 

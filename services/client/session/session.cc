@@ -14,7 +14,8 @@ constexpr Duration kHeartbeatPeriod = std::chrono::seconds(10);
 
 bool IsHostAndPort(const std::string& text) {
   const size_t colon = text.rfind(':');
-  if (colon == std::string::npos || colon == 0 || text.find_first_of(",; /") != std::string::npos) return false;
+  if (colon == std::string::npos || colon == 0 || text.find_first_of(",; ") != std::string::npos) return false;
+  if (text.starts_with("http://") || text.starts_with("https://")) return false;
   uint16_t port = 0;
   const char* const end = text.data() + text.size();
   return std::from_chars(text.data() + colon + 1, end, port).ptr == end && port != 0;

@@ -18,7 +18,11 @@ struct TlsOptions {
   std::string ca_file{};           // empty: the system's authorities
   std::string certificate_file{};  // your own, for servers that ask for one
   std::string key_file{};
-  bool insecure_skip_verify = false;  // accepts any server; excludes certificate_file
+  bool insecure_skip_verify = false;  // accepts any server; excludes a certificate of your own
+  // Instead of the files, their content.
+  std::string ca_pem{};
+  std::string certificate_pem{};
+  std::string key_pem{};
 };
 
 // Calls are signed if there is an access key.
