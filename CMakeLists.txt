@@ -4,6 +4,13 @@ file(STRINGS VERSION FULMAR_VERSION LIMIT_COUNT 1)
 set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS VERSION)
 project(fulmar VERSION ${FULMAR_VERSION} LANGUAGES C CXX)
 
+# A project that includes this one gets only the client, too.
+option(FULMAR_CLIENT_ONLY "Build only the C++ client library (docs/cpp-client.md)" OFF)
+if(FULMAR_CLIENT_ONLY OR NOT PROJECT_IS_TOP_LEVEL)
+  add_subdirectory(packaging/client)
+  return()
+endif()
+
 list(APPEND CMAKE_MODULE_PATH ${CMAKE_CURRENT_SOURCE_DIR}/cmake)
 include(Options)
 include(Dependencies)

@@ -2,8 +2,7 @@
 #
 # Completion, manual pages and the configuration file come from the programs themselves, so they say what these can do.
 
-set(FULMAR_PACKAGE_CONTACT "Fulmar <maintainers@fulmar.example>" CACHE STRING "Maintainer of the package: NAME <ADDRESS>")
-set(FULMAR_PACKAGE_RELEASE 1 CACHE STRING "Number of the package among those of one version")
+include(Debian.cmake)
 
 set(out ${CMAKE_CURRENT_BINARY_DIR}/files)
 add_custom_target(fulmar_package_files
@@ -24,10 +23,7 @@ install(FILES ${out}/changelog.Debian.gz debian/copyright debian/README.Debian D
 install(FILES debian/lintian-overrides DESTINATION share/lintian/overrides RENAME fulmar)
 install(FILES fulmar.service fulmar@.service DESTINATION lib/systemd/system)
 
-set(CPACK_GENERATOR DEB)
 set(CPACK_PACKAGE_NAME fulmar)
-set(CPACK_PACKAGE_VERSION ${FULMAR_VERSION})
-set(CPACK_PACKAGE_CONTACT ${FULMAR_PACKAGE_CONTACT})
 set(CPACK_PACKAGE_DESCRIPTION_SUMMARY "message broker for RocketMQ 5 clients")
 set(CPACK_PACKAGE_DESCRIPTION
 "Fulmar stores messages and delivers them to the official RocketMQ 5 clients.
@@ -35,15 +31,9 @@ By default, it never loses a message that it has acknowledged. It runs as one
 process, or as a cluster whose replicas take over from each other.
 .
 This package has the server, the command line fulmarctl and a load generator.")
-set(CPACK_PACKAGE_DIRECTORY ${CMAKE_BINARY_DIR}/package)
-set(CPACK_PACKAGING_INSTALL_PREFIX /usr)
-set(CPACK_INSTALL_DEFAULT_DIRECTORY_PERMISSIONS OWNER_READ OWNER_WRITE OWNER_EXECUTE GROUP_READ GROUP_EXECUTE WORLD_READ WORLD_EXECUTE)
-set(CPACK_DEBIAN_FILE_NAME DEB-DEFAULT)
-set(CPACK_DEBIAN_PACKAGE_RELEASE ${FULMAR_PACKAGE_RELEASE})
 set(CPACK_DEBIAN_PACKAGE_SECTION net)
 set(CPACK_DEBIAN_PACKAGE_SHLIBDEPS ON)
 set(CPACK_DEBIAN_PACKAGE_DEPENDS adduser)
-set(CPACK_DEBIAN_PACKAGE_CONTROL_STRICT_PERMISSION ON)
 set(CPACK_DEBIAN_PACKAGE_CONTROL_EXTRA
   "${CMAKE_CURRENT_SOURCE_DIR}/debian/postinst;${CMAKE_CURRENT_SOURCE_DIR}/debian/prerm;${CMAKE_CURRENT_SOURCE_DIR}/debian/postrm")
 include(CPack)

@@ -1,4 +1,4 @@
-# The library as the rest of this repository uses it.
+# The library as the rest of this repository uses it. packaging/client builds it for applications.
 include(sources.cmake)
 
 fulmar_library(fulmar_client_protocol SRCS ${FULMAR_CLIENT_PROTOCOL} DEPS fulmar_protos fulmar::openssl)

@@ -1,0 +1,15 @@
+# What the client links. `find` is find_package or find_dependency. Targets that the application already has are used as they are.
+macro(fulmar_client_dependencies find)
+  if(NOT TARGET protobuf::libprotobuf)
+    find_package(Protobuf CONFIG QUIET)  # newer versions need it, and Debian 12 lacks it
+  endif()
+  if(NOT TARGET protobuf::libprotobuf)
+    cmake_language(CALL ${find} Protobuf ${ARGN})
+  endif()
+  if(NOT TARGET gRPC::grpc++)
+    cmake_language(CALL ${find} gRPC CONFIG ${ARGN})
+  endif()
+  cmake_language(CALL ${find} OpenSSL ${ARGN})
+  cmake_language(CALL ${find} ZLIB ${ARGN})
+  cmake_language(CALL ${find} Threads ${ARGN})
+endmacro()
