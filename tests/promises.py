@@ -35,7 +35,7 @@ PROMISES = {
         "the checker can fail": "the checker finds",
     },
     "interop": {
-        **{f"the client {client}": f"standalone {client} " for client in [*OFFICIAL, *CLASSIC, "spring"]},
+        **{f"the client {client}": f"standalone {client} " for client in [*OFFICIAL, *CLASSIC, "spring", "cpp"]},
         **{f"{client} in the mode {mode}": f"{mode} {client} " for client in OFFICIAL for mode in ("split", "gateway")},
         **{f"{client} in a cluster": rf"replicas\S* {client} " for client in CLASSIC},
         "failover for official clients": r"replicas \S+ goes_on_without_the_leader",

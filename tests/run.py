@@ -37,7 +37,8 @@ class Part:
 
 SERVER = ["fulmar", "fulmarctl", "fulmar-archive", "fulmar-bench"]
 INTEGRATION = [*SERVER, "fulmar_integration_tests"]
-TORTURE = [*SERVER, "fulmar-torture", "fulmar_powerloss"]
+INTEROP = [*SERVER, "client_agent"]
+TORTURE = [*INTEROP, "fulmar-torture", "fulmar_powerloss"]
 LANGUAGES = ["java", "go", "node", "python", "faults"]
 CLIENTS = ["tests/interop/run", "--install-only"]
 PREVIOUS = promises.RELEASED[-1]
@@ -51,7 +52,7 @@ GATE = [
     Part("integration", "a running server, from outside", [], ["grpcurl", "postgresql"], {"release": INTEGRATION}, 1200),
     CONSOLE,
     Part("torture", "kill -9 and power loss under load", [], [], {"release": TORTURE}, 600),
-    Part("interop", "official and classic clients", [], LANGUAGES, {"release": SERVER}, 900, [CLIENTS]),
+    Part("interop", "official and classic clients", [], LANGUAGES, {"release": INTEROP}, 900, [CLIENTS]),
 ]
 FULL = [
     CHECKS,
@@ -59,8 +60,8 @@ FULL = [
     Part("integration", "a running server, from outside", [], ["grpcurl", "postgresql", "s3"], {"release": INTEGRATION}, 2400,
          [["tools/build-released", PREVIOUS]]),
     CONSOLE,
-    Part("deploy", "image, chart, alert rules", ["deploy", "node"], ["containers"], {"release": SERVER}, 2700),
-    Part("interop", "official and classic clients, upgrades", [], LANGUAGES, {"release": SERVER}, 4200,
+    Part("deploy", "image, chart, alert rules", ["deploy", "node"], ["containers"], {"release": SERVER}, 3300),
+    Part("interop", "official and classic clients, upgrades", [], LANGUAGES, {"release": INTEROP}, 4800,
          [CLIENTS, ["tools/build-released", PREVIOUS]], ["--previous-commit", PREVIOUS]),
     Part("torture", "kill -9 under load, simulated clusters", [], [], {"release": [*TORTURE, "simulation_test"]}, 900),
     Part("fuzz", "every fuzz target, briefly", ["fuzz"], [], {"dev": ["fulmar_fuzzers"]}, 600),

@@ -9,6 +9,7 @@ import time
 import checker
 import order
 from cluster import Cluster
+from library_load import LibraryLoad
 from server import Server, ServerEnded
 
 SYNC_TOPIC, ASYNC_TOPIC, STRICT_GROUP, LOOSE_GROUP = "torture-sync", "torture-async", "torture-strict", "torture-loose"
@@ -29,6 +30,7 @@ class Plan:
     late_sync_ms: int = 0          # the planted bug
     early_kills: bool = True
     cluster: bool = False          # of replicas, of which one goes at a time
+    library: bool = False          # the C++ client library takes part
 
 
 @dataclasses.dataclass
@@ -98,7 +100,7 @@ def run(plan, binaries, directory):
     whatever = (binaries, directory, config(plan, rng), environment(plan, binaries))
     server = Cluster(*whatever, rng) if plan.cluster else Server(*whatever)
     history = directory / "history.jsonl"
-    workload = None
+    workload = library = None
     try:
         server.start()
         server.wait_serving()
@@ -109,14 +111,21 @@ def run(plan, binaries, directory):
             server.control("group", "create", group, "--max-attempts", 1000, "--from", "earliest")
         for group in (STRICT_GROUP, LOOSE_GROUP):
             server.control("group", "create", group, "--order", "concurrent", "--max-attempts", 1000, "--from", "earliest")
+        if plan.library:
+            library = LibraryLoad(binaries, directory)
+            library.start(server)
         with open(directory / "workload.log", "wb") as log:
             workload = subprocess.Popen(
                 [str(binaries / "fulmar-torture"), "workload", server.endpoint, str(history), str(plan.seed), SYNC_TOPIC, ASYNC_TOPIC, STRICT_GROUP, LOOSE_GROUP,
                  FIFO_TOPIC, *ORDERED_GROUPS],
                 stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=log, text=True)
         rounds(plan, rng, server, outcome)
+        if library:
+            library.stop.set()
         answer, _ = workload.communicate("drain\n", timeout=DRAIN_SECONDS)
         outcome.check = judge(plan, server, history)
+        if library:
+            library.judge(outcome.check)
         if not json.loads(answer or '{"drained": false}')["drained"] and not outcome.check.violations and not plan.late_sync_ms:
             outcome.problem = f"not all was consumed in time: {answer.strip()}"
         if not server.alive():
@@ -127,6 +136,8 @@ def run(plan, binaries, directory):
         if workload is not None and workload.poll() is None:
             workload.kill()
             workload.wait()
+        if library:
+            library.close()
         server.close()
         (directory / "server.jsonl").write_text("".join(json.dumps(event) + "\n" for event in server.events))
     outcome.seconds = time.monotonic() - started

@@ -7,7 +7,7 @@ from scenario import scenario
 # Clients ask again for a lost batch under its old attempt id only when their deadline has passed; that takes a whole long poll.
 LOST_BATCH_SECONDS = 60
 # Go's client names every attempt anew: while its connection holds, nobody can tell that it missed an answer.
-REPEATS_ATTEMPTS = {"java", "node", "python"}
+REPEATS_ATTEMPTS = {"java", "node", "python", "cpp"}
 NEWS_SECONDS = 5  # for what the relay has to say; the client may hear of it first
 
 

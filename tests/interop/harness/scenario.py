@@ -2,7 +2,8 @@
 import dataclasses
 from typing import Callable
 
-ALL = frozenset({"java", "go", "node", "python"})
+OFFICIAL = frozenset({"java", "go", "node", "python"})
+ALL = OFFICIAL | {"cpp"}  # with our own library
 CLASSIC = frozenset({"java-classic", "java-classic-4", "go-classic"})  # clients of the older protocol
 WITH_RUST = ALL | {"rust"}  # whose client has producers and simple consumers only
 
@@ -23,7 +24,7 @@ class Scenario:
     long: bool = False        # runs in the long form, or when it is named
     large: bool = False       # has bodies of megabytes: see Context.expect_large_bodies()
     alone: bool = False       # takes so much processor time that it runs after the others, whose times it would spoil
-    gate: tuple = ()          # which of its runs belong to the gate: "MODE" with all its languages, or "MODE LANGUAGE"
+    gate: tuple = ()          # which of its runs belong to the gate: "MODE" with all its languages but cpp, or "MODE LANGUAGE"
 
 
 SCENARIOS: list[Scenario] = []

@@ -13,7 +13,7 @@ import time
 import server
 from agent import AgentError
 from context import SECONDS, check, check_nothing_left, check_same, has_all, ids, receive_one, receive_until
-from scenario import WITH_RUST, scenario
+from scenario import OFFICIAL, WITH_RUST, scenario
 from traffic import TLS_BY_DEFAULT, Traffic
 
 REPOSITORY = pathlib.Path(__file__).resolve().parents[3]
@@ -62,7 +62,7 @@ def server_stops_gracefully(c):
     stopping = time.monotonic()
     c.cluster.stop(STOP_SECONDS)
     c.note = f"stopped after {time.monotonic() - stopping:.1f} s"
-    answer = simple.received(parked, 5)
+    answer = simple.received(parked, 30 if c.lang == "cpp" else 5)  # our library asks again until its wait is over
     check(not answer, f"the parked receive was answered with {len(answer)} messages")
     push.release()  # The listener ends while there is no server: its acknowledgement has to wait.
     serving = c.cluster.start()
@@ -215,7 +215,7 @@ def acknowledged_message_is_gone(c):
     check_nothing_left(consumer)
 
 
-@scenario(WITH_RUST, gateway=True, large=True, gate=("standalone", "split", "gateway"))
+@scenario(WITH_RUST, gateway=True, large=True, gate=("standalone", "split", "gateway", "split cpp"))
 def sends_and_receives(c):
     """Bodies of every size, tags, keys and properties arrive as they were sent."""
     topic, group = c.topic(), c.group()
@@ -242,7 +242,7 @@ def sends_and_receives(c):
     check_nothing_left(consumer)
 
 
-@scenario(gateway=True, large=True, gate=("standalone",))
+@scenario(gateway=True, large=True, gate=("standalone", "standalone cpp"))
 def pushes(c):
     """A push consumer gets what was there before it and what is sent while it listens."""
     topic, group = c.topic(), c.group()
@@ -406,7 +406,7 @@ def parked_receive_is_woken(c):
         consumer.ack(messages[0])
 
 
-@scenario(languages={"java", "go"})  # Python gives the refusal to its caller, Node.js tries again without a pause
+@scenario(languages={"java", "go", "cpp"})  # Python gives the refusal to its caller, Node.js tries again without a pause
 def burst_over_the_quota_gets_through(c):
     """A producer that is faster than its topic's quota is refused, waits as its settings say, and everything is stored at the quota's pace."""
     topic, rate, count = c.name("quota"), 20, 50
@@ -467,7 +467,7 @@ def signed_clients_get_what_their_user_may(c):
         check(taken != c.cluster.knows_users, f"a message to {where} was {'taken' if taken else 'refused'}")
 
 
-@scenario()
+@scenario(OFFICIAL)
 def documented_snippet_runs(c):
     """The program in docs/snippets sends and receives, as it is printed."""
     language = c.pool.languages[c.lang]

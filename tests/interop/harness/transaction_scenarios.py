@@ -135,7 +135,7 @@ def transaction_outlives_the_server(c):
         check_same(receive_one(c.simple(c.group(), other), SECONDS), forgotten)
 
 
-@scenario({"java", "node"}, own_server=True)  # Go wants topics at its start, Python is in SLOW_STREAM
+@scenario({"java", "node", "cpp"}, own_server=True)  # Go wants topics at its start, Python is in SLOW_STREAM
 def producer_that_names_no_topic_is_asked(c):
     """It is known by the half message that it sent, also to a server that was killed since."""
     topic, group = c.topic(kind="transaction"), c.group()
