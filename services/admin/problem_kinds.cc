@@ -51,7 +51,8 @@ constexpr ProblemKind kProblemKinds[] = {
      "start it, with an empty folder if its disk is lost; if it is gone for good, put a new replica in its place: "
      "fulmarctl shard replace {log} {replica} NEW"},
     {"replica_not_back", Severity::kDegraded, "{process} has not joined since the log was recovered or restored",
-     "start it with an empty folder, or remove it from {role}.replicas and restart the others"},
+     "start it with an empty folder, or remove it from {role}.replicas and restart the others; "
+     "keep its old folder, which may have messages that the restored log lacks"},
     {"process_silent", Severity::kDegraded, "{process} {detail}", "start it, or look at its log"},
     {"process_not_serving", Severity::kDegraded, "{process} does not serve: {detail}", "its log says more"},
     {"file_refused", Severity::kDegraded, "{process}: {detail}",

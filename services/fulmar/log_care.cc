@@ -13,11 +13,12 @@ std::shared_ptr<ReplicaJoiner> JoinerOf(Process& process, const char* log_name, 
                                                "fulmar.admin.v1.AdminService", process.control()),
       process.control());
   joiner->OnRemoved([&process, log_name = std::string(log_name), id = link.replicas().own_id] {
-    process.End(absl::FailedPreconditionError(
-        absl::StrCat("replica ", id, " of ", log_name,
-                     " was removed or replaced, and the others go on without it. Switch it off; or start it as a new "
-                     "replica, with an "
-                     "empty data folder and an id that none has had (see `fulmarctl shard add --help`)")));
+    process.End(absl::FailedPreconditionError(absl::StrCat(
+        "replica ", id, " of ", log_name,
+        " was removed or replaced, and the others go on without it. Switch it off; or start it as a new "
+        "replica, with an "
+        "empty data folder and an id that none has had (see `fulmarctl shard add --help`). "
+        "Keep this folder if another replica was restored or recovered: it may have messages that the others lack")));
   });
   return joiner;
 }

@@ -6,6 +6,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/synchronization/notification.h"
+#include "absl/time/clock.h"
 #include "fulmar/admin/v1/admin.pb.h"
 #include "services/common/grpc/rpc_client.h"
 #include "services/log/histories.h"
@@ -45,24 +46,36 @@ std::optional<Term> AskForTerm(Process& process, const Replica& replica, const s
   return std::nullopt;
 }
 
+absl::Status CheckNoOtherHistory(Process& process, const ReplicaSet& replicas, const log::RaftState& own,
+                                 const std::string& log_dir) {
+  for (const Replica& other : replicas.all) {
+    if (other.id == replicas.own_id) continue;
+    const std::optional<Term> term = AskForTerm(process, other, own.shard_name);
+    if (!term || (!log::HasJumpedPast(own.term, *term) && !log::HasJumpedPast(*term, own.term))) continue;
+    return absl::FailedPreconditionError(absl::StrCat(
+        log_dir, " was restored or recovered and would lead alone, but replica ", other.id, " of '", own.shard_name,
+        "' at ", other.endpoint,
+        " still has its data. If this replica has served since, it has messages that the others lack. "
+        "To go on from this folder and give up what only the others have, stop them and move their folders away. "
+        "If only this replica was lost and it has not served since, start it with an empty folder: the others fill "
+        "it"));
+  }
+  return absl::OkStatus();
+}
+
 }  // namespace
 
 absl::Status CheckMayLeadAlone(Process& process, const ReplicaSet& replicas, const std::string& log_dir) {
+  constexpr absl::Duration kTimeForOthersToStart = absl::Seconds(5);
+  constexpr absl::Duration kBetweenQuestions = absl::Milliseconds(250);
+  if (replicas.all.size() < 2) return absl::OkStatus();
   const std::optional<log::RaftState> own = StoredRaftState(process.machine().files, log_dir);
   if (!own || own->term.value < log::kTermsAhead || own->voters != std::vector<uint64_t>{replicas.own_id})
     return absl::OkStatus();
-  for (const Replica& other : replicas.all) {
-    if (other.id == replicas.own_id) continue;
-    const std::optional<Term> term = AskForTerm(process, other, own->shard_name);
-    if (!term || (!log::HasJumpedPast(own->term, *term) && !log::HasJumpedPast(*term, own->term))) continue;
-    return absl::FailedPreconditionError(
-        absl::StrCat(log_dir, " was restored or recovered and would lead alone, but replica ", other.id, " of '",
-                     own->shard_name, "' at ", other.endpoint,
-                     " still has its data. If only this replica was lost, start it with an empty folder: the others "
-                     "fill it. To go on from this folder and give up "
-                     "what only the others have, stop them and empty their folders first"));
+  for (const absl::Time end = absl::Now() + kTimeForOthersToStart;; absl::SleepFor(kBetweenQuestions)) {
+    absl::Status status = CheckNoOtherHistory(process, replicas, *own, log_dir);
+    if (!status.ok() || absl::Now() >= end) return status;
   }
-  return absl::OkStatus();
 }
 
 }  // namespace fulmar

@@ -2,6 +2,7 @@
 
 import shutil
 import signal
+import time
 
 from cluster_status import CONFLICT, DEGRADED
 from exit_codes import await_problem
@@ -71,6 +72,27 @@ for each in ("broker", "offset"):
         await_well(cluster)
         cluster.ctl("group", "describe", "new")
         same(set(cluster.receive("g", len(sent))), sent, "messages")
+
+
+@case("restored replicas: one gives way to an intact majority that starts just after it")
+def _(context):
+    cluster, (lost, *others) = started(context, "broker")
+    context.fulmar("backup", "--data", lost.data, "--to", "backup")
+    sent = cluster.send(5, "after the backup")
+    for broker in cluster.brokers:
+        broker.stop(signal.SIGKILL)
+    shutil.rmtree(lost.data)
+    context.fulmar("restore", "--from", "backup", "--data", lost.data)
+
+    lost.may_fail = True
+    lost.launch()
+    time.sleep(1)  # the others are late
+    for other in others:
+        other.launch()
+
+    same(lost.wait_end(), 1, "exit status")
+    check("If this replica has served since" in lost.text(), lost.text())
+    same(set(cluster.receive("g", len(sent))), sent, "messages")
 
 
 @case("restored replicas: a follower that answers but takes nothing shows in the status, and node check omits it")
