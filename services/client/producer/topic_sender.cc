@@ -37,8 +37,8 @@ void TopicSender::Add(SendPtr send) {
 Status TopicSender::Obstacle(const PendingSend& send) {
   if (!send.last_error.ok()) return send.last_error;
   if (send.lane != nullptr) return {Code::kTimeout, "no answer from " + send.lane->address()};
-  if (is_asking_) return {Code::kTimeout, "no answer from " + session_.routes().Resolve({}).address};
-  return {Code::kTimeout, "it has waited for earlier messages"};
+  if (route_ != nullptr && !is_asking_) return {Code::kTimeout, "it has waited for earlier messages"};
+  return {Code::kTimeout, "no route from " + session_.routes().Resolve({}).address};
 }
 
 void TopicSender::Advance() {
