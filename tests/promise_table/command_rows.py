@@ -168,7 +168,7 @@ def group_anew(c):
 
 @ROWS.row("shard transfer", shards=1)
 def transfer(c):
-    """Consumers go on with the next leader, and get nothing twice."""
+    """Consumers go on with the next leader. Behind a gateway, they get nothing twice."""
     c.begin()
     c.once("shard", "transfer", "shard-0")
     c.expect(*c.send("a", "b"))
