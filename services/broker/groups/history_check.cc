@@ -184,7 +184,8 @@ void HistoryCheck::WriteLineage(std::unique_ptr<Pass> pass) {
   Progress entries{removal, pass->lineage};
   auto next = [this, term = context_.term, pass = std::move(pass)](const absl::Status& written) mutable {
     if (context_.term != term) return;
-    if (!written.ok()) return std::move(pass->done)(written);
+    // Groups must go on while the service's disk is full. If it keeps another history, the next leader cuts again.
+    if (!written.ok() && !absl::IsResourceExhausted(written)) return std::move(pass->done)(written);
     RemoveMark(std::move(pass));
   };
   context_.env.progress.Write(context_.Self(), context_.term, std::move(entries),
