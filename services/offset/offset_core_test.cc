@@ -9,6 +9,7 @@
 #include "gtest/gtest.h"
 #include "services/common/errors.h"
 #include "services/common/sim/test_seed.h"
+#include "services/index/progress_notes.h"
 #include "services/offset/offset_testing.h"
 
 namespace fulmar::offset {
@@ -232,7 +233,7 @@ TEST_F(OffsetCoreTest, AClaimGivesBackWhatWasWrittenForThatShard) {
 
   EXPECT_THAT(node_.Claim("s", 2).value(), ElementsAre(newer, second));
   EXPECT_THAT(node_.Claim("other", 1).value(), ElementsAre(progress));
-  EXPECT_THAT(node_.Claim("unheard", 1).value(), IsEmpty());
+  EXPECT_THAT(node_.Claim("unheard", 1).value(), ElementsAre(index::ReaderElsewhere(progress)));
 }
 
 // Goal: however many queues one write brings, no record comes near the largest that the log takes. Method: small records, read back raw.
