@@ -2,9 +2,8 @@
 
 #include <iostream>
 
-using namespace fulmar::client;
-
 int main(int argc, char** argv) {
+  using namespace fulmar::client;
   const ConnectionOptions server{.endpoints = {argc > 1 ? argv[1] : "127.0.0.1:8081"}};
 
   auto producer = Producer::Create(server).value();

@@ -5,6 +5,8 @@
 #include <iostream>
 #include <mutex>
 
+namespace {
+
 using namespace fulmar::client;
 using namespace std::chrono_literals;
 
@@ -71,6 +73,8 @@ void Replay(const ConnectionOptions& server) {
   consumer.Commit().ThrowIfError();
   std::cout << "read " << count << "\n";
 }
+
+}  // namespace
 
 int main(int argc, char** argv) {
   const ConnectionOptions server{.endpoints = {argc > 1 ? argv[1] : "127.0.0.1:8081"}};
