@@ -159,13 +159,14 @@ def moves_to_a_new_shard(c):
     """A topic moves to a shard that was just added, while all languages send to its message groups and receive from them: nothing is lost, all keep their
     order, and no client notices."""
     history, groups, over = History(c.topic(kind="fifo")), (c.group(ordered=True), c.group(ordered=True)), threading.Event()
-    places, end = collections.Counter(), time.monotonic() + MOVE_SECONDS
+    places = collections.Counter()
 
     def move():
         try:
             time.sleep(2)
             c.cluster.add_shard("shard-1")
             c.cluster.control("topic", "update", history.topic, "--shards", "shard-1")
+            end = time.monotonic() + MOVE_SECONDS
             while places["shard-1"] < 100:
                 check(time.monotonic() < end, f"the new shard gets too little: {places}")
                 time.sleep(0.5)
@@ -175,7 +176,7 @@ def moves_to_a_new_shard(c):
         finally:
             over.set()
     producers = {lang: c.producer(history.topic, agent=c.own_agent(lang)) for lang in c.languages}
-    judged = trade(c, history, producers, groups, move, lambda: itertools.takewhile(lambda _: not over.is_set(), itertools.count()), end + SECONDS)
+    judged = trade(c, history, producers, groups, move, lambda: itertools.takewhile(lambda _: not over.is_set(), itertools.count()), time.monotonic() + 2 * MOVE_SECONDS)
     c.note = f"{len(history.sent)} messages, 0 lost, 0 out of order, {judged.repeats} repeats; {', '.join(f'{count} on {shard}' for shard, count in sorted(places.items()))}"
 
 

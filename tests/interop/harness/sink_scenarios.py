@@ -1,5 +1,6 @@
 """The calls of Flink's exactly-once sink, which commits each row once and never looks at the answer."""
 
+from agent import AgentError
 from classic_cluster_scenarios import await_replicas
 from context import SECONDS, check
 from scenario import scenario
@@ -25,8 +26,13 @@ class Sink:
         committer = self.c.producer(**self.options)
         first, *others = rows
         self.c.agent.call("commit", committer.name, sent=first)
-        for call in [self.c.agent.submit("commit", committer.name, sent=row) for row in others]:
-            call.result(SECONDS)
+        for row, call in [(row, self.c.agent.submit("commit", committer.name, sent=row)) for row in others]:
+            try:
+                call.result(SECONDS)
+            except AgentError as error:
+                # The sink commits one by one. Here the timeout of one call can close the connection under another.
+                check("RemotingSendRequestException" in str(error), str(error))
+                self.c.agent.call("commit", committer.name, sent=row)
         committer.stop()
 
     def check_all_arrive(self):
