@@ -52,6 +52,8 @@ def stage_of(c):
     topic = c.topic()
     for agent in agents.values():
         c.producer(topic, agent=agent).send(topic, b"first")
+    # On a shard where a group has no place, topics that nobody reads count as its lag (broker/groups/first_lags.h).
+    c.cluster.control("topic", "delete", topic, "--force")
     return cell.Stage(c.cluster.binaries, c.cluster.endpoint, functools.partial(real_consumer, c, agents), PATIENCE)
 
 
