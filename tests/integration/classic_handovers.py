@@ -94,6 +94,7 @@ def _(context):
         server.ctl("topic", "delete", "t", "--force")
         server.ctl("topic", "create", "t", "--queues", 1)
         Producer(server).store("t", b"new")
+        same(member.pull("t", 2).next, 0, "its offset belongs to the deleted topic")
         same(member.send_back(member.pull("t", member.take("t")).messages[0]), (SUCCESS, ""))
         member.save("t", 1)
 

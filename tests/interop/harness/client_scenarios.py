@@ -108,7 +108,8 @@ def end_of_an_idle_stream_repeats_nothing(c):
 def large_message_holds_up_no_others(c):
     """A message that a client cannot receive leaves it the others, and comes to a consumer that can."""
     topic, group = c.topic(queues=1), c.group(retry_delays="5s")
-    consumer, producer = c.simple(group, topic), c.producer(topic)
+    patient = {"request_timeout_ms": 20000}  # for Python: see Context.expect_large_bodies()
+    consumer, producer = c.simple(group, topic, **(patient if c.lang == "python" else {})), c.producer(topic)
     small = [c.send(producer, topic)]
     large = c.send(producer, topic, body=bytes(LARGEST_BODY))
     small.append(c.send(producer, topic))
@@ -118,7 +119,7 @@ def large_message_holds_up_no_others(c):
         consumer.stop()
         if "python" not in c.pool.languages:
             raise Skip("its second half needs the Python client")
-        consumer = c.simple(group, topic, agent=c.own_agent("python"))
+        consumer = c.simple(group, topic, agent=c.own_agent("python"), **patient)
         small = []
     seen = receive_until(consumer, has_all([*small, large]), SECONDS, invisible_ms=30000)
     check_same(next(m for m in seen if m.message_id == large.message_id), large)
