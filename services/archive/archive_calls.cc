@@ -1,61 +1,34 @@
 #include "services/archive/archive_calls.h"
 
-#include <unistd.h>
-
-#include <algorithm>
+#include <chrono>
 #include <utility>
 
-#include "absl/strings/match.h"
-#include "absl/strings/str_cat.h"
-#include "services/common/host_port.h"
-#include "services/common/security/signature.h"
-#include "services/common/status.h"
+#include "services/client/base/chance.h"
+#include "services/client/protocol/v2_calls.h"
 
 namespace fulmar::archive {
 namespace {
 
-constexpr absl::Duration kTimeout = absl::Seconds(10);
+namespace library = client::internal;
+using library::AddressOf;
 
-absl::Status StatusOf(const grpc::Status& status) {
-  if (status.ok()) return absl::OkStatus();
-  return absl::Status(static_cast<absl::StatusCode>(status.error_code()), status.error_message());  // same numbers
-}
+// Brokers give expired messages, and the last three fields of Pulled, to clients whose id ends with the usual role.
+constexpr char kUsualRole[] = "fulmar-archive", kStalledRole[] = "archive-stalled";
 
-absl::Status StatusOf(const pb::Status& status) {
-  const int code = status.code();
-  if (code == pb::OK || code == pb::MULTIPLE_RESULTS || code == pb::MESSAGE_NOT_FOUND) return absl::OkStatus();
-  const std::string text = absl::StrCat(pb::Code_Name(status.code()), ": ", status.message());
-  switch (code / 100) {  // as in HTTP
-    case 400:
-    case 413:
-    case 431:
-      return absl::InvalidArgumentError(text);
-    case 401:
-    case 403:
-      return absl::PermissionDeniedError(text);
-    case 404:
-      return absl::NotFoundError(text);
+absl::Status StatusOf(const client::Status& error) {
+  switch (error.code()) {
+    case client::Code::kInvalidArgument:
+    case client::Code::kStale:
+      return absl::InvalidArgumentError(error.message());
+    case client::Code::kPermissionDenied:
+      return absl::PermissionDeniedError(error.message());
+    case client::Code::kNotFound:
+      return absl::NotFoundError(error.message());
     default:
-      return absl::UnavailableError(text);
+      break;
   }
-}
-
-std::string NameOfProcess() {
-  char host[256] = "localhost";
-  gethostname(host, sizeof host - 1);
-  return absl::StrCat(host, "@", getpid());
-}
-
-std::string AddressOf(const pb::MessageQueue& queue) {
-  const pb::Address& address = queue.broker().endpoints().addresses(0);
-  return common::FormatHostPort({address.host(), address.port()});
-}
-
-google::protobuf::Duration ToProto(absl::Duration duration) {
-  google::protobuf::Duration out;
-  out.set_seconds(absl::IDivDuration(duration, absl::Seconds(1), &duration));
-  out.set_nanos(static_cast<int32_t>(absl::ToInt64Nanoseconds(duration)));
-  return out;
+  const bool is_silence = error.code() == client::Code::kTimeout && library::IsUnanswered(error);
+  return is_silence ? absl::DeadlineExceededError(error.message()) : absl::UnavailableError(error.message());
 }
 
 // Fulmar's additions to the last part of a pull's answer.
@@ -84,116 +57,54 @@ pb::PullMessageRequest PullOf(const pb::MessageQueue& queue, const pb::FilterExp
   return request;
 }
 
-class PullCall final : public common::ClientStream<pb::PullMessageRequest, pb::PullMessageResponse> {
- public:
-  PullCall(common::RpcClient& client, common::Executor& executor, Done<Pulled> done)
-      : ClientStream(client, "PullMessage"), executor_(executor), done_(std::move(done)) {}
-
- private:
-  void OnMessage(pb::PullMessageResponse& part) override {
-    switch (part.content_case()) {
-      case pb::PullMessageResponse::kStatus:
-        return status_.Update(StatusOf(part.status()));
-      case pb::PullMessageResponse::kMessage:
-        return pulled_.messages.push_back(std::move(*part.mutable_message()));
-      case pb::PullMessageResponse::kNextOffset:
-        pulled_.next = part.next_offset();
-        is_whole_ = true;
-        return ReadAdditions(part, pulled_);
-      case pb::PullMessageResponse::CONTENT_NOT_SET:
-        return;
-    }
-  }
-
-  void OnEnd(const grpc::Status& status) override {
-    status_.Update(StatusOf(status));
-    if (status_.ok() && !is_whole_) status_ = absl::UnavailableError("the answer ended early");
-    absl::StatusOr<Pulled> answer(std::move(pulled_));
-    if (!status_.ok()) answer = status_;
-    executor_.Post(
-        [done = std::move(done_), answer = std::move(answer)]() mutable { std::move(done)(std::move(answer)); });
-  }
-
-  common::Executor& executor_;
-  Done<Pulled> done_;
-  Pulled pulled_;
-  bool is_whole_ = false;
-  absl::Status status_;
-};
-
 }  // namespace
 
-ArchiveCalls::ArchiveCalls(Options options, common::Executor& executor, common::Clock& clock)
-    : options_(std::move(options)), process_(NameOfProcess()), executor_(executor), clock_(clock) {}
-
-common::RpcClient& ArchiveCalls::ClientOf(const std::string& address) {
-  std::unique_ptr<common::RpcClient>& client = by_address_[address];
-  if (client == nullptr) {
-    grpc::ChannelArguments arguments;
-    arguments.SetMaxReceiveMessageSize(-1);
-    arguments.SetInt(GRPC_ARG_MAX_RECONNECT_BACKOFF_MS, 1000);
-    client = std::make_unique<common::RpcClient>(clients_,
-                                                 grpc::CreateCustomChannel(address, options_.credentials, arguments),
-                                                 "apache.rocketmq.v2.MessagingService");
-  }
-  return *client;
+absl::StatusOr<ArchiveCalls::Options> ArchiveCalls::OptionsFor(client::ConnectionOptions connection,
+                                                               std::string group) {
+  connection.client_id = library::ClientId(kUsualRole);
+  connection.request_timeout = std::chrono::seconds(10);
+  client::Result<library::Dialer> dialer = library::Dialer::Create(std::move(connection));
+  if (!dialer.ok()) return StatusOf(dialer.status());
+  return Options{*std::move(dialer), std::move(group)};
 }
 
-common::RpcMetadata ArchiveCalls::Metadata(std::string_view role) const {
-  common::RpcMetadata metadata = {{"x-mq-client-id", absl::StrCat(process_, "@", role)},
-                                  {"x-mq-language", "CPP"},
-                                  {"x-mq-client-version", "fulmar-archive"},
-                                  {"x-mq-protocol-version", "v2"}};
-  if (!options_.access_key.empty()) {
-    const std::string now = absl::FormatTime("%Y%m%dT%H%M%SZ", clock_.Now(), absl::UTCTimeZone());
-    metadata.emplace_back("x-mq-date-time", now);
-    metadata.emplace_back("authorization", security::AuthorizationHeader(options_.access_key, options_.secret, now));
-  }
-  return metadata;
+ArchiveCalls::ArchiveCalls(Options options, common::Executor& executor)
+    : group_(std::move(options.group)), executor_(executor), rpc_(std::move(options.dialer)) {}
+
+const std::string& ArchiveCalls::endpoint() const {
+  const std::vector<std::string>& endpoints = rpc_.dialer().options().endpoints;
+  return endpoints[endpoint_ % endpoints.size()];
+}
+
+template <class T, class Start>
+void ArchiveCalls::Ask(Done<T> done, Start start) {
+  const library::Done<T> answer = [this, once = std::make_shared<Done<T>>(std::move(done))](client::Result<T> result) {
+    executor_.Post([end = std::move(*once), said = std::move(result)]() mutable {
+      if (!said.ok()) return std::move(end)(StatusOf(said.status()));
+      std::move(end)(*std::move(said));
+    });
+  };
+  rpc_.loop().Post([answer, start = std::move(start)] { start(answer); });
 }
 
 template <class Response, class Request>
-void ArchiveCalls::Call(const std::string& address, const std::string& method, const Request& request,
-                        Done<Response> done, std::string_view role) {
-  ClientOf(address).UnaryBytes(method, common::ToBytes(request), Metadata(role), kTimeout,
-                               [this, done = std::move(done)](const grpc::Status& status, const grpc::ClientContext&,
-                                                              grpc::ByteBuffer& bytes) mutable {
-                                 Response response;
-                                 absl::Status said = StatusOf(status);
-                                 if (said.ok() && !common::FromBytes(bytes, response))
-                                   said = absl::InternalError("the answer cannot be read");
-                                 if (said.ok()) said = StatusOf(response.status());
-                                 absl::StatusOr<Response> answer(std::move(response));
-                                 if (!said.ok()) answer = said;
-                                 executor_.Post([done = std::move(done), answer = std::move(answer)]() mutable {
-                                   std::move(done)(std::move(answer));
-                                 });
-                               });
+void ArchiveCalls::Call(const std::string& address, const char* method, const Request& request, Done<Response> done,
+                        const std::string& client_id) {
+  Ask<Response>(std::move(done), [=, this](const library::Done<Response>& answer) {
+    library::CallV2<Response>(rpc_, {.address = address, .client_id = client_id}, method, request, answer);
+  });
 }
 
 void ArchiveCalls::Queues(const std::string& topic, Done<std::vector<pb::MessageQueue>> done) {
-  const common::HostPort address = *common::ParseHostPort(endpoint());
-  pb::QueryRouteRequest request;
-  request.mutable_topic()->set_name(topic);
-  request.mutable_endpoints()->set_scheme(pb::DOMAIN_NAME);
-  pb::Address& named = *request.mutable_endpoints()->add_addresses();
-  named.set_host(address.host);
-  named.set_port(address.port);
-  Call<pb::QueryRouteResponse>(
-      endpoint(), "QueryRoute", request,
-      [this, asked = endpoint_, done = std::move(done)](absl::StatusOr<pb::QueryRouteResponse> answer) mutable {
-        if (!answer.ok()) {
-          if (!absl::IsNotFound(answer.status())) endpoint_ = asked + 1;
-          return std::move(done)(answer.status());
-        }
-        std::vector<pb::MessageQueue> queues;
-        for (pb::MessageQueue& queue : *answer->mutable_message_queues()) {
-          const bool second_way = absl::EndsWith(queue.broker().name(), "@registry");
-          if (!second_way && queue.broker().endpoints().addresses_size() > 0) queues.push_back(std::move(queue));
-        }
-        if (queues.empty()) return std::move(done)(absl::UnavailableError("its route has no queue"));
-        std::move(done)(std::move(queues));
-      });
+  using Found = std::vector<pb::MessageQueue>;
+  auto note = [this, asked = endpoint_, done = std::move(done)](absl::StatusOr<Found> queues) mutable {
+    if (!queues.ok() && !absl::IsNotFound(queues.status())) endpoint_ = asked + 1;
+    std::move(done)(std::move(queues));
+  };
+  pb::Resource name;
+  name.set_name(topic);
+  Ask<Found>(std::move(note),
+             [this, name, at = endpoint()](const auto& answer) { library::QueuesV2(rpc_, at, name, answer); });
 }
 
 void ArchiveCalls::ExistingQueues(const std::string& topic, Done<std::vector<pb::MessageQueue>> done) {
@@ -210,19 +121,20 @@ void ArchiveCalls::ExistingQueues(const std::string& topic, Done<std::vector<pb:
 }
 
 void ArchiveCalls::StartPull(pb::PullMessageRequest request, absl::Duration wait, Done<Pulled> done) {
-  *request.mutable_long_polling_timeout() = ToProto(wait);
-  const auto call =
-      std::make_shared<PullCall>(ClientOf(AddressOf(request.message_queue())), executor_, std::move(done));
-  for (const auto& [name, value] : Metadata(kUsualRole)) call->context().AddMetadata(name, value);
-  call->SetTimeout(wait + kTimeout);
-  call->Start();
-  call->WriteLast(request);
+  const auto unpack = [](library::PulledV2 answer, Done<Pulled> end) {
+    Pulled pulled{.messages = std::move(answer.messages), .next = answer.end.next_offset()};
+    ReadAdditions(answer.end, pulled);
+    std::move(end)(std::move(pulled));
+  };
+  Ask(Then<library::PulledV2>(std::move(done), unpack), [this, request = std::move(request), wait](const auto& answer) {
+    library::PullV2(rpc_, request, absl::ToChronoMilliseconds(wait), answer);
+  });
 }
 
 void ArchiveCalls::Pull(const pb::MessageQueue& queue, const pb::FilterExpression& filter, int64_t offset, int32_t max,
                         absl::Duration wait, Done<Pulled> done) {
   pb::PullMessageRequest request = PullOf(queue, filter, offset, max);
-  request.mutable_group()->set_name(options_.group);
+  request.mutable_group()->set_name(group_);
   StartPull(std::move(request), wait, std::move(done));
 }
 
@@ -256,7 +168,7 @@ void ArchiveCalls::OffsetAfter(const pb::MessageQueue& queue, int64_t time_ms, D
 
 void ArchiveCalls::SaveOffset(const pb::MessageQueue& queue, int64_t offset, Done<pb::UpdateOffsetResponse> done) {
   pb::UpdateOffsetRequest request;
-  request.mutable_group()->set_name(options_.group);
+  request.mutable_group()->set_name(group_);
   *request.mutable_message_queue() = queue;
   request.set_offset(offset);
   Call(AddressOf(queue), "UpdateOffset", request, std::move(done));
@@ -265,46 +177,36 @@ void ArchiveCalls::SaveOffset(const pb::MessageQueue& queue, int64_t offset, Don
 void ArchiveCalls::Send(const pb::MessageQueue& queue, pb::Message message, Done<std::string> done) {
   const bool is_half = message.system_properties().message_type() == pb::TRANSACTION;
   const bool is_held = is_half || message.system_properties().message_type() == pb::DELAY;
-  const auto finish = [this, queue, is_half, is_held](const pb::SendMessageResponse& answer, Done<std::string> end) {
-    if (answer.entries_size() != 1) return std::move(end)(absl::InternalError("the answer names no message"));
-    const pb::SendResultEntry& entry = answer.entries(0);
-    if (absl::Status refused = StatusOf(entry.status()); !refused.ok()) return std::move(end)(refused);
-    if (entry.offset() < 0 && !is_held)
-      return std::move(end)(absl::ResourceExhaustedError("the topic is full, and has dropped it"));
-    if (!is_half) return std::move(end)(entry.message_id());
-    pb::EndTransactionRequest commit;
-    *commit.mutable_topic() = queue.topic();
-    commit.set_message_id(entry.message_id());
-    commit.set_transaction_id(entry.transaction_id());
-    commit.set_resolution(pb::COMMIT);
-    const auto committed = [id = entry.message_id()](const auto&, Done<std::string> last) { std::move(last)(id); };
-    Call(AddressOf(queue), "EndTransaction", commit, Then<pb::EndTransactionResponse>(std::move(end), committed));
+  const auto finish = [is_held](const pb::SendResultEntry& entry, Done<std::string> end) {
+    if (entry.offset() >= 0 || is_held) return std::move(end)(entry.message_id());
+    std::move(end)(absl::ResourceExhaustedError("the topic is full, and has dropped it"));
   };
-  pb::SendMessageRequest request;
   *message.mutable_topic() = queue.topic();
-  *request.add_messages() = std::move(message);
-  Call(AddressOf(queue), "SendMessage", request, Then<pb::SendMessageResponse>(std::move(done), finish));
+  Ask(Then<pb::SendResultEntry>(std::move(done), finish),
+      [this, at = AddressOf(queue), message = std::move(message)](const auto& answer) {
+        library::StoreV2(rpc_, {at}, message, answer);
+      });
 }
 
 void ArchiveCalls::MakeGroup(const std::string& topic) {
   pb::QueryAssignmentRequest request;
   request.mutable_topic()->set_name(topic);
-  request.mutable_group()->set_name(options_.group);
+  request.mutable_group()->set_name(group_);
   Call<pb::QueryAssignmentResponse>(endpoint(), "QueryAssignment", request, [](const auto&) {});
 }
 
 void ArchiveCalls::SayStalled() {
   pb::HeartbeatRequest request;
-  request.mutable_group()->set_name(options_.group);
+  request.mutable_group()->set_name(group_);
   Call<pb::HeartbeatResponse>(
-      endpoint(), "Heartbeat", request, [](const auto&) {}, kStalledRole);
+      endpoint(), "Heartbeat", request, [](const auto&) {}, library::ClientId(kStalledRole));
 }
 
 void ArchiveCalls::SayRecovered() {
   pb::NotifyClientTerminationRequest request;
-  request.mutable_group()->set_name(options_.group);
+  request.mutable_group()->set_name(group_);
   Call<pb::NotifyClientTerminationResponse>(
-      endpoint(), "NotifyClientTermination", request, [](const auto&) {}, kStalledRole);
+      endpoint(), "NotifyClientTermination", request, [](const auto&) {}, library::ClientId(kStalledRole));
 }
 
 }  // namespace fulmar::archive

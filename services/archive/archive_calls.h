@@ -1,9 +1,6 @@
 #ifndef FULMAR_ARCHIVE_ARCHIVE_CALLS_H_
 #define FULMAR_ARCHIVE_ARCHIVE_CALLS_H_
 
-#include <grpcpp/grpcpp.h>
-
-#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -16,9 +13,9 @@
 #include "absl/time/time.h"
 #include "apache/rocketmq/v2/service.pb.h"
 #include "services/archive/place.h"
+#include "services/client/protocol/rpc.h"
 #include "services/common/clock.h"
 #include "services/common/executor.h"
-#include "services/common/grpc/rpc_client.h"
 
 namespace fulmar::archive {
 
@@ -39,19 +36,20 @@ inline bool TakesAll(const pb::FilterExpression& filter) {
 }
 
 // Calls to the servers, as one client of theirs.
-// Borrows: `executor` and `clock`. Threads: the executor's, where the answers come, too.
+// Borrows: `executor`. Threads: the executor's, where the answers come, too.
 // Errors:  NotFound, InvalidArgument and PermissionDenied say that another try will not help.
 class ArchiveCalls {
  public:
   struct Options {
-    std::vector<std::string> endpoints;
-    std::shared_ptr<grpc::ChannelCredentials> credentials;
-    std::string group, access_key, secret;
+    client::internal::Dialer dialer;
+    std::string group;
   };
+  // Adds the archive's client id and timeout. Errors: InvalidArgument.
+  static absl::StatusOr<Options> OptionsFor(client::ConnectionOptions connection, std::string group);
 
-  ArchiveCalls(Options options, common::Executor& executor, common::Clock& clock);
+  ArchiveCalls(Options options, common::Executor& executor);
   // Ends all calls. Their answers are posted before it returns.
-  void Close() { clients_.CancelAll(); }
+  void Close() { rpc_.Stop(); }
 
   // The queues of the topic, which the server may create for this. The next call asks the next endpoint when this one
   // did not answer.
@@ -77,24 +75,20 @@ class ArchiveCalls {
   void SayRecovered();
 
  private:
-  const std::string& endpoint() const { return options_.endpoints[endpoint_ % options_.endpoints.size()]; }
-  common::RpcClient& ClientOf(const std::string& address);
-  // Brokers give expired messages, and the last three fields of Pulled, to clients whose id ends with the usual role.
-  static constexpr std::string_view kUsualRole = "fulmar-archive", kStalledRole = "archive-stalled";
-  common::RpcMetadata Metadata(std::string_view role) const;
+  const std::string& endpoint() const;
+  // Runs `start(answer)` on the library's thread, and brings the answer to the executor.
+  template <class T, class Start>
+  void Ask(Done<T> done, Start start);
   template <class Response, class Request>
-  void Call(const std::string& address, const std::string& method, const Request& request, Done<Response> done,
-            std::string_view role = kUsualRole);
+  void Call(const std::string& address, const char* method, const Request& request, Done<Response> done,
+            const std::string& client_id = "");
   void StartPull(pb::PullMessageRequest request, absl::Duration wait, Done<Pulled> done);
   void QueryOffset(const pb::QueryOffsetRequest& request, Done<int64_t> done);
 
-  const Options options_;
-  const std::string process_;
+  const std::string group_;
   common::Executor& executor_;
-  common::Clock& clock_;
   size_t endpoint_ = 0;
-  common::RpcClients clients_{nullptr};
-  std::map<std::string, std::unique_ptr<common::RpcClient>> by_address_;
+  client::internal::Rpc rpc_;
 };
 
 // Passes an error on to `done`, and a value to `then(value, done)`.

@@ -1,6 +1,4 @@
 // `fulmar-archive`: what `fulmar archive` and `fulmarctl archive` start.
-#include <grpcpp/grpcpp.h>
-
 #include <CLI/CLI.hpp>
 #include <algorithm>
 #include <atomic>
@@ -62,27 +60,17 @@ int Fail(const absl::Status& status, int code) {
 
 absl::StatusOr<ArchiveCalls::Options> CallOptionsOf(const ArchiveOptions& options) {
   common::PosixFiles files;
-  ArchiveCalls::Options calls{.endpoints = options.endpoints,
-                              .credentials = grpc::InsecureChannelCredentials(),
-                              .group = options.group,
-                              .access_key = options.access_key,
-                              .secret = {}};
+  client::ConnectionOptions calls{.endpoints = options.endpoints, .credentials = {options.access_key}};
   if (calls.endpoints.empty()) return absl::InvalidArgumentError("archive.endpoints names no server");
   if (options.access_key.empty() != options.secret_file.empty()) {
     return absl::InvalidArgumentError("archive.access_key and archive.secret_file belong together: set both or none");
   }
   if (!options.secret_file.empty()) {
     FULMAR_ASSIGN_OR_RETURN(const std::string secret, common::ReadWholeFile(files, options.secret_file));
-    calls.secret = std::string(absl::StripAsciiWhitespace(secret));
+    calls.credentials.secret = std::string(absl::StripAsciiWhitespace(secret));
   }
-  if (options.tls_mode == "on") {
-    grpc::SslCredentialsOptions tls;
-    if (!options.tls_authority.empty()) {
-      FULMAR_ASSIGN_OR_RETURN(tls.pem_root_certs, common::ReadWholeFile(files, options.tls_authority));
-    }
-    calls.credentials = grpc::SslCredentials(tls);
-  }
-  return calls;
+  if (options.tls_mode == "on") calls.tls = client::TlsOptions{.ca_file = options.tls_authority};
+  return ArchiveCalls::OptionsFor(std::move(calls), options.group);
 }
 
 pb::FilterExpression FilterOf(const ArchiveOptions& options) {
@@ -103,7 +91,7 @@ ArchiveStore::Options StoreOptionsOf(const ArchiveOptions& options) {
 
 // What every command works with.
 struct Parts {
-  explicit Parts(ArchiveCalls::Options options) : calls(std::move(options), executor, clock) {}
+  explicit Parts(ArchiveCalls::Options options) : calls(std::move(options), executor) {}
   ~Parts() {
     calls.Close();
     database.Stop();
