@@ -36,7 +36,7 @@ WITHOUT_CONSUMERS = {
         "support-bundle",
     ],
     "They are gRPC clients themselves": ["receive", "cluster check", "archive"],
-    "They concern producers": ["send --file", "transaction resume"],
+    "They concern producers": ["send --file", "send --lines", "transaction resume"],
     "Consumers notice at most a change of leader, as with `shard transfer`": [
         "shard add",
         "shard promote",

@@ -7,7 +7,7 @@
 #include "absl/strings/str_cat.h"
 #include "services/common/status.h"
 #include "tools/fulmarctl/commands.h"
-#include "tools/fulmarctl/routes.h"
+#include "tools/fulmarctl/messaging.h"
 
 namespace fulmar::ctl {
 namespace {
@@ -65,29 +65,12 @@ absl::StatusOr<std::vector<v2::MessageQueue>> BrokersOfAllShards(Session& sessio
 }
 
 absl::Status Send(Session& session, const v2::MessageQueue& queue, const std::string& id) {
-  v2::SendMessageRequest request;
-  v2::Message* message = request.add_messages();
-  *message->mutable_topic() = session.Name(kName);
-  message->mutable_system_properties()->set_message_id(id);
-  message->mutable_system_properties()->set_message_type(v2::NORMAL);
-  message->set_body("check");
-  v2::SendMessageResponse response;
-  const std::string address = AddressText(queue.broker());
-  const auto context = session.NewContext();
-  const grpc::Status status = session.messaging(address).SendMessage(context.get(), request, &response);
-  return status.ok() ? Session::ToStatus(response.status()) : session.ToStatus(status, address);
-}
-
-absl::Status Acknowledge(Session& session, const v2::MessageQueue& queue, const v2::Message& message) {
-  v2::AckMessageRequest request;
-  *request.mutable_group() = session.Name(kName);
-  *request.mutable_topic() = session.Name(kName);
-  request.add_entries()->set_receipt_handle(message.system_properties().receipt_handle());
-  v2::AckMessageResponse response;
-  const std::string address = AddressText(queue.broker());
-  const auto context = session.NewContext();
-  const grpc::Status status = session.messaging(address).AckMessage(context.get(), request, &response);
-  return status.ok() ? Session::ToStatus(response.status()) : session.ToStatus(status, address);
+  v2::Message message;
+  *message.mutable_topic() = session.Name(kName);
+  message.mutable_system_properties()->set_message_id(id);
+  message.mutable_system_properties()->set_message_type(v2::NORMAL);
+  message.set_body("check");
+  return StoreAt(session, queue, std::move(message)).status();
 }
 
 // Receives until the message is there; what others left behind is acknowledged on the way.
@@ -103,7 +86,7 @@ absl::Status ReceiveIt(Session& session, const v2::MessageQueue& queue, const st
     if (!messages.ok()) return messages.status();
     bool found = false;
     for (const v2::Message& message : *messages) {
-      if (absl::Status acked = Acknowledge(session, queue, message); !acked.ok()) return acked;
+      if (absl::Status acked = AcknowledgeAt(session, queue, session.Name(kName), {&message, 1}); !acked.ok()) return acked;
       found = found || message.system_properties().message_id() == id;
     }
     if (found) return absl::OkStatus();
@@ -121,7 +104,7 @@ absl::Status Check(Session& session, bool json) {
     const std::string id = absl::StrCat("check-", session.client_id(), "-", shard);
     absl::Status done = Send(session, queue, id);
     if (done.ok()) done = ReceiveIt(session, queue, id);
-    if (!done.ok()) return absl::Status(done.code(), absl::StrCat("shard ", shard, " at ", AddressText(queue.broker()), ": ", done.message()));
+    if (!done.ok()) return absl::Status(done.code(), absl::StrCat("shard ", shard, " at ", AddressOf(queue), ": ", done.message()));
   }
   const int64_t took = absl::ToInt64Milliseconds(absl::Now() - begin);
   if (json) std::cout << ordered_json({{"shards", brokers->size()}, {"milliseconds", took}}).dump() << "\n";

@@ -22,7 +22,7 @@
 #include "tools/fulmarctl/dead_letter_message.h"
 #include "tools/fulmarctl/output.h"
 #include "tools/fulmarctl/readers.h"
-#include "tools/fulmarctl/routes.h"
+#include "tools/fulmarctl/messaging.h"
 
 namespace fulmar::ctl {
 namespace {
@@ -371,7 +371,7 @@ class Redrive {
     }
     ++redriven_;
     Say(message, "redriven");
-    if (absl::Status acked = Acknowledge(queue, message); !acked.ok()) {
+    if (absl::Status acked = AcknowledgeAt(session_, queue, Whole(own_group_), {&message, 1}); !acked.ok()) {
       return absl::Status(acked.code(), absl::StrCat("message ", message.system_properties().message_id(),
                                                      " was sent, but may be sent again: ", acked.message()));
     }
@@ -431,46 +431,9 @@ class Redrive {
       brokers = *std::move(found);
     }
     const v2::MessageQueue& target = brokers[std::random_device()() % brokers.size()];
-    v2::SendMessageRequest request;
-    const v2::Message& message = *request.add_messages() = RedriveOf(dead, to, target);
-    const std::string address = AddressText(target.broker());
-    v2::SendMessageResponse response;
-    const auto context = session_.NewContext();
-    const grpc::Status status = session_.messaging(address).SendMessage(context.get(), request, &response);
-    if (!status.ok()) return session_.ToStatus(status, address);
-    if (absl::Status refused = Session::ToStatus(response.status()); !refused.ok()) return refused;
-    if (response.entries_size() != 1) return absl::InternalError(absl::StrCat("the answer has ", response.entries_size(), " entries, expected 1"));
-    absl::Status sent = Session::ToStatus(response.entries(0).status());
-    if (sent.ok() && response.entries(0).offset() < 0) return absl::FailedPreconditionError(absl::StrCat("dropped, because topic '", to, "' is full"));
-    return sent.ok() && message.system_properties().message_type() == v2::TRANSACTION ? Commit(message, response.entries(0).transaction_id(), address) : sent;
-  }
-
-  absl::Status Commit(const v2::Message& half, const std::string& transaction_id, const std::string& address) {
-    v2::EndTransactionRequest request;
-    *request.mutable_topic() = half.topic();
-    request.set_message_id(half.system_properties().message_id());
-    request.set_transaction_id(transaction_id);
-    request.set_resolution(v2::COMMIT);
-    v2::EndTransactionResponse response;
-    const auto context = session_.NewContext();
-    const grpc::Status status = session_.messaging(address).EndTransaction(context.get(), request, &response);
-    return status.ok() ? Session::ToStatus(response.status()) : session_.ToStatus(status, address);
-  }
-
-  absl::Status Acknowledge(const v2::MessageQueue& queue, const v2::Message& message) {
-    v2::AckMessageRequest request;
-    *request.mutable_group() = Whole(own_group_);
-    *request.mutable_topic() = Whole(topic_);
-    v2::AckMessageEntry* entry = request.add_entries();
-    entry->set_message_id(message.system_properties().message_id());
-    entry->set_receipt_handle(message.system_properties().receipt_handle());
-    v2::AckMessageResponse response;
-    const std::string address = AddressText(queue.broker());
-    const auto context = session_.NewContext();
-    const grpc::Status status = session_.messaging(address).AckMessage(context.get(), request, &response);
-    if (!status.ok()) return session_.ToStatus(status, address);
-    if (response.entries_size() == 1) return Session::ToStatus(response.entries(0).status());
-    return Session::ToStatus(response.status());
+    const absl::StatusOr<v2::SendResultEntry> sent = StoreAt(session_, target, RedriveOf(dead, to, target));
+    if (sent.ok() && sent->offset() < 0) return absl::FailedPreconditionError(absl::StrCat("dropped, because topic '", to, "' is full"));
+    return sent.status();
   }
 
   absl::Status GiveBack(const v2::MessageQueue& queue) {
@@ -482,12 +445,9 @@ class Redrive {
       request.set_receipt_handle(message.system_properties().receipt_handle());
       request.set_message_id(message.system_properties().message_id());
       request.mutable_invisible_duration()->set_seconds(1);  // 0 would mean the policy's delay
-      v2::ChangeInvisibleDurationResponse response;
-      const std::string address = AddressText(queue.broker());
-      const auto context = session_.NewContext();
-      const grpc::Status status = session_.messaging(address).ChangeInvisibleDuration(context.get(), request, &response);
-      if (!status.ok()) {
-        first_error = session_.ToStatus(status, address);
+      const client::Status status = CallAt(session_, queue, "ChangeInvisibleDuration", request);
+      if (!status.ok() && status.protocol_code() == 0) {
+        first_error = ToAbsl(status);
         break;  // they come back by themselves
       }
     }

@@ -20,7 +20,7 @@
 #include "tools/fulmarctl/cluster_report.h"
 #include "tools/fulmarctl/commands.h"
 #include "tools/fulmarctl/readers.h"
-#include "tools/fulmarctl/routes.h"
+#include "tools/fulmarctl/messaging.h"
 
 namespace fulmar::ctl {
 namespace {
@@ -111,14 +111,11 @@ absl::Status AskForEnd(Session& session, const v2::MessageQueue& queue) {
   v2::QueryOffsetRequest request;
   *request.mutable_message_queue() = queue;
   request.set_query_offset_policy(v2::END);
-  v2::QueryOffsetResponse response;
-  const std::string address = AddressText(queue.broker());
-  const grpc::Status status = session.messaging(address).QueryOffset(session.NewContext().get(), request, &response);
-  return status.ok() ? Session::ToStatus(response.status()) : session.ToStatus(status, address);
+  return ToAbsl(CallAt(session, queue, "QueryOffset", request));
 }
 
 void LookAtBroker(Session& session, const v2::MessageQueue& queue, Findings& findings) {
-  const std::string address = AddressText(queue.broker());
+  const std::string address = AddressOf(queue);
   const std::string who = absl::StrCat("broker ", queue.broker().name(), " at");
   if (address != session.options().endpoint) {
     if (common::IsLoopback(address) && !common::IsLoopback(session.options().endpoint)) {

@@ -120,5 +120,10 @@ int Main(int argc, char** argv) {
 
 int main(int argc, char** argv) {
   std::signal(SIGPIPE, SIG_DFL);  // `fulmarctl ... | head` ends quietly
-  return fulmar::ctl::Main(argc, argv);
+  try {
+    return fulmar::ctl::Main(argc, argv);
+  } catch (const fulmar::client::Error& error) {  // of a Session's options
+    std::cerr << "fulmarctl: " << error.what() << "\n";
+    return fulmar::ctl::kUsage;
+  }
 }

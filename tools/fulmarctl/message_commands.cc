@@ -5,39 +5,29 @@
 #include <memory>
 #include <nlohmann/json.hpp>
 #include <optional>
-#include <random>
 #include <utility>
 #include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "absl/strings/str_format.h"
 #include "absl/time/clock.h"
+#include "services/common/status.h"
 #include "tools/fulmarctl/commands.h"
 #include "tools/fulmarctl/message_output.h"
+#include "tools/fulmarctl/messaging.h"
 #include "tools/fulmarctl/output.h"
-#include "tools/fulmarctl/routes.h"
+#include "tools/fulmarctl/send_lines.h"
 
 namespace fulmar::ctl {
 namespace {
 
 using nlohmann::ordered_json;
 
-constexpr size_t kMaxBodyBytes = 4 << 20;
-
-// The form that all official clients use: "01", MAC address, process, seconds since 2021, counter; ours takes chance for the first two.
-std::string MakeMessageId() {
-  static std::random_device chance;
-  static uint32_t counter = 0;
-  const int64_t seconds = absl::ToUnixSeconds(absl::Now()) - 1609459200;
-  return absl::StrFormat("01%08X%08X%08X%08X", chance(), chance(), static_cast<uint32_t>(seconds), counter++);
-}
-
 struct SendArguments {
   std::string topic, tag, file, body;
   std::vector<std::string> keys, properties;
   std::string message_group, ttl, delay, deliver_at;
   std::optional<int> priority;
-  bool half = false, has_body = false;
+  bool half = false, lines = false, has_body = false;
 };
 
 absl::StatusOr<std::string> ReadBody(const SendArguments& arguments) {
@@ -51,95 +41,82 @@ absl::StatusOr<std::string> ReadBody(const SendArguments& arguments) {
   return std::string(std::istreambuf_iterator<char>(file), {});
 }
 
+client::Time DueAfter(const std::string& delay) { return absl::ToChronoTime(absl::Now() + DurationOfText(delay)); }
+
+// Everything but the body.
+absl::StatusOr<client::Message> BlankMessage(const SendArguments& arguments) {
+  client::Message message{.topic = arguments.topic, .tag = arguments.tag, .keys = arguments.keys, .message_group = arguments.message_group, .priority = arguments.priority};
+  for (const std::string& property : arguments.properties) {
+    const size_t equals = property.find('=');
+    if (equals == std::string::npos || equals == 0) {
+      return absl::InvalidArgumentError(absl::StrCat("property '", property, "': expected KEY=VALUE"));
+    }
+    message.properties[property.substr(0, equals)] = property.substr(equals + 1);
+  }
+  if (!arguments.deliver_at.empty()) {
+    absl::Time at;
+    std::string why;
+    if (!absl::ParseTime(absl::RFC3339_full, arguments.deliver_at, &at, &why)) {
+      return absl::InvalidArgumentError(absl::StrCat("--deliver-at '", arguments.deliver_at, "': expected a time such as 2030-01-31T08:00:00Z"));
+    }
+    message.deliver_at = absl::ToChronoTime(at);
+  }
+  if (!arguments.delay.empty()) message.deliver_at = DueAfter(arguments.delay);
+  if (!arguments.ttl.empty()) message.ttl = absl::ToChronoMilliseconds(DurationOfText(arguments.ttl));
+  return message;
+}
+
+absl::Status SendEachLine(Session& session, const SendArguments& arguments, bool json) {
+  if (arguments.has_body && (arguments.body != "-" || !arguments.file.empty())) return absl::InvalidArgumentError("--lines reads --file or standard input, and takes no BODY");
+  FULMAR_ASSIGN_OR_RETURN(client::Message message, BlankMessage(arguments));
+  const auto blank = [&] {
+    if (!arguments.delay.empty()) message.deliver_at = DueAfter(arguments.delay);
+    return message;
+  };
+  return SendLines(session, arguments.file, blank, json);
+}
+
 absl::Status Send(Session& session, const SendArguments& arguments, bool json) {
+  if (arguments.lines) return SendEachLine(session, arguments, json);
   absl::StatusOr<std::string> body = ReadBody(arguments);
   if (!body.ok()) return body.status();
   if (body->empty()) return absl::InvalidArgumentError("the body is empty, but needs at least one byte");
   if (body->size() > kMaxBodyBytes) {
     return absl::InvalidArgumentError(absl::StrCat("the body has ", body->size(), " bytes, at most ", kMaxBodyBytes, " are taken"));
   }
-  v2::SendMessageRequest request;
-  v2::Message* message = request.add_messages();
-  *message->mutable_topic() = session.Name(arguments.topic);
-  v2::SystemProperties* system = message->mutable_system_properties();
-  system->set_message_id(MakeMessageId());
-  system->set_message_type(v2::NORMAL);
-  system->set_body_encoding(v2::IDENTITY);
-  *system->mutable_born_timestamp() = TimeProto(absl::Now());
-  system->set_born_host(session.client_id().substr(0, session.client_id().find('@')));
-  if (!arguments.tag.empty()) system->set_tag(arguments.tag);
-  for (const std::string& key : arguments.keys) system->add_keys(key);
-  for (const std::string& property : arguments.properties) {
-    const size_t equals = property.find('=');
-    if (equals == std::string::npos || equals == 0) {
-      return absl::InvalidArgumentError(absl::StrCat("property '", property, "': expected KEY=VALUE"));
-    }
-    (*message->mutable_user_properties())[property.substr(0, equals)] = property.substr(equals + 1);
-  }
-  if (arguments.half) system->set_message_type(v2::TRANSACTION);
-  if (!arguments.message_group.empty()) {
-    system->set_message_type(v2::FIFO);
-    system->set_message_group(arguments.message_group);
-  }
-  if (arguments.priority) {
-    system->set_message_type(v2::PRIORITY);
-    system->set_priority(*arguments.priority);
-  }
-  if (!arguments.delay.empty() || !arguments.deliver_at.empty()) {
-    absl::Time at;
-    std::string why;
-    if (arguments.delay.empty() && !absl::ParseTime(absl::RFC3339_full, arguments.deliver_at, &at, &why)) {
-      return absl::InvalidArgumentError(absl::StrCat("--deliver-at '", arguments.deliver_at, "': expected a time such as 2030-01-31T08:00:00Z"));
-    }
-    if (!arguments.delay.empty()) at = absl::Now() + DurationOfText(arguments.delay);
-    system->set_message_type(v2::DELAY);
-    *system->mutable_delivery_timestamp() = TimeProto(at);
-  }
-  if (!arguments.ttl.empty()) {
-    const absl::Duration ttl = DurationOfText(arguments.ttl);
-    (*message->mutable_user_properties())["FULMAR_TTL_MS"] = absl::StrCat(absl::ToInt64Milliseconds(ttl));
-  }
-  message->set_body(*std::move(body));
-
-  absl::StatusOr<std::vector<v2::MessageQueue>> brokers = BrokersOf(session, session.Name(arguments.topic));
-  if (!brokers.ok()) return brokers.status();
-  const v2::MessageQueue& target = (*brokers)[std::random_device()() % brokers->size()];
-  system->set_queue_id(target.id());
-  const std::string address = AddressText(target.broker());
-  v2::SendMessageResponse response;
-  const auto context = session.NewContext();
-  const grpc::Status status = session.messaging(address).SendMessage(context.get(), request, &response);
-  if (!status.ok()) return session.ToStatus(status, address);
-  if (absl::Status refused = Session::ToStatus(response.status()); !refused.ok()) return refused;
-  if (response.entries_size() != 1) return absl::InternalError(absl::StrCat("the answer has ", response.entries_size(), " entries, expected 1"));
-  const v2::SendResultEntry& entry = response.entries(0);
-  if (!entry.transaction_id().empty()) {
+  FULMAR_ASSIGN_OR_RETURN(client::Message message, BlankMessage(arguments));
+  message.body = *std::move(body);
+  // One attempt, whose calls --timeout bounds. A gateway can spread the messages of many such commands, and this process cannot.
+  const client::ProducerOptions once{.timeout = client::Duration::max(), .retry = {.max_attempts = 1}, .balancer = nullptr};
+  FULMAR_ASSIGN_OR_RETURN(client::Producer producer, ProducerOf(session, once));
+  FULMAR_ASSIGN_OR_RETURN(const client::SendReceipt entry, ToAbsl(arguments.half ? producer.Prepare(message) : producer.Send(message)));
+  if (!entry.transaction_id.empty()) {
     if (json) {
-      std::cout << ordered_json({{"topic", arguments.topic}, {"messageId", entry.message_id()}, {"broker", target.broker().name()}, {"transactionId", entry.transaction_id()}}).dump() << "\n";
+      std::cout << ordered_json({{"topic", arguments.topic}, {"messageId", entry.message_id}, {"broker", entry.shard}, {"transactionId", entry.transaction_id}}).dump() << "\n";
     } else {
-      std::cout << "stored " << entry.message_id() << " in topic " << arguments.topic << " on " << target.broker().name()
-                << ", delivered when its transaction is committed\ntransaction id: " << entry.transaction_id() << "\n";
+      std::cout << "stored " << entry.message_id << " in topic " << arguments.topic << " on " << entry.shard
+                << ", delivered when its transaction is committed\ntransaction id: " << entry.transaction_id << "\n";
     }
     return absl::OkStatus();
   }
-  if (!entry.recall_handle().empty()) {
+  if (!entry.recall_handle.empty()) {
     if (json) {
-      std::cout << ordered_json({{"topic", arguments.topic}, {"messageId", entry.message_id()}, {"broker", target.broker().name()}, {"recallHandle", entry.recall_handle()}}).dump() << "\n";
+      std::cout << ordered_json({{"topic", arguments.topic}, {"messageId", entry.message_id}, {"broker", entry.shard}, {"recallHandle", entry.recall_handle}}).dump() << "\n";
     } else {
-      std::cout << "stored " << entry.message_id() << " in topic " << arguments.topic << " on " << target.broker().name() << ", delivered "
-                << TimeText(TimeOf(system->delivery_timestamp())) << "\nrecall handle: " << entry.recall_handle() << "\n";
+      std::cout << "stored " << entry.message_id << " in topic " << arguments.topic << " on " << entry.shard << ", delivered "
+                << TimeText(absl::FromChrono(message.deliver_at.value_or(client::Time()))) << "\nrecall handle: " << entry.recall_handle << "\n";
     }
     return absl::OkStatus();
   }
-  const bool dropped = entry.offset() < 0;
+  const bool dropped = entry.dropped;
   if (json) {
-    ordered_json out = {{"topic", arguments.topic}, {"messageId", entry.message_id()}, {"broker", target.broker().name()}, {"offset", entry.offset()}};
+    ordered_json out = {{"topic", arguments.topic}, {"messageId", entry.message_id}, {"broker", entry.shard}, {"offset", entry.offset}};
     if (dropped) out["dropped"] = true;
     std::cout << out.dump() << "\n";
   } else if (dropped) {
-    std::cout << "dropped " << entry.message_id() << ": topic " << arguments.topic << " is full on " << target.broker().name() << ", and its policy is drop-newest\n";
+    std::cout << "dropped " << entry.message_id << ": topic " << arguments.topic << " is full on " << entry.shard << ", and its policy is drop-newest\n";
   } else {
-    std::cout << "stored " << entry.message_id() << " in topic " << arguments.topic << " on " << target.broker().name() << ", offset " << entry.offset() << "\n";
+    std::cout << "stored " << entry.message_id << " in topic " << arguments.topic << " on " << entry.shard << ", offset " << entry.offset << "\n";
   }
   return absl::OkStatus();
 }
@@ -148,29 +125,12 @@ struct RecallArguments {
   std::string topic, handle;
 };
 
-// The handle says which shard made it, and only that shard can read it: the others refuse.
 absl::Status Recall(Session& session, const RecallArguments& arguments, bool json) {
-  absl::StatusOr<std::vector<v2::MessageQueue>> brokers = BrokersOf(session, session.Name(arguments.topic));
-  if (!brokers.ok()) return brokers.status();
-  v2::RecallMessageRequest request;
-  *request.mutable_topic() = session.Name(arguments.topic);
-  request.set_recall_handle(arguments.handle);
-  absl::Status refused;
-  for (const v2::MessageQueue& queue : *brokers) {
-    const std::string address = AddressText(queue.broker());
-    v2::RecallMessageResponse response;
-    const auto context = session.NewContext();
-    const grpc::Status status = session.messaging(address).RecallMessage(context.get(), request, &response);
-    if (!status.ok()) return session.ToStatus(status, address);
-    refused = Session::ToStatus(response.status());
-    if (refused.ok()) {
-      if (json) std::cout << ordered_json({{"topic", arguments.topic}, {"messageId", response.message_id()}}).dump() << "\n";
-      else std::cout << "recalled " << response.message_id() << "\n";
-      return absl::OkStatus();
-    }
-    if (response.status().code() != v2::BAD_REQUEST) return refused;
-  }
-  return refused;
+  FULMAR_ASSIGN_OR_RETURN(client::Producer producer, ProducerOf(session, {}));
+  FULMAR_ASSIGN_OR_RETURN(const std::string id, ToAbsl(producer.Recall(arguments.topic, arguments.handle)));
+  if (json) std::cout << ordered_json({{"topic", arguments.topic}, {"messageId", id}}).dump() << "\n";
+  else std::cout << "recalled " << id << "\n";
+  return absl::OkStatus();
 }
 
 struct ReceiveArguments {
@@ -191,28 +151,6 @@ void Print(const v2::Message& message, bool json) {
   std::cout << "── " << system.message_id() << "  queue " << system.queue_id() << " offset " << system.queue_offset() << "  stored "
             << TimeText(TimeOf(system.store_timestamp())) << "  attempt " << system.delivery_attempt() << "\n"
             << ContentText(message) << std::flush;
-}
-
-absl::Status Acknowledge(Session& session, const ReceiveArguments& arguments, const std::string& address,
-                         const std::vector<v2::Message>& messages) {
-  v2::AckMessageRequest request;
-  *request.mutable_group() = session.Name(arguments.group);
-  *request.mutable_topic() = session.Name(arguments.topic);
-  for (const v2::Message& message : messages) {
-    v2::AckMessageEntry* entry = request.add_entries();
-    entry->set_message_id(message.system_properties().message_id());
-    entry->set_receipt_handle(message.system_properties().receipt_handle());
-  }
-  v2::AckMessageResponse response;
-  const auto context = session.NewContext();
-  const grpc::Status status = session.messaging(address).AckMessage(context.get(), request, &response);
-  if (!status.ok()) return session.ToStatus(status, address);
-  for (const v2::AckMessageResultEntry& entry : response.entries()) {
-    if (absl::Status refused = Session::ToStatus(entry.status()); !refused.ok()) {
-      return absl::Status(refused.code(), absl::StrCat("message ", entry.message_id(), " not acknowledged: ", refused.message()));
-    }
-  }
-  return Session::ToStatus(response.status());
 }
 
 // One poll of one broker; the messages it gave.
@@ -250,7 +188,7 @@ absl::Status Receive(Session& session, const ReceiveArguments& arguments, bool j
     for (const v2::Message& message : *messages) Print(message, json);
     received += static_cast<int>(messages->size());
     if (arguments.ack && !messages->empty()) {
-      if (absl::Status acked = Acknowledge(session, arguments, AddressText(queue.broker()), *messages); !acked.ok()) return acked;
+      if (absl::Status acked = AcknowledgeAt(session, queue, session.Name(arguments.group), *messages); !acked.ok()) return acked;
     }
     if (arguments.follow) continue;  // until the user interrupts
     if (received >= arguments.max || (messages->empty() && absl::Now() >= until)) break;
@@ -263,7 +201,7 @@ absl::Status Receive(Session& session, const ReceiveArguments& arguments, bool j
 
 void AddMessageCommands(CLI::App& app, Invocation& invocation) {
   auto send_arguments = std::make_shared<SendArguments>();
-  CLI::App* send = app.add_subcommand("send", "Send one message; the body comes from BODY, --file or standard input");
+  CLI::App* send = app.add_subcommand("send", "Send one message, or one for each line; the body comes from BODY, --file or standard input");
   send->add_option("TOPIC", send_arguments->topic, "The topic's name")->required();
   CLI::Option* body = send->add_option("BODY", send_arguments->body, "The body as text. Without it, or with -, standard input");
   send->add_option("--tag", send_arguments->tag, "The message's tag");
@@ -281,6 +219,7 @@ void AddMessageCommands(CLI::App& app, Invocation& invocation) {
   }
   send->add_option("--ttl", send_arguments->ttl, "Do not deliver the message after this time, such as 30s (the property FULMAR_TTL_MS)")->check(DurationText());
   send->add_option("--file", send_arguments->file, "Read the body from this file; - means standard input");
+  send->add_flag("--lines", send_arguments->lines, "Send each line of --file or standard input as a message; empty lines are skipped")->excludes(half);
   send->callback([&invocation, send_arguments, body] {
     send_arguments->has_body = body->count() > 0;
     invocation.run = [&invocation, send_arguments](Session& session) { return Send(session, *send_arguments, invocation.json); };

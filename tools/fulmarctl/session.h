@@ -11,8 +11,9 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
-#include "apache/rocketmq/v2/service.grpc.pb.h"
+#include "apache/rocketmq/v2/service.pb.h"
 #include "fulmar/admin/v1/admin.grpc.pb.h"
+#include "services/client/protocol/rpc.h"
 
 namespace fulmar::ctl {
 
@@ -33,16 +34,23 @@ struct SessionOptions {
 // The endpoint to use, of those in `options.endpoint`, with commas between them: the first one that answers; the first one if none does.
 std::string FirstThatAnswers(const SessionOptions& options);
 
+// Rounds up.
+client::Duration ToClient(absl::Duration time);
+// Adds the flag of fulmarctl to a remedy that the client library names.
+std::string WithFlagHint(const std::string& error);
+
 // Connections to the endpoint and to the brokers that routes name. Single-threaded use.
 class Session {
  public:
+  // Throws client::Error if a file of TLS cannot be read, or a name does not fit into a header.
   explicit Session(SessionOptions options);
 
   const SessionOptions& options() const { return options_; }
-  const std::string& client_id() const { return client_id_; }
+  const client::ConnectionOptions& connection() const { return dialer_.options(); }
+  const std::string& client_id() const { return connection().client_id; }
   admin::v1::AdminService::Stub& admin() { return *admin_; }
-  // The messaging service at "host:port"; "" is the endpoint itself.
-  v2::MessagingService::Stub& messaging(const std::string& address = "");
+  // For the calls of messaging.h.
+  client::internal::Rpc& rpc();
 
   // For services other than these two; "" is the endpoint itself.
   std::shared_ptr<grpc::Channel> channel(const std::string& address = "") { return ChannelTo(address.empty() ? options_.endpoint : address); }
@@ -52,7 +60,6 @@ class Session {
 
   // `address` and what went wrong; when nobody answered also what to check.
   absl::Status ToStatus(const grpc::Status& status, const std::string& address = "") const;
-  static absl::Status ToStatus(const v2::Status& status);
 
   v2::Resource Name(const std::string& name) const;
   // The same for APIs that take whole names: "namespace%name". "" stays "".
@@ -62,9 +69,9 @@ class Session {
   std::shared_ptr<grpc::Channel> ChannelTo(const std::string& address);
 
   const SessionOptions options_;
-  const std::string client_id_;
+  const client::internal::Dialer dialer_;
   std::map<std::string, std::shared_ptr<grpc::Channel>> channels_;
-  std::map<std::string, std::unique_ptr<v2::MessagingService::Stub>> messaging_;
+  std::unique_ptr<client::internal::Rpc> rpc_;
   std::unique_ptr<admin::v1::AdminService::Stub> admin_;
 };
 

@@ -1,0 +1,50 @@
+"""`fulmarctl send --lines`."""
+
+import os
+import pty
+import subprocess
+
+from harness import case, check, same
+
+FAILED, USAGE, NOT_FOUND = 1, 2, 3
+
+
+def received(server, topic, count):
+    return server.json("receive", topic, "--group", "g", "--max", count, "--ack", "--wait", "30s")
+
+
+@case("fulmarctl send --lines: each line of a pipe or file is a message, and a message group keeps their order")
+def _(context):
+    server = context.server()
+    lines = [str(number) for number in range(3000)]
+    said = server.json("send", "many", "--lines", "--tag", "a", stdin="\n".join(lines) + "\n")
+    same(said, {"topic": "many", "stored": 3000, "bytes": len("".join(lines)), "dropped": 0, "failed": 0})
+    same({(one["body"], one["tag"]) for one in received(server, "many", 3000)}, {(line, "a") for line in lines})
+
+    file = context.write("lines", "\r\n\n".join(lines[:50]))
+    done = server.run_ctl("send", "ordered", "--lines", "--file", file, "--message-group", "m")
+    same((done.stdout, done.stderr), ("stored 50 messages (90 B) in topic ordered\n", ""))
+    same([one["body"] for one in received(server, "ordered", 50)], lines[:50], "in order")
+    same(server.json("send", "many", "--lines")["stored"], 0, "of no input")
+
+
+@case("fulmarctl send --lines: it stops at a line that fails and names it, and shows progress on a terminal")
+def _(context):
+    server = context.server()
+    file = context.write("lines", f"first\n\n{'x' * 5_000_000}\nlast\n")
+    done = server.run_ctl("send", "t", "--lines", "--file", file)
+    check(done.returncode == USAGE and "line 3" in done.stderr and "stored 1 message " in done.stdout, done)
+    refused = server.ctl("send", "t", "--lines", "--priority", 1, stdin="a\nb\n", status=USAGE)
+    check("line 1: MESSAGE_PROPERTY_CONFLICT_WITH_TYPE" in refused, refused)
+    server.ctl("send", "t", "--lines", "body", status=USAGE)
+    server.ctl("send", "t", "--lines", "--half", status=USAGE)
+    server.ctl("send", "t", "--lines", "--file", context.dir / "none", status=NOT_FOUND)
+    server.ctl("send", "t", "--lines", "--file", context.dir, status=FAILED)
+
+    screen, terminal = pty.openpty()
+    command = [context.bin / "fulmarctl", "--endpoint", server.endpoint, "send", "t", "--lines"]
+    subprocess.run(command, input=b"a\n", stdout=subprocess.DEVNULL, stderr=terminal, timeout=60, check=True)
+    os.close(terminal)
+    shown = os.read(screen, 1000)
+    os.close(screen)
+    check(b"stored 1 message" in shown and b"a second" in shown, shown)

@@ -1,0 +1,46 @@
+#ifndef FULMAR_TOOLS_FULMARCTL_MESSAGING_H_
+#define FULMAR_TOOLS_FULMARCTL_MESSAGING_H_
+
+#include <span>
+#include <string>
+#include <vector>
+
+#include "absl/status/statusor.h"
+#include "absl/time/time.h"
+#include "fulmar/client/producer.h"
+#include "services/client/protocol/v2_calls.h"
+#include "tools/fulmarctl/session.h"
+
+// The client library for commands. Its errors become those from which the exit codes follow.
+namespace fulmar::ctl {
+
+absl::Status ToAbsl(const client::Status& status);
+
+template <class T>
+absl::StatusOr<T> ToAbsl(client::Result<T> result) {
+  if (!result.ok()) return ToAbsl(result.status());
+  return *std::move(result);
+}
+
+absl::StatusOr<client::Producer> ProducerOf(const Session& session, client::ProducerOptions options);
+
+// The rest is for commands that address single brokers, or need every field of a message. Each makes one attempt.
+
+using client::internal::AddressOf;
+
+// One queue of each broker that holds the topic.
+absl::StatusOr<std::vector<v2::MessageQueue>> BrokersOf(Session& session, const v2::Resource& topic);
+// `request` says everything but `queue` and `wait`. None: nothing came in time.
+absl::StatusOr<std::vector<v2::Message>> ReceiveFrom(Session& session, v2::ReceiveMessageRequest request,
+                                                     const v2::MessageQueue& queue, absl::Duration wait);
+absl::Status AcknowledgeAt(Session& session, const v2::MessageQueue& queue, const v2::Resource& group,
+                           std::span<const v2::Message> messages);
+// A transactional message is committed at once.
+absl::StatusOr<v2::SendResultEntry> StoreAt(Session& session, const v2::MessageQueue& queue, v2::Message message);
+// A call of which only the status counts.
+client::Status CallAt(Session& session, const v2::MessageQueue& queue, const char* method,
+                      const google::protobuf::MessageLite& request);
+
+}  // namespace fulmar::ctl
+
+#endif  // FULMAR_TOOLS_FULMARCTL_MESSAGING_H_

@@ -1,0 +1,113 @@
+#include "tools/fulmarctl/send_lines.h"
+
+#include <unistd.h>
+
+#include <atomic>
+#include <cstdio>
+#include <iostream>
+#include <mutex>
+#include <nlohmann/json.hpp>
+#include <utility>
+
+#include "absl/cleanup/cleanup.h"
+#include "absl/strings/str_cat.h"
+#include "absl/time/clock.h"
+#include "services/common/status.h"
+#include "tools/fulmarctl/messaging.h"
+#include "tools/fulmarctl/output.h"
+
+namespace fulmar::ctl {
+namespace {
+
+// Without its LF or CRLF. Of a line that is too long, only enough for the producer to refuse it.
+bool ReadBodyLine(std::FILE* input, std::string& line) {
+  int c = 0;
+  while (line.size() < kMaxBodyBytes + 2 && (c = getc_unlocked(input)) != EOF && c != '\n')
+    line += static_cast<char>(c);
+  if (c == '\n' && line.ends_with('\r')) line.pop_back();
+  return c != EOF || (!line.empty() && std::ferror(input) == 0);
+}
+
+// Counts the answers, and shows the progress on a terminal. Threads: any, but Report() only after the last answer.
+class LineTally {
+ public:
+  void Add(uint64_t line, size_t bytes, const client::Result<client::SendReceipt>& sent) {
+    const std::lock_guard lock(mutex_);
+    if (sent.ok()) {
+      ++(sent->dropped ? dropped_ : stored_);
+      bytes_ += sent->dropped ? 0 : bytes;
+    } else if (failed_++ == 0 || line < error_line_) {
+      error_line_ = line;
+      error_ = sent.status();
+    }
+    if (is_shown_ && absl::Now() >= next_show_) Show();
+  }
+
+  bool has_failed() const { return failed_ > 0; }
+
+  absl::Status Report(const std::string& topic, bool json) const {
+    if (is_shown_) std::cerr << kClearLine;
+    if (json) {
+      const nlohmann::ordered_json out = {
+          {"topic", topic}, {"stored", stored_}, {"bytes", bytes_}, {"dropped", dropped_}, {"failed", failed_.load()}};
+      std::cout << out.dump() << "\n";
+    } else {
+      std::cout << Stored() << " in topic " << topic;
+      if (dropped_ > 0) std::cout << "; dropped " << dropped_ << ", because it is full and its policy is drop-newest";
+      std::cout << (has_failed() ? absl::StrCat("; ", failed_.load(), " failed\n") : "\n");
+    }
+    return has_failed() ? Annotate(ToAbsl(error_), absl::StrCat("line ", error_line_)) : absl::OkStatus();
+  }
+
+ private:
+  static constexpr char kClearLine[] = "\r\x1b[K";
+
+  std::string Stored() const {
+    return absl::StrCat("stored ", stored_, stored_ == 1 ? " message (" : " messages (", BytesText(bytes_), ")");
+  }
+
+  void Show() {
+    const absl::Time now = absl::Now();
+    next_show_ = now + absl::Milliseconds(200);
+    std::cerr << absl::StrCat(kClearLine, Stored(), ", ", absl::Seconds(stored_) / (now - begun_), " a second");
+  }
+
+  const bool is_shown_ = isatty(STDERR_FILENO) != 0;
+  const absl::Time begun_ = absl::Now();
+  std::mutex mutex_;
+  absl::Time next_show_ = begun_;
+  uint64_t stored_ = 0, dropped_ = 0, bytes_ = 0, error_line_ = 0;
+  std::atomic<uint64_t> failed_ = 0;
+  client::Status error_;
+};
+
+}  // namespace
+
+absl::Status SendLines(Session& session, const std::string& path, const std::function<client::Message()>& blank,
+                       bool json) {
+  std::FILE* const input = path.empty() || path == "-" ? stdin : std::fopen(path.c_str(), "rb");
+  if (input == nullptr) return absl::NotFoundError(absl::StrCat("cannot read ", path));
+  const absl::Cleanup closer = [input] { std::fclose(input); };
+  const client::Message sample = blank();
+  // A small buffer, because a message's time runs while it waits there. Those of a message group go one by one.
+  const client::ProducerOptions options{
+      .topics = {sample.topic},
+      .timeout = ToClient(session.options().timeout_given ? session.options().timeout : absl::Minutes(1)),
+      .buffer = {.max_messages = sample.message_group.empty() ? 2048U : 16U}};
+  LineTally tally;
+  FULMAR_ASSIGN_OR_RETURN(client::Producer producer, ProducerOf(session, options));
+  for (uint64_t line = 1; !tally.has_failed(); ++line) {
+    std::string body;
+    if (!ReadBodyLine(input, body) || tally.has_failed()) break;
+    const size_t bytes = body.size();
+    if (bytes == 0) continue;
+    client::Message message = blank();
+    message.body = std::move(body);
+    producer.SendAsync(std::move(message), [&tally, line, bytes](const auto& sent) { tally.Add(line, bytes, sent); });
+  }
+  producer.Close();
+  FULMAR_RETURN_IF_ERROR(tally.Report(sample.topic, json));
+  return std::ferror(input) == 0 ? absl::OkStatus() : absl::UnknownError("cannot read the input to its end");
+}
+
+}  // namespace fulmar::ctl
