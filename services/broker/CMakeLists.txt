@@ -75,6 +75,9 @@ fulmar_library(fulmar_broker HOT
     delivery/retry_finder.cc
     settle/dead_letter_retries.cc
     shard_dead_letter_calls.cc
+    # Streams.
+    settle/batch_settlements.cc
+    shard_stream_calls.cc
     # The other jobs of ShardImpl.
     shard_claim.cc
     shard_clients.cc
@@ -108,3 +111,4 @@ fulmar_test(broker_test HOT
 
 add_subdirectory(testing)
 add_subdirectory(edge)
+add_subdirectory(stream)

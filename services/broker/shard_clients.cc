@@ -1,6 +1,7 @@
 // How ShardImpl tracks clients and their subscriptions.
 #include <utility>
 
+#include "services/broker/base/retry_topics.h"
 #include "services/broker/shard_impl.h"
 #include "services/common/errors.h"
 #include "services/common/log.h"
@@ -88,7 +89,8 @@ void ShardImpl::SubscribeNext(ClientRef client, std::string group, std::vector<s
   definitions_.WithTopic(topic, [this, client = std::move(client), group = std::move(group), topics = std::move(topics),
                                  done = std::move(done)](absl::StatusOr<Topic*> found) mutable {
     Group* const its_group = context_.state.FindGroup(group);
-    if (found.ok() && its_group != nullptr && !its_group->deleting) {
+    if (found.ok() && its_group != nullptr && !its_group->deleting &&
+        CheckReader((*found)->definition.name, group).ok()) {
       if (const auto entered = delivery_.Enter(*its_group, **found, client); !entered.ok())
         return std::move(done)(entered.status());
     }

@@ -122,6 +122,10 @@ class ShardImpl final : public Shard, private log::StateMachine {
   void SendBack(FailedMessage message, DoneStatus done) override;
   void SendBack(FailedCopy copy, DoneStatus done) override;
 
+  // StreamCalls, in shard_stream_calls.cc
+  void Settle(SettleCommand command, Done<std::vector<BatchRange>> done) override;
+  void EndStream(StreamRef stream, StreamEnd how) override;
+
   // DeadLetterCalls, in shard_dead_letter_calls.cc
   void RetryDeadLetters(RetryLettersCommand command, Done<RetriedLetters> done) override;
   void StoreRetry(std::string group, std::string copy, DoneStatus done) override;

@@ -9,7 +9,7 @@ fulmar_executable(fulmar
        nodes.cc offset_role.cc offset_watch.cc process.cc recover_command.cc registry_parts.cc registry_readiness.cc registry_role.cc replica_joiner.cc replica_link.cc replica_metrics.cc
        roles.cc rpc_rights.cc self_test_command.cc shard_metrics.cc shard_tier.cc shard_watch.cc standalone_role.cc crowded_leader.cc watchdog.cc
        console_port.cc insight_services.cc restored_replica.cc
-  DEPS fulmar_console fulmar_insight fulmar_broker fulmar_broker_edge fulmar_classic_consume fulmar_offset fulmar_offset_edge fulmar_registry fulmar_registry_edge fulmar_admin_edge fulmar_gateway_edge fulmar_replication
+  DEPS fulmar_console fulmar_insight fulmar_broker fulmar_broker_edge fulmar_broker_stream fulmar_classic_consume fulmar_offset fulmar_offset_edge fulmar_registry fulmar_registry_edge fulmar_admin_edge fulmar_gateway_edge fulmar_gateway_stream fulmar_replication
        fulmar_grpc_server fulmar_stubs fulmar_config fulmar_tier fulmar_mirror CLI11::CLI11)
 
 fulmar_executable(fulmar-archive

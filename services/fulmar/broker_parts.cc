@@ -4,6 +4,7 @@
 
 #include "absl/synchronization/notification.h"
 #include "fulmar/version.h"
+#include "services/broker/stream/stream_edge.h"
 #include "services/common/status.h"
 
 namespace fulmar {
@@ -20,6 +21,21 @@ broker::MessagingOptions MessagingOptionsOf(const ProcessOptions& options, const
     out.routes.advertised = *endpoint;
   out.routes.repeat_requested = repeat_requested;
   return out;
+}
+
+broker::StreamHandler ServeStreams(Process& process, broker::Shard& shard, broker::MessagingHandler& messaging) {
+  const ProcessOptions& options = process.options();
+  const std::shared_ptr<broker::StreamEdge> edge(new broker::StreamEdge{
+      .shard = shard,
+      .shard_name = options.broker.shard,
+      .loop = process.server().data_plane(),
+      .clock = process.machine().clock,
+      .metrics = process.rpc_metrics(),
+      .filters = messaging.filters(),
+      .limits = MessagingOptionsOf(options, process.advertised(), /*repeat_requested=*/false).data_plane.limits,
+      // Streams slow down before the log refuses anybody.
+      .max_unanswered_bytes = static_cast<size_t>(options.broker.log_max_pending_bytes) / 2});
+  return {broker::StreamHandler::SessionsOf(edge), process.server(), process.machine().metrics};
 }
 
 registry::Announcer::AskState AskShard(broker::Shard& shard) {

@@ -7,6 +7,8 @@
 #include "absl/status/statusor.h"
 #include "services/broker/api/shard.h"
 #include "services/broker/edge/messaging_handler.h"
+#include "services/broker/stream/stream_handler.h"
+#include "services/fulmar/process.h"
 #include "services/fulmar/process_options.h"
 #include "services/registry/announcer.h"
 
@@ -15,6 +17,7 @@ namespace fulmar {
 // What the roles "broker" and "standalone" have in common.
 broker::MessagingOptions MessagingOptionsOf(const ProcessOptions& options, const std::string& advertised,
                                             bool repeat_requested);
+broker::StreamHandler ServeStreams(Process& process, broker::Shard& shard, broker::MessagingHandler& messaging);
 registry::Announcer::AskState AskShard(broker::Shard& shard);
 absl::StatusOr<registry::Announcer::Options> AnnouncerOptionsOf(const ProcessOptions& options,
                                                                 const std::string& advertised);

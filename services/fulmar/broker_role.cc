@@ -145,6 +145,7 @@ absl::Status RunBroker(Config& config) {
                                       own_routes);
   broker::MessagingHandler messaging(messaging_options, broker->shard(), &routes, process.server(),
                                      process.machine().clock, process.rpc_metrics());
+  broker::StreamHandler streams = ServeStreams(process, broker->shard(), messaging);
   const ReplicaSet& replicas = link->replicas();
   gateway::ClassicLeaderClient leader(process.server().clients(), process.server().data_plane(),
                                       [&process](const std::string& endpoint) { return process.ChannelTo(endpoint); });
@@ -189,6 +190,7 @@ absl::Status RunBroker(Config& config) {
   crowded->Stop();
   watch->Stop();
   StopAnnouncer(announcer);
+  streams.Stop();
   messaging.Stop();
   broker->Stop();
   classic_lines.Stop();

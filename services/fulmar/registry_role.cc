@@ -20,6 +20,7 @@
 #include "services/fulmar/watchdog.h"
 #include "services/gateway/gateway_handler.h"
 #include "services/gateway/shards_client.h"
+#include "services/gateway/stream/passed_streams.h"
 #include "services/offset/ledger_client.h"
 #include "services/offset/offset_client.h"
 #include "services/registry/registry_handler.h"
@@ -98,6 +99,14 @@ absl::Status RunRegistry(Config& config) {
                                  return process.ChannelTo(endpoint, arguments);
                                });
   gateway::GatewayHandler gateway({}, shards, process.server(), process.machine().clock, process.rpc_metrics());
+  // Over connections of their own, so that single calls do not wait behind batches.
+  gateway::ShardsClient stream_shards(process.server().clients(), table,
+                                      [&process](const std::string& endpoint, const grpc::ChannelArguments& arguments) {
+                                        return process.ChannelTo(endpoint, gateway::LegArguments(arguments));
+                                      });
+  gateway::StreamGateway stream_gateway{process.server().data_plane(), process.machine().clock, stream_shards, table,
+                                        routes};
+  broker::StreamHandler streams(gateway::PassedStreams(stream_gateway), process.server(), process.machine().metrics);
   ClassicRegistry classic(process, routes, stores, shards);
   admin::RemoteAdminView view(process.server().clients(), table, channel_to,
                               [&process] { return std::vector<admin::v1::ServiceStatus>{RegistryRow(process)}; });
@@ -121,6 +130,7 @@ absl::Status RunRegistry(Config& config) {
   process.server().StopListening();
   console.Stop();
   process.StopServing();
+  streams.Stop();
   gateway.Stop();
   registry.Stop();
   classic.Stop();

@@ -27,6 +27,8 @@ constexpr Row kRows[] = {
      "GetOffset QueryOffset"},
     {"apache.rocketmq.v2.MessagingService", Need::kKnown,
      "Telemetry Heartbeat NotifyClientTermination SyncLiteSubscription"},
+    {"fulmar.stream.v1.StreamService", Need::kPub, "Publish"},
+    {"fulmar.stream.v1.StreamService", Need::kConsume, "Consume"},
     {"fulmar.ledger.v1.LedgerService", Need::kGroup, "Begin Complete Abandon Get"},
     {"fulmar.admin.v1.AdminService", Need::kView,
      "ListTopics DescribeTopic ListGroups DescribeGroup ListTransactions FindMessages TraceMessage GetClusterStatus "

@@ -57,6 +57,7 @@ absl::Status RunStandalone(Config& config) {
   broker::MessagingHandler messaging(MessagingOptionsOf(options, process.advertised(), /*repeat_requested=*/true),
                                      broker->shard(), &routes, process.server(), process.machine().clock,
                                      process.rpc_metrics());
+  broker::StreamHandler streams = ServeStreams(process, broker->shard(), messaging);
   ClassicEdge classic(process, broker->shard(), routes, messaging.Asker());
   classic.AnswerRoutes(routes);
   classic.Administer(offset->core(), broker->metrics());
@@ -95,6 +96,7 @@ absl::Status RunStandalone(Config& config) {
   watch->Stop();
   offset_watch->Stop();
   StopAnnouncer(announcer);
+  streams.Stop();
   messaging.Stop();
   registry.Stop();
   offset_service.Stop();

@@ -8,6 +8,8 @@ fulmar_library(fulmar_gateway_edge
        shards_client.cc classic_leader_client.cc
   DEPS fulmar_classic fulmar_gateway fulmar_registry fulmar_v2_edge fulmar_grpc_server fulmar_protos)
 
+add_subdirectory(stream)
+
 fulmar_test(gateway_test
   SRCS call_target_convert_test.cc classic_client_test.cc gateway_handler_test.cc
   DEPS fulmar_gateway_edge fulmar_broker_edge fulmar_sim fulmar_stubs)

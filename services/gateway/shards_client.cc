@@ -90,12 +90,14 @@ ShardsClient::Leader ShardsClient::To(const registry::BrokerView& broker, Writes
     connection.channel = make_channel_(endpoint, ArgumentsFor(writes_ahead));
     connection.client = std::make_unique<common::RpcClient>(clients_, connection.channel, v2edge::kMessagingService);
     connection.lines = std::make_unique<common::RpcClient>(clients_, connection.channel, "fulmar.classic.v1.Lines");
+    connection.streams = std::make_unique<common::RpcClient>(clients_, connection.channel, "fulmar.stream.v1.StreamService");
   }
   return {.shard = broker.shard,
           .term = broker.term,
           .name = absl::StrCat("shard '", broker.shard, "' at ", endpoint),
           .client = connection.client.get(),
           .lines = connection.lines.get(),
+          .streams = connection.streams.get(),
           .channel = connection.channel.get()};
 }
 

@@ -35,6 +35,7 @@ class ShardsClient {
     std::string name;  // for people: "shard 'a' at host:port"
     common::RpcClient* client = nullptr;
     common::RpcClient* lines = nullptr;  // for classic clients: ClassicLinesHandler
+    common::RpcClient* streams = nullptr;  // fulmar.stream.v1
     grpc::Channel* channel = nullptr;  // of the client
   };
 
@@ -55,7 +56,7 @@ class ShardsClient {
  private:
   struct Connection {
     std::shared_ptr<grpc::Channel> channel;
-    std::unique_ptr<common::RpcClient> client, lines;
+    std::unique_ptr<common::RpcClient> client, lines, streams;
   };
   // One of `shards`; none: of all.
   absl::StatusOr<Leader> FindInTurn(std::string_view topic, const std::vector<std::string>& shards, std::string_view last_choice);

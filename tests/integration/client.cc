@@ -18,6 +18,7 @@
 #include "fulmar/offset/v1/offset.pb.h"
 #include "fulmar/registry/v1/registry.pb.h"
 #include "fulmar/replication/v1/replication.pb.h"
+#include "fulmar/stream/v1/stream.pb.h"
 #include "services/common/security/signature.h"
 
 namespace fulmar::integration {
@@ -173,7 +174,7 @@ std::vector<const google::protobuf::MethodDescriptor*> AllMethods() {
   for (const google::protobuf::FileDescriptor* file :
        {v2::QueryRouteRequest::descriptor()->file(), v2::ListSubscriptionRequest::descriptor()->file(), admin::CreateTopicRequest::descriptor()->file(),
         offset::v1::GetTopicRequest::descriptor()->file(), registry::v1::Announcement::descriptor()->file(), ledger::v1::GetRequest::descriptor()->file(),
-        replication::v1::Accepted::descriptor()->file(), fulmar::classic::v1::Passed::descriptor()->file(), admin::ShardQuestion::descriptor()->file()}) {
+        stream::v1::Batch::descriptor()->file(), replication::v1::Accepted::descriptor()->file(), fulmar::classic::v1::Passed::descriptor()->file(), admin::ShardQuestion::descriptor()->file()}) {
     for (int i = 0; i < file->service_count(); ++i) {
       for (int j = 0; j < file->service(i)->method_count(); ++j) methods.push_back(file->service(i)->method(j));
     }

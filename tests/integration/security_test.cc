@@ -197,7 +197,7 @@ TEST_F(SecurityTest, EveryProcessOfAClusterRefusesThemToo) {
   EXPECT_THAT(AskForEveryMethod(registry.endpoint()), ElementsAre("fulmar.admin.v1.ShardReportService", "fulmar.classic.v1.Lines", "fulmar.offset.v1.OffsetService", "fulmar.replication.v1.Replication"));
   EXPECT_THAT(AskForEveryMethod(broker.endpoint()), ElementsAre("fulmar.offset.v1.OffsetService", "fulmar.registry.v1.RegistryService"));
   EXPECT_THAT(AskForEveryMethod(offset.endpoint()), ElementsAre("apache.rocketmq.v2.MessagingService", "fulmar.admin.v1.InsightService", "fulmar.admin.v1.ShardReportService",
-                                                                "fulmar.classic.v1.Lines", "fulmar.registry.v1.RegistryService"));
+                                                                "fulmar.classic.v1.Lines", "fulmar.registry.v1.RegistryService", "fulmar.stream.v1.StreamService"));
 }
 
 TEST_F(SecurityTest, TheAuditLogTellsWhatAdministratorsAskForWithoutKeys) {

@@ -5,10 +5,11 @@ from collections.abc import Callable
 
 PUSH, SIMPLE = "gRPC push", "gRPC simple"
 JAVA, GO, ORDERED, LITE = "Java push", "Go push", "ordered", "lite pull"
-MIXED = "mixed"
+STREAM, MIXED = "stream", "mixed"
 COLUMNS = {
     PUSH: "`PushConsumer` of the gRPC clients",
     SIMPLE: "`SimpleConsumer` of the gRPC clients",
+    STREAM: "`Consume` of the [stream API](stream.md)",
     JAVA: "`DefaultMQPushConsumer` of the classic Java client, with a concurrent listener",
     GO: "The push consumer of the classic Go client",
     ORDERED: "`DefaultMQPushConsumer` with an orderly listener",

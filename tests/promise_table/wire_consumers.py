@@ -12,8 +12,9 @@ import zlib
 from classic_consumer import MEMBERS_CHANGED, MOVED, ROUTE, Member
 from classic_port import SUCCESS
 
-from promise_table.grpc_wire import Channel, decode
-from promise_table.table import GO, JAVA, LITE, ORDERED, PUSH, SIMPLE
+from promise_table.grpc_wire import Channel, decode, encode
+from promise_table.stream_wire import DONE, RETRY, Stream
+from promise_table.table import GO, JAVA, LITE, ORDERED, PUSH, SIMPLE, STREAM
 
 PAUSE, REBALANCE_SECONDS = 0.25, 1
 
@@ -107,6 +108,32 @@ class Receiver(Loop):
     def leave(self):
         self.channel.call("NotifyClientTermination", {1: self.names[1]})
         self.channel.close()
+
+
+class Streamer(Loop):
+    def __init__(self, server, wish):
+        self.server, self.client = server, uuid.uuid4().hex
+        self._subscribe(wish)
+        super().__init__(wish)
+
+    def _subscribe(self, wish):
+        self.stream = Stream(self.server.endpoint, "Consume", {"x-mq-client-id": self.client})
+        self.stream.send({1: {1: wish.topic, 2: wish.group, 3: {1: 2 if wish.sql else 1, 2: wish.filter}}})
+        self.stream.receive()
+
+    def step(self):
+        response = self.stream.receive(PAUSE)
+        for batch in map(decode, response[2] if response else ()):
+            for index, message in enumerate(map(decode, batch[3])):
+                message[1] = [encode({2: self.wish.topic})]
+                action = DONE if self.listen(Receiver._delivery(message, decode(message[3][0]))) else RETRY
+                self.stream.send({2: {1: batch[1][0], 2: action, 3: {1: index, 2: 1}}})
+        if not response and self.stream.end and not self.stopping.wait(PAUSE):
+            self.stream.drop()
+            self._subscribe(self.wish)
+
+    def leave(self):
+        self.stream.finish()
 
 
 class ShardMember(Member):
@@ -213,4 +240,6 @@ def shards_in_route(connection, topic):
 
 
 def consumer(server, column, wish):
+    if column == STREAM:
+        return Streamer(server, wish)
     return (Receiver if column in (PUSH, SIMPLE) else Puller)(server, column, wish)

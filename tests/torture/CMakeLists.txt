@@ -1,6 +1,6 @@
 # The load of the torture test and what loses power for it; `run` finds both in bin/.
 fulmar_executable(fulmar-torture
-  SRCS consumer.cc history.cc main.cc producer.cc space.cc wire.cc
+  SRCS consumer.cc history.cc main.cc producer.cc space.cc stream_consumer.cc stream_producer.cc wire.cc
   DEPS fulmar_stubs fulmar::grpc fulmar::json)
 
 add_library(fulmar_powerloss SHARED powerloss.cc)

@@ -20,6 +20,7 @@
 #include "tests/torture/history.h"
 #include "tests/torture/producer.h"
 #include "tests/torture/space.h"
+#include "tests/torture/stream_consumer.h"
 
 namespace fulmar::torture {
 namespace {
@@ -45,22 +46,28 @@ int Workload(const std::vector<std::string>& arguments) {
   for (int i = 0; i < kSyncProducers + kAsyncProducers; ++i) {
     const bool sync = i < kSyncProducers;
     Producer::Options options{.endpoint = endpoint, .topic = sync ? sync_topic : async_topic, .number = i, .seed = seed * 1000 + static_cast<uint64_t>(i), .pause_ms = kPauseMs};
+    options.stream = i % kSyncProducers == 1;  // one for each topic
     if (sync) options.groups = {strict_group, loose_group};
     producers.emplace_back([&, options] { Producer(options, history).Run(stop_producers); });
   }
   const Producer::Options in_order{.endpoint = endpoint, .topic = fifo_topic, .groups = ordered_groups, .lines = kLines, .number = kSyncProducers + kAsyncProducers, .seed = seed * 1000 + 400, .pause_ms = kPauseInOrderMs};
   producers.emplace_back([&, in_order] { Producer(in_order, history).Run(stop_producers); });
+  const Producer::Options streamed{.endpoint = endpoint, .topic = fifo_topic, .groups = ordered_groups, .lines = kLines, .number = 100, .seed = seed * 1000 + 401, .pause_ms = 2 * kPauseInOrderMs, .stream = true};
+  producers.emplace_back([&, streamed] { Producer(streamed, history).Run(stop_producers); });
   int number = 0;
-  const auto consume = [&](const std::string& topic, const std::string& group) {
+  const auto consume = [&](const std::string& topic, const std::string& group, bool stream = false) {
     const Consumer::Options options{.endpoint = endpoint, .topic = topic, .group = group, .number = number, .seed = seed * 1000 + 500 + static_cast<uint64_t>(number), .invisible = kInvisible};
     ++number;
-    consumers.emplace_back([&, options] { Consumer(options, history).Run(stop_consumers); });
+    if (stream) consumers.emplace_back([&, options] { StreamConsumer(options, history).Run(stop_consumers); });
+    else consumers.emplace_back([&, options] { Consumer(options, history).Run(stop_consumers); });
   };
   for (const std::string& topic : {sync_topic, async_topic}) {
     for (int i = 0; i < 1 + kStreamsOfLooseGroup; ++i) consume(topic, i == 0 ? strict_group : loose_group);
+    consume(topic, loose_group, /*stream=*/true);
   }
   for (const std::string& group : ordered_groups) {
     for (int i = 0; i < kStreamsOfOrderedGroup; ++i) consume(fifo_topic, group);
+    consume(fifo_topic, group, /*stream=*/true);
   }
 
   std::string line;

@@ -66,6 +66,7 @@ bool Producer::Send(const v2::SendMessageRequest& request, const std::vector<uin
 }
 
 void Producer::Run(const std::atomic<bool>& stop) {
+  if (options_.stream) return RunStreams(stop);
   std::exponential_distribution<> pause(1 / options_.pause_ms);
   while (!stop) {
     const v2::SendMessageRequest request = NextRequest();

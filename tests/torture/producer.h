@@ -23,6 +23,7 @@ class Producer {
     int number;
     uint64_t seed;
     double pause_ms;  // between requests, on average
+    bool stream = false;  // uses fulmar.stream.v1
   };
   Producer(Options options, History& history) : options_(std::move(options)), history_(history), random_(options_.seed) {}
 
@@ -32,6 +33,9 @@ class Producer {
   v2::SendMessageRequest NextRequest();
   // True when there is nothing to repeat.
   bool Send(const v2::SendMessageRequest& request, const std::vector<uint32_t>& sums);
+  // In stream_producer.cc. `response` is null if none has come.
+  void RunStreams(const std::atomic<bool>& stop);
+  void Published(const streams::PublishRequest& batch, int64_t start_ns, const streams::PublishResponse* response);
   double Chance() { return std::uniform_real_distribution<>(0, 1)(random_); }
 
   const Options options_;

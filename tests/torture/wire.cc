@@ -19,6 +19,7 @@ Connection::Connection(const std::string& endpoint) {
   arguments.SetMaxReceiveMessageSize(-1);
   channel_ = grpc::CreateCustomChannel(endpoint, grpc::InsecureChannelCredentials(), arguments);
   stub_ = v2::MessagingService::NewStub(channel_);
+  stream_stub_ = streams::StreamService::NewStub(channel_);
 }
 
 void Connection::Recover() {

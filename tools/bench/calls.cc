@@ -82,6 +82,13 @@ void Call::Begin(Engine& engine, int connection, const char* path, std::string r
 }
 
 void Call::Send(int connection, const char* path, std::string request, absl::Duration timeout) {
+  Open(*engine_, connection, path, timeout);
+  Write(std::move(request));
+  SendEnd();
+}
+
+void Call::Open(Engine& engine, int connection, const char* path, absl::Duration timeout) {
+  if (engine_ == nullptr) engine_ = &engine;
   reader_.emplace(std::numeric_limits<uint32_t>::max());
   http_status_.clear();
   message_.clear();
@@ -101,11 +108,12 @@ void Call::Send(int connection, const char* path, std::string request, absl::Dur
   const std::string milliseconds = absl::StrCat(absl::ToInt64Milliseconds(timeout), "m");
   if (timeout != absl::InfiniteDuration()) fields.push_back({"grpc-timeout", milliseconds});
   engine_->clients_[static_cast<size_t>(connection) % engine_->clients_.size()]->Start(*this, fields, timeout);
+}
 
+void Call::Write(std::string request) {
   const auto size = static_cast<uint32_t>(request.size());
   const std::array<char, 5> head = {0, static_cast<char>(size >> 24), static_cast<char>(size >> 16), static_cast<char>(size >> 8), static_cast<char>(size)};
   SendBody({head.data(), head.size()}, {.head = std::move(request), .body = {}});
-  SendEnd();
 }
 
 void Call::Cancel() {

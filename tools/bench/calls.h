@@ -38,11 +38,14 @@ class Engine {
   std::vector<std::unique_ptr<common::Http2Client>> clients_;
 };
 
-// A call of gRPC with one request. Statuses are those of the server, or say why it has none.
+// A call of gRPC. Statuses are those of the server, or say why it has none.
 class Call : private common::Http2Call {
  protected:
   // `path`: "/package.Service/Method", stays. From any thread; what follows comes on the engine's.
   void Begin(Engine& engine, int connection, const char* path, std::string request, absl::Duration timeout);
+  // Instead of Begin(), for a call with many requests. On the engine's thread.
+  void Open(Engine& engine, int connection, const char* path, absl::Duration timeout);
+  void Write(std::string request);
   // The call ends soon with CANCELLED. Any thread, but not before Begin() has returned.
   void Cancel();
 

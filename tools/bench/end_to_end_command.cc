@@ -22,6 +22,7 @@ struct EndToEndOptions : LoadOptions {
   int receive_batch = 32;
   int64_t max_ahead = 20000;
   int slow_groups = 0;
+  bool stream = false;
 };
 
 // Groups on the same topic that take what they get and never acknowledge it. Their answers are handled by a thread of their own.
@@ -77,7 +78,8 @@ absl::Status RunEndToEnd(EndToEndOptions options, Report& report) {
                              .group = options.group,
                              .receives = options.receives,
                              .batch = options.receive_batch,
-                             .clock = delayed ? WallNow : Now});
+                             .clock = delayed ? WallNow : Now,
+                             .stream = options.stream});
   Sender sender(engine, {.topic = options.topic,
                          .in_flight = options.in_flight,
                          .batch = options.batch,
@@ -85,7 +87,8 @@ absl::Status RunEndToEnd(EndToEndOptions options, Report& report) {
                          .rate = options.rate,
                          .max_ahead = options.rate == 0 ? options.max_ahead : 0,
                          .kind = options.kind,
-                         .vary = Variation(options)});
+                         .vary = Variation(options),
+                         .streams = options.stream ? options.connections : 0});
   receiver.OnReceived([&sender](int64_t messages) { sender.Consumed(messages); });
   std::optional<SlowGroups> slow;
   if (options.slow_groups > 0) slow.emplace(options);
@@ -135,13 +138,18 @@ void AddEndToEndCommand(CLI::App& app, Invocation& invocation) {
       ->capture_default_str();
   AddDuration(command, "--delay", options->delay, "With --type delay: from the send to the delivery time");
   command->add_option("--group", options->group, "Consumer group; without it a new one is made");
-  command->add_option("--receives", options->receives, "ReceiveMessage streams kept open")->check(CLI::Range(1, 10000))->capture_default_str();
-  command->add_option("--receive-batch", options->receive_batch, "Messages asked for by one of them")->check(CLI::Range(1, 32))->capture_default_str();
+  command->add_option("--receives", options->receives, "ReceiveMessage or Consume streams kept open")->check(CLI::Range(1, 10000))->capture_default_str();
+  command->add_option("--receive-batch", options->receive_batch, "Messages asked for by one of them")->check(CLI::Range(1, 1024))->capture_default_str();
   command->add_option("--max-ahead", options->max_ahead, "Without --rate: senders wait when so many messages are not yet received; 0: never")
       ->capture_default_str();
   command->add_option("--slow-groups", options->slow_groups, "Further groups on the topic that receive everything and acknowledge nothing")
       ->check(CLI::Range(0, 1000));
-  command->callback([options, &invocation] { invocation.run = [options](Report& report) { return RunEndToEnd(*options, report); }; });
+  command->add_flag("--stream", options->stream, "Use fulmar.stream.v1, with one Publish stream for each connection; implies --batch 128 --receive-batch 1024 unless given");
+  command->callback([command, options, &invocation] {
+    if (options->stream && command->count("--batch") == 0) options->batch = 128;
+    if (options->stream && command->count("--receive-batch") == 0) options->receive_batch = 1024;
+    invocation.run = [options](Report& report) { return RunEndToEnd(*options, report); };
+  });
 }
 
 }  // namespace fulmar::bench

@@ -42,6 +42,11 @@ void PutNumber(char* out, uint64_t value) {
   for (size_t i = 0; i < kNumberBytes; ++i, value >>= 7) out[i] = static_cast<char>((value & 0x7f) | (i + 1 < kNumberBytes ? 0x80 : 0));
 }
 
+// Sixteen digits. At the rates of streams, StrFormat() would take a good part of the machine.
+void PutHex(char* out, uint64_t value) {
+  for (int i = 15; i >= 0; --i, value >>= 4) out[i] = "0123456789ABCDEF"[value & 15];
+}
+
 }  // namespace
 
 SendTemplate::SendTemplate(const std::string& topic, int messages, int body_bytes, MessageKind kind)
@@ -50,7 +55,7 @@ SendTemplate::SendTemplate(const std::string& topic, int messages, int body_byte
   const std::string filler = Filler(static_cast<size_t>(std::max(body_bytes - kStampBytes, 0)));
   for (int i = 0; i < messages; ++i) {
     v2::Message* message = request.add_messages();
-    message->mutable_topic()->set_name(topic);
+    if (!topic.empty()) message->mutable_topic()->set_name(topic);
     v2::SystemProperties* system = message->mutable_system_properties();
     system->set_message_id(IdMark(i));
     system->set_message_type(kind == MessageKind::kFifo ? v2::FIFO : kind == MessageKind::kDelayed ? v2::DELAY : v2::NORMAL);
@@ -87,14 +92,14 @@ void SendTemplate::SetDelivery(int i, absl::Time at) {
 }
 
 void SendTemplate::SetStamp(size_t i, absl::Duration stamp) {
-  const std::string text = absl::StrFormat("%016x", absl::ToInt64Nanoseconds(stamp));
-  std::copy_n(text.data(), kStampBytes, bytes_.data() + stamp_places_[i]);
+  PutHex(bytes_.data() + stamp_places_[i], static_cast<uint64_t>(absl::ToInt64Nanoseconds(stamp)));
 }
 
 std::string SendTemplate::Next(absl::Duration stamp) {
   for (size_t i = 0; i < id_places_.size(); ++i) {
-    const std::string id = absl::StrFormat("01%016X%016X", run_, next_id_++);
-    std::copy_n(id.data(), kIdBytes, bytes_.data() + id_places_[i]);
+    char* const id = bytes_.data() + id_places_[i];
+    PutHex(std::copy_n("01", 2, id), run_);
+    PutHex(id + kIdBytes - 16, next_id_++);
     if (kind_ != MessageKind::kDelayed) SetStamp(i, stamp);
   }
   return bytes_;

@@ -2,6 +2,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "tools/bench/process.h"
+#include "tools/bench/streams.h"
 
 namespace fulmar::bench {
 namespace {
@@ -64,16 +65,7 @@ class Receiver::Stream final : public StreamCall {
     }
     if (!response.has_message()) return;
     const v2::SystemProperties& system = response.message().system_properties();
-    if (receiver_.measuring_) {
-      ++receiver_.counts_.received;
-      if (system.delivery_attempt() > 1) ++receiver_.counts_.redelivered;
-      if (const std::optional<absl::Duration> stamp = StampOf(response.message().body())) {
-        const absl::Duration latency = receiver_.options_.clock() - *stamp;
-        receiver_.counts_.latency.Add(latency);
-        if (latency < absl::ZeroDuration()) ++receiver_.counts_.early;
-      }
-    }
-    ++receiver_.total_received_;
+    receiver_.Count(response.message().body(), system.delivery_attempt(), receiver_.options_.clock());
     ++received_;
     if (!receiver_.options_.acknowledge) return;
     v2::AckMessageEntry* entry = ack_.add_entries();
@@ -118,11 +110,55 @@ class Receiver::Stream final : public StreamCall {
   v2::AckMessageRequest ack_;
 };
 
+class Receiver::Consume final : public ConsumeStream {
+ public:
+  Consume(Receiver& receiver, int connection) : receiver_(receiver), connection_(connection) {}
+
+  void Start() {
+    const ReceiveOptions& options = receiver_.options_;
+    Subscribe(receiver_.engine_, connection_, options.topic, options.group, options.batch, options.invisible);
+  }
+
+ private:
+  void OnBatch(const std::vector<Message>& messages) override {
+    const absl::Duration now = receiver_.options_.clock();
+    for (const Message& message : messages) receiver_.Count(message.body, message.attempt, now);
+    if (receiver_.listener_) receiver_.listener_(std::ssize(messages));
+  }
+  void OnSettled(int code, uint64_t messages) override {
+    if (code != v2::OK) ++receiver_.counts_.failures[absl::StrCat("Settle: ", v2::Code_Name(code))];
+    else if (receiver_.measuring_) receiver_.counts_.acknowledged += messages;
+  }
+  void OnStatus(const absl::Status& status) override {
+    if (receiver_.stopping_) return receiver_.Ended();
+    ++receiver_.counts_.failures[absl::StrCat("Consume: gRPC ", status.raw_code(), " ", status.message())];
+    SleepUntil(Now() + kPauseAfterFailure);
+    Start();
+  }
+
+  Receiver& receiver_;
+  const int connection_;
+};
+
+void Receiver::Count(std::string_view body, int attempt, absl::Duration now) {
+  ++total_received_;
+  if (!measuring_) return;
+  ++counts_.received;
+  if (attempt > 1) ++counts_.redelivered;
+  if (const std::optional<absl::Duration> stamp = StampOf(body)) {
+    counts_.latency.Add(now - *stamp);
+    if (now < *stamp) ++counts_.early;
+  }
+}
+
 Receiver::Receiver(Engine& engine, ReceiveOptions options)
     : engine_(engine),
       options_(std::move(options)),
       request_(ReceiveRequest(options_.topic, options_.group, options_.batch, options_.wait, options_.invisible).SerializeAsString()) {
-  for (int i = 0; i < options_.receives; ++i) streams_.push_back(std::make_unique<Stream>(*this, i));
+  for (int i = 0; i < options_.receives; ++i) {
+    if (options_.stream) consumes_.push_back(std::make_unique<Consume>(*this, i));
+    else streams_.push_back(std::make_unique<Stream>(*this, i));
+  }
 }
 
 Receiver::~Receiver() { Stop(); }
@@ -134,6 +170,7 @@ void Receiver::Begin() {
   }
   engine_.Post([this] {
     for (const auto& stream : streams_) stream->Open();
+    for (const auto& consume : consumes_) consume->Start();
   });
 }
 
@@ -150,6 +187,7 @@ void Receiver::Stop() {
   if (!stopping_.exchange(true)) {
     engine_.Post([this] {
       for (const auto& stream : streams_) stream->CancelIfOpen();
+      for (const auto& consume : consumes_) consume->Cancel();
     });
   }
   absl::MutexLock lock(&mutex_);

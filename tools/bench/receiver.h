@@ -26,6 +26,7 @@ struct ReceiveOptions {
   bool acknowledge = true;
   bool again = true;    // open the next when one ends
   absl::Duration (*clock)() = Now;  // that the stamps of the bodies are of
+  bool stream = false;  // each receive is a Consume stream, which always acknowledges
 };
 
 struct ReceiveCounts {
@@ -59,6 +60,8 @@ class Receiver {
  private:
   class Stream;
   class Ack;
+  class Consume;
+  void Count(std::string_view body, int attempt, absl::Duration now);
   void Ended();
 
   Engine& engine_;
@@ -71,6 +74,7 @@ class Receiver {
   std::atomic<uint64_t> total_received_ = 0;
   ReceiveCounts counts_;
   std::vector<std::unique_ptr<Stream>> streams_;
+  std::vector<std::unique_ptr<Consume>> consumes_;  // instead of those
   absl::Mutex mutex_;
   int busy_ ABSL_GUARDED_BY(mutex_) = 0;  // streams and acknowledgements
 };

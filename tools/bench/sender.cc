@@ -1,6 +1,7 @@
 #include "tools/bench/sender.h"
 
 #include "absl/strings/str_cat.h"
+#include "absl/synchronization/notification.h"
 #include "tools/bench/process.h"
 
 namespace fulmar::bench {
@@ -18,7 +19,11 @@ class Sender::Slot final : public UnaryCall {
 
   void Send(std::string request, absl::Duration since) {
     since_ = since;
-    Start(sender_.engine_, connection_, kSendMessage, std::move(request), kSendTimeout);
+    if (sender_.streams_.empty()) return Start(sender_.engine_, connection_, kSendMessage, std::move(request), kSendTimeout);
+    sender_.engine_.Post([this, request = std::move(request)]() mutable {
+      PublishStream& stream = *sender_.streams_[static_cast<size_t>(connection_) % sender_.streams_.size()];
+      stream.Send(std::move(request), [this](const absl::Status& status) { Done(status, {}); });
+    });
   }
 
  private:
@@ -30,11 +35,19 @@ class Sender::Slot final : public UnaryCall {
 };
 
 Sender::Sender(Engine& engine, SendOptions options)
-    : engine_(engine), options_(std::move(options)), template_(options_.topic, options_.batch, options_.body_bytes, options_.kind) {
+    : engine_(engine), options_(std::move(options)), template_(options_.streams > 0 ? "" : options_.topic, options_.batch, options_.body_bytes, options_.kind) {
+  for (int i = 0; i < options_.streams; ++i) streams_.push_back(std::make_unique<PublishStream>(engine, i, options_.topic));
   for (int i = 0; i < options_.in_flight; ++i) slots_.push_back(std::make_unique<Slot>(*this, i));
 }
 
-Sender::~Sender() { Stop(); }
+Sender::~Sender() {
+  Stop();
+  for (const auto& stream : streams_) {
+    absl::Notification closed;
+    engine_.Post([&] { stream->Close([&closed](const absl::Status&) { closed.Notify(); }); });
+    closed.WaitForNotification();
+  }
+}
 
 bool Sender::TakeDue(Slot* slot, absl::Duration& due) {
   const bool too_far_ahead = options_.max_ahead > 0 && ahead_ >= options_.max_ahead;
@@ -99,7 +112,7 @@ void Sender::OnAnswer(Slot* slot, absl::Duration since, const absl::Status& stat
     refused = absl::StrCat("gRPC ", status.raw_code(), " ", status.message());
   } else if (!Parse(answer, response_)) {
     refused = "an answer that cannot be read";
-  } else if (response_.status().code() != v2::OK) {
+  } else if (streams_.empty() && response_.status().code() != v2::OK) {
     refused = v2::Code_Name(response_.status().code());
   }
   const absl::Duration now = Now();

@@ -15,6 +15,7 @@
 #include "tools/bench/calls.h"
 #include "tools/bench/histogram.h"
 #include "tools/bench/messages.h"
+#include "tools/bench/streams.h"
 
 namespace fulmar::bench {
 
@@ -29,6 +30,7 @@ struct SendOptions {
   MessageKind kind = MessageKind::kNormal;
   // Sets what message groups or delivery times the messages from number `first` on (from 0) have. Any thread, one at a time.
   std::function<void(SendTemplate&, int64_t first)> vary;
+  int streams = 0;       // Publish streams that share the requests; 0: each request is a SendMessage
 };
 
 struct SendCounts {
@@ -87,6 +89,7 @@ class Sender {
   int64_t begun_ ABSL_GUARDED_BY(mutex_) = 0;  // messages whose request left
   size_t busy_ ABSL_GUARDED_BY(mutex_) = 0;
   std::vector<std::unique_ptr<Slot>> slots_;
+  std::vector<std::unique_ptr<PublishStream>> streams_;
 };
 
 }  // namespace fulmar::bench

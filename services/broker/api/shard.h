@@ -18,6 +18,7 @@
 #include "services/broker/api/found_message.h"
 #include "services/broker/api/group_calls.h"
 #include "services/broker/api/shard_observer.h"
+#include "services/broker/api/stream_calls.h"
 #include "services/broker/state/message_record.h"
 #include "services/broker/api/trace.h"
 #include "services/broker/api/transaction.h"
@@ -60,6 +61,9 @@ struct SendCommand {
   // Topics of every type take what a classic producer sends, and some of its messages may have a message group and others none.
   bool is_classic = false;
   std::string producer_group;  // of a classic producer
+  // Of a stream: the log takes all messages or none, and none unless it has taken the stream's earlier sends.
+  std::shared_ptr<SendChain> chain = nullptr;
+  uint64_t number_in_chain = 0;
 };
 struct SendOutcome {
   absl::Status status;
@@ -90,6 +94,9 @@ struct ReceiveCommand {
   // The largest record that this client can receive; 0: no limit. Some clients fail the whole answer that holds a larger message, and ask
   // for it again forever. It limits each message, not the answer; the edge has already subtracted what it puts around a record.
   uint64_t max_bytes = 0;
+  // Not 0: the stream that asks, by a number that is unique in this process. Its messages have no receipt handles, may be up to 1,024, and are renewed
+  // only until EndStream(). Over a quota, it finds nothing instead of being refused.
+  uint64_t stream = 0;
 };
 struct Delivered {
   common::SharedBytes record;         // ParseMessageRecord()
@@ -99,6 +106,9 @@ struct Delivered {
   std::string receipt_handle;
   absl::Duration invisible_duration;
   LogPosition position;               // of a pulled one: a number that names it within the shard, on every replica
+  // What a stream makes the handle of a batch from. Only the first message of an answer has the source.
+  uint32_t serial = 0;
+  std::shared_ptr<const HandleSource> source = nullptr;
 };
 using ReceiveId = uint64_t;
 
@@ -205,7 +215,7 @@ class Inspector;      // inspector.h
 // Owns:    the log, queues, groups, parked receives, timers. Borrows: Env (outlives it).
 // Threads: any thread may call the commands; each posts to the shard executor and answers from there.
 // Crash:   nothing acknowledged is lost; what progress.flush_interval covers may be delivered again.
-class Shard : public log::ReplicaControl, public GroupCalls, public DeadLetterCalls {
+class Shard : public log::ReplicaControl, public GroupCalls, public DeadLetterCalls, public StreamCalls {
  public:
   struct Env : log::LogEnv {
     index::KvStore& kv;

@@ -25,7 +25,9 @@ class AutoRenew {
         limit_ms_(absl::ToInt64Milliseconds(options.auto_renew_limit)) {}
 
   // When to look at a delivery of now. One without a name (DeliveredBatches) says to no later leader whose it is.
-  int64_t FirstLook(uint64_t batch, int64_t now_ms) const { return now_ms + (batch == 0 ? period_ms_ : std::min(kFirstLookMs, period_ms_)); }
+  int64_t FirstLook(uint64_t batch, int64_t now_ms) const {
+    return now_ms + (batch == 0 || DeliveredBatches::IsOfStream(batch) ? period_ms_ : std::min(kFirstLookMs, period_ms_));
+  }
 
   // The time to look at `flight` has come. The next one, or nothing: it goes back.
   std::optional<int64_t> Renew(const Flight& flight, bool client_alive, int64_t now_ms) const {

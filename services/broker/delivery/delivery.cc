@@ -10,6 +10,7 @@
 #include "services/broker/base/message_bodies.h"
 #include "services/broker/base/retry_topics.h"
 #include "services/broker/delivery/order_kept.h"
+#include "services/broker/state/batch_handle.h"
 #include "services/broker/state/message_ttl.h"
 #include "services/broker/groups/priority_order.h"
 #include "services/common/errors.h"
@@ -22,6 +23,19 @@ namespace {
 // Messages that wait for a retry keep nobody from consuming, but their state needs memory (some 150 bytes each): a topic may have so many times the
 // bound of what is out.
 constexpr int64_t kWaitingForEachOut = 10;
+
+// After this time, a stream that is over a quota asks again.
+constexpr absl::Duration kStreamQuotaPause = absl::Milliseconds(100);
+
+std::shared_ptr<const HandleSource> HandleSourceOf(const ShardContext& context, const Subscription& subscription) {
+  return std::make_shared<const HandleSource>(HandleSource{.shard = context.options.name,
+                                                           .group = subscription.group_name(),
+                                                           .topic = subscription.topic_name(),
+                                                           .topic_id = subscription.topic->definition.topic_id,
+                                                           .term = context.term,
+                                                           .instance = subscription.instance_id(),
+                                                           .key = *context.state.newest_key()});
+}
 
 // Mostly the one that came first; thousands that time out together must not each search the line.
 void StopWaiting(Subscription& subscription, ReceiveId id) {
@@ -63,7 +77,7 @@ void Delivery::Receive(ReceiveId id, ReceiveCommand command, Done<std::vector<De
                                        "the invisibleTime is too large: ", absl::FormatDuration(command.invisible_duration),
                                        ", at most ", absl::FormatDuration(options.max_invisible))));
   }
-  command.max_messages = std::clamp(command.max_messages, 1, options.max_batch);
+  command.max_messages = std::clamp(command.max_messages, 1, command.stream != 0 ? int32_t{kMaxBatchMessages} : options.max_batch);
   command.wait = std::clamp(command.wait, absl::ZeroDuration(), options.max_wait);
 
   auto receive = std::make_unique<WaitingReceive>();
@@ -104,7 +118,9 @@ void Delivery::Start(std::unique_ptr<WaitingReceive> receive, const std::string&
   // One that would only wait for the quota is told so; those that are parked already wait.
   if (absl::Status over = context_.quotas.AdmitReceive(group->definition, receive->command.client.client_id, context_.NowMs()); !over.ok()) {
     context_.observer().OnThrottled(ShardObserver::Throttled::kReceive);
-    return Refuse(std::move(receive->done), std::move(over));
+    if (receive->command.stream == 0) return Refuse(std::move(receive->done), std::move(over));
+    context_.After(kStreamQuotaPause, [done = std::move(receive->done), over]() mutable { std::move(done)(errors::MessageNotFound(over.message())); });
+    return;
   }
   const absl::StatusOr<Subscription*> entered = Enter(*group, topic, receive->command.client, Consumers::Subscribes::kBefore);
   if (!entered.ok()) return Refuse(std::move(receive->done), entered.status());
@@ -117,6 +133,7 @@ void Delivery::Start(std::unique_ptr<WaitingReceive> receive, const std::string&
     receive->batch = DeliveredBatches::NameOf(client.client_id, receive->command.attempt_id);
     if (receive->command.auto_renew && receive->batch != 0) subscription.last_asked[receive->client] = context_.last_serial;
   }
+  if (receive->command.stream != 0) receive->batch = DeliveredBatches::OfStream(receive->command.stream);
   receive->taker = Ask(subscription, *receive);
   WaitingReceive& parked = parked_.Add(std::move(receive));
   if (TakeAgain(subscription, parked)) return StartReads(parked);
@@ -514,6 +531,7 @@ void Delivery::Finish(WaitingReceive& receive) {
     subscription->waiting.push_front(receive.id);  // it keeps its place
     return Wake(*subscription);
   }
+  if (receive.command.stream != 0) out.front().source = HandleSourceOf(context_, taken_from);
   Remember(taken_from, receive, out);
   clients_.Sent(receive.client, now_ms, receive.command.auto_renew);
   const std::unique_ptr<WaitingReceive> answered = parked_.Remove(receive.id);
@@ -567,6 +585,8 @@ void Delivery::Deliver(const TakenMessage& taken, const WaitingReceive& receive,
   delivered.attempt = flight.attempt;
   delivered.invisible_duration = receive.command.invisible_duration;
   context_.trace.Add(TraceKind::kDelivered, queue.queue.id, taken.offset, flight.attempt, queue.subscription.group_name(), receive.command.client.client_id);
+  delivered.serial = serial;
+  if (receive.command.stream != 0) return;
   delivered.receipt_handle = EncodeHandle({.shard = context_.options.name,
                                            .topic_id = queue.queue.id.topic_id,
                                            .queue = queue.queue.id.queue,

@@ -47,7 +47,7 @@ bool Delivery::IsOut(const Subscription& subscription, uint64_t batch, const Del
 }
 
 void Delivery::Remember(Subscription& subscription, const WaitingReceive& receive, const std::vector<Delivered>& out) {
-  if (receive.batch == 0) return;
+  if (receive.batch == 0 || receive.command.stream != 0) return;
   DeliveredBatches::Batch batch;
   batch.reserve(out.size());
   for (const Delivered& message : out) batch.push_back({message.queue, message.offset});

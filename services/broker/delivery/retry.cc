@@ -14,6 +14,8 @@ namespace {
 constexpr uint8_t kLoneTries = 2;
 // Between the shards of a topic, so that their suspects do not meet in one consumer twice.
 constexpr absl::Duration kShardsApart = absl::Seconds(15);
+// For a client whose stream has ended to open another one, and to settle or keep its messages there.
+constexpr absl::Duration kTimeForNewStream = absl::Seconds(5);
 
 }  // namespace
 
@@ -99,11 +101,32 @@ void RetryTimes::ClientsGone(const std::vector<uint64_t>& clients, Gone how) {
   });
 }
 
+void RetryTimes::StreamEnded(const StreamRef& stream, StreamEnd how) {
+  const int64_t now_ms = context_.NowMs();
+  const absl::Duration least = how == StreamEnd::kClosed ? absl::ZeroDuration() : kTimeForNewStream;
+  // What has no client is of an earlier leader, whose streams had numbers of their own.
+  const auto is_held = [&stream](const Flight& flight) { return flight.batch == DeliveredBatches::OfStream(stream.id) && flight.client != 0; };
+  int64_t held = 0;
+  consumers_.ForEachOfGroup(stream.group, [&](Subscription& subscription) {
+    for (auto& queue : subscription.queues) queue->progress.ForEachOut([&](const Flight& flight) { held += is_held(flight); });
+  });
+  if (held == 0) return;
+  consumers_.ForEachOfGroup(stream.group, [&](Subscription& subscription) {
+    const auto end_ms = [&](Flight& flight) {
+      if (how == StreamEnd::kBroken) Blame(flight, held > 1, subscription.group->definition.retry);
+      return now_ms + absl::ToInt64Milliseconds(std::max(least, WaitAfterClient(subscription, flight)));
+    };
+    for (auto& queue : subscription.queues) {
+      if (queue->progress.GiveBackIf(is_held, now_ms, end_ms) > 0) changes_.Changed(*queue);
+    }
+  });
+}
+
 void RetryTimes::ConnectionsEnded(const std::vector<ClientTable::Cut>& clients) {
   if (clients.empty()) return;
   const auto in_doubt = [&clients](const Flight& flight) {
     const auto cut = std::lower_bound(clients.begin(), clients.end(), flight.client, [](const ClientTable::Cut& one, uint64_t client) { return one.number < client; });
-    return cut != clients.end() && cut->number == flight.client && flight.since_ms >= cut->since_ms;
+    return !DeliveredBatches::IsOfStream(flight.batch) && cut != clients.end() && cut->number == flight.client && flight.since_ms >= cut->since_ms;
   };
   consumers_.ForEach([&](Subscription& subscription) {
     for (auto& queue : subscription.queues) {
@@ -113,6 +136,7 @@ void RetryTimes::ConnectionsEnded(const std::vector<ClientTable::Cut>& clients) 
 }
 
 bool RetryTimes::HasReceived(const Subscription& subscription, const Flight& flight) const {
+  if (DeliveredBatches::IsOfStream(flight.batch)) return false;
   if (clients_.Blind(flight.client) && !clients_.BlindButPauses(flight.client)) return false;
   const auto asked = subscription.last_asked.find(flight.client);
   return asked != subscription.last_asked.end() && flight.serial != 0 && flight.serial <= asked->second;

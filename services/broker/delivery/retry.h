@@ -34,6 +34,8 @@ class RetryTimes {
   // These clients (ascending) hold nothing any more. kVanished: without a word, so perhaps because of a message.
   enum class Gone { kSaidSo, kVanished };
   void ClientsGone(const std::vector<uint64_t>& clients, Gone how);
+  // The same for what one stream holds. Unless its client has closed it, they have a few seconds to go on with a new one.
+  void StreamEnded(const StreamRef& stream, StreamEnd how);
   // The connections of these ended. What was just being sent to them may be lost though they live on: it comes again when its invisible time is
   // over, once, instead of being renewed for hours.
   void ConnectionsEnded(const std::vector<ClientTable::Cut>& clients);

@@ -127,7 +127,7 @@ void AppendProperties(const wire::MessageFields& message, std::string& out) {
 struct Scratch { std::string system, user; };
 
 absl::StatusOr<NewMessage> ToNewMessage(const wire::MessageFields& message, uint8_t type, BodyDigester& digester, absl::Time now, Scratch& scratch) {
-  const std::string md5 = digester.Md5(message.body);
+  std::string md5 = digester.Md5(message.body);
   if (message.digest.has_value()) FULMAR_RETURN_IF_ERROR(digester.Check(*message.digest, md5, message.body));
   const int64_t now_ms = absl::ToUnixMillis(now);
   wire::TimeView born{now_ms / 1000, static_cast<int32_t>(now_ms % 1000) * 1'000'000};
@@ -153,7 +153,7 @@ absl::StatusOr<NewMessage> ToNewMessage(const wire::MessageFields& message, uint
   return NewMessage{.record = EncodeMessageRecord(view), .message_id = std::string(message.message_id), .tag_hash = view.tag_hash, .delivery_ms = delivery_ms,
                     .recovery = ToDuration(message.recovery.value_or(wire::TimeView{})),
                     .priority = message.priority.value_or(0),
-                    .body_digest = md5,
+                    .body_digest = std::move(md5),
                     .group_hash = view.group_hash};
 }
 
@@ -180,7 +180,8 @@ absl::StatusOr<SendCommand> ToSendCommand(const wire::SendRequest& request, cons
   FULMAR_RETURN_IF_ERROR(call.caller.CheckPub(command.topic));
   command.type = TypeOf(request.messages.front());
   for (const wire::MessageFields& message : request.messages) {
-    if (&message != &request.messages.front() && TopicOf(message, call) != command.topic)
+    const wire::ResourceView& first = request.messages.front().topic;
+    if ((message.topic.name != first.name || message.topic.name_space != first.name_space) && TopicOf(message, call) != command.topic)
       return errors::MessageCorrupted("the messages of one request have different topics");
     FULMAR_RETURN_IF_ERROR(CheckMessage(message, limits, now));
     if (TypeOf(message) != command.type)

@@ -49,6 +49,7 @@ class MessagingHandler final : public v2edge::MessagingService, private v2edge::
   void Stop();
 
   v2edge::TelemetryHandler& telemetry() { return telemetry_; }
+  FilterCache& filters() { return data_plane_.filters(); }
   // Asks clients by their telemetry streams. The shard has it already; for whoever puts something in front of it.
   broker::AskProducer Asker();
 

@@ -37,6 +37,9 @@ class DeliveredBatches {
   // What a flight bears instead as soon as its client is known to have the message: only whose it is. No NameOf() is even.
   static uint64_t Received(uint64_t name) { return (name & kClient) | 2; }
   static bool IsReceived(uint64_t name) { return (name & ~kClient) == 2; }
+  // What the flights of a stream bear. No batch is kept under it, and it never becomes Received(): they are renewed only while that stream lives.
+  static uint64_t OfStream(uint64_t stream) { return stream << 2; }
+  static bool IsOfStream(uint64_t name) { return name != 0 && (name & 3) == 0; }
   // The upper half of the ClientHash() of who got it.
   static uint64_t ClientOf(uint64_t name) { return name & kClient; }
 
@@ -49,7 +52,9 @@ class DeliveredBatches {
     return batch;
   }
   // One that an earlier leader delivered; in the order of queues and offsets.
-  void Restore(uint64_t name, const Message& message) { batches_[name].push_back(message); }
+  void Restore(uint64_t name, const Message& message) {
+    if (!IsOfStream(name)) batches_[name].push_back(message);
+  }
   void Put(uint64_t name, Batch batch, IsOut is_out) {
     batches_[name] = std::move(batch);
     for (int i = 0; i < 2; ++i) {

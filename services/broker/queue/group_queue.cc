@@ -167,6 +167,20 @@ void GroupQueue::Reschedule(int64_t offset, int32_t attempt, int64_t now_ms, int
   SetTime(offset, flight, now_ms, until_ms);
 }
 
+void GroupQueue::Keep(int64_t offset, int32_t attempt, const Delivery& to) {
+  auto it = flights_.find(offset);
+  if (it != flights_.end()) it->second.auto_renew = false;  // else Reschedule() takes it for a failure
+  Reschedule(offset, attempt, to.now_ms, to.until_ms, it == flights_.end() ? 0 : it->second.serial);
+  it = flights_.find(offset);
+  if (it == flights_.end()) return;
+  Flight& flight = it->second;
+  flight.auto_renew = to.auto_renew;
+  flight.in_doubt = flight.suspect = false;
+  flight.client = to.client;
+  flight.since_ms = to.now_ms;
+  flight.batch = to.batch;
+}
+
 void GroupQueue::OnTime(int64_t now_ms,
                         absl::FunctionRef<std::optional<int64_t>(int64_t offset, Flight&)> decide) {
   while (!times_.empty() && times_.begin()->first <= now_ms) {
@@ -196,9 +210,13 @@ std::optional<int64_t> GroupQueue::next_time_ms() const {
 }
 
 int64_t GroupQueue::GiveBack(absl::FunctionRef<bool(uint64_t client)> gone, int64_t now_ms, absl::FunctionRef<int64_t(Flight&)> end_ms) {
+  return GiveBackIf([gone](const Flight& flight) { return gone(flight.client); }, now_ms, end_ms);
+}
+
+int64_t GroupQueue::GiveBackIf(absl::FunctionRef<bool(const Flight&)> ends, int64_t now_ms, absl::FunctionRef<int64_t(Flight&)> end_ms) {
   int64_t given = 0;
   for (auto& [offset, flight] : flights_) {
-    if (flight.state != Flight::State::kOut || !flight.auto_renew || !gone(flight.client)) continue;
+    if (flight.state != Flight::State::kOut || !flight.auto_renew || !ends(flight)) continue;
     flight.auto_renew = false;
     ++given;
     Changed(offset);

@@ -116,6 +116,9 @@ class GroupQueue {
   // The consumer wants it invisible until then, under a new handle. Only after Check() said kCurrent.
   virtual void Reschedule(int64_t offset, int32_t attempt, int64_t now_ms, int64_t until_ms, uint32_t serial);
 
+  // As Reschedule(), but the handle stays, and the message is out as `to` says; `to.serial` is not used.
+  void Keep(int64_t offset, int32_t attempt, const Delivery& to);
+
   // ---- time
   // Calls `decide` for each flight whose time has come; a time in the future postpones it, nothing makes it ready. The attempt does not count
   // while an earlier message of its message group is open: consumers stop there, and nobody may have tried this one.
@@ -124,6 +127,7 @@ class GroupQueue {
   std::optional<int64_t> next_time_ms() const;
   // Every auto-renewed delivery to a client that is gone ends when `end_ms` says, and is renewed no more. Returns how many.
   int64_t GiveBack(absl::FunctionRef<bool(uint64_t client)> gone, int64_t now_ms, absl::FunctionRef<int64_t(Flight&)> end_ms);
+  int64_t GiveBackIf(absl::FunctionRef<bool(const Flight&)> ends, int64_t now_ms, absl::FunctionRef<int64_t(Flight&)> end_ms);
   // Visits those that are with a client now.
   void ForEachOut(absl::FunctionRef<void(const Flight&)> visit) const;
   // Deliveries that may not have reached their client. True: the progress said that one had.

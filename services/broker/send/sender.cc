@@ -46,6 +46,13 @@ absl::Status CheckCopies(const log::ReplicatedLog& log, const SendCommand& comma
   return room.ok() ? room : ClientError(room);
 }
 
+// The last check before a send is appended.
+absl::Status EnterChain(const log::ReplicatedLog& log, const SendCommand& command) {
+  if (command.chain == nullptr) return absl::OkStatus();
+  if (absl::Status room = CheckCopies(log, command); !room.ok() || command.chain->Enter(command.number_in_chain)) return room;
+  return errors::HaNotAvailable("an earlier batch of this stream is not stored, and this one must not overtake it");
+}
+
 }  // namespace
 
 // The answers of one SendMessage; the last one answers the call.
@@ -128,7 +135,13 @@ void Sender::Place(Topic& topic, SendCommand command, Done<std::vector<SendOutco
   if (command.type == sent_as::kDelay || command.type == sent_as::kTransaction) return SendHeld(topic, std::move(command), std::move(done));
   if (Capacity::IsLimited(topic) && !IsRepeat(topic, command) && !capacity_.Admit(topic, command, done, Capacity::Needs::kPlace)) return;
   if (absl::Status fit = command.are_copies ? CheckCopies(*context_.log, command) : absl::OkStatus(); !fit.ok()) return std::move(done)(std::move(fit));
+  if (absl::Status turn = EnterChain(*context_.log, command); !turn.ok()) {
+    context_.observer().OnSendRefused(command.messages.size());
+    return std::move(done)(std::move(turn));
+  }
   std::shared_ptr<Batch> batch = MakeBatch(command, std::move(done));
+  // The batch of a stream stays together, so that it is one run of offsets.
+  if (command.chain != nullptr && command.type == sent_as::kNormal) command.queue = QueueInTurn(topic).id.queue;
   for (size_t i = 0; i < command.messages.size(); ++i) {
     const std::optional<int32_t> chosen = QueueOf(topic, command, command.messages[i]);
     Queue& queue = chosen.has_value() ? *topic.queues[static_cast<size_t>(*chosen)] : QueueInTurn(topic);
@@ -191,6 +204,10 @@ void Sender::SendHeld(Topic& topic, SendCommand command, Done<std::vector<SendOu
   // Asked first: a stored message without a handle would be sent again, and both would come.
   if (context_.state.newest_key() == nullptr) return std::move(done)(errors::HaNotAvailable("the shard has no key for handles yet"));
   if (Capacity::IsLimited(topic) && !IsRepeat(topic, command) && !capacity_.Admit(topic, command, done, Capacity::Needs::kHandle)) return;
+  if (absl::Status turn = EnterChain(*context_.log, command); !turn.ok()) {
+    context_.observer().OnSendRefused(command.messages.size());
+    return std::move(done)(std::move(turn));
+  }
   const uint64_t sender = half ? ClientHash(command.client.client_id) : 0;
   if (half) producers_.Add(clients_.Touch(command.client, context_.NowMs()), command.topic, Producers::Because::kSentHalf);
   const HeldKind kind = half ? HeldKind::kHalf : HeldKind::kTimed;

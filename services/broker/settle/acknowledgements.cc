@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
 #include "services/broker/base/attempts.h"
 #include "services/broker/delivery/retry.h"
@@ -45,27 +46,44 @@ absl::Status RefuseState(GroupQueue::Handle state) {
 absl::StatusOr<Acknowledgements::Target> Acknowledgements::Resolve(std::string_view text, std::string_view group, std::string_view topic,
                                                                    HandleBytes& scratch) {
   FULMAR_ASSIGN_OR_RETURN(ReceiptHandle handle, ParseHandle(text, scratch));
-  if (handle.shard != context_.options.name) return Refuse(absl::StrCat("it belongs to shard '", handle.shard, "'"));
-  const HandleKey* key = context_.state.FindKey(KeyIdOfHandle(scratch));
+  const auto verify = [&](const HandleKey& key, std::string_view its_topic) { return VerifyHandle(scratch, key, group, its_topic); };
+  FULMAR_ASSIGN_OR_RETURN(Subscription* const subscription, SubscriptionOf(handle, KeyIdOfHandle(scratch), group, topic, verify));
+  return TargetIn(*subscription, handle);
+}
+
+absl::StatusOr<Subscription*> Acknowledgements::SubscriptionOf(const ReceiptHandle& handle, uint8_t key_id, std::string_view group, std::string_view topic,
+                                                               absl::FunctionRef<bool(const HandleKey&, std::string_view)> verify) {
+  if (handle.shard != context_.options.name) return Refuse(absl::StrCat("it belongs to shard '", absl::CHexEscape(handle.shard), "'"));
+  const HandleKey* key = context_.state.FindKey(key_id);
   Topic* found = context_.state.FindTopic(handle.topic_id);
   // A retry is delivered under its own topic, but its handle is one of the group's retry topic.
   if (found != nullptr && (topic.empty() || found->definition.name.starts_with(kRetryPrefix))) topic = found->definition.name;
-  if (key == nullptr || !VerifyHandle(scratch, *key, group, topic)) return Refuse("it was not made for this group and topic");
+  if (key == nullptr || !verify(*key, topic)) return Refuse("it was not made for this group and topic");
   if (found == nullptr || found->definition.name != topic) return Refuse("its topic was deleted");
   Group* its_group = context_.state.FindGroup(group);
   if (its_group == nullptr) return Refuse("its group was deleted");
-  if (handle.queue < 0 || static_cast<size_t>(handle.queue) >= found->queues.size()) return Refuse("its queue does not exist");
   // After a restart the group may not have been seen yet. An instance that nobody knows has no progress that could end.
   Subscription* const subscription =
       handle.instance == 0 ? &consumers_.Ensure(*its_group, *found) : consumers_.Find(group, handle.topic_id, handle.instance);
-  if (subscription == nullptr || static_cast<size_t>(handle.queue) >= subscription->queues.size()) return Refuse("the progress of its client is not kept any more");
+  if (subscription == nullptr) return Refuse("the progress of its client is not kept any more");
+  return subscription;
+}
+
+absl::StatusOr<Acknowledgements::Target> Acknowledgements::TargetIn(Subscription& subscription, const ReceiptHandle& handle) {
+  if (handle.queue < 0 || static_cast<size_t>(handle.queue) >= subscription.queues.size()) return Refuse("its queue does not exist");
   Target target;
-  target.queue = subscription->queues[static_cast<size_t>(handle.queue)].get();
+  target.queue = subscription.queues[static_cast<size_t>(handle.queue)].get();
   if (handle.offset < 0 || handle.offset >= target.queue->queue.counters.next) return Refuse("its message does not exist");
   if (IsOfLostHistory(context_, handle)) return Refuse("the shard was restored since");
   target.state = target.queue->progress.Check(handle.offset, handle.attempt, handle.serial, context_.IsOwn(handle));
   target.handle = handle;
   return target;
+}
+
+absl::StatusOr<absl::Duration> Acknowledgements::InvisibleForStream(std::optional<absl::Duration> asked, const Target& target) const {
+  // The handle and the request say it all, also when this leader does not know the delivery.
+  const Flight flight{.auto_renew = !asked.has_value(), .attempt = target.handle.attempt, .serial = target.handle.serial};
+  return InvisibleFor(asked.value_or(absl::ZeroDuration()), &flight, target.queue->subscription.group->definition.retry, context_.options);
 }
 
 absl::Status Acknowledgements::AckOne(std::string_view text, const AckCommand& command, Subscription*& acknowledged_in) {
@@ -93,7 +111,7 @@ void Acknowledgements::Ack(const AckCommand& command, Done<std::vector<absl::Sta
   }
   if (acknowledged > 0) {
     context_.observer().OnAcknowledged(acknowledged_in->topic_name(), acknowledged_in->group_name(), acknowledged);
-    if (context_.options.progress_flush_interval <= absl::ZeroDuration() || progress_.Behind()) {
+    if (AnswersWhenKept()) {
       progress_.WhenKept([statuses = std::move(statuses), done = std::move(done)](const absl::Status& kept) mutable {
         if (!kept.ok()) {
           for (absl::Status& status : statuses) {

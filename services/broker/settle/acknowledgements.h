@@ -1,10 +1,13 @@
 #ifndef FULMAR_BROKER_ACKNOWLEDGEMENTS_H_
 #define FULMAR_BROKER_ACKNOWLEDGEMENTS_H_
 
+#include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
 
+#include "absl/functional/function_ref.h"
 #include "services/broker/base/client_table.h"
 #include "services/broker/groups/consumers.h"
 #include "services/broker/settle/dead_letters.h"
@@ -31,6 +34,8 @@ class Acknowledgements {
   void ChangeInvisible(const ChangeInvisibleCommand& command, Done<std::string> done);
   void ForwardToDeadLetter(const DeadLetterCommand& command, DoneStatus done);
   void ReturnUndelivered(const std::string& group, const std::vector<std::string>& handles);
+  // All of these for the handle of a batch.
+  void Settle(const SettleCommand& command, Done<std::vector<BatchRange>> done);
 
  private:
   struct Target {
@@ -41,6 +46,20 @@ class Acknowledgements {
   // `topic`: as the request names it; empty: whatever the handle says. Errors: InvalidReceiptHandle.
   absl::StatusOr<Target> Resolve(std::string_view text, std::string_view group, std::string_view topic, HandleBytes& scratch);
   absl::Status AckOne(std::string_view text, const AckCommand& command, Subscription*& acknowledged_in);
+  // The two steps of Resolve(): once for a handle, and once for each of its messages. `verify` checks the tag.
+  absl::StatusOr<Subscription*> SubscriptionOf(const ReceiptHandle& handle, uint8_t key_id, std::string_view group, std::string_view topic,
+                                               absl::FunctionRef<bool(const HandleKey& key, std::string_view topic)> verify);
+  absl::StatusOr<Target> TargetIn(Subscription& subscription, const ReceiptHandle& handle);
+  bool AnswersWhenKept() { return context_.options.progress_flush_interval <= absl::ZeroDuration() || progress_.Behind(); }
+  // As for a simple consumer that has `asked`, or else for a push consumer that has failed.
+  absl::StatusOr<absl::Duration> InvisibleForStream(std::optional<absl::Duration> asked, const Target& target) const;
+
+  // In batch_settlements.cc.
+  struct Settlement;
+  absl::Status SettleAll(const SettleCommand& command, Settlement& settlement);
+  // False: the handle no longer counts for this message.
+  bool SettleOne(const SettleCommand& command, const Target& target, Settlement& settlement);
+  absl::Status Postpone(const SettleCommand& command, const Target& target, const Settlement& settlement);
 
   ShardContext& context_;
   Consumers& consumers_;

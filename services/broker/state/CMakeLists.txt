@@ -1,6 +1,7 @@
 # What follows from the log, and the bytes of its records.
 fulmar_library(fulmar_broker_state HOT
   SRCS
+    batch_handle.cc
     cleaning_records.cc
     dedup_index.cc
     held_messages.cc

@@ -113,6 +113,12 @@ absl::Status Refuse(std::string_view why) {
 
 }  // namespace
 
+HandleTag TagOfHandle(std::string_view covered, const HandleKey& key, std::string_view group, std::string_view topic) {
+  HandleTag tag;
+  Tag(covered, key, group, topic, tag.data());
+  return tag;
+}
+
 uint64_t IdentityOf(const HandleKey& key) {
   std::array<unsigned char, crypto_shorthash_siphashx24_BYTES> tag;
   constexpr std::string_view kText = "identity of the log";  // no handle is so short

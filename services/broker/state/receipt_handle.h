@@ -38,6 +38,10 @@ uint64_t IdentityOf(const HandleKey& key);
 
 std::string EncodeHandle(const ReceiptHandle& handle, const HandleKey& key, std::string_view group, std::string_view topic);
 
+// The tag behind the bytes `covered`.
+using HandleTag = std::array<unsigned char, 16>;
+HandleTag TagOfHandle(std::string_view covered, const HandleKey& key, std::string_view group, std::string_view topic);
+
 // Raw bytes of a decoded handle that need no allocation; keep it as long as the views into it.
 struct HandleBytes {
   std::array<char, 320> bytes;

@@ -72,7 +72,6 @@ void ServerCall::OnData(std::string_view bytes) {
   unread_ += bytes.size();
   if (wanted_ != Wanted::kNothing) Deliver();
   reader_.Keep();
-  if (wanted_ != Wanted::kNothing) Consumed(std::exchange(unread_, 0));
   CountRequest();
 }
 
@@ -132,7 +131,6 @@ void ServerCall::Read() {
   OnLoop([this] {
     if (finishing_) return;
     wanted_ = Wanted::kMessage;
-    Consumed(std::exchange(unread_, 0));
     React(&ServerCall::Deliver);  // what has come already
   });
 }
@@ -142,6 +140,8 @@ void ServerCall::Deliver() {
   std::string_view message;
   switch (reader_.Next(message)) {
     case MessageReader::Result::kMore:
+      // Only now: with new room for each message that is read, a client could pile up small ones without end.
+      Consumed(std::exchange(unread_, 0));
       if (data_ended_ || closed_) EndReading();
       return;
     case MessageReader::Result::kCompressed:

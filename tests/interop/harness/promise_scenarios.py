@@ -6,8 +6,8 @@ import functools
 from agent import AgentError
 from context import wait_until
 from promise_table import cell, page
-from promise_table.table import GO, LITE, ORDERED, PUSH, SIMPLE
-from promise_table.wire_consumers import PAUSE, Loop
+from promise_table.table import GO, LITE, ORDERED, PUSH, SIMPLE, STREAM
+from promise_table.wire_consumers import PAUSE, Loop, Streamer
 from scenario import scenario
 
 LANGUAGES = {"java", "java-classic", "go-classic"}
@@ -38,7 +38,9 @@ class Polling(Loop):
         self.client.stop()
 
 
-def real_consumer(c, agents, _stage, column, wish):
+def real_consumer(c, agents, stage, column, wish):
+    if column == STREAM:  # it needs no client library
+        return Streamer(stage, wish)
     agent = agents[{PUSH: "java", SIMPLE: "java", GO: "go-classic"}.get(column, "java-classic")]
     names = (wish.group, wish.topic, wish.filter, agent)
     if column in (SIMPLE, LITE):

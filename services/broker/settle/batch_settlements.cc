@@ -1,0 +1,161 @@
+// What streams do with the handle of a batch. The handle is checked once; each of its messages then goes the same way
+// as one with a receipt handle.
+#include <algorithm>
+#include <memory>
+#include <utility>
+#include <vector>
+
+#include "absl/strings/str_cat.h"
+#include "services/broker/queue/delivered_batches.h"
+#include "services/broker/settle/acknowledgements.h"
+#include "services/broker/state/batch_handle.h"
+#include "services/common/errors.h"
+#include "services/common/status.h"
+
+namespace fulmar::broker {
+namespace {
+
+absl::StatusOr<std::vector<BatchRange>> RangesWithin(const std::vector<BatchRange>& ranges, uint32_t messages) {
+  if (ranges.empty()) return std::vector<BatchRange>{{.first = 0, .count = messages}};
+  uint32_t end = 0;
+  for (const BatchRange& range : ranges) {
+    if (range.first < end || range.count == 0 || uint64_t{range.first} + range.count > messages) {
+      return errors::BadRequest(
+          absl::StrCat("the range of ", range.count, " messages from index ", range.first,
+                       " is wrong: ranges must ascend, must not be empty or overlap, and must lie "
+                       "within the ",
+                       messages, " messages of the batch"));
+    }
+    end = range.first + range.count;
+  }
+  return ranges;
+}
+
+// Calls `visit(index, handle)` for each message in `ranges`, which RangesWithin() has checked.
+template <class Visit>
+void ForEachInRanges(const BatchHandle& batch, const std::vector<BatchRange>& ranges, Visit visit) {
+  auto run = batch.runs.begin();
+  uint32_t run_first = 0;
+  for (const BatchRange& range : ranges) {
+    for (uint32_t index = range.first; index < range.first + range.count; ++index) {
+      while (index >= run_first + run->count) run_first += run++->count;
+      visit(index, batch.HandleOf(*run, index - run_first));
+    }
+  }
+}
+
+}  // namespace
+
+// The answer to one command. It is given when the last of its parts has ended.
+struct Acknowledgements::Settlement : std::enable_shared_from_this<Settlement> {
+  Done<std::vector<BatchRange>> done;
+  std::vector<BatchRange> refused;
+  absl::Status status;
+  int64_t now_ms = 0;
+  uint64_t client = 0, acknowledged = 0;
+  int open_parts = 0;
+
+  DoneStatus BeginPart() {
+    ++open_parts;
+    return [self = shared_from_this()](const absl::Status& ended) {
+      self->status.Update(ended);
+      if (--self->open_parts > 0) return;
+      if (!self->status.ok()) return std::move(self->done)(self->status);
+      std::move(self->done)(std::move(self->refused));
+    };
+  }
+  void AddRefused(uint32_t index) {
+    if (refused.empty() || refused.back().first + refused.back().count != index) refused.push_back({.first = index});
+    ++refused.back().count;
+  }
+};
+
+void Acknowledgements::Settle(const SettleCommand& command, Done<std::vector<BatchRange>> done) {
+  const auto settlement = std::make_shared<Settlement>();
+  settlement->done = std::move(done);
+  settlement->now_ms = context_.NowMs();
+  settlement->client = clients_.Touch(command.stream.client, settlement->now_ms);
+  DoneStatus end = settlement->BeginPart();
+  std::move(end)(SettleAll(command, *settlement));
+}
+
+absl::Status Acknowledgements::SettleAll(const SettleCommand& command, Settlement& settlement) {
+  const std::string& group = command.stream.group;
+  FULMAR_ASSIGN_OR_RETURN(const BatchHandle batch, ParseBatchHandle(command.handle));
+  const auto verify = [&](const HandleKey& key, std::string_view topic) {
+    return VerifyBatchHandle(command.handle, key, group, topic);
+  };
+  FULMAR_ASSIGN_OR_RETURN(Subscription* const subscription,
+                          SubscriptionOf(batch.common, batch.key_id, group, command.stream.topic, verify));
+  FULMAR_ASSIGN_OR_RETURN(const std::vector<BatchRange> ranges, RangesWithin(command.ranges, batch.messages));
+
+  std::vector<SubscribedQueue*> changed;
+  ForEachInRanges(batch, ranges, [&](uint32_t index, const ReceiptHandle& handle) {
+    const absl::StatusOr<Target> target = TargetIn(*subscription, handle);
+    if (!target.ok() || !SettleOne(command, *target, settlement)) return settlement.AddRefused(index);
+    if (std::find(changed.rbegin(), changed.rend(), target->queue) == changed.rend()) changed.push_back(target->queue);
+  });
+  for (SubscribedQueue* const queue : changed) changes_.Changed(*queue);
+
+  if (settlement.acknowledged == 0) return absl::OkStatus();
+  context_.observer().OnAcknowledged(subscription->topic_name(), group, settlement.acknowledged);
+  if (AnswersWhenKept()) progress_.WhenKept(settlement.BeginPart());
+  return absl::OkStatus();
+}
+
+bool Acknowledgements::SettleOne(const SettleCommand& command, const Target& target, Settlement& settlement) {
+  using Action = SettleCommand::Action;
+  SubscribedQueue& queue = *target.queue;
+  const ReceiptHandle& handle = target.handle;
+  const bool moving = dead_letters_.Moving(queue, handle.offset);
+  if (command.action == Action::kDeadLetter) {
+    if (target.state == GroupQueue::Handle::kStale && !moving) return false;
+    if (target.state != GroupQueue::Handle::kDone) dead_letters_.Move(queue, handle.offset, settlement.BeginPart());
+    return true;
+  }
+  if (target.state != GroupQueue::Handle::kCurrent || moving) return false;
+
+  TraceKind trace = TraceKind::kAcknowledged;
+  if (command.action == Action::kDone) {
+    queue.progress.MarkDone(handle.offset);
+    ++settlement.acknowledged;
+  } else if (command.action == Action::kReturn) {
+    const Flight* const flight = queue.progress.Find(handle.offset);
+    if (flight == nullptr || flight->batch != DeliveredBatches::OfStream(command.stream.id)) return false;
+    if (!queue.progress.Return(handle.offset, handle.serial, settlement.now_ms)) return false;
+    trace = TraceKind::kReturned;
+  } else {
+    const absl::Status postponed = Postpone(command, target, settlement);
+    settlement.status.Update(postponed);
+    if (!postponed.ok() || command.action == Action::kKeep) return true;
+    trace = TraceKind::kRescheduled;
+  }
+  context_.trace.Add(trace, queue.queue.id, handle.offset, handle.attempt, command.stream.group,
+                     command.stream.client.client_id);
+  return true;
+}
+
+absl::Status Acknowledgements::Postpone(const SettleCommand& command, const Target& target,
+                                        const Settlement& settlement) {
+  const bool keeps = command.action == SettleCommand::Action::kKeep;
+  const ReceiptHandle& handle = target.handle;
+  absl::Duration time = context_.options.auto_renew_invisible;
+  if (!keeps || command.duration.has_value()) {
+    FULMAR_ASSIGN_OR_RETURN(time, InvisibleForStream(command.duration, target));
+  }
+  const int64_t now_ms = settlement.now_ms, until_ms = now_ms + absl::ToInt64Milliseconds(time);
+  if (!keeps) {
+    target.queue->progress.Reschedule(handle.offset, handle.attempt, now_ms, until_ms, context_.NextSerial());
+    return absl::OkStatus();
+  }
+  target.queue->progress.Keep(handle.offset, handle.attempt,
+                              {.now_ms = now_ms,
+                               .until_ms = until_ms,
+                               .client = settlement.client,
+                               .serial = 0,
+                               .auto_renew = command.stream.auto_renew,
+                               .batch = DeliveredBatches::OfStream(command.stream.id)});
+  return absl::OkStatus();
+}
+
+}  // namespace fulmar::broker

@@ -1,0 +1,25 @@
+// What ShardImpl does for streams (stream_calls.h).
+#include <utility>
+#include <vector>
+
+#include "services/broker/shard_impl.h"
+
+namespace fulmar::broker {
+
+void ShardImpl::Settle(SettleCommand command, Done<std::vector<BatchRange>> done) {
+  When(Need::kServe, [this, command = std::move(command), done = std::move(done)](const absl::Status& ready) mutable {
+    if (!ready.ok()) return std::move(done)(ready);
+    acknowledgements_.Settle(command, std::move(done));
+  });
+}
+
+void ShardImpl::EndStream(StreamRef stream, StreamEnd how) {
+  context_.Post([this, stream = std::move(stream), how] {
+    if (phase_ == Phase::kServing && stream.auto_renew) retry_.StreamEnded(stream, how);
+    const std::string& id = stream.client.client_id;
+    if (how != StreamEnd::kClosed || clients_.Connected(id)) return;
+    if (const uint64_t client = clients_.Remove(id); client != 0) ClientsGone({client}, RetryTimes::Gone::kSaidSo);
+  });
+}
+
+}  // namespace fulmar::broker

@@ -1,0 +1,118 @@
+#include "services/broker/stream/stream_handler.h"
+
+#include <string>
+#include <string_view>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "services/broker/edge/call_names_convert.h"
+#include "services/broker/stream/stream_edge.h"
+#include "services/common/errors.h"
+#include "services/common/run_and_wait.h"
+#include "services/v2/call_info_convert.h"
+
+namespace fulmar::broker {
+namespace {
+
+constexpr size_t kMostOpenStreams = 10'000;
+
+common::Gauge& OpenStreamsGauge(common::Metrics& metrics, const char* rpc) {
+  return metrics.AddGauge("fulmar_stream_open_streams", "Open calls of the stream API", {{"rpc", rpc}});
+}
+
+}  // namespace
+
+// Owns itself, until the call is over.
+class StreamHandler::Call final : public common::ServerReactor, public StreamLine {
+ public:
+  Call(common::ServerCall& call, StreamHandler& handler, common::Gauge& gauge)
+      : ServerReactor(call), handler_(handler), gauge_(gauge) {}
+
+  void Begin(const MakeSession& make) {
+    session_ = make(*this, context());
+    handler_.open_.insert(session_.get());
+    gauge_.Add(1);
+    StartSendInitialMetadata();  // some stubs send nothing before they have it
+    session_->Begin();
+  }
+
+ private:
+  void Read() override { call().Read(); }
+  common::SharedBytes OwnRequest() override { return Own(); }
+  void Write(common::OutBytes response) override { call().Write(std::move(response)); }
+  void Close(const absl::Status& status) override {
+    if (status.ok()) return Finish(grpc::Status::OK);
+    handler_.Refuse(call(), status);
+  }
+
+  bool Take(std::string_view request) override {
+    session_->OnRequest(request);
+    return true;
+  }
+  // A call that breaks ends its read as well. Posted, this comes after OnCancel(), and does not pass for a clean end.
+  void OnReadDone(bool ok) override {
+    if (!ok) handler_.loop_.Post([session = session_] { session->OnRequestsEnd(); });
+  }
+  void OnWriteDone(bool ok) override {
+    if (ok) session_->OnWritten();
+  }
+  void OnCancel() override {
+    session_->OnBroken();
+    Finish(grpc::Status::CANCELLED);
+  }
+  void OnDone() override {
+    handler_.open_.erase(session_.get());
+    gauge_.Add(-1);
+    delete this;
+  }
+
+  StreamHandler& handler_;
+  common::Gauge& gauge_;
+  std::shared_ptr<StreamSession> session_;
+};
+
+StreamHandler::Sessions StreamHandler::SessionsOf(std::shared_ptr<StreamEdge> edge) {
+  const auto by = [&edge](auto* make) {
+    return [edge, make](StreamLine& line, const common::CallContext& context) {
+      return make(*edge, line, v2edge::CallInfoOf(context));
+    };
+  };
+  return {.publish = by(MakePublishSession), .consume = by(MakeConsumeSession)};
+}
+
+StreamHandler::StreamHandler(Sessions sessions, common::GrpcServer& server, common::Metrics& metrics)
+    : RpcService(kStreamService, For::kUsers),
+      sessions_(std::move(sessions)),
+      loop_(server.data_plane()),
+      publishers_(OpenStreamsGauge(metrics, "Publish")),
+      consumers_(OpenStreamsGauge(metrics, "Consume")) {
+  AddBidi("Publish", &StreamHandler::Publish);
+  AddBidi("Consume", &StreamHandler::Consume);
+  server.AddService(*this);
+}
+
+void StreamHandler::Open(common::ServerCall& call, const MakeSession& make, common::Gauge& gauge) {
+  if (!stopped_.ok()) return Refuse(call, stopped_);
+  if (const absl::Status client = CheckClient(v2edge::CallInfoOf(call.context())); !client.ok())
+    return Refuse(call, client);
+  if (open_.size() >= kMostOpenStreams) {
+    return Refuse(call, errors::TooManyRequests(absl::StrCat(open_.size(), " streams are open, which is the limit")));
+  }
+  (new Call(call, *this, gauge))->Begin(make);
+}
+
+void StreamHandler::Stop() {
+  common::RunAndWait(loop_, [this] {
+    stopped_ = errors::HaNotAvailable("the server is stopping; open a new stream");
+    for (StreamSession* const session : open_) session->Stop(stopped_);
+  });
+}
+
+void StreamHandler::Refuse(common::ServerCall& call, const absl::Status& why) const {
+  // Errors of the protocol carry their code. Those of the transport, which a gateway passes on, have none.
+  if (why != absl::Status(why.code(), why.message()))
+    call.context().AddTrailingMetadata(kStreamCodeTrailer, absl::StrCat(V2CodeOf(why)));
+  RpcService::Refuse(call, why);
+}
+
+}  // namespace fulmar::broker

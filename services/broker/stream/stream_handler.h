@@ -1,0 +1,58 @@
+#ifndef FULMAR_BROKER_STREAM_STREAM_HANDLER_H_
+#define FULMAR_BROKER_STREAM_STREAM_HANDLER_H_
+
+#include <functional>
+#include <memory>
+
+#include "absl/container/flat_hash_set.h"
+#include "absl/status/status.h"
+#include "services/broker/stream/stream_session.h"
+#include "services/common/grpc/grpc_server.h"
+#include "services/common/grpc/rpc_service.h"
+#include "services/common/metrics.h"
+
+namespace fulmar::broker {
+
+struct StreamEdge;
+
+inline constexpr const char* kStreamService = "fulmar.stream.v1.StreamService";
+inline constexpr const char* kStreamCodeTrailer = "fulmar-v2-code";
+
+// The StreamService: connects each call with a session, of a shard or of a gateway.
+// Borrows: everything given; it outlives the server's Shutdown(). Threads: the server's loop, unless said otherwise.
+class StreamHandler final : public common::RpcService {
+ public:
+  // The context lasts as long as the line.
+  using MakeSession =
+      std::function<std::shared_ptr<StreamSession>(StreamLine& line, const common::CallContext& context)>;
+  struct Sessions {
+    MakeSession publish, consume;
+  };
+  // Those of a shard.
+  static Sessions SessionsOf(std::shared_ptr<StreamEdge> edge);
+
+  // The service is added to `server` here.
+  StreamHandler(Sessions sessions, common::GrpcServer& server, common::Metrics& metrics);
+
+  // Ends all streams with UNAVAILABLE, and refuses new ones. Before the shard stops; from another thread, which waits
+  // until the sessions know.
+  void Stop();
+
+  void Refuse(common::ServerCall& call, const absl::Status& why) const override;
+
+ private:
+  class Call;
+  void Publish(common::ServerCall* call) { Open(*call, sessions_.publish, publishers_); }
+  void Consume(common::ServerCall* call) { Open(*call, sessions_.consume, consumers_); }
+  void Open(common::ServerCall& call, const MakeSession& make, common::Gauge& gauge);
+
+  const Sessions sessions_;
+  common::Executor& loop_;
+  common::Gauge &publishers_, &consumers_;
+  absl::flat_hash_set<StreamSession*> open_;
+  absl::Status stopped_;
+};
+
+}  // namespace fulmar::broker
+
+#endif  // FULMAR_BROKER_STREAM_STREAM_HANDLER_H_

@@ -1,0 +1,177 @@
+#include "services/broker/stream/stream_wire.h"
+
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "fulmar/stream/v1/stream.pb.h"
+#include "services/broker/edge/wire_replies.h"
+#include "services/common/errors.h"
+#include "services/common/status.h"
+#include "services/common/wire_reader.h"
+#include "services/common/wire_writer.h"
+#include "services/v2/call_info.h"
+
+namespace fulmar::broker {
+namespace {
+
+using ::fulmar::wire::Writer;
+using stream::v1::ConsumeResponse;
+
+// Twice the largest body.
+constexpr size_t kMaxPublishRequestBytes = 8 << 20;
+// The longest handle has 23 KB, and a range for each of its messages 7 KB.
+constexpr size_t kMaxConsumeRequestBytes = 64 << 10;
+
+bool ContinuesRun(const SendOutcome& before, const SendOutcome& next) {
+  return before.offset < 0 ? next.offset < 0 : next.queue == before.queue && next.offset == before.offset + 1;
+}
+
+void WriteOffsetRuns(const std::vector<SendOutcome>& outcomes, Writer& write) {
+  for (size_t first = 0, end = 1; first < outcomes.size(); first = end++) {
+    while (end < outcomes.size() && ContinuesRun(outcomes[end - 1], outcomes[end])) ++end;
+    write.Message(stream::v1::PublishResponse::kRunsFieldNumber, [&] {
+      write.NumberIfSet(1, outcomes[first].queue);
+      write.NumberIfSet(2, outcomes[first].offset);
+      write.Number(3, static_cast<int64_t>(end - first));
+    });
+  }
+}
+
+// The fields of SystemProperties that the record does not have.
+void AppendDeliveryFields(const MessageView& view, const Delivered& delivered, std::string_view name_space,
+                          std::string& out) {
+  using System = apache::rocketmq::v2::SystemProperties;
+  Writer write(out);
+  write.TimeMs(System::kStoreTimestampFieldNumber, view.store_time_ms);
+  write.NumberIfSet(System::kQueueIdFieldNumber, delivered.queue);
+  write.Number(System::kQueueOffsetFieldNumber, delivered.offset);
+  write.Number(System::kDeliveryAttemptFieldNumber, delivered.attempt);
+  if (view.origin_topic.empty()) return;
+  write.Message(System::kDeadLetterQueueFieldNumber, [&] {
+    write.Bytes(1, v2edge::NameWithin(name_space, view.origin_topic));
+    write.Bytes(2, view.origin_id);
+  });
+}
+
+void AppendBatchMessage(const MessageView& view, std::string_view delivery_fields, std::string& out) {
+  using Message = apache::rocketmq::v2::Message;
+  const auto with_head = [](size_t bytes) { return 1 + ::fulmar::wire::VarintBytes(bytes) + bytes; };
+  const size_t system_bytes = view.system.size() + delivery_fields.size();
+  Writer write(out);
+  write.Head(stream::v1::Batch::kMessagesFieldNumber,
+             view.user.size() + with_head(system_bytes) + with_head(view.body.size()));
+  out.append(view.user);
+  write.Head(Message::kSystemPropertiesFieldNumber, system_bytes);
+  out.append(view.system).append(delivery_fields);
+  write.Bytes(Message::kBodyFieldNumber, view.body);
+}
+
+}  // namespace
+
+absl::StatusOr<PublishHead> ReadPublishHead(std::string_view request, std::string& stream_topic) {
+  using ::fulmar::wire::IsUtf8;
+  using ::fulmar::wire::WireType;
+  using Request = stream::v1::PublishRequest;
+  PublishHead head;
+  ::fulmar::wire::Reader in(request);
+  while (in.Next()) {
+    if (in.field() == Request::kTopicFieldNumber && in.Is(WireType::kBytes)) head.topic = in.bytes();
+    if (in.field() == Request::kShardFieldNumber && in.Is(WireType::kBytes)) head.shard = in.bytes();
+    if (in.field() == Request::kSequenceFieldNumber && in.Is(WireType::kVarint)) head.sequence = in.varint();
+  }
+  if (!in.ok() || !IsUtf8(head.topic) || !IsUtf8(head.shard))
+    return errors::BadRequest("the bytes are no PublishRequest");
+  if (request.size() > kMaxPublishRequestBytes) {
+    return ErrorOfBatch(head.sequence,
+                        errors::PayloadTooLarge(absl::StrCat("it has ", request.size(), " bytes, at most ",
+                                                             kMaxPublishRequestBytes, " are allowed; split it")));
+  }
+  if (stream_topic.empty()) stream_topic = head.topic;
+  if (stream_topic.empty()) return errors::BadRequest("the first request of a stream must name the topic");
+  if (head.topic.empty() || head.topic == stream_topic) return head;
+  return ErrorOfBatch(head.sequence, errors::BadRequest(absl::StrCat("this stream is for topic '", stream_topic,
+                                                                     "'; open another one for '", head.topic, "'")));
+}
+
+absl::Status ErrorOfBatch(uint64_t sequence, const absl::Status& error) {
+  return Annotate(error, absl::StrCat("batch ", sequence));
+}
+
+std::string EncodePublished(uint64_t sequence, std::string_view shard, const std::vector<SendOutcome>& outcomes) {
+  using Response = stream::v1::PublishResponse;
+  std::string out;
+  Writer write(out);
+  write.NumberIfSet(Response::kSequenceFieldNumber, static_cast<int64_t>(sequence));
+  write.Bytes(Response::kShardFieldNumber, shard);
+  if (outcomes.front().recall_handle.empty() && outcomes.front().transaction_id.empty()) {
+    WriteOffsetRuns(outcomes, write);
+    return out;
+  }
+  for (const SendOutcome& outcome : outcomes) {
+    write.BytesIfSet(Response::kRecallHandlesFieldNumber, outcome.recall_handle);
+    write.BytesIfSet(Response::kTransactionIdsFieldNumber, outcome.transaction_id);
+  }
+  return out;
+}
+
+absl::Status ReadConsumeRequest(std::string_view bytes, bool is_first, stream::v1::ConsumeRequest& request) {
+  if (bytes.size() > kMaxConsumeRequestBytes) {
+    return errors::PayloadTooLarge(
+        absl::StrCat("the request has ", bytes.size(), " bytes, at most ", kMaxConsumeRequestBytes, " are allowed"));
+  }
+  if (!request.ParseFromArray(bytes.data(), static_cast<int>(bytes.size())))
+    return errors::BadRequest("the bytes are no ConsumeRequest");
+  if (is_first ? request.has_subscribe() : request.has_settle()) return absl::OkStatus();
+  return errors::BadRequest("the first request of a stream must be `subscribe`, and every other one `settle`");
+}
+
+std::string EncodeSubscribed() {
+  std::string out;
+  Writer(out).Head(ConsumeResponse::kSubscribedFieldNumber, 0);
+  return out;
+}
+
+std::string EncodeSettled(uint64_t sequence, const absl::StatusOr<std::vector<BatchRange>>& refused) {
+  using stream::v1::Settled;
+  const absl::Status status =
+      !refused.ok() || refused->empty()
+          ? refused.status()
+          : errors::InvalidReceiptHandle(
+                "INVALID_RECEIPT_HANDLE: these messages were settled before, or delivered again since");
+  std::string out;
+  Writer write(out);
+  write.Message(ConsumeResponse::kSettledFieldNumber, [&] {
+    write.NumberIfSet(Settled::kSequenceFieldNumber, static_cast<int64_t>(sequence));
+    out.append(wire::EncodeStatus(status, Settled::kStatusFieldNumber));
+    if (!refused.ok()) return;
+    for (const BatchRange& range : *refused) {
+      write.Message(Settled::kRefusedFieldNumber, [&] {
+        write.NumberIfSet(1, range.first);
+        write.Number(2, range.count);
+      });
+    }
+  });
+  return out;
+}
+
+common::OutBytes EncodeBatch(const BatchHead& head, std::span<const Delivered> messages) {
+  size_t most = head.handle.size() + head.shard.size() + 8;
+  for (const Delivered& message : messages) most += message.record.size();
+  std::string batch, delivery_fields;
+  batch.reserve(most);
+  Writer(batch).Bytes(stream::v1::Batch::kHandleFieldNumber, head.handle);
+  Writer(batch).Bytes(stream::v1::Batch::kShardFieldNumber, head.shard);
+  for (const Delivered& message : messages) {
+    const absl::StatusOr<MessageView> view = ParseMessageRecord(message.record.view());
+    FULMAR_CHECK(view.ok(), "the shard has delivered a damaged record");
+    delivery_fields.clear();
+    AppendDeliveryFields(*view, message, head.name_space, delivery_fields);
+    AppendBatchMessage(*view, delivery_fields, batch);
+  }
+  common::OutBytes out;
+  Writer(out.head).Head(ConsumeResponse::kBatchFieldNumber, batch.size());
+  out.body = common::SharedBytes(std::move(batch));
+  return out;
+}
+
+}  // namespace fulmar::broker

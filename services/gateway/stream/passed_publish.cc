@@ -1,0 +1,157 @@
+// A Publish stream: each batch goes on to one shard as it came, and the responses go back in the order of the batches.
+#include <algorithm>
+#include <deque>
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "fulmar/stream/v1/stream.pb.h"
+#include "services/broker/edge/call_names_convert.h"
+#include "services/broker/state/message_record.h"
+#include "services/broker/stream/stream_wire.h"
+#include "services/common/wire_reader.h"
+#include "services/common/wire_writer.h"
+#include "services/gateway/call_target.h"
+#include "services/gateway/stream/gateway_session.h"
+
+namespace fulmar::gateway {
+namespace {
+
+constexpr size_t kMostPassedBatches = 1024;
+
+// Only topics of early versions have message groups on several shards.
+bool HasOneHome(const index::TopicDefinition& topic, std::string_view request, std::string_view first_group) {
+  if (topic.shards.size() < 2 || !index::HasMessageGroups(topic.type)) return true;
+  const auto home_of = [&topic](std::string_view group) {
+    return index::HomeOf(topic, broker::MessageGroupHash(group) >> 32);
+  };
+  const std::string home = home_of(first_group);
+  for (wire::Reader in(request); in.Next();) {
+    if (in.field() == 1 && in.Is(wire::WireType::kBytes) && home_of(FieldAt(in.bytes(), {3, 17})) != home) return false;
+  }
+  return true;
+}
+
+class PassedPublish final : public GatewaySession {
+ public:
+  using GatewaySession::GatewaySession;
+
+  // What the shards have is answered first, so that the client need not repeat it.
+  void Stop(const absl::Status& why) override {
+    Refuse(why);
+    GoOn();
+  }
+
+ private:
+  struct Waiting {
+    common::SharedBytes request;
+    broker::PublishHead head;
+    absl::Duration until;
+  };
+  struct Passed {
+    Leg* leg = nullptr;
+    size_t bytes = 0;
+  };
+
+  bool HasRoomForRequest() const override {
+    return !waiting_.has_value() && passed_.size() < kMostPassedBatches && HasRoomForBytes();
+  }
+
+  void Take(std::string_view /*request*/) override {
+    if (refusal_.ok()) refusal_ = Accept(OwnRequest());
+  }
+
+  absl::Status Accept(common::SharedBytes request) {
+    const bool is_first = topic_name_.empty();
+    FULMAR_ASSIGN_OR_RETURN(const broker::PublishHead head, broker::ReadPublishHead(request.view(), topic_name_));
+    if (is_first) {
+      const std::string topic = v2edge::WholeName(call_.name_space, topic_name_);
+      FULMAR_RETURN_IF_ERROR(broker::CheckProducer(call_, topic));
+      FindTopic(topic);
+    }
+    FULMAR_RETURN_IF_ERROR(Charge(request.size()));
+    waiting_ = {.request = std::move(request), .head = head, .until = gateway_.clock.Steady() + kLeaderPatience};
+    return absl::OkStatus();
+  }
+
+  void Refuse(const absl::Status& why) {
+    refusal_.Update(why);
+    waiting_.reset();
+  }
+
+  void Advance() override {
+    for (; !passed_.empty(); passed_.pop_front()) {
+      Leg& leg = *passed_.front().leg;
+      const std::optional<common::SharedBytes> response = leg.Next();
+      if (!response.has_value() && leg.end().has_value()) return End(FailureOf(leg));
+      if (!response.has_value()) break;
+      Discharge(passed_.front().bytes);
+      Answer(std::string(response->view()));
+    }
+    // The client need not hear of a leg that has ended with nothing under way.
+    if (passed_.empty()) std::erase_if(legs_, [](const auto& entry) { return entry.second.end().has_value(); });
+    if (waiting_.has_value() && topic_.has_value()) {
+      const uint64_t sequence = waiting_->head.sequence;
+      if (const absl::Status status = TryToPass(); !status.ok()) Refuse(broker::ErrorOfBatch(sequence, status));
+    }
+    if (passed_.empty() && !waiting_.has_value() && (requests_ended() || !refusal_.ok())) End(refusal_);
+  }
+
+  // OK also when the batch goes on waiting.
+  absl::Status TryToPass() {
+    if (std::any_of(legs_.begin(), legs_.end(), [](const auto& entry) { return entry.second.end().has_value(); }))
+      return absl::OkStatus();
+    const std::string_view request = waiting_->request.view();
+    const std::string group(FieldAt(request, {1, 3, 17}));  // of the first message
+    if (!group.empty() && !HasOneHome(*topic_, request, group)) {
+      return errors::BadRequest(
+          absl::StrCat("topic '", topic_->name,
+                       "' keeps these message groups on different shards; send each in a batch of its own"));
+    }
+    const absl::StatusOr<ShardsClient::Leader> leader =
+        gateway_.shards.Find({.shard = std::string(group.empty() ? waiting_->head.shard : ""),
+                              .topic = topic_->name,
+                              .message_group = group});
+    if (!leader.ok()) {
+      LookSoon();
+      return gateway_.clock.Steady() < waiting_->until ? absl::OkStatus() : leader.status();
+    }
+    if (!group.empty() && leader->shard != home_) {
+      // The old home of a topic that moves may still refuse earlier batches, which this one must not overtake.
+      if (!passed_.empty()) return absl::OkStatus();
+      home_ = leader->shard;
+    }
+    PassTo(*leader);
+    return absl::OkStatus();
+  }
+
+  void PassTo(const ShardsClient::Leader& leader) {
+    common::OutBytes request{.head = {}, .body = waiting_->request};
+    if (!legs_.contains(leader.shard)) {
+      OpenLeg(leader, "Publish");
+      if (waiting_->head.topic.empty())
+        wire::Writer(request.head).Bytes(stream::v1::PublishRequest::kTopicFieldNumber, topic_name_);
+    }
+    Leg& leg = legs_.at(leader.shard);
+    passed_.push_back({.leg = &leg, .bytes = request.body.size()});
+    leg.Write(std::move(request));
+    waiting_.reset();
+  }
+
+  std::string topic_name_;  // as the client names it
+  std::string home_;        // the shard of the last batch with message groups
+  std::optional<Waiting> waiting_;
+  std::deque<Passed> passed_;
+  absl::Status refusal_;  // why no further batch is taken
+};
+
+}  // namespace
+
+std::shared_ptr<GatewaySession> MakePassedPublish(StreamGateway& gateway, broker::StreamLine& line,
+                                                  const common::CallContext& context) {
+  return std::make_shared<PassedPublish>(gateway, line, context);
+}
+
+}  // namespace fulmar::gateway

@@ -1,0 +1,15 @@
+#ifndef FULMAR_GATEWAY_STREAM_PASSED_STREAMS_H_
+#define FULMAR_GATEWAY_STREAM_PASSED_STREAMS_H_
+
+#include "services/broker/stream/stream_handler.h"
+#include "services/gateway/stream/gateway_session.h"
+
+namespace fulmar::gateway {
+
+// The sessions with which a registry serves fulmar.stream.v1. Call it before the first announcement. `gateway` outlives
+// the server's Shutdown().
+broker::StreamHandler::Sessions PassedStreams(StreamGateway& gateway);
+
+}  // namespace fulmar::gateway
+
+#endif  // FULMAR_GATEWAY_STREAM_PASSED_STREAMS_H_
