@@ -79,10 +79,9 @@ uint64_t Trace::NameIndex(std::string_view name) {
   return name_indexes_[names_.back()] = names_.size();
 }
 
-void Trace::Append(TraceKind kind, index::QueueId queue, int64_t offset, int32_t attempt, std::string_view group, std::string_view client) {
+void Trace::Append(TraceKind kind, const Run& run, std::string_view group, std::string_view client) {
   const int64_t now_ms = absl::ToUnixMillis(env_.clock.Now());
   if (event_count_ == 0) {
-    if (events_.capacity() == 0) events_.reserve(kChunkBytes + 64);
     first_ms_ = last_ms_ = now_ms;
     if (!timer_armed_) {
       timer_armed_ = true;
@@ -96,15 +95,17 @@ void Trace::Append(TraceKind kind, index::QueueId queue, int64_t offset, int32_t
   index::ByteWriter writer(events_);
   writer.U8(static_cast<uint8_t>(kind));
   writer.SignedVarint(now_ms - last_ms_);
-  writer.Varint(queue.topic_id);
-  writer.Varint(static_cast<uint64_t>(int64_t{queue.queue} + 1));
-  writer.Varint(static_cast<uint64_t>(offset));
-  writer.Varint(static_cast<uint32_t>(std::max(attempt, 0)));
+  writer.Varint(run.queue.topic_id);
+  writer.Varint(static_cast<uint64_t>(int64_t{run.queue.queue} + 1));
+  writer.Varint(static_cast<uint64_t>(run.first));
+  writer.Varint(static_cast<uint32_t>(std::max(run.attempt, 0)));
   writer.Varint(NameIndex(group));
   writer.Varint(NameIndex(client));
   last_ms_ = now_ms;
+  index::ByteWriter(further_).Varint(static_cast<uint64_t>(run.count - 1));
   ++event_count_;
-  if (events_.size() >= kChunkBytes || names_.size() >= kMaxNames) Flush();
+  message_count_ += static_cast<uint64_t>(run.count);
+  if (events_.size() + further_.size() >= kChunkBytes || names_.size() >= kMaxNames) Flush();
 }
 
 void Trace::Flush() {
@@ -119,14 +120,15 @@ void Trace::WhenWritten(absl::AnyInvocable<void() &&> then) {
 
 void Trace::Seal() {
   if (event_count_ == 0) return;
-  Chunk chunk{.bytes = {}, .first_ms = first_ms_, .last_ms = last_ms_, .events = event_count_};
+  Chunk chunk{.bytes = {}, .first_ms = first_ms_, .last_ms = last_ms_, .events = message_count_};
   std::string payload;
-  payload.reserve(events_.size() + 1024);
+  payload.reserve(events_.size() + further_.size() + 1024);
   index::ByteWriter writer(payload);
   writer.Varint(names_.size());
   for (const std::string& name : names_) writer.String(name);
   writer.Varint(event_count_);
   payload += events_;
+  if (message_count_ > event_count_) payload += further_;
   std::string checked;
   index::ByteWriter(checked).U32(static_cast<uint32_t>(payload.size()));
   index::ByteWriter(checked).I64(first_ms_);
@@ -135,7 +137,8 @@ void Trace::Seal() {
   index::ByteWriter(chunk.bytes).U32(common::Crc32c(checked));
   chunk.bytes += checked;
   events_.clear();
-  event_count_ = 0;
+  further_.clear();
+  event_count_ = message_count_ = 0;
   names_.clear();
   name_indexes_.clear();
   if (waiting_bytes_ + chunk.bytes.size() > kMaxWaiting || first_ms_ < not_before_ms_) {
@@ -213,29 +216,51 @@ void Trace::OnWritten(const Chunk& chunk, uint64_t number, absl::Status status, 
 
 namespace {
 
-// Calls `visit` for every event of the chunks in `bytes`.
-void ForEachEvent(std::string_view bytes, absl::FunctionRef<void(const Trace::Id&, TraceEvent&&)> visit,
-                  absl::FunctionRef<bool(const Trace::Id&)> wanted) {
+struct StoredEvent {
+  TraceKind kind = TraceKind::kStored;
+  int64_t time_ms = 0;
+  Trace::Id first;
+  int32_t attempt = 0;
+  uint64_t group = 0, client = 0;
+
+  bool Covers(const Trace::Id& id, uint64_t further) const {
+    return id.queue == first.queue && id.offset >= first.offset && static_cast<uint64_t>(id.offset) - static_cast<uint64_t>(first.offset) <= further;
+  }
+};
+
+std::vector<StoredEvent> ReadEvents(index::ByteReader& in, int64_t time_ms) {
+  std::vector<StoredEvent> events(in.Count(8));
+  for (StoredEvent& event : events) {
+    event.kind = static_cast<TraceKind>(in.U8());
+    event.time_ms = time_ms += in.SignedVarint();
+    event.first.queue.topic_id = static_cast<uint32_t>(in.Varint());
+    event.first.queue.queue = static_cast<int32_t>(static_cast<int64_t>(in.Varint()) - 1);
+    event.first.offset = static_cast<int64_t>(in.Varint());
+    event.attempt = static_cast<int32_t>(in.Varint());
+    event.group = in.Varint();
+    event.client = in.Varint();
+  }
+  if (!in.ok()) events.clear();
+  return events;
+}
+
+// Adds what the chunks in `bytes` say of these messages.
+void CollectEvents(std::string_view bytes, const std::vector<Trace::Id>& ids, std::vector<TraceEvent>& found) {
   while (bytes.size() >= kHeaderBytes && bytes.substr(0, 4) == kMagic) {
     index::ByteReader header(bytes.substr(4));
     const uint32_t checksum = header.U32();
     const uint32_t payload_bytes = header.U32();
-    int64_t time_ms = header.I64();
+    const int64_t time_ms = header.I64();
     if (payload_bytes > bytes.size() - kHeaderBytes || common::Crc32c(bytes.substr(8, 12 + payload_bytes)) != checksum) return;
     index::ByteReader in(bytes.substr(kHeaderBytes, payload_bytes));
     std::vector<std::string_view> names(in.Count(1));
     for (std::string_view& name : names) name = in.String();
     const auto name = [&](uint64_t at) { return at == 0 || at > names.size() ? std::string() : std::string(names[at - 1]); };
-    for (size_t left = in.Count(8); left > 0 && in.ok(); --left) {
-      const auto kind = static_cast<TraceKind>(in.U8());
-      time_ms += in.SignedVarint();
-      Trace::Id id;
-      id.queue.topic_id = static_cast<uint32_t>(in.Varint());
-      id.queue.queue = static_cast<int32_t>(static_cast<int64_t>(in.Varint()) - 1);
-      id.offset = static_cast<int64_t>(in.Varint());
-      const auto attempt = static_cast<int32_t>(in.Varint());
-      const uint64_t group = in.Varint(), client = in.Varint();
-      if (in.ok() && wanted(id)) visit(id, {.kind = kind, .time_ms = time_ms, .attempt = attempt, .group = name(group), .client = name(client)});
+    for (const StoredEvent& event : ReadEvents(in, time_ms)) {
+      const uint64_t further = in.Varint();  // 0 beyond the end
+      if (std::none_of(ids.begin(), ids.end(), [&](const Trace::Id& id) { return event.Covers(id, further); })) continue;
+      if (found.size() >= Trace::kMaxEvents) return;
+      found.push_back({.kind = event.kind, .time_ms = event.time_ms, .attempt = event.attempt, .group = name(event.group), .client = name(event.client)});
     }
     bytes.remove_prefix(kHeaderBytes + payload_bytes);
   }
@@ -266,15 +291,7 @@ void Trace::ReadNext(std::shared_ptr<Search> search) {
   env_.background.Post([this, alive = std::weak_ptr<bool>(alive_), &files = env_.files, &shard = env_.shard,
                         path = PathOf(search->files[search->next].number), search]() mutable {
     absl::StatusOr<std::string> bytes = common::ReadWholeFile(files, path);
-    if (bytes.ok()) {
-      const auto wanted = [&](const Id& id) { return std::find(search->ids.begin(), search->ids.end(), id) != search->ids.end(); };
-      ForEachEvent(
-          *bytes,
-          [&](const Id&, TraceEvent&& event) {
-            if (search->found.size() < kMaxEvents) search->found.push_back(std::move(event));
-          },
-          wanted);
-    }
+    if (bytes.ok()) CollectEvents(*bytes, search->ids, search->found);
     ++search->next;
     shard.Post([this, alive, search = std::move(search)]() mutable {
       if (!alive.expired()) ReadNext(std::move(search));

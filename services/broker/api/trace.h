@@ -49,7 +49,7 @@ struct TraceEvent {
 //
 //   file:  chunks, one behind the other; a chunk that does not fit its checksum ends the file
 //   chunk: magic "FTRC" | checksum u32 of what follows | payload bytes u32 | first time i64 ms | payload
-//   payload: count varint, names (string each) | count varint, events
+//   payload: count varint, names (string each) | count varint, events | a varint for each event: for how many further offsets it holds (may be missing: 0)
 //   event: kind u8 | time - the one before signed varint | topic id varint | queue + 1 varint | offset varint | attempt varint
 //          | group, client: index of a name + 1 varint each, 0: none
 //
@@ -71,8 +71,41 @@ class Trace {
   bool on() const { return max_bytes_ > 0; }
 
   void Add(TraceKind kind, index::QueueId queue, int64_t offset, int32_t attempt, std::string_view group, std::string_view client) {
-    if (max_bytes_ > 0) Append(kind, queue, offset, attempt, group, client);
+    if (max_bytes_ > 0) Append(kind, {queue, offset, 1, attempt}, group, client);
   }
+
+  // Messages that follow each other in a queue. They take the room of one.
+  struct Run {
+    index::QueueId queue;
+    int64_t first = 0, count = 0;
+    int32_t attempt = 0;
+  };
+  // The same event for many messages, at the cost of one Add() for each run. The last run is added by the destructor. Borrows the names.
+  class Batch {
+   public:
+    Batch(Trace& trace, TraceKind kind, std::string_view group, std::string_view client) : trace_(trace), kind_(kind), group_(group), client_(client) {}
+    Batch(const Batch&) = delete;
+    Batch& operator=(const Batch&) = delete;
+    ~Batch() { EndRun(); }
+
+    void Add(index::QueueId queue, int64_t offset, int32_t attempt = 0) {
+      if (offset != run_.first + run_.count || queue != run_.queue || attempt != run_.attempt) {
+        EndRun();
+        run_ = {queue, offset, 0, attempt};
+      }
+      ++run_.count;
+    }
+
+   private:
+    void EndRun() {
+      if (run_.count > 0 && trace_.on()) trace_.Append(kind_, run_, group_, client_);
+    }
+
+    Trace& trace_;
+    const TraceKind kind_;
+    const std::string_view group_, client_;
+    Run run_;
+  };
 
   // Events of one message in the order of their time, from `since` on; `done` later, on the shard. At most `kMaxEvents`.
   static constexpr size_t kMaxEvents = 1000;
@@ -101,7 +134,7 @@ class Trace {
     uint64_t events = 0;
   };
   struct Search;
-  void Append(TraceKind kind, index::QueueId queue, int64_t offset, int32_t attempt, std::string_view group, std::string_view client);
+  void Append(TraceKind kind, const Run& run, std::string_view group, std::string_view client);
   uint64_t NameIndex(std::string_view name);
   void Seal();
   void WriteNext();
@@ -117,8 +150,8 @@ class Trace {
   Env env_;
 
   // The open chunk.
-  std::string events_;
-  uint64_t event_count_ = 0;
+  std::string events_, further_;
+  uint64_t event_count_ = 0, message_count_ = 0;
   int64_t first_ms_ = 0, last_ms_ = 0;
   std::vector<std::string> names_;
   absl::flat_hash_map<std::string, uint64_t> name_indexes_;
