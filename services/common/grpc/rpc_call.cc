@@ -172,17 +172,23 @@ void ServerCall::SendHeadersOnce() {
   if (!std::exchange(headers_sent_, true)) SendHeaders({kOk, kGrpc});
 }
 
+bool ServerCall::PrepareToSend(size_t bytes) {
+  if (gave_way_ && begun_) return false;  // it is being reset
+  if (bytes > kSmallBytes && IsTooMuchHeld()) {
+    gave_way_ = true;
+    Reset(NGHTTP2_ENHANCE_YOUR_CALM);
+    return false;
+  }
+  SendHeadersOnce();
+  return true;
+}
+
 void ServerCall::SendMessage(OutBytes message) {
   if (local_ != nullptr) {
     local_->response = message.Flat();
     return;
   }
-  if (gave_way_ && begun_) return;  // it is being reset
-  if (message.size() > kSmallBytes && IsTooMuchHeld()) {
-    gave_way_ = true;
-    return Reset(NGHTTP2_ENHANCE_YOUR_CALM);
-  }
-  SendHeadersOnce();
+  if (!PrepareToSend(message.size())) return;
   const auto size = static_cast<uint32_t>(message.size());
   const std::array<char, 5> head = {0, static_cast<char>(size >> 24), static_cast<char>(size >> 16), static_cast<char>(size >> 8), static_cast<char>(size)};
   SendBody({head.data(), head.size()}, std::move(message));
@@ -229,6 +235,13 @@ void ServerCall::Write(OutBytes message) {
     if (closed_) return React(&ServerCall::EndWriting);
     if (!status_sent_) SendMessage(std::move(message));
   });
+}
+
+void ServerCall::WriteFramed(SharedBytes messages) {
+  if (finishing_) return;
+  writing_ = true;
+  if (closed_) return React(&ServerCall::EndWriting);
+  if (!status_sent_ && PrepareToSend(messages.size())) SendBody({}, {.head = {}, .body = std::move(messages)});
 }
 
 void ServerCall::OnBodySent() {

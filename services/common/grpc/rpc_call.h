@@ -55,6 +55,7 @@ class ServerCall final : public Http2Stream, public std::enable_shared_from_this
   void SendInitialMetadata();
   void Read();
   void Write(OutBytes message);
+  void WriteFramed(SharedBytes messages);  // whole messages, each after its prefix of 5 bytes. On the loop; not for local calls
   void Finish(grpc::Status status);
   // The end of a unary call. `answer` runs on the loop, just before its bytes leave.
   void FinishWith(std::function<OutBytes()> answer);
@@ -106,6 +107,8 @@ class ServerCall final : public Http2Stream, public std::enable_shared_from_this
   void Deliver();
   void EndReading();
   void EndWriting();
+  // Sends the headers. False: there is no memory for so many bytes, and the call is being reset.
+  bool PrepareToSend(size_t bytes);
   void SendHeadersOnce();
   void SendMessage(OutBytes message);
   void SendStatus(grpc::Status status);
