@@ -80,9 +80,12 @@ absl::StatusOr<std::unique_ptr<TlsContext>> TlsContext::Create(const TlsIdentity
   SSL_CTX* const context = SSL_CTX_new(TLS_method());
   if (context == nullptr) return Problem("context");
   std::unique_ptr<TlsContext> made(new TlsContext(context));
-  FULMAR_RETURN_IF_ERROR(UseChain(context, identity.certificate_chain));
-  const Key key(PEM_read_bio_PrivateKey(Read(identity.private_key).get(), nullptr, nullptr, nullptr));
-  if (key == nullptr || SSL_CTX_use_PrivateKey(context, key.get()) != 1) return Problem("key");
+  // With nothing but an authority, it is a client that shows no certificate.
+  if (identity.authority.empty() || !identity.certificate_chain.empty() || !identity.private_key.empty()) {
+    FULMAR_RETURN_IF_ERROR(UseChain(context, identity.certificate_chain));
+    const Key key(PEM_read_bio_PrivateKey(Read(identity.private_key).get(), nullptr, nullptr, nullptr));
+    if (key == nullptr || SSL_CTX_use_PrivateKey(context, key.get()) != 1) return Problem("key");
+  }
   if (!identity.authority.empty()) FULMAR_RETURN_IF_ERROR(TrustAuthority(context, identity.authority));
 
   // HTTP/2 wants these of TLS 1.2; 1.3 has no others.
