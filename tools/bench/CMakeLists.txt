@@ -7,4 +7,4 @@ fulmar_executable(fulmar-bench
     process.cc receiver.cc report.cc send_command.cc sender.cc streams.cc timers_command.cc
   DEPS fulmar_bench_histogram fulmar_grpc_server fulmar_http2 fulmar_protos fulmar::json CLI11::CLI11)
 
-fulmar_test(fulmar_bench_test SRCS histogram_test.cc DEPS fulmar_bench_histogram LABELS core)
+fulmar_test(fulmar_bench_test SRCS histogram_test.cc ledger_test.cc DEPS fulmar_bench_histogram LABELS core)

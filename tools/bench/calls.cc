@@ -12,6 +12,7 @@
 #include "absl/time/clock.h"
 #include "services/common/grpc/call_context.h"
 #include "services/common/host_port.h"
+#include "services/common/run_and_wait.h"
 #include "tools/bench/process.h"
 
 namespace fulmar::bench {
@@ -48,10 +49,11 @@ class WaitedCall final : public UnaryCall {
 
 }  // namespace
 
-Engine::Engine(const std::string& endpoint, int connections)
+Engine::Engine(const std::string& endpoint, int connections, const std::shared_ptr<const common::TlsContext>& tls)
     : endpoint_(endpoint), client_id_(absl::StrCat("localhost@", getpid(), "@fulmar-bench@", absl::Hex(absl::ToUnixMicros(absl::Now())))) {
   const std::vector<common::SocketAddress> addresses = AddressesOf(endpoint);
-  for (int i = 0; i < connections; ++i) clients_.push_back(std::make_unique<common::Http2Client>(loop_, endpoint, addresses));
+  const common::Http2Client::Options options{.tls = tls, .host = addresses.empty() ? endpoint : common::ParseHostPort(endpoint)->host};
+  for (int i = 0; i < connections; ++i) clients_.push_back(std::make_unique<common::Http2Client>(loop_, endpoint, addresses, options));
   loop_.Start();
 }
 
@@ -59,6 +61,8 @@ Engine::~Engine() {
   loop_.Post([this] { clients_.clear(); });
   loop_.Stop();
 }
+
+void Engine::Run(absl::FunctionRef<void()> task) { common::RunAndWait(loop_, task); }
 
 bool Engine::WaitConnected(absl::Duration timeout) {
   const absl::Duration end = Now() + timeout;
@@ -83,7 +87,7 @@ void Call::Begin(Engine& engine, int connection, const char* path, std::string r
 
 void Call::Send(int connection, const char* path, std::string request, absl::Duration timeout) {
   Open(*engine_, connection, path, timeout);
-  Write(std::move(request));
+  Write({.head = std::move(request), .body = {}});
   SendEnd();
 }
 
@@ -110,10 +114,10 @@ void Call::Open(Engine& engine, int connection, const char* path, absl::Duration
   engine_->clients_[static_cast<size_t>(connection) % engine_->clients_.size()]->Start(*this, fields, timeout);
 }
 
-void Call::Write(std::string request) {
+void Call::Write(common::OutBytes request) {
   const auto size = static_cast<uint32_t>(request.size());
   const std::array<char, 5> head = {0, static_cast<char>(size >> 24), static_cast<char>(size >> 16), static_cast<char>(size >> 8), static_cast<char>(size)};
-  SendBody({head.data(), head.size()}, {.head = std::move(request), .body = {}});
+  SendBody({head.data(), head.size()}, std::move(request));
 }
 
 void Call::Cancel() {

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "absl/functional/any_invocable.h"
+#include "absl/functional/function_ref.h"
 #include "absl/status/status.h"
 #include "absl/time/time.h"
 #include "services/common/event_loop.h"
@@ -21,13 +22,16 @@ namespace fulmar::bench {
 // transport is the servers' own, so that what is ready together leaves together.
 class Engine {
  public:
-  Engine(const std::string& endpoint, int connections);
+  // Without `tls`, connections are plaintext.
+  Engine(const std::string& endpoint, int connections, const std::shared_ptr<const common::TlsContext>& tls = nullptr);
   ~Engine();  // the calls have ended before
   Engine(const Engine&) = delete;
   Engine& operator=(const Engine&) = delete;
 
   // Runs `task` soon on the engine's thread. Any thread.
   void Post(absl::AnyInvocable<void() &&> task) { loop_.Post(std::move(task)); }
+  // The same, and returns when it has run. Any other thread.
+  void Run(absl::FunctionRef<void()> task);
   // Opens all connections. False when the server cannot be reached within `timeout`.
   bool WaitConnected(absl::Duration timeout);
 
@@ -45,7 +49,7 @@ class Call : private common::Http2Call {
   void Begin(Engine& engine, int connection, const char* path, std::string request, absl::Duration timeout);
   // Instead of Begin(), for a call with many requests. On the engine's thread.
   void Open(Engine& engine, int connection, const char* path, absl::Duration timeout);
-  void Write(std::string request);
+  void Write(common::OutBytes request);
   // The call ends soon with CANCELLED. Any thread, but not before Begin() has returned.
   void Cancel();
 

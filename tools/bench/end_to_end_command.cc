@@ -1,11 +1,19 @@
+#include <unistd.h>
+
+#include <fstream>
 #include <functional>
 #include <memory>
 #include <optional>
+#include <sstream>
+#include <utility>
 #include <vector>
 
 #include "absl/strings/str_cat.h"
 #include "absl/time/clock.h"
+#include "services/common/http2/tls_context.h"
+#include "services/common/status.h"
 #include "tools/bench/commands.h"
+#include "tools/bench/ledger.h"
 #include "tools/bench/process.h"
 #include "tools/bench/receiver.h"
 #include "tools/bench/sender.h"
@@ -22,13 +30,19 @@ struct EndToEndOptions : LoadOptions {
   int receive_batch = 32;
   int64_t max_ahead = 20000;
   int slow_groups = 0;
-  bool stream = false;
+  bool stream = false, check = false, no_send = false;
+  std::string ca;  // empty: plaintext
 };
+
+using Tls = std::shared_ptr<const common::TlsContext>;
+
+// After so long without one of the missing messages, they count as lost.
+constexpr absl::Duration kLossPatience = absl::Seconds(3);
 
 // Groups on the same topic that take what they get and never acknowledge it. Their answers are handled by a thread of their own.
 class SlowGroups {
  public:
-  SlowGroups(const EndToEndOptions& options) : engine_(options.endpoint, 1) {
+  SlowGroups(const EndToEndOptions& options, const Tls& tls) : engine_(options.endpoint, 1, tls) {
     for (int i = 0; i < options.slow_groups; ++i) {
       receivers_.push_back(std::make_unique<Receiver>(
           engine_, ReceiveOptions{.topic = options.topic, .group = absl::StrCat(options.group, "-slow-", i), .receives = 2, .acknowledge = false}));
@@ -68,18 +82,42 @@ std::function<void(SendTemplate&, int64_t)> Variation(const EndToEndOptions& opt
   return nullptr;
 }
 
+// Null without a file.
+absl::StatusOr<Tls> TlsTrusting(const std::string& file) {
+  if (file.empty()) return Tls();
+  std::ostringstream pem;
+  pem << std::ifstream(file).rdbuf();
+  auto context = common::TlsContext::Create({.certificate_chain = "", .private_key = "", .authority = pem.str()});
+  if (!context.ok()) return Annotate(context.status(), absl::StrCat("--ca ", file));
+  return Tls(*std::move(context));
+}
+
+// Returns when all that was sent has arrived, or none of it for `patience`.
+void AwaitMissing(Engine& engine, const Ledger& ledger, absl::Duration patience) {
+  uint64_t missing = 0, before = 0;
+  for (absl::Duration end = absl::InfiniteDuration(); Now() < end; SleepUntil(Now() + absl::Milliseconds(5))) {
+    engine.Run([&] { missing = ledger.totals().missing; });
+    if (missing == 0) return;
+    if (std::exchange(before, missing) != missing) end = Now() + patience;
+  }
+}
+
+absl::Status ReportLosses(const Ledger::Totals& totals, Report& report) {
+  report.Number("total_sent", "sent, with the warm-up", static_cast<double>(totals.sent), 0);
+  report.Number("lost", "lost", static_cast<double>(totals.missing), 0);
+  report.Number("repeated", "repeated", static_cast<double>(totals.repeated), 0);
+  if (totals.missing == 0) return absl::OkStatus();
+  return absl::DataLossError(absl::StrCat("lost ", totals.missing, " of ", totals.sent, " acknowledged messages"));
+}
+
 absl::Status RunEndToEnd(EndToEndOptions options, Report& report) {
   options.kind = options.type == "fifo" ? MessageKind::kFifo : options.type == "delay" ? MessageKind::kDelayed : MessageKind::kNormal;
   if (options.group.empty()) options.group = absl::StrCat("bench-", absl::Hex(absl::ToUnixMillis(absl::Now())));
-  Engine engine(options.endpoint, options.connections);
-  if (absl::Status ready = PrepareNames(engine, options, options.group); !ready.ok()) return ready;
+  FULMAR_ASSIGN_OR_RETURN(const Tls tls, TlsTrusting(options.ca));
+  Engine engine(options.endpoint, options.connections, tls);
+  if (!options.no_send) FULMAR_RETURN_IF_ERROR(PrepareNames(engine, options, options.group));
   const bool delayed = options.kind == MessageKind::kDelayed;
-  Receiver receiver(engine, {.topic = options.topic,
-                             .group = options.group,
-                             .receives = options.receives,
-                             .batch = options.receive_batch,
-                             .clock = delayed ? WallNow : Now,
-                             .stream = options.stream});
+  Ledger ledger;
   Sender sender(engine, {.topic = options.topic,
                          .in_flight = options.in_flight,
                          .batch = options.batch,
@@ -88,23 +126,35 @@ absl::Status RunEndToEnd(EndToEndOptions options, Report& report) {
                          .max_ahead = options.rate == 0 ? options.max_ahead : 0,
                          .kind = options.kind,
                          .vary = Variation(options),
-                         .streams = options.stream ? options.connections : 0});
+                         .streams = options.stream ? options.connections : 0,
+                         .ledger = options.check ? &ledger : nullptr});
+  Receiver receiver(engine, {.topic = options.topic,
+                             .group = options.group,
+                             .receives = options.receives,
+                             .batch = options.receive_batch,
+                             .clock = delayed ? WallNow : Now,
+                             .stream = options.stream,
+                             .ledger = options.check ? &ledger : nullptr,
+                             .id_prefix = sender.IdPrefix()});
   receiver.OnReceived([&sender](int64_t messages) { sender.Consumed(messages); });
   std::optional<SlowGroups> slow;
-  if (options.slow_groups > 0) slow.emplace(options);
-  ServerMeter meter(options.server_pid);
+  if (options.slow_groups > 0) slow.emplace(options, tls);
+  ServerMeter meter(options.server_pid), own_meter(getpid());
   if (slow) slow->Begin();
   receiver.Begin();
-  sender.Begin();
+  if (!options.no_send) sender.Begin();
   SleepUntil(Now() + options.warm_up);
   if (absl::Status status = meter.Begin(); !status.ok()) return status;
+  FULMAR_RETURN_IF_ERROR(own_meter.Begin());
   sender.BeginMeasuring();
   receiver.BeginMeasuring();
   SleepUntil(Now() + options.duration);
   sender.EndMeasuring();
   receiver.EndMeasuring();
   if (absl::Status status = meter.End(); !status.ok()) return status;
+  FULMAR_RETURN_IF_ERROR(own_meter.End());
   sender.Stop();
+  AwaitMissing(engine, ledger, kLossPatience + (delayed ? options.delay : absl::ZeroDuration()));
   receiver.Stop();
   if (slow) slow->Stop();
 
@@ -120,8 +170,13 @@ absl::Status RunEndToEnd(EndToEndOptions options, Report& report) {
   report.Latency("send_latency", "send", sent.latency);
   if (slow) report.Number("held_by_slow_groups", "held by each slow group", slow->Held(), 0);
   meter.Add(report, received.acknowledged);
+  if (received.acknowledged > 0) {
+    report.Number("client_cpu_us_per_message", "client CPU per message",
+                  absl::ToDoubleMicroseconds(own_meter.cpu()) / static_cast<double>(received.acknowledged), 2, "µs");
+  }
   report.Counts("refused", "refused", sent.refused);
   report.Counts("failures", "failed", received.failures);
+  if (options.check) FULMAR_RETURN_IF_ERROR(ReportLosses(ledger.totals(), report));
   if (received.acknowledged == 0) return absl::UnavailableError("no message came through");
   return absl::OkStatus();
 }
@@ -145,6 +200,9 @@ void AddEndToEndCommand(CLI::App& app, Invocation& invocation) {
   command->add_option("--slow-groups", options->slow_groups, "Further groups on the topic that receive everything and acknowledge nothing")
       ->check(CLI::Range(0, 1000));
   command->add_flag("--stream", options->stream, "Use fulmar.stream.v1, with one Publish stream for each connection; implies --batch 128 --receive-batch 1024 unless given");
+  command->add_flag("--check", options->check, "At the end, wait for every message that was sent; count repeats, and fail if one is lost");
+  command->add_flag("--no-send", options->no_send, "Only receive and acknowledge, from a topic and group that exist")->needs("--topic", "--group");
+  command->add_option("--ca", options->ca, "Use TLS, and trust the certificates of this PEM file")->check(CLI::ExistingFile);
   command->callback([command, options, &invocation] {
     if (options->stream && command->count("--batch") == 0) options->batch = 128;
     if (options->stream && command->count("--receive-batch") == 0) options->receive_batch = 1024;

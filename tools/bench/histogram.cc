@@ -20,11 +20,11 @@ uint64_t Histogram::HighestOf(int bucket) {
   return ((leading + 1) << shift) - 1;
 }
 
-void Histogram::Add(absl::Duration value) {
+void Histogram::Add(absl::Duration value, uint64_t times) {
   const auto nanoseconds = static_cast<uint64_t>(std::max<int64_t>(absl::ToInt64Nanoseconds(value), 0));
-  ++counts_[BucketOf(nanoseconds)];
-  ++count_;
-  sum_ += static_cast<double>(nanoseconds);
+  counts_[BucketOf(nanoseconds)] += times;
+  count_ += times;
+  sum_ += static_cast<double>(nanoseconds) * static_cast<double>(times);
   max_ = std::max(max_, nanoseconds);
 }
 

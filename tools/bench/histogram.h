@@ -12,7 +12,7 @@ namespace fulmar::bench {
 // from nanoseconds to hours in 60 KiB. Threads: one at a time.
 class Histogram {
  public:
-  void Add(absl::Duration value);
+  void Add(absl::Duration value, uint64_t times = 1);
   void Merge(const Histogram& other);
 
   uint64_t count() const { return count_; }

@@ -1,6 +1,7 @@
 #include "tools/bench/messages.h"
 
 #include <algorithm>
+#include <array>
 
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
@@ -50,7 +51,7 @@ void PutHex(char* out, uint64_t value) {
 }  // namespace
 
 SendTemplate::SendTemplate(const std::string& topic, int messages, int body_bytes, MessageKind kind)
-    : kind_(kind), run_(static_cast<uint64_t>(absl::ToUnixMicros(absl::Now()))) {
+    : kind_(kind), id_prefix_(absl::StrFormat("01%016X", absl::ToUnixMicros(absl::Now()))) {
   v2::SendMessageRequest request;
   const std::string filler = Filler(static_cast<size_t>(std::max(body_bytes - kStampBytes, 0)));
   for (int i = 0; i < messages; ++i) {
@@ -69,40 +70,57 @@ SendTemplate::SendTemplate(const std::string& topic, int messages, int body_byte
     system->set_born_host("localhost");
     message->set_body(StampMark(i) + filler);
   }
-  bytes_ = request.SerializeAsString();
+  bytes_ = buffers_.emplace_back(std::make_shared<std::string>(request.SerializeAsString()));
   for (int i = 0; i < messages; ++i) {
-    id_places_.push_back(bytes_.find(IdMark(i)));
-    stamp_places_.push_back(bytes_.find(StampMark(i)));
-    if (kind == MessageKind::kFifo) group_places_.push_back(bytes_.find(GroupName(i)));
-    if (kind == MessageKind::kDelayed) time_places_.push_back(bytes_.find(request.messages(i).system_properties().delivery_timestamp().SerializeAsString()));
+    id_places_.push_back(bytes_->find(IdMark(i)));
+    bytes_->replace(id_places_.back(), id_prefix_.size(), id_prefix_);
+    stamp_places_.push_back(bytes_->find(StampMark(i)));
+    if (kind == MessageKind::kFifo) group_places_.push_back(bytes_->find(GroupName(i)));
+    if (kind == MessageKind::kDelayed) time_places_.push_back(bytes_->find(request.messages(i).system_properties().delivery_timestamp().SerializeAsString()));
   }
 }
 
 void SendTemplate::SetGroup(int i, int64_t group) {
-  const std::string name = GroupName(group);
-  std::copy_n(name.data(), name.size(), bytes_.data() + group_places_[static_cast<size_t>(i)]);
+  char* const name = bytes_->data() + group_places_[static_cast<size_t>(i)];
+  for (int digit = 8; digit > 0; --digit, group /= 10) name[digit] = static_cast<char>('0' + group % 10);
 }
 
 void SendTemplate::SetDelivery(int i, absl::Time at) {
   // tag, seconds, tag, nanoseconds
-  char* const time = bytes_.data() + time_places_[static_cast<size_t>(i)];
+  char* const time = bytes_->data() + time_places_[static_cast<size_t>(i)];
   PutNumber(time + 1, static_cast<uint64_t>(absl::ToUnixSeconds(at)));
   PutNumber(time + 1 + kNumberBytes + 1, static_cast<uint64_t>(absl::ToUnixNanos(at) % 1'000'000'000));
-  SetStamp(static_cast<size_t>(i), at - absl::UnixEpoch());
+  PutHex(bytes_->data() + stamp_places_[static_cast<size_t>(i)], static_cast<uint64_t>(absl::ToUnixNanos(at)));
 }
 
-void SendTemplate::SetStamp(size_t i, absl::Duration stamp) {
-  PutHex(bytes_.data() + stamp_places_[i], static_cast<uint64_t>(absl::ToInt64Nanoseconds(stamp)));
+void SendTemplate::Refresh(absl::Duration stamp) {
+  std::array<char, kStampBytes> stamp_text;
+  PutHex(stamp_text.data(), static_cast<uint64_t>(absl::ToInt64Nanoseconds(stamp)));
+  char* const bytes = bytes_->data();
+  for (size_t i = 0; i < id_places_.size(); ++i) {
+    PutHex(bytes + id_places_[i] + id_prefix_.size(), next_id_++);
+    if (kind_ != MessageKind::kDelayed) std::copy(stamp_text.begin(), stamp_text.end(), bytes + stamp_places_[i]);
+  }
 }
 
 std::string SendTemplate::Next(absl::Duration stamp) {
-  for (size_t i = 0; i < id_places_.size(); ++i) {
-    char* const id = bytes_.data() + id_places_[i];
-    PutHex(std::copy_n("01", 2, id), run_);
-    PutHex(id + kIdBytes - 16, next_id_++);
-    if (kind_ != MessageKind::kDelayed) SetStamp(i, stamp);
-  }
-  return bytes_;
+  Refresh(stamp);
+  return *bytes_;
+}
+
+common::SharedBytes SendTemplate::LendNext(absl::Duration stamp) {
+  Refresh(stamp);
+  common::SharedBytes lent(bytes_, *bytes_);
+  const auto unused = std::find_if(buffers_.begin(), buffers_.end(), [](const auto& buffer) { return buffer.use_count() == 1; });
+  bytes_ = unused != buffers_.end() ? *unused : buffers_.emplace_back(std::make_shared<std::string>(*bytes_));
+  return lent;
+}
+
+std::optional<uint64_t> NumberOf(std::string_view id, std::string_view id_prefix) {
+  if (id.size() != kIdBytes || !id.starts_with(id_prefix)) return std::nullopt;
+  uint64_t number = 0;
+  for (const char digit : id.substr(kIdBytes - 16)) number = number << 4 | static_cast<uint64_t>((digit & 15) + (digit > '9' ? 9 : 0));
+  return number;
 }
 
 std::optional<absl::Duration> StampOf(std::string_view body) {

@@ -2,6 +2,7 @@
 #define FULMAR_TOOLS_BENCH_MESSAGES_H_
 
 #include <cstdint>
+#include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -9,6 +10,7 @@
 
 #include "absl/time/time.h"
 #include "apache/rocketmq/v2/service.pb.h"
+#include "services/common/bytes.h"
 
 namespace fulmar::bench {
 
@@ -32,15 +34,20 @@ class SendTemplate {
   void SetDelivery(int i, absl::Time at);
   // A request with fresh ids; StampOf() of each body answers `stamp`, unless they are delayed.
   std::string Next(absl::Duration stamp);
+  // The same without a copy. The next request is made in another buffer, so set all its groups or times anew.
+  common::SharedBytes LendNext(absl::Duration stamp);
+  // What the ids of its messages begin with; see NumberOf().
+  const std::string& id_prefix() const { return id_prefix_; }
   int messages() const { return static_cast<int>(id_places_.size()); }
 
  private:
-  void SetStamp(size_t i, absl::Duration stamp);
+  void Refresh(absl::Duration stamp);
 
   const MessageKind kind_;
-  std::string bytes_;
+  std::vector<std::shared_ptr<std::string>> buffers_;
+  std::shared_ptr<std::string> bytes_;  // one of them that is not lent
   std::vector<size_t> id_places_, stamp_places_, group_places_, time_places_;
-  const uint64_t run_;  // of ids, so that two runs differ
+  const std::string id_prefix_;  // so that two runs differ
   uint64_t next_id_ = 0;
 };
 
@@ -48,6 +55,8 @@ class SendTemplate {
 inline constexpr int kStampBytes = 16;
 // The stamp of a body that a SendTemplate made.
 std::optional<absl::Duration> StampOf(std::string_view body);
+// How many messages its SendTemplate made before this one. Nothing if it is of another template.
+std::optional<uint64_t> NumberOf(std::string_view id, std::string_view id_prefix);
 
 v2::ReceiveMessageRequest ReceiveRequest(const std::string& topic, const std::string& group, int batch, absl::Duration wait,
                                          absl::Duration invisible);

@@ -65,7 +65,8 @@ class Receiver::Stream final : public StreamCall {
     }
     if (!response.has_message()) return;
     const v2::SystemProperties& system = response.message().system_properties();
-    receiver_.Count(response.message().body(), system.delivery_attempt(), receiver_.options_.clock());
+    receiver_.TellLedger(system.message_id());
+    receiver_.Count(1, response.message().body(), system.delivery_attempt(), receiver_.options_.clock());
     ++received_;
     if (!receiver_.options_.acknowledge) return;
     v2::AckMessageEntry* entry = ack_.add_entries();
@@ -122,7 +123,13 @@ class Receiver::Consume final : public ConsumeStream {
  private:
   void OnBatch(const std::vector<Message>& messages) override {
     const absl::Duration now = receiver_.options_.clock();
-    for (const Message& message : messages) receiver_.Count(message.body, message.attempt, now);
+    for (const Message& message : messages) receiver_.TellLedger(message.id);
+    // Those of one send have the same stamp.
+    for (auto first = messages.begin(), end = first; first != messages.end(); first = end) {
+      const std::string_view stamp = first->body.substr(0, kStampBytes);
+      while (end != messages.end() && end->attempt == first->attempt && end->body.starts_with(stamp)) ++end;
+      receiver_.Count(static_cast<uint64_t>(end - first), stamp, first->attempt, now);
+    }
     if (receiver_.listener_) receiver_.listener_(std::ssize(messages));
   }
   void OnSettled(int code, uint64_t messages) override {
@@ -140,14 +147,19 @@ class Receiver::Consume final : public ConsumeStream {
   const int connection_;
 };
 
-void Receiver::Count(std::string_view body, int attempt, absl::Duration now) {
-  ++total_received_;
+void Receiver::TellLedger(std::string_view id) {
+  if (options_.ledger == nullptr) return;
+  if (const std::optional<uint64_t> number = NumberOf(id, options_.id_prefix)) options_.ledger->Received(*number);
+}
+
+void Receiver::Count(uint64_t messages, std::string_view body, int attempt, absl::Duration now) {
+  total_received_ += messages;
   if (!measuring_) return;
-  ++counts_.received;
-  if (attempt > 1) ++counts_.redelivered;
+  counts_.received += messages;
+  if (attempt > 1) counts_.redelivered += messages;
   if (const std::optional<absl::Duration> stamp = StampOf(body)) {
-    counts_.latency.Add(now - *stamp);
-    if (now < *stamp) ++counts_.early;
+    counts_.latency.Add(now - *stamp, messages);
+    if (now < *stamp) counts_.early += messages;
   }
 }
 

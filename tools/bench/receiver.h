@@ -12,6 +12,7 @@
 #include "absl/synchronization/mutex.h"
 #include "tools/bench/calls.h"
 #include "tools/bench/histogram.h"
+#include "tools/bench/ledger.h"
 #include "tools/bench/messages.h"
 #include "tools/bench/process.h"
 
@@ -27,6 +28,8 @@ struct ReceiveOptions {
   bool again = true;    // open the next when one ends
   absl::Duration (*clock)() = Now;  // that the stamps of the bodies are of
   bool stream = false;  // each receive is a Consume stream, which always acknowledges
+  Ledger* ledger = nullptr;    // hears, on the engine's thread, of the messages
+  std::string id_prefix = {};  // whose ids begin so
 };
 
 struct ReceiveCounts {
@@ -61,7 +64,9 @@ class Receiver {
   class Stream;
   class Ack;
   class Consume;
-  void Count(std::string_view body, int attempt, absl::Duration now);
+  // So many messages with the stamp of this body have come.
+  void Count(uint64_t messages, std::string_view body, int attempt, absl::Duration now);
+  void TellLedger(std::string_view id);
   void Ended();
 
   Engine& engine_;

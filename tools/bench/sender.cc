@@ -17,14 +17,16 @@ class Sender::Slot final : public UnaryCall {
  public:
   Slot(Sender& sender, int connection) : sender_(sender), connection_(connection) {}
 
-  void Send(std::string request, absl::Duration since) {
+  void Send(Request request, absl::Duration since) {
     since_ = since;
-    if (sender_.streams_.empty()) return Start(sender_.engine_, connection_, kSendMessage, std::move(request), kSendTimeout);
-    sender_.engine_.Post([this, request = std::move(request)]() mutable {
+    first_ = request.first;
+    if (sender_.streams_.empty()) return Start(sender_.engine_, connection_, kSendMessage, std::move(request.bytes.head), kSendTimeout);
+    sender_.engine_.Post([this, request = std::move(request.bytes.body)]() mutable {
       PublishStream& stream = *sender_.streams_[static_cast<size_t>(connection_) % sender_.streams_.size()];
       stream.Send(std::move(request), [this](const absl::Status& status) { Done(status, {}); });
     });
   }
+  int64_t first() const { return first_; }
 
  private:
   void Done(const absl::Status& status, std::string_view answer) override { sender_.OnAnswer(this, since_, status, answer); }
@@ -32,6 +34,7 @@ class Sender::Slot final : public UnaryCall {
   Sender& sender_;
   const int connection_;
   absl::Duration since_;
+  int64_t first_ = 0;
 };
 
 Sender::Sender(Engine& engine, SendOptions options)
@@ -65,15 +68,23 @@ bool Sender::TakeDue(Slot* slot, absl::Duration& due) {
   return false;
 }
 
-std::string Sender::NextRequest(absl::Duration due) {
+std::string Sender::IdPrefix() {
+  absl::MutexLock lock(&mutex_);
+  return template_.id_prefix();
+}
+
+Sender::Request Sender::NextRequest(absl::Duration due) {
   if (options_.vary) options_.vary(template_, begun_);
+  Request request{.bytes = {}, .first = begun_};
   begun_ += options_.batch;
-  return template_.Next(due);
+  if (streams_.empty()) request.bytes.head = template_.Next(due);
+  else request.bytes.body = template_.LendNext(due);
+  return request;
 }
 
 void Sender::Begin() {
   for (const auto& slot : slots_) {
-    std::string request;
+    Request request;
     absl::Duration due = Now();
     {
       absl::MutexLock lock(&mutex_);
@@ -90,7 +101,7 @@ void Sender::PaceLoop() {
   for (absl::Duration due = Now() + step; !stopping_; due += step) {
     SleepUntil(due);
     Slot* slot = nullptr;
-    std::string request;
+    Request request;
     {
       absl::MutexLock lock(&mutex_);
       if (idle_.empty()) {
@@ -124,12 +135,13 @@ void Sender::OnAnswer(Slot* slot, absl::Duration since, const absl::Status& stat
   }
   if (refused.empty()) {
     failures_in_a_row_ = 0;
+    if (options_.ledger != nullptr) options_.ledger->Sent(static_cast<uint64_t>(slot->first()), static_cast<uint64_t>(options_.batch));
   } else {
     ++failures_in_a_row_;
     SleepUntil(now + kPauseAfterRefusal);
   }
 
-  std::string request;
+  Request request;
   absl::Duration due = now;
   {
     absl::MutexLock lock(&mutex_);
@@ -143,7 +155,7 @@ void Sender::OnAnswer(Slot* slot, absl::Duration since, const absl::Status& stat
 
 void Sender::Consumed(int64_t messages) {
   if (options_.max_ahead == 0) return;
-  std::vector<std::pair<Slot*, std::string>> ready;
+  std::vector<std::pair<Slot*, Request>> ready;
   absl::Duration due = Now();
   {
     absl::MutexLock lock(&mutex_);

@@ -14,6 +14,7 @@
 #include "absl/synchronization/mutex.h"
 #include "tools/bench/calls.h"
 #include "tools/bench/histogram.h"
+#include "tools/bench/ledger.h"
 #include "tools/bench/messages.h"
 #include "tools/bench/streams.h"
 
@@ -31,6 +32,7 @@ struct SendOptions {
   // Sets what message groups or delivery times the messages from number `first` on (from 0) have. Any thread, one at a time.
   std::function<void(SendTemplate&, int64_t first)> vary;
   int streams = 0;       // Publish streams that share the requests; 0: each request is a SendMessage
+  Ledger* ledger = nullptr;  // hears what is stored, on the engine's thread
 };
 
 struct SendCounts {
@@ -61,14 +63,20 @@ class Sender {
   const SendCounts& counts() const { return counts_; }
   // So many messages have been consumed; for max_ahead. Engine's thread.
   void Consumed(int64_t messages);
+  // Of its messages, see NumberOf().
+  std::string IdPrefix();
   // Set when nothing but refusals came for a while.
   bool hopeless() const { return failures_in_a_row_ > 1000; }
 
  private:
   class Slot;
+  struct Request {
+    common::OutBytes bytes;  // in `body` for a stream, else in `head`
+    int64_t first = 0;       // the number of its first message
+  };
   // Any slot's next request; false: it must wait.
   bool TakeDue(Slot* slot, absl::Duration& due) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  std::string NextRequest(absl::Duration due) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  Request NextRequest(absl::Duration due) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   bool AllAnswered() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) { return busy_ == 0 && begun_ >= options_.total; }
   void PaceLoop();
   void OnAnswer(Slot* slot, absl::Duration since, const absl::Status& status, std::string_view answer);

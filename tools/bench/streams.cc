@@ -14,13 +14,14 @@ PublishStream::PublishStream(Engine& engine, int connection, const std::string& 
   wire::Writer(topic_field_).Bytes(stream::v1::PublishRequest::kTopicFieldNumber, topic);
 }
 
-void PublishStream::Send(std::string messages, Done done) {
+void PublishStream::Send(common::SharedBytes messages, Done done) {
+  common::OutBytes request{.head = {}, .body = std::move(messages)};
   if (!std::exchange(is_open_, true)) {
     Open(engine_, connection_, "/fulmar.stream.v1.StreamService/Publish", absl::InfiniteDuration());
-    messages += topic_field_;
+    request.head = topic_field_;
   }
   waiting_.push_back(std::move(done));
-  Write(std::move(messages));
+  Write(std::move(request));
 }
 
 void PublishStream::Close(Done closed) {
@@ -50,7 +51,7 @@ void ConsumeStream::Subscribe(Engine& engine, int connection, const std::string&
   subscribe.set_max_bytes(UINT32_MAX);
   subscribe.mutable_invisible_duration()->set_seconds(absl::ToInt64Seconds(invisible));
   Open(engine, connection, "/fulmar.stream.v1.StreamService/Consume", absl::InfiniteDuration());
-  Write(request.SerializeAsString());
+  Write({.head = request.SerializeAsString(), .body = {}});
 }
 
 void ConsumeStream::OnMessage(std::string_view message) {
@@ -76,13 +77,14 @@ void ConsumeStream::TakeBatch(std::string_view batch) {
       if (part.field() == v2::Message::kBodyFieldNumber) message.body = part.bytes();
       if (part.field() != v2::Message::kSystemPropertiesFieldNumber) continue;
       for (wire::Reader system(part.bytes()); system.Next();) {
+        if (system.field() == v2::SystemProperties::kMessageIdFieldNumber) message.id = system.bytes();
         if (system.field() == v2::SystemProperties::kDeliveryAttemptFieldNumber)
           message.attempt = static_cast<int>(system.varint());
       }
     }
   }
   request.mutable_settle()->set_sequence(messages_.size());  // the answer repeats it
-  Write(request.SerializeAsString());
+  Write({.head = request.SerializeAsString(), .body = {}});
   OnBatch(messages_);
 }
 

@@ -21,7 +21,7 @@ class PublishStream final : private Call {
   PublishStream(Engine& engine, int connection, const std::string& topic);
 
   // `messages` are the bytes of a SendMessageRequest.
-  void Send(std::string messages, Done done);
+  void Send(common::SharedBytes messages, Done done);
   // When all is answered.
   void Close(Done closed);
 
@@ -43,7 +43,7 @@ class ConsumeStream : private Call {
 
  protected:
   struct Message {
-    std::string_view body;
+    std::string_view id, body;
     int attempt = 0;
   };
   // With an invisible time, as the receives that it is compared with.
