@@ -18,6 +18,7 @@ PROMISES = {
         **{f"the data of {commit}": f"the data of {commit}" for commit in RELEASED},
         **{f"the keys and flags of {commit}": f"every key, command and flag of {commit}" for commit in RELEASED},
         "the promises to every kind of consumer": "promises: every cell",
+        "the stream API": "streams: what was answered survives a kill",
         "a failed sync": "after fdatasync answered EIO",
         "a full disk": ".* full disk",
         "backups": "a backup of a running server",

@@ -1,0 +1,76 @@
+"""fulmar.stream.v1 in a cluster where some servers are older than this API."""
+
+import subprocess
+
+from harness import NO_SECOND_PORT, ROOT, Skip, case, same, until
+from promise_table.stream_wire import UNAVAILABLE, UNIMPLEMENTED
+from replicas import Cluster
+from streams import Consumer, batch, publish, store
+
+WITHOUT_STREAMS = "f34cc78"
+
+
+def older_program():
+    command = [ROOT / "tools/build-released", WITHOUT_STREAMS]
+    built = subprocess.run(command, capture_output=True, text=True, check=False)
+    if built.returncode != 0:
+        raise Skip(built.stderr.strip()[-200:])
+    return ["env", *(f"--unset={name}" for name in NO_SECOND_PORT), f"{built.stdout.strip()}/fulmar"]
+
+
+class MixedCluster(Cluster):
+    """The offset service and the last broker are of the older version."""
+
+    OLD, NEW = 2, 0  # places among the brokers
+
+    def server(self, role, address, *flags):
+        server = super().server(role, address, *flags)
+        if role == "offset" or (role == "broker" and address == self.addresses[self.OLD]):
+            command = [*older_program(), *server.command()[1:]]
+            server.command = lambda: command
+        return server
+
+    def let_lead(self, place):
+        def leads():
+            self.registry.run_ctl("shard", "transfer", "shard-0", place + 1)
+            return self.leader() == place
+
+        until(leads, 60, f"broker {place} leads")
+
+
+@case(f"streams: a leader of {WITHOUT_STREAMS} refuses them, and delivers exactly what they left open")
+def _(context):
+    cluster = MixedCluster(context)
+    registry = cluster.registry
+    cluster.ctl("topic", "create", "t", "--type=normal", "--queues=1")
+    cluster.let_lead(cluster.NEW)
+    store(registry, batch(["done"]))
+    first = Consumer(registry)
+    first.take(1, settle=False)
+    same(first.settle_and_finish(first.handles), [20000])
+    store(registry, batch(["invisible", "held", "untouched"]))
+    patient = Consumer(registry, window=1, max_messages=1, invisible={1: 600})
+    same(patient.take(1, settle=False), ["invisible"])
+    holder = Consumer(registry, window=1, max_messages=1)
+    same(holder.take(1, settle=False), ["held"])
+
+    cluster.let_lead(cluster.OLD)
+
+    same(holder.await_end().status, UNAVAILABLE)
+    same(publish(registry, batch(["refused"]))[1][:2], (UNIMPLEMENTED, 0))
+    same(Consumer(registry).await_end()[:2], (UNIMPLEMENTED, 0))
+    bodies = []
+
+    def has_both():
+        bodies.extend(one["body"] for one in registry.json("receive", "t", "--group=g", "--ack", "--wait=5s"))
+        return len(bodies) >= 2
+
+    until(has_both, 120, "what the stream held comes again")
+    same(sorted(bodies), ["held", "untouched"])
+    cluster.ctl("send", "t", "of the old leader")
+
+    cluster.let_lead(cluster.NEW)
+
+    last = Consumer(registry)
+    same(last.take(1), ["of the old leader"])
+    same(set(last.settle_and_finish(patient.handles)), {20000})
