@@ -49,25 +49,40 @@ func publish(ctx context.Context, client pb.StreamServiceClient, batches *[]*pb.
 	}
 }
 
-func consume(ctx context.Context, client pb.StreamServiceClient, count *int) error {
+type consumer struct {
+	count      int // of the messages that it still wants
+	sequence   uint64
+	unanswered map[uint64]*pb.ConsumeRequest // repeated on the next stream, or their messages would come again
+}
+
+func (c *consumer) consume(ctx context.Context, client pb.StreamServiceClient) error {
 	stream, err := client.Consume(ctx)
 	if err != nil {
 		return err
 	}
 	stream.Send(&pb.ConsumeRequest{Kind: &pb.ConsumeRequest_Subscribe{Subscribe: &pb.Subscribe{Topic: topic, Group: "billing"}}})
+	for _, request := range c.unanswered {
+		stream.Send(request)
+	}
 	for {
 		response, err := stream.Recv()
 		if err != nil {
 			return err
 		}
-		if batch := response.GetBatch(); batch != nil && *count > 0 {
+		if batch := response.GetBatch(); batch != nil && c.count > 0 {
 			for _, message := range batch.Messages {
 				fmt.Println("received", string(message.Body))
-				*count--
+				c.count--
 			}
-			stream.Send(&pb.ConsumeRequest{Kind: &pb.ConsumeRequest_Settle{Settle: &pb.Settle{Handle: batch.Handle}}})
+			c.sequence++
+			settle := &pb.Settle{Handle: batch.Handle, Sequence: c.sequence}
+			c.unanswered[c.sequence] = &pb.ConsumeRequest{Kind: &pb.ConsumeRequest_Settle{Settle: settle}}
+			stream.Send(c.unanswered[c.sequence])
 		}
-		if *count <= 0 {
+		if settled := response.GetSettled(); settled != nil {
+			delete(c.unanswered, settled.Sequence)
+		}
+		if c.count <= 0 {
 			stream.CloseSend() // the server answers the rest and ends the stream
 		}
 	}
@@ -102,6 +117,6 @@ func main() {
 		batches = append(batches, &pb.PublishRequest{Topic: topic, Sequence: n, Messages: []*mqpb.Message{order(2 * n), order(2*n + 1)}})
 	}
 	repeat(func() error { return publish(ctx, client, &batches) })
-	count := 6
-	repeat(func() error { return consume(ctx, client, &count) })
+	billing := consumer{count: 6, unanswered: map[uint64]*pb.ConsumeRequest{}}
+	repeat(func() error { return billing.consume(ctx, client) })
 }

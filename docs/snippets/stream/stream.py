@@ -35,9 +35,13 @@ def publish(batches: list[pb.PublishRequest]) -> None:
 
 
 def consume(count: int) -> None:
-    while count > 0:
+    unanswered: dict[int, pb.ConsumeRequest] = {}  # repeated on the next stream, or their messages would come again
+    sequence = 0
+    while count > 0 or unanswered:
         requests: queue.Queue[pb.ConsumeRequest | None] = queue.Queue()
         requests.put(pb.ConsumeRequest(subscribe=pb.Subscribe(topic=TOPIC, group="billing")))
+        for request in unanswered.values():
+            requests.put(request)
         responses = stub.Consume(iter(requests.get, None), metadata=METADATA)
         try:
             for response in responses:
@@ -45,7 +49,12 @@ def consume(count: int) -> None:
                     for message in response.batch.messages:
                         print("received", message.body.decode())
                         count -= 1
-                    requests.put(pb.ConsumeRequest(settle=pb.Settle(handle=response.batch.handle)))
+                    sequence += 1
+                    settle = pb.Settle(handle=response.batch.handle, sequence=sequence)
+                    unanswered[sequence] = pb.ConsumeRequest(settle=settle)
+                    requests.put(unanswered[sequence])
+                if response.HasField("settled"):
+                    del unanswered[response.settled.sequence]
                 if count <= 0:
                     requests.put(None)  # the server answers the rest and ends the stream
         except grpc.RpcError as error:
