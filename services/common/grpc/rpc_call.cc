@@ -142,6 +142,10 @@ void ServerCall::Deliver() {
     case MessageReader::Result::kMore:
       // Only now: with new room for each message that is read, a client could pile up small ones without end.
       Consumed(std::exchange(unread_, 0));
+      if (wanted_ == Wanted::kMessage) {  // a stream that is idle from now on holds nothing of what was read
+        reader_.Keep();
+        CountRequest();
+      }
       if (data_ended_ || closed_) EndReading();
       return;
     case MessageReader::Result::kCompressed:
