@@ -3,6 +3,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <string>
 #include <string_view>
@@ -10,6 +11,7 @@
 #include <vector>
 
 #include "absl/status/status.h"
+#include "absl/status/statusor.h"
 #include "absl/time/time.h"
 #include "services/common/event_loop.h"
 #include "services/common/http2/http2_body.h"
@@ -59,6 +61,10 @@ class Http2Call {
   void Cancel(absl::Status status);
   // So many bytes of those that came need no room any more: the server may send others.
   void Consumed(size_t bytes);
+  // Gives this call a larger window than Options::window_bytes. After the first OnHeader().
+  void WidenWindow(uint32_t window_bytes);
+  // How much of what was given to SendBody() has not left yet.
+  size_t unsent_bytes() const { return unsent_bytes_; }
 
  private:
   friend class Http2ClientConnection;
@@ -69,6 +75,7 @@ class Http2Call {
   size_t place_ = 0;  // among the connection's calls
   absl::Duration deadline_;
   Http2Body body_;
+  size_t unsent_bytes_ = 0;
   bool answered_ = false;  // the whole answer has come
   bool refused_ = false;
 };
@@ -87,6 +94,12 @@ class Http2Client {
     absl::Duration ping_after = absl::InfiniteDuration();
     std::shared_ptr<const TlsContext> tls = nullptr;  // null: plaintext
     std::string host = {};                            // for TLS: what the server's certificate must say
+    // The time that each address has until the server's greeting. If it is finite, no request leaves before the greeting.
+    absl::Duration connect_timeout = absl::InfiniteDuration();
+    // If set, each new connection calls it and waits for SetServer(). Neither this nor the next may use the client before it returns.
+    std::function<void()> locate = nullptr;
+    // Hears of each connection that the server has greeted it, or why it has ended before that.
+    std::function<void(const absl::Status&)> on_connect = nullptr;
   };
 
   // `name` is for texts of errors: "broker-0:8081".
@@ -99,6 +112,10 @@ class Http2Client {
   // Begins a call that is not open. The fields, those of HTTP/2 (":path") first, are used before the return.
   // After `timeout` it ends, or up to 10 ms later when there are many.
   void Start(Http2Call& call, const Http2Fields& fields, absl::Duration timeout);
+  // Opens a connection ahead of the next call, unless there is one.
+  void Connect();
+  // The answer to Options::locate. An error ends the waiting connection and its calls. Does nothing if none waits. Not in a reaction.
+  void SetServer(const absl::StatusOr<std::vector<SocketAddress>>& addresses, std::shared_ptr<const TlsContext> tls);
   // Ends all calls, which hear of it at the end of the round.
   void CancelCalls();
   // Ends the connections and all calls, which hear of it before the return and begin no others. Not in a reaction; also after the loop has stopped.
@@ -110,8 +127,8 @@ class Http2Client {
 
   EventLoop& loop_;
   const std::string name_;
-  const std::vector<SocketAddress> addresses_;
-  const Options options_;
+  std::vector<SocketAddress> addresses_;
+  Options options_;
   std::vector<std::unique_ptr<Http2ClientConnection>> connections_;  // the last takes new calls, if any does; the others end with theirs
 };
 

@@ -61,6 +61,7 @@ struct Http2ClientCallbacks {
   }
 
   static int OnFrame(nghttp2_session* session, const nghttp2_frame* frame, void* user) {
+    if (frame->hd.type == NGHTTP2_SETTINGS) Of(user).EndAttempt(absl::OkStatus());
     if (frame->hd.type == NGHTTP2_GOAWAY) Of(user).EndUnsent();
     if ((frame->hd.type != NGHTTP2_HEADERS && frame->hd.type != NGHTTP2_DATA) || (frame->hd.flags & NGHTTP2_FLAG_END_STREAM) == 0) return 0;
     Http2Call* const call = CallOf(session, frame->hd.stream_id);
@@ -82,7 +83,8 @@ struct Http2ClientCallbacks {
     Http2Call* const call = CallOf(session, id);
     if (call == nullptr) return 0;
     call->refused_ = !call->answered_ && error == NGHTTP2_REFUSED_STREAM;
-    Of(user).Remove(*call, call->answered_ ? absl::OkStatus() : StatusOf(error));
+    if (call->answered_) Of(user).Remove(*call, absl::OkStatus());
+    else Of(user).Remove(*call, call->deadline_ <= Now() ? Of(user).Overdue() : StatusOf(error));  // the server may notice it first
     return 0;
   }
 
@@ -97,6 +99,7 @@ struct Http2ClientCallbacks {
     Http2ClientConnection& connection = Of(user);
     Http2Call& call = *CallOf(session, frame->hd.stream_id);
     call.body_.MoveFrame(head, size, connection.out_);
+    call.unsent_bytes_ -= size;
     if (call.body_.wants_more()) connection.sent_.push_back(&call);
     return connection.out_.size() < kMostUnsent ? 0 : NGHTTP2_ERR_PAUSE;
   }
@@ -113,6 +116,8 @@ Http2ClientConnection::Http2ClientConnection(Http2Client& client) : client_(clie
   nghttp2_session_callbacks_set_on_stream_close_callback(callbacks, Http2ClientCallbacks::OnStreamClose);
   nghttp2_session_callbacks_set_send_data_callback(callbacks, Http2ClientCallbacks::WriteData);
   nghttp2_option_set_no_auto_window_update(options, 1);
+  // Until the greeting. Otherwise a frozen server would later find requests in its socket that we have given up.
+  if (client.options_.connect_timeout != absl::InfiniteDuration()) nghttp2_option_set_peer_max_concurrent_streams(options, 0);
   FULMAR_CHECK(nghttp2_session_client_new2(&session_, callbacks, this, options) == 0, "no memory for a connection");
   nghttp2_option_del(options);
   nghttp2_session_callbacks_del(callbacks);
@@ -121,9 +126,30 @@ Http2ClientConnection::Http2ClientConnection(Http2Client& client) : client_(clie
   (void)nghttp2_submit_settings(session_, NGHTTP2_FLAG_NONE, settings, std::size(settings));
   (void)nghttp2_session_set_local_window_size(session_, NGHTTP2_FLAG_NONE, 0, kClientWindow);
   if (client.options_.ping_after != absl::InfiniteDuration()) silence_timer_ = loop_.After(client.options_.ping_after, [this] { LookForSilence(); });
+  FlushLater();
+}
+
+void Http2ClientConnection::Locate() {
+  if (client_.options_.locate == nullptr) return Connect(0);
+  if (!std::exchange(locating_, true)) client_.options_.locate();
+}
+
+void Http2ClientConnection::OnConnectTimeout() {
+  if (connecting_) return Connect(ETIMEDOUT);
+  Close(absl::UnavailableError(absl::StrCat(client_.name_, " gives no sign of life")));
+}
+
+void Http2ClientConnection::EndAttempt(const absl::Status& status) {
+  if (!std::exchange(attempting_, false)) return;
+  loop_.Cancel(connect_timer_);
+  if (client_.options_.on_connect != nullptr) client_.options_.on_connect(status);
 }
 
 void Http2ClientConnection::Connect(int problem) {
+  locating_ = shaking_hands_ = false;
+  wants_write_ = true;
+  loop_.Cancel(connect_timer_);
+  if (client_.options_.connect_timeout != absl::InfiniteDuration()) connect_timer_ = loop_.After(client_.options_.connect_timeout, [this] { OnConnectTimeout(); });
   while (next_address_ < client_.addresses_.size()) {
     Fd fd = BeginToConnect(client_.addresses_[next_address_++]);
     if (!fd.valid()) {
@@ -203,7 +229,7 @@ void Http2ClientConnection::Flush() {
   if (closed_) return;
   TellEnded();
   flush_later_ = false;
-  if (socket_ == nullptr) return Connect(0);
+  if (socket_ == nullptr) return Locate();
   if (connecting_) return;
   if (!Gather() || !socket_->Write(out_)) return Close(absl::UnavailableError(absl::StrCat("the connection to ", client_.name_, " was lost")));
   const bool more = nghttp2_session_want_write(session_) != 0;  // than kMostUnsent
@@ -252,6 +278,7 @@ void Http2ClientConnection::Start(Http2Call& call, const Http2Fields& fields, ab
   call.place_ = calls_.size();
   calls_.push_back(&call);
   call.body_.Clear();
+  call.unsent_bytes_ = 0;
   call.answered_ = call.refused_ = false;
   const absl::Duration now = Now();
   call.deadline_ = now + timeout;
@@ -296,13 +323,15 @@ void Http2ClientConnection::WakeAt(absl::Duration deadline, absl::Duration now) 
   timer_ = loop_.After(deadline - now, [this] { EndOverdue(); });
 }
 
+absl::Status Http2ClientConnection::Overdue() const { return absl::DeadlineExceededError(absl::StrCat(client_.name_, " has not answered in time")); }
+
 void Http2ClientConnection::EndOverdue() {
   timer_ = 0;
   wake_at_ = absl::InfiniteDuration();
   const absl::Duration now = Now();
   absl::Duration next = absl::InfiniteDuration();
   for (size_t i = calls_.size(); i-- > 0;) {
-    if (calls_[i]->deadline_ <= now) End(*calls_[i], absl::DeadlineExceededError(absl::StrCat(client_.name_, " has not answered in time")));
+    if (calls_[i]->deadline_ <= now) End(*calls_[i], Overdue());
     else next = std::min(next, calls_[i]->deadline_);
   }
   WakeAt(std::max(next, now + kDeadlinePause), now);
@@ -314,6 +343,7 @@ void Http2ClientConnection::Close(const absl::Status& status) {
   if (timer_ != 0) loop_.Cancel(timer_);
   if (silence_timer_ != 0) loop_.Cancel(silence_timer_);
   socket_.reset();
+  EndAttempt(status);
   for (Http2Call* const call : calls_) call->refused_ = connecting_;
   while (!calls_.empty()) Remove(*calls_.back(), status);
   TellEnded();
@@ -324,6 +354,7 @@ void Http2ClientConnection::Close(const absl::Status& status) {
 
 void Http2Call::SendBody(std::string_view prefix, OutBytes bytes) {
   if (!is_open()) return;
+  unsent_bytes_ += prefix.size() + bytes.size();
   body_.Add(prefix, std::move(bytes), connection_->session_, id_);
   connection_->FlushLater();
 }
@@ -336,6 +367,12 @@ void Http2Call::SendEnd() {
 
 void Http2Call::Cancel(absl::Status status) {
   if (is_open()) connection_->End(*this, std::move(status));
+}
+
+void Http2Call::WidenWindow(uint32_t window_bytes) {
+  if (!is_open()) return;
+  (void)nghttp2_session_set_local_window_size(connection_->session_, NGHTTP2_FLAG_NONE, id_, static_cast<int32_t>(window_bytes));
+  connection_->FlushLater();
 }
 
 void Http2Call::Consumed(size_t bytes) {

@@ -26,6 +26,9 @@ class Http2ClientConnection final : public Watcher {
   ~Http2ClientConnection() override { nghttp2_session_del(session_); }
 
   bool TakesCalls() const { return !closed_ && nghttp2_session_check_request_allowed(session_) != 0; }
+  bool is_locating() const { return locating_; }
+  // To the next address of the server. `problem`: an error of the system, why the one before was none.
+  void Connect(int problem);
   void Start(Http2Call& call, const Http2Fields& fields, absl::Duration timeout);
   void CancelCalls();
   void OnReady(uint32_t events) override;
@@ -40,8 +43,10 @@ class Http2ClientConnection final : public Watcher {
     absl::Status status;
   };
 
-  // To the next address of the server. `problem`: an error of the system, why the one before was none.
-  void Connect(int problem);
+  void Locate();
+  void OnConnectTimeout();
+  // The server has greeted, or never will. Only the first call counts.
+  void EndAttempt(const absl::Status& status);
   void ShakeHands();
   // What the loop watches the socket for, beside what can be read.
   void WantWrite(bool wants);
@@ -59,12 +64,13 @@ class Http2ClientConnection final : public Watcher {
   void Remove(Http2Call& call, absl::Status status);
   void EndUnsent();
   void WakeAt(absl::Duration deadline, absl::Duration now);
+  absl::Status Overdue() const;
   void EndOverdue();
 
   Http2Client& client_;
   EventLoop& loop_;
   nghttp2_session* session_ = nullptr;
-  std::unique_ptr<Socket> socket_;  // null before the first Flush()
+  std::unique_ptr<Socket> socket_;  // null before Connect()
   size_t next_address_ = 0;
   std::vector<Http2Call*> calls_;
   Http2Call* in_headers_ = nullptr;  // whose headers are being read
@@ -74,6 +80,9 @@ class Http2ClientConnection final : public Watcher {
   Executor::TimerId timer_ = 0;
   absl::Duration wake_at_ = absl::InfiniteDuration();  // when it runs
   Executor::TimerId silence_timer_ = 0;
+  Executor::TimerId connect_timer_ = 0;
+  bool locating_ = false;       // waits for Http2Client::SetServer()
+  bool attempting_ = true;      // until EndAttempt()
   bool connecting_ = true;      // until TLS is agreed on, too
   bool shaking_hands_ = false;
   bool flush_later_ = false;    // Flush() comes at the end of the round
