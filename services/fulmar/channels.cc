@@ -16,8 +16,8 @@ std::shared_ptr<grpc::ChannelCredentials> CredentialsOf(const common::IdentityFi
 }
 
 std::shared_ptr<grpc::Channel> MakeChannel(const std::string& endpoint,
-                                           const std::shared_ptr<grpc::ChannelCredentials>& credentials,
-                                           grpc::ChannelArguments arguments) {
+                                           const std::shared_ptr<grpc::ChannelCredentials>& credentials) {
+  grpc::ChannelArguments arguments;
   arguments.SetMaxReceiveMessageSize(-1);
   arguments.SetMaxSendMessageSize(-1);
   // A peer that restarts is found again within a second, whatever the back-off would have grown to.

@@ -15,8 +15,7 @@ namespace fulmar {
 std::shared_ptr<grpc::ChannelCredentials> CredentialsOf(const common::IdentityFiles* identity);
 
 std::shared_ptr<grpc::Channel> MakeChannel(const std::string& endpoint,
-                                           const std::shared_ptr<grpc::ChannelCredentials>& credentials,
-                                           grpc::ChannelArguments arguments = {});
+                                           const std::shared_ptr<grpc::ChannelCredentials>& credentials);
 
 }  // namespace fulmar
 

@@ -300,10 +300,12 @@ absl::Status Process::TakeIdentity(const common::TlsIdentity& identity) {
         "the certificate in '", in.tls_certificate, "' expired at ", absl::FormatTime(expiry, absl::UTCTimeZone()),
         ", the one in force is good until ", absl::FormatTime(certificate_expiry_, absl::UTCTimeZone())));
   FULMAR_RETURN_IF_ERROR(server_->UseIdentity(identity));
-  if (own_identity_ != nullptr) FULMAR_RETURN_IF_ERROR(own_identity_->Use(identity));
-  if (link_ != nullptr && own_identity_ != nullptr) {
-    FULMAR_ASSIGN_OR_RETURN(std::unique_ptr<common::TlsContext> tls, common::TlsContext::Create(identity));
-    link_->UseTls(std::move(tls));
+  if (own_identity_ != nullptr) {
+    FULMAR_RETURN_IF_ERROR(own_identity_->Use(identity));
+    FULMAR_ASSIGN_OR_RETURN(std::shared_ptr<const common::TlsContext> tls, common::TlsContext::Create(identity));
+    if (link_ != nullptr) link_->UseTls(tls);
+    absl::MutexLock lock(&mutex_);
+    own_tls_ = std::move(tls);
   }
   ShowExpiry(expiry);
   return absl::OkStatus();

@@ -51,9 +51,13 @@ class Process {
   const std::string& advertised() const { return advertised_; }
   security::AccessControl& access() { return access_; }
   // To another process of the cluster. After Bind().
-  std::shared_ptr<grpc::Channel> ChannelTo(const std::string& endpoint,
-                                           const grpc::ChannelArguments& arguments = {}) const {
-    return MakeChannel(endpoint, credentials_, arguments);
+  std::shared_ptr<grpc::Channel> ChannelTo(const std::string& endpoint) const {
+    return MakeChannel(endpoint, credentials_);
+  }
+  // For connections to them over our own transport, with the certificate that is in force. Null: plaintext. Any thread.
+  std::shared_ptr<const common::TlsContext> own_tls() const {
+    absl::MutexLock lock(&mutex_);
+    return own_tls_;
   }
   offset::OffsetClient::Channels ChannelsTo(const std::vector<std::string>& endpoints) const;
   // To the other replicas of the log of this process. After Bind(). `section` has their options.
@@ -61,15 +65,9 @@ class Process {
   absl::StatusOr<std::unique_ptr<ReplicaLink>> LinkReplicas(const char* section, const std::string& log_name,
                                                             const Options& section_options) {
     FULMAR_ASSIGN_OR_RETURN(ReplicaSet replicas, ReplicasOf(section, section_options, advertised_));
-    const ServerOptions& in = options_.server;
-    std::shared_ptr<const common::TlsContext> tls;
-    if (!in.tls_authority.empty()) {
-      FULMAR_ASSIGN_OR_RETURN(const common::TlsIdentity identity,
-                              common::LoadTlsIdentity(in.tls_certificate, in.tls_key, in.tls_authority));
-      FULMAR_ASSIGN_OR_RETURN(tls, common::TlsContext::Create(identity));
-    }
-    auto link = std::make_unique<ReplicaLink>(
-        log_name, std::move(replicas), ReplicaLink::Env{*server_, machine_.random, machine_.metrics, &access_}, tls);
+    auto link = std::make_unique<ReplicaLink>(log_name, std::move(replicas),
+                                              ReplicaLink::Env{*server_, machine_.random, machine_.metrics, &access_},
+                                              own_tls());
     link_ = link.get();
     return link;
   }
@@ -167,6 +165,7 @@ class Process {
   std::shared_ptr<grpc::ChannelCredentials> credentials_;
   ReplicaLink* link_ = nullptr;  // to the other replicas, in roles that can have them
   mutable absl::Mutex mutex_;
+  std::shared_ptr<const common::TlsContext> own_tls_ ABSL_GUARDED_BY(mutex_);
   bool told_health_ ABSL_GUARDED_BY(mutex_) = false;
   absl::Status health_ ABSL_GUARDED_BY(mutex_) = absl::UnavailableError("starting");
   absl::Status end_ ABSL_GUARDED_BY(mutex_);

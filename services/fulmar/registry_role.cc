@@ -94,18 +94,12 @@ absl::Status RunRegistry(Config& config) {
   routes.CountIn(process.machine().metrics);
   broker::RouteHandler route_handler(routes, process.server(), process.machine().clock, process.rpc_metrics());
   const auto channel_to = [&process](const std::string& endpoint) { return process.ChannelTo(endpoint); };
-  gateway::ShardsClient shards(process.server().clients(), table,
-                               [&process](const std::string& endpoint, const grpc::ChannelArguments& arguments) {
-                                 return process.ChannelTo(endpoint, arguments);
-                               });
+  gateway::ShardsClient shards({.loop = process.server().data_plane(),
+                                .access = &process.access(),
+                                .tls = [&process] { return process.own_tls(); }},
+                               table);
   gateway::GatewayHandler gateway({}, shards, process.server(), process.machine().clock, process.rpc_metrics());
-  // Over connections of their own, so that single calls do not wait behind batches.
-  gateway::ShardsClient stream_shards(process.server().clients(), table,
-                                      [&process](const std::string& endpoint, const grpc::ChannelArguments& arguments) {
-                                        return process.ChannelTo(endpoint, gateway::LegArguments(arguments));
-                                      });
-  gateway::StreamGateway stream_gateway{process.server().data_plane(), process.machine().clock, stream_shards, table,
-                                        routes};
+  gateway::StreamGateway stream_gateway{process.server().data_plane(), process.machine().clock, shards, table, routes};
   broker::StreamHandler streams(gateway::PassedStreams(stream_gateway), process.server(), process.machine().metrics);
   ClassicRegistry classic(process, routes, stores, shards);
   admin::RemoteAdminView view(process.server().clients(), table, channel_to,

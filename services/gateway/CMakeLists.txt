@@ -3,10 +3,12 @@ fulmar_library(fulmar_gateway
   SRCS call_target.cc refusal.cc
   DEPS fulmar_broker fulmar_broker_bytes fulmar_registry fulmar_v2)
 
+add_subdirectory(link)
+
 fulmar_library(fulmar_gateway_edge
   SRCS classic_client.cc classic_lines_handler.cc classic_shards.cc gateway_handler.cc passed_call_handler.cc passed_receive_handler.cc passed_session_handler.cc passed_stream_handler.cc passed_unary_handler.cc
        shards_client.cc classic_leader_client.cc
-  DEPS fulmar_classic fulmar_gateway fulmar_registry fulmar_v2_edge fulmar_grpc_server fulmar_protos)
+  DEPS fulmar_classic fulmar_gateway fulmar_gateway_link fulmar_registry fulmar_v2_edge fulmar_grpc_server fulmar_protos)
 
 add_subdirectory(stream)
 

@@ -6,7 +6,9 @@
 #include "absl/container/btree_map.h"
 #include "absl/strings/str_cat.h"
 #include "services/common/errors.h"
+#include "services/common/grpc/rpc_call.h"
 #include "services/gateway/classic_passed.h"
+#include "services/gateway/link/shard_call.h"
 
 namespace fulmar::gateway {
 namespace {
@@ -17,7 +19,7 @@ constexpr absl::Duration kQuestion = absl::Seconds(30);  // that a shard asks th
 constexpr size_t kMaxOneWayBytes = 4 << 20;
 // Of a client that leaves more groups between two heartbeats, a new leader knows nothing until the next one.
 constexpr size_t kMaxLeavings = 64;
-constexpr size_t kLineBytes = 16 << 10;  // of memory, for a call of the gRPC library
+constexpr size_t kLineBytes = 16 << 10;  // of memory, for the line and its call
 
 bool IsPull(const classic::Frame& request) {
   return request.code == classic::kPullMessage || request.code == classic::kLitePullMessage;
@@ -68,7 +70,7 @@ class ClassicLine final : public std::enable_shared_from_this<ClassicLine> {
     if (request.code == classic::kUnregisterClient) NoteLeaving(request);
     if (stream_ == nullptr) Connect();
     if (request.is_one_way) {
-      if (stream_ != nullptr && stream_->unwritten_bytes() < kMaxOneWayBytes) stream_->Write(ToPassed(request));
+      if (stream_ != nullptr && stream_->unsent_bytes() < kMaxOneWayBytes) Write(ToPassed(request));
       return std::move(reply)({});
     }
     request.opaque = ++last_number_;
@@ -78,7 +80,7 @@ class ClassicLine final : public std::enable_shared_from_this<ClassicLine> {
   }
 
   void OnNewLeader(const ShardsClient::Leader& leader) {
-    if (leader.shard != shard_ || (stream_ != nullptr && stream_->term() >= leader.term)) return;
+    if (leader.shard != shard_ || (stream_ != nullptr && term_ >= leader.term)) return;
     Disconnect();
     Connect();
   }
@@ -86,7 +88,7 @@ class ClassicLine final : public std::enable_shared_from_this<ClassicLine> {
   void End() {
     ended_ = true;
     if (timer_ != 0) all_.loop_.Cancel(std::exchange(timer_, 0));
-    if (stream_ != nullptr) std::exchange(stream_, nullptr)->Cancel();
+    if (stream_ != nullptr) std::exchange(stream_, nullptr)->Leave();
     for (auto& [number, waiting] : std::exchange(waiting_, {}))
       std::move(waiting.reply)(classic::ErrorAnswer(errors::HaNotAvailable("this registry is stopping")));
   }
@@ -99,27 +101,6 @@ class ClassicLine final : public std::enable_shared_from_this<ClassicLine> {
     bool is_sent = false;
   };
 
-  class ToShard final : public common::ClientStream<Passed, Passed> {
-   public:
-    ToShard(const ShardsClient::Leader& leader, std::shared_ptr<ClassicLine> line)
-        : ClientStream(*leader.lines, "Connect"), term_(leader.term), line_(std::move(line)) {}
-    uint64_t term() const { return term_; }
-
-   private:
-    void OnMessage(Passed& passed) override {
-      line_->all_.loop_.Post([self = Self(), frame = std::move(*passed.mutable_frame())]() mutable {
-        self->line_->Take(*self, std::move(frame));
-      });
-    }
-    void OnEnd(const grpc::Status&) override {
-      line_->all_.loop_.Post([self = Self()] { self->line_->OnEnd(*self); });
-    }
-    std::shared_ptr<ToShard> Self() { return std::static_pointer_cast<ToShard>(shared_from_this()); }
-
-    const uint64_t term_;
-    const std::shared_ptr<ClassicLine> line_;
-  };
-
   absl::Duration Now() const { return all_.clock_.Steady(); }
 
   // Else the next leader would take it for a member of groups that it has left, and their queues would have no reader.
@@ -129,21 +110,23 @@ class ClassicLine final : public std::enable_shared_from_this<ClassicLine> {
   }
 
   void Connect() {
+    if (ended_) return;
     const absl::StatusOr<ShardsClient::Leader> leader = all_.shards_.Find({.shard = shard_});
     if (!leader.ok()) return TryLater();
-    stream_ = std::make_shared<ToShard>(*leader, shared_from_this());
-    stream_->Start();
-    stream_->Write(HelloOf(*session_));
+    term_ = leader->term;
+    stream_ = ShardCall::Start(*leader->link, {.service = "fulmar.classic.v1.Lines", .method = "Connect"},
+                               [this](ShardCall& from) { shared_from_this()->Read(from); });
+    Write(HelloOf(*session_));
     for (classic::Frame said : announced_) {
       said.is_one_way = true;
-      stream_->Write(ToPassed(said));
+      Write(ToPassed(said));
     }
     for (auto& [number, waiting] : waiting_) Send(waiting);
   }
 
   // What was sent may have been lost with the stream.
   void Disconnect() {
-    if (stream_ != nullptr) std::exchange(stream_, nullptr)->Cancel();
+    if (stream_ != nullptr) std::exchange(stream_, nullptr)->Leave();
     std::vector<Waiting> ended;
     for (auto each = waiting_.begin(); each != waiting_.end();) {
       if (std::exchange(each->second.is_sent, false) &&
@@ -161,9 +144,11 @@ class ClassicLine final : public std::enable_shared_from_this<ClassicLine> {
     }
   }
 
+  void Write(const Passed& passed) { stream_->Write(common::ToOutBytes(passed)); }
+
   void Send(Waiting& waiting) {
     waiting.is_sent = true;
-    stream_->Write(ToPassed(waiting.request));
+    Write(ToPassed(waiting.request));
   }
 
   void TryLater() {
@@ -192,10 +177,17 @@ class ClassicLine final : public std::enable_shared_from_this<ClassicLine> {
     }
   }
 
-  void Take(const ToShard& from, std::string bytes) {
-    if (&from != stream_.get()) return;
-    absl::StatusOr<classic::Frame> frame = classic::ParseFrame(common::SharedBytes(std::move(bytes)));
-    if (!frame.ok()) return stream_->Cancel();
+  // Each frame can end the stream, or the line.
+  void Read(ShardCall& from) {
+    while (&from == stream_.get() && from.has_message()) Take(from.Next()->view());
+    if (&from == stream_.get() && from.end().has_value()) Reconnect();
+  }
+
+  void Take(std::string_view bytes) {
+    Passed passed;
+    if (!passed.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) return Reconnect();
+    absl::StatusOr<classic::Frame> frame = classic::ParseFrame(common::SharedBytes(std::move(*passed.mutable_frame())));
+    if (!frame.ok()) return Reconnect();
     if (!frame->is_answer) return TakeQuestion(*std::move(frame));
     const auto found = waiting_.find(frame->opaque);
     if (found == waiting_.end()) return;
@@ -217,13 +209,11 @@ class ClassicLine final : public std::enable_shared_from_this<ClassicLine> {
                   [self = shared_from_this(), asked_by = stream_, number](absl::StatusOr<classic::Frame> answer) {
                     if (!answer.ok() || self->stream_ != asked_by) return;
                     answer->opaque = number;
-                    asked_by->Write(ToPassed(*answer));
+                    self->Write(ToPassed(*answer));
                   });
   }
 
-  void OnEnd(const ToShard& ended) {
-    if (&ended != stream_.get()) return;
-    stream_ = nullptr;
+  void Reconnect() {
     Disconnect();
     TryLater();
   }
@@ -231,7 +221,8 @@ class ClassicLine final : public std::enable_shared_from_this<ClassicLine> {
   ClassicClients& all_;
   const std::shared_ptr<classic::Session> session_;
   const std::string shard_;
-  std::shared_ptr<ToShard> stream_;        // null: there is no leader now
+  uint64_t term_ = 0;                      // of the leader that has the stream
+  std::shared_ptr<ShardCall> stream_;      // null: there is no leader now
   std::vector<classic::Frame> announced_;  // its last heartbeat, and which groups it has left since
   absl::btree_map<int32_t, Waiting> waiting_;
   int32_t last_number_ = 0;
@@ -242,11 +233,9 @@ class ClassicLine final : public std::enable_shared_from_this<ClassicLine> {
 ClassicClients::ClassicClients(ShardsClient& shards, common::Executor& loop, common::Clock& clock)
     : shards_(shards), loop_(loop), clock_(clock) {
   shards_.OnNewLeader([this](const ShardsClient::Leader& leader) {
-    loop_.Post([this, leader] {
-      std::vector<std::shared_ptr<ClassicLine>> all;
-      for (const auto& [session, lines] : lines_) all.insert(all.end(), lines.begin(), lines.end());
-      for (const std::shared_ptr<ClassicLine>& line : all) line->OnNewLeader(leader);
-    });
+    std::vector<std::shared_ptr<ClassicLine>> all;
+    for (const auto& [session, lines] : lines_) all.insert(all.end(), lines.begin(), lines.end());
+    for (const std::shared_ptr<ClassicLine>& line : all) line->OnNewLeader(leader);
   });
 }
 

@@ -153,10 +153,8 @@ class ClassicClientTest : public testing::Test {
   registry::RouteTable table_{clock_};
   Broker first_{"first"}, second_{"second"};
   std::unique_ptr<common::GrpcServer> server_ = Listen(metrics_);
-  std::unique_ptr<ShardsClient> shards_ = std::make_unique<ShardsClient>(
-      server_->clients(), table_, [](const std::string& endpoint, const grpc::ChannelArguments& arguments) {
-        return grpc::CreateCustomChannel(endpoint, grpc::InsecureChannelCredentials(), arguments);
-      });
+  std::unique_ptr<ShardsClient> shards_ =
+      std::make_unique<ShardsClient>(LinkEnv{.loop = server_->data_plane()}, table_);
   std::unique_ptr<ClassicClients> clients_ = std::make_unique<ClassicClients>(*shards_, server_->data_plane(), clock_);
   absl::Notification told_;
   std::shared_ptr<classic::Session> session_ = std::make_shared<classic::Session>(

@@ -28,18 +28,16 @@ GatewayHandler::GatewayHandler(Options options, ShardsClient& shards, common::Gr
   AddBidi("Telemetry", &GatewayHandler::PassTelemetry);
   server.AddService(*this);
   shards.OnNewLeader([this](const ShardsClient::Leader& leader) {
-    server_.data_plane().Post([this, leader] {
-      calls_.OnNewLeader(leader);
-      sessions_.OnNewLeader(leader);
-    });
+    calls_.OnNewLeader(leader);
+    sessions_.OnNewLeader(leader);
   });
 }
 
 void GatewayHandler::Pass(common::ServerCall& call, const PassedMethod& method, std::string_view request) {
   std::shared_ptr<PassedCall> passed;
-  if (method.answer != Answer::kInParts) passed = std::make_shared<PassedUnary>(call, calls_, method, request);
-  else if (method.name == std::string_view("ReceiveMessage") && PassedReceive::IsFor(request)) passed = std::make_shared<PassedReceive>(call, calls_, method, request);
-  else passed = std::make_shared<PassedStream>(call, calls_, method, request);
+  if (method.answer != Answer::kInParts) passed = std::make_shared<PassedUnary>(call, calls_, method);
+  else if (method.name == std::string_view("ReceiveMessage") && PassedReceive::IsFor(request)) passed = std::make_shared<PassedReceive>(call, calls_, method);
+  else passed = std::make_shared<PassedStream>(call, calls_, method);
   passed->Begin();
 }
 
@@ -50,6 +48,6 @@ void GatewayHandler::Stop() {
   });
 }
 
-void GatewayHandler::PassTelemetry(common::ServerCall* call) { PassedSession::Begin(*call, MetadataOf(call->context()), sessions_); }
+void GatewayHandler::PassTelemetry(common::ServerCall* call) { PassedSession::Begin(*call, sessions_); }
 
 }  // namespace fulmar::gateway

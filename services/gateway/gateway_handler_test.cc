@@ -106,14 +106,11 @@ class GatewayTest : public broker::MessagingServerTest {
     common::GrpcServerOptions options = OnAFreePort();
     options.access = &access_;
     gateway_server_ = *common::GrpcServer::Create(options, metrics_);
-    const auto to = [](const std::string& endpoint, const grpc::ChannelArguments& arguments) {
-      return grpc::CreateCustomChannel(endpoint, grpc::InsecureChannelCredentials(), arguments);
-    };
-    shards_ = std::make_unique<ShardsClient>(gateway_server_->clients(), table_, to);
+    shards_ = std::make_unique<ShardsClient>(LinkEnv{.loop = gateway_server_->data_plane(), .access = &access_}, table_);
     options_.error_delay = kErrorDelay;
     gateway_ = std::make_unique<GatewayHandler>(options_, *shards_, *gateway_server_, clock_, gateway_metrics_);
     ASSERT_TRUE(gateway_server_->Start().ok());
-    channel_ = to("127.0.0.1:" + std::to_string(gateway_server_->port()), {});
+    channel_ = grpc::CreateChannel("127.0.0.1:" + std::to_string(gateway_server_->port()), grpc::InsecureChannelCredentials());
     stub_ = pb::MessagingService::NewStub(channel_);
   }
   void TearDown() override {
@@ -180,6 +177,22 @@ TEST_F(GatewayTest, CallsAndAnswersPassAsTheyAre) {
   EXPECT_EQ(received.parts[2].message().system_properties().receipt_handle(), "handle-1");
   EXPECT_TRUE(received.status.ok());
   EXPECT_EQ(shard_.Peek([](auto& s) { return s.sends.at(0).client.client_id; }), "client-1");
+}
+
+TEST_F(GatewayTest, PartsThatCrossFramesArriveWholeAndInOrder) {
+  pb::Message message = ExampleMessage();
+  const auto body = [](int i) { return std::string(1 + 997 * i, static_cast<char>('A' + i)); };
+  for (int i = 0; i < 32; ++i) {
+    message.set_body(body(i));
+    Send(message);
+  }
+  pb::ReceiveMessageRequest request = ExampleReceive();
+  request.set_batch_size(32);
+
+  const Received received = Receive(request);
+
+  ASSERT_THAT(received.parts, SizeIs(34)) << received.status.error_message();
+  for (int i = 0; i < 32; ++i) EXPECT_TRUE(received.parts[1 + i].message().body() == body(i)) << i;
 }
 
 // A shard serves a client by what it is, so it must learn the same through a gateway as from the client itself.
@@ -548,6 +561,35 @@ TEST_F(GatewayTest, AShardTellsAndAsksAClientOnItsOwnStream) {
   stream->WritesDone();
   EXPECT_TRUE(stream->Finish().ok());
   while (shard_.Peek([](auto& s) { return s.streams["client-1"]; }) != 0) std::this_thread::yield();
+}
+
+TEST_F(GatewayTest, ManyCommandsThatComeTogetherAllReachTheClient) {
+  constexpr int kCommands = 200;
+  grpc::ClientContext context;
+  Identify(context);
+  const auto stream = stub_->Telemetry(&context);
+  pb::TelemetryCommand command;
+  command.mutable_settings()->mutable_publishing()->add_topics()->set_name("orders");
+  ASSERT_TRUE(stream->Write(command));
+  ASSERT_TRUE(stream->Read(&command));
+
+  const auto go_on = std::make_shared<absl::Notification>();
+  gateway_server_->data_plane().Post([go_on] { go_on->WaitForNotification(); });
+  const auto anybody = [](const security::Caller&) { return true; };
+  for (int i = 0; i < kCommands; ++i) {
+    absl::Notification sent;
+    command.mutable_recover_orphaned_transaction_command()->set_transaction_id(std::to_string(i));
+    handler_->telemetry().Send("client-1", anybody, [command](const v2edge::CallInfo&) { return command; }, [&sent](bool) { sent.Notify(); });
+    sent.WaitForNotification();
+  }
+  go_on->Notify();
+
+  for (int i = 0; i < kCommands; ++i) {
+    ASSERT_TRUE(stream->Read(&command)) << i;
+    EXPECT_EQ(command.recover_orphaned_transaction_command().transaction_id(), std::to_string(i));
+  }
+  stream->WritesDone();
+  EXPECT_TRUE(stream->Finish().ok());
 }
 
 TEST_F(GatewayTest, EachNewLeaderGetsAStreamOfEachClient) {

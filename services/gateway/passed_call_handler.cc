@@ -7,7 +7,6 @@
 #include "apache/rocketmq/v2/definition.pb.h"
 #include "services/broker/edge/wire_replies.h"
 #include "services/common/errors.h"
-#include "services/common/grpc/rpc_bytes.h"
 #include "services/gateway/refusal.h"
 #include "services/v2/call_info_convert.h"
 
@@ -23,57 +22,35 @@ absl::Duration TimeFor(const common::CallContext& context, absl::Duration now) {
   return now + std::max(context.Remaining() - kAnswerMargin, absl::Milliseconds(1));
 }
 
-grpc::ByteBuffer ToBuffer(std::string_view bytes) {
-  const grpc::Slice slice(bytes.data(), bytes.size());
-  return grpc::ByteBuffer(&slice, 1);
-}
-
 // A producer may choose one of its topic's shards, except for a message group.
 CallTarget TargetWithChoice(const PassedMethod& method, std::string_view request, const common::CallContext& context, ShardsClient& shards) {
   CallTarget target = TargetOf(method, request, v2edge::CallInfoOf(context).name_space);
   const std::string_view chosen = context.Header("x-fulmar-shard");
   if (chosen.empty() || method.name != std::string_view("SendMessage") || !target.message_group.empty()) return target;
-  std::vector<std::string> holders = shards.NamesOfHolders(target.topic);
-  if (holders.empty()) {
-    for (const ShardsClient::Leader& leader : shards.HoldersOf(target.topic, WritesAhead::kYes)) holders.push_back(leader.shard);
-  }
+  const std::vector<std::string> holders = shards.ChoicesOf(target.topic);
   if (holders.size() > 1 && std::find(holders.begin(), holders.end(), chosen) != holders.end()) target.shard = chosen;
   return target;
 }
 
 }  // namespace
 
-common::RpcMetadata MetadataOf(const common::CallContext& context) {
-  common::RpcMetadata metadata;
-  for (const char* key : {"x-mq-client-id", "x-mq-client-version", "x-mq-language", "x-mq-namespace", "x-mq-protocol", "x-mq-protocol-version",
-                          "x-mq-request-id", "x-mq-session-token"}) {
-    if (const std::string_view value = context.Header(key); !value.empty()) metadata.emplace_back(key, value);
-  }
-  metadata.emplace_back(v2edge::kConnectionHeader, absl::StrCat(context.connection_id()));
-  if (context.caller().is_limited()) metadata.emplace_back(security::kPassedForHeader, context.caller().ToPassOn());
-  return metadata;
-}
-
-int CodeIn(const grpc::ByteBuffer& answer) { return answer.Valid() ? broker::wire::CodeIn(common::FlatBytes(answer).view()) : 0; }
-
-absl::Status ErrorOf(const grpc::Status& status, std::string_view shard) {
-  const std::string text = absl::StrCat(shard, ": ", status.error_message());
-  switch (status.error_code()) {
-    case grpc::StatusCode::DEADLINE_EXCEEDED: return errors::ProxyTimeout(absl::StrCat(shard, " did not answer in time"));
-    case grpc::StatusCode::UNAVAILABLE:
-    case grpc::StatusCode::CANCELLED: return errors::HaNotAvailable(text);
-    case grpc::StatusCode::RESOURCE_EXHAUSTED: return errors::TooManyRequests(text);
-    case grpc::StatusCode::INVALID_ARGUMENT:
-    case grpc::StatusCode::UNIMPLEMENTED: return errors::BadRequest(text);
+absl::Status ErrorOf(const absl::Status& status, std::string_view shard) {
+  const std::string text = absl::StrCat(shard, ": ", status.message());
+  switch (status.code()) {
+    case absl::StatusCode::kDeadlineExceeded: return errors::ProxyTimeout(absl::StrCat(shard, " did not answer in time"));
+    case absl::StatusCode::kUnavailable:
+    case absl::StatusCode::kCancelled: return errors::HaNotAvailable(text);
+    case absl::StatusCode::kResourceExhausted: return errors::TooManyRequests(text);
+    case absl::StatusCode::kInvalidArgument:
+    case absl::StatusCode::kUnimplemented: return errors::BadRequest(text);
     default: return errors::InternalServerError(text);
   }
 }
 
-absl::Status ErrorIn(const grpc::ByteBuffer& answer) {
-  const int code = CodeIn(answer);
+absl::Status ErrorIn(std::string_view answer) {
+  const int code = broker::wire::CodeIn(answer);
   if (code != apache::rocketmq::v2::HA_NOT_AVAILABLE && code != apache::rocketmq::v2::SLAVE_PERSISTENCE_TIMEOUT) return absl::OkStatus();
-  const common::FlatBytes flat(answer);
-  const auto text = FieldAt(flat.view(), {1, 2});
+  const auto text = FieldAt(answer, {1, 2});
   return code == apache::rocketmq::v2::HA_NOT_AVAILABLE ? errors::HaNotAvailable(text) : errors::SlavePersistenceTimeout(text);
 }
 
@@ -93,13 +70,12 @@ std::vector<std::shared_ptr<PassedCall>> PassedCalls::InOrder() const {
   return calls;
 }
 
-PassedCall::PassedCall(common::ServerCall& call, PassedCalls& all, const PassedMethod& method, std::string_view request)
+PassedCall::PassedCall(common::ServerCall& call, PassedCalls& all, const PassedMethod& method)
     : ServerReactor(call),
       all_(all),
       method_(method),
-      request_(ToBuffer(request)),
-      metadata_(MetadataOf(call.context())),
-      target_(TargetWithChoice(method, request, call.context(), all.shards)),
+      request_(Own()),
+      target_(TargetWithChoice(method, request_.view(), call.context(), all.shards)),
       number_(++all.last_number),
       started_(all.clock.Steady()),
       until_(TimeFor(call.context(), started_)) {}
@@ -107,7 +83,7 @@ PassedCall::PassedCall(common::ServerCall& call, PassedCalls& all, const PassedM
 void PassedCall::Begin() {
   self_ = shared_from_this();
   all_.open.insert(this);
-  all_.request_bytes += request_.Length() + kCallBytes;
+  all_.request_bytes += request_.size() + kCallBytes;
   if (is_stream() && ++all_.streams > all_.options.max_streams)
     return Refuse(errors::TooManyRequests(absl::StrCat(all_.options.max_streams, " receives are open, which is the limit")));
   if (all_.request_bytes > all_.options.max_request_bytes)
@@ -158,14 +134,22 @@ void PassedCall::OnNewLeader(const ShardsClient::Leader& leader) {
   }
 }
 
-void PassedCall::Reply(const grpc::ByteBuffer& bytes) {
-  BeginReply(bytes);
-  call().Answer(common::ToOutBytes(bytes));
+std::shared_ptr<ShardCall> PassedCall::PassTo(const ShardsClient::Leader& leader, absl::Duration timeout, ShardCall::Wake wake, std::string_view suffix) {
+  std::shared_ptr<ShardCall> shard =
+      ShardCall::Start(*leader.link, {.service = v2edge::kMessagingService, .method = method_.name, .client = &context(), .timeout = timeout}, std::move(wake));
+  shard->Write({.head = {}, .body = suffix.empty() ? request_ : common::SharedBytes(absl::StrCat(request_.view(), suffix))});
+  shard->WritesDone();
+  return shard;
 }
 
-void PassedCall::BeginReply(const grpc::ByteBuffer& first) {
+void PassedCall::Reply(common::SharedBytes answer) {
+  BeginReply(answer.view());
+  call().Answer(common::OutBytes{.head = {}, .body = std::move(answer)});
+}
+
+void PassedCall::BeginReply(std::string_view first) {
   step_ = Step::kAnswered;
-  first_ = first;
+  code_ = broker::wire::CodeIn(first);
 }
 
 void PassedCall::Refuse(const absl::Status& why) {
@@ -179,7 +163,7 @@ void PassedCall::Refuse(const absl::Status& why) {
   });
 }
 
-void PassedCall::ReplyRefusal() { Reply(ToBuffer(Refusal(method_, common::FlatBytes(request_).view(), why_))); }
+void PassedCall::ReplyRefusal() { Reply(common::SharedBytes(Refusal(method_, request_.view(), why_))); }
 
 void PassedCall::Stop() {
   if (timer_ == 0) return;  // a leader has it
@@ -200,9 +184,9 @@ void PassedCall::OnCancel() {
 void PassedCall::OnDone() {
   Leave();
   all_.open.erase(this);
-  all_.request_bytes -= request_.Length() + kCallBytes;
+  all_.request_bytes -= request_.size() + kCallBytes;
   if (is_stream()) --all_.streams;
-  all_.metrics.Of(method_.name).Record(CodeIn(first_), all_.clock.Steady() - started_);
+  all_.metrics.Of(method_.name).Record(code_, all_.clock.Steady() - started_);
   self_.reset();
 }
 

@@ -14,9 +14,9 @@
 #include "services/common/clock.h"
 #include "services/common/executor.h"
 #include "services/common/grpc/rpc_call.h"
-#include "services/common/grpc/rpc_client.h"
 #include "services/common/metrics.h"
 #include "services/gateway/call_target.h"
+#include "services/gateway/link/shard_call.h"
 #include "services/gateway/shards_client.h"
 #include "services/v2/rpc_metrics.h"
 
@@ -29,15 +29,10 @@ struct PassedCallOptions {
   absl::Duration error_delay = absl::Seconds(1);  // before a refused stream is told so: some clients ask again at once, for ever
 };
 
-// What clients say of themselves. Their signature has been judged here; the shard gets ours, and in whose name we ask.
-common::RpcMetadata MetadataOf(const common::CallContext& context);
-
-// The protocol's code in a shard's answer, or in its first part; 0: there is none.
-int CodeIn(const grpc::ByteBuffer& answer);
 // HaNotAvailable, if another leader may have a better answer; else OK.
-absl::Status ErrorIn(const grpc::ByteBuffer& answer);
+absl::Status ErrorIn(std::string_view answer);
 // Of a call that ended without an answer.
-absl::Status ErrorOf(const grpc::Status& status, std::string_view shard);
+absl::Status ErrorOf(const absl::Status& status, std::string_view shard);
 
 class PassedCall;
 
@@ -74,7 +69,8 @@ struct PassedCalls {
 // Owns: itself, until the call is over. Threads: the server's loop.
 class PassedCall : public common::ServerReactor, public std::enable_shared_from_this<PassedCall> {
  public:
-  PassedCall(common::ServerCall& call, PassedCalls& all, const PassedMethod& method, std::string_view request);
+  // Inside the method's handler, whose request it takes over.
+  PassedCall(common::ServerCall& call, PassedCalls& all, const PassedMethod& method);
   void Begin();
   void OnNewLeader(const ShardsClient::Leader& leader);
   virtual void Stop();
@@ -90,20 +86,20 @@ class PassedCall : public common::ServerReactor, public std::enable_shared_from_
   // Whether the call, which others have, is to begin anew now that this one leads.
   virtual bool IsConcernedBy(const ShardsClient::Leader& leader) const { return asked_.shard == leader.shard && asked_.term < leader.term; }
 
+  // Passes the request on, with further fields in `suffix`.
+  std::shared_ptr<ShardCall> PassTo(const ShardsClient::Leader& leader, absl::Duration timeout, ShardCall::Wake wake, std::string_view suffix = {});
   // All of the answer.
-  void Reply(const grpc::ByteBuffer& bytes);
+  void Reply(common::SharedBytes answer);
   // Its first part, which the caller writes.
-  void BeginReply(const grpc::ByteBuffer& first);
+  void BeginReply(std::string_view first);
   // No answer from the leader. For HaNotAvailable the call is passed on again.
   void Fail(const absl::Status& why);
   bool is_answered() const { return step_ == Step::kAnswered; }  // or has begun to be
 
   PassedCalls& all() const { return all_; }
   const PassedMethod& method() const { return method_; }
-  const grpc::ByteBuffer& request() const { return request_; }
   const CallTarget& target() const { return target_; }
   const ShardsClient::Leader& asked() const { return asked_; }  // the last one
-  const common::RpcMetadata& metadata() const { return metadata_; }
 
  private:
   enum class Step { kLooking, kAsked, kRefused, kAnswered };
@@ -118,8 +114,7 @@ class PassedCall : public common::ServerReactor, public std::enable_shared_from_
 
   PassedCalls& all_;
   const PassedMethod& method_;
-  const grpc::ByteBuffer request_;
-  const common::RpcMetadata metadata_;
+  const common::SharedBytes request_;
   const CallTarget target_;
   const uint64_t number_;
   const absl::Duration started_;
@@ -132,7 +127,7 @@ class PassedCall : public common::ServerReactor, public std::enable_shared_from_
   absl::Duration pause_;  // the next one
   absl::Status why_;      // there is no answer yet
   common::Executor::TimerId timer_ = 0;  // while looking, or refused
-  grpc::ByteBuffer first_;               // part of the answer: how it went
+  int code_ = 0;                         // of the protocol, in the answer
   std::shared_ptr<PassedCall> self_;     // until the call is over
 };
 

@@ -23,19 +23,18 @@ class PassedReceive final : public PassedStream {
   static bool IsFor(std::string_view request);
 
  private:
-  using Shards = std::vector<std::shared_ptr<FromShard>>;
+  using Shards = std::vector<std::shared_ptr<ShardCall>>;
 
   void Ask(const ShardsClient::Leader& leader, absl::Duration timeout) override;
   void Leave() override;
   absl::StatusOr<ShardsClient::Leader> Find(std::string_view last_choice) override;
   bool IsConcernedBy(const ShardsClient::Leader& leader) const override;
   bool is_asking() const override { return PassedStream::is_asking() || !is_last(); }
-  void OnReady(FromShard& shard) override;
-  void OnPart(FromShard& shard, const grpc::ByteBuffer& part) override;
-  void OnShardEnd(FromShard& shard, const grpc::Status& status) override;
+  void OnWake(ShardCall& shard, std::string_view name) override;
 
   bool is_last() const { return silent_.empty() && ready_.empty(); }  // nobody else can answer
   void WaitAtAll();
+  void OnWakeOfUnread(ShardCall& shard, std::string_view name);
   void ReadNext();
   void LeaveOthers();
 

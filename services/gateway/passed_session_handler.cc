@@ -10,34 +10,10 @@ namespace fulmar::gateway {
 namespace {
 
 constexpr absl::Duration kReconnect = absl::Seconds(1);
-constexpr size_t kMaxWaiting = 64;   // commands for a client that does not read
-constexpr int kMaxUnwritten = 64;    // what the client says, for a shard that does not
-constexpr size_t kMaxUnwrittenBytes = 1 << 20;
+constexpr size_t kMaxWaiting = 64;              // commands for a client that does not read; further ones stay with the shards
+constexpr size_t kMaxUnwrittenBytes = 1 << 20;  // what the client says, for a shard that does not
 
 }  // namespace
-
-// The stream to one shard. It can outlive the client's.
-class PassedSession::ToShard final : public common::ClientStream<Command, Command> {
- public:
-  ToShard(const ShardsClient::Leader& leader, std::shared_ptr<PassedSession> client)
-      : ClientStream(*leader.client, "Telemetry"), shard_(leader.shard), term_(leader.term), client_(std::move(client)) {
-    context().set_wait_for_ready(true);  // of a broker that restarts
-  }
-  const std::string& shard() const { return shard_; }
-  uint64_t term() const { return term_; }
-
- private:
-  void OnMessage(Command& command) override {
-    client_->all_.loop.Post([client = client_, command] { client->OnCommand(command); });
-  }
-  void OnEnd(const grpc::Status& status) override {
-    client_->all_.loop.Post([self = std::static_pointer_cast<ToShard>(shared_from_this()), status] { self->client_->OnShardEnd(*self, status); });
-  }
-
-  const std::string shard_;
-  const uint64_t term_;
-  const std::shared_ptr<PassedSession> client_;
-};
 
 void PassedSessions::Stop() {
   for (PassedSession* session : std::vector<PassedSession*>(open.begin(), open.end())) session->End({grpc::StatusCode::UNAVAILABLE, "the gateway is stopping"});
@@ -47,14 +23,13 @@ void PassedSessions::OnNewLeader(const ShardsClient::Leader& leader) {
   for (PassedSession* session : open) session->Connect(leader);
 }
 
-PassedSession::PassedSession(common::ServerCall& call, common::RpcMetadata metadata, PassedSessions& all)
+PassedSession::PassedSession(common::ServerCall& call, PassedSessions& all)
     : ServerStream(call),
-      metadata_(std::move(metadata)),
       all_(all),
       gets_repeated_settings_(v2edge::TraitsOf(v2edge::CallInfoOf(call.context()).language).overlooks_early_settings) {}
 
-void PassedSession::Begin(common::ServerCall& call, common::RpcMetadata metadata, PassedSessions& all) {
-  const auto session = std::make_shared<PassedSession>(call, std::move(metadata), all);
+void PassedSession::Begin(common::ServerCall& call, PassedSessions& all) {
+  const auto session = std::make_shared<PassedSession>(call, all);
   session->self_ = session;
   all.open.insert(session.get());
   session->StartSendInitialMetadata();  // at once: Rust waits for the headers before it does anything else
@@ -63,10 +38,13 @@ void PassedSession::Begin(common::ServerCall& call, common::RpcMetadata metadata
 
 void PassedSession::OnReadDone(bool ok) {
   if (!ok) return End(grpc::Status::OK);  // the client is done or gone
-  for (const auto& [name, shard] : shards_) {
-    if (shard->unwritten() < kMaxUnwritten && shard->unwritten_bytes() < kMaxUnwrittenBytes) shard->Write(heard_);
-    else shard->Cancel();  // OnShardEnd() opens it anew
-  }
+  absl::erase_if(shards_, [this](const auto& shard) {
+    if (shard.second.call->unsent_bytes() < kMaxUnwrittenBytes) return false;
+    shard.second.call->Leave();
+    ConnectLater();
+    return true;
+  });
+  for (const auto& [name, shard] : shards_) shard.call->Write(common::ToOutBytes(heard_));
   if (heard_.has_settings()) {
     settings_ = heard_;
     settings_asked_ = true;
@@ -84,15 +62,14 @@ void PassedSession::ReadNext() {
 
 void PassedSession::Connect(const ShardsClient::Leader& leader) {
   if (ending_ || !settings_) return;
-  std::shared_ptr<ToShard>& shard = shards_[leader.shard];
-  if (shard != nullptr) {
-    if (shard->term() >= leader.term) return;
-    shard->Cancel();
+  ToShard& shard = shards_[leader.shard];
+  if (shard.call != nullptr) {
+    if (shard.term >= leader.term) return;
+    shard.call->Leave();
   }
-  shard = std::make_shared<ToShard>(leader, self_);
-  for (const auto& [key, value] : metadata_) shard->context().AddMetadata(key, value);
-  shard->Start();
-  shard->Write(*settings_);
+  shard.term = leader.term;
+  shard.call = ShardCall::Start(*leader.link, {.service = v2edge::kMessagingService, .method = "Telemetry", .client = &context()}, [this](ShardCall&) { ReadShards(); });
+  shard.call->Write(common::ToOutBytes(*settings_));
 }
 
 void PassedSession::ConnectAll() {
@@ -107,6 +84,23 @@ void PassedSession::ConnectLater() {
   });
 }
 
+void PassedSession::ReadShards() {
+  for (auto shard = shards_.begin(); shard != shards_.end();) {
+    ShardCall& from = *shard->second.call;
+    while (from.has_message() && waiting_.size() < kMaxWaiting) {
+      const common::SharedBytes bytes = *from.Next();
+      if (Command command; command.ParseFromArray(bytes.view().data(), static_cast<int>(bytes.size()))) OnCommand(command);
+    }
+    if (from.has_message() || !from.end().has_value()) {
+      ++shard;
+      continue;
+    }
+    from.Ignore();
+    OnShardEnd(*from.end());
+    shard = shards_.erase(shard);
+  }
+}
+
 void PassedSession::OnCommand(const Command& command) {
   // One with a status alone refuses the settings.
   const bool answers_settings = command.has_settings() || command.command_case() == Command::COMMAND_NOT_SET;
@@ -118,18 +112,14 @@ void PassedSession::OnCommand(const Command& command) {
     if (!std::exchange(settings_asked_, false) && !is_needed) return;
     policy_ = std::move(policy);
   }
-  if (waiting_.size() >= kMaxWaiting) return End({grpc::StatusCode::RESOURCE_EXHAUSTED, "the client does not read its telemetry stream"});
   waiting_.push_back(command);
   WriteNext();
 }
 
-void PassedSession::OnShardEnd(const ToShard& ended, const grpc::Status& status) {
-  const auto shard = shards_.find(ended.shard());
-  if (shard == shards_.end() || shard->second.get() != &ended) return;  // another one leads
-  shards_.erase(shard);
+void PassedSession::OnShardEnd(const absl::Status& status) {
   if (ending_) return;
   // Its settings, or its credentials, are no good anywhere.
-  if (status.error_code() == grpc::StatusCode::INVALID_ARGUMENT || status.error_code() == grpc::StatusCode::UNAUTHENTICATED) return End(status);
+  if (absl::IsInvalidArgument(status) || absl::IsUnauthenticated(status)) return End({static_cast<grpc::StatusCode>(status.code()), std::string(status.message())});
   ConnectLater();
 }
 
@@ -154,6 +144,7 @@ void PassedSession::OnWriteDone(bool ok) {
   writing_ = false;
   if (!ok) waiting_.clear();
   WriteNext();
+  if (ok) ReadShards();
   ReadNext();
 }
 
@@ -165,7 +156,7 @@ void PassedSession::OnCancel() {
 
 void PassedSession::OnDone() {
   if (connect_timer_ != 0) all_.loop.Cancel(std::exchange(connect_timer_, 0));
-  for (const auto& [name, shard] : shards_) shard->Cancel();
+  for (const auto& [name, shard] : shards_) shard.call->Leave();
   shards_.clear();
   all_.open.erase(this);
   self_.reset();

@@ -12,7 +12,7 @@
 #include "apache/rocketmq/v2/service.pb.h"
 #include "services/common/executor.h"
 #include "services/common/grpc/rpc_call.h"
-#include "services/common/grpc/rpc_client.h"
+#include "services/gateway/link/shard_call.h"
 #include "services/gateway/shards_client.h"
 
 namespace fulmar::gateway {
@@ -41,8 +41,8 @@ class PassedSession final : public common::ServerStream<apache::rocketmq::v2::Te
  public:
   using Command = apache::rocketmq::v2::TelemetryCommand;
 
-  static void Begin(common::ServerCall& call, common::RpcMetadata metadata, PassedSessions& all);
-  PassedSession(common::ServerCall& call, common::RpcMetadata metadata, PassedSessions& all);
+  static void Begin(common::ServerCall& call, PassedSessions& all);
+  PassedSession(common::ServerCall& call, PassedSessions& all);
 
   // A stream to this leader, which begins with the settings, unless there is one.
   void Connect(const ShardsClient::Leader& leader);
@@ -50,11 +50,16 @@ class PassedSession final : public common::ServerStream<apache::rocketmq::v2::Te
   void End(grpc::Status status);
 
  private:
-  class ToShard;
+  struct ToShard {
+    uint64_t term = 0;
+    std::shared_ptr<ShardCall> call;
+  };
   void ConnectAll();
   void ConnectLater();
+  // Takes commands while the client has room for them, and drops the streams that have ended.
+  void ReadShards();
   void OnCommand(const Command& command);
-  void OnShardEnd(const ToShard& ended, const grpc::Status& status);
+  void OnShardEnd(const absl::Status& status);
   void WriteNext();
   void ReadNext();
   void OnReadDone(bool ok) override;
@@ -62,7 +67,6 @@ class PassedSession final : public common::ServerStream<apache::rocketmq::v2::Te
   void OnCancel() override;
   void OnDone() override;
 
-  const common::RpcMetadata metadata_;
   PassedSessions& all_;
   const bool gets_repeated_settings_;
   std::shared_ptr<PassedSession> self_;  // until the call is over
@@ -70,7 +74,7 @@ class PassedSession final : public common::ServerStream<apache::rocketmq::v2::Te
   std::optional<Command> settings_;      // the last ones, for shards that come later
   bool settings_asked_ = false;          // they wait for an answer
   std::string policy_;                   // for retries, as the client was told it last
-  absl::btree_map<std::string, std::shared_ptr<ToShard>> shards_;  // by name
+  absl::btree_map<std::string, ToShard> shards_;  // by name
   common::Executor::TimerId connect_timer_ = 0;
   std::deque<Command> waiting_;          // for the client
   bool writing_ = false;

@@ -2,43 +2,36 @@
 
 #include <utility>
 
+#include "services/broker/edge/wire_replies.h"
 #include "services/common/errors.h"
 
 namespace fulmar::gateway {
 
 void PassedUnary::Ask(const ShardsClient::Leader& leader, absl::Duration timeout) {
-  std::vector<ShardsClient::Leader> leaders = {leader};
-  if (method().answer == Answer::kOfAny) {
-    for (ShardsClient::Leader& other : all().shards.All())
-      if (other.shard != leader.shard) leaders.push_back(std::move(other));
-  }
-  silent_ = leaders.size();
-  for (const ShardsClient::Leader& each : leaders) {
-    asked_.push_back(each.client->UnaryBytes(
-        method().name, request(), metadata(), timeout,
-        [self = std::static_pointer_cast<PassedUnary>(shared_from_this()), round = round_, name = each.name](
-            const grpc::Status& status, const grpc::ClientContext&, grpc::ByteBuffer& response) {
-          absl::StatusOr<grpc::ByteBuffer> answer = status.ok() ? absl::StatusOr<grpc::ByteBuffer>(std::move(response)) : ErrorOf(status, name);
-          self->all().loop.Post([self, round, answer = std::move(answer)] {
-            if (round == self->round_) self->OnAnswer(answer);
-          });
-        }));
-  }
+  AskOne(leader, timeout);
+  if (method().answer != Answer::kOfAny) return;
+  for (const ShardsClient::Leader& other : all().shards.All())
+    if (other.shard != leader.shard) AskOne(other, timeout);
 }
 
-void PassedUnary::OnAnswer(const absl::StatusOr<grpc::ByteBuffer>& answer) {
-  const bool taken = answer.ok() && CodeIn(*answer) == kV2Ok;
-  if (--silent_ > 0 && !taken) return;
-  ++round_;
-  asked_.clear();  // the others are to be told all the same
-  const absl::Status error = answer.ok() ? ErrorIn(*answer) : answer.status();
-  if (error.ok()) Reply(*answer);
+void PassedUnary::AskOne(const ShardsClient::Leader& leader, absl::Duration timeout) {
+  silent_.push_back(PassTo(leader, timeout, [this, name = leader.name](ShardCall& shard) {
+    if (shard.end().has_value()) OnShardEnd(shard, name);
+  }));
+}
+
+void PassedUnary::OnShardEnd(ShardCall& shard, std::string_view name) {
+  std::erase(silent_, shard.shared_from_this());
+  const bool answered = shard.end()->ok() && shard.has_message();
+  if (!silent_.empty() && !(answered && broker::wire::CodeIn(shard.front()) == kV2Ok)) return;
+  for (const std::shared_ptr<ShardCall>& other : std::exchange(silent_, {})) other->Ignore();  // they are to be told all the same
+  const absl::Status error = answered ? ErrorIn(shard.front()) : ErrorOf(*shard.end(), name);
+  if (error.ok()) Reply(*shard.Next());
   else Fail(error);
 }
 
 void PassedUnary::Leave() {
-  ++round_;
-  for (const std::shared_ptr<grpc::ClientContext>& call : std::exchange(asked_, {})) call->TryCancel();
+  for (const std::shared_ptr<ShardCall>& shard : std::exchange(silent_, {})) shard->Leave();
 }
 
 }  // namespace fulmar::gateway

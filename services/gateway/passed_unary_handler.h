@@ -1,9 +1,8 @@
 #ifndef FULMAR_GATEWAY_PASSED_UNARY_HANDLER_H_
 #define FULMAR_GATEWAY_PASSED_UNARY_HANDLER_H_
 
-#include <cstddef>
-#include <cstdint>
 #include <memory>
+#include <string_view>
 #include <vector>
 
 #include "services/gateway/passed_call_handler.h"
@@ -18,11 +17,10 @@ class PassedUnary final : public PassedCall {
  private:
   void Ask(const ShardsClient::Leader& leader, absl::Duration timeout) override;
   void Leave() override;
-  void OnAnswer(const absl::StatusOr<grpc::ByteBuffer>& answer);
+  void AskOne(const ShardsClient::Leader& leader, absl::Duration timeout);
+  void OnShardEnd(ShardCall& shard, std::string_view name);
 
-  std::vector<std::shared_ptr<grpc::ClientContext>> asked_;  // those that can still answer
-  size_t silent_ = 0;   // of them
-  uint64_t round_ = 0;  // of asking; answers to earlier ones are dropped
+  std::vector<std::shared_ptr<ShardCall>> silent_;  // those that can still answer
 };
 
 }  // namespace fulmar::gateway

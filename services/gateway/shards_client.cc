@@ -6,22 +6,10 @@
 #include "absl/strings/str_cat.h"
 #include "services/broker/state/message_record.h"
 #include "services/common/errors.h"
-#include "services/v2/call_info.h"
 
 namespace fulmar::gateway {
-namespace {
 
-grpc::ChannelArguments ArgumentsFor(WritesAhead writes_ahead) {
-  grpc::ChannelArguments arguments;
-  if (writes_ahead == WritesAhead::kYes) return arguments;
-  arguments.SetInt(GRPC_ARG_HTTP2_STREAM_LOOKAHEAD_BYTES, 5);  // the least that the library takes; no answer is as short
-  arguments.SetInt(GRPC_ARG_HTTP2_BDP_PROBE, 0);               // would make that more
-  return arguments;
-}
-
-}  // namespace
-
-absl::StatusOr<ShardsClient::Leader> ShardsClient::Find(const CallTarget& target, std::string_view last_choice) {
+absl::StatusOr<ShardsClient::Leader> ShardsClient::Find(const CallTarget& target, std::string_view last_choice, Lane lane) {
   std::string shard = target.shard;
   if (shard.empty()) {
     const std::optional<index::TopicDefinition> topic = table_.FindTopic(target.topic);
@@ -29,27 +17,23 @@ absl::StatusOr<ShardsClient::Leader> ShardsClient::Find(const CallTarget& target
     if (topic && !target.message_group.empty()) shard = index::HomeOf(*topic, broker::MessageGroupHash(target.message_group) >> 32);
     if (shard.empty()) {
       if (const std::vector<std::string> familiar = table_.FamiliarShards(target.topic); !familiar.empty()) {
-        absl::StatusOr<Leader> found = FindInTurn(target.topic, familiar, last_choice);
+        absl::StatusOr<Leader> found = FindInTurn(target.topic, familiar, last_choice, lane);
         if (found.ok() && found->shard != last_choice) return found;
       }
-      return FindInTurn(target.topic, topic ? topic->shards : std::vector<std::string>(), last_choice);
+      return FindInTurn(target.topic, topic ? topic->shards : std::vector<std::string>(), last_choice, lane);
     }
   }
   const std::optional<registry::BrokerView> leader = table_.LeaderOf(shard);
   if (!leader) return errors::HaNotAvailable(absl::StrCat("shard '", shard, "' has no leader now"));
-  return Reach(*leader);
+  return Reach(*leader, lane);
 }
 
-absl::StatusOr<ShardsClient::Leader> ShardsClient::FindInTurn(std::string_view topic, const std::vector<std::string>& shards, std::string_view last_choice) {
+absl::StatusOr<ShardsClient::Leader> ShardsClient::FindInTurn(std::string_view topic, const std::vector<std::string>& shards, std::string_view last_choice, Lane lane) {
   const std::vector<registry::BrokerView> leaders = table_.Leaders(shards);
-  size_t turn = 0;
-  {
-    absl::MutexLock lock(&mutex_);
-    turn = turn_++;
-  }
+  const size_t turn = turn_++;
   absl::StatusOr<Leader> found = errors::HaNotAvailable(absl::StrCat("topic '", topic, "': none of its shards has a leader now"));
   for (size_t i = 0; i < leaders.size() && (!found.ok() || found->shard == last_choice); ++i) {
-    absl::StatusOr<Leader> next = Reach(leaders[(turn + i) % leaders.size()]);
+    absl::StatusOr<Leader> next = Reach(leaders[(turn + i) % leaders.size()], lane);
     if (next.ok() || !found.ok()) found = std::move(next);
   }
   return found;
@@ -57,15 +41,15 @@ absl::StatusOr<ShardsClient::Leader> ShardsClient::FindInTurn(std::string_view t
 
 std::vector<ShardsClient::Leader> ShardsClient::All() {
   std::vector<Leader> all;
-  for (const registry::BrokerView& leader : table_.Leaders({})) all.push_back(To(leader));
+  for (const registry::BrokerView& leader : table_.Leaders({})) all.push_back(To(leader, Lane::kCalls));
   return all;
 }
 
-std::vector<ShardsClient::Leader> ShardsClient::HoldersOf(const std::string& topic, WritesAhead writes_ahead) {
+std::vector<ShardsClient::Leader> ShardsClient::HoldersOf(const std::string& topic, Lane lane) {
   std::vector<Leader> leaders;
   const std::optional<index::TopicDefinition> definition = table_.FindTopic(topic);
   if (!definition) return leaders;
-  for (const registry::BrokerView& leader : table_.Leaders(index::HoldersOf(*definition))) leaders.push_back(To(leader, writes_ahead));
+  for (const registry::BrokerView& leader : table_.Leaders(index::HoldersOf(*definition))) leaders.push_back(To(leader, lane));
   return leaders;
 }
 
@@ -74,37 +58,34 @@ std::vector<std::string> ShardsClient::NamesOfHolders(const std::string& topic) 
   return definition ? index::HoldersOf(*definition) : std::vector<std::string>();
 }
 
+std::vector<std::string> ShardsClient::ChoicesOf(const std::string& topic) {
+  std::vector<std::string> names = NamesOfHolders(topic);
+  if (!names.empty()) return names;
+  for (const Leader& leader : HoldersOf(topic)) names.push_back(leader.shard);
+  return names;
+}
+
 void ShardsClient::OnNewLeader(std::function<void(const Leader& leader)> hear) {
   table_.OnNewLeader([this, hear = std::move(hear)](const registry::BrokerView& broker) {
-    const Leader leader = To(broker);
-    grpc::experimental::ChannelResetConnectionBackoff(leader.channel);  // it is there: no pause after attempts that failed
-    hear(leader);
+    env_.loop.Post([this, hear, broker] {
+      for (const Lane lane : {Lane::kCalls, Lane::kOffers, Lane::kBatches}) To(broker, lane).link->ForgetFailure();
+      hear(To(broker, Lane::kCalls));
+    });
   });
 }
 
-ShardsClient::Leader ShardsClient::To(const registry::BrokerView& broker, WritesAhead writes_ahead) {
+ShardsClient::Leader ShardsClient::To(const registry::BrokerView& broker, Lane lane) {
   const std::string endpoint = registry::ToString(broker.endpoint);
-  absl::MutexLock lock(&mutex_);
-  Connection& connection = connections_[{endpoint, writes_ahead}];
-  if (connection.client == nullptr) {
-    connection.channel = make_channel_(endpoint, ArgumentsFor(writes_ahead));
-    connection.client = std::make_unique<common::RpcClient>(clients_, connection.channel, v2edge::kMessagingService);
-    connection.lines = std::make_unique<common::RpcClient>(clients_, connection.channel, "fulmar.classic.v1.Lines");
-    connection.streams = std::make_unique<common::RpcClient>(clients_, connection.channel, "fulmar.stream.v1.StreamService");
-  }
-  return {.shard = broker.shard,
-          .term = broker.term,
-          .name = absl::StrCat("shard '", broker.shard, "' at ", endpoint),
-          .client = connection.client.get(),
-          .lines = connection.lines.get(),
-          .streams = connection.streams.get(),
-          .channel = connection.channel.get()};
+  std::unique_ptr<ShardLink>& link = links_[{endpoint, lane}];
+  if (link == nullptr) link = std::make_unique<ShardLink>(env_, resolver_, common::HostPort{broker.endpoint.host, broker.endpoint.port}, lane);
+  return {.shard = broker.shard, .term = broker.term, .name = absl::StrCat("shard '", broker.shard, "' at ", endpoint), .link = link.get()};
 }
 
-absl::StatusOr<ShardsClient::Leader> ShardsClient::Reach(const registry::BrokerView& broker) {
-  Leader leader = To(broker);
-  if (leader.channel->GetState(/*try_to_connect=*/true) != GRPC_CHANNEL_TRANSIENT_FAILURE) return leader;
-  return errors::HaNotAvailable(absl::StrCat(leader.name, " cannot be reached now"));
+absl::StatusOr<ShardsClient::Leader> ShardsClient::Reach(const registry::BrokerView& broker, Lane lane) {
+  Leader leader = To(broker, lane);
+  const absl::Status& failure = leader.link->CheckReachable();
+  if (failure.ok()) return leader;
+  return errors::HaNotAvailable(absl::StrCat(leader.name, " cannot be reached now: ", failure.message()));
 }
 
 }  // namespace fulmar::gateway

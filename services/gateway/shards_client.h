@@ -1,8 +1,6 @@
 #ifndef FULMAR_GATEWAY_SHARDS_CLIENT_H_
 #define FULMAR_GATEWAY_SHARDS_CLIENT_H_
 
-#include <grpcpp/support/channel_arguments.h>
-
 #include <cstdint>
 #include <functional>
 #include <memory>
@@ -11,65 +9,53 @@
 #include <utility>
 #include <vector>
 
-#include "absl/base/thread_annotations.h"
 #include "absl/container/flat_hash_map.h"
 #include "absl/status/statusor.h"
-#include "absl/synchronization/mutex.h"
-#include "services/common/grpc/rpc_client.h"
+#include "services/common/pool_executor.h"
 #include "services/gateway/call_target.h"
+#include "services/gateway/link/shard_link.h"
 #include "services/registry/route_table.h"
 
 namespace fulmar::gateway {
 
-// Whether a shard may write an answer before anybody reads it. kNo: it knows what has not been read, and takes that back when the call is cancelled.
-enum class WritesAhead : uint8_t { kYes, kNo };
-
-// The leaders of all shards, as a client of the MessagingService calls them: one connection to each address, or two, made when they are first used.
-// Borrows: the data plane behind `clients`, the table. Threads: any; the destructor not on the data plane's.
+// The leaders of all shards, and the links to them, which are made when they are first used.
+// Owns: the threads "resolver". Borrows: what `env` names, and the table. Threads: the loop's; the destructor after the loop has stopped.
 class ShardsClient {
  public:
-  using MakeChannel = std::function<std::shared_ptr<grpc::Channel>(const std::string& endpoint, const grpc::ChannelArguments& arguments)>;
   struct Leader {
     std::string shard;
     uint64_t term = 0;
     std::string name;  // for people: "shard 'a' at host:port"
-    common::RpcClient* client = nullptr;
-    common::RpcClient* lines = nullptr;  // for classic clients: ClassicLinesHandler
-    common::RpcClient* streams = nullptr;  // fulmar.stream.v1
-    grpc::Channel* channel = nullptr;  // of the client
+    ShardLink* link = nullptr;
   };
 
-  ShardsClient(common::RpcClients& clients, registry::RouteTable& table, MakeChannel make_channel)
-      : clients_(clients), table_(table), make_channel_(std::move(make_channel)) {}
+  ShardsClient(LinkEnv env, registry::RouteTable& table) : env_(std::move(env)), table_(table) {}
 
   // The shard that the target names; else one that takes its topic's messages: the home of its message group, or each in turn, and `last_choice` only when no other
   // can be reached. HaNotAvailable: it has no leader now, or none that can be reached.
-  absl::StatusOr<Leader> Find(const CallTarget& target, std::string_view last_choice = {});
+  absl::StatusOr<Leader> Find(const CallTarget& target, std::string_view last_choice = {}, Lane lane = Lane::kCalls);
   std::vector<Leader> All();
   // Of the shards that have messages of the topic, new or old ones.
-  std::vector<Leader> HoldersOf(const std::string& topic, WritesAhead writes_ahead);
+  std::vector<Leader> HoldersOf(const std::string& topic, Lane lane = Lane::kCalls);
   // The same, also those without a leader. None: the topic is unknown, or on all shards.
   std::vector<std::string> NamesOfHolders(const std::string& topic) const;
-  // As RouteTable::OnNewLeader.
+  // The shards among which a producer of the topic may choose.
+  std::vector<std::string> ChoicesOf(const std::string& topic);
+  // As RouteTable::OnNewLeader, but `hear` runs on the loop.
   void OnNewLeader(std::function<void(const Leader& leader)> hear);
 
  private:
-  struct Connection {
-    std::shared_ptr<grpc::Channel> channel;
-    std::unique_ptr<common::RpcClient> client, lines, streams;
-  };
   // One of `shards`; none: of all.
-  absl::StatusOr<Leader> FindInTurn(std::string_view topic, const std::vector<std::string>& shards, std::string_view last_choice);
-  Leader To(const registry::BrokerView& broker, WritesAhead writes_ahead = WritesAhead::kYes);
+  absl::StatusOr<Leader> FindInTurn(std::string_view topic, const std::vector<std::string>& shards, std::string_view last_choice, Lane lane);
+  Leader To(const registry::BrokerView& broker, Lane lane);
   // HaNotAvailable: the last attempt to connect has failed. The next one is under way, or comes soon.
-  absl::StatusOr<Leader> Reach(const registry::BrokerView& broker);
+  absl::StatusOr<Leader> Reach(const registry::BrokerView& broker, Lane lane);
 
-  common::RpcClients& clients_;
+  const LinkEnv env_;
   registry::RouteTable& table_;
-  const MakeChannel make_channel_;
-  absl::Mutex mutex_;
-  absl::flat_hash_map<std::pair<std::string, WritesAhead>, Connection> connections_ ABSL_GUARDED_BY(mutex_);  // by endpoint
-  size_t turn_ ABSL_GUARDED_BY(mutex_) = 0;
+  absl::flat_hash_map<std::pair<std::string, Lane>, std::unique_ptr<ShardLink>> links_;  // by endpoint
+  common::PoolExecutor resolver_{"resolver", 4};                                         // stops before the links go
+  size_t turn_ = 0;
 };
 
 }  // namespace fulmar::gateway

@@ -1,7 +1,9 @@
 """fulmar.stream.v1 through a registry."""
 
 import collections
+import os
 import signal
+import time
 
 import streams
 from harness import case, check, same, until
@@ -42,6 +44,11 @@ class OrderedPublisher:
         while len(seen) < len(self.sent):
             seen |= dict.fromkeys(consumer.take(1))
         same(list(seen), self.sent, "the first copies")
+
+
+def freeze(server):
+    server.process.send_signal(signal.SIGSTOP)
+    os.waitpid(server.process.pid, os.WUNTRACED)
 
 
 def subscribed(server, **fields):
@@ -133,6 +140,44 @@ def _(context):
     same(set(consumer.take(1)), left)
     same(set(consumer.settle_and_finish(first.handles)), {20000})
     same(consumer.end.status, OK)
+
+
+@case("streams: a publisher that names a shard hears whether its batch may be stored")
+def _(context):
+    shards = Shards(context, "a", "b")
+    shards.ctl("topic", "create", "t", "--type", "normal", "--shards", "a,b")
+    publisher = Stream(shards.registry.endpoint, "Publish")
+    publisher.send(batch("x", shard="b"))
+    check(publisher.receive(), publisher.end)
+    consumer = subscribed(shards.registry, shard="a")
+
+    freeze(shards.brokers["b"])
+    publisher.send(batch("y", shard="b"), batch("z", shard="a"))
+    same(consumer.take(1), ["z"], "both batches are passed on")
+    shards.brokers["b"].close()
+    same((publisher.finish(), publisher.end[:2]), ([], (UNAVAILABLE, 50402)))
+
+    began = time.monotonic()
+    until(lambda: streams.publish(shards.registry, batch("y", shard="b"))[1].code == 50002, 30, "it is not stored")
+    check(time.monotonic() - began < 10, "it has waited for a leader")
+
+
+@case("streams: a registry that stops waits only briefly for a settlement at a frozen shard")
+def _(context):
+    shards = Shards(context, "a")
+    store(shards.registry, batch("x"))
+    consumer = Consumer(shards.registry)
+    consumer.take(1, settle=False)
+    freeze(shards.brokers["a"])
+    consumer.send({2: {1: consumer.handles[0]}}, {2: {1: b"no handle"}})
+    check(consumer.receive()[3], "the registry has answered the second, and so has passed the first on")
+
+    began = time.monotonic()
+    shards.registry.process.send_signal(signal.SIGTERM)
+
+    same(consumer.await_end()[:2], (UNAVAILABLE, 50002))
+    check(time.monotonic() - began >= 1, "it has not waited")
+    same(shards.registry.wait_end(), 0)
 
 
 @case("streams: a message group stays in order while its topic moves")

@@ -4,12 +4,7 @@
 #include <grpcpp/impl/codegen/proto_utils.h>
 #include <grpcpp/support/byte_buffer.h>
 
-#include <memory>
-#include <string_view>
-#include <utility>
-
 #include "services/common/grpc/client_queue.h"
-#include "services/common/out_bytes.h"
 
 // What calls over gRPC's completion queue need.
 namespace fulmar::common {
@@ -27,25 +22,6 @@ grpc::ByteBuffer ToBytes(const Message& message) {
 template <class Message>
 bool FromBytes(grpc::ByteBuffer& bytes, Message& message) {
   return bytes.Valid() && grpc::SerializationTraits<Message>::Deserialize(&bytes, &message).ok();
-}
-
-// A message in one piece. Small ones are already; the others are copied once.
-class FlatBytes {
- public:
-  explicit FlatBytes(const grpc::ByteBuffer& buffer) {
-    if (!buffer.TrySingleSlice(&slice_).ok()) (void)buffer.DumpToSingleSlice(&slice_);
-  }
-  std::string_view view() const { return {reinterpret_cast<const char*>(slice_.begin()), slice_.size()}; }
-
- private:
-  grpc::Slice slice_;
-};
-
-// What came over gRPC's queue, to be passed on by a server without a copy.
-inline OutBytes ToOutBytes(const grpc::ByteBuffer& buffer) {
-  auto flat = std::make_shared<const FlatBytes>(buffer);
-  const std::string_view view = flat->view();
-  return {.head = {}, .body = SharedBytes(std::move(flat), view)};
 }
 
 // The tag of one kind of operation of an object: its end is a call of that object's method, which may delete the object.

@@ -165,7 +165,6 @@ void ClientStreamCall::Start() {
 
 void ClientStreamCall::WriteBytes(grpc::ByteBuffer bytes, bool last) {
   ++unwritten_;
-  unwritten_bytes_ += bytes.Length();
   OnLoop([this, bytes = std::move(bytes), last] {
     waiting_.push_back({bytes, last});
     WriteNext();
@@ -207,7 +206,7 @@ void ClientStreamCall::OnHeadersRead(bool ok) {
   --under_way_;
   if (!ok) return Finish();
   OnHeaders();
-  if (!held_) ReadNext();
+  ReadNext();
 }
 
 void ClientStreamCall::ReadNext() {
@@ -215,24 +214,17 @@ void ClientStreamCall::ReadNext() {
   stream_->Read(&read_, &read_tag_);
 }
 
-void ClientStreamCall::GoOn() {
-  OnLoop([this] {
-    if (std::exchange(held_, false)) ReadNext();
-  });
-}
-
 void ClientStreamCall::OnRead(bool ok) {
   --under_way_;
   if (!ok) return Finish();
   if (!Take(read_)) context_.TryCancel();  // ends it, in the reading that follows
-  if (!held_) ReadNext();
+  ReadNext();
 }
 
 void ClientStreamCall::OnWritten(bool ok) {
   --under_way_;
   --unwritten_;
   writing_ = false;
-  unwritten_bytes_ -= waiting_.front().bytes.Length();
   const bool last = waiting_.front().last;
   waiting_.pop_front();
   if (ok && !last) WriteNext();  // after a failed one the reading ends, too

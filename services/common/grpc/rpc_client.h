@@ -139,19 +139,12 @@ class ClientStreamCall : public std::enable_shared_from_this<ClientStreamCall> {
   void WritesDone();
   // OnEnd() follows with CANCELLED, unless the call has ended otherwise. After the end nothing happens.
   void Cancel() { context_.TryCancel(); }
-  // Goes on reading behind a message that was held.
-  void GoOn();
   // How many writes have not gone out yet.
   int unwritten() const { return unwritten_.load(); }
-  // The bytes of these.
-  size_t unwritten_bytes() const { return unwritten_bytes_.load(); }
 
  protected:
   ClientStreamCall(RpcClient& client, const std::string& method);
   void WriteBytes(grpc::ByteBuffer bytes, bool last);
-  // To be called in OnHeaders(), or while a message is taken: nothing more is read, not even the end of the call, until GoOn(). For one whose own reader may
-  // be slower.
-  void Hold() { held_ = true; }
 
  private:
   virtual void OnHeaders() {}
@@ -191,14 +184,12 @@ class ClientStreamCall : public std::enable_shared_from_this<ClientStreamCall> {
   OpTag<ClientStreamCall, &ClientStreamCall::OnFinished> finish_tag_{*this};
 
   std::atomic<int> unwritten_ = 0;
-  std::atomic<size_t> unwritten_bytes_ = 0;
   // Of the queue's thread.
   std::deque<Waiting> waiting_;  // the front may be being written
   bool started_ = false;
   bool writing_ = false;         // a write, or their end, is out
   bool writes_done_ = false;     // to be told, or told
   bool finishing_ = false;
-  bool held_ = false;
   int under_way_ = 0;
   std::shared_ptr<ClientStreamCall> self_;
 };

@@ -59,7 +59,7 @@ void GatewaySession::LookAfter(absl::Duration pause) {
 }
 
 Leg& GatewaySession::OpenLeg(const ShardsClient::Leader& leader, const char* method) {
-  return legs_.try_emplace(leader.shard, leader, method, context_, gateway_.loop, [this] { GoOn(); }).first->second;
+  return legs_.try_emplace(leader.shard, leader, method, context_, [this](ShardCall&) { GoOn(); }).first->second;
 }
 
 absl::Status GatewaySession::FailureOf(const Leg& leg) const {

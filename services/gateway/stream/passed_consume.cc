@@ -23,6 +23,8 @@ namespace {
 
 // For so long, shards that have confirmed the subscription wait for those that are silent.
 constexpr absl::Duration kSubscribePatience = absl::Seconds(3);
+// For so long, the end of a stream waits for the settlements that shards have got.
+constexpr absl::Duration kSettlePatience = absl::Seconds(1);
 constexpr size_t kMostUnwrittenToClient = 1 << 20;
 constexpr size_t kAroundSettlementBytes = 1024;
 
@@ -35,6 +37,10 @@ class PassedConsume final : public GatewaySession {
  public:
   using GatewaySession::GatewaySession;
 
+  void Stop(const absl::Status& why) override {
+    if (!has_ended()) EndWhenSettled(why);
+  }
+
  private:
   struct Settlement {
     std::string request, shard;
@@ -45,7 +51,9 @@ class PassedConsume final : public GatewaySession {
 
   // ---- from the client
 
-  bool HasRoomForRequest() const override { return is_open_ ? HasRoomForBytes() : subscribe_.empty(); }
+  bool HasRoomForRequest() const override {
+    return ending_.ok() && (is_open_ ? HasRoomForBytes() : subscribe_.empty());
+  }
 
   void Take(std::string_view bytes) override {
     stream::v1::ConsumeRequest request;
@@ -110,7 +118,7 @@ class PassedConsume final : public GatewaySession {
 
   void OnLook() override {
     PassWaiting();
-    if (is_closing_) return;
+    if (is_closing_ || !ending_.ok()) return;
     for (auto& [shard, leg] : legs_) {
       if (!IsWanted(shard))
         leg.Cancel(errors::HaNotAvailable(absl::StrCat("topic '", topic_->name, "' has left shard '", shard, "'")));
@@ -119,12 +127,13 @@ class PassedConsume final : public GatewaySession {
          gateway_.table.Leaders(only_shard_.empty() ? index::HoldersOf(*topic_) : std::vector{only_shard_})) {
       if (legs_.contains(broker.shard)) continue;
       const absl::StatusOr<ShardsClient::Leader> leader =
-          gateway_.shards.Find({.shard = broker.shard, .topic = topic_->name, .message_group = ""});
+          gateway_.shards.Find({.shard = broker.shard, .topic = topic_->name, .message_group = ""}, {}, Lane::kBatches);
       if (leader.ok()) OpenLeg(*leader, "Consume").Write({.head = subscribe_, .body = {}});
     }
   }
 
   void Advance() override {
+    if (!ending_.ok()) return EndWhenSettled(ending_);
     for (auto& [shard, leg] : legs_) {
       if (subscribed_.contains(shard) || !leg.Next().has_value()) continue;
       subscribed_.try_emplace(shard);
@@ -136,12 +145,26 @@ class PassedConsume final : public GatewaySession {
       PassResponses();
       status = DropEndedLegs();
     }
-    if (!status.ok()) return End(status);
+    if (!status.ok()) return EndWhenSettled(status);
     if (requests_ended() && waiting_.empty() && !std::exchange(is_closing_, true)) {
       std::erase_if(legs_, [this](const auto& entry) { return !subscribed_.contains(entry.first); });
       for (auto& [shard, leg] : legs_) leg.WritesDone();
     }
     if (is_closing_ && legs_.empty()) End(absl::OkStatus());
+  }
+
+  // Cancelling a leg could drop its settlements, and their messages would come again.
+  void EndWhenSettled(const absl::Status& why) {
+    if (!is_open_) return End(why);
+    ending_.Update(why);
+    ends_at_ = std::min(ends_at_, gateway_.clock.Steady() + kSettlePatience);
+    PassResponses();
+    const bool is_owed = std::any_of(legs_.begin(), legs_.end(), [this](const auto& entry) {
+      const auto unanswered = subscribed_.find(entry.first);
+      return unanswered != subscribed_.end() && !unanswered->second.empty() && !entry.second.end().has_value();
+    });
+    if (is_owed && gateway_.clock.Steady() < ends_at_) return LookSoon();
+    End(ending_);
   }
 
   // The client must hear of a leg that may have held messages. One that could not subscribe is tried again.
@@ -168,6 +191,8 @@ class PassedConsume final : public GatewaySession {
     if (!is_open_) LookSoon();
     if (is_open_ || waited < kLeaderPatience) return absl::OkStatus();
     if (!last_failure_.ok()) return last_failure_;
+    if (!only_shard_.empty())
+      return errors::HaNotAvailable(absl::StrCat("shard '", only_shard_, "' has no leader now, or does not exist"));
     return errors::HaNotAvailable(
         absl::StrCat("topic '", topic_->name, "': none of the shards that the stream needs has a leader now"));
   }
@@ -196,7 +221,8 @@ class PassedConsume final : public GatewaySession {
   // The shards that have confirmed it, with the sizes of the settlements that they have not answered yet.
   std::map<std::string, std::deque<size_t>> subscribed_;
   std::list<Settlement> waiting_;
-  absl::Status last_failure_;
+  absl::Status last_failure_, ending_;
+  absl::Duration ends_at_ = absl::InfiniteDuration();
   bool is_open_ = false;     // the client has its Subscribed
   bool is_closing_ = false;  // the legs have got all requests
 };

@@ -11,6 +11,7 @@
 #include "services/broker/edge/call_names_convert.h"
 #include "services/broker/state/message_record.h"
 #include "services/broker/stream/stream_wire.h"
+#include "services/common/errors.h"
 #include "services/common/wire_reader.h"
 #include "services/common/wire_writer.h"
 #include "services/gateway/call_target.h"
@@ -32,6 +33,11 @@ bool HasOneHome(const index::TopicDefinition& topic, std::string_view request, s
     if (in.field() == 1 && in.Is(wire::WireType::kBytes) && home_of(FieldAt(in.bytes(), {3, 17})) != home) return false;
   }
   return true;
+}
+
+// HaNotAvailable would tell the client that nothing is stored, so that they could repeat it at another shard.
+absl::Status WithUnknownOutcome(const absl::Status& failure) {
+  return absl::IsUnavailable(failure) ? errors::SlavePersistenceTimeout(failure.message()) : failure;
 }
 
 class PassedPublish final : public GatewaySession {
@@ -85,7 +91,7 @@ class PassedPublish final : public GatewaySession {
     for (; !passed_.empty(); passed_.pop_front()) {
       Leg& leg = *passed_.front().leg;
       const std::optional<common::SharedBytes> response = leg.Next();
-      if (!response.has_value() && leg.end().has_value()) return End(FailureOf(leg));
+      if (!response.has_value() && leg.end().has_value()) return End(WithUnknownOutcome(FailureOf(leg)));
       if (!response.has_value()) break;
       Discharge(passed_.front().bytes);
       Answer(std::string(response->view()));
@@ -113,8 +119,10 @@ class PassedPublish final : public GatewaySession {
     const absl::StatusOr<ShardsClient::Leader> leader =
         gateway_.shards.Find({.shard = std::string(group.empty() ? waiting_->head.shard : ""),
                               .topic = topic_->name,
-                              .message_group = group});
+                              .message_group = group},
+                             {}, Lane::kBatches);
     if (!leader.ok()) {
+      if (group.empty() && !waiting_->head.shard.empty() && CanChooseAgain()) return leader.status();
       LookSoon();
       return gateway_.clock.Steady() < waiting_->until ? absl::OkStatus() : leader.status();
     }
@@ -126,6 +134,8 @@ class PassedPublish final : public GatewaySession {
     PassTo(*leader);
     return absl::OkStatus();
   }
+
+  bool CanChooseAgain() const { return gateway_.shards.ChoicesOf(topic_->name).size() > 1; }
 
   void PassTo(const ShardsClient::Leader& leader) {
     common::OutBytes request{.head = {}, .body = waiting_->request};

@@ -6,10 +6,8 @@ namespace fulmar::gateway {
 
 broker::StreamHandler::Sessions PassedStreams(StreamGateway& gateway) {
   gateway.shards.OnNewLeader([&gateway](const ShardsClient::Leader& /*leader*/) {
-    gateway.loop.Post([&gateway] {
-      // A session that ends removes itself.
-      for (auto it = gateway.sessions.begin(); it != gateway.sessions.end();) it++->second->Look();
-    });
+    // A session that ends removes itself.
+    for (auto it = gateway.sessions.begin(); it != gateway.sessions.end();) it++->second->Look();
   });
   return {.publish = std::bind_front(MakePassedPublish, std::ref(gateway)),
           .consume = std::bind_front(MakePassedConsume, std::ref(gateway))};

@@ -1,0 +1,137 @@
+#include "services/gateway/link/shard_call.h"
+
+#include <algorithm>
+#include <cstdint>
+#include <iterator>
+#include <utility>
+
+#include "absl/strings/numbers.h"
+#include "absl/strings/str_cat.h"
+#include "services/v2/call_info_convert.h"
+
+namespace fulmar::gateway {
+namespace {
+
+// What clients say of themselves. Their signature has been checked here; the broker gets ours, and in whose name we
+// ask.
+constexpr std::string_view kPassedHeaders[] = {"x-mq-client-id",  "x-mq-client-version", "x-mq-language",
+                                               "x-mq-namespace",  "x-mq-protocol",       "x-mq-protocol-version",
+                                               "x-mq-request-id", "x-mq-session-token"};
+constexpr size_t kOwnHeaders = 11;
+
+// Rounded up. Empty beyond the eight digits that gRPC allows, which are 27 hours.
+std::string GrpcTimeoutOf(absl::Duration timeout) {
+  const int64_t ms = std::max<int64_t>(absl::ToInt64Milliseconds(timeout), 0);
+  return ms < 99'999'999 ? absl::StrCat(ms + 1, "m") : "";
+}
+
+}  // namespace
+
+ShardCall::ShardCall(ShardLink& link, Wake wake)
+    : link_(link), wake_(std::move(wake)), has_window_(link.lane_ != Lane::kOffers) {}
+
+std::shared_ptr<ShardCall> ShardCall::Start(ShardLink& link, const Head& head, Wake wake) {
+  auto call = std::make_shared<ShardCall>(link, std::move(wake));
+  call->Begin(head);
+  return call;
+}
+
+void ShardCall::Begin(const Head& head) {
+  if (const absl::Status& failure = link_.CheckReachable(); !failure.ok()) return OnEnd(failure);
+  const std::string path = absl::StrCat("/", head.service, "/", head.method), timeout = GrpcTimeoutOf(head.timeout);
+  security::AccessControl::OwnProof proof;
+  if (link_.env_.access != nullptr) proof = link_.env_.access->SignOwnCall();
+  common::Http2Fields fields = {{":method", "POST"},
+                                {":scheme", link_.is_tls_ ? "https" : "http"},
+                                {":path", path},
+                                {":authority", link_.endpoint_},
+                                {"content-type", "application/grpc"},
+                                {"te", "trailers"}};
+  fields.reserve(kOwnHeaders + std::size(kPassedHeaders));
+  const auto add = [&fields](std::string_view name, std::string_view value) {
+    if (!value.empty()) fields.push_back({name, value});
+  };
+  add("grpc-timeout", timeout);
+  add("authorization", proof.authorization);
+  add("x-mq-date-time", proof.date_time);
+  std::string connection, user;
+  if (head.client != nullptr) {
+    for (const std::string_view name : kPassedHeaders) add(name, head.client->Header(name));
+    connection = absl::StrCat(head.client->connection_id());
+    if (head.client->caller().is_limited()) user = head.client->caller().ToPassOn();
+  }
+  add(v2edge::kConnectionHeader, connection);
+  add(security::kPassedForHeader, user);
+  self_ = shared_from_this();
+  link_.client_.Start(*this, fields, head.timeout);
+}
+
+void ShardCall::Write(common::OutBytes message) {
+  const std::string prefix = PrefixOf(message.size());
+  SendBody(prefix, std::move(message));
+}
+
+std::optional<common::SharedBytes> ShardCall::Next() {
+  std::optional<common::SharedBytes> message = messages_.Next();
+  GiveRoom();
+  return message;
+}
+
+std::optional<common::SharedBytes> ShardCall::NextRun() {
+  std::optional<common::SharedBytes> run = messages_.NextRun();
+  GiveRoom();
+  return run;
+}
+
+void ShardCall::GoOn() {
+  if (!std::exchange(has_window_, true)) WidenWindow(kCallWindowBytes);
+  is_held_ = false;
+  GiveRoom();
+}
+
+// Also for a part of a message, which can be larger than the window.
+void ShardCall::GiveRoom() {
+  if (!is_held_ && messages_.empty()) Consumed(std::exchange(owed_bytes_, 0));
+}
+
+void ShardCall::Leave() {
+  Ignore();
+  Cancel(absl::CancelledError());
+}
+
+void ShardCall::WakeLater() {
+  if (is_ignored_ || std::exchange(wakes_, true)) return;
+  link_.env_.loop.Post([self = shared_from_this()] {
+    self->wakes_ = false;
+    if (!self->is_ignored_) self->wake_(*self);
+  });
+}
+
+void ShardCall::OnHeader(std::string_view name, std::string_view value) {
+  if (name == ":status") WakeLater();
+  if (name == "grpc-status" && !absl::SimpleAtoi(value, &grpc_code_)) grpc_code_ = -1;
+  if (name == "grpc-message") grpc_message_ = common::DecodeGrpcMessage(value);
+  if (name == "fulmar-v2-code" && !absl::SimpleAtoi(value, &v2_code_)) v2_code_ = 0;
+}
+
+void ShardCall::OnData(std::string_view bytes) {
+  if (!messages_.Add(bytes)) return Cancel(absl::UnavailableError("its answer is no gRPC"));
+  owed_bytes_ += bytes.size();
+  GiveRoom();
+  if (has_message()) WakeLater();
+}
+
+absl::Status ShardCall::StatusOfAnswer() const {
+  // A proxy answers so when the broker behind it is away.
+  if (grpc_code_ < 0) return absl::UnavailableError("its answer has no gRPC status");
+  if (grpc_code_ == 0 && messages_.is_inside_message()) return absl::UnavailableError("its answer is cut off");
+  return {static_cast<absl::StatusCode>(grpc_code_), grpc_message_};
+}
+
+void ShardCall::OnEnd(const absl::Status& status) {
+  const std::shared_ptr<ShardCall> self = std::move(self_);
+  end_ = status.ok() ? StatusOfAnswer() : status;
+  WakeLater();
+}
+
+}  // namespace fulmar::gateway
