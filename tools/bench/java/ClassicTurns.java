@@ -1,0 +1,139 @@
+import java.util.ArrayList;
+import java.util.List;
+import java.util.concurrent.Semaphore;
+import org.apache.rocketmq.client.consumer.DefaultMQPushConsumer;
+import org.apache.rocketmq.client.consumer.listener.ConsumeConcurrentlyStatus;
+import org.apache.rocketmq.client.consumer.listener.ConsumeOrderlyStatus;
+import org.apache.rocketmq.client.consumer.listener.MessageListenerConcurrently;
+import org.apache.rocketmq.client.consumer.listener.MessageListenerOrderly;
+import org.apache.rocketmq.client.exception.MQClientException;
+import org.apache.rocketmq.client.producer.DefaultMQProducer;
+import org.apache.rocketmq.client.producer.SendCallback;
+import org.apache.rocketmq.client.producer.SendResult;
+import org.apache.rocketmq.client.producer.SendStatus;
+import org.apache.rocketmq.common.TopicConfig;
+import org.apache.rocketmq.common.consumer.ConsumeFromWhere;
+import org.apache.rocketmq.common.message.Message;
+import org.apache.rocketmq.common.message.MessageQueue;
+
+// RocketMQ's classic Java client in a Turn. It keeps order by queue, so message groups mean an orderly listener.
+public final class ClassicTurns implements Turn.Client, SendCallback {
+  private static final int TIMEOUT_MS = 20_000;
+  private static final int LARGEST_THRESHOLD = 65_535;
+
+  private final Turn turn;
+  private final String topic;
+  private final byte[] body;
+  private final Semaphore room;
+  private final DefaultMQProducer producer;
+  private final DefaultMQPushConsumer consumer;
+  private final List<MessageQueue> queues;
+
+  private ClassicTurns(Turn turn) throws Exception {
+    this.turn = turn;
+    topic = turn.text("topic");
+    body = turn.newBody();
+    room = new Semaphore(turn.number("in_flight"));
+    producer = new DefaultMQProducer(topic);
+    consumer = new DefaultMQPushConsumer(topic);
+    for (var client : List.of(producer, consumer)) {
+      client.setNamesrvAddr(turn.text("endpoint"));
+      client.setUseTLS(!turn.text("ca").isEmpty());
+      client.setMqClientApiTimeout(TIMEOUT_MS);
+    }
+    producer.setSendMsgTimeout(TIMEOUT_MS);
+    producer.start();
+    if (turn.text("create_at") != null) {
+      producer.getDefaultMQProducerImpl().getMqClientFactory().getMQClientAPIImpl().createTopic(turn.text("create_at"),
+          producer.getCreateTopicKey(), new TopicConfig(topic, Turn.QUEUES, Turn.QUEUES), TIMEOUT_MS);
+    }
+    queues = awaitQueues();
+    startConsumer();
+  }
+
+  // The name server learns of a new topic a little later.
+  private List<MessageQueue> awaitQueues() throws Exception {
+    for (long end = System.currentTimeMillis() + TIMEOUT_MS; ; Thread.sleep(50)) {
+      try {
+        return producer.fetchPublishMessageQueues(topic);
+      } catch (MQClientException problem) {
+        if (System.currentTimeMillis() > end) {
+          throw problem;
+        }
+      }
+    }
+  }
+
+  private void startConsumer() throws MQClientException {
+    consumer.subscribe(topic, "*");
+    consumer.setConsumeFromWhere(ConsumeFromWhere.CONSUME_FROM_FIRST_OFFSET);
+    if (turn.batch > 1) {
+      consumer.setPullBatchSize(1024);
+      consumer.setConsumeMessageBatchMaxSize(1024);
+      // At the default thresholds, the consumer would pause for 50 ms after a few batches.
+      consumer.setPullThresholdForQueue(LARGEST_THRESHOLD);
+      consumer.setConsumeConcurrentlyMaxSpan(LARGEST_THRESHOLD);
+    }
+    if (turn.groups > 0) {
+      consumer.registerMessageListener((MessageListenerOrderly) (messages, context) -> {
+        turn.received(messages, Message::getBody);
+        return ConsumeOrderlyStatus.SUCCESS;
+      });
+    } else {
+      consumer.registerMessageListener((MessageListenerConcurrently) (messages, context) -> {
+        turn.received(messages, Message::getBody);
+        return ConsumeConcurrentlyStatus.CONSUME_SUCCESS;
+      });
+    }
+    consumer.start();
+  }
+
+  @Override
+  public void send(int first) throws Exception {
+    List<Message> messages = new ArrayList<>(turn.batch);
+    for (int number = first; number < first + turn.batch; number++) {
+      messages.add(new Message(topic, Turn.numbered(body.clone(), number)));
+    }
+    MessageQueue queue = queues.get(first / turn.batch % queues.size());
+    room.acquire();
+    if (turn.batch == 1) {
+      producer.send(messages.get(0), queue, this);
+    } else {
+      producer.send(messages, queue, this);
+    }
+  }
+
+  @Override
+  public void onSuccess(SendResult result) {
+    if (result.getSendStatus() != SendStatus.SEND_OK) {
+      Turn.fail(new IllegalStateException("a send ended with " + result.getSendStatus()));
+    }
+    room.release();
+  }
+
+  @Override
+  public void onException(Throwable problem) {
+    Turn.fail(problem);
+  }
+
+  @Override
+  public void flush() throws InterruptedException {
+    room.acquire(turn.number("in_flight"));
+    room.release(turn.number("in_flight"));
+  }
+
+  @Override
+  public double messagesPerBatch() {
+    return turn.batch;
+  }
+
+  @Override
+  public void close() {
+    consumer.shutdown();
+    producer.shutdown();
+  }
+
+  public static void main(String[] args) throws Exception {
+    Turn.serve(ClassicTurns::new);
+  }
+}

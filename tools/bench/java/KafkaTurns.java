@@ -1,0 +1,124 @@
+import java.nio.charset.StandardCharsets;
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.concurrent.CountDownLatch;
+import org.apache.kafka.clients.admin.Admin;
+import org.apache.kafka.clients.admin.NewTopic;
+import org.apache.kafka.clients.consumer.ConsumerRecord;
+import org.apache.kafka.clients.consumer.KafkaConsumer;
+import org.apache.kafka.clients.producer.KafkaProducer;
+import org.apache.kafka.clients.producer.ProducerRecord;
+import org.apache.kafka.common.serialization.ByteArrayDeserializer;
+import org.apache.kafka.common.serialization.ByteArraySerializer;
+
+// Kafka's Java client in a Turn. A message group is a key.
+public final class KafkaTurns implements Turn.Client {
+  // What Kafka's format adds to a batch, and about what it adds to a record.
+  private static final int BATCH_HEAD_BYTES = 61;
+  private static final int RECORD_HEAD_BYTES = 10;
+
+  private final Turn turn;
+  private final String topic;
+  private final byte[] body;
+  private final byte[][] keys;
+  private final int recordBytes;
+  private final Admin admin;
+  private final List<KafkaProducer<byte[], byte[]>> producers = new ArrayList<>();
+  private final Thread reader = new Thread(this::consume);
+  private final CountDownLatch partitionsServe = new CountDownLatch(1);
+  private volatile boolean closing;
+
+  private KafkaTurns(Turn turn) throws Exception {
+    this.turn = turn;
+    topic = turn.text("topic");
+    body = turn.newBody();
+    keys = new byte[Math.max(turn.groups, 1)][];
+    for (int i = 0; i < turn.groups; i++) {
+      keys[i] = String.format("G%08d", i).getBytes(StandardCharsets.UTF_8);
+    }
+    recordBytes = RECORD_HEAD_BYTES + body.length + (turn.groups > 0 ? keys[0].length : 0);
+    admin = Admin.create(settings(Map.of()));
+    Map<String, String> durability = turn.number("synced") == 1 ? Map.of("flush.messages", "1") : Map.of();
+    admin.createTopics(List.of(new NewTopic(topic, Turn.QUEUES, (short) 1).configs(durability))).all().get();
+    // The linger is long enough to fill the batches of all partitions.
+    var settings = settings(Map.of("batch.size", BATCH_HEAD_BYTES + turn.batch * recordBytes, "linger.ms", 50));
+    for (int i = 0; i < turn.number("connections"); i++) {
+      producers.add(new KafkaProducer<>(settings, new ByteArraySerializer(), new ByteArraySerializer()));
+    }
+    reader.start();
+    partitionsServe.await();
+  }
+
+  private Map<String, Object> settings(Map<String, Object> own) {
+    Map<String, Object> all = new HashMap<>(own);
+    all.put("bootstrap.servers", turn.text("endpoint"));
+    // The default buffers are smaller than a batch. This lets the kernel size them, as it does for the other systems.
+    all.put("send.buffer.bytes", -1);
+    all.put("receive.buffer.bytes", -1);
+    if (!turn.text("ca").isEmpty()) {
+      all.put("security.protocol", "SSL");
+      all.put("ssl.truststore.type", "PEM");
+      all.put("ssl.truststore.location", turn.text("ca"));
+    }
+    return all;
+  }
+
+  private void consume() {
+    // Closing waits for the last fetch, by default for half a second.
+    var settings = settings(
+        Map.of("group.id", topic, "auto.offset.reset", "earliest", "max.poll.records", 1024, "fetch.max.wait.ms", 100));
+    try (var consumer = new KafkaConsumer<>(settings, new ByteArrayDeserializer(), new ByteArrayDeserializer())) {
+      consumer.subscribe(List.of(topic));
+      while (consumer.assignment().isEmpty()) {
+        consumer.poll(Duration.ofMillis(10));
+      }
+      consumer.assignment().forEach(consumer::position);
+      partitionsServe.countDown();
+      while (!closing) {
+        turn.received(consumer.poll(Duration.ofMillis(50)), ConsumerRecord::value);
+      }
+    }
+  }
+
+  @Override
+  public void send(int first) {
+    var producer = producers.get(first / turn.batch % producers.size());
+    for (int number = first; number < first + turn.batch; number++) {
+      // The producer copies the body before send() returns.
+      var record = new ProducerRecord<>(topic, keys[number % keys.length], Turn.numbered(body, number));
+      producer.send(record, (place, problem) -> {
+        if (problem != null) {
+          Turn.fail(problem);
+        }
+      });
+    }
+  }
+
+  @Override
+  public void flush() {
+    producers.forEach(KafkaProducer::flush);
+  }
+
+  @Override
+  public double messagesPerBatch() {
+    var batchBytes = producers.get(0).metrics().values().stream()
+        .filter(metric -> metric.metricName().name().equals("batch-size-avg")).findFirst().orElseThrow();
+    return ((Double) batchBytes.metricValue() - BATCH_HEAD_BYTES) / recordBytes;
+  }
+
+  @Override
+  public void close() throws Exception {
+    closing = true;
+    producers.forEach(KafkaProducer::close);
+    reader.join();
+    admin.deleteTopics(List.of(topic)).all().get();
+    admin.close();
+  }
+
+  public static void main(String[] args) throws Exception {
+    Turn.serve(KafkaTurns::new);
+  }
+}

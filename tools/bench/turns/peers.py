@@ -1,0 +1,210 @@
+"""Kafka, RocketMQ and NATS JetStream on the loopback interface, each with its own client.
+
+Server and client run for all turns, so that JVMs stay warm. In each turn, a client reads three lines, and answers each
+with a line of JSON:
+
+    NAME=VALUE, with tabs between them   It creates the topic and connects.
+    run                                  It sends, waits until everything has arrived, and reports as fulmar-bench does.
+    close                                It disconnects, and deletes the topic where that frees disk space.
+"""
+
+import contextlib
+import dataclasses
+import importlib
+import json
+import os
+import select
+from collections.abc import Mapping
+from typing import Any
+
+from turns import install
+from turns.processes import PATIENCE_SECONDS, Failure, Process, Site, free_address, port_of, run, settle
+from turns.rounds import GIGABYTES_PER_SECOND, TOPICS, Figures, Load, figures_of
+
+
+def java(site: Site, class_path: str, heap: str) -> list[str]:
+    return [
+        *importlib.import_module("peer").JAVA,  # has no types to check
+        *(f"-Xms{heap}", f"-Xmx{heap}", "-XX:+AlwaysPreTouch"),  # or the first turns would pay for page faults
+        "-XX:+UseTransparentHugePages",
+        "-XX:-UseDynamicNumberOfCompilerThreads",  # the time of a thread that has ended cannot be read
+        f"-Duser.home={site.folder}",
+        *("-cp", class_path),
+    ]
+
+
+def lines(settings: Mapping[str, object], separator: str = "\n") -> str:
+    return separator.join(f"{name}={value}" for name, value in settings.items())
+
+
+class Client:
+    """A load generator that follows the protocol above."""
+
+    def __init__(self, site: Site, name: str, *command: object) -> None:
+        self.site, self.command, self.process = site, command, site.start(name, *command, piped=True)
+
+    def turn(self, server: Process, load: Load, **settings: object) -> Figures:
+        """The time of just-in-time compilers is left out, because it ends some time after a start."""
+        self.site.need_space(load.seconds * GIGABYTES_PER_SECOND)
+        if self.process.child.poll() is not None:  # it failed in another row
+            self.process = self.site.start(f"{self.process.name}-again", *self.command, piped=True)
+        common = dataclasses.asdict(load) | {
+            "topic": next(TOPICS),
+            "duration_ms": round(load.seconds * 1000),
+            "max_ahead": load.max_ahead,
+            "drop": int(load.drop),
+            "ca": self.site.certificate if load.tls else "",
+        }
+        self._ask(lines(common | settings, "\t"))
+        both = (server, self.process)
+        before = {one: (one.cpu_seconds(), one.compiler_seconds()) for one in both}
+        report = self._ask("run", load.seconds)
+        total = [one.cpu_seconds() - before[one][0] for one in both]
+        compiling = [one.compiler_seconds() - before[one][1] for one in both]
+        self._ask("close")
+        figures = figures_of(report, total[0] - compiling[0], total[1] - compiling[1])
+        if "messages_per_batch" in report:
+            figures["batch"] = report["messages_per_batch"]
+        return figures | {"compiling": sum(compiling) / sum(total)}
+
+    def _ask(self, line: str, seconds: float = 0) -> Any:
+        commands, answers = self.process.child.stdin, self.process.child.stdout
+        assert commands and answers
+        with contextlib.suppress(BrokenPipeError):
+            commands.write(f"{line}\n".encode())
+        if select.select([answers], [], [], seconds + PATIENCE_SECONDS)[0] and (answer := answers.readline()):
+            return json.loads(answer)
+        self.process.kill()
+        raise Failure(f"{self.process.name} gave no answer; see {self.process.log}")
+
+
+def classic_client(site: Site) -> Client:
+    return Client(site, "classic-client", *java(site, install.rocketmq(), "1g"), "ClassicTurns")
+
+
+class Kafka:
+    """Broker and controller in one process. Syncing is a setting of the topic."""
+
+    def __init__(self, site: Site) -> None:
+        self.plain, self.secure, self.data = free_address(), free_address(), site.folder / "kafka"
+        settings = site.write("kafka.properties", lines(self._settings(site)))
+        storage_tool = ["java", "-XX:TieredStopAtLevel=1", "-cp", install.kafka(), "kafka.tools.StorageTool"]
+        run(*storage_tool, "format", "--cluster-id", "FulmarBenchVersusKafkA", "--config", settings)
+        command = [*java(site, install.kafka(), "1g"), "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn"]
+        self.server = site.start("kafka", *command, "kafka.Kafka", settings)
+        self.client = Client(site, "kafka-client", *command, "KafkaTurns")
+        self.version = f"Kafka {install.jar_version('kafka', 'kafka-clients')}"
+        self.server.wait_for_port(self.plain)
+
+    def _settings(self, site: Site) -> dict[str, object]:
+        controller = free_address()
+        return {
+            "process.roles": "broker,controller",
+            "node.id": 1,
+            "controller.quorum.voters": f"1@{controller}",
+            "controller.listener.names": "CONTROLLER",
+            "listeners": f"PLAINTEXT://{self.plain},SSL://{self.secure},CONTROLLER://{controller}",
+            "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,SSL:SSL,CONTROLLER:PLAINTEXT",
+            "ssl.keystore.type": "PEM",
+            "ssl.keystore.location": site.write("kafka.pem", site.key.read_text() + site.certificate.read_text()),
+            "log.dirs": self.data,
+            "auto.create.topics.enable": "false",
+            "offsets.topic.replication.factor": 1,
+            # The default buffers are smaller than a batch.
+            "socket.send.buffer.bytes": -1,
+            "socket.receive.buffer.bytes": -1,
+            # These only shorten the time between turns.
+            "offsets.topic.num.partitions": 1,
+            "group.initial.rebalance.delay.ms": 0,
+            "log.initial.task.delay.ms": 0,
+            "log.segment.delete.delay.ms": 100,
+        }
+
+    def __call__(self, load: Load, synced: bool = False) -> Figures:
+        endpoint = self.secure if load.tls else self.plain
+        figures = self.client.turn(self.server, load, endpoint=endpoint, synced=int(synced))
+        self.server.wait_until(lambda: not any(self.data.glob("t[0-9]*")), "delete the topic")
+        settle([self.server, self.client.process])
+        return figures
+
+
+class RocketMq:
+    """A synced broker and its name server. The classic client sends batches, and needs no proxy."""
+
+    def __init__(self, site: Site) -> None:
+        self.names, self.broker, self.home = free_address(), free_address(), site.folder / "rocketmq"
+        site.write("rocketmq/META-INF/service/org.apache.rocketmq.store.ha.HAService", "NoReplication")
+        self._start(site, "namesrv.NamesrvStartup", "128m", {"listenPort": port_of(self.names)})
+        self.server = self._start(site, "broker.BrokerStartup", "2g", self._settings())
+        self.client = classic_client(site)
+        self.version = f"RocketMQ {install.jar_version('peer', 'rocketmq-broker')}"
+
+    def _start(self, site: Site, main: str, heap: str, settings: dict[str, object]) -> Process:
+        name = f"rocketmq-{main.split('.')[0]}"
+        process = site.start(
+            name,
+            *java(site, f"{self.home}:{install.rocketmq()}", heap),
+            f"-Drocketmq.home.dir={self.home}",
+            "-Dtls.test.mode.enable=false",
+            f"-Dtls.server.certPath={site.certificate}",
+            f"-Dtls.server.keyPath={site.key}",
+            f"org.apache.rocketmq.{main}",
+            *("-c", site.write(f"{name}.conf", lines(settings | {"bindAddress": "127.0.0.1"}))),
+        )
+        process.wait_for_log("boot success")
+        return process
+
+    def _settings(self) -> dict[str, object]:
+        return {
+            "brokerName": "peer",
+            "brokerIP1": "127.0.0.1",
+            "brokerIP2": "127.0.0.1",
+            "listenPort": port_of(self.broker),
+            "namesrvAddr": self.names,
+            "storePathRootDir": self.home / "store",
+            "flushDiskType": "SYNC_FLUSH",
+            "maxTransferCountOnMessageInMemory": 1024,
+            # Under full load, let sends wait instead of refusing them.
+            "brokerFastFailureEnable": "false",
+            "osPageCacheBusyTimeOutMills": 20_000,
+            "syncFlushTimeout": 20_000,
+            # Its timers would take CPU time during the turns of the others.
+            "timerWheelEnable": "false",
+            # Delete expired files at once, at any hour, and never others.
+            "mappedFileSizeCommitLog": 256 << 20,
+            "deleteWhen": ";".join(f"{hour:02}" for hour in range(24)),
+            "cleanResourceInterval": 200,
+            "deleteCommitLogFilesInterval": 0,
+            "cleanFileForciblyEnable": "false",
+        }
+
+    def __call__(self, load: Load) -> Figures:
+        figures = self.client.turn(self.server, load, endpoint=self.names, create_at=self.broker)
+        # RocketMQ deletes only by age, in hours. The last two files are the open one and the next.
+        for consumed in sorted(self.home.glob("store/commitlog/*"))[:-2]:
+            with contextlib.suppress(FileNotFoundError):
+                os.utime(consumed, (1, 1))
+        settle([self.server, self.client.process])
+        return figures
+
+
+class Nats:
+    """JetStream with file storage and its default syncs, which sends do not wait for."""
+
+    def __init__(self, site: Site) -> None:
+        self.endpoint, program = free_address(), install.nats() / "nats-server"
+        settings = {
+            "listen": self.endpoint,
+            "jetstream": {"store_dir": str(site.folder / "nats")},
+            "tls": {"cert_file": str(site.certificate), "key_file": str(site.key)},
+            "allow_non_tls": True,
+        }
+        self.server = site.start("nats", program, "-c", site.write("nats.conf", json.dumps(settings, indent=1)))
+        self.client = Client(site, "nats-client", install.nats() / "nats-turns")
+        self.version = f"NATS {run(program, '--version').split()[-1].removeprefix('v')}"
+        self.server.wait_for_log("Server is ready")
+
+    def __call__(self, load: Load) -> Figures:
+        figures = self.client.turn(self.server, load, endpoint=self.endpoint)
+        settle([self.server])
+        return figures
