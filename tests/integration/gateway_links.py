@@ -14,7 +14,10 @@ UNIMPLEMENTED = 12
 
 def check_round_trip(registry, body):
     registry.ctl("send", "t", body)
-    same([one["body"] for one in registry.receive("t", "g", 1)], [body])
+    same(
+        [one["body"] for one in registry.json("receive", "t", "--group", "g", "--max", 1, "--ack", "--wait", "30s")],
+        [body],
+    )
 
 
 def begin_receive(registry, **transport):
