@@ -10,6 +10,8 @@ namespace {
 constexpr size_t kHead = 5;
 // Room is made for what a client announces, up to here; beyond, for what it has sent. Replicas send each other 1 MiB and a little.
 constexpr size_t kMostAhead = (1 << 20) + (1 << 16);
+// A buffer with so many bytes takes no further message.
+constexpr size_t kFullBufferBytes = 1024;
 
 size_t SizeOf(std::string_view head) {
   size_t size = 0;
@@ -20,21 +22,49 @@ size_t SizeOf(std::string_view head) {
 }  // namespace
 
 void MessageReader::Add(std::string_view bytes) {
-  kept_.erase(0, std::exchange(taken_, 0));
-  if (kept_.empty()) {
-    lent_ = bytes;
-    return;
-  }
-  kept_.append(bytes);
-  MakeRoom();
+  DropTaken();
+  if (kept_.empty()) lent_ = bytes;
+  else Store(bytes);
 }
 
-void MessageReader::MakeRoom() {
-  if (kept_.size() >= kHead && kept_[0] == 0) kept_.reserve(std::min({kHead + SizeOf(kept_), max_ + kHead, kMostAhead}));
+void MessageReader::Store(std::string_view bytes) {
+  while (!bytes.empty()) {
+    std::string& buffer = OpenBuffer();
+    const auto fill_to = [&](size_t size) {
+      const std::string_view part = bytes.substr(0, size - std::min(size, buffer.size()));
+      buffer.append(part);
+      bytes.remove_prefix(part.size());
+      return buffer.size() >= size;
+    };
+    if (!fill_to(whole_ + kHead)) return;
+    const size_t size = SizeOf(std::string_view(buffer).substr(whole_));
+    if (buffer[whole_] == 0) buffer.reserve(whole_ + kHead + std::min({size, max_, kMostAhead}));
+    if (fill_to(whole_ + kHead + size)) whole_ = buffer.size();
+  }
+}
+
+std::string& MessageReader::OpenBuffer() {
+  if (!kept_.empty() && whole_ < kFullBufferBytes) return kept_.back();
+  closed_bytes_ = kept_bytes();
+  whole_ = 0;
+  return kept_.emplace_back();
+}
+
+std::string MessageReader::TakeFirstBuffer() {
+  std::string buffer = std::move(kept_.front());
+  kept_.pop_front();
+  taken_ = 0;
+  if (!kept_.empty()) closed_bytes_ -= buffer.capacity();
+  return buffer;
+}
+
+void MessageReader::DropTaken() {
+  if (!kept_.empty() && taken_ == kept_.front().size()) TakeFirstBuffer();
 }
 
 MessageReader::Result MessageReader::Next(std::string_view& message) {
-  const std::string_view rest = lent_.empty() ? std::string_view(kept_).substr(taken_) : lent_;
+  DropTaken();
+  const std::string_view rest = kept_.empty() ? lent_ : std::string_view(kept_.front()).substr(taken_);
   if (rest.size() < kHead) return Result::kMore;
   if (rest[0] != 0) return Result::kCompressed;
   const size_t size = SizeOf(rest);
@@ -48,26 +78,14 @@ MessageReader::Result MessageReader::Next(std::string_view& message) {
 
 SharedBytes MessageReader::Own() {
   // Whoever keeps the message keeps all that came with it.
-  if (!lent_.empty() || taken_ == 0 || last_.size() < kept_.size() / 2) return SharedBytes(std::string(last_));
+  if (kept_.empty() || taken_ < kept_.front().size() || last_.size() < taken_ / 2) return SharedBytes(std::string(last_));
   const size_t at = taken_ - last_.size();
-  std::string rest = kept_.substr(taken_);
-  const size_t size = last_.size();
-  SharedBytes all(std::exchange(kept_, std::move(rest)));
-  taken_ = 0;
-  MakeRoom();
-  return all.Sub(at, size);
+  return SharedBytes(TakeFirstBuffer()).Sub(at, last_.size());
 }
 
 void MessageReader::Keep() {
-  if (lent_.empty()) {
-    if (taken_ < kept_.size()) return;
-    kept_ = {};
-    taken_ = 0;
-    return;
-  }
-  kept_.append(lent_);
-  lent_ = {};
-  MakeRoom();
+  DropTaken();
+  Store(std::exchange(lent_, {}));
 }
 
 }  // namespace fulmar::common

@@ -2,6 +2,7 @@
 #define FULMAR_COMMON_GRPC_MESSAGE_READER_H_
 
 #include <cstddef>
+#include <list>
 #include <string>
 #include <string_view>
 
@@ -13,7 +14,7 @@ namespace fulmar::common {
 //
 //   Add(bytes) ─► Next()… ─► Keep()
 //
-// A message that came in one piece is never copied.
+// A message that came in one piece is never copied. Any other is copied once, into room for all of it.
 class MessageReader {
  public:
   enum class Result { kMessage, kMore /* is needed */, kCompressed, kTooLarge };
@@ -30,25 +31,26 @@ class MessageReader {
   void Keep();
 
   // Memory that is taken here, with the room for what was announced.
-  size_t kept_bytes() const { return kept_.empty() ? 0 : kept_.capacity(); }
+  size_t kept_bytes() const { return kept_.empty() ? 0 : closed_bytes_ + kept_.back().capacity(); }
   // Nothing will be read any more.
-  void Drop() {
-    kept_ = {};
-    taken_ = 0;
-    lent_ = last_ = {};
-  }
+  void Drop() { *this = MessageReader(max_); }
 
   // Before the first message.
   void SetMax(size_t max_message_bytes) { max_ = max_message_bytes; }
   size_t max_message_bytes() const { return max_; }
 
  private:
-  // For the rest of the message that kept_ ends with.
-  void MakeRoom();
+  void Store(std::string_view bytes);
+  std::string& OpenBuffer();
+  std::string TakeFirstBuffer();
+  void DropTaken();
 
   size_t max_;
-  std::string kept_;       // whole messages before taken_, then what is left
-  size_t taken_ = 0;
+  // Buffers of whole messages; only the last may end with an incomplete one. A long message ends its buffer, so Own() can give that away.
+  std::list<std::string> kept_;
+  size_t taken_ = 0;         // of the first buffer
+  size_t whole_ = 0;         // of the last buffer: the bytes of its complete messages
+  size_t closed_bytes_ = 0;  // the memory of all but the last
   std::string_view lent_;  // what was added and comes after kept_, which is empty then
   std::string_view last_;  // that Next() gave
 };

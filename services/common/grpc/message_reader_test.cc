@@ -105,6 +105,28 @@ TEST(MessageReaderTest, ALongMessageThatCameInPiecesIsNotCopiedToBeKept) {
   EXPECT_THAT(TakeAll(reader), ElementsAre("next"));
 }
 
+TEST(MessageReaderTest, LongMessagesThatPiledUpAreNotCopiedToBeKept) {
+  MessageReader reader(5000);
+  std::string bytes;
+  for (const char c : {'a', 'b', 'c', 'd'}) bytes += Framed("short") + Framed(std::string(4000, c));
+  for (size_t at = 0; at < bytes.size(); at += 999) {
+    reader.Add(std::string_view(bytes).substr(at, 999));
+    reader.Keep();
+  }
+  EXPECT_EQ(reader.kept_bytes(), bytes.size());
+
+  for (const char c : {'a', 'b', 'c', 'd'}) {
+    std::string_view message;
+    ASSERT_EQ(reader.Next(message), Result::kMessage);
+    EXPECT_EQ(reader.Own().view(), "short");
+    ASSERT_EQ(reader.Next(message), Result::kMessage);
+    const SharedBytes owned = reader.Own();
+    EXPECT_EQ(owned.view().data(), message.data());
+    EXPECT_EQ(owned.view(), std::string(4000, c));
+  }
+  EXPECT_EQ(reader.kept_bytes(), 0u);
+}
+
 TEST(MessageReaderTest, TooLargeAndCompressedMessagesAreToldBeforeTheyHaveCome) {
   std::string_view message;
   MessageReader large(100), compressed(100);

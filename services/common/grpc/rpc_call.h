@@ -50,6 +50,8 @@ class ServerCall final : public Http2Stream, public std::enable_shared_from_this
   explicit ServerCall(RpcDispatcher& dispatcher);
 
   CallContext& context() { return context_; }
+  // While a raw handler has the request: the same bytes, to keep them beyond. As MessageReader::Own().
+  SharedBytes OwnRequest() { return reader_.Own(); }
 
   // One read at a time. Writes, and the end, go out in order; what waits counts as memory for clients.
   void SendInitialMetadata();
