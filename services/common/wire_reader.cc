@@ -12,14 +12,13 @@ constexpr int kMaxVarintBytes = 10;
 
 }  // namespace
 
-bool Reader::Next() {
-  if (!ok_ || at_ == end_) return false;
+bool Reader::NextOfAnyKind() {
   if (ReadTag() && type_ != WireType::kEndGroup && ReadValue()) return true;
   Fail();
   return false;
 }
 
-bool Reader::ReadTag() {
+inline bool Reader::ReadTag() {
   const char* begin = at_;
   uint64_t tag = 0;
   if (!ReadVarint(tag) || at_ - begin > kMaxShortVarintBytes) return false;
@@ -28,12 +27,15 @@ bool Reader::ReadTag() {
   return field_ != 0;
 }
 
-bool Reader::ReadVarint(uint64_t& value) {
-  value = 0;
-  for (int i = 0; i < kMaxVarintBytes && at_ != end_; ++i) {
-    const auto byte = static_cast<uint8_t>(*at_++);
-    value |= static_cast<uint64_t>(byte & 0x7f) << (7 * i);
-    if (byte < 0x80) return true;
+inline bool Reader::ReadVarint(uint64_t& value) {
+  uint64_t sum = 0;
+  for (int i = 0; i < kMaxVarintBytes && at_ + i != end_; ++i) {
+    const auto byte = static_cast<uint8_t>(at_[i]);
+    sum |= static_cast<uint64_t>(byte & 0x7f) << (7 * i);
+    if (byte >= 0x80) continue;
+    at_ += i + 1;
+    value = sum;
+    return true;
   }
   return false;
 }
@@ -44,7 +46,7 @@ bool Reader::Skip(uint64_t bytes) {
   return true;
 }
 
-bool Reader::ReadValue() {
+inline bool Reader::ReadValue() {
   switch (type_) {
     case WireType::kVarint: return ReadVarint(varint_);
     case WireType::kFixed64: return Skip(8);

@@ -15,7 +15,7 @@ class Reader {
   explicit Reader(std::string_view bytes) : at_(bytes.data()), end_(bytes.data() + bytes.size()) {}
 
   // To the next field; false at the end and on damage.
-  bool Next();
+  bool Next() { return at_ != end_ && (NextShort() || NextOfAnyKind()); }
   bool ok() const { return ok_; }
 
   uint32_t field() const { return field_; }
@@ -27,6 +27,26 @@ class Reader {
   void Fail() { ok_ = false; at_ = end_; }
 
  private:
+  // Most fields have one byte of tag, and one of length or value. False: this one is different, and nothing was read.
+  bool NextShort() {
+    if (end_ - at_ < 2) return false;
+    const auto tag = static_cast<uint8_t>(at_[0]), value = static_cast<uint8_t>(at_[1]);
+    if ((tag | value) >= 0x80 || tag >> 3 == 0) return false;
+    const auto type = static_cast<WireType>(tag & 7);
+    if (type == WireType::kBytes && value <= end_ - at_ - 2) {
+      bytes_ = {at_ + 2, value};
+      at_ += 2 + value;
+    } else if (type == WireType::kVarint) {
+      varint_ = value;
+      at_ += 2;
+    } else {
+      return false;
+    }
+    field_ = tag >> 3;
+    type_ = type;
+    return true;
+  }
+  bool NextOfAnyKind();
   bool ReadTag();
   bool ReadVarint(uint64_t& value);
   bool ReadValue();
