@@ -25,7 +25,7 @@ Entry Batch::ToEntry(int64_t time_ms) const {
   return {.index = index,
           .term = term,
           .kind = EntryKind::kRecords,
-          .record_count = static_cast<uint32_t>(waiters.size()),
+          .record_count = record_count,
           .time_ms = time_ms,
           .begin = begin,
           .payload = payload,
@@ -69,16 +69,22 @@ Batch& AppendQueue::BatchFor(uint64_t record_bytes) {
   return batches_.back();
 }
 
-void AppendQueue::Add(RecordType type, std::string_view body, Durability durability,
-                      ReplicatedLog::AppendDone done) {
-  const uint64_t record_bytes = kRecordHeaderBytes + body.size();
+void AppendQueue::Add(const RecordRun& run, Durability durability, ReplicatedLog::AppendDone done) {
+  const uint64_t record_bytes = PayloadBytesOf(run);
   Batch& batch = BatchFor(record_bytes);
-  Grow(batch, batch.payload_bytes + record_bytes, usual_bytes_);
-  char* const out = batch.payload.get() + batch.payload_bytes;
-  PutRecordHeader(out, type, static_cast<uint32_t>(body.size()));
-  if (!body.empty()) std::memcpy(out + kRecordHeaderBytes, body.data(), body.size());
-  batch.waiters.push_back({std::move(done), batch.payload_bytes, static_cast<uint32_t>(body.size()), durability});
-  batch.payload_bytes += static_cast<uint32_t>(record_bytes);
+  const uint64_t end = batch.payload_bytes + record_bytes;
+  Grow(batch, end, usual_bytes_);
+  batch.waiters.push_back({std::move(done), batch.payload_bytes, static_cast<uint32_t>(run.size_of(0)), durability});
+  for (size_t i = 0; i < run.count; ++i) {
+    char* const out = batch.payload.get() + batch.payload_bytes;
+    const size_t size = run.size_of(i);
+    batch.payload_bytes += static_cast<uint32_t>(kRecordHeaderBytes + size);
+    FULMAR_CHECK(batch.payload_bytes <= end, "a run has more bytes than it says");
+    PutRecordHeader(out, run.type, static_cast<uint32_t>(size));
+    run.write(i, out + kRecordHeaderBytes);
+  }
+  FULMAR_CHECK(batch.payload_bytes == end, "a run has fewer bytes than it says");
+  batch.record_count += static_cast<uint32_t>(run.count);
   (durability == Durability::kAsync ? batch.wants_early : batch.wants_sync) = true;
   if (durability == Durability::kLeaderSync) batch.wants_local = true;
   bytes_ += record_bytes;

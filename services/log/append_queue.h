@@ -5,7 +5,6 @@
 #include <deque>
 #include <memory>
 #include <optional>
-#include <string_view>
 #include <vector>
 
 #include "absl/status/status.h"
@@ -16,10 +15,12 @@
 
 namespace fulmar::log {
 
-// Somebody who waits for one record of a batch.
+inline uint64_t PayloadBytesOf(const RecordRun& run) { return run.count * kRecordHeaderBytes + run.body_bytes; }
+
+// Somebody who waits for one run of records of a batch.
 struct Waiter {
   ReplicatedLog::AppendDone done;  // empty when it was answered
-  uint32_t offset = 0;             // of the record in the payload
+  uint32_t offset = 0;             // of its first record in the payload
   uint32_t body_bytes = 0;
   Durability durability = Durability::kSync;
 };
@@ -29,7 +30,8 @@ struct Batch {
   std::shared_ptr<char[]> payload;
   uint32_t payload_bytes = 0;
   uint32_t capacity = 0;
-  std::vector<Waiter> waiters;  // one per record
+  uint32_t record_count = 0;
+  std::vector<Waiter> waiters;  // one per run
   bool wants_sync = false;      // holds a kSync record
   bool wants_early = false;     // holds a kAsync record
   bool wants_local = false;     // holds a kLeaderSync record
@@ -59,7 +61,7 @@ class AppendQueue {
  public:
   explicit AppendQueue(int64_t max_batch_bytes) : max_batch_bytes_(static_cast<uint64_t>(max_batch_bytes)) {}
 
-  void Add(RecordType type, std::string_view body, Durability durability, ReplicatedLog::AppendDone done);
+  void Add(const RecordRun& run, Durability durability, ReplicatedLog::AppendDone done);
   bool empty() const { return batches_.empty(); }
   const Batch& front() const { return batches_.front(); }
   Batch TakeFront();

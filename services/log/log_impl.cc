@@ -20,6 +20,16 @@ constexpr int64_t kMaxUnsyncedBytes = 8 << 20;
 constexpr uint64_t kKeptForElections = 64 << 10;
 constexpr int64_t kMostKept = 16;  // a sixteenth of a segment
 
+// A large payload stays in the leader's message. A small one is copied: it might keep far more memory than the cache counts for it.
+std::shared_ptr<char[]> SealedPayloadOf(const common::SharedBytes& bytes) {
+  constexpr size_t kLeastSharedBytes = 64 << 10;
+  // Nobody writes into a sealed entry.
+  if (bytes.size() >= kLeastSharedBytes) return {std::make_shared<common::SharedBytes>(bytes), const_cast<char*>(bytes.view().data())};
+  std::shared_ptr<char[]> copy = std::make_shared_for_overwrite<char[]>(bytes.size());
+  bytes.view().copy(copy.get(), bytes.size());
+  return copy;
+}
+
 }  // namespace
 
 LogImpl::LogImpl(LogOptions options, Env env, StateMachine& machine, AppliedPoint applied, Parts parts)
@@ -106,7 +116,13 @@ absl::Status LogImpl::CanAppend(uint64_t bytes, AppendClass append_class) const 
 
 void LogImpl::Append(RecordType type, std::string body, Durability durability, AppendClass append_class,
                      AppendDone done) {
-  if (absl::Status refused = CanAppend(body.size(), append_class); !refused.ok())
+  const auto size_of = [&](size_t) { return body.size(); };
+  const auto write = [&](size_t, char* out) { body.copy(out, body.size()); };
+  AppendRun({.type = type, .count = 1, .body_bytes = body.size(), .size_of = size_of, .write = write}, durability, append_class, std::move(done));
+}
+
+void LogImpl::AppendRun(const RecordRun& run, Durability durability, AppendClass append_class, AppendDone done) {
+  if (absl::Status refused = CanAppend(run.body_bytes, append_class); !refused.ok())
     return FailLater(std::move(done), std::move(refused));
   // Without other replicas the leader is a majority; with them, written here alone is not enough for kAsync.
   if (durability == Durability::kLeaderAsync || (durability == Durability::kAsync && !has_peers_)) {
@@ -114,8 +130,8 @@ void LogImpl::Append(RecordType type, std::string body, Durability durability, A
   } else if (durability != Durability::kLeaderSync || !has_peers_) {
     durability = Durability::kSync;
   }
-  queue_.Add(type, body, durability, std::move(done));
-  pending_bytes_ += kRecordHeaderBytes + body.size();
+  queue_.Add(run, durability, std::move(done));
+  pending_bytes_ += PayloadBytesOf(run);
   // Posted, so that everything that already waits in the shard's queue gets into the same entry.
   if (!job_under_way_) SchedulePump();
 }
@@ -329,8 +345,7 @@ Entry LogImpl::ToEntry(const RaftEntry& raft_entry) {
   entry.time_ms = time_ms;
   entry.record_count = came.records;
   entry.payload_bytes = entry.memory_bytes = static_cast<uint32_t>(payload.size());
-  entry.payload = std::make_shared_for_overwrite<char[]>(payload.size());
-  std::copy(payload.begin(), payload.end(), entry.payload.get());
+  entry.payload = SealedPayloadOf(came.bytes);
   entry.sealed = true;  // Step() verified it
   return entry;
 }

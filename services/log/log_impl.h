@@ -57,6 +57,7 @@ class LogImpl final : public ReplicatedLog, private OwnedTasks {
   void Start() override;
   void Append(RecordType type, std::string body, Durability durability, AppendClass append_class,
               AppendDone done) override;
+  void AppendRun(const RecordRun& run, Durability durability, AppendClass append_class, AppendDone done) override;
   absl::Status CanAppend(uint64_t bytes, AppendClass append_class) const override;
   std::optional<common::SharedBytes> TryRead(LogPosition position) override;
   void Read(LogPosition position, uint32_t length, ReadDone done) override;

@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "absl/functional/any_invocable.h"
+#include "absl/functional/function_ref.h"
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
@@ -33,6 +34,15 @@ struct RecordPlace {
   Term term;
   LogPosition position;   // of the record itself: what Read() takes
   uint32_t length = 0;
+};
+
+// Records that their owner writes straight into an entry. Both functions run inside the append, and must not call the log.
+struct RecordRun {
+  RecordType type;
+  size_t count = 0;         // at least 1
+  uint64_t body_bytes = 0;  // of all
+  absl::FunctionRef<size_t(size_t index)> size_of;
+  absl::FunctionRef<void(size_t index, char* body)> write;  // once for each, in order
 };
 
 struct AppliedRecord {
@@ -221,6 +231,9 @@ class ReplicatedLog {
   using AppendDone = absl::AnyInvocable<void(absl::StatusOr<RecordPlace>) &&>;
   virtual void Append(RecordType type, std::string body, Durability durability, AppendClass append_class,
                       AppendDone done) = 0;
+  // The same for all records of `run` or none; it needs CanAppend(run.body_bytes). They follow each other in one entry, each after its
+  // kRecordHeaderBytes, and `done` gets the place of the first. A run above max_batch_bytes makes an entry of its own.
+  virtual void AppendRun(const RecordRun& run, Durability durability, AppendClass append_class, AppendDone done) = 0;
 
   // OK when Append would accept a user record of `bytes` now; else the error it would give. Any cost-free moment.
   virtual absl::Status CanAppend(uint64_t bytes, AppendClass append_class) const = 0;
