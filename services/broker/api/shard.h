@@ -20,10 +20,12 @@
 #include "services/broker/api/shard_observer.h"
 #include "services/broker/api/stream_calls.h"
 #include "services/broker/state/message_record.h"
+#include "services/broker/state/new_record.h"
 #include "services/broker/api/trace.h"
 #include "services/broker/api/transaction.h"
 #include "services/common/bytes.h"
 #include "services/common/executor.h"
+#include "services/common/short_text.h"
 #include "services/index/definitions.h"
 #include "services/index/kv_store.h"
 #include "services/index/ports.h"
@@ -38,15 +40,15 @@ using Done = index::Done<T>;
 using DoneStatus = index::DoneStatus;
 
 struct NewMessage {
-  std::string record;      // EncodeMessageRecord(), not placed yet
-  std::string message_id;
+  NewRecord record;  // not placed yet
+  common::ShortText message_id;
   uint32_t tag_hash = 0;
   int64_t delivery_ms = 0;             // DELAY: wall clock, ms since 1970, rounded up; the past counts as now
   absl::Duration recovery;             // TRANSACTION: before the first check; 0: the default
   int32_t priority = 0;    // PRIORITY only
-  std::string body_digest;  // names the body among those of one message id; for dedup windows
+  std::string dedup_text;   // what a repeat has in common with it beside id and MD5; for dedup windows
   uint64_t group_hash = 0;  // MessageGroupHash() of its message group; FIFO messages need one
-  int32_t queue = 0;        // of a copy without a message group
+  int32_t queue = 0;        // of a copy without a message group; the shard sets it for all others
 };
 struct SendCommand {
   ClientRef client;
@@ -67,7 +69,7 @@ struct SendCommand {
 };
 struct SendOutcome {
   absl::Status status;
-  std::string message_id;
+  common::ShortText message_id;
   int32_t queue = 0;
   int64_t offset = 0;
   LogPosition position;        // as Delivered::position; 0: the message was stored before, or is in no queue yet

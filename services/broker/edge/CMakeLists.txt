@@ -1,4 +1,12 @@
 # From the bytes of the protocol to the shard and back.
+
+# Always optimised: otherwise each vector instruction is a call, and tests would spend their time here. Highway includes md5_blocks.cc
+# several times, so it is compiled by itself.
+add_library(fulmar_md5_lanes STATIC md5_blocks.cc md5_lanes.cc)
+target_include_directories(fulmar_md5_lanes PRIVATE ${CMAKE_SOURCE_DIR})
+target_compile_options(fulmar_md5_lanes PRIVATE ${FULMAR_WARNINGS} -O2)
+target_link_libraries(fulmar_md5_lanes PUBLIC fulmar::hwy)
+
 # Without gRPC.
 fulmar_library(fulmar_broker_bytes
   SRCS
@@ -8,10 +16,11 @@ fulmar_library(fulmar_broker_bytes
     message_convert.cc
     message_rules.cc
     packed_bodies.cc
+    send_rounds.cc
     shard_routes.cc
     wire_replies.cc
     wire_walk.cc
-  DEPS fulmar_broker fulmar_registry fulmar_index fulmar_v2 fulmar::lz4 fulmar::openssl fulmar::zstd z)
+  DEPS fulmar_broker fulmar_registry fulmar_index fulmar_md5_lanes fulmar_v2 fulmar::lz4 fulmar::openssl fulmar::zstd z)
 
 fulmar_library(fulmar_broker_edge
   SRCS
@@ -45,6 +54,8 @@ fulmar_test(broker_edge_shard_test
   SRCS
     client_of_test.cc
     handed_back_test.cc
+    md5_lanes_test.cc
+    send_rounds_test.cc
   DEPS fulmar_broker_edge fulmar_shard_world)
 
 fulmar_fuzzer(wire_walk_fuzzer SRCS wire_walk_fuzzer.cc DEPS fulmar_broker_bytes fulmar_common CORPUS corpus/wire_walk)

@@ -134,15 +134,16 @@ DataPlane::UnaryReply DataPlane::Measured(v2edge::RpcMetrics::Rpc& rpc, UnaryRep
   };
 }
 
-void DataPlane::Send(const v2edge::CallInfo& call, std::string_view request, UnaryReply reply) {
+void DataPlane::Send(const v2edge::CallInfo& call, common::SharedBytes request, UnaryReply reply) {
   reply = Measured(send_rpc_, std::move(reply));
   send_request_.Clear();
-  if (!wire::ParseSendRequest(request, send_request_)) return std::move(reply)(Malformed("SendMessageRequest"));
+  if (!wire::ParseSendRequest(request.view(), send_request_)) return std::move(reply)(Malformed("SendMessageRequest"));
   if (const absl::Status client = CheckClient(call); !client.ok()) return std::move(reply)(wire::EncodeStatus(client));
-  absl::StatusOr<SendCommand> command = ToSendCommand(send_request_, call, options_.limits, digester_, clock_.Now());
+  const SendSource source{.bytes = std::move(request), .digests_later = true};
+  absl::StatusOr<SendCommand> command = ToSendCommand(send_request_, call, options_.limits, digester_, clock_.Now(), source);
   if (!command.ok()) return std::move(reply)(wire::EncodeStatus(command.status()));
   command->remaining = call.remaining;
-  shard_.Send(*std::move(command), [this, reply = std::move(reply)](absl::StatusOr<std::vector<SendOutcome>> outcome) mutable {
+  sends_.Send(*std::move(command), [this, reply = std::move(reply)](absl::StatusOr<std::vector<SendOutcome>> outcome) mutable {
     loop_.Post([reply = std::move(reply), outcome = std::move(outcome)]() mutable { std::move(reply)(wire::EncodeSendResponse(outcome)); });
   });
 }

@@ -13,6 +13,7 @@
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
 #include "services/broker/edge/message_convert.h"
+#include "services/broker/edge/send_rounds.h"
 #include "services/broker/edge/stream_ends.h"
 #include "services/broker/filter/filter_cache.h"
 #include "services/broker/api/shard.h"
@@ -66,8 +67,9 @@ class DataPlane {
   DataPlane(const DataPlane&) = delete;
   DataPlane& operator=(const DataPlane&) = delete;
 
-  // `request` and the views in `call` are used before the return only. Every reply comes exactly once, maybe inside the call.
-  void Send(const v2edge::CallInfo& call, std::string_view request, UnaryReply reply);
+  // Views, also those in `call`, are used before the return only. Every reply comes exactly once, maybe inside the call.
+  void Send(const v2edge::CallInfo& call, std::string_view request, UnaryReply reply) { Send(call, common::SharedBytes(std::string(request)), std::move(reply)); }
+  void Send(const v2edge::CallInfo& call, common::SharedBytes request, UnaryReply reply);
   void Ack(const v2edge::CallInfo& call, std::string_view request, UnaryReply reply);
 
   // Answers when messages are there or the time is over. 0: it has been answered inside the call.
@@ -107,6 +109,7 @@ class DataPlane {
   v2edge::RpcMetrics::Rpc& ack_rpc_;
   v2edge::RpcMetrics::Rpc& receive_rpc_;
   BodyDigester digester_;
+  SendRounds sends_{shard_, loop_};
   FilterCache filters_;
   wire::SendRequest send_request_;  // keeps its capacity
   absl::btree_map<ReceiveCall, std::unique_ptr<OpenReceive>> receives_;  // until the shard has answered and that was passed on

@@ -60,7 +60,7 @@ class ReceiveCall final : public common::ServerReactor {
 
 }  // namespace
 
-void HotCalls::Send(common::ServerCall& call, std::string_view request) { data_plane_.Send(v2edge::CallInfoOf(call.context()), request, ReplyTo(call)); }
+void HotCalls::Send(common::ServerCall& call, std::string_view /*request*/) { data_plane_.Send(v2edge::CallInfoOf(call.context()), call.OwnRequest(), ReplyTo(call)); }
 
 void HotCalls::Ack(common::ServerCall& call, std::string_view request) { data_plane_.Ack(v2edge::CallInfoOf(call.context()), request, ReplyTo(call)); }
 

@@ -1,5 +1,6 @@
 #include "services/broker/edge/message_convert.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
@@ -7,13 +8,14 @@
 #include "services/broker/edge/message_rules.h"
 #include "services/common/errors.h"
 #include "services/common/status.h"
-#include "services/common/wire_writer.h"
+#include "services/common/wire_builder.h"
 
 namespace fulmar::broker {
 namespace {
 
+using std::literals::operator""sv;  // "" would cost a call of strlen for each message
+
 enum MessageType : uint8_t { kNormal = 1, kFifo = 2, kDelay = 3, kTransaction = 4, kLite = 5, kPriority = 6 };  // v2 numbers
-constexpr int32_t kMd5Type = 2;       // v2 DigestType
 constexpr int32_t kIdentity = 1;  // v2 Encoding
 
 // Bodies up to this size are copied behind the head: one piece costs less in the transport than two.
@@ -36,12 +38,12 @@ absl::Status CheckBody(std::string_view body, const MessageLimits& limits) {
 absl::Status CheckProperties(const wire::MessageFields& message, const MessageLimits& limits) {
   if (message.properties.size() > limits.max_properties)
     return errors::MessagePropertiesTooLarge(absl::StrCat("the message has ", message.properties.size(), " properties, at most ", limits.max_properties, " are allowed"));
-  size_t bytes = message.tag.value_or("").size();
+  size_t bytes = message.tag.value_or(""sv).size();
   for (const wire::PropertyView& property : message.properties) {
     FULMAR_RETURN_IF_ERROR(CheckProperty(property.key, property.value));
     bytes += property.key.size() + property.value.size();
   }
-  FULMAR_RETURN_IF_ERROR(CheckTag(message.tag.value_or("")));
+  FULMAR_RETURN_IF_ERROR(CheckTag(message.tag.value_or(""sv)));
   for (const std::string_view key : message.keys) {
     FULMAR_RETURN_IF_ERROR(CheckKey(key));
     bytes += key.size();
@@ -77,10 +79,10 @@ absl::Status CheckMessage(const wire::MessageFields& message, const MessageLimit
   FULMAR_RETURN_IF_ERROR(CheckMessageId(message.message_id, limits.max_message_id_bytes));
   FULMAR_RETURN_IF_ERROR(CheckTimes(message, limits, now));
   if (message.priority.value_or(0) < 0) return errors::BadRequest(absl::StrCat("the priority ", *message.priority, " is negative"));
-  FULMAR_RETURN_IF_ERROR(CheckMessageGroup(message.message_group.value_or(""), limits.max_message_group_bytes));
+  FULMAR_RETURN_IF_ERROR(CheckMessageGroup(message.message_group.value_or(""sv), limits.max_message_group_bytes));
   // Stored as one kind it would lose the promise of the other, such as its place in the order.
-  const int kinds = !message.message_group.value_or("").empty() + message.delivery_time.has_value() + (message.priority.value_or(0) != 0) +
-                    !message.lite_topic.value_or("").empty();
+  const int kinds = !message.message_group.value_or(""sv).empty() + message.delivery_time.has_value() + (message.priority.value_or(0) != 0) +
+                    !message.lite_topic.value_or(""sv).empty();
   if (kinds > (message.type == kTransaction ? 0 : 1))
     return errors::MessagePropertyConflict("a message has one of message group, delivery time, priority and lite topic, a transactional one none of them");
   return absl::OkStatus();
@@ -90,31 +92,27 @@ std::string TopicOf(const wire::MessageFields& message, const v2edge::CallInfo& 
   return v2edge::WholeName(v2edge::EffectiveNamespace(message.topic.name_space, call.name_space), message.topic.name);
 }
 
-// The SystemProperties that stay the same for every delivery, in wire bytes.
-void AppendStaticSystem(const wire::MessageFields& message, uint8_t type, std::string_view md5, const wire::TimeView& born, std::string& out) {
-  wire::Writer write(out);
-  if (!message.tag.value_or("").empty()) write.Bytes(1, *message.tag);
+// The SystemProperties that stay the same for every delivery, in wire bytes. Returns where the MD5 will be.
+size_t WriteStaticSystem(const wire::MessageFields& message, uint8_t type, const wire::TimeView& born, wire::Builder& write) {
+  if (!message.tag.value_or(""sv).empty()) write.Bytes(1, *message.tag);
   for (const std::string_view key : message.keys) write.BytesIfSet(2, key);
   write.Bytes(3, message.message_id);
-  write.Message(4, [&] {
-    write.Number(1, kMd5Type);
-    write.Bytes(2, md5);
-  });
+  const size_t md5_at = WriteMd5ToCome(write);
   write.Number(5, message.encoding == 0 ? kIdentity : message.encoding);
   write.Number(6, type);
   write.Time(7, born.seconds, born.nanos);
   write.BytesIfSet(8, message.born_host);
   if (message.delivery_time.has_value()) write.Time(11, message.delivery_time->seconds, message.delivery_time->nanos);
-  if (!message.message_group.value_or("").empty()) write.Bytes(17, *message.message_group);
+  if (!message.message_group.value_or(""sv).empty()) write.Bytes(17, *message.message_group);
   if (message.trace_context.has_value()) write.Bytes(18, *message.trace_context);
   if (message.recovery.has_value()) write.Time(19, message.recovery->seconds, message.recovery->nanos);
-  if (!message.lite_topic.value_or("").empty()) write.Bytes(21, *message.lite_topic);
+  if (!message.lite_topic.value_or(""sv).empty()) write.Bytes(21, *message.lite_topic);
   if (message.priority.has_value()) write.Number(22, *message.priority);
+  return md5_at;
 }
 
 // Written anew instead of copied: whatever odd but legal form they came in, every client's parser will take this one.
-void AppendProperties(const wire::MessageFields& message, std::string& out) {
-  wire::Writer write(out);
+void WriteProperties(const wire::MessageFields& message, wire::Builder& write) {
   for (const wire::PropertyView& property : message.properties) {
     write.Message(2, [&] {
       write.Bytes(1, property.key);
@@ -123,38 +121,56 @@ void AppendProperties(const wire::MessageFields& message, std::string& out) {
   }
 }
 
-// Rooms to build the parts of a record in; they keep their capacity from message to message.
-struct Scratch { std::string system, user; };
-
-absl::StatusOr<NewMessage> ToNewMessage(const wire::MessageFields& message, uint8_t type, BodyDigester& digester, absl::Time now, Scratch& scratch) {
-  std::string md5 = digester.Md5(message.body);
-  if (message.digest.has_value()) FULMAR_RETURN_IF_ERROR(digester.Check(*message.digest, md5, message.body));
-  const int64_t now_ms = absl::ToUnixMillis(now);
+NewMessage ToNewMessage(const wire::MessageFields& message, uint8_t type, int64_t now_ms, wire::Builder& scratch, NewRecords& records) {
   wire::TimeView born{now_ms / 1000, static_cast<int32_t>(now_ms % 1000) * 1'000'000};
   if (message.born.has_value() && IsTimestamp(*message.born)) born = *message.born;
 
-  scratch.system.clear();
-  scratch.user.clear();
-  AppendStaticSystem(message, type, md5, born, scratch.system);
-  AppendProperties(message, scratch.user);
+  scratch.Clear();
+  const size_t md5_at = WriteStaticSystem(message, type, born, scratch);
+  const size_t system_bytes = scratch.size();
+  WriteProperties(message, scratch);
   MessageView view;
   view.type = type;
-  view.tag = message.tag.value_or("");
+  view.tag = message.tag.value_or(""sv);
   view.tag_hash = TagHash(view.tag);
-  view.born_time_ms = absl::ToUnixMillis(ToTime(born));
+  view.born_time_ms = born.seconds * 1000 + born.nanos / 1'000'000;
   view.message_id = message.message_id;
-  if (type == kFifo) view.group_hash = MessageGroupHash(message.message_group.value_or(""));
-  view.system = scratch.system;
-  view.user = scratch.user;
+  if (type == kFifo) view.group_hash = MessageGroupHash(message.message_group.value_or(""sv));
+  view.system = scratch.view().substr(0, system_bytes);
+  view.user = scratch.view().substr(system_bytes);
   view.body = message.body;
   // Up to the next millisecond: never early.
   int64_t delivery_ms = 0;
   if (message.delivery_time.has_value()) delivery_ms = absl::ToUnixMillis(ToTime(*message.delivery_time) + absl::Milliseconds(1) - absl::Nanoseconds(1));
-  return NewMessage{.record = EncodeMessageRecord(view), .message_id = std::string(message.message_id), .tag_hash = view.tag_hash, .delivery_ms = delivery_ms,
-                    .recovery = ToDuration(message.recovery.value_or(wire::TimeView{})),
+  return NewMessage{.record = records.Add(view, md5_at), .message_id = message.message_id, .tag_hash = view.tag_hash, .delivery_ms = delivery_ms,
+                    .recovery = message.recovery.has_value() ? ToDuration(*message.recovery) : absl::ZeroDuration(),
                     .priority = message.priority.value_or(0),
-                    .body_digest = std::move(md5),
                     .group_hash = view.group_hash};
+}
+
+std::vector<NewMessage> ToNewMessages(const wire::SendRequest& request, uint8_t type, absl::Time now, const common::SharedBytes& bytes) {
+  constexpr size_t kUsualPropertyBytes = 255;  // the system's and the user's
+  size_t body_bytes = 0;
+  for (const wire::MessageFields& message : request.messages) body_bytes += message.body.size();
+  NewRecords records({.messages = request.messages.size(), .body_bytes = body_bytes}, bytes);
+  wire::Builder scratch(kUsualPropertyBytes);
+  const int64_t now_ms = absl::ToUnixMillis(now);
+  std::vector<NewMessage> messages;
+  messages.reserve(request.messages.size());
+  for (const wire::MessageFields& message : request.messages) messages.push_back(ToNewMessage(message, type, now_ms, scratch, records));
+  return messages;
+}
+
+bool BringsDigest(const wire::MessageFields& message) { return message.digest.has_value() && !message.digest->checksum.empty(); }
+
+absl::Status DigestAndCheck(const wire::SendRequest& request, BodyDigester& digester, std::vector<NewMessage>& messages) {
+  for (NewMessage& message : messages) digester.Add(message.record);
+  digester.DigestAdded();
+  for (size_t i = 0; i < messages.size(); ++i) {
+    const wire::MessageFields& sent = request.messages[i];
+    if (BringsDigest(sent)) FULMAR_RETURN_IF_ERROR(digester.Check(*sent.digest, messages[i].record.md5(), sent.body));
+  }
+  return absl::OkStatus();
 }
 
 }  // namespace
@@ -162,14 +178,14 @@ absl::StatusOr<NewMessage> ToNewMessage(const wire::MessageFields& message, uint
 uint8_t TypeOf(const wire::MessageFields& message) {
   if (message.type == kTransaction) return kTransaction;
   if (message.delivery_time.has_value()) return kDelay;
-  if (!message.lite_topic.value_or("").empty()) return kLite;
+  if (!message.lite_topic.value_or(""sv).empty()) return kLite;
   if (message.priority.has_value()) return kPriority;
-  if (!message.message_group.value_or("").empty()) return kFifo;
+  if (!message.message_group.value_or(""sv).empty()) return kFifo;
   return message.type >= kNormal && message.type <= kPriority ? static_cast<uint8_t>(message.type) : uint8_t{kNormal};
 }
 
 absl::StatusOr<SendCommand> ToSendCommand(const wire::SendRequest& request, const v2edge::CallInfo& call, const MessageLimits& limits,
-                                          BodyDigester& digester, absl::Time now) {
+                                          BodyDigester& digester, absl::Time now, const SendSource& source) {
   if (request.messages.empty()) return errors::MessageCorrupted("there is no message to send");
   if (request.messages.size() > limits.max_messages)
     return errors::PayloadTooLarge(absl::StrCat(request.messages.size(), " messages in one request, at most ", limits.max_messages, " are allowed"));
@@ -188,12 +204,9 @@ absl::StatusOr<SendCommand> ToSendCommand(const wire::SendRequest& request, cons
       return errors::MessagePropertyConflict("the messages of one request have different types");
   }
 
-  Scratch scratch;
-  command.messages.reserve(request.messages.size());
-  for (const wire::MessageFields& message : request.messages) {
-    FULMAR_ASSIGN_OR_RETURN(NewMessage stored, ToNewMessage(message, command.type, digester, now, scratch));
-    command.messages.push_back(std::move(stored));
-  }
+  command.messages = ToNewMessages(request, command.type, now, source.bytes);
+  if (!source.digests_later || std::any_of(request.messages.begin(), request.messages.end(), BringsDigest))
+    FULMAR_RETURN_IF_ERROR(DigestAndCheck(request, digester, command.messages));
   return command;
 }
 

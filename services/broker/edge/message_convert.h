@@ -27,11 +27,17 @@ struct MessageLimits {
   absl::Duration max_recovery = absl::Hours(1);
 };
 
+// What a caller of ToSendCommand() can offer to make it cheaper.
+struct SendSource {
+  common::SharedBytes bytes;   // that the request was parsed from: the command may keep them instead of copying the bodies
+  bool digests_later = false;  // the command goes through SendRounds, so its records may lack their MD5
+};
+
 // Checks a SendMessage in the order of the protocol's reference and makes of it what the shard stores. Each message gets the MD5 of its
 // body, born now and unpacked where it says nothing else.
 // Errors: the v2 one of the first check that fails; nothing of a request is stored then.
 absl::StatusOr<SendCommand> ToSendCommand(const wire::SendRequest& request, const v2edge::CallInfo& call, const MessageLimits& limits,
-                                          BodyDigester& digester, absl::Time now);
+                                          BodyDigester& digester, absl::Time now, const SendSource& source = {});
 
 // v2 number of the type that a message really has: what it asks for decides, whatever it says, so that nothing special is stored as normal.
 uint8_t TypeOf(const wire::MessageFields& message);

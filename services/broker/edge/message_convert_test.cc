@@ -150,7 +150,7 @@ TEST(ToSendCommandTest, EveryFieldOfAMessageIsFilled) {
     SystemOf(m).set_message_type(pb::TRANSACTION);
     SystemOf(m).mutable_orphaned_transaction_recovery_duration()->set_seconds(40);
   });
-  const auto& [record, message_id, tag_hash, delivery_ms, recovery, priority, body_digest, group_hash, queue_of_copy] = half;
+  const auto& [record, message_id, tag_hash, delivery_ms, recovery, priority, dedup_text, group_hash, queue_of_copy] = half;
 
   EXPECT_EQ(ParseMessageRecord(record)->body, "body");
   EXPECT_EQ(message_id, "id0");
@@ -158,7 +158,8 @@ TEST(ToSendCommandTest, EveryFieldOfAMessageIsFilled) {
   EXPECT_EQ(delivery_ms, 0);
   EXPECT_EQ(recovery, absl::Seconds(40));
   EXPECT_EQ(priority, 0);
-  EXPECT_EQ(body_digest, "841A2D689AD86BD1611447453C22C6FC");
+  EXPECT_EQ(dedup_text, "");
+  EXPECT_EQ(record.md5(), "841A2D689AD86BD1611447453C22C6FC");
   EXPECT_EQ(group_hash, 0u);
   const NewMessage delayed = convert([](auto& m) {
     SystemOf(m).mutable_delivery_timestamp()->set_seconds(1'000);
@@ -208,7 +209,7 @@ TEST(BodyDigesterTest, Md5IsUpperCaseHexAlsoOfNothingAndAgain) {
 pb::Message Deliver(const pb::SendMessageRequest& request, DeliveryTarget target = {.name_space = "", .topic = "orders", .store_host = "h:1"}) {
   absl::StatusOr<SendCommand> command = Convert(request);
   EXPECT_TRUE(command.ok()) << command.status();
-  std::string record = command->messages[0].record;
+  std::string record = command->messages[0].record.Flat();
   PlaceMessage(record, 1, 3, 42, 1'760'000'000'500);
   const Delivered delivered{.record = common::SharedBytes(record), .queue = 3, .offset = 42, .attempt = 2, .receipt_handle = "handle", .invisible_duration = absl::Seconds(30)};
   const absl::StatusOr<MessageView> view = ParseMessageRecord(delivered.record.view());

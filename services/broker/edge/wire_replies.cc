@@ -1,6 +1,7 @@
 #include "services/broker/edge/wire_replies.h"
 
 #include "services/common/errors.h"
+#include "services/common/wire_builder.h"
 #include "services/common/wire_reader.h"
 #include "services/common/wire_writer.h"
 
@@ -9,17 +10,17 @@ namespace fulmar::broker::wire {
 using namespace fulmar::wire;  // fields, from which messages are made here
 namespace {
 
-void WriteStatus(Writer& write, uint32_t field, int code, std::string_view text) {
+void WriteStatus(auto& write, uint32_t field, int code, std::string_view text) {
   write.Message(field, [&] {
     write.Number(1, code);
     write.BytesIfSet(2, text);
   });
 }
-void WriteStatus(Writer& write, uint32_t field, const absl::Status& status) {
+void WriteStatus(auto& write, uint32_t field, const absl::Status& status) {
   if (status.ok()) WriteStatus(write, field, kV2Ok, "OK");
   else WriteStatus(write, field, V2CodeOf(status), std::string_view(status.message()));
 }
-void WriteCommon(Writer& write, const std::vector<absl::Status>& statuses) {
+void WriteCommon(auto& write, const std::vector<absl::Status>& statuses) {
   const int code = CommonCode(statuses);
   if (code == kV2MultipleResults) WriteStatus(write, 1, code, "the entries have different results");
   else WriteStatus(write, 1, statuses.empty() ? absl::OkStatus() : statuses.front());
@@ -51,11 +52,13 @@ int CodeIn(std::string_view response) {
 
 std::string EncodeSendResponse(const absl::StatusOr<std::vector<SendOutcome>>& outcome) {
   if (!outcome.ok()) return EncodeStatus(outcome.status());
-  std::string out;
-  Writer write(out);
-  std::vector<absl::Status> statuses;
-  statuses.reserve(outcome->size());
-  for (const SendOutcome& sent : *outcome) statuses.push_back(sent.status);
+  constexpr size_t kUsualEntryBytes = 64;  // an id of 34 bytes, the status OK, an offset
+  Builder write((outcome->size() + 1) * kUsualEntryBytes);
+  std::vector<absl::Status> statuses;  // none: all are OK
+  for (const SendOutcome& sent : *outcome) {
+    if (!sent.status.ok()) statuses.push_back(sent.status);
+  }
+  if (!statuses.empty() && statuses.size() < outcome->size()) statuses.push_back(absl::OkStatus());
   WriteCommon(write, statuses);
   for (const SendOutcome& sent : *outcome) {
     write.Message(2, [&] {
@@ -66,7 +69,7 @@ std::string EncodeSendResponse(const absl::StatusOr<std::vector<SendOutcome>>& o
       write.BytesIfSet(5, sent.recall_handle);
     });
   }
-  return out;
+  return std::move(write).Take();
 }
 
 std::string EncodeAckResponse(const std::vector<AckEntry>& entries, const absl::StatusOr<std::vector<absl::Status>>& outcome) {

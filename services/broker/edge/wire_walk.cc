@@ -1,5 +1,7 @@
 #include "services/broker/edge/wire_walk.h"
 
+#include <utility>
+
 namespace fulmar::broker::wire {
 namespace {
 
@@ -141,7 +143,30 @@ bool ParseAckEntry(std::string_view bytes, AckEntryView& out) {
   return in.ok();
 }
 
+template <class List>
+void KeepAsSpare(List& list, std::vector<List>& spares) {
+  constexpr size_t kLongestSpare = 32;  // 1.5 MiB for the lists of kMaxMessages
+  if (list.capacity() == 0 || list.capacity() > kLongestSpare) return;
+  list.clear();
+  spares.push_back(std::move(list));
+}
+
+template <class List>
+void TakeSpare(List& list, std::vector<List>& spares) {
+  if (spares.empty()) return;
+  list = std::move(spares.back());
+  spares.pop_back();
+}
+
 }  // namespace
+
+void SendRequest::Clear() {
+  for (MessageFields& message : messages) {
+    KeepAsSpare(message.properties, spare_properties);
+    KeepAsSpare(message.keys, spare_keys);
+  }
+  messages.clear();
+}
 
 bool ParseSendRequest(std::string_view bytes, SendRequest& request) {
   Reader in(bytes);
@@ -149,6 +174,8 @@ bool ParseSendRequest(std::string_view bytes, SendRequest& request) {
   while (request.messages.size() <= kMaxMessages && in.Next()) {
     if (in.field() != 1 || !in.Is(WireType::kBytes)) continue;
     MessageFields& message = request.messages.emplace_back();
+    TakeSpare(message.properties, request.spare_properties);
+    TakeSpare(message.keys, request.spare_keys);
     Sub(in, message, ParseMessage);
     keys += message.keys.size();
     if (keys > kMaxKeysOfAll) in.Fail();

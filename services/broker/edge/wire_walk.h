@@ -52,7 +52,10 @@ struct MessageFields {
 
 struct SendRequest {
   std::vector<MessageFields> messages;
-  void Clear() { messages.clear(); }
+  // Keeps the memory of short lists for the messages of the next request.
+  void Clear();
+  std::vector<std::vector<PropertyView>> spare_properties;
+  std::vector<std::vector<std::string_view>> spare_keys;
 };
 bool ParseSendRequest(std::string_view bytes, SendRequest& request);
 

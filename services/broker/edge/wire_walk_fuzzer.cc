@@ -14,10 +14,11 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   wire::SendRequest send;
   if (wire::ParseSendRequest(bytes, send)) {
     static BodyDigester digester;
-    const absl::StatusOr<SendCommand> command = ToSendCommand(send, {.client_id = "c"}, MessageLimits(), digester, absl::UnixEpoch());
+    const absl::StatusOr<SendCommand> command = ToSendCommand(send, {.client_id = "c"}, MessageLimits(), digester, absl::UnixEpoch(), {.bytes = {nullptr, bytes}});
     if (command.ok()) {
       for (const NewMessage& message : command->messages) {
-        FULMAR_CHECK(ParseMessageRecord(message.record).ok());
+        FULMAR_CHECK(ParseMessageRecord(message.record.Flat()).ok());
+        FULMAR_CHECK(message.record.md5() == digester.Md5(message.record.body()));
         FULMAR_CHECK(wire::IsUtf8(message.message_id));
       }
     }

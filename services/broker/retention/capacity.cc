@@ -192,7 +192,7 @@ void Capacity::DropNew(const Topic& topic, SendCommand& command, Answer& done) {
   FULMAR_LOG_EVERY(absl::Seconds(10), kWarn, "new_messages_dropped",
                    {{"shard", context_.options.name},
                     {"topic", topic.definition.name},
-                    {"message", command.messages.front().message_id},
+                    {"message", command.messages.front().message_id.view()},
                     {"messages", messages},
                     {"why", "the topic was full"}});
   std::vector<SendOutcome> outcomes(command.messages.size());

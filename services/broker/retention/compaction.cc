@@ -17,9 +17,9 @@ namespace {
 constexpr int64_t kRestMsForEachMessage = 10;
 
 // Sorted, because some clients keep them in a set without an order.
-std::vector<std::string_view> SortedKeys(std::string_view record) {
+std::vector<std::string_view> SortedKeys(const absl::StatusOr<MessageView>& message) {
   std::vector<std::string_view> keys;
-  if (const absl::StatusOr<MessageView> message = ParseMessageRecord(record); message.ok()) {
+  if (message.ok()) {
     ForEachKey(*message, [&](std::string_view key) { keys.push_back(key); });
   }
   std::sort(keys.begin(), keys.end());
@@ -31,10 +31,10 @@ std::vector<std::string_view> SortedKeys(std::string_view record) {
 absl::Status CheckKeys(const index::TopicDefinition& topic, const SendCommand& command) {
   if (!topic.retention.latest_of_key) return absl::OkStatus();
   for (const NewMessage& message : command.messages) {
-    if (!SortedKeys(message.record).empty()) continue;
+    if (!SortedKeys(ParseMessageRecord(message.record)).empty()) continue;
     return errors::IllegalMessageKey(absl::StrCat("topic '", topic.name,
                                                   "' keeps the latest message of each key, but message '",
-                                                  message.message_id, "' has no key"));
+                                                  message.message_id.view(), "' has no key"));
   }
   return absl::OkStatus();
 }
@@ -42,7 +42,8 @@ absl::Status CheckKeys(const index::TopicDefinition& topic, const SendCommand& c
 std::optional<Compaction::Key> Compaction::KeyOf(const WalkedMessage& message) {
   if (!message.record.ok()) return std::nullopt;
   std::string text;
-  for (const std::string_view key : SortedKeys(message.record->view())) absl::StrAppend(&text, key.size(), ":", key);
+  for (const std::string_view key : SortedKeys(ParseMessageRecord(message.record->view())))
+    absl::StrAppend(&text, key.size(), ":", key);
   if (text.empty()) return std::nullopt;
   Key key{};
   crypto_generichash(key.data(), key.size(), reinterpret_cast<const unsigned char*>(text.data()), text.size(), nullptr,

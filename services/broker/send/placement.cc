@@ -67,7 +67,7 @@ absl::Status CheckPlaces(const Topic& topic, const SendCommand& command, const S
       return NoQueueOfThatNumber(topic, message.queue);
     if (command.type == sent_as::kFifo && message.group_hash == 0 && !command.are_copies && !command.is_classic)
       return errors::IllegalMessageGroup(
-          absl::StrCat("message '", message.message_id, "' of type FIFO has no message group"));
+          absl::StrCat("message '", message.message_id.view(), "' of type FIFO has no message group"));
     if (command.queue >= choices && topic.definition.type != index::TopicType::kPriority &&
         !GoesToHomeQueue(topic, command, message))
       return NoQueueOfThatNumber(topic, command.queue);
@@ -103,7 +103,7 @@ void JoinGroupOfQueue(NewMessage& message, int32_t queue) {
   view->type = sent_as::kFifo;
   view->system = system;
   view->group_hash = message.group_hash = MessageGroupHash(group);
-  message.record = EncodeMessageRecord(*view);
+  message.record.Extend(*view);
 }
 
 }  // namespace fulmar::broker

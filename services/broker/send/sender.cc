@@ -12,21 +12,47 @@
 #include "services/broker/delivery/topic_moves.h"
 #include "services/common/errors.h"
 #include "services/common/log.h"
+#include "services/log/frame.h"
 
 namespace fulmar::broker {
 namespace {
 
 Queue& QueueInTurn(Topic& topic) { return *topic.queues[topic.next_queue++ % topic.queues.size()]; }
 
+// Sets the queue of each message. Those that may go anywhere stay together, so that they are one run of offsets.
+void ChooseQueues(Topic& topic, SendCommand& command) {
+  const bool needs_groups = command.is_classic && topic.definition.type == index::TopicType::kFifo;
+  const Queue* in_turn = nullptr;
+  for (NewMessage& message : command.messages) {
+    const std::optional<int32_t> chosen = QueueOf(topic, command, message);
+    if (!chosen.has_value() && in_turn == nullptr) in_turn = &QueueInTurn(topic);
+    message.queue = chosen.has_value() ? *chosen : in_turn->id.queue;
+    if (needs_groups && message.group_hash == 0) JoinGroupOfQueue(message, message.queue);
+  }
+}
+
+// Store times never go back, also when the clock does.
+int64_t NextStoreTime(ShardContext& context) {
+  return context.last_store_ms = std::max(context.last_store_ms, absl::ToUnixMillis(context.env.clock.Now()));
+}
+
+// Whether the log takes so many records now, as one entry of ordinary size.
+bool FitsOneEntry(const ShardContext& context, size_t records, uint64_t body_bytes) {
+  const uint64_t bytes = body_bytes + (records - 1) * log::kRecordHeaderBytes;  // as if they were one record
+  const auto most = static_cast<uint64_t>(context.options.log.max_batch_bytes);
+  return (records == 1 || log::kRecordHeaderBytes + bytes <= most) && context.log->CanAppend(bytes, log::AppendClass::kUser).ok();
+}
+
 // Whose repeats a dedup window looks for. A classic producer repeats over a new connection, which has no client id before its first heartbeat.
 const std::string& Repeater(const SendCommand& command, const std::string& client_id) { return command.is_classic ? command.producer_group : client_id; }
 
 // A mixed topic may get one message as several kinds, whose answers differ; and for another time it is another message.
-// Classic delays count from each arrival, so their edge has put what the producer asked for into the digest.
+// Classic delays count from each arrival, so their edge has put what the producer asked for into `dedup_text`.
 std::string DedupDigest(const SendCommand& command, const NewMessage& message) {
-  if (command.type == sent_as::kTransaction) return absl::StrCat(message.body_digest, "/half");
-  if (command.type == sent_as::kDelay && !command.is_classic) return absl::StrCat(message.body_digest, "/at ", message.delivery_ms);
-  return message.body_digest;
+  std::string digest = absl::StrCat(message.record.md5(), message.dedup_text);
+  if (command.type == sent_as::kTransaction) absl::StrAppend(&digest, "/half");
+  if (command.type == sent_as::kDelay && !command.is_classic) absl::StrAppend(&digest, "/at ", message.delivery_ms);
+  return digest;
 }
 
 absl::Status ClientError(const absl::Status& status) {
@@ -61,6 +87,8 @@ struct Sender::Batch {
   size_t open = 0;
   uint64_t bytes = 0, repeats = 0;
   std::string topic, client;
+  std::shared_ptr<SendChain> chain;
+  uint64_t number_in_chain = 0;
   Done<std::vector<SendOutcome>> done;
 
   // One is answered without having been stored.
@@ -68,8 +96,27 @@ struct Sender::Batch {
     ++repeats;
     bytes -= its_bytes;
   }
-  void Settle(ShardContext& context) {
-    if (--open > 0) return;
+  void Settle(ShardContext& context, const SendOutcome& outcome) {
+    // At once: the next send must not get into the log while other messages of this one still wait.
+    if (chain != nullptr && !outcome.status.ok()) chain->Answered(number_in_chain, /*succeeded=*/false);
+    if (--open == 0) Answer(context);
+  }
+  // Of a run, whose positions count from its first record so far.
+  void Stored(ShardContext& context, uint32_t topic_id, LogPosition first) {
+    Trace::Batch traced(context.trace, TraceKind::kStored, "", client);
+    for (SendOutcome& outcome : outcomes) {
+      outcome.position.value += first.value;
+      traced.Add({topic_id, outcome.queue}, outcome.offset);
+    }
+  }
+  // Of a run. Its offsets are given again, as in Append().
+  void Refused(ShardContext& context, uint32_t topic_id, Term term, const absl::Status& why) {
+    for (SendOutcome& outcome : outcomes) {
+      if (context.term == term) context.state.TakeBack({topic_id, outcome.queue}, outcome.offset);
+      outcome.status = why;
+    }
+  }
+  void Answer(ShardContext& context) {
     const auto stored = static_cast<uint64_t>(
         std::count_if(outcomes.begin(), outcomes.end(), [](const SendOutcome& outcome) { return outcome.status.ok(); }));
     if (stored > repeats) context.observer().OnStored(topic, stored - repeats, bytes);
@@ -139,12 +186,47 @@ void Sender::Place(Topic& topic, SendCommand command, Done<std::vector<SendOutco
     context_.observer().OnSendRefused(command.messages.size());
     return std::move(done)(std::move(turn));
   }
-  std::shared_ptr<Batch> batch = MakeBatch(command, std::move(done));
-  // The batch of a stream stays together, so that it is one run of offsets.
-  if (command.chain != nullptr && command.type == sent_as::kNormal) command.queue = QueueInTurn(topic).id.queue;
+  ChooseQueues(topic, command);
+  Batch batch = MakeBatch(command, std::move(done));
+  if (topic.definition.dedup_window == absl::ZeroDuration() && FitsOneEntry(context_, command.messages.size(), batch.bytes)) {
+    return AppendTogether(topic, command, std::move(batch));
+  }
+  AppendOneByOne(topic, command, std::make_shared<Batch>(std::move(batch)));
+}
+
+// For each message: one copy, from the request into the entry. No allocation, no callback, no reading of the clock.
+void Sender::AppendTogether(Topic& topic, SendCommand& command, Batch batch) {
+  const uint32_t topic_id = topic.definition.topic_id;
+  const int64_t store_ms = NextStoreTime(context_);
+  topic.messages_in += command.messages.size();
+  topic.bytes_in += batch.bytes;
+  LogPosition in_run;
   for (size_t i = 0; i < command.messages.size(); ++i) {
-    const std::optional<int32_t> chosen = QueueOf(topic, command, command.messages[i]);
-    Queue& queue = chosen.has_value() ? *topic.queues[static_cast<size_t>(*chosen)] : QueueInTurn(topic);
+    SendOutcome& outcome = batch.outcomes[i];
+    outcome.queue = command.messages[i].queue;
+    outcome.offset = topic.queues[static_cast<size_t>(outcome.queue)]->projected++;
+    outcome.position = in_run;
+    in_run.value += static_cast<int64_t>(log::kRecordHeaderBytes + command.messages[i].record.size());
+  }
+  const auto size_of = [&](size_t i) { return command.messages[i].record.size(); };
+  // The outcomes stay where they are when the batch moves into the callback.
+  const auto write = [&, outcomes = batch.outcomes.data()](size_t i, char* record) {
+    command.messages[i].record.CopyTo(record);
+    PlaceMessage(record, topic_id, outcomes[i].queue, outcomes[i].offset, store_ms);
+  };
+  const log::RecordRun run{.type = log::RecordType::kMessage, .count = command.messages.size(), .body_bytes = batch.bytes, .size_of = size_of, .write = write};
+  context_.log->AppendRun(run, topic.definition.durability, log::AppendClass::kUser,
+                          [this, topic_id, term = context_.term, batch = std::move(batch)](const absl::StatusOr<log::RecordPlace>& first) mutable {
+                            if (first.ok()) batch.Stored(context_, topic_id, first->position);
+                            else batch.Refused(context_, topic_id, term, ClientError(first.status()));
+                            batch.Answer(context_);
+                          });
+}
+
+void Sender::AppendOneByOne(Topic& topic, SendCommand& command, const std::shared_ptr<Batch>& batch) {
+  for (size_t i = 0; i < command.messages.size(); ++i) {
+    const NewMessage& message = command.messages[i];
+    Queue& queue = *topic.queues[static_cast<size_t>(message.queue)];
     const auto settle = [this, batch, topic_id = topic.definition.topic_id, i](const absl::StatusOr<Placed>& placed) {
       SendOutcome& outcome = batch->outcomes[i];
       if (placed.ok()) {
@@ -155,18 +237,15 @@ void Sender::Place(Topic& topic, SendCommand command, Done<std::vector<SendOutco
       } else {
         outcome.status = placed.status();
       }
-      batch->Settle(context_);
+      batch->Settle(context_, outcome);
     };
-    std::string& record = command.messages[i].record;
+    std::string record = message.record.Flat();
     const uint64_t bytes = record.size();
-    if (command.is_classic && topic.definition.type == index::TopicType::kFifo && command.messages[i].group_hash == 0) {
-      JoinGroupOfQueue(command.messages[i], queue.id.queue);
-    }
     if (topic.definition.dedup_window > absl::ZeroDuration()) {
       const auto append = [&](std::string keyed, Dedup::Answer done) {
         Append(context_, topic, queue, std::move(keyed), log::Durability::kSync, std::move(done));
       };
-      AppendOnce(topic, {.client_id = Repeater(command, batch->client)}, batch->outcomes[i].message_id, command.messages[i].body_digest, std::move(record), append,
+      AppendOnce(topic, {.client_id = Repeater(command, batch->client)}, batch->outcomes[i].message_id, DedupDigest(command, message), std::move(record), append,
                  [batch, settle, bytes](const absl::StatusOr<Placed>& placed, bool repeat) {
                    if (repeat) batch->CountRepeat(bytes);
                    settle(placed);
@@ -184,7 +263,7 @@ bool Sender::IsRepeat(const Topic& topic, const SendCommand& command) const {
   });
 }
 
-void Sender::AppendOnce(const Topic& topic, const ClientRef& client, const std::string& message_id, const std::string& body_digest,
+void Sender::AppendOnce(const Topic& topic, const ClientRef& client, std::string_view message_id, const std::string& body_digest,
                         std::string record, absl::FunctionRef<void(std::string record, Dedup::Answer done)> append,
                         absl::AnyInvocable<void(const absl::StatusOr<Placed>&, bool repeat)> settle) {
   auto shared = std::make_shared<decltype(settle)>(std::move(settle));
@@ -211,14 +290,15 @@ void Sender::SendHeld(Topic& topic, SendCommand command, Done<std::vector<SendOu
   const uint64_t sender = half ? ClientHash(command.client.client_id) : 0;
   if (half) producers_.Add(clients_.Touch(command.client, context_.NowMs()), command.topic, Producers::Because::kSentHalf);
   const HeldKind kind = half ? HeldKind::kHalf : HeldKind::kTimed;
-  std::shared_ptr<Batch> batch = MakeBatch(command, std::move(done));
+  const auto batch = std::make_shared<Batch>(MakeBatch(command, std::move(done)));
   for (size_t i = 0; i < command.messages.size(); ++i) {
     NewMessage& message = command.messages[i];
+    std::string flat = message.record.Flat();
     int64_t due_ms = message.delivery_ms;
     if (half) {
       const absl::Duration wait = message.recovery > absl::ZeroDuration() ? message.recovery : context_.options.transaction_first_check;
       due_ms = absl::ToUnixMillis(context_.env.clock.Now() + wait);
-      if (sender != 0) AddSender(message.record, sender);
+      if (sender != 0) AddSender(flat, sender);
     }
     const HeldChoice choice{.queue = QueueOf(topic, command, message).value_or(-1), .producer_group = half ? ClientHash(command.producer_group) : 0};
     batch->outcomes[i].queue = std::max(choice.queue, 0);
@@ -231,16 +311,16 @@ void Sender::SendHeld(Topic& topic, SendCommand command, Done<std::vector<SendOu
         outcome.status = handle.status();
         if (handle.ok()) (kind == HeldKind::kHalf ? outcome.transaction_id : outcome.recall_handle) = *std::move(handle);
       }
-      batch->Settle(context_);
+      batch->Settle(context_, outcome);
     };
     const auto append = [&](std::string record, Dedup::Answer placed) { Hold(context_, topic, kind, due_ms, std::move(record), std::move(placed), choice); };
     if (topic.definition.dedup_window == absl::ZeroDuration()) {
-      append(std::move(message.record), settle);
+      append(std::move(flat), settle);
       continue;
     }
     const uint64_t bytes = message.record.size();
     const std::string digest = DedupDigest(command, message);
-    AppendOnce(topic, {.client_id = Repeater(command, batch->client)}, batch->outcomes[i].message_id, digest, std::move(message.record), append,
+    AppendOnce(topic, {.client_id = Repeater(command, batch->client)}, batch->outcomes[i].message_id, digest, std::move(flat), append,
                [batch, settle, bytes](const absl::StatusOr<Placed>& placed, bool repeat) {
                  if (repeat) batch->CountRepeat(bytes);
                  settle(placed);
@@ -249,8 +329,7 @@ void Sender::SendHeld(Topic& topic, SendCommand command, Done<std::vector<SendOu
 }
 
 void Sender::Hold(ShardContext& context, Topic& topic, HeldKind kind, int64_t due_ms, std::string record, Dedup::Answer done, HeldChoice choice) {
-  context.last_store_ms = std::max(context.last_store_ms, absl::ToUnixMillis(context.env.clock.Now()));
-  PlaceMessage(record, topic.definition.topic_id, choice.queue + 1, static_cast<int64_t>(choice.producer_group), context.last_store_ms);
+  PlaceMessage(record, topic.definition.topic_id, choice.queue + 1, static_cast<int64_t>(choice.producer_group), NextStoreTime(context));
   ++topic.messages_in;
   topic.bytes_in += record.size();
   HeldMessageRecord held;
@@ -264,16 +343,18 @@ void Sender::Hold(ShardContext& context, Topic& topic, HeldKind kind, int64_t du
                        });
 }
 
-std::shared_ptr<Sender::Batch> Sender::MakeBatch(SendCommand& command, Done<std::vector<SendOutcome>> done) {
-  auto batch = std::make_shared<Batch>();
-  batch->outcomes.resize(command.messages.size());
-  batch->open = command.messages.size();
-  batch->done = std::move(done);
-  batch->topic = std::move(command.topic);
-  batch->client = std::move(command.client.client_id);
+Sender::Batch Sender::MakeBatch(SendCommand& command, Done<std::vector<SendOutcome>> done) {
+  Batch batch;
+  batch.outcomes.resize(command.messages.size());
+  batch.open = command.messages.size();
+  batch.done = std::move(done);
+  batch.chain = std::move(command.chain);
+  batch.number_in_chain = command.number_in_chain;
+  batch.topic = std::move(command.topic);
+  batch.client = std::move(command.client.client_id);
   for (size_t i = 0; i < command.messages.size(); ++i) {
-    batch->outcomes[i].message_id = std::move(command.messages[i].message_id);
-    batch->bytes += command.messages[i].record.size();
+    batch.outcomes[i].message_id = std::move(command.messages[i].message_id);
+    batch.bytes += command.messages[i].record.size();
   }
   return batch;
 }
@@ -290,8 +371,7 @@ void Sender::Append(ShardContext& context, Topic& topic, Queue& queue, std::stri
     return std::move(done)(ClientError(status));
   }
   const Placed placed{.queue = queue.id.queue, .offset = queue.projected++};
-  context.last_store_ms = std::max(context.last_store_ms, absl::ToUnixMillis(context.env.clock.Now()));
-  PlaceMessage(record, queue.id.topic_id, placed.queue, placed.offset, context.last_store_ms);
+  PlaceMessage(record, queue.id.topic_id, placed.queue, placed.offset, NextStoreTime(context));
   ++topic.messages_in;
   topic.bytes_in += record.size();
   context.log->Append(log::RecordType::kMessage, std::move(record), durability, log::AppendClass::kUser,

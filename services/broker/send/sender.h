@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <memory>
 #include <string>
+#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -18,7 +19,7 @@
 
 namespace fulmar::broker {
 
-// Sends: gives each message its queue (placement.h, or in turn) and offset, and appends it.
+// Sends: gives each message its queue (placement.h, or the next in turn for the whole send) and offset, and appends it.
 // Leader only.
 class Sender {
  public:
@@ -45,14 +46,18 @@ class Sender {
   void SendTo(Topic& topic, SendCommand command, Done<std::vector<SendOutcome>> done);
   // What was admitted goes into its queues, if the topic takes such messages and has room.
   void Place(Topic& topic, SendCommand command, Done<std::vector<SendOutcome>> done);
+  // Two ways for messages that have their queues. The usual one: they are one run of records, for which the log has room.
+  void AppendTogether(Topic& topic, SendCommand& command, Batch batch);
+  // With a dedup window, or if the log may take only some.
+  void AppendOneByOne(Topic& topic, SendCommand& command, const std::shared_ptr<Batch>& batch);
   // Delayed messages and half messages: they wait in the log before they come into a queue. Answered when durable, whatever the topic says.
   void SendHeld(Topic& topic, SendCommand command, Done<std::vector<SendOutcome>> done);
   // All its messages are stored already, so it needs no room.
   bool IsRepeat(const Topic& topic, const SendCommand& command) const;
-  static std::shared_ptr<Batch> MakeBatch(SendCommand& command, Done<std::vector<SendOutcome>> done);
+  static Batch MakeBatch(SendCommand& command, Done<std::vector<SendOutcome>> done);
 
   // In a topic with a dedup window: `append` brings the record into the log (durable), unless it is a `repeat` of one that is there.
-  void AppendOnce(const Topic& topic, const ClientRef& client, const std::string& message_id, const std::string& body_digest, std::string record,
+  void AppendOnce(const Topic& topic, const ClientRef& client, std::string_view message_id, const std::string& body_digest, std::string record,
                   absl::FunctionRef<void(std::string record, Dedup::Answer done)> append,
                   absl::AnyInvocable<void(const absl::StatusOr<Placed>&, bool repeat)> settle);
 

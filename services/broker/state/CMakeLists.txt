@@ -10,6 +10,7 @@ fulmar_library(fulmar_broker_state HOT
     message_record.cc
     message_retries.cc
     message_ttl.cc
+    new_record.cc
     queue_bytes.cc
     recall_handle.cc
     receipt_handle.cc

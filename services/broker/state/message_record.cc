@@ -1,8 +1,10 @@
 #include "services/broker/state/message_record.h"
 
+#include <algorithm>
 #include <array>
 #include <bit>
 #include <cstring>
+#include <tuple>
 
 #include "absl/strings/str_cat.h"
 #include "sodium/crypto_shorthash.h"
@@ -60,14 +62,17 @@ absl::StatusOr<MessageView> ParseMessageRecord(std::string_view record) {
 
   size_t at = kMessageHeaderBytes;
   size_t size_at = kSizesAt;
-  for (std::string_view* part : PartsOf(message)) {
+  const auto take = [&](std::string_view& part) {
     const size_t size = Load<uint32_t>(record, size_at);
-    if (size > record.size() - at)
-      return absl::DataLossError(absl::StrCat("message record of ", record.size(), " bytes has a part of ", size, " bytes at ", at));
-    *part = record.substr(at, size);
+    if (size > record.size() - at) return false;
+    part = {record.data() + at, size};
     at += size;
     size_at += sizeof(uint32_t);
-  }
+    return true;
+  };
+  // Not a loop: so the compiler need not clear the view first, and copy it afterwards.
+  if (!std::apply([&](auto*... parts) { return (take(*parts) && ...); }, PartsOf(message)))
+    return absl::DataLossError(absl::StrCat("message record of ", record.size(), " bytes has a part of ", Load<uint32_t>(record, size_at), " bytes at ", at));
   const auto flags = Load<uint16_t>(record, kFlagsAt);
   if ((flags & ~(kHasDedupKey | kHasGroup | kHasSender)) != 0) return absl::DataLossError(absl::StrCat("message record has flags ", flags, ", which this program does not know"));
   if ((flags & kHasGroup) != 0) {
@@ -92,38 +97,58 @@ absl::StatusOr<MessageView> ParseMessageRecord(std::string_view record) {
   return message;
 }
 
-std::string EncodeMessageRecord(const MessageView& message) {
+void AppendMessageRecord(const MessageView& message, std::string& out) {
   size_t bytes = kMessageHeaderBytes;
   for (const std::string_view* part : PartsOf(message)) bytes += part->size();
   if (message.group_hash != 0) bytes += sizeof message.group_hash;
+  out.resize(out.size() + bytes);
 
-  std::string record;
-  record.reserve(bytes);
-  record.resize(kMessageHeaderBytes);
-  Store<uint8_t>(record.data(), 0, kRecordVersion);
-  Store<uint8_t>(record.data(), kTypeAt, message.type);
-  Store<uint32_t>(record.data(), kTagHashAt, message.tag_hash);
-  Store<int64_t>(record.data(), kBornTimeAt, message.born_time_ms);
+  char* const record = out.data() + out.size() - bytes;
+  Store<uint8_t>(record, 0, kRecordVersion);
+  Store<uint8_t>(record, kTypeAt, message.type);
+  Store<uint32_t>(record, kTagHashAt, message.tag_hash);
+  Store<int64_t>(record, kBornTimeAt, message.born_time_ms);
   PlaceMessage(record, message.topic_id, message.queue, message.offset, message.store_time_ms);
+  char* end = record + kMessageHeaderBytes;
   size_t size_at = kSizesAt;
   for (const std::string_view* part : PartsOf(message)) {
-    Store<uint32_t>(record.data(), size_at, static_cast<uint32_t>(part->size()));
+    Store<uint32_t>(record, size_at, static_cast<uint32_t>(part->size()));
     size_at += sizeof(uint32_t);
+    end = std::copy(part->begin(), part->end(), end);
   }
-  for (const std::string_view* part : PartsOf(message)) record.append(*part);
   if (message.group_hash != 0) {
-    Store<uint16_t>(record.data(), kFlagsAt, kHasGroup);
-    record.resize(bytes);
-    Store<uint64_t>(record.data(), bytes - sizeof message.group_hash, message.group_hash);
+    Store<uint16_t>(record, kFlagsAt, kHasGroup);
+    Store<uint64_t>(end, 0, message.group_hash);
   }
+}
+
+std::string EncodeMessageRecord(const MessageView& message) {
+  std::string record;
+  AppendMessageRecord(message, record);
   return record;
 }
 
+size_t SystemOffsetOf(const MessageView& message) { return kMessageHeaderBytes + message.message_id.size() + message.tag.size(); }
+
+void CopyWithBody(std::string_view record, std::string_view body, char* out) {
+  constexpr size_t kBodySizeAt = kSizesAt + 4 * sizeof(uint32_t);
+  size_t body_at = kMessageHeaderBytes;
+  for (size_t size_at = kSizesAt; size_at < kBodySizeAt; size_at += sizeof(uint32_t)) body_at += Load<uint32_t>(record, size_at);
+  record.copy(out, body_at);
+  body.copy(out + body_at, body.size());
+  record.copy(out + body_at + body.size(), record.size() - body_at, body_at);
+  Store<uint32_t>(out, kBodySizeAt, static_cast<uint32_t>(body.size()));
+}
+
+void PlaceMessage(char* record, uint32_t topic_id, int32_t queue, int64_t offset, int64_t store_time_ms) {
+  Store<uint32_t>(record, kTopicIdAt, topic_id);
+  Store<int32_t>(record, kQueueAt, queue);
+  Store<int64_t>(record, kOffsetAt, offset);
+  Store<int64_t>(record, kStoreTimeAt, store_time_ms);
+}
+
 void PlaceMessage(std::string& record, uint32_t topic_id, int32_t queue, int64_t offset, int64_t store_time_ms) {
-  Store<uint32_t>(record.data(), kTopicIdAt, topic_id);
-  Store<int32_t>(record.data(), kQueueAt, queue);
-  Store<int64_t>(record.data(), kOffsetAt, offset);
-  Store<int64_t>(record.data(), kStoreTimeAt, store_time_ms);
+  PlaceMessage(record.data(), topic_id, queue, offset, store_time_ms);
 }
 
 void AddSender(std::string& record, uint64_t sender) {

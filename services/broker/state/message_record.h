@@ -46,6 +46,13 @@ absl::StatusOr<MessageView> ParseMessageRecord(std::string_view record);
 // topic_id, queue, offset and store time may be zero: PlaceMessage() fills them in later.
 std::string EncodeMessageRecord(const MessageView& message);
 void PlaceMessage(std::string& record, uint32_t topic_id, int32_t queue, int64_t offset, int64_t store_time_ms);
+void PlaceMessage(char* record, uint32_t topic_id, int32_t queue, int64_t offset, int64_t store_time_ms);
+// As EncodeMessageRecord(), at the end of `out`. The views must not point into `out`.
+void AppendMessageRecord(const MessageView& message, std::string& out);
+// Where `system` begins in the record of `message`.
+size_t SystemOffsetOf(const MessageView& message);
+// Copies a valid record whose body is empty, and gives the copy `body`. `out` has room for both.
+void CopyWithBody(std::string_view record, std::string_view body, char* out);
 
 inline constexpr size_t kDedupKeyBytes = 16;
 // Each to a record of EncodeMessageRecord(), once, the sender first.

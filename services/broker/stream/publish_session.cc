@@ -53,16 +53,16 @@ class PublishSession final : public StreamSession {
            edge_.unanswered_bytes < edge_.max_unanswered_bytes;
   }
 
-  void Take(std::string_view request) override {
+  void Take(std::string_view /*request*/) override {
     if (!refusal_.ok()) return;
-    refusal_ = Send(request);
+    refusal_ = Send(OwnRequest());
     if (!refusal_.ok()) rpc_.Record(V2CodeOf(refusal_), absl::ZeroDuration());
   }
 
-  absl::StatusOr<SendCommand> ToCommand(const PublishHead& head, std::string_view request) {
+  absl::StatusOr<SendCommand> ToCommand(const PublishHead& head, const common::SharedBytes& request) {
     wire::SendRequest& send = edge_.send_request;
     send.Clear();
-    if (!wire::ParseSendRequest(request, send)) return errors::BadRequest("the bytes are no PublishRequest");
+    if (!wire::ParseSendRequest(request.view(), send)) return errors::BadRequest("the bytes are no PublishRequest");
     if (!send.messages.empty() && send.messages.front().message_group.value_or("").empty()) {
       FULMAR_RETURN_IF_ERROR(edge_.CheckShard(head.shard));
     }
@@ -73,13 +73,13 @@ class PublishSession final : public StreamSession {
             absl::StrCat("a message names another topic than the stream's '", topic_, "'; leave its topic out"));
       message.topic.name = topic_;
     }
-    return ToSendCommand(send, call_, edge_.limits, edge_.digester, edge_.clock.Now());
+    return ToSendCommand(send, call_, edge_.limits, edge_.digester, edge_.clock.Now(), {.bytes = request});
   }
 
-  absl::Status Send(std::string_view request) {
+  absl::Status Send(const common::SharedBytes& request) {
     // Tiny messages take more memory than their bytes: a record's header and digest, and the structs around it.
-    constexpr size_t kAroundMessageBytes = 256;
-    FULMAR_ASSIGN_OR_RETURN(const PublishHead head, ReadPublishHead(request, topic_));
+    constexpr size_t kAroundMessageBytes = 512;
+    FULMAR_ASSIGN_OR_RETURN(const PublishHead head, ReadPublishHead(request.view(), topic_));
     absl::StatusOr<SendCommand> command = ToCommand(head, request);
     if (!command.ok()) return ErrorOfBatch(head.sequence, command.status());
     const uint64_t number = answered_ + pending_.size();

@@ -74,7 +74,7 @@ class FakeShard final : public Shard {
         for (NewMessage& message : command.messages) {
           const int64_t offset = state_.next_offset++;
           outcomes.push_back({.status = absl::OkStatus(), .message_id = message.message_id, .queue = 0, .offset = offset});
-          if (error.ok()) state_.waiting.push_back(Stored(std::move(message.record), offset));
+          if (error.ok()) state_.waiting.push_back(Stored(message.record.Flat(), offset));
         }
         state_.sends.push_back(std::move(command));
       }

@@ -19,7 +19,7 @@ inline absl::Status SendWithKeys(ShardWorld& world, SendCommand command, const s
   std::string system;
   wire::Writer writer(system);
   for (const std::string& key : keys) writer.Bytes(2, key);
-  std::string& record = command.messages.front().record;
+  NewRecord& record = command.messages.front().record;
   MessageView view = ParseMessageRecord(record).value();
   view.system = system;
   record = EncodeMessageRecord(view);

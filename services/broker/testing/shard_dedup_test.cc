@@ -35,7 +35,7 @@ class ShardDedupTest : public testing::Test {
     view.type = 1;
     view.message_id = id;
     view.body = body;
-    command.messages.front() = {.record = EncodeMessageRecord(view), .message_id = id, .body_digest = body};
+    command.messages.front() = {.record = EncodeMessageRecord(view), .message_id = id, .dedup_text = body};
     return command;
   }
   void SendLater(Answer& answer, SendCommand command) {

@@ -73,9 +73,11 @@ TEST_F(ShardTest, WhatIsSentIsReceivedOnceAndAcknowledged) {
 
 TEST_F(ShardTest, SendsGoRoundTheQueuesAndEachQueueKeepsItsOrder) {
   world.Start();
-  std::vector<std::string> bodies;
-  for (int i = 0; i < 40; ++i) bodies.push_back(absl::StrCat(i));
-  ASSERT_TRUE(world.Send("t", bodies).ok());
+  for (int i = 0; i < 40; i += 2) {
+    const std::vector<SendOutcome> sent = world.Send("t", {absl::StrCat(i), absl::StrCat(i + 1)}).value();
+    EXPECT_EQ(sent[1].queue, sent[0].queue) << "a send stays together";
+    EXPECT_EQ(sent[1].offset, sent[0].offset + 1);
+  }
 
   std::map<int32_t, std::vector<int>> by_queue;
   for (int i = 0; i < 2; ++i) {

@@ -14,13 +14,11 @@
 #include "services/common/errors.h"
 #include "services/common/status.h"
 #include "services/common/wire_reader.h"
-#include "services/common/wire_writer.h"
 
 namespace fulmar::classic {
 namespace {
 
-constexpr int32_t kMd5Type = 2, kIdentity = 1, kGzip = 2;  // v2 DigestType and Encoding
-constexpr size_t kUsualBytes = 190;                        // of the system properties
+constexpr int32_t kIdentity = 1, kGzip = 2;  // v2 Encoding
 constexpr std::array<int, 18> kDelaySeconds = {1,   5,   10,  30,  60,  120,  180,  240,  300,
                                                360, 420, 480, 540, 600, 1200, 1800, 3600, 7200};
 
@@ -91,25 +89,19 @@ std::string HiddenProperties(const std::vector<Property>& properties, MessageTyp
 struct Placed {
   const std::vector<Property>& properties;
   MessageType type;
-  std::string_view message_id, md5;
+  std::string_view message_id;
   absl::Time delivery;
   int32_t priority;
 };
 
-// As the gRPC edge writes it, and field 1000.
-std::string SystemOf(const SentMessage& sent, const Placed& placed) {
-  std::string out;
-  out.reserve(kUsualBytes);
-  wire::Writer write(out);
+// As the gRPC edge writes it, and field 1000. Returns where the MD5 will be.
+size_t WriteSystemOf(const SentMessage& sent, const Placed& placed, wire::Builder& write) {
   write.BytesIfSet(1, FindProperty(placed.properties, property::kTags));
   for (const absl::string_view key :
        absl::StrSplit(FindProperty(placed.properties, property::kKeys), ' ', absl::SkipEmpty()))
     write.Bytes(2, key);
   write.Bytes(3, placed.message_id);
-  write.Message(4, [&] {
-    write.Number(1, kMd5Type);
-    write.Bytes(2, placed.md5);
-  });
+  const size_t md5_at = broker::WriteMd5ToCome(write);
   write.Number(5, (sent.sys_flag & kCompressed) != 0 ? kGzip : kIdentity);
   write.Number(6, placed.type);
   write.TimeMs(7, sent.born_ms);
@@ -123,12 +115,10 @@ std::string SystemOf(const SentMessage& sent, const Placed& placed) {
     write.NumberIfSet(3, sent.sys_flag & (kCompressed | kCompression));
     write.NumberIfSet(4, sent.born_host.port);
   });
-  return out;
+  return md5_at;
 }
 
-std::string UserOf(const std::vector<Property>& properties, MessageType type, int32_t retries) {
-  std::string out;
-  wire::Writer write(out);
+void WriteUserOf(const std::vector<Property>& properties, MessageType type, int32_t retries, wire::Builder& write) {
   const auto add = [&](const Property& each) {
     write.Message(2, [&] {
       write.Bytes(1, each.name);
@@ -139,7 +129,6 @@ std::string UserOf(const std::vector<Property>& properties, MessageType type, in
     if (!IsKeptElsewhere(each.name, type) && !IsHidden(each.name)) add(each);
   }
   if (retries > 0) add({broker::kRetriesProperty, absl::StrCat(retries)});
-  return out;
 }
 
 }  // namespace
@@ -153,7 +142,8 @@ absl::StatusOr<absl::Time> DeliveryTimeOf(const std::vector<Property>& propertie
                                           absl::Duration max_delay) {
   const auto number = [&](std::string_view name) {
     int64_t value = 0;
-    return absl::SimpleAtoi(FindProperty(properties, name), &value) ? value : int64_t{0};
+    const std::string_view text = FindProperty(properties, name);
+    return !text.empty() && absl::SimpleAtoi(text, &value) ? value : int64_t{0};
   };
   absl::Time time = absl::InfinitePast();
   if (const int64_t level = number(property::kDelayLevel); level > 0) return now + DelayOfLevel(level);
@@ -173,21 +163,35 @@ absl::StatusOr<absl::Time> DeliveryTimeOf(const std::vector<Property>& propertie
 
 absl::StatusOr<RecordToSend> ToRecord(const SentMessage& sent, const SendLimits& limits, absl::Time now,
                                       broker::BodyDigester& digester, common::Random& random) {
+  RecordScratch scratch;
+  broker::NewRecords records({.messages = 1, .body_bytes = sent.body.size()});
+  FULMAR_ASSIGN_OR_RETURN(RecordToSend out, ToUndigestedRecord(sent, limits, now, random, scratch, records));
+  digester.Add(out.message.record);
+  digester.DigestAdded();
+  return out;
+}
+
+absl::StatusOr<RecordToSend> ToUndigestedRecord(const SentMessage& sent, const SendLimits& limits, absl::Time now,
+                                                common::Random& random, RecordScratch& scratch,
+                                                broker::NewRecords& records) {
   FULMAR_RETURN_IF_ERROR(CheckSent(sent, limits));
-  const std::vector<Property> properties = ParseProperties(sent.properties);
+  ParseProperties(sent.properties, scratch.properties);
+  const std::vector<Property>& properties = scratch.properties;
   FULMAR_ASSIGN_OR_RETURN(const absl::Time delivery, DeliveryTimeOf(properties, now, limits.max_delay));
   RecordToSend out;
   out.type = TypeOf(properties, delivery);
-  out.message.message_id = std::string(FindProperty(properties, property::kUniqueKey));
-  if (out.message.message_id.empty()) out.message.message_id = MakeUniqueKey(now, random);
-  out.message.body_digest = digester.Md5(sent.body);
+  out.message.message_id = FindProperty(properties, property::kUniqueKey);
+  if (out.message.message_id.view().empty()) out.message.message_id = MakeUniqueKey(now, random);
   out.message.priority = SentPriority(properties);
 
   SentMessage born = sent;
   if (born.born_ms <= 0) born.born_ms = absl::ToUnixMillis(now);
-  const std::string system = SystemOf(
-      born, {properties, out.type, out.message.message_id, out.message.body_digest, delivery, out.message.priority});
-  const std::string user = UserOf(properties, out.type, sent.retries);
+  wire::Builder& fields = scratch.fields;
+  fields.Clear();
+  const size_t md5_at =
+      WriteSystemOf(born, {properties, out.type, out.message.message_id, delivery, out.message.priority}, fields);
+  const size_t system_bytes = fields.size();
+  WriteUserOf(properties, out.type, sent.retries, fields);
   broker::MessageView view;
   view.type = out.type;
   view.tag = FindProperty(properties, property::kTags);
@@ -197,17 +201,17 @@ absl::StatusOr<RecordToSend> ToRecord(const SentMessage& sent, const SendLimits&
   // The message group of a held message only chooses its queue.
   if (out.type != kNormal) out.message.group_hash = broker::MessageGroupHash(MessageGroupOf(properties));
   if (out.type == kFifo) view.group_hash = out.message.group_hash;
-  view.system = system;
-  view.user = user;
+  view.system = fields.view().substr(0, system_bytes);
+  view.user = fields.view().substr(system_bytes);
   view.body = sent.body;
   view.origin_topic = FindProperty(properties, property::kRetryTopic);
   view.origin_id =
       view.origin_topic.empty() ? std::string_view() : FindProperty(properties, property::kOriginMessageId);
-  out.message.record = broker::EncodeMessageRecord(view);
+  out.message.record = records.Add(view, md5_at);
   out.message.tag_hash = view.tag_hash;
   if (out.type == kDelay) {
     out.message.delivery_ms = absl::ToUnixMillis(delivery);
-    out.message.body_digest += AskedDelay(properties);
+    out.message.dedup_text = AskedDelay(properties);
   }
   int64_t check_after = 0;
   if (out.type == kTransaction &&

@@ -14,6 +14,7 @@
 #include "services/classic/wire/host.h"
 #include "services/classic/wire/properties.h"
 #include "services/common/random.h"
+#include "services/common/wire_builder.h"
 
 // Messages as classic clients know them, and as the shard stores them.
 //
@@ -49,6 +50,16 @@ struct RecordToSend {
 // Errors: the v2 ones for a message that nobody could take.
 absl::StatusOr<RecordToSend> ToRecord(const SentMessage& sent, const SendLimits& limits, absl::Time now,
                                       broker::BodyDigester& digester, common::Random& random);
+
+// Keeps its memory from message to message.
+struct RecordScratch {
+  std::vector<Property> properties;
+  wire::Builder fields;
+};
+// As ToRecord(), for one of the messages of `records`. Its record lacks the MD5, which broker::SendRounds adds.
+absl::StatusOr<RecordToSend> ToUndigestedRecord(const SentMessage& sent, const SendLimits& limits, absl::Time now,
+                                                common::Random& random, RecordScratch& scratch,
+                                                broker::NewRecords& records);
 
 // When the message is to be delivered, by its properties: a level from 1 to 18, or a time. InfinitePast: at once.
 // Errors: IllegalDeliveryTime.

@@ -37,7 +37,7 @@ struct RecordConvertTest : testing::Test {
   }
   // As a classic consumer gets it.
   StoredMessage Consume(const RecordToSend& sent) {
-    const broker::Delivered delivered{.record = common::SharedBytes(sent.message.record), .position = {99}};
+    const broker::Delivered delivered{.record = common::SharedBytes(sent.message.record.Flat()), .position = {99}};
     EXPECT_TRUE(AppendDelivered(delivered,
                                 {.topic = "orders", .cluster = "c", .store_host = Host::Of("127.0.0.1", 8081)}, bytes_)
                     .ok());
@@ -104,7 +104,7 @@ TEST_F(RecordConvertTest, AGrpcConsumerFindsEverythingInItsPlace) {
 }
 
 TEST_F(RecordConvertTest, AMessageWithoutAnIdGetsOne) {
-  EXPECT_EQ(Convert("")->message.message_id.size(), 32u);
+  EXPECT_EQ(Convert("")->message.message_id.view().size(), 32u);
   EXPECT_NE(Convert("")->message.message_id, Convert("")->message.message_id);
 }
 

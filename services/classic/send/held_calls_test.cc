@@ -31,8 +31,9 @@ class HeldCallsTest : public CallsTest {
         absl::StrCat("UNIQ_KEY\x01ID\x02TRAN_MSG\x01true\x02PGROUP\x01", producer_group, "\x02");
     const absl::StatusOr<RecordToSend> half = ToRecord({.body = "hello", .properties = properties, .born_ms = 1},
                                                        SendLimits(), clock_.Now(), digester, random_);
-    const broker::OrphanedTransaction question{
-        .topic = "orders", .record = common::SharedBytes(half->message.record), .transaction_id = kTransactionId};
+    const broker::OrphanedTransaction question{.topic = "orders",
+                                               .record = common::SharedBytes(half->message.record.Flat()),
+                                               .transaction_id = kTransactionId};
     bool asked = false;
     loop_.Invoke(
         [&] { AskClassicProducer(calls_, clients_, client_id, question, [&asked](bool taken) { asked = taken; }); });

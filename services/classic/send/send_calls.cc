@@ -8,6 +8,8 @@
 #include "absl/strings/escaping.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
+#include "absl/types/span.h"
+#include "services/broker/edge/send_rounds.h"
 #include "services/broker/state/recall_handle.h"
 #include "services/classic/wire/batch.h"
 #include "services/classic/wire/message_id.h"
@@ -20,6 +22,9 @@ namespace fulmar::classic {
 namespace {
 
 using Outcomes = absl::StatusOr<std::vector<broker::SendOutcome>>;
+
+// Smaller bodies are copied: keeping the request would also keep its header, which may be far larger.
+constexpr size_t kLeastUncopiedBytes = 32 * 1024;
 
 // The number by which clients name the message to the server. Of a held message it is the number that ends it.
 int64_t PositionOf(const broker::SendOutcome& outcome) {
@@ -41,7 +46,7 @@ absl::Status CheckRoomForRetry(std::string_view properties, std::string_view top
 
 class Sender {
  public:
-  Sender(const Core& core, SendLimits limits) : core_(core), limits_(limits) {}
+  Sender(const Core& core, SendLimits limits) : core_(core), limits_(limits), rounds_(core.shard, core.loop) {}
 
   void Send(const Call& call, Reply reply) {
     const absl::StatusOr<SendHeader> header = ParseSendHeader(call.request);
@@ -49,12 +54,12 @@ class Sender {
     if (header->topic.starts_with(index::kRetryPrefix)) return SendBack(call, *header, std::move(reply));
     absl::StatusOr<broker::SendCommand> command = ToCommand(call, *header);
     if (!command.ok()) return std::move(reply)(ErrorAnswer(command.status()));
-    const std::string topic = command->topic;
-    core_.shard.Send(*std::move(command),
-                     OnLoop<Outcomes>(core_.loop, [this, topic, here = call.session->local(),
-                                                   reply = std::move(reply)](const Outcomes& outcomes) mutable {
-                       std::move(reply)(ToAnswer(topic, here, outcomes));
-                     }));
+    std::string topic = command->topic;
+    rounds_.Send(*std::move(command),
+                 OnLoop<Outcomes>(core_.loop, [this, topic = std::move(topic), here = call.session->local(),
+                                               reply = std::move(reply)](const Outcomes& outcomes) mutable {
+                   std::move(reply)(ToAnswer(topic, here, outcomes));
+                 }));
   }
 
  private:
@@ -67,16 +72,12 @@ class Sender {
                                 .messages = {},
                                 .is_classic = true,
                                 .producer_group = header.producer_group};
-    if (!header.is_batch) {
-      FULMAR_RETURN_IF_ERROR(
-          Add(call, header, {.body = call.request.body.view(), .properties = header.properties, .flag = header.flag},
-              command));
-      return command;
-    }
-    FULMAR_ASSIGN_OR_RETURN(const std::vector<BatchEntry> entries, ParseBatch(call.request.body.view()));
-    for (const BatchEntry& entry : entries) {
-      FULMAR_RETURN_IF_ERROR(
-          Add(call, header, {.body = entry.body, .properties = entry.properties, .flag = entry.flag}, command));
+    if (header.is_batch) {
+      FULMAR_ASSIGN_OR_RETURN(const std::vector<BatchEntry> entries, ParseBatch(call.request.body.view()));
+      FULMAR_RETURN_IF_ERROR(AddAll(call, header, entries, command));
+    } else {
+      const BatchEntry only{.flag = header.flag, .body = call.request.body.view(), .properties = header.properties};
+      FULMAR_RETURN_IF_ERROR(AddAll(call, header, {&only, 1}, command));
     }
     return command;
   }
@@ -101,7 +102,7 @@ class Sender {
     core_.shard.SendBack(
         broker::FailedCopy{.client = call.session->client(),
                            .group = group,
-                           .record = std::move(record->message.record),
+                           .record = record->message.record.Flat(),
                            .delay_level = level,
                            .retries = header.reconsume_times,
                            .max_retries = header.max_reconsume_times},
@@ -112,13 +113,30 @@ class Sender {
         }));
   }
 
-  absl::Status Add(const Call& call, const SendHeader& header, SentMessage message, broker::SendCommand& command) {
-    FULMAR_RETURN_IF_ERROR(CheckRoomForRetry(message.properties, header.topic));
-    message.sys_flag = header.sys_flag;
-    message.born_ms = header.born_ms;
-    message.born_host = call.session->peer();
-    FULMAR_ASSIGN_OR_RETURN(RecordToSend record,
-                            ToRecord(message, limits_, core_.clock.Now(), digester_, core_.random));
+  absl::Status AddAll(const Call& call, const SendHeader& header, absl::Span<const BatchEntry> entries,
+                      broker::SendCommand& command) {
+    size_t body_bytes = 0;
+    for (const BatchEntry& entry : entries) body_bytes += entry.body.size();
+    broker::NewRecords records({.messages = entries.size(), .body_bytes = body_bytes},
+                               body_bytes >= kLeastUncopiedBytes ? call.request.body : common::SharedBytes());
+    const absl::Time now = core_.clock.Now();
+    command.messages.reserve(entries.size());
+    for (const BatchEntry& entry : entries) {
+      FULMAR_RETURN_IF_ERROR(CheckRoomForRetry(entry.properties, header.topic));
+      const SentMessage message{.body = entry.body,
+                                .properties = entry.properties,
+                                .flag = entry.flag,
+                                .sys_flag = header.sys_flag,
+                                .born_ms = header.born_ms,
+                                .born_host = call.session->peer()};
+      FULMAR_ASSIGN_OR_RETURN(RecordToSend record,
+                              ToUndigestedRecord(message, limits_, now, core_.random, scratch_, records));
+      FULMAR_RETURN_IF_ERROR(Add(std::move(record), command));
+    }
+    return absl::OkStatus();
+  }
+
+  static absl::Status Add(RecordToSend record, broker::SendCommand& command) {
     const auto is_held = [](uint8_t type) { return type == kDelay || type == kTransaction; };
     if (!command.messages.empty() && command.type != record.type && (is_held(command.type) || is_held(record.type)))
       return errors::MessagePropertyConflict(
@@ -134,8 +152,8 @@ class Sender {
     std::string ids;
     for (const broker::SendOutcome& outcome : *outcomes) {
       if (!outcome.status.ok()) return ErrorAnswer(outcome.status);
-      absl::StrAppend(&ids, ids.empty() ? "" : ",",
-                      OffsetMessageId{.store = here, .position = PositionOf(outcome)}.ToText());
+      if (!ids.empty()) ids.push_back(',');
+      OffsetMessageId{.store = here, .position = PositionOf(outcome)}.AppendText(ids);
     }
     const broker::SendOutcome& first = outcomes->front();
     Answer answer;
@@ -143,7 +161,7 @@ class Sender {
     answer.fields.Add("msgId", std::move(ids));
     answer.fields.Add("queueId", first.queue);
     answer.fields.Add("queueOffset", first.offset);
-    answer.fields.Add("transactionId", first.message_id);
+    answer.fields.Add("transactionId", std::string(first.message_id.view()));
     if (!first.recall_handle.empty()) answer.fields.Add("recallHandle", RecallHandle(topic, first));
     answer.fields.Add("MSG_REGION", "DefaultRegion");
     answer.fields.Add("TRACE_ON", "true");
@@ -159,6 +177,8 @@ class Sender {
   const Core& core_;
   const SendLimits limits_;
   broker::BodyDigester digester_;
+  broker::SendRounds rounds_;
+  RecordScratch scratch_;
 };
 
 }  // namespace

@@ -12,7 +12,15 @@ namespace {
 
 constexpr size_t kV4IdBytes = 16, kV6IdBytes = 28;
 
-std::string UpperHex(const std::string& bytes) { return absl::AsciiStrToUpper(absl::BytesToHexString(bytes)); }
+void AppendUpperHex(std::string_view bytes, std::string& out) {
+  constexpr char kDigits[] = "0123456789ABCDEF";
+  out.resize(out.size() + 2 * bytes.size());
+  char* at = out.data() + out.size() - 2 * bytes.size();
+  for (const char c : bytes) {
+    *at++ = kDigits[static_cast<uint8_t>(c) >> 4];
+    *at++ = kDigits[c & 15];
+  }
+}
 
 uint64_t MsOfMonth(absl::Time now) {
   const absl::CivilSecond civil = absl::ToCivilSecond(now, absl::UTCTimeZone());
@@ -23,10 +31,17 @@ uint64_t MsOfMonth(absl::Time now) {
 }  // namespace
 
 std::string OffsetMessageId::ToText() const {
-  std::string bytes(store.bytes());
-  AppendNumber(bytes, static_cast<uint64_t>(store.port), 4);
-  AppendNumber(bytes, static_cast<uint64_t>(position), 8);
-  return UpperHex(bytes);
+  std::string text;
+  AppendText(text);
+  return text;
+}
+
+void OffsetMessageId::AppendText(std::string& out) const {
+  std::string numbers;  // short enough to need no allocation
+  AppendNumber(numbers, static_cast<uint64_t>(store.port), 4);
+  AppendNumber(numbers, static_cast<uint64_t>(position), 8);
+  AppendUpperHex(store.bytes(), out);
+  AppendUpperHex(numbers, out);
 }
 
 absl::StatusOr<OffsetMessageId> OffsetMessageId::Parse(std::string_view text) {
@@ -50,7 +65,9 @@ std::string MakeUniqueKey(absl::Time now, common::Random& random) {
   AppendNumber(bytes, random.Next(), 2);
   AppendNumber(bytes, MsOfMonth(now), 4);
   AppendNumber(bytes, random.Next(), 2);
-  return UpperHex(bytes);
+  std::string text;
+  AppendUpperHex(bytes, text);
+  return text;
 }
 
 }  // namespace fulmar::classic

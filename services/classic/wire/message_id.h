@@ -19,6 +19,7 @@ struct OffsetMessageId {
   int64_t position = 0;
 
   std::string ToText() const;
+  void AppendText(std::string& out) const;
   static absl::StatusOr<OffsetMessageId> Parse(std::string_view text);
   friend bool operator==(const OffsetMessageId&, const OffsetMessageId&) = default;
 };

@@ -12,6 +12,12 @@ constexpr size_t kUsualProperties = 8;
 
 std::vector<Property> ParseProperties(std::string_view text) {
   std::vector<Property> properties;
+  ParseProperties(text, properties);
+  return properties;
+}
+
+void ParseProperties(std::string_view text, std::vector<Property>& properties) {
+  properties.clear();
   properties.reserve(kUsualProperties);
   while (!text.empty()) {
     const size_t end = std::min(text.find(kAfterValue), text.size());
@@ -21,7 +27,6 @@ std::vector<Property> ParseProperties(std::string_view text) {
     if (name_end == pair.npos || name_end == 0 || name_end + 1 == pair.size()) continue;
     properties.push_back({pair.substr(0, name_end), pair.substr(name_end + 1)});
   }
-  return properties;
 }
 
 std::string_view FindProperty(const std::vector<Property>& properties, std::string_view name) {

@@ -19,6 +19,8 @@ struct Property {
 
 // In order of arrival. Pairs without a name or a value are left out. Views into `text`.
 std::vector<Property> ParseProperties(std::string_view text);
+// The same into a list whose memory is used again.
+void ParseProperties(std::string_view text, std::vector<Property>& properties);
 // Empty: absent. Of a repeated name the last value counts.
 std::string_view FindProperty(const std::vector<Property>& properties, std::string_view name);
 void AppendProperty(std::string& text, std::string_view name, std::string_view value);
