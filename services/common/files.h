@@ -35,6 +35,11 @@ class File {
   // writes there neither allocate nor change metadata. After an error, which ResourceExhausted is the usual one of, size and content are undefined
   // and space may be taken: remove the file.
   virtual absl::Status ZeroFill(uint64_t offset, uint64_t size) = 0;
+  // Like ZeroFill() at the end of the file, but only reserves the blocks. That takes hardly any time, but the first write to each of them changes
+  // metadata, which makes its sync slower. Unimplemented: the file system cannot, and nothing has changed.
+  virtual absl::Status Allocate(uint64_t /*offset*/, uint64_t /*size*/) { return absl::UnimplementedError("space cannot be reserved"); }
+  // Where the first block begins that Allocate() has reserved and nobody has written; Size() if none is known.
+  virtual absl::StatusOr<uint64_t> WrittenSize() const { return Size(); }
   virtual absl::StatusOr<uint64_t> Size() const = 0;
   virtual const std::string& path() const = 0;
 };

@@ -1,11 +1,15 @@
 #include "services/common/posix_file.h"
 
 #include <fcntl.h>
+#include <linux/fiemap.h>
+#include <linux/fs.h>
+#include <sys/ioctl.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include <algorithm>
 #include <cerrno>
+#include <new>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
@@ -91,6 +95,34 @@ absl::Status PosixFile::ZeroFill(uint64_t offset, uint64_t size) {
     size -= piece.size();
   }
   return absl::OkStatus();
+}
+
+absl::Status PosixFile::Allocate(uint64_t offset, uint64_t size) {
+  while (fallocate(fd_, 0, static_cast<off_t>(offset), static_cast<off_t>(size)) != 0) {
+    if (errno == EOPNOTSUPP || errno == ENOSYS || errno == EINVAL || errno == EPERM) return File::Allocate(offset, size);
+    if (errno != EINTR) return FileError(errno, "fallocate", path_);
+  }
+  return Sync();
+}
+
+// Not with SEEK_HOLE, which takes reserved blocks for data once they have been read.
+absl::StatusOr<uint64_t> PosixFile::WrittenSize() const {
+  constexpr uint32_t kExtentsAtOnce = 64;
+  FULMAR_ASSIGN_OR_RETURN(const uint64_t size, Size());
+  for (uint64_t from = 0; from < size;) {
+    alignas(fiemap) char request[sizeof(fiemap) + kExtentsAtOnce * sizeof(fiemap_extent)] = {};
+    fiemap* const map = new (request) fiemap{};
+    map->fm_start = from;
+    map->fm_length = size - from;
+    map->fm_extent_count = kExtentsAtOnce;
+    if (ioctl(fd_, FS_IOC_FIEMAP, map) != 0 || map->fm_mapped_extents == 0) break;
+    for (uint32_t i = 0; i < map->fm_mapped_extents; ++i) {
+      const fiemap_extent& extent = map->fm_extents[i];
+      if ((extent.fe_flags & FIEMAP_EXTENT_UNWRITTEN) != 0) return uint64_t{extent.fe_logical};
+      from = extent.fe_logical + extent.fe_length;
+    }
+  }
+  return size;
 }
 
 absl::StatusOr<uint64_t> PosixFile::Size() const {

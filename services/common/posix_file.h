@@ -22,6 +22,8 @@ class PosixFile final : public File {
   absl::Status Sync() override;
   absl::Status Truncate(uint64_t size) override;
   absl::Status ZeroFill(uint64_t offset, uint64_t size) override;
+  absl::Status Allocate(uint64_t offset, uint64_t size) override;
+  absl::StatusOr<uint64_t> WrittenSize() const override;
   absl::StatusOr<uint64_t> Size() const override;
   const std::string& path() const override { return path_; }
 

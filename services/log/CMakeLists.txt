@@ -45,6 +45,7 @@ fulmar_test(log_test HOT
     log_recovery_test.cc
     log_torture_test.cc
     replicated_log_test.cc
+    reserved_space_test.cc
     scrubber_test.cc
     space_keeper_test.cc
   DEPS fulmar_log_test_node

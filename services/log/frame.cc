@@ -50,6 +50,8 @@ bool ForEachRecord(std::string_view payload, Visit visit) {
     const uint32_t length = Get<uint32_t>(in + kRecLength);
     const uint32_t type = Get<uint32_t>(in + kRecType);
     if (length > payload.size() - offset - kRecordHeaderBytes || type > 0xFF) return false;
+    // Each length would be a cache miss of its own. Neighbours often have the same size, so guess where a later one is.
+    __builtin_prefetch(payload.data() + std::min(offset + 8 * (kRecordHeaderBytes + length), payload.size()));
     visit(RecordView{static_cast<RecordType>(type), static_cast<uint32_t>(offset),
                      payload.substr(offset + kRecordHeaderBytes, length)});
     offset += kRecordHeaderBytes + length;
@@ -153,15 +155,18 @@ void PutRecordHeader(char* out, RecordType type, uint32_t body_bytes) {
   Put<uint32_t>(out + kRecType, static_cast<uint32_t>(type));  // three zero bytes behind it
 }
 
-void SealRecords(char* payload, size_t size, LogPosition position) {
+void SealRecords(char* payload, size_t size, LogPosition position) { SealFirstRecords(payload, size, position, size); }
+
+size_t SealFirstRecords(char* payload, size_t size, LogPosition position, size_t enough) {
   size_t offset = 0;
-  while (offset < size) {
+  while (offset < std::min(size, enough)) {
     const size_t record_bytes = kRecordHeaderBytes + Get<uint32_t>(payload + offset + kRecLength);
     FULMAR_CHECK(offset + record_bytes <= size, absl::StrCat("record at ", offset, " of ", size));
     const LogPosition at{position.value + static_cast<int64_t>(offset)};
     Put<uint32_t>(payload + offset, RecordCrc({payload + offset, record_bytes}, at));
     offset += record_bytes;
   }
+  return offset;
 }
 
 std::optional<RecordView> ParseRecord(std::string_view bytes, LogPosition position) {

@@ -89,6 +89,8 @@ struct RecordView {
 void PutRecordHeader(char* out, RecordType type, uint32_t body_bytes);
 // Fills the checksum of every record of a payload made by PutRecordHeader. `position` is that of the payload's first byte.
 void SealRecords(char* payload, size_t size, LogPosition position);
+// The same for the first records, until they have `enough` bytes. Returns how many bytes they have.
+size_t SealFirstRecords(char* payload, size_t size, LogPosition position, size_t enough);
 // The record at the beginning of `bytes`, its checksum verified against its position. Nullopt: damaged or cut off.
 std::optional<RecordView> ParseRecord(std::string_view bytes, LogPosition position);
 // Splits a payload whose checksum is already known to be right. False: lengths do not add up to `record_count` records.

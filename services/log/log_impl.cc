@@ -278,6 +278,7 @@ void LogImpl::LayOut(const RaftReady& ready, Job& job) {
   for (const RaftEntry& entry : ready.entries)
     frame_bytes += kFrameHeaderBytes +
                    (entry.kind == RaftEntryKind::kConfChange ? entry.conf_change.size() : entry.handle.payload_bytes);
+  space_.OnWrite(frame_bytes);
   // Without a spare the file grows beyond what was prepared: slower, and it happens to Raft's own entries only, and to
   // single records larger than a segment.
   if (!segments_.FitsOpen(frame_bytes) && !segments_.open().empty && space_.has_spare()) {

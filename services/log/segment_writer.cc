@@ -29,6 +29,28 @@ constexpr size_t kLargeBufferBytes = common::BlockBuffer::kHugePageBytes;
 constexpr uint64_t BlockFloor(uint64_t offset) { return offset / common::kBlockBytes * common::kBlockBytes; }
 constexpr uint64_t BlockCeil(uint64_t offset) { return BlockFloor(offset + common::kBlockBytes - 1); }
 
+// Small writes into space that is only reserved are slow, and at their pace a segment lasts long. After so many of them, zeros go ahead.
+constexpr uint64_t kSmallJobsBeforeZeros = 32;
+constexpr uint64_t kZerosAheadBytes = 1 << 20;
+
+// Seals the entry's records if the shard has not, copies the payload to `out` unless that is null, and returns its checksum.
+// It goes in steps that fit into the processor's first cache, so that each byte comes from memory once instead of three times.
+uint32_t SealAndCopy(const Entry& entry, char* out) {
+  constexpr size_t kStepBytes = 12 << 10;
+  const bool seals = entry.kind == EntryKind::kRecords && !entry.sealed;
+  uint32_t crc = 0;
+  for (size_t done = 0; done < entry.payload_bytes;) {
+    char* const from = entry.payload.get() + done;
+    const size_t left = entry.payload_bytes - done;
+    const LogPosition position{entry.payload_begin().value + static_cast<int64_t>(done)};
+    const size_t step = seals ? SealFirstRecords(from, left, position, kStepBytes) : std::min(left, kStepBytes);
+    crc = common::Crc32cExtend(crc, {from, step});
+    if (out != nullptr) std::copy_n(from, step, out + done);
+    done += step;
+  }
+  return crc;
+}
+
 // A full disk is the one thing that may get better by waiting.
 absl::Status FinalUnlessFull(const absl::Status& status) {
   return absl::IsResourceExhausted(status) ? status : Final(status);
@@ -93,7 +115,7 @@ absl::Status SegmentWriter::WriteUnsyncedAgain() {
     const WriteJob again{.entries = unsynced_, .durable_end = unsynced_.front().begin};
     chain_ = unsynced_chain_;
     tail_end_ = 0;
-    Reserve(LayOut(again));
+    LayOut(again);
     FULMAR_RETURN_IF_ERROR(WritePieces(OffsetOf(unsynced_.front().begin)));
   }
   unsynced_lost_ = false;
@@ -109,8 +131,7 @@ bool SegmentWriter::CanWriteAsync(const WriteJob& job) const {
 void SegmentWriter::WriteAsync(const WriteJob& job, common::AsyncFile::Done done) {
   const uint32_t chain = chain_;
   const uint64_t begin = OffsetOf(job.entries.front().begin), bytes = LayOut(job);
-  absl::Span<std::string_view> pieces = absl::MakeSpan(pieces_);
-  const size_t filled = Fill(begin % common::kBlockBytes, pieces);
+  const size_t filled = laid_out_;  // all of it, as it is small
   async_file_->Write(BlockFloor(begin), WholeBlocks(filled),
                      [this, started = clock_.Steady(), end = begin + bytes, filled, bytes, records = job.records, chain, done = std::move(done)](absl::Status status) mutable {
                        if (status.ok()) {
@@ -127,7 +148,20 @@ void SegmentWriter::WriteAsync(const WriteJob& job, common::AsyncFile::Done done
 void SegmentWriter::Opened() {
   tail_end_ = 0;
   async_file_ = async_ == nullptr ? nullptr : async_->Open(SegmentPath(dir_, base_));
-  prepared_bytes_ = async_file_ == nullptr ? 0 : file_->Size().value_or(0);
+  prepared_bytes_ = BlockFloor(file_->WrittenSize().value_or(0));
+  reserved_bytes_ = BlockFloor(file_->Size().value_or(0));
+}
+
+absl::Status SegmentWriter::PrepareAhead(const WriteJob& job) {
+  const uint64_t end = BlockCeil(OffsetOf(job.entries.back().end()));
+  // ZeroFill() syncs, and only Sync() may do that for entries, because it knows what to do after a failure.
+  if (small_jobs_ < kSmallJobsBeforeZeros || end <= prepared_bytes_ || end >= reserved_bytes_ || dirty_since_) return absl::OkStatus();
+  const uint64_t size = std::min(kZerosAheadBytes, reserved_bytes_ - end);
+  absl::Status filled = file_->ZeroFill(end, size);
+  if (filled.ok()) prepared_bytes_ = end + size;
+  if (!absl::IsResourceExhausted(filled)) return filled;
+  reserved_bytes_ = 0;  // the entries may still find space
+  return absl::OkStatus();
 }
 
 absl::Status SegmentWriter::Truncate(const WriteJob::Truncate& truncate) {
@@ -160,6 +194,7 @@ absl::Status SegmentWriter::Truncate(const WriteJob::Truncate& truncate) {
   // Until the next roll the file has no room prepared, and an asynchronous write would wait after all.
   tail_end_ = 0;
   async_file_ = nullptr;
+  prepared_bytes_ = reserved_bytes_ = 0;
   return file_->Sync();
 }
 
@@ -199,18 +234,21 @@ absl::Status SegmentWriter::Roll(WriteJob::Roll& roll) {
 uint64_t SegmentWriter::LayOut(const WriteJob& job) {
   headers_.resize(job.entries.size() * kFrameHeaderBytes);
   pieces_.clear();
-  uint64_t bytes = 0;
-  char* out = headers_.data();
+  const uint64_t begin = OffsetOf(job.entries.front().begin), bytes = OffsetOf(job.entries.back().end()) - begin;
+  small_jobs_ = bytes <= kMostAsyncBytes ? small_jobs_ + 1 : 0;
+  Reserve(bytes);
+  laid_out_ = begin % common::kBlockBytes;
+  char* scratch = headers_.data();
   for (const Entry& entry : job.entries) {
-    // The shard laid the records out; checksums are left to this thread.
-    if (entry.kind == EntryKind::kRecords && !entry.sealed)
-      SealRecords(entry.payload.get(), entry.payload_bytes, entry.payload_begin());
+    const size_t frame_bytes = kFrameHeaderBytes + entry.payload_bytes;
+    const bool fits = pieces_.empty() && laid_out_ + frame_bytes <= blocks_.size();
+    char* const out = fits ? blocks_.data() + laid_out_ : scratch;
     FrameHeader header{.position = entry.begin,
                        .index = entry.index,
                        .term = entry.term,
                        .time_ms = entry.time_ms,
                        .payload_bytes = entry.payload_bytes,
-                       .payload_crc = common::Crc32c(entry.payload_view()),
+                       .payload_crc = SealAndCopy(entry, fits ? out + kFrameHeaderBytes : nullptr),
                        .chain = chain_,
                        .durable_lag = static_cast<uint32_t>(
                            std::min<int64_t>(entry.begin.value - job.durable_end.value,
@@ -219,10 +257,13 @@ uint64_t SegmentWriter::LayOut(const WriteJob& job) {
                        .kind = entry.kind};
     EncodeFrameHeader(header, out);
     chain_ = header.crc;
+    if (fits) {
+      laid_out_ += frame_bytes;
+      continue;
+    }
     pieces_.emplace_back(out, kFrameHeaderBytes);
     if (entry.payload_bytes > 0) pieces_.push_back(entry.payload_view());
-    bytes += kFrameHeaderBytes + entry.payload_bytes;
-    out += kFrameHeaderBytes;
+    scratch += kFrameHeaderBytes;
   }
   return bytes;
 }
@@ -231,9 +272,9 @@ absl::Status SegmentWriter::WriteEntries(const WriteJob& job) {
   if (unsynced_lost_) FULMAR_RETURN_IF_ERROR(WriteUnsyncedAgain());
   // It comes again because its sync found no space: its entries were written just now.
   if (!unsynced_.empty() && job.entries.back().index <= unsynced_.back().index) return absl::OkStatus();
+  FULMAR_RETURN_IF_ERROR(PrepareAhead(job));
   const uint32_t chain = chain_;
   const uint64_t bytes = LayOut(job);
-  Reserve(bytes);
   if (!dirty_since_.has_value()) dirty_since_ = clock_.Steady();  // also when the write fails half way
   if (absl::Status written = WritePieces(OffsetOf(job.entries.front().begin)); !written.ok()) {
     chain_ = chain;  // the job may come again
@@ -251,7 +292,7 @@ absl::Status SegmentWriter::WritePieces(uint64_t offset) {
   tail_end_ = 0;  // until all is written
   absl::Span<std::string_view> pieces = absl::MakeSpan(pieces_);
   uint64_t first = BlockFloor(offset);
-  size_t filled = Fill(offset - first, pieces);
+  size_t filled = Fill(laid_out_, pieces);
   FULMAR_RETURN_IF_ERROR(file_->PWriteBlocks(first, WholeBlocks(filled)));
   while (!pieces.empty()) {
     first += filled;

@@ -81,9 +81,11 @@ class SegmentWriter {
   void ForgetUnsynced();
   // file_ is another one now.
   void Opened();
-  // Puts the frames of `job` into pieces_ and answers how many bytes they are.
+  // Writes zeros into space that is only reserved, after the end of `job`, if writes have been small for a while.
+  absl::Status PrepareAhead(const WriteJob& job);
+  // Puts the frames of `job` into blocks_, after the begun block, as long as they fit, and the others into pieces_. Answers how many bytes they are.
   uint64_t LayOut(const WriteJob& job);
-  // Writes pieces_ at `offset` of the file.
+  // Writes what LayOut() has made at `offset` of the file.
   absl::Status WritePieces(uint64_t offset);
   // Whether blocks_ begins with what the file has of the begun block before `offset`.
   bool KnowsTail(uint64_t offset) const { return offset % common::kBlockBytes == 0 || offset == tail_end_; }
@@ -116,10 +118,13 @@ class SegmentWriter {
   // begun block before tail_end_; 0: it is not.
   common::BlockBuffer blocks_;
   uint64_t tail_end_ = 0;
+  size_t laid_out_ = 0;  // how far LayOut() has filled blocks_
 
   common::AsyncWrites* const async_;
   std::unique_ptr<common::AsyncFile> async_file_;  // the same as file_, or null
-  uint64_t prepared_bytes_ = 0;                    // of file_: up to here blocks are allocated, and a write need not wait for that
+  uint64_t prepared_bytes_ = 0;                    // of file_: up to here blocks have been written before, and a write changes no metadata
+  uint64_t reserved_bytes_ = 0;                    // of file_: up to here it has space
+  uint64_t small_jobs_ = 0;                        // in a row
 
   std::vector<char> headers_;             // scratch
   std::vector<std::string_view> pieces_;  // scratch

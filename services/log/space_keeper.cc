@@ -17,6 +17,10 @@ namespace {
 constexpr absl::Duration kPause = absl::Milliseconds(20);
 constexpr int kPausesBetweenPieces = 10;
 
+// Zeros save each later sync a change of metadata, but double what the disk has to write. With writes of this size,
+// the zeros for one of them take about as long as that change: 0.2 ms at 300 MB/s.
+constexpr uint64_t kLargeWriteBytes = 64 << 10;
+
 }  // namespace
 
 SpaceKeeper::SpaceKeeper(const LogOptions& options, const LogEnv& env, StateMachine& machine,
@@ -62,6 +66,7 @@ SpareFile SpaceKeeper::Take() {
 }
 
 void SpaceKeeper::OnPiece(SpareMaker::Progress progress, int pauses) {
+  if (IsUrgent(progress) && !AreZerosWorthIt()) return maker_->Continue(SpareMaker::Step::kReserveRest);
   if (stopped_ || pauses == kPausesBetweenPieces || IsUrgent(progress)) return maker_->Continue();
   piece_timer_ = env_.shard.After(kPause, Guarded([this, progress, pauses] {
                                     piece_timer_ = 0;
@@ -79,6 +84,11 @@ bool SpaceKeeper::IsUrgent(SpareMaker::Progress progress) const {
   const uint64_t used = static_cast<uint64_t>(open.end.value - open.header.base.value);
   const uint64_t room = open.header.file_bytes > used ? open.header.file_bytes - used : 0;
   return room < progress.file_bytes - progress.written + std::min(used, open.header.file_bytes / 4);
+}
+
+// They are not if writes are large, or if the log would soon have to wait for them.
+bool SpaceKeeper::AreZerosWorthIt() const {
+  return usual_write_bytes_ < kLargeWriteBytes && segments_.FitsOpen(segments_.open().header.file_bytes / 8);
 }
 
 void SpaceKeeper::OnMade(absl::StatusOr<SpareFile> spare) {

@@ -34,6 +34,8 @@ class SpaceKeeper : private OwnedTasks {
 
   // Has a spare made if one is missing.
   void Maintain();
+  // The log writes so many bytes at once.
+  void OnWrite(uint64_t bytes) { usual_write_bytes_ = (15 * usual_write_bytes_ + bytes) / 16; }
   bool has_spare() const { return !spares_.empty(); }
   // Whether an entry of so many bytes, with its header, fits into the next segment.
   bool FitsSpare(uint64_t frame_bytes) const {
@@ -65,6 +67,7 @@ class SpaceKeeper : private OwnedTasks {
   // After a piece, and after each of the `pauses` that follow it.
   void OnPiece(SpareMaker::Progress progress, int pauses = 0);
   bool IsUrgent(SpareMaker::Progress progress) const;
+  bool AreZerosWorthIt() const;
   void OnMade(absl::StatusOr<SpareFile> spare);
   void SetExhausted(bool exhausted);
   void RetryLater();
@@ -83,6 +86,7 @@ class SpaceKeeper : private OwnedTasks {
   uint64_t next_spare_number_;
   std::shared_ptr<SpareMaker> maker_;
   common::Executor::TimerId piece_timer_ = 0;  // until the next piece
+  uint64_t usual_write_bytes_ = 0;             // a moving average
   bool exhausted_ = false;
   bool looked_ = false;  // for space
   common::Executor::TimerId retry_timer_ = 0;

@@ -21,14 +21,14 @@ void SpareMaker::Start(OnPiece on_piece, Done done) {
   Continue();
 }
 
-void SpareMaker::Continue() {
-  executor_.Post([self = shared_from_this()] { self->RunPiece(); });
+void SpareMaker::Continue(Step step) {
+  executor_.Post([self = shared_from_this(), step] { self->RunPiece(step); });
 }
 
-void SpareMaker::RunPiece() {
+void SpareMaker::RunPiece(Step step) {
   absl::Status status = cancelled_.load(std::memory_order_relaxed) ? absl::CancelledError("stopping") : absl::OkStatus();
   if (status.ok() && file_ == nullptr) status = Begin();
-  if (status.ok()) status = WritePiece();
+  if (status.ok()) status = step == Step::kReserveRest ? ReserveRest() : WritePiece();
   if (!status.ok() || written_ == spare_.file_bytes) return Finish(std::move(status));
   on_piece_({written_, spare_.file_bytes});
 }
@@ -52,6 +52,13 @@ absl::Status SpareMaker::WritePiece() {
   FULMAR_RETURN_IF_ERROR(file_->ZeroFill(written_, size));
   written_ += size;
   return absl::OkStatus();
+}
+
+absl::Status SpareMaker::ReserveRest() {
+  absl::Status reserved = file_->Allocate(written_, spare_.file_bytes - written_);
+  if (absl::IsUnimplemented(reserved)) return WritePiece();
+  if (reserved.ok()) written_ = spare_.file_bytes;
+  return reserved;
 }
 
 void SpareMaker::Finish(absl::Status status) {

@@ -18,7 +18,7 @@ namespace fulmar::log {
 
 // Prepares one spare segment file: zeros written and synced, a piece at a time, so that reads which wait on the same
 // executor (and the log's own syncs on the same disk) get their turn in between. Whoever asked for it says after each piece
-// when to go on. On a disk that is nearly full, or small, the file is made smaller, down to `min_bytes`.
+// when to go on, or that the rest is only to be reserved. On a disk that is nearly full, or small, the file is made smaller, down to `min_bytes`.
 // Lives until its last piece ran: each task holds it.
 class SpareMaker : public std::enable_shared_from_this<SpareMaker> {
  public:
@@ -37,15 +37,17 @@ class SpareMaker : public std::enable_shared_from_this<SpareMaker> {
   // `done` runs once on the executor, when the file is durable under its name (SparePath).
   // Errors: ResourceExhausted (not enough space; nothing of the file remains), Cancelled, as Files.
   void Start(OnPiece on_piece, Done done);
-  // Any thread; once for each call of `on_piece`.
-  void Continue();
+  // Any thread; once for each call of `on_piece`. Where the file system cannot reserve space, kReserveRest writes the next piece, too.
+  enum class Step : uint8_t { kWritePiece, kReserveRest };
+  void Continue(Step step = Step::kWritePiece);
   // Any thread. Ends the work at the next piece, so an outstanding Continue() is still to be called.
   void Cancel() { cancelled_.store(true, std::memory_order_relaxed); }
 
  private:
-  void RunPiece();
+  void RunPiece(Step step);
   absl::Status Begin();
   absl::Status WritePiece();
+  absl::Status ReserveRest();
   void Finish(absl::Status status);
 
   common::Files& files_;

@@ -96,6 +96,21 @@ class SimFile final : public common::File {
     return SyncLocked();
   }
 
+  absl::Status Allocate(uint64_t offset, uint64_t size) override {
+    absl::MutexLock lock(&files_.mutex_);
+    FULMAR_RETURN_IF_ERROR(Alive());
+    FULMAR_RETURN_IF_ERROR(Writable("fallocate"));
+    FULMAR_RETURN_IF_ERROR(files_.NeedSpace(*inode_, offset + size, 0, path_));
+    inode_->Allocate(offset + size);
+    return SyncLocked();
+  }
+
+  absl::StatusOr<uint64_t> WrittenSize() const override {
+    absl::MutexLock lock(&files_.mutex_);
+    FULMAR_RETURN_IF_ERROR(Alive());
+    return inode_->written_size();
+  }
+
   absl::StatusOr<uint64_t> Size() const override {
     absl::MutexLock lock(&files_.mutex_);
     FULMAR_RETURN_IF_ERROR(Alive());

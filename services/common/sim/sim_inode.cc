@@ -21,6 +21,12 @@ void SimInode::Write(uint64_t offset, std::string_view data) {
   if (end > current_.size()) Resize(end);
   std::memcpy(current_.data() + offset, data.data(), data.size());
   AddRange(dirty_, offset, end);
+  if (offset <= unwritten_from_) unwritten_from_ = std::max(unwritten_from_, end);
+}
+
+void SimInode::Allocate(uint64_t size) {
+  unwritten_from_ = written_size();
+  Resize(std::max<uint64_t>(size, current_.size()));
 }
 
 void SimInode::Resize(uint64_t size) {

@@ -1,6 +1,7 @@
 #ifndef FULMAR_COMMON_SIM_SIM_INODE_H_
 #define FULMAR_COMMON_SIM_SIM_INODE_H_
 
+#include <algorithm>
 #include <cstdint>
 #include <map>
 #include <string>
@@ -18,6 +19,9 @@ class SimInode {
 
   void Write(uint64_t offset, std::string_view data);
   void Resize(uint64_t size);
+  // Grows to `size` with space that is only reserved.
+  void Allocate(uint64_t size);
+  uint64_t written_size() const { return std::min<uint64_t>(unwritten_from_, current_.size()); }
   // What was written since the last one is on the disk.
   void Sync();
   // The kernel has tried and given up: those bytes are no longer on their way to the disk.
@@ -40,6 +44,7 @@ class SimInode {
   std::string durable_;
   Ranges dirty_;            // to be written by the next Sync()
   Ranges given_up_;         // differ from the disk, but a failed sync has made them look clean
+  uint64_t unwritten_from_ = UINT64_MAX;
   bool resized_ = false;    // the size of current_ is not durable
 };
 
