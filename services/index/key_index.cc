@@ -2,8 +2,10 @@
 
 #include <algorithm>
 #include <array>
+#include <bit>
 #include <iterator>
 #include <memory>
+#include <numeric>
 #include <optional>
 #include <string_view>
 
@@ -68,11 +70,9 @@ absl::StatusOr<int64_t> FirstBlockNotBefore(KvStore::Iterator& it, int64_t low, 
 
 }  // namespace
 
-void KeyIndex::Write(const Item& item, std::string& out) {
-  char bytes[kItemBytes];
-  const uint32_t fields[] = {item.hash, item.offset, item.length};
-  for (size_t i = 0; i < kItemBytes; ++i) bytes[i] = static_cast<char>(fields[i / 4] >> (8 * (i % 4)));
-  out.append(bytes, kItemBytes);
+std::string_view KeyIndex::BytesOf(std::span<const Item> items) {
+  static_assert(sizeof(Item) == kItemBytes && std::endian::native == std::endian::little, "items are stored as they lie in memory");
+  return {reinterpret_cast<const char*>(items.data()), items.size_bytes()};
 }
 
 absl::Status KeyIndex::Read(std::string_view bytes, std::vector<Item>& out) {
@@ -114,10 +114,11 @@ void KeyIndex::EndEntry(int64_t time_ms, KvBatch& batch) {
     std::string row;
     row.reserve(8 + (pending_.size() - i) * kItemBytes);
     ByteWriter(row).I64(time_ms);
+    const size_t known = open_.size();
     for (; i < pending_.size() && pending_[i].record.value < begin + block_bytes_; ++i) {
       open_.push_back({pending_[i].hash, static_cast<uint32_t>(pending_[i].record.value - begin), pending_[i].length});
-      Write(open_.back(), row);
     }
+    row.append(BytesOf(std::span(open_).subspan(known)));
     batch.Put(OpenKey(first), row);
   }
   pending_.clear();
@@ -127,11 +128,13 @@ void KeyIndex::Close(KvBatch& batch) {
   if (open_.empty()) return;
   std::array<uint32_t, kBuckets> counts{};
   for (const Item& item : open_) ++counts[BucketOf(item.hash)];
-  std::array<std::string, kBuckets> values;
-  for (size_t bucket = 0; bucket < kBuckets; ++bucket) values[bucket].reserve(counts[bucket] * kItemBytes);
-  for (const Item& item : open_) Write(item, values[BucketOf(item.hash)]);
+  std::array<uint32_t, kBuckets> ends{};  // of what each bucket has so far in `sorted`
+  std::exclusive_scan(counts.begin(), counts.end(), ends.begin(), 0u);
+  std::vector<Item> sorted(open_.size());
+  for (const Item& item : open_) sorted[ends[BucketOf(item.hash)]++] = item;
   for (size_t bucket = 0; bucket < kBuckets; ++bucket) {
-    if (!values[bucket].empty()) batch.Put(BucketKey(static_cast<uint8_t>(bucket), open_block_), values[bucket]);
+    const auto items = std::span(sorted).first(ends[bucket]).last(counts[bucket]);
+    if (!items.empty()) batch.Put(BucketKey(static_cast<uint8_t>(bucket), open_block_), BytesOf(items));
   }
   std::string time;
   ByteWriter(time).I64(open_time_ms_);
@@ -183,9 +186,7 @@ void KeyIndex::TrimClosed(int64_t block, uint32_t below, KvBatch& batch) {
     }
     empty = false;
     if (items.size() == before) continue;
-    std::string left;
-    for (const Item& item : items) Write(item, left);
-    batch.Put(key, left);
+    batch.Put(key, BytesOf(items));
   }
   if (empty) batch.Delete(TimeKey(block));
 }

@@ -3,7 +3,9 @@
 
 #include <cstdint>
 #include <limits>
+#include <span>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "absl/status/status.h"
@@ -77,7 +79,7 @@ class KeyIndex {
   struct Item {
     uint32_t hash, offset, length;
   };
-  static void Write(const Item& item, std::string& out);
+  static std::string_view BytesOf(std::span<const Item> items);
   static absl::Status Read(std::string_view bytes, std::vector<Item>& out);
   void Close(KvBatch& batch);
   void TrimClosed(int64_t block, uint32_t below, KvBatch& batch);
