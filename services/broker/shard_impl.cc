@@ -64,7 +64,7 @@ ShardImpl::~ShardImpl() = default;
 
 absl::Status ShardImpl::OpenLog() {
   // A damaged index keeps the process from serving, not from starting: it says in its health what to do, instead of ending again and again.
-  context_.state.ReportDamage(context_.state.Load());
+  LoadIndex();
   log::LogOptions options = context_.options.log;
   if (options.shard_name.empty()) options.shard_name = context_.options.name;
   FULMAR_ASSIGN_OR_RETURN(log_, log::ReplicatedLog::Open(std::move(options), context_.env, *this,
@@ -78,6 +78,7 @@ absl::Status ShardImpl::OpenLog() {
 void ShardImpl::Start() {
   context_.Post([this] {
     SweepClients();
+    if (context_.options.index_format > index::kFirstIndexFormat) TendIndexFormat(/*refused_for=*/0);
     log_->Start();
   });
 }

@@ -151,6 +151,7 @@ class ShardImpl final : public Shard, private log::StateMachine {
   void OnLeaderBegin(LogPosition begin) override;
   void Forget(absl::AnyInvocable<void() &&> done) override;
   std::unique_ptr<log::StoreReader> ReadStore() override;
+  uint32_t NewestStoreFormat() const override;
   std::unique_ptr<log::StoreWriter> WriteStore() override;
   void OnStoreWritten(LogIndex applied) override;
   absl::Status TakesUserRecords() const override;
@@ -198,6 +199,9 @@ class ShardImpl final : public Shard, private log::StateMachine {
   // The other replica that is known to lead, while this one does not; 0: none.
   uint64_t LeaderElsewhere() const;
   void ExpireDedup();
+  void LoadIndex();
+  // Gives the index the format of the options once all replicas take it. `refused_for`: the replica that the last warning named.
+  void TendIndexFormat(uint64_t refused_for);
   void FinishStop();
   // Everything that runs or waits while it serves. Receives and pulls are told `to_polls`.
   void EndWork(const absl::Status& why, const absl::Status& to_polls);

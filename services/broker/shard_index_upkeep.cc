@@ -1,9 +1,11 @@
 // How ShardImpl flushes, trims, copies and replaces its index, and reports damage.
+#include <optional>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
 #include "services/broker/shard_impl.h"
 #include "services/common/errors.h"
+#include "services/common/log.h"
 #include "services/index/clear_store.h"
 #include "services/index/store_copy.h"
 #include "services/log/frame.h"
@@ -101,7 +103,37 @@ void ShardImpl::Forget(absl::AnyInvocable<void() &&> done) {
 void ShardImpl::LoadAnew() {
   context_.ForgetState();
   changes_.Clear();
+  LoadIndex();
+}
+
+// A new index need not wait for the other replicas, because each gets its copy in a format that it takes.
+void ShardImpl::LoadIndex() {
   context_.state.ReportDamage(context_.state.Load());
+  if (context_.state.applied().index.value == 0) context_.state.RaiseIndexFormat(NewestStoreFormat());
+}
+
+uint32_t ShardImpl::NewestStoreFormat() const {
+  return context_.options.index_format == 0 ? index::kNewestIndexFormat : context_.options.index_format;
+}
+
+// An upgrade that has not reached all replicas may be taken back, and the older version would then have to rebuild
+// the index. This goes on after the change, because a copy from the leader can bring the older format back.
+void ShardImpl::TendIndexFormat(uint64_t refused_for) {
+  if (phase_ == Phase::kStopping || phase_ == Phase::kStopped) return;
+  const uint32_t wanted = context_.options.index_format;
+  if (context_.state.index_format() < wanted && !forgetting_ && context_.state.damage().ok()) {
+    const std::optional<uint64_t> older = log_->Replicas().older_replica;
+    if (older == 0u) {
+      context_.state.RaiseIndexFormat(wanted);
+      FULMAR_LOG(kInfo, "index_format_raised", {{"shard", context_.options.name}, {"format", wanted}});
+    } else if (older.has_value() && std::exchange(refused_for, *older) != *older) {
+      const std::string why = absl::StrCat("replica ", *older, " has not said that it takes format ", wanted,
+                                           ": it is away, has an older version, or a lower broker.index.format. "
+                                           "The index keeps its format until all replicas take the new one");
+      FULMAR_LOG(kWarn, "index_format_refused", {{"shard", context_.options.name}, {"why", why}});
+    }
+  }
+  context_.After(absl::Seconds(1), [this, refused_for] { TendIndexFormat(refused_for); });
 }
 
 // A damaged index stays behind the log, which goes on: nobody may have a copy of it.

@@ -7,6 +7,7 @@
 #include "services/common/log.h"
 #include "services/common/status.h"
 #include "services/fulmar/client_memory.h"
+#include "services/index/first_format.h"
 #include "services/index/keys.h"
 #include "services/log/begin_note.h"
 #include "services/log/segment_names.h"
@@ -162,6 +163,7 @@ broker::ShardOptions ShardOptionsOf(const ProcessOptions& options) {
   out.retention_time = in.retention_time;
   out.retention_bytes = static_cast<uint64_t>(in.retention_bytes);
   out.retention_check_interval = in.retention_check_interval;
+  out.index_format = in.index_format == "auto" ? 0 : in.index_format == "1" ? index::kFirstIndexFormat : index::kIndexFormatWithRuns;
   out.trace_bytes = static_cast<uint64_t>(in.trace_bytes);
   return out;
 }
@@ -247,6 +249,11 @@ absl::StatusOr<std::unique_ptr<BrokerNode>> BrokerNode::Open(const ProcessOption
   FULMAR_RETURN_IF_ERROR(Annotate(CheckCount(replicas, shard_options.log.dir, machine.files), "broker.replicas"));
   FULMAR_RETURN_IF_ERROR(CheckNotInUse(shard_options.log.dir, options.server.data, machine.files));
   FULMAR_RETURN_IF_ERROR(OpenIndex(index_options, machine, threads.background, node->kv_));
+  if (shard_options.index_format == index::kFirstIndexFormat) {
+    absl::Status converted = index::ConvertToFirstFormat(*node->kv_);
+    if (IsDamage(converted)) converted = OpenAnew(index_options, converted, threads.background, node->kv_);
+    FULMAR_RETURN_IF_ERROR(Annotate(converted, absl::StrCat("broker.index.format: convert the index in ", index_options.dir)));
+  }
   replicas.AddTo(shard_options.log);
   FULMAR_RETURN_IF_ERROR(machine.files.MakeDirs(shard_options.log.dir));
   const auto open = [&]() -> absl::Status {
@@ -256,6 +263,7 @@ absl::StatusOr<std::unique_ptr<BrokerNode>> BrokerNode::Open(const ProcessOption
                         *node->kv_, progress, definitions, &node->shard_metrics_});
     if (!shard.ok()) return Annotate(shard.status(), absl::StrCat("shard '", shard_options.name, "'"));
     node->shard_ = *std::move(shard);
+    FULMAR_LOG(kInfo, "index_opened", {{"shard", shard_options.name}, {"format", index::ReadIndexFormat(*node->kv_)}});
     log::StartBeginNote(machine.files, shard_options.log.dir);
     return absl::OkStatus();
   };

@@ -228,6 +228,9 @@ FULMAR_OPTIONS(RegistryOptions, "registry", "", REGISTRY_OPTIONS);
          "Disk space for the history of messages (fulmarctl message trace), about 40 bytes for a message that is sent, delivered "  \
          "and acknowledged. The oldest entries are deleted. 0: no history.")                                                        \
   OPTION(int64_t, index_memtable_bytes, 32_MiB, Between(1_MiB, 1024_MiB), kRestart, "Write buffer of the index (RocksDB).")         \
+  OPTION(std::string, index_format, "auto", OneOf("auto", "1", "2"), kRestart,                                                      \
+         "Format of the index. 2 needs less CPU, but older versions must rebuild it from the log. auto: a new index gets 2, and "   \
+         "an existing one keeps its format. 2: it changes as soon as all replicas take that format. 1: it is converted back.")      \
   OPTION(int64_t, index_block_cache_bytes, 32_MiB, Between(1_MiB, 65536_MiB), kRestart, "Read cache of the index.")
 FULMAR_OPTIONS(BrokerOptions, "broker", "replica log receive delay quota client progress transaction retention disk tier trace index", BROKER_OPTIONS);
 

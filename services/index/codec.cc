@@ -16,8 +16,6 @@ void ByteWriter::String(std::string_view value) {
   out_.append(value);
 }
 
-uint8_t ByteReader::U8() { return Fixed<uint8_t>(); }
-
 uint64_t ByteReader::Varint() {
   uint64_t value = 0;
   for (int shift = 0; shift < 64; shift += 7) {

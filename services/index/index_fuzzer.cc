@@ -3,14 +3,33 @@
 #include <cstddef>
 #include <cstdint>
 #include <string_view>
+#include <vector>
 
 #include "services/common/status.h"
 #include "services/index/definitions.h"
 #include "services/index/keys.h"
 #include "services/index/progress.h"
 #include "services/index/queue_index.h"
+#include "services/index/queue_rows.h"
 
-using namespace fulmar::index;  // NOLINT: this file is one function
+using namespace fulmar::index;  // NOLINT: this file is one target
+
+static void CheckRow(std::string_view key, std::string_view value) {
+  std::vector<QueueEntry> entries;
+  const auto keep = [&entries](const QueueEntry& entry) {
+    entries.push_back(entry);
+    return true;
+  };
+  if (!ForEachEntryOfRow(key, value, keep).ok()) return;
+  const std::vector<QueueEntry> first = entries;
+  KvBatch batch;
+  RowPacker packer(batch, kIndexFormatWithRuns);
+  for (const QueueEntry& entry : first) packer.Add({}, entry);
+  packer.EndRow();
+  FULMAR_CHECK(batch.ops().size() == 1);
+  entries.clear();
+  FULMAR_CHECK(ForEachEntryOfRow(batch.ops()[0].key, batch.ops()[0].value, keep).ok() && entries == first);
+}
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   if (size == 0) return 0;
@@ -31,6 +50,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
       break;
     case 3:
       if (bytes.size() < kQueueEntryKeyBytes) break;
+      CheckRow(bytes.substr(0, kQueueEntryKeyBytes), bytes.substr(kQueueEntryKeyBytes));
       if (auto entry = DecodeQueueEntry(bytes.substr(0, kQueueEntryKeyBytes), bytes.substr(kQueueEntryKeyBytes)); entry.ok()) {
         FULMAR_CHECK(EncodeQueueEntry(*entry) == bytes.substr(kQueueEntryKeyBytes));
       }

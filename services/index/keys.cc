@@ -45,7 +45,9 @@ std::string QueueEntryKey(QueueId queue, int64_t offset) {
 }
 
 std::string MessageGroupKey(QueueId queue, uint64_t group, int64_t offset) {
-  std::string key = WithQueue(Kind('o'), queue);
+  std::string key = Kind('o');
+  key.reserve(kQueueEntryKeyBytes + sizeof group);
+  key = WithQueue(std::move(key), queue);
   AppendBigEndian64(key, group);
   AppendBigEndian64(key, static_cast<uint64_t>(offset));
   return key;
@@ -125,19 +127,33 @@ log::AppliedPoint ReadApplied(const KvStore& kv) { return AppliedOrNothing(kv.Ge
 log::AppliedPoint ReadDurableApplied(const KvStore& kv) { return AppliedOrNothing(kv.GetDurable(kAppliedKey)); }
 void PutApplied(KvBatch& batch, const log::AppliedPoint& point) { batch.Put(kAppliedKey, EncodeApplied(point)); }
 
+std::string EncodeIndexFormat(uint32_t format) {
+  std::string bytes;
+  ByteWriter(bytes).U32(format);
+  return bytes;
+}
+
+uint32_t DecodeIndexFormat(std::string_view bytes) {
+  const uint32_t format = ByteReader(bytes).U32();
+  return bytes.size() == sizeof format && format <= kNewestIndexFormat ? format : 0;
+}
+
+uint32_t ReadIndexFormat(const KvStore& kv) { return DecodeIndexFormat(kv.Get(kFormatKey).value_or("")); }
+
+void StampIndexFormat(KvStore& kv, uint32_t format) {
+  KvBatch batch;
+  batch.Put(kFormatKey, EncodeIndexFormat(format));
+  kv.Write(batch);
+}
+
 absl::Status CheckIndexFormat(KvStore& kv) {
-  std::string expected;
-  ByteWriter(expected).U32(kIndexFormat);
-  const std::optional<std::string> found = kv.Get(kFormatKey);
-  if (found == expected) return absl::OkStatus();
-  if (!found && !kv.Get(kAppliedKey)) {
-    KvBatch batch;
-    batch.Put(kFormatKey, expected);
-    kv.Write(batch);
+  if (ReadIndexFormat(kv) != 0) return absl::OkStatus();
+  if (!kv.Get(kFormatKey) && !kv.Get(kAppliedKey)) {
+    StampIndexFormat(kv, kFirstIndexFormat);
     return absl::OkStatus();
   }
   return absl::FailedPreconditionError(
-      absl::StrCat("the index has another format than ", kIndexFormat, ": it has to be rebuilt from the log"));
+      absl::StrCat("the index has another format than ", kFirstIndexFormat, " to ", kNewestIndexFormat, ": it has to be rebuilt from the log"));
 }
 
 std::string EncodeStored(LogPosition position, std::string_view body) {

@@ -18,11 +18,12 @@
 //
 //   bytes of the key                                          value
 //   'a'                                                       applied point: index u64 | term u64 | position u64
-//   'f'                                                       format: u32, kIndexFormat
+//   'f'                                                       format: u32
 //   'q' topic_id u32 | queue u32 | offset u64                 queue entry: position u64 | length u32 | tag hash u32 | store time i64 ms
 //                                                             | id i64, only of a message that was held: its body lies where 'w' 'i' says
 //                                                             | group u64, only with a message group; then the id (or 0) is there, too
 //                                                             | position of its copy u64, only of a carried message; then id and group (or 0) are there
+//                                                             Or, in format 2, a run of entries that ends with this offset; see index/queue_rows.h
 //   'r' topic_id u32 | queue u32                              stored: nothing; the queue has carried messages, the newest copy lies there
 //   'o' topic_id u32 | queue u32 | group u64 | offset u64     nothing; the messages of one message group in the order of the queue
 //   'c' topic_id u32 | queue u32                              stored: next offset i64 | minimum offset i64
@@ -52,7 +53,8 @@
 // position is removed, the value is appended again at the head of the log.
 namespace fulmar::index {
 
-inline constexpr uint32_t kIndexFormat = 1;
+// An index of format 1 is a valid one of format 2, so it only needs a new stamp. The offset service's index always has format 1.
+inline constexpr uint32_t kFirstIndexFormat = 1, kIndexFormatWithRuns = 2, kNewestIndexFormat = kIndexFormatWithRuns;
 
 // One queue of one topic; topic ids are never reused, so a queue's number space belongs to one life of its topic.
 struct QueueId {
@@ -102,7 +104,12 @@ log::AppliedPoint ReadDurableApplied(const KvStore& kv);
 // Every batch that applies an entry ends with this.
 void PutApplied(KvBatch& batch, const log::AppliedPoint& point);
 
-// OK for an empty store (which is stamped) and one of this format. FailedPrecondition: of another format; the caller
+std::string EncodeIndexFormat(uint32_t format);
+// Both return 0 for anything but a format that this version knows.
+uint32_t DecodeIndexFormat(std::string_view bytes);
+uint32_t ReadIndexFormat(const KvStore& kv);
+void StampIndexFormat(KvStore& kv, uint32_t format);
+// OK for an empty store (which is stamped with format 1) and one of a known format. FailedPrecondition: of another format; the caller
 // removes it and lets the log fill a new one.
 absl::Status CheckIndexFormat(KvStore& kv);
 

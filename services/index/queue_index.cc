@@ -6,6 +6,7 @@
 #include "absl/strings/str_cat.h"
 #include "services/common/status.h"
 #include "services/index/codec.h"
+#include "services/index/queue_rows.h"
 
 namespace fulmar::index {
 
@@ -50,6 +51,10 @@ absl::StatusOr<QueueEntry> DecodeQueueEntry(std::string_view key, std::string_vi
 
 void QueueIndex::Append(KvBatch& batch, QueueId queue, const QueueEntry& entry) {
   batch.Put(QueueEntryKey(queue, entry.offset), EncodeQueueEntry(entry));
+  PutGroup(batch, queue, entry);
+}
+
+void QueueIndex::PutGroup(KvBatch& batch, QueueId queue, const QueueEntry& entry) {
   if (entry.group != 0) batch.Put(MessageGroupKey(queue, entry.group, entry.offset), {});
 }
 
@@ -85,11 +90,6 @@ void QueueIndex::Trim(KvBatch& batch, QueueId queue, int64_t from, int64_t to) {
   if (from < to) batch.DeleteRange(QueueEntryKey(queue, from), QueueEntryKey(queue, to));
 }
 
-void QueueIndex::Forget(KvBatch& batch, QueueId queue, const QueueEntry& entry) {
-  batch.Delete(QueueEntryKey(queue, entry.offset));
-  ForgetGroup(batch, queue, entry);
-}
-
 void QueueIndex::Remove(KvBatch& batch, QueueId queue) {
   const std::string prefix = QueueEntryKey(queue, 0).substr(0, kQueueEntryPrefixBytes);
   batch.DeleteRange(prefix, PrefixEnd(prefix));
@@ -104,10 +104,16 @@ absl::StatusOr<std::vector<QueueEntry>> QueueIndex::Read(QueueId queue, int64_t 
   from = std::max<int64_t>(from, 0);
   if (from >= to || max == 0) return entries;
   entries.reserve(std::min<size_t>(max, static_cast<size_t>(to - from)));
-  const auto it = kv_.Scan(QueueEntryKey(queue, from), QueueEntryKey(queue, to));
-  for (; entries.size() < max && it->Valid(); it->Next()) {
-    FULMAR_ASSIGN_OR_RETURN(const QueueEntry entry, DecodeQueueEntry(it->key(), it->value()));
-    entries.push_back(entry);
+  bool more = true;
+  const auto take = [&](const QueueEntry& entry) {
+    if (entry.offset >= from && entry.offset < to) entries.push_back(entry);
+    more = entries.size() < max && entry.offset < to - 1;
+    return more;
+  };
+  const auto it = kv_.Scan(QueueEntryKey(queue, from), EndOfRowsBelow(queue, to));
+  for (; it->Valid(); it->Next()) {
+    FULMAR_RETURN_IF_ERROR(ForEachEntryOfRow(it->key(), it->value(), take));
+    if (!more) break;
   }
   FULMAR_RETURN_IF_ERROR(it->status());
   return entries;
@@ -119,30 +125,30 @@ absl::StatusOr<int64_t> QueueIndex::FirstNotBelow(QueueId queue, const QueueCoun
                                                   IsBelow is_below) const {
   int64_t low = counters.min, high = counters.next;  // the answer lies in [low, high]
   if (low >= high) return counters.next;
-  const auto it = kv_.Scan(QueueEntryKey(queue, low), QueueEntryKey(queue, high));
+  const auto it = kv_.Scan(QueueEntryKey(queue, low), EndOfRowsBelow(queue, high));
+  const auto first_from = [&](int64_t offset) -> absl::StatusOr<std::optional<QueueEntry>> {
+    std::optional<QueueEntry> first;
+    const auto take = [&](const QueueEntry& entry) {
+      if (entry.offset >= offset && entry.offset < counters.next) first = entry;
+      return entry.offset < offset;
+    };
+    it->Seek(QueueEntryKey(queue, offset));
+    // Without the status, retention would take an unreadable queue for an empty one.
+    FULMAR_RETURN_IF_ERROR(it->Valid() ? ForEachEntryOfRow(it->key(), it->value(), take) : it->status());
+    return first;
+  };
   while (low < high) {
     const int64_t middle = low + (high - low) / 2;
-    it->Seek(QueueEntryKey(queue, middle));
-    if (!it->Valid()) {
-      FULMAR_RETURN_IF_ERROR(it->status());
-      high = middle;
-      continue;
-    }
-    FULMAR_ASSIGN_OR_RETURN(const QueueEntry entry, DecodeQueueEntry(it->key(), it->value()));
-    if (is_below(entry)) {
-      low = entry.offset + 1;
+    FULMAR_ASSIGN_OR_RETURN(const std::optional<QueueEntry> entry, first_from(middle));
+    if (entry && is_below(*entry)) {
+      low = entry->offset + 1;
     } else {
       high = middle;
     }
   }
   // `low` may be a hole; the answer is the offset of an entry.
-  it->Seek(QueueEntryKey(queue, low));
-  if (!it->Valid()) {
-    FULMAR_RETURN_IF_ERROR(it->status());  // else retention would take an unreadable queue for an empty one
-    return counters.next;
-  }
-  FULMAR_ASSIGN_OR_RETURN(const QueueEntry entry, DecodeQueueEntry(it->key(), it->value()));
-  return entry.offset;
+  FULMAR_ASSIGN_OR_RETURN(const std::optional<QueueEntry> entry, first_from(low));
+  return entry ? entry->offset : counters.next;
 }
 
 absl::StatusOr<int64_t> QueueIndex::FindByTime(QueueId queue, const QueueCounters& counters, absl::Time time) const {

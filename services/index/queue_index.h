@@ -38,22 +38,23 @@ absl::StatusOr<QueueEntry> DecodeQueueEntry(std::string_view key, std::string_vi
 
 // The queues of one shard as they lie in its index: one entry per message, positions and store times growing with the offset.
 // Borrows: the store. Threads: reads from any; the static functions only fill a batch.
-// Cost:    Append about 1 µs with RocksKv, Read 5 µs + 0.3 µs per entry: the newest entries are better kept by the caller.
+// Cost:    Read takes 5 µs + 0.3 µs per row (queue_rows.h) with RocksKv: the newest entries are better kept by the caller.
 class QueueIndex {
  public:
   explicit QueueIndex(const KvStore& kv) : kv_(kv) {}
 
+  // Gives a new entry a row of its own. A shard writes through QueueWriter, which makes runs.
   static void Append(KvBatch& batch, QueueId queue, const QueueEntry& entry);
   static void PutCounters(KvBatch& batch, QueueId queue, const QueueCounters& counters, LogPosition newest_record);
   // Forgets the entries of [from, to). Of entries with a message group the caller forgets the other row, too (ForgetGroup).
+  // `from` is the first of the queue. A run that reaches `to` stays whole, until a call covers its last offset.
   static void Trim(KvBatch& batch, QueueId queue, int64_t from, int64_t to);
-  // Forgets one entry, of which offset and group count.
-  static void Forget(KvBatch& batch, QueueId queue, const QueueEntry& entry);
   // Forgets entries and counters: the topic is gone.
   static void Remove(KvBatch& batch, QueueId queue);
 
   // Queues that have messages with message groups.
   std::vector<QueueId> QueuesWithGroups() const;
+  static void PutGroup(KvBatch& batch, QueueId queue, const QueueEntry& entry);
   static void ForgetGroup(KvBatch& batch, QueueId queue, const QueueEntry& entry);
   // Messages of one message group with offsets in [from, to), ascending, until `visit` says false.
   void ForEachOfGroup(QueueId queue, uint64_t group, int64_t from, int64_t to, absl::FunctionRef<bool(int64_t offset)> visit) const;

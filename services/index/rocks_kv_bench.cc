@@ -5,6 +5,7 @@
 #include "benchmark/benchmark.h"
 #include "services/index/manual_executor.h"
 #include "services/index/queue_index.h"
+#include "services/index/queue_writer.h"
 #include "services/index/rocks_kv.h"
 #include "services/index/temp_dir.h"
 
@@ -16,10 +17,12 @@ namespace {
 void AppendEntry(KvStore& kv, int64_t messages, int64_t& next) {
   constexpr int kQueues = 64;
   KvBatch batch;
+  QueueWriter writer(kv, batch);
   for (int64_t i = 0; i < messages; ++i, ++next) {
-    QueueIndex::Append(batch, {1, static_cast<int32_t>(next % kQueues)},
-                       {.offset = next / kQueues, .position = {next * 1100}, .length = 1024, .store_time_ms = next});
+    writer.Append({1, static_cast<int32_t>(next % kQueues)},
+                  {.offset = next / kQueues, .position = {next * 1100}, .length = 1024, .store_time_ms = next});
   }
+  writer.Finish(kNewestIndexFormat).IgnoreError();  // only edits read rows, and can fail
   for (int64_t i = 0; i < std::min<int64_t>(messages, kQueues); ++i) {
     QueueIndex::PutCounters(batch, {1, static_cast<int32_t>((next - 1 - i) % kQueues)}, {.next = next / kQueues}, LogPosition{next});
   }

@@ -9,9 +9,9 @@
 // A whole index on its way from one replica to another, row by row: what RocksDB's files look like is each replica's own affair.
 namespace fulmar::index {
 
-// The store as it is now.
+// The store as it is now. A replica that takes only format 1 gets each run as single rows.
 std::unique_ptr<log::StoreReader> ReadWholeStore(const KvStore& kv);
-// Takes rows of indexes of this version's format only. Borrows `kv`, which was cleared (ClearStore).
+// Takes an index of the format that `kv` is stamped with, or of an older one. Borrows `kv`, which was cleared (ClearStore).
 std::unique_ptr<log::StoreWriter> WriteWholeStore(KvStore& kv);
 
 }  // namespace fulmar::index

@@ -23,6 +23,7 @@
 #include "services/log/raft_state.h"
 #include "services/log/recovery.h"
 #include "services/log/replica_disks.h"
+#include "services/log/replica_formats.h"
 #include "services/log/replicated_log.h"
 #include "services/log/segment_table.h"
 #include "services/log/segment_writer.h"
@@ -126,7 +127,7 @@ class LogImpl final : public ReplicatedLog, private OwnedTasks {
   void ReplaceLog();
   void OnReplaced(absl::Status status);
   void ApplyFromBegin();
-  void OnStoreChunk(StoreChunk chunk);
+  void OnStoreChunk(StoreChunk chunk, uint32_t format);
   void WeighDisks();
 
   // --- The writer.
@@ -218,6 +219,7 @@ class LogImpl final : public ReplicatedLog, private OwnedTasks {
   StoreGiver store_giver_;
   StoreIntake store_intake_;
   ReplicaDisks disks_;
+  ReplicaFormats formats_;
   StalledPeers stalled_;
   absl::Status others_full_;                     // why this leader takes no user records although its own disk has space
   std::optional<absl::Duration> hand_over_until_;  // when stopping

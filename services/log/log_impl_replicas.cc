@@ -57,7 +57,9 @@ void LogImpl::Send(const RaftMessage& message) {
       return core_->ReportUnreachable(message.to);
     out.payloads.push_back({ref.index, ref.term, entry->payload_begin(), entry->Share(entry->payload_view())});
   }
+  out.store_format = machine_.NewestStoreFormat();
   if (Announced()) {
+    out.older_replica = formats_.FollowerOlderThan(out.store_format, state_);
     out.log_begin = segments_.oldest().header.base;
     out.log_begin_since = LastApplied();
   }
@@ -81,7 +83,7 @@ uint64_t LogImpl::FrameBytesWith(const ReplicaMessage& message) const {
 void LogImpl::Step(ReplicaMessage message) {
   // A leader that stops still has to hear who has what.
   if (!started_ || stopped_ || !fault_.ok() || (stopping_ && role_ != RaftRole::kLeader)) return;
-  if (message.store_chunk.copy != 0) return OnStoreChunk(std::move(message.store_chunk));
+  if (message.store_chunk.copy != 0) return OnStoreChunk(std::move(message.store_chunk), std::max(message.store_format, 1u));
   if (const absl::Status same = CheckSenderHasNotJumped(message.raft, state_.term); !same.ok() && last_index_.value > 0) {
     Fault(same);
     return SchedulePump();
@@ -107,6 +109,7 @@ void LogImpl::Step(ReplicaMessage message) {
   if (absl::IsDataLoss(stepped)) Fault(stepped);
   if (stepped.ok()) {
     if (message.disk.replica != 0 && role_ == RaftRole::kLeader) disks_.Hear(message.disk);
+    formats_.Hear(message);
     heard_ = env_.clock.Steady();
     leader_applied_ = std::max(leader_applied_, message.log_begin_since);
     for (size_t i = 0; i < refs.size(); ++i)
@@ -296,11 +299,11 @@ void LogImpl::ApplyFromBegin() {
                  .time_ms = replaced_by_.time_ms};
 }
 
-void LogImpl::OnStoreChunk(StoreChunk chunk) {
+void LogImpl::OnStoreChunk(StoreChunk chunk, uint32_t format) {
   if (chunk.asked_by == 0) {
     store_intake_.OnChunk(std::move(chunk));
   } else if (Announced() && !stopping_ && (Contains(state_.voters, chunk.asked_by) || Contains(state_.learners, chunk.asked_by))) {
-    store_giver_.OnAsk(chunk, LastApplied());
+    store_giver_.OnAsk(chunk, format, LastApplied());
   }
 }
 
@@ -322,7 +325,8 @@ ReplicaGroup LogImpl::Replicas() const {
                      .has_log = last_index_.value > 0,
                      .following = leader != 0 && leader != options_.node_id && fault_.ok() && !store_intake_.active() &&
                                   last_index_.value > 0 && leader_applied_.value - LastApplied().value <= kMaxLagOfVoters,
-                     .changing = change_.has_value() || !state_.voters_outgoing.empty()};
+                     .changing = change_.has_value() || !state_.voters_outgoing.empty(),
+                     .older_replica = formats_.OlderThan(machine_.NewestStoreFormat(), state_, leader)};
   for (const RaftPeer& peer : core_->Peers())
     group.replicas.push_back({.id = peer.id,
                               .voter = peer.voter,

@@ -53,6 +53,10 @@ struct ReplicaMessage {
   DiskReport disk;
   // With one, nothing of Raft is in the message.
   StoreChunk store_chunk;
+  // The newest format of the store that the sender takes. Earlier versions say 0, and take 1.
+  uint32_t store_format = 0;
+  // Of a leader: a member that is not known to take that format; 0: all do.
+  uint64_t older_replica = 0;
 };
 
 // How the replicas of a shard reach each other. Called on the shard executor, must not block; messages may be lost,

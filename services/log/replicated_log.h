@@ -99,6 +99,8 @@ class StateMachine {
   virtual void Forget(absl::AnyInvocable<void() &&> done) = 0;
   // What was applied, for such a replica: so it need not do that again. Null: it has to. Leaders only.
   virtual std::unique_ptr<StoreReader> ReadStore() { return nullptr; }
+  // The newest format in which this replica takes a store. Cheap.
+  virtual uint32_t NewestStoreFormat() const { return 1; }
   // The other end, on that replica, after Forget(). Null: Apply() gets every entry.
   virtual std::unique_ptr<StoreWriter> WriteStore() { return nullptr; }
   // The writer has finished: the store knows the log up to `applied`, and Apply() goes on behind that.
@@ -153,6 +155,8 @@ struct ReplicaGroup {
   bool following = false;  // another one leads, and this one lacks little of what that has applied: it could take over
   std::vector<ReplicaState> replicas;  // by id; what is said of others is true on the leader only
   bool changing = false;               // a change of members is under way
+  // A member that is not known to take this one's NewestStoreFormat(); 0: all do. Nullopt: no leader has said it.
+  std::optional<uint64_t> older_replica;
 };
 
 struct MemberChange {

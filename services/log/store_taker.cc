@@ -12,13 +12,14 @@ constexpr absl::Duration kPatience = absl::Seconds(5);
 
 }  // namespace
 
-StoreTaker::StoreTaker(const ReplicatedLog::Env& env, uint64_t own_id, uint64_t leader, std::unique_ptr<StoreWriter> writer,
+StoreTaker::StoreTaker(const ReplicatedLog::Env& env, uint64_t own_id, uint64_t leader, uint32_t format, std::unique_ptr<StoreWriter> writer,
                        absl::AnyInvocable<void()> on_change)
     : OwnedTasks(env.shard),
       env_(env),
       own_id_(own_id),
       leader_(leader),
       id_(env.random.Next() | 1),
+      format_(format),
       writer_(std::move(writer)),
       on_change_(std::move(on_change)) {
   AskForNext();
@@ -31,7 +32,7 @@ void StoreTaker::AskForNext() {
 
 void StoreTaker::Ask() {
   asked_at_ = env_.clock.Steady();
-  env_.transport->Send({.to = leader_, .store_chunk = {.copy = id_, .number = taken_ + 1, .asked_by = own_id_}});
+  env_.transport->Send({.to = leader_, .store_chunk = {.copy = id_, .number = taken_ + 1, .asked_by = own_id_}, .store_format = format_});
 }
 
 void StoreTaker::Tick() {

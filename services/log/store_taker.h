@@ -17,8 +17,8 @@ namespace fulmar::log {
 // comes, and fails when none comes for long: a leader of an older version knows no copies. Threads: the shard.
 class StoreTaker : private OwnedTasks {
  public:
-  // `on_change`: something below may have changed.
-  StoreTaker(const ReplicatedLog::Env& env, uint64_t own_id, uint64_t leader, std::unique_ptr<StoreWriter> writer,
+  // `format`: the newest that `writer` takes. `on_change`: something below may have changed.
+  StoreTaker(const ReplicatedLog::Env& env, uint64_t own_id, uint64_t leader, uint32_t format, std::unique_ptr<StoreWriter> writer,
              absl::AnyInvocable<void()> on_change);
 
   void OnChunk(StoreChunk chunk);
@@ -42,6 +42,7 @@ class StoreTaker : private OwnedTasks {
 
   const ReplicatedLog::Env env_;
   const uint64_t own_id_, leader_, id_;
+  const uint32_t format_;
   const std::shared_ptr<StoreWriter> writer_;
   absl::AnyInvocable<void()> on_change_;
   std::optional<LogIndex> applied_;

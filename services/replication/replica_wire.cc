@@ -130,6 +130,8 @@ std::vector<OutBytes> EncodeReplicaMessage(const Sender& from, log::ReplicaMessa
   write.NumberIfSet(6, message.log_begin_since.value);
   write.NumberIfSet(9, static_cast<int64_t>(from.log));
   if (message.disk.replica != 0) write.BytesIfSet(10, Bytes(message.disk));
+  write.NumberIfSet(11, message.store_format);
+  write.NumberIfSet(12, static_cast<int64_t>(message.older_replica));
   for (log::ReplicaPayload& payload : message.payloads) {
     const std::string head = PayloadHead(payload);
     AddPart(parts, 7, head, std::move(payload.bytes));
@@ -164,6 +166,10 @@ bool DecodeReplicaMessage(const SharedBytes& bytes, Sender& from, log::ReplicaMe
       case 10:
         if (in.Is(WireType::kBytes) && !DecodeDisk(in.bytes(), message.disk)) return false;
         break;
+      case 11:
+        if (in.Is(WireType::kVarint)) message.store_format = static_cast<uint32_t>(in.varint());
+        break;
+      case 12: Number(in, message.older_replica); break;
       default: break;
     }
   }

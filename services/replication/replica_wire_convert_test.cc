@@ -33,6 +33,8 @@ class ReplicaWireTest : public ::testing::Test {
     message.set_log_begin(Number());
     message.set_log_begin_since(Number());
     message.set_log(static_cast<uint64_t>(Number()));
+    message.set_store_format(static_cast<uint32_t>(Number()));
+    message.set_older_replica(static_cast<uint64_t>(Number()));
     for (uint64_t i = Below(4); i > 0; --i) {
       v1::EntryPayload* const payload = message.add_payloads();
       payload->set_index(Number());
@@ -73,6 +75,8 @@ v1::ReplicaMessage ToProto(const Sender& from, const log::ReplicaMessage& in) {
   out.set_log_begin(in.log_begin.value);
   out.set_log_begin_since(in.log_begin_since.value);
   out.set_log(from.log);
+  out.set_store_format(in.store_format);
+  out.set_older_replica(in.older_replica);
   for (const log::ReplicaPayload& payload : in.payloads) {
     v1::EntryPayload* const to = out.add_payloads();
     to->set_index(payload.index.value);

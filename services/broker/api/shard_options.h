@@ -78,6 +78,8 @@ struct ShardOptions {
   // The index is made durable after so many bytes of log, or so much time while something is not.
   uint64_t index_flush_bytes = 128 << 20;
   absl::Duration index_flush_interval = absl::Seconds(30);
+  // The format that the index is to have (index/keys.h). 0: the newest for a new index, while an existing one keeps its own.
+  uint32_t index_format = 0;
 
   // What became of each message (trace.h): the newest records, so many bytes of them. 0: none.
   uint64_t trace_bytes = 0;

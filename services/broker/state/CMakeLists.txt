@@ -19,5 +19,7 @@ fulmar_library(fulmar_broker_state HOT
     shard_state_cleaning.cc
   DEPS fulmar_common fulmar_log fulmar_index fulmar::sodium)
 
+fulmar_test(index_rows_test SRCS index_rows_test.cc DEPS fulmar_broker_state)
+
 fulmar_fuzzer(handles_fuzzer SRCS handles_fuzzer.cc DEPS fulmar_broker_state CORPUS corpus/handles)
 fulmar_fuzzer(broker_records_fuzzer SRCS records_fuzzer.cc DEPS fulmar_broker_state)

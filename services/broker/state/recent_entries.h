@@ -24,7 +24,7 @@ class RecentEntries {
   }
   bool empty() const { return count_ == 0; }
   void Clear() {
-    ring_ = {};
+    ring_ = std::vector<index::QueueEntry>();  // frees it
     count_ = 0;
   }
 

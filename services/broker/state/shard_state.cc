@@ -17,10 +17,17 @@ ShardState::ProgressId IdOf(const index::QueueProgress& progress) {
   return {progress.group, {progress.topic_id, progress.queue}, progress.instance, progress.changes_since == 0 ? 0 : progress.sequence};
 }
 
+// Another thread has written the entry, and bodies lie between the parts of it that are read here: header, id and properties.
+void PrefetchHead(std::string_view body) {
+  constexpr size_t kHeadBytes = 256, kCacheLineBytes = 64;
+  for (size_t at = 0; at < std::min(body.size(), kHeadBytes); at += kCacheLineBytes) __builtin_prefetch(body.data() + at);
+}
+
 }  // namespace
 
 absl::Status ShardState::Load() {
   FULMAR_RETURN_IF_ERROR(index::CheckIndexFormat(kv_));
+  index_format_ = index::ReadIndexFormat(kv_);
   applied_ = index::ReadApplied(kv_);
   FULMAR_RETURN_IF_ERROR(held_.Load());
   FULMAR_RETURN_IF_ERROR(keys_of_messages_.Load());
@@ -71,13 +78,21 @@ absl::Status ShardState::Load() {
   return absl::OkStatus();
 }
 
+void ShardState::RaiseIndexFormat(uint32_t format) {
+  if (format <= index_format_ || !damage().ok()) return;
+  index::StampIndexFormat(kv_, format);
+  index_format_ = format;
+}
+
 void ShardState::Apply(const log::AppliedEntry& entry, Changes& changes) {
   if (!damage().ok()) return;
   batch_.Clear();
   touched_.clear();
   new_dedup_.clear();
   last_queue_ = nullptr;
-  for (const log::AppliedRecord& record : entry.records) {
+  for (size_t i = 0; i < entry.records.size(); ++i) {
+    if (i + 2 < entry.records.size()) PrefetchHead(entry.records[i + 2].body.view());
+    const log::AppliedRecord& record = entry.records[i];
     if (const absl::Status applied = ApplyRecord(record, changes); !applied.ok()) {
       // Its checksum fits, so it is what was written: by a newer version, or by a mistake. To go on would only make the index wrong.
       unreadable_ = {record.position, record.type};
@@ -85,12 +100,14 @@ void ShardState::Apply(const log::AppliedEntry& entry, Changes& changes) {
       break;
     }
   }
+  ReportDamage(entries_.Finish(index_format_));
   if (!damage().ok()) return changes.Clear();
   held_.Finish(batch_);
   keys_of_messages_.EndEntry(absl::ToUnixMillis(entry.time), batch_);
   for (Queue* queue : touched_) {
     index::QueueIndex::PutCounters(batch_, queue->id, queue->counters, queue->newest_record);
     queue->stored = true;
+    queue->touched = false;
   }
   applied_ = {entry.index, entry.term, entry.end};
   index::PutApplied(batch_, applied_);
@@ -134,7 +151,9 @@ void ShardState::AttachQueues(Topic& topic) {
 }
 
 absl::Status ShardState::ApplyMessage(const log::AppliedRecord& record, Changes& changes) {
-  FULMAR_ASSIGN_OR_RETURN(const MessageView message, ParseMessageRecord(record.body.view()));
+  const absl::StatusOr<MessageView> parsed = ParseMessageRecord(record.body.view());
+  if (!parsed.ok()) return parsed.status();
+  const MessageView& message = *parsed;  // too large to copy for each message
   AddLookups(keys_of_messages_, message, record.position, static_cast<uint32_t>(record.body.size()), /*held=*/false);
   AddEntry({message.topic_id, message.queue},
            {.offset = message.offset,
@@ -159,7 +178,7 @@ void ShardState::AddEntry(index::QueueId id, const index::QueueEntry& entry, Cha
     return ReportDamage(absl::DataLossError(absl::StrCat("message at position ", entry.position.value, " has offset ", entry.offset, " in queue ",
                                                          id.queue, " of topic ", id.topic_id, ", expected ", queue.counters.next)));
   }
-  index::QueueIndex::Append(batch_, id, entry);
+  entries_.Append(id, entry);
   queue.recent.Add(entry);
   queue.has_groups |= entry.group != 0;
   ++queue.counters.next;
@@ -169,7 +188,7 @@ void ShardState::AddEntry(index::QueueId id, const index::QueueEntry& entry, Cha
 }
 
 void ShardState::Touch(Queue& queue, Changes& changes) {
-  if (std::find(touched_.rbegin(), touched_.rend(), &queue) != touched_.rend()) return;
+  if (std::exchange(queue.touched, true)) return;
   touched_.push_back(&queue);
   changes.grown.push_back(&queue);  // perhaps: messages may follow in this entry
 }
@@ -290,7 +309,7 @@ absl::Status ShardState::CheckIdentity(const index::TopicDefinition& topic) cons
 // Everything that is kept under a topic's id.
 void ShardState::RemoveQueues(uint32_t topic_id, Changes& changes) {
   for (auto it = queues_.lower_bound({topic_id, 0}); it != queues_.end() && it->first.topic_id == topic_id; it = queues_.erase(it)) {
-    index::QueueIndex::Remove(batch_, it->first);
+    entries_.Remove(it->first);
     std::erase(touched_, it->second.get());
     std::erase(changes.grown, it->second.get());
     std::erase_if(changes.moved, [&it](const auto& moved) { return moved.first == it->second.get(); });

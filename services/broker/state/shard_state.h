@@ -25,6 +25,7 @@
 #include "services/index/kv_store.h"
 #include "services/index/progress.h"
 #include "services/index/queue_index.h"
+#include "services/index/queue_writer.h"
 #include "services/log/replicated_log.h"
 
 namespace fulmar::broker {
@@ -36,6 +37,7 @@ struct Queue {
   LogPosition newest_record;      // of its last message or counters record
   bool stored = false;            // it has a row in the index
   bool has_groups = false;        // some of its entries have a message group
+  bool touched = false;           // by the entry that is being applied
   RecentEntries recent;
   int64_t recent_seen = 0;        // counters.next when the ring was last looked at for idleness
   // The first offset that has an entry in the index; -1: nobody has looked yet. It lies below counters.min when a record of the log has moved that up,
@@ -84,7 +86,7 @@ struct Changes {
 };
 
 // What the log of a shard says, as every replica holds it: definitions, queue counters, keys, and the index. Changed only by Apply()
-// (from the log) and Trim() (retention), so that equal logs give equal indexes, byte by byte.
+// (from the log) and Trim() (retention), so that equal logs give equal indexes, byte by byte if they have always had the same format.
 // Owns: nothing on disk. Borrows: the store. Threads: the shard.
 class ShardState {
  public:
@@ -101,6 +103,9 @@ class ShardState {
 
   // What the store holds. Errors: DataLoss (a damaged value), FailedPrecondition (another format): the caller says how to rebuild.
   absl::Status Load();
+  uint32_t index_format() const { return index_format_; }
+  // Stamps the index with `format`, if that is newer than its own. What it holds stays as it is.
+  void RaiseIndexFormat(uint32_t format);
   // Applies one entry and writes it to the index, with the applied point, in one batch. Nothing, once there is damage().
   void Apply(const log::AppliedEntry& entry, Changes& changes);
   // The segments below `begin` are gone, or about to: forgets the index entries of their messages, moves the minimum offsets up and
@@ -232,6 +237,8 @@ class ShardState {
   Queue* last_queue_ = nullptr;   // of ApplyMessage: runs of one queue are common
   std::vector<Queue*> touched_;   // by the entry that is being applied; each once
   index::KvBatch batch_;
+  index::QueueWriter entries_{kv_, batch_};
+  uint32_t index_format_ = index::kFirstIndexFormat;
   absl::Status damage_;
   std::optional<UnreadableRecord> unreadable_;
 };

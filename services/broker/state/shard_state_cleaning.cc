@@ -36,7 +36,7 @@ absl::Status ShardState::ApplyCarried(const log::AppliedRecord& record, Changes&
                                 .held = carried.held,
                                 .group = carried.held == 0 ? message.group_hash : 0,
                                 .copy = record.position};
-  index::QueueIndex::Append(batch_, queue.id, entry);
+  entries_.Replace(queue.id, entry);
   batch_.Put(index::QueueCarriedKey(queue.id), index::EncodeStored(record.position, {}));
   index::QueueCounters& counters = queue.counters;
   if (counters.min == counters.next || entry.offset < counters.min) counters.min = entry.offset;
@@ -51,7 +51,7 @@ absl::Status ShardState::ApplyCarried(const log::AppliedRecord& record, Changes&
 absl::Status ShardState::ApplyRemoved(const log::AppliedRecord& record) {
   FULMAR_ASSIGN_OR_RETURN(const MessagesRemoved removed, DecodeMessagesRemoved(record.body.view()));
   for (const MessagesRemoved::Message& message : removed.messages) {
-    index::QueueIndex::Forget(batch_, removed.queue, {.offset = message.offset, .group = message.group});
+    entries_.Forget(removed.queue, {.offset = message.offset, .group = message.group});
   }
   if (const auto queue = queues_.find(removed.queue); queue != queues_.end()) queue->second->Edited();
   return absl::OkStatus();
@@ -67,11 +67,12 @@ absl::StatusOr<bool> ShardState::TrimCarried(Queue& queue, LogPosition begin, Tr
   int64_t first = at.offset;
   for (const index::QueueEntry& entry : entries) {
     if (entry.record() < begin) {
-      index::QueueIndex::Forget(batch_, queue.id, entry);
+      entries_.Forget(queue.id, entry);
     } else {
       first = std::min(first, entry.offset);
     }
   }
+  FULMAR_RETURN_IF_ERROR(entries_.Finish(index_format_));
   if (!at.some_stay && first > queue.counters.min) {
     queue.counters.min = first;
     on_moved(queue);

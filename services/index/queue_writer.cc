@@ -1,0 +1,97 @@
+#include "services/index/queue_writer.h"
+
+#include <algorithm>
+#include <string>
+
+#include "services/common/status.h"
+#include "services/index/queue_rows.h"
+
+namespace fulmar::index {
+
+void QueueWriter::Append(QueueId queue, const QueueEntry& entry) {
+  if (stretches_.empty() || stretches_.back().queue != queue || stretches_.back().end != appended_.size()) {
+    stretches_.push_back({queue, appended_.size(), appended_.size()});
+  }
+  appended_.push_back(entry);
+  ++stretches_.back().end;
+  QueueIndex::PutGroup(batch_, queue, entry);
+}
+
+void QueueWriter::Replace(QueueId queue, const QueueEntry& entry) {
+  edits_[queue][entry.offset] = entry;
+  QueueIndex::PutGroup(batch_, queue, entry);
+}
+
+void QueueWriter::Forget(QueueId queue, const QueueEntry& entry) {
+  edits_[queue][entry.offset] = std::nullopt;
+  QueueIndex::ForgetGroup(batch_, queue, entry);
+}
+
+void QueueWriter::Remove(QueueId queue) {
+  std::erase_if(stretches_, [queue](const Stretch& stretch) { return stretch.queue == queue; });
+  edits_.erase(queue);
+  removed_.insert(queue);
+  QueueIndex::Remove(batch_, queue);
+}
+
+absl::Status QueueWriter::Finish(uint32_t format) {
+  RowPacker packer(batch_, format);
+  PackAppended(packer);
+  absl::Status status;
+  for (const auto& [queue, edits] : edits_) {
+    if (format >= kIndexFormatWithRuns && !removed_.contains(queue))
+      status.Update(SplitStoredRuns(queue, edits, packer));
+    WriteEdits(queue, edits);
+  }
+  appended_.clear();
+  stretches_.clear();
+  edits_.clear();
+  removed_.clear();
+  return status;
+}
+
+void QueueWriter::PackAppended(RowPacker& packer) {
+  std::sort(stretches_.begin(), stretches_.end());
+  for (const Stretch& stretch : stretches_) {
+    const auto edits = edits_.find(stretch.queue);
+    for (size_t i = stretch.begin; i < stretch.end; ++i) {
+      const QueueEntry& entry = appended_[i];
+      if (edits == edits_.end() || !edits->second.contains(entry.offset)) packer.Add(stretch.queue, entry);
+    }
+  }
+  packer.EndRow();
+}
+
+// The old row need not be deleted: its key goes either to the last piece or to an edit.
+absl::Status QueueWriter::SplitStoredRuns(QueueId queue, const Edits& edits, RowPacker& packer) const {
+  const auto row =
+      kv_.Scan(QueueEntryKey(queue, edits.begin()->first), EndOfRowsBelow(queue, edits.rbegin()->first + 1));
+  while (row->Valid()) {
+    std::vector<QueueEntry> entries;
+    FULMAR_RETURN_IF_ERROR(ForEachEntryOfRow(row->key(), row->value(), [&entries](const QueueEntry& entry) {
+      entries.push_back(entry);
+      return true;
+    }));
+    const auto edit = edits.upper_bound(entries.back().offset);
+    if (std::erase_if(entries, [&edits](const QueueEntry& entry) { return edits.contains(entry.offset); }) > 0) {
+      for (const QueueEntry& entry : entries) packer.Add(queue, entry);
+      packer.EndRow();
+    }
+    if (edit == edits.end()) break;
+    row->Next();  // often the right one, and cheaper than a seek
+    if (const std::string key = QueueEntryKey(queue, edit->first); row->Valid() && row->key() < key) row->Seek(key);
+  }
+  return row->status();
+}
+
+void QueueWriter::WriteEdits(QueueId queue, const Edits& edits) {
+  for (const auto& [offset, entry] : edits) {
+    if (entry.has_value()) {
+      batch_.Put(QueueEntryKey(queue, offset), EncodeQueueEntry(*entry));
+    } else {
+      batch_.Delete(QueueEntryKey(queue, offset));
+    }
+  }
+}
+
+}  // namespace fulmar::index

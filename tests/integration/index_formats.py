@@ -1,0 +1,184 @@
+"""The two formats of a broker's index, alone and beside commit f34cc78, which knows only the first."""
+
+import shutil
+import signal
+import subprocess
+
+from harness import ROOT, SMALL_SEGMENTS, Server, Skip, case, check, same, until
+from replicas import FILL_SECONDS, Cluster
+
+REBUILT = "index_damaged_and_rebuilt"
+
+
+def older_program():
+    built = subprocess.run([ROOT / "tools/build-released", "f34cc78"], capture_output=True, text=True, check=False)
+    if built.returncode != 0:
+        raise Skip(built.stderr.strip()[-200:])
+    return f"{built.stdout.strip()}/fulmar"
+
+
+class AnyVersion(Server):
+    """Runs `program`, or this version with `index_format`."""
+
+    program, index_format = None, "auto"
+
+    def command(self):
+        command = super().command()
+        if self.program is None:
+            return [*command, f"--broker.index.format={self.index_format}"]
+        return ["env", "-u", "FULMAR_SERVER_CLASSIC_LISTEN", "-u", "FULMAR_CONSOLE_LISTEN", self.program, *command[1:]]
+
+    def restart(self, program=None, index_format="auto", lose=None):
+        """`lose`: a folder below the data folder that is deleted first."""
+        if self.process:
+            self.stop()
+        if lose:
+            shutil.rmtree(self.data / lose)
+        self.program, self.index_format = program, index_format
+        return self.start()
+
+    def logged(self, name):
+        return [event for event in self.events() if event["event"] == name]
+
+    def await_event(self, name):
+        return until(lambda: self.logged(name), FILL_SECONDS, f"{name} in {self.log}")
+
+    def check_opened(self, index_format):
+        same([event["format"] for event in self.logged("index_opened")], [index_format], "the format")
+        same(self.logged(REBUILT), [])
+
+
+class AnyVersions(Cluster):
+    def __init__(self, context, program=None):
+        self.program = program
+        super().__init__(context)
+
+    def server(self, role, address, *flags):
+        server = AnyVersion(self.context, *SMALL_SEGMENTS, *flags, role=role, endpoint=address)
+        server.program = self.program if role == "broker" else None
+        return server
+
+    def restart(self, place, **how):
+        broker = self.brokers[place].restart(**how)
+        until(lambda: self.leader() == place or self.follows(place), FILL_SECONDS, "it takes part")
+        return broker
+
+    def lead_with(self, place):
+        def leads():
+            self.registry.run_ctl("shard", "transfer", "shard-0", place + 1)
+            return self.leader() == place
+
+        until(leads, FILL_SECONDS, "it leads")
+
+
+class Messages:
+    """One queue, which gets batches."""
+
+    def __init__(self, server):
+        self.server, self.sent = server, []
+        server.ctl("topic", "create", "t", "--queues", 1)
+        self.add_and_check()
+
+    def add_and_check(self):
+        """A new group reads all of them, in order. A send may be repeated after a change of the leader."""
+        more = [f"m{len(self.sent) + number}" for number in range(16)]
+        self.server.ctl("send", "t", "--lines", stdin="\n".join(more))
+        self.sent += more
+        group, got = f"g{len(self.sent)}", {}
+        self.server.ctl("group", "create", group, "--from", "earliest")
+        while len(got) < len(self.sent):
+            got |= {one["body"]: None for one in self.server.receive("t", group, 1)}
+        same(list(got), self.sent)
+
+
+@case("index formats: a new server has format 2, and the setting changes it both ways without a rebuild", gate=True)
+def _(context):
+    server = AnyVersion(context, *SMALL_SEGMENTS).start()
+    server.check_opened(2)
+    messages = Messages(server)
+
+    server.restart(index_format=1).check_opened(1)
+    messages.add_and_check()
+    server.restart().check_opened(1)
+    server.restart(index_format=2).await_event("index_format_raised")
+    messages.add_and_check()
+    server.restart().check_opened(2)
+    messages.add_and_check()
+    server.stop(signal.SIGKILL)
+    server.start().check_opened(2)
+    messages.add_and_check()
+
+
+@case("index formats: commit f34cc78 and this version open each other's index, and only format 2 is rebuilt")
+def _(context):
+    old = older_program()
+    server = AnyVersion(context, *SMALL_SEGMENTS).restart(old)
+    messages = Messages(server)
+
+    server.restart().check_opened(1)
+    messages.add_and_check()
+    same(server.restart(old).logged(REBUILT), [])
+    messages.add_and_check()
+
+    for converted in (True, False):
+        server.restart(index_format=2).await_event("index_format_raised")
+        messages.add_and_check()
+        if converted:
+            server.restart(index_format=1)
+        same(len(server.restart(old).logged(REBUILT)), 0 if converted else 1, "rebuilds")
+        messages.add_and_check()
+
+
+@case("index formats: both versions restore the backup of a server with format 2")
+def _(context):
+    old = older_program()
+    server = AnyVersion(context, *SMALL_SEGMENTS).start()
+    messages = Messages(server)
+    context.fulmar("backup", "--data", server.data, "--to", "backup")
+    saved = list(messages.sent)
+
+    for program in (old, None):
+        restored = AnyVersion(context, *SMALL_SEGMENTS)
+        restore = [program or context.bin / "fulmar", "restore", "--from", "backup", "--data", restored.data]
+        subprocess.run(restore, cwd=context.dir, capture_output=True, check=True)
+        messages.server, messages.sent = restored.restart(program), list(saved)
+        messages.add_and_check()
+    restored.check_opened(2)
+
+
+@case("index formats: format 2 is refused while a replica runs commit f34cc78, and comes when it is upgraded")
+def _(context):
+    cluster = AnyVersions(context, older_program())
+    messages = Messages(cluster.registry)
+
+    for place in (0, 1):
+        cluster.restart(place, index_format=2).check_opened(1)
+    for leader in (2, 0):
+        cluster.lead_with(leader)
+        messages.add_and_check()
+    for broker in cluster.brokers[:2]:
+        until(lambda broker=broker: "replica 3 has not said that it takes format 2" in broker.text(), 30, "it says why")
+        same(broker.logged("index_format_raised"), [])
+
+    cluster.restart(2, index_format=2)
+    for broker in cluster.brokers:
+        broker.await_event("index_format_raised")
+    messages.add_and_check()
+
+
+@case("index formats: an empty replica of either version takes the index of a leader of either version")
+def _(context):
+    old = older_program()
+    cluster = AnyVersions(context)
+    messages = Messages(cluster.registry)
+    cluster.lead_with(0)
+
+    # Each begins empty, takes the index of the one before, and leads.
+    for place, program, index_format in ((1, None, 2), (2, old, None), (0, None, 1)):
+        broker = cluster.restart(place, program=program, lose="broker")
+        broker.await_event("store_taken")
+        check(not broker.logged("store_not_taken"), broker.text()[-2000:])
+        if program is None:
+            cluster.restart(place).check_opened(index_format)
+        cluster.lead_with(place)
+        messages.add_and_check()
