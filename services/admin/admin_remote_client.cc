@@ -5,6 +5,7 @@
 #include <optional>
 #include <utility>
 
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "services/common/grpc/rpc_client.h"
 #include "services/admin/transaction_convert.h"
@@ -231,10 +232,15 @@ void RemoteAdminView::ResolveTransaction(admin::v1::ResolveTransactionRequest re
   absl::StatusOr<std::vector<registry::BrokerView>> leaders = LeadersOf({});
   if (!leaders.ok()) return std::move(done)(leaders.status());
   auto all = std::make_shared<Collected<Response>>();
+  all->not_found = absl::NotFoundError(absl::StrCat("transaction '", request.id(), "' belongs to no shard that serves now; check the id, and `cluster status`"));
   AskLeaders<admin::v1::ResolveTransactionRequest, Response>(
       *std::move(leaders), request,
       "ResolveTransaction",
-      [all](const registry::BrokerView&, const absl::StatusOr<Response>& answer) { all->Take(answer, [](const Response&, Response&) {}); },
+      [all](const registry::BrokerView&, const absl::StatusOr<Response>& answer) {
+        // Its own shard may say NotFound too, so only the text of Transactions::Resolve tells the others from it.
+        if (absl::StrContains(answer.status().message(), "is not of shard")) return;
+        all->Take(answer, [](const Response&, Response&) {});
+      },
       [all, done = std::move(done)]() mutable { std::move(done)(all->any ? absl::OkStatus() : all->Result().status()); }, timeout_);
 }
 
