@@ -1,6 +1,7 @@
 #include "services/broker/retention/topic_retention.h"
 
 #include <algorithm>
+#include <optional>
 #include <utility>
 
 #include "services/broker/retention/oldest_first.h"
@@ -21,22 +22,38 @@ bool HasCopies(const Topic& topic) {
   return std::any_of(topic.queues.begin(), topic.queues.end(), [](const Queue* queue) { return queue->has_copies(); });
 }
 
-// The group whose retries the topic holds; empty for other topics.
-std::string_view RetryingGroup(const Topic& topic) {
+// The group whose topics say how long this one keeps messages: it holds that group's retries, or its dead letters and
+// has no retention of its own. Empty for other topics.
+std::string_view InheritsFrom(const Topic& topic) {
   const std::string_view name = topic.definition.name;
+  if (name.starts_with(index::kDeadLetterPrefix) && topic.definition.retention == index::Retention())
+    return name.substr(index::kDeadLetterPrefix.size());
   return name.starts_with(index::kRetryPrefix) ? name.substr(index::kRetryPrefix.size()) : std::string_view();
 }
 
-// How long unconsumed messages wait. A retry stands for a message of one of its group's topics, so it waits for as long
-// as any of these would keep that.
+// How long unconsumed messages wait. A retry or dead letter stands for a message of one of its group's topics, so it
+// waits for as long as any of these would keep that.
 absl::Duration UnconsumedTime(Consumers& consumers, const Topic& topic, absl::Duration server_time) {
   absl::Duration time = topic.definition.retention.unconsumed;
-  if (RetryingGroup(topic).empty()) return time;
-  consumers.ForEachOfGroup(RetryingGroup(topic), [&](const Subscription& subscription) {
+  if (InheritsFrom(topic).empty()) return time;
+  consumers.ForEachOfGroup(InheritsFrom(topic), [&](const Subscription& subscription) {
     const index::Retention& limits = subscription.topic->definition.retention;
     time = std::max({time, limits.unconsumed, limits.time > server_time ? limits.time : absl::ZeroDuration()});
   });
   return time;
+}
+
+// The lowest offset that a reader has not consumed; none if there is no reader. Clients of broadcast groups that are
+// gone are not in the backlog, but count here for as long as their progress is kept.
+std::optional<int64_t> FirstAwaited(Consumers& consumers, const Topic& topic, const Backlog& backlog, size_t queue) {
+  std::optional<int64_t> first;
+  if (!backlog.readers.empty()) first = backlog.queues[queue].first;
+  consumers.ForEachOfTopic(topic.definition.topic_id, [&](const Subscription& reader) {
+    if (reader.instance == nullptr || !reader.in_use()) return;
+    const int64_t cursor = queue < reader.queues.size() ? reader.queues[queue]->progress.cursor() : 0;
+    first = std::min(cursor, first.value_or(cursor));
+  });
+  return first;
 }
 
 }  // namespace
@@ -89,12 +106,13 @@ absl::StatusOr<int64_t> TopicRetention::AwaitedFrom(const Topic& topic, const Ba
   const index::QueueCounters& counters = topic.queues[queue]->counters;
   const absl::Duration time = UnconsumedTime(consumers_, topic, context_.options.retention_time);
   const bool knows_readers = readers_.KnowsAllOf(topic);
-  if (time == absl::ZeroDuration() || (knows_readers && backlog.readers.empty() && RetryingGroup(topic).empty()))
-    return counters.next;
+  if (time == absl::ZeroDuration()) return counters.next;
+  const std::optional<int64_t> first = FirstAwaited(consumers_, topic, backlog, queue);
+  if (knows_readers && !first.has_value() && InheritsFrom(topic).empty()) return counters.next;
   const absl::Time oldest = context_.env.clock.Now() - time;
   FULMAR_ASSIGN_OR_RETURN(const int64_t young,
                           context_.state.index().FindByTime(topic.queues[queue]->id, counters, oldest));
-  return knows_readers ? std::max(young, backlog.queues[queue].first) : young;
+  return knows_readers ? std::max({young, counters.min, first.value_or(0)}) : young;
 }
 
 absl::StatusOr<bool> TopicRetention::Find(const Topic& topic, Removals::Cuts& cuts) {
