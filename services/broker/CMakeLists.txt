@@ -85,6 +85,8 @@ fulmar_library(fulmar_broker HOT
     shard_index_upkeep.cc
     shard_reports.cc
     shard_waiting_calls.cc
+    # What progress needs of the log.
+    groups/fallbacks.cc
   DEPS fulmar_broker_filter fulmar_broker_queue fulmar_broker_state fulmar_common fulmar_log fulmar_index)
 
 # Each class by itself.

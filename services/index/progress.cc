@@ -64,6 +64,7 @@ void PutIn(QueueProgress& whole, absl::Span<const QueueProgress> changes) {
     whole.cursor = copy.cursor;
     whole.sequence = copy.sequence;
     whole.seen = copy.seen;
+    if (!copy.members.empty()) whole.members = copy.members;  // earlier versions wrote them only in whole copies
   }
   whole.acked = Join(std::move(whole.acked), whole.cursor);
   std::vector<InFlight> left;

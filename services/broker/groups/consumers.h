@@ -19,6 +19,7 @@
 #include "services/broker/queue/group_queue.h"
 #include "services/broker/queue/ordered_queue.h"
 #include "services/broker/base/shard_context.h"
+#include "services/broker/groups/fallbacks.h"
 #include "services/broker/groups/takers.h"
 
 namespace fulmar::broker {
@@ -33,6 +34,7 @@ struct SubscribedQueue {
   const std::unique_ptr<MessageGroups> message_groups;  // of an ordered subscription, else null
   const std::unique_ptr<GroupQueue> owned;
   GroupQueue& progress;
+  Fallbacks fallbacks{progress.cursor()};
   uint64_t sequence = 0;    // of the last copy written anywhere (index::QueueProgress::sequence)
   uint64_t confirmed = 0;   // of the last copy that the offset service has
   bool marked = false;      // ProgressFlusher has it on its list

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <string>
 
+#include "services/broker/groups/fallbacks.h"
 #include "services/broker/groups/lineage.h"
 #include "services/broker/state/records.h"
 #include "services/common/log.h"
@@ -34,6 +35,15 @@ index::QueueProgress MarkAt(std::optional<LogPosition> position) {
 bool LogHasNewerCopy(const ShardState& state, const index::QueueProgress& copy) {
   const auto logged = state.logged_progress().find({copy.group, {copy.topic_id, copy.queue}, copy.instance, 0});
   return logged != state.logged_progress().end() && logged->second.sequence > copy.sequence;
+}
+
+// Returns whether the progress relied on records from `reach` on.
+bool FallBack(ShardState& state, LogPosition reach, index::QueueProgress& progress) {
+  const std::optional<int64_t> offset = TakeStepsBeyond(reach, progress);
+  const Queue* const queue = state.FindQueue({progress.topic_id, progress.queue});
+  if (!offset.has_value() || queue == nullptr) return false;
+  index::CutAt(std::max(*offset, queue->counters.min), progress);
+  return true;
 }
 
 }  // namespace
@@ -117,11 +127,13 @@ absl::Status HistoryCheck::Prepare(Pass& pass) {
 absl::StatusOr<HistoryCheck::Progress> HistoryCheck::Corrections(const Progress& claimed,
                                                                  std::optional<LogPosition> limit) {
   Progress corrections;
+  const LogPosition reach = limit.has_value() ? std::min(*limit, ReachOfLog(context_)) : ReachOfLog(context_);
   for (const index::QueueProgress& copy : index::MergeChanges(claimed)) {
     if (LogHasNewerCopy(context_.state, copy)) continue;
     FULMAR_ASSIGN_OR_RETURN(const int64_t end, EndOf({copy.topic_id, copy.queue}, limit));
     index::QueueProgress cut = copy;
     index::CutAt(end, cut);
+    const bool fell_back = FallBack(context_.state, reach, cut);
     if (cut == copy) continue;
     const Topic* const topic = context_.state.FindTopic(copy.topic_id);
     FULMAR_LOG(kWarn, "progress_taken_back",
@@ -131,7 +143,9 @@ absl::StatusOr<HistoryCheck::Progress> HistoryCheck::Corrections(const Progress&
                 {"queue", copy.queue},
                 {"cursor", copy.cursor},
                 {"queue_end", end},
-                {"why", "the log has lost messages that the group had received"}});
+                {"new_cursor", cut.cursor},
+                {"why", fell_back ? "the log may have lost dead letters or retries of the group"
+                                  : "the log has lost messages that the group had received"}});
     cut.sequence += kSequencesAhead;
     cut.replaces_changes = true;
     corrections.push_back(std::move(cut));

@@ -22,6 +22,7 @@ namespace fulmar::broker {
 // at the ends of its queues, and writes that back before it stores a message.
 //
 // If the progress was made with another copy of the log, it is cut where the two copies parted (lineage.h).
+// If it relies on dead letters or retries that the log has lost, it is cut before their originals (fallbacks.h).
 //
 // While the service is away, sends go on behind a *mark* in the log, which says where the queues ended. Whoever claims
 // next cuts there. No leader delivers before it has removed the mark, so all progress beyond it is that of a lost log.

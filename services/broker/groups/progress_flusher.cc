@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "services/broker/groups/fallbacks.h"
 #include "services/broker/state/records.h"
 #include "services/common/errors.h"
 #include "services/common/log.h"
@@ -96,6 +97,11 @@ void ProgressFlusher::OnTimer() {
 
 void ProgressFlusher::SaveWhole(SubscribedQueue& queue, index::QueueProgress& entry) const {
   queue.progress.Save(context_.WallMinusSteady(), entry);
+  SaveMembers(queue, entry);
+}
+
+void ProgressFlusher::SaveMembers(SubscribedQueue& queue, index::QueueProgress& entry) const {
+  queue.fallbacks.SaveTo(entry);
   Takers& takers = queue.subscription.takers;
   if (queue.queue.id.queue != 0 || takers.heard() <= 1) return;
   for (const Takers::Taker& taker : takers.all()) {
@@ -128,6 +134,7 @@ void ProgressFlusher::Save(SubscribedQueue& queue, SubscribedQueue::Sink sink, i
   Name(queue, entry);
   if (BroadcastInstances::Instance* const instance = queue.subscription.instance; instance != nullptr) instance->saved_ms = instance->seen_ms;
   entry.sequence = ++queue.sequence;
+  queue.fallbacks.Update(context_, queue);
   if (queue.last_copied == 0) on_first_write_(queue);
   if (away_ && sink == SubscribedQueue::Sink::kService) {  // an attempt, beside the copies that go to the log
     entry.replaces_changes = true;
@@ -136,6 +143,7 @@ void ProgressFlusher::Save(SubscribedQueue& queue, SubscribedQueue::Sink sink, i
   bool& changes_there = sink == SubscribedQueue::Sink::kService ? queue.changes_at_service : queue.changes_in_log;
   if (queue.last_copy == sink && queue.changes_bytes < queue.whole_bytes && queue.progress.SaveChanges(wall_minus_steady, entry)) {
     entry.changes_since = queue.last_copied;
+    SaveMembers(queue, entry);
     queue.changes_bytes += index::MaxEncodedBytes(entry);
     changes_there = true;
   } else {
@@ -210,6 +218,28 @@ void ProgressFlusher::WriteToService() {
   started_ = context_.env.clock.Now();
   const uint64_t epoch = ++epoch_;
   slow_timer_ = context_.After(context_.options.progress_write_timeout, [this, epoch] { OnServiceSlow(epoch); });
+  NoteReachAndSend();
+}
+
+void ProgressFlusher::NoteReachAndSend() {
+  const auto needs_note = [this](const index::QueueProgress& entry) {
+    return !entry.members.empty() && HasStepsBeyond(ReachOfLog(context_), entry);
+  };
+  if (std::none_of(in_write_.entries.begin(), in_write_.entries.end(), needs_note)) return Send();
+  const std::vector<std::string> note{index::Encode(ReachNote(context_.state.applied().position))};
+  context_.log->Append(log::RecordType::kProgressBatch, EncodeProgressBatch(note), log::Durability::kSync, log::AppendClass::kInternal,
+                       [this, epoch = epoch_](const absl::StatusOr<log::RecordPlace>& place) {
+                         if (epoch != epoch_) return;
+                         // Groups must go on while the disk is full. The new steps follow with a later write.
+                         if (!place.ok()) {
+                           for (index::QueueProgress& entry : in_write_.entries) TakeStepsBeyond(ReachOfLog(context_), entry);
+                         }
+                         Send();
+                       });
+}
+
+void ProgressFlusher::Send() {
+  const uint64_t epoch = epoch_;
   context_.env.progress.Write(context_.Self(), context_.term, in_write_.entries,
                               context_.OnShard<absl::Status>([this, epoch](const absl::Status& status) { OnServiceAnswer(epoch, status); }));
 }

@@ -76,9 +76,13 @@ class ProgressFlusher {
   void Save(SubscribedQueue& queue, SubscribedQueue::Sink sink, index::QueueProgress& entry);
   void Name(const SubscribedQueue& queue, index::QueueProgress& entry) const;
   void SaveWhole(SubscribedQueue& queue, index::QueueProgress& entry) const;
+  void SaveMembers(SubscribedQueue& queue, index::QueueProgress& entry) const;
   // A copy may not have arrived: the next one is whole.
   void CopiesLost(const std::vector<Written>& written);
   void WriteToService();
+  // Sends `in_write_`, once the log says that it reaches the steps in it (fallbacks.h).
+  void NoteReachAndSend();
+  void Send();
   void WriteNextToLog();
   // What is left of the round waits as if it had never begun.
   void EndRound();
