@@ -6,10 +6,11 @@ fulmar_client_dependencies(find_package REQUIRED)
 set(client ${PROJECT_SOURCE_DIR}/services/client)
 include(${client}/sources.cmake)
 list(TRANSFORM FULMAR_CLIENT_PROTOCOL PREPEND ${client}/)
+list(APPEND FULMAR_CLIENT_PROTOCOL ${PROJECT_SOURCE_DIR}/services/common/security/signing.cc)
 list(TRANSFORM FULMAR_CLIENT_RULES PREPEND ${client}/)
 
 set(generated "")
-foreach(stem IN ITEMS apache/rocketmq/v2/definition apache/rocketmq/v2/service fulmar/ledger/v1/ledger)
+foreach(stem IN ITEMS apache/rocketmq/v2/definition apache/rocketmq/v2/service fulmar/ledger/v1/ledger fulmar/stream/v1/stream)
   set(out ${CMAKE_CURRENT_BINARY_DIR}/${stem})
   add_custom_command(OUTPUT ${out}.pb.cc ${out}.pb.h
     COMMAND protobuf::protoc -I${PROJECT_SOURCE_DIR}/protos "-I$<JOIN:$<TARGET_PROPERTY:protobuf::libprotobuf,INTERFACE_INCLUDE_DIRECTORIES>,;-I>"

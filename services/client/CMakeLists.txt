@@ -1,7 +1,7 @@
 # The library as the rest of this repository uses it. packaging/client builds it for applications.
 include(sources.cmake)
 
-fulmar_library(fulmar_client_protocol SRCS ${FULMAR_CLIENT_PROTOCOL} DEPS fulmar_protos fulmar::openssl)
+fulmar_library(fulmar_client_protocol SRCS ${FULMAR_CLIENT_PROTOCOL} DEPS fulmar_protos fulmar_signing)
 target_include_directories(fulmar_client_protocol PUBLIC include)
 target_compile_definitions(fulmar_client_protocol PRIVATE FULMAR_CLIENT_VERSION="${FULMAR_VERSION}")
 

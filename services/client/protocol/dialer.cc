@@ -3,8 +3,6 @@
 #include <grpcpp/grpcpp.h>
 #include <grpcpp/security/tls_certificate_verifier.h>
 #include <grpcpp/security/tls_credentials_options.h>
-#include <openssl/evp.h>
-#include <openssl/hmac.h>
 
 #include <algorithm>
 #include <ctime>
@@ -14,6 +12,7 @@
 #include "services/client/base/chance.h"
 #include "services/client/base/results.h"
 #include "services/client/base/timing.h"
+#include "services/common/security/signing.h"
 
 namespace fulmar::client::internal {
 namespace {
@@ -52,18 +51,6 @@ std::string DateTimeNow() {
   std::tm parts{};
   char text[32];
   return {text, std::strftime(text, sizeof text, "%Y%m%dT%H%M%SZ", gmtime_r(&now, &parts))};
-}
-
-std::string AuthorizationOf(const Credentials& credentials, const std::string& date_time) {
-  unsigned char mac[EVP_MAX_MD_SIZE];
-  unsigned size = 0;
-  HMAC(EVP_sha1(), credentials.secret.data(), static_cast<int>(credentials.secret.size()),
-       reinterpret_cast<const unsigned char*>(date_time.data()), date_time.size(), mac, &size);
-  std::string header =
-      "MQv2-HMAC-SHA1 Credential=" + credentials.access_key + ", SignedHeaders=x-mq-date-time, Signature=";
-  constexpr char kDigits[] = "0123456789ABCDEF";
-  for (unsigned i = 0; i < size; ++i) header += {kDigits[mac[i] >> 4], kDigits[mac[i] & 15]};
-  return header;
 }
 
 Code CodeOf(grpc::StatusCode code) {
@@ -144,7 +131,8 @@ void Dialer::Prepare(grpc::ClientContext& context, Duration timeout, const std::
   if (options_.credentials.access_key.empty()) return;
   const std::string now = DateTimeNow();
   context.AddMetadata("x-mq-date-time", now);
-  context.AddMetadata("authorization", AuthorizationOf(options_.credentials, now));
+  context.AddMetadata("authorization",
+                      security::AuthorizationHeader(options_.credentials.access_key, options_.credentials.secret, now));
 }
 
 Status Dialer::Explain(const grpc::Status& status, const std::string& address, Duration timeout) const {

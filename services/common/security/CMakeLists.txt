@@ -1,3 +1,6 @@
+# Apart from the rest, because the client library uses it too.
+fulmar_library(fulmar_signing SRCS signing.cc DEPS fulmar::openssl)
+
 # Who calls, and what he may do.
 fulmar_library(fulmar_security
   SRCS
@@ -9,7 +12,7 @@ fulmar_library(fulmar_security
     file_watch.cc
     guess_turns.cc
     signature.cc
-  DEPS fulmar_common fulmar::openssl fulmar::yaml)
+  DEPS fulmar_common fulmar_signing fulmar::openssl fulmar::yaml)
 
 fulmar_test(security_test
   SRCS

@@ -1,14 +1,10 @@
 #include "services/common/security/signature.h"
 
 #include <openssl/crypto.h>
-#include <openssl/evp.h>
-#include <openssl/hmac.h>
 
 #include "absl/strings/ascii.h"
-#include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
-#include "services/common/status.h"
 
 namespace fulmar::security {
 namespace {
@@ -56,21 +52,6 @@ absl::StatusOr<Authorization> ParseAuthorization(std::string_view header) {
   return out;
 }
 
-Mac Sign(std::string_view secret, std::string_view date_time) {
-  Mac mac;
-  unsigned int size = 0;
-  const unsigned char* const done = HMAC(EVP_sha1(), secret.data(), static_cast<int>(secret.size()),
-                                         reinterpret_cast<const unsigned char*>(date_time.data()), date_time.size(), mac.data(), &size);
-  FULMAR_CHECK(done != nullptr && size == mac.size(), "OpenSSL refuses HMAC-SHA1");
-  return mac;
-}
-
 bool SameMac(const Mac& a, const Mac& b) { return CRYPTO_memcmp(a.data(), b.data(), a.size()) == 0; }
-
-std::string AuthorizationHeader(std::string_view access_key, std::string_view secret, std::string_view date_time) {
-  const Mac mac = Sign(secret, date_time);
-  return absl::StrCat("MQv2-HMAC-SHA1 Credential=", access_key, ", SignedHeaders=x-mq-date-time, Signature=",
-                      absl::BytesToHexString(absl::string_view(reinterpret_cast<const char*>(mac.data()), mac.size())));
-}
 
 }  // namespace fulmar::security
