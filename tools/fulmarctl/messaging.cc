@@ -20,7 +20,8 @@ absl::StatusCode AbslCodeOf(const client::Status& status) {
     case Code::kNotFound:
       return absl::StatusCode::kNotFound;
     case Code::kPermissionDenied:
-      return absl::StatusCode::kUnauthenticated;
+      return status.protocol_code() == v2::FORBIDDEN ? absl::StatusCode::kPermissionDenied
+                                                     : absl::StatusCode::kUnauthenticated;
     case Code::kUnsupported:
       return absl::StatusCode::kUnimplemented;
     case Code::kThrottled:
