@@ -21,6 +21,8 @@ Code CodeOf(pb::Code code) {
     case 408:
     case 504:
       return Code::kTimeout;
+    case 428:
+      return Code::kStale;
     case 429:
       return Code::kThrottled;
     case 501:
