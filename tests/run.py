@@ -57,7 +57,7 @@ GATE = [
 FULL = [
     CHECKS,
     Part("unit", "tests beside the code, ASan + UBSan", ["fuzz"], [], {"dev": ["fulmar_unit_tests"]}, 2400),
-    Part("integration", "a running server, from outside", [], ["grpcurl", "postgresql", "s3"], {"release": INTEGRATION}, 2400,
+    Part("integration", "a running server, from outside", [], ["grpcurl", "postgresql", "s3", "java"], {"release": INTEGRATION}, 2700,
          [["tools/build-released", PREVIOUS]]),
     CONSOLE,
     Part("deploy", "image, chart, alert rules", ["deploy", "node"], ["containers"], {"release": SERVER}, 3300),

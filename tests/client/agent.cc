@@ -1,6 +1,7 @@
 // The C++ client behind the agents' protocol of tests/interop/README.md. Beyond that, it knows:
 //
-//   start      several endpoints with commas, `namespace`, `tls` {ca, certificate, key, skip_verify};
+//   start      several endpoints with commas, `namespace`, `tls` {ca, certificate, key, skip_verify},
+//              `streams`, `ask_again_ms`;
 //              a producer: `balancer`, `weights`, `timeout_ms`, `avoid_ms`; push: `ledger_lease_ms`; the kind `pull`
 //   send       `ttl_ms`, `message_id`
 //   send_all   `messages` asynchronously, `window` at a time; answers with `results`
@@ -84,6 +85,7 @@ ConnectionOptions ConnectionOf(const Json& start) {
                                .request_timeout = Millis(start, "request_timeout_ms")};
   if (const auto tls = start.find("tls"); tls != start.end())
     connection.tls = {Text(*tls, "ca"), Text(*tls, "certificate"), Text(*tls, "key"), tls->value("skip_verify", false)};
+  connection.streams = {start.value("streams", true), Millis(start, "ask_again_ms", StreamOptions().ask_again_after)};
   return connection;
 }
 

@@ -2,6 +2,7 @@
 
 import base64
 import contextlib
+import functools
 import re
 import signal
 import subprocess
@@ -22,14 +23,38 @@ PRINTED = {
 
 
 @contextlib.contextmanager
-def agent_of(context):
+def agent_of(context, **for_all):
+    """`for_all`: options of each client that the agent starts."""
     agent = Agent(cpp_agent.language(context.bin), context.dir)
+    agent.call = functools.partial(agent.call, **for_all)
     try:
         yield agent
     finally:
         agent.kill()
         for log in context.dir.glob("agent-*/stderr.log"):  # where a failed case keeps it
             log.rename(log.parent.with_suffix(".log"))
+
+
+def on_both_protocols(name, gate=False):
+    """Two cases of `function(context, agent)`. Only the one with streams is in the gate."""
+
+    def register(function):
+        def run(context, streams):
+            with agent_of(context, streams=streams) as agent:
+                function(context, agent)
+                running = [one for one in context.servers if one.process.poll() is None]
+                for rpc in ("Publish", "Consume"):
+                    same(any(requests(one, rpc) for one in running), streams, f"whether {rpc} was used")
+
+        case(f"C++ client: {name}, over streams", gate=gate)(functools.partial(run, streams=True))
+        case(f"C++ client: {name}, by official calls")(functools.partial(run, streams=False))
+
+    return register
+
+
+def requests(server, rpc):
+    counts = re.findall(rf'(?m)^fulmar_rpc_requests_total.*rpc="{rpc}".* (\S+)$', server.http("/metrics")[1])
+    return sum(map(float, counts))
 
 
 def call(client, op, **arguments):
@@ -109,10 +134,9 @@ def every_kind_arrives(agent, server):
     same([got["dead_letter_of"] for got in letters.submit_receive().result()["messages"]], ["urgent"], "dead letters")
 
 
-@case("C++ client: order, broadcast, retries, priorities, expiry, a checker and dead letters")
-def _(context):
-    with agent_of(context) as agent:
-        every_kind_arrives(agent, context.server("--broker.transaction.first_check=2s"))
+@on_both_protocols("order, broadcast, retries, priorities, expiry, a checker and dead letters")
+def _(context, agent):
+    every_kind_arrives(agent, context.server("--broker.transaction.first_check=2s"))
 
 
 @case("C++ client: it works with the server of commit f34cc78")
@@ -127,23 +151,23 @@ def _(context):
         new, context.bin = context.bin, context.dir
         server = context.server()
         run_examples(new, server)
+        check(0 < requests(server, "SendMessage") < 100, "the 100 orders of the tour were not sent in batches")
         every_kind_arrives(agent, server)
 
 
-@case("C++ client: a bad message fails alone, and full topics slow batches down or say that they dropped", gate=True)
-def _(context):
+@on_both_protocols("a bad message fails alone, and full topics slow batches down or say that they dropped", gate=True)
+def _(context, agent):
     server = context.server()
     server.ctl("topic", "create", "small", "--max-messages", 5)
     server.ctl("topic", "create", "lossy", "--max-messages", 1, "--overflow", "drop-newest")
-    with agent_of(context) as agent:
-        producer = Producer(agent, server.endpoint, timeout_ms=SECONDS * 1000)
-        results = send_all(producer, [message("t", i, tag="a|b" if i == 7 else "a") for i in range(50)])
-        same([(i, one["error"][:19]) for i, one in enumerate(results) if "error" in one], [(7, "ILLEGAL_MESSAGE_TAG")])
-        same(sum(one["messages"] for one in server.json("topic", "describe", "t")["queueStates"]), 49, "the others")
-        consumer = PushConsumer(agent, server.endpoint, "g", {"small": "*"})
-        stored(producer, [message("small", i) for i in range(12)])
-        same(sorted(int(got.body) for got in delivered(consumer, 12)), list(range(12)), "more than the topic holds")
-        until(lambda: stored(producer, [message("lossy", "x")])[0]["dropped"], SECONDS, "a message is dropped")
+    producer = Producer(agent, server.endpoint, timeout_ms=SECONDS * 1000)
+    results = send_all(producer, [message("t", i, tag="a|b" if i == 7 else "a") for i in range(50)])
+    same([(i, one["error"][:19]) for i, one in enumerate(results) if "error" in one], [(7, "ILLEGAL_MESSAGE_TAG")])
+    same(sum(one["messages"] for one in server.json("topic", "describe", "t")["queueStates"]), 49, "the others")
+    consumer = PushConsumer(agent, server.endpoint, "g", {"small": "*"})
+    stored(producer, [message("small", i) for i in range(12)])
+    same(sorted(int(got.body) for got in delivered(consumer, 12)), list(range(12)), "more than the topic holds")
+    until(lambda: stored(producer, [message("lossy", "x")])[0]["dropped"], SECONDS, "a message is dropped")
 
 
 @case("C++ client: a pull consumer seeks, filters, commits, and its successor goes on from there")
@@ -233,18 +257,19 @@ def _(context):
         fails(lambda: producer.send("t", b"x"), f"no answer from {nowhere}", "server.advertise")
 
 
-@case("C++ client: producers and consumers go on at the next endpoint when one is killed or frozen")
-def _(context):
+@on_both_protocols("producers and consumers go on at the next endpoint when one is killed or frozen")
+def _(context, agent):
     offset = context.server(role="offset").endpoint
     registries = [context.server(f"--registry.offset_endpoints={offset}", role="registry") for _ in range(3)]
     endpoints = ",".join(one.endpoint for one in registries)
     context.server(f"--broker.offset_endpoints={offset}", f"--broker.registries={endpoints}", role="broker")
     until(lambda: all(one.run_ctl("send", "other", "x").returncode == 0 for one in registries), SECONDS, "all serve")
-    with agent_of(context) as agent:
-        producer = Producer(agent, endpoints, "t", timeout_ms=SECONDS * 1000)
-        consumer = PushConsumer(agent, endpoints, "g", {"t": "*"})
-        for registry, fault in zip(registries, (signal.SIGKILL, signal.SIGSTOP), strict=False):
-            registry.process.send_signal(fault)
-            ids = {one["message_id"] for one in stored(producer, [message("t", i) for i in range(10)])}
-            _, all_came = consumer.wait(lambda seen, ids=ids: ids <= {got.message_id for got in seen}, SECONDS)
-            check(all_came, "messages are missing after", fault.name)
+    producer = Producer(agent, endpoints, "t", timeout_ms=SECONDS * 1000)
+    consumer = PushConsumer(agent, endpoints, "g", {"t": "*"})
+    for registry, fault in zip(registries, (signal.SIGKILL, signal.SIGSTOP), strict=False):
+        registry.process.send_signal(fault)
+        ids = {one["message_id"] for one in stored(producer, [message("t", i) for i in range(10)])}
+        # The stream of a frozen registry holds messages until the broker gives up its connection.
+        _, all_came = consumer.wait(lambda seen, ids=ids: ids <= {got.message_id for got in seen}, 3 * SECONDS)
+        check(all_came, "messages are missing after", fault.name)
+    registries[1].stop(signal.SIGKILL)

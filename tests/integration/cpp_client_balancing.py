@@ -5,8 +5,8 @@ import contextlib
 import signal
 import time
 
-from cpp_client import SECONDS, Producer, PushConsumer, agent_of, message, stored
-from harness import case, check, free_address, same, until
+from cpp_client import SECONDS, Producer, PushConsumer, message, on_both_protocols, stored
+from harness import check, free_address, same, until
 
 # isort: split
 from slow_line import SlowLine
@@ -73,8 +73,8 @@ class ThreeShards:
         self.line.close()
 
 
-def strategies_keep_their_promises(context, mode):
-    with contextlib.closing(ThreeShards(context, mode)) as shards, agent_of(context) as agent:
+def strategies_keep_their_promises(context, agent, mode):
+    with contextlib.closing(ThreeShards(context, mode)) as shards:
         options = {"weights": WEIGHTS, "timeout_ms": SECONDS * 1000, "request_timeout_ms": 10_000}
         producers = {
             name: Producer(agent, shards.registry.endpoint, "t", balancer=name, **options) for name in STRATEGIES
@@ -125,11 +125,11 @@ def strategies_keep_their_promises(context, mode):
         until(lambda: ids <= {got.message_id for got in consumer.deliveries()}, SECONDS, "every message is delivered")
 
 
-@case("C++ client: each strategy spreads as it promises over three shards, with direct routes, and no send fails")
-def _(context):
-    strategies_keep_their_promises(context, "direct")
+@on_both_protocols("each strategy spreads as it promises over three shards, with direct routes, and no send fails")
+def _(context, agent):
+    strategies_keep_their_promises(context, agent, "direct")
 
 
-@case("C++ client: each strategy spreads as it promises over three shards, behind a gateway, and no send fails")
-def _(context):
-    strategies_keep_their_promises(context, "gateway")
+@on_both_protocols("each strategy spreads as it promises over three shards, behind a gateway, and no send fails")
+def _(context, agent):
+    strategies_keep_their_promises(context, agent, "gateway")

@@ -10,8 +10,8 @@
 namespace fulmar::client {
 namespace {
 
-void AppendHex(uint64_t value, int digits, std::string& out) {
-  while (digits-- > 0) out += "0123456789ABCDEF"[(value >> 4 * digits) & 15];
+void PutHex(uint64_t value, int digits, char* out) {
+  for (; digits-- > 0; value >>= 4) out[digits] = "0123456789ABCDEF"[value & 15];
 }
 
 uint64_t FreshSeed() {
@@ -40,11 +40,11 @@ std::string NewMessageId() {
   constexpr std::time_t kStartOf2021 = 1'609'459'200;
   thread_local const uint64_t source = FreshSeed();
   thread_local uint32_t counter = 0;
-  std::string id = "01";
-  id.reserve(34);
-  AppendHex(source, 16, id);
-  AppendHex(static_cast<uint64_t>(std::time(nullptr) - kStartOf2021), 8, id);
-  AppendHex(counter++, 8, id);
+  std::string id(34, '0');
+  id[1] = '1';
+  PutHex(source, 16, &id[2]);
+  PutHex(static_cast<uint64_t>(std::time(nullptr) - kStartOf2021), 8, &id[18]);
+  PutHex(counter++, 8, &id[26]);
   return id;
 }
 
@@ -68,8 +68,8 @@ std::string ClientId(std::string_view suffix) {
 }
 
 std::string NewClientId() {
-  std::string suffix;
-  AppendHex(FreshSeed(), 12, suffix);
+  std::string suffix(12, '0');
+  PutHex(FreshSeed(), 12, suffix.data());
   return ClientId(suffix);
 }
 

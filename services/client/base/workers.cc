@@ -17,19 +17,14 @@ void Event::Set() {
   changed_.notify_all();  // under the lock, because a waiter may destroy the event
 }
 
-bool Event::is_set() {
-  const std::lock_guard lock(mutex_);
-  return is_set_;
-}
-
 void Event::Wait() {
   std::unique_lock lock(mutex_);
-  changed_.wait(lock, [this] { return is_set_; });
+  changed_.wait(lock, [this] { return is_set(); });
 }
 
 bool Event::WaitFor(Duration time) {
   std::unique_lock lock(mutex_);
-  return changed_.wait_until(lock, After(time), [this] { return is_set_; });
+  return changed_.wait_until(lock, After(time), [this] { return is_set(); });
 }
 
 Workers::Workers(size_t threads) {

@@ -1,6 +1,7 @@
 #ifndef FULMAR_CLIENT_BASE_WORKERS_H_
 #define FULMAR_CLIENT_BASE_WORKERS_H_
 
+#include <atomic>
 #include <condition_variable>
 #include <cstddef>
 #include <deque>
@@ -19,7 +20,7 @@ using Task = std::function<void()>;
 class Event {
  public:
   void Set();
-  bool is_set();
+  bool is_set() const { return is_set_; }
   void Wait();
   // Returns is_set().
   bool WaitFor(Duration time);
@@ -27,7 +28,7 @@ class Event {
  private:
   std::mutex mutex_;
   std::condition_variable changed_;
-  bool is_set_ = false;
+  std::atomic<bool> is_set_ = false;
 };
 
 // Threads for the application's code. They begin tasks in order. Whoever posts must bound their number. Threads: any.

@@ -29,17 +29,33 @@ bool WaitForCalls(Server& server, const std::string& method, int count) {
   return server.WaitUntil([&](Server::State& state) { return state.calls[method] >= count; });
 }
 
+bool WaitForReceived(const PushConsumer& consumer, uint64_t count) {
+  for (int i = 0; i < 60'000 && consumer.statistics().received < count; ++i) std::this_thread::sleep_for(1ms);
+  return consumer.statistics().received >= count;
+}
+
+bool WaitForAcks(Server& server, size_t count) {
+  return server.WaitUntil([count](Server::State& state) { return state.acked.size() == count; });
+}
+
+Listener AckAfter(Event& event) {
+  return [&event](const ReceivedMessage&) { return event.WaitFor(1min) ? Outcome::kAck : Outcome::kRetry; };
+}
+
 Outcome AckAll(const ReceivedMessage&) { return Outcome::kAck; }
 
-TEST(PushConsumerTest, EachOutcomeReachesTheServerAndAnExceptionIsARetry) {
-  Server server({.messages = Numbered(5)});
+using PushConsumerTest = OnBothProtocols;
+INSTANTIATE_TEST_SUITE_P(, PushConsumerTest, ::testing::Bool(), OnBothProtocols::NameOf);
+
+TEST_P(PushConsumerTest, EachOutcomeReachesTheServerAndAnExceptionIsARetry) {
+  Server server = Serving({.messages = Numbered(5)});
   PushConsumer consumer = Pushing(server, [](const ReceivedMessage& message) {
     if (message.id == "0") throw std::runtime_error("no database");
     if (message.id == "1") throw 1;
     return message.id == "2" ? Outcome::kRetry : message.id == "3" ? Outcome::kDeadLetter : Outcome::kAck;
   });
 
-  ASSERT_TRUE(WaitForCalls(server, "ReceiveMessage", 2));
+  ASSERT_TRUE(WaitForReceived(consumer, 5));
   consumer.Close(1h);
 
   Server::State state = server.state();
@@ -47,17 +63,19 @@ TEST(PushConsumerTest, EachOutcomeReachesTheServerAndAnExceptionIsARetry) {
   EXPECT_EQ(state.dead, Texts{"3"});
   EXPECT_EQ(state.acked, Texts{"4"});
   EXPECT_EQ(state.calls["NotifyClientTermination"], 1);
+  EXPECT_EQ(state.receives.empty(), GetParam());
+  EXPECT_EQ(consumer.statistics().acknowledged, 1U);
   EXPECT_EQ(consumer.statistics().listener_failures, 4U);
 }
 
-TEST(PushConsumerTest, ItNeverHoldsMoreThanItMayPrefetch) {
+TEST_P(PushConsumerTest, ItNeverHoldsMoreThanItMayPrefetch) {
   // By bytes, it stops after the first answer, which has 32 messages.
   for (const auto& [prefetch, limit] : {std::pair(PrefetchOptions{.max_messages = 10}, 10U), {{.max_bytes = 1}, 32U}}) {
-    Server server({.messages = Numbered(100)});
-    size_t most = 0;
+    Server server = Serving({.messages = Numbered(100)});
+    size_t most = 0, listened = 0;
     const auto listen = [&](const ReceivedMessage&) {
       const Server::State state = server.state();
-      most = std::max(most, 100 - state.messages.size() - state.acked.size());
+      most = std::max(most, 100 - state.messages.size() - (state.windows.empty() ? state.acked.size() : listened++));
       return Outcome::kAck;
     };
     PushConsumer consumer = Pushing(server, listen, {.threads = 1, .prefetch = prefetch});
@@ -65,11 +83,12 @@ TEST(PushConsumerTest, ItNeverHoldsMoreThanItMayPrefetch) {
     EXPECT_TRUE(server.WaitUntil([](Server::State& state) { return state.acked.size() == 100; }));
     consumer.Close();
 
-    EXPECT_EQ(most, limit);
+    EXPECT_LE(most, limit);
+    EXPECT_GE(most, server.state().windows.empty() ? limit : limit / 2);
   }
 }
 
-TEST(PushConsumerTest, FailedCallsAreRepeatedAndAReceiveKeepsItsAttemptId) {
+TEST(PushCallsTest, FailedCallsAreRepeatedAndAReceiveKeepsItsAttemptId) {
   Server server({.first_answers = {{"ReceiveMessage", {pb::PROXY_TIMEOUT}}, {"AckMessage", {pb::HA_NOT_AVAILABLE}}},
                  .messages = Numbered(1)});
   const PushConsumer consumer = Pushing(server, AckAll);
@@ -82,7 +101,7 @@ TEST(PushConsumerTest, FailedCallsAreRepeatedAndAReceiveKeepsItsAttemptId) {
   EXPECT_NE(state.receives[1].attempt_id(), state.receives[2].attempt_id());
 }
 
-TEST(PushConsumerTest, ItKeepsTheOrderItselfWhereTheServerSaysSo) {
+TEST(PushCallsTest, ItKeepsTheOrderItselfWhereTheServerSaysSo) {
   Server server({.messages = Numbered(3, "line"), .is_rocketmq = true});
   Texts seen;
   PushConsumer consumer = Pushing(server, [&](const ReceivedMessage& message) {
@@ -97,20 +116,20 @@ TEST(PushConsumerTest, ItKeepsTheOrderItselfWhereTheServerSaysSo) {
   EXPECT_EQ(server.state().dead, Texts{"1"});
 }
 
-TEST(PushConsumerTest, DestructionFinishesWhatIsPrefetchedWhileAReceiveIsUnderWay) {
-  Server server({.messages = Numbered(20)});
+TEST_P(PushConsumerTest, DestructionFinishesWhatIsPrefetchedWhileAReceiveIsUnderWay) {
+  Server server = Serving({.messages = Numbered(20)});
+  Event received;
   {
-    const PushConsumer consumer = Pushing(server, [&server](const ReceivedMessage&) {
-      return WaitForCalls(server, "ReceiveMessage", 2) ? Outcome::kAck : Outcome::kRetry;
-    });
-    ASSERT_TRUE(WaitForCalls(server, "ReceiveMessage", 2));
+    const PushConsumer consumer = Pushing(server, AckAfter(received));
+    EXPECT_TRUE(WaitForReceived(consumer, 20));
+    received.Set();
   }
 
   EXPECT_EQ(server.state().acked.size(), 20U);
 }
 
-TEST(PushConsumerTest, AListenerMayCloseItsConsumerAndItsOwnOutcomeStillCounts) {
-  Server server({.messages = Numbered(20)});
+TEST_P(PushConsumerTest, AListenerMayCloseItsConsumerAndItsOwnOutcomeStillCounts) {
+  Server server = Serving({.messages = Numbered(20)});
   Event created;
   std::optional<PushConsumer> consumer;
   const auto listen = [&](const ReceivedMessage&) {
@@ -127,8 +146,9 @@ TEST(PushConsumerTest, AListenerMayCloseItsConsumerAndItsOwnOutcomeStillCounts) 
   consumer->Close();
 }
 
-TEST(PushConsumerTest, ClosingGivesUpAnAcknowledgementThatKeepsFailing) {
-  Server server({.first_answers = {{"AckMessage", std::vector(1000, pb::HA_NOT_AVAILABLE)}}, .messages = Numbered(1)});
+TEST_P(PushConsumerTest, ClosingGivesUpAnAcknowledgementThatKeepsFailing) {
+  Server server =
+      Serving({.first_answers = {{"AckMessage", std::vector(1000, pb::HA_NOT_AVAILABLE)}}, .messages = Numbered(1)});
   PushConsumer consumer = Pushing(server, AckAll);
   ASSERT_TRUE(WaitForCalls(server, "AckMessage", 1));
 
@@ -136,6 +156,83 @@ TEST(PushConsumerTest, ClosingGivesUpAnAcknowledgementThatKeepsFailing) {
 
   EXPECT_EQ(consumer.statistics().acknowledged, 0U);
   EXPECT_EQ(consumer.statistics().pending, 0U);
+}
+
+TEST_P(PushConsumerTest, AStuckListenerHoldsUpNeitherTheAcknowledgementsOfItsBatchNorLaterBatches) {
+  Server server = Serving({.first_answers = {{"AckMessage", {pb::HA_NOT_AVAILABLE}}}, .messages = Numbered(100)});
+  Event freed;
+  const auto listen = [&](const ReceivedMessage& one) {
+    return one.id == "1" || one.id == "7" ? AckAfter(freed)(one) : Outcome::kAck;
+  };
+  const PushConsumer consumer = Pushing(server, listen, {.prefetch = {.max_messages = 20}});
+
+  EXPECT_TRUE(WaitForAcks(server, 98));
+  freed.Set();
+  EXPECT_TRUE(WaitForAcks(server, 100));
+}
+
+TEST_P(PushConsumerTest, ItStopsReceivingWhileAcknowledgementsFail) {
+  Server server =
+      Serving({.first_answers = {{"AckMessage", std::vector(1000, pb::HA_NOT_AVAILABLE)}}, .messages = Numbered(100)});
+  PushConsumer consumer = Pushing(server, AckAll, {.threads = 1, .prefetch = {.max_messages = 10}});
+
+  EXPECT_TRUE(WaitForCalls(server, "AckMessage", GetParam() ? 12 : 4));
+  consumer.Close(0s);
+
+  EXPECT_LE(consumer.statistics().received, 20U);
+}
+
+TEST(PushStreamsTest, SmallBatchesKeepAllThreadsBusy) {
+  Server server({.messages = Numbered(50), .has_streams = true, .batch_limit = 1});
+  Event all_busy;
+  std::atomic<int> begun = 0;
+  const auto listen = [&](const ReceivedMessage& message) {
+    if (++begun == 8) all_busy.Set();
+    return AckAfter(all_busy)(message);
+  };
+  const PushConsumer consumer = Pushing(server, listen, {.threads = 8});
+
+  EXPECT_TRUE(WaitForAcks(server, 50));
+}
+
+TEST(PushStreamsTest, AfterABreakItKeepsWhatItHoldsAndTakesMoreOnlyWhenItHasRoom) {
+  Server server({.messages = Numbered(30), .has_streams = true, .breaks = 3});
+  Event freed;
+  const PushConsumer consumer = Pushing(server, AckAfter(freed), {.threads = 1, .prefetch = {.max_messages = 10}});
+
+  EXPECT_TRUE(server.WaitUntil([](Server::State& state) { return state.kept.size() == 6; }));
+  EXPECT_EQ(server.state().windows, (std::vector{2U, 0U}));
+  freed.Set();
+
+  EXPECT_TRUE(WaitForAcks(server, 30));
+}
+
+TEST(PushStreamsTest, ItGoesOnWithCallsWhenTheServerLosesItsStreams) {
+  Server server({.messages = Numbered(30), .has_streams = true});
+  Event freed;
+  PushConsumer consumer = Pushing(server, AckAfter(freed), {.threads = 1, .prefetch = {.max_messages = 10}});
+  EXPECT_TRUE(WaitForReceived(consumer, 6));
+
+  server.WaitUntil([](Server::State& state) { return !(state.has_streams = false); });
+  freed.Set();
+
+  EXPECT_TRUE(WaitForAcks(server, 24)) << "a real server delivers the first six again";
+  consumer.Close(1h);
+  EXPECT_EQ(consumer.statistics().pending, 0U);
+}
+
+TEST(PushStreamsTest, ClosingRepeatsASettlementWithoutAnAnswerOnANewStream) {
+  Server server(
+      {.first_answers = {{"AckMessage", {pb::CODE_UNSPECIFIED}}}, .messages = Numbered(1), .has_streams = true});
+  ConnectionOptions connection = server.connection();
+  connection.request_timeout = 500ms;
+  PushConsumer consumer = PushConsumer::Create(connection, {.group = "g", .subscriptions = {{"t"}}}, AckAll).value();
+  ASSERT_TRUE(WaitForCalls(server, "AckMessage", 1));
+
+  consumer.Close(1h);
+
+  EXPECT_EQ(consumer.statistics().acknowledged, 1U);
+  EXPECT_EQ(server.state().windows.back(), 0U);
 }
 
 TEST(SimpleConsumerTest, CompressedBodiesAreUnpackedOrMarked) {

@@ -1,116 +1,161 @@
 #include "services/client/consumer/feed.h"
 
 #include <algorithm>
+#include <memory>
 
 namespace fulmar::client::internal {
+namespace {
 
-Duration RetryDelay(const Settings& settings, int attempt) {
-  const std::vector<Duration>& delays = settings.retry_delays;
-  return delays.empty() ? std::chrono::seconds(1) : delays[std::min<size_t>(attempt, delays.size()) - 1];
+// So long, finished messages wait for the others of their delivery.
+constexpr Duration kBetweenLooks(2);
+
+// The first settlement of a batch lets the next one come. By then, workers have begun all earlier messages. So a feed
+// holds at most the window, the rest of that batch, and one older message for each thread.
+// None: the limits are too narrow for that. Official calls can ask for exactly what fits.
+std::optional<Window> WindowFor(const PushConsumerOptions& options) {
+  constexpr size_t kLeastMessages = 8, kLeastBytes = 1 << 20, kLargestBatchBytes = 4 << 20;
+  const PrefetchOptions& limits = options.prefetch;
+  if (limits.max_messages < std::max(kLeastMessages, 2 * options.threads) || limits.max_bytes < kLeastBytes)
+    return std::nullopt;
+  const size_t batches =
+      std::clamp<size_t>(limits.max_bytes / kLargestBatchBytes, 1, limits.max_messages < kMaxBatch ? 2 : 4);
+  return Window{batches, std::min((limits.max_messages - options.threads) / (batches + 1), kMaxBatch)};
 }
 
+}  // namespace
+
+Feed::Feed(const Env& env, Place from, Filter filter)
+    : env_(env),
+      from_(std::move(from)),
+      filter_(std::move(filter)),
+      window_(WindowFor(env.options)),
+      hooks_{std::bind_front(&Feed::Deliver, this, Source::kTap), std::bind_front(&Feed::OnBreak, this),
+             [this] { Advance(); }},
+      settler_(env.session, from_, env.giving_up, [this] { Advance(); }) {}
+
 void Feed::MoveTo(const std::string& address) {
-  if (std::exchange(from_.address, address) != address) env_.session.Cancel(call_);
-  Receive();
+  if (std::exchange(from_.address, address) != address) {
+    env_.session.Cancel(call_);
+    for (Tap& tap : taps_) address.empty() ? tap.StopReceiving() : tap.Leave();
+  }
+  Advance();
+}
+
+size_t Feed::held() const {
+  size_t messages = working_ + settler_.open();
+  for (const Tap& tap : taps_) messages += tap.open();
+  return messages;
+}
+
+bool Feed::HasRoomFor(size_t messages) const {
+  const PrefetchOptions& limits = env_.options.prefetch;
+  return held() + messages <= limits.max_messages && working_bytes_ + settler_.open_bytes() < limits.max_bytes;
+}
+
+void Feed::Advance() {
+  taps_.remove_if([](const Tap& tap) { return tap.is_over(); });
+  const size_t messages = held();
+  env_.session.statistics().pending += messages - std::exchange(counted_, messages);
+  if (is_idle()) env_.on_idle();
+  const bool is_receiving = call_ != 0 || (!taps_.empty() && taps_.back().is_receiving());
+  if (!from_.address.empty() && !is_receiving && !is_resting_) Receive();
 }
 
 void Feed::Receive() {
-  if (is_idle()) env_.on_idle();
-  const PrefetchOptions& limits = env_.options.prefetch;
-  if (from_.address.empty() || call_ != 0 || is_resting_) return;
-  if (held_ >= limits.max_messages || held_bytes_ >= limits.max_bytes) return;
-  const size_t room = limits.max_messages - held_, batch = env_.session.presence().settings().receive_batch;
+  Session& session = env_.session;
+  if (!window_ || !session.MayStream(from_) || Now() < wary_until_ || session.presence().settings().client_keeps_order)
+    return ReceiveByCall();
+  if (HasRoomFor(window_->batches * window_->batch_messages))
+    taps_.emplace_back(session, env_.giving_up, hooks_, window_->batch_messages).Open(from_, filter_, *window_);
+}
+
+void Feed::ReceiveByCall() {
+  if (!HasRoomFor(1)) return;
+  const size_t most = env_.options.prefetch.max_messages;
+  const size_t room = most - held(), batch = env_.session.presence().settings().receive_batch;
   // While all threads have work, it waits until a call is worth its cost.
-  if (held_ >= env_.options.threads && room < std::min(batch, limits.max_messages / 2)) return;
+  if (held() >= env_.options.threads && room < std::min(batch, most / 2)) return;
   // A receive that was given up may still wait at the broker. What it takes comes only with the next call.
   const Duration wait = Now() < wary_until_ ? std::chrono::seconds(1) : kLongPoll;
-  call_ = env_.session.batches().Receive({from_, filter_, std::min(room, batch), wait}, std::nullopt, attempt_id_,
-                                         [this, from = from_](auto messages) {
-                                           call_ = 0;
-                                           OnReceived(from, std::move(messages));
-                                           Receive();
-                                         });
+  call_ =
+      env_.session.batches().Receive({from_, filter_, std::min(room, batch), wait}, std::nullopt, attempt_id_,
+                                     [this, from = from_](auto messages) { OnReceived(from, std::move(messages)); });
 }
 
 void Feed::OnReceived(const Place& from, Result<std::vector<ReceivedMessage>> messages) {
-  Session& session = env_.session;
+  call_ = 0;
   if (!messages.ok()) {
-    session.logger().Report("cannot receive", messages.status());
-    session.routes().Suspect(from, messages.status());
     wary_until_ = After(kLongPoll);
-    is_resting_ = true;
-    session.loop().At(After(Backoff(++failures_)), [this] {
-      is_resting_ = false;
-      Receive();
-    });
-    return;
+    Rest(from, messages.status());
+    return Advance();
   }
   failures_ = 0;
-  if (messages->empty()) return;
+  if (messages->empty()) return Advance();
   attempt_id_ = NewMessageId();
-  Deliveries deliveries;
-  for (ReceivedMessage& message : *messages) {
-    held_bytes_ += message.body.size();
-    deliveries.push_back(std::make_shared<ReceivedMessage>(std::move(message)));
-  }
-  held_ += deliveries.size();
-  session.statistics().received += deliveries.size();
-  session.statistics().pending += deliveries.size();
-  env_.deliver(*this, deliveries);
+  Deliver(Source::kCall, std::make_shared<Delivery>(*std::move(messages)));
 }
 
-void Feed::Settle(const Delivery& message, std::optional<Outcome> outcome) {
-  Session& session = env_.session;
-  if (!outcome) return Release({message});
-  if (outcome == Outcome::kAck) {
-    acks_.push_back(message);
-    if (!std::exchange(is_acking_, true)) session.loop().At(Now(), [this] { SendAcks(); });
-    return;
-  }
-  ++session.statistics().listener_failures;
-  const auto hand_back = [&session, message, outcome](const Place& at, const DoneStatus& done) {
-    if (outcome == Outcome::kDeadLetter) return session.control().DeadLetter(at, *message, done);
-    session.control().ChangeInvisible(at, *message, RetryDelay(session.presence().settings(), message->attempt),
-                                      [done](const Result<std::string>& handle) { done(handle.status()); });
-  };
-  Insist(hand_back, [this, message](const Status&) { Release({message}); });
+void Feed::OnBreak(const Tap& tap, const Status& why) {
+  if (LacksStreams(why) || why.code() == Code::kThrottled) return env_.session.AvoidStreams(tap.from(), why);
+  if (tap.was_subscribed()) failures_ = 0;
+  Rest(tap.from(), why);
 }
 
-// One call at a time. What is finished meanwhile makes the next batch.
-void Feed::SendAcks() {
-  is_acking_ = !acks_.empty();
-  if (!is_acking_) return;
-  const auto end = acks_.begin() + static_cast<ptrdiff_t>(std::min(acks_.size(), kMaxBatch));
-  const auto batch = std::make_shared<const Deliveries>(acks_.begin(), end);
-  acks_.erase(acks_.begin(), end);
-  const auto ack = [this, batch](const Place& at, const DoneStatus& done) {
-    std::vector<const ReceivedMessage*> messages;
-    for (const Delivery& message : *batch) messages.push_back(message.get());
-    env_.session.batches().Ack(at, messages, done);
-  };
-  Insist(ack, [this, batch](const Status& status) {
-    if (status.ok()) env_.session.statistics().acknowledged += batch->size();
-    SendAcks();
-    Release(*batch);
+void Feed::Rest(const Place& from, const Status& why) {
+  env_.session.logger().Report("cannot receive", why);
+  env_.session.routes().Suspect(from, why);
+  is_resting_ = true;
+  env_.session.loop().At(After(Backoff(++failures_)), [this] {
+    is_resting_ = false;
+    Advance();
   });
 }
 
-// Without a time limit: the server would keep the message from everybody else for as long as this client lives.
-void Feed::Insist(const Session::Attempt& attempt, const DoneStatus& done) {
-  const auto logged = [this, attempt](const Place& at, const DoneStatus& end) {
-    attempt(at, [this, end](const Status& status) {
-      env_.session.logger().Report("a message may come again", status);
-      end(!status.ok() && env_.giving_up.is_set() ? Closed() : status);
-    });
-  };
-  env_.session.Call(from_, Instant::max(), logged, done);
+void Feed::Deliver(Source source, const DeliveryPtr& delivery) {
+  for (size_t i = 0; i < delivery->size(); ++i) working_bytes_ += (*delivery)[i].body.size();
+  working_ += delivery->size();
+  env_.session.statistics().received += delivery->size();
+  deliveries_.emplace_back(source, delivery);
+  if (!will_look_.exchange(true)) LookSoon();
+  env_.deliver(*this, delivery);
+  Advance();
 }
 
-void Feed::Release(const Deliveries& messages) {
-  for (const Delivery& message : messages) held_bytes_ -= message->body.size();
-  held_ -= messages.size();
-  env_.session.statistics().pending -= messages.size();
-  Receive();
+void Feed::Finish(Delivery& delivery, size_t index, std::optional<Outcome> outcome) {
+  Loop& loop = env_.session.loop();
+  if (delivery.Finish(index, outcome)) loop.Post([this] { Collect(); });
+  if (!will_look_ && !will_look_.exchange(true)) loop.Post([this] { LookSoon(); });
+}
+
+void Feed::LookSoon() {
+  env_.session.loop().At(After(kBetweenLooks), [this] {
+    will_look_ = false;
+    Collect();
+    // A window of small batches is full long before all threads have work.
+    const size_t wanted = 2 * env_.options.threads;
+    if (taps_.empty() || working_ >= wanted) return;
+    const PrefetchOptions& limits = env_.options.prefetch;
+    if (working_ + window_->batch_messages <= limits.max_messages && working_bytes_ < limits.max_bytes)
+      taps_.back().Widen();
+  });
+}
+
+void Feed::Collect() {
+  for (const auto& [source, delivery] : deliveries_) {
+    const Delivery::Finished finished = delivery->Collect();
+    if (finished.messages == 0) continue;
+    working_ -= finished.messages;
+    working_bytes_ -= finished.bytes;
+    for (const auto& [outcome, ranges] : finished.outcomes)
+      if (outcome != Outcome::kAck) env_.session.statistics().listener_failures += CountOf(ranges);
+    if (source == Source::kCall) {
+      settler_.Settle(delivery, finished);
+    } else {
+      for (Tap& tap : taps_) tap.Settle(delivery, finished);
+    }
+  }
+  std::erase_if(deliveries_, [](const auto& one) { return one.second->is_collected(); });
+  Advance();
 }
 
 }  // namespace fulmar::client::internal

@@ -1,63 +1,75 @@
 #ifndef FULMAR_CLIENT_CONSUMER_FEED_H_
 #define FULMAR_CLIENT_CONSUMER_FEED_H_
 
+#include <atomic>
 #include <cstddef>
 #include <functional>
-#include <memory>
+#include <list>
 #include <optional>
 #include <string>
 #include <utility>
 #include <vector>
 
-#include "services/client/session/session.h"
+#include "services/client/consumer/call_settler.h"
+#include "services/client/consumer/tap.h"
 
 namespace fulmar::client::internal {
 
-using Delivery = std::shared_ptr<ReceivedMessage>;
-using Deliveries = std::vector<Delivery>;
-
-// Receives a push consumer's messages of one topic from one shard, and settles them there.
-// It has one receive open at most, because a broker takes the next one as proof that earlier answers have arrived.
-// Borrows: `env`. Threads: the loop.
+// Receives a push consumer's messages of one topic from one shard while it has room, and has them settled there.
+// It receives through one tap, or else by official calls. Of those, one is open at most, because a broker takes the
+// next one as proof that earlier answers have arrived. Borrows: `env`. Threads: the loop, except for Finish().
 class Feed {
  public:
   struct Env {
     Session& session;
     const PushConsumerOptions& options;
     Event& giving_up;  // then no call is repeated any more
-    std::function<void(Feed&, const Deliveries&)> deliver;
+    // Workers must begin the messages in the order of their arrival.
+    std::function<void(Feed&, const DeliveryPtr&)> deliver;
     Task on_idle;
   };
 
-  Feed(const Env& env, Place from, Filter filter) : env_(env), from_(std::move(from)), filter_(std::move(filter)) {}
+  Feed(const Env& env, Place from, Filter filter);
 
   // Receives at this address from now on. Empty: nowhere.
   void MoveTo(const std::string& address);
-  // Once for each delivered message. Without an outcome, the server takes it back when the client ends.
-  void Settle(const Delivery& message, std::optional<Outcome> outcome);
-  bool is_idle() const { return held_ == 0 && call_ == 0; }
+  // From a worker, once for each delivered message. Without an outcome, the server takes it back when the client ends.
+  void Finish(Delivery& delivery, size_t index, std::optional<Outcome> outcome);
+  bool is_idle() const { return held() == 0 && call_ == 0 && taps_.empty(); }
 
  private:
+  enum class Source { kCall, kTap };
+
+  // Received, and not yet settled.
+  size_t held() const;
+  bool HasRoomFor(size_t messages) const;
+  void Advance();
   void Receive();
+  void ReceiveByCall();
   void OnReceived(const Place& from, Result<std::vector<ReceivedMessage>> messages);
-  void SendAcks();
-  void Insist(const Session::Attempt& attempt, const DoneStatus& done);
-  void Release(const Deliveries& messages);
+  void OnBreak(const Tap& tap, const Status& why);
+  void Rest(const Place& from, const Status& why);
+  void Deliver(Source source, const DeliveryPtr& delivery);
+  void LookSoon();
+  void Collect();
 
   const Env& env_;
   Place from_;
   const Filter filter_;
+  const std::optional<Window> window_;
+  const Tap::Hooks hooks_;
+  std::list<Tap> taps_;  // only the last one may be receiving
+  CallSettler settler_;
   std::string attempt_id_ = NewMessageId();
   CallId call_ = 0;
   int failures_ = 0;
   Instant wary_until_;
-  bool is_resting_ = false, is_acking_ = false;
-  size_t held_ = 0, held_bytes_ = 0;
-  Deliveries acks_;
+  bool is_resting_ = false;
+  std::vector<std::pair<Source, DeliveryPtr>> deliveries_;
+  size_t working_ = 0, working_bytes_ = 0;  // of their messages that are not collected
+  size_t counted_ = 0;                      // its share of Statistics::pending
+  std::atomic<bool> will_look_ = false;
 };
-
-// After the failure of this attempt.
-Duration RetryDelay(const Settings& settings, int attempt);
 
 }  // namespace fulmar::client::internal
 

@@ -1,6 +1,5 @@
 #include <algorithm>
 #include <map>
-#include <mutex>
 #include <utility>
 
 #include "fulmar/client/consumer.h"
@@ -61,12 +60,6 @@ class PushConsumer::Impl {
   }
 
  private:
-  struct Finished {
-    Feed* feed;
-    Delivery message;
-    std::optional<Outcome> outcome;
-  };
-
   // On the loop.
 
   void FollowRoutes() {
@@ -86,28 +79,21 @@ class PushConsumer::Impl {
       session_->Close([this] { closed_.Set(); });
   }
 
-  void Deliver(Feed& feed, const Deliveries& messages) {
+  void Deliver(Feed& feed, const DeliveryPtr& delivery) {
     const Settings& settings = session_->presence().settings();
     std::vector<Task> tasks;
     if (settings.client_keeps_order) {
-      std::map<std::string, Deliveries> groups;
-      for (const Delivery& message : messages) groups[message->message_group].push_back(message);
+      std::map<std::string, std::vector<size_t>> groups;
+      for (size_t i = 0; i < delivery->size(); ++i) groups[(*delivery)[i].message_group].push_back(i);
       for (const auto& group : groups)
-        tasks.emplace_back([this, &feed, settings, line = group.second] { ProcessInOrder(feed, line, settings); });
+        tasks.emplace_back([this, &feed, delivery, settings, line = group.second] {
+          ProcessInOrder(feed, *delivery, line, settings);
+        });
     } else {
-      for (const Delivery& message : messages)
-        tasks.emplace_back([this, &feed, message] { Finish({&feed, message, Process(*message)}); });
+      tasks.assign(std::min(options_.threads, delivery->size()),
+                   [this, &feed, delivery] { ProcessAll(feed, *delivery); });
     }
     workers_.PostAll(std::move(tasks));
-  }
-
-  void SettleFinished() {
-    std::vector<Finished> finished;
-    {
-      const std::lock_guard lock(mutex_);
-      finished.swap(finished_);
-    }
-    for (const Finished& one : finished) one.feed->Settle(one.message, one.outcome);
   }
 
   // On the workers.
@@ -123,22 +109,23 @@ class PushConsumer::Impl {
     return LedgerGuard(*session_, *options_.ledger, giving_up_).Run(message, listen);
   }
 
-  // A message that fails is repeated on the spot, because its successors are here already.
-  void ProcessInOrder(Feed& feed, const Deliveries& line, const Settings& settings) {
-    for (const Delivery& message : line) {
-      std::optional<Outcome> outcome = Process(*message);
-      while (outcome == Outcome::kRetry && message->attempt < settings.max_attempts) {
-        giving_up_.WaitFor(RetryDelay(settings, message->attempt++));
-        outcome = Process(*message);
-      }
-      Finish({&feed, message, outcome == Outcome::kRetry ? Outcome::kDeadLetter : outcome});
-    }
+  // Together with the other workers.
+  void ProcessAll(Feed& feed, Delivery& delivery) {
+    for (size_t i = delivery.Claim(); i < delivery.size(); i = delivery.Claim())
+      feed.Finish(delivery, i, Process(delivery[i]));
   }
 
-  void Finish(Finished finished) {
-    const std::lock_guard lock(mutex_);
-    finished_.push_back(std::move(finished));
-    if (finished_.size() == 1) session_->loop().Post([this] { SettleFinished(); });
+  // A message that fails is repeated on the spot, because its successors are here already.
+  void ProcessInOrder(Feed& feed, Delivery& delivery, const std::vector<size_t>& line, const Settings& settings) {
+    for (const size_t index : line) {
+      ReceivedMessage& message = delivery[index];
+      std::optional<Outcome> outcome = Process(message);
+      while (outcome == Outcome::kRetry && message.attempt < settings.max_attempts) {
+        giving_up_.WaitFor(RetryDelay(settings, message.attempt++));
+        outcome = Process(message);
+      }
+      feed.Finish(delivery, index, outcome == Outcome::kRetry ? Outcome::kDeadLetter : outcome);
+    }
   }
 
   const std::unique_ptr<Session> session_;
@@ -148,8 +135,6 @@ class PushConsumer::Impl {
   const Feed::Env env_{*session_, options_, giving_up_, std::bind_front(&Impl::Deliver, this), [this] { EndIfIdle(); }};
   std::map<std::pair<std::string, std::string>, Feed> feeds_;  // by topic and shard
   bool is_closing_ = false;
-  std::mutex mutex_;  // for finished_
-  std::vector<Finished> finished_;
   Workers workers_{options_.threads};
 };
 

@@ -6,8 +6,11 @@
 namespace fulmar::client::internal {
 namespace {
 
-// For each track. A few batches keep a shard busy while it syncs, and what waits meanwhile makes the next ones larger.
-constexpr size_t kMaxCalls[] = {4, 128};
+// A few batches keep a shard busy while it syncs, and what waits meanwhile makes the next ones larger.
+constexpr size_t kMaxBatches = 4, kMaxSingles = 128;
+// Full batches gain nothing by waiting. Calls would share a slow line and time out together; on a stream they take
+// turns.
+constexpr size_t kMaxFullBatches = 16;
 constexpr Duration kResponseMemory = std::chrono::seconds(10);
 constexpr Duration kDetourTime = std::chrono::seconds(30);
 constexpr Duration kQuotaPeriod = std::chrono::seconds(1);
@@ -20,10 +23,13 @@ void Lane::Add(Track track, SendPtr send) {
   ++active_;
 }
 
-Sends Lane::Begin(Track track, const BatchOptions& limits) {
-  if (calls_[track] == kMaxCalls[track]) return {};
+Sends Lane::Begin(Track track, const BatchOptions& limits, Way way) {
+  const bool shares = (track == kShared && way != Way::kSingleCalls) || (track == kGrouped && way == Way::kStream);
+  size_t most = shares ? limits.max_messages : 1, bytes = 0;
+  const bool may_exceed = way == Way::kStream && waiting_[track].size() >= most && calls_[track] < kMaxFullBatches;
+  if (calls_[track] >= (shares ? kMaxBatches : kMaxSingles) && !may_exceed) return {};
   Sends batch;
-  size_t most = track == kAlone ? 1 : limits.max_messages, bytes = 0;
+  batch.reserve(std::min(most, waiting_[track].size()));
   for (std::deque<SendPtr>& waiting = waiting_[track]; !waiting.empty(); waiting.pop_front()) {
     SendPtr& send = waiting.front();
     if (send->is_answered) {

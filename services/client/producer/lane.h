@@ -6,6 +6,7 @@
 #include <deque>
 #include <string>
 
+#include "services/client/producer/outlets.h"
 #include "services/client/producer/pending_send.h"
 
 namespace fulmar::client::internal {
@@ -14,15 +15,17 @@ namespace fulmar::client::internal {
 class Lane {
  public:
   // Sends that can share a batch wait apart from those that cannot, because they need far fewer calls.
-  enum Track { kShared, kAlone };
+  // Those with message groups share one only on a stream.
+  enum Track { kShared, kGrouped, kAlone };
 
   Shard shard;
 
   void Add(Track track, SendPtr send);
   // The next batch, which is under way until End(). Empty: nothing waits, or enough is under way.
-  Sends Begin(Track track, const BatchOptions& limits);
+  Sends Begin(Track track, const BatchOptions& limits, Way way);
   void End(Track track, const Sends& batch);
   Sends TakeWaiting();
+  bool HasWaiting(Track track) const { return !waiting_[track].empty(); }
 
   void Succeeded(Instant begun);
   // `tried`: the address() of that call.
@@ -33,8 +36,8 @@ class Lane {
   const std::string& address() const { return Now() < detour_until_ ? shard.steady_address() : shard.address; }
 
  private:
-  std::deque<SendPtr> waiting_[2];
-  size_t calls_[2] = {};
+  std::deque<SendPtr> waiting_[3];
+  size_t calls_[3] = {};
   size_t active_ = 0;
   std::chrono::microseconds response_time_{};
   bool is_failing_ = false;

@@ -10,14 +10,14 @@ constexpr Duration kBetweenExpiries(20);  // each looks at all open sends
 
 }  // namespace
 
-void RunCallback(const SendCallback& done, Result<SendReceipt> result, Logger& logger) {
+void RunCallback(const SendCallback& done, Result<SendReceipt>&& result, Logger& logger) {
   if (!done) return logger.Report("a send without a callback has failed", result.status());
   logger.Report("the answer to a send is lost", Guarded("its callback", [&] { done(std::move(result)); }));
 }
 
 TopicSender& OpenSends::SenderOf(const std::string& topic) {
-  const auto finish = [this](const SendPtr& send, Result<SendReceipt> result) { Finish(send, std::move(result)); };
-  return senders_.try_emplace(topic, topic, session_, options_, finish).first->second;
+  const auto finish = [this](const SendPtr& send, Result<SendReceipt>&& result) { Finish(send, std::move(result)); };
+  return senders_.try_emplace(topic, topic, session_, outlets_, options_, finish).first->second;
 }
 
 void OpenSends::TakeInAfterLinger() {
@@ -27,7 +27,7 @@ void OpenSends::TakeInAfterLinger() {
 
 void OpenSends::TakeIn() {
   session_.loop().Cancel(linger_);
-  for (const SendPtr& send : intake_.Take()) {
+  for (SendPtr& send : intake_.Take()) {
     Open(send);
     Message& message = send->message;
     if (message.id.empty()) message.id = NewMessageId();
@@ -36,7 +36,7 @@ void OpenSends::TakeIn() {
       line.push_back(send);
       if (line.size() > 1) continue;
     }
-    SenderOf(message.topic).Add(send);
+    SenderOf(message.topic).Add(std::move(send));
   }
 }
 
@@ -47,7 +47,7 @@ void OpenSends::Open(const SendPtr& send) {
   ExpireAt(send->deadline);
 }
 
-void OpenSends::Finish(const SendPtr& send, Result<SendReceipt> result) {
+void OpenSends::Finish(const SendPtr& send, Result<SendReceipt>&& result) {
   if (send->is_answered) return;
   const Sends stopped = LeaveGroup(send, result.status());
   Answer(*send, std::move(result));
@@ -72,14 +72,15 @@ Sends OpenSends::LeaveGroup(const SendPtr& send, const Status& status) {
   return stopped;
 }
 
-void OpenSends::Answer(PendingSend& send, Result<SendReceipt> result) {
+void OpenSends::Answer(PendingSend& send, Result<SendReceipt>&& result) {
   Statistics& statistics = session_.statistics();
   ++(result.ok() ? statistics.sent : statistics.send_failures);
   --statistics.pending;
   send.is_answered = true;
   std::string().swap(send.message.body);  // a lane may hold the rest for a while
   if (send.is_async) {
-    answers_.push_back({std::exchange(send.done, nullptr), std::move(result)});
+    if (answers_.empty()) answers_.reserve(std::min(open_.size(), options_.batch.max_messages));
+    answers_.emplace_back(std::exchange(send.done, nullptr), std::move(result));
     answered_bytes_ += send.bytes;
   } else {
     send.done(std::move(result));
@@ -94,7 +95,7 @@ void OpenSends::PostAnswers() {
   if (!answers_.empty()) {
     callbacks_.Post([this, answers = std::exchange(answers_, {}), bytes = std::exchange(answered_bytes_, 0)]() mutable {
       intake_.Release(answers.size(), bytes);
-      for (Answered& one : answers) RunCallback(one.done, std::move(one.result), session_.logger());
+      for (auto& [done, result] : answers) RunCallback(done, std::move(result), session_.logger());
     });
   }
   for (; !flushes_.empty() && (open_.empty() || open_.front()->number > flushes_.front().first); flushes_.pop_front())

@@ -30,16 +30,13 @@ class OpenSends {
   void FailAll(const Status& why);
 
  private:
-  struct Answered {
-    SendCallback done;
-    Result<SendReceipt> result;
-  };
+  using Answered = std::pair<SendCallback, Result<SendReceipt>>;
 
   TopicSender& SenderOf(const std::string& topic);
   void Open(const SendPtr& send);
-  void Finish(const SendPtr& send, Result<SendReceipt> result);
+  void Finish(const SendPtr& send, Result<SendReceipt>&& result);
   Sends LeaveGroup(const SendPtr& send, const Status& status);
-  void Answer(PendingSend& send, Result<SendReceipt> result);
+  void Answer(PendingSend& send, Result<SendReceipt>&& result);
   void PostAnswers();
   void ExpireAt(Instant time);
   void Expire();
@@ -48,6 +45,7 @@ class OpenSends {
   const ProducerOptions& options_;
   Intake& intake_;
   Workers& callbacks_;
+  Outlets outlets_{session_};
   std::map<std::string, TopicSender> senders_;
   std::list<SendPtr> open_;  // by number
   uint64_t last_number_ = 0;
@@ -59,7 +57,7 @@ class OpenSends {
   Loop::Timer linger_, expiry_{Instant::max(), 0};
 };
 
-void RunCallback(const SendCallback& done, Result<SendReceipt> result, Logger& logger);
+void RunCallback(const SendCallback& done, Result<SendReceipt>&& result, Logger& logger);
 
 }  // namespace fulmar::client::internal
 

@@ -44,8 +44,11 @@ std::vector<Code> CodesOf(Futures futures) {
   return codes;
 }
 
-TEST(ProducerTest, WrongOptionsAreNamed) {
-  const Server server({});
+using ProducerTest = OnBothProtocols;
+INSTANTIATE_TEST_SUITE_P(, ProducerTest, ::testing::Bool(), OnBothProtocols::NameOf);
+
+TEST_P(ProducerTest, WrongOptionsAreNamed) {
+  const Server server = Serving({});
   const Texts endpoints = server.connection().endpoints;
   const auto error = [](ConnectionOptions connection, ProducerOptions options = {}) {
     return Producer::Create(std::move(connection), std::move(options)).status().message();
@@ -60,8 +63,8 @@ TEST(ProducerTest, WrongOptionsAreNamed) {
   EXPECT_THROW(Producer::Create({}).value(), Error);
 }
 
-TEST(ProducerTest, ABatchLeavesWhenItIsFullOrFlushedOrHasLingered) {
-  Server server({});
+TEST_P(ProducerTest, ABatchLeavesWhenItIsFullOrFlushedOrHasLingered) {
+  Server server = Serving({});
   Producer producer = Lingering(server, {.batch = {.max_messages = 5, .max_bytes = 2000}});
   Producer quick = Producer::Create(server.connection()).value();
 
@@ -76,20 +79,20 @@ TEST(ProducerTest, ABatchLeavesWhenItIsFullOrFlushedOrHasLingered) {
   for (const Server::Batch& batch : server.state().batches) sizes.push_back(static_cast<int>(batch.ids.size()));
   EXPECT_EQ(sizes, (std::vector{5, 1, 3, 1}));
   EXPECT_EQ(producer.statistics().sent, 9U);
+  EXPECT_EQ(server.state().calls["Publish"], 2) << "one stream, or one try, for each producer";
 }
 
-TEST(ProducerTest, OneEntryAnswersAWholeBatchOfRocketMq) {
+TEST(ProducerCallsTest, RocketMqGetsEachMessageInACallOfItsOwn) {
   Server server({.is_rocketmq = true});
   Producer producer = Lingering(server, {.batch = {.max_messages = 3}});
 
-  const SendReceipt last = SendNumbers(producer, 3)[2].get().value();
+  EXPECT_EQ(CodesOf(SendNumbers(producer, 3)), std::vector(3, Code::kOk));
 
-  EXPECT_EQ(last.offset, 2);
-  EXPECT_EQ(last.message_id, server.state().batches.at(0).ids.at(2));
+  EXPECT_EQ(server.state().batches.size(), 3U);
 }
 
-TEST(ProducerTest, ABadMessageFailsAlone) {
-  Server server({.on_send = Refusing("11")});
+TEST_P(ProducerTest, ABadMessageFailsAlone) {
+  Server server = Serving({.on_send = Refusing("11")});
   Producer producer = Lingering(server, {.batch = {.max_messages = 20}, .retry = {.max_attempts = 1}});
 
   std::vector wanted(20, Code::kOk);
@@ -98,10 +101,10 @@ TEST(ProducerTest, ABadMessageFailsAlone) {
   EXPECT_EQ(server.state().stored.size(), 19U);
 }
 
-TEST(ProducerTest, ARetryKeepsTheIdGoesElsewhereAndAvoidsTheShard) {
-  Server server({.shards = {"a", "b"}, .on_send = [](const Server::Batch& batch) {
-                   return batch.shard == "a" ? pb::HA_NOT_AVAILABLE : pb::OK;
-                 }});
+TEST_P(ProducerTest, ARetryKeepsTheIdGoesElsewhereAndAvoidsTheShard) {
+  Server server = Serving({.shards = {"a", "b"}, .on_send = [](const Server::Batch& batch) {
+                             return batch.shard == "a" ? pb::HA_NOT_AVAILABLE : pb::OK;
+                           }});
   Producer producer = Lingering(server, {.retry = {.avoid_for = 1h}, .balancer = WeightedRandom({{"b", 0}})});
 
   for (int i = 0; i < 5; ++i) EXPECT_EQ(producer.Send({"t", "x"})->shard, "b");
@@ -112,18 +115,20 @@ TEST(ProducerTest, ARetryKeepsTheIdGoesElsewhereAndAvoidsTheShard) {
   EXPECT_EQ(batches[0].ids, batches[1].ids);
 }
 
-TEST(ProducerTest, AMessageLeavesAShardThatStaysSilentAfterALostAnswer) {
-  Server server({.shards = {"a", "b"},
-                 .on_send = [](const Server::Batch& batch) { return batch.shard == "a" ? Silence(batch) : pb::OK; },
-                 .first_answers = {{"SendMessage", {pb::PROXY_TIMEOUT}}}});
+TEST_P(ProducerTest, AMessageLeavesAShardThatStaysSilentAfterALostAnswer) {
+  Server server =
+      Serving({.shards = {"a", "b"},
+               .on_send = [](const Server::Batch& batch) { return batch.shard == "a" ? Silence(batch) : pb::OK; },
+               .first_answers = {{"SendMessage", {pb::PROXY_TIMEOUT}}}});
   Producer producer =
       Lingering(server, {.retry = {.avoid_for = 1h, .failover_after = 200ms}, .balancer = WeightedRandom({{"b", 0}})});
 
   EXPECT_EQ(producer.Send({"t", "x"}, {.timeout = 50s})->shard, "b");
 }
 
-TEST(ProducerTest, AfterALostAnswerAMessageStaysWithItsShard) {
-  Server server({.shards = {"a", "b", "c"}, .on_send = [](const Server::Batch&) { return pb::PROXY_TIMEOUT; }});
+TEST_P(ProducerTest, AfterALostAnswerAMessageStaysWithItsShard) {
+  Server server =
+      Serving({.shards = {"a", "b", "c"}, .on_send = [](const Server::Batch&) { return pb::PROXY_TIMEOUT; }});
   Producer producer = Lingering(server, {.retry = {.max_attempts = 4, .first_backoff = 1ms, .failover_after = 1h}});
 
   EXPECT_EQ(producer.Send({"t", "x"}).status().protocol_code(), pb::PROXY_TIMEOUT);
@@ -133,8 +138,8 @@ TEST(ProducerTest, AfterALostAnswerAMessageStaysWithItsShard) {
   EXPECT_EQ(shards, Texts(4, shards.at(0)));
 }
 
-TEST(ProducerTest, AWrongBalancerFailsOnlyItsSend) {
-  Server server({.shards = {"a", "b"}});
+TEST_P(ProducerTest, AWrongBalancerFailsOnlyItsSend) {
+  Server server = Serving({.shards = {"a", "b"}});
   Producer producer = Lingering(server, {.balancer = [](const Message& one, auto) { return std::stoul(one.body); }});
 
   EXPECT_THAT(producer.Send({"t", "no number"}).status().message(), HasSubstr("the balancer has thrown"));
@@ -142,8 +147,8 @@ TEST(ProducerTest, AWrongBalancerFailsOnlyItsSend) {
   EXPECT_EQ(producer.Send({"t", "1"})->shard, "b");
 }
 
-TEST(ProducerTest, AMessageGroupKeepsItsOrderThroughRetries) {
-  Server server({.on_send = [calls = 0](const Server::Batch&) mutable {
+TEST_P(ProducerTest, AMessageGroupKeepsItsOrderThroughRetries) {
+  Server server = Serving({.on_send = [calls = 0](const Server::Batch&) mutable {
     return ++calls % 3 == 0 ? pb::OK : pb::TOO_MANY_REQUESTS;
   }});
   Producer producer = Lingering(server, {.retry = {.first_backoff = 1ms}});
@@ -154,8 +159,20 @@ TEST(ProducerTest, AMessageGroupKeepsItsOrderThroughRetries) {
   EXPECT_EQ(server.state().stored, (Texts{"0", "1", "2", "3", "4", "5"}));
 }
 
-TEST(ProducerTest, AFailureStopsItsMessageGroupUntilItIsResumed) {
-  Server server({.on_send = Refusing("1")});
+TEST_P(ProducerTest, DifferentMessageGroupsShareABatchOnlyOnAStream) {
+  Server server = Serving({});
+  Producer producer = Lingering(server);
+  ASSERT_TRUE(producer.Send({.topic = "t", .body = "x", .message_group = "a"}).ok());
+
+  for (const char* group : {"a", "b", "c"}) SendNumbers(producer, 2, group);
+  producer.Flush();
+
+  EXPECT_EQ(server.state().batches.at(1).bodies, Texts(GetParam() ? 3 : 1, "0"));
+  EXPECT_EQ(server.state().stored.size(), 7U);
+}
+
+TEST_P(ProducerTest, AFailureStopsItsMessageGroupUntilItIsResumed) {
+  Server server = Serving({.on_send = Refusing("1")});
   Producer producer = Lingering(server, {.batch = {.max_messages = 3}});
   const Message later{.topic = "t", .body = "later", .message_group = "g"};
 
@@ -169,8 +186,8 @@ TEST(ProducerTest, AFailureStopsItsMessageGroupUntilItIsResumed) {
   EXPECT_EQ(server.state().stored, (Texts{"0", "other", "later"}));
 }
 
-TEST(ProducerTest, ATimeoutEndsOnlyItsOwnSendAndNamesTheAddress) {
-  Server server({.on_send = Silence});
+TEST_P(ProducerTest, ATimeoutEndsOnlyItsOwnSendAndNamesTheAddress) {
+  Server server = Serving({.on_send = Silence});
   Producer producer = Lingering(server);
   Futures patient = SendNumbers(producer, 1);
 
@@ -182,8 +199,8 @@ TEST(ProducerTest, ATimeoutEndsOnlyItsOwnSendAndNamesTheAddress) {
   EXPECT_EQ(CodesOf(std::move(patient)), std::vector{Code::kClosed});
 }
 
-TEST(ProducerTest, AFullBufferRefusesAndThatStopsTheMessageGroup) {
-  Server server({.on_send = Silence});
+TEST_P(ProducerTest, AFullBufferRefusesAndThatStopsTheMessageGroup) {
+  Server server = Serving({.on_send = Silence});
   Producer producer = Lingering(server, {.buffer = {.max_messages = 2, .when_full = WhenFull::kRefuse}});
 
   Futures futures = SendNumbers(producer, 4, "g");
@@ -193,8 +210,9 @@ TEST(ProducerTest, AFullBufferRefusesAndThatStopsTheMessageGroup) {
             (std::vector{Code::kClosed, Code::kClosed, Code::kBufferFull, Code::kGroupStopped}));
 }
 
-TEST(ProducerTest, AFullBufferBlocksUntilThereIsRoomOrTheTimeIsOver) {
-  Server server({.on_send = [](const Server::Batch& one) { return one.bodies[0] == "stuck" ? Silence(one) : pb::OK; }});
+TEST_P(ProducerTest, AFullBufferBlocksUntilThereIsRoomOrTheTimeIsOver) {
+  Server server =
+      Serving({.on_send = [](const Server::Batch& one) { return one.bodies[0] == "stuck" ? Silence(one) : pb::OK; }});
   Producer producer = Lingering(server, {.buffer = {.max_bytes = 1}});
 
   EXPECT_EQ(CodesOf(SendNumbers(producer, 10)), std::vector(10, Code::kOk));
@@ -203,10 +221,10 @@ TEST(ProducerTest, AFullBufferBlocksUntilThereIsRoomOrTheTimeIsOver) {
   producer.Close(0s);
 }
 
-TEST(ProducerTest, ClosingAmidSendingThreadsAnswersEverySendOnce) {
-  Server server({.shards = {"a", "b", "c"}, .on_send = [calls = 0](const Server::Batch& one) mutable {
-                   return ++calls > 20 ? Silence(one) : calls % 4 == 0 ? pb::HA_NOT_AVAILABLE : pb::OK;
-                 }});
+TEST_P(ProducerTest, ClosingAmidSendingThreadsAnswersEverySendOnce) {
+  Server server = Serving({.shards = {"a", "b", "c"}, .on_send = [calls = 0](const Server::Batch& one) mutable {
+                             return ++calls > 20 ? Silence(one) : calls % 4 == 0 ? pb::HA_NOT_AVAILABLE : pb::OK;
+                           }});
   Producer producer = Lingering(server, {.batch = {.max_messages = 4}, .buffer = {.max_messages = 50}});
   std::vector<std::atomic<int>> answers(2000);
   std::vector<std::thread> threads;
@@ -226,24 +244,24 @@ TEST(ProducerTest, ClosingAmidSendingThreadsAnswersEverySendOnce) {
   EXPECT_EQ(producer.Send({"t", "x"}).status().code(), Code::kClosed);
 }
 
-TEST(ProducerTest, DestructionSendsWhatLingers) {
-  Server server({});
+TEST_P(ProducerTest, DestructionSendsWhatLingers) {
+  Server server = Serving({});
 
   Lingering(server).SendAsync({"t", "x"}, nullptr);
 
   EXPECT_EQ(server.state().stored, Texts{"x"});
 }
 
-TEST(ProducerTest, DestructionEndsACallUnderWay) {
-  Server server({.first_answers = {{"QueryRoute", {pb::CODE_UNSPECIFIED}}}});
+TEST_P(ProducerTest, DestructionEndsACallUnderWay) {
+  Server server = Serving({.first_answers = {{"QueryRoute", {pb::CODE_UNSPECIFIED}}}});
 
   auto future = Lingering(server).SendAsync({"t", "x"}, {.timeout = 50ms});
 
   EXPECT_EQ(future.get().status().code(), Code::kTimeout);
 }
 
-TEST(ProducerTest, ACallbackMayThrowSendFlushAndDestroyTheProducer) {
-  Server server({});
+TEST_P(ProducerTest, ACallbackMayThrowSendFlushAndDestroyTheProducer) {
+  Server server = Serving({});
   internal::Event returned, destroyed;
   ConnectionOptions connection = server.connection();
   connection.on_log = [last = std::shared_ptr<void>(nullptr, [&](void*) { destroyed.Set(); })](auto, auto) {};
@@ -264,8 +282,8 @@ TEST(ProducerTest, ACallbackMayThrowSendFlushAndDestroyTheProducer) {
   EXPECT_EQ(server.state().stored, (Texts{"first", "second", "third", "fourth"}));
 }
 
-TEST(ProducerTest, HooksHearOfFailuresAndCounts) {
-  Server server({.first_answers = {{"SendMessage", {pb::HA_NOT_AVAILABLE}}}});
+TEST_P(ProducerTest, HooksHearOfFailuresAndCounts) {
+  Server server = Serving({.first_answers = {{"SendMessage", {pb::HA_NOT_AVAILABLE}}}});
   std::string warnings;
   internal::Event counted;
   ConnectionOptions connection = server.connection();
@@ -282,6 +300,59 @@ TEST(ProducerTest, HooksHearOfFailuresAndCounts) {
 
   EXPECT_TRUE(counted.WaitFor(1min));
   EXPECT_THAT(warnings, HasSubstr("HA_NOT_AVAILABLE"));
+}
+
+TEST(ProducerStreamsTest, ItAsksAgainAfterAnUpgradeAndADowngradeCostsNoAttempt) {
+  Server server({});
+  ConnectionOptions connection = server.connection();
+  connection.streams.ask_again_after = 1s;
+  Producer producer = Producer::Create(connection, {.retry = {.max_attempts = 1}}).value();
+  ASSERT_TRUE(producer.Send({"t", "x"}).ok());
+
+  server.WaitUntil([](Server::State& state) { return state.has_streams = true; });
+  for (int i = 0; i < 1000 && server.state().calls["Publish"] < 2; ++i)
+    ASSERT_TRUE(producer.SendAsync({"t", "x"}).get().ok());
+  EXPECT_EQ(server.state().calls["Publish"], 2);
+  server.WaitUntil([](Server::State& state) { return !(state.has_streams = false); });
+
+  EXPECT_EQ(CodesOf(SendNumbers(producer, 600)), std::vector(600, Code::kOk));
+  EXPECT_EQ(server.state().stored.size(), producer.statistics().sent);
+}
+
+TEST(ProducerStreamsTest, ASilentStreamIsReplaced) {
+  Server server({.first_answers = {{"SendMessage", {pb::OK, pb::CODE_UNSPECIFIED}}}, .has_streams = true});
+  ConnectionOptions connection = server.connection();
+  connection.request_timeout = 500ms;
+  Producer producer = Producer::Create(connection, {.timeout = 1min, .batch = {.max_messages = 1}}).value();
+
+  EXPECT_EQ(CodesOf(SendNumbers(producer, 5)), std::vector(5, Code::kOk));
+
+  EXPECT_GE(server.state().calls["Publish"], 2);
+}
+
+TEST(ProducerStreamsTest, AnAnswerForTooFewMessagesIsAnError) {
+  const Server server({.is_rocketmq = true, .has_streams = true});
+  Producer producer = Lingering(server, {.batch = {.max_messages = 3}, .retry = {.max_attempts = 1}});
+
+  EXPECT_EQ(CodesOf(SendNumbers(producer, 3)), std::vector(3, Code::kInternal));
+}
+
+TEST(ProducerStreamsTest, ManyTopicsDoNotUseUpTheConnectionAndStreamsCanBeTurnedOff) {
+  Server server({.has_streams = true});
+  ConnectionOptions without = server.connection();
+  without.streams.enabled = false;
+  Producer producer = Lingering(server);
+
+  for (int i = 0; i < 70; ++i) EXPECT_TRUE(producer.Send({std::to_string(i), "x"}).ok());
+  EXPECT_TRUE(Producer::Create(without)->Send({"t", "x"}).ok());
+
+  EXPECT_EQ(server.state().calls["Publish"], 64);
+}
+
+TEST(ProducerCallsTest, ATransactionThatHasEndedTheOtherWayIsStale) {
+  const Server server({.first_answers = {{"EndTransaction", {pb::PRECONDITION_FAILED}}}});
+
+  EXPECT_EQ(Lingering(server).Commit({.topic = "t", .transaction_id = "1"}).code(), Code::kStale);
 }
 
 }  // namespace

@@ -18,9 +18,11 @@ Instant EndOfAttempt(const PendingSend& send) {
 
 }  // namespace
 
-TopicSender::TopicSender(std::string topic, Session& session, const ProducerOptions& options, Answer answer)
+TopicSender::TopicSender(std::string topic, Session& session, Outlets& outlets, const ProducerOptions& options,
+                         Answer answer)
     : topic_(std::move(topic)),
       session_(session),
+      outlets_(outlets),
       options_(options),
       answer_(std::move(answer)),
       balancer_(options.balancer ? options.balancer : RoundRobin()) {}
@@ -49,7 +51,7 @@ void TopicSender::Advance() {
     AskForRoute();
   }
   for (auto& [name, lane] : lanes_) {
-    while (Launch(lane, Lane::kShared) || Launch(lane, Lane::kAlone)) continue;
+    while (Launch(lane, Lane::kShared) || Launch(lane, Lane::kGrouped) || Launch(lane, Lane::kAlone)) continue;
   }
 }
 
@@ -82,7 +84,7 @@ void TopicSender::PlaceAll() {
   for (SendPtr& send : sends) {
     if (send->is_answered) continue;
     const Result<Lane*> lane = Choose(*send, now);
-    const Lane::Track track = session_.batches().MayShareBatch(*send) ? Lane::kShared : Lane::kAlone;
+    const Lane::Track track = TrackOf(*send);
     lane.ok() ? (*lane)->Add(track, std::move(send)) : answer_(send, lane.status());
   }
 }
@@ -97,6 +99,7 @@ Result<Lane*> TopicSender::Choose(const PendingSend& send, Instant now) {
 }
 
 Result<Lane*> TopicSender::Balance(const Message& message, Instant now) {
+  if (writable_.size() == 1) return writable_[0];
   candidates_ = writable_;
   std::erase_if(candidates_, [now](const Lane* lane) { return lane->IsAvoided(now); });
   if (candidates_.empty()) candidates_ = writable_;
@@ -109,28 +112,43 @@ Result<Lane*> TopicSender::Balance(const Message& message, Instant now) {
   return Invalid("the balancer has chosen index " + std::to_string(index) + " of " + std::to_string(loads_.size()));
 }
 
+Lane::Track TopicSender::TrackOf(const PendingSend& send) {
+  if (!send.message.message_group.empty()) return Lane::kGrouped;
+  return Batches::MayShareBatch(send) ? Lane::kShared : Lane::kAlone;
+}
+
 bool TopicSender::Launch(Lane& lane, Lane::Track track) {
-  Sends sends = lane.Begin(track, options_.batch);
-  if (sends.empty()) return false;
+  if (!lane.HasWaiting(track)) return false;
   SendBatch batch{.to = {.topic = topic_, .address = lane.address()}};
   // Only a registry knows the home of a message group while its topic moves.
-  if (options_.balancer && sends[0]->message.message_group.empty()) batch.to.shard = lane.shard.name;
+  if (options_.balancer && track != Lane::kGrouped) batch.to.shard = lane.shard.name;
+  const bool has_one_home = track != Lane::kGrouped || writable_.size() == 1;  // a gateway refuses a batch with several
+  const Way way = has_one_home ? outlets_.WayTo(batch.to) : Way::kSingleCalls;
+  Sends sends = lane.Begin(track, options_.batch, way);
+  if (sends.empty()) return false;
   Instant latest;
+  batch.messages.reserve(sends.size());
   for (const SendPtr& send : sends) {
     batch.messages.push_back(send.get());
     latest = std::max(latest, writable_.size() > 1 ? EndOfAttempt(*send) : send->deadline);
   }
   batch.timeout = std::min(session_.options().request_timeout, Until(latest));
   ++session_.statistics().batches;
-  session_.batches().Send(batch, [this, flight = Flight{lane, track, batch.to, Now(), std::move(sends)}](auto results) {
+  outlets_.Send(batch, [this, flight = Flight{lane, track, batch.to, Now(), std::move(sends)}](auto results) {
     Land(flight, std::move(results));
     Advance();
   });
   return true;
 }
 
-void TopicSender::Land(const Flight& flight, Result<std::vector<Result<SendReceipt>>> results) {
+void TopicSender::Land(const Flight& flight, std::optional<Result<Receipts>> answer) {
   flight.lane.End(flight.track, flight.sends);
+  if (!answer) {
+    --session_.statistics().batches;
+    for (const SendPtr& send : flight.sends) flight.lane.Add(flight.track, send);
+    return;
+  }
+  Result<Receipts>& results = *answer;
   if (!results.ok()) return Refused(flight, flight.sends, results.status());
   flight.lane.Succeeded(flight.begun);
   for (size_t i = 0; i < flight.sends.size(); ++i) {

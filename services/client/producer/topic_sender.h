@@ -4,10 +4,12 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
 #include "services/client/producer/lane.h"
+#include "services/client/producer/outlets.h"
 #include "services/client/session/session.h"
 
 namespace fulmar::client::internal {
@@ -22,9 +24,9 @@ namespace fulmar::client::internal {
 class TopicSender {
  public:
   // It may be called for a send that has its answer already, and may call Add().
-  using Answer = std::function<void(const SendPtr&, Result<SendReceipt>)>;
+  using Answer = std::function<void(const SendPtr&, Result<SendReceipt>&&)>;
 
-  TopicSender(std::string topic, Session& session, const ProducerOptions& options, Answer answer);
+  TopicSender(std::string topic, Session& session, Outlets& outlets, const ProducerOptions& options, Answer answer);
 
   // What is added within one task of the loop leaves together.
   void Add(SendPtr send);
@@ -46,14 +48,16 @@ class TopicSender {
   void PlaceAll();
   Result<Lane*> Choose(const PendingSend& send, Instant now);
   Result<Lane*> Balance(const Message& message, Instant now);
+  static Lane::Track TrackOf(const PendingSend& send);
   bool Launch(Lane& lane, Lane::Track track);
-  void Land(const Flight& flight, Result<std::vector<Result<SendReceipt>>> results);
+  void Land(const Flight& flight, std::optional<Result<Receipts>> answer);
   void Refused(const Flight& flight, const Sends& sends, const Status& why);
   void Fail(const Sends& sends, const Status& why);
   bool CanGoElsewhere(const PendingSend& send) const;
 
   const std::string topic_;
   Session& session_;
+  Outlets& outlets_;
   const ProducerOptions& options_;
   const Answer answer_;
   Balancer balancer_;

@@ -1,3 +1,5 @@
+#include <google/protobuf/wrappers.pb.h>
+
 #include <algorithm>
 #include <utility>
 
@@ -32,6 +34,18 @@ Request AboutKey(const Rpc& rpc, const Profile& profile, const LedgerClaim& clai
 std::string LedgerMethod(const char* name) { return std::string("/fulmar.ledger.v1.LedgerService/") + name; }
 
 }  // namespace
+
+// By the health of one of our services, which needs no right. The wrappers have the same bytes as the messages of
+// grpc.health.v1, whose generated code an application may have linked itself.
+void Control::AskIsFulmar(const std::string& address, Duration timeout, Done<bool> done) {
+  google::protobuf::StringValue service;
+  service.set_value("fulmar.admin.v1.AdminService");
+  const auto health = std::make_shared<google::protobuf::Int32Value>();
+  rpc_.Unary({address, timeout}, "/grpc.health.v1.Health/Check", service, *health,
+             [health, done](const Status& status) {
+               IsUnanswered(status) || status.code() == Code::kClosed ? done(status) : done(status.ok());
+             });
+}
 
 // Unlike a route, an assignment also names the shards that have no leader at the moment.
 void Control::FindRoute(const Place& at, Done<Route> done) {

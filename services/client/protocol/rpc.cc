@@ -5,15 +5,17 @@
 #include <grpcpp/grpcpp.h>
 #include <grpcpp/support/proto_buffer_reader.h>
 
+#include <charconv>
+#include <deque>
 #include <utility>
 
 namespace fulmar::client::internal {
 namespace {
 
-grpc::ByteBuffer Encode(const Rpc::Proto& message) {
-  grpc_slice bytes = grpc_slice_malloc(message.ByteSizeLong());
-  message.SerializeWithCachedSizesToArray(GRPC_SLICE_START_PTR(bytes));
-  const grpc::Slice slice(bytes, grpc::Slice::STEAL_REF);
+grpc::ByteBuffer BufferOf(std::string bytes) {
+  auto* const owner = new std::string(std::move(bytes));
+  const auto release = [](void* owned) { delete static_cast<std::string*>(owned); };
+  const grpc::Slice slice(owner->data(), owner->size(), release, owner);
   return grpc::ByteBuffer(&slice, 1);
 }
 
@@ -37,7 +39,9 @@ class Rpc::Call : public Loop::Operation {
   grpc::ClientContext context;
   grpc::ByteBuffer answer;
   grpc::Status status;
-  bool cancelled = false, unreadable = false;
+  int protocol_code = 0;
+  Status cancelled;  // why
+  bool unreadable = false;
 };
 
 class Rpc::UnaryCall final : public Call {
@@ -60,39 +64,82 @@ class Rpc::UnaryCall final : public Call {
   std::unique_ptr<grpc::GenericClientAsyncResponseReader> reader_;
 };
 
+// One read and one write can be under way. The call ends when it has its status, and no write is.
 class Rpc::StreamCall final : public Call {
  public:
-  StreamCall(Writes writes, Proto& part, Task on_part) : writes_(writes), part_(part), on_part_(std::move(on_part)) {}
+  StreamCall(Writes writes, OnPart on_part) : writes_(writes), on_part_(std::move(on_part)) {}
 
   void Begin(grpc::GenericStub& stub, const grpc::ByteBuffer& request) override {
     context.set_initial_metadata_corked(true);  // the headers leave with the request, and the start has no completion
     stream_ = stub.PrepareCall(&context, method, rpc->loop_.queue());
     stream_->StartCall(nullptr);
-    writes_ == Writes::kEnd ? stream_->WriteLast(request, {}, tag()) : stream_->Write(request, tag());
+    writes_ == Writes::kEnd ? stream_->WriteLast(request, {}, &written_) : stream_->Write(request, &written_);
+    stream_->Read(&answer, tag());
+  }
+
+  // None: the end of the requests.
+  void Write(std::optional<std::string> request) {
+    if (writes_ == Writes::kEnd) return;
+    if (!request) writes_ = Writes::kEnd;
+    unwritten_.push_back(std::move(request));
+    if (!is_writing_) WriteNext();
   }
 
   void Continue(bool ok) override {
-    if (step_ == Step::kFinishing) return rpc->End(id);
-    // After a write that has failed, there may still be an answer that says why.
-    if (std::exchange(step_, Step::kReading) == Step::kWriting || (ok && TakePart()))
-      return stream_->Read(&answer, tag());
-    step_ = Step::kFinishing;
+    if (is_finishing_) return OnStatus();
+    if (ok && TakePart()) return stream_->Read(&answer, tag());
+    is_finishing_ = true;
+    DropWrites();
     stream_->Finish(&status, tag());
   }
 
  private:
-  enum class Step { kWriting, kReading, kFinishing };
+  struct Written final : Loop::Operation {
+    explicit Written(StreamCall& of) : call(of) {}
+    void Continue(bool ok) override { call.OnWritten(ok); }
+    StreamCall& call;
+  };
 
   bool TakePart() {
-    unreadable = !Decode(answer, part_);
-    unreadable ? context.TryCancel() : on_part_();
+    on_part_([this](Proto& part) {
+      unreadable = !Decode(answer, part);
+      return !unreadable;
+    });
+    if (unreadable) context.TryCancel();
     return !unreadable;
   }
 
-  const Writes writes_;
-  Proto& part_;
-  const Task on_part_;
-  Step step_ = Step::kWriting;
+  void WriteNext() {
+    is_writing_ = !unwritten_.empty();
+    if (!is_writing_) return;
+    std::optional<std::string>& next = unwritten_.front();
+    next ? stream_->Write(BufferOf(*std::move(next)), &written_) : stream_->WritesDone(&written_);
+    unwritten_.pop_front();
+  }
+
+  void DropWrites() {
+    writes_ = Writes::kEnd;
+    unwritten_.clear();
+  }
+
+  void OnWritten(bool ok) {
+    if (!ok) DropWrites();  // the read ends too, and the status says why
+    has_status_ ? rpc->End(id) : WriteNext();
+  }
+
+  void OnStatus() {
+    has_status_ = true;
+    const auto& trailers = context.GetServerTrailingMetadata();
+    if (const auto code = trailers.find("fulmar-v2-code"); code != trailers.end() && !status.ok())
+      std::from_chars(code->second.begin(), code->second.end(), protocol_code);
+    is_writing_ ? context.TryCancel() : rpc->End(id);
+  }
+
+  Writes writes_;
+  const OnPart on_part_;
+  Written written_{*this};
+  std::deque<std::optional<std::string>> unwritten_;
+  bool is_writing_ = true, is_finishing_ = false, has_status_ = false;
   std::unique_ptr<grpc::GenericClientAsyncReaderWriter> stream_;
 };
 
@@ -101,17 +148,39 @@ Rpc::~Rpc() { Stop(); }
 
 CallId Rpc::Unary(const CallOptions& options, const std::string& method, const Proto& request, Proto& response,
                   DoneStatus done) {
-  return Start(std::make_unique<UnaryCall>(response), options, method, request, std::move(done));
+  return Unary(options, method, request.SerializeAsString(), response, std::move(done));
+}
+
+CallId Rpc::Unary(const CallOptions& options, const std::string& method, std::string request, Proto& response,
+                  DoneStatus done) {
+  return Start(std::make_unique<UnaryCall>(response), options, method, std::move(request), std::move(done));
 }
 
 CallId Rpc::Stream(const CallOptions& options, const std::string& method, const Proto& request, Writes writes,
                    Proto& part, Task on_part, DoneStatus done) {
-  return Start(std::make_unique<StreamCall>(writes, part, std::move(on_part)), options, method, request,
+  OnPart take = [&part, on_part = std::move(on_part)](const ReadPart& read) {
+    if (read(part)) on_part();
+  };
+  return Start(std::make_unique<StreamCall>(writes, std::move(take)), options, method, request.SerializeAsString(),
                std::move(done));
 }
 
+CallId Rpc::Open(const CallOptions& options, const std::string& method, std::string first_request, OnPart on_part,
+                 DoneStatus done) {
+  return Start(std::make_unique<StreamCall>(Writes::kStayOpen, std::move(on_part)), options, method,
+               std::move(first_request), std::move(done));
+}
+
+void Rpc::Write(CallId id, std::string request) {
+  if (!closed_) static_cast<StreamCall&>(*calls_.at(id)).Write(std::move(request));
+}
+
+void Rpc::EndWrites(CallId id) {
+  if (!closed_) static_cast<StreamCall&>(*calls_.at(id)).Write(std::nullopt);
+}
+
 CallId Rpc::Start(std::unique_ptr<Call> call, const CallOptions& options, const std::string& method,
-                  const Proto& request, DoneStatus done) {
+                  std::string request, DoneStatus done) {
   const CallId id = ++last_call_;
   if (closed_) {
     loop_.Post([done = std::move(done)] { done(Closed()); });
@@ -128,7 +197,7 @@ CallId Rpc::Start(std::unique_ptr<Call> call, const CallOptions& options, const 
   std::shared_ptr<grpc::Channel>& channel = channels_[options.address];
   if (channel == nullptr) channel = dialer_.Dial(options.address);
   grpc::GenericStub stub(channel);
-  call->Begin(stub, Encode(request));
+  call->Begin(stub, BufferOf(std::move(request)));
   calls_.emplace(id, std::move(call));
   return id;
 }
@@ -136,15 +205,24 @@ CallId Rpc::Start(std::unique_ptr<Call> call, const CallOptions& options, const 
 void Rpc::End(CallId id) {
   const std::unique_ptr<Call> call = std::move(calls_.extract(id).mapped());
   Status status = dialer_.Explain(call->status, call->address, call->timeout);
-  if (call->cancelled && !status.ok()) status = Closed();
+  if (call->protocol_code > 0) status = {status.code(), call->status.error_message(), call->protocol_code};
+  if (!call->cancelled.ok() && !status.ok()) status = call->cancelled;
   if (call->unreadable) status = {Code::kInternal, "the answer of " + call->address + " cannot be read"};
   call->done(status);
   if (closed_ && calls_.empty()) idle_.Set();
 }
 
-void Rpc::Cancel(CallId id) {
+void Rpc::Cancel(CallId id, Status why) {
   const auto found = calls_.find(id);
-  if (found != calls_.end() && !std::exchange(found->second->cancelled, true)) found->second->context.TryCancel();
+  if (found == calls_.end() || !found->second->cancelled.ok()) return;
+  found->second->cancelled = std::move(why);
+  found->second->context.TryCancel();
+}
+
+void Rpc::Expire(CallId id, Duration waited) {
+  const grpc::Status silence(grpc::StatusCode::DEADLINE_EXCEEDED, "Deadline Exceeded");
+  if (const auto found = calls_.find(id); found != calls_.end())
+    Cancel(id, dialer_.Explain(silence, found->second->address, waited));
 }
 
 void Rpc::Close() {

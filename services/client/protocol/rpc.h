@@ -2,6 +2,7 @@
 #define FULMAR_CLIENT_PROTOCOL_RPC_H_
 
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -32,6 +33,9 @@ class Rpc {
  public:
   using Proto = google::protobuf::MessageLite;
   enum class Writes { kEnd, kStayOpen };
+  // Gets each answer of a stream, and must read it at once. If that fails, the call ends with kInternal.
+  using ReadPart = std::function<bool(Proto& into)>;
+  using OnPart = std::function<void(const ReadPart& read)>;
 
   explicit Rpc(Dialer dialer);
   ~Rpc();
@@ -42,11 +46,21 @@ class Rpc {
   // `done` must keep `response` alive.
   CallId Unary(const CallOptions& options, const std::string& method, const Proto& request, Proto& response,
                DoneStatus done);
+  CallId Unary(const CallOptions& options, const std::string& method, std::string request, Proto& response,
+               DoneStatus done);
   // Writes one request, and reads each answer into `part`, which `on_part` must keep alive.
   CallId Stream(const CallOptions& options, const std::string& method, const Proto& request, Writes writes, Proto& part,
                 Task on_part, DoneStatus done);
-  // The call ends with kClosed unless it has its answer. Unknown ids are ignored.
-  void Cancel(CallId id);
+  // A stream in both directions. If it ends with a protocol code, the text of the status is the server's alone.
+  CallId Open(const CallOptions& options, const std::string& method, std::string first_request, OnPart on_part,
+              DoneStatus done);
+  // For the calls of Open(), until `done` runs. The caller bounds what waits to be written.
+  void Write(CallId id, std::string request);
+  void EndWrites(CallId id);
+  // The call ends with `why` unless it has its answer. Unknown ids are ignored.
+  void Cancel(CallId id, Status why = Closed());
+  // The same with the error of a server that was silent for so long.
+  void Expire(CallId id, Duration waited);
   // Cancels all calls, also later ones.
   void Close();
   // From another thread: closes, waits for the callbacks of open calls, and stops the loop.
@@ -57,7 +71,7 @@ class Rpc {
   class UnaryCall;
   class StreamCall;
 
-  CallId Start(std::unique_ptr<Call> call, const CallOptions& options, const std::string& method, const Proto& request,
+  CallId Start(std::unique_ptr<Call> call, const CallOptions& options, const std::string& method, std::string request,
                DoneStatus done);
   void End(CallId id);
 

@@ -78,20 +78,27 @@ struct Pulled {
   int64_t next_offset = 0;
 };
 
-// The three calls that carry the load, and that another protocol can do differently.
+// One result for each message of a batch, with only the server's fields.
+using Receipts = std::vector<Result<SendReceipt>>;
+
+// The three calls of the official protocol that carry the load. Borrows: `rpc` and `profile`.
 class Batches {
  public:
-  virtual ~Batches() = default;
+  Batches(Rpc& rpc, const Profile& profile) : rpc_(rpc), profile_(profile) {}
 
-  virtual bool MayShareBatch(const Outgoing& message) const = 0;
-  // One result for each message, with only the server's fields; or an error for the whole batch.
-  virtual void Send(const SendBatch& batch, Done<std::vector<Result<SendReceipt>>> done) = 0;
+  static bool MayShareBatch(const Outgoing& message);
+  // More than one message only to Fulmar: RocketMQ stores them all with the id, tag and properties of the first.
+  void Send(const SendBatch& batch, Done<Receipts> done);
   // Without `invisible`, the server renews the deliveries while the client lives. A receive with the `attempt_id` of
   // one whose answer was lost gets those messages.
-  virtual CallId Receive(const Fetch& fetch, std::optional<Duration> invisible, const std::string& attempt_id,
-                         Done<std::vector<ReceivedMessage>> done) = 0;
+  CallId Receive(const Fetch& fetch, std::optional<Duration> invisible, const std::string& attempt_id,
+                 Done<std::vector<ReceivedMessage>> done);
   // At most kMaxBatch messages of one shard. Of several errors, a transient one is reported.
-  virtual void Ack(const Place& at, std::span<const ReceivedMessage* const> messages, DoneStatus done) = 0;
+  void Ack(const Place& at, std::span<const ReceivedMessage* const> messages, DoneStatus done);
+
+ private:
+  Rpc& rpc_;
+  const Profile& profile_;
 };
 inline constexpr size_t kMaxBatch = 1024;
 
@@ -124,6 +131,7 @@ class Control {
  public:
   Control(Rpc& rpc, const Profile& profile) : rpc_(rpc), profile_(profile) {}
 
+  void AskIsFulmar(const std::string& address, Duration timeout, Done<bool> done);
   void FindRoute(const Place& at, Done<Route> done);
   // `done` always gets an error, which says why the stream has ended.
   CallId OpenTelemetry(const std::string& address, TelemetryHooks hooks, DoneStatus done);
@@ -152,9 +160,6 @@ class Control {
   Rpc& rpc_;
   const Profile& profile_;
 };
-
-// By the official protocol. Borrows: `rpc` and `profile`.
-std::unique_ptr<Batches> MakeV2Batches(Rpc& rpc, const Profile& profile);
 
 }  // namespace fulmar::client::internal
 

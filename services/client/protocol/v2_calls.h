@@ -25,12 +25,11 @@ std::string AddressOf(const pb::MessageQueue& queue);
 pb::Endpoints EndpointsOf(const std::string& address);
 inline std::string V2Method(const char* name) { return std::string("/apache.rocketmq.v2.MessagingService/") + name; }
 
-// A call with one answer, whose status becomes that of the result.
-template <class Response>
-CallId CallV2(Rpc& rpc, const CallOptions& options, const char* method, const Rpc::Proto& request,
-              Done<Response> done) {
+// A call with one answer, whose status becomes that of the result. `request` is a message or its bytes.
+template <class Response, class Request>
+CallId CallV2(Rpc& rpc, const CallOptions& options, const char* method, Request&& request, Done<Response> done) {
   const auto response = std::make_shared<Response>();
-  return rpc.Unary(options, V2Method(method), request, *response,
+  return rpc.Unary(options, V2Method(method), std::forward<Request>(request), *response,
                    [response, address = options.address, done = std::move(done)](const Status& status) {
                      const Status said = status.ok() ? StatusOf(response->status(), address) : status;
                      done(ResultOf(said, std::move(*response)));

@@ -47,6 +47,7 @@ bool Inflate(std::string& body) {
 }
 
 void ReadTtl(Message& message) {
+  if (message.properties.empty()) return;
   const auto found = message.properties.find(kTtlProperty);
   if (found == message.properties.end()) return;
   const std::string& text = found->second;
@@ -65,6 +66,33 @@ std::vector<Duration> DelaysOf(const pb::RetryPolicy& policy) {
        ms *= backoff.multiplier())
     delays.emplace_back(std::llround(std::min(most, ms)));
   return delays;
+}
+
+// Replaces everything but the topic and the body.
+void FillHead(const Outgoing& outgoing, pb::Message& out) {
+  const Message& message = outgoing.message;
+  if (!out.user_properties().empty()) out.clear_user_properties();
+  for (const auto& [key, value] : message.properties) (*out.mutable_user_properties())[key] = value;
+  if (message.ttl) (*out.mutable_user_properties())[kTtlProperty] = std::to_string(message.ttl->count());
+  pb::SystemProperties& system = *out.mutable_system_properties();
+  system.Clear();
+  system.set_message_id(message.id);
+  system.set_message_type(TypeOf(outgoing));
+  system.set_body_encoding(pb::IDENTITY);
+  *system.mutable_born_timestamp() = ToProto(outgoing.born);
+  for (const std::string& key : message.keys) system.add_keys(key);
+  if (!message.tag.empty()) system.set_tag(message.tag);
+  if (!message.message_group.empty()) system.set_message_group(message.message_group);
+  if (message.deliver_at) *system.mutable_delivery_timestamp() = ToProto(*message.deliver_at);
+  if (message.priority) system.set_priority(*message.priority);
+  if (!message.trace_context.empty()) system.set_trace_context(message.trace_context);
+}
+
+// Protobuf's tag and length, for a field of bytes with a number below 16.
+void BeginField(int number, size_t bytes, std::string& out) {
+  out += static_cast<char>(number << 3 | 2);
+  for (; bytes >= 0x80; bytes >>= 7) out += static_cast<char>(bytes | 0x80);
+  out += static_cast<char>(bytes);
 }
 
 }  // namespace
@@ -150,22 +178,24 @@ pb::MessageType TypeOf(const Outgoing& outgoing) {
   return outgoing.message.message_group.empty() ? pb::NORMAL : pb::FIFO;
 }
 
-void Fill(const Outgoing& outgoing, pb::Message& out) {
-  const Message& message = outgoing.message;
-  out.set_body(message.body);
-  for (const auto& [key, value] : message.properties) (*out.mutable_user_properties())[key] = value;
-  if (message.ttl) (*out.mutable_user_properties())[kTtlProperty] = std::to_string(message.ttl->count());
-  pb::SystemProperties& system = *out.mutable_system_properties();
-  system.set_message_id(message.id);
-  system.set_message_type(TypeOf(outgoing));
-  system.set_body_encoding(pb::IDENTITY);
-  *system.mutable_born_timestamp() = ToProto(outgoing.born);
-  for (const std::string& key : message.keys) system.add_keys(key);
-  if (!message.tag.empty()) system.set_tag(message.tag);
-  if (!message.message_group.empty()) system.set_message_group(message.message_group);
-  if (message.deliver_at) *system.mutable_delivery_timestamp() = ToProto(*message.deliver_at);
-  if (message.priority) system.set_priority(*message.priority);
-  if (!message.trace_context.empty()) system.set_trace_context(message.trace_context);
+void AppendMessages(const std::vector<const Outgoing*>& messages, const pb::Resource* topic, std::string& request) {
+  constexpr size_t kUsualHeadBytes = 256;
+  static const std::string& host = *new std::string(HostName());  // never destroyed: a global producer may still send
+  size_t bytes = request.size();
+  for (const Outgoing* outgoing : messages) bytes += kUsualHeadBytes + outgoing->message.body.size();
+  request.reserve(bytes);
+  pb::Message head;  // one for all, so that its strings keep their memory
+  if (topic != nullptr) *head.mutable_topic() = *topic;
+  std::string head_bytes;
+  for (const Outgoing* outgoing : messages) {
+    const std::string& body = outgoing->message.body;
+    FillHead(*outgoing, head);
+    head.mutable_system_properties()->set_born_host(host);
+    head.SerializeToString(&head_bytes);
+    BeginField(pb::Message::kBodyFieldNumber, body.size(), head_bytes);
+    BeginField(pb::SendMessageRequest::kMessagesFieldNumber, head_bytes.size() + body.size(), request);
+    request.append(head_bytes).append(body);
+  }
 }
 
 ReceivedMessage Take(pb::Message& message) {
@@ -188,9 +218,9 @@ ReceivedMessage Take(pb::Message& message) {
   out.offset = system.queue_offset();
   out.sent_at = TimeOf(system.born_timestamp());
   out.stored_at = TimeOf(system.store_timestamp());
-  out.sender_host = system.born_host();
+  out.sender_host = std::move(*system.mutable_born_host());
   out.dead_letter_of = system.dead_letter_queue().topic();
-  out.receipt.handle = std::move(*system.mutable_receipt_handle());
+  if (system.has_receipt_handle()) out.receipt.handle = std::move(*system.mutable_receipt_handle());
   return out;
 }
 

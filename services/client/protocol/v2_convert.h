@@ -21,8 +21,8 @@ pb::MessageQueue QueueFor(const Rpc& rpc, const Place& place, int queue);
 pb::Settings SettingsFor(const Rpc& rpc, const Profile& profile, const std::string& address);
 
 pb::MessageType TypeOf(const Outgoing& outgoing);
-// Everything but the topic and the host.
-void Fill(const Outgoing& outgoing, pb::Message& out);
+// As field 1, which is `messages` in the requests of both protocols. Each body is copied once. `topic` may be null.
+void AppendMessages(const std::vector<const Outgoing*>& messages, const pb::Resource* topic, std::string& request);
 // Both move the larger fields out of their argument.
 ReceivedMessage Take(pb::Message& message);
 std::vector<ReceivedMessage> Take(std::vector<pb::Message>& messages);

@@ -11,6 +11,7 @@ namespace {
 // A topic that moves counts on push consumers hearing of it within 5 s.
 constexpr Duration kRoutePeriod = std::chrono::seconds(5);
 constexpr Duration kHeartbeatPeriod = std::chrono::seconds(10);
+constexpr Duration kStreamsBusyFor = std::chrono::seconds(2);
 
 bool IsHostAndPort(const std::string& text) {
   const size_t colon = text.rfind(':');
@@ -29,6 +30,8 @@ Status CheckConnection(const ConnectionOptions& options) {
     return Invalid("credentials.access_key and credentials.secret belong together: set both or none");
   if (options.request_timeout <= Duration(0) || options.statistics_interval <= Duration(0))
     return Invalid("request_timeout and statistics_interval must be above 0");
+  if (options.streams.ask_again_after < std::chrono::seconds(1))
+    return Invalid("streams.ask_again_after must be at least 1 s");
   return {};
 }
 
@@ -95,6 +98,21 @@ void Session::FollowRoutes() {
   }
   if (profile_.is_present) presence_.Follow(addresses);
   if (on_routes) on_routes();
+}
+
+bool Session::MayStream(const Place& place) const {
+  if (!options().streams.enabled) return false;
+  const auto found = no_streams_until_.find({place.address, place.shard});
+  return found == no_streams_until_.end() || found->second <= Now();
+}
+
+void Session::AvoidStreams(const Place& place, const Status& why) {
+  std::erase_if(no_streams_until_, [now = Now()](const auto& one) { return one.second <= now; });
+  // Throttled: the server may have too many streams, and still take calls.
+  const bool is_busy = why.code() == Code::kThrottled;
+  no_streams_until_[{place.address, place.shard}] =
+      After(is_busy ? kStreamsBusyFor : options().streams.ask_again_after);
+  logger_.Write(LogLevel::kDebug, "the official protocol is used for now: " + why.message());
 }
 
 void Session::Declare(const std::string& topic) {

@@ -2,9 +2,12 @@
 #define FULMAR_CLIENT_SESSION_SESSION_H_
 
 #include <functional>
+#include <map>
 #include <memory>
 #include <string>
+#include <utility>
 
+#include "services/client/protocol/streams.h"
 #include "services/client/protocol/transport.h"
 #include "services/client/session/logger.h"
 #include "services/client/session/presence.h"
@@ -41,7 +44,9 @@ class Session {
 
   // The rest is for the loop.
   Control& control() { return control_; }
-  Batches& batches() { return *batches_; }
+  Batches& batches() { return batches_; }
+  Streams& streams() { return streams_; }
+  Rpc& rpc() { return rpc_; }
   Routes& routes() { return routes_; }
   Presence& presence() { return presence_; }
   Statistics& statistics() { return statistics_; }
@@ -49,6 +54,10 @@ class Session {
   void Cancel(CallId call) { rpc_.Cancel(call); }
   // Repeats after transient errors until `deadline`, each time at the address that the shard then has.
   void Call(const Place& place, Instant deadline, const Attempt& attempt, const DoneStatus& done, int failures = 0);
+  // Whether to try a stream to this shard at this address.
+  bool MayStream(const Place& place) const;
+  // Not for the next while.
+  void AvoidStreams(const Place& place, const Status& why);
   // Adds a topic to a producer's profile.
   void Declare(const std::string& topic);
   // Says goodbye, and ends all calls. Only the first call counts.
@@ -65,10 +74,12 @@ class Session {
   Rpc rpc_;
   Logger logger_{rpc_.loop(), options()};
   Control control_{rpc_, profile_};
-  const std::unique_ptr<Batches> batches_ = MakeV2Batches(rpc_, profile_);
+  Batches batches_{rpc_, profile_};
+  Streams streams_{rpc_, profile_};
   Routes routes_{options().endpoints, control_, logger_, [this] { FollowRoutes(); }};
   Presence presence_{rpc_, control_, logger_};
   Statistics statistics_;
+  std::map<std::pair<std::string, std::string>, Instant> no_streams_until_;  // by address and shard
   bool is_started_ = false, is_closed_ = false;
   Event closed_;
 };

@@ -45,6 +45,12 @@ struct Server::Call {
   Step step = kAccepting;
   Parts parts;
   size_t written = 0;
+
+  // Of a stream, which reads its next request when all parts are written.
+  bool is_stream() const { return method() == "Publish" || method() == "Consume"; }
+  pb::Code end = pb::OK;  // CODE_UNSPECIFIED: it stays silent
+  api::Subscribe subscribe;
+  std::vector<std::string> window;
 };
 
 Server::Server(State script) : state_(std::move(script)), service_(std::make_unique<grpc::AsyncGenericService>()) {
@@ -100,31 +106,113 @@ void Server::Accept() {
 }
 
 void Server::Continue(Call& call, bool ok) {
+  if (!ok && !stopping_ && call.step == Call::kReading) return Finish(call);
   if (!ok || call.step == Call::kOver) {
     std::erase_if(calls_, [&call](const auto& one) { return one.get() == &call; });
     return;
   }
   if (call.step == Call::kAccepting) {
     Accept();
+    if (call.is_stream()) ++state_.calls[call.method()];
     call.step = Call::kReading;
     return call.stream.Read(&call.bytes, &call);
   }
-  if (std::exchange(call.step, Call::kWriting) == Call::kReading)
-    call.parts = Answer(call.method(), call.request(), call.shard());
+  if (call.is_stream() ? !state_.has_streams : state_.is_rocketmq && call.method() == "Check") {
+    call.step = Call::kOver;
+    call.parts.emplace();
+    return call.stream.Finish({grpc::StatusCode::UNIMPLEMENTED, ""}, &call);
+  }
+  if (std::exchange(call.step, Call::kWriting) == Call::kReading) {
+    call.written = 0;
+    call.parts = call.is_stream() ? Parts(std::in_place) : Answer(call.method(), call.request(), call.shard());
+    if (call.method() == "Publish") Publish(call);
+    if (call.method() == "Consume") Consume(call);
+  }
   if (call.parts && call.written < call.parts->size()) {
     const grpc::Slice part((*call.parts)[call.written++]);
     return call.stream.Write(grpc::ByteBuffer(&part, 1), &call);
   }
+  if (call.is_stream() && call.end <= pb::OK) {
+    call.step = Call::kReading;
+    return call.stream.Read(&call.bytes, &call);
+  }
   call.step = Call::kOver;
   if (call.method() == "Telemetry") call.parts.reset();  // it stays open
-  if (call.parts) call.stream.Finish(grpc::Status::OK, &call);
+  if (call.parts) Finish(call);
+}
+
+void Server::Finish(Call& call) {
+  call.step = Call::kOver;
+  call.parts.emplace();
+  if (call.end <= pb::OK) return call.stream.Finish(grpc::Status::OK, &call);
+  call.context.AddTrailingMetadata("fulmar-v2-code", std::to_string(call.end));
+  call.stream.Finish({grpc::StatusCode::UNAVAILABLE, "as scripted"}, &call);
+}
+
+pb::Code Server::Scripted(const std::string& method) {
+  const std::vector<pb::Code>& scripted = state_.first_answers[method];
+  const size_t earlier = state_.calls[method]++;
+  return earlier < scripted.size() ? scripted[earlier] : pb::OK;
+}
+
+void Server::Publish(Call& call) {
+  if (call.end != pb::OK) return;
+  const Parts parts = Answer("SendMessage", call.request(), Parsed<api::PublishRequest>(call.request()).shard());
+  const auto sent = Parsed<pb::SendMessageResponse>(parts ? parts->front() : "");
+  call.end = sent.status().code();
+  if (call.end != pb::OK) return;
+  api::PublishResponse response;
+  response.add_runs()->set_first_offset(sent.entries(0).offset());
+  response.mutable_runs(0)->set_count(sent.entries_size());
+  call.parts->push_back(response.SerializeAsString());
+}
+
+void Server::Consume(Call& call) {
+  const auto request = Parsed<api::ConsumeRequest>(call.request());
+  api::ConsumeResponse response;
+  if (request.has_subscribe()) {
+    call.subscribe = request.subscribe();
+    state_.windows.push_back(call.subscribe.window());
+    if (call.subscribe.window() > 0 && state_.breaks-- > 0) call.end = pb::HA_NOT_AVAILABLE;
+    response.mutable_subscribed();
+  } else {
+    const std::optional<api::Settled> settled = Settle(request.settle());
+    if (!settled) return;
+    std::erase(call.window, request.settle().handle());
+    *response.mutable_settled() = *settled;
+  }
+  call.parts->push_back(response.SerializeAsString());
+  const size_t most = std::min<size_t>(call.subscribe.max_messages(), state_.batch_limit);
+  for (auto& left = state_.messages; call.window.size() < call.subscribe.window() && !left.empty();) {
+    api::Batch& batch = *response.mutable_batch() = {};
+    batch.set_handle(call.window.emplace_back(std::to_string(ids_of_batches_.size())));
+    for (auto& ids = ids_of_batches_[batch.handle()]; ids.size() < most && !left.empty(); left.erase(left.begin())) {
+      *batch.add_messages() = left.front();
+      ids.push_back(left.front().system_properties().message_id());
+    }
+    call.parts->push_back(response.SerializeAsString());
+  }
+}
+
+std::optional<api::Settled> Server::Settle(const api::Settle& request) {
+  const pb::Code code = request.action() == api::Settle::DONE ? Scripted("AckMessage") : pb::OK;
+  if (code == pb::CODE_UNSPECIFIED) return std::nullopt;
+  api::Settled settled;
+  settled.set_sequence(request.sequence());
+  settled.mutable_status()->set_code(code);
+  if (code != pb::OK) return settled;
+  std::vector<std::string>* const by_action[] = {&state_.acked, &state_.retried, &state_.dead, &state_.kept};
+  for (const api::Range& range : request.ranges()) {
+    for (uint32_t i = 0; i < range.count(); ++i)
+      by_action[request.action()]->push_back(ids_of_batches_.at(request.handle()).at(range.first() + i));
+  }
+  return settled;
 }
 
 Server::Parts Server::Answer(const std::string& method, const std::string& request, const std::string& shard) {
   if (method == "ReceiveMessage") state_.receives.push_back(Parsed<pb::ReceiveMessageRequest>(request));
-  const std::vector<pb::Code>& scripted = state_.first_answers[method];
-  if (const size_t earlier = state_.calls[method]++; earlier < scripted.size())
-    return scripted[earlier] == pb::CODE_UNSPECIFIED ? Parts() : std::vector{OnlyStatus(scripted[earlier])};
+  if (const pb::Code code = Scripted(method); code != pb::OK)
+    return code == pb::CODE_UNSPECIFIED ? Parts() : std::vector{OnlyStatus(code)};
   if (method == "QueryRoute" || method == "QueryAssignment") return Route(method == "QueryAssignment");
   if (method == "Telemetry") return Settings();
   if (method == "SendMessage") return Send(Parsed<pb::SendMessageRequest>(request), shard);

@@ -34,6 +34,8 @@ class Relay(grpc.GenericRpcHandler):
         self.receives = collections.defaultdict(set)  # client id -> its calls that wait at the server
 
     def service(self, details):
+        if details.method.startswith("/fulmar.stream."):
+            return None  # UNIMPLEMENTED, so that our library falls back to the calls whose answers can be lost here
         return grpc.stream_stream_rpc_method_handler(functools.partial(self.relay, details.method))
 
     async def relay(self, method, requests, context):

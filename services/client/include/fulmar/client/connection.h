@@ -38,11 +38,17 @@ struct Statistics {
   uint64_t sent = 0;
   uint64_t send_failures = 0;  // without those that were refused at once
   uint64_t send_retries = 0;
-  uint64_t batches = 0;  // calls that carried the messages
+  uint64_t batches = 0;  // requests that carried the messages
   uint64_t received = 0;
   uint64_t acknowledged = 0;
   uint64_t listener_failures = 0;
   uint64_t pending = 0;  // now: sends under way, or what a push consumer holds
+};
+
+// Producers and push consumers use fulmar.stream.v1 where the server has it, and the official protocol otherwise.
+struct StreamOptions {
+  bool enabled = true;
+  Duration ask_again_after = std::chrono::seconds(30);  // a server that lacks it; at least 1 s
 };
 
 struct ConnectionOptions {
@@ -63,6 +69,8 @@ struct ConnectionOptions {
   std::function<void(LogLevel, std::string_view text)> on_log{};
   std::function<void(const Statistics&)> on_statistics{};
   Duration statistics_interval = std::chrono::seconds(10);
+
+  StreamOptions streams{};
 };
 
 }  // namespace fulmar::client

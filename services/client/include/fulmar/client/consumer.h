@@ -49,7 +49,7 @@ using Listener = std::function<Outcome(const ReceivedMessage&)>;
 // Bounds the messages that are received and not yet settled, for each shard of each topic.
 struct PrefetchOptions {
   size_t max_messages = 256;
-  size_t max_bytes = 16 << 20;  // of bodies; one answer of the server may exceed it
+  size_t max_bytes = 16 << 20;  // of bodies; the answers under way, at most four, may exceed it
 };
 
 // The listener is not called for a key for which one has returned kAck before. While somebody else works on the key, or

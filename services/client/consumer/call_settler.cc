@@ -1,0 +1,72 @@
+#include "services/client/consumer/call_settler.h"
+
+#include <algorithm>
+#include <string>
+
+namespace fulmar::client::internal {
+
+Duration RetryDelay(const Settings& settings, int attempt) {
+  const std::vector<Duration>& delays = settings.retry_delays;
+  return delays.empty() ? std::chrono::seconds(1) : delays[std::min<size_t>(attempt, delays.size()) - 1];
+}
+
+void CallSettler::Settle(const DeliveryPtr& delivery, const Delivery::Finished& finished) {
+  for (const auto& [outcome, ranges] : finished.outcomes) {
+    for (const IndexRange& range : ranges) {
+      for (size_t i = range.first; i < range.first + range.count; ++i) {
+        Entry entry{{delivery, &(*delivery)[i]}, finished.bytes / finished.messages};
+        ++messages_;
+        bytes_ += entry.bytes;
+        outcome == Outcome::kAck ? acks_.push_back(std::move(entry)) : HandBack(entry, outcome);
+      }
+    }
+  }
+  if (!is_acking_) SendAcks();
+}
+
+void CallSettler::HandBack(const Entry& entry, Outcome outcome) {
+  const auto hand_back = [this, message = entry.message, outcome](const Place& at, const DoneStatus& done) {
+    if (outcome == Outcome::kDeadLetter) return session_.control().DeadLetter(at, *message, done);
+    session_.control().ChangeInvisible(at, *message, RetryDelay(session_.presence().settings(), message->attempt),
+                                       [done](const Result<std::string>& handle) { done(handle.status()); });
+  };
+  Insist(hand_back, [this, entry](const Status&) { Release({entry}); });
+}
+
+// One call at a time. What is finished meanwhile makes the next batch.
+void CallSettler::SendAcks() {
+  is_acking_ = !acks_.empty();
+  if (!is_acking_) return;
+  const auto end = acks_.begin() + static_cast<ptrdiff_t>(std::min(acks_.size(), kMaxBatch));
+  const auto batch = std::make_shared<const std::vector<Entry>>(acks_.begin(), end);
+  acks_.erase(acks_.begin(), end);
+  const auto ack = [this, batch](const Place& at, const DoneStatus& done) {
+    std::vector<const ReceivedMessage*> messages;
+    for (const Entry& entry : *batch) messages.push_back(entry.message.get());
+    session_.batches().Ack(at, messages, done);
+  };
+  Insist(ack, [this, batch](const Status& status) {
+    if (status.ok()) session_.statistics().acknowledged += batch->size();
+    SendAcks();
+    Release(*batch);
+  });
+}
+
+// Without a time limit: the server would keep the message from everybody else for as long as this client lives.
+void CallSettler::Insist(const Session::Attempt& attempt, const DoneStatus& done) {
+  const auto logged = [this, attempt](const Place& at, const DoneStatus& end) {
+    attempt(at, [this, end](const Status& status) {
+      session_.logger().Report("a message may come again", status);
+      end(!status.ok() && giving_up_.is_set() ? Closed() : status);
+    });
+  };
+  session_.Call(from_, Instant::max(), logged, done);
+}
+
+void CallSettler::Release(const std::vector<Entry>& entries) {
+  for (const Entry& entry : entries) bytes_ -= entry.bytes;
+  messages_ -= entries.size();
+  on_settled_();
+}
+
+}  // namespace fulmar::client::internal

@@ -1,0 +1,49 @@
+#include "services/client/consumer/delivery.h"
+
+#include <string>
+
+namespace fulmar::client::internal {
+namespace {
+
+void AddIndex(uint32_t index, Ranges& ranges) {
+  if (ranges.empty() || ranges.back().first + ranges.back().count != index) ranges.push_back({.first = index});
+  ++ranges.back().count;
+}
+
+}  // namespace
+
+size_t CountOf(const Ranges& ranges) {
+  size_t count = 0;
+  for (const IndexRange& range : ranges) count += range.count;
+  return count;
+}
+
+bool Delivery::Finish(size_t index, std::optional<Outcome> outcome) {
+  marks_[index].outcome = outcome;
+  marks_[index].is_finished.store(true, std::memory_order_release);
+  return ++finished_ == size();
+}
+
+Delivery::Finished Delivery::Collect() {
+  Finished finished;
+  if (const size_t count = finished_; std::exchange(finished_at_last_look_, count) == count) return finished;
+  for (uint32_t i = 0; i < size(); ++i) {
+    Mark& mark = marks_[i];
+    if (!mark.is_finished.load(std::memory_order_acquire) || std::exchange(mark.is_collected, true)) continue;
+    if (mark.outcome) AddIndex(i, finished.outcomes[*mark.outcome]);
+    ++finished.messages;
+    finished.bytes += messages_[i].body.size();
+    std::string().swap(messages_[i].body);
+  }
+  collected_ += finished.messages;
+  return finished;
+}
+
+Ranges Delivery::Uncollected() const {
+  Ranges ranges;
+  for (uint32_t i = 0; i < size(); ++i)
+    if (!marks_[i].is_collected) AddIndex(i, ranges);
+  return ranges;
+}
+
+}  // namespace fulmar::client::internal

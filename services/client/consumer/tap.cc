@@ -1,0 +1,152 @@
+#include "services/client/consumer/tap.h"
+
+#include <algorithm>
+#include <optional>
+
+namespace fulmar::client::internal {
+namespace {
+
+constexpr Duration kClosingPatience = std::chrono::seconds(1);
+
+}  // namespace
+
+void Tap::Open(const Place& from, const Filter& filter, Window window) {
+  from_ = from;
+  filter_ = filter;
+  window_ = window;
+  is_subscribed_ = false;
+  silent_since_.reset();
+  const auto subscribed = [this] {
+    is_subscribed_ = true;
+    silent_since_.reset();
+    Advance();
+  };
+  const ConsumeHooks hooks{subscribed, std::bind_front(&Tap::OnBatch, this), std::bind_front(&Tap::OnSettled, this)};
+  call_ = session_.streams().OpenConsume(from_, filter_, window_, hooks, std::bind_front(&Tap::OnEnd, this));
+  Advance();
+}
+
+void Tap::Settle(const DeliveryPtr& delivery, const Delivery::Finished& finished) {
+  const auto batch =
+      std::find_if(batches_.begin(), batches_.end(), [&](const Batch& one) { return one.delivery == delivery; });
+  if (batch == batches_.end()) return;
+  for (const auto& [outcome, ranges] : finished.outcomes) Add(*batch, outcome, ranges);
+  if (delivery->is_collected()) batches_.erase(batch);
+  Advance();
+}
+
+void Tap::Widen() {
+  const auto counts = [](const Batch& batch) { return batch.is_in_window; };
+  if (!is_receiving() || std::cmp_less(std::count_if(batches_.begin(), batches_.end(), counts), window_.batches))
+    return;
+  Batch& oldest = *std::find_if(batches_.begin(), batches_.end(), counts);
+  Add(oldest, std::nullopt, oldest.delivery->Uncollected());
+  Advance();
+}
+
+void Tap::StopReceiving() {
+  window_ = {};
+  Advance();
+}
+
+void Tap::Leave() {
+  window_ = {};
+  session_.Cancel(call_);
+}
+
+void Tap::Add(Batch& batch, std::optional<Outcome> outcome, Ranges ranges) {
+  batch.is_in_window = false;
+  if (outcome) open_ += CountOf(ranges);
+  requests_[++last_sequence_].settlement = {batch.handle, outcome, std::move(ranges)};
+}
+
+void Tap::Advance() {
+  if (call_ == 0) return;
+  WriteRequests();
+  if (!is_receiving() && batches_.empty() && requests_.empty() && !std::exchange(is_closing_, true))
+    session_.rpc().EndWrites(call_);
+  session_.loop().Cancel(timer_);
+  const Instant now = Now();
+  Instant next = EndOfPatience();
+  if (next <= now) return session_.rpc().Expire(call_, std::chrono::round<Duration>(next - *silent_since_));
+  for (const auto& [sequence, request] : requests_)
+    if (!request.is_written && request.failures > 0) next = std::min(next, request.due);
+  if (next != Instant::max()) timer_ = session_.loop().At(next, [this] { Advance(); });
+}
+
+void Tap::WriteRequests() {
+  size_t failing = 0;
+  for (auto& [sequence, request] : requests_) {
+    const bool has_failed = request.failures > 0;
+    if (has_failed) failing += CountOf(request.settlement.ranges);
+    const bool waits = has_failed ? Now() < request.due : is_receiving() && failing >= most_failing_;
+    if (!waits && !std::exchange(request.is_written, true))
+      session_.streams().Settle(call_, sequence, request.settlement);
+  }
+}
+
+Instant Tap::EndOfPatience() {
+  const auto is_written = [](const auto& one) { return one.second.is_written; };
+  if (is_subscribed_ && !is_closing_ && std::none_of(requests_.begin(), requests_.end(), is_written))
+    return Instant::max();
+  if (!silent_since_) silent_since_ = Now();
+  if (is_closing_) return *silent_since_ + kClosingPatience;
+  // On a slow line, the answer may wait behind a large batch. That gets as much time as with an official receive.
+  return *silent_since_ + session_.options().request_timeout + (is_receiving() ? kLongPoll : Duration(0));
+}
+
+void Tap::OnBatch(std::string handle, std::vector<ReceivedMessage> messages) {
+  silent_since_.reset();
+  Advance();
+  if (!is_receiving()) return;
+  batches_.push_back({std::make_shared<Delivery>(std::move(messages)), std::move(handle)});
+  hooks_.on_batch(batches_.back().delivery);
+}
+
+void Tap::OnSettled(uint64_t sequence, const Status& status, size_t refused) {
+  const auto found = requests_.find(sequence);
+  if (found == requests_.end()) return;
+  silent_since_.reset();
+  failures_ = 0;
+  session_.logger().Report("a message may come again", status);
+  Request& request = found->second;
+  if (IsTransient(status) && !giving_up_.is_set()) {
+    request.is_written = false;
+    request.due = After(Backoff(++request.failures));
+    return Advance();
+  }
+  const size_t count = CountOf(request.settlement.ranges);
+  if (request.settlement.outcome == Outcome::kAck && (status.ok() || refused > 0))
+    session_.statistics().acknowledged += count - std::min(count, refused);
+  if (request.settlement.outcome) open_ -= count;
+  requests_.erase(found);
+  Advance();
+  hooks_.on_change();
+}
+
+void Tap::OnEnd(const Status& why) {
+  call_ = 0;
+  session_.loop().Cancel(timer_);
+  if (std::exchange(window_, {}).batches > 0) hooks_.on_break(*this, why);
+  std::erase_if(requests_, [](const auto& one) { return !one.second.settlement.outcome; });
+  if (!is_over()) {
+    session_.logger().Report("a message may come again", why);
+    session_.routes().Suspect(from_, why);
+  }
+  // A leader that is too old for streams, for example, cannot take these handles at all.
+  if (giving_up_.is_set() || (!IsTransient(why) && why.code() != Code::kClosed)) {
+    batches_.clear();
+    requests_.clear();
+    open_ = 0;
+  }
+  if (!is_over()) timer_ = session_.loop().At(After(Backoff(++failures_)), [this] { Reopen(); });
+  hooks_.on_change();
+}
+
+void Tap::Reopen() {
+  for (auto& [sequence, request] : requests_) request.is_written = false;
+  for (Batch& batch : batches_) Add(batch, std::nullopt, batch.delivery->Uncollected());
+  Open(session_.routes().Resolve(from_), filter_, {});
+}
+
+}  // namespace fulmar::client::internal

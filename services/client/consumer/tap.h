@@ -1,0 +1,96 @@
+#ifndef FULMAR_CLIENT_CONSUMER_TAP_H_
+#define FULMAR_CLIENT_CONSUMER_TAP_H_
+
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "services/client/consumer/delivery.h"
+#include "services/client/session/session.h"
+
+namespace fulmar::client::internal {
+
+// A Consume stream to one shard, and the batches that it has brought.
+//
+// When the stream ends, the tap receives no more. It takes its batches over to streams with a window of 0 until all
+// are settled. A new stream with a window would bring more messages, however many the client holds.
+// Borrows: the references. Threads: the loop. Destroy it only when is_over(), or when the loop has stopped.
+class Tap {
+ public:
+  struct Hooks {
+    std::function<void(const DeliveryPtr&)> on_batch;
+    std::function<void(const Tap&, const Status&)> on_break;  // while it was receiving
+    Task on_change;                                           // may destroy the tap
+  };
+
+  // After `giving_up`, no request is repeated any more. While the settlements of `most_failing` messages fail, it
+  // sends no others, because those would bring more messages.
+  Tap(Session& session, const Event& giving_up, const Hooks& hooks, size_t most_failing)
+      : session_(session), giving_up_(giving_up), hooks_(hooks), most_failing_(most_failing) {}
+  ~Tap() { session_.loop().Cancel(timer_); }
+
+  void Open(const Place& from, const Filter& filter, Window window);
+  // Ignores the deliveries of others, and those that it has given up.
+  void Settle(const DeliveryPtr& delivery, const Delivery::Finished& finished);
+  // If the window is full, lets one more batch come.
+  void Widen();
+  // Batches that still come are left untouched, so that the server takes them back without counting an attempt.
+  void StopReceiving();
+  // Also leaves this address, which may be dead.
+  void Leave();
+
+  const Place& from() const { return from_; }
+  bool is_receiving() const { return window_.batches > 0; }
+  bool was_subscribed() const { return is_subscribed_; }
+  bool is_over() const { return call_ == 0 && batches_.empty() && requests_.empty(); }
+  // Finished messages for which the server has not answered yet.
+  size_t open() const { return open_; }
+
+ private:
+  struct Batch {
+    DeliveryPtr delivery;
+    std::string handle;
+    bool is_in_window = true;
+  };
+  struct Request {
+    Settlement settlement;
+    bool is_written = false;
+    int failures = 0;
+    Instant due{};
+  };
+
+  void Add(Batch& batch, std::optional<Outcome> outcome, Ranges ranges);
+  void Advance();
+  void WriteRequests();
+  Instant EndOfPatience();
+  void OnBatch(std::string handle, std::vector<ReceivedMessage> messages);
+  void OnSettled(uint64_t sequence, const Status& status, size_t refused);
+  void OnEnd(const Status& why);
+  void Reopen();
+
+  Session& session_;
+  const Event& giving_up_;
+  const Hooks& hooks_;
+  const size_t most_failing_;
+  Place from_;
+  Filter filter_;
+  Window window_;
+  CallId call_ = 0;
+  std::vector<Batch> batches_;            // with messages that are not collected
+  std::map<uint64_t, Request> requests_;  // by sequence
+  uint64_t last_sequence_ = 0;
+  size_t open_ = 0;
+  std::optional<Instant> silent_since_;  // although it owes an answer
+  Loop::Timer timer_;
+  int failures_ = 0;
+  bool is_subscribed_ = false, is_closing_ = false;
+};
+
+}  // namespace fulmar::client::internal
+
+#endif  // FULMAR_CLIENT_CONSUMER_TAP_H_

@@ -1,0 +1,110 @@
+#include "services/client/producer/outlets.h"
+
+#include <algorithm>
+#include <utility>
+
+namespace fulmar::client::internal {
+namespace {
+
+// HTTP/2 servers and proxies often allow only 100 open calls on a connection.
+constexpr size_t kMaxPublishStreams = 64;
+constexpr Duration kIdleStream = std::chrono::seconds(30);
+
+// Checks of transactions are part of the official protocol. And if a gateway chose the shards, one of them could store
+// a batch after another has ended the stream, so that we would never hear of it.
+bool FitsStream(const SendBatch& batch) {
+  const Outgoing& first = *batch.messages[0];
+  return !first.is_half && (!batch.to.shard.empty() || !first.message.message_group.empty());
+}
+
+}  // namespace
+
+void Outlets::Send(const SendBatch& batch, Sent done) {
+  Stream* const stream = FitsStream(batch) ? Write(batch) : nullptr;
+  if (stream == nullptr) return SendByCall(batch, std::move(done));
+  // A batch cannot be cancelled alone, so the most patient one decides.
+  Instant end = After(batch.timeout);
+  if (stream->batches.empty()) {
+    stream->silent_since = Now();
+  } else {
+    end = std::max(end, stream->timer.first);
+  }
+  stream->batches.push_back({batch.messages.size(), std::move(done)});
+  EndAt(*stream, std::min(end, stream->silent_since + session_.options().request_timeout));
+}
+
+Way Outlets::WayTo(const Place& to) const {
+  const auto found = streams_.find(KeyOf(to));
+  if (found != streams_.end() && found->second.has_stored && !found->second.is_ending) return Way::kStream;
+  return IsFulmar(to.address).value_or(true) ? Way::kCalls : Way::kSingleCalls;
+}
+
+std::optional<bool> Outlets::IsFulmar(const std::string& address) const {
+  const auto found = peers_.find(address);
+  if (found == peers_.end() || found->second.known_until <= Now()) return std::nullopt;
+  return found->second.is_fulmar;
+}
+
+void Outlets::SendByCall(const SendBatch& batch, Sent done) {
+  const std::string& address = batch.to.address;
+  if (batch.messages.size() == 1 || IsFulmar(address).value_or(false))
+    return session_.batches().Send(batch, std::move(done));
+  session_.control().AskIsFulmar(address, batch.timeout,
+                                 [this, address, done = std::move(done)](const Result<bool>& is) {
+                                   if (!is.ok()) return done(Result<Receipts>(is.status()));
+                                   peers_[address] = {*is, After(session_.options().streams.ask_again_after)};
+                                   done(std::nullopt);
+                                 });
+}
+
+Outlets::Stream* Outlets::Write(const SendBatch& batch) {
+  if (const auto found = streams_.find(KeyOf(batch.to)); found != streams_.end()) {
+    if (found->second.is_ending) return nullptr;
+    session_.streams().Publish(found->second.call, batch);
+    return &found->second;
+  }
+  if (streams_.size() >= kMaxPublishStreams || !session_.MayStream(batch.to)) return nullptr;
+  Stream& stream = streams_[KeyOf(batch.to)];
+  stream.to = batch.to;
+  stream.call = session_.streams().OpenPublish(
+      batch, [this, &stream](Receipts receipts) { OnStored(stream, std::move(receipts)); },
+      [this, &stream](const Status& why) { OnEnd(stream, why); });
+  return &stream;
+}
+
+void Outlets::EndAt(Stream& stream, Instant time) {
+  session_.loop().Cancel(stream.timer);
+  stream.timer = session_.loop().At(time, [this, &stream] {
+    stream.is_ending = true;
+    session_.rpc().Expire(stream.call, std::chrono::round<Duration>(stream.timer.first - stream.silent_since));
+  });
+}
+
+void Outlets::OnStored(Stream& stream, Receipts receipts) {
+  if (stream.is_ending) return;
+  if (stream.batches.empty() || stream.batches.front().messages != receipts.size()) {
+    stream.is_ending = true;
+    return session_.rpc().Cancel(stream.call,
+                                 {Code::kInternal, "an answer of " + stream.to.address + " fits no batch"});
+  }
+  const Sent done = std::move(stream.batches.front().done);
+  stream.batches.pop_front();
+  stream.has_stored = true;
+  stream.silent_since = Now();
+  EndAt(stream, stream.silent_since + (stream.batches.empty() ? kIdleStream : session_.options().request_timeout));
+  done(std::move(receipts));
+}
+
+void Outlets::OnEnd(Stream& stream, const Status& why) {
+  session_.loop().Cancel(stream.timer);
+  const auto owner = streams_.extract(KeyOf(stream.to));  // first, because the callbacks may open the next one
+  bool is_untried = LacksStreams(why);
+  if (is_untried || (why.code() == Code::kThrottled && !stream.has_stored)) session_.AvoidStreams(stream.to, why);
+  for (const Unanswered& batch : stream.batches) {
+    is_untried ? batch.done(std::nullopt) : batch.done(Result<Receipts>(why));
+    // A lasting refusal concerns the first batch, and its shard has stored none of the later ones.
+    is_untried |= why.protocol_code() != 0 && !IsTransient(why);
+  }
+}
+
+}  // namespace fulmar::client::internal

@@ -1,0 +1,67 @@
+#ifndef FULMAR_CLIENT_PRODUCER_OUTLETS_H_
+#define FULMAR_CLIENT_PRODUCER_OUTLETS_H_
+
+#include <cstddef>
+#include <deque>
+#include <functional>
+#include <map>
+#include <optional>
+#include <string>
+#include <tuple>
+
+#include "services/client/session/session.h"
+
+namespace fulmar::client::internal {
+
+enum class Way { kStream, kCalls, kSingleCalls };
+
+// Sends batches over a Publish stream for each topic, shard and address, or else by official calls.
+// Borrows: `session`. Threads: the loop.
+class Outlets {
+ public:
+  // Runs exactly once, later. No result: no server has looked at the messages, for example because an earlier batch has
+  // ended the stream. Send them again, as WayTo() says then; that is no attempt.
+  using Sent = std::function<void(std::optional<Result<Receipts>>)>;
+
+  explicit Outlets(Session& session) : session_(session) {}
+
+  void Send(const SendBatch& batch, Sent done);
+  // As far as it is known. kStream: one has stored something.
+  Way WayTo(const Place& to) const;
+
+ private:
+  struct Unanswered {
+    size_t messages;
+    Sent done;
+  };
+  struct Stream {
+    Place to{};
+    CallId call = 0;
+    std::deque<Unanswered> batches{};
+    Instant silent_since{};
+    Loop::Timer timer{};
+    bool has_stored = false, is_ending = false;
+  };
+  struct Peer {
+    bool is_fulmar = false;
+    Instant known_until{};
+  };
+  using Key = std::tuple<std::string, std::string, std::string>;
+
+  static auto KeyOf(const Place& to) { return std::tie(to.topic, to.shard, to.address); }
+  // Null: the batch has to go by a call.
+  Stream* Write(const SendBatch& batch);
+  void SendByCall(const SendBatch& batch, Sent done);
+  std::optional<bool> IsFulmar(const std::string& address) const;
+  void EndAt(Stream& stream, Instant time);
+  void OnStored(Stream& stream, Receipts receipts);
+  void OnEnd(Stream& stream, const Status& why);
+
+  Session& session_;
+  std::map<Key, Stream, std::less<>> streams_;
+  std::map<std::string, Peer> peers_;  // by address
+};
+
+}  // namespace fulmar::client::internal
+
+#endif  // FULMAR_CLIENT_PRODUCER_OUTLETS_H_

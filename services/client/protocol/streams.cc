@@ -1,0 +1,135 @@
+#include "services/client/protocol/streams.h"
+
+#include <string_view>
+#include <utility>
+
+#include "fulmar/stream/v1/stream.pb.h"
+#include "services/client/protocol/v2_convert.h"
+
+namespace fulmar::client::internal {
+namespace {
+
+namespace api = ::fulmar::stream::v1;
+
+// Far above any message, so that none is kept from this client.
+constexpr uint32_t kMaxResponseBytes = 256 << 20;
+constexpr size_t kArenaBlockBytes = 32 << 10;
+
+std::string StreamMethod(const char* name) { return std::string("/fulmar.stream.v1.StreamService/") + name; }
+
+// Makes the end of a stream read like the error of an official call.
+DoneStatus Explaining(const std::string& address, DoneStatus done) {
+  return [address, done = std::move(done)](const Status& end) {
+    constexpr std::string_view kUnnumbered = "batch 0: ";
+    if (!end.ok() && end.protocol_code() == 0) return done(end);
+    pb::Status said;
+    said.set_code(end.ok() ? pb::OK : static_cast<pb::Code>(end.protocol_code()));
+    said.set_message(end.message().substr(end.message().starts_with(kUnnumbered) ? kUnnumbered.size() : 0));
+    const Status error = StatusOf(said, address);
+    done(error.ok() ? Status(Code::kUnavailable, address + " has ended the stream") : error);
+  };
+}
+
+std::string PublishRequestOf(const SendBatch& batch) {
+  static_assert(int{api::PublishRequest::kMessagesFieldNumber} == pb::SendMessageRequest::kMessagesFieldNumber);
+  api::PublishRequest head;
+  head.set_topic(batch.to.topic);
+  head.set_shard(batch.to.shard);
+  std::string request = head.SerializeAsString();
+  AppendMessages(batch.messages, nullptr, request);
+  return request;
+}
+
+// None if the response claims more than a batch can have.
+Receipts ReceiptsOf(const api::PublishResponse& response) {
+  size_t count = 0;
+  for (const api::OffsetRun& run : response.runs()) count += run.count();
+  if (count > kMaxBatch) return {};
+  Receipts receipts;
+  receipts.reserve(count);
+  for (const api::OffsetRun& run : response.runs()) {
+    const bool dropped = run.first_offset() < 0;
+    for (uint32_t i = 0; i < run.count(); ++i)
+      receipts.emplace_back(SendReceipt{.offset = dropped ? -1 : run.first_offset() + i, .dropped = dropped});
+  }
+  for (const std::string& handle : response.recall_handles())
+    receipts.emplace_back(SendReceipt{.recall_handle = handle});
+  return receipts;
+}
+
+api::Settle::Action ActionOf(std::optional<Outcome> outcome) {
+  if (!outcome) return api::Settle::KEEP;
+  if (outcome == Outcome::kAck) return api::Settle::DONE;
+  return outcome == Outcome::kDeadLetter ? api::Settle::DEAD_LETTER : api::Settle::RETRY;
+}
+
+void Hear(api::ConsumeResponse& response, const Place& from, const ConsumeHooks& hooks) {
+  if (response.has_subscribed()) hooks.on_subscribed();
+  if (response.has_settled()) {
+    size_t refused = 0;
+    for (const api::Range& range : response.settled().refused()) refused += range.count();
+    hooks.on_settled(response.settled().sequence(), StatusOf(response.settled().status(), from.address), refused);
+  }
+  if (response.batch().messages().empty()) return;
+  std::vector<ReceivedMessage> messages;
+  messages.reserve(response.batch().messages_size());
+  for (pb::Message& message : *response.mutable_batch()->mutable_messages())
+    messages.emplace_back(Take(message)).topic = from.topic;
+  hooks.on_batch(response.batch().handle(), std::move(messages));
+}
+
+}  // namespace
+
+// Not only UNIMPLEMENTED: a proxy with a list of allowed methods may say "not found" or "denied".
+bool LacksStreams(const Status& end) {
+  return end.protocol_code() == 0 && !IsTransient(end) && end.code() != Code::kClosed;
+}
+
+CallId Streams::OpenPublish(const SendBatch& first, std::function<void(Receipts)> on_stored, DoneStatus done) {
+  const auto hear = [on_stored = std::move(on_stored)](const Rpc::ReadPart& read) {
+    if (api::PublishResponse response; read(response)) on_stored(ReceiptsOf(response));
+  };
+  return rpc_.Open({first.to.address, kForever, first.to.shard}, StreamMethod("Publish"), PublishRequestOf(first), hear,
+                   Explaining(first.to.address, std::move(done)));
+}
+
+void Streams::Publish(CallId stream, const SendBatch& batch) { rpc_.Write(stream, PublishRequestOf(batch)); }
+
+CallId Streams::OpenConsume(const Place& from, const Filter& filter, Window window, ConsumeHooks hooks,
+                            DoneStatus done) {
+  api::ConsumeRequest request;
+  api::Subscribe& subscribe = *request.mutable_subscribe();
+  subscribe.set_topic(from.topic);
+  subscribe.set_group(profile_.group);
+  *subscribe.mutable_filter() = ToProto(filter);
+  subscribe.set_window(static_cast<uint32_t>(window.batches));
+  subscribe.set_max_messages(static_cast<uint32_t>(window.batch_messages));
+  subscribe.set_max_bytes(kMaxResponseBytes);
+  subscribe.set_shard(from.shard);
+  const auto hear = [from, hooks = std::move(hooks)](const Rpc::ReadPart& read) {
+    // The parts of a message would take ten allocations. The bytes of its strings are outside the arena, and move on.
+    google::protobuf::ArenaOptions blocks;
+    blocks.start_block_size = blocks.max_block_size = kArenaBlockBytes;
+    google::protobuf::Arena arena(blocks);
+    api::ConsumeResponse& response = *api::ConsumeResponse::default_instance().New(&arena);
+    if (read(response)) Hear(response, from, hooks);
+  };
+  return rpc_.Open({from.address, kForever}, StreamMethod("Consume"), request.SerializeAsString(), hear,
+                   Explaining(from.address, std::move(done)));
+}
+
+void Streams::Settle(CallId stream, uint64_t sequence, const Settlement& settlement) {
+  api::ConsumeRequest request;
+  api::Settle& settle = *request.mutable_settle();
+  settle.set_handle(settlement.handle);
+  settle.set_action(ActionOf(settlement.outcome));
+  settle.set_sequence(sequence);
+  for (const IndexRange& range : settlement.ranges) {
+    api::Range& added = *settle.add_ranges();
+    added.set_first(range.first);
+    added.set_count(range.count);
+  }
+  rpc_.Write(stream, request.SerializeAsString());
+}
+
+}  // namespace fulmar::client::internal
