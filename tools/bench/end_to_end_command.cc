@@ -14,6 +14,7 @@
 #include "services/common/status.h"
 #include "tools/bench/commands.h"
 #include "tools/bench/ledger.h"
+#include "tools/bench/library_load.h"
 #include "tools/bench/process.h"
 #include "tools/bench/receiver.h"
 #include "tools/bench/sender.h"
@@ -30,7 +31,8 @@ struct EndToEndOptions : LoadOptions {
   int receive_batch = 32;
   int64_t max_ahead = 20000;
   int slow_groups = 0;
-  bool stream = false, check = false, no_send = false;
+  absl::Duration linger = absl::Milliseconds(5);
+  bool stream = false, library = false, check = false, no_send = false;
   std::string ca;  // empty: plaintext
 };
 
@@ -93,10 +95,11 @@ absl::StatusOr<Tls> TlsTrusting(const std::string& file) {
 }
 
 // Returns when all that was sent has arrived, or none of it for `patience`.
-void AwaitMissing(Engine& engine, const Ledger& ledger, absl::Duration patience) {
+template <class Load>
+void AwaitMissing(Load& load, absl::Duration patience) {
   uint64_t missing = 0, before = 0;
   for (absl::Duration end = absl::InfiniteDuration(); Now() < end; SleepUntil(Now() + absl::Milliseconds(5))) {
-    engine.Run([&] { missing = ledger.totals().missing; });
+    missing = load.totals().missing;
     if (missing == 0) return;
     if (std::exchange(before, missing) != missing) end = Now() + patience;
   }
@@ -110,12 +113,100 @@ absl::Status ReportLosses(const Ledger::Totals& totals, Report& report) {
   return absl::DataLossError(absl::StrCat("lost ", totals.missing, " of ", totals.sent, " acknowledged messages"));
 }
 
+// The bench's own lean callers, with the methods of LibraryLoad.
+struct LeanLoad {
+  Engine& engine;
+  Sender& sender;
+  Receiver& receiver;
+  const Ledger& ledger;
+  bool sends;
+
+  absl::Status Begin() {
+    receiver.Begin();
+    if (sends) sender.Begin();
+    return absl::OkStatus();
+  }
+  void BeginMeasuring() {
+    sender.BeginMeasuring();
+    receiver.BeginMeasuring();
+  }
+  void EndMeasuring() {
+    sender.EndMeasuring();
+    receiver.EndMeasuring();
+  }
+  void StopSending() { sender.Stop(); }
+  void StopReceiving() { receiver.Stop(); }
+  Ledger::Totals totals() {
+    Ledger::Totals now;
+    engine.Run([&] { now = ledger.totals(); });
+    return now;
+  }
+  const SendCounts& sent() const { return sender.counts(); }
+  const ReceiveCounts& received() const { return receiver.counts(); }
+};
+
+template <class Load>
+absl::Status MeasureLoad(Load& load, const EndToEndOptions& options, const Tls& tls, Report& report) {
+  const bool delayed = options.kind == MessageKind::kDelayed;
+  std::optional<SlowGroups> slow;
+  if (options.slow_groups > 0) slow.emplace(options, tls);
+  ServerMeter meter(options.server_pid), own_meter(getpid());
+  if (slow) slow->Begin();
+  FULMAR_RETURN_IF_ERROR(load.Begin());
+  SleepUntil(Now() + options.warm_up);
+  if (absl::Status status = meter.Begin(); !status.ok()) return status;
+  FULMAR_RETURN_IF_ERROR(own_meter.Begin());
+  load.BeginMeasuring();
+  SleepUntil(Now() + options.duration);
+  load.EndMeasuring();
+  if (absl::Status status = meter.End(); !status.ok()) return status;
+  FULMAR_RETURN_IF_ERROR(own_meter.End());
+  load.StopSending();
+  if (options.check) AwaitMissing(load, kLossPatience + (delayed ? options.delay : absl::ZeroDuration()));
+  load.StopReceiving();
+  if (slow) slow->Stop();
+
+  const SendCounts& sent = load.sent();
+  const ReceiveCounts& received = load.received();
+  const double seconds = absl::ToDoubleSeconds(meter.wall());
+  report.Text("topic", "topic", options.topic);
+  report.Number("sent_per_second", "sent per second", static_cast<double>(sent.messages) / seconds, 0);
+  report.Number("received_per_second", "received per second", static_cast<double>(received.received) / seconds, 0);
+  report.Number("acknowledged_per_second", "acknowledged per second", static_cast<double>(received.acknowledged) / seconds, 0);
+  report.Number("redelivered", "redelivered", static_cast<double>(received.redelivered), 0);
+  report.Latency("latency", delayed ? "delivery time → listener" : "send → listener", received.latency);
+  report.Latency("send_latency", "send", sent.latency);
+  if (slow) report.Number("held_by_slow_groups", "held by each slow group", slow->Held(), 0);
+  meter.Add(report, received.acknowledged);
+  if (received.acknowledged > 0) {
+    report.Number("client_cpu_us_per_message", "client CPU per message",
+                  absl::ToDoubleMicroseconds(own_meter.cpu()) / static_cast<double>(received.acknowledged), 2, "µs");
+  }
+  report.Counts("refused", "refused", sent.refused);
+  report.Counts("failures", "failed", received.failures);
+  if (options.check) FULMAR_RETURN_IF_ERROR(ReportLosses(load.totals(), report));
+  if (received.acknowledged == 0) return absl::UnavailableError("no message came through");
+  return absl::OkStatus();
+}
+
 absl::Status RunEndToEnd(EndToEndOptions options, Report& report) {
   options.kind = options.type == "fifo" ? MessageKind::kFifo : options.type == "delay" ? MessageKind::kDelayed : MessageKind::kNormal;
   if (options.group.empty()) options.group = absl::StrCat("bench-", absl::Hex(absl::ToUnixMillis(absl::Now())));
   FULMAR_ASSIGN_OR_RETURN(const Tls tls, TlsTrusting(options.ca));
   Engine engine(options.endpoint, options.connections, tls);
   if (!options.no_send) FULMAR_RETURN_IF_ERROR(PrepareNames(engine, options, options.group));
+  if (options.library) {
+    LibraryLoad load({.load = options,
+                      .group = options.group,
+                      .ca_file = options.ca,
+                      .listeners = options.receives,
+                      .receive_batch = options.receive_batch,
+                      .message_groups = options.message_groups,
+                      .max_ahead = options.max_ahead,
+                      .delay = options.delay,
+                      .linger = options.linger});
+    return MeasureLoad(load, options, tls, report);
+  }
   const bool delayed = options.kind == MessageKind::kDelayed;
   Ledger ledger;
   Sender sender(engine, {.topic = options.topic,
@@ -137,48 +228,8 @@ absl::Status RunEndToEnd(EndToEndOptions options, Report& report) {
                              .ledger = options.check ? &ledger : nullptr,
                              .id_prefix = sender.IdPrefix()});
   receiver.OnReceived([&sender](int64_t messages) { sender.Consumed(messages); });
-  std::optional<SlowGroups> slow;
-  if (options.slow_groups > 0) slow.emplace(options, tls);
-  ServerMeter meter(options.server_pid), own_meter(getpid());
-  if (slow) slow->Begin();
-  receiver.Begin();
-  if (!options.no_send) sender.Begin();
-  SleepUntil(Now() + options.warm_up);
-  if (absl::Status status = meter.Begin(); !status.ok()) return status;
-  FULMAR_RETURN_IF_ERROR(own_meter.Begin());
-  sender.BeginMeasuring();
-  receiver.BeginMeasuring();
-  SleepUntil(Now() + options.duration);
-  sender.EndMeasuring();
-  receiver.EndMeasuring();
-  if (absl::Status status = meter.End(); !status.ok()) return status;
-  FULMAR_RETURN_IF_ERROR(own_meter.End());
-  sender.Stop();
-  AwaitMissing(engine, ledger, kLossPatience + (delayed ? options.delay : absl::ZeroDuration()));
-  receiver.Stop();
-  if (slow) slow->Stop();
-
-  const SendCounts& sent = sender.counts();
-  const ReceiveCounts& received = receiver.counts();
-  const double seconds = absl::ToDoubleSeconds(meter.wall());
-  report.Text("topic", "topic", options.topic);
-  report.Number("sent_per_second", "sent per second", static_cast<double>(sent.messages) / seconds, 0);
-  report.Number("received_per_second", "received per second", static_cast<double>(received.received) / seconds, 0);
-  report.Number("acknowledged_per_second", "acknowledged per second", static_cast<double>(received.acknowledged) / seconds, 0);
-  report.Number("redelivered", "redelivered", static_cast<double>(received.redelivered), 0);
-  report.Latency("latency", delayed ? "delivery time → listener" : "send → listener", received.latency);
-  report.Latency("send_latency", "send", sent.latency);
-  if (slow) report.Number("held_by_slow_groups", "held by each slow group", slow->Held(), 0);
-  meter.Add(report, received.acknowledged);
-  if (received.acknowledged > 0) {
-    report.Number("client_cpu_us_per_message", "client CPU per message",
-                  absl::ToDoubleMicroseconds(own_meter.cpu()) / static_cast<double>(received.acknowledged), 2, "µs");
-  }
-  report.Counts("refused", "refused", sent.refused);
-  report.Counts("failures", "failed", received.failures);
-  if (options.check) FULMAR_RETURN_IF_ERROR(ReportLosses(ledger.totals(), report));
-  if (received.acknowledged == 0) return absl::UnavailableError("no message came through");
-  return absl::OkStatus();
+  LeanLoad load{.engine = engine, .sender = sender, .receiver = receiver, .ledger = ledger, .sends = !options.no_send};
+  return MeasureLoad(load, options, tls, report);
 }
 
 }  // namespace
@@ -203,9 +254,14 @@ void AddEndToEndCommand(CLI::App& app, Invocation& invocation) {
   command->add_flag("--check", options->check, "At the end, wait for every message that was sent; count repeats, and fail if one is lost");
   command->add_flag("--no-send", options->no_send, "Only receive and acknowledge, from a topic and group that exist")->needs("--topic", "--group");
   command->add_option("--ca", options->ca, "Use TLS, and trust the certificates of this PEM file")->check(CLI::ExistingFile);
+  command->add_flag("--library", options->library,
+                    "Use the C++ client: single SendAsync calls, and a listener on --receives threads. --batch and --receive-batch as for --stream; "
+                    "the buffer holds --in-flight batches")->excludes("--stream", "--no-send");
+  AddDuration(command, "--linger", options->linger, "With --library: how long a send may wait for others");
   command->callback([command, options, &invocation] {
-    if (options->stream && command->count("--batch") == 0) options->batch = 128;
-    if (options->stream && command->count("--receive-batch") == 0) options->receive_batch = 1024;
+    const bool streams = options->stream || options->library;
+    if (streams && command->count("--batch") == 0) options->batch = 128;
+    if (streams && command->count("--receive-batch") == 0) options->receive_batch = 1024;
     invocation.run = [options](Report& report) { return RunEndToEnd(*options, report); };
   });
 }
