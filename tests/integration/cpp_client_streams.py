@@ -1,0 +1,130 @@
+"""The C++ client when its streams break, and when servers gain or lose them."""
+
+import concurrent.futures
+import contextlib
+import signal
+
+from bench_loads import end_to_end
+from cpp_client import (
+    SECONDS,
+    Producer,
+    PushConsumer,
+    agent_of,
+    delivered,
+    message,
+    on_both_protocols,
+    requests,
+    stored,
+)
+from cpp_client_balancing import port_of
+from harness import case, check, free_address, same, until
+from streams_of_versions import WITHOUT_STREAMS, MixedCluster
+
+# isort: split
+from slow_line import SlowLine
+
+GROUPS = 10
+
+
+def in_groups(numbers):
+    return [message("t", number, message_group=str(number % GROUPS)) for number in numbers]
+
+
+def all_come_in_order(consumer, count):
+    """A message may come again, but none before its predecessor."""
+    seen, enough = consumer.wait(lambda seen: len({got.body for got in seen}) >= count, 2 * SECONDS)
+    check(enough, f"only {len(seen)} of {count} came")
+    firsts = list(dict.fromkeys(int(got.body) for got in seen))
+    for group in range(GROUPS):
+        same([number for number in firsts if number % GROUPS == group], list(range(group, count, GROUPS)))
+
+
+def total(server, kind, name, field):
+    return sum(one[field] for one in server.json(kind, "describe", name)["queueStates"])
+
+
+@on_both_protocols("through kill -9, message groups keep their order and a dedup window stores each message once")
+def _(context, agent):
+    server = context.server(endpoint=free_address())
+    server.ctl("topic", "create", "t", "--type=fifo", "--dedup-window=10m")
+    producer = Producer(agent, server.endpoint, timeout_ms=2 * SECONDS * 1000)
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        sending = pool.submit(stored, producer, in_groups(range(1000)))
+        until(lambda: server.metric("fulmar_broker_messages_in_total") > 0, SECONDS, "the first are stored")
+        server.stop(signal.SIGKILL)
+        server.start()
+        sending.result()
+    stored(producer, in_groups([1000]))
+
+    same(total(server, "topic", "t", "messages"), 1001)
+    all_come_in_order(PushConsumer(agent, server.endpoint, "g", {"t": "*"}), 1001)
+
+
+@case("C++ client: when a stream breaks, what the listener holds is kept, and the batch that was lost comes again")
+def _(context):
+    server = context.server()
+    line = SlowLine(port_of(free_address()), port_of(server.endpoint), 10**9)
+    with contextlib.closing(line), agent_of(context) as agent:
+        producer = Producer(agent, server.endpoint)
+        consumer = PushConsumer(agent, line.endpoint, "g", {"t": "*"}, hold=True)
+        producer.send("t", b"held")
+        delivered(consumer, 1)
+
+        line.breaks_at = b"lost on the way"
+        producer.send("t", b"lost on the way")
+        delivered(consumer, 2)
+        consumer.release()
+
+        until(lambda: total(server, "group", "g", "lag") == 0, SECONDS, "both are acknowledged")
+        same(line.breaks_at, None, "the line has broken")
+        same([got.body for got in consumer.deliveries()], [b"held", b"lost on the way"])
+
+
+@on_both_protocols("a consumer whose listeners are stuck leaves all but its prefetch to the others")
+def _(context, agent):
+    server = context.server()
+    stored(Producer(agent, server.endpoint, timeout_ms=SECONDS * 1000), [message("t", i) for i in range(600)])
+    stuck = PushConsumer(agent, server.endpoint, "g", {"t": "*"}, hold=True)
+    delivered(stuck, 20)
+
+    other = PushConsumer(agent, server.endpoint, "g", {"t": "*"})
+    delivered(other, 600 - 256)
+    stuck.stop()
+
+    until(lambda: total(server, "group", "g", "lag") == 0, SECONDS, "all are acknowledged")
+    same(sorted(int(got.body) for one in (stuck, other) for got in one.deliveries()), list(range(600)))
+
+
+@case(f"C++ client: it falls back while a broker of {WITHOUT_STREAMS} leads, and returns to streams")
+def _(context):
+    cluster = MixedCluster(context)
+    cluster.ctl("topic", "create", "t", "--type=fifo")
+    cluster.let_lead(cluster.NEW)
+    new, sent = cluster.brokers[cluster.NEW], []
+    with agent_of(context, ask_again_ms=1000) as agent:
+        producer = Producer(agent, cluster.registry.endpoint, timeout_ms=SECONDS * 1000)
+        consumer = PushConsumer(agent, cluster.registry.endpoint, "g", {"t": "*"})
+
+        def more_pass_over_streams():
+            before = {rpc: requests(new, rpc) for rpc in ("Publish", "Consume")}
+            sent.extend(stored(producer, in_groups(range(len(sent), len(sent) + 2 * GROUPS))))
+            all_come_in_order(consumer, len(sent))
+            return all(requests(new, rpc) > count for rpc, count in before.items())
+
+        until(more_pass_over_streams, SECONDS, "streams are used")
+        cluster.let_lead(cluster.OLD)
+        more_pass_over_streams()
+        cluster.let_lead(cluster.NEW)
+        until(more_pass_over_streams, 2 * SECONDS, "streams are used again")
+
+
+@case("C++ client: fulmar-bench --library counts what the server has stored, and misses none")
+def _(context):
+    server, sent = context.server(), 0
+    for flags in ([], ["--type=fifo", f"--ca={server.data}/tls/tls.crt"], ["--type=delay"]):
+        report = end_to_end(context, server, "--library", "--check", *flags)
+        sent += report["total_sent"]
+
+        same([report.get(key) for key in ("lost", "repeated", "refused", "failures")], [0, 0, None, None], flags)
+        same(server.metric("fulmar_broker_messages_in_total"), sent, flags)
+        check(report["client_cpu_us_per_message"] > 0, report)
