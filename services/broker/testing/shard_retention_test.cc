@@ -238,7 +238,10 @@ TEST_F(ShardRetentionTest, AWideTopicIsTrimmedBetweenOtherWork) {
   CountingKv& counting = *kv;
   world.kv = std::move(kv);
   world.Start();
-  for (int i = 0; i < 4; ++i) ASSERT_TRUE(world.Send("wide", std::vector<std::string>(2000, std::string(300, 'x'))).ok());
+  for (uint64_t round = 1; round <= 4; ++round) {  // a send for each queue
+    for (int i = 0; i < 2000; ++i) world.shard->Send(ShardWorld::MakeSend("wide", {std::string(300, 'x')}, ""), [](const auto&) {});
+    ASSERT_TRUE(world.scheduler.RunUntil([&] { return world.counts.stored == 2000 * round; }, absl::Minutes(1)));
+  }
   Fill("t", 2);
   const LogPosition begin = Begin();
   const int64_t at_first = counting.scans;
