@@ -214,7 +214,7 @@ TEST_F(AdminCallsTest, ProgressIsShownAndTakenBackWithItsMembers) {
 }
 
 TEST_F(AdminCallsTest, OneQueueCanBeSetToAnOffset) {
-  ASSERT_TRUE(world_.Send("t", {"one", "two", "three", "four", "five", "six", "seven", "eight"}).ok());
+  for (int queue = 0; queue < 4; ++queue) ASSERT_TRUE(world_.Send("t", {"one", "two"}).ok());
   world_.Drain("t", "g");
   Values reset = {{"topic", "t"}, {"group", "g"}, {"timestamp", "0"}, {"queueId", "1"}};
   EXPECT_EQ(Ask(kInvokeBrokerToResetOffset, reset).remark, "a reset of one queue must name the offset");
