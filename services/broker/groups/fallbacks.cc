@@ -3,11 +3,11 @@
 #include <algorithm>
 #include <cstddef>
 #include <string>
-#include <string_view>
 #include <utility>
 
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/string_view.h"
 #include "absl/strings/strip.h"
 #include "services/broker/api/inspector.h"
 #include "services/broker/base/retry_topics.h"
@@ -22,7 +22,7 @@ constexpr size_t kMaxFallbackSteps = 32;   // about 500 bytes
 
 std::optional<Fallbacks::Step> AsStep(const index::MemberWish& member) {
   Fallbacks::Step step{.position = {static_cast<int64_t>(member.max_bytes)}};
-  std::string_view text = member.expression;
+  absl::string_view text = member.expression;
   if (!member.sql || !absl::ConsumePrefix(&text, kStepPrefix) || !absl::SimpleAtoi(text, &step.offset))
     return std::nullopt;
   return step;
