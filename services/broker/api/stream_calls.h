@@ -2,6 +2,7 @@
 #define FULMAR_BROKER_API_STREAM_CALLS_H_
 
 #include <algorithm>
+#include <atomic>
 #include <cstdint>
 #include <optional>
 #include <string>
@@ -23,7 +24,7 @@ class SendChain {
  public:
   // The shard asks right before it appends. False: an earlier send has failed or still waits, so this one is refused.
   bool Enter(uint64_t number) {
-    if (number != next_ || number > first_failed_) return false;
+    if (number != next_ || number > first_failed_ || is_cut_) return false;
     ++next_;
     return true;
   }
@@ -32,8 +33,11 @@ class SendChain {
     if (!succeeded) first_failed_ = std::min(first_failed_, number);
     if (succeeded && number == next_) ++next_;
   }
+  // The stream has ended. Its client will repeat the sends that still wait, so none of them enters. Any thread.
+  void Cut() { is_cut_ = true; }
 
  private:
+  std::atomic<bool> is_cut_ = false;
   uint64_t next_ = 0, first_failed_ = UINT64_MAX;
 };
 

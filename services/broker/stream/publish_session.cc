@@ -1,4 +1,5 @@
 // One Publish stream: each batch becomes one Shard::Send(), and the answers leave in the order of the batches.
+#include <algorithm>
 #include <deque>
 #include <memory>
 #include <optional>
@@ -20,10 +21,12 @@ using SendResult = absl::StatusOr<std::vector<SendOutcome>>;
 
 SendResult AllOrError(SendResult result) {
   if (!result.ok()) return result;
-  for (const SendOutcome& outcome : *result) {
-    if (!outcome.status.ok()) return outcome.status;
-  }
-  return result;
+  const auto is_stored = [](const SendOutcome& outcome) { return outcome.status.ok(); };
+  const auto failed = std::find_if_not(result->begin(), result->end(), is_stored);
+  if (failed == result->end()) return result;
+  // The outcomes differ, so a part may be stored. HaNotAvailable would invite the client to try another shard.
+  if (absl::IsUnavailable(failed->status)) return errors::SlavePersistenceTimeout(failed->status.message());
+  return failed->status;
 }
 
 class PublishSession final : public StreamSession {
@@ -119,7 +122,7 @@ class PublishSession final : public StreamSession {
     if (pending_.empty() && (requests_ended() || !refusal_.ok())) End(refusal_);
   }
 
-  void OnEnd(StreamEnd /*how*/) override {}
+  void OnEnd(StreamEnd /*how*/) override { chain_->Cut(); }
 
   StreamEdge& edge_;
   const v2edge::CallInfo call_;
