@@ -2,6 +2,7 @@
 
 import gzip
 import os
+import pathlib
 import signal
 import time
 import uuid
@@ -9,7 +10,7 @@ import uuid
 from access import ACL
 from documents import run_page
 from grpc_calls import signature
-from harness import ROOT, case, check, same, until
+from harness import ROOT, SANITIZED, case, check, same, until
 from promise_table.grpc_wire import decode, encode
 from promise_table.stream_wire import (
     INVALID_ARGUMENT,
@@ -202,6 +203,42 @@ def _(context):
 def _(context):
     server = context.server()
     check_slow_clients(server, server)
+
+
+@case("streams: an idle stream does not keep the memory of its last request")
+def _(context):
+    server, idle = context.server(), []
+    padded = batch("a") + encode({99: bytes(6 << 20)})  # an unknown field, so that the log's cache stays empty
+
+    def resident_mib_after(count):
+        for _ in range(count):
+            idle.append(Stream(server.endpoint, "Publish"))
+            idle[-1].send(padded)
+            check(idle[-1].receive(), idle[-1].end)
+        pages = pathlib.Path(f"/proc/{server.process.pid}/statm").read_text().split()[1]
+        return int(pages) * os.sysconf("SC_PAGESIZE") >> 20
+
+    before, after = resident_mib_after(5), resident_mib_after(30)
+
+    check(SANITIZED or after - before < 90, f"30 requests of 6 MiB have left {after - before} MiB")
+
+
+@case("streams: a batch that waits for room is not stored after its client has given up")
+def _(context):
+    server = context.server()
+    server.ctl("topic", "create", "t", "--max-messages", 1, "--overflow", "slow-down")
+    publisher = Stream(server.endpoint, "Publish")
+    publisher.send(batch(["first"]), batch(["given up"]))
+    check(publisher.receive(), publisher.end)
+
+    publisher.drop()
+    until(lambda: server.metric("fulmar_stream_open_streams") == 0, 10, "the server has noticed")
+    consumer = Consumer(server)
+    same(consumer.take(1), ["first"])
+    publisher = Stream(server.endpoint, "Publish")
+    publisher.send(batch(["repeated"]))
+
+    same(consumer.take(1), ["repeated"])
 
 
 @case("streams: delayed and transactional messages get their handles")

@@ -19,10 +19,12 @@ namespace {
 
 class StreamModel {
  public:
-  explicit StreamModel(uint64_t seed) : world_(seed), ordered_(seed % 2 == 0) {
+  explicit StreamModel(uint64_t seed) : world_(seed), ordered_(seed % 2 == 0), dedups_(seed % 3 == 0) {
     world_.options.progress_flush_interval = absl::ZeroDuration();
     world_.topic.queues = 2;
     world_.topic.capacity.messages = 24;  // refuses a large batch, and would take a small one after it
+    if (seed % 5 < 2) world_.topic.capacity.overflow = index::Overflow::kSlowDown;
+    if (dedups_) world_.topic.dedup_window = absl::Hours(12);
     world_.group.order = ordered_ ? index::DeliveryOrder::kFifo : index::DeliveryOrder::kConcurrent;
     world_.group.retry = {.max_attempts = 1000, .delays = {absl::Seconds(1)}};
     world_.Serve();
@@ -65,7 +67,7 @@ class StreamModel {
     std::set<std::string> stored = {""};
     for (const std::string& body : world_.Drain("t", "auditor")) {
       EXPECT_TRUE(stored.contains(before_.at(body))) << body << " was stored before " << before_.at(body);
-      stored.insert(body);
+      EXPECT_TRUE(stored.insert(body).second || !dedups_) << body << " was stored twice";
     }
     EXPECT_EQ(stored.size(), before_.size() + 1);
   }
@@ -206,7 +208,7 @@ class StreamModel {
   }
 
   StreamWorld world_;
-  const bool ordered_;
+  const bool ordered_, dedups_;
   uint64_t sequence_ = 0;
   TestPublisher* publisher_ = nullptr;
   std::deque<spb::PublishRequest> unanswered_;
