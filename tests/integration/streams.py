@@ -241,6 +241,25 @@ def _(context):
     same(consumer.take(1), ["repeated"])
 
 
+@case("streams: a frozen registry loses its messages within seconds, and an idle one or a busy client keeps them")
+def _(context):
+    offset = context.server(role="offset").endpoint
+    idle, frozen = (context.server(f"--registry.offset_endpoints={offset}", role="registry") for _ in range(2))
+    registries = f"--broker.registries={idle.endpoint},{frozen.endpoint}"
+    broker = context.server(f"--broker.offset_endpoints={offset}", registries, role="broker")
+    holders = []
+    for server, body in ((idle, "kept"), (broker, "kept directly"), (frozen, "freed")):
+        store(server, batch([body]))
+        holders.append(Consumer(server, window=1))
+        same(holders[-1].take(1, settle=False), [body])
+
+    frozen.process.send_signal(signal.SIGSTOP)
+
+    same([one["body"] for one in broker.receive("t", "g", 1, wait="30s")], ["freed"])
+    for holder in holders[:2]:
+        same(holder.settle_and_finish(holder.handles), [20000])
+
+
 @case("streams: delayed and transactional messages get their handles")
 def _(context):
     server = context.server()

@@ -91,6 +91,13 @@ StreamHandler::StreamHandler(Sessions sessions, common::GrpcServer& server, comm
   server.AddService(*this);
 }
 
+void StreamHandler::Consume(common::ServerCall* call) {
+  // A frozen gateway would hold the messages of clients that have moved on. Clients themselves get the usual time,
+  // because some answer no ping while they process a message.
+  if (!call->context().Header(v2edge::kConnectionHeader).empty()) call->WatchPeerClosely();
+  Open(*call, sessions_.consume, consumers_);
+}
+
 void StreamHandler::Open(common::ServerCall& call, const MakeSession& make, common::Gauge& gauge) {
   if (!stopped_.ok()) return Refuse(call, stopped_);
   if (const absl::Status client = CheckClient(v2edge::CallInfoOf(call.context())); !client.ok())

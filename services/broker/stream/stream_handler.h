@@ -43,7 +43,7 @@ class StreamHandler final : public common::RpcService {
  private:
   class Call;
   void Publish(common::ServerCall* call) { Open(*call, sessions_.publish, publishers_); }
-  void Consume(common::ServerCall* call) { Open(*call, sessions_.consume, consumers_); }
+  void Consume(common::ServerCall* call);
   void Open(common::ServerCall& call, const MakeSession& make, common::Gauge& gauge);
 
   const Sessions sessions_;

@@ -34,6 +34,8 @@ constexpr size_t kQueuedFrameBytes = 256;
 constexpr size_t kStreamsPerFault = 64;
 // How long a client may take to close its side.
 constexpr int kTicksToEnd = 3;
+// Of silence, see Http2Stream::WatchPeerClosely().
+constexpr int kWatchedPingTicks = 2, kWatchedCloseTicks = 8;
 constexpr uint8_t kDrainPing[8] = {'d', 'r', 'a', 'i', 'n'};
 constexpr int32_t kNoStream = 0x7fffffff;  // the last that will be served, as long as that is not known
 
@@ -309,7 +311,10 @@ void Http2Connection::OnTick() {
   is_stuck_ = !std::exchange(took_, false) && !out_.empty();
   const double more = static_cast<double>(server_.options_.resets_per_second) * absl::ToDoubleSeconds(server_.options_.tick);
   faults_left_ = std::min(server_.options_.reset_burst, faults_left_ + static_cast<uint64_t>(more));
-  if (silent_ticks_ == server_.options_.ping_after_ticks) {
+  bool is_watched = false;
+  if (silent_ticks_ >= kWatchedPingTicks) ForEachStream([&is_watched](Http2Stream& stream) { is_watched |= stream.watches_peer_; });
+  if (is_watched && silent_ticks_ >= kWatchedCloseTicks) return Close();
+  if (is_watched || silent_ticks_ == server_.options_.ping_after_ticks) {
     (void)nghttp2_submit_ping(session_, NGHTTP2_FLAG_NONE, nullptr);
     FlushLater();
   }

@@ -39,6 +39,8 @@ class Http2Stream {
   // The server holds more for its clients than it may, and this stream is among those that it holds most for. It has to end, and to give back
   // what it can at once. The count of the server goes on without it.
   virtual void OnTooMuchHeld();
+  // While this stream is open, its connection is closed after a few ticks of silence. Only for peers that answer pings at once.
+  void WatchPeerClosely() { watches_peer_ = true; }
 
  protected:
   // Views last until the return.
@@ -93,6 +95,7 @@ class Http2Stream {
   Http2Stream *next_ = nullptr, **at_ = nullptr;  // among the open streams of the connection
   Http2Body body_;
   bool answered_ = false;  // the end is on its way
+  bool watches_peer_ = false;
 };
 
 }  // namespace fulmar::common
