@@ -131,6 +131,8 @@ absl::Status ShardCall::StatusOfAnswer() const {
 void ShardCall::OnEnd(const absl::Status& status) {
   const std::shared_ptr<ShardCall> self = std::move(self_);
   end_ = status.ok() ? StatusOfAnswer() : status;
+  // A reset, unlike a refusal by a quota, does not say that nothing was stored.
+  if (absl::IsResourceExhausted(status)) end_ = absl::UnavailableError(status.message());
   WakeLater();
 }
 

@@ -51,9 +51,7 @@ class PassedConsume final : public GatewaySession {
 
   // ---- from the client
 
-  bool HasRoomForRequest() const override {
-    return ending_.ok() && (is_open_ ? HasRoomForBytes() : subscribe_.empty());
-  }
+  bool HasRoomForRequest() const override { return is_open_ ? HasRoomForBytes() : subscribe_.empty(); }
 
   void Take(std::string_view bytes) override {
     stream::v1::ConsumeRequest request;
@@ -206,7 +204,9 @@ class PassedConsume final : public GatewaySession {
         std::optional<common::SharedBytes> response = unanswered == subscribed_.end() ? std::nullopt : leg.Next();
         if (!response.has_value()) continue;
         any = true;
-        if (IsSettledResponse(response->view()) && !unanswered->second.empty()) {
+        const bool is_settled = IsSettledResponse(response->view());
+        if (!is_settled && !ending_.ok()) continue;  // the client could not settle this batch here; it comes again
+        if (is_settled && !unanswered->second.empty()) {
           Discharge(unanswered->second.front());
           unanswered->second.pop_front();
         }
