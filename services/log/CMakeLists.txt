@@ -35,6 +35,7 @@ fulmar_library(fulmar_log_test_node HOT SRCS log_test_group.cc log_test_node.cc 
 
 fulmar_test(log_test HOT
   SRCS
+    cold_reader_test.cc
     frame_test.cc
     lease_test.cc
     log_copy_test.cc

@@ -4,6 +4,7 @@
 #include <cstdlib>
 #include <cstring>
 #include <optional>
+#include <span>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
@@ -31,6 +32,34 @@ absl::StatusOr<common::SharedBytes> ReadRecord(const ColdReader::Segment& segmen
     return absl::DataLossError(absl::StrCat(segment.path, " is damaged at byte ", offset, " (position ", position.value,
                                             "): no valid record of ", length, " bytes"));
   return common::SharedBytes(std::move(bytes), record->body);
+}
+
+using Places = std::span<const ColdReader::Neighbours::Place>;
+
+// The places from the first on whose records follow each other, with at most a frame header between them.
+Places LeadingRun(Places places) {
+  size_t count = 1;
+  for (; count < places.size(); ++count) {
+    const int64_t gap = places[count].position.value - places[count - 1].position.value - int64_t{kRecordHeaderBytes} - places[count - 1].length;
+    if (gap < 0 || gap > int64_t{kFrameHeaderBytes} || places[count].length > kNearBytes) break;
+  }
+  return places.first(count);
+}
+
+// Reads a run with one call, and adds its bodies up to the first that is not sound. Returns how many.
+size_t ReadRun(const ColdReader::Segment& segment, const common::File& file, Places run, std::vector<absl::StatusOr<common::SharedBytes>>& bodies) {
+  const int64_t begin = run.front().position.value;
+  const size_t size = static_cast<size_t>(run.back().position.value - begin) + kRecordHeaderBytes + run.back().length;
+  const std::shared_ptr<char[]> bytes = std::make_shared_for_overwrite<char[]>(size);
+  if (file.PRead(kSegmentHeaderBytes + static_cast<uint64_t>(begin - segment.base.value), size, bytes.get()).value_or(0) != size) return 0;
+  size_t sound = 0;
+  for (const auto& [position, length] : run) {
+    const std::optional<RecordView> record = ParseRecord({bytes.get() + (position.value - begin), kRecordHeaderBytes + length}, position);
+    if (!record.has_value() || record->body.size() != length) break;
+    bodies.emplace_back(common::SharedBytes(bytes, record->body));
+    ++sound;
+  }
+  return sound;
 }
 
 }  // namespace
@@ -69,8 +98,13 @@ std::vector<absl::StatusOr<common::SharedBytes>> ColdReader::ReadRecords(const N
   const absl::StatusOr<uint64_t> file_bytes = file.ok() ? (*file)->Size() : file.status();
   std::vector<absl::StatusOr<common::SharedBytes>> bodies;
   bodies.reserve(records.places.size());
-  for (const auto& [position, length] : records.places)
-    bodies.push_back(file_bytes.ok() ? ReadRecord(records.segment, **file, *file_bytes, position, length) : file_bytes.status());
+  if (!file_bytes.ok()) bodies.assign(records.places.size(), file_bytes.status());
+  while (bodies.size() < records.places.size()) {
+    const Places run = LeadingRun(Places(records.places).subspan(bodies.size()));
+    const size_t read = run.size() > 1 ? ReadRun(records.segment, **file, run, bodies) : 0;
+    // One by one, so that each gets its own error.
+    for (const auto& [position, length] : run.subspan(read)) bodies.push_back(ReadRecord(records.segment, **file, *file_bytes, position, length));
+  }
   return bodies;
 }
 

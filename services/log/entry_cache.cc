@@ -23,6 +23,7 @@ void EntryCache::TruncateFrom(LogIndex index) {
   while (!entries_.empty() && entries_.back().index >= index) {
     bytes_ -= entries_.back().memory_bytes + kOverheadBytes;
     entries_.pop_back();
+    found_ = nullptr;
   }
 }
 
@@ -32,17 +33,22 @@ const Entry* EntryCache::Find(LogIndex index) const {
 }
 
 const Entry* EntryCache::FindAt(LogPosition position) const {
+  const auto holds = [position](const Entry& entry) { return entry.payload_begin() <= position && position < entry.end(); };
+  if (found_ != nullptr && holds(*found_)) return found_;
+  if (entries_.empty() || position < entries_.front().begin) return nullptr;
+  if (holds(entries_.back())) return found_ = &entries_.back();
   const auto behind = std::upper_bound(entries_.begin(), entries_.end(), position,
                                        [](LogPosition at, const Entry& entry) { return at < entry.payload_begin(); });
   if (behind == entries_.begin()) return nullptr;
   const Entry& entry = *std::prev(behind);
-  return position < entry.end() ? &entry : nullptr;
+  return found_ = holds(entry) ? &entry : nullptr;
 }
 
 void EntryCache::Shrink(int64_t limit, LogIndex keep_from) {
   while (bytes_ > limit && !entries_.empty() && entries_.front().index < keep_from) {
     bytes_ -= entries_.front().memory_bytes + kOverheadBytes;
     entries_.pop_front();
+    found_ = nullptr;
   }
 }
 

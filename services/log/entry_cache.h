@@ -30,6 +30,7 @@ class EntryCache {
 
  private:
   std::deque<Entry> entries_;
+  mutable const Entry* found_ = nullptr;  // by the last FindAt(): readers mostly go on in the same entry
   int64_t bytes_ = 0;
 };
 

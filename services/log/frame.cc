@@ -179,6 +179,10 @@ std::optional<RecordView> ParseRecord(std::string_view bytes, LogPosition positi
   return RecordView{static_cast<RecordType>(type), 0, record.substr(kRecordHeaderBytes)};
 }
 
+bool BeginsWithRecordOf(std::string_view bytes, uint32_t body_bytes) {
+  return bytes.size() >= kRecordHeaderBytes + body_bytes && Get<uint32_t>(bytes.data() + kRecLength) == body_bytes;
+}
+
 bool SplitRecords(std::string_view payload, uint32_t record_count, std::vector<RecordView>& out) {
   out.clear();
   return ForEachRecord(payload, [&](const RecordView& record) { out.push_back(record); }) && out.size() == record_count;

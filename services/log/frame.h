@@ -93,6 +93,8 @@ void SealRecords(char* payload, size_t size, LogPosition position);
 size_t SealFirstRecords(char* payload, size_t size, LogPosition position, size_t enough);
 // The record at the beginning of `bytes`, its checksum verified against its position. Nullopt: damaged or cut off.
 std::optional<RecordView> ParseRecord(std::string_view bytes, LogPosition position);
+// Whether `bytes` begin with a whole record that has a body of this length. Does not look at the checksum.
+bool BeginsWithRecordOf(std::string_view bytes, uint32_t body_bytes);
 // Splits a payload whose checksum is already known to be right. False: lengths do not add up to `record_count` records.
 bool SplitRecords(std::string_view payload, uint32_t record_count, std::vector<RecordView>& out);
 // How many records a payload splits into, every checksum verified; nullopt: it is damaged. `position` is that of its first byte.

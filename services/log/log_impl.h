@@ -61,6 +61,7 @@ class LogImpl final : public ReplicatedLog, private OwnedTasks {
   void AppendRun(const RecordRun& run, Durability durability, AppendClass append_class, AppendDone done) override;
   absl::Status CanAppend(uint64_t bytes, AppendClass append_class) const override;
   std::optional<common::SharedBytes> TryRead(LogPosition position) override;
+  std::optional<common::SharedBytes> TryRead(LogPosition position, uint32_t length) override;
   void Read(LogPosition position, uint32_t length, ReadDone done) override;
   std::vector<SegmentInfo> Segments() const override { return segments_.Infos(); }
   void RemoveSegmentsBelow(LogPosition position) override;

@@ -157,6 +157,14 @@ std::optional<common::SharedBytes> LogImpl::TryRead(LogPosition position) {
   return entry->Share(record->body);
 }
 
+std::optional<common::SharedBytes> LogImpl::TryRead(LogPosition position, uint32_t length) {
+  const Entry* const entry = cache_.FindAt(position);
+  if (entry == nullptr || entry->index > LastApplied() || entry->kind != EntryKind::kRecords) return std::nullopt;
+  const std::string_view rest = entry->payload_view().substr(static_cast<size_t>(position.value - entry->payload_begin().value));
+  if (!BeginsWithRecordOf(rest, length)) return std::nullopt;
+  return entry->Share(rest.substr(kRecordHeaderBytes, length));
+}
+
 void LogImpl::Read(LogPosition position, uint32_t length, ReadDone done) {
   const auto answer = [this](ReadDone done, absl::StatusOr<common::SharedBytes> result) {
     env_.shard.Post([done = std::move(done), result = std::move(result)]() mutable { std::move(done)(std::move(result)); });

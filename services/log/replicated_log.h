@@ -244,6 +244,8 @@ class ReplicatedLog {
 
   // The body of the record at `position` if its entry is still in memory.
   virtual std::optional<common::SharedBytes> TryRead(LogPosition position) = 0;
+  // The same without computing the checksum again, for callers that know the length of the body and check what it says.
+  virtual std::optional<common::SharedBytes> TryRead(LogPosition position, uint32_t length) = 0;
   // From memory or file, checksum verified; `done` runs on the shard executor.
   // Errors: NotFound (removed by retention), DataLoss (checksum, with file and byte).
   using ReadDone = absl::AnyInvocable<void(absl::StatusOr<common::SharedBytes>) &&>;

@@ -255,6 +255,9 @@ TEST_F(ReplicatedLogTest, EveryRecordCanBeReadFromMemoryOrFile) {
   for (int i = 0; i < 300; ++i) places.push_back(*node_->AppendAndWait(BodyOf(i, 200)));
   EXPECT_TRUE(node_->OnShard([&] { return node_->log().TryRead(places.back().position).has_value(); }));
   EXPECT_FALSE(node_->OnShard([&] { return node_->log().TryRead(places.front().position).has_value(); }));
+  EXPECT_TRUE(node_->OnShard([&] { return node_->log().TryRead(places.back().position, 200).value().view() == BodyOf(299, 200); }));
+  EXPECT_FALSE(node_->OnShard([&] { return node_->log().TryRead(places.back().position, 199).has_value(); }));
+  EXPECT_FALSE(node_->OnShard([&] { return node_->log().TryRead({places.back().position.value - 1}, 200).has_value(); }));
 
   for (int i = 0; i < 300; ++i) {
     const absl::StatusOr<std::string> body = node_->Read(places[static_cast<size_t>(i)].position, 200);
