@@ -100,6 +100,7 @@ fulmar_test(broker_test HOT
     filter/sql_filter_test.cc
     queue/broadcast_instances_test.cc
     queue/group_queue_test.cc
+    queue/offset_map_test.cc
     queue/ordered_queue_test.cc
     queue/queue_model_test.cc
     base/quotas_test.cc

@@ -24,7 +24,7 @@ std::optional<int64_t> GroupQueue::NextNew(int64_t end) {
       }
     }
     // Only after a restore or an acknowledgement of an earlier leader's delivery does a flight lie above next_new_.
-    if (!flights_.empty() && next_new_ <= flights_.rbegin()->first && flights_.contains(next_new_)) {
+    if (Find(next_new_) != nullptr) {
       ++next_new_;
       continue;
     }
@@ -40,18 +40,12 @@ std::optional<int64_t> GroupQueue::NextReady() const {
 
 uint32_t GroupQueue::Hold(int64_t offset) {
   if (++last_hold_ == 0) ++last_hold_;
-  // A new message is usually behind all others: the hint saves the search.
-  Flight& flight = flights_.try_emplace(flights_.end(), offset)->second;
+  Flight& flight = flights_[offset];
   ClearTime(offset, flight);
   flight.state = Flight::State::kHeld;
   flight.hold = last_hold_;
   if (offset == next_new_) ++next_new_;
   return last_hold_;
-}
-
-bool GroupQueue::IsHeld(int64_t offset, uint32_t hold) const {
-  const Flight* flight = Find(offset);
-  return flight != nullptr && flight->state == Flight::State::kHeld && flight->hold == hold;
 }
 
 bool GroupQueue::IsWaiting(int64_t offset, uint32_t hold) const {
@@ -60,12 +54,12 @@ bool GroupQueue::IsWaiting(int64_t offset, uint32_t hold) const {
 }
 
 void GroupQueue::CountEarlier(int64_t offset, int32_t attempts) {
-  Flight& flight = flights_.find(offset)->second;
+  Flight& flight = *flights_.Find(offset);
   flight.attempt = std::max(flight.attempt, attempts);
 }
 
 const Flight& GroupQueue::Deliver(int64_t offset, const Delivery& delivery) {
-  Flight& flight = flights_.find(offset)->second;
+  Flight& flight = *flights_.Find(offset);
   flight.state = Flight::State::kOut;
   flight.auto_renew = delivery.auto_renew;
   flight.in_doubt = false;
@@ -84,7 +78,7 @@ const Flight& GroupQueue::Deliver(int64_t offset, const Delivery& delivery) {
 }
 
 void GroupQueue::Release(int64_t offset, int64_t now_ms, int64_t at_ms, OldHandle old_handle) {
-  Flight& flight = flights_.find(offset)->second;
+  Flight& flight = *flights_.Find(offset);
   const bool keep = old_handle == OldHandle::kKeep && flight.attempt > 0;
   flight.state = keep ? Flight::State::kOut : Flight::State::kWaiting;
   flight.auto_renew = false;
@@ -95,37 +89,36 @@ void GroupQueue::Release(int64_t offset, int64_t now_ms, int64_t at_ms, OldHandl
 
 void GroupQueue::Leave(int64_t offset, int64_t now_ms, int64_t until_ms) {
   Release(offset, now_ms, until_ms, OldHandle::kKeep);
-  flights_.find(offset)->second.left = true;
+  flights_.Find(offset)->left = true;
 }
 
 void GroupQueue::Fail(int64_t offset, int64_t now_ms, int64_t at_ms) {
-  ++flights_.find(offset)->second.attempt;
+  ++flights_.Find(offset)->attempt;
   Release(offset, now_ms, at_ms);
 }
 
 bool GroupQueue::MarkDone(int64_t offset) {
   if (!cursor_.MarkDone(offset)) return false;
   Changed(offset);
-  auto it = flights_.find(offset);
-  if (it != flights_.end()) {
-    ClearTime(offset, it->second);
-    flights_.erase(it);
+  if (Flight* const flight = flights_.Find(offset)) {
+    ClearTime(offset, *flight);
+    flights_.Erase(offset);
   }
   return true;
 }
 
 void GroupQueue::SkipGap(int64_t begin, int64_t end) {
   MarkDone(begin++);
-  if (const auto flight = flights_.lower_bound(begin); flight != flights_.end()) end = std::min(end, flight->first);
+  end = std::min(end, flights_.FirstFrom(begin).value_or(end));
   if (begin >= end || cursor_.Done(begin)) return;
   cursor_.MarkRunDone(begin, end);
   noting_ = false;  // the next copy is a whole one
 }
 
 bool GroupQueue::Return(int64_t offset, uint32_t serial, int64_t now_ms) {
-  auto it = flights_.find(offset);
-  if (it == flights_.end() || it->second.state != Flight::State::kOut || it->second.serial != serial) return false;
-  Flight& flight = it->second;
+  Flight* const found = flights_.Find(offset);
+  if (found == nullptr || found->state != Flight::State::kOut || found->serial != serial) return false;
+  Flight& flight = *found;
   ClearTime(offset, flight);
   flight.state = Flight::State::kWaiting;
   flight.auto_renew = flight.acked = false;
@@ -168,12 +161,12 @@ void GroupQueue::Reschedule(int64_t offset, int32_t attempt, int64_t now_ms, int
 }
 
 void GroupQueue::Keep(int64_t offset, int32_t attempt, const Delivery& to) {
-  auto it = flights_.find(offset);
-  if (it != flights_.end()) it->second.auto_renew = false;  // else Reschedule() takes it for a failure
-  Reschedule(offset, attempt, to.now_ms, to.until_ms, it == flights_.end() ? 0 : it->second.serial);
-  it = flights_.find(offset);
-  if (it == flights_.end()) return;
-  Flight& flight = it->second;
+  Flight* found = flights_.Find(offset);
+  if (found != nullptr) found->auto_renew = false;  // else Reschedule() takes it for a failure
+  Reschedule(offset, attempt, to.now_ms, to.until_ms, found == nullptr ? 0 : found->serial);
+  found = flights_.Find(offset);
+  if (found == nullptr) return;
+  Flight& flight = *found;
   flight.auto_renew = to.auto_renew;
   flight.in_doubt = flight.suspect = false;
   flight.client = to.client;
@@ -183,16 +176,16 @@ void GroupQueue::Keep(int64_t offset, int32_t attempt, const Delivery& to) {
 
 void GroupQueue::OnTime(int64_t now_ms,
                         absl::FunctionRef<std::optional<int64_t>(int64_t offset, Flight&)> decide) {
-  while (!times_.empty() && times_.begin()->first <= now_ms) {
-    const int64_t offset = times_.begin()->second;
-    times_.erase(times_.begin());
-    Flight& flight = flights_.find(offset)->second;
+  while (!times_.empty() && times_.first_ms() <= now_ms) {
+    const int64_t offset = times_.first_offset();
+    times_.Erase(times_.first_ms(), offset);
+    Flight& flight = *flights_.Find(offset);
     const std::optional<int64_t> later = decide(offset, flight);
     if (later && *later > now_ms) {
       flight.until_ms = *later;
       flight.given_ms = *later - now_ms;
       Changed(offset);
-      times_.emplace(*later, offset);
+      times_.Add(*later, offset);
     } else {
       if (CountsAsOut(flight)) {
         --out_;
@@ -206,7 +199,7 @@ void GroupQueue::OnTime(int64_t now_ms,
 
 std::optional<int64_t> GroupQueue::next_time_ms() const {
   if (times_.empty()) return std::nullopt;
-  return times_.begin()->first;
+  return times_.first_ms();
 }
 
 int64_t GroupQueue::GiveBack(absl::FunctionRef<bool(uint64_t client)> gone, int64_t now_ms, absl::FunctionRef<int64_t(Flight&)> end_ms) {
@@ -215,49 +208,49 @@ int64_t GroupQueue::GiveBack(absl::FunctionRef<bool(uint64_t client)> gone, int6
 
 int64_t GroupQueue::GiveBackIf(absl::FunctionRef<bool(const Flight&)> ends, int64_t now_ms, absl::FunctionRef<int64_t(Flight&)> end_ms) {
   int64_t given = 0;
-  for (auto& [offset, flight] : flights_) {
-    if (flight.state != Flight::State::kOut || !flight.auto_renew || !ends(flight)) continue;
+  flights_.ForEach([&](int64_t offset, Flight& flight) {
+    if (flight.state != Flight::State::kOut || !flight.auto_renew || !ends(flight)) return;
     flight.auto_renew = false;
     ++given;
     Changed(offset);
     const int64_t at_ms = end_ms(flight);
     flight.client = 0;
-    if (flight.ready) continue;
-    times_.erase({flight.until_ms, offset});
+    if (flight.ready) return;
+    times_.Erase(flight.until_ms, offset);
     flight.until_ms = std::max(at_ms, now_ms);
-    times_.emplace(flight.until_ms, offset);
-  }
+    times_.Add(flight.until_ms, offset);
+  });
   return given;
 }
 
 void GroupQueue::ForEachOut(absl::FunctionRef<void(const Flight&)> visit) const {
-  for (const auto& [offset, flight] : flights_) {
+  flights_.ForEach([&](int64_t, const Flight& flight) {
     if (CountsAsOut(flight)) visit(flight);
-  }
+  });
 }
 
 bool GroupQueue::Doubt(absl::FunctionRef<bool(const Flight&)> in_doubt) {
   bool any = false;
-  for (auto& [offset, flight] : flights_) {
-    if (flight.in_doubt || flight.state != Flight::State::kOut || !in_doubt(flight)) continue;
+  flights_.ForEach([&](int64_t offset, Flight& flight) {
+    if (flight.in_doubt || flight.state != Flight::State::kOut || !in_doubt(flight)) return;
     flight.in_doubt = true;
-    if (!DeliveredBatches::IsReceived(flight.batch)) continue;
+    if (!DeliveredBatches::IsReceived(flight.batch)) return;
     flight.batch = 0;
     Changed(offset);
     any = true;
-  }
+  });
   return any;
 }
 
 bool GroupQueue::NoteReceived(absl::FunctionRef<bool(const Flight&)> received) {
   bool any = false;
-  for (auto& [offset, flight] : flights_) {
-    if (!flight.auto_renew || flight.in_doubt || flight.state != Flight::State::kOut) continue;
-    if (flight.batch == 0 || DeliveredBatches::IsReceived(flight.batch) || !received(flight)) continue;
+  flights_.ForEach([&](int64_t offset, Flight& flight) {
+    if (!flight.auto_renew || flight.in_doubt || flight.state != Flight::State::kOut) return;
+    if (flight.batch == 0 || DeliveredBatches::IsReceived(flight.batch) || !received(flight)) return;
     flight.batch = DeliveredBatches::Received(flight.batch);
     Changed(offset);
     any = true;
-  }
+  });
   return any;
 }
 
@@ -265,8 +258,8 @@ void GroupQueue::ResetTo(int64_t cursor) {
   ++resets_;
   noting_ = false;
   cursor_.Reset(cursor);
-  flights_.clear();
-  times_.clear();
+  flights_.Clear();
+  times_.Clear();
   ready_.clear();
   out_ = 0;
   next_new_ = cursor;
@@ -274,9 +267,9 @@ void GroupQueue::ResetTo(int64_t cursor) {
 
 int64_t GroupQueue::MoveUp(int64_t to) {
   const int64_t lost = cursor_.MoveUp(to);
-  while (!flights_.empty() && flights_.begin()->first < cursor_.cursor()) {
-    ClearTime(flights_.begin()->first, flights_.begin()->second);
-    flights_.erase(flights_.begin());
+  for (auto first = flights_.FirstFrom(0); first && *first < cursor_.cursor(); first = flights_.FirstFrom(*first)) {
+    ClearTime(*first, *flights_.Find(*first));
+    flights_.Erase(*first);
   }
   return lost;
 }
@@ -286,10 +279,10 @@ void GroupQueue::Save(absl::Duration wall_minus_steady, index::QueueProgress& ou
   out.acked = cursor_.RangesAbove();
   out.in_flight.clear();
   out.in_flight.reserve(flights_.size());
-  for (const auto& [offset, flight] : flights_) {
+  flights_.ForEach([&](int64_t offset, const Flight& flight) {
     // One that was never delivered is the same as open.
     if (flight.attempt > 0 || flight.acked) out.in_flight.push_back(Saved(offset, flight, wall_minus_steady));
-  }
+  });
 }
 
 index::InFlight GroupQueue::Saved(int64_t offset, const Flight& flight, absl::Duration wall_minus_steady) {
@@ -365,7 +358,7 @@ void GroupQueue::AddRestored(const index::InFlight& saved, const RestoreTimes& t
   flight.until_ms = saved.auto_renew ? times.renew_until_ms : times.now_ms + std::clamp<int64_t>(left_ms, 0, flight.given_ms);
   flight.nacked = flight.until_ms <= times.now_ms;  // its time was over before: nobody has it
   if (CountsAsOut(flight)) ++out_;
-  times_.emplace(flight.until_ms, saved.offset);
+  times_.Add(flight.until_ms, saved.offset);
 }
 
 void GroupQueue::AddFrom(const Flight& other, int64_t offset, Flight& flight) {
@@ -375,16 +368,13 @@ void GroupQueue::AddFrom(const Flight& other, int64_t offset, Flight& flight) {
   last_hold_ = std::max(last_hold_, flight.hold);
   if (CountsAsOut(flight)) ++out_;
   if (flight.ready) ready_.insert(offset);
-  else if (flight.state != Flight::State::kHeld) times_.emplace(flight.until_ms, offset);
+  else if (flight.state != Flight::State::kHeld) times_.Add(flight.until_ms, offset);
 }
 
 bool GroupQueue::IsOutAt(uint64_t client) const {
-  return out_ > 0 && std::any_of(flights_.begin(), flights_.end(), [client](const auto& flight) { return flight.second.client == client && CountsAsOut(flight.second); });
-}
-
-const Flight* GroupQueue::Find(int64_t offset) const {
-  auto it = flights_.find(offset);
-  return it == flights_.end() ? nullptr : &it->second;
+  bool has = false;
+  if (out_ > 0) ForEachOut([&](const Flight& flight) { has = has || flight.client == client; });
+  return has;
 }
 
 // `flight` is kOut (already counted as out) or kWaiting and in neither set.
@@ -392,7 +382,7 @@ void GroupQueue::SetTime(int64_t offset, Flight& flight, int64_t now_ms, int64_t
   flight.until_ms = until_ms;
   flight.given_ms = std::max<int64_t>(1, until_ms - now_ms);  // 0 is for unknown
   if (until_ms > now_ms) {
-    times_.emplace(until_ms, offset);
+    times_.Add(until_ms, offset);
     return;
   }
   if (CountsAsOut(flight)) --out_;
@@ -414,7 +404,7 @@ void GroupQueue::ClearTime(int64_t offset, Flight& flight) {
     flight.ready = false;
     OnReady(offset, false);
   } else if (flight.state != Flight::State::kHeld) {
-    times_.erase({flight.until_ms, offset});
+    times_.Erase(flight.until_ms, offset);
   }
 }
 

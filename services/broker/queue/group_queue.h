@@ -8,10 +8,11 @@
 #include <utility>
 #include <vector>
 
-#include "absl/container/btree_map.h"
 #include "absl/container/btree_set.h"
 #include "absl/functional/function_ref.h"
 #include "absl/time/time.h"
+#include "services/broker/queue/due_times.h"
+#include "services/broker/queue/offset_map.h"
 #include "services/broker/queue/queue_cursor.h"
 #include "services/index/progress.h"
 
@@ -76,7 +77,10 @@ class GroupQueue {
   // Takes an offset that is not done out of the reach of others; who held it before holds it no more. The result must come with
   // Deliver(), Release() or MarkDone().
   virtual uint32_t Hold(int64_t offset);
-  bool IsHeld(int64_t offset, uint32_t hold) const;
+  bool IsHeld(int64_t offset, uint32_t hold) const {
+    const Flight* flight = Find(offset);
+    return flight != nullptr && flight->state == Flight::State::kHeld && flight->hold == hold;
+  }
   // `again`: the answer of this attempt was lost, the attempt is the same.
   struct Delivery { int64_t now_ms, until_ms; uint64_t client; uint32_t serial; bool auto_renew; bool again = false; uint64_t batch = 0; bool alone = false; };
   // A held offset has had at least so many attempts, elsewhere.
@@ -160,7 +164,7 @@ class GroupQueue {
   virtual void Restore(const index::QueueProgress& progress, const RestoreTimes& times);
 
   // ---- looking
-  const Flight* Find(int64_t offset) const;
+  const Flight* Find(int64_t offset) const { return flights_.Find(offset); }
   virtual bool Done(int64_t offset) const { return cursor_.Done(offset); }
   // The lowest offset that is not done.
   virtual int64_t cursor() const { return cursor_.cursor(); }
@@ -177,7 +181,6 @@ class GroupQueue {
   int64_t first_open() const { return cursor(); }
 
  protected:
-  using Flights = absl::btree_map<int64_t, Flight>;
   void SetTime(int64_t offset, Flight& flight, int64_t now_ms, int64_t until_ms);
   void ClearTime(int64_t offset, Flight& flight);
   void SetReady(int64_t offset, Flight& flight);
@@ -190,8 +193,8 @@ class GroupQueue {
   static bool CountsAsOut(const Flight& flight) { return flight.state == Flight::State::kOut && !flight.nacked && !flight.ready; }
 
   QueueCursor cursor_;
-  Flights flights_;
-  absl::btree_set<std::pair<int64_t, int64_t>> times_;  // (until, offset) of kOut and kWaiting that are not ready
+  OffsetMap<Flight> flights_;
+  DueTimes times_;  // of kOut and kWaiting that are not ready
   absl::btree_set<int64_t> ready_;
   int64_t next_new_ = 0;  // no open offset lies between the cursor and here
   int64_t out_ = 0;

@@ -66,7 +66,7 @@ std::optional<int64_t> OrderedQueue::NextBehind(int64_t taken) {
   if (flight == nullptr) return std::nullopt;
   const Line& line = lines_.find(flight->group)->second;
   for (auto it = std::upper_bound(line.flights.begin(), line.flights.end(), taken); it != line.flights.end() && *it < line.waiting; ++it) {
-    const Flight& next = flights_.find(*it)->second;
+    const Flight& next = *flights_.Find(*it);
     if (next.state == Flight::State::kHeld && next.acked) continue;  // it is over already
     if (!next.ready) return std::nullopt;
     return *it;
@@ -90,7 +90,7 @@ uint32_t OrderedQueue::Hold(int64_t offset) {
   if (!id) return ++last_hold_;  // done: nothing is held
   if (Find(offset) == nullptr) AddFlight(*id, lines_.find(*id)->second, offset);
   const uint32_t hold = GroupQueue::Hold(offset);
-  flights_.find(offset)->second.acked = false;
+  flights_.Find(offset)->acked = false;
   Settle(*id);
   return hold;
 }
@@ -104,16 +104,16 @@ bool OrderedQueue::MarkDone(int64_t offset) {
   if (offset != line.head) {
     const bool known = Find(offset) != nullptr;
     // Delivered by an earlier leader that had no time to say so: done for good.
-    Flight& flight = known ? flights_.find(offset)->second : AddFlight(*id, line, offset);
+    Flight& flight = known ? *flights_.Find(offset) : AddFlight(*id, line, offset);
     if (flight.state == Flight::State::kHeld) flight.hold = 0;  // nobody delivers it any more
     return !std::exchange(flight.acked, true);
   }
   int64_t counts_from = kNone;  // notes whose time ended before this one are void
-  if (const auto it = flights_.find(offset); it != flights_.end()) {
-    if (it->second.state == Flight::State::kHeld) {
-      counts_from = it->second.until_ms;
+  if (const Flight* const head = Find(offset)) {
+    if (head->state == Flight::State::kHeld) {
+      counts_from = head->until_ms;
       for (const int64_t behind : line.flights) {
-        Flight& flight = flights_.find(behind)->second;
+        Flight& flight = *flights_.Find(behind);
         if (CountsAsOut(flight)) flight.passed_over = true;
       }
     }
@@ -123,7 +123,7 @@ bool OrderedQueue::MarkDone(int64_t offset) {
   }
   while (!line.flights.empty() && line.flights.front() < line.waiting) {
     const int64_t next = line.flights.front();
-    const Flight& flight = flights_.find(next)->second;
+    const Flight& flight = *flights_.Find(next);
     if (!flight.acked || (flight.ready && flight.until_ms < counts_from)) break;
     RemoveFlight(line, next);
   }
@@ -160,7 +160,7 @@ void OrderedQueue::Reschedule(int64_t offset, int32_t attempt, int64_t now_ms, i
   if (!id) return;
   Line& line = lines_.find(*id)->second;
   if (Find(offset) == nullptr) AddFlight(*id, line, offset);
-  flights_.find(offset)->second.acked = false;
+  flights_.Find(offset)->acked = false;
   GroupQueue::Reschedule(offset, attempt, now_ms, until_ms, serial);
   Settle(*id);
 }
@@ -194,7 +194,7 @@ void OrderedQueue::StopWaiting(uint64_t id, Line& line, int64_t offset) {
 
 // A new flight is held and belongs to nobody yet.
 Flight& OrderedQueue::AddFlight(uint64_t id, Line& line, int64_t offset) {
-  Flight& flight = flights_.try_emplace(offset).first->second;
+  Flight& flight = flights_[offset];
   flight.group = id;
   line.flights.insert(std::upper_bound(line.flights.begin(), line.flights.end(), offset), offset);
   StopWaiting(id, line, offset);
@@ -202,9 +202,8 @@ Flight& OrderedQueue::AddFlight(uint64_t id, Line& line, int64_t offset) {
 }
 
 void OrderedQueue::RemoveFlight(Line& line, int64_t offset) {
-  const auto it = flights_.find(offset);
-  ClearTime(offset, it->second);
-  flights_.erase(it);
+  ClearTime(offset, *flights_.Find(offset));
+  flights_.Erase(offset);
   line.flights.erase(std::lower_bound(line.flights.begin(), line.flights.end(), offset));
 }
 
@@ -267,7 +266,7 @@ int64_t OrderedQueue::MoveUp(int64_t to) {
       line.waiting = next;
     }
     while (!line.flights.empty() && line.flights.front() < to) {
-      if (!flights_.find(line.flights.front())->second.acked) ++lost;
+      if (!flights_.Find(line.flights.front())->acked) ++lost;
       RemoveFlight(line, line.flights.front());
     }
     Settle(id);
