@@ -7,7 +7,6 @@
 
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
-#include "absl/strings/str_join.h"
 #include "services/broker/state/message_record.h"
 #include "services/broker/state/message_retries.h"
 #include "services/classic/base/record_convert.h"
@@ -25,20 +24,28 @@ namespace {
 constexpr size_t kMaxUnpackedBytes = 12 << 20;  // with everything around it, an answer must stay below kMaxFrameBytes
 constexpr std::string_view kRegionProperty = "MSG_REGION";
 
+// What the messages of one answer use in turn.
+struct DeliveryScratch {
+  std::string keys, properties;
+  std::optional<std::string_view> born_text;  // of the last message
+  Host born_host;                             // the same, parsed
+};
+
 struct SystemFields {
-  std::vector<std::string_view> keys;
-  std::string_view message_group, born_host;
+  std::string_view keys, message_group, born_host;
   bool is_compressed = false;
   ClassicFields classic;
 };
 
-// The fields of SystemProperties that classic clients know, too.
-SystemFields ReadSystem(std::string_view system) {
+// The fields of SystemProperties that classic clients know, too. The keys are joined in `keys`.
+SystemFields ReadSystem(std::string_view system, std::string& keys) {
+  keys.clear();
   SystemFields fields;
   for (wire::Reader in(system); in.Next();) {
     switch (in.field()) {
       case 2:
-        fields.keys.push_back(in.bytes());
+        keys.append(in.bytes()).push_back(' ');
+        fields.keys = {keys.data(), keys.size() - 1};
         break;
       case 5:
         fields.is_compressed = in.varint() == 2;
@@ -88,12 +95,13 @@ void SetBody(const broker::MessageView& message, bool is_compressed, std::string
   }
 }
 
-std::string PropertiesOf(const broker::MessageView& message, const SystemFields& system, const DeliveredFrom& from) {
-  std::string text;
+void WriteProperties(const broker::MessageView& message, const SystemFields& system, const DeliveredFrom& from,
+                     std::string& text) {
+  text.clear();
   text.reserve(message.system.size() + message.user.size());
   AppendProperty(text, property::kUniqueKey, message.message_id);
   AppendProperty(text, property::kTags, message.tag);
-  AppendProperty(text, property::kKeys, absl::StrJoin(system.keys, " "));
+  AppendProperty(text, property::kKeys, system.keys);
   AppendProperty(text, property::kMessageGroup, system.message_group);
   AppendProperty(text, property::kCluster, from.cluster);
   if (from.topic.starts_with(index::kRetryPrefix) || from.topic.starts_with(index::kDeadLetterPrefix)) {
@@ -110,7 +118,32 @@ std::string PropertiesOf(const broker::MessageView& message, const SystemFields&
   text.append(system.classic.properties);
   AppendProperty(text, kRegionProperty, "DefaultRegion");  // without one, Java consumers drop their message traces
   if (text.size() > kMaxPropertyBytes) text = FitProperties(text, kMaxPropertyBytes);
-  return text;
+}
+
+absl::Status AppendOneDelivered(const broker::Delivered& delivered, const DeliveredFrom& from, DeliveryScratch& scratch,
+                                std::string& out) {
+  FULMAR_ASSIGN_OR_RETURN(const broker::MessageView message, broker::ParseMessageRecord(delivered.record.view()));
+  const SystemFields system = ReadSystem(message.system, scratch.keys);
+  WriteProperties(message, system, from, scratch.properties);
+  if (std::exchange(scratch.born_text, system.born_host) != system.born_host)
+    scratch.born_host = ParseHost(system.born_host);
+  std::string unpacked;
+  StoredMessage stored;
+  stored.queue = delivered.queue;
+  stored.offset = delivered.offset;
+  stored.position = delivered.position.value;
+  stored.born_ms = message.born_time_ms;
+  stored.born_host = scratch.born_host;
+  if (stored.born_host.port == 0) stored.born_host.port = system.classic.born_port;
+  stored.flag = system.classic.flag;
+  stored.store_ms = message.store_time_ms;
+  stored.store_host = from.store_host;
+  stored.reconsume_times = std::max(broker::RetriesOf(message), delivered.attempt - 1);
+  stored.topic = from.topic;
+  stored.properties = scratch.properties;
+  SetBody(message, system.is_compressed, unpacked, stored);
+  AppendStoredMessage(stored, out);
+  return absl::OkStatus();
 }
 
 enum class PropertyRank { kNeededByClient, kOfProducer, kOfServer };
@@ -145,25 +178,14 @@ std::string FitProperties(std::string_view text, size_t max_bytes) {
 }
 
 absl::Status AppendDelivered(const broker::Delivered& delivered, const DeliveredFrom& from, std::string& out) {
-  FULMAR_ASSIGN_OR_RETURN(const broker::MessageView message, broker::ParseMessageRecord(delivered.record.view()));
-  const SystemFields system = ReadSystem(message.system);
-  const std::string properties = PropertiesOf(message, system, from);
-  std::string unpacked;
-  StoredMessage stored;
-  stored.queue = delivered.queue;
-  stored.offset = delivered.offset;
-  stored.position = delivered.position.value;
-  stored.born_ms = message.born_time_ms;
-  stored.born_host = ParseHost(system.born_host);
-  if (stored.born_host.port == 0) stored.born_host.port = system.classic.born_port;
-  stored.flag = system.classic.flag;
-  stored.store_ms = message.store_time_ms;
-  stored.store_host = from.store_host;
-  stored.reconsume_times = std::max(broker::RetriesOf(message), delivered.attempt - 1);
-  stored.topic = from.topic;
-  stored.properties = properties;
-  SetBody(message, system.is_compressed, unpacked, stored);
-  AppendStoredMessage(stored, out);
+  return AppendAllDelivered({&delivered, 1}, from, out);
+}
+
+absl::Status AppendAllDelivered(std::span<const broker::Delivered> messages, const DeliveredFrom& from,
+                                std::string& out) {
+  DeliveryScratch scratch;
+  for (const broker::Delivered& message : messages)
+    FULMAR_RETURN_IF_ERROR(AppendOneDelivered(message, from, scratch, out));
   return absl::OkStatus();
 }
 

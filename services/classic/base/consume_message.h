@@ -1,6 +1,7 @@
 #ifndef FULMAR_CLASSIC_CONSUME_MESSAGE_H_
 #define FULMAR_CLASSIC_CONSUME_MESSAGE_H_
 
+#include <span>
 #include <string>
 #include <string_view>
 
@@ -21,6 +22,9 @@ struct DeliveredFrom {
 // client's message become the properties under which classic clients know them. Errors: DataLoss (the record is
 // damaged).
 absl::Status AppendDelivered(const broker::Delivered& delivered, const DeliveredFrom& from, std::string& out);
+// The same for all messages of an answer, without an allocation for each.
+absl::Status AppendAllDelivered(std::span<const broker::Delivered> messages, const DeliveredFrom& from,
+                                std::string& out);
 
 // Shortens properties to `max_bytes`. What the server has added goes first; any other loss is logged.
 std::string FitProperties(std::string_view text, size_t max_bytes);

@@ -48,10 +48,8 @@ Answer ToAnswer(const absl::StatusOr<broker::PullOutcome>& outcome, int64_t aske
   size_t bytes = 0;
   for (const broker::Delivered& delivered : outcome->messages) bytes += delivered.record.size() + kBesideRecord;
   answer.body.reserve(bytes);
-  for (const broker::Delivered& delivered : outcome->messages) {
-    if (const absl::Status appended = AppendDelivered(delivered, from, answer.body); !appended.ok())
-      return ErrorAnswer(appended);
-  }
+  if (const absl::Status appended = AppendAllDelivered(outcome->messages, from, answer.body); !appended.ok())
+    return ErrorAnswer(appended);
   return answer;
 }
 
@@ -64,8 +62,7 @@ Answer GoOnAt(uint64_t leader, int64_t asked_offset) {
 }
 
 // What the last heartbeat says of the topic; null: nothing.
-const Subscription* AnnouncedBy(const Session& session, std::string_view group, std::string_view topic) {
-  const ConsumerGroup* const member = FindGroup(session, group);
+const Subscription* AnnouncedBy(const ConsumerGroup* member, std::string_view topic) {
   if (member == nullptr) return nullptr;
   const auto found = std::find_if(member->subscriptions.begin(), member->subscriptions.end(),
                                   [topic](const Subscription& each) { return each.topic == topic; });
@@ -93,10 +90,9 @@ void ConsumePull::OnHeartbeat(Session& session) {
   const auto found = open_.find(&session);
   if (found == open_.end()) return;
   for (auto& [id, pull] : found->second) {
-    const Subscription* const now = AnnouncedBy(session, pull.group, pull.topic);
+    const Subscription* const now = AnnouncedBy(FindGroup(session, pull.group), pull.topic);
     if (pull.has_own_filter || now == nullptr) continue;
-    if (pull.announced && pull.announced->is_sql == now->is_sql && pull.announced->expression == now->expression)
-      continue;
+    if (pull.is_sql == now->is_sql && pull.expression == now->expression) continue;
     pull.is_outdated = true;
     core_.shard.CancelPull(id);
   }
@@ -113,16 +109,15 @@ bool ConsumePull::Close(const Session* session, broker::ReceiveId id) {
 // In the request, or as the last heartbeat said. The heartbeat may still come, when this server has just begun or the
 // pull names a newer version. Then a consumer of tags gets everything, since it looks at the tags itself. A refusal
 // would make it pause for nothing, because each rebalance raises the version, too.
-absl::StatusOr<broker::Filter> ConsumePull::FilterOf(const Call& call, std::string_view group, std::string_view topic,
-                                                     bool is_in_request) {
+absl::StatusOr<broker::Filter> ConsumePull::FilterOf(const Call& call, std::string_view group,
+                                                     const Subscription* known, bool is_in_request) {
   bool is_sql = call.fields().Text("expressionType") == "SQL92";
-  std::string expression(call.fields().Text("subscription"));
+  std::string_view expression = call.fields().Text("subscription");
   const auto not_yet = [group] {
     return errors::ConsumerGroupNotFound(
         absl::StrCat("the SQL filter of group '", group, "' comes with the client's next heartbeat"));
   };
   if (!is_in_request) {
-    const Subscription* known = AnnouncedBy(*call.session, group, topic);
     const int64_t version = call.fields().NumberOr("subVersion", 0).value_or(0);
     if (known != nullptr && known->version != 0 && version > known->version) known = nullptr;
     if (known == nullptr && is_sql) return not_yet();
@@ -131,7 +126,6 @@ absl::StatusOr<broker::Filter> ConsumePull::FilterOf(const Call& call, std::stri
     expression = known->expression;
   } else if (!is_sql && call.request.language == kGo && expression.find_first_of(" =<>") != std::string::npos) {
     // Go's pull consumer calls every filter a tag, except in its heartbeat. As a tag, SQL would skip all messages.
-    const Subscription* const known = AnnouncedBy(*call.session, group, topic);
     if (known != nullptr && known->expression == expression) {
       is_sql = known->is_sql;
     } else if (filters_.Get(broker::FilterKind::kSql, expression).ok()) {
@@ -141,7 +135,8 @@ absl::StatusOr<broker::Filter> ConsumePull::FilterOf(const Call& call, std::stri
   return filters_.Get(is_sql ? broker::FilterKind::kSql : broker::FilterKind::kTag, expression);
 }
 
-absl::StatusOr<broker::PullCommand> ConsumePull::ToCommand(const Call& call) {
+absl::StatusOr<broker::PullCommand> ConsumePull::ToCommand(const Call& call, const ConsumerGroup* member,
+                                                           const Subscription* announced) {
   const Fields& fields = call.fields();
   broker::PullCommand command;
   command.client = call.session->client();
@@ -158,8 +153,7 @@ absl::StatusOr<broker::PullCommand> ConsumePull::ToCommand(const Call& call) {
   if ((flags & kMayWait) != 0) command.wait = std::clamp(absl::Milliseconds(wait_ms), absl::ZeroDuration(), kMaxWait);
   FULMAR_ASSIGN_OR_RETURN(const int64_t max_bytes, fields.NumberOr("maxMsgBytes", 0));
   command.max_bytes = static_cast<uint64_t>(std::max<int64_t>(max_bytes, 0));
-  FULMAR_ASSIGN_OR_RETURN(command.filter, FilterOf(call, command.group, command.topic, (flags & kHasFilter) != 0));
-  const ConsumerGroup* const member = FindGroup(*call.session, command.group);
+  FULMAR_ASSIGN_OR_RETURN(command.filter, FilterOf(call, command.group, announced, (flags & kHasFilter) != 0));
   const bool is_tool = command.group == broker::kToolsGroup;
   command.has_queue = !is_tool && (member == nullptr || !member->is_broadcast);
   command.only_looks =
@@ -173,7 +167,9 @@ absl::StatusOr<broker::PullCommand> ConsumePull::ToCommand(const Call& call) {
 }
 
 void ConsumePull::Pull(Call call, Reply reply) {
-  absl::StatusOr<broker::PullCommand> command = ToCommand(call);
+  const ConsumerGroup* const member = FindGroup(*call.session, call.fields().Text("consumerGroup"));
+  const Subscription* const announced = AnnouncedBy(member, call.fields().Text("topic"));
+  absl::StatusOr<broker::PullCommand> command = ToCommand(call, member, announced);
   if (!command.ok()) return std::move(reply)(ErrorAnswer(command.status()));
   const int64_t flags = *call.fields().Number("sysFlag");
   if (const absl::StatusOr<int64_t> offset = call.fields().NumberOr("commitOffset", -1);
@@ -203,7 +199,10 @@ void ConsumePull::Pull(Call call, Reply reply) {
         }));
   };
   OpenPull open{.group = command->group, .topic = command->topic, .has_own_filter = (flags & kHasFilter) != 0};
-  if (const Subscription* const announced = AnnouncedBy(*session, open.group, open.topic)) open.announced = *announced;
+  if (announced != nullptr && !open.has_own_filter) {
+    open.expression = announced->expression;
+    open.is_sql = announced->is_sql;
+  }
   *id = core_.shard.Pull(*std::move(command), OnLoop<absl::StatusOr<broker::PullOutcome>>(core_.loop, std::move(done)));
   if (!call.session->has_ended()) open_[session].emplace(**id, std::move(open));
 }

@@ -27,7 +27,9 @@ class ConsumePull final : public ConsumerWatcher {
   struct OpenPull {
     std::string group, topic;
     bool has_own_filter = false;
-    std::optional<Subscription> announced;  // when the pull came
+    // The filter that was announced when the pull came.
+    std::optional<std::string> expression = std::nullopt;
+    bool is_sql = false;
     bool is_outdated = false;
   };
   using OpenPulls = absl::btree_map<broker::ReceiveId, OpenPull>;
@@ -35,8 +37,10 @@ class ConsumePull final : public ConsumerWatcher {
   // Returns whether its filter was changed meanwhile.
   bool Close(const Session* session, broker::ReceiveId id);
   void Pull(Call call, Reply reply);
-  absl::StatusOr<broker::PullCommand> ToCommand(const Call& call);
-  absl::StatusOr<broker::Filter> FilterOf(const Call& call, std::string_view group, std::string_view topic,
+  // `member` and `announced`: what the last heartbeat says of the pull's group and topic; null: nothing.
+  absl::StatusOr<broker::PullCommand> ToCommand(const Call& call, const ConsumerGroup* member,
+                                                const Subscription* announced);
+  absl::StatusOr<broker::Filter> FilterOf(const Call& call, std::string_view group, const Subscription* known,
                                           bool is_in_request);
 
   const Core& core_;

@@ -3,6 +3,8 @@
 #include <isa-l/crc.h>
 
 #include <algorithm>
+#include <array>
+#include <cstring>
 
 #include "absl/strings/str_cat.h"
 #include "services/classic/wire/big_endian.h"
@@ -22,10 +24,24 @@ uint32_t CrcOf(std::string_view body) {
 
 size_t TopicLengthBytes(const StoredMessage& message) { return message.topic.size() > kShortTopic ? 2 : 1; }
 
-void AppendHost(const Host& host, std::string& out) {
-  out.append(host.bytes());
-  AppendNumber(out, static_cast<uint64_t>(host.port), 4);
-}
+// Collects what stands before the body, so that it is appended at once.
+class MessageHead {
+ public:
+  void Add(uint64_t value, size_t bytes) {
+    const uint64_t big = htobe64(value << (64 - 8 * bytes));
+    std::memcpy(bytes_.data() + size_, &big, bytes);
+    size_ += bytes;
+  }
+  void Add(const Host& host) {
+    size_ += host.bytes().copy(bytes_.data() + size_, sizeof host.address);
+    Add(static_cast<uint64_t>(host.port), 4);
+  }
+  std::string_view view() const { return {bytes_.data(), size_}; }
+
+ private:
+  std::array<char, kFixedMessageBytes + 2 * sizeof(Host::address)> bytes_;
+  size_t size_ = 0;
+};
 
 Host TakeHost(BigEndianReader& reader, bool is_v6) {
   Host host;
@@ -45,21 +61,23 @@ size_t StoredMessageBytes(const StoredMessage& message) {
 void AppendStoredMessage(const StoredMessage& message, std::string& out) {
   const int32_t hosts = (message.born_host.is_v4() ? 0 : kBornV6) | (message.store_host.is_v4() ? 0 : kStoredV6);
   const size_t size = StoredMessageBytes(message), topic_length = TopicLengthBytes(message);
-  AppendNumber(out, size, 4);
-  AppendNumber(out, topic_length == 1 ? kMagic : kLongTopicMagic, 4);
-  AppendNumber(out, CrcOf(message.body), 4);
-  AppendNumber(out, static_cast<uint64_t>(message.queue), 4);
-  AppendNumber(out, static_cast<uint64_t>(message.flag), 4);
-  AppendNumber(out, static_cast<uint64_t>(message.offset), 8);
-  AppendNumber(out, static_cast<uint64_t>(message.position), 8);
-  AppendNumber(out, static_cast<uint64_t>((message.sys_flag & ~(kBornV6 | kStoredV6)) | hosts), 4);
-  AppendNumber(out, static_cast<uint64_t>(message.born_ms), 8);
-  AppendHost(message.born_host, out);
-  AppendNumber(out, static_cast<uint64_t>(message.store_ms), 8);
-  AppendHost(message.store_host, out);
-  AppendNumber(out, static_cast<uint64_t>(message.reconsume_times), 4);
-  AppendNumber(out, 0, 8);
-  AppendNumber(out, message.body.size(), 4);
+  MessageHead head;
+  head.Add(size, 4);
+  head.Add(topic_length == 1 ? kMagic : kLongTopicMagic, 4);
+  head.Add(CrcOf(message.body), 4);
+  head.Add(static_cast<uint64_t>(message.queue), 4);
+  head.Add(static_cast<uint64_t>(message.flag), 4);
+  head.Add(static_cast<uint64_t>(message.offset), 8);
+  head.Add(static_cast<uint64_t>(message.position), 8);
+  head.Add(static_cast<uint64_t>((message.sys_flag & ~(kBornV6 | kStoredV6)) | hosts), 4);
+  head.Add(static_cast<uint64_t>(message.born_ms), 8);
+  head.Add(message.born_host);
+  head.Add(static_cast<uint64_t>(message.store_ms), 8);
+  head.Add(message.store_host);
+  head.Add(static_cast<uint64_t>(message.reconsume_times), 4);
+  head.Add(0, 8);
+  head.Add(message.body.size(), 4);
+  out.append(head.view());
   out.append(message.body);
   AppendNumber(out, message.topic.size(), topic_length);
   out.append(message.topic);
