@@ -418,7 +418,7 @@ TEST_F(LookupsTest, TracesStayWithinTheirBytesAndTheNewestStay) {
   std::vector<std::string> bodies(32, "x");
   for (int i = 0; i < 2000; ++i) {
     SendCommand command = ShardWorld::MakeSend("t", bodies, "");
-    command.client.client_id = absl::StrCat("a client with a name of some length ", i);
+    command.client.client_id = absl::StrCat(std::string(400, 'c'), i);  // a run of messages takes little room, so names fill it
     std::optional<absl::StatusOr<std::vector<SendOutcome>>> answer;
     world.shard->Send(std::move(command), [&](absl::StatusOr<std::vector<SendOutcome>> result) { answer = std::move(result); });
     ASSERT_TRUE(world.Await(answer).ok());

@@ -89,7 +89,7 @@ void ShardImpl::Adopt(std::vector<index::QueueProgress> claimed) {
     kept.push_back(std::move(entry));
   }
   claims_again_ = false;
-  context_.restored_serial = context_.last_serial;
+  context_.claim_mark = context_.serials.mark();
   consumers_.Adopt(std::move(kept));
   consumers_.ForEach([&](Subscription& subscription) {
     for (auto& queue : subscription.queues) {

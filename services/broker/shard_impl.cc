@@ -150,7 +150,7 @@ void ShardImpl::OnLeader(Term term) {
   if (phase_ == Phase::kStopping || phase_ == Phase::kStopped || phase_ == Phase::kDamaged) return;
   FULMAR_LOG(kInfo, "shard_leads", {{"shard", context_.options.name}, {"term", term.value}});
   context_.term = term;
-  context_.last_serial = 0;
+  context_.serials = Serials(context_.options.serials_from);
   // Entries carry times that never go back, and none is older than the messages in it.
   for (const log::SegmentInfo& segment : log_->Segments()) {
     context_.last_store_ms = std::max(context_.last_store_ms, absl::ToUnixMillis(segment.last_entry_time));

@@ -12,11 +12,8 @@ std::string Refusal(const PassedMethod& method, std::string_view request, const 
   const std::string_view name = method.name;
   if (name == "AckMessage") {
     broker::wire::AckRequest ack;
-    std::vector<broker::AckEntry> entries;
-    if (broker::wire::ParseAckRequest(request, ack))
-      for (const broker::wire::AckEntryView& entry : ack.entries)
-        entries.push_back({.receipt_handle = std::string(entry.receipt_handle), .message_id = std::string(entry.message_id)});
-    return broker::wire::EncodeAckResponse(entries, error);
+    if (!broker::wire::ParseAckRequest(request, ack)) ack.entries.clear();
+    return broker::wire::EncodeAckResponse(broker::AckEntries(ack.entries), error);
   }
   std::string answer = broker::wire::EncodeStatus(error);
   // Clients take over the handle of the answer before they look at its status: it is the old one.

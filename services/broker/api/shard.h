@@ -12,6 +12,7 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
+#include "services/broker/api/ack_entries.h"
 #include "services/broker/api/client_ref.h"
 #include "services/broker/api/dead_letter_calls.h"
 #include "services/broker/filter/filter.h"
@@ -99,6 +100,7 @@ struct ReceiveCommand {
   // Not 0: the stream that asks, by a number that is unique in this process. Its messages have no receipt handles, may be up to 1,024, and are renewed
   // only until EndStream(). Over a quota, it finds nothing instead of being refused.
   uint64_t stream = 0;
+  bool makes_handles = false;  // the caller does that, with ReceiptHandleOf(), and saves a string for each message
 };
 struct Delivered {
   common::SharedBytes record;         // ParseMessageRecord()
@@ -108,14 +110,13 @@ struct Delivered {
   std::string receipt_handle;
   absl::Duration invisible_duration;
   LogPosition position;               // of a pulled one: a number that names it within the shard, on every replica
-  // What a stream makes the handle of a batch from. Only the first message of an answer has the source.
+  // What streams and callers with `makes_handles` make handles from. Only the first message of an answer has the source.
   uint32_t serial = 0;
   std::shared_ptr<const HandleSource> source = nullptr;
 };
 using ReceiveId = uint64_t;
 
-struct AckEntry { std::string receipt_handle, message_id; };
-struct AckCommand { ClientRef client; std::string topic, group; std::vector<AckEntry> entries; };
+struct AckCommand { ClientRef client; std::string topic, group; AckEntries entries; };
 
 struct ChangeInvisibleCommand {
   ClientRef client;

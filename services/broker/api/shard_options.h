@@ -36,6 +36,7 @@ struct ShardOptions {
                                                          // (of a broadcast group: for each of its clients)
   absl::Duration priority_age_step = absl::Minutes(1);   // waiting for so long is worth one level of a priority topic; 0: never
   int32_t scan_budget = 2000;                            // index entries looked at before other tasks get their turn
+  uint32_t serials_from = 0;                             // where each term begins to count deliveries; tests begin just before the wrap
 
   // What a member of a group asks for counts for so long after it last asked. Longer than it takes to start again, so that the other members do not
   // pass over its messages meanwhile.

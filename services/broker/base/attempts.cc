@@ -29,6 +29,7 @@ bool HasExpired(ShardContext& context, const MessageView& message, const Message
 bool HasExpired(ShardContext& context, const MessageView& message, int64_t entered_ms) {
   const Topic* const holder = message.origin_topic.empty() ? nullptr : context.state.FindTopic(message.topic_id);
   if (holder != nullptr) return HasExpired(context, message, SourceOf(message, holder->definition.name, entered_ms));
+  if (!FindUserProperty(message.user, kTtlProperty)) return false;  // most messages need no look at the clock
   return ExpiredByItself(message, entered_ms, absl::ToUnixMillis(context.env.clock.Now()));
 }
 

@@ -58,7 +58,7 @@ std::optional<common::SharedBytes> TryReadMessage(ShardContext& context, index::
     const std::optional<common::SharedBytes> copy = context.log->TryRead(entry.copy);
     return copy ? std::optional(MessageOfCopy(*copy)) : std::nullopt;
   }
-  if (entry.held == 0) return context.log->TryRead(entry.position);
+  if (entry.held == 0) return context.log->TryRead(entry.position, entry.length);
   const std::optional<HeldState> held = context.state.held().Find(entry.held);
   if (!held || held->body.value == 0) return std::nullopt;
   const std::optional<common::SharedBytes> body = context.log->TryRead(held->body);

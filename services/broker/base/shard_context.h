@@ -11,6 +11,7 @@
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
 #include "services/broker/base/quotas.h"
+#include "services/broker/base/serials.h"
 #include "services/broker/api/shard.h"
 #include "services/broker/api/shard_observer.h"
 #include "services/broker/api/shard_options.h"
@@ -40,8 +41,8 @@ struct ShardContext {
   log::ReplicatedLog* log = nullptr;  // set right after it is opened
   Term term;                          // that this replica leads
   LogPosition leads_from;             // the end of what earlier leaders wrote
-  uint32_t last_serial = 0;           // of deliveries in this term
-  uint32_t restored_serial = 0;       // the last one before the progress was claimed: what is out since then is known in full
+  Serials serials;                    // of deliveries in this term
+  uint64_t claim_mark = 0;            // serials.mark() when the progress was claimed: what is out since then is known in full
   Quotas quotas{options};
   int64_t last_store_ms = 0;          // store times never go back, also when the clock does
   // Topics of which the authority says what cannot be true here, and why: somebody must look (ShardState::CheckIdentity).
@@ -55,7 +56,7 @@ struct ShardContext {
   index::ShardLog Self() const { return {options.name, state.log_identity()}; }
 
   // Whether a handle was made since the progress was claimed.
-  bool IsOwn(const ReceiptHandle& handle) const { return handle.term == term && handle.serial > restored_serial; }
+  bool IsOwn(const ReceiptHandle& handle) const { return handle.term == term && !serials.IsBefore(handle.serial, claim_mark); }
 
   // Asked right before messages are handed out or state is told: another replica may lead by now, when this process was frozen or cut off.
   bool MayServe() const { return log->HoldsLease(); }
@@ -68,10 +69,7 @@ struct ShardContext {
   // Milliseconds of the steady clock: all times that stay inside this process.
   int64_t NowMs() const { return absl::ToInt64Milliseconds(env.clock.Steady()); }
   absl::Duration WallMinusSteady() const { return env.clock.Now() - absl::UnixEpoch() - env.clock.Steady(); }
-  uint32_t NextSerial() {
-    if (++last_serial == 0) ++last_serial;
-    return last_serial;
-  }
+  uint32_t NextSerial() { return serials.Next(); }
   ShardObserver& observer() { return *env.shard_observer; }
 
   // Makes a callback that a port may run on any thread: `f` runs on the shard executor, if the shard is still there.

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "services/broker/api/delivered_handle.h"
 #include "services/broker/delivery/auto_renew.h"
 #include "services/broker/base/attempts.h"
 #include "services/broker/base/message_bodies.h"
@@ -20,7 +21,7 @@
 namespace fulmar::broker {
 namespace {
 
-// Messages that wait for a retry keep nobody from consuming, but their state needs memory (some 150 bytes each): a topic may have so many times the
+// Messages that wait for a retry keep nobody from consuming, but their state needs memory (100 to 250 bytes each): a topic may have so many times the
 // bound of what is out.
 constexpr int64_t kWaitingForEachOut = 10;
 
@@ -35,6 +36,18 @@ std::shared_ptr<const HandleSource> HandleSourceOf(const ShardContext& context, 
                                                            .term = context.term,
                                                            .instance = subscription.instance_id(),
                                                            .key = *context.state.newest_key()});
+}
+
+// Gives an answer its handles, or what the caller needs to make them.
+void AddHandles(const ShardContext& context, Subscription& subscription, const ReceiveCommand& command, std::vector<Delivered>& answer) {
+  std::shared_ptr<const HandleSource>& source = subscription.handle_source;
+  if (source == nullptr || source->term != context.term || source->key.id != context.state.newest_key()->id) source = HandleSourceOf(context, subscription);
+  if (command.stream != 0 || command.makes_handles) {
+    answer.front().source = source;
+    return;
+  }
+  HandleText room;
+  for (Delivered& message : answer) message.receipt_handle = ReceiptHandleOf(message, source.get(), room);
 }
 
 // Mostly the one that came first; thousands that time out together must not each search the line.
@@ -131,7 +144,7 @@ void Delivery::Start(std::unique_ptr<WaitingReceive> receive, const std::string&
   if (subscription.ordered || receive->command.auto_renew) {
     const ClientRef& client = receive->command.client;
     receive->batch = DeliveredBatches::NameOf(client.client_id, receive->command.attempt_id);
-    if (receive->command.auto_renew && receive->batch != 0) subscription.last_asked[receive->client] = context_.last_serial;
+    if (receive->command.auto_renew && receive->batch != 0) subscription.last_asked[receive->client] = context_.serials.mark();
   }
   if (receive->command.stream != 0) receive->batch = DeliveredBatches::OfStream(receive->command.stream);
   receive->taker = Ask(subscription, *receive);
@@ -270,8 +283,7 @@ int64_t Delivery::RoomIn(const Subscription& subscription) {
 
 void Delivery::RunWoken() {
   run_posted_ = false;
-  std::deque<uint64_t> now = std::exchange(woken_, {});
-  for (const uint64_t id : now) {
+  for (const uint64_t id : std::exchange(woken_, {})) {
     Subscription* subscription = consumers_.Find(id);
     if (subscription == nullptr) continue;
     subscription->scheduled = false;
@@ -285,7 +297,7 @@ void Delivery::RunWoken() {
 void Delivery::Serve(Subscription& subscription) {
   if (!context_.MayServe()) return;  // woken when it may again
   int32_t budget = context_.options.scan_budget;
-  std::vector<uint64_t> satisfied;  // takers for which there is nothing more
+  absl::InlinedVector<uint64_t, 4> satisfied;  // takers for which there is nothing more
   size_t at = 0;
   while (at < subscription.waiting.size() && !subscription.group->definition.suspended && moves_.MayDeliver(subscription)) {
     WaitingReceive* receive = parked_.Find(subscription.waiting[at]);
@@ -314,6 +326,7 @@ void Delivery::Serve(Subscription& subscription) {
     StartReads(*receive);
   }
   // A receive that does not want to wait is answered by its first pass.
+  if (subscription.waiting.empty()) return;
   const int64_t now_ms = context_.NowMs();
   for (at = 0; at < subscription.waiting.size();) {
     WaitingReceive* receive = parked_.Find(subscription.waiting[at]);
@@ -333,6 +346,7 @@ bool Delivery::IsFull(const WaitingReceive& receive, uint64_t bytes) const {
 }
 
 Delivery::Pass Delivery::Fill(Subscription& subscription, WaitingReceive& receive, int32_t& budget) {
+  receive.pass_wall_ms = absl::ToUnixMillis(context_.env.clock.Now());
   if (const Pass retries = FillWithRetries(subscription, receive, budget); retries != Pass::kNothing) return retries;
   if (subscription.topic->definition.type == index::TopicType::kPriority) return FillByPriority(subscription, receive, budget);
   if (subscription.ordered) return FillInOrder(subscription, receive, budget);
@@ -393,7 +407,7 @@ Delivery::Taken Delivery::Take(SubscribedQueue& queue, int64_t offset, WaitingRe
     return Taken::kNoRoom;
   }
   const absl::StatusOr<const index::QueueEntry*> found = consumers_.Entry(queue, offset);
-  if (absl::IsNotFound(found.status())) {
+  if (!found.ok() && absl::IsNotFound(found.status())) {
     SkipGap(queue, offset);
     return Taken::kDone;
   }
@@ -402,8 +416,7 @@ Delivery::Taken Delivery::Take(SubscribedQueue& queue, int64_t offset, WaitingRe
     return Taken::kUnreadable;
   }
   const index::QueueEntry* const entry = *found;
-  const int64_t wall_ms = absl::ToUnixMillis(context_.env.clock.Now());
-  if (ExpiredByTopic(queue.subscription.topic->definition, entry->store_time_ms, wall_ms)) {
+  if (ExpiredByTopic(queue.subscription.topic->definition, entry->store_time_ms, receive.pass_wall_ms)) {
     Expire(queue, offset);
     return Taken::kDone;
   }
@@ -419,13 +432,18 @@ Delivery::Taken Delivery::Take(SubscribedQueue& queue, int64_t offset, WaitingRe
   if (std::optional<common::SharedBytes> body = TryBody(queue, *entry)) taken.body = *std::move(body);
   if (IsFiltered(queue, receive) && !taken.body.empty()) {  // without a body the exact test comes after its reading
     const absl::StatusOr<MessageView> message = ParseMessageRecord(taken.body.view());
-    if (message.ok() && !filter.Matches(*message)) {
+    taken.matches = message.ok() && filter.Matches(*message);
+    if (message.ok() && !taken.matches) {
       looks.view = &*message;
       return Decline(queue, offset, receive, looks);
     }
   }
   bytes = alone ? context_.options.max_batch_bytes : bytes + looks.bytes;
   taken.hold = queue.progress.Hold(offset);
+  if (receive.taken.empty()) {  // as many as will probably follow
+    const auto fitting = static_cast<int64_t>(context_.options.max_batch_bytes / (looks.bytes + 1)) + 1;
+    receive.taken.reserve(static_cast<size_t>(std::clamp<int64_t>(std::min(fitting, queue.queue.counters.next - offset), 1, receive.command.max_messages)));
+  }
   receive.taken.push_back(std::move(taken));
   return Taken::kHeld;
 }
@@ -499,39 +517,19 @@ void Delivery::Finish(WaitingReceive& receive) {
   // It was parked, perhaps for longer than a client may be silent, and is there all the same: under the number that it has now.
   receive.client = clients_.Touch(receive.command.client, now_ms);
   clients_.JoinGroup(receive.client, subscription->group_name());
-  std::vector<Delivered> out;
-  out.reserve(receive.taken.size());
-  uint64_t bytes = 0, redelivered = 0;
-  Subscription& taken_from = *consumers_.Find(receive.taken_from);
-  OrderKept order(taken_from.ordered);
-  const bool may_serve = context_.MayServe();
-  for (const TakenMessage& taken : receive.taken) {
-    if (!taken.queue->progress.IsHeld(taken.offset, taken.hold)) {  // acknowledged or reset while its body was read
-      order.Missed(taken);
-      continue;
-    }
-    const bool stopped = subscription->group->definition.suspended || !may_serve;  // since its body was asked for
-    if (stopped || !order.MayFollow(taken)) {
-      taken.queue->progress.Release(taken.offset, now_ms, now_ms);
-      changes_.Changed(*taken.queue);
-      continue;
-    }
-    const size_t before = out.size();
-    Deliver(taken, receive, now_ms, out);
-    if (out.size() == before) {
-      order.Missed(taken);
-      continue;
-    }
-    bytes += out.back().record.size();
-    if (out.back().attempt > 1) ++redelivered;
-  }
-  receive.taken.clear();
+  std::vector<Delivered> out = DeliverTaken(receive, *subscription, now_ms);
   if (out.empty()) {
     if (receive.deadline_ms <= now_ms && receive.command.wait > absl::ZeroDuration()) return OnDeadline(receive);
     subscription->waiting.push_front(receive.id);  // it keeps its place
     return Wake(*subscription);
   }
-  if (receive.command.stream != 0) out.front().source = HandleSourceOf(context_, taken_from);
+  uint64_t bytes = 0, redelivered = 0;
+  for (const Delivered& message : out) {
+    bytes += message.record.size();
+    if (message.attempt > 1) ++redelivered;
+  }
+  Subscription& taken_from = *consumers_.Find(receive.taken_from);
+  AddHandles(context_, taken_from, receive.command, out);
   Remember(taken_from, receive, out);
   clients_.Sent(receive.client, now_ms, receive.command.auto_renew);
   const std::unique_ptr<WaitingReceive> answered = parked_.Remove(receive.id);
@@ -540,62 +538,74 @@ void Delivery::Finish(WaitingReceive& receive) {
   std::move(answered->done)(std::move(out));
 }
 
-void Delivery::Deliver(const TakenMessage& taken, const WaitingReceive& receive, int64_t now_ms, std::vector<Delivered>& out) {
-  SubscribedQueue& queue = *taken.queue;
-  if (!taken.read.ok()) {
-    if (absl::IsNotFound(taken.read)) {
-      context_.observer().OnLost(queue.subscription.topic_name(), queue.subscription.group_name(), 1);
-      return Skip(queue, taken.offset);
+// A message costs a few look-ups in one page of flights. Clock, trace and QueueChanges are used once for each queue.
+std::vector<Delivered> Delivery::DeliverTaken(WaitingReceive& receive, const Subscription& subscription, int64_t now_ms) {
+  const ReceiveCommand& command = receive.command;
+  const int64_t until_ms = command.auto_renew ? AutoRenew(context_.options).FirstLook(receive.batch, now_ms)
+                                              : now_ms + absl::ToInt64Milliseconds(command.invisible_duration);
+  const GroupQueue::Delivery delivery{
+      .now_ms = now_ms, .until_ms = until_ms, .client = receive.client, .serial = 0, .auto_renew = command.auto_renew, .batch = receive.batch};
+  const bool stopped = subscription.group->definition.suspended || !context_.MayServe();  // since the bodies were asked for
+  OrderKept order(consumers_.Find(receive.taken_from)->ordered);
+  QueueChanges::Batch changed(changes_);
+  Trace::Batch traced(context_.trace, TraceKind::kDelivered, command.group, command.client.client_id);
+  std::vector<Delivered> out;
+  out.reserve(receive.taken.size());
+  for (TakenMessage& taken : receive.taken) {
+    SubscribedQueue& queue = *taken.queue;
+    if (!queue.progress.IsHeld(taken.offset, taken.hold)) {  // acknowledged or reset while its body was read
+      order.Missed(taken);
+    } else if (stopped || !order.MayFollow(taken)) {
+      queue.progress.Release(taken.offset, now_ms, now_ms);
+      changed.Add(queue);
+    } else if (const absl::StatusOr<MessageView> message = taken.read.ok() ? ParseMessageRecord(taken.body.view()) : taken.read;
+               Admit(taken, message, receive, now_ms)) {
+      Deliver(taken, *message, receive, delivery, out.emplace_back());
+      changed.Add(queue);
+      traced.Add(queue.queue.id, taken.offset, out.back().attempt);
+    } else {
+      order.Missed(taken);
     }
-    return Quarantine(taken, now_ms, taken.read);
   }
-  const absl::StatusOr<MessageView> message = ParseMessageRecord(taken.body.view());
-  if (!message.ok()) return Quarantine(taken, now_ms, message.status());
-  if (message->topic_id != queue.queue.id.topic_id || message->queue != queue.queue.id.queue || message->offset != taken.offset) {
-    return Quarantine(taken, now_ms, absl::DataLossError(absl::StrCat("found offset ", message->offset, " of queue ", message->queue)));
-  }
-  if (IsFiltered(queue, receive) && !receive.command.filter.Matches(*message)) {
-    Decline(queue, taken.offset, receive, {.tag_hash = message->tag_hash, .bytes = taken.body.size(), .view = &*message});
-    if (!queue.progress.IsHeld(taken.offset, taken.hold)) return;
-    queue.progress.Release(taken.offset, now_ms, now_ms);  // its turn comes later
-    return changes_.Changed(queue);
-  }
-  if (HasExpired(context_, *message, taken.visible_since_ms)) return Expire(queue, taken.offset);
-  const bool is_retry = receive.taken_from != receive.subscription;
-  if (is_retry) queue.progress.CountEarlier(taken.offset, std::min(RetriesOf(*message), queue.subscription.group->definition.retry.max_attempts - 1));
+  receive.taken.clear();
+  return out;
+}
 
-  const bool alone = receive.command.auto_renew && GoesAlone(queue.subscription, *queue.progress.Find(taken.offset));
-  if (alone) LeaveAlone(queue, taken.offset, receive.client);
-  const uint32_t serial = context_.NextSerial();
-  const int64_t until_ms = receive.command.auto_renew ? AutoRenew(context_.options).FirstLook(receive.batch, now_ms)
-                                                      : now_ms + absl::ToInt64Milliseconds(receive.command.invisible_duration);
-  const Flight& flight = queue.progress.Deliver(taken.offset, {.now_ms = now_ms,
-                                                               .until_ms = until_ms,
-                                                               .client = receive.client,
-                                                               .serial = serial,
-                                                               .auto_renew = receive.command.auto_renew,
-                                                               .again = taken.again,
-                                                               .batch = receive.batch,
-                                                               .alone = alone});
-  changes_.Changed(queue);
-  Delivered& delivered = out.emplace_back();
-  delivered.record = is_retry ? common::SharedBytes(EncodeAsOriginal(*message, receive.command.topic)) : taken.body;
-  delivered.queue = queue.queue.id.queue;
-  delivered.offset = taken.offset;
-  delivered.attempt = flight.attempt;
-  delivered.invisible_duration = receive.command.invisible_duration;
-  context_.trace.Add(TraceKind::kDelivered, queue.queue.id, taken.offset, flight.attempt, queue.subscription.group_name(), receive.command.client.client_id);
-  delivered.serial = serial;
-  if (receive.command.stream != 0) return;
-  delivered.receipt_handle = EncodeHandle({.shard = context_.options.name,
-                                           .topic_id = queue.queue.id.topic_id,
-                                           .queue = queue.queue.id.queue,
-                                           .offset = taken.offset,
-                                           .attempt = flight.attempt,
-                                           .term = context_.term,
-                                           .serial = serial,
-                                           .instance = queue.subscription.instance_id()},
-                                          *context_.state.newest_key(), queue.subscription.group_name(), queue.subscription.topic_name());
+bool Delivery::Admit(const TakenMessage& taken, const absl::StatusOr<MessageView>& message, const WaitingReceive& receive, int64_t now_ms) {
+  SubscribedQueue& queue = *taken.queue;
+  if (!taken.read.ok() && absl::IsNotFound(taken.read)) {
+    context_.observer().OnLost(queue.subscription.topic_name(), queue.subscription.group_name(), 1);
+    Skip(queue, taken.offset);
+  } else if (!message.ok()) {
+    Quarantine(taken, now_ms, message.status());
+  } else if (message->topic_id != queue.queue.id.topic_id || message->queue != queue.queue.id.queue || message->offset != taken.offset) {
+    Quarantine(taken, now_ms, absl::DataLossError(absl::StrCat("found offset ", message->offset, " of queue ", message->queue)));
+  } else if (IsFiltered(queue, receive) && !taken.matches && !receive.command.filter.Matches(*message)) {
+    Decline(queue, taken.offset, receive, {.tag_hash = message->tag_hash, .bytes = taken.body.size(), .view = &*message});
+    if (!queue.progress.IsHeld(taken.offset, taken.hold)) return false;
+    queue.progress.Release(taken.offset, now_ms, now_ms);  // its turn comes later
+    changes_.Changed(queue);
+  } else if (HasExpired(context_, *message, taken.visible_since_ms)) {
+    Expire(queue, taken.offset);
+  } else {
+    return true;
+  }
+  return false;
+}
+
+void Delivery::Deliver(TakenMessage& taken, const MessageView& message, const WaitingReceive& receive, GroupQueue::Delivery delivery, Delivered& out) {
+  SubscribedQueue& queue = *taken.queue;
+  const bool is_retry = receive.taken_from != receive.subscription;
+  if (is_retry) queue.progress.CountEarlier(taken.offset, std::min(RetriesOf(message), queue.subscription.group->definition.retry.max_attempts - 1));
+  delivery.alone = receive.command.auto_renew && GoesAlone(queue.subscription, *queue.progress.Find(taken.offset));
+  if (delivery.alone) LeaveAlone(queue, taken.offset, receive.client);
+  delivery.again = taken.again;
+  out.serial = delivery.serial = context_.NextSerial();
+  out.attempt = queue.progress.Deliver(taken.offset, delivery).attempt;
+  out.record = is_retry ? common::SharedBytes(EncodeAsOriginal(message, receive.command.topic)) : std::move(taken.body);
+  out.queue = queue.queue.id.queue;
+  out.offset = taken.offset;
+  out.invisible_duration = receive.command.invisible_duration;
 }
 
 // Never delivered as garbage and never forgotten: it stays in the lag, and is tried again now and then (a replica may have mended it).

@@ -2,11 +2,11 @@
 #define FULMAR_BROKER_DELIVERY_H_
 
 #include <cstdint>
-#include <deque>
 #include <string>
 #include <vector>
 
 #include "absl/container/btree_set.h"
+#include "absl/container/inlined_vector.h"
 #include "absl/functional/any_invocable.h"
 #include "services/broker/base/auto_create.h"
 #include "services/broker/base/client_table.h"
@@ -111,7 +111,12 @@ class Delivery {
   void StartReads(WaitingReceive& receive);
   void OnRead(ReceiveId id, size_t i, absl::StatusOr<common::SharedBytes> body);
   void Finish(WaitingReceive& receive);
-  void Deliver(const TakenMessage& taken, const WaitingReceive& receive, int64_t now_ms, std::vector<Delivered>& out);
+  // What was taken is out from now on, as far as it is still to be delivered.
+  std::vector<Delivered> DeliverTaken(WaitingReceive& receive, const Subscription& subscription, int64_t now_ms);
+  // False: the message is lost, unreadable, unwanted or expired, and has been dealt with.
+  bool Admit(const TakenMessage& taken, const absl::StatusOr<MessageView>& message, const WaitingReceive& receive, int64_t now_ms);
+  // Takes the body out of `taken`. The caller reports the change of the queue.
+  void Deliver(TakenMessage& taken, const MessageView& message, const WaitingReceive& receive, GroupQueue::Delivery delivery, Delivered& out);
   void Quarantine(const TakenMessage& taken, int64_t now_ms, const absl::Status& why);
   void Release(WaitingReceive& receive);
   void OnDeadline(WaitingReceive& receive);
@@ -126,7 +131,7 @@ class Delivery {
   ParkedReceives parked_;
   RetryFinder retry_finder_;
   int64_t delayed_errors_ = 0;
-  std::deque<uint64_t> woken_;  // Subscription ids
+  absl::InlinedVector<uint64_t, 4> woken_;  // Subscription ids
   absl::btree_set<uint64_t> without_room_;  // the same
   bool run_posted_ = false;
 };

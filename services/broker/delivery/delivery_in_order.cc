@@ -28,7 +28,7 @@ Delivery::Pass Delivery::FillInOrder(Subscription& subscription, WaitingReceive&
   for (size_t i = 0; i < queues && !full() && budget > 0; ++i) {
     SubscribedQueue& queue = *subscription.queues[(first + i) % queues];
     OrderedQueue& order = *queue.progress.ordered();
-    bool readable = !queue.IsTaken(context_.NowMs());  // else the next poll tries again; the other queues go on
+    bool readable = queue.taken_until_ms <= 0 || !queue.IsTaken(context_.NowMs());  // else the next poll tries again; the other queues go on
     const auto take = [&](int64_t offset) {
       --budget;
       const Taken taken = Take(queue, offset, receive, bytes);
@@ -56,7 +56,7 @@ Delivery::Pass Delivery::FillInOrder(Subscription& subscription, WaitingReceive&
       } else if (!entry.ok()) {
         context_.observer().OnUnreadable();
         readable = false;
-      } else if (order.Pass((*entry)->group)) {
+      } else if (order.Offer((*entry)->group)) {
         take(offset);
       } else {
         --budget;
@@ -70,10 +70,13 @@ Delivery::Pass Delivery::FillInOrder(Subscription& subscription, WaitingReceive&
 }
 
 void Delivery::TakeBehind(WaitingReceive& receive, int64_t room, uint64_t& bytes, int32_t& budget) {
-  if (receive.taken.empty()) return;
+  if (receive.taken.empty() || IsFull(receive, bytes)) return;
   const index::RetryPolicy& policy = receive.taken.front().queue->subscription.group->definition.retry;
   std::vector<std::pair<SubscribedQueue*, int64_t>> chain;
-  for (const TakenMessage& taken : receive.taken) chain.emplace_back(taken.queue, taken.offset);
+  for (const TakenMessage& taken : receive.taken) {
+    const Flight* const flight = taken.queue->progress.Find(taken.offset);
+    if (flight != nullptr && flight->group != 0) chain.emplace_back(taken.queue, taken.offset);
+  }
   for (size_t i = 0; i < chain.size() && !IsFull(receive, bytes) && budget > 0; ++i) {
     const auto [queue, offset] = chain[i];
     const std::optional<int64_t> next = queue->progress.ordered()->NextBehind(offset);

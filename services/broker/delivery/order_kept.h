@@ -19,7 +19,7 @@ class OrderKept {
   void Missed(const TakenMessage& taken) {
     if (!ordered_) return;
     const Flight* flight = taken.queue->progress.Find(taken.offset);
-    if (flight != nullptr && !flight->acked) broken_.emplace(taken.queue->queue.id, flight->group);
+    if (flight != nullptr && !flight->acked && flight->group != 0) broken_.emplace(taken.queue->queue.id, flight->group);
   }
   bool MayFollow(const TakenMessage& taken) const {
     if (broken_.empty()) return true;

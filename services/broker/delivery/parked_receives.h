@@ -22,6 +22,7 @@ struct TakenMessage {
   int64_t visible_since_ms = 0;  // wall clock: when it came into its queue
   uint32_t hold = 0;
   bool again = false;  // its answer was lost: the attempt is the same
+  bool matches = false;  // it has passed the filter already
   common::SharedBytes body{};
   absl::Status read = absl::OkStatus();
 };
@@ -32,6 +33,7 @@ struct WaitingReceive {
   ReceiveCommand command;
   Done<std::vector<Delivered>> done;
   int64_t deadline_ms = 0;
+  int64_t pass_wall_ms = 0;   // the wall clock when its last pass began
   uint64_t client = 0;
   uint64_t subscription = 0;  // Subscription::id
   uint64_t taken_from = 0;    // the same, or that of the group's retry topic

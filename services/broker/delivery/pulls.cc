@@ -23,6 +23,7 @@ constexpr int64_t kScanOverMs = 2000;  // beyond the time that a pull may wait
 absl::StatusOr<std::vector<index::QueueEntry>> EntriesFor(const PullCommand& command, const index::QueueIndex& index, const Queue& queue, int64_t from) {
   const size_t most = command.filter.takes_all() ? std::clamp(static_cast<size_t>(command.max_messages), kLeastScan, kScan) : kScan;
   std::vector<index::QueueEntry> entries;
+  if (from < queue.counters.next) entries.reserve(std::min(most, static_cast<size_t>(queue.counters.next - from)));
   for (int64_t offset = from; offset < queue.counters.next && entries.size() < most; ++offset) {
     const index::QueueEntry* const recent = queue.recent.Find(offset);
     if (recent == nullptr) return index.Read(queue.id, from, queue.counters.next, most);
@@ -129,13 +130,13 @@ void Pulls::Read(uint64_t id) {
   pull.pending_reads = static_cast<int32_t>(matching.size()) + 1;
   pull.outcome.messages.resize(matching.size());
   pull.reads.resize(matching.size());
-  pull.visible_since_ms.clear();
+  pull.visible_since_ms.resize(matching.size());
   for (size_t i = 0; i < matching.size(); ++i) {
     Delivered& delivered = pull.outcome.messages[i];
     delivered.queue = queue.id.queue;
     delivered.offset = matching[i].offset;
     delivered.position = matching[i].position;
-    pull.visible_since_ms.push_back(matching[i].store_time_ms);
+    pull.visible_since_ms[i] = matching[i].store_time_ms;
     if (std::optional<common::SharedBytes> body = TryReadMessage(context_, queue.id, matching[i])) {
       delivered.record = *std::move(body);
       --pull.pending_reads;
@@ -173,6 +174,7 @@ absl::StatusOr<std::vector<index::QueueEntry>> Pulls::Choose(Waiting& pull, cons
   const uint64_t own_limit = context_.options.max_batch_bytes;
   const uint64_t max_bytes = command.max_bytes == 0 ? own_limit : std::min(command.max_bytes, own_limit);
   std::vector<index::QueueEntry> chosen;
+  chosen.reserve(std::min(entries.size(), static_cast<size_t>(command.max_messages)));
   uint64_t bytes = 0;
   pull.missing_before.clear();
   for (const index::QueueEntry& entry : entries) {
@@ -207,6 +209,7 @@ void Pulls::Finish(uint64_t id) {
   Waiting& pull = *it->second;
   pull.reading = false;
   std::vector<Delivered> good;
+  good.reserve(pull.outcome.messages.size());
   int64_t removed = 0;
   const SubscribedQueue* const own = member_queues_.Of(pull.command);
   for (size_t i = 0; i < pull.outcome.messages.size(); ++i) {
@@ -216,6 +219,9 @@ void Pulls::Finish(uint64_t id) {
       continue;
     }
     absl::StatusOr<MessageView> message = pull.reads[i].ok() ? ParseMessageRecord(delivered.record.view()) : pull.reads[i];
+    if (message.ok() && (message->queue != delivered.queue || message->offset != delivered.offset)) {
+      message = absl::DataLossError(absl::StrCat("found offset ", message->offset, " of queue ", message->queue));
+    }
     if (!message.ok()) {
       // Here the client keeps the place, so nothing is lost by saying so; what lies before it is given first.
       if (!good.empty()) {
@@ -276,9 +282,10 @@ void Pulls::Answer(uint64_t id) {
   if (SubscribedQueue* const own = member_queues_.Of(pull->command, group); own != nullptr) member_queues_.Answered(*own, pull->command.client, pull->outcome);
   if (pull->outcome.messages.empty() || pull->command.only_looks) return std::move(pull->done)(std::move(pull->outcome));  // how far it looked still counts
   uint64_t bytes = 0;
+  Trace::Batch traced(context_.trace, TraceKind::kPulled, pull->command.group, pull->command.client.client_id);
   for (const Delivered& delivered : pull->outcome.messages) {
     bytes += delivered.record.size();
-    context_.trace.Add(TraceKind::kPulled, {pull->queue.topic_id, delivered.queue}, delivered.offset, 0, pull->command.group, pull->command.client.client_id);
+    traced.Add({pull->queue.topic_id, delivered.queue}, delivered.offset);
   }
   // A pull can name any group, and metrics keep each name until its group is deleted.
   const std::string_view counted = group == nullptr ? std::string_view() : pull->command.group;

@@ -20,6 +20,26 @@ class QueueChanges {
   // To be called after every change of `queue.progress`; once is enough for several.
   void Changed(SubscribedQueue& queue);
 
+  // For the messages of one call: calls Changed() once for all that follow each other in the same queue, at the latest
+  // in its destructor.
+  class Batch {
+   public:
+    explicit Batch(QueueChanges& changes) : changes_(changes) {}
+    Batch(const Batch&) = delete;
+    Batch& operator=(const Batch&) = delete;
+    ~Batch() {
+      if (last_ != nullptr) changes_.Changed(*last_);
+    }
+    void Add(SubscribedQueue& queue) {
+      if (last_ != nullptr && last_ != &queue) changes_.Changed(*last_);
+      last_ = &queue;
+    }
+
+   private:
+    QueueChanges& changes_;
+    SubscribedQueue* last_ = nullptr;
+  };
+
  private:
   ProgressFlusher& progress_;
   RetryTimes& retry_;

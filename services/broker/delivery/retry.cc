@@ -139,7 +139,7 @@ bool RetryTimes::HasReceived(const Subscription& subscription, const Flight& fli
   if (DeliveredBatches::IsOfStream(flight.batch)) return false;
   if (clients_.Blind(flight.client) && !clients_.BlindButPauses(flight.client)) return false;
   const auto asked = subscription.last_asked.find(flight.client);
-  return asked != subscription.last_asked.end() && flight.serial != 0 && flight.serial <= asked->second;
+  return asked != subscription.last_asked.end() && flight.serial != 0 && context_.serials.IsBefore(flight.serial, asked->second);
 }
 
 void RetryTimes::NoteReceived() {

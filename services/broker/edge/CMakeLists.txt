@@ -13,6 +13,7 @@ fulmar_library(fulmar_broker_bytes
     body_digest.cc
     client_of.cc
     data_plane.cc
+    delivery_writer.cc
     message_convert.cc
     message_rules.cc
     packed_bodies.cc
@@ -45,6 +46,7 @@ fulmar_test(broker_edge_test
 fulmar_test(broker_data_plane_test
   SRCS
     data_plane_convert_test.cc
+    delivery_writer_test.cc
     hot_calls_handler_test.cc
   DEPS fulmar_broker_edge fulmar_sim fulmar_stubs
   LABELS unit core)

@@ -11,6 +11,7 @@
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
 #include "services/broker/edge/data_plane.h"
+#include "services/broker/testing/answer_parts.h"
 #include "services/broker/testing/shard_world.h"
 #include "services/v2/call_info_convert.h"
 
@@ -67,14 +68,14 @@ class CallsOfAClient {
   class Answer final : public ReceiveStream {
    public:
     Answer(std::vector<std::string>& bodies, bool& replied) : bodies_(bodies), replied_(replied) {}
-    void Reply(std::vector<OutBytes> parts, absl::AnyInvocable<void(size_t) &&> done) override {
-      for (const OutBytes& part : parts) {
+    void Reply(ReceiveAnswer answer, absl::AnyInvocable<void(size_t) &&> done) override {
+      for (const std::string& part : SplitAnswer(answer)) {
         pb::ReceiveMessageResponse response;
-        EXPECT_TRUE(response.ParseFromString(part.Flat()));
+        EXPECT_TRUE(response.ParseFromString(part));
         if (response.has_message()) bodies_.push_back(response.message().body());
       }
       replied_ = true;
-      std::move(done)(parts.size());
+      std::move(done)(answer.parts);
     }
     void Fail(absl::Status) override { replied_ = true; }
 

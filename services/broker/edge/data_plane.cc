@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "services/broker/api/delivered_handle.h"
 #include "services/broker/edge/client_of.h"
 #include "services/broker/edge/packed_bodies.h"
 #include "services/broker/edge/wire_replies.h"
@@ -49,6 +50,7 @@ absl::StatusOr<ReceiveCommand> ToReceiveCommand(const wire::ReceiveRequest& requ
   FULMAR_ASSIGN_OR_RETURN(command.filter, filters.Get(request.filter_type == kSqlFilter ? FilterKind::kSql : FilterKind::kTag, request.filter));
   command.max_messages = std::max(1, request.batch_size);
   command.auto_renew = request.auto_renew;
+  command.makes_handles = true;
   command.invisible_duration = ToDuration(request.invisible_duration.value_or(wire::TimeView{}));
   std::optional<absl::Duration> asked;
   if (request.long_polling_timeout.has_value()) asked = ToDuration(*request.long_polling_timeout);
@@ -72,14 +74,6 @@ absl::StatusOr<AckCommand> ToAckCommand(const wire::AckRequest& request, const v
   if (request.entries.size() > wire::kMaxAckEntries)
     return errors::PayloadTooLarge(absl::StrCat("more than ", wire::kMaxAckEntries, " receipt handles in one request"));
   return command;
-}
-
-std::vector<AckEntry> ToEntries(const wire::AckRequest& request) {
-  std::vector<AckEntry> entries;
-  entries.reserve(request.entries.size());
-  for (const wire::AckEntryView& entry : request.entries)
-    entries.push_back({.receipt_handle = std::string(entry.receipt_handle), .message_id = std::string(entry.message_id)});
-  return entries;
 }
 
 absl::Status Malformed(std::string_view message) { return absl::InvalidArgumentError(absl::StrCat("the bytes are no ", message)); }
@@ -150,9 +144,11 @@ void DataPlane::Send(const v2edge::CallInfo& call, common::SharedBytes request, 
 
 void DataPlane::Ack(const v2edge::CallInfo& call, std::string_view request, UnaryReply reply) {
   reply = Measured(ack_rpc_, std::move(reply));
-  wire::AckRequest ack;
+  wire::AckRequest& ack = ack_request_;
+  ack.group = ack.topic = {};
+  ack.entries.clear();
   if (!wire::ParseAckRequest(request, ack)) return std::move(reply)(Malformed("AckMessageRequest"));
-  std::vector<AckEntry> entries = ToEntries(ack);
+  AckEntries entries(ack.entries);
   absl::StatusOr<AckCommand> command = ToAckCommand(ack, call);
   if (!command.ok()) return std::move(reply)(wire::EncodeAckResponse(entries, command.status()));
   command->entries = entries;
@@ -271,11 +267,12 @@ void DataPlane::OnStreamEnd(const v2edge::CallInfo& call, absl::AnyInvocable<voi
 
 // Hands back what is too much to unpack at once, or would not arrive before the client's deadline.
 void DataPlane::KeepWhatFits(const OpenReceive& receive, std::vector<Delivered>& messages) {
-  std::vector<size_t> bytes;
+  record_bytes_.clear();
   const size_t ready = UnpackBodies(receive.traits, receive.max_bytes, digester_, messages);
-  for (size_t i = 0; i < ready; ++i) bytes.push_back(messages[i].record.size());
+  for (size_t i = 0; i < ready; ++i) record_bytes_.push_back(messages[i].record.size());
   const absl::Duration now = clock_.Steady();
-  const size_t fitting = FittingMessages(bytes, now - receive.started, receive.until - now);
+  const size_t fitting = FittingMessages(record_bytes_, now - receive.started, receive.until - now);
+  if (fitting == messages.size()) return;
   Return(receive.group, messages, fitting);
   messages.erase(messages.begin() + static_cast<ptrdiff_t>(fitting), messages.end());
 }
@@ -289,16 +286,8 @@ void DataPlane::Finish(std::unique_ptr<OpenReceive> receive, absl::StatusOr<std:
 }
 
 void DataPlane::ReplyMessages(OpenReceive& receive, std::vector<Delivered> messages) {
-  std::vector<OutBytes> parts;
-  parts.reserve(messages.size() + 2);
-  parts.push_back({.head = wire::EncodeStatus(absl::OkStatus()), .body = {}});
-  for (const Delivered& message : messages) {
-    const absl::StatusOr<MessageView> view = ParseMessageRecord(message.record.view());
-    FULMAR_CHECK(view.ok(), std::string(view.status().message()));  // the shard has checked it
-    parts.push_back(EncodeDelivery(2, *view, message, receive.target));
-  }
-  parts.push_back({.head = wire::EncodeDeliveryTime(clock_.Now()), .body = {}});
-  receive.stream->Reply(std::move(parts), [this, client_id = std::move(receive.client_id), group = std::move(receive.group),
+  ReceiveAnswer answer = EncodeReceiveAnswer(absl::OkStatus(), messages, receive.target, clock_.Now());
+  receive.stream->Reply(std::move(answer), [this, client_id = std::move(receive.client_id), group = std::move(receive.group),
                                            messages = std::move(messages)](size_t taken) mutable {
     if (taken <= messages.size()) stream_ends_.ReceiveLost(client_id);
     if (taken <= messages.size()) Return(std::move(group), messages, taken == 0 ? 0 : taken - 1);  // part 0 is the status
@@ -306,15 +295,13 @@ void DataPlane::ReplyMessages(OpenReceive& receive, std::vector<Delivered> messa
 }
 
 void DataPlane::ReplyStatus(ReceiveStream& stream, const absl::Status& status) {
-  std::vector<OutBytes> parts;
-  parts.push_back({.head = wire::EncodeStatus(status), .body = {}});
-  parts.push_back({.head = wire::EncodeDeliveryTime(clock_.Now()), .body = {}});
-  stream.Reply(std::move(parts), [](size_t) {});
+  stream.Reply(EncodeReceiveAnswer(status, {}, {}, clock_.Now()), [](size_t) {});
 }
 
 void DataPlane::Return(std::string group, const std::vector<Delivered>& messages, size_t first) {
   std::vector<std::string> handles;
-  for (size_t i = first; i < messages.size(); ++i) handles.push_back(messages[i].receipt_handle);
+  HandleText room;
+  for (size_t i = first; i < messages.size(); ++i) handles.emplace_back(ReceiptHandleOf(messages[i], messages.front().source.get(), room));
   if (!handles.empty()) shard_.ReturnUndelivered(std::move(group), std::move(handles));
 }
 

@@ -12,6 +12,7 @@
 #include "absl/functional/any_invocable.h"
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
+#include "services/broker/edge/delivery_writer.h"
 #include "services/broker/edge/message_convert.h"
 #include "services/broker/edge/send_rounds.h"
 #include "services/broker/edge/stream_ends.h"
@@ -48,7 +49,7 @@ class ReceiveStream {
   virtual ~ReceiveStream() = default;
   // Writes the parts, each one response, and ends the stream. Called once. `done` runs on the loop with how many of the parts, from the
   // first, the transport took over; all of them unless the stream died.
-  virtual void Reply(std::vector<OutBytes> parts, absl::AnyInvocable<void(size_t taken) &&> done) = 0;
+  virtual void Reply(ReceiveAnswer answer, absl::AnyInvocable<void(size_t taken) &&> done) = 0;
   // Instead of Reply(): no answer of the protocol can be made.
   virtual void Fail(absl::Status status) = 0;
 };
@@ -112,6 +113,8 @@ class DataPlane {
   SendRounds sends_{shard_, loop_};
   FilterCache filters_;
   wire::SendRequest send_request_;  // keeps its capacity
+  wire::AckRequest ack_request_;    // the same
+  std::vector<size_t> record_bytes_;  // the same
   absl::btree_map<ReceiveCall, std::unique_ptr<OpenReceive>> receives_;  // until the shard has answered and that was passed on
   ReceiveCall last_receive_ = 0;
   StreamEnds stream_ends_;

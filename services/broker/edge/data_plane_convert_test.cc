@@ -9,6 +9,7 @@
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
 #include "services/broker/edge/data_plane.h"
+#include "services/broker/testing/answer_parts.h"
 #include "services/broker/testing/fake_shard_testing.h"
 #include "services/common/sim/sim_clock.h"
 #include "services/common/sim/sim_executor.h"
@@ -60,11 +61,11 @@ struct StreamLog {
 class TestStream final : public ReceiveStream {
  public:
   explicit TestStream(StreamLog& log) : log_(log) {}
-  void Reply(std::vector<OutBytes> parts, absl::AnyInvocable<void(size_t) &&> done) override {
+  void Reply(ReceiveAnswer answer, absl::AnyInvocable<void(size_t) &&> done) override {
     EXPECT_FALSE(log_.replied || log_.failed);
     log_.replied = true;
-    for (const OutBytes& part : parts) EXPECT_TRUE(log_.parts.emplace_back().ParseFromString(part.Flat()));
-    std::move(done)(std::min(parts.size(), log_.takes));
+    for (const std::string& part : SplitAnswer(answer)) EXPECT_TRUE(log_.parts.emplace_back().ParseFromString(part));
+    std::move(done)(std::min(answer.parts, log_.takes));
   }
   void Fail(absl::Status) override {
     EXPECT_FALSE(log_.replied || log_.failed);

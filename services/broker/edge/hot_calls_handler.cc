@@ -41,10 +41,11 @@ class ReceiveCall final : public common::ServerReactor {
   class Stream final : public ReceiveStream {
    public:
     explicit Stream(ReceiveCall& owner) : owner_(owner) {}
-    void Reply(std::vector<OutBytes> parts, absl::AnyInvocable<void(size_t) &&> done) override {
-      owner_.parts_ = parts.size();
+    void Reply(ReceiveAnswer answer, absl::AnyInvocable<void(size_t) &&> done) override {
+      owner_.parts_ = answer.parts;
       owner_.done_ = std::move(done);
-      owner_.call().Answer(std::move(parts));
+      for (common::SharedBytes& piece : answer.pieces) owner_.call().WriteFramed(std::move(piece));
+      owner_.Finish(grpc::Status::OK);
     }
     void Fail(absl::Status status) override { owner_.Finish(ToGrpc(status)); }
 

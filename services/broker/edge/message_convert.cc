@@ -18,9 +18,6 @@ using std::literals::operator""sv;  // "" would cost a call of strlen for each m
 enum MessageType : uint8_t { kNormal = 1, kFifo = 2, kDelay = 3, kTransaction = 4, kLite = 5, kPriority = 6 };  // v2 numbers
 constexpr int32_t kIdentity = 1;  // v2 Encoding
 
-// Bodies up to this size are copied behind the head: one piece costs less in the transport than two.
-constexpr size_t kInlineBodyBytes = 4096;
-
 absl::Time ToTime(const wire::TimeView& time) { return absl::FromUnixSeconds(time.seconds) + absl::Nanoseconds(time.nanos); }
 
 // Inside what a Timestamp may hold, years 1 to 9999: parsers of some languages throw on others, which would block a consumer for ever.
@@ -208,47 +205,6 @@ absl::StatusOr<SendCommand> ToSendCommand(const wire::SendRequest& request, cons
   if (!source.digests_later || std::any_of(request.messages.begin(), request.messages.end(), BringsDigest))
     FULMAR_RETURN_IF_ERROR(DigestAndCheck(request, digester, command.messages));
   return command;
-}
-
-OutBytes EncodeDelivery(uint32_t content_field, const MessageView& view, const Delivered& delivered, const DeliveryTarget& target) {
-  std::string topic, dynamic;
-  wire::Writer write_topic(topic);
-  write_topic.Message(1, [&] {
-    write_topic.BytesIfSet(1, target.name_space);
-    write_topic.BytesIfSet(2, target.topic);
-  });
-  wire::Writer write_dynamic(dynamic);
-  write_dynamic.TimeMs(9, view.store_time_ms);
-  write_dynamic.BytesIfSet(10, target.store_host);
-  if (!delivered.receipt_handle.empty()) write_dynamic.Bytes(12, delivered.receipt_handle);
-  write_dynamic.NumberIfSet(13, delivered.queue);
-  write_dynamic.Number(14, delivered.offset);
-  if (delivered.invisible_duration > absl::ZeroDuration()) write_dynamic.TimeMs(15, absl::ToInt64Milliseconds(delivered.invisible_duration));
-  write_dynamic.Number(16, delivered.attempt);
-  if (!view.origin_topic.empty()) {
-    write_dynamic.Message(20, [&] {
-      write_dynamic.Bytes(1, v2edge::NameWithin(target.name_space, view.origin_topic));
-      write_dynamic.Bytes(2, view.origin_id);
-    });
-  }
-
-  const size_t system_bytes = view.system.size() + dynamic.size();
-  const size_t message_bytes = topic.size() + view.user.size() + 1 + wire::VarintBytes(system_bytes) + system_bytes +
-                               1 + wire::VarintBytes(view.body.size()) + view.body.size();
-  const bool inline_body = view.body.size() <= kInlineBodyBytes;
-  OutBytes out;
-  out.head.reserve(message_bytes - (inline_body ? 0 : view.body.size()) + 8);
-  wire::Writer write(out.head);
-  write.Head(content_field, message_bytes);
-  out.head.append(topic);
-  out.head.append(view.user);
-  write.Head(3, system_bytes);
-  out.head.append(view.system);
-  out.head.append(dynamic);
-  write.Head(4, view.body.size());
-  if (inline_body) out.head.append(view.body);
-  else out.body = delivered.record.Sub(view.body.data() - delivered.record.view().data(), view.body.size());
-  return out;
 }
 
 }  // namespace fulmar::broker

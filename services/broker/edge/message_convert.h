@@ -44,14 +44,6 @@ uint8_t TypeOf(const wire::MessageFields& message);
 
 using common::OutBytes;
 
-// Who gets a delivery: the topic is shown to a client as the client names it.
-struct DeliveryTarget {
-  std::string name_space, topic;
-  std::string_view store_host;
-};
-// A v2 Message inside field `content_field` of a response, by concatenation. `view` is the parsed `delivered.record`.
-OutBytes EncodeDelivery(uint32_t content_field, const MessageView& view, const Delivered& delivered, const DeliveryTarget& target);
-
 }  // namespace fulmar::broker
 
 #endif  // FULMAR_BROKER_EDGE_MESSAGE_CONVERT_H_

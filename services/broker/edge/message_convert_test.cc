@@ -6,6 +6,7 @@
 #include "apache/rocketmq/v2/service.pb.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
+#include "services/broker/edge/delivery_writer.h"
 #include "services/broker/edge/message_rules.h"
 #include "services/broker/edge/wire_walk.h"
 #include "services/common/errors.h"
@@ -215,7 +216,7 @@ pb::Message Deliver(const pb::SendMessageRequest& request, DeliveryTarget target
   const absl::StatusOr<MessageView> view = ParseMessageRecord(delivered.record.view());
   EXPECT_TRUE(view.ok());
   pb::ReceiveMessageResponse response;
-  EXPECT_TRUE(response.ParseFromString(EncodeDelivery(2, *view, delivered, target).Flat()));
+  EXPECT_TRUE(response.ParseFromString(EncodeDelivery(2, delivered, target).Flat()));
   return response.message();
 }
 
@@ -286,7 +287,7 @@ TEST(EncodeDeliveryTest, ADeadLetterSaysWhereItCameFrom) {
   const absl::StatusOr<MessageView> stored = ParseMessageRecord(delivered.record.view());
   pb::ReceiveMessageResponse response;
 
-  ASSERT_TRUE(response.ParseFromString(EncodeDelivery(2, *stored, delivered, {.name_space = "ns", .topic = "%DLQ%g"}).Flat()));
+  ASSERT_TRUE(response.ParseFromString(EncodeDelivery(2, delivered, {.name_space = "ns", .topic = "%DLQ%g"}).Flat()));
 
   EXPECT_EQ(response.message().system_properties().dead_letter_queue().topic(), "orders");
   EXPECT_EQ(response.message().system_properties().dead_letter_queue().message_id(), "old");

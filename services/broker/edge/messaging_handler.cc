@@ -9,6 +9,7 @@
 #include "google/protobuf/unknown_field_set.h"
 #include "services/broker/edge/call_names_convert.h"
 #include "services/broker/edge/client_of.h"
+#include "services/broker/edge/delivery_writer.h"
 #include "services/broker/edge/message_convert.h"
 #include "services/broker/edge/message_rules.h"
 #include "services/broker/edge/pull_reply_handler.h"
@@ -84,9 +85,7 @@ std::vector<common::OutBytes> ToParts(const absl::StatusOr<PullOutcome>& outcome
   std::vector<common::OutBytes> parts;
   parts.push_back(StatusPart(outcome->messages.empty() ? NothingCame() : absl::OkStatus()));
   for (const Delivered& message : outcome->messages) {
-    const absl::StatusOr<MessageView> view = ParseMessageRecord(message.record.view());
-    FULMAR_CHECK(view.ok(), std::string(view.status().message()));  // the shard has checked it
-    parts.push_back(EncodeDelivery(PullReply::Part::kMessageFieldNumber, *view, message, target));
+    parts.push_back(EncodeDelivery(PullReply::Part::kMessageFieldNumber, message, target));
   }
   PullReply::Part next;
   next.set_next_offset(outcome->next_offset);
@@ -349,14 +348,12 @@ void MessagingHandler::ProducesTo(const CallInfo& call, std::vector<std::string>
 // asked: its checker can tell by the id, the keys and the properties how the transaction ended.
 void MessagingHandler::AskProducer(const std::string& client_id, const OrphanedTransaction& question, absl::AnyInvocable<void(bool) &&> done) {
   const auto make = [&](const CallInfo& client) {
-    const absl::StatusOr<MessageView> view = ParseMessageRecord(question.record.view());
-    FULMAR_CHECK(view.ok(), std::string(view.status().message()));  // the shard has checked it
     const std::string topic = v2edge::NameWithin(client.name_space, question.topic);
     const DeliveryTarget target{.name_space = std::string(topic == question.topic ? "" : client.name_space), .topic = topic, .store_host = options_.data_plane.store_host};
     const Delivered delivered{.record = question.record, .receipt_handle = question.transaction_id};
     pb::TelemetryCommand command;
     pb::RecoverOrphanedTransactionCommand& check = *command.mutable_recover_orphaned_transaction_command();
-    FULMAR_CHECK(check.ParseFromString(EncodeDelivery(pb::RecoverOrphanedTransactionCommand::kMessageFieldNumber, *view, delivered, target).Flat()));
+    FULMAR_CHECK(check.ParseFromString(EncodeDelivery(pb::RecoverOrphanedTransactionCommand::kMessageFieldNumber, delivered, target).Flat()));
     check.set_transaction_id(question.transaction_id);
     const uint64_t max_bytes = v2edge::TraitsOf(client.language).max_message_bytes;
     if (max_bytes > 0 && command.ByteSizeLong() > max_bytes) LeaveOutBody(*check.mutable_message());

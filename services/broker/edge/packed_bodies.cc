@@ -10,6 +10,7 @@
 #include <string>
 #include <string_view>
 
+#include "services/broker/state/message_parts.h"
 #include "services/broker/state/message_record.h"
 #include "services/common/gunzip.h"
 #include "services/common/wire_reader.h"
@@ -61,8 +62,10 @@ bool IsMarkedAsPacked(std::string_view system) {
 }
 
 // Null: the client can read the body as it is.
-const BodyPacking* PackingBeyond(v2edge::Unpacks client, const MessageView& message) {
+const BodyPacking* PackingBeyond(v2edge::Unpacks client, const MessageParts& message) {
+  if (message.body.empty()) return nullptr;
   for (const BodyPacking& packing : kBodyPackings) {
+    if (message.body.front() != packing.first_bytes.front()) continue;
     if (packing.needs > client && message.body.starts_with(packing.first_bytes))
       return IsMarkedAsPacked(message.system) ? &packing : nullptr;
   }
@@ -100,9 +103,10 @@ size_t UnpackBodies(const v2edge::ClientTraits& client, size_t max_record_bytes,
   size_t unpacked_bytes = 0;
   for (size_t i = 0; i < messages.size(); ++i) {
     common::SharedBytes& record = messages[i].record;
-    absl::StatusOr<MessageView> message = ParseMessageRecord(record.view());
-    const BodyPacking* const packing = message.ok() ? PackingBeyond(client.unpacks, *message) : nullptr;
+    const BodyPacking* const packing = PackingBeyond(client.unpacks, PartsOfRecord(record.view()));
     if (packing == nullptr) continue;
+    absl::StatusOr<MessageView> message = ParseMessageRecord(record.view());
+    if (!message.ok()) continue;
     if (unpacked_bytes >= kMaxPlainBytes) return i;
     const size_t around = record.size() - message->body.size();
     const size_t most = max_record_bytes == 0 ? kMaxPlainBytes : max_record_bytes - std::min(max_record_bytes, around);

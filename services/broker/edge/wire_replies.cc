@@ -72,21 +72,26 @@ std::string EncodeSendResponse(const absl::StatusOr<std::vector<SendOutcome>>& o
   return std::move(write).Take();
 }
 
-std::string EncodeAckResponse(const std::vector<AckEntry>& entries, const absl::StatusOr<std::vector<absl::Status>>& outcome) {
+std::string EncodeAckResponse(const AckEntries& entries, const absl::StatusOr<std::vector<absl::Status>>& outcome) {
+  constexpr size_t kAroundTexts = 24;  // tags, lengths and the status OK
+  Builder write(entries.text_bytes() + (entries.size() + 1) * kAroundTexts);
+  std::string common;
+  Writer write_common(common);
+  if (outcome.ok()) WriteCommon(write_common, *outcome);
+  else WriteStatus(write_common, 1, outcome.status());
+  write.Raw(common);
   // Some clients look at the first entry whatever the status, so there is one for each, always.
-  const std::vector<absl::Status> statuses = outcome.ok() ? *outcome : std::vector<absl::Status>(entries.size(), outcome.status());
-  std::string out;
-  Writer write(out);
-  if (outcome.ok()) WriteCommon(write, statuses);
-  else WriteStatus(write, 1, outcome.status());
-  for (size_t i = 0; i < entries.size() && i < statuses.size(); ++i) {
+  const std::string usual = EncodeStatus(outcome.status(), 3);
+  for (size_t i = 0; i < entries.size() && (!outcome.ok() || i < outcome->size()); ++i) {
+    const AckEntry entry = entries.at(i);
     write.Message(2, [&] {
-      write.BytesIfSet(1, entries[i].message_id);
-      write.BytesIfSet(2, entries[i].receipt_handle);
-      WriteStatus(write, 3, statuses[i]);
+      write.BytesIfSet(1, entry.message_id);
+      write.BytesIfSet(2, entry.receipt_handle);
+      if (!outcome.ok() || (*outcome)[i].ok()) write.Raw(usual);
+      else write.Raw(EncodeStatus((*outcome)[i], 3));
     });
   }
-  return out;
+  return std::move(write).Take();
 }
 
 std::string EncodeDeliveryTime(absl::Time time) {

@@ -24,7 +24,7 @@ std::string EncodeStatus(const absl::Status& status, uint32_t field = 1);
 int CodeIn(std::string_view response);
 
 std::string EncodeSendResponse(const absl::StatusOr<std::vector<SendOutcome>>& outcome);
-std::string EncodeAckResponse(const std::vector<AckEntry>& entries, const absl::StatusOr<std::vector<absl::Status>>& outcome);
+std::string EncodeAckResponse(const AckEntries& entries, const absl::StatusOr<std::vector<absl::Status>>& outcome);
 // The last part of a receive: when the server let go of the batch.
 std::string EncodeDeliveryTime(absl::Time time);
 

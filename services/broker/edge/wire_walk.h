@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "absl/time/time.h"
+#include "services/broker/api/ack_entries.h"
 #include "services/common/wire_reader.h"
 
 // The requests of the hot methods, read straight from their protobuf bytes into views: no copy, no allocation per field.
@@ -72,7 +73,7 @@ struct ReceiveRequest {
 };
 bool ParseReceiveRequest(std::string_view bytes, ReceiveRequest& request);
 
-struct AckEntryView { std::string_view message_id, receipt_handle; };
+using AckEntryView = AckEntry;
 struct AckRequest {
   ResourceView group, topic;
   std::vector<AckEntryView> entries;

@@ -12,6 +12,7 @@ namespace fulmar::broker {
 namespace {
 
 constexpr size_t kReadAhead = 64;  // one seek of the index costs as much as some twenty entries
+constexpr size_t kMostReadAhead = 512;  // for a group that has used up smaller windows: 28 KiB
 // Push consumers look every 5 s for topics that were subscribed since, and ask for messages then.
 constexpr int64_t kFindsTopicsMs = 6000;
 constexpr absl::Duration kJustCreated = absl::Seconds(5);
@@ -410,18 +411,22 @@ void Consumers::Clear() {
 
 absl::StatusOr<const index::QueueEntry*> Consumers::Entry(SubscribedQueue& queue, int64_t offset) {
   if (const index::QueueEntry* recent = queue.queue.recent.Find(offset); recent != nullptr) {
-    if (!queue.window.empty()) queue.window = {};
+    if (!queue.window.empty()) queue.window = std::vector<index::QueueEntry>();  // with its memory
     return recent;
   }
   if (std::exchange(queue.window_edits, queue.queue.edits) != queue.queue.edits) queue.window.clear();
   const auto in_window = [&queue, offset]() -> const index::QueueEntry* {
+    if (queue.window.empty()) return nullptr;
+    const auto without_gaps = static_cast<size_t>(offset - queue.window.front().offset);
+    if (without_gaps < queue.window.size() && queue.window[without_gaps].offset == offset) return &queue.window[without_gaps];
     const auto it = std::lower_bound(queue.window.begin(), queue.window.end(), offset,
                                      [](const index::QueueEntry& entry, int64_t value) { return entry.offset < value; });
     return it != queue.window.end() && it->offset == offset ? &*it : nullptr;
   };
   if (const index::QueueEntry* entry = in_window(); entry != nullptr) return entry;
-  absl::StatusOr<std::vector<index::QueueEntry>> read =
-      context_.state.index().Read(queue.queue.id, offset, queue.queue.counters.next, kReadAhead);
+  const bool reads_on = !queue.window.empty() && offset == queue.window.back().offset + 1;
+  const size_t ahead = reads_on ? std::clamp(2 * queue.window.size(), kReadAhead, kMostReadAhead) : kReadAhead;
+  absl::StatusOr<std::vector<index::QueueEntry>> read = context_.state.index().Read(queue.queue.id, offset, queue.queue.counters.next, ahead);
   if (!read.ok()) {
     FULMAR_LOG_EVERY(absl::Seconds(10), kError, "index_entry_unreadable",
                      {{"topic", queue.subscription.topic_name()}, {"queue", queue.queue.id.queue}, {"error", read.status()}});

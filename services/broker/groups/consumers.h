@@ -66,8 +66,9 @@ struct Subscription {
   bool ordered = false;          // the queues' progress is OrderedQueue
   DeliveredBatches batches;
   Takers takers;
-  // Push consumers, each with the last serial when it last asked: it has what was delivered to it until then.
-  absl::btree_map<uint64_t, uint32_t> last_asked;
+  // Push consumers, each with Serials::mark() when it last asked: it has what was delivered to it until then.
+  absl::btree_map<uint64_t, uint64_t> last_asked;
+  std::shared_ptr<const HandleSource> handle_source;  // of its last answer
   absl::btree_map<uint64_t, std::pair<int32_t, int64_t>> alone;  // clients that work on a suspect (queue, offset) and get nothing else meanwhile
   absl::btree_map<uint64_t, int64_t> finishing;  // clients that get nothing new before they have finished what they have, since when (ms); then a suspect
   BroadcastInstances::Instance* instance = nullptr;  // broadcast only

@@ -51,7 +51,7 @@ struct Flight {
   int64_t until_ms = 0;
   int64_t given_ms = 0;    // how long until_ms was away when it was set
   int64_t since_ms = 0;    // of this delivery
-  uint64_t group = 0;      // ordered groups: its message group
+  uint64_t group = 0;      // ordered groups: the line of its message group; 0: it stands in none
   uint64_t batch = 0;      // the receive that got it (delivered_batches.h)
 };
 

@@ -63,7 +63,7 @@ bool OrderedQueue::PassUpTo(int64_t end) {
 
 std::optional<int64_t> OrderedQueue::NextBehind(int64_t taken) {
   const Flight* flight = Find(taken);
-  if (flight == nullptr) return std::nullopt;
+  if (flight == nullptr || flight->group == 0) return std::nullopt;
   const Line& line = lines_.find(flight->group)->second;
   for (auto it = std::upper_bound(line.flights.begin(), line.flights.end(), taken); it != line.flights.end() && *it < line.waiting; ++it) {
     const Flight& next = *flights_.Find(*it);
@@ -75,6 +75,7 @@ std::optional<int64_t> OrderedQueue::NextBehind(int64_t taken) {
 }
 
 bool OrderedQueue::Follows(int64_t earlier, int64_t offset) const {
+  if (IsLineless(offset)) return false;
   const Line& line = lines_.find(Find(offset)->group)->second;
   if (line.waiting < offset) return false;
   const auto begin = std::upper_bound(line.flights.begin(), line.flights.end(), earlier);
@@ -86,6 +87,13 @@ bool OrderedQueue::Follows(int64_t earlier, int64_t offset) const {
 }
 
 uint32_t OrderedQueue::Hold(int64_t offset) {
+  if (IsOffered(offset)) {
+    cursor_.MoveUp(offset + 1);
+    next_new_ = front();
+    ++lineless_;
+    return GroupQueue::Hold(offset);
+  }
+  if (IsLineless(offset)) return GroupQueue::Hold(offset);
   const std::optional<uint64_t> id = FindLine(offset);
   if (!id) return ++last_hold_;  // done: nothing is held
   if (Find(offset) == nullptr) AddFlight(*id, lines_.find(*id)->second, offset);
@@ -98,6 +106,12 @@ uint32_t OrderedQueue::Hold(int64_t offset) {
 // ---- ending
 
 bool OrderedQueue::MarkDone(int64_t offset) {
+  if (IsLineless(offset)) {
+    ClearTime(offset, *flights_.Find(offset));
+    flights_.Erase(offset);
+    --lineless_;
+    return true;
+  }
   const std::optional<uint64_t> id = FindLine(offset);
   if (!id) return false;
   Line& line = lines_.find(*id)->second;
@@ -141,7 +155,12 @@ void OrderedQueue::SkipGap(int64_t begin, int64_t end) {
   MarkDone(begin);
 }
 
-bool OrderedQueue::IsNext(int64_t offset) const { return heads_.contains(offset); }
+bool OrderedQueue::IsNext(int64_t offset) const { return IsLineless(offset) || IsOffered(offset) || heads_.contains(offset); }
+
+int64_t OrderedQueue::cursor() const {
+  const int64_t of_lines = heads_.empty() ? front() : heads_.begin()->first;
+  return lineless_ == 0 ? of_lines : std::min(of_lines, *flights_.FirstFrom(0));
+}
 
 bool OrderedQueue::Done(int64_t offset) const { return offset < front() && !FindLine(offset).has_value(); }
 
@@ -156,6 +175,7 @@ GroupQueue::Handle OrderedQueue::Check(int64_t offset, int32_t attempt, uint32_t
 }
 
 void OrderedQueue::Reschedule(int64_t offset, int32_t attempt, int64_t now_ms, int64_t until_ms, uint32_t serial) {
+  if (IsLineless(offset)) return GroupQueue::Reschedule(offset, attempt, now_ms, until_ms, serial);
   const std::optional<uint64_t> id = FindLine(offset);
   if (!id) return;
   Line& line = lines_.find(*id)->second;
@@ -168,7 +188,7 @@ void OrderedQueue::Reschedule(int64_t offset, int32_t attempt, int64_t now_ms, i
 // ---- lines
 
 void OrderedQueue::OnReady(int64_t offset, bool ready) {
-  if (!heads_.contains(offset)) return;
+  if (!IsNext(offset)) return;
   if (ready) {
     ready_heads_.insert(offset);
   } else {
@@ -243,7 +263,8 @@ void OrderedQueue::ResetTo(int64_t cursor) {
   ready_heads_.clear();
   waiting_heads_.clear();
   new_heads_.clear();
-  waiting_ = 0;
+  waiting_ = lineless_ = 0;
+  offered_ = kNone;
 }
 
 int64_t OrderedQueue::MoveUp(int64_t to) {
@@ -276,6 +297,8 @@ int64_t OrderedQueue::MoveUp(int64_t to) {
     const int64_t head = left->second.head;
     if (const Flight* flight = Find(head); flight != nullptr && flight->acked && !flight->ready) MarkDone(head);
   }
+  // Only flights without a line can be left below `to`.
+  for (auto first = flights_.FirstFrom(0); first && *first < to; first = flights_.FirstFrom(*first + 1)) lost += MarkDone(*first);
   const int64_t untouched = std::max<int64_t>(0, to - front());
   cursor_.MoveUp(to);
   next_new_ = std::max(next_new_, front());
@@ -299,6 +322,11 @@ void OrderedQueue::Save(absl::Duration wall_minus_steady, index::QueueProgress& 
     const Flight* flight = Find(head);
     if (flight == nullptr || flight->attempt == 0) out.open.push_back(head);
   }
+  if (lineless_ == 0) return;
+  flights_.ForEach([&](int64_t offset, const Flight& flight) {
+    if (flight.group == 0 && flight.attempt == 0) out.open.push_back(offset);
+  });
+  std::sort(out.open.begin(), out.open.end());
 }
 
 void OrderedQueue::TakeOver(const GroupQueue& concurrent) {

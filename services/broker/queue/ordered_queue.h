@@ -38,6 +38,7 @@ class MessageGroups {
 //
 // A message may be taken when it is the head of its line, or follows right behind messages that the same receive took. So memory grows with
 // the message groups that have something in flight, never with the messages that wait behind them.
+// A message without a group needs no line if it is held right from the front: its flight counts as a head.
 // Borrows: the message groups. Otherwise as GroupQueue.
 class OrderedQueue final : public GroupQueue {
  public:
@@ -56,6 +57,11 @@ class OrderedQueue final : public GroupQueue {
   // The front moves over its message, which is of `group` (0: of none). True: it is the head of its line and can be held or skipped.
   // False: it waits behind others.
   bool Pass(uint64_t group);
+  // As Pass(), for a caller that will take the message now. If it has no group, the front moves only with its Hold(), which is much cheaper.
+  bool Offer(uint64_t group) {
+    if (group == 0) offered_ = front();
+    return group == 0 || Pass(group);
+  }
   int64_t front() const { return cursor_.cursor(); }
   uint32_t Hold(int64_t offset) override;
   // Heads that came to be since the last call and whose time had already come: their attempts are to be looked at.
@@ -77,12 +83,12 @@ class OrderedQueue final : public GroupQueue {
   // with it. Where too much lies between, everything from the lowest open message on comes again.
   void TakeOver(const GroupQueue& concurrent);
   bool Done(int64_t offset) const override;
-  int64_t cursor() const override { return heads_.empty() ? front() : heads_.begin()->first; }
+  int64_t cursor() const override;
   int64_t Lag(int64_t end) const override { return end - front() + flights() + waiting_; }
   bool has_ready() const override { return !ready_heads_.empty() || !waiting_heads_.empty(); }
 
   int64_t waiting() const { return waiting_; }
-  int64_t lines() const { return static_cast<int64_t>(lines_.size()); }
+  int64_t lines() const { return static_cast<int64_t>(lines_.size()) + lineless_; }
 
  private:
   static constexpr int64_t kNone = INT64_MAX;
@@ -99,6 +105,11 @@ class OrderedQueue final : public GroupQueue {
   }
   static uint64_t LineOf(uint64_t group, int64_t offset);
   std::optional<uint64_t> FindLine(int64_t offset) const;
+  bool IsOffered(int64_t offset) const { return offset == offered_ && offset == front(); }
+  bool IsLineless(int64_t offset) const {
+    const Flight* const flight = Find(offset);
+    return flight != nullptr && flight->group == 0;
+  }
   void OnReady(int64_t offset, bool ready) override;
   // The front goes over messages that an earlier leader delivered. False: too far, or the index cannot be read.
   bool PassUpTo(int64_t end);
@@ -116,6 +127,8 @@ class OrderedQueue final : public GroupQueue {
   absl::btree_set<int64_t> ready_heads_, waiting_heads_;
   std::vector<int64_t> new_heads_;
   int64_t waiting_ = 0;
+  int64_t lineless_ = 0;     // flights that stand in no line
+  int64_t offered_ = kNone;  // the last message without a group that Offer() has seen
 };
 
 }  // namespace fulmar::broker

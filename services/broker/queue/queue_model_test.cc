@@ -76,7 +76,8 @@ class Pair {
       for (std::optional<int64_t> open; taken.size() < wanted && (open = order->NextWaiting());) take(*open);
       while (taken.size() < wanted && order->front() < end_) {
         const int64_t offset = order->front();
-        if (order->Pass(groups_.of[static_cast<size_t>(offset)])) take(offset);
+        const uint64_t group = groups_.of[static_cast<size_t>(offset)];
+        if (Below(4) == 0 ? order->Pass(group) : order->Offer(group)) take(offset);
       }
       for (size_t i = 0; i < taken.size() && taken.size() < wanted; ++i) {
         if (const auto next = order->NextBehind(taken[i])) take(*next);

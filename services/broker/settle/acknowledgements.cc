@@ -44,10 +44,16 @@ absl::Status RefuseState(GroupQueue::Handle state) {
 }  // namespace
 
 absl::StatusOr<Acknowledgements::Target> Acknowledgements::Resolve(std::string_view text, std::string_view group, std::string_view topic,
-                                                                   HandleBytes& scratch) {
+                                                                   HandleBytes& scratch, LastResolved* last) {
   FULMAR_ASSIGN_OR_RETURN(ReceiptHandle handle, ParseHandle(text, scratch));
   const auto verify = [&](const HandleKey& key, std::string_view its_topic) { return VerifyHandle(scratch, key, group, its_topic); };
+  if (Subscription* const same = last == nullptr ? nullptr : last->subscription;
+      same != nullptr && handle.topic_id == same->topic->definition.topic_id && handle.instance == same->instance_id() &&
+      handle.shard == context_.options.name && verify(*last->key, same->topic_name())) {
+    return TargetIn(*same, handle);
+  }
   FULMAR_ASSIGN_OR_RETURN(Subscription* const subscription, SubscriptionOf(handle, KeyIdOfHandle(scratch), group, topic, verify));
+  if (last != nullptr) *last = {subscription, context_.state.FindKey(KeyIdOfHandle(scratch))};
   return TargetIn(*subscription, handle);
 }
 
@@ -86,29 +92,36 @@ absl::StatusOr<absl::Duration> Acknowledgements::InvisibleForStream(std::optiona
   return InvisibleFor(asked.value_or(absl::ZeroDuration()), &flight, target.queue->subscription.group->definition.retry, context_.options);
 }
 
-absl::Status Acknowledgements::AckOne(std::string_view text, const AckCommand& command, Subscription*& acknowledged_in) {
-  HandleBytes scratch;
-  FULMAR_ASSIGN_OR_RETURN(const Target target, Resolve(text, command.group, command.topic, scratch));
+absl::Status Acknowledgements::AckOne(const Target& target) {
   if (target.state != GroupQueue::Handle::kCurrent) return RefuseState(target.state);
   // On its way to the dead letters, where it may already be: who says OK now would say it of a dead letter.
   if (dead_letters_.Moving(*target.queue, target.handle.offset)) return Refuse("the message is being moved to the dead letters");
   target.queue->progress.MarkDone(target.handle.offset);
-  changes_.Changed(*target.queue);
-  acknowledged_in = &target.queue->subscription;
-  context_.trace.Add(TraceKind::kAcknowledged, target.queue->queue.id, target.handle.offset, target.handle.attempt, command.group, command.client.client_id);
   return absl::OkStatus();
+}
+
+std::vector<absl::Status> Acknowledgements::AckAll(const AckCommand& command, Subscription*& acknowledged_in) {
+  std::vector<absl::Status> statuses(command.entries.size());
+  QueueChanges::Batch changed(changes_);
+  Trace::Batch traced(context_.trace, TraceKind::kAcknowledged, command.group, command.client.client_id);
+  LastResolved last;
+  HandleBytes scratch;
+  for (size_t i = 0; i < statuses.size(); ++i) {
+    const absl::StatusOr<Target> target = Resolve(command.entries.at(i).receipt_handle, command.group, command.topic, scratch, &last);
+    statuses[i] = target.ok() ? AckOne(*target) : target.status();
+    if (!statuses[i].ok()) continue;
+    changed.Add(*target->queue);
+    traced.Add(target->queue->queue.id, target->handle.offset, target->handle.attempt);
+    acknowledged_in = &target->queue->subscription;
+  }
+  return statuses;
 }
 
 void Acknowledgements::Ack(const AckCommand& command, Done<std::vector<absl::Status>> done) {
   clients_.Touch(command.client, context_.NowMs());
-  std::vector<absl::Status> statuses;
-  statuses.reserve(command.entries.size());
   Subscription* acknowledged_in = nullptr;
-  uint64_t acknowledged = 0;
-  for (const AckEntry& entry : command.entries) {
-    statuses.push_back(AckOne(entry.receipt_handle, command, acknowledged_in));
-    if (statuses.back().ok()) ++acknowledged;
-  }
+  std::vector<absl::Status> statuses = AckAll(command, acknowledged_in);
+  const auto acknowledged = static_cast<uint64_t>(std::count_if(statuses.begin(), statuses.end(), [](const absl::Status& status) { return status.ok(); }));
   if (acknowledged > 0) {
     context_.observer().OnAcknowledged(acknowledged_in->topic_name(), acknowledged_in->group_name(), acknowledged);
     if (AnswersWhenKept()) {

@@ -43,9 +43,15 @@ class Acknowledgements {
     ReceiptHandle handle;
     GroupQueue::Handle state = GroupQueue::Handle::kStale;
   };
+  // What the last good handle of a call has led to. The next one mostly leads there, too, and needs no look-up of names.
+  struct LastResolved {
+    Subscription* subscription = nullptr;
+    const HandleKey* key = nullptr;
+  };
   // `topic`: as the request names it; empty: whatever the handle says. Errors: InvalidReceiptHandle.
-  absl::StatusOr<Target> Resolve(std::string_view text, std::string_view group, std::string_view topic, HandleBytes& scratch);
-  absl::Status AckOne(std::string_view text, const AckCommand& command, Subscription*& acknowledged_in);
+  absl::StatusOr<Target> Resolve(std::string_view text, std::string_view group, std::string_view topic, HandleBytes& scratch, LastResolved* last = nullptr);
+  std::vector<absl::Status> AckAll(const AckCommand& command, Subscription*& acknowledged_in);
+  absl::Status AckOne(const Target& target);
   // The two steps of Resolve(): once for a handle, and once for each of its messages. `verify` checks the tag.
   absl::StatusOr<Subscription*> SubscriptionOf(const ReceiptHandle& handle, uint8_t key_id, std::string_view group, std::string_view topic,
                                                absl::FunctionRef<bool(const HandleKey& key, std::string_view topic)> verify);
@@ -58,7 +64,7 @@ class Acknowledgements {
   struct Settlement;
   absl::Status SettleAll(const SettleCommand& command, Settlement& settlement);
   // False: the handle no longer counts for this message.
-  bool SettleOne(const SettleCommand& command, const Target& target, Settlement& settlement);
+  bool SettleOne(const SettleCommand& command, const Target& target, Settlement& settlement, Trace::Batch& traced);
   absl::Status Postpone(const SettleCommand& command, const Target& target, const Settlement& settlement);
 
   ShardContext& context_;

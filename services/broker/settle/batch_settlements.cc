@@ -1,6 +1,5 @@
 // What streams do with the handle of a batch. The handle is checked once; each of its messages then goes the same way
 // as one with a receipt handle.
-#include <algorithm>
 #include <memory>
 #include <utility>
 #include <vector>
@@ -42,6 +41,11 @@ void ForEachInRanges(const BatchHandle& batch, const std::vector<BatchRange>& ra
       visit(index, batch.HandleOf(*run, index - run_first));
     }
   }
+}
+
+TraceKind TraceKindOf(SettleCommand::Action action) {
+  if (action == SettleCommand::Action::kDone) return TraceKind::kAcknowledged;
+  return action == SettleCommand::Action::kReturn ? TraceKind::kReturned : TraceKind::kRescheduled;
 }
 
 }  // namespace
@@ -89,13 +93,15 @@ absl::Status Acknowledgements::SettleAll(const SettleCommand& command, Settlemen
                           SubscriptionOf(batch.common, batch.key_id, group, command.stream.topic, verify));
   FULMAR_ASSIGN_OR_RETURN(const std::vector<BatchRange> ranges, RangesWithin(command.ranges, batch.messages));
 
-  std::vector<SubscribedQueue*> changed;
-  ForEachInRanges(batch, ranges, [&](uint32_t index, const ReceiptHandle& handle) {
-    const absl::StatusOr<Target> target = TargetIn(*subscription, handle);
-    if (!target.ok() || !SettleOne(command, *target, settlement)) return settlement.AddRefused(index);
-    if (std::find(changed.rbegin(), changed.rend(), target->queue) == changed.rend()) changed.push_back(target->queue);
-  });
-  for (SubscribedQueue* const queue : changed) changes_.Changed(*queue);
+  {  // The changes are reported before anybody waits for them to be kept.
+    QueueChanges::Batch changed(changes_);
+    Trace::Batch traced(context_.trace, TraceKindOf(command.action), group, command.stream.client.client_id);
+    ForEachInRanges(batch, ranges, [&](uint32_t index, const ReceiptHandle& handle) {
+      const absl::StatusOr<Target> target = TargetIn(*subscription, handle);
+      if (!target.ok() || !SettleOne(command, *target, settlement, traced)) return settlement.AddRefused(index);
+      changed.Add(*target->queue);
+    });
+  }
 
   if (settlement.acknowledged == 0) return absl::OkStatus();
   context_.observer().OnAcknowledged(subscription->topic_name(), group, settlement.acknowledged);
@@ -103,7 +109,8 @@ absl::Status Acknowledgements::SettleAll(const SettleCommand& command, Settlemen
   return absl::OkStatus();
 }
 
-bool Acknowledgements::SettleOne(const SettleCommand& command, const Target& target, Settlement& settlement) {
+bool Acknowledgements::SettleOne(const SettleCommand& command, const Target& target, Settlement& settlement,
+                                 Trace::Batch& traced) {
   using Action = SettleCommand::Action;
   SubscribedQueue& queue = *target.queue;
   const ReceiptHandle& handle = target.handle;
@@ -115,7 +122,6 @@ bool Acknowledgements::SettleOne(const SettleCommand& command, const Target& tar
   }
   if (target.state != GroupQueue::Handle::kCurrent || moving) return false;
 
-  TraceKind trace = TraceKind::kAcknowledged;
   if (command.action == Action::kDone) {
     queue.progress.MarkDone(handle.offset);
     ++settlement.acknowledged;
@@ -123,15 +129,12 @@ bool Acknowledgements::SettleOne(const SettleCommand& command, const Target& tar
     const Flight* const flight = queue.progress.Find(handle.offset);
     if (flight == nullptr || flight->batch != DeliveredBatches::OfStream(command.stream.id)) return false;
     if (!queue.progress.Return(handle.offset, handle.serial, settlement.now_ms)) return false;
-    trace = TraceKind::kReturned;
   } else {
     const absl::Status postponed = Postpone(command, target, settlement);
     settlement.status.Update(postponed);
     if (!postponed.ok() || command.action == Action::kKeep) return true;
-    trace = TraceKind::kRescheduled;
   }
-  context_.trace.Add(trace, queue.queue.id, handle.offset, handle.attempt, command.stream.group,
-                     command.stream.client.client_id);
+  traced.Add(queue.queue.id, handle.offset, handle.attempt);
   return true;
 }
 

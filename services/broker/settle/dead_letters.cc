@@ -22,8 +22,6 @@ DeadLetters::Key DeadLetters::KeyOf(const SubscribedQueue& queue, int64_t offset
   return {queue.subscription.id, queue.queue.id.queue, offset};
 }
 
-bool DeadLetters::Moving(const SubscribedQueue& queue, int64_t offset) const { return moving_.contains(KeyOf(queue, offset)); }
-
 SubscribedQueue* DeadLetters::Find(const Key& key) {
   Subscription* subscription = consumers_.Find(std::get<0>(key));
   if (subscription == nullptr) return nullptr;

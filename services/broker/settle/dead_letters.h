@@ -27,7 +27,7 @@ class DeadLetters {
   // The message, which must not be done, is out of everybody's reach from now on. `done` when it is moved; on an error it is tried
   // again later by itself. Asked twice, it is moved once and both are answered.
   void Move(SubscribedQueue& queue, int64_t offset, DoneStatus done);
-  bool Moving(const SubscribedQueue& queue, int64_t offset) const;
+  bool Moving(const SubscribedQueue& queue, int64_t offset) const { return !moving_.empty() && moving_.contains(KeyOf(queue, offset)); }
   void Clear(const absl::Status& why);
 
  private:

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <array>
+#include <bit>
 #include <cstring>
 #include <utility>
 
@@ -19,18 +20,18 @@ constexpr size_t kNumberBytes = 4 + 4 + 8 + 4 + 8 + 4;
 constexpr size_t kInstanceBytes = 8;
 constexpr size_t kPrefixBytes = 3;
 
+static_assert(std::endian::native == std::endian::little);
+
 template <class T>
 char* Put(char* out, T value) {
-  for (size_t i = 0; i < sizeof(T); ++i) *out++ = static_cast<char>(static_cast<uint64_t>(value) >> (8 * i));
-  return out;
+  std::memcpy(out, &value, sizeof value);
+  return out + sizeof value;
 }
 
 template <class T>
 const char* Get(const char* in, T& value) {
-  uint64_t bits = 0;
-  for (size_t i = 0; i < sizeof(T); ++i) bits |= static_cast<uint64_t>(static_cast<unsigned char>(*in++)) << (8 * i);
-  value = static_cast<T>(bits);
-  return in;
+  std::memcpy(&value, in, sizeof value);
+  return in + sizeof value;
 }
 
 // The names follow the covered bytes, each behind its length, so that no two pairs of names give the same input.
@@ -57,9 +58,7 @@ void Tag(std::string_view covered, const HandleKey& key, std::string_view group,
 
 constexpr std::string_view kAlphabet = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
 
-std::string ToText(std::string_view bytes) {
-  std::string text;
-  text.resize((bytes.size() * 4 + 2) / 3);
+std::string_view ToText(std::string_view bytes, HandleText& text) {
   size_t out = 0;
   size_t i = 0;
   const auto* in = reinterpret_cast<const unsigned char*>(bytes.data());
@@ -76,7 +75,7 @@ std::string ToText(std::string_view bytes) {
     text[out++] = kAlphabet[(v >> 12) & 63];
     if (rest == 2) text[out++] = kAlphabet[(v >> 6) & 63];
   }
-  return text;
+  return {text.data(), out};
 }
 
 constexpr std::array<int8_t, 256> MakeReverse() {
@@ -90,21 +89,25 @@ constexpr std::array<int8_t, 256> kReverse = MakeReverse();
 // One text for each sequence of bytes: padding and spare bits that are not zero are refused.
 bool FromText(std::string_view text, HandleBytes& out) {
   if (text.size() % 4 == 1 || text.size() / 4 * 3 + 2 > out.bytes.size()) return false;
-  out.size = 0;
-  uint32_t bits = 0;
-  int held = 0;
-  for (const char c : text) {
-    const int8_t value = kReverse[static_cast<unsigned char>(c)];
-    if (value < 0) return false;
-    bits = (bits << 6) | static_cast<uint32_t>(value);
-    held += 6;
-    if (held >= 8) {
-      held -= 8;
-      out.bytes[out.size++] = static_cast<char>(bits >> held);
-      bits &= (1u << held) - 1;
-    }
+  const auto value = [text](size_t at) -> int32_t { return kReverse[static_cast<unsigned char>(text[at])]; };
+  char* to = out.bytes.data();
+  int32_t seen = 0;  // negative after a character that is not of the alphabet
+  size_t at = 0;
+  for (; at + 4 <= text.size(); at += 4) {
+    const int32_t bits = value(at) << 18 | value(at + 1) << 12 | value(at + 2) << 6 | value(at + 3);
+    seen |= bits;
+    *to++ = static_cast<char>(bits >> 16);
+    *to++ = static_cast<char>(bits >> 8);
+    *to++ = static_cast<char>(bits);
   }
-  return bits == 0;
+  if (const size_t rest = text.size() - at; rest != 0) {
+    const int32_t bits = value(at) << 18 | value(at + 1) << 12 | (rest == 3 ? value(at + 2) << 6 : 0);
+    if (bits < 0 || (bits & (rest == 3 ? 0xff : 0xffff)) != 0) return false;
+    *to++ = static_cast<char>(bits >> 16);
+    if (rest == 3) *to++ = static_cast<char>(bits >> 8);
+  }
+  out.size = static_cast<size_t>(to - out.bytes.data());
+  return seen >= 0;
 }
 
 absl::Status Refuse(std::string_view why) {
@@ -130,8 +133,14 @@ uint64_t IdentityOf(const HandleKey& key) {
 
 std::string EncodeHandle(const ReceiptHandle& handle, const HandleKey& key, std::string_view group,
                          std::string_view topic) {
+  HandleText room;
+  return std::string(EncodeHandle(handle, key, group, topic, room));
+}
+
+std::string_view EncodeHandle(const ReceiptHandle& handle, const HandleKey& key, std::string_view group, std::string_view topic, HandleText& room) {
   FULMAR_CHECK(handle.shard.size() <= kMaxShardNameBytes);
   std::array<char, kPrefixBytes + kMaxShardNameBytes + kNumberBytes + kInstanceBytes + kTagBytes> bytes;
+  static_assert((sizeof bytes * 4 + 2) / 3 <= sizeof room);
   char* at = Put(bytes.data(), handle.instance == 0 ? kReceiptVersion : kOfInstance);
   at = Put(at, key.id);
   at = Put(at, static_cast<uint8_t>(handle.shard.size()));
@@ -144,7 +153,7 @@ std::string EncodeHandle(const ReceiptHandle& handle, const HandleKey& key, std:
   at = Put(at, handle.serial);
   if (handle.instance != 0) at = Put(at, handle.instance);
   Tag({bytes.data(), static_cast<size_t>(at - bytes.data())}, key, group, topic, reinterpret_cast<unsigned char*>(at));
-  return ToText({bytes.data(), static_cast<size_t>(at + kTagBytes - bytes.data())});
+  return ToText({bytes.data(), static_cast<size_t>(at + kTagBytes - bytes.data())}, room);
 }
 
 absl::StatusOr<ReceiptHandle> ParseHandle(std::string_view text, HandleBytes& scratch) {
@@ -180,7 +189,7 @@ bool VerifyHandle(const HandleBytes& parsed, const HandleKey& key, std::string_v
   const std::string_view covered(parsed.bytes.data(), parsed.size - kTagBytes);
   std::array<unsigned char, kTagBytes> tag;
   Tag(covered, key, group, topic, tag.data());
-  return sodium_memcmp(tag.data(), parsed.bytes.data() + covered.size(), kTagBytes) == 0;
+  return crypto_verify_16(tag.data(), reinterpret_cast<const unsigned char*>(parsed.bytes.data() + covered.size())) == 0;
 }
 
 absl::StatusOr<std::string> ShardOfHandle(std::string_view text) {

@@ -37,6 +37,9 @@ struct HandleKey {
 uint64_t IdentityOf(const HandleKey& key);
 
 std::string EncodeHandle(const ReceiptHandle& handle, const HandleKey& key, std::string_view group, std::string_view topic);
+// The same without an allocation; the result is a view into `room`.
+using HandleText = std::array<char, 352>;
+std::string_view EncodeHandle(const ReceiptHandle& handle, const HandleKey& key, std::string_view group, std::string_view topic, HandleText& room);
 
 // The tag behind the bytes `covered`.
 using HandleTag = std::array<unsigned char, 16>;

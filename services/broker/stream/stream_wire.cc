@@ -4,6 +4,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "fulmar/stream/v1/stream.pb.h"
+#include "services/broker/edge/delivery_writer.h"
 #include "services/broker/edge/wire_replies.h"
 #include "services/common/errors.h"
 #include "services/common/status.h"
@@ -35,35 +36,6 @@ void WriteOffsetRuns(const std::vector<SendOutcome>& outcomes, Writer& write) {
       write.Number(3, static_cast<int64_t>(end - first));
     });
   }
-}
-
-// The fields of SystemProperties that the record does not have.
-void AppendDeliveryFields(const MessageView& view, const Delivered& delivered, std::string_view name_space,
-                          std::string& out) {
-  using System = apache::rocketmq::v2::SystemProperties;
-  Writer write(out);
-  write.TimeMs(System::kStoreTimestampFieldNumber, view.store_time_ms);
-  write.NumberIfSet(System::kQueueIdFieldNumber, delivered.queue);
-  write.Number(System::kQueueOffsetFieldNumber, delivered.offset);
-  write.Number(System::kDeliveryAttemptFieldNumber, delivered.attempt);
-  if (view.origin_topic.empty()) return;
-  write.Message(System::kDeadLetterQueueFieldNumber, [&] {
-    write.Bytes(1, v2edge::NameWithin(name_space, view.origin_topic));
-    write.Bytes(2, view.origin_id);
-  });
-}
-
-void AppendBatchMessage(const MessageView& view, std::string_view delivery_fields, std::string& out) {
-  using Message = apache::rocketmq::v2::Message;
-  const auto with_head = [](size_t bytes) { return 1 + ::fulmar::wire::VarintBytes(bytes) + bytes; };
-  const size_t system_bytes = view.system.size() + delivery_fields.size();
-  Writer write(out);
-  write.Head(stream::v1::Batch::kMessagesFieldNumber,
-             view.user.size() + with_head(system_bytes) + with_head(view.body.size()));
-  out.append(view.user);
-  write.Head(Message::kSystemPropertiesFieldNumber, system_bytes);
-  out.append(view.system).append(delivery_fields);
-  write.Bytes(Message::kBodyFieldNumber, view.body);
 }
 
 }  // namespace
@@ -155,22 +127,15 @@ std::string EncodeSettled(uint64_t sequence, const absl::StatusOr<std::vector<Ba
 }
 
 common::OutBytes EncodeBatch(const BatchHead& head, std::span<const Delivered> messages) {
-  size_t most = head.handle.size() + head.shard.size() + 8;
+  size_t most = head.handle.size() + head.shard.size() + 32;
   for (const Delivered& message : messages) most += message.record.size();
-  std::string batch, delivery_fields;
-  batch.reserve(most);
-  Writer(batch).Bytes(stream::v1::Batch::kHandleFieldNumber, head.handle);
-  Writer(batch).Bytes(stream::v1::Batch::kShardFieldNumber, head.shard);
-  for (const Delivered& message : messages) {
-    const absl::StatusOr<MessageView> view = ParseMessageRecord(message.record.view());
-    FULMAR_CHECK(view.ok(), "the shard has delivered a damaged record");
-    delivery_fields.clear();
-    AppendDeliveryFields(*view, message, head.name_space, delivery_fields);
-    AppendBatchMessage(*view, delivery_fields, batch);
-  }
+  ::fulmar::wire::Builder batch(most);
+  batch.Bytes(stream::v1::Batch::kHandleFieldNumber, head.handle);
+  batch.Bytes(stream::v1::Batch::kShardFieldNumber, head.shard);
+  WriteBatchMessages(stream::v1::Batch::kMessagesFieldNumber, messages, head.name_space, batch);
   common::OutBytes out;
   Writer(out.head).Head(ConsumeResponse::kBatchFieldNumber, batch.size());
-  out.body = common::SharedBytes(std::move(batch));
+  out.body = common::SharedBytes(std::move(batch).Take());
   return out;
 }
 

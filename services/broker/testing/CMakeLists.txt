@@ -36,6 +36,11 @@ fulmar_test(shard_limits_test HOT SRCS shard_capacity_model_test.cc shard_cleani
 # Logs that were shortened; topics that keep messages for longer than the broker.
 fulmar_test(shard_history_test SRCS ../groups/history_check_test.cc shard_long_retention_test.cc DEPS fulmar_shard_world)
 
+# Work that is done once for a batch; the wrap of serials.
+fulmar_test(shard_batches_test SRCS shard_batches_test.cc DEPS fulmar_shard_world)
+# A program of its own, because it replaces operator new.
+fulmar_test(allocations_test SRCS allocations_test.cc DEPS fulmar_broker_stream fulmar_shard_world)
+
 fulmar_test(lookups_test SRCS ../lookups_test.cc DEPS fulmar_shard_world)
 
 # Consumption by offset, as classic clients do it.

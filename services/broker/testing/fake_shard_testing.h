@@ -135,8 +135,8 @@ class FakeShard final : public Shard {
       {
         absl::MutexLock lock(&mutex_);
         error = state_.ack_error;
-        for (const AckEntry& entry : command.entries) {
-          const bool known = entry.receipt_handle.rfind("handle-", 0) == 0;
+        for (size_t i = 0; i < command.entries.size(); ++i) {
+          const bool known = command.entries.at(i).receipt_handle.rfind("handle-", 0) == 0;
           statuses.push_back(known ? absl::OkStatus() : errors::InvalidReceiptHandle("INVALID_RECEIPT_HANDLE: not one of ours"));
         }
         state_.acks.push_back(std::move(command));

@@ -44,7 +44,7 @@ struct BenchWorld : ShardWorld {
       if (!received.ok()) return;
       came = static_cast<int>(received->size());
       for (Delivered& message : *received) {  // one call each, as clients do
-        shard->Ack({.client = {.client_id = "consumer"}, .topic = topic, .group = "g", .entries = {{std::move(message.receipt_handle), ""}}},
+        shard->Ack({.client = {.client_id = "consumer"}, .topic = topic, .group = "g", .entries = {{message.receipt_handle, ""}}},
                    [](const absl::StatusOr<std::vector<absl::Status>>& statuses) { FULMAR_CHECK(statuses.ok() && statuses->front().ok()); });
       }
     });

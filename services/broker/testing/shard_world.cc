@@ -239,6 +239,7 @@ ShardWorld::ShardWorld(uint64_t seed)
       progress(stores_executor),
       definitions(stores_executor) {
   options.name = "shard-a";
+  options.serials_from = UINT32_MAX - static_cast<uint32_t>(seed % 32);
   options.log.dir = "/data/log";
   options.log.segment_bytes = 1 << 20;
   options.error_delay = absl::Seconds(1);

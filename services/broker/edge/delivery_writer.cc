@@ -1,0 +1,190 @@
+#include "services/broker/edge/delivery_writer.h"
+
+#include <array>
+#include <optional>
+#include <utility>
+
+#include "services/broker/api/delivered_handle.h"
+#include "services/broker/edge/wire_replies.h"
+#include "services/broker/state/message_parts.h"
+#include "services/v2/call_info.h"
+
+namespace fulmar::broker {
+namespace {
+
+// Bodies up to this size are copied after the head: one piece costs less in the transport than two.
+constexpr size_t kMostCopiedBodyBytes = 4096;
+
+// Of a field with a number below 16 that holds so many bytes.
+size_t BytesAsField(size_t bytes) { return 1 + ::fulmar::wire::VarintBytes(bytes) + bytes; }
+
+// Writes the messages of one answer: for each, Begin() and then one of the Write methods. Borrows the target.
+class DeliveryWriter {
+ public:
+  using Builder = ::fulmar::wire::Builder;
+
+  explicit DeliveryWriter(const DeliveryTarget& target) : target_(target), shared_(SharedBytesFor(target)) {}
+
+  // Enough for the topic and the shared fields, unless the message is a dead letter.
+  static size_t SharedBytesFor(const DeliveryTarget& target) {
+    return target.name_space.size() + target.topic.size() + target.store_host.size() + 64;
+  }
+
+  // Returns how many bytes will be written. Borrows its arguments until then.
+  size_t Begin(const Delivered& message, std::string_view handle, absl::Duration invisible) {
+    message_ = &message;
+    handle_ = handle;
+    parts_ = PartsOfRecord(message.record.view());
+    const Shared shared{parts_.store_time_ms, message.queue, message.attempt, invisible};
+    if (shared != encoded_ || !parts_.origin_topic.empty()) Encode(shared);
+    system_bytes_ = parts_.system.size() + shared_.size() - topic_bytes_ + 1 +
+                    ::fulmar::wire::VarintBytes(static_cast<uint64_t>(message.offset)) +
+                    (handle.empty() ? 0 : BytesAsField(handle.size()));
+    message_bytes_ = topic_bytes_ + parts_.user.size() + BytesAsField(system_bytes_) + BytesAsField(parts_.body.size());
+    return BytesAsField(message_bytes_);
+  }
+
+  void WriteWhole(uint32_t field, Builder& out) const {
+    WriteHead(field, out);
+    out.Raw(parts_.body);
+  }
+
+  // Returns a large body instead of copying it.
+  common::SharedBytes Write(uint32_t field, Builder& out) const {
+    if (parts_.body.size() <= kMostCopiedBodyBytes) {
+      WriteWhole(field, out);
+      return {};
+    }
+    WriteHead(field, out);
+    const common::SharedBytes& record = message_->record;
+    return record.Sub(static_cast<size_t>(parts_.body.data() - record.view().data()), parts_.body.size());
+  }
+
+ private:
+  // The fields of Message, and of its SystemProperties.
+  static constexpr uint32_t kTopic = 1, kSystem = 3, kBody = 4;
+  static constexpr uint32_t kStoreTime = 9, kStoreHost = 10, kHandle = 12, kQueue = 13, kOffset = 14, kInvisible = 15,
+                            kAttempt = 16, kOrigin = 20;
+
+  struct Shared {
+    int64_t store_time_ms;
+    int32_t queue, attempt;
+    absl::Duration invisible;
+    bool operator==(const Shared&) const = default;
+  };
+
+  void Encode(const Shared& shared) {
+    encoded_ = shared;
+    shared_.Clear();
+    if (!target_.topic.empty()) {
+      shared_.Message(kTopic, [&] {
+        shared_.BytesIfSet(1, target_.name_space);
+        shared_.Bytes(2, target_.topic);
+      });
+    }
+    topic_bytes_ = shared_.size();
+    shared_.TimeMs(kStoreTime, shared.store_time_ms);
+    shared_.BytesIfSet(kStoreHost, target_.store_host);
+    shared_.NumberIfSet(kQueue, shared.queue);
+    if (shared.invisible > absl::ZeroDuration())
+      shared_.TimeMs(kInvisible, absl::ToInt64Milliseconds(shared.invisible));
+    shared_.Number(kAttempt, shared.attempt);
+    if (parts_.origin_topic.empty()) return;
+    encoded_.reset();  // no other message has this origin
+    shared_.Message(kOrigin, [&] {
+      shared_.Bytes(1, v2edge::NameWithin(target_.name_space, parts_.origin_topic));
+      shared_.Bytes(2, parts_.origin_id);
+    });
+  }
+
+  void WriteHead(uint32_t field, Builder& out) const {
+    out.Head(field, message_bytes_);
+    out.Raw(shared_.view().substr(0, topic_bytes_));
+    out.Raw(parts_.user);
+    out.Head(kSystem, system_bytes_);
+    out.Raw(parts_.system);
+    out.Raw(shared_.view().substr(topic_bytes_));
+    out.BytesIfSet(kHandle, handle_);
+    out.Number(kOffset, message_->offset);
+    out.Head(kBody, parts_.body.size());
+  }
+
+  const DeliveryTarget& target_;
+  std::optional<Shared> encoded_;
+  Builder shared_;  // the topic, then the system properties of `encoded_`
+  size_t topic_bytes_ = 0;
+
+  const Delivered* message_ = nullptr;
+  std::string_view handle_;
+  MessageParts parts_;
+  size_t system_bytes_ = 0, message_bytes_ = 0;
+};
+
+// About what these messages take, up to the first body that is not copied.
+size_t BytesOfPiece(std::span<const Delivered> messages, const DeliveryTarget& target) {
+  constexpr size_t kStatusAndTime = 64, kHandleBeyondRecordHeader = 48;
+  size_t bytes = kStatusAndTime;
+  for (const Delivered& message : messages) {
+    bytes += message.record.size() + DeliveryWriter::SharedBytesFor(target) + kHandleBeyondRecordHeader;
+    if (message.record.size() <= kMostCopiedBodyBytes) continue;
+    const size_t body_bytes = PartsOfRecord(message.record.view()).body.size();
+    if (body_bytes > kMostCopiedBodyBytes) return bytes - body_bytes;
+  }
+  return bytes;
+}
+
+void BeginAnswerPart(size_t bytes, ReceiveAnswer& answer, DeliveryWriter::Builder& out) {
+  const std::array<char, 5> head = {0, static_cast<char>(bytes >> 24), static_cast<char>(bytes >> 16),
+                                    static_cast<char>(bytes >> 8), static_cast<char>(bytes)};
+  out.Raw({head.data(), head.size()});
+  ++answer.parts;
+}
+
+void AddAnswerPart(std::string_view part, ReceiveAnswer& answer, DeliveryWriter::Builder& out) {
+  BeginAnswerPart(part.size(), answer, out);
+  out.Raw(part);
+}
+
+}  // namespace
+
+common::OutBytes EncodeDelivery(uint32_t content_field, const Delivered& delivered, const DeliveryTarget& target) {
+  DeliveryWriter writer(target);
+  DeliveryWriter::Builder out(BytesOfPiece({&delivered, 1}, target));
+  writer.Begin(delivered, delivered.receipt_handle, delivered.invisible_duration);
+  common::SharedBytes body = writer.Write(content_field, out);
+  return {.head = std::move(out).Take(), .body = std::move(body)};
+}
+
+ReceiveAnswer EncodeReceiveAnswer(const absl::Status& status, std::span<const Delivered> messages,
+                                  const DeliveryTarget& target, absl::Time now) {
+  constexpr uint32_t kMessageOfResponse = 2;
+  ReceiveAnswer answer;
+  DeliveryWriter writer(target);
+  DeliveryWriter::Builder out(BytesOfPiece(messages, target));
+  AddAnswerPart(wire::EncodeStatus(status), answer, out);
+  HandleText room;
+  for (size_t i = 0; i < messages.size(); ++i) {
+    const std::string_view handle = ReceiptHandleOf(messages[i], messages.front().source.get(), room);
+    BeginAnswerPart(writer.Begin(messages[i], handle, messages[i].invisible_duration), answer, out);
+    common::SharedBytes body = writer.Write(kMessageOfResponse, out);
+    if (body.empty()) continue;
+    answer.pieces.emplace_back(std::move(out).Take());
+    answer.pieces.push_back(std::move(body));
+    out = DeliveryWriter::Builder(BytesOfPiece(messages.subspan(i + 1), target));
+  }
+  AddAnswerPart(wire::EncodeDeliveryTime(now), answer, out);
+  answer.pieces.emplace_back(std::move(out).Take());
+  return answer;
+}
+
+void WriteBatchMessages(uint32_t field, std::span<const Delivered> messages, std::string_view name_space,
+                        ::fulmar::wire::Builder& out) {
+  const DeliveryTarget target{.name_space = std::string(name_space), .topic = {}, .store_host = {}};
+  DeliveryWriter writer(target);
+  for (const Delivered& message : messages) {
+    writer.Begin(message, /*handle=*/{}, absl::ZeroDuration());
+    writer.WriteWhole(field, out);
+  }
+}
+
+}  // namespace fulmar::broker

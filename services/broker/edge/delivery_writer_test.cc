@@ -1,0 +1,66 @@
+#include <cstddef>
+#include <cstdint>
+#include <string>
+#include <vector>
+
+#include "apache/rocketmq/v2/service.pb.h"
+#include "google/protobuf/util/time_util.h"
+#include "gtest/gtest.h"
+#include "services/broker/edge/delivery_writer.h"
+#include "services/broker/testing/answer_parts.h"
+
+namespace fulmar::broker {
+namespace {
+
+// Goal: a message gets nothing of the one before it. Method: each row changes one thing, and the generated parser reads
+// the answer.
+TEST(DeliveryWriterTest, EachMessageOfAnAnswerKeepsItsOwnFields) {
+  struct Row {
+    int64_t time_ms;
+    int32_t queue, attempt;
+    std::string origin;
+    size_t body_bytes;
+  };
+  const std::vector<Row> rows = {{1001, 0, 1, "", 1},    {1001, 0, 1, "", 4096},  {1002, 0, 1, "", 0},
+                                 {1002, 3, 1, "", 4097}, {1002, 3, 2, "", 128},   {1002, 3, 2, "a", 1},
+                                 {1002, 3, 2, "b", 1},   {1002, 3, 2, "", 70'000}};
+  std::vector<Delivered> messages(rows.size());
+  for (size_t i = 0; i < rows.size(); ++i) {
+    const std::string body(rows[i].body_bytes, 'b');
+    MessageView view;
+    view.message_id = "id";
+    view.tag = "tag";
+    view.store_time_ms = rows[i].time_ms;
+    view.origin_topic = view.origin_id = rows[i].origin;
+    view.body = body;
+    messages[i].record = common::SharedBytes(EncodeMessageRecord(view));
+    messages[i].queue = rows[i].queue;
+    messages[i].attempt = rows[i].attempt;
+    messages[i].offset = int64_t{1} << (7 * i);
+    messages[i].receipt_handle.assign(40 * i, 'h');
+  }
+
+  const ReceiveAnswer answer = EncodeReceiveAnswer(absl::OkStatus(), messages, {"", "t", "host"}, absl::UnixEpoch());
+
+  EXPECT_EQ(answer.pieces.size(), 5u) << "two large bodies, and what stands around them";
+  const std::vector<std::string> parts = SplitAnswer(answer);
+  ASSERT_EQ(parts.size(), rows.size() + 2);
+  for (size_t i = 0; i < rows.size(); ++i) {
+    SCOPED_TRACE(i);
+    apache::rocketmq::v2::ReceiveMessageResponse response;
+    ASSERT_TRUE(response.ParseFromString(parts[i + 1]));
+    const auto& system = response.message().system_properties();
+    EXPECT_EQ(response.message().topic().name(), "t");
+    EXPECT_EQ(response.message().body(), std::string(rows[i].body_bytes, 'b'));
+    EXPECT_EQ(google::protobuf::util::TimeUtil::TimestampToMilliseconds(system.store_timestamp()), rows[i].time_ms);
+    EXPECT_EQ(system.queue_id(), rows[i].queue);
+    EXPECT_EQ(system.delivery_attempt(), rows[i].attempt);
+    EXPECT_EQ(system.dead_letter_queue().topic(), rows[i].origin);
+    EXPECT_EQ(system.dead_letter_queue().message_id(), rows[i].origin);
+    EXPECT_EQ(system.queue_offset(), messages[i].offset);
+    EXPECT_EQ(system.receipt_handle(), messages[i].receipt_handle);
+  }
+}
+
+}  // namespace
+}  // namespace fulmar::broker
