@@ -6,6 +6,7 @@
 #include <thread>
 
 #include "services/client/base/workers.h"
+#include "services/client/protocol/dialer.h"
 #include "services/client/testing/fake_server.h"
 
 namespace fulmar::client::fake {
@@ -347,6 +348,11 @@ TEST(ProducerStreamsTest, ManyTopicsDoNotUseUpTheConnectionAndStreamsCanBeTurned
   EXPECT_TRUE(Producer::Create(without)->Send({"t", "x"}).ok());
 
   EXPECT_EQ(server.state().calls["Publish"], 64);
+}
+
+TEST(ProducerCallsTest, OnlyTheServersOwnThrottlingProvesThatNothingIsStored) {
+  EXPECT_FALSE(internal::MayHaveHappened({Code::kThrottled, "over the quota", pb::TOO_MANY_REQUESTS}));
+  EXPECT_TRUE(internal::MayHaveHappened({Code::kThrottled, "Received RST_STREAM with error code 11"}));
 }
 
 TEST(ProducerCallsTest, ATransactionThatHasEndedTheOtherWayIsStale) {

@@ -88,7 +88,9 @@ bool IsFromGrpc(const std::string& text) {
 }  // namespace
 
 bool MayHaveHappened(const Status& status) {
-  if (status.code() != Code::kUnavailable) return status.code() != Code::kThrottled;
+  // Without a code, a proxy may have reset the call with ENHANCE_YOUR_CALM after passing it on.
+  if (status.code() == Code::kThrottled) return status.protocol_code() == 0;
+  if (status.code() != Code::kUnavailable) return true;
   // Only by its text does gRPC tell a connection that never was from one that broke.
   const auto says = [&status](const char* words) { return status.message().find(words) != std::string::npos; };
   return status.protocol_code() == 0 && !says("failed to connect") && !says("DNS resolution");
