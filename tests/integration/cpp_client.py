@@ -269,7 +269,6 @@ def _(context, agent):
     for registry, fault in zip(registries, (signal.SIGKILL, signal.SIGSTOP), strict=False):
         registry.process.send_signal(fault)
         ids = {one["message_id"] for one in stored(producer, [message("t", i) for i in range(10)])}
-        # The stream of a frozen registry holds messages until the broker gives up its connection.
-        _, all_came = consumer.wait(lambda seen, ids=ids: ids <= {got.message_id for got in seen}, 3 * SECONDS)
+        _, all_came = consumer.wait(lambda seen, ids=ids: ids <= {got.message_id for got in seen}, SECONDS)
         check(all_came, "messages are missing after", fault.name)
     registries[1].stop(signal.SIGKILL)

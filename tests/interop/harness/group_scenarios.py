@@ -59,9 +59,11 @@ def what_a_connection_lost_comes_again_if_its_end_is_noticed_late(c):
         wait_until(lambda: line.breaks_at is None, "the connection did not break")
         later = c.send(producer, clock, deliver_at_ms=in_ms(3000))  # longer than an answer counts as on its way
         receive_until(c.simple(c.group(), clock), has_all([later]), SECONDS)
-        await_all(consumer, [c.send(producer, topic)])
+        # The dead stream of our library takes messages until its window is full.
+        more = [c.send(producer, topic) for _ in range(4 if c.lang == "cpp" else 1)]
+        await_all(consumer, more[-1:])
         line.tell_server()
-        await_all(consumer, [lost], 2 * SECONDS)
+        await_all(consumer, [lost, *more], 2 * SECONDS)
 
 
 @scenario(standalone=True)
