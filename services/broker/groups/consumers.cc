@@ -425,7 +425,9 @@ absl::StatusOr<const index::QueueEntry*> Consumers::Entry(SubscribedQueue& queue
   };
   if (const index::QueueEntry* entry = in_window(); entry != nullptr) return entry;
   const bool reads_on = !queue.window.empty() && offset == queue.window.back().offset + 1;
-  const size_t ahead = reads_on ? std::clamp(2 * queue.window.size(), kReadAhead, kMostReadAhead) : kReadAhead;
+  // The last window stays in memory while the queue is idle, so large ones end before it.
+  const auto left = static_cast<size_t>(std::max<int64_t>(0, queue.queue.counters.next - offset - int64_t{kReadAhead}));
+  const size_t ahead = reads_on ? std::clamp(std::min(2 * queue.window.size(), left), kReadAhead, kMostReadAhead) : kReadAhead;
   absl::StatusOr<std::vector<index::QueueEntry>> read = context_.state.index().Read(queue.queue.id, offset, queue.queue.counters.next, ahead);
   if (!read.ok()) {
     FULMAR_LOG_EVERY(absl::Seconds(10), kError, "index_entry_unreadable",
