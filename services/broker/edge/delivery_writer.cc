@@ -145,6 +145,14 @@ void AddAnswerPart(std::string_view part, ReceiveAnswer& answer, DeliveryWriter:
   out.Raw(part);
 }
 
+// When memory is short, the transport refuses larger writes. That is meant for large bodies, not for many small ones.
+void AddAnswerPieces(std::string bytes, ReceiveAnswer& answer) {
+  constexpr size_t kSmallWriteBytes = 64 << 10;
+  const common::SharedBytes buffer(std::move(bytes));
+  for (size_t at = 0; at < buffer.size(); at += kSmallWriteBytes)
+    answer.pieces.push_back(buffer.Sub(at, kSmallWriteBytes));
+}
+
 }  // namespace
 
 common::OutBytes EncodeDelivery(uint32_t content_field, const Delivered& delivered, const DeliveryTarget& target) {
@@ -168,12 +176,12 @@ ReceiveAnswer EncodeReceiveAnswer(const absl::Status& status, std::span<const De
     BeginAnswerPart(writer.Begin(messages[i], handle, messages[i].invisible_duration), answer, out);
     common::SharedBytes body = writer.Write(kMessageOfResponse, out);
     if (body.empty()) continue;
-    answer.pieces.emplace_back(std::move(out).Take());
+    AddAnswerPieces(std::move(out).Take(), answer);
     answer.pieces.push_back(std::move(body));
     out = DeliveryWriter::Builder(BytesOfPiece(messages.subspan(i + 1), target));
   }
   AddAnswerPart(wire::EncodeDeliveryTime(now), answer, out);
-  answer.pieces.emplace_back(std::move(out).Take());
+  AddAnswerPieces(std::move(out).Take(), answer);
   return answer;
 }
 

@@ -62,5 +62,18 @@ TEST(DeliveryWriterTest, EachMessageOfAnAnswerKeepsItsOwnFields) {
   }
 }
 
+TEST(DeliveryWriterTest, ManySmallMessagesAreWrittenInPiecesThatTheTransportNeverRefuses) {
+  const std::string body(4000, 'b');
+  MessageView view;
+  view.body = body;
+  std::vector<Delivered> messages(32);
+  for (Delivered& message : messages) message.record = common::SharedBytes(EncodeMessageRecord(view));
+
+  const ReceiveAnswer answer = EncodeReceiveAnswer(absl::OkStatus(), messages, {"", "t", "host"}, absl::UnixEpoch());
+
+  EXPECT_EQ(SplitAnswer(answer).size(), messages.size() + 2);
+  for (const common::SharedBytes& piece : answer.pieces) EXPECT_LE(piece.size(), 64u << 10);
+}
+
 }  // namespace
 }  // namespace fulmar::broker
