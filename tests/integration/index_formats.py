@@ -8,6 +8,8 @@ from harness import ROOT, SMALL_SEGMENTS, Server, Skip, case, check, same, until
 from replicas import FILL_SECONDS, Cluster
 
 REBUILT = "index_damaged_and_rebuilt"
+SYNCS = 'fulmar_log_sync_duration_seconds_count{log="broker"}'
+BATCH = 16
 
 
 def older_program():
@@ -81,13 +83,16 @@ class Messages:
 
     def add_and_check(self):
         """A new group reads all of them, in order. A send may be repeated after a change of the leader."""
-        more = [f"m{len(self.sent) + number}" for number in range(16)]
+        more = [f"m{len(self.sent) + number}" for number in range(BATCH)]
         self.server.ctl("send", "t", "--lines", stdin="\n".join(more))
         self.sent += more
         group, got = f"g{len(self.sent)}", {}
         self.server.ctl("group", "create", group, "--from", "earliest")
         while len(got) < len(self.sent):
-            got |= {one["body"]: None for one in self.server.receive("t", group, 1)}
+            missing = min(32, len(self.sent) - len(got))
+            came = self.server.json("receive", "t", "--group", group, "--max", missing, "--ack", "--wait", "10s")
+            check(came, f"only {len(got)} of {len(self.sent)} came")
+            got |= {one["body"]: None for one in came}
         same(list(got), self.sent)
 
 
@@ -96,6 +101,9 @@ def _(context):
     server = AnyVersion(context, *SMALL_SEGMENTS).start()
     server.check_opened(2)
     messages = Messages(server)
+    syncs = server.metric(SYNCS)
+    messages.add_and_check()
+    check(0 < server.metric(SYNCS) - syncs < BATCH, "messages share entries of the log, and so become runs")
 
     server.restart(index_format=1).check_opened(1)
     messages.add_and_check()
