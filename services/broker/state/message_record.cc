@@ -62,7 +62,7 @@ absl::StatusOr<MessageView> ParseMessageRecord(std::string_view record) {
 
   size_t at = kMessageHeaderBytes;
   size_t size_at = kSizesAt;
-  const auto take = [&](std::string_view& part) {
+  const auto take = [&](std::string_view& part) __attribute__((always_inline)) {
     const size_t size = Load<uint32_t>(record, size_at);
     if (size > record.size() - at) return false;
     part = {record.data() + at, size};
