@@ -161,6 +161,12 @@ std::optional<common::SharedBytes> LogImpl::TryRead(LogPosition position, uint32
   const Entry* const entry = cache_.FindAt(position);
   if (entry == nullptr || entry->index > LastApplied() || entry->kind != EntryKind::kRecords) return std::nullopt;
   const std::string_view rest = entry->payload_view().substr(static_cast<size_t>(position.value - entry->payload_begin().value));
+  // Readers go on with the next records, which are often as long as this one and have left the processor's cache.
+  constexpr size_t kRecordsAhead = 4, kCacheLine = 64;
+  if (const size_t ahead = kRecordsAhead * (kRecordHeaderBytes + length); ahead + kCacheLine < rest.size()) {
+    __builtin_prefetch(rest.data() + ahead);
+    __builtin_prefetch(rest.data() + ahead + kCacheLine);
+  }
   if (!BeginsWithRecordOf(rest, length)) return std::nullopt;
   return entry->Share(rest.substr(kRecordHeaderBytes, length));
 }
