@@ -255,7 +255,7 @@ def _(context):
 
     frozen.process.send_signal(signal.SIGSTOP)
 
-    same([one["body"] for one in broker.receive("t", "g", 1, wait="30s")], ["freed"])
+    same([one["body"] for one in broker.json("receive", "t", "--group=g", "--max=1", "--wait=30s")], ["freed"])
     for holder in holders[:2]:
         same(holder.settle_and_finish(holder.handles), [20000])
 
