@@ -52,8 +52,10 @@ TEST_F(EveryCallTest, EveryFieldOfACommandReachesTheShard) {
   shard_.Peek([](auto& s) {
     const ClientRef rust = ClientOf({.client_id = "client", .name_space = "", .language = "RUST"});
     {
-      const auto& [client, topic, type, queue, messages, remaining, arrived, are_copies, is_classic, producer_group] =
-          s.sends.at(0);
+      const auto& [client, topic, type, queue, messages, remaining, arrived, are_copies, is_classic, producer_group,
+                   chain, number_in_chain] = s.sends.at(0);
+      EXPECT_EQ(chain, nullptr);
+      EXPECT_EQ(number_in_chain, 0u);
       EXPECT_FALSE(are_copies);
       EXPECT_FALSE(is_classic);
       EXPECT_EQ(producer_group, "");
@@ -67,7 +69,9 @@ TEST_F(EveryCallTest, EveryFieldOfACommandReachesTheShard) {
     }
     {
       const auto& [client, topic, group, filter, max_messages, auto_renew, invisible_duration, wait, attempt_id,
-                   max_bytes] = s.receives.at(0);
+                   max_bytes, stream, makes_handles] = s.receives.at(0);
+      EXPECT_EQ(stream, 0u);
+      EXPECT_TRUE(makes_handles);
       EXPECT_EQ(client, rust);
       EXPECT_EQ(topic, "orders");
       EXPECT_EQ(group, "billing");
