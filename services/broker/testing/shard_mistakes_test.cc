@@ -71,7 +71,7 @@ TEST_F(ShardMistakesTest, ANameThatWasMadeAgainWithoutADeletionKeepsItsMessages)
 }
 
 TEST_F(ShardMistakesTest, AnOffsetServiceWithOlderDataGetsBackWhatItHasLost) {
-  ASSERT_TRUE(world.Send("t", {"a", "b", "c", "d"}).ok());
+  for (const char* body : {"a", "b", "c", "d"}) ASSERT_TRUE(world.Send("t", {body}).ok());  // one for each queue
   ASSERT_THAT(world.Drain("t", "g"), testing::SizeIs(4));
   ASSERT_TRUE(world.Send("t", {"held"}).ok());
   const auto held = world.Receive("t", "g");
