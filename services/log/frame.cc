@@ -1,10 +1,12 @@
 #include "services/log/frame.h"
 
 #include <algorithm>
+#include <cstring>
 #include <limits>
 
 #include "absl/strings/str_cat.h"
 #include "services/common/crc32c.h"
+#include "services/common/prefetch.h"
 #include "services/common/status.h"
 #include "services/log/coding.h"
 
@@ -33,11 +35,51 @@ uint32_t SegmentCrc(std::string_view block) {
   return Crc32cExtend(Crc32cExtend(Crc32c(block.substr(0, kSegCrc)), kNoCrc), block.substr(kSegCrc + 4));
 }
 
+// A large payload has left the processor's cache, and waiting for memory takes longer than its checksums. So it is read in short steps, each of
+// which asks for the bytes one page ahead. The second checksum, that of the frame, is then almost free.
+constexpr size_t kStepBytes = 1536;
+constexpr size_t kAheadBytes = 4096;
+
+[[gnu::always_inline]] inline void PrefetchAheadOf(std::string_view bytes, size_t offset, size_t size = kStepBytes) {
+  if (offset + kAheadBytes < bytes.size()) common::Prefetch(bytes.substr(offset + kAheadBytes, size));
+}
+
+// Of the record that has the first `size` of `bytes`.
 // The position is part of a record's checksum: bytes that were right somewhere else are not right here.
-uint32_t RecordCrc(std::string_view record, LogPosition position) {
+uint32_t RecordCrc(std::string_view bytes, size_t size, LogPosition position) {
   char seed[8];
   Put<int64_t>(seed, position.value);
-  return Crc32cExtend(Crc32c({seed, sizeof(seed)}), record.substr(kRecLength));
+  uint32_t crc = Crc32c({seed, sizeof(seed)});
+  for (size_t at = kRecLength; at < size; at += kStepBytes) {
+    const size_t step = std::min(size - at, kStepBytes);
+    PrefetchAheadOf(bytes, at, step);
+    crc = Crc32cExtend(crc, bytes.substr(at, step));
+  }
+  return crc;
+}
+
+// Seals the record at `offset` of a payload that begins at `position`. Returns where the record ends.
+size_t SealRecordAt(char* payload, size_t size, LogPosition position, size_t offset) {
+  const size_t record_bytes = kRecordHeaderBytes + Get<uint32_t>(payload + offset + kRecLength);
+  FULMAR_CHECK(offset + record_bytes <= size, absl::StrCat("record at ", offset, " of ", size));
+  const LogPosition at{position.value + static_cast<int64_t>(offset)};
+  Put<uint32_t>(payload + offset, RecordCrc({payload + offset, size - offset}, record_bytes, at));
+  return offset + record_bytes;
+}
+
+// As CopyPayload(). Calls `prepare(offset)` before each step.
+template <class Prepare>
+uint32_t CopyInSteps(std::string_view payload, char* out, Prepare prepare) {
+  uint32_t crc = 0;
+  for (size_t at = 0; at < payload.size(); at += kStepBytes) {
+    const std::string_view step = payload.substr(at, kStepBytes);
+    prepare(at);
+    if (out != nullptr) PrefetchAheadOf({out, payload.size()}, at);
+    crc = Crc32cExtend(crc, step);
+    // Not memcpy, which g++ turns into a slow `rep movsq` when it knows a limit of the size.
+    if (out != nullptr) std::memmove(out + at, step.data(), step.size());
+  }
+  return crc;
 }
 
 // False: lengths do not add up.
@@ -51,7 +93,7 @@ bool ForEachRecord(std::string_view payload, Visit visit) {
     const uint32_t type = Get<uint32_t>(in + kRecType);
     if (length > payload.size() - offset - kRecordHeaderBytes || type > 0xFF) return false;
     // Each length would be a cache miss of its own. Neighbours often have the same size, so guess where a later one is.
-    __builtin_prefetch(payload.data() + std::min(offset + 8 * (kRecordHeaderBytes + length), payload.size()));
+    __builtin_prefetch(payload.data() + std::min(offset + 12 * (kRecordHeaderBytes + length) + kRecLength, payload.size()));
     visit(RecordView{static_cast<RecordType>(type), static_cast<uint32_t>(offset),
                      payload.substr(offset + kRecordHeaderBytes, length)});
     offset += kRecordHeaderBytes + length;
@@ -155,18 +197,19 @@ void PutRecordHeader(char* out, RecordType type, uint32_t body_bytes) {
   Put<uint32_t>(out + kRecType, static_cast<uint32_t>(type));  // three zero bytes behind it
 }
 
-void SealRecords(char* payload, size_t size, LogPosition position) { SealFirstRecords(payload, size, position, size); }
+void SealRecords(char* payload, size_t size, LogPosition position) {
+  for (size_t sealed = 0; sealed < size;) sealed = SealRecordAt(payload, size, position, sealed);
+}
 
-size_t SealFirstRecords(char* payload, size_t size, LogPosition position, size_t enough) {
-  size_t offset = 0;
-  while (offset < std::min(size, enough)) {
-    const size_t record_bytes = kRecordHeaderBytes + Get<uint32_t>(payload + offset + kRecLength);
-    FULMAR_CHECK(offset + record_bytes <= size, absl::StrCat("record at ", offset, " of ", size));
-    const LogPosition at{position.value + static_cast<int64_t>(offset)};
-    Put<uint32_t>(payload + offset, RecordCrc({payload + offset, record_bytes}, at));
-    offset += record_bytes;
-  }
-  return offset;
+uint32_t CopyPayload(std::string_view payload, char* out) {
+  return CopyInSteps(payload, out, [&](size_t at) __attribute__((always_inline)) { PrefetchAheadOf(payload, at); });
+}
+
+uint32_t SealAndCopyPayload(char* payload, size_t size, LogPosition position, char* out) {
+  size_t sealed = 0;
+  return CopyInSteps({payload, size}, out, [&](size_t at) {
+    while (sealed < std::min(size, at + kStepBytes)) sealed = SealRecordAt(payload, size, position, sealed);
+  });
 }
 
 std::optional<RecordView> ParseRecord(std::string_view bytes, LogPosition position) {
@@ -175,7 +218,7 @@ std::optional<RecordView> ParseRecord(std::string_view bytes, LogPosition positi
   const uint32_t type = Get<uint32_t>(bytes.data() + kRecType);
   if (length > bytes.size() - kRecordHeaderBytes || type > 0xFF) return std::nullopt;
   const std::string_view record = bytes.substr(0, kRecordHeaderBytes + length);
-  if (Get<uint32_t>(record.data()) != RecordCrc(record, position)) return std::nullopt;
+  if (Get<uint32_t>(record.data()) != RecordCrc(record, record.size(), position)) return std::nullopt;
   return RecordView{static_cast<RecordType>(type), 0, record.substr(kRecordHeaderBytes)};
 }
 
@@ -192,9 +235,9 @@ std::optional<uint32_t> CheckRecords(std::string_view payload, LogPosition posit
   uint32_t count = 0;
   bool right = true;
   const bool split = ForEachRecord(payload, [&](const RecordView& record) {
-    const std::string_view bytes = payload.substr(record.offset, kRecordHeaderBytes + record.body.size());
+    const std::string_view bytes = payload.substr(record.offset);
     const LogPosition at{position.value + static_cast<int64_t>(record.offset)};
-    right = right && Get<uint32_t>(bytes.data()) == RecordCrc(bytes, at);
+    right = right && Get<uint32_t>(bytes.data()) == RecordCrc(bytes, kRecordHeaderBytes + record.body.size(), at);
     ++count;
   });
   return split && right ? std::optional(count) : std::nullopt;

@@ -89,8 +89,10 @@ struct RecordView {
 void PutRecordHeader(char* out, RecordType type, uint32_t body_bytes);
 // Fills the checksum of every record of a payload made by PutRecordHeader. `position` is that of the payload's first byte.
 void SealRecords(char* payload, size_t size, LogPosition position);
-// The same for the first records, until they have `enough` bytes. Returns how many bytes they have.
-size_t SealFirstRecords(char* payload, size_t size, LogPosition position, size_t enough);
+// Copies a payload to `out`, unless that is null, and returns its checksum for the frame header.
+uint32_t CopyPayload(std::string_view payload, char* out);
+// SealRecords() and CopyPayload() in one pass through memory.
+uint32_t SealAndCopyPayload(char* payload, size_t size, LogPosition position, char* out);
 // The record at the beginning of `bytes`, its checksum verified against its position. Nullopt: damaged or cut off.
 std::optional<RecordView> ParseRecord(std::string_view bytes, LogPosition position);
 // Whether `bytes` begin with a whole record that has a body of this length. Does not look at the checksum.

@@ -7,6 +7,8 @@
 #include "absl/strings/str_cat.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
+#include "services/common/crc32c.h"
+#include "services/log/coding.h"
 #include "services/log/raft_state.h"
 #include "services/log/segment_names.h"
 
@@ -50,6 +52,26 @@ std::string Payload(const std::vector<std::string>& bodies, LogPosition position
   }
   SealRecords(payload.data(), payload.size(), position);
   return payload;
+}
+
+// The second record begins at every offset, so its checksum also lies across the end of a step.
+TEST(FrameCopyTest, OnePassGivesThePlainChecksumsWhereverARecordBegins) {
+  const LogPosition position{77};
+  for (size_t first = 0; first < 3200; ++first) {
+    const std::string sealed = Payload({std::string(first, 'a'), "", std::string(5000, 'b')}, position);
+    std::string payload = Payload({std::string(first, 'a'), "", std::string(5000, 'b')}, {0});
+    std::string copy(sealed.size(), '?'), second_copy = copy;
+
+    ASSERT_EQ(SealAndCopyPayload(payload.data(), payload.size(), position, copy.data()), common::Crc32c(sealed));
+    ASSERT_EQ(CopyPayload(sealed, second_copy.data()), common::Crc32c(sealed));
+    ASSERT_EQ(CopyPayload(sealed, nullptr), common::Crc32c(sealed));
+
+    ASSERT_TRUE(payload == sealed && copy == sealed && second_copy == sealed) << first;
+    std::string covered(8, '\0');
+    Put<int64_t>(covered.data(), position.value);
+    ASSERT_EQ(Get<uint32_t>(sealed.data()), common::Crc32c(covered + sealed.substr(4, kRecordHeaderBytes - 4 + first)));
+    ASSERT_EQ(CheckRecords(sealed, position), 3u);
+  }
 }
 
 // The bytes of format version 1, for ever.

@@ -132,6 +132,22 @@ TEST_F(ReplicatedLogTest, SmallEntriesNeedNoWriterThreadAndLargeOnesMayComeBetwe
   EXPECT_EQ(node_->machine.Bodies(), bodies);
 }
 
+TEST_F(ReplicatedLogTest, EntriesSurviveThatMakeTheWriteBufferGrowOrExceedIt) {
+  LogOptions options = SmallLog();
+  options.segment_bytes = options.max_pending_bytes = 16 << 20;
+  NewNode(options);
+  ASSERT_TRUE(node_->OpenAndLead().ok());
+  std::vector<std::string> bodies;
+
+  for (const size_t size : {100u, 30'000u, 2u << 20, 4u << 20, 7u << 20, 100u}) {
+    bodies.push_back(BodyOf(static_cast<int>(bodies.size()), size));
+    ASSERT_TRUE(node_->AppendAndWait(bodies.back()).ok());
+  }
+
+  ASSERT_TRUE(Restart().ok());
+  EXPECT_TRUE(node_->machine.Bodies() == bodies);
+}
+
 TEST_F(ReplicatedLogTest, NothingButTheSegmentIsWrittenOrSyncedWhileTheTermLasts) {
   ASSERT_TRUE(node_->OpenAndLead().ok());
   scheduler_.RunUntilIdle();  // the spare is made

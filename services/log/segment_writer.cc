@@ -6,7 +6,6 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
-#include "services/common/crc32c.h"
 #include "services/common/status.h"
 #include "services/log/recovery.h"
 #include "services/log/segment_names.h"
@@ -24,7 +23,9 @@ constexpr uint64_t kMostAsyncBytes = 16 << 10;
 
 // For the largest of these with the begun blocks at both ends. A log that gets larger jobs has a buffer for them since the first.
 constexpr size_t kSmallBufferBytes = kMostAsyncBytes + 2 * common::kBlockBytes;
-constexpr size_t kLargeBufferBytes = common::BlockBuffer::kHugePageBytes;
+// That one grows in huge pages, until it takes a full entry of 4 MiB with its ends. What does not fit is read from memory twice.
+constexpr size_t kBufferStepBytes = common::BlockBuffer::kHugePageBytes;
+constexpr size_t kMostBufferBytes = 3 * kBufferStepBytes;
 
 constexpr uint64_t BlockFloor(uint64_t offset) { return offset / common::kBlockBytes * common::kBlockBytes; }
 constexpr uint64_t BlockCeil(uint64_t offset) { return BlockFloor(offset + common::kBlockBytes - 1); }
@@ -34,21 +35,9 @@ constexpr uint64_t kSmallJobsBeforeZeros = 32;
 constexpr uint64_t kZerosAheadBytes = 1 << 20;
 
 // Seals the entry's records if the shard has not, copies the payload to `out` unless that is null, and returns its checksum.
-// It goes in steps that fit into the processor's first cache, so that each byte comes from memory once instead of three times.
 uint32_t SealAndCopy(const Entry& entry, char* out) {
-  constexpr size_t kStepBytes = 12 << 10;
-  const bool seals = entry.kind == EntryKind::kRecords && !entry.sealed;
-  uint32_t crc = 0;
-  for (size_t done = 0; done < entry.payload_bytes;) {
-    char* const from = entry.payload.get() + done;
-    const size_t left = entry.payload_bytes - done;
-    const LogPosition position{entry.payload_begin().value + static_cast<int64_t>(done)};
-    const size_t step = seals ? SealFirstRecords(from, left, position, kStepBytes) : std::min(left, kStepBytes);
-    crc = common::Crc32cExtend(crc, {from, step});
-    if (out != nullptr) std::copy_n(from, step, out + done);
-    done += step;
-  }
-  return crc;
+  if (entry.kind != EntryKind::kRecords || entry.sealed) return CopyPayload(entry.payload_view(), out);
+  return SealAndCopyPayload(entry.payload.get(), entry.payload_bytes, entry.payload_begin(), out);
 }
 
 // A full disk is the one thing that may get better by waiting.
@@ -316,8 +305,9 @@ void SegmentWriter::KeepTail(uint64_t offset, size_t bytes) {
 }
 
 void SegmentWriter::Reserve(size_t bytes) {
-  if (bytes + 2 * common::kBlockBytes <= blocks_.size() || blocks_.size() == kLargeBufferBytes) return;
-  common::BlockBuffer larger(kLargeBufferBytes);
+  const size_t wanted = std::min<size_t>(bytes + 2 * common::kBlockBytes, kMostBufferBytes);
+  if (wanted <= blocks_.size()) return;
+  common::BlockBuffer larger((wanted + kBufferStepBytes - 1) / kBufferStepBytes * kBufferStepBytes);
   std::copy_n(blocks_.data(), common::kBlockBytes, larger.data());
   blocks_ = std::move(larger);
 }
