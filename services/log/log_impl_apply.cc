@@ -52,7 +52,7 @@ void LogImpl::ApplyEntry(const Entry& entry) {
     // It was verified when it was read from a file, or never left memory.
     FULMAR_CHECK(SplitRecords(entry.payload_view(), entry.record_count, views_));
     for (const RecordView& view : views_)
-      records_.push_back({view.type, {entry.payload_begin().value + view.offset}, entry.Share(view.body)});
+      records_.push_back({view.type, {entry.payload_begin().value + view.offset}, {nullptr, view.body}});
   } else if (entry.kind == EntryKind::kConfChange) {
     ApplyMembers(entry.index, entry.payload_view());
   }
@@ -67,7 +67,6 @@ void LogImpl::ApplyEntry(const Entry& entry) {
                     .time = absl::FromUnixMillis(entry.time_ms),
                     .records = records_});
   }
-  records_.clear();  // lets go of the payload
 
   if (entry.kind == EntryKind::kTermStart && role_ == RaftRole::kLeader && entry.term == state_.term) {
     announced_term_ = entry.term;

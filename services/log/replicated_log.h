@@ -48,7 +48,7 @@ struct RecordRun {
 struct AppliedRecord {
   RecordType type;
   LogPosition position;
-  common::SharedBytes body;
+  common::SharedBytes body;  // in Apply(), valid only during the call: it holds no reference, which would cost two atomic operations
 };
 
 // One committed and durable Raft entry: the records that were appended together.
