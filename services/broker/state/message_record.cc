@@ -4,7 +4,7 @@
 #include <array>
 #include <bit>
 #include <cstring>
-#include <tuple>
+#include <utility>
 
 #include "absl/strings/str_cat.h"
 #include "sodium/crypto_shorthash.h"
@@ -43,58 +43,67 @@ auto PartsOf(View& message) {
   return std::array{&message.message_id, &message.tag, &message.system, &message.user, &message.body, &message.origin_topic, &message.origin_id};
 }
 
+// Out of line, so that the texts cost a valid record nothing.
+template <class... Words>
+[[gnu::cold, gnu::noinline]] absl::StatusOr<MessageView> BadMessageRecord(Words... words) {
+  return absl::DataLossError(absl::StrCat("message record ", words...));
+}
+
 }  // namespace
 
 absl::StatusOr<MessageView> ParseMessageRecord(std::string_view record) {
-  if (record.size() < kMessageHeaderBytes)
-    return absl::DataLossError(absl::StrCat("message record of ", record.size(), " bytes is shorter than its header of ", kMessageHeaderBytes));
+  if (record.size() < kMessageHeaderBytes) return BadMessageRecord("of ", record.size(), " bytes is shorter than its header of ", kMessageHeaderBytes);
   if (const auto version = Load<uint8_t>(record, 0); version != kRecordVersion)
-    return absl::DataLossError(absl::StrCat("message record has version ", version, ", this program knows ", kRecordVersion));
+    return BadMessageRecord("has version ", version, ", this program knows ", kRecordVersion);
 
-  MessageView message;
-  message.type = Load<uint8_t>(record, kTypeAt);
-  message.topic_id = Load<uint32_t>(record, kTopicIdAt);
-  message.queue = Load<int32_t>(record, kQueueAt);
-  message.tag_hash = Load<uint32_t>(record, kTagHashAt);
-  message.offset = Load<int64_t>(record, kOffsetAt);
-  message.store_time_ms = Load<int64_t>(record, kStoreTimeAt);
-  message.born_time_ms = Load<int64_t>(record, kBornTimeAt);
-
+  const auto size_of = [record](size_t part) -> size_t { return Load<uint32_t>(record, kSizesAt + part * sizeof(uint32_t)); };
   size_t at = kMessageHeaderBytes;
-  size_t size_at = kSizesAt;
-  const auto take = [&](std::string_view& part) __attribute__((always_inline)) {
-    const size_t size = Load<uint32_t>(record, size_at);
-    if (size > record.size() - at) return false;
-    part = {record.data() + at, size};
-    at += size;
-    size_at += sizeof(uint32_t);
-    return true;
-  };
-  // Not a loop: so the compiler need not clear the view first, and copy it afterwards.
-  if (!std::apply([&](auto*... parts) { return (take(*parts) && ...); }, PartsOf(message)))
-    return absl::DataLossError(absl::StrCat("message record of ", record.size(), " bytes has a part of ", Load<uint32_t>(record, size_at), " bytes at ", at));
+  for (size_t part = 0; part < kParts; at += size_of(part++)) {
+    if (size_of(part) > record.size() - at) return BadMessageRecord("of ", record.size(), " bytes has a part of ", size_of(part), " bytes at ", at);
+  }
   const auto flags = Load<uint16_t>(record, kFlagsAt);
-  if ((flags & ~(kHasDedupKey | kHasGroup | kHasSender)) != 0) return absl::DataLossError(absl::StrCat("message record has flags ", flags, ", which this program does not know"));
+  if ((flags & ~(kHasDedupKey | kHasGroup | kHasSender)) != 0) return BadMessageRecord("has flags ", flags, ", which this program does not know");
+  uint64_t group_hash = 0, sender = 0;
+  std::string_view dedup_key;
   if ((flags & kHasGroup) != 0) {
-    if (record.size() - at < sizeof message.group_hash) return absl::DataLossError(absl::StrCat("message record of ", record.size(), " bytes lacks its message group"));
-    message.group_hash = Load<uint64_t>(record, at);
-    if (message.group_hash == 0) return absl::DataLossError("message record has a message group without a hash");
-    at += sizeof message.group_hash;
+    if (record.size() - at < sizeof group_hash) return BadMessageRecord("of ", record.size(), " bytes lacks its message group");
+    group_hash = Load<uint64_t>(record, at);
+    if (group_hash == 0) return BadMessageRecord("has a message group without a hash");
+    at += sizeof group_hash;
   }
   if ((flags & kHasSender) != 0) {
-    if (record.size() - at < sizeof message.sender) return absl::DataLossError(absl::StrCat("message record of ", record.size(), " bytes lacks its sender"));
-    message.sender = Load<uint64_t>(record, at);
-    if (message.sender == 0) return absl::DataLossError("message record has a sender without a hash");
-    at += sizeof message.sender;
+    if (record.size() - at < sizeof sender) return BadMessageRecord("of ", record.size(), " bytes lacks its sender");
+    sender = Load<uint64_t>(record, at);
+    if (sender == 0) return BadMessageRecord("has a sender without a hash");
+    at += sizeof sender;
   }
   if ((flags & kHasDedupKey) != 0) {
-    if (record.size() - at < kDedupKeyBytes) return absl::DataLossError(absl::StrCat("message record of ", record.size(), " bytes lacks its dedup key"));
-    message.dedup_key = record.substr(at, kDedupKeyBytes);
+    if (record.size() - at < kDedupKeyBytes) return BadMessageRecord("of ", record.size(), " bytes lacks its dedup key");
+    dedup_key = record.substr(at, kDedupKeyBytes);
     at += kDedupKeyBytes;
   }
-  if (at != record.size())
-    return absl::DataLossError(absl::StrCat("message record of ", record.size(), " bytes has parts of ", at, " bytes"));
-  return message;
+  if (at != record.size()) return BadMessageRecord("of ", record.size(), " bytes has parts of ", at, " bytes");
+
+  const char* next = record.data() + kMessageHeaderBytes;
+  const auto take = [&](size_t part) { return std::string_view(std::exchange(next, next + size_of(part)), size_of(part)); };
+  // All fields at once, so that the compiler need not clear the view first.
+  return MessageView{.type = Load<uint8_t>(record, kTypeAt),
+                     .topic_id = Load<uint32_t>(record, kTopicIdAt),
+                     .queue = Load<int32_t>(record, kQueueAt),
+                     .tag_hash = Load<uint32_t>(record, kTagHashAt),
+                     .offset = Load<int64_t>(record, kOffsetAt),
+                     .store_time_ms = Load<int64_t>(record, kStoreTimeAt),
+                     .born_time_ms = Load<int64_t>(record, kBornTimeAt),
+                     .message_id = take(0),
+                     .tag = take(1),
+                     .system = take(2),
+                     .user = take(3),
+                     .body = take(4),
+                     .origin_topic = take(5),
+                     .origin_id = take(6),
+                     .dedup_key = dedup_key,
+                     .group_hash = group_hash,
+                     .sender = sender};
 }
 
 void AppendMessageRecord(const MessageView& message, std::string& out) {

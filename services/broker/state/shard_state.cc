@@ -6,6 +6,7 @@
 #include "services/broker/state/lookup_keys.h"
 #include "services/broker/state/message_record.h"
 #include "services/broker/state/records.h"
+#include "services/common/prefetch.h"
 #include "services/common/status.h"
 
 namespace fulmar::broker {
@@ -18,10 +19,13 @@ ShardState::ProgressId IdOf(const index::QueueProgress& progress) {
 }
 
 // Another thread has written the entry, and bodies lie between the parts of it that are read here: header, id and properties.
-void PrefetchHead(std::string_view body) {
-  constexpr size_t kHeadBytes = 256, kCacheLineBytes = 64;
-  for (size_t at = 0; at < std::min(body.size(), kHeadBytes); at += kCacheLineBytes) __builtin_prefetch(body.data() + at);
+// The hash of a message group comes after the body.
+[[gnu::always_inline]] inline void PrefetchEnds(std::string_view record) {
+  constexpr size_t kHeadBytes = 320;
+  common::Prefetch(record.substr(0, kHeadBytes));
+  if (record.size() > kHeadBytes) common::Prefetch(record.substr(record.size() - sizeof(uint64_t)));
 }
+constexpr size_t kPrefetchedRecords = 4;
 
 }  // namespace
 
@@ -91,7 +95,7 @@ void ShardState::Apply(const log::AppliedEntry& entry, Changes& changes) {
   new_dedup_.clear();
   last_queue_ = nullptr;
   for (size_t i = 0; i < entry.records.size(); ++i) {
-    if (i + 2 < entry.records.size()) PrefetchHead(entry.records[i + 2].body.view());
+    if (i + kPrefetchedRecords < entry.records.size()) PrefetchEnds(entry.records[i + kPrefetchedRecords].body.view());
     const log::AppliedRecord& record = entry.records[i];
     if (const absl::Status applied = ApplyRecord(record, changes); !applied.ok()) {
       // Its checksum fits, so it is what was written: by a newer version, or by a mistake. To go on would only make the index wrong.
