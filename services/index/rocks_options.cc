@@ -72,6 +72,8 @@ rocksdb::Options MakeRocksOptions(const RocksKvOptions& options) {
   rocks.max_background_jobs = 2;
   rocks.avoid_unnecessary_blocking_io = true;  // old files are deleted in the background, not by an iterator's end
   rocks.compression = BestCompression();
+  // The few files of level 0 are soon merged or trimmed, and much in them is hashes, which do not shrink.
+  rocks.compression_per_level = {rocksdb::kNoCompression, rocks.compression};
   rocks.level_compaction_dynamic_level_bytes = true;
   // Each merges all of the next level, since every memtable holds entries of all queues: half as many take a third off their CPU.
   rocks.level0_file_num_compaction_trigger = 8;
