@@ -61,7 +61,9 @@ struct QueueProgress {
   // sequence: `acked` is done now, `in_flight` is out, `open` neither.
   uint64_t changes_since = 0;
   bool replaces_changes = false;      // a whole copy: changes of lower sequence are kept, too, and can go
-  std::vector<MemberWish> members;    // of the topic's first queue, in whole copies, and only where they do not all ask for the same
+  // What the members ask for, if they differ: only in whole copies of the topic's first queue. In copies and changes of any queue, entries of
+  // kind SQL with `#OFFSET` say where the group goes back to if the log loses its dead letters or retries (docs/formats.md).
+  std::vector<MemberWish> members;
   friend bool operator==(const QueueProgress&, const QueueProgress&) = default;
 };
 
