@@ -55,6 +55,7 @@ void Fill(Message& message, int depth = 0) {
     if (const auto* const choice = field->real_containing_oneof(); choice != nullptr && choice->field(0) != field) continue;
     if (field->cpp_type() == FieldDescriptor::CPPTYPE_STRING && !field->is_repeated() && (field->name() == "name" || field->name() == "group"))
       reflection->SetString(&message, field, name);
+    if (field->file()->package() == "fulmar.stream.v1" && field->name() == "topic") reflection->SetString(&message, field, name);
     if (field->cpp_type() != FieldDescriptor::CPPTYPE_MESSAGE || field->is_map() || depth > 4) continue;
     Fill(field->is_repeated() ? *reflection->AddMessage(&message, field) : *reflection->MutableMessage(&message, field), depth + 1);
   }
