@@ -29,6 +29,7 @@ class IndexedGroups final : public MessageGroups {
   void ForEachOf(uint64_t group, int64_t from, int64_t end, absl::FunctionRef<bool(int64_t)> visit) override {
     index_.ForEachOfGroup(queue_.id, group, from, end, visit);
   }
+  uint64_t edits() const override { return queue_.edits; }
 
  private:
   const index::QueueIndex& index_;
@@ -38,6 +39,12 @@ class IndexedGroups final : public MessageGroups {
 std::unique_ptr<GroupQueue> MakeProgress(int64_t cursor, MessageGroups* groups) {
   if (groups != nullptr) return std::make_unique<OrderedQueue>(cursor, *groups);
   return std::make_unique<GroupQueue>(cursor);
+}
+
+// An ordered group goes back and forth between its front and the messages that wait below it.
+bool HasOlderToTake(SubscribedQueue& queue) {
+  const OrderedQueue* const order = queue.progress.ordered();
+  return order != nullptr && order->waiting() > 0 && order->cursor() <= queue.window.back().offset;
 }
 
 }  // namespace
@@ -411,7 +418,7 @@ void Consumers::Clear() {
 
 absl::StatusOr<const index::QueueEntry*> Consumers::Entry(SubscribedQueue& queue, int64_t offset) {
   if (const index::QueueEntry* recent = queue.queue.recent.Find(offset); recent != nullptr) {
-    if (!queue.window.empty()) queue.window = std::vector<index::QueueEntry>();  // with its memory
+    if (!queue.window.empty() && !HasOlderToTake(queue)) queue.window = std::vector<index::QueueEntry>();  // with its memory
     return recent;
   }
   if (std::exchange(queue.window_edits, queue.queue.edits) != queue.queue.edits) queue.window.clear();

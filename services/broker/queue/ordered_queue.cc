@@ -10,6 +10,8 @@ namespace {
 constexpr int64_t kMaxAhead = 200'000;
 // Messages above the cursor of a concurrent group that are looked up, each in the index, when it becomes an ordered one: some 0.1 s.
 constexpr int64_t kMostTakenOver = 10'000;
+// With more lines, only those that move keep upcoming offsets. So lines that are blocked from the start add at most 1,024 * 256 bytes.
+constexpr size_t kFewLines = 1024;
 
 }  // namespace
 
@@ -43,6 +45,8 @@ bool OrderedQueue::Pass(uint64_t group) {
   const uint64_t id = LineOf(group, offset);
   const auto [it, free] = lines_.try_emplace(id);
   Line& line = it->second;
+  const bool knows_all = std::ssize(line.upcoming) + 1 == line.behind;
+  if (knows_all && line.upcoming.size() < max_upcoming_ && lines_.size() <= kFewLines) AddUpcoming(line, offset);
   ++line.behind;
   ++waiting_;
   if (line.waiting == kNone) line.waiting = offset;
@@ -64,6 +68,7 @@ bool OrderedQueue::PassUpTo(int64_t end) {
 std::optional<int64_t> OrderedQueue::NextBehind(int64_t taken) {
   const Flight* flight = Find(taken);
   if (flight == nullptr || flight->group == 0) return std::nullopt;
+  followed_ = flight->group;
   const Line& line = lines_.find(flight->group)->second;
   for (auto it = std::upper_bound(line.flights.begin(), line.flights.end(), taken); it != line.flights.end() && *it < line.waiting; ++it) {
     const Flight& next = *flights_.Find(*it);
@@ -94,7 +99,8 @@ uint32_t OrderedQueue::Hold(int64_t offset) {
     return GroupQueue::Hold(offset);
   }
   if (IsLineless(offset)) return GroupQueue::Hold(offset);
-  const std::optional<uint64_t> id = FindLine(offset);
+  std::optional<uint64_t> id = std::exchange(followed_, std::nullopt);
+  if (const auto line = id ? lines_.find(*id) : lines_.end(); line == lines_.end() || line->second.waiting != offset) id = FindLine(offset);
   if (!id) return ++last_hold_;  // done: nothing is held
   if (Find(offset) == nullptr) AddFlight(*id, lines_.find(*id)->second, offset);
   const uint32_t hold = GroupQueue::Hold(offset);
@@ -151,6 +157,7 @@ void OrderedQueue::SkipGap(int64_t begin, int64_t end) {
     next_new_ = front();
     return;
   }
+  followed_.reset();  // without an entry, a message must not become a flight behind others: Restore() could not find its line
   Hold(begin);  // so that it is done for good, also behind others
   MarkDone(begin);
 }
@@ -199,17 +206,32 @@ void OrderedQueue::OnReady(int64_t offset, bool ready) {
 void OrderedQueue::StopWaiting(uint64_t id, Line& line, int64_t offset) {
   --line.behind;
   --waiting_;
+  if (line.waiting != offset || line.behind == 0) line.upcoming.clear();
   if (line.waiting != offset) return;
-  line.waiting = kNone;
-  if (line.behind == 0) return;
-  groups_.ForEachOf(id, offset + 1, front(), [&](int64_t next) {
-    if (std::binary_search(line.flights.begin(), line.flights.end(), next)) return true;
-    line.waiting = next;
-    return false;
-  });
+  line.waiting = line.behind == 0 ? kNone : PopUpcoming(id, line);
   if (line.waiting != kNone) return;
   waiting_ -= line.behind;  // retention was faster
   line.behind = 0;
+}
+
+void OrderedQueue::AddUpcoming(Line& line, int64_t offset) {
+  if (line.upcoming.empty()) line.upcoming_edits = groups_.edits();
+  line.upcoming.push_back(offset);
+}
+
+int64_t OrderedQueue::PopUpcoming(uint64_t id, Line& line) {
+  if (line.upcoming_edits != groups_.edits()) line.upcoming.clear();
+  if (line.upcoming.empty()) {
+    groups_.ForEachOf(id, line.waiting + 1, front(), [&](int64_t offset) {
+      if (std::binary_search(line.flights.begin(), line.flights.end(), offset)) return true;
+      AddUpcoming(line, offset);
+      return line.upcoming.size() < max_upcoming_ && std::ssize(line.upcoming) < line.behind;
+    });
+  }
+  if (line.upcoming.empty()) return kNone;
+  const int64_t next = line.upcoming.front();
+  line.upcoming.erase(line.upcoming.begin());
+  return next;
 }
 
 // A new flight is held and belongs to nobody yet.
@@ -238,11 +260,12 @@ void OrderedQueue::Settle(uint64_t id) {
   }
   if (head == kNone) {
     lines_.erase(it);
+    if (lines_.size() < lines_.capacity() / 16) lines_.rehash(0);  // it does not shrink by itself
     return;
   }
   const bool changed = line.head != head;
   line.head = head;
-  heads_[head] = id;
+  if (changed) heads_.insert_or_assign(heads_.end(), head, id);
   const Flight* flight = Find(head);
   if (flight == nullptr) {
     waiting_heads_.insert(head);
@@ -285,6 +308,7 @@ int64_t OrderedQueue::MoveUp(int64_t to) {
       line.behind -= gone;
       waiting_ -= gone;
       line.waiting = next;
+      line.upcoming.clear();
     }
     while (!line.flights.empty() && line.flights.front() < to) {
       if (!flights_.Find(line.flights.front())->acked) ++lost;
@@ -394,13 +418,15 @@ void OrderedQueue::Restore(const index::QueueProgress& progress, const RestoreTi
   }
   std::vector<uint64_t> ids;
   ids.reserve(lines_.size());
-  for (auto& [id, line] : lines_) {
-    ids.push_back(id);
+  for (const auto& [id, line] : lines_) ids.push_back(id);
+  std::sort(ids.begin(), ids.end());
+  for (const uint64_t id : ids) {
+    Line& line = lines_.find(id)->second;
     const int64_t from = std::min(line.waiting, line.flights.empty() ? kNone : line.flights.front()) + 1;
-    groups_.ForEachOf(id, from, front(), [&, &its = line](int64_t offset) {
-      if (std::binary_search(its.flights.begin(), its.flights.end(), offset)) return true;
-      if (its.waiting == kNone) its.waiting = offset;
-      ++its.behind;
+    groups_.ForEachOf(id, from, front(), [&](int64_t offset) {
+      if (std::binary_search(line.flights.begin(), line.flights.end(), offset)) return true;
+      if (line.waiting == kNone) line.waiting = offset;
+      ++line.behind;
       ++waiting_;
       return true;
     });

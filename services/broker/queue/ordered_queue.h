@@ -1,6 +1,7 @@
 #ifndef FULMAR_BROKER_QUEUE_ORDERED_QUEUE_H_
 #define FULMAR_BROKER_QUEUE_ORDERED_QUEUE_H_
 
+#include <cstddef>
 #include <cstdint>
 #include <optional>
 #include <utility>
@@ -8,6 +9,7 @@
 
 #include "absl/container/btree_map.h"
 #include "absl/container/btree_set.h"
+#include "absl/container/flat_hash_map.h"
 #include "absl/container/inlined_vector.h"
 #include "absl/functional/function_ref.h"
 #include "absl/status/statusor.h"
@@ -24,6 +26,8 @@ class MessageGroups {
   virtual absl::StatusOr<uint64_t> GroupOf(int64_t offset) = 0;
   // Messages of `group` in [from, end), ascending, until `visit` says false.
   virtual void ForEachOf(uint64_t group, int64_t from, int64_t end, absl::FunctionRef<bool(int64_t offset)> visit) = 0;
+  // Grows when messages come or go anywhere but at the queue's ends. Earlier answers may then be out of date.
+  virtual uint64_t edits() const { return 0; }
 };
 
 // What one ordered consumer group knows about one queue. Acknowledgements count in the order of each message group, so that the done part
@@ -31,7 +35,7 @@ class MessageGroups {
 //
 //   front     everything below it was looked at; nothing above it was touched
 //   lines     the message groups that have something below the front which is not done; of every other group all of it is done.
-//             Of a line: its messages in flight, the first one that waits (the later ones are found in the index), how many wait.
+//             Of a line: its messages in flight, the first few that wait (the later ones are found in the index), how many wait.
 //
 //   line g:    done done │ flight flight │ waiting · · · waiting │ front
 //                        └ head: the first that is not done
@@ -42,7 +46,9 @@ class MessageGroups {
 // Borrows: the message groups. Otherwise as GroupQueue.
 class OrderedQueue final : public GroupQueue {
  public:
-  OrderedQueue(int64_t cursor, MessageGroups& groups) : GroupQueue(cursor), groups_(groups) {}
+  // A seek in the index costs about 10 µs, so a line keeps the offsets of up to `max_upcoming` messages that wait.
+  OrderedQueue(int64_t cursor, MessageGroups& groups, size_t max_upcoming = 32)
+      : GroupQueue(cursor), groups_(groups), max_upcoming_(max_upcoming) {}
   OrderedQueue* ordered() override { return this; }
 
   // ---- taking
@@ -97,8 +103,11 @@ class OrderedQueue final : public GroupQueue {
     int64_t waiting = kNone;                  // the first that is neither done nor in flight
     int64_t behind = 0;                       // how many are so, below the front
     int64_t head = kNone;
+    // The next ones that wait after `waiting`, ascending, with none left out. It only saves seeks, and may be cleared at any time.
+    std::vector<int64_t> upcoming;
+    uint64_t upcoming_edits = 0;  // MessageGroups::edits() when `upcoming` was begun
   };
-  using Lines = absl::btree_map<uint64_t, Line>;
+  using Lines = absl::flat_hash_map<uint64_t, Line>;  // nothing may depend on its order
 
   static std::optional<int64_t> First(const absl::btree_set<int64_t>& offsets) {
     return offsets.empty() ? std::nullopt : std::optional<int64_t>(*offsets.begin());
@@ -116,13 +125,18 @@ class OrderedQueue final : public GroupQueue {
   void BeginAsConcurrent(const index::QueueProgress& progress, absl::FunctionRef<void(const index::InFlight&, Flight&)> add);
   // Takes the first waiting message of the line (or, with its offset, another one) out of those that wait.
   void StopWaiting(uint64_t id, Line& line, int64_t offset);
+  void AddUpcoming(Line& line, int64_t offset);
+  // Returns the message that waits next after `line.waiting`, or kNone if the index has none.
+  int64_t PopUpcoming(uint64_t id, Line& line);
   Flight& AddFlight(uint64_t id, Line& line, int64_t offset);
   void RemoveFlight(Line& line, int64_t offset);
   // Sets the head anew; the line goes when nothing is left of it.
   void Settle(uint64_t id);
 
   MessageGroups& groups_;
+  const size_t max_upcoming_;
   Lines lines_;
+  std::optional<uint64_t> followed_;  // the line of the last NextBehind(), which saves Hold() a look-up in the index
   absl::btree_map<int64_t, uint64_t> heads_;
   absl::btree_set<int64_t> ready_heads_, waiting_heads_;
   std::vector<int64_t> new_heads_;

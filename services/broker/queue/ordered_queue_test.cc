@@ -34,6 +34,12 @@ class OrderedQueueTest : public testing::Test {
     queue.Hold(offset);
     taken.push_back(offset);
   }
+  // The first message is out, and the front has passed all the others, which are of its group.
+  void HaveLineOf(size_t messages) {
+    Have(std::vector<uint64_t>(messages, 1));
+    ASSERT_EQ(Take(1).size(), 1u);
+    ASSERT_TRUE(Take(1).empty());
+  }
   void Pass(int64_t ms) {
     now += ms;
     queue.OnTime(now, [](int64_t, const Flight&) { return std::nullopt; });
@@ -93,6 +99,46 @@ TEST_F(OrderedQueueTest, RetentionTakesTheBeginningOfALine) {
   EXPECT_EQ(queue.Lag(6), 3);
   EXPECT_EQ(queue.cursor(), 3);
   EXPECT_THAT(Take(9), ElementsAre(3, 5));
+}
+
+TEST_F(OrderedQueueTest, AShortLineNeedsNoSeekHoweverLongItLasts) {
+  HaveLineOf(20);
+  for (int64_t offset = 0; offset < 1000; ++offset) {
+    groups.of.push_back(1);
+    ASSERT_THAT(Take(1), IsEmpty());
+    queue.MarkDone(offset);
+    ASSERT_THAT(Take(1), ElementsAre(offset + 1));
+  }
+  EXPECT_EQ(groups.seeks, 0);
+}
+
+TEST_F(OrderedQueueTest, ALongLineNeedsOneSeekForManyMessagesAndNewOnesDoNotOvertake) {
+  HaveLineOf(100);
+  for (int64_t offset = 0; offset < 1000; ++offset) {
+    groups.of.push_back(1);
+    ASSERT_THAT(Take(1), IsEmpty());
+    queue.MarkDone(offset);
+    ASSERT_THAT(Take(1), ElementsAre(offset + 1));
+  }
+  EXPECT_LE(groups.seeks, 1000 / 32);
+}
+
+TEST_F(OrderedQueueTest, WhatCompactionRemovesFromALineIsNotOffered) {
+  HaveLineOf(6);
+  groups.compacted = {2, 4};
+  groups.of.push_back(1);
+  EXPECT_THAT(Take(1), IsEmpty());
+  queue.MarkDone(0);
+  EXPECT_THAT(Take(9), ElementsAre(1, 3, 5, 6));
+  EXPECT_EQ(queue.waiting(), 0);
+}
+
+TEST_F(OrderedQueueTest, ARemovedMessageDoesNotBecomeAFlightBehindOthers) {
+  HaveLineOf(3);
+  groups.compacted = {1};
+  ASSERT_EQ(queue.NextBehind(0), 1);
+  queue.SkipGap(1, 2);
+  EXPECT_EQ(queue.Find(1), nullptr);
 }
 
 // Goal: memory follows the message groups in flight, not the messages that wait behind them, and other groups flow on past all of these.

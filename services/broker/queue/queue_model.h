@@ -3,6 +3,7 @@
 
 #include <algorithm>
 #include <cstdint>
+#include <set>
 #include <vector>
 
 #include "absl/types/span.h"
@@ -15,16 +16,20 @@ namespace fulmar::broker {
 class ListedGroups final : public MessageGroups {
  public:
   absl::StatusOr<uint64_t> GroupOf(int64_t offset) override {
-    if (offset < min) return absl::NotFoundError("removed");
+    if (offset < min || compacted.contains(offset)) return absl::NotFoundError("removed");
     return of[static_cast<size_t>(offset)];
   }
   void ForEachOf(uint64_t group, int64_t from, int64_t end, absl::FunctionRef<bool(int64_t)> visit) override {
+    ++seeks;
     for (int64_t i = std::max(from, min); i < end; ++i) {
-      if (of[static_cast<size_t>(i)] == group && !visit(i)) return;
+      if (of[static_cast<size_t>(i)] == group && !compacted.contains(i) && !visit(i)) return;
     }
   }
+  uint64_t edits() const override { return compacted.size(); }
   std::vector<uint64_t> of;
+  std::set<int64_t> compacted;
   int64_t min = 0;
+  int64_t seeks = 0;
 };
 
 // What one consumer group must know of one queue, said as simply as possible: one fate per message, everything by looking at all of them.

@@ -54,7 +54,8 @@ class Pair {
  private:
   uint64_t Below(uint64_t bound) { return random_() % bound; }
   std::unique_ptr<GroupQueue> NewQueue() {
-    if (in_order_) return std::make_unique<OrderedQueue>(0, groups_);
+    // Lines are short here. With small limits, they too go back and forth between their memory and the index.
+    if (in_order_) return std::make_unique<OrderedQueue>(0, groups_, /*max_upcoming=*/Below(4) == 0 ? kMessages : Below(5));
     return std::make_unique<GroupQueue>(0);
   }
   QueueModel::Message& Of(size_t i) { return model_.messages[i]; }
