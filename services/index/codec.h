@@ -84,10 +84,14 @@ class ByteReader {
 absl::Time TimeFromMicros(int64_t micros);  // what ToUnixMicros gave, infinities too
 
 inline void AppendBigEndian32(std::string& out, uint32_t value) {
-  for (int shift = 24; shift >= 0; shift -= 8) out.push_back(static_cast<char>(value >> shift));
+  char bytes[sizeof value];
+  for (size_t i = 0; i < sizeof value; ++i) bytes[i] = static_cast<char>(value >> (24 - 8 * i));
+  out.append(bytes, sizeof bytes);
 }
 inline void AppendBigEndian64(std::string& out, uint64_t value) {
-  for (int shift = 56; shift >= 0; shift -= 8) out.push_back(static_cast<char>(value >> shift));
+  char bytes[sizeof value];
+  for (size_t i = 0; i < sizeof value; ++i) bytes[i] = static_cast<char>(value >> (56 - 8 * i));
+  out.append(bytes, sizeof bytes);
 }
 // `bytes` holds at least 4 (8) bytes.
 uint32_t ReadBigEndian32(std::string_view bytes);

@@ -29,6 +29,8 @@ class QueuePrefix : public rocksdb::SliceTransform {
   // Each kind has one length, which range deletions rely on (rocks_kv.cc).
   static size_t PrefixBytes(const rocksdb::Slice& key) {
     if (key.size() == kQueueEntryKeyBytes && key[0] == kQueueEntryKind) return kQueueEntryPrefixBytes;
+    // Message groups share a hint by the first byte of their hash: a hint takes 300 bytes, and each message may have a new group.
+    if (key.size() == kQueueEntryKeyBytes + sizeof(uint64_t) && key[0] == 'o') return kQueueEntryPrefixBytes + 1;
     if (key == kAppliedKey || (key.size() == kQueueEntryPrefixBytes && key[0] == 'c')) return key.size();
     return key.size() == 2 + sizeof(uint64_t) && key.starts_with("mo") ? 2 : 0;
   }
