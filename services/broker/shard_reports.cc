@@ -171,6 +171,9 @@ void ShardImpl::Status(Done<ShardStatus> done) {
     if (status.health.ok() && !context_.conflicts.empty())
       status.health = absl::FailedPreconditionError(context_.conflicts.begin()->second);
     status.replicas = log_->Replicas();
+    status.index_format = context_.state.index_format();
+    if (status.index_format < context_.options.index_format)
+      status.index_format_refused_for = status.replicas.older_replica.value_or(0);
     status.following = phase_ != Phase::kDamaged && status.replicas.following;
     status.term = context_.term;
     status.log_identity = context_.state.log_identity();

@@ -45,6 +45,10 @@ class AnyVersion(Server):
     def await_event(self, name):
         return until(lambda: self.logged(name), FILL_SECONDS, f"{name} in {self.log}")
 
+    def await_shown(self, index_format, blocking_replica=0):
+        wanted = {f"fulmar_index_format {index_format}", f"fulmar_index_format_blocking_replica {blocking_replica}"}
+        until(lambda: wanted <= set(self.http("/metrics")[1].splitlines()), FILL_SECONDS, f"the metrics {wanted}")
+
     def check_opened(self, index_format):
         same([event["format"] for event in self.logged("index_opened")], [index_format], "the format")
         same(self.logged(REBUILT), [])
@@ -132,7 +136,7 @@ def _(context):
         server.restart(index_format=2).await_event("index_format_raised")
         messages.add_and_check()
         if converted:
-            server.restart(index_format=1)
+            server.restart(index_format=1).await_shown(1)
         same(len(server.restart(old).logged(REBUILT)), 0 if converted else 1, "rebuilds")
         messages.add_and_check()
 
@@ -167,10 +171,15 @@ def _(context):
     for broker in cluster.brokers[:2]:
         until(lambda broker=broker: "replica 3 has not said that it takes format 2" in broker.text(), 30, "it says why")
         same(broker.logged("index_format_raised"), [])
+        broker.await_shown(1, blocking_replica=3)
+    until(lambda: cluster.registry.run_ctl("cluster", "status").returncode == 0, FILL_SECONDS, "it is healthy")
+    cluster.restart(1).await_shown(1)  # with `auto`, nothing is refused
+    cluster.restart(1, index_format=2)
 
     cluster.restart(2, index_format=2)
     for broker in cluster.brokers:
         broker.await_event("index_format_raised")
+        broker.await_shown(2)
     messages.add_and_check()
 
 
