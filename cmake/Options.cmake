@@ -59,6 +59,10 @@ list(PREPEND CMAKE_CXX_COMPILER_LAUNCHER env GLIBC_TUNABLES=glibc.malloc.hugetlb
 # With -fPIC alone, gcc inlines no function that a shared library could replace, which is every one that is not inline or local.
 if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND NOT FULMAR_SANITIZE)
   add_compile_options(-fno-semantic-interposition)
+  # Otherwise it clears every struct above 80 bytes with `rep stos`, which is slow to start.
+  if(CMAKE_SYSTEM_PROCESSOR STREQUAL "x86_64")
+    add_compile_options(-mstringop-strategy=libcall)
+  endif()
 endif()
 
 if(FULMAR_SANITIZE)

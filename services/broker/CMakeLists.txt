@@ -1,8 +1,3 @@
-# Otherwise gcc clears each struct of a message with `rep stos`, which is slow to start.
-if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND CMAKE_SYSTEM_PROCESSOR STREQUAL "x86_64" AND NOT FULMAR_SANITIZE)
-  add_compile_options(-mstringop-strategy=libcall)
-endif()
-
 # The core: no gRPC, no protobuf.
 add_subdirectory(state)
 add_subdirectory(queue)
