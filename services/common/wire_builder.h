@@ -5,45 +5,64 @@
 #include <cstddef>
 #include <cstdint>
 #include <cstring>
+#include <memory>
 #include <string>
 #include <string_view>
 #include <utility>
 
+#include "services/common/bytes.h"
 #include "services/common/wire_writer.h"
 
 namespace fulmar::wire {
 
 // Writes the same bytes as Writer, for code that runs for each message. It owns its buffer, so a field costs one check
-// for room and a few stores through a pointer. The buffer grows when it must.
+// for room and a few stores through a pointer. The buffer grows when it must, and is never filled with zeros.
 class Builder {
  public:
-  explicit Builder(size_t expected_bytes = 0) : buffer_(expected_bytes, '\0') {}
+  explicit Builder(size_t expected_bytes = 0) {
+    if (expected_bytes > 0) Grow(expected_bytes);
+  }
+  // Begins in `buffer`, which has room for so many bytes.
+  Builder(std::shared_ptr<char[]> buffer, size_t room) : buffer_(std::move(buffer)), room_(room) {}
+  Builder(Builder&& other) noexcept { *this = std::move(other); }
+  Builder& operator=(Builder&& other) noexcept {
+    buffer_ = std::move(other.buffer_);
+    room_ = std::exchange(other.room_, 0);
+    size_ = std::exchange(other.size_, 0);
+    return *this;
+  }
 
   size_t size() const { return size_; }
   // Valid until the next change.
-  std::string_view view() const { return {buffer_.data(), size_}; }
+  std::string_view view() const { return {buffer_.get(), size_}; }
+  // The memory that will be written next; only to prefetch it.
+  std::string_view unused() const { return {buffer_.get() + size_, room_ - size_}; }
   // Keeps the memory.
   void Clear() { size_ = 0; }
-  std::string Take() && {
-    buffer_.resize(std::exchange(size_, 0));
-    return std::move(buffer_);
+  // Copies the bytes.
+  std::string Take() && { return std::string(view()); }
+  // Gives the buffer away, without a copy.
+  common::SharedBytes Share() && {
+    const std::string_view bytes = view();
+    room_ = size_ = 0;
+    return {std::move(buffer_), bytes};
   }
 
   // Bytes that are encoded already.
-  void Raw(std::string_view bytes) { EndAt(PutBytes(Room(bytes.size()), bytes)); }
+  [[gnu::always_inline]] void Raw(std::string_view bytes) { EndAt(PutBytes(Room(bytes.size()), bytes)); }
   void Varint(uint64_t value) { EndAt(PutVarint(Room(kMostHeadBytes), value)); }
-  void Number(uint32_t field, int64_t value) {
+  [[gnu::always_inline]] void Number(uint32_t field, int64_t value) {
     EndAt(PutVarint(PutVarint(Room(kMostHeadBytes), field << 3), static_cast<uint64_t>(value)));
   }
-  void NumberIfSet(uint32_t field, int64_t value) {
+  [[gnu::always_inline]] void NumberIfSet(uint32_t field, int64_t value) {
     if (value != 0) Number(field, value);
   }
   // Only tag and length; the caller adds `bytes` bytes.
-  void Head(uint32_t field, size_t bytes) { EndAt(PutHead(Room(kMostHeadBytes), field, bytes)); }
-  void Bytes(uint32_t field, std::string_view bytes) {
+  [[gnu::always_inline]] void Head(uint32_t field, size_t bytes) { EndAt(PutHead(Room(kMostHeadBytes), field, bytes)); }
+  [[gnu::always_inline]] void Bytes(uint32_t field, std::string_view bytes) {
     EndAt(PutBytes(PutHead(Room(kMostHeadBytes + bytes.size()), field, bytes.size()), bytes));
   }
-  void BytesIfSet(uint32_t field, std::string_view bytes) {
+  [[gnu::always_inline]] void BytesIfSet(uint32_t field, std::string_view bytes) {
     if (!bytes.empty()) Bytes(field, bytes);
   }
 
@@ -55,7 +74,7 @@ class Builder {
     fill();
     const size_t bytes = size_ - begin;
     if (bytes >= 0x80) OpenGap(begin, VarintBytes(bytes) - 1);
-    PutVarint(buffer_.data() + begin - 1, bytes);
+    PutVarint(buffer_.get() + begin - 1, bytes);
   }
 
   // A Timestamp or Duration from its parts.
@@ -71,30 +90,35 @@ class Builder {
  private:
   static constexpr size_t kMostHeadBytes = 5 + 10;  // a tag and a varint
 
-  static char* PutVarint(char* at, uint64_t value) {
+  [[gnu::always_inline]] static char* PutVarint(char* at, uint64_t value) {
     for (; value >= 0x80; value >>= 7) *at++ = static_cast<char>(value | 0x80);
     *at++ = static_cast<char>(value);
     return at;
   }
-  static char* PutHead(char* at, uint32_t field, size_t bytes) {
+  [[gnu::always_inline]] static char* PutHead(char* at, uint32_t field, size_t bytes) {
     return PutVarint(PutVarint(at, field << 3 | 2), bytes);
   }
   static char* PutBytes(char* at, std::string_view bytes) { return std::copy(bytes.begin(), bytes.end(), at); }
 
-  char* Room(size_t bytes) {
-    if (buffer_.size() - size_ < bytes) Grow(bytes);
-    return buffer_.data() + size_;
+  [[gnu::always_inline]] char* Room(size_t bytes) {
+    if (room_ - size_ < bytes) Grow(bytes);
+    return buffer_.get() + size_;
   }
-  void EndAt(const char* end) { size_ = static_cast<size_t>(end - buffer_.data()); }
-  [[gnu::noinline]] void Grow(size_t bytes) { buffer_.resize(std::max(size_ + bytes, 2 * buffer_.size())); }
+  void EndAt(const char* end) { size_ = static_cast<size_t>(end - buffer_.get()); }
+  [[gnu::noinline]] void Grow(size_t bytes) {
+    room_ = std::max(size_ + bytes, 2 * room_);
+    std::shared_ptr<char[]> larger = std::make_shared_for_overwrite<char[]>(room_);
+    PutBytes(larger.get(), view());
+    buffer_ = std::move(larger);
+  }
   [[gnu::noinline]] void OpenGap(size_t at, size_t bytes) {
     Room(bytes);
-    std::memmove(buffer_.data() + at + bytes, buffer_.data() + at, size_ - at);
+    std::memmove(buffer_.get() + at + bytes, buffer_.get() + at, size_ - at);
     size_ += bytes;
   }
 
-  std::string buffer_;  // its size is the room
-  size_t size_ = 0;
+  std::shared_ptr<char[]> buffer_;
+  size_t room_ = 0, size_ = 0;
 };
 
 }  // namespace fulmar::wire

@@ -7,6 +7,8 @@
 #include "services/broker/api/delivered_handle.h"
 #include "services/broker/edge/wire_replies.h"
 #include "services/broker/state/message_parts.h"
+#include "services/common/prefetch.h"
+#include "services/common/warm_buffer.h"
 #include "services/v2/call_info.h"
 
 namespace fulmar::broker {
@@ -36,11 +38,16 @@ class DeliveryWriter {
     handle_ = handle;
     parts_ = PartsOfRecord(message.record.view());
     const Shared shared{parts_.store_time_ms, message.queue, message.attempt, invisible};
-    if (shared != encoded_ || !parts_.origin_topic.empty()) Encode(shared);
-    system_bytes_ = parts_.system.size() + shared_.size() - topic_bytes_ + 1 +
+    if (shared != encoded_ || !parts_.origin_topic.empty()) {
+      const size_t topic_bytes = Encode(shared);
+      topic_ = shared_.view().substr(0, topic_bytes);
+      shared_system_ = shared_.view().substr(topic_bytes);
+    }
+    system_bytes_ = parts_.system.size() + shared_system_.size() + 1 +
                     ::fulmar::wire::VarintBytes(static_cast<uint64_t>(message.offset)) +
                     (handle.empty() ? 0 : BytesAsField(handle.size()));
-    message_bytes_ = topic_bytes_ + parts_.user.size() + BytesAsField(system_bytes_) + BytesAsField(parts_.body.size());
+    message_bytes_ =
+        topic_.size() + parts_.user.size() + BytesAsField(system_bytes_) + BytesAsField(parts_.body.size());
     return BytesAsField(message_bytes_);
   }
 
@@ -73,7 +80,8 @@ class DeliveryWriter {
     bool operator==(const Shared&) const = default;
   };
 
-  void Encode(const Shared& shared) {
+  // Returns how many of the bytes in `shared_` are the topic.
+  size_t Encode(const Shared& shared) {
     encoded_ = shared;
     shared_.Clear();
     if (!target_.topic.empty()) {
@@ -82,28 +90,29 @@ class DeliveryWriter {
         shared_.Bytes(2, target_.topic);
       });
     }
-    topic_bytes_ = shared_.size();
+    const size_t topic_bytes = shared_.size();
     shared_.TimeMs(kStoreTime, shared.store_time_ms);
     shared_.BytesIfSet(kStoreHost, target_.store_host);
     shared_.NumberIfSet(kQueue, shared.queue);
     if (shared.invisible > absl::ZeroDuration())
       shared_.TimeMs(kInvisible, absl::ToInt64Milliseconds(shared.invisible));
     shared_.Number(kAttempt, shared.attempt);
-    if (parts_.origin_topic.empty()) return;
+    if (parts_.origin_topic.empty()) return topic_bytes;
     encoded_.reset();  // no other message has this origin
     shared_.Message(kOrigin, [&] {
       shared_.Bytes(1, v2edge::NameWithin(target_.name_space, parts_.origin_topic));
       shared_.Bytes(2, parts_.origin_id);
     });
+    return topic_bytes;
   }
 
   void WriteHead(uint32_t field, Builder& out) const {
     out.Head(field, message_bytes_);
-    out.Raw(shared_.view().substr(0, topic_bytes_));
+    out.Raw(topic_);
     out.Raw(parts_.user);
     out.Head(kSystem, system_bytes_);
     out.Raw(parts_.system);
-    out.Raw(shared_.view().substr(topic_bytes_));
+    out.Raw(shared_system_);
     out.BytesIfSet(kHandle, handle_);
     out.Number(kOffset, message_->offset);
     out.Head(kBody, parts_.body.size());
@@ -112,7 +121,7 @@ class DeliveryWriter {
   const DeliveryTarget& target_;
   std::optional<Shared> encoded_;
   Builder shared_;  // the topic, then the system properties of `encoded_`
-  size_t topic_bytes_ = 0;
+  std::string_view topic_, shared_system_;
 
   const Delivered* message_ = nullptr;
   std::string_view handle_;
@@ -146,14 +155,27 @@ void AddAnswerPart(std::string_view part, ReceiveAnswer& answer, DeliveryWriter:
 }
 
 // When memory is short, the transport refuses larger writes. That is meant for large bodies, not for many small ones.
-void AddAnswerPieces(std::string bytes, ReceiveAnswer& answer) {
+void AddAnswerPieces(const common::SharedBytes& buffer, ReceiveAnswer& answer) {
   constexpr size_t kSmallWriteBytes = 64 << 10;
-  const common::SharedBytes buffer(std::move(bytes));
   for (size_t at = 0; at < buffer.size(); at += kSmallWriteBytes)
     answer.pieces.push_back(buffer.Sub(at, kSmallWriteBytes));
 }
 
+// To be called before `messages[i]` is copied.
+[[gnu::always_inline]] inline void PrefetchAfter(size_t i, std::span<const Delivered> messages,
+                                                 const DeliveryWriter::Builder& out) {
+  constexpr size_t kAhead = 2, kMostBytes = common::kPrefetchBytes;
+  if (i + kAhead >= messages.size()) return;
+  const std::string_view record = messages[i + kAhead].record.view().substr(0, kMostBytes);
+  common::Prefetch(record);
+  if (out.unused().size() > kMostBytes) common::Prefetch(out.unused().substr(kMostBytes, record.size()));
+}
+
 }  // namespace
+
+::fulmar::wire::Builder BuilderForAnswer(size_t expected_bytes) {
+  return {common::WarmBuffer(expected_bytes), expected_bytes};
+}
 
 common::OutBytes EncodeDelivery(uint32_t content_field, const Delivered& delivered, const DeliveryTarget& target) {
   DeliveryWriter writer(target);
@@ -168,20 +190,21 @@ ReceiveAnswer EncodeReceiveAnswer(const absl::Status& status, std::span<const De
   constexpr uint32_t kMessageOfResponse = 2;
   ReceiveAnswer answer;
   DeliveryWriter writer(target);
-  DeliveryWriter::Builder out(BytesOfPiece(messages, target));
+  DeliveryWriter::Builder out = BuilderForAnswer(BytesOfPiece(messages, target));
   AddAnswerPart(wire::EncodeStatus(status), answer, out);
   HandleText room;
   for (size_t i = 0; i < messages.size(); ++i) {
+    PrefetchAfter(i, messages, out);
     const std::string_view handle = ReceiptHandleOf(messages[i], messages.front().source.get(), room);
     BeginAnswerPart(writer.Begin(messages[i], handle, messages[i].invisible_duration), answer, out);
     common::SharedBytes body = writer.Write(kMessageOfResponse, out);
     if (body.empty()) continue;
-    AddAnswerPieces(std::move(out).Take(), answer);
+    AddAnswerPieces(std::move(out).Share(), answer);
     answer.pieces.push_back(std::move(body));
-    out = DeliveryWriter::Builder(BytesOfPiece(messages.subspan(i + 1), target));
+    out = BuilderForAnswer(BytesOfPiece(messages.subspan(i + 1), target));
   }
   AddAnswerPart(wire::EncodeDeliveryTime(now), answer, out);
-  AddAnswerPieces(std::move(out).Take(), answer);
+  AddAnswerPieces(std::move(out).Share(), answer);
   return answer;
 }
 
@@ -189,8 +212,9 @@ void WriteBatchMessages(uint32_t field, std::span<const Delivered> messages, std
                         ::fulmar::wire::Builder& out) {
   const DeliveryTarget target{.name_space = std::string(name_space), .topic = {}, .store_host = {}};
   DeliveryWriter writer(target);
-  for (const Delivered& message : messages) {
-    writer.Begin(message, /*handle=*/{}, absl::ZeroDuration());
+  for (size_t i = 0; i < messages.size(); ++i) {
+    PrefetchAfter(i, messages, out);
+    writer.Begin(messages[i], /*handle=*/{}, absl::ZeroDuration());
     writer.WriteWhole(field, out);
   }
 }

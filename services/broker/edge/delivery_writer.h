@@ -24,12 +24,15 @@ struct DeliveryTarget {
   std::string_view store_host;
 };
 
+// For bytes that go to a socket next.
+::fulmar::wire::Builder BuilderForAnswer(size_t expected_bytes);
+
 // One message inside field `content_field` of a response.
 common::OutBytes EncodeDelivery(uint32_t content_field, const Delivered& delivered, const DeliveryTarget& target);
 
 // All responses to a ReceiveMessage, each after gRPC's five bytes: the status, the messages, the time.
 struct ReceiveAnswer {
-  absl::InlinedVector<common::SharedBytes, 1> pieces;  // one, unless bodies are too large to be copied
+  absl::InlinedVector<common::SharedBytes, 1> pieces;  // slices of up to 64 KiB, and bodies too large to copy
   size_t parts = 0;
 };
 ReceiveAnswer EncodeReceiveAnswer(const absl::Status& status, std::span<const Delivered> messages,

@@ -1,12 +1,14 @@
 #include <cstddef>
 #include <cstdint>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "apache/rocketmq/v2/service.pb.h"
 #include "google/protobuf/util/time_util.h"
 #include "gtest/gtest.h"
 #include "services/broker/edge/delivery_writer.h"
+#include "services/broker/state/message_parts.h"
 #include "services/broker/testing/answer_parts.h"
 
 namespace fulmar::broker {
@@ -73,6 +75,32 @@ TEST(DeliveryWriterTest, ManySmallMessagesAreWrittenInPiecesThatTheTransportNeve
 
   EXPECT_EQ(SplitAnswer(answer).size(), messages.size() + 2);
   for (const common::SharedBytes& piece : answer.pieces) EXPECT_LE(piece.size(), 64u << 10);
+}
+
+TEST(DeliveryWriterTest, TheBufferOfAnAnswerIsUsedAgainOnlyAfterItsLastByteHasLeft) {
+  constexpr size_t kBytes = 100'000;
+  const auto answer_of = [](size_t letter, size_t bytes) {
+    auto out = BuilderForAnswer(kBytes);
+    out.Raw(std::string(1, static_cast<char>(letter)));
+    out.Raw(std::string(bytes - 1, '.'));
+    return std::move(out).Share().Sub(0, 1);
+  };
+  std::vector<common::SharedBytes> unsent;
+  for (size_t i = 0; i < 60; ++i) unsent.push_back(answer_of(i, i % 3 == 2 ? 5 * kBytes : kBytes));  // some must grow
+  const void* const first = std::exchange(unsent[0], {}).view().data();
+
+  unsent[0] = answer_of(0, kBytes);
+
+  EXPECT_EQ(first, static_cast<const void*>(unsent[0].view().data()));
+  for (size_t i = 0; i < unsent.size(); ++i) EXPECT_EQ(unsent[i].view().front(), static_cast<char>(i));
+}
+
+TEST(MessagePartsTest, OnlyAWholeRecordWithTheRightPlaceIsThatOfAMessage) {
+  const std::string record = EncodeMessageRecord({.topic_id = 1, .queue = 2, .offset = 3, .body = "body"});
+
+  EXPECT_TRUE(IsRecordOf(record, 1, 2, 3));
+  EXPECT_FALSE(IsRecordOf(record, 9, 2, 3) || IsRecordOf(record, 1, 9, 3) || IsRecordOf(record, 1, 2, 9));
+  for (size_t bytes = 0; bytes < record.size(); ++bytes) EXPECT_FALSE(IsRecordOf(record.substr(0, bytes), 1, 2, 3));
 }
 
 }  // namespace

@@ -102,8 +102,8 @@ size_t UnpackBodies(const v2edge::ClientTraits& client, size_t max_record_bytes,
   if (client.unpacks == v2edge::Unpacks::kAll) return messages.size();
   size_t unpacked_bytes = 0;
   for (size_t i = 0; i < messages.size(); ++i) {
-    constexpr size_t kAhead = 8;  // nobody has touched the bodies yet, so each look would wait for memory
-    if (i + kAhead < messages.size()) __builtin_prefetch(PartsOfRecord(messages[i + kAhead].record.view()).body.data());
+    constexpr size_t kAhead = 6;
+    if (i + kAhead < messages.size()) PrefetchUpToBody(messages[i + kAhead].record.view());
     common::SharedBytes& record = messages[i].record;
     const BodyPacking* const packing = PackingBeyond(client.unpacks, PartsOfRecord(record.view()));
     if (packing == nullptr) continue;

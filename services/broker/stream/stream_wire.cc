@@ -129,13 +129,13 @@ std::string EncodeSettled(uint64_t sequence, const absl::StatusOr<std::vector<Ba
 common::OutBytes EncodeBatch(const BatchHead& head, std::span<const Delivered> messages) {
   size_t most = head.handle.size() + head.shard.size() + 32;
   for (const Delivered& message : messages) most += message.record.size();
-  ::fulmar::wire::Builder batch(most);
+  ::fulmar::wire::Builder batch = BuilderForAnswer(most);
   batch.Bytes(stream::v1::Batch::kHandleFieldNumber, head.handle);
   batch.Bytes(stream::v1::Batch::kShardFieldNumber, head.shard);
   WriteBatchMessages(stream::v1::Batch::kMessagesFieldNumber, messages, head.name_space, batch);
   common::OutBytes out;
   Writer(out.head).Head(ConsumeResponse::kBatchFieldNumber, batch.size());
-  out.body = common::SharedBytes(std::move(batch).Take());
+  out.body = std::move(batch).Share();
   return out;
 }
 
