@@ -16,9 +16,12 @@ constexpr size_t kMostEmptyPieces = 64;
 }  // namespace
 
 void OutQueue::Copy(std::string_view bytes) {
-  if (pieces_.empty() || !pieces_.back().shared.empty() || pieces_.back().own.size() + bytes.size() > kMostCopied)
-    pieces_.emplace_back().own.reserve(std::max(kFirstCopy, bytes.size()));
-  pieces_.back().own.append(bytes);
+  if (bytes.empty()) return;
+  if (pieces_.empty() || !pieces_.back().shared.empty() || pieces_.back().own.size() + bytes.size() > kMostCopied) pieces_.emplace_back();
+  std::string& own = pieces_.back().own;
+  // The head of a frame between two long runs fits into the string itself.
+  if (const size_t size = own.size() + bytes.size(); size > own.capacity() && size < kFirstCopy) own.reserve(kFirstCopy);
+  own.append(bytes);
   Hold(pieces_.back(), bytes.size());
   size_ += bytes.size();
 }
@@ -88,7 +91,7 @@ void OutQueue::Drop(size_t size) {
     // The next answer finds its room again, unless that is much for a connection which may be silent now.
     const bool keep = pieces_.size() == 1 && pieces_[0].shared.empty() && pieces_[0].own.capacity() <= kFirstCopy;
     if (keep) pieces_[0].own.clear();
-    else pieces_.clear();
+    else pieces_.resize(0);  // unlike clear(), this keeps the room
     first_ = dropped_ = 0;
     return;
   }
@@ -96,7 +99,7 @@ void OutQueue::Drop(size_t size) {
   while (dropped_ >= pieces_[first_].view().size()) {
     dropped_ -= pieces_[first_].view().size();
     Release(pieces_[first_]);
-    pieces_[first_++] = {};
+    const Piece sent = std::exchange(pieces_[first_++], {});  // an assignment would keep the memory of the string
   }
   if (first_ >= kMostEmptyPieces) {
     pieces_.erase(pieces_.begin(), pieces_.begin() + static_cast<ptrdiff_t>(first_));

@@ -7,8 +7,8 @@
 #include <string>
 #include <string_view>
 #include <utility>
-#include <vector>
 
+#include "absl/container/inlined_vector.h"
 #include "services/common/bytes.h"
 #include "services/common/http2/held_bytes.h"
 
@@ -62,7 +62,7 @@ class OutQueue {
   }
 
   HeldBytes* held_ = nullptr;
-  std::vector<Piece> pieces_;
+  absl::InlinedVector<Piece, 2> pieces_;
   size_t first_ = 0;    // the pieces before it are empty
   size_t dropped_ = 0;  // of the first piece
   size_t size_ = 0;
