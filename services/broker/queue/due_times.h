@@ -1,6 +1,7 @@
 #ifndef FULMAR_BROKER_QUEUE_DUE_TIMES_H_
 #define FULMAR_BROKER_QUEUE_DUE_TIMES_H_
 
+#include <algorithm>
 #include <bit>
 #include <cstddef>
 #include <cstdint>
@@ -37,6 +38,16 @@ class DueTimes {
     words_.erase(last_key_);
     last_word_ = nullptr;
   }
+  // All offsets in [begin, end) must be there with this time.
+  void EraseRun(int64_t time_ms, int64_t begin, int64_t end) {
+    while (begin < end) {
+      const int64_t last = std::min(end - 1, begin | 63);
+      WordOf(time_ms, begin) &= ~(BitOf(last) - BitOf(begin));
+      size_ -= static_cast<size_t>(last - begin);
+      Erase(time_ms, last);
+      begin = last + 1;
+    }
+  }
   void Clear() {
     words_.clear();
     last_word_ = nullptr;
@@ -49,11 +60,12 @@ class DueTimes {
   static uint64_t BitOf(int64_t offset) { return uint64_t{1} << (offset & 63); }
   uint64_t& WordOf(int64_t time_ms, int64_t offset) {
     const Key key(time_ms, offset & ~int64_t{63});
-    if (last_word_ == nullptr || key != last_key_) {
-      last_key_ = key;
-      last_word_ = &words_[key];
-    }
+    if (last_word_ == nullptr || key != last_key_) Search(key);
     return *last_word_;
+  }
+  [[gnu::noinline]] void Search(Key key) {
+    last_key_ = key;
+    last_word_ = &words_[key];
   }
 
   absl::btree_map<Key, uint64_t> words_;  // none is 0

@@ -13,7 +13,7 @@ constexpr size_t kNotedFrom = 1000;
 
 }  // namespace
 
-std::optional<int64_t> GroupQueue::NextNew(int64_t end) {
+bool GroupQueue::SeekNew(int64_t end) {
   if (next_new_ < cursor_.cursor()) next_new_ = cursor_.cursor();
   while (next_new_ < end) {
     if (next_new_ < cursor_.done_end()) {
@@ -28,9 +28,9 @@ std::optional<int64_t> GroupQueue::NextNew(int64_t end) {
       ++next_new_;
       continue;
     }
-    return next_new_;
+    return true;
   }
-  return std::nullopt;
+  return false;
 }
 
 std::optional<int64_t> GroupQueue::NextReady() const {
@@ -105,6 +105,27 @@ bool GroupQueue::MarkDone(int64_t offset) {
     flights_.Erase(offset);
   }
   return true;
+}
+
+uint32_t GroupQueue::AcknowledgeRun(int64_t offset, uint32_t serial, uint32_t count) {
+  uint32_t ended = 0;
+  if (ordered() != nullptr) {  // the end of one message may change the others
+    for (; ended < count && Check(offset + ended, /*attempt=*/0, serial + ended, /*own_term=*/true) == Handle::kCurrent; ++ended) MarkDone(offset + ended);
+    return ended;
+  }
+  const Flight* const first = Find(offset);
+  for (; ended < count; ++ended) {
+    const Flight* const flight = Find(offset + ended);
+    if (flight == nullptr || flight->serial == 0 || flight->serial != serial + ended || !CountsAsOut(*flight) || flight->until_ms != first->until_ms) break;
+    Changed(offset + ended);
+  }
+  if (ended == 0) return 0;
+  out_ -= ended;
+  times_.EraseRun(first->until_ms, offset, offset + ended);
+  flights_.EraseRun(offset, offset + ended);
+  if (offset == cursor_.cursor()) cursor_.MoveUp(offset + ended);
+  else cursor_.MarkRunDone(offset, offset + ended);
+  return ended;
 }
 
 void GroupQueue::SkipGap(int64_t begin, int64_t end) {

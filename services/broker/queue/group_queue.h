@@ -71,7 +71,7 @@ class GroupQueue {
 
   // ---- taking
   // The lowest open offset below `end`.
-  std::optional<int64_t> NextNew(int64_t end);
+  std::optional<int64_t> NextNew(int64_t end) { return SeekNew(end) ? std::optional(next_new_) : std::nullopt; }
   // The lowest offset whose time has come.
   virtual std::optional<int64_t> NextReady() const;
   // Takes an offset that is not done out of the reach of others; who held it before holds it no more. The result must come with
@@ -107,6 +107,9 @@ class GroupQueue {
   // ---- ending
   // False when it was done before. From any state.
   virtual bool MarkDone(int64_t offset);
+  // Check() and MarkDone() for up to `count` handles of this term, whose offsets and serials grow by one. Returns how many have ended, from the first on.
+  // It may stop early: the caller takes the rest one by one.
+  uint32_t AcknowledgeRun(int64_t offset, uint32_t serial, uint32_t count);
   // The queue has no messages in [begin, end). Ends `begin`, and with it as much of the gap as nobody has looked at.
   virtual void SkipGap(int64_t begin, int64_t end);
   // Whether its end, now, would be more than a note that waits for its predecessors.
@@ -181,6 +184,8 @@ class GroupQueue {
   int64_t first_open() const { return cursor(); }
 
  protected:
+  // Moves next_new_ to the lowest open offset. False: none is below `end`.
+  bool SeekNew(int64_t end);
   void SetTime(int64_t offset, Flight& flight, int64_t now_ms, int64_t until_ms);
   void ClearTime(int64_t offset, Flight& flight);
   void SetReady(int64_t offset, Flight& flight);

@@ -178,5 +178,41 @@ TEST(QueueCursorTest, RangesMergeAndAreAbsorbed) {
   EXPECT_EQ(cursor.done_above(), 0);
 }
 
+// Goal: a run leaves the same state as its messages one by one. Method: two queues get the same deliveries and mishaps.
+TEST(GroupQueueTest, ARunEndsLikeItsSingleMessages) {
+  constexpr uint32_t kMessages = 3000;
+  SCOPED_TRACE(absl::StrCat("FULMAR_SEED=", sim::TestSeed()));
+  std::mt19937_64 random(sim::TestSeed());
+  GroupQueue runs(0), singles(0);
+  for (uint32_t offset = 0; offset < kMessages; ++offset) {
+    const uint64_t mishap = random() % 500;
+    for (GroupQueue* const queue : {&runs, &singles}) {
+      queue->Hold(offset);
+      queue->Deliver(offset, {.now_ms = 0, .until_ms = mishap == 0 ? 0 : 10 + offset / 700, .client = 1, .serial = offset + 1, .auto_renew = false});
+      if (mishap == 1) queue->Return(offset, offset + 1, 0);
+      if (mishap == 2) queue->Reschedule(offset, 1, 0, 10, 9999);
+      if (mishap == 3) queue->Hold(offset);
+    }
+  }
+  const auto state = [](const GroupQueue& queue) {
+    index::QueueProgress progress;
+    queue.Save(absl::ZeroDuration(), progress);
+    return absl::StrCat(queue.out(), " ", queue.busy(), " ", queue.flights(), " ", queue.Lag(kMessages), " ", queue.next_time_ms().value_or(0), index::Encode(progress));
+  };
+
+  for (uint32_t round = 0, first = 0; round < 100; ++round, first = random() % kMessages) {
+    const uint32_t ended = runs.AcknowledgeRun(first, first + 1, 1 + random() % 200);
+    for (uint32_t offset = first; offset < first + ended; ++offset) {
+      ASSERT_EQ(singles.Check(offset, 1, offset + 1, true), Handle::kCurrent);
+      singles.MarkDone(offset);
+    }
+    ASSERT_EQ(state(runs), state(singles));
+  }
+
+  EXPECT_LT(runs.flights(), kMessages - 500);
+  for (GroupQueue* const queue : {&runs, &singles}) queue->OnTime(11, [](int64_t, const Flight&) { return std::nullopt; });
+  EXPECT_EQ(state(runs), state(singles));
+}
+
 }  // namespace
 }  // namespace fulmar::broker

@@ -50,6 +50,20 @@ class OffsetMap {
     pages_.erase(BeginOf(offset));
   }
 
+  // All offsets in [begin, end) must have values.
+  void EraseRun(int64_t begin, int64_t end) {
+    while (begin < end) {
+      const int64_t last = std::min(end, BeginOf(begin) + int64_t{kSlots}) - 1;
+      const auto others = static_cast<size_t>(last - begin);
+      Page& page = *PageOf(begin);
+      std::fill_n(page.slots.begin() + SlotOf(begin), others, uint8_t{0});
+      page.count -= others;
+      size_ -= others;
+      Erase(last);
+      begin = last + 1;
+    }
+  }
+
   void Clear() {
     pages_.clear();
     found_ = changed_ = nullptr;
@@ -96,7 +110,7 @@ class OffsetMap {
     found_begin_ = begin;
     found_ = it == pages_.end() ? nullptr : it->second.get();
   }
-  Value* ValueAt(int64_t offset) const {
+  [[gnu::always_inline]] Value* ValueAt(int64_t offset) const {
     Page* const page = PageOf(offset);
     const size_t slot = page == nullptr ? 0 : page->slots[SlotOf(offset)];
     return slot == 0 ? nullptr : &page->values[slot - 1];

@@ -63,6 +63,8 @@ class Acknowledgements {
   // In batch_settlements.cc.
   struct Settlement;
   absl::Status SettleAll(const SettleCommand& command, Settlement& settlement);
+  // Ends up to `count` messages of a run at once, from `first` on, and returns how many. SettleOne() decides about the rest.
+  uint32_t AcknowledgeRun(const Target& first, uint32_t count, Trace::Batch& traced);
   // False: the handle no longer counts for this message.
   bool SettleOne(const SettleCommand& command, const Target& target, Settlement& settlement, Trace::Batch& traced);
   absl::Status Postpone(const SettleCommand& command, const Target& target, const Settlement& settlement);

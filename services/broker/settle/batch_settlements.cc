@@ -1,5 +1,6 @@
-// What streams do with the handle of a batch. The handle is checked once; each of its messages then goes the same way
-// as one with a receipt handle.
+// What streams do with the handle of a batch. The handle is checked once; each of its messages then obeys the same
+// rules as one with a receipt handle.
+#include <algorithm>
 #include <memory>
 #include <utility>
 #include <vector>
@@ -30,15 +31,16 @@ absl::StatusOr<std::vector<BatchRange>> RangesWithin(const std::vector<BatchRang
   return ranges;
 }
 
-// Calls `visit(index, handle)` for each message in `ranges`, which RangesWithin() has checked.
+// Calls `visit(index, handle, count)` for the messages in `ranges`, which RangesWithin() has checked. `count` messages
+// from this one on are in the same run and range; `visit` returns how many it has dealt with, at least one.
 template <class Visit>
 void ForEachInRanges(const BatchHandle& batch, const std::vector<BatchRange>& ranges, Visit visit) {
   auto run = batch.runs.begin();
   uint32_t run_first = 0;
   for (const BatchRange& range : ranges) {
-    for (uint32_t index = range.first; index < range.first + range.count; ++index) {
+    for (uint32_t index = range.first, end = range.first + range.count; index < end;) {
       while (index >= run_first + run->count) run_first += run++->count;
-      visit(index, batch.HandleOf(*run, index - run_first));
+      index += visit(index, batch.HandleOf(*run, index - run_first), std::min(end, run_first + run->count) - index);
     }
   }
 }
@@ -96,10 +98,19 @@ absl::Status Acknowledgements::SettleAll(const SettleCommand& command, Settlemen
   {  // The changes are reported before anybody waits for them to be kept.
     QueueChanges::Batch changed(changes_);
     Trace::Batch traced(context_.trace, TraceKindOf(command.action), group, command.stream.client.client_id);
-    ForEachInRanges(batch, ranges, [&](uint32_t index, const ReceiptHandle& handle) {
+    uint32_t tried_end = 0;  // each run gets one try as a whole
+    ForEachInRanges(batch, ranges, [&](uint32_t index, const ReceiptHandle& handle, uint32_t count) {
       const absl::StatusOr<Target> target = TargetIn(*subscription, handle);
-      if (!target.ok() || !SettleOne(command, *target, settlement, traced)) return settlement.AddRefused(index);
-      changed.Add(*target->queue);
+      const bool begins_run = std::exchange(tried_end, index + count) <= index && count > 1;
+      const bool at_once = begins_run && target.ok() && command.action == SettleCommand::Action::kDone;
+      const uint32_t ended = at_once ? AcknowledgeRun(*target, count, traced) : 0;
+      settlement.acknowledged += ended;
+      if (ended > 0 || (target.ok() && SettleOne(command, *target, settlement, traced))) {
+        changed.Add(*target->queue);
+      } else {
+        settlement.AddRefused(index);
+      }
+      return std::max(ended, uint32_t{1});
     });
   }
 
@@ -107,6 +118,17 @@ absl::Status Acknowledgements::SettleAll(const SettleCommand& command, Settlemen
   context_.observer().OnAcknowledged(subscription->topic_name(), group, settlement.acknowledged);
   if (AnswersWhenKept()) progress_.WhenKept(settlement.BeginPart());
   return absl::OkStatus();
+}
+
+uint32_t Acknowledgements::AcknowledgeRun(const Target& first, uint32_t count, Trace::Batch& traced) {
+  SubscribedQueue& queue = *first.queue;
+  const ReceiptHandle& handle = first.handle;
+  for (ReceiptHandle each = handle; each.offset < handle.offset + count; ++each.offset, ++each.serial) {
+    if (!context_.IsOwn(each) || dead_letters_.Moving(queue, each.offset)) return 0;
+  }
+  const uint32_t ended = queue.progress.AcknowledgeRun(handle.offset, handle.serial, count);
+  for (uint32_t i = 0; i < ended; ++i) traced.Add(queue.queue.id, handle.offset + i, handle.attempt);
+  return ended;
 }
 
 bool Acknowledgements::SettleOne(const SettleCommand& command, const Target& target, Settlement& settlement,
