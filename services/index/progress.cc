@@ -36,6 +36,13 @@ int64_t Sum(int64_t from, uint64_t difference) {
   return static_cast<int64_t>(static_cast<uint64_t>(from) + difference);
 }
 
+// Whether the message is as the one before it, with the next offset: so are most messages of one answer.
+bool ContinuesAnswer(const InFlight& before, const InFlight& message) {
+  InFlight next = before;
+  next.offset = Sum(before.offset, 1);
+  return next == message;
+}
+
 auto QueueOf(const QueueProgress& progress) { return std::tie(progress.group, progress.topic_id, progress.queue, progress.instance); }
 
 // Sorted and joined, without what lies below `cursor`.
@@ -135,7 +142,16 @@ std::string Encode(const QueueProgress& progress) {
   offset = progress.ordered ? 0 : progress.cursor;
   int64_t time = 0;
   uint64_t batch = 0;
-  for (const InFlight& message : progress.in_flight) {
+  size_t in_answer = 0, last_at = 0, last_bytes = 0;
+  for (size_t i = 0; i < progress.in_flight.size(); ++i) {
+    const InFlight& message = progress.in_flight[i];
+    in_answer = i > 0 && ContinuesAnswer(progress.in_flight[i - 1], message) ? in_answer + 1 : 0;
+    if (in_answer >= 2) {  // the same differences give the same bytes
+      bytes.append(bytes, last_at, last_bytes);
+      offset = message.offset;
+      continue;
+    }
+    last_at = bytes.size();
     const bool same_batch = message.batch != 0 && message.batch == batch, new_batch = message.batch != 0 && !same_batch;
     writer.Varint(Difference(message.offset, offset));
     writer.Varint(static_cast<uint32_t>(message.attempt));
@@ -147,6 +163,7 @@ std::string Encode(const QueueProgress& progress) {
     if (new_batch) writer.U64(batch = message.batch);
     offset = message.offset;
     time = micros;
+    last_bytes = bytes.size() - last_at;
   }
   if (progress.ordered || progress.changes_since != 0) {
     writer.Varint(progress.open.size());

@@ -45,6 +45,19 @@ TEST(HoldsTest, OnlyTheLastOneCountsAcrossTheWrap) {
   EXPECT_TRUE(queue.IsHeld(0, after));
 }
 
+TEST(SavedFlightsTest, ThoseThatAreAlikeKeepTheirOwnOffsetsAndTimes) {
+  index::QueueProgress progress;
+  for (int32_t i = 0; i < 100; ++i) {
+    progress.in_flight.push_back({.offset = i + i / 7,
+                                  .attempt = 1 + i / 11,
+                                  .invisible_until = absl::FromUnixMillis(i / 13),
+                                  .given = absl::Seconds(1),
+                                  .batch = static_cast<uint64_t>(i / 17)});
+  }
+
+  EXPECT_EQ(index::DecodeProgress(index::Encode(progress)).value().in_flight, progress.in_flight);
+}
+
 class ShardBatchesTest : public ::testing::Test {
  protected:
   ShardBatchesTest() {
