@@ -226,7 +226,7 @@ FULMAR_OPTIONS(RegistryOptions, "registry", "", REGISTRY_OPTIONS);
          "Memory for what was read from object storage.")                                                                           \
   OPTION(int64_t, trace_bytes, 128_MiB, Between(int64_t{0}, 1048576_MiB), kRestart,                                                 \
          "Disk space for the history of messages (fulmarctl message trace), about 40 bytes for a message that is sent, delivered "  \
-         "and acknowledged. The oldest entries are deleted. 0: no history.")                                                        \
+         "and acknowledged; less in batches. The oldest entries are deleted. 0: no history.")                                       \
   OPTION(int64_t, index_memtable_bytes, 32_MiB, Between(1_MiB, 1024_MiB), kRestart, "Write buffer of the index (RocksDB).")         \
   OPTION(std::string, index_format, "auto", OneOf("auto", "1", "2"), kRestart,                                                      \
          "Format of the index. 2 needs less CPU, but older versions must rebuild it from the log. auto: a new index gets 2, and "   \
