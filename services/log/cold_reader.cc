@@ -14,7 +14,7 @@
 namespace fulmar::log {
 namespace {
 
-constexpr size_t kMostNeighbours = 64;
+constexpr size_t kMostNeighbours = 64, kMostInOneRun = 1024;  // a run costs one system call, however long it is
 constexpr int64_t kNearBytes = 1 << 20;  // one block of object storage, or some reads ahead of the system
 
 absl::StatusOr<common::SharedBytes> ReadRecord(const ColdReader::Segment& segment, const common::File& file, uint64_t file_bytes,
@@ -36,13 +36,16 @@ absl::StatusOr<common::SharedBytes> ReadRecord(const ColdReader::Segment& segmen
 
 using Places = std::span<const ColdReader::Neighbours::Place>;
 
-// The places from the first on whose records follow each other, with at most a frame header between them.
+// With at most a frame header between them.
+bool ComesRightAfter(const ColdReader::Neighbours::Place& before, LogPosition position) {
+  const int64_t gap = position.value - before.position.value - int64_t{kRecordHeaderBytes} - before.length;
+  return gap >= 0 && gap <= int64_t{kFrameHeaderBytes};
+}
+
+// The places from the first on whose records follow each other.
 Places LeadingRun(Places places) {
   size_t count = 1;
-  for (; count < places.size(); ++count) {
-    const int64_t gap = places[count].position.value - places[count - 1].position.value - int64_t{kRecordHeaderBytes} - places[count - 1].length;
-    if (gap < 0 || gap > int64_t{kFrameHeaderBytes} || places[count].length > kNearBytes) break;
-  }
+  while (count < places.size() && ComesRightAfter(places[count - 1], places[count].position) && places[count].length <= kNearBytes) ++count;
   return places.first(count);
 }
 
@@ -90,7 +93,8 @@ void ColdReader::ForgetAll() {
 }
 
 bool ColdReader::Neighbours::Takes(LogPosition segment_base, LogPosition position) const {
-  return segment_base == segment.base && places.size() < kMostNeighbours && std::abs(position.value - places.front().position.value) < kNearBytes;
+  const size_t most = ComesRightAfter(places.back(), position) ? kMostInOneRun : kMostNeighbours;
+  return segment_base == segment.base && places.size() < most && std::abs(position.value - places.front().position.value) < kNearBytes;
 }
 
 std::vector<absl::StatusOr<common::SharedBytes>> ColdReader::ReadRecords(const Neighbours& records) {

@@ -1,5 +1,6 @@
 #include "services/broker/base/message_bodies.h"
 
+#include <memory>
 #include <string>
 #include <utility>
 
@@ -51,6 +52,61 @@ void ReadWhereItLies(ShardContext& context, index::QueueId queue, const index::Q
   });
 }
 
+// After a failed read. The message may have been carried, and its segment removed, while the read waited.
+void ReadAgainIfMoved(ShardContext& context, index::QueueId queue, int64_t offset, LogPosition lay, const absl::Status& error, log::ReplicatedLog::ReadDone done) {
+  const absl::StatusOr<std::vector<index::QueueEntry>> now = context.state.index().Read(queue, offset, offset + 1, 1);
+  if (!now.ok()) return std::move(done)(now.status());
+  if (now->empty() || WhereItLies(context, now->front()) == lay) return std::move(done)(error);
+  ReadMessage(context, queue, now->front(), std::move(done));
+}
+
+// Lives as long as the callbacks of its reads.
+class ReadOfMany : public std::enable_shared_from_this<ReadOfMany> {
+ public:
+  ReadOfMany(ShardContext& context, std::vector<MessageToRead> messages, MessagesRead done)
+      : context_(context), messages_(std::move(messages)), done_(std::move(done)), tickets_(messages_.size()), open_(messages_.size()) {}
+
+  void Start() {
+    for (size_t i = 0; i < tickets_.size(); ++i) {
+      MessageToRead& message = messages_[i];
+      if (message.entry.held != 0 || message.entry.copy.value != 0) {
+        ReadMessage(context_, message.queue, message.entry, EndOf(message));
+        continue;
+      }
+      tickets_[i] = {this, &message};
+      context_.log->Read(message.entry.position, message.entry.length, [ticket = std::shared_ptr<Ticket>(shared_from_this(), &tickets_[i])](Body body) {
+        ticket->all->OnPlain(*ticket->message, std::move(body));
+      });
+    }
+  }
+
+ private:
+  using Body = absl::StatusOr<common::SharedBytes>;
+  // A callback that holds nothing but a pointer to this is small enough to need no allocation.
+  struct Ticket {
+    ReadOfMany* all;
+    MessageToRead* message;
+  };
+
+  void OnPlain(MessageToRead& message, Body body) {
+    if (body.ok()) return End(message, std::move(body));
+    ReadAgainIfMoved(context_, message.queue, message.entry.offset, message.entry.position, body.status(), EndOf(message));
+  }
+  log::ReplicatedLog::ReadDone EndOf(MessageToRead& message) {
+    return [self = shared_from_this(), &message](Body body) { self->End(message, std::move(body)); };
+  }
+  void End(MessageToRead& message, Body body) {
+    message.body = std::move(body);
+    if (--open_ == 0) std::move(done_)(std::move(messages_));
+  }
+
+  ShardContext& context_;
+  std::vector<MessageToRead> messages_;
+  MessagesRead done_;
+  std::vector<Ticket> tickets_;
+  size_t open_;
+};
+
 }  // namespace
 
 std::optional<common::SharedBytes> TryReadMessage(ShardContext& context, index::QueueId queue, const index::QueueEntry& entry) {
@@ -77,12 +133,12 @@ uint64_t SizeOfMessage(const ShardContext& context, const index::QueueEntry& ent
 void ReadMessage(ShardContext& context, index::QueueId queue, const index::QueueEntry& entry, log::ReplicatedLog::ReadDone done) {
   ReadWhereItLies(context, queue, entry, [&context, queue, entry, lay = WhereItLies(context, entry), done = std::move(done)](absl::StatusOr<common::SharedBytes> body) mutable {
     if (body.ok()) return std::move(done)(std::move(body));
-    // It may have been carried, and its segment removed, while the read waited.
-    const absl::StatusOr<std::vector<index::QueueEntry>> now = context.state.index().Read(queue, entry.offset, entry.offset + 1, 1);
-    if (!now.ok()) return std::move(done)(now.status());
-    if (now->empty() || WhereItLies(context, now->front()) == lay) return std::move(done)(std::move(body));
-    ReadMessage(context, queue, now->front(), std::move(done));
+    ReadAgainIfMoved(context, queue, entry.offset, lay, body.status(), std::move(done));
   });
+}
+
+void ReadMessages(ShardContext& context, std::vector<MessageToRead> messages, MessagesRead done) {
+  std::make_shared<ReadOfMany>(context, std::move(messages), std::move(done))->Start();
 }
 
 }  // namespace fulmar::broker

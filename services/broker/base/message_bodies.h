@@ -1,8 +1,11 @@
 #ifndef FULMAR_BROKER_MESSAGE_BODIES_H_
 #define FULMAR_BROKER_MESSAGE_BODIES_H_
 
+#include <cstddef>
 #include <optional>
+#include <vector>
 
+#include "absl/functional/any_invocable.h"
 #include "services/broker/base/shard_context.h"
 #include "services/common/bytes.h"
 #include "services/index/queue_index.h"
@@ -17,6 +20,16 @@ std::optional<common::SharedBytes> TryReadMessage(ShardContext& context, index::
 uint64_t SizeOfMessage(const ShardContext& context, const index::QueueEntry& entry);
 // As ReplicatedLog::Read(); NotFound also when the body of a held message is gone.
 void ReadMessage(ShardContext& context, index::QueueId queue, const index::QueueEntry& entry, log::ReplicatedLog::ReadDone done);
+
+struct MessageToRead {
+  index::QueueId queue;
+  index::QueueEntry entry;
+  size_t number = 0;  // the caller's
+  absl::StatusOr<common::SharedBytes> body = common::SharedBytes();
+};
+using MessagesRead = absl::AnyInvocable<void(std::vector<MessageToRead>) &&>;
+// As ReadMessage() for each of at least one. Only messages that were held or carried cost allocations of their own.
+void ReadMessages(ShardContext& context, std::vector<MessageToRead> messages, MessagesRead done);
 
 }  // namespace fulmar::broker
 

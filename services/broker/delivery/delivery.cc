@@ -12,6 +12,7 @@
 #include "services/broker/base/retry_topics.h"
 #include "services/broker/delivery/order_kept.h"
 #include "services/broker/state/batch_handle.h"
+#include "services/broker/state/message_parts.h"
 #include "services/broker/state/message_ttl.h"
 #include "services/broker/groups/priority_order.h"
 #include "services/common/errors.h"
@@ -180,7 +181,7 @@ void Delivery::Refuse(Done<std::vector<Delivered>> done, absl::Status why) {
 }
 
 void Delivery::OnDeadline(WaitingReceive& receive) {
-  if (receive.pending_reads > 0) return;  // its messages are taken: they come with the last body
+  if (receive.reading) return;  // its messages are taken: they come with the last body
   // One that does not want to wait still gets to see the whole queue: the pass that ends its looking answers it.
   if (receive.scanning && receive.command.wait <= absl::ZeroDuration()) return;
   if (Subscription* subscription = consumers_.Find(receive.subscription); subscription != nullptr) {
@@ -428,28 +429,34 @@ Delivery::Taken Delivery::Take(SubscribedQueue& queue, int64_t offset, WaitingRe
     bytes = context_.options.max_batch_bytes;
     return Taken::kNoRoom;
   }
-  TakenMessage taken{.queue = &queue, .offset = offset, .visible_since_ms = entry->store_time_ms};
-  if (std::optional<common::SharedBytes> body = TryBody(queue, *entry)) taken.body = *std::move(body);
-  if (IsFiltered(queue, receive) && !taken.body.empty()) {  // without a body the exact test comes after its reading
-    const absl::StatusOr<MessageView> message = ParseMessageRecord(taken.body.view());
-    taken.matches = message.ok() && filter.Matches(*message);
-    if (message.ok() && !taken.matches) {
+  std::optional<common::SharedBytes> body = TryReadMessage(context_, queue.queue.id, *entry);
+  bool matches = false;
+  if (IsFiltered(queue, receive) && body.has_value()) {  // without a body the exact test comes after its reading
+    const absl::StatusOr<MessageView> message = ParseMessageRecord(body->view());
+    matches = message.ok() && filter.Matches(*message);
+    if (message.ok() && !matches) {
       looks.view = &*message;
       return Decline(queue, offset, receive, looks);
     }
   }
   bytes = alone ? context_.options.max_batch_bytes : bytes + looks.bytes;
-  taken.hold = queue.progress.Hold(offset);
-  if (receive.taken.empty()) {  // as many as will probably follow
-    const auto fitting = static_cast<int64_t>(context_.options.max_batch_bytes / (looks.bytes + 1)) + 1;
-    receive.taken.reserve(static_cast<size_t>(std::clamp<int64_t>(std::min(fitting, queue.queue.counters.next - offset), 1, receive.command.max_messages)));
-  }
-  receive.taken.push_back(std::move(taken));
+  HoldFor(receive, queue, *entry, std::move(body)).matches = matches;
   return Taken::kHeld;
 }
 
-std::optional<common::SharedBytes> Delivery::TryBody(const SubscribedQueue& queue, const index::QueueEntry& entry) {
-  return TryReadMessage(context_, queue.queue.id, entry);
+TakenMessage& Delivery::HoldFor(WaitingReceive& receive, SubscribedQueue& queue, const index::QueueEntry& entry, std::optional<common::SharedBytes>&& body) {
+  if (receive.taken.empty()) receive.taken.swap(spare_taken_);
+  TakenMessage& taken = receive.taken.emplace_back();
+  taken.queue = &queue;
+  taken.offset = entry.offset;
+  taken.visible_since_ms = entry.store_time_ms;
+  if (body.has_value()) {
+    taken.body = *std::move(body);
+  } else {
+    receive.unread.push_back({.queue = queue.queue.id, .entry = entry, .number = receive.taken.size() - 1});
+  }
+  taken.hold = queue.progress.Hold(taken.offset);  // last: it may look up other entries, and so move this one
+  return taken;
 }
 
 void Delivery::Expire(SubscribedQueue& queue, int64_t offset) {
@@ -480,32 +487,21 @@ void Delivery::SkipGap(SubscribedQueue& queue, int64_t offset) {
 
 void Delivery::StartReads(WaitingReceive& receive) {
   receive.taken_from = receive.taken.front().queue->subscription.id;
-  for (size_t i = 0; i < receive.taken.size(); ++i) {
-    TakenMessage& taken = receive.taken[i];
-    if (!taken.body.empty()) continue;
-    const absl::StatusOr<const index::QueueEntry*> entry = consumers_.Entry(*taken.queue, taken.offset);
-    if (!entry.ok()) {
-      taken.read = entry.status();
-      continue;
-    }
-    ++receive.pending_reads;
-    ReadMessage(context_, taken.queue->queue.id, **entry, [this, id = receive.id, i](absl::StatusOr<common::SharedBytes> body) {
-      OnRead(id, i, std::move(body));
-    });
-  }
-  if (receive.pending_reads == 0) Finish(receive);
+  if (receive.unread.empty()) return Finish(receive);
+  receive.reading = true;
+  ReadMessages(context_, std::exchange(receive.unread, {}), [this, id = receive.id](std::vector<MessageToRead> messages) { OnRead(id, std::move(messages)); });
 }
 
-void Delivery::OnRead(ReceiveId id, size_t i, absl::StatusOr<common::SharedBytes> body) {
+void Delivery::OnRead(ReceiveId id, std::vector<MessageToRead> messages) {
   WaitingReceive* receive = parked_.Find(id);
   if (receive == nullptr) return;  // cancelled: everything was released
-  TakenMessage& taken = receive->taken[i];
-  if (body.ok()) {
-    taken.body = *std::move(body);
-  } else {
-    taken.read = body.status();
+  for (MessageToRead& message : messages) {
+    TakenMessage& taken = receive->taken[message.number];
+    taken.read = message.body.status();
+    if (message.body.ok()) taken.body = *std::move(message.body);
   }
-  if (--receive->pending_reads == 0) Finish(*receive);
+  receive->reading = false;
+  Finish(*receive);
 }
 
 // ---- the answer
@@ -543,7 +539,7 @@ std::vector<Delivered> Delivery::DeliverTaken(WaitingReceive& receive, const Sub
   const ReceiveCommand& command = receive.command;
   const int64_t until_ms = command.auto_renew ? AutoRenew(context_.options).FirstLook(receive.batch, now_ms)
                                               : now_ms + absl::ToInt64Milliseconds(command.invisible_duration);
-  const GroupQueue::Delivery delivery{
+  GroupQueue::Delivery delivery{
       .now_ms = now_ms, .until_ms = until_ms, .client = receive.client, .serial = 0, .auto_renew = command.auto_renew, .batch = receive.batch};
   const bool stopped = subscription.group->definition.suspended || !context_.MayServe();  // since the bodies were asked for
   OrderKept order(consumers_.Find(receive.taken_from)->ordered);
@@ -551,16 +547,18 @@ std::vector<Delivered> Delivery::DeliverTaken(WaitingReceive& receive, const Sub
   Trace::Batch traced(context_.trace, TraceKind::kDelivered, command.group, command.client.client_id);
   std::vector<Delivered> out;
   out.reserve(receive.taken.size());
-  for (TakenMessage& taken : receive.taken) {
+  for (size_t i = 0; i < receive.taken.size(); ++i) {
+    constexpr size_t kAhead = 6;
+    if (i + kAhead < receive.taken.size()) PrefetchUpToBody(receive.taken[i + kAhead].body.view());
+    TakenMessage& taken = receive.taken[i];
     SubscribedQueue& queue = *taken.queue;
     if (!queue.progress.IsHeld(taken.offset, taken.hold)) {  // acknowledged or reset while its body was read
       order.Missed(taken);
     } else if (stopped || !order.MayFollow(taken)) {
       queue.progress.Release(taken.offset, now_ms, now_ms);
       changed.Add(queue);
-    } else if (const absl::StatusOr<MessageView> message = taken.read.ok() ? ParseMessageRecord(taken.body.view()) : taken.read;
-               Admit(taken, message, receive, now_ms)) {
-      Deliver(taken, *message, receive, delivery, out.emplace_back());
+    } else if (IsPlain(taken, receive) || Admit(taken, receive, now_ms)) {
+      Deliver(taken, receive, delivery, out.emplace_back());
       changed.Add(queue);
       traced.Add(queue.queue.id, taken.offset, out.back().attempt);
     } else {
@@ -568,10 +566,21 @@ std::vector<Delivered> Delivery::DeliverTaken(WaitingReceive& receive, const Sub
     }
   }
   receive.taken.clear();
+  spare_taken_ = std::exchange(receive.taken, {});
   return out;
 }
 
-bool Delivery::Admit(const TakenMessage& taken, const absl::StatusOr<MessageView>& message, const WaitingReceive& receive, int64_t now_ms) {
+bool Delivery::IsPlain(const TakenMessage& taken, const WaitingReceive& receive) {
+  if (receive.taken_from != receive.subscription || (IsFiltered(*taken.queue, receive) && !taken.matches)) return false;
+  const index::QueueId queue = taken.queue->queue.id;
+  if (!IsRecordOf(taken.body.view(), queue.topic_id, queue.queue, taken.offset)) return false;
+  const MessageParts parts = PartsOfRecord(taken.body.view());
+  // Otherwise HasExpired() has something to look at.
+  return parts.origin_topic.empty() && (parts.user.empty() || !FindUserProperty(parts.user, kTtlProperty).has_value());
+}
+
+bool Delivery::Admit(const TakenMessage& taken, const WaitingReceive& receive, int64_t now_ms) {
+  const absl::StatusOr<MessageView> message = taken.read.ok() ? ParseMessageRecord(taken.body.view()) : taken.read;
   SubscribedQueue& queue = *taken.queue;
   if (!taken.read.ok() && absl::IsNotFound(taken.read)) {
     context_.observer().OnLost(queue.subscription.topic_name(), queue.subscription.group_name(), 1);
@@ -593,16 +602,19 @@ bool Delivery::Admit(const TakenMessage& taken, const absl::StatusOr<MessageView
   return false;
 }
 
-void Delivery::Deliver(TakenMessage& taken, const MessageView& message, const WaitingReceive& receive, GroupQueue::Delivery delivery, Delivered& out) {
+void Delivery::Deliver(TakenMessage& taken, const WaitingReceive& receive, GroupQueue::Delivery& delivery, Delivered& out) {
   SubscribedQueue& queue = *taken.queue;
-  const bool is_retry = receive.taken_from != receive.subscription;
-  if (is_retry) queue.progress.CountEarlier(taken.offset, std::min(RetriesOf(message), queue.subscription.group->definition.retry.max_attempts - 1));
+  if (receive.taken_from != receive.subscription) {  // a retry, which has passed Admit()
+    const MessageView message = *ParseMessageRecord(taken.body.view());
+    queue.progress.CountEarlier(taken.offset, std::min(RetriesOf(message), queue.subscription.group->definition.retry.max_attempts - 1));
+    taken.body = common::SharedBytes(EncodeAsOriginal(message, receive.command.topic));
+  }
   delivery.alone = receive.command.auto_renew && GoesAlone(queue.subscription, *queue.progress.Find(taken.offset));
   if (delivery.alone) LeaveAlone(queue, taken.offset, receive.client);
   delivery.again = taken.again;
   out.serial = delivery.serial = context_.NextSerial();
   out.attempt = queue.progress.Deliver(taken.offset, delivery).attempt;
-  out.record = is_retry ? common::SharedBytes(EncodeAsOriginal(message, receive.command.topic)) : std::move(taken.body);
+  out.record = std::move(taken.body);
   out.queue = queue.queue.id.queue;
   out.offset = taken.offset;
   out.invisible_duration = receive.command.invisible_duration;

@@ -80,7 +80,8 @@ class Delivery {
   // How many more messages may be out. With none, only retries are delivered, and the subscription is woken when there may be room again.
   int64_t RoomIn(const Subscription& subscription);
   static bool IsOut(const Subscription& subscription, uint64_t batch, const DeliveredBatches::Message& message);
-  std::optional<common::SharedBytes> TryBody(const SubscribedQueue& queue, const index::QueueEntry& entry);
+  // Adds the message to what the receive has taken. Without a `body`, StartReads() fetches it.
+  TakenMessage& HoldFor(WaitingReceive& receive, SubscribedQueue& queue, const index::QueueEntry& entry, std::optional<common::SharedBytes>&& body);
   enum class Taken { kHeld, kDone, kUnreadable, kLeft, kNoRoom };
   Taken Take(SubscribedQueue& queue, int64_t offset, WaitingReceive& receive, uint64_t& bytes);
   bool IsFull(const WaitingReceive& receive, uint64_t bytes) const;
@@ -109,14 +110,16 @@ class Delivery {
   void SkipGap(SubscribedQueue& queue, int64_t offset);
   void Expire(SubscribedQueue& queue, int64_t offset);
   void StartReads(WaitingReceive& receive);
-  void OnRead(ReceiveId id, size_t i, absl::StatusOr<common::SharedBytes> body);
+  void OnRead(ReceiveId id, std::vector<MessageToRead> messages);
   void Finish(WaitingReceive& receive);
   // What was taken is out from now on, as far as it is still to be delivered.
   std::vector<Delivered> DeliverTaken(WaitingReceive& receive, const Subscription& subscription, int64_t now_ms);
   // False: the message is lost, unreadable, unwanted or expired, and has been dealt with.
-  bool Admit(const TakenMessage& taken, const absl::StatusOr<MessageView>& message, const WaitingReceive& receive, int64_t now_ms);
-  // Takes the body out of `taken`. The caller reports the change of the queue.
-  void Deliver(TakenMessage& taken, const MessageView& message, const WaitingReceive& receive, GroupQueue::Delivery delivery, Delivered& out);
+  bool Admit(const TakenMessage& taken, const WaitingReceive& receive, int64_t now_ms);
+  // True for most messages: Admit() would find nothing, so nobody has to parse the record.
+  static bool IsPlain(const TakenMessage& taken, const WaitingReceive& receive);
+  // Takes the body out of `taken`, and sets in `delivery` what differs between messages. The caller reports the change of the queue.
+  void Deliver(TakenMessage& taken, const WaitingReceive& receive, GroupQueue::Delivery& delivery, Delivered& out);
   void Quarantine(const TakenMessage& taken, int64_t now_ms, const absl::Status& why);
   void Release(WaitingReceive& receive);
   void OnDeadline(WaitingReceive& receive);
@@ -130,6 +133,7 @@ class Delivery {
   TopicMoves& moves_;
   ParkedReceives parked_;
   RetryFinder retry_finder_;
+  std::vector<TakenMessage> spare_taken_;  // empty; the next receive uses its memory, which is still in the processor's cache
   int64_t delayed_errors_ = 0;
   absl::InlinedVector<uint64_t, 4> woken_;  // Subscription ids
   absl::btree_set<uint64_t> without_room_;  // the same

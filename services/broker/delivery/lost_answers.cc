@@ -30,11 +30,7 @@ bool Delivery::TakeAgain(Subscription& subscription, WaitingReceive& receive) {
     const absl::StatusOr<const index::QueueEntry*> entry = consumers_.Entry(queue, message.offset);
     if (!entry.ok()) continue;
     last[group] = message.offset;
-    TakenMessage taken{.queue = &queue, .offset = message.offset, .visible_since_ms = (*entry)->store_time_ms};
-    taken.again = true;
-    if (std::optional<common::SharedBytes> body = TryBody(queue, **entry)) taken.body = *std::move(body);
-    taken.hold = queue.progress.Hold(message.offset);
-    receive.taken.push_back(std::move(taken));
+    HoldFor(receive, queue, **entry, TryReadMessage(context_, queue.queue.id, **entry)).again = true;
   }
   return !receive.taken.empty();
 }

@@ -10,6 +10,7 @@
 #include "absl/container/btree_map.h"
 #include "absl/container/btree_set.h"
 #include "absl/functional/any_invocable.h"
+#include "services/broker/base/message_bodies.h"
 #include "services/broker/groups/consumers.h"
 #include "services/broker/base/shard_context.h"
 
@@ -40,7 +41,8 @@ struct WaitingReceive {
   uint64_t taker = 0;         // Takers::Taker::id
   uint64_t batch = 0;         // DeliveredBatches::NameOf(); 0: its answer is not remembered
   std::vector<TakenMessage> taken;
-  int32_t pending_reads = 0;  // > 0: not in Subscription::waiting
+  std::vector<MessageToRead> unread;  // of `taken`, until their reading begins
+  bool reading = false;       // then it is not in Subscription::waiting
   bool scanning = false;      // its last pass ended before the end of the queues
 };
 

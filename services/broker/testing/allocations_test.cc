@@ -54,8 +54,9 @@ struct Bounds {
   double in, out;
 };
 constexpr int kV2Batch = 32, kStreamBatch = 128;
-constexpr Bounds kV2Bounds{.in = 20, .out = 3};
-constexpr Bounds kStreamBounds{.in = 20, .out = 0.6};
+constexpr Bounds kV2Bounds{.in = 2.4, .out = 2.2};
+constexpr Bounds kStreamBounds{.in = 0.6, .out = 0.6};
+constexpr Bounds kFromDiskBounds{.in = 0.6, .out = 0.95};
 
 constexpr int kWarmRounds = 4, kCountedRounds = 16;
 // Too long to fit inside a std::string.
@@ -88,12 +89,15 @@ struct KeptLine final : StreamLine {
 class AllocationsTest : public ::testing::Test {
  protected:
   struct TracingWorld : ShardWorld {
-    TracingWorld() : ShardWorld(7) {
+    explicit TracingWorld(int64_t cache_bytes) : ShardWorld(7) {
+      options.log.cache_bytes = cache_bytes;
       options.trace_bytes = 4 << 20;
       options.log.segment_bytes = 8 << 20;
       Start();
     }
   };
+
+  explicit AllocationsTest(int64_t cache_bytes = 64 << 20) : world_(cache_bytes) {}
 
   // Runs `call` on the loop, and the server until `is_over()`. Adds what that has allocated to `sum`.
   template <class Call, class IsOver>
@@ -207,6 +211,24 @@ class AllocationsTest : public ::testing::Test {
     EXPECT_LE(out, bounds.out);
   }
 
+  void ExpectStreamsWithin(const Bounds& bounds, int backlog_batches) {
+    publisher_.session = MakePublishSession(edge_, publisher_, call_);
+    consumer_.session = MakeConsumeSession(edge_, consumer_, call_);
+    for (KeptLine* const line : {&publisher_, &consumer_}) loop_.Post([line] { line->session->Begin(); });
+    for (int i = 0; i < backlog_batches; ++i) Publish();
+    spb::ConsumeRequest first;
+    first.mutable_subscribe()->set_topic(kTopic);
+    first.mutable_subscribe()->set_group(kGroup);
+    first.mutable_subscribe()->set_window(1);
+    first.mutable_subscribe()->set_max_messages(kStreamBatch);
+    Exchange(out_, consumer_, first, 2);
+
+    ExpectWithin(bounds, kStreamBatch, [&] {
+      Publish();
+      SettleAndGetNext();
+    });
+  }
+
   TracingWorld world_;
   sim::SimExecutor loop_{world_.scheduler, "data-plane"};
   common::Metrics metrics_;
@@ -231,22 +253,15 @@ TEST_F(AllocationsTest, BatchesOfTheOfficialProtocolStayWithinTheirBounds) {
   });
 }
 
-TEST_F(AllocationsTest, StreamsStayWithinTheirBounds) {
-  publisher_.session = MakePublishSession(edge_, publisher_, call_);
-  consumer_.session = MakeConsumeSession(edge_, consumer_, call_);
-  for (KeptLine* const line : {&publisher_, &consumer_}) loop_.Post([line] { line->session->Begin(); });
-  Publish();
-  spb::ConsumeRequest first;
-  first.mutable_subscribe()->set_topic(kTopic);
-  first.mutable_subscribe()->set_group(kGroup);
-  first.mutable_subscribe()->set_window(1);
-  first.mutable_subscribe()->set_max_messages(kStreamBatch);
-  Exchange(out_, consumer_, first, 2);
+TEST_F(AllocationsTest, StreamsStayWithinTheirBounds) { ExpectStreamsWithin(kStreamBounds, /*backlog_batches=*/1); }
 
-  ExpectWithin(kStreamBounds, kStreamBatch, [&] {
-    Publish();
-    SettleAndGetNext();
-  });
+class AllocationsFromDiskTest : public AllocationsTest {
+ protected:
+  AllocationsFromDiskTest() : AllocationsTest(/*cache_bytes=*/1) {}
+};
+
+TEST_F(AllocationsFromDiskTest, AStreamThatReadsABacklogStaysWithinItsBounds) {
+  ExpectStreamsWithin(kFromDiskBounds, /*backlog_batches=*/48);
 }
 
 }  // namespace
