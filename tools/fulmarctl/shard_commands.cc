@@ -374,7 +374,8 @@ void AddShardCommands(CLI::App& app, Invocation& invocation) {
   drained.first->add_flag("--no-wait", drained.second->no_wait, "Return at once. The shard continues to empty; run the command again to see the progress");
   drained.first->add_flag("--cancel", drained.second->cancel, "Use the shard for new topics again. To bring back topics that are leaving, use `topic update --shards`");
 
-  const auto transferred = add("transfer", "Make another replica the leader. No message is delivered again because of this", Transfer);
+  const auto transferred = add("transfer", "Make another replica the leader. Messages in flight stay with their consumers; those of the stream API "
+                                           "must settle or keep their batches on a new stream", Transfer);
   with_shard(transferred);
   transferred.first->add_option("ID", transferred.second->id, "The id of the next leader. Without it, the replica that has most of the log");
 }
