@@ -13,8 +13,8 @@ void Http2Body::Clear() {
 }
 
 void Http2Body::Add(std::string_view prefix, OutBytes bytes, nghttp2_session* session, int32_t id) {
-  bytes_.Copy(prefix);
-  bytes_.Add(std::move(bytes.head));
+  if (!prefix.empty()) bytes_.Copy(prefix);
+  if (!bytes.head.empty()) bytes_.Add(std::move(bytes.head));
   bytes_.Add(std::move(bytes.body));
   Wake(session, id);
 }
@@ -26,6 +26,10 @@ void Http2Body::End(nghttp2_session* session, int32_t id) {
 
 void Http2Body::Wake(nghttp2_session* session, int32_t id) {
   if (std::exchange(waiting_, false)) (void)nghttp2_session_resume_data(session, id);
+}
+
+ssize_t Http2Body::WantedFrameBytes() const {
+  return static_cast<ssize_t>(std::clamp<size_t>(bytes_.size(), 1, kMostFrameBytes));  // 0 would end the connection
 }
 
 ssize_t Http2Body::NextFrame(size_t most, uint32_t& flags) {

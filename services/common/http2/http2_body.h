@@ -18,6 +18,8 @@ namespace fulmar::common {
 class Http2Body {
  public:
   static constexpr size_t kFrameHeadBytes = 9;
+  // The largest frame that we take, and send to peers that take it. Each frame costs both ends time, but other streams wait behind it.
+  static constexpr uint32_t kMostFrameBytes = 64 * 1024;
 
   // For the next request; keeps its room.
   void Clear();
@@ -27,6 +29,8 @@ class Http2Body {
   void Add(std::string_view prefix, OutBytes bytes, nghttp2_session* session, int32_t id);
   void End(nghttp2_session* session, int32_t id);
 
+  // What nghttp2's length callback answers. It cuts that to what the peer allows, and grows a buffer to it, so small bodies ask for no more.
+  ssize_t WantedFrameBytes() const;
   // What nghttp2's read callback answers: how many bytes, `most` of them, the next frame takes. MoveFrame() follows, with the frame's head.
   ssize_t NextFrame(size_t most, uint32_t& flags);
   void MoveFrame(const uint8_t* head, size_t size, OutQueue& out);

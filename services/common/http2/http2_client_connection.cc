@@ -88,6 +88,11 @@ struct Http2ClientCallbacks {
     return 0;
   }
 
+  static ssize_t FrameBytes(nghttp2_session* session, uint8_t, int32_t id, int32_t, int32_t, uint32_t, void*) {
+    const Http2Call* const call = CallOf(session, id);
+    return call == nullptr ? 1 : call->body_.WantedFrameBytes();
+  }
+
   // How many bytes of the body the next frame takes; they are fetched by WriteData().
   static ssize_t ReadBody(nghttp2_session* session, int32_t id, uint8_t*, size_t most, uint32_t* flags, nghttp2_data_source*, void*) {
     Http2Call* const call = CallOf(session, id);
@@ -114,6 +119,7 @@ Http2ClientConnection::Http2ClientConnection(Http2Client& client) : client_(clie
   nghttp2_session_callbacks_set_on_frame_recv_callback(callbacks, Http2ClientCallbacks::OnFrame);
   nghttp2_session_callbacks_set_on_data_chunk_recv_callback(callbacks, Http2ClientCallbacks::OnData);
   nghttp2_session_callbacks_set_on_stream_close_callback(callbacks, Http2ClientCallbacks::OnStreamClose);
+  nghttp2_session_callbacks_set_data_source_read_length_callback(callbacks, Http2ClientCallbacks::FrameBytes);
   nghttp2_session_callbacks_set_send_data_callback(callbacks, Http2ClientCallbacks::WriteData);
   nghttp2_option_set_no_auto_window_update(options, 1);
   // Until the greeting. Otherwise a frozen server would later find requests in its socket that we have given up.
@@ -122,7 +128,9 @@ Http2ClientConnection::Http2ClientConnection(Http2Client& client) : client_(clie
   nghttp2_option_del(options);
   nghttp2_session_callbacks_del(callbacks);
 
-  const nghttp2_settings_entry settings[] = {{NGHTTP2_SETTINGS_ENABLE_PUSH, 0}, {NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, client.options_.window_bytes}};
+  const nghttp2_settings_entry settings[] = {{NGHTTP2_SETTINGS_ENABLE_PUSH, 0},
+                                             {NGHTTP2_SETTINGS_MAX_FRAME_SIZE, Http2Body::kMostFrameBytes},
+                                             {NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, client.options_.window_bytes}};
   (void)nghttp2_submit_settings(session_, NGHTTP2_FLAG_NONE, settings, std::size(settings));
   (void)nghttp2_session_set_local_window_size(session_, NGHTTP2_FLAG_NONE, 0, kClientWindow);
   if (client.options_.ping_after != absl::InfiniteDuration()) silence_timer_ = loop_.After(client.options_.ping_after, [this] { LookForSilence(); });

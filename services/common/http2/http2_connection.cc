@@ -132,6 +132,11 @@ struct Http2Callbacks {
     return 0;
   }
 
+  static ssize_t FrameBytes(nghttp2_session* session, uint8_t, int32_t id, int32_t, int32_t, uint32_t, void*) {
+    const Http2Stream* const stream = StreamOf(session, id);
+    return stream == nullptr ? 1 : stream->body_.WantedFrameBytes();
+  }
+
   // How many bytes of the body the next frame takes; they are fetched by WriteData().
   static ssize_t ReadBody(nghttp2_session* session, int32_t id, uint8_t*, size_t most, uint32_t* flags, nghttp2_data_source* source, void*) {
     Http2Stream& stream = *static_cast<Http2Stream*>(source->ptr);
@@ -168,6 +173,7 @@ nghttp2_session_callbacks* NewHttp2Callbacks() {
   nghttp2_session_callbacks_set_on_frame_send_callback(callbacks, Http2Callbacks::OnFrameSent);
   nghttp2_session_callbacks_set_on_frame_not_send_callback(callbacks, Http2Callbacks::OnFrameNotSent);
   nghttp2_session_callbacks_set_on_stream_close_callback(callbacks, Http2Callbacks::OnStreamClose);
+  nghttp2_session_callbacks_set_data_source_read_length_callback(callbacks, Http2Callbacks::FrameBytes);
   nghttp2_session_callbacks_set_send_data_callback(callbacks, Http2Callbacks::WriteData);
   return callbacks;
 }
@@ -185,6 +191,7 @@ Http2Connection::~Http2Connection() { nghttp2_session_del(session_); }
 void Http2Connection::Begin() {
   const nghttp2_settings_entry settings[] = {{NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS, server_.options_.max_streams},
                                              {NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, server_.options_.window_bytes},
+                                             {NGHTTP2_SETTINGS_MAX_FRAME_SIZE, Http2Body::kMostFrameBytes},
                                              {NGHTTP2_SETTINGS_MAX_HEADER_LIST_SIZE, server_.options_.max_header_bytes}};
   (void)nghttp2_submit_settings(session_, NGHTTP2_FLAG_NONE, settings, std::size(settings));
   (void)nghttp2_session_set_local_window_size(session_, NGHTTP2_FLAG_NONE, 0, kConnectionWindow);

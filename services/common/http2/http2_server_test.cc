@@ -70,6 +70,18 @@ TEST_F(Http2ServerTest, AnswersARequest) {
   ends_.Await(1, 0);
 }
 
+TEST_F(Http2ServerTest, FramesAreAsLargeAsTheClientAllows) {
+  Begin();
+  const std::string body(60'000, 'x');
+  RawClient usual(Connect()), large(Connect(), RawClient::Hello({{NGHTTP2_SETTINGS_MAX_FRAME_SIZE, 1 << 20}}));
+
+  usual.Send(Request(1, body));
+  large.Send(Request(1, body));
+
+  EXPECT_EQ(usual.Next(NGHTTP2_DATA).payload.size(), 16384u);
+  EXPECT_EQ(large.Next(NGHTTP2_DATA).payload, ">" + body);
+}
+
 TEST_F(Http2ServerTest, BytesMayComeOneByOne) {
   Begin();
   RawClient client(Connect(), "");
