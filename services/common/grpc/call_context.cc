@@ -1,5 +1,6 @@
 #include "services/common/grpc/call_context.h"
 
+#include <algorithm>
 #include <array>
 #include <cstdint>
 #include <cstring>
@@ -14,17 +15,25 @@ constexpr size_t kUsualHeaderBytes = 512;
 
 }  // namespace
 
+size_t CallContext::SlotOf(std::string_view name) { return name.empty() ? 0 : (5 * name.size() + static_cast<uint8_t>(name.back())) % kSlots; }
+
 void CallContext::AddHeader(std::string_view name, std::string_view value) {
-  if (headers_.empty()) headers_.reserve(kUsualHeaderBytes);
   const std::array<uint32_t, 2> sizes = {static_cast<uint32_t>(name.size()), static_cast<uint32_t>(value.size())};
-  headers_.append(reinterpret_cast<const char*>(sizes.data()), sizeof sizes);
-  headers_.append(name);
-  headers_.append(value);
+  const size_t at = header_bytes_;
+  header_bytes_ += sizeof sizes + name.size() + value.size();
+  if (header_bytes_ > headers_.size()) headers_.resize(std::max({header_bytes_, 2 * headers_.size(), kUsualHeaderBytes}));
+  char* const out = headers_.data() + at;
+  std::memcpy(out, sizes.data(), sizeof sizes);
+  std::copy(value.begin(), value.end(), std::copy(name.begin(), name.end(), out + sizeof sizes));
+  if (uint32_t& first = first_in_slot_[SlotOf(name)]; first == 0) first = static_cast<uint32_t>(at + 1);
 }
 
 std::string_view CallContext::Header(std::string_view name) const {
+  const size_t first = first_in_slot_[SlotOf(name)];
+  if (first == 0) return {};
   std::array<uint32_t, 2> sizes;
-  for (std::string_view rest = headers_; !rest.empty(); rest.remove_prefix(sizeof sizes + sizes[0] + sizes[1])) {
+  std::string_view rest(headers_.data(), header_bytes_);
+  for (rest.remove_prefix(first - 1); !rest.empty(); rest.remove_prefix(sizeof sizes + sizes[0] + sizes[1])) {
     std::memcpy(sizes.data(), rest.data(), sizeof sizes);
     if (sizes[0] == name.size() && rest.substr(sizeof sizes, sizes[0]) == name) return rest.substr(sizeof sizes + sizes[0], sizes[1]);
   }

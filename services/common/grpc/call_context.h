@@ -1,6 +1,7 @@
 #ifndef FULMAR_COMMON_GRPC_CALL_CONTEXT_H_
 #define FULMAR_COMMON_GRPC_CALL_CONTEXT_H_
 
+#include <array>
 #include <cstdint>
 #include <string>
 #include <string_view>
@@ -41,7 +42,7 @@ class CallContext {
 
   // For the transport, before the call begins.
   void AddHeader(std::string_view name, std::string_view value);
-  size_t header_bytes() const { return headers_.size(); }
+  size_t header_bytes() const { return header_bytes_; }
   // All headers are there.
   void Begin(std::string peer, bool is_certified = false, uint64_t connection_id = 0);
   void SetCaller(security::Caller caller) { caller_ = std::move(caller); }
@@ -49,7 +50,12 @@ class CallContext {
  private:
   friend class RpcDispatcher;
 
-  std::string headers_;  // each: two sizes, name, value. One piece of memory for all
+  static constexpr size_t kSlots = 32;
+  static size_t SlotOf(std::string_view name);
+
+  std::string headers_;      // each: two sizes, name, value. One piece of memory for all
+  size_t header_bytes_ = 0;  // the used part of it
+  std::array<uint32_t, kSlots> first_in_slot_ = {};  // 1 + where the first header of each slot begins; 0: there is none
   std::string peer_;
   uint64_t connection_id_ = 0;
   bool is_certified_ = false;

@@ -18,6 +18,14 @@ TEST(CallContextTest, TheFirstOfEqualHeadersCounts) {
   EXPECT_EQ(context.Header("x-mq"), "");
 }
 
+TEST(CallContextTest, EachOfManyHeadersIsFound) {
+  CallContext context;
+  for (size_t i = 1; i < 200; i += 2) context.AddHeader("x-" + std::to_string(i), std::string(i, 'v'));
+
+  for (size_t i = 0; i < 300; ++i) EXPECT_EQ(context.Header("x-" + std::to_string(i)), std::string(i < 200 && i % 2 == 1 ? i : 0, 'v'));
+  EXPECT_EQ(context.Header(""), "");
+}
+
 TEST(CallContextTest, TimeoutsAreReadInAllUnitsAndIgnoredIfTheyAreNone) {
   EXPECT_EQ(ParseGrpcTimeout("2H"), absl::Hours(2));
   EXPECT_EQ(ParseGrpcTimeout("3M"), absl::Minutes(3));

@@ -205,6 +205,7 @@ bool RpcDispatcher::Identify(ServerCall& call, const Served& served) {
 bool RpcDispatcher::Admit(ServerCall& call, const Served& served) {
   const RpcService& service = *served.service;
   const security::Caller& caller = call.context().caller();
+  if (!caller.is_limited()) return true;
   const absl::Status allowed = caller.CheckNeed(served.need, call.context().Header(":path"));
   if (allowed.ok()) return true;
   // Who guesses secrets waits for his answers; nobody else does. The client may be gone by then, and the call with him.
