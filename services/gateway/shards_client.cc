@@ -20,7 +20,8 @@ absl::StatusOr<ShardsClient::Leader> ShardsClient::Find(const CallTarget& target
         absl::StatusOr<Leader> found = FindInTurn(target.topic, familiar, last_choice, lane);
         if (found.ok() && found->shard != last_choice) return found;
       }
-      return FindInTurn(target.topic, topic ? topic->shards : std::vector<std::string>(), last_choice, lane);
+      const std::vector<std::string> all;
+      return FindInTurn(target.topic, topic ? topic->shards : all, last_choice, lane);
     }
   }
   const std::optional<registry::BrokerView> leader = table_.LeaderOf(shard);
@@ -31,8 +32,9 @@ absl::StatusOr<ShardsClient::Leader> ShardsClient::Find(const CallTarget& target
 absl::StatusOr<ShardsClient::Leader> ShardsClient::FindInTurn(std::string_view topic, const std::vector<std::string>& shards, std::string_view last_choice, Lane lane) {
   const std::vector<registry::BrokerView> leaders = table_.Leaders(shards);
   const size_t turn = turn_++;
-  absl::StatusOr<Leader> found = errors::HaNotAvailable(absl::StrCat("topic '", topic, "': none of its shards has a leader now"));
-  for (size_t i = 0; i < leaders.size() && (!found.ok() || found->shard == last_choice); ++i) {
+  if (leaders.empty()) return errors::HaNotAvailable(absl::StrCat("topic '", topic, "': none of its shards has a leader now"));
+  absl::StatusOr<Leader> found = Reach(leaders[turn % leaders.size()], lane);
+  for (size_t i = 1; i < leaders.size() && (!found.ok() || found->shard == last_choice); ++i) {
     absl::StatusOr<Leader> next = Reach(leaders[(turn + i) % leaders.size()], lane);
     if (next.ok() || !found.ok()) found = std::move(next);
   }
@@ -75,10 +77,14 @@ void ShardsClient::OnNewLeader(std::function<void(const Leader& leader)> hear) {
 }
 
 ShardsClient::Leader ShardsClient::To(const registry::BrokerView& broker, Lane lane) {
-  const std::string endpoint = registry::ToString(broker.endpoint);
-  std::unique_ptr<ShardLink>& link = links_[{endpoint, lane}];
-  if (link == nullptr) link = std::make_unique<ShardLink>(env_, resolver_, common::HostPort{broker.endpoint.host, broker.endpoint.port}, lane);
-  return {.shard = broker.shard, .term = broker.term, .name = absl::StrCat("shard '", broker.shard, "' at ", endpoint), .link = link.get()};
+  Way& way = ways_[{broker.shard, lane}];
+  if (way.link == nullptr || way.endpoint != broker.endpoint) {
+    const std::string endpoint = registry::ToString(broker.endpoint);
+    std::unique_ptr<ShardLink>& link = links_[{endpoint, lane}];
+    if (link == nullptr) link = std::make_unique<ShardLink>(env_, resolver_, common::HostPort{broker.endpoint.host, broker.endpoint.port}, lane);
+    way = {.endpoint = broker.endpoint, .name = *names_.insert(absl::StrCat("shard '", broker.shard, "' at ", endpoint)).first, .link = link.get()};
+  }
+  return {.shard = broker.shard, .term = broker.term, .name = way.name, .link = way.link};
 }
 
 absl::StatusOr<ShardsClient::Leader> ShardsClient::Reach(const registry::BrokerView& broker, Lane lane) {

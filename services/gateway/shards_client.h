@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "absl/container/flat_hash_map.h"
+#include "absl/container/node_hash_set.h"
 #include "absl/status/statusor.h"
 #include "services/common/pool_executor.h"
 #include "services/gateway/call_target.h"
@@ -25,7 +26,7 @@ class ShardsClient {
   struct Leader {
     std::string shard;
     uint64_t term = 0;
-    std::string name;  // for people: "shard 'a' at host:port"
+    std::string_view name;  // for people: "shard 'a' at host:port". Lasts as long as the link
     ShardLink* link = nullptr;
   };
 
@@ -45,6 +46,13 @@ class ShardsClient {
   void OnNewLeader(std::function<void(const Leader& leader)> hear);
 
  private:
+  // What To() has found for a shard and lane the last time.
+  struct Way {
+    registry::Endpoint endpoint;
+    std::string_view name;
+    ShardLink* link = nullptr;
+  };
+
   // One of `shards`; none: of all.
   absl::StatusOr<Leader> FindInTurn(std::string_view topic, const std::vector<std::string>& shards, std::string_view last_choice, Lane lane);
   Leader To(const registry::BrokerView& broker, Lane lane);
@@ -53,6 +61,8 @@ class ShardsClient {
 
   const LinkEnv env_;
   registry::RouteTable& table_;
+  absl::node_hash_set<std::string> names_;
+  absl::flat_hash_map<std::pair<std::string, Lane>, Way> ways_;
   absl::flat_hash_map<std::pair<std::string, Lane>, std::unique_ptr<ShardLink>> links_;  // by endpoint
   common::PoolExecutor resolver_{"resolver", 4};                                         // stops before the links go
   size_t turn_ = 0;

@@ -12,11 +12,9 @@
 namespace fulmar::gateway {
 namespace {
 
-// What clients say of themselves. Their signature has been checked here; the broker gets ours, and in whose name we
-// ask.
-constexpr std::string_view kPassedHeaders[] = {"x-mq-client-id",  "x-mq-client-version", "x-mq-language",
-                                               "x-mq-namespace",  "x-mq-protocol",       "x-mq-protocol-version",
-                                               "x-mq-request-id", "x-mq-session-token"};
+// The client's headers that brokers read (v2edge::CallInfoOf). Its signature has been checked here; the broker gets
+// ours, and in whose name we ask. The request id is new in each call, and would push these out of HPACK's table.
+constexpr std::string_view kPassedHeaders[] = {"x-mq-client-id", "x-mq-language", "x-mq-namespace"};
 constexpr size_t kOwnHeaders = 11;
 
 // Rounded up. Empty beyond the eight digits that gRPC allows, which are 27 hours.

@@ -11,7 +11,7 @@ namespace fulmar::gateway {
 namespace {
 
 // The error as the shard has made it, with its code.
-absl::Status EndOfLeg(const absl::Status& status, int v2_code, const std::string& leader) {
+absl::Status EndOfLeg(const absl::Status& status, int v2_code, std::string_view leader) {
   if (status.ok()) return status;
 #define FULMAR_REMAKE_ERROR(name, absl_code, v2_name, v2_number, retry) \
   if (v2_code == (v2_number)) return errors::name(status.message());
