@@ -169,6 +169,7 @@ bool Connection::TakeFrame() {
                      {{"peer", session_->peer().ToText()}, {"why", frame.status()}});
     return false;
   }
+  frame->is_mostly_body = frame->body.size() >= bytes.size() / 2;
   if (frame->is_answer)
     session_->TakeAnswer(*std::move(frame));
   else

@@ -124,26 +124,33 @@ int32_t Known(int32_t request) { return Find(kRequests, request) == nullptr ? kO
 }  // namespace
 
 void RequestMetrics::Answered(int32_t request, int32_t answer, absl::Duration took) {
-  CounterOf(request, answer).Add();
+  Series& series = SeriesOf(request, answer);
+  if (series.duration == nullptr) series.duration = &DurationOf(request);
+  series.requests->Add();
+  series.duration->Observe(took);
+}
+
+void RequestMetrics::CameOneWay(int32_t request) { SeriesOf(request, kOneWay).requests->Add(); }
+
+RequestMetrics::Series& RequestMetrics::SeriesOf(int32_t request, int32_t answer) {
+  if (const auto found = series_.find(std::pair(request, answer)); found != series_.end()) return found->second;
+  Series& series = series_[{Known(request), answer}];
+  if (series.requests == nullptr) {
+    series.requests = &metrics_.AddCounter(
+        "fulmar_classic_requests_total", "Requests of classic clients, by the protocol's names of request and answer",
+        {{"request", NameOf(kRequests, request)}, {"code", NameOf(kAnswers, answer)}});
+  }
+  return series;
+}
+
+common::Histogram& RequestMetrics::DurationOf(int32_t request) {
   common::Histogram*& duration = durations_[Known(request)];
   if (duration == nullptr) {
     duration = &metrics_.AddHistogram("fulmar_classic_request_duration_seconds",
                                       "Time from a request of a classic client to its answer", common::LatencyBuckets(),
                                       {{"request", NameOf(kRequests, request)}});
   }
-  duration->Observe(took);
-}
-
-void RequestMetrics::CameOneWay(int32_t request) { CounterOf(request, kOneWay).Add(); }
-
-common::Counter& RequestMetrics::CounterOf(int32_t request, int32_t answer) {
-  common::Counter*& counter = counters_[{Known(request), answer}];
-  if (counter == nullptr) {
-    counter = &metrics_.AddCounter("fulmar_classic_requests_total",
-                                   "Requests of classic clients, by the protocol's names of request and answer",
-                                   {{"request", NameOf(kRequests, request)}, {"code", NameOf(kAnswers, answer)}});
-  }
-  return *counter;
+  return *duration;
 }
 
 }  // namespace fulmar::classic

@@ -22,10 +22,16 @@ class RequestMetrics {
   void CameOneWay(int32_t request);
 
  private:
-  common::Counter& CounterOf(int32_t request, int32_t answer);
+  struct Series {
+    common::Counter* requests = nullptr;
+    common::Histogram* duration = nullptr;  // null for one-way requests
+  };
+
+  Series& SeriesOf(int32_t request, int32_t answer);
+  common::Histogram& DurationOf(int32_t request);
 
   common::Metrics& metrics_;
-  absl::flat_hash_map<std::pair<int32_t, int32_t>, common::Counter*> counters_;
+  absl::flat_hash_map<std::pair<int32_t, int32_t>, Series> series_;
   absl::flat_hash_map<int32_t, common::Histogram*> durations_;
 };
 

@@ -40,7 +40,7 @@ bool IsNameCharacter(char c) { return absl::ascii_isalnum(c) || c == '%' || c ==
 std::string NameProblem(std::string_view name, size_t max) {
   if (name.empty()) return "is empty";
   if (name.size() > max) return absl::StrCat("has ", name.size(), " bytes, at most ", max, " are allowed");
-  if (!std::all_of(name.begin(), name.end(), IsNameCharacter)) return "may only hold characters of %|a-zA-Z0-9_-";
+  if (!std::all_of(name.begin(), name.end(), [](char c) { return IsNameCharacter(c); })) return "may only hold characters of %|a-zA-Z0-9_-";
   return "";
 }
 

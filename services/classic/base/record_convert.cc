@@ -33,6 +33,7 @@ bool IsKeptElsewhere(std::string_view name, MessageType type) {
 
 // Means something to classic clients only.
 bool IsHidden(std::string_view name) {
+  if (name == property::kWait) return true;  // nearly every message has it
   return broker::IsReservedPropertyKey(name) || name == property::kMessageGroup ||
          name == property::kCheckAfterSeconds || name == property::kTransactionId || name == "TRANSACTION_CHECK_TIMES";
 }

@@ -23,7 +23,7 @@ namespace {
 
 using Outcomes = absl::StatusOr<std::vector<broker::SendOutcome>>;
 
-// Smaller bodies are copied: keeping the request would also keep its header, which may be far larger.
+// Smaller bodies are copied, unless they are most of their request: keeping it would also keep a far larger header.
 constexpr size_t kLeastUncopiedBytes = 32 * 1024;
 
 // The number by which clients name the message to the server. Of a held message it is the number that ends it.
@@ -117,8 +117,9 @@ class Sender {
                       broker::SendCommand& command) {
     size_t body_bytes = 0;
     for (const BatchEntry& entry : entries) body_bytes += entry.body.size();
+    const bool keeps_request = call.request.is_mostly_body || body_bytes >= kLeastUncopiedBytes;
     broker::NewRecords records({.messages = entries.size(), .body_bytes = body_bytes},
-                               body_bytes >= kLeastUncopiedBytes ? call.request.body : common::SharedBytes());
+                               keeps_request ? call.request.body : common::SharedBytes());
     const absl::Time now = core_.clock.Now();
     command.messages.reserve(entries.size());
     for (const BatchEntry& entry : entries) {
@@ -131,12 +132,12 @@ class Sender {
                                 .born_host = call.session->peer()};
       FULMAR_ASSIGN_OR_RETURN(RecordToSend record,
                               ToUndigestedRecord(message, limits_, now, core_.random, scratch_, records));
-      FULMAR_RETURN_IF_ERROR(Add(std::move(record), command));
+      FULMAR_RETURN_IF_ERROR(Add(record, command));
     }
     return absl::OkStatus();
   }
 
-  static absl::Status Add(RecordToSend record, broker::SendCommand& command) {
+  static absl::Status Add(RecordToSend& record, broker::SendCommand& command) {
     const auto is_held = [](uint8_t type) { return type == kDelay || type == kTransaction; };
     if (!command.messages.empty() && command.type != record.type && (is_held(command.type) || is_held(record.type)))
       return errors::MessagePropertyConflict(
@@ -149,7 +150,9 @@ class Sender {
   // A batch is answered as a whole: refused if any of its messages was, so that the client sends all of them again.
   Answer ToAnswer(const std::string& topic, const Host& here, const Outcomes& outcomes) {
     if (!outcomes.ok()) return ErrorAnswer(outcomes.status());
+    constexpr size_t kIdBytes = 33;  // with IPv4, and a comma
     std::string ids;
+    ids.reserve(outcomes->size() * kIdBytes);
     for (const broker::SendOutcome& outcome : *outcomes) {
       if (!outcome.status.ok()) return ErrorAnswer(outcome.status);
       if (!ids.empty()) ids.push_back(',');
@@ -161,10 +164,10 @@ class Sender {
     answer.fields.Add("msgId", std::move(ids));
     answer.fields.Add("queueId", first.queue);
     answer.fields.Add("queueOffset", first.offset);
-    answer.fields.Add("transactionId", std::string(first.message_id.view()));
+    answer.fields.AddCopy("transactionId", first.message_id.view());
     if (!first.recall_handle.empty()) answer.fields.Add("recallHandle", RecallHandle(topic, first));
-    answer.fields.Add("MSG_REGION", "DefaultRegion");
-    answer.fields.Add("TRACE_ON", "true");
+    answer.fields.AddCopy("MSG_REGION", "DefaultRegion");
+    answer.fields.AddCopy("TRACE_ON", "true");
     return answer;
   }
 

@@ -1,6 +1,8 @@
 #include "services/classic/wire/fields.h"
 
+#include <charconv>
 #include <limits>
+#include <system_error>
 
 #include "absl/strings/match.h"
 #include "absl/strings/numbers.h"
@@ -14,20 +16,23 @@ namespace {
 constexpr size_t kMaxToldValue = 60;
 
 absl::StatusOr<int64_t> NumberIn(std::string_view name, std::string_view value) {
-  if (int64_t number = 0; absl::SimpleAtoi(value, &number)) return number;
+  int64_t number = 0;
+  const auto [end, error] = std::from_chars(value.data(), value.data() + value.size(), number);
+  if (error == std::errc() && end == value.data() + value.size()) return number;
+  if (absl::SimpleAtoi(value, &number)) return number;  // slower, but takes spaces and a plus sign
   return absl::InvalidArgumentError(absl::StrCat("the header field '", name, "' is '",
                                                  common::CutText(value, kMaxToldValue), "', which is no whole number"));
 }
 
 }  // namespace
 
-void Fields::Add(std::string_view name, int64_t value) { Add(name, absl::StrCat(value)); }
+void Fields::Add(std::string_view name, int64_t value) { AddCopy(name, absl::AlphaNum(value).Piece()); }
 
 const std::string* Fields::Find(std::string_view name) const {
   for (auto field = fields_.rbegin(); field != fields_.rend(); ++field) {
     // Sends have a dozen names of one letter.
-    if (field->first.size() == name.size() && (name.empty() || field->first[0] == name[0]) && field->first == name)
-      return &field->second;
+    if (field->first.size() != name.size() || (!name.empty() && field->first[0] != name[0])) continue;
+    if (name.size() == 1 || field->first == name) return &field->second;
   }
   return nullptr;
 }

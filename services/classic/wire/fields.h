@@ -20,6 +20,7 @@ class Fields {
   // A client that sends a field twice means the last one.
   void Add(std::string_view name, std::string value) { fields_.emplace_back(name, std::move(value)); }
   void Add(std::string_view name, int64_t value);
+  void AddCopy(std::string_view name, std::string_view value) { fields_.emplace_back(name, value); }
   void Reserve(size_t fields) { fields_.reserve(fields); }
 
   bool Has(std::string_view name) const { return Find(name) != nullptr; }

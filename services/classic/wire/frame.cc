@@ -5,8 +5,6 @@
 #include <algorithm>
 #include <array>
 #include <limits>
-#include <optional>
-#include <utility>
 
 #include "absl/strings/str_cat.h"
 #include "services/classic/wire/big_endian.h"
@@ -40,22 +38,16 @@ int32_t FlagsOf(const Frame& frame) {
   return (frame.is_answer ? kAnswerFlag : 0) | (frame.is_one_way ? kOneWayFlag : 0);
 }
 
-// Nothing: it is null, an object or a list.
-std::optional<std::string> TextOf(simdjson::dom::element value) {
-  using Type = simdjson::dom::element_type;
-  const Type type = value.type();
-  if (type == Type::STRING) return std::string(value.get_string().value_unsafe());
-  if (type == Type::NULL_VALUE || type == Type::OBJECT || type == Type::ARRAY) return std::nullopt;
-  return simdjson::minify(value);
-}
-
 absl::Status TakeFields(simdjson::dom::object fields, Frame& frame) {
   frame.fields.Reserve(std::min(fields.size(), kMaxFields));
   for (const auto [name, value] : fields) {
-    std::optional<std::string> text = TextOf(value);
-    if (!text) continue;
+    if (value.is_null() || value.is_object() || value.is_array()) continue;
     if (frame.fields.size() == kMaxFields) return BadFrame("it has too many header fields");
-    frame.fields.Add(name, *std::move(text));
+    if (value.is_string()) {
+      frame.fields.AddCopy(name, value.get_string().value_unsafe());
+    } else {
+      frame.fields.Add(name, simdjson::minify(value));
+    }
   }
   return absl::OkStatus();
 }
@@ -101,9 +93,9 @@ absl::Status ParseBinaryHeader(std::string_view header, Frame& frame) {
   BigEndianReader fields(reader.Bytes(reader.Number(4)));
   while (reader.ok() && fields.ok() && !fields.rest().empty()) {
     const std::string_view name = fields.Bytes(fields.Number(2));
-    std::string value(fields.Bytes(fields.Number(4)));
+    const std::string_view value = fields.Bytes(fields.Number(4));
     if (frame.fields.size() == kMaxFields) return BadFrame("it has too many header fields");
-    frame.fields.Add(name, std::move(value));
+    frame.fields.AddCopy(name, value);
   }
   return reader.ok() && fields.ok() ? absl::OkStatus() : BadFrame("its binary header is cut off");
 }

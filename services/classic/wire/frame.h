@@ -42,6 +42,7 @@ struct Frame {
   Fields fields;
   common::SharedBytes body;
   HeaderForm form = HeaderForm::kJson;
+  bool is_mostly_body = false;  // keeping the body keeps little other memory alive
 };
 
 // How many bytes follow the first four. Errors: InvalidArgument (too large, or too short to hold a header's length);

@@ -111,6 +111,19 @@ TEST(FrameTest, KnowsATooLargeFrameByItsLength) {
   EXPECT_FALSE(FrameBytesIn(std::string("\x00\x00\x00\x03", 4)).ok());
 }
 
+TEST(FieldsTest, NumbersMayHaveSignsAndSpacesButNothingElse) {
+  const auto number = [](std::string_view text) {
+    Fields fields;
+    fields.AddCopy("n", text);
+    return fields.Number("n").value_or(0);
+  };
+
+  EXPECT_EQ(number("-12"), -12);
+  EXPECT_EQ(number(" +12 "), 12);
+  EXPECT_EQ(number("12x"), 0);
+  EXPECT_EQ(number("9223372036854775808"), 0);
+}
+
 TEST(FieldsTest, SayWhichFieldIsWrong) {
   Fields fields;
   fields.Add("queueId", "four");

@@ -3,17 +3,20 @@
 #include <arpa/inet.h>
 
 #include <array>
-
-#include "absl/strings/str_cat.h"
+#include <charconv>
 
 namespace fulmar::classic {
 
 std::string Host::ToText() const {
-  if (is_v4()) {  // for each message, and inet_ntop() is slow
-    const auto part = [this](size_t number) { return int{address[kPrefixBytes + number]}; };
-    return absl::StrCat(part(0), ".", part(1), ".", part(2), ".", part(3));
-  }
   std::array<char, INET6_ADDRSTRLEN> text = {};
+  if (is_v4()) {  // for each message, and inet_ntop() is slow
+    char* end = text.data();
+    for (size_t i = kPrefixBytes; i < address.size(); ++i) {
+      end = std::to_chars(end, end + 3, address[i]).ptr;
+      *end++ = '.';
+    }
+    return {text.data(), end - 1};
+  }
   inet_ntop(AF_INET6, bytes().data(), text.data(), text.size());
   return text.data();
 }
