@@ -5,7 +5,7 @@ fulmar_library(fulmar_config SRCS config.cc exec_beside.cc replicas.cc DEPS fulm
 
 # main() and wiring; no rule of the system is decided here.
 fulmar_executable(fulmar
-  SRCS admin_services.cc backup_command.cc broker_parts.cc broker_role.cc channels.cc classic_edge.cc classic_facts.cc classic_registry.cc client_memory.cc health_command.cc index_command.cc library_log.cc log_care.cc main.cc
+  SRCS admin_services.cc allocator.cc backup_command.cc broker_parts.cc broker_role.cc channels.cc classic_edge.cc classic_facts.cc classic_registry.cc client_memory.cc health_command.cc index_command.cc library_log.cc log_care.cc main.cc
        nodes.cc offset_role.cc offset_watch.cc process.cc recover_command.cc registry_parts.cc registry_readiness.cc registry_role.cc replica_joiner.cc replica_link.cc replica_metrics.cc
        roles.cc rpc_rights.cc self_test_command.cc shard_metrics.cc shard_tier.cc shard_watch.cc standalone_role.cc crowded_leader.cc watchdog.cc
        console_port.cc insight_services.cc restored_replica.cc

@@ -14,6 +14,7 @@
 #include "services/common/command_line.h"
 #include "services/common/log.h"
 #include "services/common/option_values.h"
+#include "services/fulmar/allocator.h"
 #include "services/fulmar/backup_command.h"
 #include "services/fulmar/config.h"
 #include "services/fulmar/exec_beside.h"
@@ -95,6 +96,7 @@ int RunRoleOf(Role role, const RoleArguments& arguments, std::vector<std::string
   common::StartLogging({.json = logging.format == "json", .level = *common::ParseLogLevel(logging.level)});
   TakeLibraryLogs();
   if (!config->options().server.core_files) ForbidCoreFiles();
+  TuneAllocator();
   const absl::Status ended = RunRole(role, *config);
   common::StopLogging();
   return ended.ok() ? 0 : Fail(ended, kFailed);
