@@ -1,6 +1,7 @@
 #ifndef FULMAR_COMMON_WIRE_READER_H_
 #define FULMAR_COMMON_WIRE_READER_H_
 
+#include <cstddef>
 #include <cstdint>
 #include <string_view>
 
@@ -15,7 +16,7 @@ class Reader {
   explicit Reader(std::string_view bytes) : at_(bytes.data()), end_(bytes.data() + bytes.size()) {}
 
   // To the next field; false at the end and on damage.
-  bool Next() { return at_ != end_ && (NextShort() || NextOfAnyKind()); }
+  bool Next() { return at_ != end_ && (NextShort() || NextRare()); }
   bool ok() const { return ok_; }
 
   uint32_t field() const { return field_; }
@@ -27,24 +28,43 @@ class Reader {
   void Fail() { ok_ = false; at_ = end_; }
 
  private:
-  // Most fields have one byte of tag, and one of length or value. False: this one is different, and nothing was read.
+  // Most fields have one byte of tag, and a length or value below 2^35. False: this one is different, and nothing was read.
   bool NextShort() {
     if (end_ - at_ < 2) return false;
-    const auto tag = static_cast<uint8_t>(at_[0]), value = static_cast<uint8_t>(at_[1]);
-    if ((tag | value) >= 0x80 || tag >> 3 == 0) return false;
+    const auto tag = static_cast<uint8_t>(at_[0]);
+    if (tag >= 0x80 || tag >> 3 == 0) return false;
+    const char* at = at_ + 2;
+    auto byte = static_cast<uint8_t>(at_[1]);
+    uint64_t value = byte & 0x7f;
+    for (int shift = 7; byte >= 0x80; shift += 7) {
+      if (at == end_ || shift == 35) return false;
+      byte = static_cast<uint8_t>(*at++);
+      value |= static_cast<uint64_t>(byte & 0x7f) << shift;
+    }
     const auto type = static_cast<WireType>(tag & 7);
-    if (type == WireType::kBytes && value <= end_ - at_ - 2) {
-      bytes_ = {at_ + 2, value};
-      at_ += 2 + value;
+    if (type == WireType::kBytes && value <= static_cast<uint64_t>(end_ - at)) {
+      bytes_ = {at, static_cast<size_t>(value)};
+      at_ = at + value;
     } else if (type == WireType::kVarint) {
       varint_ = value;
-      at_ += 2;
+      at_ = at;
     } else {
       return false;
     }
     field_ = tag >> 3;
     type_ = type;
     return true;
+  }
+  // With another reader, so that no call gets the address of this one, which can then stay in registers.
+  bool NextRare() {
+    Reader rest({at_, static_cast<size_t>(end_ - at_)});
+    ok_ = rest.NextOfAnyKind();
+    at_ = rest.at_;
+    field_ = rest.field_;
+    type_ = rest.type_;
+    varint_ = rest.varint_;
+    bytes_ = {rest.bytes_.data(), rest.bytes_.size()};
+    return ok_;
   }
   bool NextOfAnyKind();
   bool ReadTag();

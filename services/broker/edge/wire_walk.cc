@@ -1,14 +1,31 @@
 #include "services/broker/edge/wire_walk.h"
 
+#include <cstring>
 #include <utility>
 
 namespace fulmar::broker::wire {
 namespace {
 
+// Nearly all texts are ASCII, which is quicker to check than UTF-8.
+bool IsAsciiText(std::string_view text) {
+  uint64_t bits = 0, word = 0;
+  if (text.size() < sizeof word) {
+    for (const char c : text) bits |= static_cast<uint8_t>(c);
+    return bits < 0x80;
+  }
+  const size_t last = text.size() - sizeof word;
+  std::memcpy(&bits, text.data() + last, sizeof bits);
+  for (size_t at = 0; at < last; at += sizeof word) {
+    std::memcpy(&word, text.data() + at, sizeof word);
+    bits |= word;
+  }
+  return (bits & 0x8080808080808080) == 0;
+}
+
 // One field of text, of a number, of a sub-message. A field of another wire type than declared counts as unknown, as in protobuf.
 void Text(Reader& in, std::string_view& out) {
   if (!in.Is(WireType::kBytes)) return;
-  if (!IsUtf8(in.bytes())) return in.Fail();
+  if (!IsAsciiText(in.bytes()) && !IsUtf8(in.bytes())) return in.Fail();
   out = in.bytes();
 }
 void Text(Reader& in, std::optional<std::string_view>& out) {
@@ -28,15 +45,15 @@ void Number(Reader& in, int64_t& out) {
 void Number(Reader& in, std::optional<int32_t>& out) {
   if (in.Is(WireType::kVarint)) Number(in, out.emplace());
 }
-template <class Out, class Parse>
-void Sub(Reader& in, Out& out, Parse parse) {
-  if (in.Is(WireType::kBytes) && !parse(in.bytes(), out)) in.Fail();
+template <auto kParse, class Out>
+void Sub(Reader& in, Out& out) {
+  if (in.Is(WireType::kBytes) && !kParse(in.bytes(), out)) in.Fail();
 }
-template <class Out, class Parse>
-void Sub(Reader& in, std::optional<Out>& out, Parse parse) {  // parts of one sub-message merge
+template <auto kParse, class Out>
+void Sub(Reader& in, std::optional<Out>& out) {  // parts of one sub-message merge
   if (!in.Is(WireType::kBytes)) return;
   if (!out.has_value()) out.emplace();
-  Sub(in, *out, parse);
+  Sub<kParse>(in, *out);
 }
 
 bool ParseResource(std::string_view bytes, ResourceView& out) {
@@ -82,15 +99,15 @@ bool ParseSystemProperties(std::string_view bytes, MessageFields& out) {
       case 1: Text(in, out.tag); break;
       case 2: Text(in, out.keys, kMaxKeys); break;
       case 3: Text(in, out.message_id); break;
-      case 4: Sub(in, out.digest, ParseDigest); break;
+      case 4: Sub<ParseDigest>(in, out.digest); break;
       case 5: Number(in, out.encoding); break;
       case 6: Number(in, out.type); break;
-      case 7: Sub(in, out.born, ParseTime); break;
+      case 7: Sub<ParseTime>(in, out.born); break;
       case 8: Text(in, out.born_host); break;
-      case 11: Sub(in, out.delivery_time, ParseTime); break;
+      case 11: Sub<ParseTime>(in, out.delivery_time); break;
       case 17: Text(in, out.message_group); break;
       case 18: Text(in, out.trace_context); break;
-      case 19: Sub(in, out.recovery, ParseTime); break;
+      case 19: Sub<ParseTime>(in, out.recovery); break;
       case 21: Text(in, out.lite_topic); break;
       case 22: Number(in, out.priority); break;
       default: break;
@@ -104,11 +121,11 @@ bool ParseMessage(std::string_view bytes, MessageFields& out) {
   while (in.Next()) {
     if (!in.Is(WireType::kBytes)) continue;
     switch (in.field()) {
-      case 1: Sub(in, out.topic, ParseResource); break;
+      case 1: Sub<ParseResource>(in, out.topic); break;
       case 2:
-        if (out.properties.size() <= kMaxProperties) Sub(in, out.properties.emplace_back(), ParseProperty);
+        if (out.properties.size() <= kMaxProperties) Sub<ParseProperty>(in, out.properties.emplace_back());
         break;
-      case 3: Sub(in, out, ParseSystemProperties); break;
+      case 3: Sub<ParseSystemProperties>(in, out); break;
       case 4: out.body = in.bytes(); break;
       default: break;
     }
@@ -128,7 +145,7 @@ bool ParseFilter(std::string_view bytes, ReceiveRequest& out) {
 bool ParseQueue(std::string_view bytes, ReceiveRequest& out) {
   Reader in(bytes);
   while (in.Next()) {
-    if (in.field() == 1) Sub(in, out.topic, ParseResource);
+    if (in.field() == 1) Sub<ParseResource>(in, out.topic);
     if (in.field() == 2) Number(in, out.queue);
   }
   return in.ok();
@@ -160,6 +177,8 @@ void TakeSpare(List& list, std::vector<List>& spares) {
 
 }  // namespace
 
+MessageFields::MessageFields() = default;
+
 void SendRequest::Clear() {
   for (MessageFields& message : messages) {
     KeepAsSpare(message.properties, spare_properties);
@@ -168,7 +187,8 @@ void SendRequest::Clear() {
   messages.clear();
 }
 
-bool ParseSendRequest(std::string_view bytes, SendRequest& request) {
+// Flattened, so that the readers stay in registers.
+[[gnu::flatten]] bool ParseSendRequest(std::string_view bytes, SendRequest& request) {
   Reader in(bytes);
   size_t keys = 0;
   while (request.messages.size() <= kMaxMessages && in.Next()) {
@@ -176,7 +196,7 @@ bool ParseSendRequest(std::string_view bytes, SendRequest& request) {
     MessageFields& message = request.messages.emplace_back();
     TakeSpare(message.properties, request.spare_properties);
     TakeSpare(message.keys, request.spare_keys);
-    Sub(in, message, ParseMessage);
+    Sub<ParseMessage>(in, message);
     keys += message.keys.size();
     if (keys > kMaxKeysOfAll) in.Fail();
   }
@@ -187,13 +207,13 @@ bool ParseReceiveRequest(std::string_view bytes, ReceiveRequest& request) {
   Reader in(bytes);
   while (in.Next()) {
     switch (in.field()) {
-      case 1: Sub(in, request.group, ParseResource); break;
-      case 2: Sub(in, request, ParseQueue); break;
-      case 3: Sub(in, request, ParseFilter); break;
+      case 1: Sub<ParseResource>(in, request.group); break;
+      case 2: Sub<ParseQueue>(in, request); break;
+      case 3: Sub<ParseFilter>(in, request); break;
       case 4: Number(in, request.batch_size); break;
-      case 5: Sub(in, request.invisible_duration, ParseTime); break;
+      case 5: Sub<ParseTime>(in, request.invisible_duration); break;
       case 6: if (in.Is(WireType::kVarint)) request.auto_renew = in.varint() != 0; break;
-      case 7: Sub(in, request.long_polling_timeout, ParseTime); break;
+      case 7: Sub<ParseTime>(in, request.long_polling_timeout); break;
       case 8: Text(in, request.attempt_id); break;
       default: break;
     }
@@ -201,13 +221,13 @@ bool ParseReceiveRequest(std::string_view bytes, ReceiveRequest& request) {
   return in.ok();
 }
 
-bool ParseAckRequest(std::string_view bytes, AckRequest& request) {
+[[gnu::flatten]] bool ParseAckRequest(std::string_view bytes, AckRequest& request) {
   Reader in(bytes);
   while (request.entries.size() <= kMaxAckEntries && in.Next()) {
     switch (in.field()) {
-      case 1: Sub(in, request.group, ParseResource); break;
-      case 2: Sub(in, request.topic, ParseResource); break;
-      case 3: if (in.Is(WireType::kBytes)) Sub(in, request.entries.emplace_back(), ParseAckEntry); break;
+      case 1: Sub<ParseResource>(in, request.group); break;
+      case 2: Sub<ParseResource>(in, request.topic); break;
+      case 3: if (in.Is(WireType::kBytes)) Sub<ParseAckEntry>(in, request.entries.emplace_back()); break;
       default: break;
     }
   }

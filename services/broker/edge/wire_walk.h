@@ -35,6 +35,8 @@ struct DigestView { int32_t type = 0; std::string_view checksum; };
 struct PropertyView { std::string_view key, value; };
 
 struct MessageFields {
+  MessageFields();  // without one, a vector would fill all 344 bytes with zeros first
+
   ResourceView topic;
   std::vector<PropertyView> properties;  // in order of arrival, repeated keys included
   std::optional<std::string_view> tag;
