@@ -18,6 +18,15 @@ inline constexpr size_t kPrefetchBytes = 2048;
   for (size_t at = 0; at < size; at += kCacheLineBytes) __builtin_prefetch(bytes.data() + at);
 }
 
+// For a string or vector that is being filled, before each `count` elements: asks for as many of its reserved ones,
+// kPrefetchBytes ahead.
+[[gnu::always_inline]] inline void PrefetchRoom(const auto& list, size_t count) {
+  constexpr size_t kElementBytes = sizeof(*list.data());
+  const size_t ahead = list.size() + kPrefetchBytes / kElementBytes;
+  if (ahead + count > list.capacity()) return;
+  Prefetch({reinterpret_cast<const char*>(list.data() + ahead), count * kElementBytes});
+}
+
 // A copy into memory that is in no cache. It takes half the time of one long memcpy on a Skylake Xeon.
 inline void CopyPrefetching(std::string_view bytes, char* out) {
   // Volatile, because gcc turns a memcpy whose size has a known limit into the slow `rep movs`.

@@ -1,20 +1,20 @@
 #include "services/log/append_queue.h"
 
 #include <algorithm>
-#include <cstring>
+#include <string_view>
 #include <utility>
 
+#include "services/common/prefetch.h"
 #include "services/common/status.h"
 
 namespace fulmar::log {
 namespace {
 
-void Grow(Batch& batch, uint64_t wanted, uint64_t usual) {
-  if (wanted <= batch.capacity) return;
-  const uint64_t capacity = std::max({wanted, usual, uint64_t{batch.capacity} * 2});
+void Grow(Batch& batch, uint64_t capacity) {
   FULMAR_CHECK(capacity <= UINT32_MAX);
-  std::shared_ptr<char[]> larger = std::make_shared_for_overwrite<char[]>(capacity);
-  if (batch.payload_bytes > 0) std::memcpy(larger.get(), batch.payload.get(), batch.payload_bytes);
+  // With the reference count in the same allocation, a full entry of 4 MiB would take the allocator's next size, 5 MiB.
+  std::shared_ptr<char[]> larger = std::make_unique_for_overwrite<char[]>(capacity);
+  common::CopyPrefetching({batch.payload.get(), batch.payload_bytes}, larger.get());
   batch.payload = std::move(larger);
   batch.capacity = static_cast<uint32_t>(capacity);
 }
@@ -73,11 +73,17 @@ void AppendQueue::Add(const RecordRun& run, Durability durability, ReplicatedLog
   const uint64_t record_bytes = PayloadBytesOf(run);
   Batch& batch = BatchFor(record_bytes);
   const uint64_t end = batch.payload_bytes + record_bytes;
-  Grow(batch, end, usual_bytes_);
+  if (end > batch.capacity) {
+    const uint64_t guess = std::max<uint64_t>(usual_bytes_, uint64_t{batch.capacity} * 2);
+    Grow(batch, std::max(end, std::min(guess, max_batch_bytes_)));
+  }
+  const std::string_view room(batch.payload.get(), batch.capacity);
   batch.waiters.push_back({std::move(done), batch.payload_bytes, static_cast<uint32_t>(run.size_of(0)), durability});
   for (size_t i = 0; i < run.count; ++i) {
     char* const out = batch.payload.get() + batch.payload_bytes;
     const size_t size = run.size_of(i);
+    const size_t ahead = batch.payload_bytes + std::max(size, common::kPrefetchBytes);
+    if (ahead < room.size()) common::Prefetch(room.substr(ahead, kRecordHeaderBytes + size));
     batch.payload_bytes += static_cast<uint32_t>(kRecordHeaderBytes + size);
     FULMAR_CHECK(batch.payload_bytes <= end, "a run has more bytes than it says");
     PutRecordHeader(out, run.type, static_cast<uint32_t>(size));

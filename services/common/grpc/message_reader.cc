@@ -4,12 +4,16 @@
 #include <cstdint>
 #include <utility>
 
+#include "services/common/prefetch.h"
+
 namespace fulmar::common {
 namespace {
 
 constexpr size_t kHead = 5;
-// Room is made for what a client announces, up to here; beyond, for what it has sent. Replicas send each other 1 MiB and a little.
+// Room is made for what a client announces, up to here; beyond, for what it has sent.
 constexpr size_t kMostAhead = (1 << 20) + (1 << 16);
+// The same after a stream's first message. Replicas send each other entries of 4 MiB and a little.
+constexpr size_t kMostAheadLater = (4 << 20) + (1 << 16);
 // A buffer with so many bytes takes no further message.
 constexpr size_t kFullBufferBytes = 1024;
 
@@ -17,6 +21,15 @@ size_t SizeOf(std::string_view head) {
   size_t size = 0;
   for (const char c : head.substr(1, 4)) size = size << 8 | static_cast<uint8_t>(c);
   return size;
+}
+
+// As CopyPrefetching(). It also asks for the room of the next frame.
+void AppendPrefetching(std::string_view bytes, std::string& buffer) {
+  constexpr size_t kPieceBytes = kPrefetchBytes / 2;
+  for (size_t at = 0; at < bytes.size(); at += kPieceBytes) {
+    PrefetchRoom(buffer, kPieceBytes);
+    buffer.append(bytes.substr(at, kPieceBytes));
+  }
 }
 
 }  // namespace
@@ -32,13 +45,13 @@ void MessageReader::Store(std::string_view bytes) {
     std::string& buffer = OpenBuffer();
     const auto fill_to = [&](size_t size) {
       const std::string_view part = bytes.substr(0, size - std::min(size, buffer.size()));
-      buffer.append(part);
+      AppendPrefetching(part, buffer);
       bytes.remove_prefix(part.size());
       return buffer.size() >= size;
     };
     if (!fill_to(whole_ + kHead)) return;
     const size_t size = SizeOf(std::string_view(buffer).substr(whole_));
-    if (buffer[whole_] == 0) buffer.reserve(whole_ + kHead + std::min({size, max_, kMostAhead}));
+    if (buffer[whole_] == 0) buffer.reserve(whole_ + kHead + std::min({size, max_, has_given_ ? kMostAheadLater : kMostAhead}));
     if (fill_to(whole_ + kHead + size)) whole_ = buffer.size();
   }
 }
@@ -70,6 +83,7 @@ MessageReader::Result MessageReader::Next(std::string_view& message) {
   const size_t size = SizeOf(rest);
   if (size > max_) return Result::kTooLarge;
   if (rest.size() - kHead < size) return Result::kMore;
+  has_given_ = true;
   message = last_ = rest.substr(kHead, size);
   if (lent_.empty()) taken_ += kHead + size;
   else lent_.remove_prefix(kHead + size);

@@ -46,6 +46,7 @@ class MessageReader {
   void DropTaken();
 
   size_t max_;
+  bool has_given_ = false;  // a whole message
   // Buffers of whole messages; only the last may end with an incomplete one. A long message ends its buffer, so Own() can give that away.
   std::list<std::string> kept_;
   size_t taken_ = 0;         // of the first buffer

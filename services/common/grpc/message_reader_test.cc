@@ -127,6 +127,20 @@ TEST(MessageReaderTest, LongMessagesThatPiledUpAreNotCopiedToBeKept) {
   EXPECT_EQ(reader.kept_bytes(), 0u);
 }
 
+TEST(MessageReaderTest, OnlyAfterAFirstMessageIsRoomMadeForAWholeEntry) {
+  const std::string announced = {0, 0, 0x40, 0, 0}, after_one = Framed("one") + announced;  // 4 MiB
+  MessageReader fresh(8 << 20), used(8 << 20);
+
+  fresh.Add(announced);
+  fresh.Keep();
+  used.Add(after_one);
+  EXPECT_THAT(TakeAll(used), ElementsAre("one"));
+  used.Keep();
+
+  EXPECT_LT(fresh.kept_bytes(), 2u << 20);
+  EXPECT_GT(used.kept_bytes(), 4u << 20);
+}
+
 TEST(MessageReaderTest, TooLargeAndCompressedMessagesAreToldBeforeTheyHaveCome) {
   std::string_view message;
   MessageReader large(100), compressed(100);
