@@ -76,6 +76,8 @@ struct SendOutcome {
   LogPosition position;        // as Delivered::position; 0: the message was stored before, or is in no queue yet
   std::string recall_handle;   // DELAY; it has no queue and offset yet
   std::string transaction_id;  // TRANSACTION; the same
+  // A send with a chain may get one outcome, without an id, for so many messages that follow each other in the send and in the queue.
+  int32_t count = 1;
 };
 
 struct EndTransactionCommand {

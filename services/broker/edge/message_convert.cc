@@ -7,6 +7,7 @@
 #include "services/broker/edge/client_of.h"
 #include "services/broker/edge/message_rules.h"
 #include "services/common/errors.h"
+#include "services/common/prefetch.h"
 #include "services/common/status.h"
 #include "services/common/wire_builder.h"
 
@@ -118,7 +119,15 @@ void WriteProperties(const wire::MessageFields& message, wire::Builder& write) {
   }
 }
 
-NewMessage ToNewMessage(const wire::MessageFields& message, uint8_t type, int64_t now_ms, wire::Builder& scratch, NewRecords& records) {
+// Used again for each message of a request, because new ones would have to be cleared.
+struct RecordDraft {
+  static constexpr size_t kUsualPropertyBytes = 255;  // the system's and the user's
+  wire::Builder properties{kUsualPropertyBytes};
+  MessageView view;
+};
+
+void FillNewMessage(const wire::MessageFields& message, uint8_t type, int64_t now_ms, RecordDraft& draft, NewRecords& records, NewMessage& out) {
+  auto& [scratch, view] = draft;
   wire::TimeView born{now_ms / 1000, static_cast<int32_t>(now_ms % 1000) * 1'000'000};
   if (message.born.has_value() && IsTimestamp(*message.born)) born = *message.born;
 
@@ -126,35 +135,38 @@ NewMessage ToNewMessage(const wire::MessageFields& message, uint8_t type, int64_
   const size_t md5_at = WriteStaticSystem(message, type, born, scratch);
   const size_t system_bytes = scratch.size();
   WriteProperties(message, scratch);
-  MessageView view;
   view.type = type;
   view.tag = message.tag.value_or(""sv);
   view.tag_hash = TagHash(view.tag);
   view.born_time_ms = born.seconds * 1000 + born.nanos / 1'000'000;
   view.message_id = message.message_id;
-  if (type == kFifo) view.group_hash = MessageGroupHash(message.message_group.value_or(""sv));
+  view.group_hash = type == kFifo ? MessageGroupHash(message.message_group.value_or(""sv)) : 0;
   view.system = scratch.view().substr(0, system_bytes);
   view.user = scratch.view().substr(system_bytes);
   view.body = message.body;
+  out.record = records.Add(view, md5_at);
+  out.message_id = message.message_id;
+  out.tag_hash = view.tag_hash;
   // Up to the next millisecond: never early.
-  int64_t delivery_ms = 0;
-  if (message.delivery_time.has_value()) delivery_ms = absl::ToUnixMillis(ToTime(*message.delivery_time) + absl::Milliseconds(1) - absl::Nanoseconds(1));
-  return NewMessage{.record = records.Add(view, md5_at), .message_id = message.message_id, .tag_hash = view.tag_hash, .delivery_ms = delivery_ms,
-                    .recovery = message.recovery.has_value() ? ToDuration(*message.recovery) : absl::ZeroDuration(),
-                    .priority = message.priority.value_or(0),
-                    .group_hash = view.group_hash};
+  if (message.delivery_time.has_value()) out.delivery_ms = absl::ToUnixMillis(ToTime(*message.delivery_time) + absl::Milliseconds(1) - absl::Nanoseconds(1));
+  if (message.recovery.has_value()) out.recovery = ToDuration(*message.recovery);
+  out.priority = message.priority.value_or(0);
+  out.group_hash = view.group_hash;
 }
 
 std::vector<NewMessage> ToNewMessages(const wire::SendRequest& request, uint8_t type, absl::Time now, const common::SharedBytes& bytes) {
-  constexpr size_t kUsualPropertyBytes = 255;  // the system's and the user's
   size_t body_bytes = 0;
   for (const wire::MessageFields& message : request.messages) body_bytes += message.body.size();
   NewRecords records({.messages = request.messages.size(), .body_bytes = body_bytes}, bytes);
-  wire::Builder scratch(kUsualPropertyBytes);
+  RecordDraft draft;
   const int64_t now_ms = absl::ToUnixMillis(now);
   std::vector<NewMessage> messages;
   messages.reserve(request.messages.size());
-  for (const wire::MessageFields& message : request.messages) messages.push_back(ToNewMessage(message, type, now_ms, scratch, records));
+  const NewMessage blank = {};  // gcc copies one faster than it clears one
+  for (const wire::MessageFields& message : request.messages) {
+    common::PrefetchRoom(messages, 1);
+    FillNewMessage(message, type, now_ms, draft, records, messages.emplace_back(blank));
+  }
   return messages;
 }
 

@@ -5,6 +5,7 @@
 #include <optional>
 #include <utility>
 
+#include "absl/container/fixed_array.h"
 #include "absl/strings/str_cat.h"
 #include "services/broker/retention/compaction.h"
 #include "services/broker/held/held_handles.h"
@@ -91,6 +92,25 @@ struct Sender::Batch {
   uint64_t number_in_chain = 0;
   Done<std::vector<SendOutcome>> done;
 
+  // For messages that are settled one by one.
+  void OpenOutcomes(std::vector<NewMessage>& messages) {
+    open = messages.size();
+    outcomes.resize(open);
+    for (size_t i = 0; i < open; ++i) outcomes[i].message_id = std::move(messages[i].message_id);
+  }
+  // The next message of a run. Streams are answered with runs of offsets, so their messages share outcomes.
+  void AddToRun(NewMessage& message, int64_t offset, LogPosition in_run) {
+    if (chain != nullptr && !outcomes.empty() && outcomes.back().queue == message.queue) {
+      ++outcomes.back().count;
+      return;
+    }
+    SendOutcome outcome;  // emplace_back() would fill it with zeros first
+    if (chain == nullptr) outcome.message_id = std::move(message.message_id);
+    outcome.queue = message.queue;
+    outcome.offset = offset;
+    outcome.position = in_run;
+    outcomes.push_back(std::move(outcome));
+  }
   // One is answered without having been stored.
   void CountRepeat(uint64_t its_bytes) {
     ++repeats;
@@ -106,7 +126,7 @@ struct Sender::Batch {
     Trace::Batch traced(context.trace, TraceKind::kStored, "", client);
     for (SendOutcome& outcome : outcomes) {
       outcome.position.value += first.value;
-      traced.Add({topic_id, outcome.queue}, outcome.offset);
+      for (int32_t i = 0; i < outcome.count; ++i) traced.Add({topic_id, outcome.queue}, outcome.offset + i);
     }
   }
   // Of a run. Its offsets are given again, as in Append().
@@ -117,10 +137,10 @@ struct Sender::Batch {
     }
   }
   void Answer(ShardContext& context) {
-    const auto stored = static_cast<uint64_t>(
-        std::count_if(outcomes.begin(), outcomes.end(), [](const SendOutcome& outcome) { return outcome.status.ok(); }));
+    uint64_t stored = 0, refused = 0;
+    for (const SendOutcome& outcome : outcomes) (outcome.status.ok() ? stored : refused) += static_cast<uint64_t>(outcome.count);
     if (stored > repeats) context.observer().OnStored(topic, stored - repeats, bytes);
-    if (stored < outcomes.size()) context.observer().OnSendRefused(outcomes.size() - stored);
+    if (refused > 0) context.observer().OnSendRefused(refused);
     const absl::Status& first = outcomes.front().status;
     const bool all_alike = stored == 0 && std::all_of(outcomes.begin(), outcomes.end(), [&first](const SendOutcome& outcome) {
                              return outcome.status == first;
@@ -133,7 +153,7 @@ struct Sender::Batch {
   }
 };
 
-void Sender::Send(SendCommand command, Done<std::vector<SendOutcome>> done) {
+void Sender::Send(SendCommand&& command, Done<std::vector<SendOutcome>> done) {
   clients_.Touch(command.client, context_.NowMs());
   if (command.messages.empty()) return std::move(done)(errors::MessageCorrupted("no message to send"));
   // Never stored as something they are not.
@@ -151,7 +171,7 @@ void Sender::Send(SendCommand command, Done<std::vector<SendOutcome>> done) {
   });
 }
 
-void Sender::SendTo(Topic& topic, SendCommand command, Done<std::vector<SendOutcome>> done) {
+void Sender::SendTo(Topic& topic, SendCommand&& command, Done<std::vector<SendOutcome>> done) {
   const absl::Duration now = context_.env.clock.Steady();
   // It waited for a leader or for its topic, and its client counts it as failed by now.
   if (command.remaining != absl::InfiniteDuration() && now - command.arrived >= command.remaining) {
@@ -177,7 +197,7 @@ void Sender::SendTo(Topic& topic, SendCommand command, Done<std::vector<SendOutc
   Place(topic, std::move(command), std::move(done));
 }
 
-void Sender::Place(Topic& topic, SendCommand command, Done<std::vector<SendOutcome>> done) {
+void Sender::Place(Topic& topic, SendCommand&& command, Done<std::vector<SendOutcome>> done) {
   if (absl::Status fits = CheckPlaces(topic, command, context_.options); !fits.ok()) return std::move(done)(std::move(fits));
   if (command.type == sent_as::kDelay || command.type == sent_as::kTransaction) return SendHeld(topic, std::move(command), std::move(done));
   if (Capacity::IsLimited(topic) && !IsRepeat(topic, command) && !capacity_.Admit(topic, command, done, Capacity::Needs::kPlace)) return;
@@ -200,19 +220,21 @@ void Sender::AppendTogether(Topic& topic, SendCommand& command, Batch batch) {
   const int64_t store_ms = NextStoreTime(context_);
   topic.messages_in += command.messages.size();
   topic.bytes_in += batch.bytes;
+  std::vector<NewMessage>& messages = command.messages;
+  if (batch.chain == nullptr || command.type != sent_as::kNormal) batch.outcomes.reserve(messages.size());
+  absl::FixedArray<int64_t, 1024> offsets(messages.size());
   LogPosition in_run;
-  for (size_t i = 0; i < command.messages.size(); ++i) {
-    SendOutcome& outcome = batch.outcomes[i];
-    outcome.queue = command.messages[i].queue;
-    outcome.offset = topic.queues[static_cast<size_t>(outcome.queue)]->projected++;
-    outcome.position = in_run;
-    in_run.value += static_cast<int64_t>(log::kRecordHeaderBytes + command.messages[i].record.size());
+  for (size_t i = 0; i < messages.size(); ++i) {
+    offsets[i] = topic.queues[static_cast<size_t>(messages[i].queue)]->projected++;
+    batch.AddToRun(messages[i], offsets[i], in_run);
+    in_run.value += static_cast<int64_t>(log::kRecordHeaderBytes + messages[i].record.size());
   }
-  const auto size_of = [&](size_t i) { return command.messages[i].record.size(); };
-  // The outcomes stay where they are when the batch moves into the callback.
-  const auto write = [&, outcomes = batch.outcomes.data()](size_t i, char* record) {
-    command.messages[i].record.CopyTo(record);
-    PlaceMessage(record, topic_id, outcomes[i].queue, outcomes[i].offset, store_ms);
+  const auto size_of = [&](size_t i) { return messages[i].record.size(); };
+  const auto write = [&](size_t i, char* record) {
+    constexpr size_t kAhead = 3;  // another core has written the records
+    if (i + kAhead < messages.size()) messages[i + kAhead].record.Prefetch();
+    messages[i].record.CopyTo(record);
+    PlaceMessage(record, topic_id, messages[i].queue, offsets[i], store_ms);
   };
   const log::RecordRun run{.type = log::RecordType::kMessage, .count = command.messages.size(), .body_bytes = batch.bytes, .size_of = size_of, .write = write};
   context_.log->AppendRun(run, topic.definition.durability, log::AppendClass::kUser,
@@ -224,6 +246,7 @@ void Sender::AppendTogether(Topic& topic, SendCommand& command, Batch batch) {
 }
 
 void Sender::AppendOneByOne(Topic& topic, SendCommand& command, const std::shared_ptr<Batch>& batch) {
+  batch->OpenOutcomes(command.messages);
   for (size_t i = 0; i < command.messages.size(); ++i) {
     const NewMessage& message = command.messages[i];
     Queue& queue = *topic.queues[static_cast<size_t>(message.queue)];
@@ -291,6 +314,7 @@ void Sender::SendHeld(Topic& topic, SendCommand command, Done<std::vector<SendOu
   if (half) producers_.Add(clients_.Touch(command.client, context_.NowMs()), command.topic, Producers::Because::kSentHalf);
   const HeldKind kind = half ? HeldKind::kHalf : HeldKind::kTimed;
   const auto batch = std::make_shared<Batch>(MakeBatch(command, std::move(done)));
+  batch->OpenOutcomes(command.messages);
   for (size_t i = 0; i < command.messages.size(); ++i) {
     NewMessage& message = command.messages[i];
     std::string flat = message.record.Flat();
@@ -345,17 +369,12 @@ void Sender::Hold(ShardContext& context, Topic& topic, HeldKind kind, int64_t du
 
 Sender::Batch Sender::MakeBatch(SendCommand& command, Done<std::vector<SendOutcome>> done) {
   Batch batch;
-  batch.outcomes.resize(command.messages.size());
-  batch.open = command.messages.size();
   batch.done = std::move(done);
   batch.chain = std::move(command.chain);
   batch.number_in_chain = command.number_in_chain;
   batch.topic = std::move(command.topic);
   batch.client = std::move(command.client.client_id);
-  for (size_t i = 0; i < command.messages.size(); ++i) {
-    batch.outcomes[i].message_id = std::move(command.messages[i].message_id);
-    batch.bytes += command.messages[i].record.size();
-  }
+  for (const NewMessage& message : command.messages) batch.bytes += message.record.size();
   return batch;
 }
 

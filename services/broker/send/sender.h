@@ -28,7 +28,7 @@ class Sender {
     capacity_.ResumeBy([this](Topic& topic, SendCommand command, Done<std::vector<SendOutcome>> done) { Place(topic, std::move(command), std::move(done)); });
   }
 
-  void Send(SendCommand command, Done<std::vector<SendOutcome>> done);
+  void Send(SendCommand&& command, Done<std::vector<SendOutcome>> done);
 
   // Puts one record at the end of a queue of `topic`; `done` as the log's durability says, with the place it got in the queue.
   using Placed = Dedup::Place;
@@ -43,9 +43,9 @@ class Sender {
 
  private:
   struct Batch;
-  void SendTo(Topic& topic, SendCommand command, Done<std::vector<SendOutcome>> done);
+  void SendTo(Topic& topic, SendCommand&& command, Done<std::vector<SendOutcome>> done);
   // What was admitted goes into its queues, if the topic takes such messages and has room.
-  void Place(Topic& topic, SendCommand command, Done<std::vector<SendOutcome>> done);
+  void Place(Topic& topic, SendCommand&& command, Done<std::vector<SendOutcome>> done);
   // Two ways for messages that have their queues. The usual one: they are one run of records, for which the log has room.
   void AppendTogether(Topic& topic, SendCommand& command, Batch batch);
   // With a dedup window, or if the log may take only some.

@@ -108,6 +108,7 @@ absl::StatusOr<MessageView> ParseMessageRecord(std::string_view record) {
 
 void AppendMessageRecord(const MessageView& message, std::string& out) {
   size_t bytes = kMessageHeaderBytes;
+#pragma GCC unroll 7
   for (const std::string_view* part : PartsOf(message)) bytes += part->size();
   if (message.group_hash != 0) bytes += sizeof message.group_hash;
   out.resize(out.size() + bytes);
@@ -120,6 +121,7 @@ void AppendMessageRecord(const MessageView& message, std::string& out) {
   PlaceMessage(record, message.topic_id, message.queue, message.offset, message.store_time_ms);
   char* end = record + kMessageHeaderBytes;
   size_t size_at = kSizesAt;
+#pragma GCC unroll 7
   for (const std::string_view* part : PartsOf(message)) {
     Store<uint32_t>(record, size_at, static_cast<uint32_t>(part->size()));
     size_at += sizeof(uint32_t);

@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "services/common/prefetch.h"
 #include "services/common/status.h"
 
 namespace fulmar::broker {
@@ -17,7 +18,10 @@ absl::StatusOr<MessageView> NewRecord::Parse() const {
   return message;
 }
 
-std::string_view NewRecord::body() const { return body_in_request_.empty() ? Parse().value().body : body_in_request_; }
+std::string_view NewRecord::body() const {
+  if (!body_in_request_.empty()) return body_in_request_;
+  return body_at_ == 0 ? Parse().value().body : head().substr(body_at_, body_bytes_);
+}
 
 void NewRecord::CopyTo(char* out) const {
   FULMAR_CHECK(!lacks_md5(), "an edge has not digested a body");
@@ -50,7 +54,11 @@ NewRecord NewRecords::Add(MessageView message, size_t md5_at) {
   record.head_at_ = memory_->heads.size();
   AppendMessageRecord(message, memory_->heads);
   record.head_bytes_ = static_cast<uint32_t>(memory_->heads.size() - record.head_at_);
-  record.md5_at_ = static_cast<uint32_t>(SystemOffsetOf(message) + md5_at);
+  const size_t system_at = SystemOffsetOf(message);
+  record.md5_at_ = static_cast<uint32_t>(system_at + md5_at);
+  record.body_at_ = static_cast<uint32_t>(system_at + message.system.size() + message.user.size());
+  record.body_bytes_ = static_cast<uint32_t>(message.body.size());
+  common::PrefetchRoom(memory_->heads, record.head_bytes_);
   return record;
 }
 

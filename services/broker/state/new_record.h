@@ -11,6 +11,7 @@
 #include "absl/status/statusor.h"
 #include "services/broker/state/message_record.h"
 #include "services/common/bytes.h"
+#include "services/common/prefetch.h"
 
 namespace fulmar::broker {
 
@@ -33,6 +34,11 @@ class NewRecord {
   // Writes the size() bytes that EncodeMessageRecord() would give. The record must not lack its MD5.
   void CopyTo(char* out) const;
   std::string Flat() const;
+  // Makes a CopyTo() that follows a little later faster.
+  [[gnu::always_inline]] void Prefetch() const {
+    common::Prefetch(head());
+    common::Prefetch(body_in_request_);
+  }
 
   bool lacks_md5() const { return md5().starts_with(kMd5ToCome.front()); }
   std::string_view md5() const { return md5_at_ == 0 ? std::string_view() : head().substr(md5_at_, kMd5ToCome.size()); }
@@ -56,7 +62,8 @@ class NewRecord {
   std::string_view body_in_request_;
   size_t head_at_ = 0;
   uint32_t head_bytes_ = 0;
-  uint32_t md5_at_ = 0;  // in the head; 0: none
+  uint32_t md5_at_ = 0;                    // in the head; 0: none
+  uint32_t body_at_ = 0, body_bytes_ = 0;  // in the head; at 0: only Parse() knows
 };
 
 // A template, so that a string is never converted to a NewRecord for it.

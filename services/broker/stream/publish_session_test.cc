@@ -1,4 +1,6 @@
+#include <memory>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "gmock/gmock.h"
@@ -60,6 +62,53 @@ TEST_F(PublishSessionTest, TheShardRefusesWhatWasPostedAfterARefusedBatch) {
 
   EXPECT_EQ(V2CodeOf(stream.end.value()), v2pb::TOO_MANY_REQUESTS);
   EXPECT_THAT(world.Drain("t", "g"), ElementsAre("a"));
+}
+
+// Too many repeats are refused at once, while the rest of their send waits for the disk. The callbacks here do not tell
+// the chain, so only the shard can have cut it.
+TEST_F(PublishSessionTest, TheShardCutsTheChainAsSoonAsAPartOfASendFails) {
+  using Answer = absl::StatusOr<std::vector<SendOutcome>>;
+  world.topic.dedup_window = absl::Minutes(1);
+  Publish({{"a"}});
+  std::vector commands = {ShardWorld::MakeSend("t", {"b"}, ""), ShardWorld::MakeSend("t", {"overtakes"}, "")};
+  commands[0].messages = std::vector(100, commands[0].messages.front());
+  const auto chain = std::make_shared<SendChain>();
+  std::vector<Answer> answers(commands.size());
+
+  for (size_t i = 0; i < commands.size(); ++i) {
+    commands[i].chain = chain;
+    commands[i].number_in_chain = i;
+    world.shard->Send(std::move(commands[i]), [&answers, i](Answer answer) { answers[i] = std::move(answer); });
+  }
+  world.Pass();
+
+  ASSERT_EQ(answers[0].status(), absl::OkStatus());
+  EXPECT_EQ(answers[0]->front().status, absl::OkStatus());
+  EXPECT_EQ(V2CodeOf(answers[0]->back().status), v2pb::TOO_MANY_REQUESTS);
+  EXPECT_THAT(answers[1].status().message(), HasSubstr("must not overtake"));
+  EXPECT_THAT(world.Drain("t", "g"), ElementsAre("a", "b"));
+}
+
+TEST_F(PublishSessionTest, RunsNameThePlaceOfEachMessageOfABatchOverSeveralQueues) {
+  world.topic.queues = 4;
+  std::vector<std::string> bodies;
+  std::vector<std::pair<int64_t, int64_t>> expected, answered;
+  std::vector<int64_t> next_offset(4);
+  for (int i = 0; i < 60; ++i) {
+    const std::string group = std::to_string(i / 3);
+    const uint64_t queue = MessageGroupHash(group) % next_offset.size();
+    bodies.push_back(group + "-" + std::to_string(i));
+    expected.emplace_back(queue, next_offset[queue]++);
+  }
+
+  const TestPublisher& stream = Publish({bodies});
+
+  ASSERT_EQ(stream.responses.size(), 1U);
+  for (const auto& run : stream.responses[0].runs()) {
+    for (int64_t i = 0; i < run.count(); ++i) answered.emplace_back(run.queue(), run.first_offset() + i);
+  }
+  EXPECT_EQ(answered, expected);
+  EXPECT_EQ(world.counts.stored, bodies.size());
 }
 
 TEST_F(PublishSessionTest, GoesOnAfterBatchesThatAFullTopicHasDropped) {

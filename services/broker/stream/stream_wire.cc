@@ -24,16 +24,18 @@ constexpr size_t kMaxPublishRequestBytes = 8 << 20;
 constexpr size_t kMaxConsumeRequestBytes = 64 << 10;
 
 bool ContinuesRun(const SendOutcome& before, const SendOutcome& next) {
-  return before.offset < 0 ? next.offset < 0 : next.queue == before.queue && next.offset == before.offset + 1;
+  return before.offset < 0 ? next.offset < 0
+                           : next.queue == before.queue && next.offset == before.offset + before.count;
 }
 
 void WriteOffsetRuns(const std::vector<SendOutcome>& outcomes, Writer& write) {
   for (size_t first = 0, end = 1; first < outcomes.size(); first = end++) {
-    while (end < outcomes.size() && ContinuesRun(outcomes[end - 1], outcomes[end])) ++end;
+    int64_t count = outcomes[first].count;
+    while (end < outcomes.size() && ContinuesRun(outcomes[end - 1], outcomes[end])) count += outcomes[end++].count;
     write.Message(stream::v1::PublishResponse::kRunsFieldNumber, [&] {
       write.NumberIfSet(1, outcomes[first].queue);
       write.NumberIfSet(2, outcomes[first].offset);
-      write.Number(3, static_cast<int64_t>(end - first));
+      write.Number(3, count);
     });
   }
 }
