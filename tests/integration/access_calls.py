@@ -12,7 +12,7 @@ from grpc_calls import MESSAGING, call, signature, start
 from harness import ROOT, case, check, same, until
 
 sys.path.append(str(ROOT / "tests" / "interop" / "harness"))
-from greedy_client import GreedyClient
+from greedy_client import GreedyClient, Refused
 
 SECRET = "a-secret-of-the-tests"
 OFFSETS = "fulmar.offset.v1.OffsetService/"
@@ -72,7 +72,8 @@ def _(context):
     with GreedyClient(server.endpoint) as client:
         streams = [client.open(f"/{MESSAGING}Heartbeat", **signature("app", f"guess-{n}")) for n in range(guesses)]
         for stream in streams:
-            client.say(stream, b"")
+            with contextlib.suppress(Refused):  # the first ones are refused at once, by their headers
+                client.say(stream, b"")
         for stream in streams:
             client.await_end(stream)
     took = time.monotonic() - began
