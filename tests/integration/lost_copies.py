@@ -182,3 +182,21 @@ def _(context):
     same(dead_letters(server), 1, "dead letters")
     server.ctl("topic", "update", "%DLQ%g", "--retention-time", "1s")
     until(lambda: dead_letters(server) == 0, SECONDS, "its own limit applies")
+
+
+@case("kept for the absent: dead letters stay by their own --keep-unconsumed, before and after they are sent again")
+def _(context):
+    server = context.server(*QUICK, SHORT_INVISIBLE)
+    server.ctl("topic", "create", "t", "--queues", 1, "--keep-unconsumed", "720h")
+    server.ctl("group", "create", "g", "--max-attempts", 1)
+    Client(server).store("t", [b"precious"])
+    let_die(server, 1)
+    same("the group's topics" in server.ctl("topic", "describe", "%DLQ%g"), True, "it shows what it inherits")
+
+    server.ctl("topic", "update", "%DLQ%g", "--keep-unconsumed", "2160h")
+    outlive_retention(server)
+    same(dead_letters(server), 1, "dead letters that nobody has read")
+
+    server.ctl("dlq", "redrive", "g")
+    outlive_retention(server)
+    same(dead_letters(server), 1, "dead letters that were sent again")

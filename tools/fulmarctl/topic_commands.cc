@@ -45,13 +45,16 @@ std::string AmountText(uint64_t messages, uint64_t bytes) {
   if (bytes > 0) parts.push_back(BytesText(bytes));
   return absl::StrJoin(parts, ", ");
 }
-std::string RetentionText(const admin::v1::Retention& retention) {
+std::string RetentionText(const admin::v1::Topic& topic) {
+  const admin::v1::Retention& retention = topic.retention();
   std::vector<std::string> parts;
   if (SecondsOf(retention.time()) > 0) parts.push_back(DurationOrNone(retention.time()));
   if (const std::string amount = AmountText(retention.messages(), retention.bytes()); !amount.empty()) parts.push_back(amount);
   if (SecondsOf(retention.unconsumed()) > 0) parts.push_back(absl::StrCat("unconsumed messages for ", DurationOrNone(retention.unconsumed())));
   if (retention.latest_of_key()) parts.emplace_back("the latest message of each key");
-  return parts.empty() ? "as the server" : absl::StrJoin(parts, ", ");
+  if (!parts.empty()) return absl::StrJoin(parts, ", ");
+  const bool inherits = topic.name().starts_with("%DLQ%") || topic.name().starts_with("%RETRY%");
+  return inherits ? "as long as the group's topics keep messages, and at least as the server" : "as the server";
 }
 std::string CapacityText(const admin::v1::Capacity& capacity) {
   const std::string amount = AmountText(capacity.messages(), capacity.bytes());
@@ -256,7 +259,7 @@ absl::Status Describe(Session& session, const std::string& name, bool json) {
             << "Message TTL " << DurationOrNone(topic.message_ttl()) << "\n"
             << "Dedup       " << DurationOrNone(topic.dedup_window()) << "\n"
             << "Quota       " << QuotaText(topic.quota()) << "\n"
-            << "Retention   " << RetentionText(topic.retention()) << "\n";
+            << "Retention   " << RetentionText(topic) << "\n";
   for (const admin::v1::ShardRetention& shard : answer->shard_retentions()) PrintShardRetention(topic.retention(), shard);
   std::cout << "Capacity    " << CapacityText(topic.capacity()) << "\n"
             << "Shards      " << absl::StrJoin(topic.shards(), ", ") << "\n";

@@ -105,14 +105,16 @@ void TopicRetention::CheckNext() {
 absl::StatusOr<int64_t> TopicRetention::AwaitedFrom(const Topic& topic, const Backlog& backlog, size_t queue) const {
   const index::QueueCounters& counters = topic.queues[queue]->counters;
   const absl::Duration time = UnconsumedTime(consumers_, topic, context_.options.retention_time);
-  const bool knows_readers = readers_.KnowsAllOf(topic);
+  // Dead letters stay for the whole time. They wait before they have a reader, and one that was sent again is needed
+  // once more if another shard loses the copy.
+  const bool by_readers = readers_.KnowsAllOf(topic) && !topic.definition.name.starts_with(index::kDeadLetterPrefix);
   if (time == absl::ZeroDuration()) return counters.next;
   const std::optional<int64_t> first = FirstAwaited(consumers_, topic, backlog, queue);
-  if (knows_readers && !first.has_value() && InheritsFrom(topic).empty()) return counters.next;
+  if (by_readers && !first.has_value() && InheritsFrom(topic).empty()) return counters.next;
   const absl::Time oldest = context_.env.clock.Now() - time;
   FULMAR_ASSIGN_OR_RETURN(const int64_t young,
                           context_.state.index().FindByTime(topic.queues[queue]->id, counters, oldest));
-  return knows_readers ? std::max({young, counters.min, first.value_or(0)}) : young;
+  return by_readers ? std::max({young, counters.min, first.value_or(0)}) : young;
 }
 
 absl::StatusOr<bool> TopicRetention::Find(const Topic& topic, Removals::Cuts& cuts) {
