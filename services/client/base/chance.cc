@@ -35,20 +35,23 @@ uint64_t Mix(uint64_t value) {
 
 }  // namespace
 
-// The form of the official clients: "01", machine and process (here by chance), seconds since 2021, and a counter.
 std::string NewMessageId() {
-  constexpr std::time_t kStartOf2021 = 1'609'459'200;
-  thread_local const uint64_t source = FreshSeed();
-  thread_local uint32_t counter = 0;
-  std::string id(34, '0');
-  id[1] = '1';
-  PutHex(source, 16, &id[2]);
-  PutHex(static_cast<uint64_t>(std::time(nullptr) - kStartOf2021), 8, &id[18]);
-  PutHex(counter++, 8, &id[26]);
-  return id;
+  thread_local internal::MessageIds ids;
+  const internal::MessageIds::Id id = ids.Next(std::chrono::system_clock::now());
+  return {id.data(), id.size()};
 }
 
 namespace internal {
+
+MessageIds::MessageIds() { PutHex(FreshSeed(), 16, &first_[2]); }
+
+MessageIds::Id MessageIds::Next(Time now) {
+  constexpr std::time_t kStartOf2021 = 1'609'459'200;
+  Id id = first_;
+  PutHex(static_cast<uint64_t>(std::chrono::system_clock::to_time_t(now) - kStartOf2021), 8, &id[18]);
+  PutHex(counter_++, 8, &id[26]);
+  return id;
+}
 
 uint64_t Random() {
   thread_local std::mt19937_64 generator(FreshSeed());

@@ -2,6 +2,8 @@
 
 #include <string>
 
+#include "services/client/base/pages.h"
+
 namespace fulmar::client::internal {
 namespace {
 
@@ -18,6 +20,13 @@ size_t CountOf(const Ranges& ranges) {
   return count;
 }
 
+ReceivedMessage* Delivery::Read(size_t index, ReceivedMessage& scratch) {
+  if (!is_encoded()) return &messages_[index];
+  if (index + 1 < size()) Prefetch(batch_.messages[index + 1].data(), batch_.messages[index + 1].size());
+  scratch.topic = batch_.topic;
+  return Decode(batch_.messages[index], scratch) ? &scratch : nullptr;
+}
+
 bool Delivery::Finish(size_t index, std::optional<Outcome> outcome) {
   marks_[index].outcome = outcome;
   marks_[index].is_finished.store(true, std::memory_order_release);
@@ -32,8 +41,8 @@ Delivery::Finished Delivery::Collect() {
     if (!mark.is_finished.load(std::memory_order_acquire) || std::exchange(mark.is_collected, true)) continue;
     if (mark.outcome) AddIndex(i, finished.outcomes[*mark.outcome]);
     ++finished.messages;
-    finished.bytes += messages_[i].body.size();
-    std::string().swap(messages_[i].body);
+    finished.bytes += BytesOf(i);
+    if (!is_encoded()) std::string().swap(messages_[i].body);
   }
   collected_ += finished.messages;
   return finished;

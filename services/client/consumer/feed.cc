@@ -112,7 +112,7 @@ void Feed::Rest(const Place& from, const Status& why) {
 }
 
 void Feed::Deliver(Source source, const DeliveryPtr& delivery) {
-  for (size_t i = 0; i < delivery->size(); ++i) working_bytes_ += (*delivery)[i].body.size();
+  for (size_t i = 0; i < delivery->size(); ++i) working_bytes_ += delivery->BytesOf(i);
   working_ += delivery->size();
   env_.session.statistics().received += delivery->size();
   deliveries_.emplace_back(source, delivery);

@@ -82,7 +82,7 @@ class PushConsumer::Impl {
   void Deliver(Feed& feed, const DeliveryPtr& delivery) {
     const Settings& settings = session_->presence().settings();
     std::vector<Task> tasks;
-    if (settings.client_keeps_order) {
+    if (settings.client_keeps_order && !delivery->is_encoded()) {
       std::map<std::string, std::vector<size_t>> groups;
       for (size_t i = 0; i < delivery->size(); ++i) groups[(*delivery)[i].message_group].push_back(i);
       for (const auto& group : groups)
@@ -111,8 +111,12 @@ class PushConsumer::Impl {
 
   // Together with the other workers.
   void ProcessAll(Feed& feed, Delivery& delivery) {
-    for (size_t i = delivery.Claim(); i < delivery.size(); i = delivery.Claim())
-      feed.Finish(delivery, i, Process(delivery[i]));
+    ReceivedMessage scratch;
+    for (size_t i = delivery.Claim(); i < delivery.size(); i = delivery.Claim()) {
+      ReceivedMessage* const message = delivery.Read(i, scratch);
+      if (message == nullptr) session_->logger().Report("a message has failed", {Code::kInternal, "it cannot be read"});
+      feed.Finish(delivery, i, message == nullptr ? Outcome::kRetry : Process(*message));
+    }
   }
 
   // A message that fails is repeated on the spot, because its successors are here already.

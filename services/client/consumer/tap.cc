@@ -95,11 +95,12 @@ Instant Tap::EndOfPatience() {
   return *silent_since_ + session_.options().request_timeout + (is_receiving() ? kLongPoll : Duration(0));
 }
 
-void Tap::OnBatch(std::string handle, std::vector<ReceivedMessage> messages) {
+void Tap::OnBatch(EncodedBatch batch) {
   silent_since_.reset();
   Advance();
   if (!is_receiving()) return;
-  batches_.push_back({std::make_shared<Delivery>(std::move(messages)), std::move(handle)});
+  std::string handle = std::move(batch.handle);
+  batches_.push_back({std::make_shared<Delivery>(std::move(batch)), std::move(handle)});
   hooks_.on_batch(batches_.back().delivery);
 }
 

@@ -68,7 +68,7 @@ class Tap {
   void Advance();
   void WriteRequests();
   Instant EndOfPatience();
-  void OnBatch(std::string handle, std::vector<ReceivedMessage> messages);
+  void OnBatch(EncodedBatch batch);
   void OnSettled(uint64_t sequence, const Status& status, size_t refused);
   void OnEnd(const Status& why);
   void Reopen();

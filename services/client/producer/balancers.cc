@@ -1,15 +1,21 @@
+#include "services/client/producer/balancers.h"
+
 #include <cstdint>
 #include <limits>
 #include <optional>
 #include <utility>
 
-#include "fulmar/client/balancer.h"
 #include "services/client/base/chance.h"
 
 namespace fulmar::client {
 namespace {
 
 using Shards = std::span<const ShardLoad>;
+
+struct ByLoad {
+  size_t operator()(const Message&, Shards shards) const { return choose(shards); }
+  std::function<size_t(Shards)> choose;
+};
 
 // Each of several equals has the same chance.
 template <class Cost>
@@ -28,17 +34,19 @@ size_t Cheapest(Shards shards, Cost cost_of) {
 
 }  // namespace
 
+bool internal::ReadsMessages(const Balancer& balancer) { return balancer.target<ByLoad>() == nullptr; }
+
 // The first turn is drawn, or programs that send one message would all choose the same shard.
 Balancer RoundRobin() {
-  return [turn = std::optional<uint64_t>()](const Message&, Shards shards) mutable -> size_t {
+  return ByLoad{[turn = std::optional<uint64_t>()](Shards shards) mutable -> size_t {
     turn = turn ? *turn + 1 : internal::Random() % shards.size();
     return *turn % shards.size();
-  };
+  }};
 }
 
 Balancer WeightedRandom(std::map<std::string, unsigned> weights) {
   std::map<std::string, unsigned, std::less<>> by_name(weights.begin(), weights.end());
-  return [by_name = std::move(by_name)](const Message&, Shards shards) {
+  return ByLoad{[by_name = std::move(by_name)](Shards shards) {
     size_t chosen = internal::Random() % shards.size();
     uint64_t sum = 0;
     for (size_t i = 0; i < shards.size(); ++i) {
@@ -48,24 +56,22 @@ Balancer WeightedRandom(std::map<std::string, unsigned> weights) {
       if (weight > 0 && internal::Random() % sum < weight) chosen = i;
     }
     return chosen;
-  };
+  }};
 }
 
 Balancer LeastActive() {
-  return [](const Message&, Shards shards) {
-    return Cheapest(shards, [](const ShardLoad& shard) { return shard.active; });
-  };
+  return ByLoad{[](Shards shards) { return Cheapest(shards, [](const ShardLoad& shard) { return shard.active; }); }};
 }
 
 Balancer ShortestResponse() {
-  return [](const Message&, Shards shards) {
+  return ByLoad{[](Shards shards) {
     return Cheapest(shards, [](const ShardLoad& shard) {
       const auto time = static_cast<uint64_t>(shard.response_time.count());
       const bool is_being_measured = time == 0 && shard.active > 0;
       const uint64_t expected = is_being_measured ? std::numeric_limits<uint64_t>::max() : time * (shard.active + 1);
       return std::pair(expected, shard.active);
     });
-  };
+  }};
 }
 
 Balancer ConsistentHash(std::function<std::string(const Message&)> key_of) {

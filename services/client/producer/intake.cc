@@ -2,21 +2,21 @@
 
 namespace fulmar::client::internal {
 
-Status GroupStopped(const Message& message) {
-  return {Code::kGroupStopped, "an earlier message of group '" + message.message_group + "' in topic '" +
-                                   message.topic + "' has failed; call Resume() to go on"};
+Status GroupStopped(const PendingSend& send) {
+  return {Code::kGroupStopped, "an earlier message of group '" + std::string(send.message_group) + "' in topic '" +
+                                   *send.topic + "' has failed; call Resume() to go on"};
 }
 
 bool Intake::HasRoomLocked(size_t bytes) const {
   return messages_ == 0 || (messages_ < options_.buffer.max_messages && bytes_ + bytes <= options_.buffer.max_bytes);
 }
 
-Result<Intake::Wake> Intake::Add(const SendPtr& send, WhenFull when_full) {
+Result<Intake::Wake> Intake::Add(SendPtr& send, WhenFull when_full) {
   std::unique_lock lock(mutex_);
   const auto fits = [&] { return !send->is_async || HasRoomLocked(send->bytes); };
   if (when_full == WhenFull::kBlock) room_.wait_until(lock, send->deadline, [&] { return closed_ || fits(); });
   if (closed_) return Closed();
-  if (!stopped_.empty() && stopped_.contains(GroupOf(send->message))) return GroupStopped(send->message);
+  if (!stopped_.empty() && stopped_.contains(GroupOf(*send))) return GroupStopped(*send);
   if (!fits())
     return Status(Code::kBufferFull, "the producer's buffer is full with " + std::to_string(messages_) +
                                          " messages of " + std::to_string(bytes_) + " bytes");
@@ -25,13 +25,16 @@ Result<Intake::Wake> Intake::Add(const SendPtr& send, WhenFull when_full) {
     bytes_ += send->bytes;
   }
   const BatchOptions& batch = options_.batch;
-  if (fresh_.empty()) linger_end_ = After(batch.linger);
-  fresh_.push_back(send);
+  if (fresh_.empty()) {
+    linger_end_ = After(batch.linger);
+    fresh_.reserve(batch.max_messages);
+  }
   fresh_bytes_ += send->bytes;
-  const bool is_full = fresh_.size() >= batch.max_messages || fresh_bytes_ >= batch.max_bytes || !fits();
+  const bool is_full = fresh_.size() + 1 >= batch.max_messages || fresh_bytes_ >= batch.max_bytes || !fits();
   // Lingering may take at most half of a send's time.
   const bool is_urgent = !send->is_async || std::chrono::floor<Duration>(send->deadline - linger_end_) < batch.linger;
   const Wake needed = is_full || is_urgent ? Wake::kNow : Wake::kAfterLinger;
+  fresh_.push_back(std::move(send));
   if (needed <= asked_) return Wake::kNoNeed;
   return asked_ = needed;
 }
@@ -60,7 +63,7 @@ Sends Intake::StopAndTake(const GroupName& group) {
   stopped_.insert(group);
   Sends taken;
   for (SendPtr& send : std::exchange(fresh_, {})) {
-    Sends& place = GroupOf(send->message) == group ? taken : fresh_;
+    Sends& place = GroupOf(*send) == group ? taken : fresh_;
     place.push_back(std::move(send));
   }
   return taken;

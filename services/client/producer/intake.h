@@ -13,8 +13,8 @@
 namespace fulmar::client::internal {
 
 using GroupName = std::pair<std::string, std::string>;  // topic and message group
-inline GroupName GroupOf(const Message& message) { return {message.topic, message.message_group}; }
-Status GroupStopped(const Message& message);
+inline GroupName GroupOf(const PendingSend& send) { return {*send.topic, std::string(send.message_group)}; }
+Status GroupStopped(const PendingSend& send);
 
 // Where the application's threads leave sends for the loop. It bounds the buffer, and sends linger here, so that the
 // loop wakes for batches and not for messages. Borrows: `options`. Threads: any.
@@ -25,8 +25,8 @@ class Intake {
 
   explicit Intake(const ProducerOptions& options) : options_(options) {}
 
-  // Errors: kClosed, kGroupStopped, kBufferFull.
-  Result<Wake> Add(const SendPtr& send, WhenFull when_full);
+  // Takes `send` unless it fails. Errors: kClosed, kGroupStopped, kBufferFull.
+  Result<Wake> Add(SendPtr& send, WhenFull when_full);
   Sends Take();
   // Gives the room of asynchronous sends back.
   void Release(size_t messages, size_t bytes);

@@ -36,7 +36,7 @@ Sends Lane::Begin(Track track, const BatchOptions& limits, Way way) {
       --active_;
       continue;
     }
-    most = std::min(most, send->batch_limit);
+    most = std::min<size_t>(most, send->batch_limit);
     bytes += send->bytes;
     if (!batch.empty() && (batch.size() >= most || bytes > limits.max_bytes)) break;
     batch.push_back(std::move(send));

@@ -5,6 +5,7 @@
 #include <cstddef>
 #include <deque>
 #include <string>
+#include <utility>
 
 #include "services/client/producer/outlets.h"
 #include "services/client/producer/pending_send.h"
@@ -18,6 +19,9 @@ class Lane {
   // Those with message groups share one only on a stream.
   enum Track { kShared, kGrouped, kAlone };
 
+  explicit Lane(std::string shard_name) : name(std::move(shard_name)) {}
+
+  const std::string name;  // any thread may read it
   Shard shard;
 
   void Add(Track track, SendPtr send);

@@ -3,10 +3,26 @@
 #include <algorithm>
 #include <functional>
 
+#include "services/client/base/pages.h"
+
 namespace fulmar::client::internal {
 namespace {
 
 constexpr Duration kBetweenExpiries(20);  // each looks at all open sends
+
+Result<SendReceipt> ResultFor(const PendingSend& send, const Verdict& verdict) {
+  if (!verdict.ok()) return verdict.details->status;
+  SendReceipt receipt{.message_id = std::string(send.id),
+                      .topic = *send.topic,
+                      .shard = send.lane->name,
+                      .offset = verdict.offset,
+                      .dropped = verdict.offset < 0 && verdict.details == nullptr};
+  if (verdict.details != nullptr) {
+    receipt.recall_handle = verdict.details->recall_handle;
+    receipt.transaction_id = verdict.details->transaction_id;
+  }
+  return receipt;
+}
 
 }  // namespace
 
@@ -15,9 +31,9 @@ void RunCallback(const SendCallback& done, Result<SendReceipt>&& result, Logger&
   logger.Report("the answer to a send is lost", Guarded("its callback", [&] { done(std::move(result)); }));
 }
 
-TopicSender& OpenSends::SenderOf(const std::string& topic) {
-  const auto finish = [this](const SendPtr& send, Result<SendReceipt>&& result) { Finish(send, std::move(result)); };
-  return senders_.try_emplace(topic, topic, session_, outlets_, options_, finish).first->second;
+TopicSender& OpenSends::SenderOf(const PendingSend& send) {
+  const auto finish = [this](const SendPtr& one, Verdict&& verdict) { Finish(one, std::move(verdict)); };
+  return senders_.try_emplace(send.topic, *send.topic, session_, outlets_, options_, finish).first->second;
 }
 
 void OpenSends::TakeInAfterLinger() {
@@ -27,75 +43,100 @@ void OpenSends::TakeInAfterLinger() {
 
 void OpenSends::TakeIn() {
   session_.loop().Cancel(linger_);
-  for (SendPtr& send : intake_.Take()) {
+  Sends sends = intake_.Take();
+  for (size_t i = 0; i < sends.size(); ++i) {
+    if (i + kLookAhead < sends.size()) Prefetch(sends[i + kLookAhead].get(), sizeof(PendingSend));
+    SendPtr& send = sends[i];
     Open(send);
-    Message& message = send->message;
-    if (message.id.empty()) message.id = NewMessageId();
-    if (!message.message_group.empty()) {
-      std::list<SendPtr>& line = groups_[GroupOf(message)];
+    if (!send->message_group.empty()) {
+      std::list<SendPtr>& line = groups_[GroupOf(*send)];
       line.push_back(send);
       if (line.size() > 1) continue;
     }
-    SenderOf(message.topic).Add(std::move(send));
+    TopicSender& sender = SenderOf(*send);
+    sender.Add(std::move(send));
   }
 }
 
 void OpenSends::Open(const SendPtr& send) {
   send->number = ++last_number_;
-  send->among_open = open_.insert(open_.end(), send);
+  send->among_open = &open_.emplace_back(send);
   ++session_.statistics().pending;
   ExpireAt(send->deadline);
 }
 
-void OpenSends::Finish(const SendPtr& send, Result<SendReceipt>&& result) {
+void OpenSends::Finish(const SendPtr& send, Verdict&& verdict) {
   if (send->is_answered) return;
-  const Sends stopped = LeaveGroup(send, result.status());
-  Answer(*send, std::move(result));
-  for (const SendPtr& later : stopped) Answer(*later, GroupStopped(later->message));
+  const Sends stopped = LeaveGroup(send, verdict);
+  Answer(*send, std::move(verdict));
+  for (const SendPtr& later : stopped) Answer(*later, Verdict::Of({GroupStopped(*later)}));
 }
 
 // Returns the sends that must not follow it. The caller of a synchronous send hears of a failure before they go on.
-Sends OpenSends::LeaveGroup(const SendPtr& send, const Status& status) {
-  if (send->message.message_group.empty()) return {};
-  const auto group = groups_.find(GroupOf(send->message));
+Sends OpenSends::LeaveGroup(const SendPtr& send, const Verdict& verdict) {
+  if (send->message_group.empty()) return {};
+  const auto group = groups_.find(GroupOf(*send));
   std::list<SendPtr>& line = group->second;
   const bool was_first = line.front() == send;
   const auto next = line.erase(std::find(line.begin(), line.end(), send));
   Sends stopped;
-  if (!status.ok() && send->is_async) {
+  if (!verdict.ok() && send->is_async) {
     stopped.assign(next, line.end());
     line.erase(next, line.end());
     for (const SendPtr& fresh : intake_.StopAndTake(group->first)) Open(stopped.emplace_back(fresh));
   }
-  if (was_first && !line.empty()) SenderOf(send->message.topic).Add(line.front());
+  if (was_first && !line.empty()) SenderOf(*send).Add(line.front());
   if (line.empty()) groups_.erase(group);
   return stopped;
 }
 
-void OpenSends::Answer(PendingSend& send, Result<SendReceipt>&& result) {
+void OpenSends::Answer(PendingSend& send, Verdict&& verdict) {
   Statistics& statistics = session_.statistics();
-  ++(result.ok() ? statistics.sent : statistics.send_failures);
+  ++(verdict.ok() ? statistics.sent : statistics.send_failures);
   --statistics.pending;
   send.is_answered = true;
-  std::string().swap(send.message.body);  // a lane may hold the rest for a while
+  SendPtr owner = std::move(*send.among_open);
+  ++gaps_;
   if (send.is_async) {
     if (answers_.empty()) answers_.reserve(std::min(open_.size(), options_.batch.max_messages));
-    answers_.emplace_back(std::exchange(send.done, nullptr), std::move(result));
+    answers_.emplace_back(std::move(owner), std::move(verdict));
     answered_bytes_ += send.bytes;
   } else {
-    send.done(std::move(result));
+    Result<SendReceipt> result = ResultFor(send, verdict);
+    Discard(send)(std::move(result));
   }
-  open_.erase(send.among_open);
+  CloseGaps();
   if (!std::exchange(will_post_, true)) session_.loop().At(Now(), [this] { PostAnswers(); });
+}
+
+void OpenSends::CloseGaps() {
+  for (; !open_.empty() && open_.front() == nullptr; open_.pop_front()) --gaps_;
+  if (gaps_ < kMaxBatch + open_.size() / 4 * 3) return;
+  gaps_ -= std::erase(open_, nullptr);
+  for (SendPtr& send : open_) send->among_open = &send;
+}
+
+// On the thread of the callbacks. The strings of a receipt are made and freed there.
+void OpenSends::RunCallbacks(const std::vector<Answered>& answers) {
+  for (size_t i = 0; i < answers.size(); ++i) {
+    if (i + 2 * kLookAhead < answers.size()) Prefetch(answers[i + 2 * kLookAhead].first.get(), sizeof(PendingSend));
+    if (i + kLookAhead < answers.size()) {
+      const std::string_view id = answers[i + kLookAhead].first->id;
+      Prefetch(id.data(), id.size());
+    }
+    const auto& [send, verdict] = answers[i];
+    Result<SendReceipt> result = ResultFor(*send, verdict);
+    RunCallback(Discard(*send), std::move(result), session_.logger());
+  }
 }
 
 // The room is free only when the thread of the callbacks gets to them, so slow callbacks cannot pile up.
 void OpenSends::PostAnswers() {
   will_post_ = false;
   if (!answers_.empty()) {
-    callbacks_.Post([this, answers = std::exchange(answers_, {}), bytes = std::exchange(answered_bytes_, 0)]() mutable {
+    callbacks_.Post([this, answers = std::exchange(answers_, {}), bytes = std::exchange(answered_bytes_, 0)] {
       intake_.Release(answers.size(), bytes);
-      for (auto& [done, result] : answers) RunCallback(done, std::move(result), session_.logger());
+      RunCallbacks(answers);
     });
   }
   for (; !flushes_.empty() && (open_.empty() || open_.front()->number > flushes_.front().first); flushes_.pop_front())
@@ -110,7 +151,7 @@ void OpenSends::Flush(Task done) {
 
 void OpenSends::FailAll(const Status& why) {
   groups_.clear();
-  while (!open_.empty()) Answer(*open_.front(), why);
+  while (!open_.empty()) Answer(*open_.front(), Verdict::Of({why}));
 }
 
 void OpenSends::ExpireAt(Instant time) {
@@ -123,14 +164,14 @@ void OpenSends::Expire() {
   expiry_.first = Instant::max();
   const Instant now = Now();
   for (const SendPtr& send : Sends(open_.begin(), open_.end())) {
+    if (send == nullptr) continue;
     if (send->deadline > now) {
       ExpireAt(std::max(send->deadline, now + kBetweenExpiries));
       continue;
     }
-    const std::string& topic = send->message.topic;
-    const Status cause = SenderOf(topic).Obstacle(*send);
-    Finish(send, Status(Code::kTimeout, "the send to topic '" + topic + "' has timed out: " + cause.message(),
-                        cause.protocol_code()));
+    const Status cause = SenderOf(*send).Obstacle(*send);
+    const std::string text = "the send to topic '" + *send->topic + "' has timed out: " + cause.message();
+    Finish(send, Verdict::Of({Status(Code::kTimeout, text, cause.protocol_code())}));
   }
 }
 

@@ -30,14 +30,16 @@ class OpenSends {
   void FailAll(const Status& why);
 
  private:
-  using Answered = std::pair<SendCallback, Result<SendReceipt>>;
+  using Answered = std::pair<SendPtr, Verdict>;
 
-  TopicSender& SenderOf(const std::string& topic);
+  TopicSender& SenderOf(const PendingSend& send);
   void Open(const SendPtr& send);
-  void Finish(const SendPtr& send, Result<SendReceipt>&& result);
-  Sends LeaveGroup(const SendPtr& send, const Status& status);
-  void Answer(PendingSend& send, Result<SendReceipt>&& result);
+  void Finish(const SendPtr& send, Verdict&& verdict);
+  Sends LeaveGroup(const SendPtr& send, const Verdict& verdict);
+  void Answer(PendingSend& send, Verdict&& verdict);
+  void CloseGaps();
   void PostAnswers();
+  void RunCallbacks(const std::vector<Answered>& answers);
   void ExpireAt(Instant time);
   void Expire();
 
@@ -46,8 +48,9 @@ class OpenSends {
   Intake& intake_;
   Workers& callbacks_;
   Outlets outlets_{session_};
-  std::map<std::string, TopicSender> senders_;
-  std::list<SendPtr> open_;  // by number
+  std::map<const std::string*, TopicSender> senders_;  // by PendingSend::topic
+  std::deque<SendPtr> open_;                           // by number; answered ones leave gaps, but never at the front
+  size_t gaps_ = 0;
   uint64_t last_number_ = 0;
   std::map<GroupName, std::list<SendPtr>> groups_;
   std::deque<std::pair<uint64_t, Task>> flushes_;  // with the last number that each waits for

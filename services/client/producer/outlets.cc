@@ -14,7 +14,7 @@ constexpr Duration kIdleStream = std::chrono::seconds(30);
 // a batch after another has ended the stream, so that we would never hear of it.
 bool FitsStream(const SendBatch& batch) {
   const Outgoing& first = *batch.messages[0];
-  return !first.is_half && (!batch.to.shard.empty() || !first.message.message_group.empty());
+  return !first.is_half && (!batch.to.shard.empty() || !first.message_group.empty());
 }
 
 }  // namespace

@@ -3,9 +3,10 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <list>
 #include <memory>
 #include <optional>
+#include <string>
+#include <utility>
 #include <vector>
 
 #include "services/client/protocol/transport.h"
@@ -17,24 +18,33 @@ struct PendingSend;
 using SendPtr = std::shared_ptr<PendingSend>;
 using Sends = std::vector<SendPtr>;
 
+// Thousands of sends may wait, so they leave the cache. Loops over them prefetch so far ahead.
+inline constexpr size_t kLookAhead = 4;
+
 // One send, from the application's call to its answer. When its time is over, it is answered wherever it is; whatever
-// still holds it then skips it.
+// still holds it then skips it, and must not read its bytes.
 struct PendingSend : Outgoing {
+  bool is_async = false, is_answered = false;
+  uint16_t batch_limit = kMaxBatch;
+  uint32_t bytes = 0;
+  int failures = 0;
+  const std::string* topic = nullptr;  // all sends of a topic have the same pointer
   Instant deadline;
-  size_t bytes = 0;
-  bool is_async = false;
   SendCallback done;
 
   // For the loop.
   uint64_t number = 0;
-  std::list<SendPtr>::iterator among_open;
-  bool is_answered = false;
-  int failures = 0;
-  Status last_error;
+  SendPtr* among_open = nullptr;
+  std::unique_ptr<Status> last_error;
   Lane* lane = nullptr;                // that was chosen last
   std::optional<Instant> stays_until;  // in that lane, whose shard may have stored it
-  size_t batch_limit = kMaxBatch;
 };
+
+// Every send ends with this, because the object itself lives as long as its neighbours. Returns the callback.
+inline SendCallback Discard(PendingSend& send) {
+  send.memory.reset();
+  return std::exchange(send.done, nullptr);
+}
 
 }  // namespace fulmar::client::internal
 

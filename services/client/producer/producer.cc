@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "services/client/producer/open_sends.h"
+#include "services/client/producer/packer.h"
 
 namespace fulmar::client {
 
@@ -11,7 +12,6 @@ using namespace internal;
 
 namespace {
 
-constexpr size_t kMaxBodyBytes = 4 << 20;
 constexpr size_t kMaxWaitingChecks = 1024;  // the server asks again about those that are dropped
 constexpr int kBadRequest = 40000;
 
@@ -27,28 +27,6 @@ Status CheckProducer(const ProducerOptions& options) {
   if (retry.first_backoff <= Duration(0) || retry.max_backoff < retry.first_backoff)
     return Invalid("retry.first_backoff must be above 0, and at most retry.max_backoff");
   return {};
-}
-
-// The server checks the rest.
-Status CheckOutgoing(const Outgoing& outgoing) {
-  const Message& message = outgoing.message;
-  if (message.topic.empty()) return Invalid("the message has no topic");
-  if (message.body.empty() || message.body.size() > kMaxBodyBytes)
-    return Invalid("the body has " + std::to_string(message.body.size()) + " bytes, but needs 1 to 4194304");
-  const int kinds =
-      outgoing.is_half + !message.message_group.empty() + message.deliver_at.has_value() + message.priority.has_value();
-  if (kinds > 1) return Invalid("a message has at most one of message group, delivery time, priority and transaction");
-  return {};
-}
-
-// About what it takes in a request.
-size_t BytesOf(const Message& message) {
-  constexpr size_t kAroundMessage = 128, kAroundText = 8;
-  size_t bytes = kAroundMessage + message.topic.size() + message.body.size() + message.tag.size() +
-                 message.message_group.size() + message.trace_context.size() + message.id.size();
-  for (const std::string& key : message.keys) bytes += kAroundText + key.size();
-  for (const auto& [key, value] : message.properties) bytes += kAroundText + key.size() + value.size();
-  return bytes;
 }
 
 }  // namespace
@@ -70,37 +48,27 @@ class Producer::Impl {
   Session& session() { return *session_; }
   bool IsOwnThread() { return callbacks_.IsCurrent() || checks_.IsCurrent() || session_->loop().IsCurrent(); }
 
-  SendPtr NewSend(Message&& message, const SendOptions& options) const {
-    SendPtr send = std::make_shared<PendingSend>();
-    send->bytes = BytesOf(message);
-    send->message = std::move(message);
-    send->born = std::chrono::system_clock::now();
-    send->deadline = After(options.timeout.value_or(options_.timeout));
-    return send;
-  }
-
-  Result<SendReceipt> SendAndWait(const SendPtr& send) {
+  Result<SendReceipt> SendAndWait(const Message& message, SendKind kind, const SendOptions& options) {
+    Result<SendPtr> send = packer_.Pack(message, kind, options.timeout.value_or(options_.timeout));
+    if (!send.ok()) return send.status();
     SendReceipt receipt;
     const Status status = session_->loop().Wait([&](const DoneStatus& done) {
-      send->done = Into(receipt, done);
-      const Result<Intake::Wake> added = Admit(send);
-      added.ok() ? open_.TakeIn() : done(added.status());
+      (*send)->done = Into(receipt, done);
+      const Result<Intake::Wake> added = Admit(*send);
+      added.ok() ? open_.TakeIn() : Discard (**send)(added.status());
     });
     // Not after a refusal: servers end the telemetry stream of a client that names a topic which it may not use.
-    if (send->is_half && options_.checker && (status.ok() || IsTransient(status)))
-      session_->loop().Post([this, send] { session_->Declare(send->message.topic); });
+    if (kind == SendKind::kPrepare && options_.checker && (status.ok() || IsTransient(status)))
+      session_->loop().Post([this, topic = message.topic] { session_->Declare(topic); });
     return ResultOf(status, std::move(receipt));
   }
 
-  void SendAsync(const SendPtr& send, SendCallback done) {
-    send->is_async = true;
-    send->done = std::move(done);
-    const Result<Intake::Wake> wake = Admit(send);
-    if (!wake.ok()) {
-      if (!send->message.message_group.empty() && wake.status().code() != Code::kGroupStopped)
-        intake_.Stop(GroupOf(send->message));
-      return RunCallback(send->done, wake.status(), session_->logger());
-    }
+  void SendAsync(const Message& message, SendCallback&& done, const SendOptions& options) {
+    Result<SendPtr> send = packer_.Pack(message, SendKind::kAsync, options.timeout.value_or(options_.timeout));
+    if (!send.ok()) return Refuse(message, done, send.status());
+    (*send)->done = std::move(done);
+    const Result<Intake::Wake> wake = Admit(*send);
+    if (!wake.ok()) return Refuse(message, Discard(**send), wake.status());
     if (*wake == Intake::Wake::kNow) session_->loop().Post([this] { open_.TakeIn(); });
     if (*wake == Intake::Wake::kAfterLinger) session_->loop().Post([this] { open_.TakeInAfterLinger(); });
   }
@@ -135,8 +103,13 @@ class Producer::Impl {
   // These two threads would wait for themselves.
   bool MayWait() { return !callbacks_.IsCurrent() && !session_->loop().IsCurrent(); }
 
-  Result<Intake::Wake> Admit(const SendPtr& send) {
-    if (Status checked = CheckOutgoing(*send); !checked.ok()) return checked;
+  void Refuse(const Message& message, const SendCallback& done, const Status& why) {
+    if (!message.message_group.empty() && why.code() != Code::kGroupStopped)
+      intake_.Stop({message.topic, message.message_group});
+    RunCallback(done, why, session_->logger());
+  }
+
+  Result<Intake::Wake> Admit(SendPtr& send) {
     return intake_.Add(send, MayWait() ? options_.buffer.when_full : WhenFull::kRefuse);
   }
 
@@ -167,6 +140,7 @@ class Producer::Impl {
 
   const std::unique_ptr<Session> session_;
   const ProducerOptions options_;
+  Packer packer_{options_.buffer};
   Intake intake_{options_};
   Workers callbacks_{1}, checks_{options_.checker ? 1U : 0U};
   OpenSends open_{*session_, options_, intake_, callbacks_};
@@ -189,11 +163,11 @@ Result<Producer> Producer::Create(ConnectionOptions connection, ProducerOptions 
 }
 
 Result<SendReceipt> Producer::Send(Message message, const SendOptions& options) {
-  return impl_->SendAndWait(impl_->NewSend(std::move(message), options));
+  return impl_->SendAndWait(message, SendKind::kSync, options);
 }
 
 void Producer::SendAsync(Message message, SendCallback done, const SendOptions& options) {
-  impl_->SendAsync(impl_->NewSend(std::move(message), options), std::move(done));
+  impl_->SendAsync(message, std::move(done), options);
 }
 
 std::future<Result<SendReceipt>> Producer::SendAsync(Message message, const SendOptions& options) {
@@ -205,9 +179,7 @@ std::future<Result<SendReceipt>> Producer::SendAsync(Message message, const Send
 }
 
 Result<SendReceipt> Producer::Prepare(Message message, const SendOptions& options) {
-  const SendPtr send = impl_->NewSend(std::move(message), options);
-  send->is_half = true;
-  return impl_->SendAndWait(send);
+  return impl_->SendAndWait(message, SendKind::kPrepare, options);
 }
 
 // Only the shard that has made a handle can read it, and the others call it a bad request.

@@ -8,6 +8,7 @@
 #include "services/client/base/workers.h"
 #include "services/client/protocol/dialer.h"
 #include "services/client/testing/fake_server.h"
+#include "services/client/testing/same_message.h"
 
 namespace fulmar::client::fake {
 namespace {
@@ -137,6 +138,45 @@ TEST_P(ProducerTest, AfterALostAnswerAMessageStaysWithItsShard) {
   Texts shards;
   for (const Server::Batch& batch : server.state().batches) shards.push_back(batch.shard);
   EXPECT_EQ(shards, Texts(4, shards.at(0)));
+}
+
+TEST_P(ProducerTest, ABalancerSeesTheMessageAsItWasSent) {
+  const Server server = Serving({.shards = {"a", "b"}});
+  Message seen;
+  const auto look = [&seen](const Message& message, std::span<const ShardLoad>) {
+    seen = message;
+    return size_t{1};
+  };
+  Producer producer = Lingering(server, {.balancer = look});
+
+  for (Message sent : {Message{.topic = "t", .body = "1", .tag = "x", .keys = {"k"}, .ttl = 1s},
+                       Message{.topic = "t", .body = "2", .properties = {{"FULMAR_TTL_MS", "5"}}}}) {
+    const SendReceipt receipt = producer.Send(sent).value();
+
+    sent.id = receipt.message_id;
+    EXPECT_TRUE(seen.topic == "t" && internal::SentFields(seen) == internal::SentFields(sent));
+    EXPECT_EQ(receipt.shard, "b");
+  }
+}
+
+TEST_P(ProducerTest, AStuckSendOutlivesThousandsOfOthersAndKeepsNoneOfTheirCallbacks) {
+  const Server server = Serving(
+      {.on_send = [](const Server::Batch& batch) { return batch.bodies[0] == "stuck" ? Silence(batch) : pb::OK; }});
+  Producer producer = Lingering(server, {.batch = {.max_messages = 500}});
+  const auto captured = std::make_shared<int>();
+  Futures stuck;
+
+  for (int round = 0; round < 2; ++round) {
+    stuck.push_back(producer.SendAsync({.topic = "other" + std::to_string(round), .body = "stuck"}));
+    producer.SendAsync({.topic = "t", .body = "x"}, [captured](const auto&) {});
+    Futures others = SendNumbers(producer, 5000);
+    ASSERT_TRUE(producer.Send({.topic = "t", .body = "ends the lingering"}).ok());
+    EXPECT_EQ(CodesOf(std::move(others)), std::vector(5000, Code::kOk));
+  }
+  producer.Close(0s);
+
+  EXPECT_EQ(captured.use_count(), 1);
+  EXPECT_EQ(CodesOf(std::move(stuck)), std::vector(2, Code::kClosed));
 }
 
 TEST_P(ProducerTest, AWrongBalancerFailsOnlyItsSend) {

@@ -3,11 +3,15 @@
 #include <algorithm>
 #include <utility>
 
+#include "services/client/base/pages.h"
+#include "services/client/producer/balancers.h"
+#include "services/client/protocol/decoding.h"
+
 namespace fulmar::client::internal {
 namespace {
 
 void Stay(PendingSend& send, Duration time) {
-  if (send.stays_until || !send.message.message_group.empty()) return;
+  if (send.stays_until || !send.message_group.empty()) return;
   send.stays_until = After(time >= kForever ? time : std::min(time, Until(send.deadline) / 2));
 }
 
@@ -25,7 +29,10 @@ TopicSender::TopicSender(std::string topic, Session& session, Outlets& outlets, 
       outlets_(outlets),
       options_(options),
       answer_(std::move(answer)),
-      balancer_(options.balancer ? options.balancer : RoundRobin()) {}
+      balancer_(options.balancer ? options.balancer : RoundRobin()),
+      balancer_reads_(ReadsMessages(balancer_)) {
+  restored_.topic = topic_;
+}
 
 void TopicSender::Add(SendPtr send) {
   unplaced_.push_back(std::move(send));
@@ -37,7 +44,7 @@ void TopicSender::Add(SendPtr send) {
 }
 
 Status TopicSender::Obstacle(const PendingSend& send) {
-  if (!send.last_error.ok()) return send.last_error;
+  if (send.last_error != nullptr) return *send.last_error;
   if (send.lane != nullptr) return {Code::kTimeout, "no answer from " + send.lane->address()};
   if (route_ != nullptr && !is_asking_) return {Code::kTimeout, "it has waited for earlier messages"};
   return {Code::kTimeout, "no route from " + session_.routes().Resolve({}).address};
@@ -67,7 +74,7 @@ void TopicSender::Follow(std::shared_ptr<const Route> route) {
   route_ = std::move(route);
   writable_.clear();
   for (const Shard& shard : *route_) {
-    Lane& lane = lanes_[shard.name];
+    Lane& lane = lanes_.try_emplace(shard.name, shard.name).first->second;
     lane.shard = shard;
     if (shard.writable) writable_.push_back(&lane);
   }
@@ -85,20 +92,20 @@ void TopicSender::PlaceAll() {
     if (send->is_answered) continue;
     const Result<Lane*> lane = Choose(*send, now);
     const Lane::Track track = TrackOf(*send);
-    lane.ok() ? (*lane)->Add(track, std::move(send)) : answer_(send, lane.status());
+    lane.ok() ? (*lane)->Add(track, std::move(send)) : answer_(send, Verdict::Of({lane.status()}));
   }
 }
 
 Result<Lane*> TopicSender::Choose(const PendingSend& send, Instant now) {
-  if (const std::string& group = send.message.message_group; !group.empty()) {
+  if (const std::string_view group = send.message_group; !group.empty()) {
     return *std::max_element(writable_.begin(), writable_.end(), [&group](const Lane* a, const Lane* b) {
       return Score(group, a->shard.name) < Score(group, b->shard.name);
     });
   }
-  return send.stays_until > now && send.lane->shard.writable ? send.lane : Balance(send.message, now);
+  return send.stays_until > now && send.lane->shard.writable ? send.lane : Balance(send, now);
 }
 
-Result<Lane*> TopicSender::Balance(const Message& message, Instant now) {
+Result<Lane*> TopicSender::Balance(const PendingSend& send, Instant now) {
   if (writable_.size() == 1) return writable_[0];
   candidates_ = writable_;
   std::erase_if(candidates_, [now](const Lane* lane) { return lane->IsAvoided(now); });
@@ -106,15 +113,17 @@ Result<Lane*> TopicSender::Balance(const Message& message, Instant now) {
   if (candidates_.size() == 1) return candidates_[0];
   loads_.clear();
   for (const Lane* lane : candidates_) loads_.push_back(lane->Load(now));
+  if (balancer_reads_) Restore(send, restored_);
   size_t index = 0;
-  if (Status chosen = Guarded("the balancer", [&] { index = balancer_(message, loads_); }); !chosen.ok()) return chosen;
+  if (Status chosen = Guarded("the balancer", [&] { index = balancer_(restored_, loads_); }); !chosen.ok())
+    return chosen;
   if (index < candidates_.size()) return candidates_[index];
   return Invalid("the balancer has chosen index " + std::to_string(index) + " of " + std::to_string(loads_.size()));
 }
 
 Lane::Track TopicSender::TrackOf(const PendingSend& send) {
-  if (!send.message.message_group.empty()) return Lane::kGrouped;
-  return Batches::MayShareBatch(send) ? Lane::kShared : Lane::kAlone;
+  if (!send.message_group.empty()) return Lane::kGrouped;
+  return send.is_normal ? Lane::kShared : Lane::kAlone;
 }
 
 bool TopicSender::Launch(Lane& lane, Lane::Track track) {
@@ -153,15 +162,9 @@ void TopicSender::Land(const Flight& flight, std::optional<Result<Receipts>> ans
   flight.lane.Succeeded(flight.begun);
   for (size_t i = 0; i < flight.sends.size(); ++i) {
     const SendPtr& send = flight.sends[i];
-    Result<SendReceipt>& result = (*results)[i];
-    if (!result.ok()) {
-      Refused(flight, {send}, result.status());
-      continue;
-    }
-    result->message_id = std::move(send->message.id);
-    result->topic = topic_;
-    result->shard = flight.lane.shard.name;
-    answer_(send, std::move(result));
+    if (i + kLookAhead < flight.sends.size()) Prefetch(flight.sends[i + kLookAhead].get(), sizeof(PendingSend));
+    Verdict& verdict = (*results)[i];
+    verdict.ok() ? answer_(send, std::move(verdict)) : Refused(flight, {send}, verdict.details->status);
   }
 }
 
@@ -170,7 +173,7 @@ void TopicSender::Refused(const Flight& flight, const Sends& sends, const Status
   const bool is_bad = why.code() == Code::kInvalidArgument;
   if (sends.size() > 1 && (is_bad || why.code() == Code::kThrottled)) {
     for (const SendPtr& send : sends) {
-      send->batch_limit = (sends.size() + 1) / 2;
+      send->batch_limit = static_cast<uint16_t>((sends.size() + 1) / 2);
       if (is_bad) flight.lane.Add(flight.track, send);
     }
     if (is_bad) return;
@@ -194,11 +197,11 @@ void TopicSender::Fail(const Sends& sends, const Status& why) {
   for (const SendPtr& send : sends) {
     if (send->is_answered) continue;
     if (!IsTransient(why) || ++send->failures == retry.max_attempts) {
-      answer_(send, why);
+      answer_(send, Verdict::Of({why}));
       continue;
     }
     ++session_.statistics().send_retries;
-    send->last_error = why;
+    send->last_error = std::make_unique<Status>(why);
     CanGoElsewhere(*send) ? Add(send) : by_failures[send->failures].push_back(send);
   }
   for (auto& [failures, some] : by_failures) {
@@ -211,7 +214,7 @@ void TopicSender::Fail(const Sends& sends, const Status& why) {
 }
 
 bool TopicSender::CanGoElsewhere(const PendingSend& send) const {
-  if (send.stays_until > Now() || !send.message.message_group.empty()) return false;
+  if (send.stays_until > Now() || !send.message_group.empty()) return false;
   return send.failures < std::ssize(writable_) &&
          std::any_of(writable_.begin(), writable_.end(), [](const Lane* lane) { return !lane->IsAvoided(Now()); });
 }

@@ -24,7 +24,7 @@ namespace fulmar::client::internal {
 class TopicSender {
  public:
   // It may be called for a send that has its answer already, and may call Add().
-  using Answer = std::function<void(const SendPtr&, Result<SendReceipt>&&)>;
+  using Answer = std::function<void(const SendPtr&, Verdict&&)>;
 
   TopicSender(std::string topic, Session& session, Outlets& outlets, const ProducerOptions& options, Answer answer);
 
@@ -47,7 +47,7 @@ class TopicSender {
   void Follow(std::shared_ptr<const Route> route);
   void PlaceAll();
   Result<Lane*> Choose(const PendingSend& send, Instant now);
-  Result<Lane*> Balance(const Message& message, Instant now);
+  Result<Lane*> Balance(const PendingSend& send, Instant now);
   static Lane::Track TrackOf(const PendingSend& send);
   bool Launch(Lane& lane, Lane::Track track);
   void Land(const Flight& flight, std::optional<Result<Receipts>> answer);
@@ -61,6 +61,7 @@ class TopicSender {
   const ProducerOptions& options_;
   const Answer answer_;
   Balancer balancer_;
+  const bool balancer_reads_;
   std::shared_ptr<const Route> route_;
   std::map<std::string, Lane> lanes_;  // of every shard that a route has named
   std::vector<Lane*> writable_;
@@ -68,6 +69,7 @@ class TopicSender {
   bool is_scheduled_ = false, is_asking_ = false;
   std::vector<Lane*> candidates_;  // of Balance(); members only to keep their memory
   std::vector<ShardLoad> loads_;
+  ReceivedMessage restored_;
 };
 
 }  // namespace fulmar::client::internal

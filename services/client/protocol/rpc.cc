@@ -12,14 +12,34 @@
 namespace fulmar::client::internal {
 namespace {
 
-grpc::ByteBuffer BufferOf(std::string bytes) {
-  auto* const owner = new std::string(std::move(bytes));
-  const auto release = [](void* owned) { delete static_cast<std::string*>(owned); };
-  const grpc::Slice slice(owner->data(), owner->size(), release, owner);
-  return grpc::ByteBuffer(&slice, 1);
+template <class Owner>
+void Release(void* owner) {
+  delete static_cast<Owner*>(owner);
 }
 
-bool Decode(grpc::ByteBuffer& bytes, Rpc::Proto& message) {
+grpc::ByteBuffer BufferOf(Request request) {
+  std::vector<grpc::Slice> slices;
+  slices.reserve(1 + request.rest.size());
+  auto* const head = new std::string(std::move(request.head));
+  slices.emplace_back(head->data(), head->size(), &Release<std::string>, head);
+  for (Request::Piece& piece : request.rest) {
+    auto* const owner = new std::shared_ptr<char>(std::move(piece.begin));
+    slices.emplace_back(owner->get(), piece.bytes, &Release<std::shared_ptr<char>>, owner);
+  }
+  return grpc::ByteBuffer(slices.data(), slices.size());
+}
+
+Input TakeInput(grpc::ByteBuffer& answer) {
+  struct Owner {
+    grpc::ByteBuffer bytes;
+    std::optional<grpc::ProtoBufferReader> reader;
+  };
+  const auto owner = std::make_shared<Owner>();
+  owner->bytes.Swap(&answer);
+  return {{owner, &owner->reader.emplace(&owner->bytes)}, static_cast<int>(owner->bytes.Length())};
+}
+
+bool Parse(grpc::ByteBuffer& bytes, Rpc::Proto& message) {
   grpc::ProtoBufferReader reader(&bytes);
   return reader.status().ok() && message.ParseFromZeroCopyStream(&reader);
 }
@@ -55,7 +75,7 @@ class Rpc::UnaryCall final : public Call {
   }
 
   void Continue(bool) override {
-    unreadable = status.ok() && !Decode(answer, response_);
+    unreadable = status.ok() && !Parse(answer, response_);
     rpc->End(id);
   }
 
@@ -78,7 +98,7 @@ class Rpc::StreamCall final : public Call {
   }
 
   // None: the end of the requests.
-  void Write(std::optional<std::string> request) {
+  void Write(std::optional<Request> request) {
     if (writes_ == Writes::kEnd) return;
     if (!request) writes_ = Writes::kEnd;
     unwritten_.push_back(std::move(request));
@@ -101,10 +121,7 @@ class Rpc::StreamCall final : public Call {
   };
 
   bool TakePart() {
-    on_part_([this](Proto& part) {
-      unreadable = !Decode(answer, part);
-      return !unreadable;
-    });
+    unreadable = !on_part_(TakeInput(answer));
     if (unreadable) context.TryCancel();
     return !unreadable;
   }
@@ -112,7 +129,7 @@ class Rpc::StreamCall final : public Call {
   void WriteNext() {
     is_writing_ = !unwritten_.empty();
     if (!is_writing_) return;
-    std::optional<std::string>& next = unwritten_.front();
+    std::optional<Request>& next = unwritten_.front();
     next ? stream_->Write(BufferOf(*std::move(next)), &written_) : stream_->WritesDone(&written_);
     unwritten_.pop_front();
   }
@@ -138,7 +155,7 @@ class Rpc::StreamCall final : public Call {
   Writes writes_;
   const OnPart on_part_;
   Written written_{*this};
-  std::deque<std::optional<std::string>> unwritten_;
+  std::deque<std::optional<Request>> unwritten_;
   bool is_writing_ = true, is_finishing_ = false, has_status_ = false;
   std::unique_ptr<grpc::GenericClientAsyncReaderWriter> stream_;
 };
@@ -153,25 +170,27 @@ CallId Rpc::Unary(const CallOptions& options, const std::string& method, const P
 
 CallId Rpc::Unary(const CallOptions& options, const std::string& method, std::string request, Proto& response,
                   DoneStatus done) {
-  return Start(std::make_unique<UnaryCall>(response), options, method, std::move(request), std::move(done));
+  return Start(std::make_unique<UnaryCall>(response), options, method, {std::move(request)}, std::move(done));
 }
 
 CallId Rpc::Stream(const CallOptions& options, const std::string& method, const Proto& request, Writes writes,
                    Proto& part, Task on_part, DoneStatus done) {
-  OnPart take = [&part, on_part = std::move(on_part)](const ReadPart& read) {
-    if (read(part)) on_part();
+  OnPart take = [&part, on_part = std::move(on_part)](const Input& input) {
+    if (!part.ParseFromZeroCopyStream(input.stream.get())) return false;
+    on_part();
+    return true;
   };
-  return Start(std::make_unique<StreamCall>(writes, std::move(take)), options, method, request.SerializeAsString(),
+  return Start(std::make_unique<StreamCall>(writes, std::move(take)), options, method, {request.SerializeAsString()},
                std::move(done));
 }
 
-CallId Rpc::Open(const CallOptions& options, const std::string& method, std::string first_request, OnPart on_part,
+CallId Rpc::Open(const CallOptions& options, const std::string& method, Request first_request, OnPart on_part,
                  DoneStatus done) {
   return Start(std::make_unique<StreamCall>(Writes::kStayOpen, std::move(on_part)), options, method,
                std::move(first_request), std::move(done));
 }
 
-void Rpc::Write(CallId id, std::string request) {
+void Rpc::Write(CallId id, Request request) {
   if (!closed_) static_cast<StreamCall&>(*calls_.at(id)).Write(std::move(request));
 }
 
@@ -179,8 +198,8 @@ void Rpc::EndWrites(CallId id) {
   if (!closed_) static_cast<StreamCall&>(*calls_.at(id)).Write(std::nullopt);
 }
 
-CallId Rpc::Start(std::unique_ptr<Call> call, const CallOptions& options, const std::string& method,
-                  std::string request, DoneStatus done) {
+CallId Rpc::Start(std::unique_ptr<Call> call, const CallOptions& options, const std::string& method, Request request,
+                  DoneStatus done) {
   const CallId id = ++last_call_;
   if (closed_) {
     loop_.Post([done = std::move(done)] { done(Closed()); });

@@ -1,12 +1,14 @@
 #ifndef FULMAR_CLIENT_PROTOCOL_RPC_H_
 #define FULMAR_CLIENT_PROTOCOL_RPC_H_
 
+#include <cstddef>
 #include <cstdint>
 #include <functional>
 #include <map>
 #include <memory>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "services/client/base/results.h"
 #include "services/client/protocol/dialer.h"
@@ -14,7 +16,10 @@
 
 namespace google::protobuf {
 class MessageLite;
+namespace io {
+class ZeroCopyInputStream;
 }
+}  // namespace google::protobuf
 
 namespace fulmar::client::internal {
 
@@ -27,15 +32,30 @@ struct CallOptions {
   std::string client_id{};            // instead of the client's own
 };
 
+// The bytes of a request. Nobody may change those of `rest` any more.
+struct Request {
+  struct Piece {
+    std::shared_ptr<char> begin{};
+    size_t bytes = 0;
+  };
+  std::string head{};
+  std::vector<Piece> rest{};
+};
+
+// The bytes of an answer. All buffers of `stream` stay valid as long as it lives.
+struct Input {
+  std::shared_ptr<google::protobuf::io::ZeroCopyInputStream> stream{};
+  int bytes = 0;
+};
+
 // The gRPC calls of one client, without retries. Requests are encoded before a method returns, and callbacks run later.
 // Owns: the loop, and a channel for each address. Threads: the loop, except for loop(), dialer() and Stop().
 class Rpc {
  public:
   using Proto = google::protobuf::MessageLite;
   enum class Writes { kEnd, kStayOpen };
-  // Gets each answer of a stream, and must read it at once. If that fails, the call ends with kInternal.
-  using ReadPart = std::function<bool(Proto& into)>;
-  using OnPart = std::function<void(const ReadPart& read)>;
+  // Gets each answer of a stream. False: it cannot be read, and the call ends with kInternal.
+  using OnPart = std::function<bool(Input part)>;
 
   explicit Rpc(Dialer dialer);
   ~Rpc();
@@ -52,10 +72,10 @@ class Rpc {
   CallId Stream(const CallOptions& options, const std::string& method, const Proto& request, Writes writes, Proto& part,
                 Task on_part, DoneStatus done);
   // A stream in both directions. If it ends with a protocol code, the text of the status is the server's alone.
-  CallId Open(const CallOptions& options, const std::string& method, std::string first_request, OnPart on_part,
+  CallId Open(const CallOptions& options, const std::string& method, Request first_request, OnPart on_part,
               DoneStatus done);
   // For the calls of Open(), until `done` runs. The caller bounds what waits to be written.
-  void Write(CallId id, std::string request);
+  void Write(CallId id, Request request);
   void EndWrites(CallId id);
   // The call ends with `why` unless it has its answer. Unknown ids are ignored.
   void Cancel(CallId id, Status why = Closed());
@@ -71,7 +91,7 @@ class Rpc {
   class UnaryCall;
   class StreamCall;
 
-  CallId Start(std::unique_ptr<Call> call, const CallOptions& options, const std::string& method, std::string request,
+  CallId Start(std::unique_ptr<Call> call, const CallOptions& options, const std::string& method, Request request,
                DoneStatus done);
   void End(CallId id);
 

@@ -13,7 +13,6 @@ namespace api = ::fulmar::stream::v1;
 
 // Far above any message, so that none is kept from this client.
 constexpr uint32_t kMaxResponseBytes = 256 << 20;
-constexpr size_t kArenaBlockBytes = 32 << 10;
 
 std::string StreamMethod(const char* name) { return std::string("/fulmar.stream.v1.StreamService/") + name; }
 
@@ -30,14 +29,11 @@ DoneStatus Explaining(const std::string& address, DoneStatus done) {
   };
 }
 
-std::string PublishRequestOf(const SendBatch& batch) {
-  static_assert(int{api::PublishRequest::kMessagesFieldNumber} == pb::SendMessageRequest::kMessagesFieldNumber);
+Request RequestFor(const SendBatch& batch) {
   api::PublishRequest head;
   head.set_topic(batch.to.topic);
   head.set_shard(batch.to.shard);
-  std::string request = head.SerializeAsString();
-  AppendMessages(batch.messages, nullptr, request);
-  return request;
+  return PublishRequestOf(head.SerializeAsString(), batch.messages);
 }
 
 // None if the response claims more than a batch can have.
@@ -49,11 +45,10 @@ Receipts ReceiptsOf(const api::PublishResponse& response) {
   receipts.reserve(count);
   for (const api::OffsetRun& run : response.runs()) {
     const bool dropped = run.first_offset() < 0;
-    for (uint32_t i = 0; i < run.count(); ++i)
-      receipts.emplace_back(SendReceipt{.offset = dropped ? -1 : run.first_offset() + i, .dropped = dropped});
+    for (uint32_t i = 0; i < run.count(); ++i) receipts.push_back({dropped ? -1 : run.first_offset() + i});
   }
   for (const std::string& handle : response.recall_handles())
-    receipts.emplace_back(SendReceipt{.recall_handle = handle});
+    receipts.push_back(Verdict::Of({.recall_handle = handle}));
   return receipts;
 }
 
@@ -63,19 +58,19 @@ api::Settle::Action ActionOf(std::optional<Outcome> outcome) {
   return outcome == Outcome::kDeadLetter ? api::Settle::DEAD_LETTER : api::Settle::RETRY;
 }
 
-void Hear(api::ConsumeResponse& response, const Place& from, const ConsumeHooks& hooks) {
+bool Hear(const Place& from, const ConsumeHooks& hooks, Input input) {
+  EncodedBatch batch;
+  api::ConsumeResponse response;
+  if (!SplitResponse(std::move(input), batch, response)) return false;
   if (response.has_subscribed()) hooks.on_subscribed();
   if (response.has_settled()) {
     size_t refused = 0;
     for (const api::Range& range : response.settled().refused()) refused += range.count();
     hooks.on_settled(response.settled().sequence(), StatusOf(response.settled().status(), from.address), refused);
   }
-  if (response.batch().messages().empty()) return;
-  std::vector<ReceivedMessage> messages;
-  messages.reserve(response.batch().messages_size());
-  for (pb::Message& message : *response.mutable_batch()->mutable_messages())
-    messages.emplace_back(Take(message)).topic = from.topic;
-  hooks.on_batch(response.batch().handle(), std::move(messages));
+  batch.topic = from.topic;
+  if (!batch.messages.empty()) hooks.on_batch(std::move(batch));
+  return true;
 }
 
 }  // namespace
@@ -86,14 +81,17 @@ bool LacksStreams(const Status& end) {
 }
 
 CallId Streams::OpenPublish(const SendBatch& first, std::function<void(Receipts)> on_stored, DoneStatus done) {
-  const auto hear = [on_stored = std::move(on_stored)](const Rpc::ReadPart& read) {
-    if (api::PublishResponse response; read(response)) on_stored(ReceiptsOf(response));
+  const auto hear = [on_stored = std::move(on_stored)](const Input& input) {
+    api::PublishResponse response;
+    if (!response.ParseFromZeroCopyStream(input.stream.get())) return false;
+    on_stored(ReceiptsOf(response));
+    return true;
   };
-  return rpc_.Open({first.to.address, kForever, first.to.shard}, StreamMethod("Publish"), PublishRequestOf(first), hear,
+  return rpc_.Open({first.to.address, kForever, first.to.shard}, StreamMethod("Publish"), RequestFor(first), hear,
                    Explaining(first.to.address, std::move(done)));
 }
 
-void Streams::Publish(CallId stream, const SendBatch& batch) { rpc_.Write(stream, PublishRequestOf(batch)); }
+void Streams::Publish(CallId stream, const SendBatch& batch) { rpc_.Write(stream, RequestFor(batch)); }
 
 CallId Streams::OpenConsume(const Place& from, const Filter& filter, Window window, ConsumeHooks hooks,
                             DoneStatus done) {
@@ -106,15 +104,8 @@ CallId Streams::OpenConsume(const Place& from, const Filter& filter, Window wind
   subscribe.set_max_messages(static_cast<uint32_t>(window.batch_messages));
   subscribe.set_max_bytes(kMaxResponseBytes);
   subscribe.set_shard(from.shard);
-  const auto hear = [from, hooks = std::move(hooks)](const Rpc::ReadPart& read) {
-    // The parts of a message would take ten allocations. The bytes of its strings are outside the arena, and move on.
-    google::protobuf::ArenaOptions blocks;
-    blocks.start_block_size = blocks.max_block_size = kArenaBlockBytes;
-    google::protobuf::Arena arena(blocks);
-    api::ConsumeResponse& response = *api::ConsumeResponse::default_instance().New(&arena);
-    if (read(response)) Hear(response, from, hooks);
-  };
-  return rpc_.Open({from.address, kForever}, StreamMethod("Consume"), request.SerializeAsString(), hear,
+  const auto hear = std::bind_front(&Hear, from, std::move(hooks));
+  return rpc_.Open({from.address, kForever}, StreamMethod("Consume"), {request.SerializeAsString()}, hear,
                    Explaining(from.address, std::move(done)));
 }
 
@@ -129,7 +120,7 @@ void Streams::Settle(CallId stream, uint64_t sequence, const Settlement& settlem
     added.set_first(range.first);
     added.set_count(range.count);
   }
-  rpc_.Write(stream, request.SerializeAsString());
+  rpc_.Write(stream, {request.SerializeAsString()});
 }
 
 }  // namespace fulmar::client::internal

@@ -8,6 +8,7 @@
 #include <string>
 #include <vector>
 
+#include "services/client/protocol/decoding.h"
 #include "services/client/protocol/transport.h"
 
 namespace fulmar::client::internal {
@@ -30,7 +31,7 @@ struct Settlement {
 
 struct ConsumeHooks {
   Task on_subscribed{};
-  std::function<void(std::string handle, std::vector<ReceivedMessage> messages)> on_batch{};
+  std::function<void(EncodedBatch)> on_batch{};
   // With an error and `refused` above 0, the settlement holds for the other messages.
   std::function<void(uint64_t sequence, const Status& status, size_t refused)> on_settled{};
 };

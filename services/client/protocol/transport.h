@@ -8,11 +8,13 @@
 #include <optional>
 #include <span>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "fulmar/client/consumer.h"
 #include "fulmar/client/producer.h"
 #include "services/client/base/results.h"
+#include "services/client/protocol/encoding.h"
 #include "services/client/protocol/rpc.h"
 
 // What producers and consumers ask of servers, without a protocol's types. Each method is one attempt, and has read
@@ -54,12 +56,6 @@ struct Place {
   std::string topic{}, shard{}, address{};
 };
 
-struct Outgoing {
-  Message message{};
-  Time born{};
-  bool is_half = false;
-};
-
 struct SendBatch {
   Place to{};  // without a shard, a gateway chooses
   Duration timeout{};
@@ -78,15 +74,27 @@ struct Pulled {
   int64_t next_offset = 0;
 };
 
-// One result for each message of a batch, with only the server's fields.
-using Receipts = std::vector<Result<SendReceipt>>;
+// What has become of one message. It is small, because it passes from thread to thread.
+struct Verdict {
+  struct Details {
+    Status status{};
+    std::string recall_handle{}, transaction_id{};
+  };
+  static Verdict Of(Details details, int64_t offset = 0) {
+    return {offset, std::make_shared<Details>(std::move(details))};
+  }
+  bool ok() const { return details == nullptr || details->status.ok(); }
+
+  int64_t offset = 0;
+  std::shared_ptr<const Details> details{};  // null: it is in a queue, or was dropped if the offset is negative
+};
+using Receipts = std::vector<Verdict>;  // one for each message of a batch
 
 // The three calls of the official protocol that carry the load. Borrows: `rpc` and `profile`.
 class Batches {
  public:
   Batches(Rpc& rpc, const Profile& profile) : rpc_(rpc), profile_(profile) {}
 
-  static bool MayShareBatch(const Outgoing& message);
   // More than one message only to Fulmar: RocketMQ stores them all with the id, tag and properties of the first.
   void Send(const SendBatch& batch, Done<Receipts> done);
   // Without `invisible`, the server renews the deliveries while the client lives. A receive with the `attempt_id` of

@@ -16,23 +16,18 @@ Result<Receipts> ReceiptsOf(const pb::SendMessageResponse& response, int message
   for (int i = 0; i < messages; ++i) {
     const pb::SendResultEntry& entry = response.entries(i);
     const bool is_held = !entry.recall_handle().empty() || !entry.transaction_id().empty();
-    receipts.push_back(
-        ResultOf(StatusOf(entry.status(), address), SendReceipt{.offset = entry.offset(),
-                                                                .dropped = entry.offset() < 0 && !is_held,
-                                                                .recall_handle = entry.recall_handle(),
-                                                                .transaction_id = entry.transaction_id()}));
+    const Status status = StatusOf(entry.status(), address);
+    receipts.push_back(status.ok() && !is_held
+                           ? Verdict{entry.offset()}
+                           : Verdict::Of({status, entry.recall_handle(), entry.transaction_id()}, entry.offset()));
   }
   return receipts;
 }
 
 }  // namespace
 
-bool Batches::MayShareBatch(const Outgoing& message) { return TypeOf(message) == pb::NORMAL; }
-
 void Batches::Send(const SendBatch& batch, Done<Receipts> done) {
-  const pb::Resource topic = NameFor(rpc_, batch.to.topic);
-  std::string request;
-  AppendMessages(batch.messages, &topic, request);
+  std::string request = SendRequestOf(NameFor(rpc_, batch.to.topic).SerializeAsString(), batch.messages);
   CallV2<pb::SendMessageResponse>(
       rpc_, {batch.to.address, batch.timeout, batch.to.shard}, "SendMessage", std::move(request),
       [count = static_cast<int>(batch.messages.size()), address = batch.to.address, done = std::move(done)](

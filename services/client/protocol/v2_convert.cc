@@ -11,19 +11,18 @@
 namespace fulmar::client::internal {
 namespace {
 
-constexpr char kTtlProperty[] = "FULMAR_TTL_MS";
 constexpr size_t kMaxInflatedBytes = 16 << 20;  // four times the largest body
 
-// Of a Timestamp or Duration. Other clients can name times that nanoseconds cannot hold.
-template <class Proto>
-std::chrono::nanoseconds NanosOf(const Proto& time) {
+// Other clients can name times that nanoseconds cannot hold.
+std::chrono::nanoseconds NanosOf(int64_t seconds, int32_t nanos) {
   constexpr int64_t kMaxSeconds = 9'000'000'000;
-  return std::chrono::seconds(std::clamp<int64_t>(time.seconds(), -kMaxSeconds, kMaxSeconds)) +
-         std::chrono::nanoseconds(time.nanos());
+  return std::chrono::seconds(std::clamp(seconds, -kMaxSeconds, kMaxSeconds)) + std::chrono::nanoseconds(nanos);
 }
 
-Time TimeOf(const google::protobuf::Timestamp& time) { return Time(std::chrono::floor<Time::duration>(NanosOf(time))); }
-Duration DurationOf(const google::protobuf::Duration& time) { return std::chrono::ceil<Duration>(NanosOf(time)); }
+Time TimeOf(const google::protobuf::Timestamp& time) { return TimeAt(time.seconds(), time.nanos()); }
+Duration DurationOf(const google::protobuf::Duration& time) {
+  return std::chrono::ceil<Duration>(NanosOf(time.seconds(), time.nanos()));
+}
 
 // Clients label both gzip and zlib as GZIP. False: the body stays as it is.
 bool Inflate(std::string& body) {
@@ -66,33 +65,6 @@ std::vector<Duration> DelaysOf(const pb::RetryPolicy& policy) {
        ms *= backoff.multiplier())
     delays.emplace_back(std::llround(std::min(most, ms)));
   return delays;
-}
-
-// Replaces everything but the topic and the body.
-void FillHead(const Outgoing& outgoing, pb::Message& out) {
-  const Message& message = outgoing.message;
-  if (!out.user_properties().empty()) out.clear_user_properties();
-  for (const auto& [key, value] : message.properties) (*out.mutable_user_properties())[key] = value;
-  if (message.ttl) (*out.mutable_user_properties())[kTtlProperty] = std::to_string(message.ttl->count());
-  pb::SystemProperties& system = *out.mutable_system_properties();
-  system.Clear();
-  system.set_message_id(message.id);
-  system.set_message_type(TypeOf(outgoing));
-  system.set_body_encoding(pb::IDENTITY);
-  *system.mutable_born_timestamp() = ToProto(outgoing.born);
-  for (const std::string& key : message.keys) system.add_keys(key);
-  if (!message.tag.empty()) system.set_tag(message.tag);
-  if (!message.message_group.empty()) system.set_message_group(message.message_group);
-  if (message.deliver_at) *system.mutable_delivery_timestamp() = ToProto(*message.deliver_at);
-  if (message.priority) system.set_priority(*message.priority);
-  if (!message.trace_context.empty()) system.set_trace_context(message.trace_context);
-}
-
-// Protobuf's tag and length, for a field of bytes with a number below 16.
-void BeginField(int number, size_t bytes, std::string& out) {
-  out += static_cast<char>(number << 3 | 2);
-  for (; bytes >= 0x80; bytes >>= 7) out += static_cast<char>(bytes | 0x80);
-  out += static_cast<char>(bytes);
 }
 
 }  // namespace
@@ -171,31 +143,14 @@ pb::Settings SettingsFor(const Rpc& rpc, const Profile& profile, const std::stri
   return out;
 }
 
-pb::MessageType TypeOf(const Outgoing& outgoing) {
-  if (outgoing.is_half) return pb::TRANSACTION;
-  if (outgoing.message.deliver_at) return pb::DELAY;
-  if (outgoing.message.priority) return pb::PRIORITY;
-  return outgoing.message.message_group.empty() ? pb::NORMAL : pb::FIFO;
+Time TimeAt(int64_t seconds, int32_t nanos) {
+  return Time(std::chrono::floor<Time::duration>(NanosOf(seconds, nanos)));
 }
 
-void AppendMessages(const std::vector<const Outgoing*>& messages, const pb::Resource* topic, std::string& request) {
-  constexpr size_t kUsualHeadBytes = 256;
-  static const std::string& host = *new std::string(HostName());  // never destroyed: a global producer may still send
-  size_t bytes = request.size();
-  for (const Outgoing* outgoing : messages) bytes += kUsualHeadBytes + outgoing->message.body.size();
-  request.reserve(bytes);
-  pb::Message head;  // one for all, so that its strings keep their memory
-  if (topic != nullptr) *head.mutable_topic() = *topic;
-  std::string head_bytes;
-  for (const Outgoing* outgoing : messages) {
-    const std::string& body = outgoing->message.body;
-    FillHead(*outgoing, head);
-    head.mutable_system_properties()->set_born_host(host);
-    head.SerializeToString(&head_bytes);
-    BeginField(pb::Message::kBodyFieldNumber, body.size(), head_bytes);
-    BeginField(pb::SendMessageRequest::kMessagesFieldNumber, head_bytes.size() + body.size(), request);
-    request.append(head_bytes).append(body);
-  }
+void Complete(ReceivedMessage& message) {
+  message.compressed = message.compressed && !Inflate(message.body);
+  message.attempt = std::max(1, message.attempt);
+  ReadTtl(message);
 }
 
 ReceivedMessage Take(pb::Message& message) {
@@ -203,17 +158,16 @@ ReceivedMessage Take(pb::Message& message) {
   ReceivedMessage out;
   out.topic = message.topic().name();
   out.body = std::move(*message.mutable_body());
-  out.compressed = system.body_encoding() > pb::IDENTITY && !Inflate(out.body);
+  out.compressed = system.body_encoding() > pb::IDENTITY;
   out.tag = system.tag();
   out.keys.assign(system.keys().begin(), system.keys().end());
   for (const auto& property : message.user_properties()) out.properties.emplace(property.first, property.second);
-  ReadTtl(out);
   out.message_group = system.message_group();
   if (system.has_delivery_timestamp()) out.deliver_at = TimeOf(system.delivery_timestamp());
   if (system.has_priority()) out.priority = system.priority();
   out.trace_context = system.trace_context();
   out.id = std::move(*system.mutable_message_id());
-  out.attempt = std::max(1, system.delivery_attempt());
+  out.attempt = system.delivery_attempt();
   out.queue = system.queue_id();
   out.offset = system.queue_offset();
   out.sent_at = TimeOf(system.born_timestamp());
@@ -221,6 +175,7 @@ ReceivedMessage Take(pb::Message& message) {
   out.sender_host = std::move(*system.mutable_born_host());
   out.dead_letter_of = system.dead_letter_queue().topic();
   if (system.has_receipt_handle()) out.receipt.handle = std::move(*system.mutable_receipt_handle());
+  Complete(out);
   return out;
 }
 

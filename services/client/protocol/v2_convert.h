@@ -1,6 +1,7 @@
 #ifndef FULMAR_CLIENT_PROTOCOL_V2_CONVERT_H_
 #define FULMAR_CLIENT_PROTOCOL_V2_CONVERT_H_
 
+#include <cstdint>
 #include <string>
 #include <vector>
 
@@ -20,9 +21,9 @@ pb::Resource NameFor(const Rpc& rpc, const std::string& name);
 pb::MessageQueue QueueFor(const Rpc& rpc, const Place& place, int queue);
 pb::Settings SettingsFor(const Rpc& rpc, const Profile& profile, const std::string& address);
 
-pb::MessageType TypeOf(const Outgoing& outgoing);
-// As field 1, which is `messages` in the requests of both protocols. Each body is copied once. `topic` may be null.
-void AppendMessages(const std::vector<const Outgoing*>& messages, const pb::Resource* topic, std::string& request);
+Time TimeAt(int64_t seconds, int32_t nanos);
+// For a message with its fields as they came: unpacks the body, and finds the TTL.
+void Complete(ReceivedMessage& message);
 // Both move the larger fields out of their argument.
 ReceivedMessage Take(pb::Message& message);
 std::vector<ReceivedMessage> Take(std::vector<pb::Message>& messages);

@@ -1,0 +1,60 @@
+#include "services/client/producer/packer.h"
+
+#include <algorithm>
+#include <cstdint>
+
+namespace fulmar::client::internal {
+namespace {
+
+// The server checks the rest.
+Status CheckOutgoing(const Message& message, SendKind kind) {
+  if (message.topic.empty()) return Invalid("the message has no topic");
+  if (message.body.empty() || message.body.size() > kMaxBodyBytes)
+    return Invalid("the body has " + std::to_string(message.body.size()) + " bytes, but needs 1 to 4194304");
+  const int kinds = (kind == SendKind::kPrepare) + !message.message_group.empty() + message.deliver_at.has_value() +
+                    message.priority.has_value();
+  if (kinds > 1) return Invalid("a message has at most one of message group, delivery time, priority and transaction");
+  return {};
+}
+
+// About what it takes in a request.
+size_t BytesOf(const Message& message) {
+  constexpr size_t kAroundMessage = 128, kAroundText = 8;
+  size_t bytes = kAroundMessage + message.topic.size() + message.body.size() + message.tag.size() +
+                 message.message_group.size() + message.trace_context.size() + message.id.size();
+  for (const std::string& key : message.keys) bytes += kAroundText + key.size();
+  for (const auto& [key, value] : message.properties) bytes += kAroundText + key.size() + value.size();
+  return bytes;
+}
+
+}  // namespace
+
+Result<SendPtr> Packer::Pack(const Message& message, SendKind kind, Duration timeout) {
+  if (Status checked = CheckOutgoing(message, kind); !checked.ok()) return checked;
+  const Instant deadline = After(timeout);
+  const Time now = std::chrono::system_clock::now();
+  const MessageIds::Id id = ids_.Next(now);
+  const Stamp stamp{.id = message.id.empty() ? std::string_view(id.data(), id.size()) : message.id,
+                    .host = host_,
+                    .born = now,
+                    .is_half = kind == SendKind::kPrepare};
+  const Encoder encoder(message, stamp);
+  SendPtr send = Allocate(message.topic, encoder.bytes());
+  encoder.Write(*send);
+  send->is_async = kind == SendKind::kAsync;
+  send->bytes = static_cast<uint32_t>(std::min<size_t>(BytesOf(message), UINT32_MAX));
+  send->deadline = deadline;
+  return send;
+}
+
+SendPtr Packer::Allocate(const std::string& topic, size_t bytes) {
+  const std::lock_guard lock(mutex_);
+  if (last_topic_ == nullptr || *last_topic_ != topic) last_topic_ = &*topics_.insert(topic).first;
+  SendPtr send = sends_.Take(1);
+  send->topic = last_topic_;
+  send->memory = bytes_.Take(bytes);
+  Prefetch(bytes_.rest().data(), std::min(bytes, bytes_.rest().size()));  // for the next message
+  return send;
+}
+
+}  // namespace fulmar::client::internal
