@@ -39,13 +39,17 @@ void Workers::Post(Task task) {
   changed_.notify_one();
 }
 
-void Workers::PostAll(std::vector<Task> tasks) {
-  {
-    const std::lock_guard lock(mutex_);
-    for (Task& task : tasks) tasks_.push_back(std::move(task));
-  }
+void Workers::PostAll(std::vector<Task> tasks, Pace pace) {
+  std::unique_lock lock(mutex_);
+  const bool had_tasks = !tasks_.empty();
+  pace_ = pace;
+  for (Task& task : tasks) tasks_.push_back(std::move(task));
+  if (tasks_.empty() || (had_tasks && pace == Pace::kOneThread)) return;
+  lock.unlock();
   changed_.notify_one();
 }
+
+void Workers::Hurry() { PostAll({}, Pace::kAllThreads); }
 
 bool Workers::IsCurrent() const { return current_workers == this; }
 
@@ -69,7 +73,9 @@ Task Workers::Next() {
   if (tasks_.empty()) return nullptr;
   Task task = std::move(tasks_.front());
   tasks_.pop_front();
-  if (!tasks_.empty()) changed_.notify_one();
+  const bool wants_help = !tasks_.empty() && pace_ == Pace::kAllThreads;
+  lock.unlock();
+  if (wants_help) changed_.notify_one();
   return task;
 }
 

@@ -34,11 +34,16 @@ class Event {
 // Threads for the application's code. They begin tasks in order. Whoever posts must bound their number. Threads: any.
 class Workers {
  public:
+  // kOneThread: the tasks are likely to take less time than waking more threads. Call Hurry() soon, in case they do
+  // not.
+  enum class Pace { kAllThreads, kOneThread };
+
   explicit Workers(size_t threads);
   ~Workers() { Stop(); }
 
   void Post(Task task);
-  void PostAll(std::vector<Task> tasks);
+  void PostAll(std::vector<Task> tasks, Pace pace);
+  void Hurry();
   bool IsCurrent() const;
   // Runs what was posted, and joins the threads. Not from one of them.
   void Stop();
@@ -50,6 +55,7 @@ class Workers {
   std::mutex mutex_;
   std::condition_variable changed_;
   std::deque<Task> tasks_;
+  Pace pace_ = Pace::kAllThreads;
   bool stopping_ = false;
   std::vector<std::thread> threads_;
 };

@@ -182,6 +182,19 @@ TEST_P(PushConsumerTest, ItStopsReceivingWhileAcknowledgementsFail) {
   EXPECT_LE(consumer.statistics().received, 20U);
 }
 
+TEST(PushStreamsTest, OtherThreadsTakeOverWhenAQuickListenerGetsStuck) {
+  Server server({.messages = Numbered(2000), .has_streams = true});
+  Event last_has_come;
+  const auto listen = [&](const ReceivedMessage& message) {
+    if (message.id == "1999") last_has_come.Set();
+    return message.id == "1998" ? AckAfter(last_has_come)(message) : Outcome::kAck;
+  };
+
+  const PushConsumer consumer = Pushing(server, listen);
+
+  EXPECT_TRUE(WaitForAcks(server, 2000));
+}
+
 TEST(PushStreamsTest, SmallBatchesKeepAllThreadsBusy) {
   Server server({.messages = Numbered(50), .has_streams = true, .batch_limit = 1});
   Event all_busy;

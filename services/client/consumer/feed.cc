@@ -130,6 +130,7 @@ void Feed::Finish(Delivery& delivery, size_t index, std::optional<Outcome> outco
 void Feed::LookSoon() {
   env_.session.loop().At(After(kBetweenLooks), [this] {
     will_look_ = false;
+    env_.on_look();
     Collect();
     // A window of small batches is full long before all threads have work.
     const size_t wanted = 2 * env_.options.threads;

@@ -26,6 +26,7 @@ class Feed {
     Event& giving_up;  // then no call is repeated any more
     // Workers must begin the messages in the order of their arrival.
     std::function<void(Feed&, const DeliveryPtr&)> deliver;
+    Task on_look;  // runs within 2 ms of each `deliver`
     Task on_idle;
   };
 

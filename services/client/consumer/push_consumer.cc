@@ -1,4 +1,5 @@
 #include <algorithm>
+#include <atomic>
 #include <map>
 #include <utility>
 
@@ -11,6 +12,9 @@ namespace fulmar::client {
 using namespace internal;
 
 namespace {
+
+// With so little work for each message, threads that share a delivery mostly wake and disturb each other.
+constexpr std::chrono::microseconds kQuickListener(3);
 
 Status CheckPush(const PushConsumerOptions& options) {
   if (options.threads < 1 || options.threads > 1024) return Invalid("threads must be 1 to 1024");
@@ -93,7 +97,7 @@ class PushConsumer::Impl {
       tasks.assign(std::min(options_.threads, delivery->size()),
                    [this, &feed, delivery] { ProcessAll(feed, *delivery); });
     }
-    workers_.PostAll(std::move(tasks));
+    workers_.PostAll(std::move(tasks), pace_);
   }
 
   // On the workers.
@@ -111,12 +115,16 @@ class PushConsumer::Impl {
 
   // Together with the other workers.
   void ProcessAll(Feed& feed, Delivery& delivery) {
+    const Instant begun = Now();
+    int count = 0;
     ReceivedMessage scratch;
-    for (size_t i = delivery.Claim(); i < delivery.size(); i = delivery.Claim()) {
+    for (size_t i = delivery.Claim(); i < delivery.size(); i = delivery.Claim(), ++count) {
       ReceivedMessage* const message = delivery.Read(i, scratch);
       if (message == nullptr) session_->logger().Report("a message has failed", {Code::kInternal, "it cannot be read"});
       feed.Finish(delivery, i, message == nullptr ? Outcome::kRetry : Process(*message));
     }
+    if (count > 0)
+      pace_ = Now() - begun < count * kQuickListener ? Workers::Pace::kOneThread : Workers::Pace::kAllThreads;
   }
 
   // A message that fails is repeated on the spot, because its successors are here already.
@@ -136,9 +144,15 @@ class PushConsumer::Impl {
   const PushConsumerOptions options_;
   const Listener listener_;
   Event giving_up_, closed_;
-  const Feed::Env env_{*session_, options_, giving_up_, std::bind_front(&Impl::Deliver, this), [this] { EndIfIdle(); }};
+  const Feed::Env env_{*session_,
+                       options_,
+                       giving_up_,
+                       std::bind_front(&Impl::Deliver, this),
+                       [this] { workers_.Hurry(); },
+                       [this] { EndIfIdle(); }};
   std::map<std::pair<std::string, std::string>, Feed> feeds_;  // by topic and shard
   bool is_closing_ = false;
+  std::atomic<Workers::Pace> pace_ = Workers::Pace::kAllThreads;
   Workers workers_{options_.threads};
 };
 

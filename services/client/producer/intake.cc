@@ -7,6 +7,10 @@ Status GroupStopped(const PendingSend& send) {
                                    *send.topic + "' has failed; call Resume() to go on"};
 }
 
+bool Intake::HasBatchLocked() const {
+  return !fresh_.empty() && (fresh_.size() >= options_.batch.max_messages || fresh_bytes_ >= options_.batch.max_bytes);
+}
+
 bool Intake::HasRoomLocked(size_t bytes) const {
   return messages_ == 0 || (messages_ < options_.buffer.max_messages && bytes_ + bytes <= options_.buffer.max_bytes);
 }
@@ -30,26 +34,27 @@ Result<Intake::Wake> Intake::Add(SendPtr& send, WhenFull when_full) {
     fresh_.reserve(batch.max_messages);
   }
   fresh_bytes_ += send->bytes;
-  const bool is_full = fresh_.size() + 1 >= batch.max_messages || fresh_bytes_ >= batch.max_bytes || !fits();
+  const bool is_full = !fits();
   // Lingering may take at most half of a send's time.
   const bool is_urgent = !send->is_async || std::chrono::floor<Duration>(send->deadline - linger_end_) < batch.linger;
-  const Wake needed = is_full || is_urgent ? Wake::kNow : Wake::kAfterLinger;
   fresh_.push_back(std::move(send));
+  const Wake needed = is_full || is_urgent || HasBatchLocked() ? Wake::kNow : Wake::kAfterLinger;
   if (needed <= asked_) return Wake::kNoNeed;
   return asked_ = needed;
 }
 
-Sends Intake::Take() {
+Intake::Taken Intake::Take() {
   const std::lock_guard lock(mutex_);
+  asked_ = HasBatchLocked() ? Wake::kAfterLinger : Wake::kNoNeed;
   fresh_bytes_ = 0;
-  asked_ = Wake::kNoNeed;
-  return std::exchange(fresh_, {});
+  return {std::exchange(fresh_, {}), asked_ == Wake::kAfterLinger};
 }
 
 void Intake::Release(size_t messages, size_t bytes) {
-  const std::lock_guard lock(mutex_);
+  std::unique_lock lock(mutex_);
   messages_ -= messages;
   bytes_ -= bytes;
+  lock.unlock();
   room_.notify_all();
 }
 

@@ -27,7 +27,12 @@ class Intake {
 
   // Takes `send` unless it fails. Errors: kClosed, kGroupStopped, kBufferFull.
   Result<Wake> Add(SendPtr& send, WhenFull when_full);
-  Sends Take();
+  struct Taken {
+    Sends sends;
+    // After a full batch, more is likely to come. The loop then sets its timer at once, and is not woken for that.
+    bool again_after_linger;
+  };
+  Taken Take();
   // Gives the room of asynchronous sends back.
   void Release(size_t messages, size_t bytes);
 
@@ -39,6 +44,7 @@ class Intake {
   void Close();
 
  private:
+  bool HasBatchLocked() const;
   bool HasRoomLocked(size_t bytes) const;
 
   const ProducerOptions& options_;

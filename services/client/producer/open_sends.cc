@@ -43,7 +43,8 @@ void OpenSends::TakeInAfterLinger() {
 
 void OpenSends::TakeIn() {
   session_.loop().Cancel(linger_);
-  Sends sends = intake_.Take();
+  auto [sends, again_after_linger] = intake_.Take();
+  if (again_after_linger) TakeInAfterLinger();
   for (size_t i = 0; i < sends.size(); ++i) {
     if (i + kLookAhead < sends.size()) Prefetch(sends[i + kLookAhead].get(), sizeof(PendingSend));
     SendPtr& send = sends[i];

@@ -84,6 +84,13 @@ TEST_P(ProducerTest, ABatchLeavesWhenItIsFullOrFlushedOrHasLingered) {
   EXPECT_EQ(server.state().calls["Publish"], 2) << "one stream, or one try, for each producer";
 }
 
+TEST_P(ProducerTest, WhatFollowsAFullBatchLeavesAfterLingering) {
+  const Server server = Serving({});
+  Producer producer = Producer::Create(server.connection(), {.batch = {.max_messages = 5, .linger = 50ms}}).value();
+
+  for (const int count : {5, 1, 1}) EXPECT_EQ(CodesOf(SendNumbers(producer, count)), std::vector(count, Code::kOk));
+}
+
 TEST(ProducerCallsTest, RocketMqGetsEachMessageInACallOfItsOwn) {
   Server server({.is_rocketmq = true});
   Producer producer = Lingering(server, {.batch = {.max_messages = 3}});
