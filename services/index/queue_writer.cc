@@ -14,7 +14,7 @@ void QueueWriter::Append(QueueId queue, const QueueEntry& entry) {
   }
   appended_.push_back(entry);
   ++stretches_.back().end;
-  QueueIndex::PutGroup(batch_, queue, entry);
+  if (entry.group != 0) group_rows_.push_back({queue, entry.group, entry.offset});
 }
 
 void QueueWriter::Replace(QueueId queue, const QueueEntry& entry) {
@@ -24,6 +24,7 @@ void QueueWriter::Replace(QueueId queue, const QueueEntry& entry) {
 
 void QueueWriter::Forget(QueueId queue, const QueueEntry& entry) {
   edits_[queue][entry.offset] = std::nullopt;
+  PutGroupRows();
   QueueIndex::ForgetGroup(batch_, queue, entry);
 }
 
@@ -31,10 +32,12 @@ void QueueWriter::Remove(QueueId queue) {
   std::erase_if(stretches_, [queue](const Stretch& stretch) { return stretch.queue == queue; });
   edits_.erase(queue);
   removed_.insert(queue);
+  PutGroupRows();
   QueueIndex::Remove(batch_, queue);
 }
 
 absl::Status QueueWriter::Finish(uint32_t format) {
+  PutGroupRows();
   RowPacker packer(batch_, format);
   PackAppended(packer);
   absl::Status status;
@@ -48,6 +51,13 @@ absl::Status QueueWriter::Finish(uint32_t format) {
   edits_.clear();
   removed_.clear();
   return status;
+}
+
+// In the order of their keys, so that each insert into the memtable finds its neighbours in the processor's cache.
+void QueueWriter::PutGroupRows() {
+  std::sort(group_rows_.begin(), group_rows_.end());
+  for (const GroupRow& row : group_rows_) batch_.Put(MessageGroupKey(row.queue, row.group, row.offset), {});
+  group_rows_.clear();
 }
 
 void QueueWriter::PackAppended(RowPacker& packer) {

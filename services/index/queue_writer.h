@@ -45,8 +45,16 @@ class QueueWriter {
     size_t begin = 0, end = 0;
     friend auto operator<=>(const Stretch&, const Stretch&) = default;
   };
+  struct GroupRow {
+    QueueId queue;
+    uint64_t group = 0;
+    int64_t offset = 0;
+    friend auto operator<=>(const GroupRow&, const GroupRow&) = default;
+  };
   using Edits = std::map<int64_t, std::optional<QueueEntry>>;  // by offset; without an entry: forgotten
 
+  // Must come before anything that deletes such rows.
+  void PutGroupRows();
   void PackAppended(RowPacker& packer);
   absl::Status SplitStoredRuns(QueueId queue, const Edits& edits, RowPacker& packer) const;
   void WriteEdits(QueueId queue, const Edits& edits);
@@ -55,6 +63,7 @@ class QueueWriter {
   KvBatch& batch_;
   std::vector<QueueEntry> appended_;
   std::vector<Stretch> stretches_;
+  std::vector<GroupRow> group_rows_;  // of appended entries, not yet in the batch
   std::map<QueueId, Edits> edits_;
   std::set<QueueId> removed_;  // the store still shows their rows
 };
