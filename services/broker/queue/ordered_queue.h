@@ -64,6 +64,7 @@ class OrderedQueue final : public GroupQueue {
   // False: it waits behind others.
   bool Pass(uint64_t group);
   // As Pass(), for a caller that will take the message now. If it has no group, the front moves only with its Hold(), which is much cheaper.
+  // Until then, MarkDone() and Reschedule() do nothing to such a message.
   bool Offer(uint64_t group) {
     if (group == 0) offered_ = front();
     return group == 0 || Pass(group);
