@@ -74,7 +74,7 @@ class ReadOfMany : public std::enable_shared_from_this<ReadOfMany> {
         continue;
       }
       tickets_[i] = {this, &message};
-      context_.log->Read(message.entry.position, message.entry.length, [ticket = std::shared_ptr<Ticket>(shared_from_this(), &tickets_[i])](Body body) {
+      context_.log->Read(message.entry.position, message.entry.length, [ticket = std::shared_ptr<Ticket>(shared_from_this(), &tickets_[i])](Body&& body) {
         ticket->all->OnPlain(*ticket->message, std::move(body));
       });
     }
@@ -88,14 +88,14 @@ class ReadOfMany : public std::enable_shared_from_this<ReadOfMany> {
     MessageToRead* message;
   };
 
-  void OnPlain(MessageToRead& message, Body body) {
+  void OnPlain(MessageToRead& message, Body&& body) {
     if (body.ok()) return End(message, std::move(body));
     ReadAgainIfMoved(context_, message.queue, message.entry.offset, message.entry.position, body.status(), EndOf(message));
   }
   log::ReplicatedLog::ReadDone EndOf(MessageToRead& message) {
-    return [self = shared_from_this(), &message](Body body) { self->End(message, std::move(body)); };
+    return [self = shared_from_this(), &message](Body&& body) { self->End(message, std::move(body)); };
   }
-  void End(MessageToRead& message, Body body) {
+  void End(MessageToRead& message, Body&& body) {
     message.body = std::move(body);
     if (--open_ == 0) std::move(done_)(std::move(messages_));
   }

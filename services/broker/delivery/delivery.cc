@@ -284,7 +284,9 @@ int64_t Delivery::RoomIn(const Subscription& subscription) {
 
 void Delivery::RunWoken() {
   run_posted_ = false;
-  for (const uint64_t id : std::exchange(woken_, {})) {
+  const auto woken = std::move(woken_);
+  woken_.clear();
+  for (const uint64_t id : woken) {
     Subscription* subscription = consumers_.Find(id);
     if (subscription == nullptr) continue;
     subscription->scheduled = false;
@@ -445,7 +447,13 @@ Delivery::Taken Delivery::Take(SubscribedQueue& queue, int64_t offset, WaitingRe
 }
 
 TakenMessage& Delivery::HoldFor(WaitingReceive& receive, SubscribedQueue& queue, const index::QueueEntry& entry, std::optional<common::SharedBytes>&& body) {
-  if (receive.taken.empty()) receive.taken.swap(spare_taken_);
+  if (receive.taken.empty() && body.has_value()) {
+    receive.taken.swap(spare_taken_);
+  } else if (receive.taken.empty()) {  // a backlog: many receives read at once, and each will probably be full
+    const size_t fitting = std::min<size_t>(context_.options.max_batch_bytes / (SizeOfMessage(context_, entry) + 1) + 1, receive.command.max_messages);
+    receive.taken.reserve(fitting);
+    receive.unread.reserve(fitting);
+  }
   TakenMessage& taken = receive.taken.emplace_back();
   taken.queue = &queue;
   taken.offset = entry.offset;

@@ -103,6 +103,7 @@ size_t UnpackBodies(const v2edge::ClientTraits& client, size_t max_record_bytes,
   size_t unpacked_bytes = 0;
   for (size_t i = 0; i < messages.size(); ++i) {
     constexpr size_t kAhead = 6;
+    if (i + 2 * kAhead < messages.size()) __builtin_prefetch(&messages[i + 2 * kAhead]);  // another core wrote it
     if (i + kAhead < messages.size()) PrefetchUpToBody(messages[i + kAhead].record.view());
     common::SharedBytes& record = messages[i].record;
     const BodyPacking* const packing = PackingBeyond(client.unpacks, PartsOfRecord(record.view()));
