@@ -252,6 +252,7 @@ bool EventLoop::EndRound() {
     }
     ending_.clear();
   }
+  end_soon_ = false;
   return !at_end_.empty();
 }
 
@@ -267,6 +268,7 @@ bool EventLoop::RunPosted() {
   for (Task& task : running_) {
     std::move(task)();
     task = nullptr;  // what it captured goes now, not with the batch
+    if (end_soon_) EndRound();
     CountStep();
   }
   running_.clear();

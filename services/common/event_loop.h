@@ -63,6 +63,8 @@ class EventLoop final : public Executor, public Helper {
   // `task` runs once, at the end of this round, for what is done once for all its events together. Those that are asked for in such tasks
   // follow in the same round, or after the sockets had their turn. On the loop.
   void AtEndOfRound(Task task) { at_end_.push_back(std::move(task)); }
+  // What waits for the end of the round runs after this posted task, or after the next one. On the loop.
+  void EndRoundSoon() { end_soon_ = true; }
   // Destroys a watcher whose descriptor is closed, when the events of this round, and what was asked for at its end, cannot name it any more.
   void Retire(std::unique_ptr<Watcher> watcher) {
     AtEndOfRound([watcher = std::move(watcher)] {});
@@ -114,6 +116,7 @@ class EventLoop final : public Executor, public Helper {
   absl::flat_hash_map<TimerId, int64_t> timer_times_;
   std::vector<Task> running_;
   std::vector<Task> at_end_, ending_;
+  bool end_soon_ = false;
   SpareTime spare_time_{0, 0};
   std::atomic<uint64_t> steps_ = 0;  // others read it
 

@@ -193,6 +193,22 @@ TEST_F(EventLoopHelpTest, TheEndOfARoundMayGiveTheHelpedExecutorSomethingToDo) {
   loop.Stop();
 }
 
+TEST(EventLoopTest, ATaskCanEndTheRoundBeforeTheNextTask) {
+  EventLoop loop("loop");
+  std::vector<int> order;
+  for (const int task : {1, 2, 3}) {
+    loop.Post([&, task] {
+      loop.AtEndOfRound([&, task] { order.push_back(-task); });
+      if (task == 1) loop.EndRoundSoon();
+      order.push_back(task);
+    });
+  }
+
+  loop.Stop();
+
+  EXPECT_THAT(order, ::testing::ElementsAre(1, -1, 2, 3, -2, -3));
+}
+
 TEST(EventLoopTest, RunsTasksInOrderAndTimersInTime) {
   EventLoop loop("loop");
   std::vector<int> order;

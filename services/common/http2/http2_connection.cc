@@ -234,6 +234,11 @@ void Http2Connection::FlushLater() {
   server_.loop_.AtEndOfRound([this] { Flush(); });
 }
 
+void Http2Connection::FlushSoon() {
+  FlushLater();
+  if (!wants_write_) server_.loop_.EndRoundSoon();
+}
+
 void Http2Connection::Flush() {
   flush_later_ = false;
   if (closed_) return;
@@ -419,6 +424,7 @@ void Http2Stream::SendHeadersOnly(const Http2Fields& fields) {
 
 void Http2Stream::SendBody(std::string_view prefix, OutBytes bytes) {
   if (!is_open()) return;
+  if (body_.empty() && bytes.size() >= kMostOut / 2) connection_->FlushSoon();
   body_.Add(prefix, std::move(bytes), connection_->session_, id_);
   connection_->FlushLater();
 }

@@ -85,6 +85,8 @@ class Http2Connection final : public Watcher {
   // Sends what was gathered. False as above.
   bool Write();
   void FlushLater();
+  // For many bytes: they leave while they are in the processor's cache, and the next answer can use their buffer.
+  void FlushSoon();
   void Add(Http2Stream& stream, int32_t id);
   void Remove(Http2Stream& stream);
 
