@@ -35,6 +35,7 @@ fulmar_library(fulmar_log_test_node HOT SRCS log_test_group.cc log_test_node.cc 
 
 fulmar_test(log_test HOT
   SRCS
+    append_queue_test.cc
     cold_reader_test.cc
     frame_test.cc
     lease_test.cc

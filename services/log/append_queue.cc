@@ -10,12 +10,12 @@
 namespace fulmar::log {
 namespace {
 
-void Grow(Batch& batch, uint64_t capacity) {
+void SetCapacity(Batch& batch, uint64_t capacity) {
   FULMAR_CHECK(capacity <= UINT32_MAX);
   // With the reference count in the same allocation, a full entry of 4 MiB would take the allocator's next size, 5 MiB.
-  std::shared_ptr<char[]> larger = std::make_unique_for_overwrite<char[]>(capacity);
-  common::CopyPrefetching({batch.payload.get(), batch.payload_bytes}, larger.get());
-  batch.payload = std::move(larger);
+  std::shared_ptr<char[]> payload = std::make_unique_for_overwrite<char[]>(capacity);
+  common::CopyPrefetching({batch.payload.get(), batch.payload_bytes}, payload.get());
+  batch.payload = std::move(payload);
   batch.capacity = static_cast<uint32_t>(capacity);
 }
 
@@ -75,7 +75,7 @@ void AppendQueue::Add(const RecordRun& run, Durability durability, ReplicatedLog
   const uint64_t end = batch.payload_bytes + record_bytes;
   if (end > batch.capacity) {
     const uint64_t guess = std::max<uint64_t>(usual_bytes_, uint64_t{batch.capacity} * 2);
-    Grow(batch, std::max(end, std::min(guess, max_batch_bytes_)));
+    SetCapacity(batch, std::max(end, std::min(guess, max_batch_bytes_)));
   }
   const std::string_view room(batch.payload.get(), batch.capacity);
   batch.waiters.push_back({std::move(done), batch.payload_bytes, static_cast<uint32_t>(run.size_of(0)), durability});
@@ -100,6 +100,9 @@ Batch AppendQueue::TakeFront() {
   Batch batch = std::move(batches_.front());
   batches_.pop_front();
   bytes_ -= batch.payload_bytes;
+  // The cache counts capacities, so small entries after a burst would push out what consumers still need.
+  constexpr uint32_t kLargeBytes = 64 << 10;
+  if (batch.capacity >= kLargeBytes && batch.payload_bytes <= batch.capacity / 8) SetCapacity(batch, batch.payload_bytes);
   // Follows growth at once and forgets it slowly; a quarter on top so that a slightly larger one still fits.
   const uint32_t generous = batch.payload_bytes + batch.payload_bytes / 4;
   usual_bytes_ = std::clamp<uint32_t>(std::max(generous, usual_bytes_ - usual_bytes_ / 8), 1024,
