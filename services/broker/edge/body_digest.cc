@@ -28,6 +28,7 @@ constexpr auto kHexOfByte = [] {
 }();
 
 void WriteHex(const unsigned char* bytes, size_t size, char* digits) {
+#pragma GCC unroll 16
   for (size_t i = 0; i < size; ++i) std::memcpy(digits + 2 * i, kHexOfByte[bytes[i]].data(), 2);
 }
 
@@ -81,7 +82,7 @@ std::string BodyDigester::Md5(std::string_view body) { return Digest(contexts_->
 
 void BodyDigester::Add(NewRecord& record) {
   if (!record.lacks_md5()) return;
-  jobs_.push_back({.text = record.body()});
+  jobs_.emplace_back().text = record.body();
   digits_.push_back(record.md5_digits());
 }
 

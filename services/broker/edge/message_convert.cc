@@ -131,21 +131,24 @@ void FillNewMessage(const wire::MessageFields& message, uint8_t type, int64_t no
   wire::TimeView born{now_ms / 1000, static_cast<int32_t>(now_ms % 1000) * 1'000'000};
   if (message.born.has_value() && IsTimestamp(*message.born)) born = *message.born;
 
-  scratch.Clear();
-  const size_t md5_at = WriteStaticSystem(message, type, born, scratch);
-  const size_t system_bytes = scratch.size();
-  WriteProperties(message, scratch);
+  // These come first: a struct that is copied right after its parts were written waits for those writes.
+  common::ShortText id = message.message_id;
   view.type = type;
   view.tag = message.tag.value_or(""sv);
   view.tag_hash = TagHash(view.tag);
   view.born_time_ms = born.seconds * 1000 + born.nanos / 1'000'000;
   view.message_id = message.message_id;
   view.group_hash = type == kFifo ? MessageGroupHash(message.message_group.value_or(""sv)) : 0;
+  view.body = message.body;
+
+  scratch.Clear();
+  const size_t md5_at = WriteStaticSystem(message, type, born, scratch);
+  const size_t system_bytes = scratch.size();
+  WriteProperties(message, scratch);
   view.system = scratch.view().substr(0, system_bytes);
   view.user = scratch.view().substr(system_bytes);
-  view.body = message.body;
   out.record = records.Add(view, md5_at);
-  out.message_id = message.message_id;
+  out.message_id = std::move(id);
   out.tag_hash = view.tag_hash;
   // Up to the next millisecond: never early.
   if (message.delivery_time.has_value()) out.delivery_ms = absl::ToUnixMillis(ToTime(*message.delivery_time) + absl::Milliseconds(1) - absl::Nanoseconds(1));
