@@ -63,6 +63,7 @@ fulmar_library(fulmar_broker HOT
     settle/failed_messages.cc
     groups/group_members.cc
     groups/group_start.cc
+    groups/reset_mark.cc
     delivery/member_queues.cc
     groups/loan_notes.cc
     groups/queue_locks.cc
@@ -104,6 +105,7 @@ fulmar_test(broker_test HOT
     queue/ordered_queue_test.cc
     queue/queue_model_test.cc
     base/quotas_test.cc
+    groups/reset_mark_test.cc
     state/dedup_index_test.cc
     state/message_record_test.cc
     state/message_ttl_test.cc

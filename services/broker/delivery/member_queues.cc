@@ -67,7 +67,7 @@ absl::StatusOr<SubscribedQueue*> MemberQueues::Enter(Group& group, const QueueNa
   FULMAR_ASSIGN_OR_RETURN(SubscribedQueue* const queue, FindOrSubscribe(group, name, client));
   if (outdated_.empty() || outdated_.erase(LentTo(group, name, client)) == 0) return queue;
   if (EachGetsAll(group)) {  // the client is older than all messages of the new topic
-    queue->progress.ResetTo(queue->queue.counters.min);
+    queue->ResetTo(context_, queue->queue.counters.min);
     changes_.Changed(*queue);
   }
   loans_.try_emplace(KeyOf(*queue));
@@ -160,7 +160,7 @@ absl::StatusOr<bool> MemberQueues::Save(Group& group, const QueueName& name, con
   if (place > cursor) {
     queue->progress.MoveUp(place);  // what receivers were done with above it stays done
   } else {
-    queue->progress.ResetTo(place);
+    queue->ResetTo(context_, place);
   }
   changes_.Changed(*queue);
   return true;

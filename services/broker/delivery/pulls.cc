@@ -338,7 +338,7 @@ void Pulls::UpdateOffset(const ClientRef& client, const std::string& topic, cons
     const absl::StatusOr<Subscription*> subscription = consumers_.Enter(**found, *context_.state.FindTopic(topic), client.client_id);
     if (!subscription.ok()) return std::move(done)(subscription.status());
     SubscribedQueue& its = *(*subscription)->queues[static_cast<size_t>(queue)];
-    its.progress.ResetTo(std::max(offset, counters.min));
+    its.ResetTo(context_, std::max(offset, counters.min));
     changes_.Changed(its);
     delivery_.Wake(**subscription);
     if (context_.options.progress_flush_interval <= absl::ZeroDuration()) return progress_.WhenKept(std::move(done));
@@ -366,7 +366,7 @@ void Pulls::QueryOffset(const std::string& topic, int32_t queue, OffsetPolicy po
 }
 
 void Pulls::MoveTo(SubscribedQueue& queue, int64_t offset) {
-  queue.progress.ResetTo(offset);
+  queue.ResetTo(context_, offset);
   changes_.Changed(queue);
   member_queues_.Moved(queue);
   std::vector<uint64_t> outdated;

@@ -254,6 +254,7 @@ void Consumers::Restore(SubscribedQueue& queue, const index::QueueProgress& prog
                                     .renew_until_ms = now_ms + absl::ToInt64Milliseconds(context_.options.client_silence),
                                     .max_ms = absl::ToInt64Milliseconds(context_.options.max_invisible)});
   queue.fallbacks = Fallbacks(queue.progress.cursor(), progress);
+  queue.reset_mark = ResetMark::Restore(progress, context_.term, context_.serials);
   for (const index::MemberWish& member : progress.members) {
     const absl::StatusOr<Filter> filter = Filter::Parse(member.sql ? FilterKind::kSql : FilterKind::kTag, member.expression);
     if (filter.ok()) queue.subscription.takers.Remember(*filter, member.max_bytes, now_ms + absl::ToInt64Milliseconds(context_.options.filter_memory));
@@ -301,6 +302,7 @@ void Consumers::Reorder(absl::FunctionRef<void(Subscription&)> before, absl::Fun
       anew->confirmed = queue->confirmed;
       anew->kept = queue->kept;
       anew->fallbacks = queue->fallbacks;
+      anew->reset_mark = queue->reset_mark;
       anew->taken_until_ms = queue->taken_until_ms;
       anew->changes_at_service = queue->changes_at_service;
       anew->changes_in_log = queue->changes_in_log;

@@ -20,6 +20,7 @@
 #include "services/broker/queue/ordered_queue.h"
 #include "services/broker/base/shard_context.h"
 #include "services/broker/groups/fallbacks.h"
+#include "services/broker/groups/reset_mark.h"
 #include "services/broker/groups/takers.h"
 
 namespace fulmar::broker {
@@ -35,6 +36,12 @@ struct SubscribedQueue {
   const std::unique_ptr<GroupQueue> owned;
   GroupQueue& progress;
   Fallbacks fallbacks{progress.cursor()};
+  ResetMark reset_mark;
+  // Moves the group, and voids all handles that were made so far, also for later leaders.
+  void ResetTo(const ShardContext& context, int64_t offset) {
+    progress.ResetTo(offset);
+    reset_mark = ResetMark(context.term, context.serials);
+  }
   uint64_t sequence = 0;    // of the last copy written anywhere (index::QueueProgress::sequence)
   uint64_t confirmed = 0;   // of the last copy that the offset service has
   bool marked = false;      // ProgressFlusher has it on its list

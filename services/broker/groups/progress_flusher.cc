@@ -102,6 +102,7 @@ void ProgressFlusher::SaveWhole(SubscribedQueue& queue, index::QueueProgress& en
 
 void ProgressFlusher::SaveMembers(SubscribedQueue& queue, index::QueueProgress& entry) const {
   queue.fallbacks.SaveTo(entry);
+  queue.reset_mark.SaveTo(entry, context_.term, context_.serials);
   Takers& takers = queue.subscription.takers;
   if (queue.queue.id.queue != 0 || takers.heard() <= 1) return;
   for (const Takers::Taker& taker : takers.all()) {

@@ -38,7 +38,7 @@ absl::StatusOr<absl::Duration> InvisibleFor(absl::Duration asked, const Flight* 
 
 absl::Status RefuseState(GroupQueue::Handle state) {
   return state == GroupQueue::Handle::kDone ? Refuse("the message is already acknowledged")
-                                            : Refuse("the message was delivered again since, or has a newer handle");
+                                            : Refuse("the message was delivered again since, or has a newer handle, or its group was reset");
 }
 
 }  // namespace
@@ -81,7 +81,9 @@ absl::StatusOr<Acknowledgements::Target> Acknowledgements::TargetIn(Subscription
   target.queue = subscription.queues[static_cast<size_t>(handle.queue)].get();
   if (handle.offset < 0 || handle.offset >= target.queue->queue.counters.next) return Refuse("its message does not exist");
   if (IsOfLostHistory(context_, handle)) return Refuse("the shard was restored since");
-  target.state = target.queue->progress.Check(handle.offset, handle.attempt, handle.serial, context_.IsOwn(handle));
+  const bool is_own = context_.IsOwn(handle);
+  target.state = target.queue->progress.Check(handle.offset, handle.attempt, handle.serial, is_own);
+  if (!is_own && target.state == GroupQueue::Handle::kCurrent && target.queue->reset_mark.Voids(handle)) target.state = GroupQueue::Handle::kStale;
   target.handle = handle;
   return target;
 }
