@@ -1,5 +1,6 @@
 #include "services/gateway/stream/leg.h"
 
+#include <string_view>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
