@@ -17,6 +17,11 @@ constexpr absl::Duration kShardsApart = absl::Seconds(15);
 // For a client whose stream has ended to open another one, and to settle or keep its messages there.
 constexpr absl::Duration kTimeForNewStream = absl::Seconds(5);
 
+// For messages of a stream that the server or a change of leader has ended: its client may never have read them.
+void SpareLastAttempt(Flight& flight, const index::RetryPolicy& policy) {
+  if (!flight.ready && AttemptsAreUsedUp(policy, flight.attempt)) flight.attempt = policy.max_attempts - 1;
+}
+
 }  // namespace
 
 absl::Duration RetryDelay(const index::RetryPolicy& policy, int32_t attempt) {
@@ -103,7 +108,6 @@ void RetryTimes::ClientsGone(const std::vector<uint64_t>& clients, Gone how) {
 
 void RetryTimes::StreamEnded(const StreamRef& stream, StreamEnd how) {
   const int64_t now_ms = context_.NowMs();
-  const absl::Duration least = how == StreamEnd::kClosed ? absl::ZeroDuration() : kTimeForNewStream;
   // What has no client is of an earlier leader, whose streams had numbers of their own.
   const auto is_held = [&stream](const Flight& flight) { return flight.batch == DeliveredBatches::OfStream(stream.id) && flight.client != 0; };
   int64_t held = 0;
@@ -113,11 +117,13 @@ void RetryTimes::StreamEnded(const StreamRef& stream, StreamEnd how) {
   if (held == 0) return;
   consumers_.ForEachOfGroup(stream.group, [&](Subscription& subscription) {
     const auto end_ms = [&](Flight& flight) {
+      if (how == StreamEnd::kEnded) SpareLastAttempt(flight, subscription.group->definition.retry);
       if (how == StreamEnd::kBroken) Blame(flight, held > 1, subscription.group->definition.retry);
-      return now_ms + absl::ToInt64Milliseconds(std::max(least, WaitAfterClient(subscription, flight)));
+      return now_ms + absl::ToInt64Milliseconds(std::max(kTimeForNewStream, WaitAfterClient(subscription, flight)));
     };
     for (auto& queue : subscription.queues) {
-      if (queue->progress.GiveBackIf(is_held, now_ms, end_ms) > 0) changes_.Changed(*queue);
+      const int64_t given = how == StreamEnd::kClosed ? queue->progress.ReturnIf(is_held, now_ms) : queue->progress.GiveBackIf(is_held, now_ms, end_ms);
+      if (given > 0) changes_.Changed(*queue);
     }
   });
 }
@@ -197,6 +203,8 @@ void RetryTimes::OnTimer() {
     std::vector<int64_t> exhausted;
     const index::RetryPolicy& policy = subscription->group->definition.retry;
     queue.progress.OnTime(now_ms, [&](int64_t offset, Flight& flight) {
+      const bool of_old_stream = flight.auto_renew && flight.serial == 0 && flight.client == 0 && DeliveredBatches::IsOfStream(flight.batch);
+      if (of_old_stream) SpareLastAttempt(flight, policy);
       Look(*subscription, flight);
       if (flight.client != 0 && flight.state == Flight::State::kOut && !flight.nacked && !clients_.Alive(flight.client)) flight.suspect = true;
       const std::optional<int64_t> renewed = auto_renew_.Renew(flight, clients_.Alive(flight.client), now_ms);

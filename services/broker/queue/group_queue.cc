@@ -144,7 +144,7 @@ bool GroupQueue::Return(int64_t offset, uint32_t serial, int64_t now_ms) {
   flight.state = Flight::State::kWaiting;
   flight.auto_renew = flight.acked = false;
   flight.suspect = flight.alone;
-  if (!flight.untried) --flight.attempt;
+  if (!flight.untried && flight.attempt > 0) --flight.attempt;
   flight.until_ms = now_ms;
   Changed(offset);
   SetReady(offset, flight);
@@ -242,6 +242,14 @@ int64_t GroupQueue::GiveBackIf(absl::FunctionRef<bool(const Flight&)> ends, int6
     times_.Add(flight.until_ms, offset);
   });
   return given;
+}
+
+int64_t GroupQueue::ReturnIf(absl::FunctionRef<bool(const Flight&)> ends, int64_t now_ms) {
+  int64_t returned = 0;
+  flights_.ForEach([&](int64_t offset, const Flight& flight) {
+    if (flight.auto_renew && !flight.ready && ends(flight)) returned += Return(offset, flight.serial, now_ms);
+  });
+  return returned;
 }
 
 void GroupQueue::ForEachOut(absl::FunctionRef<void(const Flight&)> visit) const {

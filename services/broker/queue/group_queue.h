@@ -135,6 +135,8 @@ class GroupQueue {
   // Every auto-renewed delivery to a client that is gone ends when `end_ms` says, and is renewed no more. Returns how many.
   int64_t GiveBack(absl::FunctionRef<bool(uint64_t client)> gone, int64_t now_ms, absl::FunctionRef<int64_t(Flight&)> end_ms);
   int64_t GiveBackIf(absl::FunctionRef<bool(const Flight&)> ends, int64_t now_ms, absl::FunctionRef<int64_t(Flight&)> end_ms);
+  // As Return(), for the auto-renewed deliveries that `ends` names and whose time is not over. Returns how many.
+  int64_t ReturnIf(absl::FunctionRef<bool(const Flight&)> ends, int64_t now_ms);
   // Visits those that are with a client now.
   void ForEachOut(absl::FunctionRef<void(const Flight&)> visit) const;
   // Deliveries that may not have reached their client. True: the progress said that one had.

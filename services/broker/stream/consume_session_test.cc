@@ -146,6 +146,43 @@ TEST_F(ConsumeSessionTest, ACleanEndGivesUntouchedBatchesBackWithoutAnAttempt) {
   EXPECT_EQ(Seen(Open()), "b1|");
 }
 
+TEST_F(ConsumeSessionTest, ACleanEndGivesKeptAndPartlySettledBatchesBackWithoutAnAttempt) {
+  Store({"a", "b", "c"});
+  TestConsumer& stream = Open("max_messages: 2");
+  ASSERT_EQ(Settle(stream, Batches(stream).at(0), "ranges {count: 1}"), v2pb::OK);
+  ASSERT_EQ(Settle(stream, Batches(stream).at(1), "action: KEEP"), v2pb::OK);
+
+  stream.CloseRequests();
+  world.Pass(2);
+
+  EXPECT_EQ(Seen(Open()), "b1c1|");
+}
+
+TEST_F(ConsumeSessionTest, AChangeOfLeaderDoesNotUseUpTheLastAttempt) {
+  world.group.retry = {.max_attempts = 1, .delays = {absl::Seconds(1)}};
+  Store({"a"});
+  ASSERT_EQ(Seen(Open()), "a1|");
+  world.Pass(2);
+
+  world.Restart(&ShardWorld::Kill);
+  const TestConsumer& stream = Open();
+  world.Pass(60);
+
+  EXPECT_EQ(Seen(stream), "a1|");
+}
+
+TEST_F(ConsumeSessionTest, AnEndByTheServerDoesNotUseUpTheLastAttempt) {
+  world.group.retry = {.max_attempts = 1, .delays = {absl::Seconds(1)}};
+  Store({"a"});
+  TestConsumer& stream = Open();
+
+  stream.Send(spb::ConsumeRequest());
+  world.Pass(10);
+
+  ASSERT_TRUE(stream.end.has_value());
+  EXPECT_EQ(Seen(Open()), "a1|");
+}
+
 TEST_F(ConsumeSessionTest, ABatchThatNeverLeftCostsNoAttempt) {
   Store({"a"});
   TestConsumer& stream = world.Consumer();
