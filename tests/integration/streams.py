@@ -121,7 +121,8 @@ def check_refusals(server):
         same(Consumer(server, **fields).await_end()[:2], (INVALID_ARGUMENT, code), fields)
 
     server.ctl("topic", "create", "slow", "--max-messages", 2)
-    same(publish(server, batch("abc", "slow"))[1][:2], (RESOURCE_EXHAUSTED, 42900))
+    same(publish(server, batch("abc", "slow"))[1][:2], (INVALID_ARGUMENT, 41300), "a batch that can never fit")
+    same(publish(server, batch("ab", "slow"), batch("c", "slow"))[1][:2], (RESOURCE_EXHAUSTED, 42900))
     consumer = Consumer(server, topic="slow")
     check(consumer.receive()[1], "it is not subscribed")
     server.ctl("topic", "delete", "slow", "--force")

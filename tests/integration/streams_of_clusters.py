@@ -7,7 +7,7 @@ import time
 
 import streams
 from harness import case, check, same, until
-from promise_table.stream_wire import OK, UNAVAILABLE, Stream
+from promise_table.stream_wire import NOT_FOUND, OK, UNAVAILABLE, Stream
 from replicas import Cluster
 from shards import Shards
 from streams import MESSAGE_GROUP, Consumer, batch, store
@@ -71,6 +71,8 @@ def _(context):
     same(len(set(Consumer(registry, topic="wide", window=1, max_messages=1).take(20))), 20)
     same({one[2][0] for one in store(registry, *[batch("x", "wide", shard="b")] * 4)}, {b"b"})
     same(len(Consumer(registry, topic="wide", group="other", shard="b").take(1)), 14)
+    same(streams.publish(registry, batch("x", "wide", shard="typo"))[1][:2], (NOT_FOUND, 40400))
+    same(Consumer(registry, topic="wide", shard="typo").await_end()[:2], (NOT_FOUND, 40400))
 
 
 @case("streams: a registry passes refusals on")

@@ -76,10 +76,12 @@ bool Capacity::Admit(const Topic& topic, SendCommand& command, Answer& done, Nee
   for (const NewMessage& message : command.messages) size.bytes += message.record.size();
   if ((limit.messages > 0 && size.messages > limit.messages) || (limit.bytes > 0 && size.bytes > limit.bytes)) {
     context_.observer().OnSendRefused(size.messages);
-    std::move(done)(errors::TooManyRequests(absl::StrCat(
+    const std::string why = absl::StrCat(
         "topic '", topic.definition.name, "' holds ", LimitText(limit), " on each shard, and this send alone has ",
         size.messages, " messages with ", size.bytes,
-        " bytes. Send less at once, or raise the limit (fulmarctl topic update --max-messages, --max-bytes)")));
+        " bytes. Send less at once, or raise the limit (fulmarctl topic update --max-messages, --max-bytes)");
+    // Clients of streams repeat after TooManyRequests without end; the others give up by themselves.
+    std::move(done)(command.chain != nullptr ? errors::PayloadTooLarge(why) : errors::TooManyRequests(why));
     return false;
   }
   Room& room = rooms_[topic.definition.topic_id];

@@ -56,7 +56,7 @@ TEST_F(PublishSessionTest, TheShardRefusesWhatWasPostedAfterARefusedBatch) {
   stream.Send(BatchOf(1, {"a"}));
   world.Pass();
 
-  stream.Send(BatchOf(2, {"too", "many", "for", "it"}));
+  stream.Send(BatchOf(2, {"too", "many", "now"}));
   for (int i = 3; i < 10; ++i) stream.Send(BatchOf(i, {"fits"}));
   world.Pass();
 

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
 #include "services/common/errors.h"
 #include "services/v2/call_info_convert.h"
@@ -60,6 +61,16 @@ void GatewaySession::LookAfter(absl::Duration pause) {
 
 Leg& GatewaySession::OpenLeg(const ShardsClient::Leader& leader, const char* method) {
   return legs_.try_emplace(leader.shard, leader, method, context_, [this](ShardCall&) { GoOn(); }).first->second;
+}
+
+absl::Status GatewaySession::CheckShardExists(std::string_view shard) const {
+  if (shard.empty() || index::IsHeldBy(*topic_, shard)) return absl::OkStatus();
+  for (const registry::ShardPlace& place : gateway_.table.Places({})) {
+    if (place.name == shard) return absl::OkStatus();
+  }
+  constexpr size_t kMostShownBytes = 64;
+  return errors::NotFound(absl::StrCat("shard '", absl::CHexEscape(shard.substr(0, kMostShownBytes)),
+                                       "' does not exist; leave the shard out, or see `fulmarctl shard list`"));
 }
 
 absl::Status GatewaySession::FailureOf(const Leg& leg) const {

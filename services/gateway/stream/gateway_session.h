@@ -55,6 +55,8 @@ class GatewaySession : public broker::StreamSession {
   Leg& OpenLeg(const ShardsClient::Leader& leader, const char* method);
   // For whoever waits for a shard to be reachable, which nobody announces.
   void LookSoon();
+  // NotFound: neither the topic nor any broker has that name. A shard that is away, or has lost the topic, passes.
+  absl::Status CheckShardExists(std::string_view shard) const;
   // What the client is told of a leg that has ended too early.
   absl::Status FailureOf(const Leg& leg) const;
 

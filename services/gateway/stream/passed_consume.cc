@@ -183,6 +183,7 @@ class PassedConsume final : public GatewaySession {
   }
 
   absl::Status TryToOpen() {
+    FULMAR_RETURN_IF_ERROR(CheckShardExists(only_shard_));
     const absl::Duration waited = gateway_.clock.Steady() - began_;
     is_open_ = !subscribed_.empty() && (subscribed_.size() == legs_.size() || waited >= kSubscribePatience);
     if (is_open_) Answer(broker::EncodeSubscribed());

@@ -122,6 +122,7 @@ class PassedPublish final : public GatewaySession {
                               .message_group = group},
                              {}, Lane::kBatches);
     if (!leader.ok()) {
+      FULMAR_RETURN_IF_ERROR(CheckShardExists(group.empty() ? waiting_->head.shard : ""));
       if (group.empty() && !waiting_->head.shard.empty() && CanChooseAgain()) return leader.status();
       LookSoon();
       return gateway_.clock.Steady() < waiting_->until ? absl::OkStatus() : leader.status();
