@@ -2,6 +2,7 @@
 
 import os
 import pty
+import signal
 import subprocess
 
 from harness import case, check, same
@@ -34,6 +35,7 @@ def _(context):
     file = context.write("lines", f"first\n\n{'x' * 5_000_000}\nlast\n")
     done = server.run_ctl("send", "t", "--lines", "--file", file)
     check(done.returncode == USAGE and "line 3" in done.stderr and "stored 1 message " in done.stdout, done)
+    check("more than the 4194304 bytes" in done.stderr and "sent nothing after line 3" in done.stdout, done)
     refused = server.ctl("send", "t", "--lines", "--priority", 1, stdin="a\nb\n", status=USAGE)
     check("line 1: MESSAGE_PROPERTY_CONFLICT_WITH_TYPE" in refused, refused)
     server.ctl("send", "t", "--lines", "body", status=USAGE)
@@ -48,3 +50,21 @@ def _(context):
     shown = os.read(screen, 1000)
     os.close(screen)
     check(b"stored 1 message" in shown and b"a second" in shown, shown)
+
+
+@case("fulmarctl send --lines: after a signal it says how far it got, and sends no half line")
+def _(context):
+    server = context.server()
+    for stop in (signal.SIGINT, signal.SIGTERM):
+        server.ctl("send", stop.name, "first")
+        received(server, stop.name, 1)
+        # Background jobs inherit an ignored SIGINT.
+        command = ["env", "--default-signal", context.bin / "fulmarctl", "--endpoint", server.endpoint]
+        command += ["send", stop.name, "--lines"]
+        with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as sender:
+            sender.stdin.write("a\nb\nhalf")
+            sender.stdin.flush()
+            same(len(received(server, stop.name, 2)), 2)
+            sender.send_signal(stop)
+            same(sender.wait(60), -stop)
+            same(sender.stdout.read(), f"stored 2 messages (2 B) in topic {stop.name}; sent nothing after line 2\n")

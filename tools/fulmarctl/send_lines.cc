@@ -3,10 +3,12 @@
 #include <unistd.h>
 
 #include <atomic>
+#include <chrono>
 #include <cstdio>
 #include <iostream>
 #include <mutex>
 #include <nlohmann/json.hpp>
+#include <optional>
 #include <utility>
 
 #include "absl/cleanup/cleanup.h"
@@ -15,11 +17,12 @@
 #include "services/common/status.h"
 #include "tools/fulmarctl/messaging.h"
 #include "tools/fulmarctl/output.h"
+#include "tools/fulmarctl/stop_signals.h"
 
 namespace fulmar::ctl {
 namespace {
 
-// Without its LF or CRLF. Of a line that is too long, only enough for the producer to refuse it.
+// Without its LF or CRLF. Of a line that is too long, only enough to see that: it may never end.
 bool ReadBodyLine(std::FILE* input, std::string& line) {
   int c = 0;
   while (line.size() < kMaxBodyBytes + 2 && (c = getc_unlocked(input)) != EOF && c != '\n')
@@ -31,7 +34,7 @@ bool ReadBodyLine(std::FILE* input, std::string& line) {
 // Counts the answers, and shows the progress on a terminal. Threads: any, but Report() only after the last answer.
 class LineTally {
  public:
-  void Add(uint64_t line, size_t bytes, const client::Result<client::SendReceipt>& sent) {
+  void Add(uint64_t line, size_t bytes, const absl::StatusOr<client::SendReceipt>& sent) {
     const std::lock_guard lock(mutex_);
     if (sent.ok()) {
       ++(sent->dropped ? dropped_ : stored_);
@@ -45,18 +48,22 @@ class LineTally {
 
   bool has_failed() const { return failed_ > 0; }
 
-  absl::Status Report(const std::string& topic, bool json) const {
+  // `stopped_after`: the last line that was taken, unless the input was read to its end.
+  absl::Status Report(const std::string& topic, std::optional<uint64_t> stopped_after, bool json) const {
     if (is_shown_) std::cerr << kClearLine;
     if (json) {
-      const nlohmann::ordered_json out = {
+      nlohmann::ordered_json out = {
           {"topic", topic}, {"stored", stored_}, {"bytes", bytes_}, {"dropped", dropped_}, {"failed", failed_.load()}};
+      if (stopped_after.has_value()) out["stoppedAfterLine"] = *stopped_after;
       std::cout << out.dump() << "\n";
     } else {
       std::cout << Stored() << " in topic " << topic;
       if (dropped_ > 0) std::cout << "; dropped " << dropped_ << ", because it is full and its policy is drop-newest";
-      std::cout << (has_failed() ? absl::StrCat("; ", failed_.load(), " failed\n") : "\n");
+      if (has_failed()) std::cout << "; " << failed_ << " failed";
+      if (stopped_after.has_value()) std::cout << "; sent nothing after line " << *stopped_after;
+      std::cout << "\n";
     }
-    return has_failed() ? Annotate(ToAbsl(error_), absl::StrCat("line ", error_line_)) : absl::OkStatus();
+    return has_failed() ? Annotate(error_, absl::StrCat("line ", error_line_)) : absl::OkStatus();
   }
 
  private:
@@ -78,8 +85,20 @@ class LineTally {
   absl::Time next_show_ = begun_;
   uint64_t stored_ = 0, dropped_ = 0, bytes_ = 0, error_line_ = 0;
   std::atomic<uint64_t> failed_ = 0;
-  client::Status error_;
+  absl::Status error_;
 };
+
+void SendLine(uint64_t line, client::Message message, client::Producer& producer, LineTally& tally) {
+  const size_t bytes = message.body.size();
+  if (bytes > kMaxBodyBytes) {
+    return tally.Add(line, bytes,
+                     absl::InvalidArgumentError(
+                         absl::StrCat("it has more than the ", kMaxBodyBytes, " bytes that a body may have")));
+  }
+  producer.SendAsync(std::move(message), [&tally, line, bytes](client::Result<client::SendReceipt> sent) {
+    tally.Add(line, bytes, ToAbsl(std::move(sent)));
+  });
+}
 
 }  // namespace
 
@@ -90,23 +109,30 @@ absl::Status SendLines(Session& session, const std::string& path, const std::fun
   const absl::Cleanup closer = [input] { std::fclose(input); };
   const client::Message sample = blank();
   // A small buffer, because a message's time runs while it waits there. Those of a message group go one by one.
-  const client::ProducerOptions options{
+  client::ProducerOptions options{
       .topics = {sample.topic},
       .timeout = ToClient(session.options().timeout_given ? session.options().timeout : absl::Minutes(1)),
       .buffer = {.max_messages = sample.message_group.empty() ? 2048U : 16U}};
+  if (!sample.message_group.empty()) options.batch.linger = client::Duration::zero();
   LineTally tally;
   FULMAR_ASSIGN_OR_RETURN(client::Producer producer, ProducerOf(session, options));
-  for (uint64_t line = 1; !tally.has_failed(); ++line) {
-    std::string body;
-    if (!ReadBodyLine(input, body) || tally.has_failed()) break;
-    const size_t bytes = body.size();
-    if (bytes == 0) continue;
+  const StopSignals stop(fileno(input), [&producer] { producer.Close(std::chrono::seconds(2)); });
+  const auto must_stop = [&] { return tally.has_failed() || stop.has_come(); };
+  uint64_t line = 0;
+  // Asked again after the read, because a signal may have cut the line.
+  for (std::string body; !must_stop() && ReadBodyLine(input, body) && !must_stop();) {
+    ++line;
+    if (body.empty()) continue;
     client::Message message = blank();
-    message.body = std::move(body);
-    producer.SendAsync(std::move(message), [&tally, line, bytes](const auto& sent) { tally.Add(line, bytes, sent); });
+    message.body = std::exchange(body, {});
+    SendLine(line, std::move(message), producer, tally);
   }
+  const bool has_stopped = must_stop() || std::ferror(input) != 0;
   producer.Close();
-  FULMAR_RETURN_IF_ERROR(tally.Report(sample.topic, json));
+  const absl::Status sent = tally.Report(sample.topic, has_stopped ? std::optional(line) : std::nullopt, json);
+  if (!sent.ok() && stop.has_come())
+    std::cerr << sent.message() << "\n";  // the signal will end the process before main() can
+  FULMAR_RETURN_IF_ERROR(sent);
   return std::ferror(input) == 0 ? absl::OkStatus() : absl::UnknownError("cannot read the input to its end");
 }
 
