@@ -18,6 +18,7 @@ from cpp_client import (
 )
 from cpp_client_balancing import port_of
 from harness import case, check, free_address, same, until
+from streams import MESSAGE_GROUP, batch, store
 from streams_of_versions import WITHOUT_STREAMS, MixedCluster
 
 # isort: split
@@ -58,6 +59,26 @@ def _(context, agent):
 
     same(total(server, "topic", "t", "messages"), 1001)
     all_come_in_order(PushConsumer(agent, server.endpoint, "g", {"t": "*"}), 1001)
+
+
+@case("C++ client: after kill -9, no message group waits because of an acknowledgement that the server has lost")
+def _(context):
+    server = context.server("--broker.client.silence=10m", "--broker.client.slow_silence=10m", endpoint=free_address())
+    server.ctl("topic", "create", "t", "--type=fifo")
+    count = 20_000  # so that the consumer is still at work when the server dies
+    for first in range(0, count, 1000):
+        store(server, batch(map(str, range(first, first + 1000)), system={MESSAGE_GROUP: "k"}))
+    with agent_of(context) as agent:
+        consumer = PushConsumer(agent, server.endpoint, "g", {"t": "*"})
+        check(consumer.wait(lambda seen: len(seen) >= 1000, SECONDS)[1], "the consumer is not at work")
+
+        server.stop(signal.SIGKILL)
+        before = len(consumer.deliveries())
+        server.start()
+
+        check(before < count - 100, "the consumer had finished before the crash")
+        _, goes_on = consumer.wait(lambda seen: seen and int(seen[-1].body) >= before + 100, SECONDS)
+        check(goes_on, f"the message group waits after {before} messages")
 
 
 @case("C++ client: when a stream breaks, what the listener holds is kept, and the batch that was lost comes again")

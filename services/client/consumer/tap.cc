@@ -7,6 +7,9 @@ namespace fulmar::client::internal {
 namespace {
 
 constexpr Duration kClosingPatience = std::chrono::seconds(1);
+// By default, a crash undoes the acknowledgements of 100 ms. The rest is for answers that were read late.
+constexpr Duration kMayBeUndone = std::chrono::milliseconds(500);
+constexpr size_t kMostConfirmed = 1024;
 
 }  // namespace
 
@@ -45,6 +48,8 @@ void Tap::Widen() {
 }
 
 void Tap::StopReceiving() {
+  confirmed_.clear();  // a consumer that closes does not wait for a server because of them
+  std::erase_if(requests_, [](const auto& one) { return one.second.is_repeat; });
   window_ = {};
   Advance();
 }
@@ -109,8 +114,12 @@ void Tap::OnSettled(uint64_t sequence, const Status& status, size_t refused) {
   if (found == requests_.end()) return;
   silent_since_.reset();
   failures_ = 0;
-  session_.logger().Report("a message may come again", status);
   Request& request = found->second;
+  if (request.is_repeat) {  // a refusal usually means that nothing was lost
+    requests_.erase(found);
+    return Advance();
+  }
+  session_.logger().Report("a message may come again", status);
   if (IsTransient(status) && !giving_up_.is_set()) {
     request.is_written = false;
     request.due = After(Backoff(++request.failures));
@@ -120,12 +129,20 @@ void Tap::OnSettled(uint64_t sequence, const Status& status, size_t refused) {
   if (request.settlement.outcome == Outcome::kAck && (status.ok() || refused > 0))
     session_.statistics().acknowledged += count - std::min(count, refused);
   if (request.settlement.outcome) open_ -= count;
+  if (request.settlement.outcome == Outcome::kAck && status.ok()) Remember(std::move(request.settlement));
   requests_.erase(found);
   Advance();
   hooks_.on_change();
 }
 
+void Tap::Remember(Settlement acknowledged) {
+  const Instant now = Now();
+  confirmed_.emplace_back(now, std::move(acknowledged));
+  while (confirmed_.size() > kMostConfirmed || confirmed_.front().first < now - kMayBeUndone) confirmed_.pop_front();
+}
+
 void Tap::OnEnd(const Status& why) {
+  if (is_closing_) confirmed_.clear();
   call_ = 0;
   session_.loop().Cancel(timer_);
   if (std::exchange(window_, {}).batches > 0) hooks_.on_break(*this, why);
@@ -138,6 +155,7 @@ void Tap::OnEnd(const Status& why) {
   if (giving_up_.is_set() || (!IsTransient(why) && why.code() != Code::kClosed)) {
     batches_.clear();
     requests_.clear();
+    confirmed_.clear();
     open_ = 0;
   }
   if (!is_over()) timer_ = session_.loop().At(After(Backoff(++failures_)), [this] { Reopen(); });
@@ -147,6 +165,9 @@ void Tap::OnEnd(const Status& why) {
 void Tap::Reopen() {
   for (auto& [sequence, request] : requests_) request.is_written = false;
   for (Batch& batch : batches_) Add(batch, std::nullopt, batch.delivery->Uncollected());
+  // Newest first: the oldest one frees its message group, whose later messages would otherwise be delivered again.
+  for (; !confirmed_.empty(); confirmed_.pop_back())
+    requests_[++last_sequence_] = {.settlement = std::move(confirmed_.back().second), .is_repeat = true};
   Open(session_.routes().Resolve(from_), filter_, {});
 }
 

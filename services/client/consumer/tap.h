@@ -3,6 +3,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <deque>
 #include <functional>
 #include <map>
 #include <optional>
@@ -19,6 +20,8 @@ namespace fulmar::client::internal {
 //
 // When the stream ends, the tap receives no more. It takes its batches over to streams with a window of 0 until all
 // are settled. A new stream with a window would bring more messages, however many the client holds.
+// It also repeats its last acknowledgements there. A leader that crashed may have lost them, and the next one would
+// hold up their message groups for 25 s, in the belief that somebody still works on these messages.
 // Borrows: the references. Threads: the loop. Destroy it only when is_over(), or when the loop has stopped.
 class Tap {
  public:
@@ -47,7 +50,7 @@ class Tap {
   const Place& from() const { return from_; }
   bool is_receiving() const { return window_.batches > 0; }
   bool was_subscribed() const { return is_subscribed_; }
-  bool is_over() const { return call_ == 0 && batches_.empty() && requests_.empty(); }
+  bool is_over() const { return call_ == 0 && batches_.empty() && requests_.empty() && confirmed_.empty(); }
   // Finished messages for which the server has not answered yet.
   size_t open() const { return open_; }
 
@@ -60,6 +63,7 @@ class Tap {
   struct Request {
     Settlement settlement;
     bool is_written = false;
+    bool is_repeat = false;  // of one that was answered and counted
     int failures = 0;
     Instant due{};
   };
@@ -72,6 +76,7 @@ class Tap {
   void OnSettled(uint64_t sequence, const Status& status, size_t refused);
   void OnEnd(const Status& why);
   void Reopen();
+  void Remember(Settlement acknowledged);
 
   Session& session_;
   const Event& giving_up_;
@@ -83,6 +88,8 @@ class Tap {
   CallId call_ = 0;
   std::vector<Batch> batches_;            // with messages that are not collected
   std::map<uint64_t, Request> requests_;  // by sequence
+  // The last acknowledgements with the times of their answers, oldest first.
+  std::deque<std::pair<Instant, Settlement>> confirmed_;
   uint64_t last_sequence_ = 0;
   size_t open_ = 0;
   std::optional<Instant> silent_since_;  // although it owes an answer
