@@ -2,7 +2,8 @@
 //
 //   start      several endpoints with commas, `namespace`, `tls` {ca, certificate, key, skip_verify},
 //              `streams`, `ask_again_ms`;
-//              a producer: `balancer`, `weights`, `timeout_ms`, `avoid_ms`; push: `ledger_lease_ms`; the kind `pull`
+//              a producer: `balancer`, `weights`, `timeout_ms`, `avoid_ms`; push: `ledger_lease_ms`,
+//              `close_in_listener` (with `hold`); the kind `pull`
 //   send       `ttl_ms`, `message_id`
 //   send_all   `messages` asynchronously, `window` at a time; answers with `results`
 //   dead_letter, queues, assign, poll, seek, offsets, commit
@@ -173,6 +174,7 @@ class Client {
                        (!message.tag.empty() && message.tag == Text(start_, "fail_tag"));
     Report(message, fails);
     if (start_.value("hold", false)) WaitUntil([this] { return released_; });
+    if (start_.value("close_in_listener", false)) push_->Close(Duration(0));
     return fails ? Outcome::kRetry : Outcome::kAck;
   }
 

@@ -17,7 +17,7 @@ constexpr absl::Duration kShardsApart = absl::Seconds(15);
 // For a client whose stream has ended to open another one, and to settle or keep its messages there.
 constexpr absl::Duration kTimeForNewStream = absl::Seconds(5);
 
-// For messages of a stream that the server or a change of leader has ended: its client may never have read them.
+// For messages that no listener may have seen: their client has said goodbye, or the server or a change of leader has ended their stream.
 void SpareLastAttempt(Flight& flight, const index::RetryPolicy& policy) {
   if (!flight.ready && AttemptsAreUsedUp(policy, flight.attempt)) flight.attempt = policy.max_attempts - 1;
 }
@@ -97,6 +97,7 @@ void RetryTimes::ClientsGone(const std::vector<uint64_t>& clients, Gone how) {
     }
     const index::RetryPolicy& policy = subscription.group->definition.retry;
     const auto end_ms = [&](Flight& flight) {
+      if (how == Gone::kSaidSo) SpareLastAttempt(flight, policy);
       if (how == Gone::kVanished) Blame(flight, messages_of[flight.client] > 1, policy);
       return now_ms + absl::ToInt64Milliseconds(WaitAfterClient(subscription, flight));
     };
