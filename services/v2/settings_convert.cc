@@ -79,6 +79,9 @@ void FillConsumer(const index::GroupDefinition& group, const SettingsOptions& op
   // Also for message groups in order: the shard keeps their order, since it gives nobody a message whose predecessor is still out. A client that is told "fifo"
   // works through each answer in sequence, so that one message that fails would hold up all others.
   subscription->set_fifo(false);
+  // The official protocol has no such field. Our C++ client needs it for its keys in the ledger.
+  constexpr int kIsBroadcast = 1000;
+  if (group.mode == index::ConsumeMode::kBroadcast) subscription->GetReflection()->MutableUnknownFields(subscription)->AddVarint(kIsBroadcast, 1);
   subscription->set_receive_batch_size(options.receive_batch_size);
   *subscription->mutable_long_polling_timeout() = ToProto(options.long_polling_timeout);
 }

@@ -276,7 +276,8 @@ void Pulls::Answer(uint64_t id) {
   if (const absl::StatusOr<Queue*> queue = FindQueue(context_, pull->command.topic, pull->command.queue); queue.ok()) {
     pull->outcome.min_offset = (*queue)->counters.min;
     pull->outcome.end_offset = (*queue)->counters.next;
-    if (pull->command.archives) pull->outcome.for_archive = PullOutcome::ForArchive{context_.state.FindTopic(pull->command.topic)->definition, pull->missing};
+    // Also for other readers that are not redirected: by it, they notice a topic that was created again.
+    if (pull->command.archives || !pull->command.refuse_outside) pull->outcome.for_archive = PullOutcome::ForArchive{context_.state.FindTopic(pull->command.topic)->definition, pull->missing};
   }
   const Group* const group = context_.state.FindGroup(pull->command.group);
   if (SubscribedQueue* const own = member_queues_.Of(pull->command, group); own != nullptr) member_queues_.Answered(*own, pull->command.client, pull->outcome);
