@@ -1,5 +1,9 @@
 #include "services/client/consumer/ledger_guard.h"
 
+#include <string>
+
+#include "services/client/base/chance.h"
+
 namespace fulmar::client::internal {
 namespace {
 
@@ -15,9 +19,12 @@ void KeepRenewing(Session& session, const LedgerClaim& claim, const std::shared_
 
 }  // namespace
 
-std::optional<Outcome> LedgerGuard::Run(ReceivedMessage& message, const Listener& listener) {
+std::optional<Outcome> LedgerGuard::Run(ReceivedMessage& message, Scope scope, const Listener& listener) {
   LedgerClaim claim{message.topic + "/" + message.id, NewMessageId(), options_.lease, options_.ttl};
   const Status keyed = options_.key ? Guarded("ledger.key", [&] { claim.key = options_.key(message); }) : Status();
+  // A hash, because a client id can be as long as a whole key. An empty key stays an error.
+  if (scope == Scope::kClient && !claim.key.empty())
+    claim.key = std::to_string(Score(session_.options().client_id, "")) + "/" + claim.key;
   const Result<LedgerEntry> entry = keyed.ok() ? Begin(claim) : keyed;
   if (entry.status().code() == Code::kClosed) return std::nullopt;
   session_.logger().Report("a message fails without its listener, because of the ledger", entry.status());

@@ -12,11 +12,14 @@ namespace fulmar::client::internal {
 // Borrows: the references. Threads: the workers.
 class LedgerGuard {
  public:
+  // Who processes a key once. In a broadcast group, each client does.
+  enum class Scope { kGroup, kClient };
+
   LedgerGuard(Session& session, const LedgerOptions& options, Event& giving_up)
       : session_(session), options_(options), giving_up_(giving_up) {}
 
   // `listener` must not throw. No outcome: the consumer has given up while the message waited.
-  std::optional<Outcome> Run(ReceivedMessage& message, const Listener& listener);
+  std::optional<Outcome> Run(ReceivedMessage& message, Scope scope, const Listener& listener);
 
  private:
   Result<LedgerEntry> Begin(const LedgerClaim& claim);

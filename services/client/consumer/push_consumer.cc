@@ -85,6 +85,7 @@ class PushConsumer::Impl {
 
   void Deliver(Feed& feed, const DeliveryPtr& delivery) {
     const Settings& settings = session_->presence().settings();
+    ledger_scope_ = settings.is_broadcast ? LedgerGuard::Scope::kClient : LedgerGuard::Scope::kGroup;
     std::vector<Task> tasks;
     if (settings.client_keeps_order && !delivery->is_encoded()) {
       std::map<std::string, std::vector<size_t>> groups;
@@ -110,7 +111,7 @@ class PushConsumer::Impl {
       return outcome;
     };
     if (!options_.ledger) return listen(message);
-    return LedgerGuard(*session_, *options_.ledger, giving_up_).Run(message, listen);
+    return LedgerGuard(*session_, *options_.ledger, giving_up_).Run(message, ledger_scope_, listen);
   }
 
   // Together with the other workers.
@@ -153,6 +154,7 @@ class PushConsumer::Impl {
   std::map<std::pair<std::string, std::string>, Feed> feeds_;  // by topic and shard
   bool is_closing_ = false;
   std::atomic<Workers::Pace> pace_ = Workers::Pace::kAllThreads;
+  std::atomic<LedgerGuard::Scope> ledger_scope_ = LedgerGuard::Scope::kGroup;
   Workers workers_{options_.threads};
 };
 

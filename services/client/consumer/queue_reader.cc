@@ -14,16 +14,27 @@ void QueueReader::FetchAhead() {
     });
     return;
   }
-  // After an error it does not wait, so that it learns at once when the error has passed.
-  const Fetch fetch{at, options_.filter, options_.max_messages, error_.ok() ? kLongPoll : Duration(0)};
+  // It does not wait while it has to learn whether an error has passed, or which topic has this name now.
+  const Fetch fetch{at, options_.filter, options_.max_messages, error_.ok() && topic_key_ ? kLongPoll : Duration(0)};
   const auto answered = [this, from = position_](Result<Pulled> pulled) {
-    if (pulled.ok() && from == position_) {
-      ahead_ = std::move(*pulled);
-      if (!has_messages()) position_ = ahead_.next_offset;
-    }
+    if (pulled.ok() && from == position_) OnPulled(*std::move(pulled));
     End(pulled.status());
   };
   call_ = session_.control().Pull(fetch, queue_.id, position_.value_or(0), answered);
+}
+
+void QueueReader::OnPulled(Pulled pulled) {
+  const std::string known = topic_key_.value_or("");
+  topic_key_ = pulled.topic_key.empty() ? known : pulled.topic_key;
+  if (!known.empty() && known != topic_key_) {
+    session_.logger().Report("a queue is read from its beginning",
+                             {Code::kNotFound, "topic '" + options_.topic + "' was deleted and created again"});
+    position_ = 0;  // not the group's position, which may have been committed for the old topic
+    committed_.reset();
+    return;
+  }
+  ahead_ = std::move(pulled);
+  if (!has_messages()) position_ = ahead_.next_offset;
 }
 
 void QueueReader::End(const Status& status) {
@@ -46,6 +57,7 @@ std::vector<ReceivedMessage> QueueReader::Take() {
 void QueueReader::Seek(int64_t offset) {
   position_ = offset;
   committed_.reset();
+  topic_key_.reset();
   ahead_ = {};
   session_.Cancel(call_);
 }

@@ -31,6 +31,7 @@ class QueueReader {
   void Committed(int64_t offset) { committed_ = offset; }
 
  private:
+  void OnPulled(Pulled pulled);
   void End(const Status& status);
 
   Session& session_;
@@ -38,6 +39,7 @@ class QueueReader {
   const Queue queue_;
   const Task on_change_;
   std::optional<int64_t> position_, committed_;
+  std::optional<std::string> topic_key_;  // of the topic that the position belongs to; none before an answer
   Pulled ahead_;
   Place at_;
   CallId call_ = 0;  // also while it rests after an error

@@ -146,7 +146,8 @@ CallId Control::Pull(const Fetch& fetch, int queue, int64_t offset, Done<Pulled>
   request.set_offset(offset);
   request.set_batch_size(static_cast<int32_t>(std::min(fetch.max_messages, kMaxBatch)));
   return PullV2(rpc_, std::move(request), fetch.wait, [done](Result<PulledV2> answer) {
-    answer.ok() ? done(Pulled{Take(answer->messages), answer->end.next_offset()}) : done(answer.status());
+    if (!answer.ok()) return done(answer.status());
+    done(Pulled{Take(answer->messages), answer->end.next_offset(), TopicKeyOf(answer->end)});
   });
 }
 

@@ -35,6 +35,7 @@ struct Profile {
 struct Settings {
   size_t receive_batch = 32;
   bool client_keeps_order = false;  // RocketMQ leaves the order within an answer to the client
+  bool is_broadcast = false;        // older servers do not say it
   int max_attempts = 17;
   std::vector<Duration> retry_delays{};  // the last one repeats
 };
@@ -72,6 +73,7 @@ struct Fetch {
 struct Pulled {
   std::vector<ReceivedMessage> messages{};
   int64_t next_offset = 0;
+  std::string topic_key{};  // tells the topic from earlier ones of its name; empty with older servers
 };
 
 // What has become of one message. It is small, because it passes from thread to thread.

@@ -1,5 +1,6 @@
 #include "services/client/protocol/v2_convert.h"
 
+#include <google/protobuf/unknown_field_set.h>
 #include <zlib.h>
 
 #include <algorithm>
@@ -51,7 +52,20 @@ void ReadTtl(Message& message) {
   if (found == message.properties.end()) return;
   const std::string& text = found->second;
   int64_t ms = 0;
-  if (std::from_chars(text.data(), text.data() + text.size(), ms).ec == std::errc()) message.ttl = Duration(ms);
+  if (std::from_chars(text.data(), text.data() + text.size(), ms).ec != std::errc()) return;
+  message.ttl = Duration(ms);
+  message.properties.erase(found);
+}
+
+using google::protobuf::UnknownField;
+
+// The field that Fulmar adds to some answers of the official protocol, or null.
+const UnknownField* AdditionTo(const google::protobuf::Message& answer, UnknownField::Type type) {
+  constexpr int kNumber = 1000;
+  const google::protobuf::UnknownFieldSet& fields = answer.GetReflection()->GetUnknownFields(answer);
+  for (int i = 0; i < fields.field_count(); ++i)
+    if (fields.field(i).number() == kNumber && fields.field(i).type() == type) return &fields.field(i);
+  return nullptr;
 }
 
 std::vector<Duration> DelaysOf(const pb::RetryPolicy& policy) {
@@ -186,8 +200,14 @@ std::vector<ReceivedMessage> Take(std::vector<pb::Message>& messages) {
   return out;
 }
 
+std::string TopicKeyOf(const pb::PullMessageResponse& last_part) {
+  const UnknownField* const key = AdditionTo(last_part, UnknownField::TYPE_LENGTH_DELIMITED);
+  return key == nullptr ? "" : std::string(key->length_delimited());
+}
+
 Settings FromProto(const pb::Settings& settings) {
   Settings out{.client_keeps_order = settings.subscription().fifo(),
+               .is_broadcast = AdditionTo(settings.subscription(), UnknownField::TYPE_VARINT) != nullptr,
                .retry_delays = DelaysOf(settings.backoff_policy())};
   if (const int batch = settings.subscription().receive_batch_size(); batch > 0) out.receive_batch = batch;
   if (const int attempts = settings.backoff_policy().max_attempts(); attempts > 0) out.max_attempts = attempts;

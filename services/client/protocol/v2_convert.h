@@ -28,6 +28,7 @@ void Complete(ReceivedMessage& message);
 ReceivedMessage Take(pb::Message& message);
 std::vector<ReceivedMessage> Take(std::vector<pb::Message>& messages);
 
+std::string TopicKeyOf(const pb::PullMessageResponse& last_part);
 Settings FromProto(const pb::Settings& settings);
 Result<Route> RouteOf(const std::string& topic, const std::vector<pb::MessageQueue>& queues);
 

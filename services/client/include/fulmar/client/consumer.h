@@ -54,6 +54,7 @@ struct PrefetchOptions {
 
 // The listener is not called for a key for which one has returned kAck before. While somebody else works on the key, or
 // the ledger is away, the message waits. docs/ledger.md says what this cannot promise.
+// In a broadcast group, this holds for each client id by itself, and a key has at most 235 bytes.
 struct LedgerOptions {
   // The business key, 1 to 256 bytes of UTF-8. By default the topic, "/" and the message id.
   std::function<std::string(const ReceivedMessage&)> key{};
@@ -157,6 +158,7 @@ struct Polled {
 
 // Reads the queues of one topic by offset. Nothing is acknowledged or delivered again, and consumers do not share the
 // queues unless you Assign() them. Methods that name a queue which the topic lacks return kNotFound.
+// If the topic is deleted and created again, it reads the new one from the beginning.
 class PullConsumer {
  public:
   static Result<PullConsumer> Create(ConnectionOptions connection, PullConsumerOptions options);
