@@ -31,7 +31,9 @@ IGNORED_AFTER_A_QUICK_ANSWER = {
 # The 100,000 streams of 5.1.2 come last: a slow server is still busy with them when h2spec goes on.
 RUNS = [
     ["hpack", "http2/5.3", "http2/5.4", "http2/5.5", "http2/6", "http2/7", "http2/8"],
-    ["generic", "http2/3", "http2/4", "http2/5.1"],
+    # Its oversized frame has five headers of this length, whatever the server allows. They must exceed our 64 KiB.
+    ["--max-header-length=20000", "http2/4.2"],
+    ["generic", "http2/3", "http2/4.1", "http2/4.3", "http2/5.1"],
 ]
 
 
