@@ -11,6 +11,8 @@ constexpr size_t kMaxBatches = 4, kMaxSingles = 128;
 // Full batches gain nothing by waiting. Calls would share a slow line and time out together; on a stream they take
 // turns.
 constexpr size_t kMaxFullBatches = 16;
+// Most are small, and finding one bad message takes about sixteen of them.
+constexpr size_t kMaxSuspects = 32;
 constexpr Duration kResponseMemory = std::chrono::seconds(10);
 constexpr Duration kDetourTime = std::chrono::seconds(30);
 constexpr Duration kQuotaPeriod = std::chrono::seconds(1);
@@ -24,10 +26,11 @@ void Lane::Add(Track track, SendPtr send) {
 }
 
 Sends Lane::Begin(Track track, const BatchOptions& limits, Way way) {
-  const bool shares = (track == kShared && way != Way::kSingleCalls) || (track == kGrouped && way == Way::kStream);
+  const bool shares = track == kGrouped ? way == Way::kStream : track != kAlone && way != Way::kSingleCalls;
   size_t most = shares ? limits.max_messages : 1, bytes = 0;
   const bool may_exceed = way == Way::kStream && waiting_[track].size() >= most && calls_[track] < kMaxFullBatches;
-  if (calls_[track] >= (shares ? kMaxBatches : kMaxSingles) && !may_exceed) return {};
+  if (calls_[track] >= (!shares ? kMaxSingles : track == kSuspect ? kMaxSuspects : kMaxBatches) && !may_exceed)
+    return {};
   Sends batch;
   batch.reserve(std::min(most, waiting_[track].size()));
   for (std::deque<SendPtr>& waiting = waiting_[track]; !waiting.empty(); waiting.pop_front()) {

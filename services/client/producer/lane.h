@@ -16,8 +16,8 @@ namespace fulmar::client::internal {
 class Lane {
  public:
   // Sends that can share a batch wait apart from those that cannot, because they need far fewer calls.
-  // Those with message groups share one only on a stream.
-  enum Track { kShared, kGrouped, kAlone };
+  // Those with message groups share one only on a stream. Suspects are the parts of batches with a bad message.
+  enum Track { kShared, kGrouped, kAlone, kSuspect, kTracks };
 
   explicit Lane(std::string shard_name) : name(std::move(shard_name)) {}
 
@@ -40,8 +40,8 @@ class Lane {
   const std::string& address() const { return Now() < detour_until_ ? shard.steady_address() : shard.address; }
 
  private:
-  std::deque<SendPtr> waiting_[3];
-  size_t calls_[3] = {};
+  std::deque<SendPtr> waiting_[kTracks];
+  size_t calls_[kTracks] = {};
   size_t active_ = 0;
   std::chrono::microseconds response_time_{};
   bool is_failing_ = false;

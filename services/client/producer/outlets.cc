@@ -99,7 +99,11 @@ void Outlets::OnEnd(Stream& stream, const Status& why) {
   session_.loop().Cancel(stream.timer);
   const auto owner = streams_.extract(KeyOf(stream.to));  // first, because the callbacks may open the next one
   bool is_untried = LacksStreams(why);
-  if (is_untried || (why.code() == Code::kThrottled && !stream.has_stored)) session_.AvoidStreams(stream.to, why);
+  // The search for a bad message would end a stream with each step, and take all later batches along.
+  const bool hits_others = stream.batches.size() > 1 || (!stream.batches.empty() && stream.batches[0].messages > 1);
+  if (is_untried || (why.code() == Code::kInvalidArgument && hits_others) ||
+      (why.code() == Code::kThrottled && !stream.has_stored))
+    session_.AvoidStreams(stream.to, why);
   for (const Unanswered& batch : stream.batches) {
     is_untried ? batch.done(std::nullopt) : batch.done(Result<Receipts>(why));
     // A lasting refusal concerns the first batch, and its shard has stored none of the later ones.

@@ -186,6 +186,18 @@ TEST_P(ProducerTest, AStuckSendOutlivesThousandsOfOthersAndKeepsNoneOfTheirCallb
   EXPECT_EQ(CodesOf(std::move(stuck)), std::vector(2, Code::kClosed));
 }
 
+TEST(ProducerStreamsTest, BadMessagesDoNotEndOneStreamAfterTheOther) {
+  Server server({.on_send = Refusing("11"), .has_streams = true});
+  Producer producer = Lingering(server);
+
+  for (int i = 0; i < 4000; ++i) producer.SendAsync({"t", std::to_string(i % 100)}, [](const auto&) {});
+  producer.Flush();
+
+  EXPECT_EQ(producer.statistics().send_failures, 40U);
+  EXPECT_EQ(server.state().stored.size(), 3960U);
+  EXPECT_LT(server.state().calls["Publish"], 40);
+}
+
 TEST_P(ProducerTest, AWrongBalancerFailsOnlyItsSend) {
   Server server = Serving({.shards = {"a", "b"}});
   Producer producer = Lingering(server, {.balancer = [](const Message& one, auto) { return std::stoul(one.body); }});

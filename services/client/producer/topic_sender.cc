@@ -58,7 +58,8 @@ void TopicSender::Advance() {
     AskForRoute();
   }
   for (auto& [name, lane] : lanes_) {
-    while (Launch(lane, Lane::kShared) || Launch(lane, Lane::kGrouped) || Launch(lane, Lane::kAlone)) continue;
+    for (const Lane::Track track : {Lane::kSuspect, Lane::kShared, Lane::kGrouped, Lane::kAlone})
+      while (Launch(lane, track)) continue;
   }
 }
 
@@ -174,7 +175,7 @@ void TopicSender::Refused(const Flight& flight, const Sends& sends, const Status
   if (sends.size() > 1 && (is_bad || why.code() == Code::kThrottled)) {
     for (const SendPtr& send : sends) {
       send->batch_limit = static_cast<uint16_t>((sends.size() + 1) / 2);
-      if (is_bad) flight.lane.Add(flight.track, send);
+      if (is_bad) flight.lane.Add(flight.track == Lane::kShared ? Lane::kSuspect : flight.track, send);
     }
     if (is_bad) return;
   }

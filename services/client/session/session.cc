@@ -108,8 +108,8 @@ bool Session::MayStream(const Place& place) const {
 
 void Session::AvoidStreams(const Place& place, const Status& why) {
   std::erase_if(no_streams_until_, [now = Now()](const auto& one) { return one.second <= now; });
-  // Throttled: the server may have too many streams, and still take calls.
-  const bool is_busy = why.code() == Code::kThrottled;
+  // The server has streams, but too many of them, or it has refused a message.
+  const bool is_busy = !LacksStreams(why);
   no_streams_until_[{place.address, place.shard}] =
       After(is_busy ? kStreamsBusyFor : options().streams.ask_again_after);
   logger_.Write(LogLevel::kDebug, "the official protocol is used for now: " + why.message());
