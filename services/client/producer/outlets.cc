@@ -29,8 +29,9 @@ void Outlets::Send(const SendBatch& batch, Sent done) {
   } else {
     end = std::max(end, stream->timer.first);
   }
-  stream->batches.push_back({batch.messages.size(), std::move(done)});
-  EndAt(*stream, std::min(end, stream->silent_since + session_.options().request_timeout));
+  stream->batches.push_back(
+      {batch.messages.size(), batch.can_move ? batch.timeout : session_.options().request_timeout, std::move(done)});
+  EndAt(*stream, std::min(end, EndOfSilence(*stream)));
 }
 
 Way Outlets::WayTo(const Place& to) const {
@@ -72,6 +73,12 @@ Outlets::Stream* Outlets::Write(const SendBatch& batch) {
   return &stream;
 }
 
+Instant Outlets::EndOfSilence(const Stream& stream) {
+  Duration longest = stream.batches.empty() ? kIdleStream : Duration(0);
+  for (const Unanswered& batch : stream.batches) longest = std::max(longest, batch.patience);
+  return stream.silent_since + longest;
+}
+
 void Outlets::EndAt(Stream& stream, Instant time) {
   session_.loop().Cancel(stream.timer);
   stream.timer = session_.loop().At(time, [this, &stream] {
@@ -91,7 +98,7 @@ void Outlets::OnStored(Stream& stream, Receipts receipts) {
   stream.batches.pop_front();
   stream.has_stored = true;
   stream.silent_since = Now();
-  EndAt(stream, stream.silent_since + (stream.batches.empty() ? kIdleStream : session_.options().request_timeout));
+  EndAt(stream, EndOfSilence(stream));
   done(std::move(receipts));
 }
 

@@ -32,6 +32,7 @@ class Outlets {
  private:
   struct Unanswered {
     size_t messages;
+    Duration patience;  // with a silent stream
     Sent done;
   };
   struct Stream {
@@ -53,6 +54,7 @@ class Outlets {
   Stream* Write(const SendBatch& batch);
   void SendByCall(const SendBatch& batch, Sent done);
   std::optional<bool> IsFulmar(const std::string& address) const;
+  static Instant EndOfSilence(const Stream& stream);
   void EndAt(Stream& stream, Instant time);
   void OnStored(Stream& stream, Receipts receipts);
   void OnEnd(Stream& stream, const Status& why);

@@ -198,6 +198,21 @@ TEST(ProducerStreamsTest, BadMessagesDoNotEndOneStreamAfterTheOther) {
   EXPECT_LT(server.state().calls["Publish"], 40);
 }
 
+TEST_P(ProducerTest, ASilentShardLeavesTimeForAnotherWhenTheTimeoutIsShort) {
+  const Server server = Serving({.shards = {"a", "b"}, .on_send = [](const Server::Batch& batch) {
+                                   return batch.shard == "a" ? Silence(batch) : pb::OK;
+                                 }});
+  Producer producer =
+      Producer::Create(server.connection(),
+                       {.timeout = 4s, .retry = {.failover_after = 0s}, .balancer = WeightedRandom({{"b", 0}})})
+          .value();
+
+  auto first = producer.SendAsync({"t", "x"});
+  while (first.wait_for(700ms) != std::future_status::ready) SendNumbers(producer, 1);  // these must not prolong it
+
+  EXPECT_EQ(first.get().status().message(), "");
+}
+
 TEST_P(ProducerTest, AWrongBalancerFailsOnlyItsSend) {
   Server server = Serving({.shards = {"a", "b"}});
   Producer producer = Lingering(server, {.balancer = [](const Message& one, auto) { return std::stoul(one.body); }});

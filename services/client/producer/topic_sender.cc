@@ -15,11 +15,6 @@ void Stay(PendingSend& send, Duration time) {
   send.stays_until = After(time >= kForever ? time : std::min(time, Until(send.deadline) / 2));
 }
 
-// A silent shard must not use up the time that the send needs for another one.
-Instant EndOfAttempt(const PendingSend& send) {
-  return send.stays_until && *send.stays_until > Now() ? std::min(*send.stays_until, send.deadline) : send.deadline;
-}
-
 }  // namespace
 
 TopicSender::TopicSender(std::string topic, Session& session, Outlets& outlets, const ProducerOptions& options,
@@ -127,6 +122,14 @@ Lane::Track TopicSender::TrackOf(const PendingSend& send) {
   return send.is_normal ? Lane::kShared : Lane::kAlone;
 }
 
+// A silent shard must not use up the time that the send needs for another one.
+Instant TopicSender::EndOfAttempt(const PendingSend& send, Instant now) const {
+  const RetryOptions& retry = options_.retry;
+  if (writable_.size() < 2 || !send.message_group.empty() || retry.failover_after >= kForever) return send.deadline;
+  if (send.stays_until > now) return std::min(*send.stays_until, send.deadline);
+  return send.failures == 0 && retry.max_attempts != 1 ? now + (send.deadline - now) / 2 : send.deadline;
+}
+
 bool TopicSender::Launch(Lane& lane, Lane::Track track) {
   if (!lane.HasWaiting(track)) return false;
   SendBatch batch{.to = {.topic = topic_, .address = lane.address()}};
@@ -136,15 +139,19 @@ bool TopicSender::Launch(Lane& lane, Lane::Track track) {
   const Way way = has_one_home ? outlets_.WayTo(batch.to) : Way::kSingleCalls;
   Sends sends = lane.Begin(track, options_.batch, way);
   if (sends.empty()) return false;
+  const Instant now = Now();
   Instant latest;
+  batch.can_move = true;
   batch.messages.reserve(sends.size());
   for (const SendPtr& send : sends) {
     batch.messages.push_back(send.get());
-    latest = std::max(latest, writable_.size() > 1 ? EndOfAttempt(*send) : send->deadline);
+    const Instant end = EndOfAttempt(*send, now);
+    latest = std::max(latest, end);
+    batch.can_move &= end < send->deadline;
   }
   batch.timeout = std::min(session_.options().request_timeout, Until(latest));
   ++session_.statistics().batches;
-  outlets_.Send(batch, [this, flight = Flight{lane, track, batch.to, Now(), std::move(sends)}](auto results) {
+  outlets_.Send(batch, [this, flight = Flight{lane, track, batch.to, now, std::move(sends)}](auto results) {
     Land(flight, std::move(results));
     Advance();
   });

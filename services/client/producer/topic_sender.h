@@ -49,6 +49,7 @@ class TopicSender {
   Result<Lane*> Choose(const PendingSend& send, Instant now);
   Result<Lane*> Balance(const PendingSend& send, Instant now);
   static Lane::Track TrackOf(const PendingSend& send);
+  Instant EndOfAttempt(const PendingSend& send, Instant now) const;
   bool Launch(Lane& lane, Lane::Track track);
   void Land(const Flight& flight, std::optional<Result<Receipts>> answer);
   void Refused(const Flight& flight, const Sends& sends, const Status& why);

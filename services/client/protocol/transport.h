@@ -61,6 +61,7 @@ struct SendBatch {
   Place to{};  // without a shard, a gateway chooses
   Duration timeout{};
   std::vector<const Outgoing*> messages{};
+  bool can_move = false;  // after the timeout, its messages have time left for another shard
 };
 
 struct Fetch {
