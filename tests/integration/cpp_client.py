@@ -170,6 +170,14 @@ def _(context, agent):
     until(lambda: stored(producer, [message("lossy", "x")])[0]["dropped"], SECONDS, "a message is dropped")
 
 
+@case("C++ client: over a quota, it waits as the server says and keeps its batches whole")
+def _(context):
+    server = context.server()
+    server.ctl("topic", "create", "t", "--quota-messages", 500)
+    same(server.json("send", "t", "--lines", stdin="x\n" * 2000)["stored"], 2000)
+    check(requests(server, "SendMessage") < 100, "it has repeated", requests(server, "SendMessage"), "calls")
+
+
 @case("C++ client: a pull consumer seeks, filters, commits, and its successor goes on from there")
 def _(context):
     server = context.server()

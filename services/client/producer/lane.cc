@@ -26,6 +26,7 @@ void Lane::Add(Track track, SendPtr send) {
 }
 
 Sends Lane::Begin(Track track, const BatchOptions& limits, Way way) {
+  if (Now() < (calls_[track] == 0 ? paused_until_ : careful_until_)) return {};
   const bool shares = track == kGrouped ? way == Way::kStream : track != kAlone && way != Way::kSingleCalls;
   size_t most = shares ? limits.max_messages : 1, bytes = 0;
   const bool may_exceed = way == Way::kStream && waiting_[track].size() >= most && calls_[track] < kMaxFullBatches;
@@ -76,6 +77,12 @@ void Lane::Failed(const std::string& tried, const Status& why, Duration avoid_fo
   is_failing_ = true;
   avoid_until_ = After(is_throttled ? std::min(avoid_for, kQuotaPeriod) : avoid_for);
   if (!is_throttled) detour_until_ = tried == shard.address ? After(kDetourTime) : Instant();
+}
+
+void Lane::Throttle(Instant until, const Status& why) {
+  paused_until_ = until;
+  careful_until_ = until + kQuotaPeriod;
+  throttling_ = why;
 }
 
 ShardLoad Lane::Load(Instant now) const {

@@ -34,6 +34,10 @@ class Lane {
   void Succeeded(Instant begun);
   // `tried`: the address() of that call.
   void Failed(const std::string& tried, const Status& why, Duration avoid_for);
+  // Nothing begins before `until`, and for a while after that only one call of each track.
+  void Throttle(Instant until, const Status& why);
+  // OK unless it is throttled.
+  Status throttling() const { return Now() < careful_until_ ? throttling_ : Status(); }
 
   bool IsAvoided(Instant now) const { return is_failing_ && (now < avoid_until_ || active_ > 0); }
   ShardLoad Load(Instant now) const;
@@ -45,7 +49,8 @@ class Lane {
   size_t active_ = 0;
   std::chrono::microseconds response_time_{};
   bool is_failing_ = false;
-  Instant measured_, avoid_until_, detour_until_;
+  Instant measured_, avoid_until_, detour_until_, paused_until_, careful_until_;
+  Status throttling_;
 };
 
 }  // namespace fulmar::client::internal

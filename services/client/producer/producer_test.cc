@@ -213,6 +213,16 @@ TEST_P(ProducerTest, ASilentShardLeavesTimeForAnotherWhenTheTimeoutIsShort) {
   EXPECT_EQ(first.get().status().message(), "");
 }
 
+TEST_P(ProducerTest, AThrottledShardGetsAPauseAndTheSendsThatWaitNameItsRefusal) {
+  Server server = Serving({.on_send = [](const Server::Batch&) { return pb::TOO_MANY_REQUESTS; }});
+  Producer producer = Lingering(server, {.retry = {.max_attempts = 1, .first_backoff = 1h, .max_backoff = 1h}});
+  ASSERT_EQ(producer.Send({"t", "x"}).status().code(), Code::kThrottled);
+
+  EXPECT_EQ(producer.Send({"t", "x"}, {.timeout = 100ms}).status().protocol_code(), pb::TOO_MANY_REQUESTS);
+
+  EXPECT_EQ(server.state().batches.size(), 1U);
+}
+
 TEST_P(ProducerTest, AWrongBalancerFailsOnlyItsSend) {
   Server server = Serving({.shards = {"a", "b"}});
   Producer producer = Lingering(server, {.balancer = [](const Message& one, auto) { return std::stoul(one.body); }});

@@ -1,6 +1,7 @@
 #include "services/client/producer/topic_sender.h"
 
 #include <algorithm>
+#include <charconv>
 #include <utility>
 
 #include "services/client/base/pages.h"
@@ -9,6 +10,16 @@
 
 namespace fulmar::client::internal {
 namespace {
+
+// The protocol has no field for it, so a quota says it in its text.
+std::optional<Duration> AdvisedPause(const Status& refusal) {
+  constexpr std::string_view kAdvice = "try again in ";
+  const std::string& text = refusal.message();
+  const size_t at = text.rfind(kAdvice);
+  uint32_t ms = 0;
+  if (at != std::string::npos) std::from_chars(text.data() + at + kAdvice.size(), text.data() + text.size(), ms);
+  return ms > 0 ? std::optional(Duration(ms)) : std::nullopt;
+}
 
 void Stay(PendingSend& send, Duration time) {
   if (send.stays_until || !send.message_group.empty()) return;
@@ -40,6 +51,7 @@ void TopicSender::Add(SendPtr send) {
 
 Status TopicSender::Obstacle(const PendingSend& send) {
   if (send.last_error != nullptr) return *send.last_error;
+  if (send.lane != nullptr && !send.lane->throttling().ok()) return send.lane->throttling();
   if (send.lane != nullptr) return {Code::kTimeout, "no answer from " + send.lane->address()};
   if (route_ != nullptr && !is_asking_) return {Code::kTimeout, "it has waited for earlier messages"};
   return {Code::kTimeout, "no route from " + session_.routes().Resolve({}).address};
@@ -179,12 +191,18 @@ void TopicSender::Land(const Flight& flight, std::optional<Result<Receipts>> ans
 void TopicSender::Refused(const Flight& flight, const Sends& sends, const Status& why) {
   // Servers refuse a whole batch for one bad message, and for being more than a limited topic may ever hold.
   const bool is_bad = why.code() == Code::kInvalidArgument;
-  if (sends.size() > 1 && (is_bad || why.code() == Code::kThrottled)) {
+  if (sends.size() > 1 && (is_bad || (why.code() == Code::kThrottled && !AdvisedPause(why)))) {
     for (const SendPtr& send : sends) {
       send->batch_limit = static_cast<uint16_t>((sends.size() + 1) / 2);
       if (is_bad) flight.lane.Add(flight.track == Lane::kShared ? Lane::kSuspect : flight.track, send);
     }
     if (is_bad) return;
+  }
+  if (why.code() == Code::kThrottled) {
+    const Instant until =
+        After(std::min(AdvisedPause(why).value_or(options_.retry.first_backoff), options_.retry.max_backoff));
+    flight.lane.Throttle(until, why);
+    session_.loop().At(until, [this] { Advance(); });
   }
   if (IsTransient(why)) {
     session_.logger().Report("an attempt to send has failed", why);
