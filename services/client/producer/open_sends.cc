@@ -14,7 +14,7 @@ Result<SendReceipt> ResultFor(const PendingSend& send, const Verdict& verdict) {
   if (!verdict.ok()) return verdict.details->status;
   SendReceipt receipt{.message_id = std::string(send.id),
                       .topic = *send.topic,
-                      .shard = send.lane->name,
+                      .shard = send.lane_has_stored ? send.lane->name : std::string(),
                       .offset = verdict.offset,
                       .dropped = verdict.offset < 0 && verdict.details == nullptr};
   if (verdict.details != nullptr) {

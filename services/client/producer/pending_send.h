@@ -25,6 +25,7 @@ inline constexpr size_t kLookAhead = 4;
 // still holds it then skips it, and must not read its bytes.
 struct PendingSend : Outgoing {
   bool is_async = false, is_answered = false;
+  bool lane_has_stored = false;  // and not a shard that a gateway has chosen
   uint16_t batch_limit = kMaxBatch;
   uint32_t bytes = 0;
   int failures = 0;

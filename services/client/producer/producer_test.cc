@@ -223,6 +223,14 @@ TEST_P(ProducerTest, AThrottledShardGetsAPauseAndTheSendsThatWaitNameItsRefusal)
   EXPECT_EQ(server.state().batches.size(), 1U);
 }
 
+TEST_P(ProducerTest, AReceiptNamesNoShardWhereAGatewayHasChosen) {
+  const Server one = Serving({}), two = Serving({.shards = {"a", "b"}});
+
+  EXPECT_EQ(Lingering(one, {.balancer = nullptr}).Send({"t", "x"})->shard, "a");
+  EXPECT_EQ(Lingering(two, {.balancer = nullptr}).Send({"t", "x"})->shard, "");
+  EXPECT_EQ(Lingering(two).Send({.topic = "t", .body = "x", .message_group = "g"})->shard, "");
+}
+
 TEST_P(ProducerTest, AWrongBalancerFailsOnlyItsSend) {
   Server server = Serving({.shards = {"a", "b"}});
   Producer producer = Lingering(server, {.balancer = [](const Message& one, auto) { return std::stoul(one.body); }});

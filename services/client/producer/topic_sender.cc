@@ -170,6 +170,13 @@ bool TopicSender::Launch(Lane& lane, Lane::Track track) {
   return true;
 }
 
+bool TopicSender::KnowsShardOf(const Flight& flight) const {
+  return !flight.to.shard.empty() || std::none_of(writable_.begin(), writable_.end(), [&](const Lane* other) {
+    return other != &flight.lane &&
+           (other->shard.address == flight.to.address || other->shard.detour == flight.to.address);
+  });
+}
+
 void TopicSender::Land(const Flight& flight, std::optional<Result<Receipts>> answer) {
   flight.lane.End(flight.track, flight.sends);
   if (!answer) {
@@ -180,9 +187,11 @@ void TopicSender::Land(const Flight& flight, std::optional<Result<Receipts>> ans
   Result<Receipts>& results = *answer;
   if (!results.ok()) return Refused(flight, flight.sends, results.status());
   flight.lane.Succeeded(flight.begun);
+  const bool knows_shard = KnowsShardOf(flight);
   for (size_t i = 0; i < flight.sends.size(); ++i) {
     const SendPtr& send = flight.sends[i];
     if (i + kLookAhead < flight.sends.size()) Prefetch(flight.sends[i + kLookAhead].get(), sizeof(PendingSend));
+    send->lane_has_stored = knows_shard;
     Verdict& verdict = (*results)[i];
     verdict.ok() ? answer_(send, std::move(verdict)) : Refused(flight, {send}, verdict.details->status);
   }

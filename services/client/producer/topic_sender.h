@@ -51,6 +51,7 @@ class TopicSender {
   static Lane::Track TrackOf(const PendingSend& send);
   Instant EndOfAttempt(const PendingSend& send, Instant now) const;
   bool Launch(Lane& lane, Lane::Track track);
+  bool KnowsShardOf(const Flight& flight) const;
   void Land(const Flight& flight, std::optional<Result<Receipts>> answer);
   void Refused(const Flight& flight, const Sends& sends, const Status& why);
   void Fail(const Sends& sends, const Status& why);

@@ -73,7 +73,7 @@ struct SendOptions {
 struct SendReceipt {
   std::string message_id{};
   std::string topic{};
-  std::string shard{};           // that the producer has chosen
+  std::string shard{};           // that the producer has chosen; empty if a gateway has chosen among several
   int64_t offset = 0;            // in its queue; delayed and prepared messages have none yet
   bool dropped = false;          // not stored: the topic is full, and its policy is drop-newest
   std::string recall_handle{};   // of a delayed message
