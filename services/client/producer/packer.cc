@@ -1,16 +1,50 @@
 #include "services/client/producer/packer.h"
 
 #include <algorithm>
+#include <bit>
 #include <cstdint>
 
 namespace fulmar::client::internal {
 namespace {
+
+bool IsUtf8(std::string_view text) {
+  constexpr uint32_t kLeast[] = {0, 0, 0x80, 0x800, 0x10000};  // by length
+  for (size_t at = 0; at < text.size();) {
+    const auto first = static_cast<uint8_t>(text[at++]);
+    if (first < 0x80) continue;
+    const size_t length = std::countl_one(first), end = at + length - 1;
+    if (length < 2 || length > 4 || end > text.size()) return false;
+    uint32_t point = first & (0x7F >> length);
+    for (; at < end; ++at) {
+      if ((text[at] & 0xC0) != 0x80) return false;
+      point = point << 6 | (text[at] & 0x3F);
+    }
+    if (point < kLeast[length] || point > 0x10FFFF || (point >= 0xD800 && point <= 0xDFFF)) return false;
+  }
+  return true;
+}
+
+// Null if there is none. A server could only say that the whole request is unreadable.
+const char* FieldThatIsNoText(const Message& message) {
+  if (!IsUtf8(message.topic)) return "the topic";
+  if (!IsUtf8(message.tag)) return "the tag";
+  if (!std::all_of(message.keys.begin(), message.keys.end(), IsUtf8)) return "a key";
+  for (const auto& [key, value] : message.properties)
+    if (!IsUtf8(key) || !IsUtf8(value)) return "a property";
+  if (!IsUtf8(message.message_group)) return "the message group";
+  if (!IsUtf8(message.trace_context)) return "the trace context";
+  return IsUtf8(message.id) ? nullptr : "the id";
+}
 
 // The server checks the rest.
 Status CheckOutgoing(const Message& message, SendKind kind) {
   if (message.topic.empty()) return Invalid("the message has no topic");
   if (message.body.empty() || message.body.size() > kMaxBodyBytes)
     return Invalid("the body has " + std::to_string(message.body.size()) + " bytes, but needs 1 to 4194304");
+  if (const char* const field = FieldThatIsNoText(message))
+    return Invalid(std::string(field) + " of the message is not UTF-8; only the body can have any bytes");
+  if (message.ttl && *message.ttl <= Duration(0))
+    return Invalid("the ttl must be above 0; leave it unset for no limit");
   const int kinds = (kind == SendKind::kPrepare) + !message.message_group.empty() + message.deliver_at.has_value() +
                     message.priority.has_value();
   if (kinds > 1) return Invalid("a message has at most one of message group, delivery time, priority and transaction");

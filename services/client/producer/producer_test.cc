@@ -1,4 +1,5 @@
 #include <gmock/gmock.h>
+#include <grpcpp/support/status.h>
 #include <gtest/gtest.h>
 
 #include <algorithm>
@@ -7,6 +8,7 @@
 
 #include "services/client/base/workers.h"
 #include "services/client/protocol/dialer.h"
+#include "services/client/protocol/v2_calls.h"
 #include "services/client/testing/fake_server.h"
 #include "services/client/testing/same_message.h"
 
@@ -62,6 +64,9 @@ TEST_P(ProducerTest, WrongOptionsAreNamed) {
   EXPECT_THAT(error({.endpoints = endpoints, .credentials = {"key"}}), HasSubstr("secret"));
   EXPECT_THAT(error({.endpoints = endpoints, .client_id = "a\nb"}), HasSubstr("ASCII"));
   EXPECT_THAT(error({.endpoints = endpoints}, {.batch = {.max_messages = 0}}), HasSubstr("batch.max_messages"));
+  EXPECT_THAT(error({.endpoints = endpoints, .tls = TlsOptions{.ca_pem = "text"}}), HasSubstr("PEM"));
+  EXPECT_THAT(error({.endpoints = endpoints, .tls = TlsOptions{.certificate_pem = "a", .key_pem = "b"}}),
+              HasSubstr("PEM"));
   EXPECT_THROW(Producer::Create({}).value(), Error);
 }
 
@@ -229,6 +234,33 @@ TEST_P(ProducerTest, AReceiptNamesNoShardWhereAGatewayHasChosen) {
   EXPECT_EQ(Lingering(one, {.balancer = nullptr}).Send({"t", "x"})->shard, "a");
   EXPECT_EQ(Lingering(two, {.balancer = nullptr}).Send({"t", "x"})->shard, "");
   EXPECT_EQ(Lingering(two).Send({.topic = "t", .body = "x", .message_group = "g"})->shard, "");
+}
+
+TEST_P(ProducerTest, ErrorsNameTheirCause) {
+  const Server server = Serving(
+      {.on_send = [](const Server::Batch& batch) { return batch.bodies[0] == "stuck" ? Silence(batch) : pb::OK; }});
+  Producer producer = Lingering(server);
+  const auto error = [&](const Message& message, SendOptions options = {}) {
+    return producer.Send(message, options).status().message();
+  };
+
+  EXPECT_EQ(error({"t", "x", "\u0080\u0800\uFFFD\U0010FFFF"}), "");
+  for (const char* bad : {"\x80", "\xC3", "\xC3(", "\xC1\xBF", "\xED\xA0\x80", "\xF4\x90\x80\x80", "\xFF"})
+    EXPECT_THAT(error({"t", "x", bad}), HasSubstr("the tag of the message is not UTF-8"));
+  EXPECT_THAT(error({.topic = "t", .body = "x", .properties = {{"k", "\xFF"}}}), HasSubstr("a property"));
+  EXPECT_THAT(error({.topic = "t", .body = "x", .ttl = 0s}), HasSubstr("ttl"));
+  EXPECT_THAT(error({"t", "x"}, {.timeout = 0s}), HasSubstr("before the first attempt"));
+  EXPECT_THAT(error({"t", "stuck"}, {.timeout = 1s}), HasSubstr("shard 'a'"));
+}
+
+TEST(ProducerCallsTest, ARefusalHasItsCodeOnceAndAlwaysAReason) {
+  pb::Status stale;
+  stale.set_code(pb::INVALID_RECEIPT_HANDLE);
+  stale.set_message("INVALID_RECEIPT_HANDLE: late");
+
+  EXPECT_EQ(internal::StatusOf(stale, "a:1").message(), "INVALID_RECEIPT_HANDLE: late (from a:1)");
+  EXPECT_THAT(internal::Dialer::Create({})->Explain({grpc::StatusCode::UNIMPLEMENTED, ""}, "a:1", 1s).message(),
+              HasSubstr("registry"));
 }
 
 TEST_P(ProducerTest, AWrongBalancerFailsOnlyItsSend) {

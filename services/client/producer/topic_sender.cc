@@ -21,6 +21,12 @@ std::optional<Duration> AdvisedPause(const Status& refusal) {
   return ms > 0 ? std::optional(Duration(ms)) : std::nullopt;
 }
 
+// The silence of a gateway may be that of the shard behind it.
+Status NamingShard(const Status& why, const std::string& shard) {
+  if (shard.empty() || why.code() != Code::kTimeout) return why;
+  return {why.code(), why.message() + "; the send was for shard '" + shard + "'", why.protocol_code()};
+}
+
 void Stay(PendingSend& send, Duration time) {
   if (send.stays_until || !send.message_group.empty()) return;
   send.stays_until = After(time >= kForever ? time : std::min(time, Until(send.deadline) / 2));
@@ -52,8 +58,12 @@ void TopicSender::Add(SendPtr send) {
 Status TopicSender::Obstacle(const PendingSend& send) {
   if (send.last_error != nullptr) return *send.last_error;
   if (send.lane != nullptr && !send.lane->throttling().ok()) return send.lane->throttling();
-  if (send.lane != nullptr) return {Code::kTimeout, "no answer from " + send.lane->address()};
-  if (route_ != nullptr && !is_asking_) return {Code::kTimeout, "it has waited for earlier messages"};
+  if (send.lane != nullptr)
+    return NamingShard({Code::kTimeout, "no answer from " + send.lane->address()},
+                       options_.balancer && send.message_group.empty() ? send.lane->name : "");
+  if (route_ != nullptr && !is_asking_)
+    return {Code::kTimeout, send.message_group.empty() ? "its time was over before the first attempt"
+                                                       : "its time was over before its turn in the message group"};
   return {Code::kTimeout, "no route from " + session_.routes().Resolve({}).address};
 }
 
@@ -185,7 +195,7 @@ void TopicSender::Land(const Flight& flight, std::optional<Result<Receipts>> ans
     return;
   }
   Result<Receipts>& results = *answer;
-  if (!results.ok()) return Refused(flight, flight.sends, results.status());
+  if (!results.ok()) return Refused(flight, flight.sends, NamingShard(results.status(), flight.to.shard));
   flight.lane.Succeeded(flight.begun);
   const bool knows_shard = KnowsShardOf(flight);
   for (size_t i = 0; i < flight.sends.size(); ++i) {

@@ -3,6 +3,8 @@
 #include <grpcpp/grpcpp.h>
 #include <grpcpp/security/tls_certificate_verifier.h>
 #include <grpcpp/security/tls_credentials_options.h>
+#include <openssl/err.h>
+#include <openssl/pem.h>
 
 #include <algorithm>
 #include <ctime>
@@ -27,6 +29,28 @@ Status ReadPem(std::string& path, std::string& text) {
   return {};
 }
 
+// Null if `pem` has no such object.
+template <class T>
+std::shared_ptr<T> FromPem(const std::string& pem, T* (*read)(BIO*, T**, pem_password_cb*, void*), void (*drop)(T*)) {
+  const std::shared_ptr<BIO> bytes(BIO_new_mem_buf(pem.data(), static_cast<int>(pem.size())), BIO_free);
+  char no_password[] = "";
+  return {read(bytes.get(), nullptr, nullptr, no_password), drop};
+}
+
+// gRPC would notice only when it connects, and give no reason.
+Status CheckPem(const TlsOptions& tls) {
+  if (!tls.ca_pem.empty() && !FromPem(tls.ca_pem, PEM_read_bio_X509_AUX, X509_free))
+    return Invalid("the authority (CA) for TLS is no certificate in PEM form");
+  if (tls.key_pem.empty()) return {};
+  const auto certificate = FromPem(tls.certificate_pem, PEM_read_bio_X509_AUX, X509_free);
+  const auto key = FromPem(tls.key_pem, PEM_read_bio_PrivateKey, EVP_PKEY_free);
+  if (!certificate) return Invalid("the certificate for TLS is not in PEM form");
+  if (!key) return Invalid("the key for TLS is not in PEM form, or needs a password");
+  if (X509_check_private_key(certificate.get(), key.get()) != 1)
+    return Invalid("the key for TLS is not that of the certificate");
+  return {};
+}
+
 Result<std::shared_ptr<grpc::ChannelCredentials>> CredentialsFor(TlsOptions& tls) {
   Status read = ReadPem(tls.ca_file, tls.ca_pem);
   if (read.ok()) read = ReadPem(tls.certificate_file, tls.certificate_pem);
@@ -41,6 +65,10 @@ Result<std::shared_ptr<grpc::ChannelCredentials>> CredentialsFor(TlsOptions& tls
     any.set_check_call_host(false);
     any.set_certificate_verifier(std::make_shared<grpc::experimental::NoOpCertificateVerifier>());
     return grpc::experimental::TlsCredentials(any);
+  }
+  if (Status checked = CheckPem(tls); !checked.ok()) {
+    ERR_clear_error();
+    return checked;
   }
   return grpc::SslCredentials(
       {.pem_root_certs = tls.ca_pem, .pem_private_key = tls.key_pem, .pem_cert_chain = tls.certificate_pem});
@@ -141,6 +169,9 @@ Status Dialer::Explain(const grpc::Status& status, const std::string& address, D
   if (status.ok()) return {};
   const Code code = CodeOf(status.error_code());
   const std::string text = status.error_message();
+  if (code == Code::kUnsupported && text.empty())
+    return {code,
+            address + " does not know this call; check that it is a registry or a standalone server, and its version"};
   if (code != Code::kTimeout && (code != Code::kUnavailable || !IsFromGrpc(text)))
     return {code, address + " says: " + text};
   const std::string within = code == Code::kTimeout ? " within " + TextOf(timeout) : "";

@@ -65,7 +65,9 @@ CallId Collect(Rpc& rpc, const char* method, Request& request, Duration wait, Do
 Status StatusOf(const pb::Status& status, const std::string& address) {
   const pb::Code code = status.code();
   if (code == pb::OK || code == pb::MULTIPLE_RESULTS) return {};
-  return {CodeOf(code), std::string(pb::Code_Name(code)) + ": " + status.message() + " (from " + address + ")", code};
+  const std::string name = std::string(pb::Code_Name(code)) + ": ";
+  return {CodeOf(code), (status.message().starts_with(name) ? "" : name) + status.message() + " (from " + address + ")",
+          code};
 }
 
 std::string AddressOf(const pb::MessageQueue& queue) {
