@@ -35,7 +35,7 @@ absl::Status CheckBody(std::string_view body, const MessageLimits& limits) {
 
 absl::Status CheckProperties(const wire::MessageFields& message, const MessageLimits& limits) {
   if (message.properties.size() > limits.max_properties)
-    return errors::MessagePropertiesTooLarge(absl::StrCat("the message has ", message.properties.size(), " properties, at most ", limits.max_properties, " are allowed"));
+    return errors::MessagePropertiesTooLarge(absl::StrCat("the message has ", message.properties.size(), " properties or more, at most ", limits.max_properties, " are allowed"));
   size_t bytes = message.tag.value_or(""sv).size();
   for (const wire::PropertyView& property : message.properties) {
     FULMAR_RETURN_IF_ERROR(CheckProperty(property.key, property.value));
