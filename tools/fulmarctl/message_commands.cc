@@ -94,7 +94,7 @@ absl::Status Send(Session& session, const SendArguments& arguments, bool json) {
     if (json) {
       std::cout << ordered_json({{"topic", arguments.topic}, {"messageId", entry.message_id}, {"broker", entry.shard}, {"transactionId", entry.transaction_id}}).dump() << "\n";
     } else {
-      std::cout << "stored " << entry.message_id << " in topic " << arguments.topic << " on " << entry.shard
+      std::cout << "stored " << entry.message_id << " in topic " << arguments.topic << (entry.shard.empty() ? "" : " on ") << entry.shard
                 << ", delivered when its transaction is committed\ntransaction id: " << entry.transaction_id << "\n";
     }
     return absl::OkStatus();
@@ -103,7 +103,7 @@ absl::Status Send(Session& session, const SendArguments& arguments, bool json) {
     if (json) {
       std::cout << ordered_json({{"topic", arguments.topic}, {"messageId", entry.message_id}, {"broker", entry.shard}, {"recallHandle", entry.recall_handle}}).dump() << "\n";
     } else {
-      std::cout << "stored " << entry.message_id << " in topic " << arguments.topic << " on " << entry.shard << ", delivered "
+      std::cout << "stored " << entry.message_id << " in topic " << arguments.topic << (entry.shard.empty() ? "" : " on ") << entry.shard << ", delivered "
                 << TimeText(absl::FromChrono(message.deliver_at.value_or(client::Time()))) << "\nrecall handle: " << entry.recall_handle << "\n";
     }
     return absl::OkStatus();
@@ -114,9 +114,9 @@ absl::Status Send(Session& session, const SendArguments& arguments, bool json) {
     if (dropped) out["dropped"] = true;
     std::cout << out.dump() << "\n";
   } else if (dropped) {
-    std::cout << "dropped " << entry.message_id << ": topic " << arguments.topic << " is full on " << entry.shard << ", and its policy is drop-newest\n";
+    std::cout << "dropped " << entry.message_id << ": topic " << arguments.topic << (entry.shard.empty() ? " is full" : " is full on ") << entry.shard << ", and its policy is drop-newest\n";
   } else {
-    std::cout << "stored " << entry.message_id << " in topic " << arguments.topic << " on " << entry.shard << ", offset " << entry.offset << "\n";
+    std::cout << "stored " << entry.message_id << " in topic " << arguments.topic << (entry.shard.empty() ? "" : " on ") << entry.shard << ", offset " << entry.offset << "\n";
   }
   return absl::OkStatus();
 }
