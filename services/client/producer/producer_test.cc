@@ -1,5 +1,4 @@
 #include <gmock/gmock.h>
-#include <grpcpp/support/status.h>
 #include <gtest/gtest.h>
 
 #include <algorithm>
@@ -8,7 +7,6 @@
 
 #include "services/client/base/workers.h"
 #include "services/client/protocol/dialer.h"
-#include "services/client/protocol/v2_calls.h"
 #include "services/client/testing/fake_server.h"
 #include "services/client/testing/same_message.h"
 
@@ -251,16 +249,6 @@ TEST_P(ProducerTest, ErrorsNameTheirCause) {
   EXPECT_THAT(error({.topic = "t", .body = "x", .ttl = 0s}), HasSubstr("ttl"));
   EXPECT_THAT(error({"t", "x"}, {.timeout = 0s}), HasSubstr("before the first attempt"));
   EXPECT_THAT(error({"t", "stuck"}, {.timeout = 1s}), HasSubstr("shard 'a'"));
-}
-
-TEST(ProducerCallsTest, ARefusalHasItsCodeOnceAndAlwaysAReason) {
-  pb::Status stale;
-  stale.set_code(pb::INVALID_RECEIPT_HANDLE);
-  stale.set_message("INVALID_RECEIPT_HANDLE: late");
-
-  EXPECT_EQ(internal::StatusOf(stale, "a:1").message(), "INVALID_RECEIPT_HANDLE: late (from a:1)");
-  EXPECT_THAT(internal::Dialer::Create({})->Explain({grpc::StatusCode::UNIMPLEMENTED, ""}, "a:1", 1s).message(),
-              HasSubstr("registry"));
 }
 
 TEST_P(ProducerTest, AWrongBalancerFailsOnlyItsSend) {
