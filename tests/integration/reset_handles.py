@@ -31,32 +31,40 @@ def settle(server, group, handles):
     return set(Consumer(server, group=group, window=0).settle_and_finish(handles))
 
 
+def check_handles(context, kind, how):
+    server = context.server()
+    fill(server, kind)
+    old = {group: hold(server, group) for group in ("idle", "replayed", "later", "plain")}
+    reset(server, "idle")
+    reset(server, "replayed")
+    new = hold(server, "replayed")
+
+    server.stop(how)
+    server.start()
+    reset(server, "later")
+
+    for group in ("idle", "replayed", "later"):
+        same(settle(server, group, old[group]), {INVALID_HANDLE}, f"{kind}, {group}")
+    same(settle(server, "replayed", new), {ACCEPTED}, "from after the reset")
+    same(settle(server, "plain", old["plain"]), {ACCEPTED}, "without a reset")
+
+    new = hold(server, "idle")
+    server.stop()
+    server.start()
+
+    same(settle(server, "idle", old["idle"]), {INVALID_HANDLE}, "two leaders later")
+    same(settle(server, "idle", new), {ACCEPTED}, "of the leader between them")
+    same(sorted(one["body"] for one in server.receive("t", "later", len(BODIES))), BODIES)
+
+
 @case("reset handles: later leaders refuse those from before a reset, and honour all others", gate=True)
 def _(context):
-    for kind, how in (("normal", signal.SIGKILL), ("fifo", signal.SIGTERM)):
-        server = context.server()
-        fill(server, kind)
-        old = {group: hold(server, group) for group in ("idle", "replayed", "later", "plain")}
-        reset(server, "idle")
-        reset(server, "replayed")
-        new = hold(server, "replayed")
+    check_handles(context, "normal", signal.SIGKILL)
 
-        server.stop(how)
-        server.start()
-        reset(server, "later")
 
-        for group in ("idle", "replayed", "later"):
-            same(settle(server, group, old[group]), {INVALID_HANDLE}, f"{kind}, {group}")
-        same(settle(server, "replayed", new), {ACCEPTED}, "from after the reset")
-        same(settle(server, "plain", old["plain"]), {ACCEPTED}, "without a reset")
-
-        new = hold(server, "idle")
-        server.stop()
-        server.start()
-
-        same(settle(server, "idle", old["idle"]), {INVALID_HANDLE}, "two leaders later")
-        same(settle(server, "idle", new), {ACCEPTED}, "of the leader between them")
-        same(sorted(one["body"] for one in server.receive("t", "later", len(BODIES))), BODIES)
+@case("reset handles: later leaders do the same for an ordered group, after a clean stop")
+def _(context):
+    check_handles(context, "fifo", signal.SIGTERM)
 
 
 @case(f"reset handles: a transfer keeps them void, and {WITHOUT_STREAMS} reads such progress")
