@@ -17,7 +17,7 @@ void QueueReader::FetchAhead() {
   // It does not wait while it has to learn whether an error has passed, or which topic has this name now.
   const Fetch fetch{at, options_.filter, options_.max_messages, error_.ok() && topic_key_ ? kLongPoll : Duration(0)};
   const auto answered = [this, from = position_](Result<Pulled> pulled) {
-    if (pulled.ok() && from == position_) OnPulled(*std::move(pulled));
+    if (pulled.ok() && from == position_) OnPulled(std::move(*pulled));
     End(pulled.status());
   };
   call_ = session_.control().Pull(fetch, queue_.id, position_.value_or(0), answered);
