@@ -52,11 +52,11 @@ def _(context, agent):
     server.ctl("group", "create", "g", "--max-attempts", 1)
     stored(Producer(agent, server.endpoint), [message("t", i) for i in range(100)])
     first = PushConsumer(agent, server.endpoint, "g", {"t": "*"}, hold=True, close_in_listener=True)
-    seen = list(delivered(first, 4))  # one for each thread
+    seen = list(delivered(first, 20))  # one for each thread
 
     first.stop()
 
-    seen += delivered(PushConsumer(agent, server.endpoint, "g", {"t": "*"}), 96)
+    seen += delivered(PushConsumer(agent, server.endpoint, "g", {"t": "*"}), 80)
     same(sorted(int(got.body) for got in seen), list(range(100)), "what the two listeners have got")
 
 
