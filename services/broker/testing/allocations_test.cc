@@ -54,9 +54,10 @@ struct Bounds {
   double in, out;
 };
 constexpr int kV2Batch = 32, kStreamBatch = 128;
-constexpr Bounds kV2Bounds{.in = 2.4, .out = 2.2};
-constexpr Bounds kStreamBounds{.in = 0.6, .out = 0.6};
-constexpr Bounds kFromDiskBounds{.in = 0.6, .out = 0.95};
+// About a third above the counts of a release build, so one more allocation for each message breaks any of them.
+constexpr Bounds kV2Bounds{.in = 2.4, .out = 2.1};
+constexpr Bounds kStreamBounds{.in = 0.6, .out = 0.55};
+constexpr Bounds kFromDiskBounds{.in = 0.6, .out = 1.1};
 
 constexpr int kWarmRounds = 4, kCountedRounds = 16;
 // Too long to fit inside a std::string.
