@@ -3,7 +3,7 @@
 import subprocess
 
 from harness import NO_SECOND_PORT, ROOT, Skip, case, same, until
-from promise_table.stream_wire import UNAVAILABLE, UNIMPLEMENTED
+from promise_table.stream_wire import OK, UNAVAILABLE, UNIMPLEMENTED
 from replicas import Cluster
 from streams import Consumer, batch, publish, store
 
@@ -35,7 +35,13 @@ class MixedCluster(Cluster):
             self.registry.run_ctl("shard", "transfer", "shard-0", place + 1)
             return self.leader() == place
 
+        def is_called():
+            probe = Consumer(self.registry, window=0)
+            probe.finish()
+            return probe.end.status == (UNIMPLEMENTED if place == self.OLD else OK)
+
         until(leads, 60, f"broker {place} leads")
+        until(is_called, 60, "the registry has heard of the new leader")
 
 
 @case(f"streams: a leader of {WITHOUT_STREAMS} refuses them, and delivers exactly what they left open")
