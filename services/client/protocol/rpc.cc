@@ -5,27 +5,40 @@
 #include <grpcpp/grpcpp.h>
 #include <grpcpp/support/proto_buffer_reader.h>
 
+#include <atomic>
 #include <charconv>
 #include <deque>
+#include <memory>
 #include <utility>
 
 namespace fulmar::client::internal {
 namespace {
 
-template <class Owner>
-void Release(void* owner) {
-  delete static_cast<Owner*>(owner);
-}
+// Keeps bytes that gRPC has borrowed, until any of its threads gives them back.
+class Loan {
+ public:
+  static grpc::Slice SliceOf(std::shared_ptr<char> begin, size_t bytes) {
+    auto* const loan = new Loan;
+    loan->begin_ = std::move(begin);
+    grpc::Slice slice(loan->begin_.get(), bytes, &End, loan);
+    loan->self_.store(loan, std::memory_order_release);
+    return slice;
+  }
+
+ private:
+  static void End(void* loan) { delete static_cast<Loan*>(loan)->self_.load(std::memory_order_acquire); }
+
+  std::shared_ptr<char> begin_;
+  // gRPC orders the two threads itself, but a thread sanitizer cannot see that in a library that was built without it.
+  std::atomic<Loan*> self_ = nullptr;
+};
 
 grpc::ByteBuffer BufferOf(Request request) {
   std::vector<grpc::Slice> slices;
   slices.reserve(1 + request.rest.size());
-  auto* const head = new std::string(std::move(request.head));
-  slices.emplace_back(head->data(), head->size(), &Release<std::string>, head);
-  for (Request::Piece& piece : request.rest) {
-    auto* const owner = new std::shared_ptr<char>(std::move(piece.begin));
-    slices.emplace_back(owner->get(), piece.bytes, &Release<std::shared_ptr<char>>, owner);
-  }
+  const auto head = std::make_shared<std::string>(std::move(request.head));
+  slices.push_back(Loan::SliceOf({head, head->data()}, head->size()));
+  for (Request::Piece& piece : request.rest) slices.push_back(Loan::SliceOf(std::move(piece.begin), piece.bytes));
   return grpc::ByteBuffer(slices.data(), slices.size());
 }
 
