@@ -54,7 +54,7 @@ std::string RetentionText(const admin::v1::Topic& topic) {
   if (retention.latest_of_key()) parts.emplace_back("the latest message of each key");
   if (!parts.empty()) return absl::StrJoin(parts, ", ");
   const bool inherits = topic.name().starts_with("%DLQ%") || topic.name().starts_with("%RETRY%");
-  return inherits ? "as long as the group's topics keep messages, and at least as the server" : "as the server";
+  return inherits ? "as long as the group's topics on each shard keep messages, and at least as the server" : "as the server";
 }
 std::string CapacityText(const admin::v1::Capacity& capacity) {
   const std::string amount = AmountText(capacity.messages(), capacity.bytes());
@@ -345,7 +345,7 @@ void AddTopicCommands(CLI::App& app, Invocation& invocation) {
 
   auto delete_name = std::make_shared<std::string>();
   auto force = std::make_shared<bool>(false);
-  CLI::App* remove = topic->add_subcommand("delete", "Delete a topic with all its messages");
+  CLI::App* remove = topic->add_subcommand("delete", "Delete a topic with all its messages. Dead letters no longer inherit its retention");
   remove->add_option("NAME", *delete_name, "The topic's name")->required();
   remove->add_flag("--force", *force, "Delete it even if clients that read it are connected. They would create it again");
   remove->callback([&invocation, delete_name, force] {
