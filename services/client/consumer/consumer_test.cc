@@ -1,6 +1,7 @@
 #include <gtest/gtest.h>
 #include <zlib.h>
 
+#include <algorithm>
 #include <atomic>
 #include <stdexcept>
 #include <thread>
@@ -86,6 +87,24 @@ TEST_P(PushConsumerTest, ItNeverHoldsMoreThanItMayPrefetch) {
     EXPECT_LE(most, limit);
     EXPECT_GE(most, server.state().windows.empty() ? limit : limit / 2);
   }
+}
+
+TEST_P(PushConsumerTest, EveryShardKnowsTheFilterWhenCreateReturns) {
+  Server server = Serving({.shards = {"a", "b", "c"}});
+
+  const PushConsumer consumer = Pushing(server, AckAll);
+
+  const Server::State state = server.state();
+  const auto is_first = [](const auto& receive) { return receive.long_polling_timeout().seconds() == 0; };
+  EXPECT_EQ(std::ssize(state.windows) + std::count_if(state.receives.begin(), state.receives.end(), is_first), 3);
+}
+
+TEST(PushCallsTest, CreateOutlastsASilentShard) {
+  Server server({.first_answers = {{"ReceiveMessage", std::vector(1000, pb::CODE_UNSPECIFIED)}}});
+  ConnectionOptions connection = server.connection();
+  connection.request_timeout = 500ms;
+
+  EXPECT_TRUE(PushConsumer::Create(connection, {.group = "g", .subscriptions = {{"t"}}}, AckAll).ok());
 }
 
 TEST(PushCallsTest, FailedCallsAreRepeatedAndAReceiveKeepsItsAttemptId) {
@@ -263,6 +282,18 @@ TEST(SimpleConsumerTest, CompressedBodiesAreUnpackedOrMarked) {
 
   EXPECT_TRUE(received.at(0).body == plain && !received[0].compressed);
   EXPECT_TRUE(received.at(1).body == messages[1].body() && received[1].compressed);
+}
+
+TEST(SimpleConsumerTest, EveryShardKnowsTheFilterWhenCreateReturns) {
+  Server server({.shards = {"a", "b"}, .messages = Numbered(1), .has_streams = true});
+
+  const auto consumer =
+      SimpleConsumer::Create(server.connection(), {.group = "g", .subscriptions = {{"t", Filter::Tags("x")}}});
+
+  EXPECT_TRUE(consumer.ok());
+  const Server::State state = server.state();
+  EXPECT_EQ(state.windows, (std::vector{1U, 1U}));
+  EXPECT_TRUE(state.acked.empty() && state.retried.empty() && state.receives.empty());
 }
 
 TEST(SimpleConsumerTest, ItAcknowledgesEachAnswerInOneCall) {

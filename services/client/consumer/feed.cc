@@ -52,7 +52,12 @@ bool Feed::HasRoomFor(size_t messages) const {
   return held() + messages <= limits.max_messages && working_bytes_ + settler_.open_bytes() < limits.max_bytes;
 }
 
+void Feed::EndIntroduction() {
+  if (!std::exchange(is_introduced_, true)) env_.on_introduced();
+}
+
 void Feed::Advance() {
+  if (!taps_.empty() && taps_.back().was_subscribed()) EndIntroduction();
   taps_.remove_if([](const Tap& tap) { return tap.is_over(); });
   const size_t messages = held();
   env_.session.statistics().pending += messages - std::exchange(counted_, messages);
@@ -76,7 +81,8 @@ void Feed::ReceiveByCall() {
   // While all threads have work, it waits until a call is worth its cost.
   if (held() >= env_.options.threads && room < std::min(batch, most / 2)) return;
   // A receive that was given up may still wait at the broker. What it takes comes only with the next call.
-  const Duration wait = Now() < wary_until_ ? std::chrono::seconds(1) : kLongPoll;
+  Duration wait = Now() < wary_until_ ? std::chrono::seconds(1) : kLongPoll;
+  if (!is_introduced_) wait = Duration(0);  // only an answer shows that the shard knows the filter
   call_ =
       env_.session.batches().Receive({from_, filter_, std::min(room, batch), wait}, std::nullopt, attempt_id_,
                                      [this, from = from_](auto messages) { OnReceived(from, std::move(messages)); });
@@ -84,6 +90,7 @@ void Feed::ReceiveByCall() {
 
 void Feed::OnReceived(const Place& from, Result<std::vector<ReceivedMessage>> messages) {
   call_ = 0;
+  EndIntroduction();
   if (!messages.ok()) {
     wary_until_ = After(kLongPoll);
     Rest(from, messages.status());
@@ -104,6 +111,7 @@ void Feed::OnBreak(const Tap& tap, const Status& why) {
 void Feed::Rest(const Place& from, const Status& why) {
   env_.session.logger().Report("cannot receive", why);
   env_.session.routes().Suspect(from, why);
+  EndIntroduction();
   is_resting_ = true;
   env_.session.loop().At(After(Backoff(++failures_)), [this] {
     is_resting_ = false;

@@ -28,6 +28,7 @@ class Feed {
     std::function<void(Feed&, const DeliveryPtr&)> deliver;
     Task on_look;  // runs within 2 ms of each `deliver`
     Task on_idle;
+    Task on_introduced;
   };
 
   Feed(const Env& env, Place from, Filter filter);
@@ -37,6 +38,8 @@ class Feed {
   // From a worker, once for each delivered message. Without an outcome, the server takes it back when the client ends.
   void Finish(Delivery& delivery, size_t index, std::optional<Outcome> outcome);
   bool is_idle() const { return held() == 0 && call_ == 0 && taps_.empty(); }
+  // The shard knows the filter, or cannot be reached.
+  bool is_introduced() const { return is_introduced_ || from_.address.empty(); }
 
  private:
   enum class Source { kCall, kTap };
@@ -44,6 +47,7 @@ class Feed {
   // Received, and not yet settled.
   size_t held() const;
   bool HasRoomFor(size_t messages) const;
+  void EndIntroduction();
   void Advance();
   void Receive();
   void ReceiveByCall();
@@ -65,7 +69,7 @@ class Feed {
   CallId call_ = 0;
   int failures_ = 0;
   Instant wary_until_;
-  bool is_resting_ = false;
+  bool is_resting_ = false, is_introduced_ = false;
   std::vector<std::pair<Source, DeliveryPtr>> deliveries_;
   size_t working_ = 0, working_bytes_ = 0;  // of their messages that are not collected
   size_t counted_ = 0;                      // its share of Statistics::pending

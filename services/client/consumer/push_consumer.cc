@@ -49,6 +49,8 @@ class PushConsumer::Impl {
       session_->on_routes = [this] { FollowRoutes(); };
       FollowRoutes();
     });
+    // Until a shard knows the filter, it skips the messages that the other members do not take.
+    introduced_.WaitFor(std::min(session_->options().request_timeout, kForever));
     return {};
   }
 
@@ -76,6 +78,12 @@ class PushConsumer::Impl {
       }
     }
     for (auto& [name, feed] : feeds_) feed.MoveTo(addresses[&feed]);
+    NoteIfIntroduced();
+  }
+
+  void NoteIfIntroduced() {
+    if (std::all_of(feeds_.begin(), feeds_.end(), [](const auto& one) { return one.second.is_introduced(); }))
+      introduced_.Set();
   }
 
   void EndIfIdle() {
@@ -144,13 +152,14 @@ class PushConsumer::Impl {
   const std::unique_ptr<Session> session_;
   const PushConsumerOptions options_;
   const Listener listener_;
-  Event giving_up_, closed_;
+  Event introduced_, giving_up_, closed_;
   const Feed::Env env_{*session_,
                        options_,
                        giving_up_,
                        std::bind_front(&Impl::Deliver, this),
                        [this] { workers_.Hurry(); },
-                       [this] { EndIfIdle(); }};
+                       [this] { EndIfIdle(); },
+                       [this] { NoteIfIntroduced(); }};
   std::map<std::pair<std::string, std::string>, Feed> feeds_;  // by topic and shard
   bool is_closing_ = false;
   std::atomic<Workers::Pace> pace_ = Workers::Pace::kAllThreads;

@@ -1,5 +1,6 @@
 #include <algorithm>
 #include <map>
+#include <memory>
 #include <utility>
 
 #include "fulmar/client/consumer.h"
@@ -21,6 +22,23 @@ class SimpleConsumer::Impl {
 
   Session& session() { return *session_; }
   bool IsOwnThread() { return session_->loop().IsCurrent(); }
+
+  Status Start() {
+    if (Status started = session_->Start(); !started.ok()) return started;
+    return session_->loop().Wait([this](const DoneStatus& done) {
+      std::vector<Fetch> sources = Sources();
+      std::erase_if(sources, [this](const Fetch& one) {
+        return one.filter.expression == Filter().expression || !session_->MayStream(one.from);
+      });
+      if (sources.empty()) return done({});
+      const auto open = std::make_shared<size_t>(sources.size());
+      for (const Fetch& source : sources) {
+        Introduce(source, [open, done](const Status&) {
+          if (--*open == 0) done({});
+        });
+      }
+    });
+  }
 
   Result<std::vector<ReceivedMessage>> Receive(const ReceiveOptions& options) {
     if (options.max_messages == 0) return Invalid("max_messages must be above 0");
@@ -71,6 +89,16 @@ class SimpleConsumer::Impl {
     return sources;
   }
 
+  // A shard learns a filter only from a request for messages. An official receive would cost a message an attempt,
+  // but a stream that is closed gives its untouched batch back for free.
+  void Introduce(const Fetch& source, DoneStatus done) {
+    const auto call = std::make_shared<CallId>();
+    const ConsumeHooks hooks{[this, call] { session_->rpc().EndWrites(*call); }, [](const EncodedBatch&) {},
+                             [](uint64_t, const Status&, size_t) {}};
+    *call = session_->streams().OpenConsume(source.from, source.filter, {1, 1}, hooks, std::move(done));
+    session_->loop().At(After(session_->options().request_timeout), [this, call] { session_->Cancel(*call); });
+  }
+
   void Ask(Search& search) {
     if (session_->is_closed()) return search.done(Closed());
     const std::vector<Fetch> sources = Sources();
@@ -114,7 +142,7 @@ Result<SimpleConsumer> SimpleConsumer::Create(ConnectionOptions connection, Simp
   auto session = Session::Create(std::move(connection), {Role::kSimple, options.group, options.subscriptions});
   if (!session.ok()) return session.status();
   SimpleConsumer consumer(new Impl(*std::move(session), std::move(options.subscriptions)));
-  if (Status started = consumer.impl_->session().Start(); !started.ok()) return started;
+  if (Status started = consumer.impl_->Start(); !started.ok()) return started;
   return consumer;
 }
 

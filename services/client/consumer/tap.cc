@@ -23,6 +23,7 @@ void Tap::Open(const Place& from, const Filter& filter, Window window) {
     is_subscribed_ = true;
     silent_since_.reset();
     Advance();
+    hooks_.on_change();
   };
   const ConsumeHooks hooks{subscribed, std::bind_front(&Tap::OnBatch, this), std::bind_front(&Tap::OnSettled, this)};
   call_ = session_.streams().OpenConsume(from_, filter_, window_, hooks, std::bind_front(&Tap::OnEnd, this));

@@ -47,6 +47,8 @@ CallId Batches::Receive(const Fetch& fetch, std::optional<Duration> invisible, c
   if (invisible) *request.mutable_invisible_duration() = ToProto(*invisible);
   const auto answered = [=, this](Result<std::vector<pb::Message>> answer) {
     if (answer.status().protocol_code() == pb::ILLEGAL_POLLING_TIME && fetch.wait < kRocketMqLeastWait) {
+      // PushConsumer::Create() waits for this answer.
+      if (!invisible && fetch.wait == Duration(0)) return done(std::vector<ReceivedMessage>());
       Receive({fetch.from, fetch.filter, fetch.max_messages, kRocketMqLeastWait}, invisible, attempt_id, done);
       return;
     }

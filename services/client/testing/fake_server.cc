@@ -274,7 +274,8 @@ Server::Parts Server::Send(const pb::SendMessageRequest& request, const std::str
 }
 
 Server::Parts Server::Receive(const pb::ReceiveMessageRequest& request) {
-  if (state_.messages.empty()) return std::nullopt;
+  const bool waits = request.long_polling_timeout().seconds() > 0 || request.long_polling_timeout().nanos() > 0;
+  if (state_.messages.empty() && waits) return std::nullopt;
   std::vector parts{OnlyStatus(pb::OK)};
   for (int i = 0; i < request.batch_size() && !state_.messages.empty(); ++i) {
     pb::ReceiveMessageResponse part;

@@ -41,7 +41,7 @@ class Server {
     std::vector<std::string> shards = {"a"};
     std::function<pb::Code(const Batch&)> on_send = [](const Batch&) { return pb::OK; };
     std::map<std::string, std::vector<pb::Code>> first_answers;  // of other methods; then they succeed
-    std::vector<pb::Message> messages;                           // when none is left, receives get no answer
+    std::vector<pb::Message> messages;                           // when none is left, long polls get no answer
     bool is_rocketmq = false;                                    // one entry for a batch; the client keeps the order
     // A published batch counts as a call of SendMessage, and a settlement with DONE as one of AckMessage.
     bool has_streams = false;
