@@ -164,6 +164,10 @@ def _(context, agent):
     results = send_all(producer, [message("t", i, tag="a|b" if i == 7 else "a") for i in range(50)])
     same([(i, one["error"][:19]) for i, one in enumerate(results) if "error" in one], [(7, "ILLEGAL_MESSAGE_TAG")])
     same(sum(one["messages"] for one in server.json("topic", "describe", "t")["queueStates"]), 49, "the others")
+    # Only the server knows that this tag is too long.
+    results = send_all(producer, [message("t", i, tag="a" * (20_000 if i == 7 else 1)) for i in range(50)])
+    same([i for i, one in enumerate(results) if "error" in one], [7])
+    same(sum(one["messages"] for one in server.json("topic", "describe", "t")["queueStates"]), 98, "the others")
     consumer = PushConsumer(agent, server.endpoint, "g", {"small": "*"})
     stored(producer, [message("small", i) for i in range(12)])
     same(sorted(int(got.body) for got in delivered(consumer, 12)), list(range(12)), "more than the topic holds")

@@ -36,6 +36,30 @@ const char* FieldThatIsNoText(const Message& message) {
   return IsUtf8(message.id) ? nullptr : "the id";
 }
 
+bool HasAsciiControl(std::string_view text) {
+  return std::any_of(text.begin(), text.end(), [](unsigned char byte) { return byte < 0x20 || byte == 0x7F; });
+}
+
+bool IsBadLabel(std::string_view text) {
+  return !text.empty() && (text.find_first_not_of(' ') == std::string_view::npos || HasAsciiControl(text));
+}
+
+// Every server refuses these with the same codes, but finding them in a refused batch takes many requests.
+Status CheckLabels(const Message& message) {
+  constexpr int kIllegalTag = 40004, kIllegalKey = 40005, kIllegalProperty = 40007;
+  if (IsBadLabel(message.tag) || message.tag.find('|') != std::string::npos)
+    return {Code::kInvalidArgument, "ILLEGAL_MESSAGE_TAG: the tag is blank, or contains '|' or a control character",
+            kIllegalTag};
+  if (std::any_of(message.keys.begin(), message.keys.end(), IsBadLabel))
+    return {Code::kInvalidArgument, "ILLEGAL_MESSAGE_KEY: a key is blank or contains a control character", kIllegalKey};
+  for (const auto& [key, value] : message.properties) {
+    if (HasAsciiControl(key) || HasAsciiControl(value))
+      return {Code::kInvalidArgument,
+              "ILLEGAL_MESSAGE_PROPERTY_KEY: property '" + key + "' contains a control character", kIllegalProperty};
+  }
+  return {};
+}
+
 // The server checks the rest.
 Status CheckOutgoing(const Message& message, SendKind kind) {
   if (message.topic.empty()) return Invalid("the message has no topic");
@@ -43,12 +67,12 @@ Status CheckOutgoing(const Message& message, SendKind kind) {
     return Invalid("the body has " + std::to_string(message.body.size()) + " bytes, but needs 1 to 4194304");
   if (const char* const field = FieldThatIsNoText(message))
     return Invalid(std::string(field) + " of the message is not UTF-8; only the body can have any bytes");
-  if (message.ttl && *message.ttl <= Duration(0))
-    return Invalid("the ttl must be above 0; leave it unset for no limit");
+  if (message.ttl && (*message.ttl <= Duration(0) || *message.ttl > std::chrono::days(3660)))
+    return Invalid("the ttl must be above 0 and at most 3660 days; leave it unset for no limit");
   const int kinds = (kind == SendKind::kPrepare) + !message.message_group.empty() + message.deliver_at.has_value() +
                     message.priority.has_value();
   if (kinds > 1) return Invalid("a message has at most one of message group, delivery time, priority and transaction");
-  return {};
+  return CheckLabels(message);
 }
 
 // About what it takes in a request.

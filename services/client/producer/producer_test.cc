@@ -251,6 +251,32 @@ TEST_P(ProducerTest, ErrorsNameTheirCause) {
   EXPECT_THAT(error({"t", "stuck"}, {.timeout = 1s}), HasSubstr("shard 'a'"));
 }
 
+TEST_P(ProducerTest, WhatEveryServerRefusesCostsNoRequest) {
+  Server server = Serving({});
+  Producer producer = Lingering(server);
+  const auto code = [&](const Message& message) { return producer.Send(message).status().protocol_code(); };
+
+  for (const char* tag : {"a|b", " ", "a\tb"}) EXPECT_EQ(code({"t", "x", tag}), pb::ILLEGAL_MESSAGE_TAG);
+  EXPECT_EQ(code({.topic = "t", .body = "x", .keys = {" "}}), pb::ILLEGAL_MESSAGE_KEY);
+  EXPECT_EQ(code({.topic = "t", .body = "x", .properties = {{"k", "\n"}}}), pb::ILLEGAL_MESSAGE_PROPERTY_KEY);
+  EXPECT_THAT(producer.Send({.topic = "t", .body = "x", .ttl = Duration::max()}).status().message(), HasSubstr("ttl"));
+
+  EXPECT_TRUE(server.state().batches.empty());
+}
+
+TEST_P(ProducerTest, ASilentSecondShardLeavesTimeForTheThird) {
+  const auto answer = [](const Server::Batch& batch) {
+    return batch.shard == "a" ? pb::HA_NOT_AVAILABLE : batch.shard == "b" ? Silence(batch) : pb::OK;
+  };
+  const Server server = Serving({.shards = {"a", "b", "c"}, .on_send = answer});
+  ProducerOptions options{.balancer = [](const Message&, auto) { return size_t{0}; }};
+  options.retry.failover_after = 0s;
+  options.retry.avoid_for = 1h;
+  Producer producer = Lingering(server, options);
+
+  EXPECT_EQ(producer.Send({"t", "x"}, {.timeout = 3s}).value().shard, "c");
+}
+
 TEST_P(ProducerTest, AWrongBalancerFailsOnlyItsSend) {
   Server server = Serving({.shards = {"a", "b"}});
   Producer producer = Lingering(server, {.balancer = [](const Message& one, auto) { return std::stoul(one.body); }});

@@ -149,7 +149,9 @@ Instant TopicSender::EndOfAttempt(const PendingSend& send, Instant now) const {
   const RetryOptions& retry = options_.retry;
   if (writable_.size() < 2 || !send.message_group.empty() || retry.failover_after >= kForever) return send.deadline;
   if (send.stays_until > now) return std::min(*send.stays_until, send.deadline);
-  return send.failures == 0 && retry.max_attempts != 1 ? now + (send.deadline - now) / 2 : send.deadline;
+  const auto is_usable = [now](const Lane* lane) { return !lane->IsAvoided(now); };
+  const bool has_another = send.failures == 0 || std::count_if(writable_.begin(), writable_.end(), is_usable) > 1;
+  return has_another && send.failures + 1 != retry.max_attempts ? now + (send.deadline - now) / 2 : send.deadline;
 }
 
 bool TopicSender::Launch(Lane& lane, Lane::Track track) {
