@@ -18,7 +18,7 @@ Message WithAllFields() {
   return {.body = std::string(200, '\xff'),
           .tag = "tag",
           .keys = {"k", ""},
-          .properties = {{"a", ""}, {"b", "7"}},
+          .properties = {{"a", ""}, {kTtlProperty, "7"}},
           .message_group = "group",
           .deliver_at = kBorn + Duration(1),
           .priority = -1,
@@ -57,18 +57,6 @@ TEST_F(EncodingTest, GeneratedCodeReadsEveryFieldWhateverItsLength) {
     EXPECT_TRUE(read.topic == "t" && read.sender_host == "host" && read.sent_at == kBorn);
     EXPECT_TRUE(outgoing.id == "id" && outgoing.message_group == "group");
   }
-}
-
-TEST_F(EncodingTest, AReceivedTtlIsNoPropertySoItCanBeRemovedBeforeSendingOn) {
-  const Message sent{.body = "x", .properties = {{kTtlProperty, "5"}}, .ttl = Duration(7)};
-  ReceivedMessage first, second;
-  ASSERT_TRUE(Decode(FieldsOf(Encoded(sent)), first));
-  EXPECT_TRUE(first.ttl == Duration(7) && first.properties.empty());
-
-  first.ttl.reset();
-  ASSERT_TRUE(Decode(FieldsOf(Encoded(first)), second));
-
-  EXPECT_FALSE(second.ttl.has_value());
 }
 
 TEST_F(EncodingTest, NeighboursLeaveWithoutACopyAndScatteredMessagesWithOne) {

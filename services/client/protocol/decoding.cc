@@ -208,9 +208,8 @@ bool Decode(std::string_view fields, ReceivedMessage& out) {
 
 void Restore(const Outgoing& message, ReceivedMessage& out) {
   Decode(FieldsOf(message), out);
-  if (message.has_ttl || !out.ttl) return;
-  out.properties[kTtlProperty] = std::to_string(out.ttl->count());
-  out.ttl.reset();
+  if (!message.has_ttl) return out.ttl.reset();
+  out.properties.erase(kTtlProperty);
 }
 
 }  // namespace fulmar::client::internal

@@ -52,9 +52,7 @@ void ReadTtl(Message& message) {
   if (found == message.properties.end()) return;
   const std::string& text = found->second;
   int64_t ms = 0;
-  if (std::from_chars(text.data(), text.data() + text.size(), ms).ec != std::errc()) return;
-  message.ttl = Duration(ms);
-  message.properties.erase(found);
+  if (std::from_chars(text.data(), text.data() + text.size(), ms).ec == std::errc()) message.ttl = Duration(ms);
 }
 
 using google::protobuf::UnknownField;
