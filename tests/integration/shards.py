@@ -1,4 +1,5 @@
 """Several shards: topics on some of them, that move, and a shard that is to go."""
+import concurrent.futures
 import signal
 import subprocess
 import threading
@@ -93,6 +94,22 @@ def _(context):
     shards.brokers["a"].stop(signal.SIGKILL)
     shards.ctl("send", "ordered", "more", "--message-group", "customer")
     same([one["body"] for one in shards.receive("ordered", "slow", 1)], ["more"], "without the old shard")
+
+
+@case("a send of fulmarctl outlives the crash of its shard, also with a message group", gate=True)
+def _(context):
+    shards = Shards(context, "a")
+    broker = shards.brokers["a"]
+    shards.ctl("send", "t", "first", "--message-group", "customer")
+    broker.process.send_signal(signal.SIGSTOP)
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        sends = [pool.submit(shards.ctl, "send", "t", "late", *flags) for flags in ([], ["--message-group", "customer"])]
+        check(shards.registry.run_ctl("--timeout", "1s", "send", "t", "impatient").returncode != 0, "the shard holds sends up")
+        broker.stop(signal.SIGKILL)
+        broker.start()
+    for send in sends:
+        send.result()
+    same([one["body"] for one in shards.receive("t", "g", 3)].count("late"), 2, "messages")
 
 
 @case("a change of a group or topic waits for every shard, and succeeds without one that does not answer")

@@ -51,6 +51,8 @@ absl::StatusOr<client::Producer> ProducerOf(const Session& session, client::Prod
   client::ConnectionOptions connection = session.connection();
   std::string& endpoint = connection.endpoints.front();
   if (endpoint.find(':') == std::string::npos) endpoint += ":443";  // as gRPC does for the other commands
+  // A gateway repeats a call whose leader fails or whose topic moves. On a stream, it leaves that to the client.
+  connection.streams.enabled = options.retry.max_attempts != 1;
   return ToAbsl(client::Producer::Create(std::move(connection), std::move(options)));
 }
 
