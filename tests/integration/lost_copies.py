@@ -168,13 +168,18 @@ def _(context):
     until(lambda: not bodies_in(server, "t"), SECONDS, "it goes once it is consumed")
 
 
-@case("kept for the absent: dead letters stay as long as their topic says, unless they have limits of their own")
-def _(context):
+def dead_letter_of_kept_topic(context, *retention):
     server = context.server(*QUICK, SHORT_INVISIBLE)
-    server.ctl("topic", "create", "t", "--queues", 1, "--keep-unconsumed", "720h")
+    server.ctl("topic", "create", "t", "--queues", 1, *retention)
     server.ctl("group", "create", "g", "--max-attempts", 1)
     Client(server).store("t", [b"precious"])
     let_die(server, 1)
+    return server
+
+
+@case("kept for the absent: dead letters stay as long as their topic says, unless they have limits of their own")
+def _(context):
+    server = dead_letter_of_kept_topic(context, "--keep-unconsumed", "720h")
     restart(server)
 
     outlive_retention(server)
@@ -186,11 +191,7 @@ def _(context):
 
 @case("kept for the absent: dead letters stay by their own --keep-unconsumed, before and after they are sent again")
 def _(context):
-    server = context.server(*QUICK, SHORT_INVISIBLE)
-    server.ctl("topic", "create", "t", "--queues", 1, "--keep-unconsumed", "720h")
-    server.ctl("group", "create", "g", "--max-attempts", 1)
-    Client(server).store("t", [b"precious"])
-    let_die(server, 1)
+    server = dead_letter_of_kept_topic(context, "--keep-unconsumed", "720h")
     same("the group's topics" in server.ctl("topic", "describe", "%DLQ%g"), True, "it shows what it inherits")
 
     server.ctl("topic", "update", "%DLQ%g", "--keep-unconsumed", "2160h")
@@ -200,3 +201,29 @@ def _(context):
     server.ctl("dlq", "redrive", "g")
     outlive_retention(server)
     same(dead_letters(server), 1, "dead letters that were sent again")
+
+
+@case("kept for the absent: dead letters keep their time when their topic is deleted", gate=True)
+def _(context):
+    server = dead_letter_of_kept_topic(context, "--keep-unconsumed", "720h")
+    server.ctl("topic", "create", "shorter", "--keep-unconsumed", "100h")
+    Client(server).store("shorter", [b"read"])
+    server.ctl("receive", "shorter", "--group", "g", "--max", 1, "--ack")
+    server.ctl("topic", "delete", "shorter")
+    check("the group's topics" in server.ctl("topic", "describe", "%DLQ%g"), "they still inherit, as they lose nothing")
+
+    server.ctl("topic", "delete", "t")
+    outlive_retention(server)
+
+    same(dead_letters(server), 1, "dead letters")
+
+
+@case("kept for the absent: dead letters keep their time when their group is deleted")
+def _(context):
+    server = dead_letter_of_kept_topic(context, "--retention-time", "720h")
+
+    server.ctl("group", "delete", "g")
+    server.ctl("topic", "delete", "t")
+    outlive_retention(server)
+
+    same(bodies_in(server, "%DLQ%g"), [b"precious"], "dead letters")

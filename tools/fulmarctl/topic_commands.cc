@@ -345,7 +345,7 @@ void AddTopicCommands(CLI::App& app, Invocation& invocation) {
 
   auto delete_name = std::make_shared<std::string>();
   auto force = std::make_shared<bool>(false);
-  CLI::App* remove = topic->add_subcommand("delete", "Delete a topic with all its messages. Dead letters no longer inherit its retention");
+  CLI::App* remove = topic->add_subcommand("delete", "Delete a topic with all its messages. Its dead letters stay");
   remove->add_option("NAME", *delete_name, "The topic's name")->required();
   remove->add_flag("--force", *force, "Delete it even if clients that read it are connected. They would create it again");
   remove->callback([&invocation, delete_name, force] {

@@ -7,6 +7,7 @@
 #include "services/broker/retention/oldest_first.h"
 #include "services/common/log.h"
 #include "services/common/status.h"
+#include "services/index/inherited_time.h"
 
 namespace fulmar::broker {
 namespace {
@@ -37,8 +38,7 @@ absl::Duration UnconsumedTime(Consumers& consumers, const Topic& topic, absl::Du
   absl::Duration time = topic.definition.retention.unconsumed;
   if (InheritsFrom(topic).empty()) return time;
   consumers.ForEachOfGroup(InheritsFrom(topic), [&](const Subscription& subscription) {
-    const index::Retention& limits = subscription.topic->definition.retention;
-    time = std::max({time, limits.unconsumed, limits.time > server_time ? limits.time : absl::ZeroDuration()});
+    time = std::max(time, index::InheritedTime(subscription.topic->definition.retention, server_time));
   });
   return time;
 }
