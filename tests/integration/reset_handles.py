@@ -71,6 +71,7 @@ def _(context):
 def _(context):
     cluster = MixedCluster(context)
     registry = cluster.registry
+    cluster.ctl("topic", "create", "t", "--type=normal", "--queues=1")  # before let_lead() asks for it
     cluster.let_lead(cluster.NEW)
     fill(registry)
     old = hold(registry, "g")
