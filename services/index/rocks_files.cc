@@ -37,13 +37,6 @@ class PatientFiles::File : public rocksdb::FSWritableFileOwnerWrapper {
     if (status.ok()) end_ = size;
     return status;
   }
-  // It only starts the writing, so a full disk is left to the next sync.
-  rocksdb::IOStatus RangeSync(uint64_t offset, uint64_t bytes, const rocksdb::IOOptions& options, rocksdb::IODebugContext* debug) override {
-    rocksdb::IOStatus status = target()->RangeSync(offset, bytes, options, debug);
-    if (!SaysDiskFull(status)) return status;
-    lost_ = true;
-    return rocksdb::IOStatus::OK();
-  }
   rocksdb::IOStatus Sync(const rocksdb::IOOptions& options, rocksdb::IODebugContext* debug) override {
     return Insist(options, debug, [&] { return target()->Sync(options, debug); });
   }

@@ -1,8 +1,5 @@
 #include "services/index/rocks_options.h"
 
-#include <sys/resource.h>
-#include <unistd.h>
-
 #include <algorithm>
 #include <limits>
 
@@ -11,7 +8,6 @@
 #include "rocksdb/cache.h"
 #include "rocksdb/convenience.h"
 #include "rocksdb/env.h"
-#include "rocksdb/listener.h"
 #include "rocksdb/slice_transform.h"
 #include "rocksdb/table.h"
 #include "services/index/keys.h"
@@ -37,16 +33,6 @@ class QueuePrefix : public rocksdb::SliceTransform {
     if (key.size() == kQueueEntryKeyBytes + sizeof(uint64_t) && key[0] == 'o') return kQueueEntryPrefixBytes + 1;
     if (key == kAppliedKey || (key.size() == kQueueEntryPrefixBytes && key[0] == 'c')) return key.size();
     return key.size() == 2 + sizeof(uint64_t) && key.starts_with("mo") ? 2 : 0;
-  }
-};
-
-// A compaction takes a core for seconds, and sends would queue up behind it. RocksDB's own low priority could starve it on a busy server.
-// This one leaves it a tenth of a thread's share.
-class YieldingCompactions : public rocksdb::EventListener {
- public:
-  void OnCompactionBegin(rocksdb::DB* /*db*/, const rocksdb::CompactionJobInfo& /*job*/) override {
-    constexpr int kNicerBy = 10;
-    (void)setpriority(PRIO_PROCESS, gettid(), getpriority(PRIO_PROCESS, getpid()) + kNicerBy);
   }
 };
 
@@ -86,8 +72,6 @@ rocksdb::Options MakeRocksOptions(const RocksKvOptions& options) {
 
   rocks.max_open_files = options.max_open_files;
   rocks.max_background_jobs = 2;
-  rocks.listeners.push_back(std::make_shared<YieldingCompactions>());
-  rocks.bytes_per_sync = 1 << 20;  // or the log's next sync waits while a whole file goes to the disk
   rocks.avoid_unnecessary_blocking_io = true;  // old files are deleted in the background, not by an iterator's end
   rocks.compression = BestCompression();
   // The few files of level 0 are soon merged or trimmed, and much in them is hashes, which do not shrink.
