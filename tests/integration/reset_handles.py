@@ -2,7 +2,7 @@
 
 import signal
 
-from harness import case, same
+from harness import case, same, until
 from streams import MESSAGE_GROUP, Consumer, batch, store
 from streams_of_versions import WITHOUT_STREAMS, MixedCluster
 
@@ -78,7 +78,7 @@ def _(context):
     cluster.ctl("group", "reset-offset", "g", "--topic", "t", "--offset", 1)
 
     cluster.let_lead(1)
-    same(settle(registry, "g", old), {INVALID_HANDLE})
+    same(until(lambda: settle(registry, "g", old), 60, "the registry calls the new leader"), {INVALID_HANDLE})
 
     cluster.let_lead(cluster.OLD)
     same(sorted(one["body"] for one in registry.receive("t", "g", 2, wait="20s")), BODIES[1:])
