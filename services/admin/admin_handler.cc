@@ -5,7 +5,6 @@
 
 #include "absl/strings/str_cat.h"
 #include "services/admin/admin_convert.h"
-#include "services/admin/dead_letter_retention.h"
 #include "services/admin/message_rights.h"
 #include "services/admin/transaction_convert.h"
 #include "services/common/status.h"
@@ -180,12 +179,9 @@ void AdminHandler::Redefine(common::UnaryCall* reply, const index::TopicDefiniti
 }
 
 void AdminHandler::DeleteTopic(common::UnaryCall* reply, const admin::v1::DeleteTopicRequest* request, admin::v1::DeleteTopicResponse* response) {
-  KeepDeadLetters(definitions_, view_, {.topic = request->name()}, [this, reply, request, response](const absl::Status& kept) {
-    if (!kept.ok()) return Fail(reply, kept);
-    definitions_.DeleteTopic(request->name(), [this, reply, request, response](const absl::Status& deleted) {
-      if (!deleted.ok()) return Fail(reply, deleted);
-      view_.DescribeTopic(request->name(), AnswerOnceGone(reply, response));
-    });
+  definitions_.DeleteTopic(request->name(), [this, reply, request, response](const absl::Status& deleted) {
+    if (!deleted.ok()) return Fail(reply, deleted);
+    view_.DescribeTopic(request->name(), AnswerOnceGone(reply, response));
   });
 }
 
@@ -237,12 +233,9 @@ void AdminHandler::UpdateGroup(common::UnaryCall* reply, const admin::v1::Update
 }
 
 void AdminHandler::DeleteGroup(common::UnaryCall* reply, const admin::v1::DeleteGroupRequest* request, admin::v1::DeleteGroupResponse* response) {
-  KeepDeadLetters(definitions_, view_, {.group = request->name()}, [this, reply, request, response](const absl::Status& kept) {
-    if (!kept.ok()) return Fail(reply, kept);
-    definitions_.DeleteGroup(request->name(), [this, reply, request, response](const absl::Status& deleted) {
-      if (!deleted.ok()) return Fail(reply, deleted);
-      view_.DescribeGroup(request->name(), AnswerOnceGone(reply, response));
-    });
+  definitions_.DeleteGroup(request->name(), [this, reply, request, response](const absl::Status& deleted) {
+    if (!deleted.ok()) return Fail(reply, deleted);
+    view_.DescribeGroup(request->name(), AnswerOnceGone(reply, response));
   });
 }
 

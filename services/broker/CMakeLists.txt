@@ -53,6 +53,7 @@ fulmar_library(fulmar_broker HOT
     # What goes, and when.
     retention/carrier.cc
     retention/compaction.cc
+    retention/inherited_times.cc
     retention/oldest_first.cc
     retention/queue_walk.cc
     retention/removals.cc

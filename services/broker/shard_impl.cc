@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "absl/strings/str_cat.h"
+#include "services/broker/retention/inherited_times.h"
 #include "services/common/errors.h"
 #include "services/common/log.h"
 #include "services/common/status.h"
@@ -135,6 +136,7 @@ void ShardImpl::OnChanges() {
       delivery_.WakeGroup(name);
       pulls_.WakeGroup(name);
     }
+    NoteInheritedTimes(context_, consumers_, changes_);
     uint32_t woken = 0;
     for (const Queue* queue : changes_.grown) {
       if (queue->id.topic_id == woken) continue;  // waking twice costs little; runs of one topic are the rule

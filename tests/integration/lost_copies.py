@@ -206,13 +206,10 @@ def _(context):
 @case("kept for the absent: dead letters keep their time when their topic is deleted", gate=True)
 def _(context):
     server = dead_letter_of_kept_topic(context, "--keep-unconsumed", "720h")
-    server.ctl("topic", "create", "shorter", "--keep-unconsumed", "100h")
-    Client(server).store("shorter", [b"read"])
-    server.ctl("receive", "shorter", "--group", "g", "--max", 1, "--ack")
-    server.ctl("topic", "delete", "shorter")
-    check("the group's topics" in server.ctl("topic", "describe", "%DLQ%g"), "they still inherit, as they lose nothing")
 
     server.ctl("topic", "delete", "t")
+    outlive_retention(server)
+    restart(server)
     outlive_retention(server)
 
     same(dead_letters(server), 1, "dead letters")
@@ -220,10 +217,39 @@ def _(context):
 
 @case("kept for the absent: dead letters keep their time when their group is deleted")
 def _(context):
-    server = dead_letter_of_kept_topic(context, "--retention-time", "720h")
+    server = dead_letter_of_kept_topic(context)
+    server.ctl("topic", "update", "t", "--retention-time", "720h")
 
     server.ctl("group", "delete", "g")
     server.ctl("topic", "delete", "t")
     outlive_retention(server)
 
     same(bodies_in(server, "%DLQ%g"), [b"precious"], "dead letters")
+
+
+@case("kept for the absent: dead letters keep their time when their topic is deleted while their shard is away")
+def _(context):
+    shards = Shards(context, "a")
+    broker = shards.brokers["a"]
+    broker.flags += [*QUICK, SHORT_INVISIBLE]
+    restart(broker)
+    broker.ctl("topic", "create", "t", "--queues", 1, "--keep-unconsumed", "720h")
+    broker.ctl("group", "create", "g", "--max-attempts", 1)
+    Client(broker).store("t", [b"precious"])
+    let_die(broker, 1)
+    same(broker.stop(), 0, "status")
+
+    shards.ctl("topic", "delete", "t", "--force")
+    outlive_retention(broker.start())
+
+    same(dead_letters(broker), 1, "dead letters")
+
+
+@case("kept for the absent: dead letters keep their time only as long as their topic has it")
+def _(context):
+    server = dead_letter_of_kept_topic(context, "--keep-unconsumed", "720h")
+
+    server.ctl("topic", "update", "t", "--keep-unconsumed", "1s")
+    outlive_retention(server)
+
+    until(lambda: dead_letters(server) == 0, SECONDS, "the shorter time applies")

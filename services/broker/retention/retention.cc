@@ -7,6 +7,7 @@
 #include "services/broker/groups/history_check.h"
 #include "services/broker/groups/loan_notes.h"
 #include "services/broker/groups/progress_copies.h"
+#include "services/broker/retention/inherited_times.h"
 #include "services/common/log.h"
 
 namespace fulmar::broker {
@@ -216,6 +217,7 @@ void Retention::AppendSnapshots(LogPosition end) {
   if (CarryHeld(end)) return;
   auto records = context_.state.SnapshotsBelow(end, kSnapshotsAtOnce, [this](const ShardState::ProgressId& id, uint64_t sequence) {
     if (HistoryCheck::IsMark(id)) return true;  // it was removed before this leader served
+    if (IsObsoleteTimeNote(context_.state, id)) return true;
     Subscription* subscription = consumers_.Find(id.group, id.queue.topic_id, BroadcastInstances::IdOf(id.instance));
     if (subscription == nullptr || static_cast<size_t>(id.queue.queue) >= subscription->queues.size()) return LoanNotes::IsRemoved(context_.state, id);
     // A copy behind the record of a deletion would belong to the next group of that name.

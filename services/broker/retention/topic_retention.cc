@@ -4,10 +4,10 @@
 #include <optional>
 #include <utility>
 
+#include "services/broker/retention/inherited_times.h"
 #include "services/broker/retention/oldest_first.h"
 #include "services/common/log.h"
 #include "services/common/status.h"
-#include "services/index/inherited_time.h"
 
 namespace fulmar::broker {
 namespace {
@@ -21,26 +21,6 @@ bool HasLimits(const index::Retention& retention) {
 
 bool HasCopies(const Topic& topic) {
   return std::any_of(topic.queues.begin(), topic.queues.end(), [](const Queue* queue) { return queue->has_copies(); });
-}
-
-// The group whose topics say how long this one keeps messages: it holds that group's retries, or its dead letters and
-// has no retention of its own. Empty for other topics.
-std::string_view InheritsFrom(const Topic& topic) {
-  const std::string_view name = topic.definition.name;
-  if (name.starts_with(index::kDeadLetterPrefix) && topic.definition.retention == index::Retention())
-    return name.substr(index::kDeadLetterPrefix.size());
-  return name.starts_with(index::kRetryPrefix) ? name.substr(index::kRetryPrefix.size()) : std::string_view();
-}
-
-// How long unconsumed messages wait. A retry or dead letter stands for a message of one of its group's topics, so it
-// waits for as long as any of these would keep that.
-absl::Duration UnconsumedTime(Consumers& consumers, const Topic& topic, absl::Duration server_time) {
-  absl::Duration time = topic.definition.retention.unconsumed;
-  if (InheritsFrom(topic).empty()) return time;
-  consumers.ForEachOfGroup(InheritsFrom(topic), [&](const Subscription& subscription) {
-    time = std::max(time, index::InheritedTime(subscription.topic->definition.retention, server_time));
-  });
-  return time;
 }
 
 // The lowest offset that a reader has not consumed; none if there is no reader. Clients of broadcast groups that are
@@ -79,6 +59,7 @@ void TopicRetention::Check() {
   if (!left_.empty()) return;
   absl::erase_if(removed_early_, [this](const auto& of) { return context_.state.FindTopic(of.first) == nullptr; });
   for (const auto& [name, topic] : context_.state.topics()) {
+    NoteInheritedTimes(context_, consumers_, *topic);
     if (HasLimits(topic->definition.retention) || HasCopies(*topic)) left_.push_back(topic->definition.topic_id);
   }
   if (left_.empty()) return bytes_.clear();
@@ -104,7 +85,7 @@ void TopicRetention::CheckNext() {
 
 absl::StatusOr<int64_t> TopicRetention::AwaitedFrom(const Topic& topic, const Backlog& backlog, size_t queue) const {
   const index::QueueCounters& counters = topic.queues[queue]->counters;
-  const absl::Duration time = UnconsumedTime(consumers_, topic, context_.options.retention_time);
+  const absl::Duration time = UnconsumedTime(context_, consumers_, topic);
   // Dead letters stay for the whole time. They wait before they have a reader, and one that was sent again is needed
   // once more if another shard loses the copy.
   const bool by_readers = readers_.KnowsAllOf(topic) && !topic.definition.name.starts_with(index::kDeadLetterPrefix);
@@ -167,8 +148,7 @@ absl::StatusOr<int64_t> TopicRetention::KeptFrom(index::QueueId queue) {
   const Topic& topic = *context_.state.FindTopic(queue.topic_id);
   const auto number = static_cast<size_t>(queue.queue);
   if (topic.definition.retention.latest_of_key) return topic.queues[number]->counters.min;
-  if (UnconsumedTime(consumers_, topic, context_.options.retention_time) == absl::ZeroDuration())
-    return topic.queues[number]->counters.next;
+  if (UnconsumedTime(context_, consumers_, topic) == absl::ZeroDuration()) return topic.queues[number]->counters.next;
   return AwaitedFrom(topic, BacklogOf(consumers_, topic), number);
 }
 
@@ -220,10 +200,10 @@ void TopicRetention::Describe(const Topic& topic, TopicState& state) const {
 
 bool TopicRetention::InUse() const {
   const auto& topics = context_.state.topics();
-  return std::any_of(topics.begin(), topics.end(), [](const auto& named) {
+  return std::any_of(topics.begin(), topics.end(), [this](const auto& named) {
     const Topic& topic = *named.second;
     return topic.definition.retention != index::Retention() || topic.definition.capacity != index::Capacity() ||
-           HasCopies(topic);
+           HasCopies(topic) || UnconsumedTime(context_, consumers_, topic) > absl::ZeroDuration();
   });
 }
 
