@@ -229,10 +229,8 @@ def _(context):
 
 @case("kept for the absent: dead letters keep their time when their topic is deleted while their shard is away")
 def _(context):
-    shards = Shards(context, "a")
-    broker = shards.brokers["a"]
-    broker.flags += [*QUICK, SHORT_INVISIBLE]
-    restart(broker)
+    shards = Shards(context)
+    broker = shards.add("a", *QUICK, SHORT_INVISIBLE)
     broker.ctl("topic", "create", "t", "--queues", 1, "--keep-unconsumed", "720h")
     broker.ctl("group", "create", "g", "--max-attempts", 1)
     Client(broker).store("t", [b"precious"])

@@ -21,9 +21,9 @@ class Shards:
         self.ctl, self.json, self.receive = self.registry.ctl, self.registry.json, self.registry.receive
         self.brokers = {name: self.add(name) for name in names}
 
-    def add(self, name):
+    def add(self, name, *flags):
         broker = self.context.server("--broker.shard=" + name, "--broker.offset_endpoints=" + self.offset.endpoint, "--broker.registries=" + self.registry.endpoint,
-                                     "--broker.route_lifetime=1s", role="broker", endpoint=free_address())
+                                     "--broker.route_lifetime=1s", *flags, role="broker", endpoint=free_address())
         until(lambda: any(shard["name"] == name and shard["serving"] for shard in self.registry.cluster()["shards"]), 10, f"shard {name} is known")
         return broker
 
