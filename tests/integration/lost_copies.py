@@ -6,7 +6,7 @@ import signal
 from classic_client import Client
 from classic_consumer import Member
 from harness import case, check, same, until
-from kept_messages import QUICK, SECONDS, bodies_in, outlive_retention
+from kept_messages import QUICK, SECONDS, bodies_in, first_offset, outlive_retention
 from retries import DEAD, always, received
 from shards import Shards
 from shortened_logs import restore
@@ -240,7 +240,9 @@ def _(context):
     shards.ctl("topic", "delete", "t", "--force")
     outlive_retention(broker.start())
 
-    same(dead_letters(broker), 1, "dead letters")
+    # The group's latest progress went with the topic, so the message may have died once more.
+    same(set(bodies_in(broker, "%DLQ%g")), {b"precious"}, "dead letters")
+    same(first_offset(broker, "%DLQ%g"), 0, "the oldest one that is left")
 
 
 @case("kept for the absent: dead letters keep their time only as long as their topic has it")
