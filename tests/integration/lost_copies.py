@@ -10,6 +10,7 @@ from kept_messages import QUICK, SECONDS, bodies_in, first_offset, outlive_reten
 from retries import DEAD, always, received
 from shards import Shards
 from shortened_logs import restore
+from streams_of_versions import older_program
 
 NEVER = 18  # as a delay level: two hours
 SHORT_INVISIBLE = "--broker.receive.min_invisible_duration=1s"
@@ -253,3 +254,19 @@ def _(context):
     outlive_retention(server)
 
     until(lambda: dead_letters(server) == 0, SECONDS, "the shorter time applies")
+
+
+@case("kept for the absent: dead letters keep their time through a visit of f34cc78")
+def _(context):
+    server = dead_letter_of_kept_topic(context, "--keep-unconsumed", "720h")
+    server.ctl("topic", "delete", "t")
+    newer = server.command()
+    server.command = lambda: [*older_program(), *(word for word in newer[1:] if "retention.time" not in word)]
+    restart(server)
+    same(dead_letters(server), 1, "dead letters in the older version")
+
+    server.command = lambda: newer
+    restart(server)
+    outlive_retention(server)
+
+    same(dead_letters(server), 1, "dead letters")
