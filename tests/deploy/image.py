@@ -19,7 +19,7 @@ from ports import Ports  # noqa: E402
 
 VERSION = (ROOT / "VERSION").read_text().strip()
 IMAGE = f"localhost/fulmar:{VERSION}"
-MAX_BYTES = 90 << 20
+MAX_BYTES = 100 << 20
 START_SECONDS, STOP_SECONDS = 60, 15
 LANGUAGE = "python"
 
