@@ -202,7 +202,7 @@ class Consumers {
   // In one step, however many there are.
   template <class F>
   void ForEach(F f) {
-    for (auto& [id, subscription] : by_id_) f(*subscription);
+    for (auto& [id, subscription] : by_id_) f(Counted(*subscription));
   }
   template <class F>
   void ForEachOfTopic(uint32_t topic_id, F f) {

@@ -16,6 +16,8 @@ constexpr absl::Duration kFirstBackoff = absl::Milliseconds(50);
 // Of one write to the service, and of one record: far below what a request or a record may have, and about a millisecond of work.
 constexpr size_t kMaxPieceEntries = 256;
 constexpr size_t kMaxPieceBytes = 1 << 20;
+// Of the queues that only the log has. The others follow in later rounds, so that beginning one is a short step.
+constexpr size_t kMaxRoundOfLacking = 2048;
 
 void CheckBalance(ShardContext& context, SubscribedQueue& queue) {
   const int64_t messages = queue.progress.BookUnexplained();
@@ -230,8 +232,16 @@ void ProgressFlusher::WriteToService() {
       round_.waiting.insert(round_.waiting.end(), std::make_move_iterator(waiting_.begin()), std::make_move_iterator(waiting_.end()));
       waiting_.clear();
     }
-    for (const QueueKey& key : lacking_) {
-      if (!round_.changed.contains(key)) round_.lacking.insert(round_.lacking.end(), key);
+    size_t taken = 0;
+    for (auto key = lacking_.begin(); key != lacking_.end() && taken < kMaxRoundOfLacking;) {
+      if (consumers_.Find(key->first) == nullptr) {
+        key = lacking_.erase(key);
+        continue;
+      }
+      common::CountVisits(1);
+      if (Find(*key) != nullptr) ++taken;
+      if (!round_.changed.contains(*key)) round_.lacking.insert(round_.lacking.end(), *key);
+      ++key;
     }
   }
   in_write_ = TakePiece(round_, SubscribedQueue::Sink::kService);

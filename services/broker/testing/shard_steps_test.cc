@@ -462,6 +462,29 @@ TEST_F(GroupStepsTest, DeletionsChangesAndClientsThatGoTakeBoundedSteps) {
   EXPECT_EQ(world.Status().clients, 0);
 }
 
+TEST_F(GroupStepsTest, AGoodbyeTakesBoundedSteps) {
+  world.shard->TouchClient({.client_id = "leaving"}, "g3");
+
+  world.shard->ClientTerminated("leaving", "g3");
+
+  ExpectBoundedSteps();
+  EXPECT_EQ(world.Status().clients, 0);
+}
+
+TEST_F(GroupStepsTest, AnOffsetServiceThatWasAwayGetsAllProgressInBoundedSteps) {
+  world.progress.away = true;
+  for (int i = 0; i < kGroups; ++i) {
+    Reset(absl::StrCat("g", i), absl::StrCat("t", i % kTopics), OffsetPolicy::kEnd);
+    if (i % 250 == 249) ExpectBoundedSteps(absl::Milliseconds(100));
+  }
+  ExpectBoundedSteps(absl::Seconds(10));
+
+  world.progress.away = false;
+
+  ExpectBoundedSteps(absl::Seconds(20));
+  EXPECT_EQ(std::ranges::count_if(world.progress.kept, [](const auto& one) { return one.second.cursor > 0; }), kGroups);
+}
+
 TEST_F(GroupStepsTest, RetentionCarriesAllDefinitionsInBoundedSteps) {
   ExpectRemovedInBoundedSteps();
 
