@@ -100,6 +100,7 @@ fulmar_test(broker_test HOT
   SRCS
     base/client_table_test.cc
     send/dedup_test.cc
+    send/send_fences_test.cc
     filter/filter_cache_test.cc
     filter/filter_test.cc
     filter/sql_filter_random_test.cc

@@ -18,7 +18,7 @@ constexpr absl::Duration kClientSweep = absl::Seconds(1);
 // The groups in which open streams of this client hold messages.
 absl::btree_set<std::string> GroupsWithStreams(Consumers& consumers, uint64_t client) {
   absl::btree_set<std::string> groups;
-  consumers.ForEach([&](Subscription& subscription) {
+  consumers.ForEachWithOut([&](Subscription& subscription) {
     bool holds = false;
     for (const auto& queue : subscription.queues) {
       queue->progress.ForEachOut([&](const Flight& flight) {
@@ -60,6 +60,17 @@ void ShardImpl::TouchClient(const ClientRef& client, const std::string& group) {
   context_.Post([this, client, group] {
     const uint64_t number = clients_.Touch(client, context_.NowMs());
     if (!group.empty()) clients_.JoinGroup(number, group);
+  });
+}
+
+void ShardImpl::ClaimClientId(const ClientRef& client, const std::string& group, Done<bool> is_taken) {
+  context_.Post([this, client, group, is_taken = std::move(is_taken)]() mutable {
+    const Group* const found = context_.state.FindGroup(group);
+    const bool is_broadcast = found != nullptr && found->definition.mode == index::ConsumeMode::kBroadcast;
+    if (!is_broadcast && clients_.IsIn(clients_.NumberOf(ClientHash(client.client_id)), group))
+      return std::move(is_taken)(true);
+    clients_.JoinGroup(clients_.Touch(client, context_.NowMs()), group);
+    std::move(is_taken)(false);
   });
 }
 

@@ -90,6 +90,7 @@ class ShardImpl final : public Shard, private log::StateMachine {
   void Subscribe(ClientRef client, std::string group, std::vector<std::string> topics, DoneStatus done) override;
   void ClientLooksFor(const ClientRef& client, const std::string& topic) override;
   void TouchClient(const ClientRef& client, const std::string& group) override;
+  void ClaimClientId(const ClientRef& client, const std::string& group, Done<bool> is_taken) override;
   void ClientStream(const ClientRef& client, int delta) override;
   void ClientTerminated(const std::string& client_id, const std::string& group) override;
   void ResolveTopic(std::string topic, Done<index::TopicDefinition> done) override;

@@ -82,6 +82,8 @@ void FillConsumer(const index::GroupDefinition& group, const SettingsOptions& op
   // The official protocol has no such field. Our C++ client needs it for its keys in the ledger.
   constexpr int kIsBroadcast = 1000;
   if (group.mode == index::ConsumeMode::kBroadcast) subscription->GetReflection()->MutableUnknownFields(subscription)->AddVarint(kIsBroadcast, 1);
+  constexpr int kTakesUnseen = 1000;  // it may hand messages back without using up an attempt
+  if (settings->user_agent().version().starts_with("fulmar-")) policy->GetReflection()->MutableUnknownFields(policy)->AddVarint(kTakesUnseen, 1);
   subscription->set_receive_batch_size(options.receive_batch_size);
   *subscription->mutable_long_polling_timeout() = ToProto(options.long_polling_timeout);
 }

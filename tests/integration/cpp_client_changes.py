@@ -1,5 +1,7 @@
 """What a program changes or asks while its C++ client runs, and compressed bodies."""
 
+import functools
+import signal
 import time
 
 from cpp_client import (
@@ -16,7 +18,7 @@ from cpp_client import (
     stored,
 )
 from cpp_client_streams import total
-from harness import case, check, same, until
+from harness import case, check, free_address, same, until
 from replicas import Cluster
 
 
@@ -140,6 +142,101 @@ def _(context):
         expiry_in_the_prefetch(Cluster(context, brokers=1).registry, agent, own_ttl=False)
 
 
+@on_both_protocols("a message whose time to live was raised in the prefetch loses no attempt")
+def _(context, agent):
+    server, ttl_seconds = context.server(), 5
+    server.ctl("topic", "create", "t", "--message-ttl", f"{ttl_seconds}s")
+    server.ctl("group", "create", "g", "--max-attempts", 1)
+    stored(Producer(agent, server.endpoint), [message("t", i) for i in range(10)])
+    expiry = time.monotonic() + ttl_seconds
+    consumer = PushConsumer(agent, server.endpoint, "g", {"t": "*"}, hold=True, threads=1)
+    delivered(consumer, 1)
+    time.sleep(max(0, expiry - time.monotonic()))
+
+    server.ctl("topic", "update", "t", "--message-ttl", "1h")
+    consumer.release()
+
+    same([got.attempt for got in delivered(consumer, 10)], [1] * 10, "attempts")
+
+
+@case("C++ client: without streams, a new filter costs the prefetched messages no attempt", gate=True)
+def _(context):
+    server = context.server()
+    server.ctl("group", "create", "g", "--max-attempts", 1)
+    with agent_of(context, streams=False) as agent:
+        sent = [message("t", f"{group}{step}", message_group=group, tag="a") for step in "01" for group in "wxyz"]
+        stored(Producer(agent, server.endpoint, timeout_ms=SECONDS * 1000), sent)
+        consumer = PushConsumer(agent, server.endpoint, "g", {"t": "a"}, hold=True, threads=1)
+        delivered(consumer, 1)
+
+        call(consumer, "subscribe", subscriptions={"t": "a || b"})
+        consumer.release()
+
+        same([got.attempt for got in delivered(consumer, 8)], [1] * 8, "attempts")
+
+
+@on_both_protocols("a simple consumer misses nothing that its new filter takes, and that costs no attempt")
+def _(context, agent):
+    server = context.server()
+    producer = Producer(agent, server.endpoint)
+    simple = SimpleConsumer(agent, server.endpoint, "g", {"t": "a"}, await_ms=30_000)
+    other = PushConsumer(agent, server.endpoint, "g", {"t": "b"})
+    stored(producer, [message("t", "a", tag="a")])
+
+    call(simple, "subscribe", subscriptions={"t": "a || c"})
+
+    for tag in "cb":
+        stored(producer, [message("t", tag, tag=tag) for _ in range(8)])
+    delivered(other, 8)
+    got = []
+    while len(got) < 9 and (more := simple.receive()):
+        got += more
+    same(bodies(got), ["a"] + ["c"] * 8)
+    same({one.attempt for one in got}, {1}, "attempts")
+
+
+@on_both_protocols("one filter too many is refused, and the consumer goes on with the one before")
+def _(context, agent):
+    server = context.server()
+    push = PushConsumer(agent, server.endpoint, "push", {"t": "k || 0"})
+    simple = SimpleConsumer(agent, server.endpoint, "simple", {"t": "k || 0"}, await_ms=30_000)
+    for consumer in (push, simple):
+        for number in range(1, 32):
+            call(consumer, "subscribe", subscriptions={"t": f"k || {number}"})
+
+        change = functools.partial(call, consumer, "subscribe", subscriptions={"t": "k || 32"})
+        fails(change, "the subscription is not changed")
+
+    stored(Producer(agent, server.endpoint), [message("t", "old", tag="31")])
+    same(bodies(delivered(push, 1)), ["old"])
+    same(bodies(simple.receive()), ["old"])
+
+
+@case("C++ client: consumers say that a shard is away, and what that means for a change of their filter")
+def _(context):
+    cluster = Cluster(context, brokers=1)
+    second, endpoint = cluster.broker(free_address(), "--broker.shard=shard-1"), cluster.registry.endpoint
+    second.start()
+    until(lambda: sum(one["serving"] for one in cluster.registry.cluster()["shards"]) == 2, SECONDS, "both serve")
+    cluster.ctl("topic", "create", "t")
+    with agent_of(context) as agent:
+        push = PushConsumer(agent, endpoint, "g", {"t": "a"})
+
+        second.stop(signal.SIGKILL)
+
+        until(lambda: "it has no leader; see" in call(push, "status")["status"], SECONDS, "the status says it")
+        for consumer in (push, SimpleConsumer(agent, endpoint, "h", {"t": "a"}, await_ms=1000)):
+            change = functools.partial(call, consumer, "subscribe", subscriptions={"t": "b"})
+            fails(change, "the subscription is changed, but shard 'shard-1'")
+        second.start()
+        until(lambda: call(push, "status")["status"] == "", SECONDS, "it is ready again")
+
+        for broker in (second, *cluster.brokers):
+            broker.stop(signal.SIGKILL)
+        fails(lambda: call(push, "subscribe", subscriptions={"t": "c"}), "the subscription is not changed")
+        check(call(push, "status")["status"], "it is ready without any shard")
+
+
 @case("C++ client: a consumer keeps its filter through a long pause")
 def _(context):
     server = context.server()
@@ -197,10 +294,10 @@ def _(context):
         same(len(staying.deliveries()), 5)
 
 
-@case("C++ client: closing a consumer takes nothing from a member with its client id in another process")
-def _(context):
+@on_both_protocols("closing a consumer takes nothing from a member with its client id in another process")
+def _(context, agent):
     server = context.server()
-    with agent_of(context) as agent, agent_of(context) as elsewhere:
+    with agent_of(context) as elsewhere:
         stored(Producer(agent, server.endpoint), [message("t", i) for i in range(5)])
         staying = PushConsumer(agent, server.endpoint, "g", {"t": "*"}, hold=True, client_id="shared")
         delivered(staying, 5)
@@ -212,6 +309,18 @@ def _(context):
         staying.release()
         until(lambda: total(server, "group", "g", "lag") == 0, SECONDS, "all are acknowledged")
         same(len(staying.deliveries()), 5)
+
+
+@case("C++ client: a member that is killed frees its messages, although another one with its client id stays")
+def _(context):
+    server = context.server()
+    with agent_of(context, streams=False) as agent:
+        stored(Producer(agent, server.endpoint), [message("t", i) for i in range(5)])
+        PushConsumer(agent, server.endpoint, "g", {"u": "*"}, client_id="shared")
+        with agent_of(context, streams=False) as elsewhere:
+            delivered(PushConsumer(elsewhere, server.endpoint, "g", {"t": "*"}, hold=True, client_id="shared"), 5)
+
+        delivered(PushConsumer(agent, server.endpoint, "g", {"t": "*"}), 5)
 
 
 @on_both_protocols("compressed bodies take less room, and arrive as they were sent", gate=True)

@@ -200,7 +200,7 @@ def _(context):
     check(requests(server, "Publish") < count / 4, requests(server, "Publish"), "batches")
 
 
-def no_late_copy(context, entry, broker, streams):
+def no_late_copy(context, entry, broker, streams, meanwhile=lambda: None):
     line = StallingLine(port_of(free_address()), port_of(entry.endpoint), 10**9)
     entry.ctl("topic", "create", "t", "--type=fifo")
     with contextlib.closing(line), agent_of(context, streams=streams) as agent:
@@ -208,6 +208,7 @@ def no_late_copy(context, entry, broker, streams):
         line.stalls_at = b"the old state"
         for body in ("first", "the old state", "the new state"):
             stored(producer, [message("t", body, message_group="g")])
+        meanwhile()
         rpc = "Publish" if streams else "SendMessage"
         before = requests(broker, rpc)
 
@@ -229,6 +230,37 @@ for way, with_streams in (("over streams", True), ("by official calls", False)):
     def _(context, streams=with_streams):
         cluster = Cluster(context, brokers=1)
         no_late_copy(context, cluster.registry, cluster.brokers[0], streams)
+
+
+@case("C++ client: a send that was given up is not stored by a later leader, which has never heard of its producer")
+def _(context):
+    cluster = Cluster(context, brokers=1)
+    broker = cluster.brokers[0]
+
+    def restart():
+        broker.stop(signal.SIGKILL)
+        broker.start()
+        until(lambda: cluster.registry.cluster()["shards"][0]["serving"], SECONDS, "the registry knows the leader")
+
+    no_late_copy(context, cluster.registry, broker, streams=False, meanwhile=restart)
+
+
+@case("C++ client: a send that has failed is not stored after those of the next producer with its client id")
+def _(context):
+    server = context.server()
+    line = StallingLine(port_of(free_address()), port_of(server.endpoint), 10**9)
+    with contextlib.closing(line), agent_of(context, client_id="me") as agent:
+        first = Producer(agent, line.endpoint, timeout_ms=3000)
+        stored(first, [message("t", "first", message_group="g")])
+        line.stalls_at = b"the old state"
+        check("error" in send_all(first, [message("t", "the old state", message_group="g")])[0], "it was stored")
+        stored(Producer(agent, server.endpoint), [message("t", "the new state", message_group="g")])
+        before = requests(server, "Publish")
+
+        line.late()
+
+        until(lambda: requests(server, "Publish") > before, SECONDS, "the shard has answered the late request")
+    same(total(server, "topic", "t", "messages"), 2, "stored messages")
 
 
 @case("C++ client: ordered sends to a full topic that slows them down name the topic, and none is in doubt")

@@ -51,6 +51,11 @@ struct NewMessage {
   uint64_t group_hash = 0;  // MessageGroupHash() of its message group; FIFO messages need one
   int32_t queue = 0;        // of a copy without a message group; the shard sets it for all others
 };
+// As fulmar.stream.v1.Fence.
+struct SendFence {
+  uint64_t producer = 0, generation = 0;
+  std::optional<uint64_t> epoch = std::nullopt;
+};
 struct SendCommand {
   ClientRef client;
   std::string topic;
@@ -67,6 +72,7 @@ struct SendCommand {
   // Of a stream: the log takes all messages or none, and none unless it has taken the stream's earlier sends.
   std::shared_ptr<SendChain> chain = nullptr;
   uint64_t number_in_chain = 0;
+  std::optional<SendFence> fence = std::nullopt;
 };
 struct SendOutcome {
   absl::Status status;
@@ -129,6 +135,7 @@ struct ChangeInvisibleCommand {
   // back because it failed, and the retry policy of the group says when it comes again.
   absl::Duration invisible_duration;
   bool has_failed = false;  // the client never asks for more time (POP), so the message waits for its retry
+  bool is_unseen = false;   // the client has not begun to process it: it comes again at once, and this attempt does not count
 };
 struct DeadLetterCommand { ClientRef client; std::string topic, group, receipt_handle, message_id; int32_t delivery_attempt = 0; };
 
@@ -306,6 +313,8 @@ class Shard : public log::ReplicaControl, public GroupCalls, public DeadLetterCa
 
   // Client life. Touch: any call with this id. A client with open streams is alive; without, for 25 s (90 s) after its last call.
   virtual void TouchClient(const ClientRef& client, const std::string& group) = 0;
+  // As TouchClient(), unless a member of the group has this id already. That is the answer. The clients of a broadcast group may share an id.
+  virtual void ClaimClientId(const ClientRef& /*client*/, const std::string& /*group*/, Done<bool> is_taken) { std::move(is_taken)(false); }
   virtual void ClientStream(const ClientRef& client, int delta /* +1 opened, -1 ended */) = 0;
   // It leaves this group, or stops producing if the group is empty. Other users of the same client id go on.
   virtual void ClientTerminated(const std::string& client_id, const std::string& group) = 0;

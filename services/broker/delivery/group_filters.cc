@@ -39,6 +39,9 @@ void WarnOfOtherFilter(Subscription& subscription, const Filter& filter, std::st
   }
 }
 
+// A member that takes so much takes everything. Its streams and its official calls then count as one filter.
+constexpr uint64_t kBeyondAnyMessage = 128 << 20;
+
 absl::Status RefuseFilter(const Subscription& subscription, std::string_view client_id) {
   const absl::Status why = errors::TooManyRequests(
       absl::StrCat("the members of group '", subscription.group_name(), "' already have ", Takers::kMaxTakers,
@@ -83,7 +86,7 @@ absl::StatusOr<uint64_t> GroupFilters::Ask(Subscription& subscription, const Wai
   Takers::Member member{.client = receive.client};
   if (command.stream != 0) member = {MemberKind::kStream, ClientHash(command.client.client_id), command.stream};
   return Add(subscription, {.filter = command.filter,
-                            .max_bytes = command.max_bytes,
+                            .max_bytes = command.max_bytes < kBeyondAnyMessage ? command.max_bytes : 0,
                             .member = member,
                             .client_id = command.client.client_id,
                             .until_ms = receive.deadline_ms + MemoryMs()});

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "services/broker/edge/fence_wire.h"
 #include "services/broker/api/delivered_handle.h"
 #include "services/broker/edge/client_of.h"
 #include "services/broker/edge/packed_bodies.h"
@@ -144,8 +145,8 @@ void DataPlane::Send(const v2edge::CallInfo& call, common::SharedBytes request, 
   absl::StatusOr<SendCommand> command = ToSendCommand(send_request_, call, options_.limits, digester_, clock_.Now(), source);
   if (!command.ok()) return std::move(reply)(wire::EncodeStatus(command.status()));
   if (command->messages.front().group_hash != 0) {
-    const absl::Status passed = fences_->Pass(*command, FenceIn(source.bytes.view()));
-    if (!passed.ok()) return std::move(reply)(wire::EncodeStatus(passed));
+    const absl::Status read = ReadFence(FenceIn(source.bytes.view()), *command);
+    if (!read.ok()) return std::move(reply)(wire::EncodeStatus(read));
   }
   command->remaining = call.remaining;
   sends_.Send(*std::move(command), [this, reply = std::move(reply)](absl::StatusOr<std::vector<SendOutcome>> outcome) mutable {

@@ -14,7 +14,6 @@
 #include "absl/time/time.h"
 #include "services/broker/edge/delivery_writer.h"
 #include "services/broker/edge/message_convert.h"
-#include "services/broker/edge/send_fences.h"
 #include "services/broker/edge/send_rounds.h"
 #include "services/broker/edge/stream_ends.h"
 #include "services/broker/filter/filter_cache.h"
@@ -90,8 +89,6 @@ class DataPlane {
 
   // The one place where this server's filters are compiled. Any thread.
   FilterCache& filters() { return filters_; }
-  // Streams share them, because a producer may repeat a send in either way.
-  const std::shared_ptr<SendFences>& fences() { return fences_; }
 
  private:
   struct OpenReceive;
@@ -115,7 +112,6 @@ class DataPlane {
   BodyDigester digester_;
   SendRounds sends_{shard_, loop_};
   FilterCache filters_;
-  const std::shared_ptr<SendFences> fences_ = std::make_shared<SendFences>();
   wire::SendRequest send_request_;  // keeps its capacity
   wire::AckRequest ack_request_;    // the same
   std::vector<size_t> record_bytes_;  // the same

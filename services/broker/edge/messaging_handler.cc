@@ -94,6 +94,15 @@ std::vector<common::OutBytes> ToParts(const absl::StatusOr<PullOutcome>& outcome
   return parts;
 }
 
+// A flag that our C++ client adds to requests of the official protocol. In a heartbeat, it asks whether another member has the client's id, and the response
+// has it if one does. In ChangeInvisibleDuration, it says that nobody has seen the message.
+constexpr int kFlagField = 1000;
+
+bool HasFlag(const google::protobuf::Message& request) {
+  const google::protobuf::UnknownFieldSet& additions = request.GetReflection()->GetUnknownFields(request);
+  return !additions.empty() && additions.field(0).number() == kFlagField;
+}
+
 }  // namespace
 
 MessagingHandler::MessagingHandler(MessagingOptions options, Shard& shard, registry::RouteSource* routes, common::GrpcServer& server, common::Clock& clock,
@@ -165,7 +174,14 @@ void MessagingHandler::Heartbeat(common::UnaryCall* unary, const pb::HeartbeatRe
     status = errors::UnrecognizedClientType("lite consumers are not supported");
   else if (!group.empty()) status = index::CheckGroupName(group);
   if (status.ok() && !group.empty()) status = call.caller.CheckGroup(group);
-  if (status.ok() && !call.client_id.empty()) shard_.TouchClient(ClientOf(call), group);
+  if (!status.ok() || call.client_id.empty()) return reply.End(status);
+  if (HasFlag(*request)) {
+    return shard_.ClaimClientId(ClientOf(call), group, [reply](absl::StatusOr<bool> is_taken) {
+      if (is_taken.value_or(false)) reply->GetReflection()->MutableUnknownFields(&*reply)->AddVarint(kFlagField, 1);
+      reply.EndOnLoop(is_taken.status());
+    });
+  }
+  shard_.TouchClient(ClientOf(call), group);
   return reply.End(status);
 }
 
@@ -193,7 +209,8 @@ void MessagingHandler::ChangeInvisibleDuration(common::UnaryCall* unary, const p
                                  .group = WholeName(request->group(), call),
                                  .receipt_handle = request->receipt_handle(),
                                  .message_id = request->message_id(),
-                                 .invisible_duration = v2edge::FromProto(request->invisible_duration())};
+                                 .invisible_duration = v2edge::FromProto(request->invisible_duration()),
+                                 .is_unseen = HasFlag(*request)};
   reply->set_receipt_handle(request->receipt_handle());
   if (const absl::Status status = CheckConsumer(call, command.topic, command.group); !status.ok()) return reply.End(status);
   shard_.ChangeInvisible(std::move(command), [reply](absl::StatusOr<std::string> handle) {

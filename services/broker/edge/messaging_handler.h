@@ -51,7 +51,6 @@ class MessagingHandler final : public v2edge::MessagingService, private v2edge::
 
   v2edge::TelemetryHandler& telemetry() { return telemetry_; }
   FilterCache& filters() { return data_plane_.filters(); }
-  const std::shared_ptr<SendFences>& fences() { return data_plane_.fences(); }
   // Asks clients by their telemetry streams. The shard has it already; for whoever puts something in front of it.
   broker::AskProducer Asker();
 

@@ -2,12 +2,31 @@
 
 #include <algorithm>
 
+#include "absl/container/flat_hash_set.h"
+
 namespace fulmar::broker {
 namespace {
 
 constexpr size_t kMostAddresses = 16;
 // Our addition to a QueryAssignmentResponse: the topic's time to live in milliseconds. With it, the C++ client drops what expires in its prefetch.
 constexpr int kMessageTtlField = 1000;
+// And to both responses: the name of each shard that has the topic and is left out, because it is away. The client cannot tell such a shard its filter.
+constexpr int kAwayShardField = 1001;
+
+void AddAwayShards(const index::TopicDefinition& topic, const absl::flat_hash_set<std::string>& named, google::protobuf::Message* response) {
+  for (const std::string& shard : index::HoldersOf(topic))
+    if (!named.contains(shard)) response->GetReflection()->MutableUnknownFields(response)->AddLengthDelimited(kAwayShardField, shard);
+}
+
+std::vector<std::string> AwayShardsIn(const google::protobuf::Message& response) {
+  std::vector<std::string> shards;
+  const google::protobuf::UnknownFieldSet& additions = response.GetReflection()->GetUnknownFields(response);
+  for (int i = 0; i < additions.field_count(); ++i) {
+    const google::protobuf::UnknownField& field = additions.field(i);
+    if (field.number() == kAwayShardField && field.type() == google::protobuf::UnknownField::TYPE_LENGTH_DELIMITED) shards.emplace_back(field.length_delimited());
+  }
+  return shards;
+}
 
 std::vector<pb::MessageType> TypesOf(index::TopicType type) {
   if (type == index::TopicType::kMixed) return {pb::NORMAL, pb::FIFO, pb::DELAY, pb::TRANSACTION};
@@ -59,6 +78,9 @@ pb::Endpoints ToProto(const std::vector<registry::Endpoint>& endpoints) {
 // the next, a message would wait for several empty polls at another broker. Not where there are message groups: clients choose the queue of a group by its
 // place, which must not change between two versions.
 void FillRoute(const registry::Route& route, const pb::Resource& topic, pb::QueryRouteResponse* response) {
+  absl::flat_hash_set<std::string> named;
+  for (const registry::RouteBroker& broker : route.brokers) named.insert(broker.name);
+  AddAwayShards(route.topic, named, response);
   const auto fill = [&](const registry::RouteBroker& broker, int32_t id) { FillQueue(broker, id, route.topic.type, topic, response->add_message_queues()); };
   if (index::HasMessageGroups(route.topic.type)) {
     for (const registry::RouteBroker& broker : route.brokers)
@@ -74,6 +96,9 @@ void FillRoute(const registry::Route& route, const pb::Resource& topic, pb::Quer
 }
 
 void FillAssignment(const registry::Assignment& assignment, const pb::Resource& topic, pb::QueryAssignmentResponse* response) {
+  absl::flat_hash_set<std::string> named;
+  for (const registry::AssignedQueue& queue : assignment.queues) named.insert(queue.broker.name);
+  AddAwayShards(assignment.topic, named, response);
   for (const registry::AssignedQueue& queue : assignment.queues)
     FillQueue(queue.broker, queue.queue, assignment.topic.type, topic, response->add_assignments()->mutable_message_queue());
   if (const int64_t ttl_ms = absl::ToInt64Milliseconds(assignment.topic.message_ttl); ttl_ms > 0)
@@ -83,6 +108,7 @@ void FillAssignment(const registry::Assignment& assignment, const pb::Resource& 
 registry::Route RouteFrom(const pb::QueryRouteResponse& response, const std::string& topic) {
   registry::Route route;
   route.topic.name = topic;
+  route.topic.shards = AwayShardsIn(response);  // to be passed on
   for (const pb::MessageQueue& queue : response.message_queues()) {
     route.topic.type = TypeFrom(queue);
     auto broker = std::find_if(route.brokers.begin(), route.brokers.end(), [&queue](const registry::RouteBroker& known) { return known.name == queue.broker().name(); });
@@ -95,6 +121,7 @@ registry::Route RouteFrom(const pb::QueryRouteResponse& response, const std::str
 registry::Assignment AssignmentFrom(const pb::QueryAssignmentResponse& response, const std::string& topic) {
   registry::Assignment assignment;
   assignment.topic.name = topic;
+  assignment.topic.shards = AwayShardsIn(response);  // to be passed on
   const google::protobuf::UnknownFieldSet& additions = response.GetReflection()->GetUnknownFields(response);
   for (int i = 0; i < additions.field_count(); ++i) {
     const google::protobuf::UnknownField& field = additions.field(i);

@@ -182,6 +182,10 @@ void Sender::SendTo(Topic& topic, SendCommand&& command, Done<std::vector<SendOu
     context_.observer().OnSendRefused(command.messages.size());
     return std::move(done)(std::move(elsewhere));
   }
+  if (command.fence) {
+    const uint64_t place = ClientHash(context_.options.name) ^ (static_cast<uint64_t>(context_.term.value) << 40) ^ topic.definition.version;
+    if (absl::Status late = fences_.Pass(command, *command.fence, place); !late.ok()) return std::move(done)(std::move(late));
+  }
   if (absl::Status keyed = CheckKeys(topic.definition, command); !keyed.ok()) {
     context_.observer().OnSendRefused(command.messages.size());
     return std::move(done)(std::move(keyed));

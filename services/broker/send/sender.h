@@ -13,6 +13,7 @@
 #include "services/broker/retention/capacity.h"
 #include "services/broker/base/client_table.h"
 #include "services/broker/send/dedup.h"
+#include "services/broker/send/send_fences.h"
 #include "services/broker/held/producers.h"
 #include "services/broker/base/shard_context.h"
 #include "services/broker/state/held_records.h"
@@ -67,6 +68,7 @@ class Sender {
   Producers& producers_;
   Dedup& dedup_;
   Capacity& capacity_;
+  SendFences fences_;
 };
 
 }  // namespace fulmar::broker

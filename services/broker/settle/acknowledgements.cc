@@ -141,6 +141,12 @@ absl::Status Acknowledgements::AckOne(const Target& target) {
   return absl::OkStatus();
 }
 
+// Without a flight, an earlier leader has delivered it and has not noted that, so nothing has counted.
+void Acknowledgements::ReturnUnseen(const Target& target) {
+  const Flight* const flight = target.queue->progress.Find(target.handle.offset);
+  if (flight != nullptr) target.queue->progress.Return(target.handle.offset, flight->serial, context_.NowMs());
+}
+
 std::vector<absl::Status> Acknowledgements::AckAll(const AckCommand& command, Subscription*& acknowledged_in) {
   std::vector<absl::Status> statuses(command.entries.size());
   QueueChanges::Batch changed(changes_);
@@ -193,6 +199,12 @@ void Acknowledgements::ChangeInvisible(const ChangeInvisibleCommand& command, Do
   ReceiptHandle handle = target->handle;
   // On its way to the dead letters: given back now, it would be there and here.
   if (dead_letters_.Moving(queue, handle.offset)) return std::move(done)(RefuseState(GroupQueue::Handle::kStale));
+  if (command.is_unseen) {
+    ReturnUnseen(*target);
+    changes_.Changed(queue);
+    context_.trace.Add(TraceKind::kReturned, queue.queue.id, handle.offset, handle.attempt, command.group, command.client.client_id);
+    return std::move(done)(command.receipt_handle);
+  }
   const absl::StatusOr<absl::Duration> invisible =
       InvisibleFor(command.invisible_duration, queue.progress.Find(handle.offset), queue.subscription.group->definition.retry, context_.options);
   if (!invisible.ok()) return std::move(done)(invisible.status());

@@ -52,6 +52,8 @@ class Acknowledgements {
   absl::StatusOr<Target> Resolve(std::string_view text, std::string_view group, std::string_view topic, HandleBytes& scratch, LastResolved* last = nullptr);
   std::vector<absl::Status> AckAll(const AckCommand& command, Subscription*& acknowledged_in);
   absl::Status AckOne(const Target& target);
+  // Of a current handle.
+  void ReturnUnseen(const Target& target);
   // The two steps of Resolve(): once for a handle, and once for each of its messages. `verify` checks the tag.
   absl::StatusOr<Subscription*> SubscriptionOf(const ReceiptHandle& handle, uint8_t key_id, std::string_view group, std::string_view topic,
                                                absl::FunctionRef<bool(const HandleKey& key, std::string_view topic)> verify);

@@ -47,7 +47,8 @@ void ForEachInRanges(const BatchHandle& batch, const std::vector<BatchRange>& ra
 
 TraceKind TraceKindOf(SettleCommand::Action action) {
   if (action == SettleCommand::Action::kDone) return TraceKind::kAcknowledged;
-  return action == SettleCommand::Action::kReturn ? TraceKind::kReturned : TraceKind::kRescheduled;
+  const bool returns = action == SettleCommand::Action::kReturn || action == SettleCommand::Action::kUnseen;
+  return returns ? TraceKind::kReturned : TraceKind::kRescheduled;
 }
 
 }  // namespace
@@ -151,6 +152,8 @@ bool Acknowledgements::SettleOne(const SettleCommand& command, const Target& tar
     const Flight* const flight = queue.progress.Find(handle.offset);
     if (flight == nullptr || flight->batch != DeliveredBatches::OfStream(command.stream.id)) return false;
     if (!queue.progress.Return(handle.offset, handle.serial, settlement.now_ms)) return false;
+  } else if (command.action == Action::kUnseen) {
+    ReturnUnseen(target);
   } else {
     const absl::Status postponed = Postpone(command, target, settlement);
     settlement.status.Update(postponed);

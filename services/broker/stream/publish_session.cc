@@ -7,6 +7,7 @@
 #include <utility>
 #include <vector>
 
+#include "services/broker/edge/fence_wire.h"
 #include "services/broker/stream/stream_edge.h"
 #include "services/broker/stream/stream_wire.h"
 #include "services/common/base/status.h"
@@ -85,8 +86,7 @@ class PublishSession final : public StreamSession {
     FULMAR_ASSIGN_OR_RETURN(const PublishHead head, ReadPublishHead(request.view(), topic_));
     absl::StatusOr<SendCommand> command = ToCommand(head, request);
     if (!command.ok()) return ErrorOfBatch(head.sequence, command.status());
-    if (const absl::Status passed = edge_.fences->Pass(*command, head.fence); !passed.ok())
-      return ErrorOfBatch(head.sequence, passed);
+    if (const absl::Status read = ReadFence(head.fence, *command); !read.ok()) return ErrorOfBatch(head.sequence, read);
     if (head.timeout_ms > 0) command->remaining = absl::Milliseconds(head.timeout_ms);
     const uint64_t number = answered_ + pending_.size();
     const size_t bytes = request.size() + command->messages.size() * kAroundMessageBytes;

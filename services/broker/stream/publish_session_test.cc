@@ -167,20 +167,27 @@ TEST_F(PublishSessionTest, ABatchOfAnEarlierGenerationIsRefusedAlsoAfterItsSucce
   EXPECT_THAT(world.Drain("t", "g"), ElementsAre("g-1", "g-2", "g-3", "g-of another producer", "g-without a fence"));
 }
 
-TEST(SendFencesTest, ItForgetsTheProducersThatWereSilentLongest) {
-  SendFences fences(/*remembered=*/10);
-  const auto passes = [&](uint64_t producer, uint64_t generation) {
-    spb::Fence fence;
-    fence.set_producer(producer);
-    fence.set_generation(generation);
-    return fences.Pass(ShardWorld::MakeSend("t", {"a"}, ""), fence.SerializeAsString()).ok();
+TEST_F(PublishSessionTest, ANewLeaderRefusesABatchWithTheEpochOfAnEarlierOne) {
+  world.Serve();
+  // Returns the epoch that a refusal names.
+  const auto send = [&](const std::string& body, const std::string& epoch) {
+    spb::PublishRequest request = BatchOf(1, {body});
+    MergeText("fence {producer: 7 epoch: " + epoch + "}", &request);
+    TestPublisher& stream = world.Publisher();
+    stream.Send(request);
+    stream.CloseRequests();
+    world.Pass();
+    const std::string refusal(stream.end.value().message());
+    return refusal.substr(refusal.rfind(' ') + 1);
   };
+  const std::string first = send("g-without an epoch", "0");
+  EXPECT_EQ(send("g-1", first), "");
+  world.Restart(&ShardWorld::Kill);
 
-  for (uint64_t producer = 2; producer < 100; ++producer) ASSERT_TRUE(passes(producer, 1) && passes(1, 1));
+  const std::string second = send("g-late", first);
 
-  EXPECT_FALSE(passes(1, 0));
-  EXPECT_FALSE(passes(95, 0));
-  EXPECT_TRUE(passes(2, 0));
+  EXPECT_EQ(send("g-2", second), "");
+  EXPECT_THAT(world.Drain("t", "g"), ElementsAre("g-1", "g-2"));
 }
 
 TEST_F(PublishSessionTest, AServerThatStopsAnswersAllThatItStores) {

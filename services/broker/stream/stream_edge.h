@@ -11,7 +11,6 @@
 #include "absl/strings/str_cat.h"
 #include "services/broker/api/shard.h"
 #include "services/broker/edge/message_convert.h"
-#include "services/broker/edge/send_fences.h"
 #include "services/broker/filter/filter_cache.h"
 #include "services/broker/stream/stream_session.h"
 #include "services/common/base/errors.h"
@@ -32,7 +31,6 @@ struct StreamEdge {
   const MessageLimits limits = {};
   // Of the batches of all streams. Above it, each stream sends one batch at a time.
   const size_t max_unanswered_bytes = 32 << 20;
-  const std::shared_ptr<SendFences> fences = std::make_shared<SendFences>();
 
   size_t unanswered_bytes = 0;
   uint64_t last_stream = 0;

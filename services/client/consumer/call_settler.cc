@@ -11,7 +11,7 @@ Duration RetryDelay(const Settings& settings, int attempt) {
 }
 
 void CallSettler::Settle(const DeliveryPtr& delivery, const Delivery::Finished& finished) {
-  for (const auto& [outcome, ranges] : finished.outcomes) {
+  const auto settle = [&](const Ranges& ranges, std::optional<Outcome> outcome) {
     for (const IndexRange& range : ranges) {
       for (size_t i = range.first; i < range.first + range.count; ++i) {
         Entry entry{{delivery, &(*delivery)[i]}, finished.bytes / finished.messages};
@@ -20,14 +20,18 @@ void CallSettler::Settle(const DeliveryPtr& delivery, const Delivery::Finished& 
         outcome == Outcome::kAck ? acks_.push_back(std::move(entry)) : HandBack(entry, outcome);
       }
     }
-  }
+  };
+  for (const auto& [outcome, ranges] : finished.outcomes) settle(ranges, outcome);
+  settle(finished.unheard, std::nullopt);
   if (!is_acking_) SendAcks();
 }
 
-void CallSettler::HandBack(const Entry& entry, Outcome outcome) {
+void CallSettler::HandBack(const Entry& entry, std::optional<Outcome> outcome) {
   const auto hand_back = [this, message = entry.message, outcome](const Place& at, const DoneStatus& done) {
     if (outcome == Outcome::kDeadLetter) return session_.control().DeadLetter(at, *message, done);
-    session_.control().ChangeInvisible(at, *message, RetryDelay(session_.presence().settings(), message->attempt),
+    const Duration delay = RetryDelay(session_.presence().settings(), message->attempt);
+    if (!outcome) return session_.control().ReturnUnseen(at, *message, delay, done);
+    session_.control().ChangeInvisible(at, *message, delay,
                                        [done](const Result<std::string>& handle) { done(handle.status()); });
   };
   Insist(hand_back, [this, entry](const Status&) { Release({entry}); });

@@ -4,6 +4,7 @@
 #include <cstddef>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <utility>
 #include <vector>
 
@@ -30,7 +31,8 @@ class CallSettler {
     size_t bytes;
   };
 
-  void HandBack(const Entry& entry, Outcome outcome);
+  // No outcome: the listener has not got it.
+  void HandBack(const Entry& entry, std::optional<Outcome> outcome);
   void SendAcks();
   void Insist(const Session::Attempt& attempt, const DoneStatus& done);
   void Release(const std::vector<Entry>& entries);

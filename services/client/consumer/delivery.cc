@@ -54,7 +54,7 @@ Delivery::Finished Delivery::Collect() {
   for (uint32_t i = 0; i < size(); ++i) {
     Mark& mark = marks_[i];
     if (!mark.is_finished.load(std::memory_order_acquire) || std::exchange(mark.is_collected, true)) continue;
-    if (mark.outcome) AddIndex(i, finished.outcomes[*mark.outcome]);
+    if (mark.outcome) AddIndex(i, mark.is_unheard ? finished.unheard : finished.outcomes[*mark.outcome]);
     const bool is_dropped = !mark.outcome || mark.is_unheard;
     finished.dropped += is_dropped;
     finished.failures += !is_dropped && mark.outcome != Outcome::kAck;

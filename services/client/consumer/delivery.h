@@ -23,6 +23,7 @@ class Delivery {
  public:
   struct Finished {
     std::map<Outcome, Ranges> outcomes{};
+    Ranges unheard{};                  // to be handed back
     size_t messages = 0, bytes = 0;    // also of those without an outcome
     size_t failures = 0, dropped = 0;  // of the listener; that it has not got
   };

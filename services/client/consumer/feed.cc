@@ -52,6 +52,7 @@ void Feed::MoveTo(const std::string& address) {
     for (Tap& tap : taps_) address.empty() || address == tap.from().address ? tap.StopReceiving() : tap.Leave();
     last_beat_ = {};
     if (address.empty()) is_introduced_ = false;
+    if (refuses_filter()) failure_ = {};
   }
   Advance();
 }
@@ -59,9 +60,14 @@ void Feed::MoveTo(const std::string& address) {
 void Feed::SetFilter(const Filter& filter) {
   if (AreSame(filter, filter_)) return;
   filter_ = filter;
+  if (refuses_filter()) failure_ = {};
   is_introduced_ = false;
   env_.session.Cancel(call_);
   Withdraw();
+}
+
+void Feed::SetAway(bool is_away) {
+  if (!std::exchange(is_away_, is_away) && is_away) env_.session.logger().Report("cannot receive", status());
 }
 
 // The messages of official calls wait, since handing them back would cost an attempt. And a call is left to end by
@@ -112,8 +118,9 @@ void Feed::KeepAll() {
 }
 
 Status Feed::status() const {
-  if (from_.address.empty() || is_paused_) return {};
-  const Status why = failure_.ok() ? env_.session.presence().StatusAt(from_.address) : failure_;
+  if ((from_.address.empty() && !is_away_) || is_paused_) return {};
+  Status why = is_away_ ? ShardIsAway() : failure_;
+  if (why.ok()) why = env_.session.presence().StatusAt(from_.address);
   if (why.ok()) return {};
   return {why.code(), "cannot receive topic '" + from_.topic + "' from shard '" + from_.shard + "': " + why.message(),
           why.protocol_code()};
@@ -259,7 +266,8 @@ void Feed::OnBreak(const Tap& tap, const Status& why) {
 }
 
 void Feed::OnFailedStream(const Place& from, const Status& why) {
-  LacksStreams(why) || why.code() == Code::kThrottled ? env_.session.AvoidStreams(from, why) : Rest(from, why);
+  const bool is_busy = why.code() == Code::kThrottled && !IsOneFilterTooMany(why);
+  LacksStreams(why) || is_busy ? env_.session.AvoidStreams(from, why) : Rest(from, why);
 }
 
 void Feed::Rest(const Place& from, const Status& why) {

@@ -41,6 +41,8 @@ class Feed {
   // Receives at this address from now on. Empty: nowhere.
   void MoveTo(const std::string& address);
   void SetFilter(const Filter& filter);
+  // The shard has the topic, but the route has no way to it.
+  void SetAway(bool is_away);
   void SetPaused(bool is_paused);
   void SetTopicTtl(Duration ttl) { topic_ttl_ = ttl; }
   // Receives no more on its present streams, and leaves to the server what the workers have not claimed.
@@ -57,9 +59,10 @@ class Feed {
   Status status() const;
   bool is_idle() const { return held() == 0 && call_ == 0 && taps_.empty() && !is_introducing_; }
   // The shard has confirmed the filter, or the feed is not meant to receive there.
-  bool is_introduced() const { return is_introduced_ || from_.address.empty(); }
-  Status WhyNotIntroduced() const { return FilterNotConfirmed(from_, failure_); }
-  bool has_ever_failed() const { return has_ever_failed_; }
+  bool is_introduced() const { return is_introduced_ || (from_.address.empty() && !is_away_); }
+  Status WhyNotIntroduced() const { return FilterNotConfirmed(from_, is_away_ ? ShardIsAway() : failure_); }
+  bool refuses_filter() const { return IsOneFilterTooMany(failure_); }
+  bool has_ever_failed() const { return has_ever_failed_ || is_away_; }
 
   // From any thread.
   bool is_paused() const { return is_paused_; }
@@ -73,7 +76,7 @@ class Feed {
   // From a worker.
   void Park(Delivery& delivery);
   // One of these two for each delivered message. Without an outcome, the server takes it back when the stream or the
-  // client ends. HandBack() costs it an attempt, and is for one that the listener has not got.
+  // client ends. HandBack() is for one that the listener has not got; older servers count that as an attempt.
   void Finish(Delivery& delivery, size_t index, std::optional<Outcome> outcome);
   void HandBack(Delivery& delivery, size_t index);
   // For a claimed message. Errors: kStale (it is lost), kTimeout.
@@ -125,6 +128,7 @@ class Feed {
   CallId call_ = 0;
   int failures_ = 0;
   Instant wary_until_;
+  bool is_away_ = false;
   bool is_resting_ = false, is_introduced_ = false, is_introducing_ = false, has_ever_failed_ = false;
   Status failure_{Code::kUnavailable, "no answer yet"};  // of the last try to receive
   std::vector<DeliveryPtr> deliveries_;

@@ -11,17 +11,18 @@ namespace {
 
 // With so little work for each message, threads that share a delivery mostly wake and disturb each other.
 constexpr std::chrono::microseconds kQuickListener(3);
-constexpr Duration kBetweenTurnLooks(50);
+constexpr Duration kBetweenTurnLooks(50), kOnItsWay(250);
 
 // A server delivers no expired message. If one seems to have expired well before it arrived, the clocks disagree, or
-// its time has begun anew. It then counts from its arrival.
+// its time has begun anew. It then counts from its arrival. So a message that is handed back by mistake soon gets
+// through.
 bool HasExpired(const ReceivedMessage& message, Duration topic_ttl, Time arrived) {
   const bool has_own = message.ttl && message.dead_letter_of.empty();
   if (!has_own && topic_ttl == Duration(0)) return false;
   const Duration most = topic_ttl == Duration(0) ? kForever : topic_ttl;
   const Duration ttl = has_own ? std::clamp(*message.ttl, Duration(0), most) : most;
   const Time begun = std::min(std::max(message.stored_at, message.deliver_at.value_or(Time())), arrived);
-  const bool is_plausible = begun + ttl + std::chrono::seconds(1) > arrived;
+  const bool is_plausible = begun + ttl + kOnItsWay > arrived;
   return (is_plausible ? begun : arrived) + ttl <= std::chrono::system_clock::now();
 }
 
@@ -148,7 +149,7 @@ ReceivedMessage* Listening::ClaimNext(Job& job, ReceivedMessage& scratch, size_t
 bool Listening::MustDrop(const Job& job, size_t index, const ReceivedMessage& message) const {
   if (job.feed.is_giving_up()) return true;
   if (!job.delivery->is_withdrawn() && !job.delivery->IsLost(index)) return false;
-  // One of an official call is spared if handing it back would make it a dead letter, and it has no order to break.
+  // One of an official call is spared if an older server would make it a dead letter, and it has no order to break.
   return job.delivery->is_encoded() || message.attempt < max_attempts_ || !message.message_group.empty();
 }
 

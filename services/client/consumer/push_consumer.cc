@@ -128,6 +128,7 @@ class PushConsumer::Impl {
   void FollowRoutes() {
     std::map<std::string, Filter> filters;
     std::map<Feed*, std::string> addresses;
+    std::set<Feed*> away;
     for (const auto& [topic, filter] : session_->subscriptions()) {
       filters[topic] = filter;
       if (is_closing_) continue;
@@ -135,6 +136,7 @@ class PushConsumer::Impl {
         Feed& feed = feeds_.try_emplace({topic, shard.name}, env_, Place{topic, shard.name}, filter).first->second;
         feed.SetTopicTtl(shard.message_ttl);
         if (shard.readable) addresses[&feed] = shard.steady_address();
+        if (shard.is_away) away.insert(&feed);
       }
     }
     std::erase_if(paused_, [&](const std::string& topic) { return !filters.contains(topic); });
@@ -142,6 +144,7 @@ class PushConsumer::Impl {
       const auto filter = filters.find(name.first);
       if (paused_.contains(name.first)) feed.SetPaused(true);
       if (filter != filters.end()) feed.SetFilter(filter->second);
+      feed.SetAway(away.contains(&feed));
       feed.MoveTo(addresses[&feed]);
       if (filter == filters.end()) feed.Withdraw();
       if (!paused_.contains(name.first)) feed.SetPaused(false);  // last, or it could receive what is no longer wanted
@@ -155,7 +158,8 @@ class PushConsumer::Impl {
         const auto& [name, feed] = one;
         return !feed.is_introduced() && (waiter.topic ? name.first == *waiter.topic : !feed.has_ever_failed());
       });
-      if (missing != feeds_.end() && Now() < waiter.timer.first) return false;
+      const bool may_come = missing != feeds_.end() && !missing->second.refuses_filter();
+      if (may_come && Now() < waiter.timer.first) return false;
       session_->loop().Cancel(waiter.timer);
       const Status status = missing != feeds_.end() && waiter.topic ? missing->second.WhyNotIntroduced() : Status();
       waiter.done(is_closing_ && waiter.topic ? Closed() : status);
@@ -222,8 +226,7 @@ Result<PushConsumer> PushConsumer::CreateForBatches(ConnectionOptions connection
 }
 
 Status PushConsumer::Subscribe(Subscription subscription) {
-  const Status accepted = impl_->session().Subscribe(subscription);
-  return accepted.ok() ? impl_->AwaitIntroduction(subscription.topic) : accepted;
+  return impl_->session().Subscribe(subscription, [&] { return impl_->AwaitIntroduction(subscription.topic); });
 }
 
 Status PushConsumer::Unsubscribe(const std::string& topic) { return impl_->session().Unsubscribe(topic); }

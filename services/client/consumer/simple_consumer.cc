@@ -26,7 +26,7 @@ class SimpleConsumer::Impl {
     return session_->loop().Wait([this](const DoneStatus& done) {
       std::vector<Fetch> sources = Sources();
       std::erase_if(sources, [this](const Fetch& one) {
-        return one.filter.expression == Filter().expression || !session_->MayStream(one.from);
+        return one.filter.expression == Filter().expression || !session_->CanIntroduce(one.from);
       });
       if (sources.empty()) return done({});
       const auto open = std::make_shared<size_t>(sources.size());
@@ -38,18 +38,23 @@ class SimpleConsumer::Impl {
     });
   }
 
-  // Unlike the start, a change insists on an answer from each shard that has streams.
+  // Unlike the start, a change insists on an answer from each shard that can give one.
   Status ConfirmFilter(const std::string& topic) {
     return session_->loop().Wait([&](const DoneStatus& done) {
       std::vector<Fetch> sources = Sources();
       std::erase_if(sources,
-                    [&](const Fetch& one) { return one.from.topic != topic || !session_->MayStream(one.from); });
-      if (sources.empty()) return done({});
-      const auto open = std::make_shared<size_t>(sources.size());
+                    [&](const Fetch& one) { return one.from.topic != topic || !session_->CanIntroduce(one.from); });
       const auto result = std::make_shared<Status>();
+      for (const Shard& shard : *session_->routes().Find(topic))
+        if (shard.is_away) *result = FilterNotConfirmed({topic, shard.name}, ShardIsAway());
+      if (sources.empty()) return done(*result);
+      const auto open = std::make_shared<size_t>(sources.size());
       for (const Fetch& source : sources) {
-        const auto attempt = [this, source](const Place& at, const DoneStatus& tried) {
-          session_->Introduce(at, source.filter, tried);
+        const auto attempt = [this, source, result](const Place& at, const DoneStatus& tried) {
+          session_->Introduce(at, source.filter, [tried, result](const Status& status) {
+            if (IsOneFilterTooMany(status)) *result = status;
+            tried(IsOneFilterTooMany(status) ? Status() : status);
+          });
         };
         session_->Call(source.from, EndOfAcceptance(session_->options()), attempt, [=](const Status& status) {
           if (!status.ok() && !LacksStreams(status))
@@ -188,8 +193,7 @@ Status SimpleConsumer::DeadLetter(const ReceivedMessage& message) {
 }
 
 Status SimpleConsumer::Subscribe(Subscription subscription) {
-  const Status accepted = impl_->session().Subscribe(subscription);
-  return accepted.ok() ? impl_->ConfirmFilter(subscription.topic) : accepted;
+  return impl_->session().Subscribe(subscription, [&] { return impl_->ConfirmFilter(subscription.topic); });
 }
 
 Status SimpleConsumer::Unsubscribe(const std::string& topic) { return impl_->session().Unsubscribe(topic); }

@@ -38,6 +38,7 @@ void Tap::Settle(const DeliveryPtr& delivery, const Delivery::Finished& finished
       std::find_if(batches_.begin(), batches_.end(), [&](const Batch& one) { return one.delivery == delivery; });
   if (batch == batches_.end()) return;
   for (const auto& [outcome, ranges] : finished.outcomes) Add(*batch, outcome, ranges);
+  if (!finished.unheard.empty()) Add(*batch, Outcome::kRetry, finished.unheard, /*is_unseen=*/true);
   if (delivery->is_collected()) batches_.erase(batch);
   Advance();
 }
@@ -109,10 +110,10 @@ void Tap::Leave() {
   session_.Cancel(call_);
 }
 
-void Tap::Add(Batch& batch, std::optional<Outcome> outcome, Ranges ranges) {
+void Tap::Add(Batch& batch, std::optional<Outcome> outcome, Ranges ranges, bool is_unseen) {
   batch.is_in_window = false;
   if (outcome) open_ += CountOf(ranges);
-  requests_[++last_sequence_].settlement = {batch.handle, outcome, std::move(ranges)};
+  requests_[++last_sequence_].settlement = {batch.handle, outcome, std::move(ranges), is_unseen};
 }
 
 void Tap::Advance() {

@@ -81,7 +81,7 @@ class Tap {
     Instant due{}, written{};
   };
 
-  void Add(Batch& batch, std::optional<Outcome> outcome, Ranges ranges);
+  void Add(Batch& batch, std::optional<Outcome> outcome, Ranges ranges, bool is_unseen = false);
   void Keep(Batch& batch);
   void Confirm(Batch& batch);
   void Doubt();

@@ -24,6 +24,7 @@ class Lane {
 
   const std::string name;  // any thread may read it
   Shard shard;
+  uint64_t epoch = 0;  // for fences, as the shard has last named it
 
   void Add(Track track, SendPtr send);
   // The next batch, which is under way until End(). Empty: nothing waits, or enough is under way.

@@ -12,13 +12,18 @@
 namespace fulmar::client::internal {
 namespace {
 
-// The protocol has no field for it, so a quota says it in its text.
-std::optional<Duration> AdvisedPause(const Status& refusal) {
-  constexpr std::string_view kAdvice = "try again in ";
+// The official protocol has no fields for the details of a refusal, so they are in its text. 0: none is there.
+template <class Number>
+Number NumberAfter(std::string_view words, const Status& refusal) {
   const std::string& text = refusal.message();
-  const size_t at = text.rfind(kAdvice);
-  uint32_t ms = 0;
-  if (at != std::string::npos) std::from_chars(text.data() + at + kAdvice.size(), text.data() + text.size(), ms);
+  const size_t at = text.rfind(words);
+  Number number = 0;
+  if (at != std::string::npos) std::from_chars(text.data() + at + words.size(), text.data() + text.size(), number);
+  return number;
+}
+
+std::optional<Duration> AdvisedPause(const Status& refusal) {
+  const auto ms = NumberAfter<uint32_t>("try again in ", refusal);
   return ms > 0 ? std::optional(Duration(ms)) : std::nullopt;
 }
 
@@ -209,7 +214,7 @@ bool TopicSender::Launch(Lane& lane, Lane::Track track) {
   // The next send of a message group must not leave while the server may still work on this one.
   batch.timeout = std::min(session_.options().request_timeout, track == Lane::kGrouped ? kForever : Until(latest));
   batch.useful_for = std::min(batch.timeout, Until(latest));
-  if (track == Lane::kGrouped) batch.fence = fence_;
+  if (track == Lane::kGrouped) batch.fence = {fence_.producer, fence_.generation, lane.epoch};
   ++session_.statistics().batches;
   Flight begun{lane, track, batch.to, now, fence_.generation, std::move(sends)};
   outlets_.Send(batch, [this, flight = std::move(begun)](auto results) {
@@ -227,15 +232,19 @@ bool TopicSender::KnowsShardOf(const Flight& flight) const {
   });
 }
 
-// A request of a later generation has overtaken it, for another message group. That is no attempt.
-bool TopicSender::IsFencedOut(const Flight& flight, const Status& why) const {
+// The shard has another epoch, or a request of a later generation has overtaken this one, for another message group.
+// Neither counts as an attempt.
+bool TopicSender::TakeRefusalOfFence(const Flight& flight, const Status& why) const {
   constexpr int kPreconditionFailed = 42800;
-  return why.protocol_code() == kPreconditionFailed && flight.generation < fence_.generation;
+  if (why.protocol_code() != kPreconditionFailed) return false;
+  const auto epoch = NumberAfter<uint64_t>("' with epoch ", why);
+  if (epoch != 0) flight.lane.epoch = epoch;
+  return epoch != 0 || flight.generation < fence_.generation;
 }
 
 void TopicSender::Land(const Flight& flight, std::optional<Result<Receipts>> answer) {
   flight.lane.End(flight.track, flight.sends);
-  if (!answer || IsFencedOut(flight, answer->status())) {
+  if (!answer || TakeRefusalOfFence(flight, answer->status())) {
     --session_.statistics().batches;
     for (const SendPtr& send : flight.sends) {
       --send->open_attempts;

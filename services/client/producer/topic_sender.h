@@ -61,7 +61,7 @@ class TopicSender {
   Sends NextBatch(Lane& lane, Lane::Track track, const Place& to);
   bool KnowsShardOf(const Flight& flight) const;
   void Land(const Flight& flight, std::optional<Result<Receipts>> answer);
-  bool IsFencedOut(const Flight& flight, const Status& why) const;
+  bool TakeRefusalOfFence(const Flight& flight, const Status& why) const;
   void Refused(const Flight& flight, const Sends& sends, const Status& why);
   void Fail(const Sends& sends, const Status& why);
   bool CanGoElsewhere(const PendingSend& send) const;

@@ -31,6 +31,13 @@ Request AboutKey(const Rpc& rpc, const Profile& profile, const LedgerClaim& clai
   return request;
 }
 
+pb::HeartbeatRequest HeartbeatOf(const Rpc& rpc, const Profile& profile) {
+  pb::HeartbeatRequest request;
+  request.set_client_type(ToProto(profile.role));
+  if (!profile.group.empty()) *request.mutable_group() = NameFor(rpc, profile.group);
+  return request;
+}
+
 std::string LedgerMethod(const char* name) { return std::string("/fulmar.ledger.v1.LedgerService/") + name; }
 
 }  // namespace
@@ -53,9 +60,11 @@ void Control::FindRoute(const Place& at, Done<Route> done) {
     pb::QueryRouteRequest request;
     *request.mutable_topic() = NameFor(rpc_, at.topic);
     *request.mutable_endpoints() = EndpointsOf(at.address);
-    CallV2<pb::QueryRouteResponse>(rpc_, {at.address}, "QueryRoute", request, [at, done](const auto& answer) {
+    CallV2<pb::QueryRouteResponse>(rpc_, {at.address}, "QueryRoute", request, [this, at, done](const auto& answer) {
       if (!answer.ok()) return done(answer.status());
-      done(RouteOf(at.topic, {answer->message_queues().begin(), answer->message_queues().end()}));
+      Result<Route> route = RouteOf(at.topic, {answer->message_queues().begin(), answer->message_queues().end()});
+      if (route.ok() && profile_.role == Role::kSimple) AddAwayShards(*answer, at.address, *route);
+      done(std::move(route));
     });
     return;
   }
@@ -68,8 +77,9 @@ void Control::FindRoute(const Place& at, Done<Route> done) {
     std::vector<pb::MessageQueue> queues;
     for (const pb::Assignment& assignment : answer->assignments()) queues.push_back(assignment.message_queue());
     Result<Route> route = RouteOf(at.topic, queues);
-    if (route.ok())
-      for (Shard& shard : *route) shard.message_ttl = MessageTtlOf(*answer);
+    if (!route.ok()) return done(std::move(route));
+    AddAwayShards(*answer, at.address, *route);
+    for (Shard& shard : *route) shard.message_ttl = MessageTtlOf(*answer);
     done(std::move(route));
   });
 }
@@ -99,10 +109,15 @@ void Control::SendSettings(CallId telemetry, const std::string& address) {
 }
 
 void Control::Heartbeat(const std::string& address, DoneStatus done) {
-  pb::HeartbeatRequest request;
-  request.set_client_type(ToProto(profile_.role));
-  if (!profile_.group.empty()) *request.mutable_group() = NameFor(rpc_, profile_.group);
-  TellV2(rpc_, {address}, "Heartbeat", request, std::move(done));
+  TellV2(rpc_, {address}, "Heartbeat", HeartbeatOf(rpc_, profile_), std::move(done));
+}
+
+void Control::ClaimId(const std::string& address, Done<bool> is_taken) {
+  pb::HeartbeatRequest request = HeartbeatOf(rpc_, profile_);
+  AddFlag(request);
+  CallV2<pb::HeartbeatResponse>(rpc_, {address}, "Heartbeat", request, [is_taken](const auto& answer) {
+    answer.ok() ? is_taken(HasFlag(*answer)) : is_taken(answer.status());
+  });
 }
 
 void Control::SayGoodbye(const std::string& address, DoneStatus done) {
@@ -118,6 +133,13 @@ void Control::ChangeInvisible(const Place& at, const ReceivedMessage& message, D
   CallV2<pb::ChangeInvisibleDurationResponse>(
       rpc_, {at.address}, "ChangeInvisibleDuration", request,
       [done](const auto& answer) { answer.ok() ? done(answer->receipt_handle()) : done(answer.status()); });
+}
+
+void Control::ReturnUnseen(const Place& at, const ReceivedMessage& message, Duration invisible, DoneStatus done) {
+  auto request = AboutDelivery<pb::ChangeInvisibleDurationRequest>(rpc_, profile_, at, message);
+  *request.mutable_invisible_duration() = ToProto(invisible);
+  AddFlag(request);
+  TellV2(rpc_, {at.address}, "ChangeInvisibleDuration", request, std::move(done));
 }
 
 void Control::DeadLetter(const Place& at, const ReceivedMessage& message, DoneStatus done) {

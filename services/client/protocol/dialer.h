@@ -24,6 +24,8 @@ class Dialer {
   static Result<Dialer> Create(ConnectionOptions options);
 
   const ConnectionOptions& options() const { return options_; }
+  // Only while no other thread reads the id.
+  void SetClientId(std::string id) { options_.client_id = std::move(id); }
   std::shared_ptr<grpc::Channel> Dial(const std::string& address) const;
   // Sets the deadline, and the headers with the signature. An empty `client_id` is that of the options.
   void Prepare(grpc::ClientContext& context, Duration timeout, const std::string& client_id = "") const;

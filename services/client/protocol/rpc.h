@@ -62,6 +62,7 @@ class Rpc {
 
   Loop& loop() { return loop_; }
   const Dialer& dialer() const { return dialer_; }
+  void SetClientId(std::string id) { dialer_.SetClientId(std::move(id)); }
 
   // `done` must keep `response` alive.
   CallId Unary(const CallOptions& options, const std::string& method, const Proto& request, Proto& response,
@@ -95,7 +96,7 @@ class Rpc {
                DoneStatus done);
   void End(CallId id);
 
-  const Dialer dialer_;
+  Dialer dialer_;
   Loop loop_;
   std::map<std::string, std::shared_ptr<grpc::Channel>> channels_;
   std::map<CallId, std::unique_ptr<Call>> calls_;

@@ -27,6 +27,7 @@ struct Settlement {
   std::string handle{};
   std::optional<Outcome> outcome{};  // none: the client keeps the messages, and settles them later
   Ranges ranges{};                   // at least one
+  bool is_unseen = false;            // with kRetry: no listener has got them
 };
 
 struct ConsumeHooks {

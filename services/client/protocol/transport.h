@@ -29,6 +29,7 @@ struct Profile {
   std::string group{};
   std::vector<Subscription> subscriptions{};  // of a producer: its topics
   bool is_present = true;                     // it has telemetry streams and heartbeats
+  bool may_have_namesake = false;             // it is a member, and its id was chosen by the application
 };
 
 // What they answer.
@@ -36,6 +37,7 @@ struct Settings {
   size_t receive_batch = 32;
   bool client_keeps_order = false;  // RocketMQ leaves the order within an answer to the client
   bool is_broadcast = false;        // older servers do not say it
+  bool takes_unseen = false;        // ReturnUnseen() costs no attempt
   int max_attempts = 17;
   std::vector<Duration> retry_delays{};  // the last one repeats
 };
@@ -45,6 +47,7 @@ struct Shard {
   std::string address{};
   std::string detour{};  // of a registry, if `address` is the leader's own
   bool writable = false, readable = false;
+  bool is_away = false;  // it has the topic, but no leader. Only members of a group learn of such shards
   std::vector<int> queues{};
   Duration message_ttl{};  // of the topic; only push consumers learn it. 0: none
 
@@ -60,7 +63,7 @@ struct Place {
 
 // As fulmar.stream.v1.Fence.
 struct Fence {
-  uint64_t producer = 0, generation = 0;
+  uint64_t producer = 0, generation = 0, epoch = 0;
 };
 
 struct SendBatch {
@@ -157,10 +160,14 @@ class Control {
   // Tells an open telemetry stream the profile again.
   void SendSettings(CallId telemetry, const std::string& address);
   void Heartbeat(const std::string& address, DoneStatus done);
+  // A first heartbeat. Answers whether another member of the group has the client's id; older servers never say so.
+  void ClaimId(const std::string& address, Done<bool> is_taken);
   void SayGoodbye(const std::string& address, DoneStatus done);
 
   // Answers with the new handle.
   void ChangeInvisible(const Place& at, const ReceivedMessage& message, Duration invisible, Done<std::string> done);
+  // For a message that the application has not got. Older servers count an attempt, and wait for `invisible`.
+  void ReturnUnseen(const Place& at, const ReceivedMessage& message, Duration invisible, DoneStatus done);
   void DeadLetter(const Place& at, const ReceivedMessage& message, DoneStatus done);
   void EndTransaction(const Place& at, const SendReceipt& half, Resolution resolution, Decider decider,
                       DoneStatus done);

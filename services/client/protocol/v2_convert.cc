@@ -61,6 +61,8 @@ using google::protobuf::UnknownField;
 
 // The field that Fulmar adds to some messages of the official protocol.
 constexpr int kAdditionField = 1000;
+// Routes and assignments have a second one.
+constexpr int kAwayShardField = 1001;
 
 // Null: it is not there.
 const UnknownField* AdditionTo(const google::protobuf::Message& answer, UnknownField::Type type) {
@@ -125,6 +127,7 @@ stream::v1::Fence ToProto(Fence fence) {
   stream::v1::Fence out;
   out.set_producer(fence.producer);
   out.set_generation(fence.generation);
+  out.set_epoch(fence.epoch);
   return out;
 }
 
@@ -134,6 +137,14 @@ std::string AsAddition(Fence fence) {
   std::string bytes;
   fields.SerializeToString(&bytes);
   return bytes;
+}
+
+void AddFlag(google::protobuf::Message& request) {
+  request.GetReflection()->MutableUnknownFields(&request)->AddVarint(kAdditionField, 1);
+}
+
+bool HasFlag(const google::protobuf::Message& answer) {
+  return AdditionTo(answer, UnknownField::TYPE_VARINT) != nullptr;
 }
 
 pb::Resource NameFor(const Rpc& rpc, const std::string& name) {
@@ -229,7 +240,8 @@ Duration MessageTtlOf(const pb::QueryAssignmentResponse& response) {
 
 Settings FromProto(const pb::Settings& settings) {
   Settings out{.client_keeps_order = settings.subscription().fifo(),
-               .is_broadcast = AdditionTo(settings.subscription(), UnknownField::TYPE_VARINT) != nullptr,
+               .is_broadcast = HasFlag(settings.subscription()),
+               .takes_unseen = HasFlag(settings.backoff_policy()),
                .retry_delays = DelaysOf(settings.backoff_policy())};
   if (const int batch = settings.subscription().receive_batch_size(); batch > 0) out.receive_batch = batch;
   if (const int attempts = settings.backoff_policy().max_attempts(); attempts > 0) out.max_attempts = attempts;
@@ -255,6 +267,15 @@ Result<Route> RouteOf(const std::string& topic, const std::vector<pb::MessageQue
     if (!shard.address.empty()) route.push_back(std::move(shard));
   if (route.empty()) return EmptyRoute(topic);
   return route;
+}
+
+void AddAwayShards(const google::protobuf::Message& response, const std::string& address, Route& route) {
+  const google::protobuf::UnknownFieldSet& fields = response.GetReflection()->GetUnknownFields(response);
+  for (int i = 0; i < fields.field_count(); ++i) {
+    if (fields.field(i).number() == kAwayShardField && fields.field(i).type() == UnknownField::TYPE_LENGTH_DELIMITED)
+      route.push_back({.name = std::string(fields.field(i).length_delimited()), .address = address, .is_away = true});
+  }
+  std::sort(route.begin(), route.end(), [](const Shard& a, const Shard& b) { return a.name < b.name; });
 }
 
 Status EmptyRoute(const std::string& topic) {

@@ -22,6 +22,9 @@ pb::ClientType ToProto(Role role);
 stream::v1::Fence ToProto(Fence fence);
 // To be appended to a SendMessageRequest. Servers that do not know it skip it.
 std::string AsAddition(Fence fence);
+// The same field as a flag, whose meaning depends on the message.
+void AddFlag(google::protobuf::Message& request);
+bool HasFlag(const google::protobuf::Message& answer);
 
 // In the client's namespace.
 pb::Resource NameFor(const Rpc& rpc, const std::string& name);
@@ -40,6 +43,8 @@ std::string TopicKeyOf(const pb::PullMessageResponse& last_part);
 Duration MessageTtlOf(const pb::QueryAssignmentResponse& response);
 Settings FromProto(const pb::Settings& settings);
 Result<Route> RouteOf(const std::string& topic, const std::vector<pb::MessageQueue>& queues);
+// Those that the `response` of the server at `address` names beside its queues.
+void AddAwayShards(const google::protobuf::Message& response, const std::string& address, Route& route);
 
 Status EmptyRoute(const std::string& topic);
 Status WrongEntries(const std::string& address);

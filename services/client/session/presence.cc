@@ -26,6 +26,7 @@ void Presence::Open(const std::shared_ptr<Link>& link) {
   hooks.on_settings = [this, link](Settings settings) {
     settings_ = std::move(settings);
     link->state = link->beat = Status();
+    link->has_answered = true;
     AnswerWaiter();
   };
   if (on_check) hooks.on_check = std::bind_front(on_check, link->address);
@@ -61,6 +62,7 @@ Status Presence::StatusAt(const std::string& address) const {
   const auto found = links_.find(address);
   if (found == links_.end()) return {};
   const Link& link = *found->second;
+  if (!link.has_answered && !link.state) return {Code::kUnavailable, "no answer yet from " + address};
   return link.state && !link.state->ok() ? *link.state : link.beat;
 }
 

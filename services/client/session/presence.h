@@ -44,7 +44,7 @@ class Presence {
   struct Link {
     std::string address;
     CallId call = 0;
-    bool is_wanted = true;
+    bool is_wanted = true, has_answered = false;
     std::optional<Status> state;  // none: no answer yet
     Status beat;
   };

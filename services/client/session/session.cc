@@ -5,6 +5,8 @@
 #include <set>
 #include <utility>
 
+#include "services/client/base/chance.h"
+
 namespace fulmar::client::internal {
 namespace {
 
@@ -57,6 +59,7 @@ Instant EndOfAcceptance(const ConnectionOptions& options) {
 Result<std::unique_ptr<Session>> Session::Create(ConnectionOptions options, Profile profile) {
   if (Status checked = CheckConnection(options); !checked.ok()) return checked;
   if (Status checked = CheckProfile(profile); !checked.ok()) return checked;
+  profile.may_have_namesake = !options.client_id.empty() && !profile.group.empty() && profile.is_present;
   Result<Dialer> dialer = Dialer::Create(std::move(options));
   if (!dialer.ok()) return dialer.status();
   return std::make_unique<Session>(*std::move(dialer), std::move(profile));
@@ -66,7 +69,15 @@ Status NoSubscription(const std::string& topic) {
   return {Code::kNotFound, "the consumer has no subscription to topic '" + topic + "'"};
 }
 
+Status ShardIsAway() { return {Code::kUnavailable, "it has no leader; see `fulmarctl cluster status`"}; }
+
+// It has the code of a busy server.
+bool IsOneFilterTooMany(const Status& refusal) {
+  return refusal.code() == Code::kThrottled && refusal.message().find(" different filters in ") != std::string::npos;
+}
+
 Status FilterNotConfirmed(const Place& at, const Status& why) {
+  if (IsOneFilterTooMany(why)) return why;
   return {Code::kTimeout,
           "the subscription is changed, but shard '" + at.shard + "' has not confirmed the filter of topic '" +
               at.topic + "', and may still skip its messages; call Subscribe again" +
@@ -84,6 +95,7 @@ Session::Session(Dialer dialer, Profile profile)
 Status Session::Start() {
   for (const Subscription& one : profile_.subscriptions)
     if (const Result<Route> route = WaitForRoute(one.topic); !route.ok()) return route.status();
+  if (profile_.may_have_namesake) ClaimId();
   return loop().Wait([this](DoneStatus done) {
     is_started_ = true;
     StartTimers();
@@ -92,9 +104,39 @@ Status Session::Start() {
   });
 }
 
-Status Session::Subscribe(const Subscription& subscription) {
+// A shard would take two members with one id for one: the end of either would free the messages of both, or of neither.
+// An error is left to the telemetry stream, which meets it too.
+void Session::ClaimId() {
+  (void)loop().Wait([this](const DoneStatus& done) {
+    const std::string address = routes_.Find(profile_.subscriptions[0].topic)->front().steady_address();
+    control_.ClaimId(address, [this, done](const Result<bool>& is_taken) {
+      if (is_taken.ok() && *is_taken) {
+        const std::string id = options().client_id + "@" + std::to_string(Random() % 1'000'000'000);
+        logger_.Write(LogLevel::kInfo, "group '" + profile_.group + "' has a member with the client id '" +
+                                           options().client_id + "', so this one is called '" + id + "'");
+        rpc_.SetClientId(id);
+      }
+      done({});
+    });
+  });
+}
+
+Status Session::Subscribe(const Subscription& subscription, const std::function<Status()>& confirm) {
   if (loop().IsCurrent()) return Invalid("hooks must not call their client");
   const std::lock_guard lock(changing_subscriptions_);
+  const std::vector<Subscription> before = subscriptions_;  // they change only under this lock
+  Status status = Propose(subscription);
+  if (status.ok()) {
+    status = confirm();
+    if (status.ok() || status.code() == Code::kTimeout || status.code() == Code::kClosed) return status;
+    (void)Change(before);
+  }
+  if (!IsTransient(status)) return status;
+  return {status.code() == Code::kTimeout ? Code::kUnavailable : status.code(),
+          "the subscription is not changed: " + status.message(), status.protocol_code()};
+}
+
+Status Session::Propose(const Subscription& subscription) {
   if (const Result<Route> route = WaitForRoute(subscription.topic); !route.ok()) return route.status();
   return loop().Wait([&](const DoneStatus& done) {
     if (is_closed_) return done(Closed());
@@ -116,12 +158,17 @@ Status Session::Subscribe(const Subscription& subscription) {
 Status Session::Unsubscribe(const std::string& topic) {
   if (loop().IsCurrent()) return Invalid("hooks must not call their client");
   const std::lock_guard lock(changing_subscriptions_);
+  std::vector<Subscription> rest = subscriptions_;
+  if (std::erase_if(rest, [&](const Subscription& one) { return one.topic == topic; }) == 0)
+    return NoSubscription(topic);
+  return Change(rest);
+}
+
+Status Session::Change(const std::vector<Subscription>& subscriptions) {
   return loop().Wait([&](const DoneStatus& done) {
     if (is_closed_) return done(Closed());
-    if (std::erase_if(subscriptions_, [&](const Subscription& one) { return one.topic == topic; }) == 0)
-      return done(NoSubscription(topic));
-    profile_.subscriptions = subscriptions_;
-    // It needs no consent. But a late answer would pass for that to the next change.
+    profile_.subscriptions = subscriptions_ = subscriptions;
+    // It waits, because a late answer would pass for the consent to the next change.
     TellSubscriptions([done](const Status&) { done({}); });
   });
 }
@@ -132,9 +179,22 @@ void Session::TellSubscriptions(DoneStatus done) {
   presence_.WhenAccepted(EndOfAcceptance(options()), std::move(done));
 }
 
-// A shard learns a filter only from a request for messages. An official receive would cost a message an attempt,
-// but a stream that is closed gives its untouched batch back for free.
+void Session::IntroduceByCall(const Place& from, const Filter& filter, const DoneStatus& done) {
+  constexpr Duration kInvisible = std::chrono::seconds(30);
+  const auto received = [this, from, done, kInvisible](const Result<std::vector<ReceivedMessage>>& messages) {
+    if (!messages.ok() || messages->empty()) return done(messages.status());
+    const auto hand_back = [this, message = messages->front(), kInvisible](const Place& at, const DoneStatus& tried) {
+      control_.ReturnUnseen(at, message, kInvisible, tried);
+    };
+    Call(from, After(kInvisible), hand_back, [done](const Status&) { done({}); });
+  };
+  batches_.Receive({from, filter, 1, Duration(0)}, kInvisible, NewMessageId(), received);
+}
+
+// A shard learns a filter only from a request for messages. A stream that is closed gives its untouched batch back for
+// free, also to older servers.
 void Session::Introduce(const Place& from, const Filter& filter, DoneStatus done) {
+  if (!MayStream(from)) return IntroduceByCall(from, filter, done);
   struct Stream {
     CallId call = 0;
     bool is_subscribed = false;

@@ -43,8 +43,9 @@ class Session {
   Result<Route> WaitForRoute(const std::string& topic);
   // Call() with the retry timeout.
   Status CallAndWait(const Place& place, const Attempt& attempt);
-  // Both return when the servers know it. If they refuse a subscription, nothing changes.
-  Status Subscribe(const Subscription& subscription);
+  // Both return when the servers know it. Once they have accepted a subscription, `confirm` waits for the shards to
+  // have its filter. The change holds only after OK and kTimeout.
+  Status Subscribe(const Subscription& subscription, const std::function<Status()>& confirm);
   Status Unsubscribe(const std::string& topic);
   void CloseAndWait();
   void Stop() { rpc_.Stop(); }
@@ -67,7 +68,8 @@ class Session {
   bool MayStream(const Place& place) const;
   // Not for the next while. Other topics are concerned only if the server lacks streams.
   void AvoidStreams(const Place& place, const Status& why);
-  // Tells a shard a filter, and takes no message. It needs streams. OK: the shard has confirmed it.
+  // Tells a shard a filter, and takes no message. OK: the shard has confirmed it.
+  bool CanIntroduce(const Place& place) const { return MayStream(place) || presence_.settings().takes_unseen; }
   void Introduce(const Place& from, const Filter& filter, DoneStatus done);
   // Adds a topic to a producer's profile.
   void Declare(const std::string& topic);
@@ -78,7 +80,12 @@ class Session {
   Task on_goodbye_of_namesake;
 
  private:
+  void ClaimId();
+  Status Propose(const Subscription& subscription);
+  // Needs no consent.
+  Status Change(const std::vector<Subscription>& subscriptions);
   void Every(Duration period, const Task& task);
+  void IntroduceByCall(const Place& from, const Filter& filter, const DoneStatus& done);
   void StartTimers();
   void FollowRoutes();
   void TellSubscriptions(DoneStatus done);
@@ -104,6 +111,8 @@ class Session {
 // How long a client waits for servers to accept it, or a change of it.
 Instant EndOfAcceptance(const ConnectionOptions& options);
 Status NoSubscription(const std::string& topic);
+Status ShardIsAway();
+bool IsOneFilterTooMany(const Status& refusal);
 // For a Subscribe() that servers have accepted. `why` may be OK.
 Status FilterNotConfirmed(const Place& at, const Status& why);
 

@@ -34,8 +34,7 @@ broker::StreamHandler ServeStreams(Process& process, broker::Shard& shard, broke
       .filters = messaging.filters(),
       .limits = MessagingOptionsOf(options, process.advertised(), /*repeat_requested=*/false).data_plane.limits,
       // Streams slow down before the log refuses anybody.
-      .max_unanswered_bytes = static_cast<size_t>(options.broker.log_max_pending_bytes) / 2,
-      .fences = messaging.fences()});
+      .max_unanswered_bytes = static_cast<size_t>(options.broker.log_max_pending_bytes) / 2});
   return {broker::StreamHandler::SessionsOf(edge), process.server(), process.machine().metrics};
 }
 

@@ -96,8 +96,8 @@ class PushConsumer {
   // Errors: kStale (another member may have it: stop, and return kRetry), kTimeout (nobody can tell now).
   static Status CheckHeld(const ReceivedMessage& message);
 
-  // Adds a topic, or replaces its filter. Returns OK when each shard of the topic knows the filter. If a server refuses
-  // it, nothing changes. After kTimeout it may hold while a shard still skips its messages: call this again.
+  // Adds a topic, or replaces its filter. Returns OK when each shard of the topic knows the filter. After kTimeout
+  // the change holds, but a shard may still skip its messages: call this again. After other errors, nothing changes.
   Status Subscribe(Subscription subscription);
   // Errors: kNotFound (it has no subscription to this topic).
   Status Unsubscribe(const std::string& topic);
