@@ -29,6 +29,14 @@ bool Answers(const ServiceStatus& process) {
   return process.presence() == v1::PRESENCE_ANSWERS || process.presence() == v1::PRESENCE_UNSPECIFIED;
 }
 
+// By the words of the log, which earlier versions have, too.
+bool IsContradicted(const ServiceStatus& process) {
+  return absl::StrContains(process.problem(), "acknowledged entries are lost");
+}
+bool IsSetBack(const ServiceStatus& process) {
+  return absl::StrContains(process.problem(), "durable entries are gone");
+}
+
 std::string NameOfLog(const std::string& log) { return log == kOffsetLog ? "the offset service" : log; }
 
 std::string ReplicasText(const std::vector<const ServiceStatus*>& replicas) {
@@ -68,6 +76,8 @@ struct Voters {
       if (!Answers(*process)) continue;
       if (process->problem().starts_with(kEmptyLog)) ++empty;
       if (replica.disk_full()) ++full;
+      if (IsContradicted(*process)) ++contradicted;
+      if (IsSetBack(*process)) ++set_back;
       if (replica.role() == v1::REPLICA_ROLE_LEADER) has_leader = true;
     }
   }
@@ -75,7 +85,7 @@ struct Voters {
 
   size_t count = 0;
   std::vector<const ServiceStatus*> there, missing;
-  size_t empty = 0, full = 0;  // of those that are there
+  size_t empty = 0, full = 0, contradicted = 0, set_back = 0;  // of those that are there
   bool has_leader = false;
 };
 
@@ -99,10 +109,13 @@ Problem OfProcess(std::string_view code, const ServiceStatus& process, std::stri
 }
 
 Problem WithoutLeader(const std::string& log, const Voters& voters) {
+  if (voters.contradicted > 0 && voters.there.size() - voters.contradicted < voters.majority())
+    return OfVoters("histories_differ", log, voters, {{"stopped", absl::StrCat(voters.contradicted)}});
   const bool is_new = voters.empty == voters.there.size();  // as far as anybody can tell
   if (!is_new && voters.count - voters.empty < voters.majority())
     return OfVoters("majority_lost", log, voters, {{"empty", absl::StrCat(voters.empty)}});
-  const size_t voting = voters.there.size() - (is_new ? 0 : voters.empty);
+  const size_t voting =
+      voters.there.size() - std::min(voters.there.size(), (is_new ? 0 : voters.empty) + voters.set_back);
   if (voting >= voters.majority()) return OfLog(log == kOffsetLog ? "offset_electing" : "shard_electing", log);
   return OfVoters(log == kOffsetLog ? "offset_without_majority" : "shard_without_majority", log, voters,
                   {{"answering", absl::StrCat(voting)},
@@ -114,7 +127,8 @@ void LookAtLogs(const GetClusterStatusResponse& status, std::vector<Problem>& pr
   for (const ShardReplicas& replicas : status.replicas()) {
     const Voters voters(status, replicas);
     const size_t able = voters.there.size() - voters.full;
-    if (!voters.has_leader || voters.there.size() < voters.majority()) {  // a leader needs time to notice
+    // A leader needs time to notice.
+    if (!voters.has_leader || voters.there.size() - voters.contradicted < voters.majority()) {
       problems.push_back(WithoutLeader(replicas.shard(), voters));
     } else if (able < voters.majority()) {
       problems.push_back(OfVoters("majority_full", replicas.shard(), voters, {{"able", absl::StrCat(able)}}));
@@ -174,6 +188,11 @@ std::string_view CodeOfSilent(const GetClusterStatusResponse& status, const Serv
   return MemberOf(*replicas, process.replica()) == nullptr ? "replica_not_back" : "replica_silent";
 }
 
+std::string_view CodeOfNotServing(const ServiceStatus& process) {
+  if (IsContradicted(process)) return "replica_contradicted";
+  return IsSetBack(process) ? "replica_set_back" : "process_not_serving";
+}
+
 void LookAtServing(const ServiceStatus& process, std::vector<Problem>& problems) {
   std::string_view rest = process.problem();
   if (rest.starts_with(kStorageFails)) {
@@ -191,7 +210,7 @@ void LookAtProcesses(const GetClusterStatusResponse& status, std::vector<Problem
     } else if (!Answers(process)) {
       problems.push_back(OfProcess(CodeOfSilent(status, process), process, process.problem()));
     } else if (!process.serving()) {
-      problems.push_back(OfProcess("process_not_serving", process, process.problem()));
+      problems.push_back(OfProcess(CodeOfNotServing(process), process, process.problem()));
     } else {
       LookAtServing(process, problems);
     }

@@ -29,13 +29,18 @@ constexpr ProblemKind kProblemKinds[] = {
      "{log_name} has lost its majority: {empty} of its {voters} replicas have started empty, and cannot vote",
      "start them with their old disks. If those are gone for good, stop all replicas and go on with one that has data: "
      "`fulmar recover --help`"},
+    {"histories_differ", Severity::kDown,
+     "{log_name} has no leader, and gets none by itself: its replicas have different histories, and {stopped} of its "
+     "{voters} have stopped. Each side may have acknowledged messages that the other lacks",
+     "empty no folder, and choose a side: see \"When a replica has what the others lost\" in docs/lost-majority.md"},
     {"leader_full", Severity::kDown, "{log_name} refuses sends: the disk of {endpoint} is full",
      "make room or enlarge it; sends go on by themselves"},
     {"majority_full", Severity::kDown,
      "{log_name} stores nothing new: only {able} of its {voters} replicas run and have disk space, and {majority} must",
      "make room or enlarge the disks; it goes on by itself"},
     {"shard_away", Severity::kDown, "{log} is away: none of its brokers answers",
-     "start them; to give up a shard, drain it first (`fulmarctl shard drain`)"},
+     "start them, or restore its backup. Giving it up loses every message that only it has: see \"A shard that is gone "
+     "for good\" in docs/scaling.md"},
     {"shard_not_serving", Severity::kDown, "{log} at {endpoint} does not serve: {detail}",
      "the log of {endpoint} says more"},
     {"offset_away", Severity::kDown,
@@ -53,6 +58,10 @@ constexpr ProblemKind kProblemKinds[] = {
     {"replica_not_back", Severity::kDegraded, "{process} has not joined since the log was recovered or restored",
      "start it with an empty folder, or remove it from {role}.replicas and restart the others; "
      "keep its old folder, which may have messages that the restored log lacks"},
+    {"replica_contradicted", Severity::kDegraded, "{process} does not serve: {detail}",
+     "keep a copy of every replica's folder, and choose a side as that page says"},
+    {"replica_set_back", Severity::kDegraded, "{process} does not serve: {detail}",
+     "while the others have a leader, stop it, move its folder away, and start it with an empty one"},
     {"process_silent", Severity::kDegraded, "{process} {detail}", "start it, or look at its log"},
     {"process_not_serving", Severity::kDegraded, "{process} does not serve: {detail}", "its log says more"},
     {"file_refused", Severity::kDegraded, "{process}: {detail}",

@@ -121,7 +121,10 @@ void LogImpl::Step(ReplicaMessage message) {
     records.push_back(*count);
   }
   const absl::Status stepped = core_->Step(message.raft, refs);
-  if (absl::IsDataLoss(stepped)) Fault(stepped);
+  if (absl::IsDataLoss(stepped)) {
+    Fault(absl::DataLossError(std::string(stepped.message()) +
+                              ". Its folder is probably an older copy, such as a volume snapshot. See \"A replica that has forgotten entries\" in docs/lost-majority.md"));
+  }
   if (stepped.ok()) {
     if (message.disk.replica != 0 && role_ == RaftRole::kLeader) disks_.Hear(message.disk);
     formats_.Hear(message);

@@ -7,7 +7,22 @@ from harness import case, check, same, until
 from replicas import FILL_SECONDS, Cluster
 
 
-def lose_and_recover(context, end):
+def hold_elections(cluster, count):
+    def term():
+        cluster.leader()
+        return cluster.registry.json("shard", "list", "shard-0")[0]["term"]
+
+    def has_elected():
+        cluster.registry.run_ctl("shard", "transfer", "shard-0")  # the same replica may win
+        return term() >= wanted
+
+    if count > 0:
+        wanted = term() + count
+        until(has_elected, FILL_SECONDS, "elections")
+
+
+def lose(context, end, elections=0):
+    """The replica that has everything is started last, with a term that is higher by `elections`."""
     cluster = Cluster(context)
     cluster.ctl("topic", "create", "t", "--queues", 1)
     sent = cluster.send(2, "before")
@@ -17,6 +32,7 @@ def lose_and_recover(context, end):
     shutil.copytree(forgetful.data, context.dir / "snapshot")
     forgetful.start()
     behind.stop()
+    hold_elections(cluster, elections)
     sent |= cluster.send(10, "acknowledged")
     forgetful.stop(end)
     intact.stop(end)
@@ -27,6 +43,27 @@ def lose_and_recover(context, end):
     until(lambda: cluster.registry.run_ctl("send", "t", "other").returncode == 0, FILL_SECONDS, "the two serve")
 
     intact.launch()
+    return cluster, intact, sent
+
+
+def go_on_alone(context, cluster, replica):
+    for broker in cluster.brokers:
+        broker.stop()
+    recover = ("recover", "broker", "--data", replica.data, *replica.flags)
+    context.fulmar(*recover, *context.fulmar(*recover, status=1).split()[-2:])
+    replica.start()
+    until(lambda: cluster.registry.run_ctl("send", "t", "after").returncode == 0, FILL_SECONDS, "it serves alone")
+
+
+def await_trouble(cluster, code):
+    def find():
+        return next((one for one in cluster.registry.cluster()["troubles"] if one["code"] == code), None)
+
+    return until(find, FILL_SECONDS, code)
+
+
+def lose_and_recover(context, end):
+    cluster, intact, sent = lose(context, end)
 
     until(lambda: "acknowledged entries are lost" in cluster.registry.run_ctl("cluster", "status").stdout, 60, "status")
     status = cluster.registry.run_ctl("cluster", "status")
@@ -38,12 +75,7 @@ def lose_and_recover(context, end):
     said = context.fulmar("backup", "--data", intact.data, "--to", "backup", status=1, seconds=120)
     check("Nothing was published" in said, said)
 
-    for broker in cluster.brokers:
-        broker.stop()
-    recover = ("recover", "broker", "--data", intact.data, *intact.flags)
-    context.fulmar(*recover, *context.fulmar(*recover, status=1).split()[-2:])
-    intact.start()
-    until(lambda: cluster.registry.run_ctl("send", "t", "after").returncode == 0, FILL_SECONDS, "it serves alone")
+    go_on_alone(context, cluster, intact)
     same(set(cluster.receive("g", len(sent) + 1)), sent | {"after"}, "messages")
 
 
@@ -55,3 +87,50 @@ def _(context):
 @case("volume snapshots: it does so also after kill -9")
 def _(context):
     lose_and_recover(context, signal.SIGKILL)
+
+
+def with_two_stopped(context):
+    cluster, intact, sent = lose(context, signal.SIGTERM, elections=4)
+    trouble = await_trouble(cluster, "histories_differ")
+    check("gets none by itself" in trouble["what"] and "empty no folder" in trouble["remedy"], trouble)
+    return cluster, intact, sent
+
+
+@case("volume snapshots: if the intact replica wins the election, the status says that a side must be chosen")
+def _(context):
+    cluster, intact, sent = with_two_stopped(context)
+    go_on_alone(context, cluster, intact)
+    same(set(cluster.receive("g", len(sent) + 1)), sent | {"after"}, "messages")
+
+
+@case("volume snapshots: the two replicas that have stopped can be chosen, too")
+def _(context):
+    cluster, intact, _ = with_two_stopped(context)
+    go_on_alone(context, cluster, next(broker for broker in cluster.brokers if broker is not intact))
+    same(set(cluster.receive("g", 4)), {"before-0", "before-1", "other", "after"}, "messages")
+
+
+@case("volume snapshots: a replica beside a running majority stops, and the remedy that it names works")
+def _(context):
+    cluster = Cluster(context)
+    cluster.ctl("topic", "create", "t", "--queues", 1)
+    place = (cluster.leader() + 1) % 3
+    forgetful = cluster.brokers[place]
+    forgetful.stop()
+    shutil.copytree(forgetful.data, context.dir / "snapshot")
+    forgetful.start()
+    sent = cluster.send(10, "acknowledged")
+    until(lambda: cluster.follows(place), FILL_SECONDS, "it has everything")
+    forgetful.stop()
+    shutil.rmtree(forgetful.data)
+    (context.dir / "snapshot").rename(forgetful.data)
+
+    forgetful.launch()
+
+    trouble = await_trouble(cluster, "replica_set_back")
+    check("docs/lost-majority.md" in trouble["what"] and "with an empty one" in trouble["remedy"], trouble)
+    forgetful.stop()
+    forgetful.data.rename(context.dir / "set-aside")
+    forgetful.launch()
+    until(forgetful._serving, FILL_SECONDS, "it is filled")
+    cluster.check_filled(place, sent)

@@ -84,7 +84,19 @@ export const findings: Record<string, [string, string]> = {
   ],
   shard_away: [
     "{log} 已离线：其所有 Broker 均无响应。",
-    "请启动这些 Broker。如需下线分片，请先迁空：`fulmarctl shard drain`。",
+    "请启动这些 Broker，或从备份恢复。放弃该分片会丢失仅存于其上的所有消息，步骤见 docs/scaling.md。",
+  ],
+  histories_differ: [
+    "{log} 没有 Leader，也无法自行选出：各副本的历史不一致，{voters} 个副本中已有 {stopped} 个停止。双方都可能存有对方缺少的已确认消息。",
+    "请勿清空任何目录，并按 docs/lost-majority.md 选择保留哪一方。",
+  ],
+  replica_contradicted: [
+    "{log} 的副本 {replica}（{endpoint}）不可用：{detail}",
+    "请保留每个副本目录的拷贝，并按 docs/lost-majority.md 选择保留哪一方。",
+  ],
+  replica_set_back: [
+    "{log} 的副本 {replica}（{endpoint}）不可用：{detail}",
+    "在其他副本有 Leader 时，请停止它，移走其目录，再使用空目录启动。",
   ],
   shard_not_serving: ["{endpoint} 上的 {log} 不可用：{detail}", "详情请见 {endpoint} 的日志。"],
   offset_away: [`位点服务不可用：${withoutOffsets}`, "请启动位点服务，或查看其日志。"],
