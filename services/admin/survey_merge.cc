@@ -46,6 +46,11 @@ bool HasNoEntry(const ShardReplicas& own, uint64_t id) {
                       [&](const auto& one) { return one.id() == id && one.matched() > 0; });
 }
 
+// Somebody knows that the shard exists, but none of its brokers.
+bool IsOnlyAShard(const ServiceStatus& asked) {
+  return asked.role() == "broker" && asked.endpoint().empty() && asked.replica() == 0;
+}
+
 class MergedSurvey {
  public:
   explicit MergedSurvey(const std::vector<SurveyAnswer>& answers) {
@@ -54,7 +59,13 @@ class MergedSurvey {
     for (const SurveyAnswer& answer : answers)
       if (answer.said.ok()) TakeAnswer(answer.asked, *answer.said);
     for (const SurveyAnswer& answer : answers)
-      if (!answer.said.ok()) TakeSilent(answer.asked, answer.said.status());
+      if (!answer.said.ok() && !IsOnlyAShard(answer.asked)) TakeSilent(answer.asked, answer.said.status());
+    // The offset service names all shards in use, but only a registry knows whether they are there.
+    for (const SurveyAnswer& answer : answers) {
+      if (IsOnlyAShard(answer.asked) && !shards_.contains(answer.asked.log()) &&
+          (Answered("registry") || !Answered("offset")))
+        TakeSilent(answer.asked, answer.said.status());
+    }
     DropAliases();
     AddMembersWithoutAddress();
     FillReplicaEndpoints();
@@ -138,7 +149,7 @@ class MergedSurvey {
       if (!member && !AwaitsReplicas(replicas->second)) return;  // it was removed
     }
     for (ServiceStatus& row : *out_.mutable_services()) {
-      const bool same = row.role() == asked.role() && row.endpoint() == asked.endpoint();
+      const bool same = row.role() == asked.role() && row.endpoint() == asked.endpoint() && !IsOnlyAShard(asked);
       const bool same_replica = asked.replica() != 0 && row.log() == asked.log() && row.replica() == asked.replica();
       if (!same && !same_replica) continue;
       // Others may know more of it.
@@ -164,6 +175,12 @@ class MergedSurvey {
     constexpr uint64_t kRestoredTerm = 1'000'000;
     const auto named = static_cast<int>(named_[replicas.shard()].size());
     return replicas.term() >= kRestoredTerm && replicas.replicas_size() < (named % 2 == 0 ? named - 1 : named);
+  }
+
+  bool Answered(std::string_view role) const {
+    return std::any_of(out_.services().begin(), out_.services().end(), [role](const ServiceStatus& row) {
+      return row.role() == role && row.presence() == admin::v1::PRESENCE_ANSWERS;
+    });
   }
 
   void AddShardOf(const ServiceStatus& row) {

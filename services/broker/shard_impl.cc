@@ -108,7 +108,9 @@ void ShardImpl::OnChanges() {
   for (const auto& [name, topic_id] : changes_.deleted_topics) {
     Consumers::Ended ended = consumers_.RemoveTopic(topic_id);
     member_queues_.TopicDeleted(ended.subscriptions);
-    delivery_.EndOf(ended.subscriptions, errors::TopicNotFound(absl::StrCat("topic '", name, "' was deleted")));
+    delivery_.EndOf(ended.subscriptions, context_.state.FindTopic(name) != nullptr
+                                             ? errors::MessageNotFound("another topic has the name now")
+                                             : errors::TopicNotFound(absl::StrCat("topic '", name, "' was deleted")));
     if (phase_ == Phase::kServing) progress_.Forget(std::move(ended.forget));
     for (const auto& [group, flights] : ended.freed) delivery_.WakeGroup(group);
     context_.observer().OnTopicDeleted(name);

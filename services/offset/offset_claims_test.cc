@@ -213,10 +213,7 @@ TEST_F(OffsetClaimsTest, WhatShardsHaveAndTheServiceHasLostComesBackUnlessItWasD
 
   EXPECT_THAT(Remind({.topics = {deleted, lost}, .groups = {group, {.name = "h", .version = 6}}}), IsEmpty());
 
-  index::TopicDefinition back = node_.GetTopic("lost").value();
-  EXPECT_GT(back.version, lost.version);
-  back.version = lost.version;
-  EXPECT_EQ(back, lost);
+  EXPECT_EQ(node_.GetTopic("lost").value(), lost) << "with its version, so that a newer one can still replace it";
   EXPECT_FALSE(node_.GetTopic("deleted").ok());
   EXPECT_TRUE(node_.EnsureGroup("g").value().suspended);
   const uint64_t version = node_.EnsureGroup("h").value().version;

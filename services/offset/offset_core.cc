@@ -90,6 +90,7 @@ void OffsetCore::GetStatus(absl::AnyInvocable<void(OffsetStatus) &&> done) {
     status.index = env_.kv.GetStats();
     status.sizes = state_.GetSizes();
     status.ledger = ledger_.counts();
+    if (status.serving) status.shards_in_use = ShardsInUse();
     if (status.health.ok() && !status.index.healthy) status.health = absl::UnavailableError(status.index.problem);
     std::move(done)(std::move(status));
   });

@@ -51,6 +51,7 @@ struct OffsetStatus {
   index::KvStore::Stats index;
   OffsetState::Sizes sizes;
   Ledger::Counts ledger;
+  std::vector<std::string> shards_in_use;  // that have ever claimed, and are not drained; only the leader says them
   uint64_t claims = 0, writes = 0, written_entries = 0, fenced = 0, dropped_entries = 0, definition_changes = 0, compactions = 0;
 };
 

@@ -60,6 +60,13 @@ absl::Status CheckHasNoKeys(const std::string& shard, const std::vector<TopicDef
                                                     "). Send their keys to new topics on another shard and delete them, or give the state up with --compact off"));
 }
 
+// The shard has messages under the topic's name that this service has lost track of. It takes no new ones unless the topic says so.
+void AddHolderOfOlderMessages(const HolderReport& report, TopicDefinition& topic) {
+  if (!index::IsHeldBy(topic, report.shard)) topic.closed.push_back({.shard = report.shard, .ends = report.ends});
+  if (!index::HasMessageGroups(topic.type)) topic.queues = std::max(topic.queues, static_cast<int32_t>(report.ends.size()));
+  topic.version = 0;  // it gets a new one in any case, so that it outranks the shard's own definition at the registries
+}
+
 absl::Status NoSuchTopic(uint32_t topic_id) { return errors::TopicNotFound(absl::StrCat("no topic has the id ", topic_id)); }
 
 }  // namespace
@@ -164,6 +171,10 @@ absl::StatusOr<std::optional<OffsetCore::Planned>> OffsetCore::PlanReport(const 
   const auto closed = std::find_if(topic.closed.begin(), topic.closed.end(), [&](const ClosedShard& one) { return one.shard == report.shard; });
   switch (report.what) {
     case HolderReport::What::kHolds:
+      if (!report.ends.empty()) {
+        AddHolderOfOlderMessages(report, topic);
+        break;
+      }
       if (closed != topic.closed.end() || Has(topic.shards, report.shard)) return std::nullopt;
       if (IsDraining(report.shard)) {
         topic.closed.push_back({.shard = report.shard, .ends = {}});

@@ -1,5 +1,6 @@
 // The part of OffsetCore that gets definitions back from the shards, after the service was started with older data or
 // with none.
+#include <algorithm>
 #include <memory>
 #include <utility>
 
@@ -19,8 +20,8 @@ absl::Status Conflict(const TopicDefinition& reminded, const TopicDefinition& kn
   return absl::FailedPreconditionError(
       absl::StrCat("a shard keeps messages of topic '", reminded.name, "' under the id ", reminded.topic_id,
                    ", and the offset service knows topic '", known.name, "' with the id ", known.topic_id,
-                   ": one of them was made while the service had lost the other. Both go on; to begin anew, delete '",
-                   known.name, "'"));
+                   ": one of them was made while the service had lost the other. See \"A topic with two ids\" in "
+                   "docs/repair.md"));
 }
 
 }  // namespace
@@ -97,7 +98,8 @@ bool OffsetCore::LacksGroup(const GroupDefinition& group) const {
   return now != nullptr ? now->version < group.version : !state_.WasGroupDeleted(group);
 }
 
-// Its version is a new one, so that all hear of it, and the next shard that has it sees that it is known.
+// It keeps its version. A shard that was away, or that the topic has left, has an outdated definition; with a new
+// version, that would win over those that the other shards are about to give back.
 absl::StatusOr<std::optional<OffsetCore::Planned>> OffsetCore::PlanTakeBack(TopicDefinition topic,
                                                                             DefinitionCounters& counters) {
   FULMAR_RETURN_IF_ERROR(index::CheckTopic(topic));
@@ -108,7 +110,7 @@ absl::StatusOr<std::optional<OffsetCore::Planned>> OffsetCore::PlanTakeBack(Topi
   if (by_name != nullptr && by_name->topic_id != topic.topic_id) return Conflict(topic, *by_name);
   if (by_id == nullptr && !made_in_round_.topic_ids.insert(topic.topic_id).second)
     return absl::UnavailableError(absl::StrCat("the id ", topic.topic_id, " is being given"));
-  topic.version = NewVersion(counters);
+  counters.version = std::max(counters.version, topic.version);
   return Planned{log::RecordType::kTopicDefinition, Encode(TopicRecord{counters, std::move(topic)})};
 }
 
@@ -116,7 +118,7 @@ absl::StatusOr<std::optional<OffsetCore::Planned>> OffsetCore::PlanTakeBack(Grou
                                                                             DefinitionCounters& counters) {
   FULMAR_RETURN_IF_ERROR(index::CheckGroup(group));
   if (!LacksGroup(group)) return std::nullopt;
-  group.version = NewVersion(counters);
+  counters.version = std::max(counters.version, group.version);
   return Planned{log::RecordType::kGroupDefinition, Encode(GroupRecord{counters, std::move(group)})};
 }
 

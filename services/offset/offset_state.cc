@@ -230,7 +230,8 @@ std::vector<DefinitionEvent> OffsetState::Events(uint64_t since_version) const {
 
 bool OffsetState::WasTopicDeleted(const TopicDefinition& topic) const {
   return HasForgottenDeletionsSince(topic.version) || std::any_of(deletions_.upper_bound(topic.version), deletions_.end(), [&](const auto& deletion) {
-           return deletion.second.value.kind == Deletion::Kind::kTopic && deletion.second.value.topic_id == topic.topic_id;
+           const Deletion& deleted = deletion.second.value;  // by its name, too, as shards take it
+           return deleted.kind == Deletion::Kind::kTopic && (deleted.topic_id == topic.topic_id || deleted.name == topic.name);
          });
 }
 

@@ -10,12 +10,11 @@ namespace fulmar::registry {
 struct Announcer::Shared : std::enable_shared_from_this<Announcer::Shared> {
   Shared(Options o, common::Executor& e, AskState a, index::DefinitionStore& d, std::vector<std::unique_ptr<AnnounceSink>> s)
       : options(std::move(o)), executor(e), ask_state(std::move(a)), definitions(d) {
-    for (std::unique_ptr<AnnounceSink>& sink : s) registries.push_back({std::move(sink), 0});
+    for (std::unique_ptr<AnnounceSink>& sink : s) registries.push_back({std::move(sink)});
   }
 
   struct Registry {
     std::unique_ptr<AnnounceSink> sink;
-    uint64_t sent_version = 0;  // of definitions, on the present connection
   };
 
   const Options options;
@@ -37,8 +36,8 @@ struct Announcer::Shared : std::enable_shared_from_this<Announcer::Shared> {
     const bool is_deletion = event.kind == index::DefinitionEvent::kTopicDeleted;
     if (!is_deletion && event.kind != index::DefinitionEvent::kTopic) return;
     // The authority may have been started with older data; it hears from the shards what it has lost.
-    if (const auto known = topics.find(event.topic.name); known != topics.end() && known->second.version > event.topic.version) return;
-    if (const auto known = deleted.find(event.topic.name); known != deleted.end() && known->second > event.topic.version) return;
+    if (const auto known = topics.find(event.topic.name); known != topics.end() && known->second.version >= event.topic.version) return;
+    if (const auto known = deleted.find(event.topic.name); known != deleted.end() && known->second >= event.topic.version) return;
     topics.erase(event.topic.name);
     deleted.erase(event.topic.name);  // also when it was made again elsewhere: nobody must take that for deleted
     changed.insert(event.topic.name);
@@ -76,7 +75,6 @@ struct Announcer::Shared : std::enable_shared_from_this<Announcer::Shared> {
     for (Registry& registry : registries) {
       Announcement announcement;
       announcement.full = registry.sink->TakeFresh();
-      if (announcement.full) registry.sent_version = 0;
       announcement.shard = options.shard;
       announcement.replica = options.replica;
       announcement.term = state.term;
@@ -86,18 +84,13 @@ struct Announcer::Shared : std::enable_shared_from_this<Announcer::Shared> {
       announcement.version = options.version;
       announcement.lease = options.lease;
       announcement.log = state.log;
-      uint64_t newest = registry.sent_version;
+      // Not only those with a higher version than the last: a definition that a shard has given back keeps its own.
       ForAllOrChanged(topics, announcement.full, [&](const std::string&, const index::TopicDefinition& topic) {
-        if (topic.version <= registry.sent_version) return;
         announcement.topics.push_back(topic);
-        newest = std::max(newest, topic.version);
       });
       ForAllOrChanged(deleted, announcement.full, [&](const std::string& name, uint64_t version) {
-        if (version <= registry.sent_version) return;
         announcement.deleted_topics.emplace_back(name, version);
-        newest = std::max(newest, version);
       });
-      registry.sent_version = newest;
       registry.sink->Send(announcement);
     }
     changed.clear();

@@ -5,6 +5,7 @@
 #include <iostream>
 #include <memory>
 #include <nlohmann/json.hpp>
+#include <set>
 #include <string>
 #include <string_view>
 #include <thread>
@@ -12,6 +13,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "services/common/base/status.h"
 #include "tools/fulmarctl/commands.h"
 #include "tools/fulmarctl/output.h"
 
@@ -262,14 +264,17 @@ absl::Status Transfer(Session& session, const Arguments& arguments, bool json) {
   return absl::OkStatus();
 }
 
-// Topics that still have messages there.
-absl::StatusOr<std::vector<std::string>> TopicsOn(Session& session, const std::string& shard) {
+bool Names(const google::protobuf::RepeatedPtrField<std::string>& shards, const std::string& shard) {
+  return std::find(shards.begin(), shards.end(), shard) != shards.end();
+}
+
+// As far as the offset service knows, which may have lost some.
+absl::StatusOr<std::vector<admin::v1::Topic>> TopicsOn(Session& session, const std::string& shard) {
   const auto answer = CallAdmin(session, &AdminService::Stub::ListTopics, admin::v1::ListTopicsRequest());
   if (!answer.ok()) return answer.status();
-  std::vector<std::string> topics;
+  std::vector<admin::v1::Topic> topics;
   for (const admin::v1::Topic& topic : answer->topics()) {
-    const auto names = [&shard](const auto& shards) { return std::find(shards.begin(), shards.end(), shard) != shards.end(); };
-    if (names(topic.shards()) || names(topic.closed_shards())) topics.push_back(topic.name());
+    if (Names(topic.shards(), shard) || Names(topic.closed_shards(), shard)) topics.push_back(topic);
   }
   return topics;
 }
@@ -287,46 +292,142 @@ std::string WaitsFor(Session& session, const std::string& topic, const std::stri
 }
 
 // Names the first few, the user's own before those of the system, which wait for them.
-std::string DrainState(Session& session, std::vector<std::string> topics, const std::string& shard) {
+std::string DrainState(Session& session, std::vector<admin::v1::Topic> topics, const std::string& shard) {
   constexpr size_t kNamed = 5;
-  std::stable_partition(topics.begin(), topics.end(), [](const std::string& topic) { return !topic.starts_with('%'); });
+  std::stable_partition(topics.begin(), topics.end(), [](const admin::v1::Topic& topic) { return !topic.name().starts_with('%'); });
   std::string state = absl::StrCat(topics.size(), topics.size() == 1 ? " topic is" : " topics are", " still there");
-  for (size_t i = 0; i < std::min(kNamed, topics.size()); ++i) absl::StrAppend(&state, "; ", topics[i], ": ", WaitsFor(session, topics[i], shard));
+  for (size_t i = 0; i < std::min(kNamed, topics.size()); ++i) {
+    const std::string& name = topics[i].name();
+    const bool is_open = Names(topics[i].shards(), shard);
+    absl::StrAppend(&state, "; ", name, ": ", is_open ? "it takes new messages there; if the drain was cancelled, begin it again" : WaitsFor(session, name, shard));
+  }
   if (topics.size() > kNamed) absl::StrAppend(&state, "; `fulmarctl topic describe` tells of the others");
   return state + ". Giving the shard up now would lose the messages that are named here";
 }
 
-absl::Status Drain(Session& session, const Arguments& arguments, bool json) {
-  admin::v1::DrainShardRequest request;
-  request.set_shard(arguments.shard);
-  request.set_cancel(arguments.cancel);
-  const absl::Time begun = absl::Now();
-  const auto is_late = [&] { return session.options().timeout_given && absl::Now() - begun >= session.options().timeout; };
-  absl::Status status;
-  // With many topics, one call is not enough.
-  while (absl::IsDeadlineExceeded(status = CallAdmin(session, &AdminService::Stub::DrainShard, request).status()) && !is_late()) {
-    std::cerr << "no answer yet, asking again: " << status.message() << "\n";
+// What the shard's own brokers say.
+struct OwnWord {
+  enum class Is : uint8_t {
+    kNotAsked,    // the endpoint is an offset service, which knows no brokers
+    kUnexpected,  // the cluster misses no shard of that name: it is drained and stopped, or there never was one
+    kSilent,
+    kTooOld,
+    kHolding,
+    kEmpty,
+  } is;
+  std::string why;  // it cannot be called empty
+};
+
+OwnWord AskShard(Session& session, const std::string& shard) {
+  using Is = OwnWord::Is;
+  // Programs before this format version let a topic leave without some of its delayed messages, transactions and dead letters.
+  constexpr uint32_t kCountsEverything = 2;
+  const auto status = CallAdmin(session, &AdminService::Stub::GetClusterStatus, admin::v1::GetClusterStatusRequest());
+  if (!status.ok()) return {Is::kSilent, absl::StrCat("its leader cannot be asked: ", status.status().message())};
+  const auto& processes = status->services();
+  if (std::all_of(processes.begin(), processes.end(), [](const auto& process) { return process.role() == "offset"; }))
+    return {Is::kNotAsked, "an offset service cannot ask a shard whether it is empty: give --endpoint a registry or a broker"};
+  for (const admin::v1::ServiceStatus& process : processes) {
+    const bool answers = process.presence() != admin::v1::PRESENCE_SILENT && process.presence() != admin::v1::PRESENCE_NEVER_SEEN;
+    if (process.role() != "broker" || process.log() != shard || !answers || process.newest_format_version() >= kCountsEverything) continue;
+    return {Is::kTooOld, absl::StrCat("its broker at ", process.endpoint(), " runs a program that is too old for a drain, and would lose delayed messages, "
+                                      "open transactions and dead letters. Upgrade it first")};
   }
-  if (!status.ok()) return status;
+  const auto own = std::find_if(status->shards().begin(), status->shards().end(), [&](const auto& one) { return one.name() == shard; });
+  if (own == status->shards().end() || !own->serving()) {
+    return {own == status->shards().end() ? Is::kUnexpected : Is::kSilent,
+            "it has no serving leader, and only that knows what it holds. Start its brokers. Giving the shard up now would lose every message that "
+            "only it has; see \"A shard that is gone for good\" in docs/scaling.md"};
+  }
+  if (own->topics() == 0) return {Is::kEmpty, ""};
+  return {Is::kHolding, absl::StrCat("its leader still has ", own->topics(), " topics that the offset service does not list there",
+                                     own->problem().empty() ? "" : " (" + own->problem() + ")",
+                                     ". If that lasts, upgrade its brokers. Giving the shard up now would lose their messages")};
+}
+
+// One run of `shard drain`.
+class ShardDrain {
+ public:
+  ShardDrain(Session& session, std::string shard) : session_(session), shard_(std::move(shard)) {}
+
+  absl::Status Cancel() { return Ask(/*cancel=*/true); }
+
+  // The cluster no longer misses a drained shard without topics. So one that is away is drained only if the operator does not wait for its word.
+  absl::Status Begin(bool waits) {
+    using Is = OwnWord::Is;
+    for (;;) {
+      FULMAR_RETURN_IF_ERROR(TopicsOn(session_, shard_).status());  // from now on, the status has the offset service's shards
+      const OwnWord word = AskShard(session_, shard_);
+      if (word.is == (waits ? Is::kNotAsked : Is::kTooOld)) return absl::FailedPreconditionError(absl::StrCat(shard_, " is not drained: ", word.why));
+      const bool is_in_doubt = word.is == Is::kSilent || word.is == Is::kTooOld || word.is == Is::kNotAsked;
+      if (!waits && is_in_doubt) std::cerr << "warning: " << shard_ << " has not said what it holds: " << word.why << "\n";
+      if (!waits || !is_in_doubt) return Ask(/*cancel=*/false);
+      FULMAR_RETURN_IF_ERROR(Pause(word.why, "The drain has not begun"));
+    }
+  }
+
+  absl::Status AwaitEmpty() {
+    for (bool was_empty = false;;) {
+      FULMAR_ASSIGN_OR_RETURN(const std::vector<admin::v1::Topic> topics, TopicsOn(session_, shard_));
+      const std::string state = topics.empty() ? AskShard(session_, shard_).why : DrainState(session_, topics, shard_);
+      if (state.empty() && was_empty) return absl::OkStatus();
+      was_empty = state.empty();
+      // The offset service may have lost the drain meanwhile. So the shard counts as empty only if it still is after another one.
+      if (SeesReturnedTopic(topics) || was_empty) FULMAR_RETURN_IF_ERROR(Ask(/*cancel=*/false));
+      if (!was_empty) FULMAR_RETURN_IF_ERROR(Pause(state, "It goes on by itself"));
+    }
+  }
+
+ private:
+  bool IsLate() const { return session_.options().timeout_given && absl::Now() - begun_ >= session_.options().timeout; }
+
+  absl::Status Ask(bool cancel) {
+    admin::v1::DrainShardRequest request;
+    request.set_shard(shard_);
+    request.set_cancel(cancel);
+    absl::Status status;
+    // With many topics, one call is not enough.
+    while (absl::IsDeadlineExceeded(status = CallAdmin(session_, &AdminService::Stub::DrainShard, request).status()) && !IsLate()) {
+      std::cerr << "no answer yet, asking again: " << status.message() << "\n";
+    }
+    return status;
+  }
+
+  // One that a shard has given back to the offset service since the drain began, and that is therefore still open.
+  bool SeesReturnedTopic(const std::vector<admin::v1::Topic>& topics) {
+    bool found = false;
+    for (const admin::v1::Topic& topic : topics) {
+      if (seen_.insert(topic.topic_id()).second && Names(topic.shards(), shard_) && TimeOf(topic.created()) < begun_) found = true;
+    }
+    return found;
+  }
+
+  absl::Status Pause(const std::string& state, std::string_view afterwards) {
+    if (state != std::exchange(told_, state) || absl::Now() - told_at_ > kSilence) {
+      std::cerr << state << "\n";
+      told_at_ = absl::Now();
+    }
+    if (IsLate()) return absl::DeadlineExceededError(absl::StrCat(shard_, " is not empty yet: ", state, ". ", afterwards));
+    std::this_thread::sleep_for(absl::ToChronoMilliseconds(2 * kLookPeriod));
+    return absl::OkStatus();
+  }
+
+  Session& session_;
+  const std::string shard_;
+  const absl::Time begun_ = absl::Now();
+  std::set<uint32_t> seen_;  // ids of topics
+  std::string told_;
+  absl::Time told_at_ = begun_;
+};
+
+absl::Status Drain(Session& session, const Arguments& arguments, bool json) {
+  ShardDrain drain(session, arguments.shard);
+  FULMAR_RETURN_IF_ERROR(arguments.cancel ? drain.Cancel() : drain.Begin(/*waits=*/!arguments.no_wait));
   if (arguments.cancel || arguments.no_wait) {
     Told(json, arguments, arguments.cancel ? "new topics may begin there again" : "takes no new messages; its topics leave when their messages there are consumed");
     return absl::OkStatus();
   }
-  std::string told;
-  absl::Time told_at = begun;
-  for (;;) {
-    const absl::StatusOr<std::vector<std::string>> topics = TopicsOn(session, arguments.shard);
-    if (!topics.ok()) return topics.status();
-    if (topics->empty()) break;
-    const std::string state = DrainState(session, *topics, arguments.shard);
-    if (state != std::exchange(told, state) || absl::Now() - told_at > kSilence) {
-      std::cerr << state << "\n";
-      told_at = absl::Now();
-    }
-    if (is_late())
-      return absl::DeadlineExceededError(absl::StrCat(arguments.shard, " is not empty yet: ", state, ". It goes on by itself"));
-    std::this_thread::sleep_for(absl::ToChronoMilliseconds(2 * kLookPeriod));
-  }
+  FULMAR_RETURN_IF_ERROR(drain.AwaitEmpty());
   Told(json, arguments, "is empty; its brokers can be stopped for good");
   return absl::OkStatus();
 }
@@ -372,7 +473,7 @@ void AddShardCommands(CLI::App& app, Invocation& invocation) {
 
   const auto drained = add("drain", "Empty a shard so that you can remove it: new messages go to the others, and the command waits until everything is consumed", Drain);
   with_shard(drained);
-  drained.first->add_flag("--no-wait", drained.second->no_wait, "Return at once. The shard continues to empty; run the command again to see the progress");
+  drained.first->add_flag("--no-wait", drained.second->no_wait, "Return at once, also if the shard is away. That does not say that it is empty: run the command again without this flag");
   drained.first->add_flag("--cancel", drained.second->cancel, "Use the shard for new topics again. To bring back topics that are leaving, use `topic update --shards`");
 
   const auto transferred = add("transfer", "Make another replica the leader. Messages in flight stay with their consumers; those of the stream API "

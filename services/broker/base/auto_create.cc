@@ -38,6 +38,7 @@ absl::Status DeletionNotHeard(std::string_view what, std::string_view name) {
 }  // namespace
 
 void AutoCreate::Start() {
+  context_.conflicts.clear();  // another leader may have ended them; the watch and the reminder find the rest again
   watch_ = context_.env.definitions.WatchDefinitions(
       context_.state.definitions_version(), context_.OnShardRepeatedly<index::DefinitionEvent>(
                                                 [this](index::DefinitionEvent event) { OnEvent(std::move(event)); }));
@@ -84,7 +85,8 @@ void AutoCreate::WithCurrentTopic(const std::string& name, int pauses, UseTopic 
         }
         if (!topic.ok()) return answer(std::move(use), StoreError("topic", name, topic.status()));
         const bool news = known == nullptr || known->definition.version < topic->version;
-        if (!news || !HeldHere(*topic)) return answer(std::move(use), absl::OkStatus());
+        const bool is_twin = known != nullptr && known->definition.topic_id != topic->topic_id && context_.conflicts.contains(name);
+        if (!news || is_twin || !HeldHere(*topic)) return answer(std::move(use), absl::OkStatus());
         if (known != nullptr && known->definition.topic_id != topic->topic_id && !known->deleting && pauses > 0) return pause();  // made again just now
         Copy(*topic, [answer, use = std::move(use)](const absl::Status& status) mutable { answer(std::move(use), status); });
       }));
@@ -239,11 +241,10 @@ void AutoCreate::OnEvent(index::DefinitionEvent event) {
   switch (event.kind) {
     case index::DefinitionEvent::kTopic: {
       Topic* const known = context_.state.FindTopic(event.topic.name);
-      if (known != nullptr && known->definition.version >= event.topic.version) return;
-      if (HeldHere(event.topic)) return Copy(std::move(event.topic), [](const absl::Status&) {});
-      NoteElsewhere(event.topic);
-      // Its queues keep their counters, in case that it comes back; the messages go with the retention.
-      if (known != nullptr && known->definition.topic_id == event.topic.topic_id) known->left = true;
+      const bool is_news = known == nullptr || known->definition.version < event.topic.version;
+      if (is_news && !HeldHere(event.topic)) NoteElsewhere(event.topic);
+      if (known != nullptr && !known->deleting && compare_ != nullptr && compare_(*known, event.topic)) return;
+      if (is_news && HeldHere(event.topic)) Copy(std::move(event.topic), [](const absl::Status&) {});
       return;
     }
     case index::DefinitionEvent::kTopicDeleted: return DeleteTopic(event.topic);
@@ -298,6 +299,23 @@ void AutoCreate::DeleteTopic(const index::TopicDefinition& gone) {
   }
   if (known) topic->deleting = true;
   AppendDeletion(log::RecordType::kTopicDeleted, EncodeTopicDeleted({known ? topic->definition.topic_id : gone.topic_id, gone.version, gone.name}));
+}
+
+// In one record, so that consumers never hear that the topic does not exist.
+void AutoCreate::Replace(const Topic& own, const index::TopicDefinition& of_authority) {
+  const std::string name = own.definition.name;
+  ++coming_topics_[name].copies;
+  const auto catch_up = [this, name](absl::StatusOr<index::TopicDefinition> now) {
+    const Topic* const topic = context_.state.FindTopic(name);
+    if (now.ok() && topic != nullptr && !topic->deleting) Hear(*std::move(now));  // otherwise the watch brings it
+  };
+  context_.log->Append(log::RecordType::kTopicCopy, EncodeTopicCopy(of_authority), log::Durability::kSync, log::AppendClass::kInternal,
+                       [this, name, catch_up](const absl::StatusOr<log::RecordPlace>& place) {
+                         if (Topic* made = context_.state.FindTopic(name); Arrived(coming_topics_, name) && made != nullptr) made->deleting = true;
+                         if (!place.ok()) return;  // the next leader tries again
+                         context_.conflicts.erase(name);
+                         context_.env.definitions.GetTopic(name, context_.OnShard<absl::StatusOr<index::TopicDefinition>>(catch_up));
+                       });
 }
 
 // The authority does not say it twice: what the log refuses is repeated as long as this replica leads. The next leader hears of every

@@ -42,6 +42,18 @@ class AutoCreate {
   // Writes into the log that `topic`, which moves to other shards, takes nothing more here: `topic.ends`. Later leaders know it then.
   void LogEnds(const Topic& topic, absl::AnyInvocable<void(absl::Status) &&> done) { Copy(topic.definition, std::move(done)); }
 
+  // For TopicMoves, where the authority and this shard disagree on a topic that is here.
+  // `compare` sees each definition of such a name first. True: it takes care of it.
+  using Compare = absl::AnyInvocable<bool(Topic& own, const index::TopicDefinition& of_authority)>;
+  void CompareBy(Compare compare) { compare_ = std::move(compare); }
+  // A definition that came as an answer, and may be ahead of the watch.
+  void Hear(index::TopicDefinition topic) { OnEvent({.kind = index::DefinitionEvent::kTopic, .topic = std::move(topic)}); }
+  // Whether a definition of that name is on its way through the log. The next two would overwrite it.
+  bool IsCopying(const std::string& name) const { return coming_topics_.contains(name); }
+  void LogOwn(index::TopicDefinition topic) { Copy(std::move(topic), [](const absl::Status&) {}); }
+  // Deletes `own` with its messages, so that the authority's topic of that name can be here.
+  void Replace(const Topic& own, const index::TopicDefinition& of_authority);
+
   // Writes the subscription into the log, unless the shard has it already or is deleting its group or topic.
   void Copy(const index::SubscriptionDefinition& subscription, absl::AnyInvocable<void(absl::Status) &&> done);
 
@@ -78,6 +90,7 @@ class AutoCreate {
   static bool Arrived(absl::btree_map<std::string, Coming>& coming, const std::string& name);
 
   ShardContext& context_;
+  Compare compare_;
   std::unique_ptr<index::DefinitionStore::Watch> watch_;
   absl::btree_map<std::string, std::vector<UseTopic>> waiting_topics_;
   absl::btree_map<std::string, std::vector<UseGroup>> waiting_groups_;

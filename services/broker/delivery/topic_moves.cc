@@ -45,6 +45,37 @@ bool IsOrdinary(const Group& group) {
   return !group.deleting && definition.mode == index::ConsumeMode::kClustering && !IsRedriveGroup(definition.name) && definition.name != kToolsGroup;
 }
 
+bool AreTwins(const Topic& topic, const index::TopicDefinition& of_authority) { return topic.definition.topic_id != of_authority.topic_id; }
+
+// The log's copy of a topic that has left says that each queue ends one message later than it does. So the next message would void the mark, and
+// every version reads it as a closed topic.
+std::vector<int64_t> EndsAfterLeaving(const Topic& topic) {
+  std::vector<int64_t> ends;
+  for (const Queue* const queue : topic.queues) ends.push_back(queue->counters.next + 1);
+  return ends;
+}
+
+// The shard's own definition, on the shards of the authority's. It is closed here unless the authority sends messages here.
+index::TopicDefinition PlacedLike(const index::TopicDefinition& of_authority, const index::TopicDefinition& own, const std::string& shard) {
+  index::TopicDefinition placed = own;
+  placed.shards = of_authority.shards;
+  placed.closed = of_authority.closed;
+  if (!index::IsHeldBy(placed, shard)) placed.closed.push_back({.shard = shard, .ends = {}});
+  const ClosedShard* const before = index::FindClosed(own, shard);
+  for (ClosedShard& closed : placed.closed) {
+    if (closed.shard == shard) closed.ends = before == nullptr ? std::vector<int64_t>() : before->ends;
+  }
+  // Routes name the authority's queues.
+  if (!index::HasMessageGroups(own.type) || index::FindClosed(placed, shard) != nullptr) placed.queues = std::max(own.queues, of_authority.queues);
+  return placed;
+}
+
+absl::Status TwinProblem(const Topic& topic, const index::TopicDefinition& of_authority) {
+  return absl::FailedPreconditionError(absl::StrCat(
+      "this shard keeps messages of topic '", of_authority.name, "' under the id ", topic.definition.topic_id, ", and the offset service knows it under ", of_authority.topic_id,
+      ". Consumers get both, but in no common order, and those here may come again after a restart. Deleting the topic deletes both. See \"A topic with two ids\" in docs/repair.md"));
+}
+
 }  // namespace
 
 absl::Status CheckTakes(const Topic& topic, std::string_view shard, bool has_group) {
@@ -67,6 +98,7 @@ void TopicMoves::Start() {
 
 void TopicMoves::Stop() {
   leaving_.clear();
+  differing_.clear();
   timers_counted_ = false;
   held_at_ = {-1};
   if (timer_ != 0) context_.env.shard.Cancel(std::exchange(timer_, 0));
@@ -79,16 +111,17 @@ void TopicMoves::OnTopics(const std::vector<std::string>& names) {
     if (index::FindClosed(topic->definition, context_.options.name) == nullptr) {
       topic->closing = false;
       topic->ends.clear();
-    } else {
-      Watch(*topic);
     }
+    // Each copy in the log clears this, also one that only repeats the last.
+    if (const index::TopicDefinition* const other = Differing(*topic); other != nullptr && !AreTwins(*topic, *other)) topic->left = HasLeft(*topic);
+    Watch(*topic);
     // Those who wait for the shards before this one.
     if (index::HasMessageGroups(topic->definition.type)) consumers_.ForEachOfTopic(topic->definition.topic_id, [this](Subscription& subscription) { wake_(subscription); });
   }
 }
 
 void TopicMoves::Watch(const Topic& topic) {
-  if (index::FindClosed(topic.definition, context_.options.name) == nullptr) return;
+  if (index::FindClosed(topic.definition, context_.options.name) == nullptr && Differing(topic) == nullptr) return;
   leaving_.try_emplace(topic.definition.topic_id, Leaving{.next = context_.env.clock.Steady() + context_.options.route_lifetime, .told = {}});
   LookAfter(kInAMoment);
 }
@@ -103,17 +136,19 @@ void TopicMoves::LookAfter(absl::Duration pause) {
 
 void TopicMoves::Look() {
   new_groups_.reset();
+  absl::erase_if(differing_, [this](const auto& one) { return context_.state.FindTopic(one.first) == nullptr; });
   timers_counted_ = context_.state.held().CountMoreTimers(kMostHeld);
   absl::Duration next = timers_counted_ ? kLookPeriod : kInAMoment;
   for (auto it = leaving_.begin(); it != leaving_.end();) {
     Topic* const topic = context_.state.FindTopic(it->first);
-    const ClosedShard* const own = topic == nullptr || topic->left ? nullptr : index::FindClosed(topic->definition, context_.options.name);
-    if (own == nullptr) {
-      it = leaving_.erase(it);
-      continue;
+    std::optional<absl::Duration> pause;
+    if (topic != nullptr && !topic->left && !topic->deleting) {
+      if (const index::TopicDefinition* const other = Differing(*topic)) pause = Reconcile(*topic, *other, it->second);
+      const ClosedShard* const own = pause ? nullptr : index::FindClosed(topic->definition, context_.options.name);
+      if (own != nullptr) pause = Step(*topic, *own, it->second);
     }
-    next = std::min(next, Step(*topic, *own, it->second));
-    ++it;
+    next = std::min(next, pause.value_or(next));
+    it = pause ? std::next(it) : leaving_.erase(it);
   }
   if (!leaving_.empty()) LookAfter(next);
 }
@@ -122,11 +157,14 @@ absl::Duration TopicMoves::Step(Topic& topic, const ClosedShard& own, Leaving& l
   if (leaving.asking) return kInAMoment;
   const absl::Duration left = leaving.next - context_.env.clock.Steady();
   if (own.ends.empty()) return left > absl::ZeroDuration() ? left : Close(topic, leaving);
+  // The authority may have only this shard's outdated definition so far. A report would make that newer than those of the others.
+  if (left > absl::ZeroDuration() && own.ends == EndsAfterLeaving(topic)) return left;
   KeepProgress(topic, leaving);
   if (!leaving.reported) {
     Report(topic, What::kClosed, leaving);
   } else if (left <= absl::ZeroDuration() && Wanted(topic, 1).empty()) {
     leaving.next = context_.env.clock.Steady() + context_.options.route_lifetime;
+    leaving.offered = true;
     Report(topic, MessagesOf(topic) == 0 ? What::kLeaves : What::kConsumed, leaving);
   }
   return kLookPeriod;
@@ -154,6 +192,13 @@ void TopicMoves::Report(const Topic& topic, What what, Leaving& leaving) {
   if (what == What::kClosed) report.ends = index::FindClosed(topic.definition, context_.options.name)->ends;
   // A log that was restored has less, and ordered groups would wait for the rest at the next shard.
   for (size_t i = 0; i < std::min(report.ends.size(), topic.queues.size()); ++i) report.ends[i] = std::min(report.ends[i], topic.queues[i]->counters.next);
+  if (what == What::kHolds) {
+    for (const Queue* const queue : topic.queues) report.ends.push_back(queue->counters.next);
+  }
+  if (const index::TopicDefinition* const other = Differing(topic); other != nullptr && AreTwins(topic, *other)) {
+    report.topic_id = other->topic_id;
+    std::fill(report.ends.begin(), report.ends.end(), 0);
+  }
   leaving.asking = true;
   context_.env.definitions.ReportHolder(std::move(report), context_.OnShard<absl::StatusOr<index::TopicDefinition>>(
                                                                [this, topic_id = topic.definition.topic_id, what, name = topic.definition.name](const absl::StatusOr<index::TopicDefinition>& answer) {
@@ -164,8 +209,12 @@ void TopicMoves::Report(const Topic& topic, What what, Leaving& leaving) {
     it->second.reported = true;
     Topic* const still = context_.state.FindTopic(topic_id);
     const bool held = index::IsHeldBy(*answer, context_.options.name);
-    if (still != nullptr && !held) still->left = true;
-    if (held && what != What::kClosed) return;
+    if (held && what != What::kClosed) it->second.offered = false;
+    if (still != nullptr && !still->deleting) {
+      const index::TopicDefinition* const other = Differing(*still);
+      if (other == nullptr ? !held : other->version < answer->version) definitions_.Hear(*answer);
+    }
+    if (what == What::kHolds || (held && what != What::kClosed)) return;
     if (const std::string absent = still != nullptr && what == What::kConsumed ? AbsentGroups(*still) : ""; !absent.empty()) {
       FULMAR_LOG(kWarn, "topic_left_before_groups_came", {{"shard", context_.options.name}, {"topic", name}, {"messages", MessagesOf(*still)}, {"groups", absent}});
     }
@@ -181,6 +230,102 @@ void TopicMoves::KeepProgress(const Topic& topic, Leaving& leaving) {
     if (!done || !leaving.told.insert(subscription.id).second) return;
     for (const auto& queue : subscription.queues) changes_.Changed(*queue);
   });
+}
+
+// ---- where the authority differs
+
+bool TopicMoves::Compare(Topic& topic, const index::TopicDefinition& of_authority) {
+  const std::string& self = context_.options.name;
+  const index::TopicDefinition& own = topic.definition;
+  const index::TopicDefinition* const before = Differing(topic);
+  const bool was_twin = before != nullptr && AreTwins(topic, *before), is_twin = AreTwins(topic, of_authority);
+  if (is_twin && !index::IsHeldBy(own, self)) return false;  // the log of a shard with another name
+  if (was_twin != is_twin) context_.conflicts.erase(own.name);
+  const bool is_held = index::IsHeldBy(of_authority, self);
+  if (!is_twin && (is_held || of_authority.version <= own.version)) {
+    differing_.erase(own.topic_id);
+    // Another shard has given back the definition from before the topic left.
+    if (is_held && of_authority.version == own.version && std::exchange(topic.left, false)) Watch(topic);
+    return false;
+  }
+  differing_[own.topic_id] = of_authority;
+  if (is_twin) {
+    if (!definitions_.IsCopying(own.name)) topic.left = false;  // otherwise it is being replaced
+    context_.AddConflict(own.name, TwinProblem(topic, of_authority));
+  } else if (HasLeft(topic)) {
+    topic.left = true;
+  }
+  if (!topic.left) Watch(topic);
+  return true;
+}
+
+const index::TopicDefinition* TopicMoves::Differing(const Topic& topic) const {
+  const auto found = differing_.find(topic.definition.topic_id);
+  if (found == differing_.end()) return nullptr;
+  return AreTwins(topic, found->second) || found->second.version > topic.definition.version ? &found->second : nullptr;
+}
+
+bool TopicMoves::HasLeft(const Topic& topic) {
+  const ClosedShard* const own = index::FindClosed(topic.definition, context_.options.name);
+  if (own == nullptr) return !index::IsHeldBy(topic.definition, context_.options.name);
+  // A closed topic takes no held messages, except retries.
+  return own->ends == EndsAfterLeaving(topic) && (!topic.definition.name.starts_with(index::kRetryPrefix) || Held(topic).empty());
+}
+
+int64_t TopicMoves::CountLeft() const {
+  return std::count_if(differing_.begin(), differing_.end(), [this](const auto& one) {
+    const Topic* const topic = context_.state.FindTopic(one.first);
+    return topic != nullptr && topic->left;
+  });
+}
+
+std::optional<absl::Duration> TopicMoves::Reconcile(Topic& topic, const index::TopicDefinition& of_authority, Leaving& leaving) {
+  const std::string& self = context_.options.name;
+  if (leaving.asking || definitions_.IsCopying(topic.definition.name) || !timers_counted_) return kInAMoment;
+  const ClosedShard* const own = index::FindClosed(topic.definition, self);
+  const bool is_held = index::IsHeldBy(of_authority, self);
+  // Whether consumed messages stay for later groups is for the authority to say.
+  const bool may_go = !is_held && own != nullptr && !own->ends.empty() && (leaving.offered || MessagesOf(topic) == 0);
+  if ((!AreTwins(topic, of_authority) && HasLeft(topic)) || (may_go && Wanted(topic, 1).empty())) {
+    Leave(topic, of_authority);
+    return kInAMoment;
+  }
+  if (own == nullptr || AreTwins(topic, of_authority)) {
+    if (index::TopicDefinition placed = PlacedLike(of_authority, topic.definition, self); placed != topic.definition) {
+      definitions_.LogOwn(std::move(placed));
+      return kAskAgain;
+    }
+  }
+  if (!is_held) return own->ends.empty() ? Close(topic, leaving) : Join(topic, leaving);
+  // Registries route by the newer of two twins.
+  if (of_authority.version < topic.definition.version) return Join(topic, leaving);
+  return std::nullopt;
+}
+
+absl::Duration TopicMoves::Join(const Topic& topic, Leaving& leaving) {
+  const absl::Duration now = context_.env.clock.Steady();
+  if (now < leaving.next_join) return kLookPeriod;
+  leaving.next_join = now + kLookPeriod;
+  FULMAR_LOG(kWarn, "topic_still_here", {{"shard", context_.options.name}, {"topic", topic.definition.name}, {"messages", MessagesOf(topic)},
+                                        {"effect", "the offset service did not know of them, and learns it now"}});
+  Report(topic, What::kHolds, leaving);
+  return kLookPeriod;
+}
+
+void TopicMoves::Leave(Topic& topic, const index::TopicDefinition& of_authority) {
+  topic.left = true;  // its messages go with the retention
+  if (AreTwins(topic, of_authority)) {
+    // As if the authority's topic had just left this shard, without ever having had a message here.
+    index::TopicDefinition left = of_authority;
+    left.closed.push_back({.shard = context_.options.name, .ends = std::vector<int64_t>(static_cast<size_t>(left.queues), 1)});
+    --left.version;
+    return definitions_.Replace(topic, left);
+  }
+  index::TopicDefinition marked = topic.definition;
+  for (ClosedShard& closed : marked.closed) {
+    if (closed.shard == context_.options.name) closed.ends = EndsAfterLeaving(topic);
+  }
+  definitions_.LogOwn(std::move(marked));
 }
 
 // ---- what is left
@@ -359,8 +504,9 @@ bool TopicMoves::HasCaughtUp(Subscription& subscription) {
   // The first one to hold it waits for nobody.
   if (topic.closed.front().shard == context_.options.name || subscription.caught_up == topic.version) return true;
   if (std::exchange(subscription.asked, true)) return false;
+  const index::TopicDefinition* const other = Differing(*subscription.topic);
   context_.env.progress.HasCaughtUp(
-      context_.options.name, topic.topic_id, subscription.group_name(), subscription.instance == nullptr ? "" : subscription.instance->client_id,
+      context_.options.name, (other == nullptr ? topic : *other).topic_id, subscription.group_name(), subscription.instance == nullptr ? "" : subscription.instance->client_id,
       context_.OnShard<absl::StatusOr<bool>>([this, id = subscription.id, version = topic.version](const absl::StatusOr<bool>& caught_up) {
         const auto ended = [this, id](uint64_t with) {
           Subscription* const still = consumers_.Find(id);

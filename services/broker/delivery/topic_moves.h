@@ -25,11 +25,19 @@ absl::Status CheckTakes(const Topic& topic, std::string_view shard, bool has_gro
 //   away from here   takes messages until clients have new routes ─► takes none ─► the log, then the authority say where its queues end
 //                    ─► gone with the retention, or consumed to the end while the shard is drained ─► the authority says that it has left
 //   here             a group that gets message groups in order gets nothing before it is done with what lies on the shards before this one
+//
+// An authority that has lost data can be wrong about what lies here, so a topic never leaves on its word alone:
+//
+//   dropped   its definition does not name this shard, which has not finished leaving. The shard closes the topic, and joins it again as a closed one
+//   twin      it knows the name under another id. The shard's own topic goes where the authority's goes, and joins that as a closed shard if need be.
+//             When it leaves, it is deleted. The authority keeps no progress under its id, so no shard waits for it to keep an order
 class TopicMoves {
  public:
   // `wake`: something can be delivered there now.
   TopicMoves(ShardContext& context, Consumers& consumers, AutoCreate& definitions, QueueChanges& changes, absl::AnyInvocable<void(Subscription&)> wake)
-      : context_(context), consumers_(consumers), definitions_(definitions), changes_(changes), wake_(std::move(wake)) {}
+      : context_(context), consumers_(consumers), definitions_(definitions), changes_(changes), wake_(std::move(wake)) {
+    definitions_.CompareBy([this](Topic& own, const index::TopicDefinition& of_authority) { return Compare(own, of_authority); });
+  }
 
   void Start();
   void Stop();
@@ -40,12 +48,16 @@ class TopicMoves {
   }
   // Why this shard, which takes none of its new messages, still holds the topic; empty: it takes them, or leaves.
   std::string WaitsFor(const Topic& topic);
+  // Topics that have left. The state keeps their queues' counters, in case that they come back.
+  int64_t CountLeft() const;
 
  private:
   struct Leaving {
     absl::Duration next;        // steady: not before then does it close, nor leave
     bool asking = false;        // the log or the authority is told something
     bool reported = false;      // the authority knows where the queues end
+    bool offered = false;       // it was told that the topic can leave
+    absl::Duration next_join = -absl::InfiniteDuration();  // steady
     absl::btree_set<uint64_t> told;  // subscriptions with nothing left whose last progress was written anyhow
   };
   // What waits for one topic, in those lines of held messages that are short enough to be read at once.
@@ -53,6 +65,16 @@ class TopicMoves {
     int64_t halves = 0, parked = 0;
     int64_t last_timer_ms = 0;
   };
+  // As AutoCreate::Compare.
+  bool Compare(Topic& topic, const index::TopicDefinition& of_authority);
+  // The authority's definition, if it is a twin's or does not name this shard. Null otherwise.
+  const index::TopicDefinition* Differing(const Topic& topic) const;
+  // How soon to look again. Nothing: the topic can go on like any other.
+  std::optional<absl::Duration> Reconcile(Topic& topic, const index::TopicDefinition& of_authority, Leaving& leaving);
+  absl::Duration Join(const Topic& topic, Leaving& leaving);
+  void Leave(Topic& topic, const index::TopicDefinition& of_authority);
+  // Whether the log says that the topic has left, and nothing has come since.
+  bool HasLeft(const Topic& topic);
   void Watch(const Topic& topic);
   void LookAfter(absl::Duration pause);
   void Look();
@@ -84,6 +106,7 @@ class TopicMoves {
   QueueChanges& changes_;
   absl::AnyInvocable<void(Subscription&)> wake_;
   absl::btree_map<uint32_t, Leaving> leaving_;  // by topic id
+  absl::btree_map<uint32_t, index::TopicDefinition> differing_;  // by the id of the shard's own topic
   common::Executor::TimerId timer_ = 0;
   bool timers_counted_ = false;                  // HeldMessages::TimersOf() is exact
   absl::btree_map<uint32_t, HeldOfTopic> held_;  // by topic id, when the log was applied up to:

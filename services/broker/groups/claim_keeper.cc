@@ -52,8 +52,11 @@ void ClaimKeeper::RemindOf(index::Definitions known) {
               });
             }
             if (!conflicts.ok()) return;
-            for (const index::Conflict& conflict : *conflicts)
-              context_.AddConflict(conflict.topic, absl::FailedPreconditionError(conflict.why));
+            for (const index::Conflict& conflict : *conflicts) {
+              const Topic* const topic = context_.state.FindTopic(conflict.topic);
+              if (topic != nullptr && !topic->deleting)
+                context_.AddConflict(conflict.topic, absl::FailedPreconditionError(conflict.why));
+            }
             reactions_.reminded();
           }));
 }

@@ -24,6 +24,22 @@ namespace {
 
 constexpr char kOffsetLog[] = "offset";  // among replicas; as brokers use the shard's name
 
+// It also names the shards that should be there, because a registry forgets them when it restarts.
+void TellStatus(offset::OffsetCore& core, admin::v1::ServiceStatus own,
+                index::Done<admin::v1::GetClusterStatusResponse> done) {
+  own.set_format_version(core.format_version());
+  core.GetStatus([own = std::move(own), done = std::move(done)](const offset::OffsetStatus& status) mutable {
+    admin::v1::GetClusterStatusResponse response;
+    *response.add_services() = std::move(own);
+    for (const std::string& shard : status.shards_in_use) {
+      admin::v1::ServiceStatus& known = *response.add_known();
+      known.set_role("broker");
+      known.set_log(shard);
+    }
+    std::move(done)(std::move(response));
+  });
+}
+
 }  // namespace
 
 absl::Status RunOffset(Config& config) {
@@ -42,10 +58,8 @@ absl::Status RunOffset(Config& config) {
   offset::OffsetHandler service(offset->core());
   service.KeepDrainsIn(drains);
   offset::LedgerHandler ledger_service(offset->core());
-  admin::ShardlessAdminView view({kOffsetLog, offset->core(), process.advertised()}, [&process, &link, &offset] {
-    admin::v1::ServiceStatus row = ReplicaRow(process, kOffsetLog, link->replicas().own_id);
-    row.set_format_version(offset->core().format_version());
-    return std::vector<admin::v1::ServiceStatus>{row};
+  admin::ShardlessAdminView view({kOffsetLog, offset->core(), process.advertised()}, [&](auto done) {
+    TellStatus(offset->core(), ReplicaRow(process, kOffsetLog, link->replicas().own_id), std::move(done));
   });
   AdminServices admin(process, offset->core(), view,
                       [&link] { return KnownReplicas("offset", kOffsetLog, link->known()); });

@@ -1,0 +1,300 @@
+"""A drain ends only on the word of the shard's own leader, and no topic is dropped on the offset service's word."""
+
+import shutil
+import signal
+
+from harness import NOT_FINAL, SMALL_SEGMENTS, Server, case, check, free_address, same, until
+from index_formats import AnyVersion, older_program
+from lost_drains import lose_offset_data
+from replicas import FILL_SECONDS, Cluster
+from shards import MOVE_SECONDS, Shards
+
+REFUSED, WAITS, DEGRADED, DOWN = 4, 5, 7, 8
+
+
+def send(shards, prefix, count=5, topic="t"):
+    bodies = [f"{prefix}-{number}" for number in range(count)]
+    shards.ctl("send", topic, "--lines", stdin="".join(body + "\n" for body in bodies))
+    return set(bodies)
+
+
+def expect(shards, bodies, topic="t", group="g"):
+    """Repeats are allowed."""
+    got = set()
+
+    def has_all():
+        if shards.registry.run_ctl("topic", "describe", topic).returncode == 0:
+            more = shards.registry.json("receive", topic, "--group", group, "--max", 32, "--ack", "--wait", "1s")
+            got.update(one["body"] for one in more)
+        return got >= bodies
+
+    until(has_all, MOVE_SECONDS, f"{group} gets {sorted(bodies)}")
+
+
+def drain_says(shards, text, shard="a"):
+    def says():
+        done = shards.registry.run_ctl("--timeout", "2s", "shard", "drain", shard)
+        check(done.returncode == WAITS, f"the drain must wait: {done}")
+        return text in done.stderr
+
+    until(says, MOVE_SECONDS, text)
+
+
+def drain(shards, shard="a"):
+    check("is empty" in shards.ctl("shard", "drain", shard), "the drain ends")
+
+
+def troubles(shards):
+    return {one["code"]: one for one in shards.registry.cluster()["troubles"] if one["severity"] != "note"}
+
+
+def await_well(shards):
+    until(lambda: not troubles(shards), MOVE_SECONDS, "nothing is wrong")
+
+
+def restart_registry(shards):
+    shards.registry.listen = shards.registry.endpoint
+    shards.registry.stop()
+    shards.registry.start()
+
+
+def await_holders(shards, open_shards, closed_shards, topic="t"):
+    def holders():
+        done = shards.registry.run_ctl("topic", "describe", topic)
+        found = [one for one in shards.json("topic", "list") if one["name"] == topic] if done.returncode == 0 else []
+        return [(one["shards"], one.get("closedShards", [])) for one in found] == [(open_shards, closed_shards)]
+
+    until(holders, MOVE_SECONDS, f"{topic} is on {open_shards}, and closed on {closed_shards}")
+
+
+def created_again_while_away(context, *flags):
+    shards = Shards(context, "a", "b")
+    shards.ctl("topic", "create", "t", "--shards", "a", "--queues", 6, *flags)
+    old = send(shards, "old", 12)
+    shards.brokers["a"].stop()
+    lose_offset_data(context, shards)
+    shards.offset.start()
+    create = ("topic", "create", "t", *flags)
+    until(lambda: shards.registry.run_ctl(*create).returncode == 0, MOVE_SECONDS, "the topic is created again")
+    shards.brokers["a"].start()
+    await_holders(shards, ["b"], ["a"])
+    return shards, old
+
+
+@case("confirmed drains: the old messages of a topic with two ids arrive, and a drain waits for them")
+def _(context):
+    shards, old = created_again_while_away(context)
+    check("A topic with two ids" in troubles(shards)["shard_unhealthy"]["what"], troubles(shards))
+    new = send(shards, "new")
+    same(shards.places("t"), {"a": 12, "b": 5}, "messages")
+    drain_says(shards, "12 messages")
+
+    expect(shards, old | new)
+
+    drain(shards)
+    await_well(shards)
+    shards.ctl("shard", "drain", "a", "--cancel")
+    shards.ctl("topic", "update", "t", "--shards", "a")
+    await_holders(shards, ["a"], ["b"])
+    expect(shards, send(shards, "back"))
+
+
+@case("confirmed drains: the old messages of a mixed topic with two ids arrive without a drain, also after a restart")
+def _(context):
+    shards, old = created_again_while_away(context, "--type", "mixed")
+    shards.brokers["a"].stop(signal.SIGKILL)
+    shards.brokers["a"].start()
+    shards.ctl("send", "t", "ordered", "--message-group", "customer")
+
+    expect(shards, old | {"ordered"})
+
+    shards.ctl("topic", "delete", "t", "--force")
+    await_well(shards)
+
+
+def created_again_after_backup(context, before, after):
+    shards = Shards(context, "a", "b")
+    shards.ctl("topic", "create", "t", "--shards", before)
+    context.fulmar("backup", "--data", shards.offset.data, "--to", "copy")
+    shards.ctl("topic", "delete", "t", "--force")
+    shards.ctl("topic", "create", "t", "--shards", after)
+    sent = set().union(*(send(shards, f"old{number}", 2) for number in range(4)))
+    lose_offset_data(context, shards, "copy")
+    shards.offset.start()
+    drain_says(shards, "no group has consumed")
+    sent |= send(shards, "during")
+    expect(shards, sent)
+    drain(shards)
+
+    check(
+        shards.brokers["a"].run_ctl("send", "t", "late").returncode != 0 or "a" not in shards.places("t"), "a took it"
+    )
+    later = send(shards, "after")
+    shards.brokers["a"].stop()
+    expect(shards, later)
+
+
+@case("confirmed drains: a restored offset service knows the topic under another id, on another shard")
+def _(context):
+    created_again_after_backup(context, "b", "a")
+
+
+@case("confirmed drains: a restored offset service knows the topic under another id, on both shards")
+def _(context):
+    created_again_after_backup(context, "a,b", "a,b")
+
+
+def with_topic_after_backup(context):
+    shards = Shards(context, "a", "b")
+    context.fulmar("backup", "--data", shards.offset.data, "--to", "copy")
+    shards.ctl("topic", "create", "t", "--shards", "a")
+    return shards, send(shards, "m")
+
+
+@case("confirmed drains: one right after a restore of the offset service waits for the topics that come back")
+def _(context):
+    shards, sent = with_topic_after_backup(context)
+    lose_offset_data(context, shards, "copy")
+    shards.offset.start()
+
+    drain_says(shards, "no group has consumed its 5 messages")
+
+    check("give --endpoint a registry" in shards.offset.ctl("shard", "drain", "a", status=REFUSED), "it cannot know")
+    expect(shards, sent)
+    drain(shards)
+
+
+@case("confirmed drains: a shard that is away is not called empty, and is missed after a restart of the registry")
+def _(context):
+    shards, sent = with_topic_after_backup(context)
+    shards.brokers["a"].stop()
+    lose_offset_data(context, shards, "copy")
+    shards.offset.start()
+
+    drain_says(shards, "would lose every message that only it has")
+
+    restart_registry(shards)
+    until(lambda: [one["serving"] for one in shards.registry.cluster()["shards"]] == [False, True], MOVE_SECONDS, "b")
+    away = troubles(shards)["shard_away"]
+    check(away["arguments"]["log"] == "a" and "shard drain" not in away["remedy"], away)
+    shards.brokers["a"].start()
+    expect(shards, sent)
+
+
+@case("confirmed drains: a shard that is gone for good is given up by the manual, and delivers if it does come back")
+def _(context):
+    shards = Shards(context, "a", "b", "unused")
+    shards.ctl("topic", "create", "t", "--type", "mixed", "--shards", "a")
+    lost = send(shards, "lost")
+    gone = shards.brokers["a"]
+    gone.stop(signal.SIGKILL)
+    gone.data.rename(context.dir / "disk")
+    shards.brokers["unused"].stop()
+    restart_registry(shards)
+    until(lambda: shards.registry.run_ctl("cluster", "status").stdout.count("is away") == 2, MOVE_SECONDS, "both")
+
+    shards.ctl("shard", "drain", "unused", "--no-wait")
+    gone.start()
+    drain(shards)
+    gone.stop()
+
+    await_well(shards)
+    shards.ctl("send", "t", "ordered", "--message-group", "customer")
+    expect(shards, {"ordered"})
+
+    shutil.rmtree(gone.data)
+    (context.dir / "disk").rename(gone.data)
+    gone.start()
+    await_holders(shards, ["b"], ["a"])
+    expect(shards, lost)
+    drain(shards)
+
+
+@case("confirmed drains: one does not begin while a broker of the shard is too old")
+def _(context):
+    program = older_program()
+    offset = context.server(NOT_FINAL, role="offset")
+    registry = context.server("--registry.offset_endpoints=" + offset.endpoint, role="registry")
+    flags = ("--broker.offset_endpoints=" + offset.endpoint, "--broker.registries=" + registry.endpoint)
+    flags += ("--broker.route_lifetime=1s", *SMALL_SEGMENTS)
+    Server(context, *flags, "--broker.shard=b", role="broker", endpoint=free_address()).start()
+    old = AnyVersion(context, *flags, "--broker.shard=a", role="broker", endpoint=free_address()).restart(program)
+    until(lambda: sum(one["serving"] for one in registry.cluster()["shards"]) == 2, MOVE_SECONDS, "both shards")
+    registry.ctl("topic", "create", "t", "--shards", "a")
+
+    check("too old for a drain" in registry.ctl("--timeout", "3s", "shard", "drain", "a", status=WAITS), "it waits")
+    check("too old for a drain" in registry.ctl("shard", "drain", "a", "--no-wait", status=REFUSED), "it refuses")
+
+    same(registry.json("topic", "describe", "t")["shards"], ["a"], "shards")
+    old.restart()
+    check("is empty" in registry.ctl("shard", "drain", "a"), "after the upgrade")
+
+
+def moved_twice(context):
+    """Shard a is stopped with a definition that knows nothing of c."""
+    shards = Shards(context, "a", "b", "c")
+    shards.ctl("topic", "create", "t", "--shards", "a")
+    shards.ctl("topic", "update", "t", "--shards", "b")
+    await_holders(shards, ["b"], [])
+    shards.brokers["a"].stop()
+    shards.ctl("topic", "update", "t", "--shards", "c")
+    await_holders(shards, ["c"], [])
+    sent = send(shards, "m")
+    shards.brokers["c"].stop()
+    shards.brokers["b"].stop()
+    lose_offset_data(context, shards)
+    shards.offset.start()
+    return shards, sent
+
+
+@case("confirmed drains: an outdated definition that reaches an empty offset service first does not undo a move")
+def _(context):
+    shards, sent = moved_twice(context)
+    shards.brokers["a"].flags = [*shards.brokers["a"].flags, "--broker.route_lifetime=10m"]  # it reports nothing yet
+    shards.brokers["a"].start()
+    until(lambda: shards.json("topic", "list"), MOVE_SECONDS, "a has given the topic back")
+
+    shards.brokers["c"].start()
+    shards.brokers["b"].start()
+
+    await_holders(shards, ["c"], [])
+    expect(shards, sent)
+
+
+@case("confirmed drains: messages arrive although the offset service has changed an outdated definition meanwhile")
+def _(context):
+    shards, sent = moved_twice(context)
+    shards.brokers["a"].start()
+    until(lambda: [one for one in shards.json("topic", "list") if not one.get("closedShards")], MOVE_SECONDS, "it left")
+    shards.brokers["b"].start()
+
+    shards.brokers["c"].start()
+
+    await_holders(shards, ["b"], ["c"])
+    drain_says(shards, "5 messages", shard="c")
+    expect(shards, sent)
+    drain(shards, "c")
+
+
+@case("confirmed drains: a replicated shard with direct routes changes its leader during a drain and after it")
+def _(context):
+    cluster = Cluster(context, "--broker.route_lifetime=1s", routes="direct")
+    cluster.broker(free_address(), "--broker.shard=b").start()
+    cluster.ctl("topic", "create", "t", "--shards", "shard-0")
+    cluster.ctl("topic", "create", "urgent", "--type", "priority", "--shards", "shard-0")
+    sent = cluster.send(5, "m")
+    cluster.ctl("send", "urgent", "now", "--priority", 3)
+    drain_says(cluster, "no group has consumed its 5 messages", shard="shard-0")
+    cluster.ctl("shard", "transfer", "shard-0")
+    drain_says(cluster, "no group has consumed its 5 messages", shard="shard-0")
+    expect(cluster, sent)
+    expect(cluster, {"now"}, topic="urgent")
+    drain(cluster, "shard-0")
+
+    cluster.ctl("group", "create", "newcomer")
+    old = cluster.leader()
+    cluster.brokers[old].stop(signal.SIGKILL)
+    until(lambda: cluster.leader() != old, FILL_SECONDS, "another leader")
+
+    drain(cluster, "shard-0")
+    same([event for one in cluster.brokers for event in one.events() if event["event"] == "topic_still_here"], [])
