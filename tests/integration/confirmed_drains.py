@@ -70,6 +70,7 @@ def await_holders(shards, open_shards, closed_shards, topic="t"):
 def created_again_while_away(context, *flags):
     shards = Shards(context, "a", "b")
     shards.ctl("topic", "create", "t", "--shards", "a", "--queues", 6, *flags)
+    shards.ctl("receive", "t", "--group", "slow", "--wait", "1s")
     old = send(shards, "old", 12)
     shards.brokers["a"].stop()
     lose_offset_data(context, shards)
@@ -90,6 +91,8 @@ def _(context):
     drain_says(shards, "12 messages")
 
     expect(shards, old | new)
+    drain_says(shards, "group 'slow' lacks 12 messages")
+    expect(shards, old | new, group="slow")
 
     drain(shards)
     await_well(shards)
@@ -274,6 +277,34 @@ def _(context):
     drain_says(shards, "5 messages", shard="c")
     expect(shards, sent)
     drain(shards, "c")
+
+
+@case("confirmed drains: two at once, of which one is cancelled, and a drained shard that is restored")
+def _(context):
+    shards = Shards(context, "a", "b", "c")
+    shards.ctl("topic", "create", "t", "--shards", "a,b")
+    sent = set().union(*(send(shards, f"m{number}", 2) for number in range(4)))
+    same(sorted(shards.places("t")), ["a", "b"], "shards")
+    first = shards.brokers["a"]
+    context.fulmar("backup", "--data", first.data, "--to", "copy")
+    for name in ("a", "b"):
+        drain_says(shards, "no group has consumed", shard=name)
+    check("only one in use" in shards.ctl("shard", "drain", "c", status=REFUSED), "the last one stays")
+    shards.ctl("shard", "drain", "b", "--cancel")
+    expect(shards, sent)
+    drain(shards)
+    await_holders(shards, ["c"], ["b"])
+
+    first.stop()
+    shutil.rmtree(first.data)
+    context.fulmar("restore", "--from", "copy", "--data", first.data)
+    first.start()
+
+    drain(shards)
+    check(first.run_ctl("send", "t", "late").returncode != 0 or "a" not in shards.places("t"), "a took it")
+    first.stop()
+    await_well(shards)
+    expect(shards, send(shards, "after"))
 
 
 @case("confirmed drains: a replicated shard with direct routes changes its leader during a drain and after it")
