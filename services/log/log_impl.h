@@ -108,6 +108,7 @@ class LogImpl final : public ReplicatedLog, private OwnedTasks {
   Entry ToEntry(const RaftEntry& raft_entry);
   void TruncateTo(LogIndex first_void, Job& job);
   RaftState CurrentState() const;
+  void WriteState();  // into raft.state, after the jobs that wait
 
   // --- The other replicas (log_impl_replicas.cc).
   void OnPeers();

@@ -74,6 +74,11 @@ void LogImpl::ApplyEntry(const Entry& entry) {
     announced_term_ = entry.term;
     machine_.OnLeader(entry.term);
   }
+  // A copy of this folder without its last segment must not pass for a whole log. Replicas have their commit note.
+  if (!has_peers_ && start_.has_value() && entry.begin == segments_.open().header.base && entry.index > state_.committed) {
+    WriteState();
+    SchedulePump();
+  }
   if (!start_.has_value()) start_ = LogStart{entry.index, entry.term, entry.end(), entry.time_ms};
   if (!proposed_.empty() && proposed_.front().index == entry.index) {
     FULMAR_CHECK(proposed_.front().term == entry.term, "proposals of a lost term were failed when it was lost");
@@ -93,13 +98,17 @@ void LogImpl::ApplyMembers(LogIndex index, std::string_view change) {
   state_.voters_outgoing = members->voters_outgoing;
   state_.learners_next = members->learners_next;
   state_.auto_leave = members->auto_leave;
+  WriteState();
+  OnPeers();
+  SettleChange(index);
+  SchedulePump();
+}
+
+void LogImpl::WriteState() {
   Job job{.end = end_, .last_index = last_index_};
   job.write.state = CurrentState();
   job.truncations = truncations_;
   jobs_.push_back(std::move(job));
-  OnPeers();
-  SettleChange(index);
-  SchedulePump();
 }
 
 void LogImpl::FinishBatch(Batch batch) {
