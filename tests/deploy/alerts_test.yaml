@@ -115,6 +115,8 @@ tests:
       - {series: 'fulmar_backup_last_success_timestamp_seconds{job="a",instance="a-0",log="broker"}', values: '1x340'}
       - {series: 'fulmar_backup_last_success_timestamp_seconds{job="a",instance="a-1",log="broker"}', values: '3600x340'}
       - {series: 'fulmar_backup_last_success_timestamp_seconds{job="never",instance="b-0",log="broker"}', values: '0x340'}
+      - {series: 'fulmar_backup_last_success_timestamp_seconds{job="emptied",instance="c-0",log="broker"}', values: '3600x20 0x320'}
+      - {series: 'fulmar_backup_last_success_timestamp_seconds{job="removed",instance="d-0",log="broker"}', values: '3600x20'}
     alert_rule_test:
       - {eval_time: 27h, alertname: FulmarBackupOld}
     promql_expr_test:
@@ -122,3 +124,4 @@ tests:
         eval_time: 28h
         exp_samples:
           - {labels: '{alertname="FulmarBackupOld",job="a"}', value: 1}
+          - {labels: '{alertname="FulmarBackupOld",job="emptied"}', value: 1}

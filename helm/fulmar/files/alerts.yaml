@@ -168,7 +168,10 @@ groups:
           description: "Clients waited that long, and a leader can lose its lead that way. The log event loop_stalled says whether the server computed or waited."
       # One replica of a log is backed up, so the newest of all counts. 0 means that no backup was ever made.
       - alert: FulmarBackupOld
-        expr: time() - (max by (namespace, job, log) (fulmar_backup_last_success_timestamp_seconds) > 0) > 26 * 3600
+        # A replica that starts with an empty folder has forgotten its backups. A shard that was removed needs none.
+        expr: >-
+          time() - (max by (namespace, job, log) (max_over_time(fulmar_backup_last_success_timestamp_seconds[14d])) > 0) > 26 * 3600
+          and on (namespace, job, log) fulmar_backup_last_success_timestamp_seconds
         for: 15m
         labels: {severity: warning}
         annotations:
