@@ -9,6 +9,7 @@
 #include "services/backup/catalog.h"
 #include "services/backup/continuation.h"
 #include "services/backup/piece_reader.h"
+#include "services/backup/server_notes.h"
 #include "services/backup/source_log.h"
 #include "services/common/base/status.h"
 #include "services/log/format/begin_note.h"
@@ -30,12 +31,30 @@ bool Vouches(const LeaderEnd& leader, const SourceLog& source) {
   return matched != leader.matched.end() && matched->second >= leader.index;
 }
 
-std::string WhyNotCurrent(const SourceLog& source, const LeaderEnd& leader) {
-  const std::string places =
-      absl::StrCat("at entry ", source.end().next_index.value - 1, " of term ", source.end().term.value,
-                   ", and the leader at entry ", leader.index.value, " of term ", leader.term.value);
-  if (!Reaches(source.end(), leader)) return "its end: this replica is behind, " + places;
-  return "what the leader has, because this replica does not follow it. It is " + places;
+// Whether the source is only slow. Otherwise it may have committed entries that the leader has lost.
+bool IsOnlyBehind(const SourceLog& source, const LeaderEnd& leader) {
+  if (Reaches(source.end(), leader)) return false;
+  if (source.replica() == 0) return true;
+  const auto matched = leader.matched.find(source.replica());
+  return matched != leader.matched.end() && matched->second >= source.facts().committed;
+}
+
+// After the last entry of a copy that may have been acknowledged, as far as anybody could tell. Nothing: unknown.
+std::optional<log::LogCursor> EndToDefend(const LogCopy& copy) {
+  return copy.unchecked ? copy.committed : copy.pieces.back().end;
+}
+
+// Of the newest copy of the log `name` that has one.
+absl::StatusOr<std::optional<log::LogCursor>> FindEndToDefend(Target& target, const std::string& name) {
+  FULMAR_ASSIGN_OR_RETURN(const std::vector<int64_t> numbers, ListGenerations(target));
+  for (auto number = numbers.rbegin(); number != numbers.rend(); ++number) {
+    const absl::StatusOr<Generation> generation = ReadGeneration(target, *number);
+    if (absl::IsDataLoss(generation.status())) continue;
+    FULMAR_RETURN_IF_ERROR(generation.status());
+    if (!generation->logs.contains(name)) break;
+    if (const std::optional<log::LogCursor> end = EndToDefend(generation->logs.at(name))) return end;
+  }
+  return std::optional<log::LogCursor>();
 }
 
 // The backup of one log, under the lock.
@@ -52,7 +71,7 @@ class LogRun {
 
   absl::StatusOr<LogCopy> Copy() {
     for (int tries = 1;; ++tries) {
-      LogCopy copy{.time = env_.clock.Now()};
+      LogCopy copy{.time = env_.clock.Now(), .missing = log_.missing, .drained_shards = log_.drained_shards};
       FULMAR_ASSIGN_OR_RETURN(SourceLog source, OpenCurrent(copy));
       const absl::Status filled = Fill(source, copy);
       if (filled.ok()) return copy;
@@ -93,6 +112,18 @@ class LogRun {
     return absl::OkStatus();
   }
 
+  absl::Status LackOfLeader(LogCopy& copy, const SourceLog& source, const LeaderEnd& leader) const {
+    const std::string places =
+        absl::StrCat("at entry ", source.end().next_index.value - 1, " of term ", source.end().term.value,
+                     ", and the leader at entry ", leader.index.value, " of term ", leader.term.value);
+    if (IsOnlyBehind(source, leader))
+      return Lack(copy, "its end: this replica is behind, " + places, "Back up another replica");
+    return Lack(copy, "what the leader has, because this replica does not follow it. It is " + places,
+                "Keep its folder, which may have the only copy of entries that the others have lost: `fulmarctl "
+                "cluster status` says so while it runs. Then copy it into a new target. Otherwise back up another "
+                "replica");
+  }
+
   // The source once it has everything that its leader has now.
   absl::StatusOr<SourceLog> OpenCurrent(LogCopy& copy) {
     FULMAR_ASSIGN_OR_RETURN(SourceLog source, Open());
@@ -118,7 +149,7 @@ class LogRun {
       FULMAR_ASSIGN_OR_RETURN(source, Open());
     }
     is_confirmed_ = is_current();
-    if (!is_confirmed_) FULMAR_RETURN_IF_ERROR(Lack(copy, WhyNotCurrent(source, *leader), "Back up another replica"));
+    if (!is_confirmed_) FULMAR_RETURN_IF_ERROR(LackOfLeader(copy, source, *leader));
     return source;
   }
 
@@ -133,7 +164,7 @@ class LogRun {
     return std::nullopt;
   }
 
-  absl::StatusOr<std::vector<Piece>> SharedPieces(SourceLog& source, LogCopy& copy) const {
+  absl::StatusOr<std::vector<Piece>> SharedPieces(SourceLog& source) const {
     FULMAR_ASSIGN_OR_RETURN(const std::optional<Landmarks> last, LastCopy());
     if (!last) return std::vector<Piece>();
     FULMAR_ASSIGN_OR_RETURN(const std::optional<LogPosition> shared, FindSharedEnd(source, *last));
@@ -151,25 +182,47 @@ class LogRun {
           ", which this log does not continue: it is another one, or has lost entries. That backup stays as it is; "
           "name another folder"));
     }
-    // Nothing says which of them were committed, and the target may be all that is left of those.
-    if (previous_ != nullptr && !previous_->unchecked && *shared < last->cursors.back().position &&
-        last->cursors.back().time_ms != 0 && last->cursors.back().position >= source.begin()) {
-      FULMAR_RETURN_IF_ERROR(Lack(copy,
-                                  "the last entries of the generation before, which this log has lost or replaced",
-                                  "If the log was started from a snapshot, name another target, so that they stay"));
-    }
     std::vector<Piece> pieces = previous_ == nullptr ? std::vector<Piece>() : previous_->pieces;
     std::erase_if(pieces, [&](const Piece& piece) { return piece.end.position > *shared; });
     return pieces;
   }
 
+  // The target may be all that is left of acknowledged entries, and new generations would push them out. An unchecked
+  // copy hands on how far they go.
+  absl::Status DefendEarlierEntries(SourceLog& source, LogCopy& copy) const {
+    if (copy.unchecked) {
+      FULMAR_ASSIGN_OR_RETURN(copy.committed, source.Seek(source.facts().committed_at));
+    }
+    if (previous_ == nullptr) return absl::OkStatus();
+    std::optional<log::LogCursor> end = EndToDefend(*previous_);
+    if (!end) {
+      FULMAR_ASSIGN_OR_RETURN(end, FindEndToDefend(env_.target, log_.name));
+    }
+    if (!end || end->time_ms == 0 || end->position < source.begin()) return absl::OkStatus();
+    FULMAR_ASSIGN_OR_RETURN(const log::LogCursor own, source.Seek(end->position));
+    if (!AfterSameEntry(own, *end)) {
+      return Lack(copy, "the last entries of the generation before, which this log has lost or replaced",
+                  "If the log was started from a snapshot, name another target, so that they stay");
+    }
+    if (copy.committed && copy.committed->position < end->position) copy.committed = end;
+    return absl::OkStatus();
+  }
+
   absl::Status Fill(SourceLog& source, LogCopy& copy) {
-    FULMAR_ASSIGN_OR_RETURN(std::vector<Piece> shared, SharedPieces(source, copy));
+    if (!source.lost_end().empty())
+      FULMAR_RETURN_IF_ERROR(Lack(copy, source.lost_end(), "Back up another replica, or put the files back"));
+    FULMAR_ASSIGN_OR_RETURN(std::vector<Piece> shared, SharedPieces(source));
+    FULMAR_RETURN_IF_ERROR(DefendEarlierEntries(source, copy));
     if (!source.lost_beginning().empty()) {
       FULMAR_RETURN_IF_ERROR(Lack(copy, source.lost_beginning(),
                                   "Back up another replica, or put the files back. If an earlier version of the server "
                                   "has removed them, delete " +
                                       log::BeginNotePath(log_.dir)));
+    }
+    // Such a log is as old as the copy from which it was made. The original may have gone on.
+    if (source.IsUnusedSinceRestore()) {
+      copy.time = std::max(absl::FromUnixMillis(source.end().time_ms),
+                           ReadLastBackup(env_.files, log_.dir).value_or(absl::UnixEpoch()));
     }
     copy.shard = source.shard();
     copy.first = source.first();
@@ -280,17 +333,24 @@ absl::Status CheckPublished(Target& target, TargetLock& lock) {
   return checked;
 }
 
+// As a rule, the next run goes on with the pieces of a failed one. But they must not keep a disk full.
+absl::Status FreeSpaceIfFull(TargetLock& lock, const absl::Status& status) {
+  if (absl::IsResourceExhausted(status)) lock.RemoveNewPieces();
+  return status;
+}
+
 }  // namespace
 
 absl::StatusOr<Published> BackUp(const RunEnv& env, const std::vector<LogToCopy>& logs, const RunOptions& options) {
   FULMAR_ASSIGN_OR_RETURN(const std::unique_ptr<TargetLock> lock, AwaitLock(env, options.lock_wait));
   absl::StatusOr<Published> next = CopyLogs(env, logs, options, *lock);
-  if (!next.ok()) {
+  if (!FreeSpaceIfFull(*lock, next.status()).ok()) {
     lock->Release();
     return next;
   }
   // After an error, the manifest may arrive yet. Then the lock stays, so that no other run takes its number.
-  FULMAR_RETURN_IF_ERROR(env.target.Write(ManifestPath(lock->generation()), EncodeManifest(next->generation)));
+  const absl::Status written = env.target.Write(ManifestPath(lock->generation()), EncodeManifest(next->generation));
+  FULMAR_RETURN_IF_ERROR(FreeSpaceIfFull(*lock, written));
   FULMAR_RETURN_IF_ERROR(CheckPublished(env.target, *lock));
   if (const absl::Status removed = RemoveOldGenerations(env.target, lock->generation(), options.keep); !removed.ok())
     env.say(absl::StrCat("the new generation is good, but old files stay: ", removed.message()));

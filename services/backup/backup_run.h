@@ -31,11 +31,13 @@ struct LogToCopy {
   // Called only for a log with other replicas. Null: nobody knows where they are.
   std::function<absl::StatusOr<LeaderEnd>(const std::string& shard)> ask_leader = nullptr;
   PieceMaker::Progress progress = [](int64_t, int64_t) {};
+  std::string drained_shards = {};  // as LogCopy::drained_shards
+  std::string missing = {};         // what the caller knows its copy to lack
 };
 
 struct RunOptions {
   int64_t keep = 7;      // generations
-  bool partial = false;  // publish although the source lacks its beginning, or is behind its leader
+  bool partial = false;  // publish although the source lacks a part, or is behind its leader
   absl::Duration lock_wait = absl::Minutes(5);
   absl::Duration leader_wait = absl::Seconds(10);  // for a leader, and again for the source to catch up with it
   PieceOptions pieces;

@@ -30,6 +30,18 @@ class BackupRunTest : public ::testing::Test {
     FULMAR_CHECK(published.ok(), published.status().ToString());
     return *published;
   }
+  // Its leader confirms it. The others go on without that entry, as after a start from a snapshot.
+  Day DayWithAnEntryThatIsReplacedLater() {
+    history.Append(30);
+    log::LogNode* const old = history.group.Leader();
+    const uint64_t id = log::LogGroup::IdOf(old);
+    history.group.CutOff(id);
+    old->Append("only here");
+    history.group.scheduler.RunFor(absl::Seconds(5));
+    Day day = history.Snapshot(id);
+    day.leader = {.matched = {{id, {}}}};
+    return day;
+  }
   std::string Refusal(const Day& day) { return std::string(world.BackUp(day).status().message()); }
   std::vector<int64_t> Generations() { return *ListGenerations(*world.target); }
   std::string FileOf(const Published& published, size_t piece) {
@@ -138,18 +150,10 @@ TEST_F(BackupRunTest, EntriesThatTheNextLeaderHasReplacedAreReplacedInTheBackup)
   EXPECT_TRUE(*world.Restore(2) == next.records);
 }
 
-// The same as for a log that went on from a snapshot.
 TEST_F(BackupRunTest, EntriesOfAWholeGenerationAreNotReplacedInSilence) {
-  history.Append(30);
-  log::LogNode* const old = history.group.Leader();
-  const uint64_t id = log::LogGroup::IdOf(old);
-  history.group.CutOff(id);
-  old->Append("only here");
-  history.group.scheduler.RunFor(absl::Seconds(5));
-  Day before = history.Snapshot(id);
-  before.leader = {.matched = {{id, {}}}};
+  const Day before = DayWithAnEntryThatIsReplacedLater();
   Publish(before);
-  const Day next = NextDay(5, id % 3 + 1);
+  const Day next = NextDay(5, log::LogGroup::IdOf(history.group.AwaitLeader()));
   world.options.keep = 1;
 
   EXPECT_THAT(Refusal(next), HasSubstr("the last entries of the generation before"));
@@ -157,6 +161,53 @@ TEST_F(BackupRunTest, EntriesOfAWholeGenerationAreNotReplacedInSilence) {
   Publish(next);
 
   EXPECT_TRUE(*world.Restore(1) == before.records);
+}
+
+TEST_F(BackupRunTest, RunsWithoutALeaderHandOnWhatAWholeGenerationHad) {
+  const Day before = DayWithAnEntryThatIsReplacedLater();
+  Publish(before);
+  world.options.keep = 1;
+  for (int run = 0; run < 2; ++run) ASSERT_TRUE(world.BackUp(before, {.name = "broker", .dir = before.dir}).ok());
+  ASSERT_THAT(Generations(), ElementsAre(3));
+  const Day next = NextDay(5, log::LogGroup::IdOf(history.group.AwaitLeader()));
+
+  EXPECT_THAT(Refusal(next), HasSubstr("the last entries of the generation before"));
+  EXPECT_FALSE(world.BackUp(next, {.name = "broker", .dir = next.dir}).ok()) << "nor without a leader";
+
+  world.options.partial = true;
+  Publish(next);
+  world.options.partial = false;
+  EXPECT_TRUE(Publish(next).generation.IsWhole()) << "they are given up once";
+}
+
+TEST_F(BackupRunTest, AnUncheckedGenerationOfAnEarlierVersionDoesNotHideTheWholeOneBeforeIt) {
+  Generation earlier = Publish(DayWithAnEntryThatIsReplacedLater()).generation;
+  earlier.number = 2;
+  earlier.logs["broker"].unchecked = true;
+  ASSERT_TRUE(world.target->Write(ManifestPath(2), EncodeManifest(earlier)).ok());
+
+  const Day next = NextDay(5, log::LogGroup::IdOf(history.group.AwaitLeader()));
+
+  EXPECT_THAT(Refusal(next), HasSubstr("the last entries of the generation before"));
+}
+
+TEST_F(BackupRunTest, ARunThatFindsTheFolderFullLeavesItAsItWas) {
+  Publish(NextDay(5));
+  const Day day = NextDay(60);
+  const uint64_t used = world.folder.UsedBytes();
+  const std::vector<std::string> pieces = world.Pieces();
+
+  int failures = 0;
+  for (uint64_t room = 0;; room += 1000, ++failures) {
+    world.folder.SetCapacity(used + room);
+    const absl::Status status = world.BackUp(day).status();
+    if (status.ok()) break;
+    ASSERT_TRUE(absl::IsResourceExhausted(status)) << status;
+    ASSERT_EQ(world.Pieces(), pieces) << room;
+    ASSERT_EQ(world.folder.UsedBytes(), used) << room;
+  }
+  EXPECT_GT(failures, 20);
+  EXPECT_EQ(world.Check(), absl::OkStatus());
 }
 
 TEST_F(BackupRunTest, AReplicaWithoutItsStateFileIsComparedWithTheLeaderToo) {

@@ -12,17 +12,29 @@ namespace {
 
 class FolderLock final : public TargetLock {
  public:
-  FolderLock(std::unique_ptr<common::File> file, int64_t generation)
-      : file_(std::move(file)), generation_(generation) {}
+  // `pieces`: those that the target has now, sorted.
+  FolderLock(Target& target, std::unique_ptr<common::File> file, int64_t generation, std::vector<std::string> pieces)
+      : target_(target), file_(std::move(file)), generation_(generation), pieces_before_(std::move(pieces)) {}
 
   int64_t generation() const override { return generation_; }
   absl::Status Renew() override { return absl::OkStatus(); }
   absl::Status Confirm() override { return absl::OkStatus(); }
   void Release() override { file_.reset(); }
 
+  void RemoveNewPieces() override {
+    if (!absl::IsNotFound(target_.Read(ManifestPath(generation_), 1).status())) return;
+    for (const std::string& name : target_.List(kPiecesFolder).value_or(std::vector<std::string>())) {
+      const std::optional<PieceName> piece = PieceName::Parse(name);
+      const bool is_new = !std::binary_search(pieces_before_.begin(), pieces_before_.end(), name);
+      if (piece && piece->generation == generation_ && is_new) target_.Remove(piece->Path()).IgnoreError();
+    }
+  }
+
  private:
+  Target& target_;
   std::unique_ptr<common::File> file_;
   const int64_t generation_;
+  const std::vector<std::string> pieces_before_;
 };
 
 // Of common::ReplaceFile().
@@ -45,7 +57,9 @@ absl::StatusOr<std::string> FolderTarget::Read(std::string_view path, uint64_t m
 }
 
 absl::Status FolderTarget::Write(std::string_view path, std::string_view bytes) {
-  return common::ReplaceFile(files_, NameOf(path), bytes);
+  absl::Status written = common::ReplaceFile(files_, NameOf(path), bytes);
+  if (absl::IsResourceExhausted(written)) files_.Remove(NameOf(path) + ".new").IgnoreError();
+  return written;
 }
 
 absl::Status FolderTarget::Remove(std::string_view path) {
@@ -77,7 +91,8 @@ absl::StatusOr<std::unique_ptr<TargetLock>> FolderTarget::TryLock() {
   FULMAR_RETURN_IF_ERROR(CleanUpAfterCrash(kPiecesFolder));
   FULMAR_RETURN_IF_ERROR(CleanUpAfterCrash(kGenerationsFolder));
   FULMAR_ASSIGN_OR_RETURN(const int64_t newest, NewestGeneration(*this));
-  return std::make_unique<FolderLock>(*std::move(file), newest + 1);
+  FULMAR_ASSIGN_OR_RETURN(std::vector<std::string> pieces, List(kPiecesFolder));
+  return std::make_unique<FolderLock>(*this, *std::move(file), newest + 1, std::move(pieces));
 }
 
 }  // namespace fulmar::backup

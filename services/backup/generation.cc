@@ -44,12 +44,15 @@ nlohmann::json CopyToJson(const LogCopy& copy) {
     pieces.push_back(CursorToJson(piece.end));
     pieces.back()["file"] = piece.name.Text();
   }
-  return {{"shard", copy.shard},
-          {"time_ms", absl::ToUnixMillis(copy.time)},
-          {"first", CursorToJson(copy.first)},
-          {"missing", copy.missing},
-          {"unchecked", copy.unchecked},
-          {"pieces", std::move(pieces)}};
+  nlohmann::json out = {{"shard", copy.shard},
+                        {"time_ms", absl::ToUnixMillis(copy.time)},
+                        {"first", CursorToJson(copy.first)},
+                        {"missing", copy.missing},
+                        {"unchecked", copy.unchecked},
+                        {"pieces", std::move(pieces)}};
+  if (copy.committed) out["committed"] = CursorToJson(*copy.committed);
+  if (!copy.drained_shards.empty()) out["drained_shards"] = copy.drained_shards;
+  return out;
 }
 
 absl::StatusOr<LogCopy> CopyFromJson(const nlohmann::json& in) {
@@ -57,7 +60,9 @@ absl::StatusOr<LogCopy> CopyFromJson(const nlohmann::json& in) {
                .time = absl::FromUnixMillis(NumberOf(in, "time_ms")),
                .first = CursorFromJson(MemberOf(in, "first")),
                .missing = TextOf(in, "missing"),
-               .unchecked = MemberOf(in, "unchecked") == true};
+               .unchecked = MemberOf(in, "unchecked") == true,
+               .drained_shards = TextOf(in, "drained_shards")};
+  if (MemberOf(in, "committed").is_object()) copy.committed = CursorFromJson(MemberOf(in, "committed"));
   for (const nlohmann::json& piece : MemberOf(in, "pieces")) {
     const std::optional<PieceName> name = PieceName::Parse(TextOf(piece, "file"));
     const log::LogCursor end = CursorFromJson(piece);

@@ -45,6 +45,9 @@ struct LogCopy {
   std::vector<Piece> pieces;  // at least one; each begins where the one before ends
   std::string missing;        // what the copy is known to lack; empty: nothing
   bool unchecked = false;     // the log has other replicas, and nobody could ask their leader how far it is
+  // Only if `unchecked`: after the last entry that is known to be committed. Earlier versions have not noted it.
+  std::optional<log::LogCursor> committed = {};
+  std::string drained_shards = {};  // of a broker: its file of that name
 
   uint64_t Bytes() const;
 };

@@ -2,6 +2,7 @@
 
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/strip.h"
 #include "services/backup/json_members.h"
 #include "services/common/base/status.h"
 
@@ -39,6 +40,8 @@ absl::StatusOr<ReplicasNote> ReadReplicasNote(common::Files& files, const std::s
     return absl::DataLossError(ReplicasNotePath(log_dir) + " is damaged; the server writes it again at its start");
   return note;
 }
+
+std::string PartsPath(const std::string& folder) { return absl::StrCat(absl::StripSuffix(folder, "/"), "/parts"); }
 
 std::string LastBackupPath(const std::string& log_dir) { return Beside(log_dir, "last-backup"); }
 

@@ -11,7 +11,7 @@
 
 namespace fulmar::backup {
 
-// What a server and `fulmar backup` tell each other in two small files beside the folder of a log. So the command needs
+// What a server and `fulmar backup` tell each other in small files beside the folder of a log. So the command needs
 // nothing but the data folder. All calls block, and fail as Files does.
 
 // How to call the replicas of a log. It has the paths of secrets, never their content.
@@ -25,6 +25,9 @@ struct ReplicasNote {
 absl::Status WriteReplicasNote(common::Files& files, const std::string& log_dir, const ReplicasNote& note);
 // Errors: NotFound (only earlier versions have used this folder).
 absl::StatusOr<ReplicasNote> ReadReplicasNote(common::Files& files, const std::string& log_dir);
+
+// The file that names the logs which belong together in a data folder or a plain copy, one in each line.
+std::string PartsPath(const std::string& folder);
 
 // When the last backup began that published a whole copy of this log.
 std::string LastBackupPath(const std::string& log_dir);

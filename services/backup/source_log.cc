@@ -6,47 +6,31 @@
 
 #include "absl/strings/str_cat.h"
 #include "services/common/base/status.h"
-#include "services/log/backup/log_copy.h"
-#include "services/log/format/raft_state.h"
+#include "services/log/format/histories.h"
 #include "services/log/format/segment_names.h"
 
 namespace fulmar::backup {
-namespace {
-
-// RaftStateFile would write to it. Nothing: the folder is a copy of segments, not the log of a replica.
-absl::StatusOr<std::optional<log::RaftState>> ReadRaftState(common::Files& files, const std::string& dir) {
-  const absl::StatusOr<std::string> bytes = common::ReadWholeFile(files, log::RaftStatePath(dir));
-  if (absl::IsNotFound(bytes.status())) return std::nullopt;
-  FULMAR_RETURN_IF_ERROR(bytes.status());
-  // The first slot is written first, so it is never the older one.
-  for (size_t at = 0; at < bytes->size(); at += log::kRaftStateSlotBytes) {
-    if (const auto slot = log::ParseRaftStateSlot(bytes->substr(at))) return std::optional(slot->state);
-  }
-  return absl::DataLossError(log::RaftStatePath(dir) + " is damaged");
-}
-
-}  // namespace
 
 absl::StatusOr<SourceLog> SourceLog::Open(common::Files& files, const std::string& dir) {
   FULMAR_ASSIGN_OR_RETURN(const bool exists, files.Exists(log::SegmentsDir(dir)));
   if (!exists) return absl::NotFoundError("no log in " + dir);
-  FULMAR_ASSIGN_OR_RETURN(const std::optional<log::RaftState> state, ReadRaftState(files, dir));
-  if (state && state->replaced_by) return absl::UnavailableError("the other replicas are filling the log in " + dir);
   SourceLog source(files);
+  FULMAR_ASSIGN_OR_RETURN(source.facts_, log::ReadLogFacts(files, dir));
+  FULMAR_RETURN_IF_ERROR(source.facts_.damage);
+  if (source.facts_.state && source.facts_.state->replaced_by)
+    return absl::UnavailableError("the other replicas are filling the log in " + dir);
   FULMAR_ASSIGN_OR_RETURN(source.segments_, log::ListSegments(files, dir));
   if (source.segments_.empty()) return absl::NotFoundError("the log in " + dir + " has no segment yet");
   source.lost_beginning_ = log::LostBeginning(files, dir, source.begin());
   FULMAR_RETURN_IF_ERROR(source.FindEnd());
   FULMAR_RETURN_IF_ERROR(source.FindFirst());
-  if (!state) return source;
-  if (source.end_.position < state->committed_end) {
-    return absl::DataLossError(absl::StrCat(source.segments_.back().path, " ends with entry ",
-                                            source.end_.next_index.value - 1, ", but entry ", state->committed.value,
-                                            " had been committed"));
-  }
-  source.replica_ = state->node_id;
-  source.has_other_replicas_ = state->voters != std::vector{state->node_id} || !state->voters_outgoing.empty();
+  FULMAR_ASSIGN_OR_RETURN(source.lost_end_, log::LostEnd(files, dir, source.facts_, source.segments_, source.end_));
   return source;
+}
+
+// A server begins with an entry of its own term.
+bool SourceLog::IsUnusedSinceRestore() const {
+  return facts_.IsAlone() && log::HasJumpedPast(facts_.state->term, end_.term);
 }
 
 const log::RecoveredSegment& SourceLog::SegmentAt(LogPosition position) const {

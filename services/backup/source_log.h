@@ -8,6 +8,7 @@
 
 #include "absl/status/statusor.h"
 #include "services/common/files/files.h"
+#include "services/log/backup/log_copy.h"
 #include "services/log/storage/recovery.h"
 
 namespace fulmar::backup {
@@ -29,9 +30,12 @@ class SourceLog {
   const log::LogCursor& end() const { return end_; }
   // What it lacks before begin() although retention has not removed it; empty: nothing.
   const std::string& lost_beginning() const { return lost_beginning_; }
+  const std::string& lost_end() const { return lost_end_; }  // what it lacks after end(); empty: nothing
+  const log::LogFacts& facts() const { return facts_; }
+  bool IsUnusedSinceRestore() const;
   // Whether others may have acknowledged entries without this replica. Without raft.state, they may.
-  bool has_other_replicas() const { return has_other_replicas_; }
-  uint64_t replica() const { return replica_; }  // 0 without raft.state
+  bool has_other_replicas() const { return !facts_.IsAlone(); }
+  uint64_t replica() const { return facts_.state ? facts_.state->node_id : 0; }  // 0 without raft.state
   const log::RecoveredSegment& SegmentAt(LogPosition position) const;
 
   // Goes to the first end of an entry from `position` on, but not beyond begin() and end().
@@ -53,9 +57,8 @@ class SourceLog {
   common::Files* files_;
   std::vector<log::RecoveredSegment> segments_;
   log::LogCursor first_, end_;
-  std::string lost_beginning_;
-  bool has_other_replicas_ = true;
-  uint64_t replica_ = 0;
+  std::string lost_beginning_, lost_end_;
+  log::LogFacts facts_;
   LogPosition entered_ = {-1};  // the segment that the next two read
   std::unique_ptr<common::File> file_;
   std::unique_ptr<log::FrameScanner> scanner_;

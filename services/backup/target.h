@@ -21,6 +21,9 @@ class TargetLock {
   virtual absl::Status Renew() = 0;
   // Errors: Cancelled (this run was silent for too long, and another one has taken over), as Target.
   virtual absl::Status Confirm() = 0;
+  // Removes the pieces that this run has added, unless its manifest has arrived. Does nothing where a lock can pass to
+  // another run, which may be using them.
+  virtual void RemoveNewPieces() {}
   virtual void Release() = 0;
 };
 

@@ -171,7 +171,7 @@ void AddBackupCommand(CLI::App& app, int& exit_code) {
   backup->add_option("--lock-wait", arguments->lock_wait_seconds, "Seconds to wait for another backup into the same target, or a duration such as 1h")
       ->transform(AsSeconds)->check(CLI::NonNegativeNumber)->capture_default_str();
   backup->add_flag("--no-verify", arguments->no_verify, "Do not read the pieces that the target has already, so damage in them goes unnoticed");
-  backup->add_flag("--partial", arguments->partial, "Copy what is there although the log lacks its beginning, or may be behind its leader");
+  backup->add_flag("--partial", arguments->partial, "Copy what is there although the log lacks its beginning or its end, or may be behind its leader");
   AddBackupReports(*backup, exit_code);
   backup->callback([&exit_code, backup, data, to, arguments] {
     if (!backup->get_subcommands().empty()) return;
@@ -186,6 +186,7 @@ void AddRestoreCommand(CLI::App& app, int& exit_code) {
   restore->add_option("--from", arguments->from, "Folder with the backups, or s3://BUCKET/FOLDER; or broker.tier.location followed by /SHARD")->required();
   restore->add_option("--data", arguments->data, "Data folder to create (server.data)")->required();
   restore->add_option("--generation", arguments->generation, "Its number in `fulmar backup list`; the newest by default")->check(CLI::NonNegativeNumber);
+  restore->add_option("--log", arguments->log, "Restore only this log of a backup that has both")->check(CLI::IsMember({"broker", "offset"}));
   restore->add_option("--replica", arguments->replica, "The server's replica.id, if the shard has several replicas")->check(CLI::PositiveNumber)->capture_default_str();
   restore->add_flag("--partial", arguments->partial, "Restore what is there although a part is missing for good, with its messages, topics and groups");
   restore->callback([&exit_code, arguments] {

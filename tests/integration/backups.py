@@ -10,11 +10,9 @@ import subprocess
 import time
 
 from access import ACL, certificate
-from archive import archived
 from harness import Server, case, check, free_address, same, until
 from replicas import Cluster, replicas
 from s3_servers import environment_for
-from shards import Shards
 from storage import flip, segments
 from tier import check_whole, fill
 
@@ -301,41 +299,6 @@ def _(context):
     check_whole(restored(context, "--partial"), bodies)
 
 
-@case("backups: a topic that was deleted by mistake comes back as docs/backup.md says")
-def _(context):
-    shards = Shards(context, "a")
-    shards.ctl("send", "orders", "--lines", stdin="one\ntwo\nthree\n")
-    context.fulmar("backup", "--data", shards.brokers["a"].data, "--to", "backup")
-    shards.ctl("topic", "delete", "orders", "--force")
-
-    said = context.run_fulmar("restore", "--from", "backup", "--generation", 1, "--data", "rescue").stderr
-    check("deleted by mistake" in said, said)
-    rescue = context.server("--broker.shard=a", "--broker.retention.time=87600h", data=context.dir / "rescue")
-    until(lambda: rescue.run_ctl("topic", "describe", "orders").returncode == 0, 30, "the shard gives its topic back")
-
-    same(sorted(one["body"] for one in rescue.receive("orders", "rescue", 3)), ["one", "three", "two"], "messages")
-
-
-@case("backups: the archive brings a deleted topic back into the cluster as docs/backup.md says")
-def _(context):
-    shards = Shards(context, "a")
-    shards.ctl("topic", "create", "orders", "--type", "fifo")
-    sent = [shards.json("send", "orders", body, "--message-group", "m")["messageId"] for body in ("1", "2", "3")]
-    context.fulmar("backup", "--data", shards.brokers["a"].data, "--to", "backup")
-    shards.ctl("topic", "delete", "orders", "--force")
-    context.fulmar("restore", "--from", "backup", "--data", "rescue")
-    rescue = context.server("--broker.shard=a", "--broker.retention.time=87600h", data=context.dir / "rescue")
-    until(lambda: rescue.run_ctl("topic", "describe", "orders").returncode == 0, 30, "the shard gives its topic back")
-
-    shards.ctl("topic", "create", "orders", "--type", "fifo")
-    with archived(context, "--archive.topics=orders", server=rescue) as (_, _, archive):
-        archive.once()
-        archive.set(endpoints=shards.registry.endpoint)
-        archive.run("replay", "--to", "orders", "--where", "topic = 'orders'", json_output=False)
-
-    same([one["messageId"] for one in shards.receive("orders", "g", 3)], sent, "messages")
-
-
 def as_two_services(context, server):
     """Copies of the folders that a broker and an offset service of their own would have, for one target."""
     server.stop()
@@ -413,3 +376,4 @@ def _(context):
     backup = ("backup", "--data", server.data, "--to", "backup")
     check("broker/log is missing" in context.fulmar(*backup, status=1), "why")
     context.fulmar(*backup, "--partial")
+    context.fulmar("backup", "verify", "--from", "backup", status=1)

@@ -1,7 +1,5 @@
 #include "services/fulmar/commands/backup_command.h"
 
-#include <sys/stat.h>
-
 #include <iostream>
 #include <vector>
 
@@ -9,6 +7,7 @@
 #include "absl/time/clock.h"
 #include "services/backup/backup_run.h"
 #include "services/backup/server_notes.h"
+#include "services/backup/source_log.h"
 #include "services/common/base/status.h"
 #include "services/fulmar/commands/backup_place.h"
 #include "services/fulmar/commands/interruption.h"
@@ -29,22 +28,39 @@ absl::Status CheckIsNoDataFolder(BackupPlace& place) {
   return absl::OkStatus();
 }
 
-// Otherwise, the backup of a standalone server would go on with its other log alone.
-absl::Status CheckNoLogIsLost(common::Files& files, const std::string& data) {
+bool IsUnusedSinceRestore(common::Files& files, const DataDirs& dirs, const DataPart& part) {
+  if (files.Exists(dirs.*part.index).value_or(true)) return false;
+  const absl::StatusOr<backup::SourceLog> log = backup::SourceLog::Open(files, dirs.*part.log);
+  return log.ok() && log->IsUnusedSinceRestore();
+}
+
+// A restore from a shared target leaves both logs, and the server of one role uses only its own. The other one is
+// outdated, because the original goes on elsewhere.
+std::vector<DataPart> WithoutUnusedLog(common::Files& files, const std::string& data, const std::vector<DataPart>& parts) {
+  if (parts.size() < 2) return parts;
   const DataDirs dirs(data);
-  for (const DataPart& part : kDataParts) {
-    FULMAR_ASSIGN_OR_RETURN(const bool has_log, files.Exists(dirs.*part.log));
-    FULMAR_ASSIGN_OR_RETURN(const bool has_index, files.Exists(dirs.*part.index));
-    if (has_index && !has_log) {
-      return absl::DataLossError(absl::StrCat(dirs.*part.log, " is missing, although its index is there. Nothing was published. With --partial, you get what is there"));
-    }
-  }
-  return absl::OkStatus();
+  const bool first_is_unused = IsUnusedSinceRestore(files, dirs, parts.front());
+  if (first_is_unused == IsUnusedSinceRestore(files, dirs, parts.back())) return parts;
+  const DataPart& unused = first_is_unused ? parts.front() : parts.back();
+  std::cerr << unused.name << ": not copied: no server has used " << dirs.*unused.log << " since it was restored\n";
+  return {first_is_unused ? parts.back() : parts.front()};
+}
+
+// Otherwise, the backup of a standalone server would go on with its other log alone. Empty: no log is lost.
+absl::StatusOr<std::string> FindLostLog(common::Files& files, const BackupArguments& arguments, const std::vector<DataPart>& found) {
+  const absl::Status all = CheckHasAllParts(files, arguments.data, found);
+  if (all.ok()) return std::string();
+  if (!absl::IsDataLoss(all)) return all;
+  if (arguments.partial) return absl::StrCat("the other log, because ", all.message());
+  return absl::DataLossError(absl::StrCat(all.message(), ". Nothing was published. With --partial, you get what is there"));
 }
 
 absl::StatusOr<backup::LogToCopy> LogToCopyOf(BackupPlace& place, const DataPart& part, const std::string& data) {
   backup::LogToCopy log{.name = part.folder, .dir = DataDirs(data).*part.log, .progress = ProgressOf(part)};
   FULMAR_RETURN_IF_ERROR(CheckRestoreHasEnded(log.dir));
+  if (part.log == &DataDirs::broker_log) {
+    FULMAR_ASSIGN_OR_RETURN(log.drained_shards, ReadDrainedShards(place.local, data));
+  }
   const std::string plain_copy = DirsBelow(place.files, place.name).*part.log;
   FULMAR_ASSIGN_OR_RETURN(const bool has_plain_copy, place.files.Exists(plain_copy));
   if (has_plain_copy) log.plain_copy = plain_copy;
@@ -55,13 +71,6 @@ absl::StatusOr<backup::LogToCopy> LogToCopyOf(BackupPlace& place, const DataPart
     return AskLeader(note, shard);
   };
   return log;
-}
-
-// For the server's metric. The server may run as another user.
-void TellServer(common::Files& files, const std::string& log_dir, absl::Time time) {
-  const absl::Status noted = backup::NoteLastBackup(files, log_dir, time);
-  if (noted.ok()) chmod(backup::LastBackupPath(log_dir).c_str(), 0644);
-  else std::cerr << "the server's metric will not show this backup: " << noted.message() << "\n";
 }
 
 void ReportCopy(const DataPart& part, const backup::LogCopy& copy, uint64_t written_bytes, bool verified) {
@@ -77,12 +86,14 @@ void ReportCopy(const DataPart& part, const backup::LogCopy& copy, uint64_t writ
 absl::Status BackUp(const BackupArguments& arguments) {
   const Interruption interruption("the earlier generations are as they were; run the command again");
   BackupPlace place(arguments.to);
-  FULMAR_ASSIGN_OR_RETURN(const std::vector<DataPart> parts, PartsIn(place.files, arguments.data));
+  FULMAR_ASSIGN_OR_RETURN(const std::vector<DataPart> found, PartsIn(place.files, arguments.data));
   FULMAR_RETURN_IF_ERROR(CheckIsNoDataFolder(place));
-  if (!arguments.partial) FULMAR_RETURN_IF_ERROR(CheckNoLogIsLost(place.local, arguments.data));
+  FULMAR_ASSIGN_OR_RETURN(const std::string lost_log, FindLostLog(place.local, arguments, found));
+  const std::vector<DataPart> parts = WithoutUnusedLog(place.files, arguments.data, found);
   std::vector<backup::LogToCopy> logs;
   for (const DataPart& part : parts) {
     FULMAR_ASSIGN_OR_RETURN(logs.emplace_back(), LogToCopyOf(place, part, arguments.data));
+    logs.back().missing = lost_log;
   }
   // By chance, so that two runs that have given way to each other do not meet again.
   const auto pause = [&](absl::Duration most) { absl::SleepFor(most / 2 + most * static_cast<int64_t>(place.random.Next() % 500) / 1000); };
@@ -93,7 +104,7 @@ absl::Status BackUp(const BackupArguments& arguments) {
   for (const DataPart& part : parts) {
     const backup::LogCopy& copy = published.generation.logs.at(part.folder);
     ReportCopy(part, copy, published.written_bytes.at(part.folder), options.pieces.verify);
-    if (copy.missing.empty() && !copy.unchecked) TellServer(place.local, DataDirs(arguments.data).*part.log, copy.time);
+    if (copy.missing.empty() && !copy.unchecked) TellServerOfBackup(place.local, DataDirs(arguments.data).*part.log, copy.time);
   }
   std::cerr << "published generation " << published.generation.number << "\n";
   if (!published.other_log.ok()) {

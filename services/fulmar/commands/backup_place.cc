@@ -1,5 +1,7 @@
 #include "services/fulmar/commands/backup_place.h"
 
+#include <sys/stat.h>
+
 #include <algorithm>
 #include <iostream>
 #include <map>
@@ -14,8 +16,10 @@
 #include "services/backup/bucket_target.h"
 #include "services/backup/catalog.h"
 #include "services/backup/folder_target.h"
+#include "services/backup/server_notes.h"
 #include "services/backup/source_log.h"
 #include "services/common/base/status.h"
+#include "services/fulmar/commands/restore_command.h"
 
 namespace fulmar {
 namespace {
@@ -86,13 +90,26 @@ absl::StatusOr<std::vector<DataPart>> PartsIn(common::Files& files, const std::s
 }
 
 absl::Status CheckHasAllParts(common::Files& files, const std::string& folder, const std::vector<DataPart>& found) {
-  const absl::StatusOr<std::string> text =
-      common::ReadWholeFile(files, absl::StrCat(absl::StripSuffix(folder, "/"), "/parts"));
+  const DataDirs dirs = DirsBelow(files, folder);
+  for (const DataPart& part : kDataParts) {
+    FULMAR_ASSIGN_OR_RETURN(const bool has_log, files.Exists(dirs.*part.log));
+    FULMAR_ASSIGN_OR_RETURN(const bool has_index, files.Exists(dirs.*part.index));
+    if (has_index && !has_log) return absl::DataLossError(dirs.*part.log + " is missing, although its index is there");
+  }
+  const absl::StatusOr<std::string> text = common::ReadWholeFile(files, backup::PartsPath(folder));
   if (!absl::IsNotFound(text.status())) FULMAR_RETURN_IF_ERROR(text.status());
   std::set<std::string> missing = absl::StrSplit(text.value_or(""), '\n', absl::SkipEmpty());
   for (const DataPart& part : found) missing.erase(part.folder);
   if (missing.empty()) return absl::OkStatus();
   return absl::DataLossError(absl::StrCat(folder, " lacks its folder '", absl::StrJoin(missing, "', '"), "'"));
+}
+
+absl::Status CheckRestoresHaveEnded(const std::string& folder, const std::vector<DataPart>& parts) {
+  for (const DataPart& part : parts) {
+    if (!CheckRestoreHasEnded(DataDirs(folder).*part.log).ok())
+      return absl::DataLossError(absl::StrCat(folder, " is what a `fulmar restore` has left that has not finished"));
+  }
+  return absl::OkStatus();
 }
 
 absl::StatusOr<std::vector<DataPart>> PartsOf(const backup::Generation& generation) {
@@ -116,7 +133,7 @@ absl::StatusOr<backup::Generation> DescribePlainCopy(BackupPlace& place) {
                                .time = absl::FromUnixMillis(log.end().time_ms),
                                .first = log.first(),
                                .pieces = {all},
-                               .missing = log.lost_beginning(),
+                               .missing = log.lost_end().empty() ? log.lost_beginning() : log.lost_end(),
                                .unchecked = true};
   }
   return plain;
@@ -142,6 +159,30 @@ absl::StatusOr<backup::Generation> ChooseGeneration(BackupPlace& place, std::opt
                      number, kAdvice));
   if (generation.ok() && !wanted) FULMAR_RETURN_IF_ERROR(CheckHasEveryLog(place, *generation, newest_pieces));
   return generation;
+}
+
+void WarnIfUnchecked(BackupPlace& place, const backup::Generation& generation, const DataPart& part) {
+  if (generation.number == kPlainCopy) {
+    const auto facts = log::ReadLogFacts(place.files, DirsBelow(place.files, place.name).*part.log);
+    if (!facts.ok() || !facts->state || facts->IsAlone()) return;
+  } else if (!generation.logs.at(part.folder).unchecked) {
+    return;
+  }
+  std::cerr << part.name << ": UNCHECKED: other replicas may have had more than this backup\n";
+}
+
+absl::StatusOr<std::string> ReadDrainedShards(common::Files& files, const std::string& data) {
+  absl::StatusOr<std::string> text = common::ReadWholeFile(files, DrainedShardsPath(data));
+  if (absl::IsNotFound(text.status())) return std::string();
+  return text;
+}
+
+void TellServerOfBackup(common::Files& files, const std::string& log_dir, absl::Time time) {
+  if (const absl::Status noted = backup::NoteLastBackup(files, log_dir, time); !noted.ok()) {
+    std::cerr << "the server's metric will not show this backup: " << noted.message() << "\n";
+    return;
+  }
+  chmod(backup::LastBackupPath(log_dir).c_str(), 0644);  // the server may run as another user
 }
 
 std::string TextOf(absl::Time time) { return absl::FormatTime(absl::RFC3339_sec, time, absl::UTCTimeZone()); }

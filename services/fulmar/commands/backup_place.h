@@ -51,8 +51,10 @@ inline constexpr int64_t kPlainCopy = 0;
 DataDirs DirsBelow(common::Files& files, const std::string& folder);
 // Of a data folder or a plain copy. Errors: NotFound (there is none).
 absl::StatusOr<std::vector<DataPart>> PartsIn(common::Files& files, const std::string& folder);
-// Errors: DataLoss (the plain copy had more than `found`).
+// Errors: DataLoss (the data folder or plain copy had more than `found`).
 absl::Status CheckHasAllParts(common::Files& files, const std::string& folder, const std::vector<DataPart>& found);
+// Errors: DataLoss (a restore of one of `parts` into `folder` has not finished).
+absl::Status CheckRestoresHaveEnded(const std::string& folder, const std::vector<DataPart>& parts);
 // Errors: FailedPrecondition (it has a log that this version does not know).
 absl::StatusOr<std::vector<DataPart>> PartsOf(const backup::Generation& generation);
 
@@ -61,6 +63,16 @@ absl::StatusOr<backup::Generation> DescribePlainCopy(BackupPlace& place);
 // `wanted`, or else the newest; of the plain copy only the number. Errors: NotFound, DataLoss, FailedPrecondition (an
 // earlier version has renewed the plain copy since the newest generation, or that lacks one of the target's logs).
 absl::StatusOr<backup::Generation> ChooseGeneration(BackupPlace& place, std::optional<int64_t> wanted);
+
+// Says on standard error if no leader has confirmed that this log of the generation was all that there was.
+void WarnIfUnchecked(BackupPlace& place, const backup::Generation& generation, const DataPart& part);
+
+// Where a broker keeps the drains of all shards (roles/drain_notes.h).
+inline std::string DrainedShardsPath(const std::string& data) { return data + "/drained-shards"; }
+// Empty: there is no such file.
+absl::StatusOr<std::string> ReadDrainedShards(common::Files& files, const std::string& data);
+// For the server's metric. It says on standard error if that fails.
+void TellServerOfBackup(common::Files& files, const std::string& log_dir, absl::Time time);
 
 std::string TextOf(absl::Time time);
 std::string TextOf(const log::CopiedLog& copied);

@@ -102,11 +102,13 @@ absl::Status VerifyBackup(const std::string& from, std::optional<int64_t> genera
   const bool plain = chosen.number == kPlainCopy;
   FULMAR_ASSIGN_OR_RETURN(const std::vector<DataPart> parts, plain ? PartsIn(place.files, from) : PartsOf(chosen));
   if (plain) FULMAR_RETURN_IF_ERROR(CheckHasAllParts(place.files, from, parts));
+  if (plain) FULMAR_RETURN_IF_ERROR(CheckRestoresHaveEnded(from, parts));
   for (const DataPart& part : parts) {
     absl::StatusOr<log::CopiedLog> verified = VerifyPart(place, chosen, part);
     if (verified.ok() && !verified->missing.empty()) verified = absl::DataLossError("it lacks " + verified->missing);
     if (!verified.ok()) return Annotate(verified.status(), absl::StrCat("generation ", chosen.number, ": ", part.name));
     std::cout << part.name << ": verified " << TextOf(*verified) << "\n";
+    WarnIfUnchecked(place, chosen, part);
   }
   std::cout << "generation " << chosen.number << " can be restored\n";
   return absl::OkStatus();

@@ -5,9 +5,11 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "absl/strings/strip.h"
 #include "absl/time/clock.h"
 #include "services/backup/catalog.h"
 #include "services/backup/log_restore.h"
+#include "services/backup/server_notes.h"
 #include "services/common/base/status.h"
 #include "services/fulmar/commands/backup_place.h"
 #include "services/fulmar/commands/interruption.h"
@@ -20,6 +22,12 @@ namespace {
 
 // Lies in the folder of each log until all of them are restored.
 std::string RestoreMark(const std::string& log_dir) { return log_dir + "/restore.unfinished"; }
+
+absl::StatusOr<std::vector<DataPart>> WantedParts(std::vector<DataPart> found, const RestoreArguments& arguments) {
+  std::erase_if(found, [&](const DataPart& part) { return !arguments.log.empty() && arguments.log != part.folder; });
+  if (found.empty()) return absl::NotFoundError(absl::StrCat(arguments.from, " has no log '", arguments.log, "'"));
+  return found;
+}
 
 // Refuses a folder that has one of the logs, and undoes an attempt that did not end. Returns the locks of the logs.
 absl::StatusOr<std::vector<std::unique_ptr<common::File>>> PrepareRestore(common::Files& files, const DataDirs& dirs,
@@ -82,42 +90,75 @@ absl::Status RestoreParts(common::Files& files, const std::vector<DataPart>& par
 absl::Status RestoreTieredLog(BackupPlace& place, const std::string& folder, const RestoreArguments& arguments) {
   if (arguments.generation)
     return absl::InvalidArgumentError(folder + " is a log in object storage, which has no generations");
+  FULMAR_ASSIGN_OR_RETURN(const std::vector<DataPart> parts, WantedParts({kDataParts.front()}, arguments));
   std::cerr << "broker: reading " << folder
             << "; keep it until the metric fulmar_tier_elsewhere_bytes of the restored shard is 0\n";
-  return RestoreParts(place.local, {kDataParts.front()}, arguments,
-                      [&](const DataPart&, const std::string& dir, const log::CopyOptions& options) {
-                        return tier::RestoreFromPieces(place.logs.files, place.logs.objects, folder, dir,
-                                                       arguments.replica, options);
-                      });
+  return RestoreParts(
+      place.local, parts, arguments, [&](const DataPart&, const std::string& dir, const log::CopyOptions& options) {
+        return tier::RestoreFromPieces(place.logs.files, place.logs.objects, folder, dir, arguments.replica, options);
+      });
+}
+
+// Returns `status`, unless it names a loss that the user accepts.
+absl::Status UnlessPartial(const absl::Status& status, const RestoreArguments& arguments) {
+  if (!absl::IsDataLoss(status)) return status;
+  if (!arguments.partial)
+    return absl::DataLossError(absl::StrCat(status.message(), ". With --partial, you get what is there"));
+  std::cerr << "INCOMPLETE: " << status.message() << "\n";
+  return absl::OkStatus();
+}
+
+// A list that the folder has already is newer.
+absl::Status PutDrainedShardsBack(common::Files& files, const std::string& data, const std::string& text) {
+  FULMAR_ASSIGN_OR_RETURN(const std::string there, ReadDrainedShards(files, data));
+  return text.empty() || !there.empty() ? absl::OkStatus() : common::ReplaceFile(files, DrainedShardsPath(data), text);
+}
+
+absl::StatusOr<log::CopiedLog> RestorePlainLog(BackupPlace& place, const DataPart& part, const std::string& dir,
+                                               const RestoreArguments& arguments, const log::CopyOptions& options) {
+  const std::string from = DirsBelow(place.files, place.name).*part.log;
+  WarnIfUnchecked(place, {.number = kPlainCopy}, part);
+  FULMAR_ASSIGN_OR_RETURN(const bool is_snapshot, place.files.Exists(log::RaftStatePath(from)));
+  FULMAR_ASSIGN_OR_RETURN(log::CopiedLog restored, log::RestoreLog(place.files, from, dir, arguments.replica, options));
+  const std::optional<absl::Time> backed_up =
+      is_snapshot ? backup::ReadLastBackup(place.files, from) : restored.last_time;
+  if (backed_up) TellServerOfBackup(place.local, dir, *backed_up);
+  if (is_snapshot && part.log == &DataDirs::broker_log) {
+    const std::string folder(absl::StripSuffix(place.name, "/"));
+    FULMAR_ASSIGN_OR_RETURN(const std::string drained, ReadDrainedShards(place.files, folder));
+    FULMAR_RETURN_IF_ERROR(PutDrainedShardsBack(place.local, arguments.data, drained));
+  }
+  return restored;
 }
 
 absl::Status RestorePlainCopy(BackupPlace& place, const RestoreArguments& arguments) {
-  FULMAR_ASSIGN_OR_RETURN(const std::vector<DataPart> parts, PartsIn(place.files, arguments.from));
-  const absl::Status all = CheckHasAllParts(place.files, arguments.from, parts);
-  if (absl::IsDataLoss(all) && !arguments.partial)
-    return absl::DataLossError(absl::StrCat(all.message(), ". With --partial, you get what is there"));
-  if (absl::IsDataLoss(all))
-    std::cerr << "INCOMPLETE: " << all.message() << "\n";
-  else if (!all.ok())
-    return all;
+  FULMAR_ASSIGN_OR_RETURN(const std::vector<DataPart> found, PartsIn(place.files, arguments.from));
+  FULMAR_ASSIGN_OR_RETURN(const std::vector<DataPart> parts, WantedParts(found, arguments));
+  if (arguments.log.empty())
+    FULMAR_RETURN_IF_ERROR(UnlessPartial(CheckHasAllParts(place.files, arguments.from, parts), arguments));
+  FULMAR_RETURN_IF_ERROR(UnlessPartial(CheckRestoresHaveEnded(arguments.from, parts), arguments));
   return RestoreParts(place.local, parts, arguments,
                       [&](const DataPart& part, const std::string& dir, const log::CopyOptions& options) {
-                        return log::RestoreLog(place.files, DirsBelow(place.files, arguments.from).*part.log, dir,
-                                               arguments.replica, options);
+                        return RestorePlainLog(place, part, dir, arguments, options);
                       });
 }
 
 absl::Status RestoreGeneration(BackupPlace& place, const backup::Generation& generation,
                                const RestoreArguments& arguments) {
   std::cerr << "reading generation " << generation.number << "\n";
-  FULMAR_ASSIGN_OR_RETURN(const std::vector<DataPart> parts, PartsOf(generation));
-  return RestoreParts(place.local, parts, arguments,
-                      [&](const DataPart& part, const std::string& dir, const log::CopyOptions& options) {
-                        if (generation.logs.at(part.folder).unchecked)
-                          std::cerr << part.name << ": UNCHECKED: other replicas may have had more than this backup\n";
-                        return backup::RestoreCopy(*place.target, generation.logs.at(part.folder), place.local, dir,
-                                                   arguments.replica, options);
-                      });
+  FULMAR_ASSIGN_OR_RETURN(const std::vector<DataPart> found, PartsOf(generation));
+  FULMAR_ASSIGN_OR_RETURN(const std::vector<DataPart> parts, WantedParts(found, arguments));
+  const auto restore = [&](const DataPart& part, const std::string& dir,
+                           const log::CopyOptions& options) -> absl::StatusOr<log::CopiedLog> {
+    const backup::LogCopy& copy = generation.logs.at(part.folder);
+    WarnIfUnchecked(place, generation, part);
+    FULMAR_ASSIGN_OR_RETURN(log::CopiedLog restored,
+                            backup::RestoreCopy(*place.target, copy, place.local, dir, arguments.replica, options));
+    TellServerOfBackup(place.local, dir, copy.time);  // so that the alert fires if no backup follows
+    FULMAR_RETURN_IF_ERROR(PutDrainedShardsBack(place.local, arguments.data, copy.drained_shards));
+    return restored;
+  };
+  return RestoreParts(place.local, parts, arguments, restore);
 }
 
 }  // namespace

@@ -12,6 +12,7 @@ namespace fulmar {
 struct RestoreArguments {
   std::string from, data;
   std::optional<int64_t> generation;  // nothing: the newest
+  std::string log;                    // "broker" or "offset"; empty: all that the source has
   uint64_t replica = 1;
   bool partial = false;
 };

@@ -66,6 +66,15 @@ void ShowLastBackups(Machine& machine, Role role, const DataDirs& dirs, std::vec
   if (both || role == Role::kOffset) shown.push_back(ShowLastBackup(machine, "offset", dirs.offset_log));
 }
 
+void NoteParts(common::Files& files, Role role, const std::string& data) {
+  constexpr char kBoth[] = "broker\noffset\n";
+  const std::string path = backup::PartsPath(data);
+  if (role == Role::kBroker || role == Role::kOffset) files.Remove(path).IgnoreError();
+  if (role != Role::kStandalone || common::ReadWholeFile(files, path).value_or("") == kBoth) return;
+  if (const absl::Status written = common::ReplaceFile(files, path, kBoth); !written.ok())
+    FULMAR_LOG(kWarn, "parts_not_noted", {{"error", written}});
+}
+
 void KeepReplicasNote(Process& process, const ReplicaLink& link) {
   const DataDirs dirs(process.options().server.data);
   RenewReplicasNote(process, link, process.role() == Role::kBroker ? dirs.broker_log : dirs.offset_log, {});

@@ -18,6 +18,10 @@ class Process;
 // Adds a metric with the time of the last backup for each log of the role.
 void ShowLastBackups(Machine& machine, Role role, const DataDirs& dirs, std::vector<common::Metrics::Callback>& shown);
 
+// A standalone server writes down that its two logs belong together, so that a copy of its folder with only one of them
+// is known to be incomplete. A broker or an offset service takes that back.
+void NoteParts(common::Files& files, Role role, const std::string& data);
+
 // Writes down how to call the replicas, now and whenever that changes. Borrows `link` until the process has shut down.
 void KeepReplicasNote(Process& process, const ReplicaLink& link);
 

@@ -91,6 +91,7 @@ absl::Status Process::Serve() {
     metrics_server_ = *std::move(started);
   }
   files_.Start();
+  NoteParts(machine_.files, role_, options_.server.data);
   if (link_ != nullptr) KeepReplicasNote(*this, *link_);
   FULMAR_LOG(kInfo, "listening",
              {{"role", RoleName()},

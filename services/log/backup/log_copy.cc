@@ -17,6 +17,7 @@
 #include "services/log/format/raft_state.h"
 #include "services/log/format/segment_names.h"
 #include "services/log/storage/recovery.h"
+#include "services/log/storage/set_aside.h"
 
 namespace fulmar::log {
 namespace {
@@ -156,18 +157,61 @@ absl::StatusOr<std::vector<RecoveredSegment>> SegmentsOfCopy(common::Files& file
   return segments;
 }
 
-// What the copy or data folder `dir` lacks, whose entries end at `last`; empty: nothing.
-absl::StatusOr<std::string> FindMissing(common::Files& files, const std::string& dir, const std::vector<RecoveredSegment>& segments, const LogCursor& last) {
-  FULMAR_ASSIGN_OR_RETURN(const std::optional<CopyExtent> extent, ReadExtent(files, dir));
-  if (!extent) {
-    const absl::Status ends = CheckIsEnd(files, segments.back(), last);
-    if (absl::IsDataLoss(ends)) return absl::StrCat("its end, because ", ends.message());
-    FULMAR_RETURN_IF_ERROR(ends);
-    return LostBeginning(files, dir, segments.front().header.base);
+// RaftStateFile would write to it. Errors: NotFound, DataLoss, as Files.
+absl::StatusOr<RaftState> ReadRaftState(common::Files& files, const std::string& dir) {
+  FULMAR_ASSIGN_OR_RETURN(const bool exists, files.Exists(RaftStatePath(dir)));
+  if (!exists) return absl::NotFoundError(RaftStatePath(dir));
+  FULMAR_ASSIGN_OR_RETURN(const std::string bytes, common::ReadWholeFile(files, RaftStatePath(dir)));
+  // The first slot is written first, so it is never the older one.
+  for (size_t at = 0; at < bytes.size(); at += kRaftStateSlotBytes) {
+    if (const std::optional<RaftStateSlot> slot = ParseRaftStateSlot(bytes.substr(at))) return slot->state;
   }
-  std::string missing = MissingOf(*extent, {segments.front().header.base.value, last.position.value});
-  if (last.position.value < extent->end) absl::StrAppend(&missing, "; its last whole entry is in ", segments.back().path);
-  return missing;
+  return absl::DataLossError(RaftStatePath(dir) + " is damaged");
+}
+
+// What CommitNote has written. Entry 0 if there is nothing to read.
+EntryMeta ReadCommitNote(common::Files& files, const std::string& dir) {
+  const std::string path = dir + "/committed";
+  if (!files.Exists(path).value_or(false)) return {};
+  const std::string text = common::ReadWholeFile(files, path).value_or("");
+  const std::vector<std::string> words = absl::StrSplit(text, ' ');
+  EntryMeta entry;
+  const bool whole = words.size() > 3 && absl::SimpleAtoi(words[0], &entry.index.value) && absl::SimpleAtoi(words[1], &entry.term.value) &&
+                     absl::SimpleAtoi(words[2], &entry.begin.value) && entry.begin.value < INT64_MAX;
+  return whole ? entry : EntryMeta();
+}
+
+// The open segment has its full length before its first entry, so no crash leaves a file that ends inside the log. Only
+// a follower cuts it, where its leader replaces entries.
+absl::StatusOr<bool> IsCutShort(common::Files& files, const LogFacts& facts, const RecoveredSegment& segment, const LogCursor& last) {
+  if (!facts.IsAlone()) return false;
+  FULMAR_ASSIGN_OR_RETURN(const std::unique_ptr<common::File> file, files.Open(segment.path, common::OpenMode::kRead));
+  FULMAR_ASSIGN_OR_RETURN(const uint64_t size, file->Size());
+  if (size >= segment.header.file_bytes) return false;
+  const uint64_t end = kSegmentHeaderBytes + static_cast<uint64_t>(last.position.value - segment.header.base.value);
+  std::string rest(kFrameHeaderBytes, '\0');
+  FULMAR_ASSIGN_OR_RETURN(const size_t got, file->PRead(end, rest.size(), rest.data()));
+  if (got == 0) return last.position != facts.committed_at;  // else it may be such a follower that goes on alone
+  if (got < rest.size()) return rest.find_first_not_of('\0') != std::string::npos;
+  const std::optional<FrameHeader> next = ParseFrameHeader(rest);
+  return next && next->position == last.position && end + kFrameHeaderBytes + next->payload_bytes > size;
+}
+
+// What the copy or data folder `dir` lacks, whose entries end at `last`; empty: nothing.
+absl::StatusOr<std::string> FindMissing(common::Files& files, const std::string& dir, const LogFacts& facts, const std::vector<RecoveredSegment>& segments,
+                                        const LogCursor& last) {
+  FULMAR_ASSIGN_OR_RETURN(const std::optional<CopyExtent> extent, ReadExtent(files, dir));
+  if (extent) return LostEnd(files, dir, facts, segments, last);
+  const absl::Status ends = CheckIsEnd(files, segments.back(), last);
+  if (absl::IsDataLoss(ends)) return absl::StrCat("its end, because ", ends.message());
+  FULMAR_RETURN_IF_ERROR(ends);
+  if (facts.state && !facts.IsAlone()) {
+    FULMAR_ASSIGN_OR_RETURN(const bool has_begun_anew, IsSetAside(files, dir));
+    if (has_begun_anew || facts.state->replaced_by) return std::string("its end, because the other replicas were still filling it");
+  }
+  FULMAR_ASSIGN_OR_RETURN(const std::string end, LostEnd(files, dir, facts, segments, last));
+  const std::string beginning = LostBeginning(files, dir, segments.front().header.base);
+  return absl::StrCat(beginning, beginning.empty() || end.empty() ? "" : "; ", end);
 }
 
 absl::Status CheckNoLog(common::Files& files, const std::string& dir) {
@@ -195,8 +239,11 @@ absl::StatusOr<StoppedLog> OpenStopped(common::Files& files, const std::string& 
     return absl::DataLossError(absl::StrCat("the log in ", dir, " is not whole: it was being filled by others"));
   FULMAR_ASSIGN_OR_RETURN(const std::unique_ptr<common::File> last, files.Open(segments.back().path, common::OpenMode::kRead));
   FULMAR_ASSIGN_OR_RETURN(log.end, FindEnd(*last, segments.back(), std::nullopt));
-  if (log.end.next_index.value <= log.state->state().committed.value)
-    return absl::DataLossError(absl::StrCat("the log in ", dir, " has lost entries: it ends before entry ", log.state->state().committed.value));
+  FULMAR_ASSIGN_OR_RETURN(const LogFacts facts, ReadLogFacts(files, dir));
+  if (log.end.next_index <= facts.committed) {
+    return absl::DataLossError(absl::StrCat("the log in ", dir, " has lost entries: it ends before entry ", facts.committed.value,
+                                            ". `fulmar restore --partial` makes a new data folder of what is there"));
+  }
   return log;
 }
 
@@ -216,9 +263,46 @@ std::string LostBeginning(common::Files& files, const std::string& dir, LogPosit
   return noted >= begin ? "" : absl::StrCat(SegmentPath(dir, noted), " and all up to position ", begin.value, ", which retention has not removed");
 }
 
+absl::StatusOr<LogFacts> ReadLogFacts(common::Files& files, const std::string& dir) {
+  const EntryMeta noted = ReadCommitNote(files, dir);  // first, so that its term is not above that of the state
+  LogFacts facts;
+  absl::StatusOr<RaftState> state = ReadRaftState(files, dir);
+  if (state.ok()) {
+    facts = {.state = *state, .damage = absl::OkStatus(), .committed = state->committed, .committed_at = state->committed_end};
+  } else if (absl::IsDataLoss(state.status())) {
+    facts.damage = state.status();
+  } else if (!absl::IsNotFound(state.status())) {
+    return state.status();
+  }
+  // A restore into the folder of a lost log leaves the note of that one.
+  if (state.ok() && (noted.term > state->term || HasJumpedPast(state->term, noted.term))) return facts;
+  facts.committed = std::max(facts.committed, noted.index);
+  facts.committed_at = std::max(facts.committed_at, LogPosition{noted.begin.value + 1});
+  return facts;
+}
+
+absl::StatusOr<std::string> LostEnd(common::Files& files, const std::string& dir, const LogFacts& facts, const std::vector<RecoveredSegment>& segments,
+                                    const LogCursor& last) {
+  const std::string& path = segments.back().path;
+  FULMAR_ASSIGN_OR_RETURN(const std::optional<CopyExtent> extent, ReadExtent(files, dir));
+  if (extent) {
+    const std::string missing = MissingOf(*extent, {segments.front().header.base.value, last.position.value});
+    return last.position.value < extent->end ? absl::StrCat(missing, "; its last whole entry is in ", path) : missing;
+  }
+  if (last.next_index <= facts.committed)
+    return absl::StrCat("its end: ", path, " ends with entry ", last.next_index.value - 1, ", but entry ", facts.committed.value, " had been committed");
+  if (!facts.state) {
+    const bool had_one = !facts.damage.ok() || ReadBeginNote(files, dir).has_value();
+    return had_one ? absl::StrCat("a whole ", RaftStatePath(dir), ", which says how far the log must go") : std::string();
+  }
+  FULMAR_ASSIGN_OR_RETURN(const bool cut, IsCutShort(files, facts, segments.back(), last));
+  return cut ? absl::StrCat("its end: ", path, " is cut short after entry ", last.next_index.value - 1) : std::string();
+}
+
 std::string RestoredNotePath(const std::string& dir) { return dir + "/restored"; }
 
 absl::StatusOr<CopiedLog> VerifyLog(common::Files& files, const std::string& dir, const CopyOptions& options) {
+  FULMAR_ASSIGN_OR_RETURN(const LogFacts facts, ReadLogFacts(files, dir));
   FULMAR_ASSIGN_OR_RETURN(const std::vector<RecoveredSegment> segments, SegmentsOfCopy(files, dir));
   const auto verify = [&](const RecoveredSegment& segment, std::optional<LogPosition> end) -> absl::StatusOr<LogCursor> {
     FULMAR_ASSIGN_OR_RETURN(const std::unique_ptr<common::File> file, files.Open(segment.path, common::OpenMode::kRead));
@@ -226,7 +310,7 @@ absl::StatusOr<CopiedLog> VerifyLog(common::Files& files, const std::string& dir
   };
   LogCursor last;
   FULMAR_ASSIGN_OR_RETURN(CopiedLog verified, ReadSegments(segments, options, last, verify));
-  FULMAR_ASSIGN_OR_RETURN(verified.missing, FindMissing(files, dir, segments, last));
+  FULMAR_ASSIGN_OR_RETURN(verified.missing, FindMissing(files, dir, facts, segments, last));
   return verified;
 }
 
@@ -251,11 +335,12 @@ absl::Status GoOnAlone(common::Files& files, const std::string& dir, std::option
 }
 
 absl::StatusOr<CopiedLog> RestoreLog(common::Files& files, const std::string& from, const std::string& to, uint64_t node_id, const CopyOptions& options) {
+  FULMAR_ASSIGN_OR_RETURN(const LogFacts facts, ReadLogFacts(files, from));
   FULMAR_ASSIGN_OR_RETURN(const std::vector<RecoveredSegment> segments, SegmentsOfCopy(files, from));
   FULMAR_RETURN_IF_ERROR(CheckNoLog(files, to));
   LogCursor last;
   FULMAR_ASSIGN_OR_RETURN(CopiedLog restored, CopySegments(files, segments, to, options, last));
-  FULMAR_ASSIGN_OR_RETURN(restored.missing, FindMissing(files, from, segments, last));
+  FULMAR_ASSIGN_OR_RETURN(restored.missing, FindMissing(files, from, facts, segments, last));
   if (!restored.missing.empty() && !options.partial)
     return absl::DataLossError(absl::StrCat(from, " lacks ", restored.missing, ". With --partial, you get what is there"));
   FULMAR_RETURN_IF_ERROR(RemoveOthers(files, to, segments));  // of an attempt with another copy

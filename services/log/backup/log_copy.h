@@ -13,6 +13,7 @@
 #include "services/common/base/ids.h"
 #include "services/common/files/files.h"
 #include "services/log/format/frame_scanner.h"
+#include "services/log/format/raft_state.h"
 #include "services/log/storage/recovery.h"
 
 namespace fulmar::log {
@@ -43,6 +44,21 @@ int64_t HistoryOf(Term term);
 absl::StatusOr<LogCursor> FindEndOfLastSegment(common::Files& files, const RecoveredSegment& segment);
 // What the log in `dir` lacks before `begin` although it has not removed it; empty: nothing. Blocking.
 std::string LostBeginning(common::Files& files, const std::string& dir, LogPosition begin);
+
+// What the small files beside the segments say of a log. If it is in use, read them before the segments.
+struct LogFacts {
+  std::optional<RaftState> state;  // nothing: the folder has no raft.state, or a damaged one
+  absl::Status damage;             // of raft.state
+  LogIndex committed;              // the last entry that is known to be committed
+  LogPosition committed_at;        // inside that entry, or its end
+
+  bool IsAlone() const { return state && state->voters == std::vector{state->node_id} && state->voters_outgoing.empty(); }
+};
+// Blocking. Errors: as Files.
+absl::StatusOr<LogFacts> ReadLogFacts(common::Files& files, const std::string& dir);
+// What the data folder or plain copy `dir` lacks after `last`, where the entries of `segments` end; empty: nothing. Blocking. Errors: as Files.
+absl::StatusOr<std::string> LostEnd(common::Files& files, const std::string& dir, const LogFacts& facts, const std::vector<RecoveredSegment>& segments,
+                                    const LogCursor& last);
 
 // A restore and a recovery leave this empty file. A broker removes it when it has told the other shards.
 std::string RestoredNotePath(const std::string& dir);
