@@ -148,6 +148,7 @@ def _(context):
     same(len(receive_all(server, "t", "g")), 10, "consumed behind the copy of the shard")
     same(server.stop(), 0, "status")
     shutil.move(server.data / "broker", context.dir / "broker")
+    (server.data / "parts").unlink()  # so that it is the folder of an offset service, and not one that has lost a log
     context.fulmar("backup", "--data", server.data, "--to", copy)
 
     other = Server(context, *SMALL_SEGMENTS)
