@@ -8,12 +8,13 @@
 
 namespace fulmar::simulation {
 
-// Definitions take what is kept for them, until the offset service refuses them.
+// Definitions take what is kept for them, until the offset service refuses them. The groups are broadcast groups,
+// because the drain at the end would rightly wait for others to consume.
 void Cluster::UseUpReserves() {
   constexpr int kMost = 10'000;
   for (int number = 0; number < kMost; ++number) {
     const auto answer = std::make_shared<std::optional<absl::Status>>();
-    operator_->EnsureGroup({.name = absl::StrCat("group-", number)},
+    operator_->EnsureGroup({.name = absl::StrCat("group-", number), .mode = index::ConsumeMode::kBroadcast},
                            [answer](const auto& group) { *answer = group.status(); });
     world_.scheduler.RunUntil([&] { return answer->has_value(); }, absl::Seconds(10));
     if (answer->has_value() && absl::IsResourceExhausted(**answer)) return;
