@@ -53,7 +53,8 @@ TEST_F(EveryCallTest, EveryFieldOfACommandReachesTheShard) {
     const ClientRef rust = ClientOf({.client_id = "client", .name_space = "", .language = "RUST"});
     {
       const auto& [client, topic, type, queue, messages, remaining, arrived, are_copies, is_classic, producer_group,
-                   chain, number_in_chain] = s.sends.at(0);
+                   chain, number_in_chain, fence] = s.sends.at(0);
+      EXPECT_FALSE(fence.has_value()) << "only our C++ client has one";
       EXPECT_EQ(chain, nullptr);
       EXPECT_EQ(number_in_chain, 0u);
       EXPECT_FALSE(are_copies);
@@ -94,7 +95,9 @@ TEST_F(EveryCallTest, EveryFieldOfACommandReachesTheShard) {
       EXPECT_EQ(entries.at(0).message_id, "m");
     }
     {
-      const auto& [client, topic, group, receipt_handle, message_id, invisible_duration, has_failed] = s.changes.at(0);
+      const auto& [client, topic, group, receipt_handle, message_id, invisible_duration, has_failed, is_unseen] =
+          s.changes.at(0);
+      EXPECT_FALSE(is_unseen) << "only our C++ client says that";
       EXPECT_FALSE(has_failed) << "it may want more time";
       EXPECT_EQ(client, rust);
       EXPECT_EQ(topic, "orders");
