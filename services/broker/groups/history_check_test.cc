@@ -82,6 +82,19 @@ TEST_F(HistoryCheckTest, ARestoredOffsetServiceDoesNotBringTheOldProgressBack) {
   ExpectNewOnes();
 }
 
+TEST_F(HistoryCheckTest, NorDoesOneThatIsRestoredAfterTheShardHasServedWithAnEmptyOne) {
+  const auto old_progress = std::exchange(world.progress.kept, {});
+  const auto old_lineage = std::exchange(world.progress.lineage, {});
+  world.Start();
+  SendNew();
+  world.Stop();
+  world.progress.kept = old_progress;
+  world.progress.lineage = old_lineage;
+  world.Start();
+
+  ExpectNewOnes();
+}
+
 TEST_F(HistoryCheckTest, ProgressOfAnotherCopyIsCutWhereTheCopiesParted) {
   world.Start();
   SendNew();

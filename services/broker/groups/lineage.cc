@@ -30,12 +30,15 @@ std::optional<LogPosition> ForkOf(const index::QueueProgress& own, const index::
   const auto& ours = own.members;
   const auto& theirs = other.members;
   const auto shared = std::find_first_of(theirs.rbegin(), theirs.rend(), ours.begin(), ours.end());
-  if (shared == theirs.rbegin()) return std::nullopt;
-  // The logs are equal up to where the earlier of the two next leaders began.
+  if (theirs.empty()) return std::nullopt;
+  // The logs are equal up to where the earlier of the two next leaders began. That also holds if the other has no next
+  // one: its last leader may have gone on in a copy that was lost.
   const auto our_next = shared == theirs.rend() ? ours.begin() : std::find(ours.begin(), ours.end(), *shared) + 1;
-  uint64_t fork = shared.base()->max_bytes;
-  if (our_next != ours.end()) fork = std::min(fork, our_next->max_bytes);
-  return LogPosition{static_cast<int64_t>(fork)};
+  std::optional<uint64_t> fork;
+  if (shared != theirs.rbegin()) fork = shared.base()->max_bytes;
+  if (our_next != ours.end()) fork = std::min(fork.value_or(our_next->max_bytes), our_next->max_bytes);
+  if (!fork.has_value()) return std::nullopt;
+  return LogPosition{static_cast<int64_t>(*fork)};
 }
 
 }  // namespace fulmar::broker

@@ -17,7 +17,7 @@ namespace fulmar::broker {
 index::QueueProgress EmptyLineage();
 void AddLeader(uint64_t id, LogPosition from, index::QueueProgress& lineage);
 
-// The position from which `other` may have other messages than `own`. None if `own` continues it.
+// The position from which `other` may have other messages than `own`. None if both end with the same leader.
 std::optional<LogPosition> ForkOf(const index::QueueProgress& own, const index::QueueProgress& other);
 
 }  // namespace fulmar::broker
