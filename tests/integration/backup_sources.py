@@ -243,3 +243,15 @@ def _(context):
         check(state <= found, f"generation {number} has {found}")
         check(last in (body for _, body in Client(copy).read("t")), f"generation {number} lacks its last message")
         copy.stop()
+
+
+@case("backups: the address of another storage is not taken for a folder")
+def _(context):
+    server = context.server()
+    server.ctl("send", "t", "one")
+    for target in ("gs://bucket/x", "S3://bucket/x", "s3:/bucket/x"):
+        done = context.run_fulmar("backup", "--data", server.data, "--to", target)
+        check(done.returncode != 0 and "expected a folder or s3://" in done.stderr, done.stderr)
+    same(list(context.dir.glob("*:")), [], "folders")
+    done = context.run_fulmar("backup", "--data", server.data, "--to", server.data / "copies")
+    check("inside the data folder" in done.stderr, done.stderr)

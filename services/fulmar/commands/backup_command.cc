@@ -3,7 +3,9 @@
 #include <iostream>
 #include <vector>
 
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/strip.h"
 #include "absl/time/clock.h"
 #include "services/backup/backup_run.h"
 #include "services/backup/server_notes.h"
@@ -25,6 +27,19 @@ absl::Status CheckIsNoDataFolder(BackupPlace& place) {
     FULMAR_ASSIGN_OR_RETURN(const bool taken, place.local.Exists(log::RaftStatePath(dir)));
     if (taken) return absl::AlreadyExistsError(absl::StrCat(dir, " holds a log already"));
   }
+  return absl::OkStatus();
+}
+
+// The address of another storage would become a local folder.
+absl::Status CheckTargetName(const BackupArguments& arguments) {
+  const std::string& to = arguments.to;
+  if (tier::IsObjectName(to)) return absl::OkStatus();
+  if (const size_t slash = to.find('/'); slash != std::string::npos && slash > 0 && to[slash - 1] == ':') {
+    return absl::InvalidArgumentError(absl::StrCat("--to ", to, ": expected a folder or s3://BUCKET/FOLDER. ",
+                                                   "For a folder of this name, write ./", to));
+  }
+  if (absl::StartsWith(to, absl::StrCat(absl::StripSuffix(arguments.data, "/"), "/")))
+    std::cerr << "warning: " << to << " is inside the data folder, and is lost with it\n";
   return absl::OkStatus();
 }
 
@@ -85,6 +100,7 @@ void ReportCopy(const DataPart& part, const backup::LogCopy& copy, uint64_t writ
 
 absl::Status BackUp(const BackupArguments& arguments) {
   const Interruption interruption("the earlier generations are as they were; run the command again");
+  FULMAR_RETURN_IF_ERROR(CheckTargetName(arguments));
   BackupPlace place(arguments.to);
   FULMAR_ASSIGN_OR_RETURN(const std::vector<DataPart> found, PartsIn(place.files, arguments.data));
   FULMAR_RETURN_IF_ERROR(CheckIsNoDataFolder(place));
