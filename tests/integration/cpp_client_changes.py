@@ -1,6 +1,8 @@
 """What a program changes or asks while its C++ client runs, and compressed bodies."""
 
 import functools
+import json
+import re
 import signal
 import time
 
@@ -309,6 +311,21 @@ def _(context, agent):
         staying.release()
         until(lambda: total(server, "group", "g", "lag") == 0, SECONDS, "all are acknowledged")
         same(len(staying.deliveries()), 5)
+
+
+@case("C++ client: members add a number to their client id, except in a broadcast group")
+def _(context):
+    server = context.server()
+    server.ctl("group", "create", "all", "--mode", "broadcast")
+    with agent_of(context, client_id="shared") as agent:
+        for group in ("all", "g", "g"):
+            PushConsumer(agent, server.endpoint, group, {"t": "*"})
+
+        def ids(group):
+            return set(re.findall(r'"(shared[^"]*)"', json.dumps(server.json("group", "describe", group))))
+
+        same(ids("all"), {"shared"})
+        same([one.startswith("shared@") for one in ids("g")], [True, True])
 
 
 @case("C++ client: a member that is killed frees its messages, although another one with its client id stays")

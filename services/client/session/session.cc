@@ -95,7 +95,7 @@ Session::Session(Dialer dialer, Profile profile)
 Status Session::Start() {
   for (const Subscription& one : profile_.subscriptions)
     if (const Result<Route> route = WaitForRoute(one.topic); !route.ok()) return route.status();
-  if (profile_.may_have_namesake) ClaimId();
+  if (Status made = profile_.may_have_namesake ? MakeIdUnique() : Status(); !made.ok()) return made;
   return loop().Wait([this](DoneStatus done) {
     is_started_ = true;
     StartTimers();
@@ -105,20 +105,17 @@ Status Session::Start() {
 }
 
 // A shard would take two members with one id for one: the end of either would free the messages of both, or of neither.
-// An error is left to the telemetry stream, which meets it too.
-void Session::ClaimId() {
-  (void)loop().Wait([this](const DoneStatus& done) {
-    const std::string address = routes_.Find(profile_.subscriptions[0].topic)->front().steady_address();
-    control_.ClaimId(address, [this, done](const Result<bool>& is_taken) {
-      if (is_taken.ok() && *is_taken) {
-        const std::string id = options().client_id + "@" + std::to_string(Random() % 1'000'000'000);
-        logger_.Write(LogLevel::kInfo, "group '" + profile_.group + "' has a member with the client id '" +
-                                           options().client_id + "', so this one is called '" + id + "'");
-        rpc_.SetClientId(id);
-      }
-      done({});
+// Only in a broadcast group does the id itself matter. A refusal is left to the telemetry stream, which meets it too.
+Status Session::MakeIdUnique() {
+  const auto ask = [this](const Place& at, const DoneStatus& done) {
+    control_.AskIsGroupShared(at.address, [this, done](const Result<bool>& is_shared) {
+      if (is_shared.ok() && *is_shared)
+        rpc_.SetClientId(options().client_id + "@" + std::to_string(Random() % 1'000'000'000));
+      const Code code = is_shared.status().code();
+      done(code == Code::kUnavailable || code == Code::kTimeout ? is_shared.status() : Status());
     });
-  });
+  };
+  return CallAndWait({}, ask);
 }
 
 Status Session::Subscribe(const Subscription& subscription, const std::function<Status()>& confirm) {
