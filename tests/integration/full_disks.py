@@ -234,3 +234,46 @@ def _(context):
     free = shutil.disk_usage(server.disk()).free
     check(18 << 20 < free < 23 << 20, f"{free} bytes are free")  # the index is one of the others
     until(lambda: server.metric("fulmar_log_space_exhausted") == 1, 20, "what the alert needs")
+
+
+class ClusterWithSmallOffsetDisk(Cluster):
+    def server(self, role, address, *flags):
+        kind = SmallDiskServer if role == "offset" else Server
+        return kind(
+            self.context, *SMALL_SEGMENTS, "--offset.log.segment_bytes=1MiB", *flags, role=role, endpoint=address
+        )
+
+
+@case("full disks: a leader that began while the offset service was full leaves progress that the next one keeps")
+def _(context):
+    need_mounts()
+    cluster = ClusterWithSmallOffsetDisk(context, brokers=1)
+    broker, service = cluster.brokers[0], cluster.offsets[0]
+    cluster.ctl("topic", "create", "t", "--queues", 1)
+    cluster.send(1, "old")
+    cluster.receive("g", 1)
+    service.fill()
+    for batch in range(20):  # until its reserve is used up, too
+        groups = context.write(
+            "groups.yaml", "groups:\n" + "".join(f"  p{batch}x{number}{'x' * 110}: {{}}\n" for number in range(2000))
+        )
+        if cluster.registry.run_ctl("--timeout", "3s", "apply", groups).returncode != 0:
+            break
+    for number in range(6):
+        cluster.registry.run_ctl("--timeout", "1s", "group", "create", f"last-{number}")
+    broker.stop()
+    broker.start()
+    service.free()
+    until(lambda: cluster.registry.run_ctl("group", "create", "roomy").returncode == 0, 60, "the service has room")
+    cluster.send(20, "new")
+    cluster.receive("g", 20)
+    until(
+        lambda: broker.metric('fulmar_broker_progress_writes_total{result="stored"') > 0,
+        60,
+        "the service has the progress",
+    )
+
+    broker.stop()
+    broker.start()
+
+    check("progress_taken_back" not in broker.text(), "the group was set back")

@@ -297,7 +297,12 @@ void AutoCreate::DeleteTopic(const index::TopicDefinition& gone) {
   } else if (known ? topic->deleting : coming_subscriptions_ == 0 && context_.state.subscriptions().OfTopic(gone.topic_id).empty()) {
     return;  // the shard also has the subscriptions of topics that are elsewhere
   }
-  if (known) topic->deleting = true;
+  if (known) {
+    topic->deleting = true;
+    int64_t messages = 0;
+    for (const Queue* const queue : topic->queues) messages += queue->counters.next - queue->counters.min;
+    FULMAR_LOG(kInfo, "topic_deleted_here", {{"shard", context_.options.name}, {"topic", gone.name}, {"messages", messages}});
+  }
   AppendDeletion(log::RecordType::kTopicDeleted, EncodeTopicDeleted({known ? topic->definition.topic_id : gone.topic_id, gone.version, gone.name}));
 }
 

@@ -16,6 +16,7 @@ namespace {
 
 constexpr char kMarkGroup[] = "(unchecked)";                    // no group can have this name
 constexpr absl::Duration kMarkAfter = absl::Milliseconds(100);  // a claim usually takes less
+constexpr absl::Duration kRepeatLineageAfter = absl::Milliseconds(500);
 constexpr size_t kCorrectedBytesAtOnce = 512 << 10;
 // More copies than the lost log can have written, of which a backup of the offset service may bring back any.
 constexpr uint64_t kSequencesAhead = uint64_t{1} << 32;
@@ -45,6 +46,19 @@ bool FallBack(ShardState& state, LogPosition reach, index::QueueProgress& progre
   if (!offset.has_value() || queue == nullptr) return false;
   index::CutAt(std::max(*offset, queue->counters.min), progress);
   return true;
+}
+
+// Until the service has the lineage, the next leader would take this one's progress for that of a lost log.
+void RepeatLineageSoon(ShardContext& context, std::vector<index::QueueProgress> entries) {
+  context.After(kRepeatLineageAfter, [&context, term = context.term, entries = std::move(entries)] {
+    if (context.term != term) return;
+    const auto answered = [&context, term, entries](const absl::Status& written) {
+      const bool may_pass =
+          absl::IsResourceExhausted(written) || absl::IsUnavailable(written) || absl::IsDeadlineExceeded(written);
+      if (may_pass && context.term == term) RepeatLineageSoon(context, entries);
+    };
+    context.env.progress.Write(context.Self(), term, entries, context.OnShard<absl::Status>(answered));
+  });
 }
 
 }  // namespace
@@ -223,10 +237,11 @@ void HistoryCheck::WriteLineage(std::unique_ptr<Pass> pass) {
   removal.deleted = true;
   removal.sequence = pass->lineage.sequence = pass->lineage_at_service + 1;
   Progress entries{removal, pass->lineage};
-  auto next = [this, term = context_.term, pass = std::move(pass)](const absl::Status& written) mutable {
+  auto next = [this, term = context_.term, entries, pass = std::move(pass)](const absl::Status& written) mutable {
     if (context_.term != term) return;
-    // Groups must go on while the service's disk is full. If it keeps another history, the next leader cuts again.
+    // Groups must go on while the service's disk is full.
     if (!written.ok() && !absl::IsResourceExhausted(written)) return std::move(pass->done)(written);
+    if (!written.ok()) RepeatLineageSoon(context_, std::move(entries));
     RemoveMark(std::move(pass));
   };
   context_.env.progress.Write(context_.Self(), context_.term, std::move(entries),
