@@ -249,9 +249,9 @@ def _(context):
 def _(context):
     server = context.server()
     server.ctl("send", "t", "one")
-    for target in ("gs://bucket/x", "S3://bucket/x", "s3:/bucket/x"):
+    for target in ("gs://bucket/x", "S3://bucket/x", "s3:/bucket/x", "host:backups"):
         done = context.run_fulmar("backup", "--data", server.data, "--to", target)
         check(done.returncode != 0 and "expected a folder or s3://" in done.stderr, done.stderr)
-    same(list(context.dir.glob("*:")), [], "folders")
+    same(list(context.dir.glob("*:*")), [], "folders")
     done = context.run_fulmar("backup", "--data", server.data, "--to", server.data / "copies")
     check("inside the data folder" in done.stderr, done.stderr)

@@ -1,11 +1,12 @@
 #include "services/fulmar/commands/backup_command.h"
 
+#include <filesystem>
 #include <iostream>
+#include <system_error>
 #include <vector>
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
-#include "absl/strings/strip.h"
 #include "absl/time/clock.h"
 #include "services/backup/backup_run.h"
 #include "services/backup/server_notes.h"
@@ -34,11 +35,15 @@ absl::Status CheckIsNoDataFolder(BackupPlace& place) {
 absl::Status CheckTargetName(const BackupArguments& arguments) {
   const std::string& to = arguments.to;
   if (tier::IsObjectName(to)) return absl::OkStatus();
-  if (const size_t slash = to.find('/'); slash != std::string::npos && slash > 0 && to[slash - 1] == ':') {
+  std::error_code ignored;
+  if (const size_t colon = to.find(':'); colon < to.find('/') && !std::filesystem::exists(to, ignored)) {
     return absl::InvalidArgumentError(absl::StrCat("--to ", to, ": expected a folder or s3://BUCKET/FOLDER. ",
                                                    "For a folder of this name, write ./", to));
   }
-  if (absl::StartsWith(to, absl::StrCat(absl::StripSuffix(arguments.data, "/"), "/")))
+  const auto resolved = [&](const std::string& path) {
+    return std::filesystem::weakly_canonical(std::filesystem::absolute(path, ignored) / "", ignored) / "";
+  };
+  if (absl::StartsWith(resolved(to).string(), resolved(arguments.data).string()))
     std::cerr << "warning: " << to << " is inside the data folder, and is lost with it\n";
   return absl::OkStatus();
 }

@@ -84,6 +84,8 @@ absl::Status RestoreParts(common::Files& files, const std::vector<DataPart>& par
                  "service. "
               << "To get their messages back, see \"A topic that was deleted by mistake\" in docs/backup.md.\n";
   }
+  std::cerr
+      << "If you restore a whole cluster, start the offset service first, and restart the registries at the end.\n";
   return absl::OkStatus();
 }
 
