@@ -328,6 +328,21 @@ def _(context):
         same([one.startswith("shared@") for one in ids("g")], [True, True])
 
 
+@case("C++ client: a consumer with a client id keeps its place when it restarts in a group that has become broadcast")
+def _(context):
+    server = context.server()
+    with agent_of(context, client_id="me") as agent:
+        producer, first = Producer(agent, server.endpoint), PushConsumer(agent, server.endpoint, "g", {"t": "*"})
+        server.ctl("group", "update", "g", "--mode", "broadcast")
+        until(lambda: stored(producer, [message("t", "before")]) and first.wait(bool, 1)[0], SECONDS, "it gets one")
+        first.stop()
+        stored(producer, [message("t", "meanwhile")])
+
+        second = PushConsumer(agent, server.endpoint, "g", {"t": "*"})
+
+        until(lambda: "meanwhile" in bodies(second.deliveries()), SECONDS, "it gets what it has missed")
+
+
 @case("C++ client: a member that is killed frees its messages, although another one with its client id stays")
 def _(context):
     server = context.server()

@@ -21,41 +21,31 @@ namespace fulmar::broker {
 // One look is enough, because sends that wait at the shard keep their order.
 class SendFences {
  public:
-  // It remembers at least so many producers, and at most twice as many, with about 130 bytes each.
-  explicit SendFences(size_t remembered = 50'000) : producers_(remembered), newest_(remembered) {}
+  // It remembers at least so many producers, and at most twice as many, with about 100 bytes each.
+  explicit SendFences(size_t remembered = 50'000) : generations_(remembered), newest_(remembered) {}
 
   // `place` differs for each shard, term and definition of the topic. Errors: PreconditionFailed.
   absl::Status Pass(const SendCommand& send, const SendFence& fence, uint64_t place) {
     const uint64_t client = ClientHash(send.client.client_id), topic = ClientHash(send.topic);
-    Producer& own = producers_.Touch({client, topic, fence.producer});
-    if (fence.generation < own.generation) {
+    uint64_t& highest = generations_.Touch({client, topic, fence.producer});
+    if (fence.generation < highest) {
       return errors::PreconditionFailed(absl::StrCat("this send to topic '", send.topic, "' is of generation ",
-                                                     fence.generation, ", and its producer has gone on to ",
-                                                     own.generation));
+                                                     fence.generation, ", and its producer has gone on to ", highest));
     }
-    own.generation = fence.generation;
+    highest = fence.generation;
     if (!fence.epoch) return absl::OkStatus();
 
     Newest& newest = newest_.Touch({client, topic, 0});
     const bool is_new = *fence.epoch == 0 && fence.producer != newest.producer;
-    if (is_new || newest.number == 0) newest = {fence.producer, ++begun_};
-    const auto epoch_of = [place](uint64_t number) { return place + number * kOddWithManyBits; };
-    const bool is_as_told = own.told != 0 && *fence.epoch == epoch_of(own.told);
-    if (*fence.epoch == epoch_of(newest.number) || (is_as_told && own.overtaken == kMostOvertaken)) {
-      own.overtaken = 0;
-      return absl::OkStatus();
-    }
-    if (is_as_told) ++own.overtaken;
-    own.told = newest.number;
+    if (is_new || newest.number == 0) newest = {fence.producer, ++producers_};
+    const uint64_t epoch = place + newest.number * kOddWithManyBits;
+    if (*fence.epoch == epoch) return absl::OkStatus();
     // Clients read the number from this text.
-    return errors::PreconditionFailed(
-        absl::StrCat("repeat this send to topic '", send.topic, "' with epoch ", epoch_of(own.told)));
+    return errors::PreconditionFailed(absl::StrCat("repeat this send to topic '", send.topic, "' with epoch ", epoch));
   }
 
  private:
   static constexpr uint64_t kOddWithManyBits = 0x9E3779B97F4A7C15;
-  // A producer that has repeated its send so often in a row is alive, and new namesakes must not starve it.
-  static constexpr int kMostOvertaken = 3;
 
   // A map that forgets the keys which were not touched for longest.
   template <class Value>
@@ -82,15 +72,9 @@ class SendFences {
     uint64_t producer = 0, number = 0;
   };
 
-  struct Producer {
-    uint64_t generation = 0;
-    uint64_t told = 0;  // the Newest::number in the last epoch that it was told
-    int overtaken = 0;  // how often in a row that epoch was over when it came back
-  };
-
-  Recent<Producer> producers_;
+  Recent<uint64_t> generations_;
   Recent<Newest> newest_;
-  uint64_t begun_ = 0;
+  uint64_t producers_ = 0;
 };
 
 }  // namespace fulmar::broker

@@ -8,11 +8,6 @@
 namespace fulmar::broker {
 namespace {
 
-uint64_t EpochIn(const absl::Status& refusal) {
-  const std::string text(refusal.message());
-  return std::stoull(text.substr(text.rfind(' ')));
-}
-
 TEST(SendFencesTest, ItForgetsTheProducersThatWereSilentLongest) {
   SendFences fences(/*remembered=*/10);
   const auto passes = [&](uint64_t producer, uint64_t generation) {
@@ -31,31 +26,20 @@ TEST(SendFencesTest, ANewProducerEndsTheEpochOfThoseWithItsClientIdAndOfNoOther)
   const auto pass = [&](const std::string& client, uint64_t producer, uint64_t epoch) {
     return fences.Pass({.client = {.client_id = client}, .topic = "t"}, {producer, 0, epoch}, /*place=*/1);
   };
-  const uint64_t of_first = EpochIn(pass("me", 1, 0)), of_stranger = EpochIn(pass("other", 2, 0));
+  const auto named = [](const absl::Status& refusal) {
+    const std::string text(refusal.message());
+    return std::stoull(text.substr(text.rfind(' ')));
+  };
+  const uint64_t of_first = named(pass("me", 1, 0)), of_stranger = named(pass("other", 2, 0));
   ASSERT_TRUE(pass("me", 1, of_first).ok());
 
-  const uint64_t of_second = EpochIn(pass("me", 3, 0));
+  const uint64_t of_second = named(pass("me", 3, 0));
 
-  EXPECT_EQ(EpochIn(pass("me", 1, of_first)), of_second);
+  EXPECT_EQ(named(pass("me", 1, of_first)), of_second);
   EXPECT_TRUE(pass("me", 1, of_second).ok());
   EXPECT_TRUE(pass("me", 3, of_second).ok());
   EXPECT_TRUE(pass("other", 2, of_stranger).ok());
-  EXPECT_NE(EpochIn(pass("me", 1, 0)), of_first);  // its first attempt may come late, too
-}
-
-TEST(SendFencesTest, AProducerGetsThroughAlthoughANamesakeBeginsDuringEachOfItsRoundTrips) {
-  SendFences fences;
-  const auto pass = [&](uint64_t producer, uint64_t epoch) {
-    return fences.Pass({.topic = "t"}, {producer, 0, epoch}, /*place=*/1);
-  };
-  absl::Status answer = pass(1, 0);
-
-  for (uint64_t namesake = 2; namesake < 6 && !answer.ok(); ++namesake) {
-    ASSERT_FALSE(pass(namesake, 0).ok());
-    answer = pass(1, EpochIn(answer));
-  }
-
-  EXPECT_TRUE(answer.ok()) << answer;
+  EXPECT_NE(named(pass("me", 1, 0)), of_first);  // its first attempt may come late, too
 }
 
 }  // namespace

@@ -89,6 +89,7 @@ void Lane::Succeeded(Instant begun) {
   response_time_ = before.count() == 0 ? took : (3 * before + took) / 4;
   measured_ = now;
   is_failing_ = false;
+  new_epochs = 0;
 }
 
 void Lane::Failed(const std::string& tried, const Status& why, Duration avoid_for) {

@@ -25,6 +25,7 @@ class Lane {
   const std::string name;  // any thread may read it
   Shard shard;
   uint64_t epoch = 0;  // for fences, as the shard has last named it
+  int new_epochs = 0;  // since a call has last succeeded
 
   void Add(Track track, SendPtr send);
   // The next batch, which is under way until End(). Empty: nothing waits, or enough is under way.

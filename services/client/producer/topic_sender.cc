@@ -235,10 +235,16 @@ bool TopicSender::KnowsShardOf(const Flight& flight) const {
 // The shard has another epoch, or a request of a later generation has overtaken this one, for another message group.
 // Neither counts as an attempt.
 bool TopicSender::TakeRefusalOfFence(const Flight& flight, const Status& why) const {
-  constexpr int kPreconditionFailed = 42800;
+  constexpr int kPreconditionFailed = 42800, kManyEpochs = 3;
   if (why.protocol_code() != kPreconditionFailed) return false;
   const auto epoch = NumberAfter<uint64_t>("' with epoch ", why);
-  if (epoch != 0) flight.lane.epoch = epoch;
+  if (epoch != 0 && std::exchange(flight.lane.epoch, epoch) != epoch && ++flight.lane.new_epochs >= kManyEpochs) {
+    const Status overtaken(Code::kUnavailable,
+                           "new producers with this client id keep beginning to send to topic '" + topic_ +
+                               "', and each makes this one repeat its send; give them ids of their own");
+    session_.logger().Report("an attempt to send has failed", overtaken);
+    for (const SendPtr& send : flight.sends) send->last_error = std::make_unique<Status>(overtaken);
+  }
   return epoch != 0 || flight.generation < fence_.generation;
 }
 

@@ -59,7 +59,9 @@ Instant EndOfAcceptance(const ConnectionOptions& options) {
 Result<std::unique_ptr<Session>> Session::Create(ConnectionOptions options, Profile profile) {
   if (Status checked = CheckConnection(options); !checked.ok()) return checked;
   if (Status checked = CheckProfile(profile); !checked.ok()) return checked;
-  profile.may_have_namesake = !options.client_id.empty() && !profile.group.empty() && profile.is_present;
+  constexpr size_t kLongestIdWithRoom = 245;  // for a number, in the 255 bytes that servers take
+  profile.may_have_namesake = !options.client_id.empty() && options.client_id.size() <= kLongestIdWithRoom &&
+                              !profile.group.empty() && profile.is_present;
   Result<Dialer> dialer = Dialer::Create(std::move(options));
   if (!dialer.ok()) return dialer.status();
   return std::make_unique<Session>(*std::move(dialer), std::move(profile));
