@@ -4,7 +4,7 @@ import os
 import re
 import subprocess
 
-from harness import ROOT, case, check
+from harness import ROOT, SANITIZED, case, check
 
 DOCS = ROOT / "docs"
 MESSAGE_ID = re.compile(r"\b[0-9A-F]{34}\b")
@@ -51,7 +51,8 @@ def _(context):
 
 @case("docs/commands.md is what the programs say for --help", gate=True)
 def _(context):
-    command = [ROOT / "tools/manual/write-commands", "--check", "--bin", context.bin]
+    programs = ROOT / "build/release/bin" if SANITIZED else context.bin  # the sanitizers' build lacks one of them
+    command = [ROOT / "tools/manual/write-commands", "--check", "--bin", programs]
     done = subprocess.run(command, capture_output=True, text=True, timeout=600, check=False)
     check(done.returncode == 0, done.stdout + done.stderr)
 
