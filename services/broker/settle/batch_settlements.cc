@@ -45,6 +45,12 @@ void ForEachInRanges(const BatchHandle& batch, const std::vector<BatchRange>& ra
   }
 }
 
+// A member that reads by offset gets a message whose time is over without a new delivery, so its handle stays current.
+bool MayBeWithMember(const SubscribedQueue& queue, int64_t offset) {
+  const Flight* const flight = queue.progress.Find(offset);
+  return queue.taken_until_ms > 0 && flight != nullptr && flight->ready;
+}
+
 TraceKind TraceKindOf(SettleCommand::Action action) {
   if (action == SettleCommand::Action::kDone) return TraceKind::kAcknowledged;
   const bool returns = action == SettleCommand::Action::kReturn || action == SettleCommand::Action::kUnseen;
@@ -144,6 +150,8 @@ bool Acknowledgements::SettleOne(const SettleCommand& command, const Target& tar
     return true;
   }
   if (target.state != GroupQueue::Handle::kCurrent || moving) return false;
+
+  if (command.action == Action::kKeep && MayBeWithMember(queue, handle.offset)) return false;
 
   if (command.action == Action::kDone) {
     queue.progress.MarkDone(handle.offset);

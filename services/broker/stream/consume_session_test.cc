@@ -174,6 +174,20 @@ TEST_F(ConsumeSessionTest, ANewLeaderDeliversAgainWhatNoStreamKeeps) {
   EXPECT_EQ(Settle(stream, batch, "ranges {count: 1}"), v2pb::OK);
 }
 
+TEST_F(ConsumeSessionTest, AMessageThatAClassicMemberMayHaveReadCannotBeKept) {
+  Store({"a"});
+  TestConsumer& stream = Open("window: 1 invisible_duration {seconds: 10}");
+  world.Pass(11);
+  PullCommand pull{.client = {.client_id = "classic"}, .topic = "t", .group = "g", .offset = 0};
+  pull.has_queue = true;
+  size_t pulled = 0;
+  world.shard->Pull(pull, [&](const auto& outcome) { pulled = outcome.value().messages.size(); });
+  world.Pass();
+  ASSERT_EQ(pulled, 1u);
+
+  EXPECT_EQ(Settle(stream, Batches(stream).at(0), "action: KEEP"), v2pb::INVALID_RECEIPT_HANDLE);
+}
+
 TEST_F(ConsumeSessionTest, ACleanEndGivesUntouchedBatchesBackWithoutAnAttempt) {
   Store({"a", "b"});
   TestConsumer& stream = Open("max_messages: 1");
