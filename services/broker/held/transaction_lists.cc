@@ -64,7 +64,8 @@ void TransactionLists::Continue(uint64_t id) {
     listing.ahead.pop_front();
     const std::optional<HeldState> state = context_.state.held().Find(due.id);
     const Topic* topic = state ? context_.state.FindTopic(state->topic_id) : nullptr;
-    const bool is_there = state && state->stage == HeldStage::kWaiting && state->due_ms == due.due_ms && state->parked != listing.undecided;
+    // Also if a check has moved it since the slice was read: no later slice may come to its new place.
+    const bool is_there = state && state->stage == HeldStage::kWaiting && (state->parked || !listing.command.parked_only);
     const bool wanted = is_there && (listing.command.topic.empty() || (topic != nullptr && topic->definition.name == listing.command.topic));
     const bool full = static_cast<int32_t>(listing.list.transactions.size()) >= listing.command.max || listing.bytes >= kMaxBytes || listing.looked >= kMaxLooked;
     if (wanted && full) {

@@ -46,6 +46,7 @@ class ShardHeldTest : public testing::Test {
   }
   // What the log alone makes, against what was there.
   void ExpectRebuildsAlike() {
+    world.scheduler.RunFor(absl::Milliseconds(50));  // the subscription of the last receive may be on its way
     const auto before = Contents();
     world.Kill();
     world.kv = std::make_unique<index::MemKv>();
