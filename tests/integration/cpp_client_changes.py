@@ -313,26 +313,28 @@ def _(context, agent):
         same(len(staying.deliveries()), 5)
 
 
-@case("C++ client: members add a number to their client id, except in a broadcast group")
+@case("C++ client: a member adds a number to a client id that is in use, except in a broadcast group")
 def _(context):
     server = context.server()
     server.ctl("group", "create", "all", "--mode", "broadcast")
     with agent_of(context, client_id="shared") as agent:
-        for group in ("all", "g", "g"):
+        for group in ("all", "all", "g", "g"):
             PushConsumer(agent, server.endpoint, group, {"t": "*"})
 
         def ids(group):
             return set(re.findall(r'"(shared[^"]*)"', json.dumps(server.json("group", "describe", group))))
 
         same(ids("all"), {"shared"})
-        same([one.startswith("shared@") for one in ids("g")], [True, True])
+        same(sorted(one.rstrip("0123456789") for one in ids("g")), ["shared", "shared@"])
 
 
 @case("C++ client: a consumer with a client id keeps its place when it restarts in a group that has become broadcast")
 def _(context):
     server = context.server()
     with agent_of(context, client_id="me") as agent:
-        producer, first = Producer(agent, server.endpoint), PushConsumer(agent, server.endpoint, "g", {"t": "*"})
+        producer, namesake = Producer(agent, server.endpoint), PushConsumer(agent, server.endpoint, "g", {"t": "*"})
+        first = PushConsumer(agent, server.endpoint, "g", {"t": "*"})
+        namesake.stop()
         server.ctl("group", "update", "g", "--mode", "broadcast")
         until(lambda: stored(producer, [message("t", "before")]) and first.wait(bool, 1)[0], SECONDS, "it gets one")
         first.stop()

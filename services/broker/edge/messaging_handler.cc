@@ -94,8 +94,8 @@ std::vector<common::OutBytes> ToParts(const absl::StatusOr<PullOutcome>& outcome
   return parts;
 }
 
-// A flag that our C++ client adds to requests of the official protocol. In a heartbeat, it only asks whether the group's members share its messages,
-// and the response has it if they do. In ChangeInvisibleDuration, it says that nobody has seen the message.
+// A flag that our C++ client adds to requests of the official protocol. In a heartbeat, it asks whether another member has the client's id, and the response
+// has it if one does. In ChangeInvisibleDuration, it says that nobody has seen the message.
 constexpr int kFlagField = 1000;
 
 bool HasFlag(const google::protobuf::Message& request) {
@@ -175,10 +175,10 @@ void MessagingHandler::Heartbeat(common::UnaryCall* unary, const pb::HeartbeatRe
   else if (!group.empty()) status = index::CheckGroupName(group);
   if (status.ok() && !group.empty()) status = call.caller.CheckGroup(group);
   if (!status.ok() || call.client_id.empty()) return reply.End(status);
-  if (HasFlag(*request) && !group.empty()) {
-    return ResolveGroup(group, [reply](const absl::StatusOr<index::GroupDefinition>& definition) {
-      if (definition.ok() && definition->mode != index::ConsumeMode::kBroadcast) reply->GetReflection()->MutableUnknownFields(&*reply)->AddVarint(kFlagField, 1);
-      reply.End(definition.status());
+  if (HasFlag(*request)) {
+    return shard_.ClaimClientId(ClientOf(call), group, [reply](absl::StatusOr<bool> is_taken) {
+      if (is_taken.value_or(false)) reply->GetReflection()->MutableUnknownFields(&*reply)->AddVarint(kFlagField, 1);
+      reply.EndOnLoop(is_taken.status());
     });
   }
   shard_.TouchClient(ClientOf(call), group);

@@ -15,7 +15,7 @@ std::string_view HostOf(std::string_view client_id) {
   return end == std::string_view::npos ? "" : client_id.substr(0, end);
 }
 
-// Our C++ client adds "@" and a number to its id, unless the group is a broadcast group when it starts.
+// Our C++ client adds "@" and a number to its id, if another member has it. The group may become a broadcast group later.
 bool IsNumbered(std::string_view other, std::string_view client_id) {
   if (!other.starts_with(client_id)) return false;
   other.remove_prefix(client_id.size());

@@ -112,11 +112,11 @@ void Control::Heartbeat(const std::string& address, DoneStatus done) {
   TellV2(rpc_, {address}, "Heartbeat", HeartbeatOf(rpc_, profile_), std::move(done));
 }
 
-void Control::AskIsGroupShared(const std::string& address, Done<bool> is_shared) {
+void Control::ClaimId(const std::string& address, Done<bool> is_taken) {
   pb::HeartbeatRequest request = HeartbeatOf(rpc_, profile_);
   AddFlag(request);
-  CallV2<pb::HeartbeatResponse>(rpc_, {address}, "Heartbeat", request, [is_shared](const auto& answer) {
-    answer.ok() ? is_shared(HasFlag(*answer)) : is_shared(answer.status());
+  CallV2<pb::HeartbeatResponse>(rpc_, {address}, "Heartbeat", request, [is_taken](const auto& answer) {
+    answer.ok() ? is_taken(HasFlag(*answer)) : is_taken(answer.status());
   });
 }
 

@@ -160,8 +160,8 @@ class Control {
   // Tells an open telemetry stream the profile again.
   void SendSettings(CallId telemetry, const std::string& address);
   void Heartbeat(const std::string& address, DoneStatus done);
-  // Whether the group is no broadcast group. Older servers never say yes.
-  void AskIsGroupShared(const std::string& address, Done<bool> is_shared);
+  // A first heartbeat. Answers whether another member of the group has the client's id; older servers never say so.
+  void ClaimId(const std::string& address, Done<bool> is_taken);
   void SayGoodbye(const std::string& address, DoneStatus done);
 
   // Answers with the new handle.

@@ -59,9 +59,7 @@ Instant EndOfAcceptance(const ConnectionOptions& options) {
 Result<std::unique_ptr<Session>> Session::Create(ConnectionOptions options, Profile profile) {
   if (Status checked = CheckConnection(options); !checked.ok()) return checked;
   if (Status checked = CheckProfile(profile); !checked.ok()) return checked;
-  constexpr size_t kLongestIdWithRoom = 245;  // for a number, in the 255 bytes that servers take
-  profile.may_have_namesake = !options.client_id.empty() && options.client_id.size() <= kLongestIdWithRoom &&
-                              !profile.group.empty() && profile.is_present;
+  profile.may_have_namesake = !options.client_id.empty() && !profile.group.empty() && profile.is_present;
   Result<Dialer> dialer = Dialer::Create(std::move(options));
   if (!dialer.ok()) return dialer.status();
   return std::make_unique<Session>(*std::move(dialer), std::move(profile));
@@ -97,7 +95,7 @@ Session::Session(Dialer dialer, Profile profile)
 Status Session::Start() {
   for (const Subscription& one : profile_.subscriptions)
     if (const Result<Route> route = WaitForRoute(one.topic); !route.ok()) return route.status();
-  if (Status made = profile_.may_have_namesake ? MakeIdUnique() : Status(); !made.ok()) return made;
+  if (profile_.may_have_namesake) ClaimId();
   return loop().Wait([this](DoneStatus done) {
     is_started_ = true;
     StartTimers();
@@ -107,17 +105,21 @@ Status Session::Start() {
 }
 
 // A shard would take two members with one id for one: the end of either would free the messages of both, or of neither.
-// Only in a broadcast group does the id itself matter. A refusal is left to the telemetry stream, which meets it too.
-Status Session::MakeIdUnique() {
-  const auto ask = [this](const Place& at, const DoneStatus& done) {
-    control_.AskIsGroupShared(at.address, [this, done](const Result<bool>& is_shared) {
-      if (is_shared.ok() && *is_shared)
-        rpc_.SetClientId(options().client_id + "@" + std::to_string(Random() % 1'000'000'000));
-      const Code code = is_shared.status().code();
-      done(code == Code::kUnavailable || code == Code::kTimeout ? is_shared.status() : Status());
+// An error is left to the telemetry stream, which meets it too.
+void Session::ClaimId() {
+  (void)loop().Wait([this](const DoneStatus& done) {
+    const std::string address = routes_.Find(profile_.subscriptions[0].topic)->front().steady_address();
+    control_.ClaimId(address, [this, done](const Result<bool>& is_taken) {
+      if (is_taken.ok() && *is_taken) {
+        constexpr size_t kRoom = 245;  // with the number, the 255 bytes that servers take
+        const std::string id = options().client_id.substr(0, kRoom) + "@" + std::to_string(Random() % 1'000'000'000);
+        logger_.Write(LogLevel::kInfo, "group '" + profile_.group + "' has a member with the client id '" +
+                                           options().client_id + "', so this one is called '" + id + "'");
+        rpc_.SetClientId(id);
+      }
+      done({});
     });
-  };
-  return CallAndWait({}, ask);
+  });
 }
 
 Status Session::Subscribe(const Subscription& subscription, const std::function<Status()>& confirm) {

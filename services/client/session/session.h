@@ -80,7 +80,7 @@ class Session {
   Task on_goodbye_of_namesake;
 
  private:
-  Status MakeIdUnique();
+  void ClaimId();
   Status Propose(const Subscription& subscription);
   // Needs no consent.
   Status Change(const std::vector<Subscription>& subscriptions);

@@ -59,8 +59,8 @@ struct ConnectionOptions {
   std::optional<TlsOptions> tls{};  // none: plaintext
   Credentials credentials{};
   std::string resource_namespace{};  // of all topics and groups
-  // Empty: a new one that begins with the host's name. A push or simple consumer adds a number of its own,
-  // except in a broadcast group.
+  // Empty: a new one that begins with the host's name. A consumer adds a number if its group has a member with this id,
+  // unless that is a broadcast group.
   std::string client_id{};
   // For the answer to one call, on top of the time for which it waits for messages.
   Duration request_timeout = std::chrono::seconds(5);
