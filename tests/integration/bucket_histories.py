@@ -2,10 +2,10 @@
 
 import shutil
 import signal
-import subprocess
 
 from classic_client import Client
-from harness import ROOT, Skip, case, check, same, until
+from harness import case, check, same, until
+from released_programs import released_folder
 from replicas import Cluster, replicas
 from s3_access import mock
 from s3_servers import environment_for, storage
@@ -154,12 +154,10 @@ def signing_again(objects):
 
 @case("bucket: what commit f34cc78 has uploaded is read, continued and restored, and that version reads it again")
 def _(context):
-    built = subprocess.run([ROOT / "tools/build-released", "f34cc78"], capture_output=True, text=True, check=False)
-    if built.returncode != 0:
-        raise Skip(built.stderr.strip()[-200:])
+    folder = released_folder("f34cc78")
     old, new = context.dir, context.bin
     for name in ("fulmar", "fulmarctl"):  # without a variable of the harness that they do not know
-        script = f'#!/bin/sh\nunset FULMAR_SERVER_CLASSIC_LISTEN\nexec "{built.stdout.strip()}/{name}" "$@"\n'
+        script = f'#!/bin/sh\nunset FULMAR_SERVER_CLASSIC_LISTEN\nexec "{folder}/{name}" "$@"\n'
         context.write_script(name, script)
     with storage(context) as objects, mock(signing_again(objects)) as url:
         direct, relayed = objects.environment, environment_for(url)

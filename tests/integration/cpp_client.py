@@ -8,12 +8,13 @@ import signal
 import subprocess
 import time
 
-from harness import ROOT, Skip, case, check, free_address, same, until
+from harness import ROOT, case, check, free_address, same, until
 
 # isort: split
 import cpp_agent
 from agent import Agent, AgentError, Client, Producer, PushConsumer, SimpleConsumer
 from cpp_agent import message, send_all
+from released_programs import released_folder
 
 SECONDS = 60
 PRINTED = {
@@ -148,12 +149,10 @@ def _(context, agent):
 
 @case("C++ client: it works with the server of commit f34cc78")
 def _(context):
-    built = subprocess.run([ROOT / "tools/build-released", "f34cc78"], capture_output=True, text=True, check=False)
-    if built.returncode != 0:
-        raise Skip(built.stderr.strip()[-200:])
+    folder = released_folder("f34cc78")
     for name in ("fulmar", "fulmarctl"):  # without the variables of the harness that they do not know
         unset = "unset FULMAR_SERVER_CLASSIC_LISTEN FULMAR_CONSOLE_LISTEN"
-        context.write_script(name, f'#!/bin/sh\n{unset}\nexec "{built.stdout.strip()}/{name}" "$@"\n')
+        context.write_script(name, f'#!/bin/sh\n{unset}\nexec "{folder}/{name}" "$@"\n')
     with agent_of(context) as agent:
         new, context.bin = context.bin, context.dir
         server = context.server()

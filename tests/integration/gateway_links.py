@@ -1,11 +1,10 @@
 """The connections from a registry to its brokers."""
 
-import subprocess
-
 from access import certificate
-from harness import ROOT, Skip, case, check, free_address, same, until
+from harness import case, check, free_address, same, until
 from promise_table.grpc_wire import decode
 from promise_table.stream_wire import OK, Stream
+from released_programs import released_folder
 from shards import Shards
 from streams import batch, publish, store
 
@@ -70,12 +69,10 @@ def _(context):
 
 @case("gateway links: brokers of commit f34cc78 serve single calls, and are named as too old for streams")
 def _(context):
-    built = subprocess.run([ROOT / "tools/build-released", "f34cc78"], capture_output=True, text=True, check=False)
-    if built.returncode != 0:
-        raise Skip(f"commit f34cc78 cannot be built: {built.stderr[-300:]}")
+    folder = released_folder("f34cc78")
     shards = Shards(context)
     unset = "unset FULMAR_SERVER_CLASSIC_LISTEN FULMAR_CONSOLE_LISTEN"  # which that version does not know
-    context.write_script("fulmar", f'#!/bin/sh\n{unset}\nexec "{built.stdout.strip()}/fulmar" "$@"\n')
+    context.write_script("fulmar", f'#!/bin/sh\n{unset}\nexec "{folder}/fulmar" "$@"\n')
     (context.dir / "fulmarctl").symlink_to(context.bin / "fulmarctl")
     context.bin = context.dir
     for name in ("a", "b"):

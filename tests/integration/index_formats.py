@@ -2,9 +2,9 @@
 
 import shutil
 import signal
-import subprocess
 
-from harness import NOT_FINAL, ROOT, SMALL_SEGMENTS, Server, Skip, case, check, same, until
+from harness import NOT_FINAL, SMALL_SEGMENTS, Server, case, check, same, until
+from released_programs import released_folder
 from replicas import FILL_SECONDS, Cluster
 
 REBUILT = "index_damaged_and_rebuilt"
@@ -13,10 +13,8 @@ BATCH = 16
 
 
 def older_program():
-    built = subprocess.run([ROOT / "tools/build-released", "f34cc78"], capture_output=True, text=True, check=False)
-    if built.returncode != 0:
-        raise Skip(built.stderr.strip()[-200:])
-    return f"{built.stdout.strip()}/fulmar"
+    folder = released_folder("f34cc78")
+    return f"{folder}/fulmar"
 
 
 class AnyVersion(Server):

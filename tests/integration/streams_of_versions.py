@@ -1,9 +1,8 @@
 """fulmar.stream.v1 in a cluster where some servers are older than this API."""
 
-import subprocess
-
-from harness import NO_SECOND_PORT, ROOT, Skip, case, same, until
+from harness import NO_SECOND_PORT, case, same, until
 from promise_table.stream_wire import OK, UNAVAILABLE, UNIMPLEMENTED
+from released_programs import released_folder
 from replicas import Cluster
 from streams import Consumer, batch, publish, store
 
@@ -11,11 +10,8 @@ WITHOUT_STREAMS = "f34cc78"
 
 
 def older_program():
-    command = [ROOT / "tools/build-released", WITHOUT_STREAMS]
-    built = subprocess.run(command, capture_output=True, text=True, check=False)
-    if built.returncode != 0:
-        raise Skip(built.stderr.strip()[-200:])
-    return ["env", *(f"--unset={name}" for name in NO_SECOND_PORT), f"{built.stdout.strip()}/fulmar"]
+    folder = released_folder(WITHOUT_STREAMS)
+    return ["env", *(f"--unset={name}" for name in NO_SECOND_PORT), f"{folder}/fulmar"]
 
 
 class MixedCluster(Cluster):
