@@ -23,6 +23,15 @@ bool EndsWithError(common::UnaryCall* reply, const absl::Status& status) {
   return true;
 }
 
+// A shard that describes a group has fetched its subscriptions, so a change holds for whatever the caller does next.
+template <class Response>
+auto AnswerOnceConfirmed(common::UnaryCall* reply, Response* response) {
+  return [reply, response](const auto& description) {
+    response->set_unconfirmed(std::string(description.status().message()));
+    reply->Finish(grpc::Status::OK);
+  };
+}
+
 v1::Subscription SubscriptionProto(const SubscriptionDefinition& subscription) {
   v1::Subscription out;
   out.set_group(subscription.group);
@@ -119,8 +128,6 @@ void ListAllSubscriptions(index::DefinitionStore& definitions, index::Done<v1::L
   ListSubscriptionsAfter(definitions, {}, {}, std::move(done));
 }
 
-// A shard that describes a group has fetched its subscriptions, so a change holds for whatever the caller does next.
-
 void AdminHandler::CreateSubscription(common::UnaryCall* reply, const v1::CreateSubscriptionRequest* request,
                                       v1::CreateSubscriptionResponse* response) {
   const auto start = StartAskedFor(*request, clock_.Now());
@@ -135,7 +142,7 @@ void AdminHandler::CreateSubscription(common::UnaryCall* reply, const v1::Create
     if (stored->removed && EndsWithError(reply, absl::AbortedError("it was deleted at the same time; try again")))
       return;
     *response->mutable_subscription() = SubscriptionProto(*stored);
-    view_.DescribeGroup(stored->group, [reply](const auto&) { reply->Finish(grpc::Status::OK); });
+    view_.DescribeGroup(stored->group, AnswerOnceConfirmed(reply, response));
   };
   WithStored(definitions_, reply, request->group(), request->topic(), [=, this](SubscriptionAsStored found) {
     SubscriptionDefinition& wanted = found.subscription;
@@ -152,10 +159,7 @@ void AdminHandler::DeleteSubscription(common::UnaryCall* reply, const v1::Delete
                                       v1::DeleteSubscriptionResponse* response) {
   const auto answer = [this, reply, response](const absl::StatusOr<SubscriptionDefinition>& stored) {
     if (EndsWithError(reply, stored.status())) return;
-    view_.DescribeGroup(stored->group, [reply, response](const auto& description) {
-      response->set_unconfirmed(std::string(description.status().message()));
-      reply->Finish(grpc::Status::OK);
-    });
+    view_.DescribeGroup(stored->group, AnswerOnceConfirmed(reply, response));
   };
   WithStored(definitions_, reply, request->group(), request->topic(), [this, answer](SubscriptionAsStored found) {
     SubscriptionDefinition& gone = found.subscription;

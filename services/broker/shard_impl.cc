@@ -46,7 +46,9 @@ ShardImpl::ShardImpl(const ShardOptions& options, Env env)
       moves_(context_, consumers_, definitions_, queue_changes_, members_, [this](Subscription& subscription) { delivery_.Wake(subscription); }),
       filters_(context_, consumers_, clients_, members_, queue_changes_, [this](Subscription& subscription) { delivery_.Wake(subscription); },
                [this](Subscription& subscription) { subscriptions_.Report(subscription); }),
-      subscriptions_(context_, definitions_, consumers_, filters_, queue_changes_),
+      subscriptions_(context_, definitions_, consumers_, filters_, queue_changes_,
+                     {.go_back = [this](SubscribedQueue& queue, int64_t offset) { pulls_.MoveTo(queue, offset); },
+                      .ready = [this](Subscription& subscription) { delivery_.Wake(subscription); }}),
       delivery_(context_, consumers_, definitions_, clients_, queue_changes_, moves_, filters_),
       acknowledgements_(context_, consumers_, progress_, queue_changes_, dead_letters_, clients_),
       member_queues_(context_, consumers_, queue_changes_, delivery_, clients_, members_, locks_),
@@ -74,15 +76,13 @@ ShardImpl::ShardImpl(const ShardOptions& options, Env env)
                           progress_.WriteAll();
                           subscriptions_.Compare();
                         },
-                        .begin_earlier = [this](const index::SubscriptionDefinition& subscription, absl::Time instead_of, DoneStatus done) {
-                          if (phase_ != Phase::kServing) return std::move(done)(WhyNot());
-                          if (!pulls_.BeginEarlier(subscription, instead_of)) return std::move(done)(absl::OkStatus());
-                          progress_.WhenKept([this, group = subscription.group, done = std::move(done)](const absl::Status& kept) mutable {
-                            if (kept.ok()) progress_copies_.OnReset(group);
-                            std::move(done)(kept);
-                          });
+                        .has_consumed_since = [this](const std::string& group, absl::Time time) {
+                          const int64_t ms = absl::ToInt64Milliseconds(time - absl::UnixEpoch() - context_.WallMinusSteady());
+                          bool has = false;
+                          consumers_.ForEachOfGroup(group, [&](const Subscription& place) { has = has || place.settled_ms > ms; });
+                          return has;
                         }});
-  consumers_.OnAdded([this](Subscription& subscription) { subscriptions_.Report(subscription); });
+  consumers_.OnAdded([this](Subscription& subscription) { subscriptions_.OnAdded(subscription); });
 }
 
 ShardImpl::~ShardImpl() = default;

@@ -120,6 +120,11 @@ struct GroupDefinition {
   bool earliest_was_chosen = false;
   friend bool operator==(const GroupDefinition&, const GroupDefinition&) = default;
 };
+// Whether `topic` has the name of `other`, which was deleted or lost before.
+inline bool Succeeds(const TopicDefinition& topic, const TopicDefinition& other) { return topic.topic_id != other.topic_id && topic.created > other.created; }
+// Versions follow the clock of the offset service.
+inline absl::Time TimeOfVersion(uint64_t version) { return absl::FromUnixMicros(static_cast<int64_t>(version)); }
+
 // Whether the group gets the message groups of the topic in order.
 bool InOrder(const GroupDefinition& group, const TopicDefinition& topic);
 

@@ -35,7 +35,7 @@ constexpr uint8_t kAutoRenew = 1, kWaitingRetry = 2, kAcknowledged = 4, kBatch =
 constexpr std::array<uint8_t, kWithCounts + 1> kKnown = {0, kDeleted, kDeleted | kOrdered, 31, 31, 31};
 constexpr std::array<uint8_t, kWithCounts + 1> kKnownOfMessage = {0, 7, 7, 31, 31, 255};
 constexpr int kOutcomeShift = 5;  // no message waits to count as Outcome::kRetried, so three bits are enough
-constexpr uint32_t kFirstOutcomeField = 4, kLinesField = 100, kGenerationField = 101;
+constexpr uint32_t kFirstOutcomeField = 4, kLinesField = 100, kGenerationField = 101, kStartField = 102;
 
 void WriteCounts(const QueueCounts& counts, std::string& bytes) {
   wire::Writer out(bytes);
@@ -79,10 +79,18 @@ void WriteLines(const std::vector<SavedLine>& lines, std::string& bytes) {
   wire::Writer(bytes).BytesIfSet(kLinesField, packed);
 }
 
+void WriteBasis(const QueueProgress& progress, std::string& bytes) {
+  wire::Writer out(bytes);
+  out.NumberIfSet(kGenerationField, static_cast<int64_t>(progress.generation));
+  if (progress.start) out.Number(kStartField, *progress.start == absl::InfinitePast() ? 0 : Sum(absl::ToUnixMicros(*progress.start), 1));
+}
+
 // False: they are damaged.
-bool ReadLinesAndGeneration(std::string_view bytes, QueueProgress& progress) {
+bool ReadLinesAndBasis(std::string_view bytes, QueueProgress& progress) {
   for (wire::Reader in(bytes); in.Next();) {
     if (in.Is(wire::WireType::kVarint) && in.field() == kGenerationField) progress.generation = in.varint();
+    if (in.Is(wire::WireType::kVarint) && in.field() == kStartField)
+      progress.start = in.varint() == 0 ? absl::InfinitePast() : TimeFromMicros(static_cast<int64_t>(in.varint() - 1));
     if (!in.Is(wire::WireType::kBytes) || in.field() != kLinesField) continue;
     ByteReader reader(in.bytes());
     while (reader.ok() && !reader.rest().empty()) {
@@ -141,6 +149,7 @@ void PutIn(QueueProgress& whole, absl::Span<const QueueProgress> changes) {
     whole.seen = copy.seen;
     whole.counts = copy.counts;
     whole.generation = copy.generation;
+    whole.start = copy.start;
     if (!copy.members.empty()) whole.members = copy.members;  // earlier versions wrote them only in whole copies
   }
   whole.acked = Join(std::move(whole.acked), whole.cursor);
@@ -258,13 +267,13 @@ std::string Encode(const QueueProgress& progress) {
   }
   if (progress.counts) WriteCounts(*progress.counts, bytes);
   if (progress.counts) WriteLines(progress.lines, bytes);
-  if (progress.counts) wire::Writer(bytes).NumberIfSet(kGenerationField, static_cast<int64_t>(progress.generation));
+  if (progress.counts) WriteBasis(progress, bytes);
   return bytes;
 }
 
 size_t MaxEncodedBytes(const QueueProgress& progress) {
   constexpr size_t kVarint = 10;
-  size_t members = progress.counts ? (kFirstOutcomeField + kOutcomes) * (1 + kVarint) + 2 + kVarint : 0;
+  size_t members = progress.counts ? (kFirstOutcomeField + kOutcomes) * (1 + kVarint) + 2 * (2 + kVarint) : 0;
   for (const MemberWish& member : progress.members) members += 1 + 2 * kVarint + member.expression.size();
   size_t lines = 2 * kVarint;
   for (const SavedLine& line : progress.lines) lines += (3 + line.offsets.size()) * kVarint;
@@ -368,7 +377,7 @@ absl::StatusOr<QueueProgress> DecodeProgress(std::string_view bytes) {
   }
   if (format == kWithCounts && reader.ok()) {
     progress.counts = ReadCounts(reader.rest());
-    if (!progress.counts || !ReadLinesAndGeneration(reader.rest(), progress)) return absl::DataLossError("progress: its counts are damaged");
+    if (!progress.counts || !ReadLinesAndBasis(reader.rest(), progress)) return absl::DataLossError("progress: its counts are damaged");
   } else if (absl::Status status = reader.Finish("progress"); !status.ok()) {
     return status;
   }

@@ -78,7 +78,8 @@ struct QueueProgress {
   std::vector<MemberWish> members;
   std::optional<QueueCounts> counts;  // from format version 2 on, in changes too
   std::vector<SavedLine> lines = {};  // stored only beside `counts`. They save the next leader asking the index, and may be left out
-  uint64_t generation = 0;            // stored only beside `counts`: SubscriptionTable::GenerationOf() when it was written; 0: unknown
+  uint64_t generation = 0;            // stored only beside `counts`: SubscriptionTable::GenerationOf() of what it belongs to; 0: unknown
+  std::optional<absl::Time> start = {};  // stored only beside `counts`: it has offered all messages that were stored since then
   friend bool operator==(const QueueProgress&, const QueueProgress&) = default;
 };
 

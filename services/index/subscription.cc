@@ -1,5 +1,7 @@
 #include "services/index/subscription.h"
 
+#include <algorithm>
+
 #include "services/common/encoding/wire_reader.h"
 #include "services/common/encoding/wire_writer.h"
 #include "services/index/codec.h"
@@ -48,7 +50,40 @@ void ReadNumber(wire::Reader& in, SubscriptionDefinition& subscription) {
   if (in.field() == 11) subscription.earlier_removed = number;
 }
 
+bool HasEndedWith(uint64_t deletion, const SubscriptionDefinition& subscription) {
+  return subscription.removed ||
+         (subscription.earlier_removed < deletion && subscription.created < TimeOfVersion(deletion));
+}
+
+// Such a one says only that a consumer has come to a shard that did not know of the other one.
+bool StandsInFor(const SubscriptionDefinition& other, const GroupDefinition& group,
+                 const SubscriptionDefinition& subscription) {
+  return subscription.origin != SubscriptionOrigin::kOperator && subscription.created > other.created &&
+         subscription.start == StartOfSubscription(group);
+}
+
 }  // namespace
+
+SubscriptionDefinition Merge(const GroupDefinition& group, const SubscriptionDefinition& known,
+                             SubscriptionDefinition heard) {
+  if (heard.removed || known.group_created != group.created) return heard;
+  const uint64_t deletion = std::max(heard.earlier_removed, known.removed ? known.version : known.earlier_removed);
+  const bool heard_has_ended = HasEndedWith(deletion, heard), known_has_ended = HasEndedWith(deletion, known);
+  heard.earlier_removed = deletion;
+  if (known_has_ended && heard_has_ended) {  // but it has been used since, so it begins anew
+    heard.created = TimeOfVersion(deletion);
+    heard.start = std::min(heard.start, StartOfSubscription(group));
+  }
+  if (known_has_ended) return heard;
+  if (heard_has_ended || StandsInFor(known, group, heard)) {
+    heard.created = known.created;
+    heard.origin = known.origin;
+    heard.start = known.start;
+  } else if (!StandsInFor(heard, group, known)) {
+    heard.start = std::min(heard.start, known.start);
+  }
+  return heard;
+}
 
 std::string Encode(const SubscriptionDefinition& subscription) {
   std::string bytes;

@@ -50,7 +50,7 @@ struct SubscriptionDefinition {
   std::vector<SubscribedFilter> filters;
   // An operator has deleted it. The record stays as long as group and topic do, for shards that were away.
   bool removed = false;
-  uint64_t earlier_removed = 0;  // the version with which the subscription before this one was deleted
+  uint64_t earlier_removed = 0;  // the version with which the subscription before this one, or its group, was deleted
 
   SubscriptionId id() const { return {group, topic_id}; }
   friend bool operator==(const SubscriptionDefinition&, const SubscriptionDefinition&) = default;
@@ -74,9 +74,16 @@ inline absl::Time StartOfSubscription(const GroupDefinition& group) {
 
 // For a group that turns out to be the same as one that was `created` at another time.
 inline void MoveToGroup(absl::Time created, SubscriptionDefinition& subscription) {
-  if (subscription.start == subscription.group_created && created < subscription.start) subscription.start = created;
+  const bool was_deleted_between = created < TimeOfVersion(subscription.earlier_removed);
+  if (subscription.start == subscription.group_created && created < subscription.start && !was_deleted_between)
+    subscription.start = created;
   subscription.group_created = created;
 }
+
+// `heard` has a higher version than `known`, but may come from an offset service that had lost `known`. Returns it with
+// the beginning that counts: of one that follows a deletion, or else the earlier one.
+SubscriptionDefinition Merge(const GroupDefinition& group, const SubscriptionDefinition& known,
+                             SubscriptionDefinition heard);
 
 // Tagged fields, drawn in docs/formats.md. Errors: DataLoss.
 std::string Encode(const SubscriptionDefinition& subscription);

@@ -62,6 +62,57 @@ TEST(SubscriptionTest, ProgressWithCountsIsReadBack) {
   for (size_t i = 0; i < kOutcomes; ++i) progress.counts->ended.of[i] = static_cast<int64_t>(i) + 1;
   progress.counts->ended.unexplained = -2;
   EXPECT_EQ(DecodeProgress(Encode(progress)).value(), progress);
+  for (const absl::Time start : {absl::InfinitePast(), absl::UnixEpoch(), absl::FromUnixSeconds(1'800'000'000)}) {
+    progress.start = start;
+    EXPECT_EQ(DecodeProgress(Encode(progress)).value(), progress);
+  }
+}
+
+class MergeTest : public testing::Test {
+ protected:
+  // Declared at this time, with the next message.
+  static SubscriptionDefinition Declared(uint64_t time, uint64_t earlier_removed = 0) {
+    SubscriptionDefinition subscription = SomeSubscription("g", 7, time);
+    subscription.created = subscription.start = TimeOfVersion(time);
+    subscription.earlier_removed = earlier_removed;
+    return subscription;
+  }
+  // Two shards must come to the same beginning, whichever of them hears of the other's.
+  void ExpectBeginning(const SubscriptionDefinition& one, const SubscriptionDefinition& other, absl::Time start,
+                       uint64_t earlier_removed) {
+    for (const SubscriptionDefinition& merged : {Merge(group, one, other), Merge(group, other, one)}) {
+      EXPECT_EQ(merged.start, start);
+      EXPECT_EQ(merged.earlier_removed, earlier_removed);
+    }
+  }
+  GroupDefinition group{.name = "g", .created = absl::FromUnixMicros(1)};
+};
+
+TEST_F(MergeTest, OneThatWasLostKeepsItsEarlierStart) {
+  ExpectBeginning(Declared(10), Declared(20), TimeOfVersion(10), 0);
+  ExpectBeginning(Declared(10, /*earlier_removed=*/5), Declared(20), TimeOfVersion(10), 5);
+}
+
+TEST_F(MergeTest, ADeletedOneYieldsToItsSuccessorAlthoughItWasChangedLater) {
+  SubscriptionDefinition deleted = Declared(10);
+  deleted.version = 30;
+  ExpectBeginning(deleted, Declared(20, /*earlier_removed=*/15), TimeOfVersion(20), 15);
+}
+
+TEST_F(MergeTest, OneThatAConsumerHasMadeYieldsToTheOneThatWasThereBefore) {
+  SubscriptionDefinition of_consumer = Declared(20);
+  of_consumer.origin = SubscriptionOrigin::kClient;
+  of_consumer.start = absl::InfinitePast();
+  ExpectBeginning(Declared(10), of_consumer, TimeOfVersion(10), 0);
+}
+
+TEST_F(MergeTest, ADeletedOneThatIsStillInUseBeginsAnew) {
+  SubscriptionDefinition removed = Declared(10), in_use = Declared(10);
+  removed.removed = true;
+  removed.version = 15;
+  in_use.version = 30;
+  const SubscriptionDefinition merged = Merge(group, removed, in_use);
+  ExpectBeginning(merged, in_use, absl::InfinitePast(), 15);
 }
 
 TEST(FormatRecordTest, AVersionThatThisProgramDoesNotKnowIsRefusedInWords) {

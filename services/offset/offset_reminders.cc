@@ -24,21 +24,15 @@ absl::Status Conflict(const TopicDefinition& reminded, const TopicDefinition& kn
                    "docs/repair.md"));
 }
 
-// The service has lost the deletion of `known`, or had lost `known` itself when the name was used again.
-bool Succeeds(const TopicDefinition& reminded, const TopicDefinition& known) {
-  return reminded.topic_id != known.topic_id && reminded.created > known.created;
-}
-
 using Subscriptions = std::vector<index::SubscriptionDefinition>;
 
 // Those that were stored under the name of a topic or group since it was `created` were meant for it, although the
-// service knew a namesake. Versions follow the clock.
+// service knew a namesake.
 Subscriptions StoredSince(absl::Time created, const OffsetState& state, const std::vector<index::SubscriptionId>& ids) {
   Subscriptions since;
   for (const index::SubscriptionId& id : ids) {
     const index::SubscriptionDefinition& stored = *state.subscriptions().Find(id);
-    if (!stored.removed && absl::FromUnixMicros(static_cast<int64_t>(stored.version)) >= created)
-      since.push_back(stored);
+    if (!stored.removed && index::TimeOfVersion(stored.version) >= created) since.push_back(stored);
   }
   return since;
 }

@@ -107,8 +107,7 @@ absl::Status OffsetState::LoadOne(std::string_view key, std::string_view value) 
     }
     case 'x': {
       FULMAR_ASSIGN_OR_RETURN(Deletion deletion, DecodeDeletion(stored.body));
-      const uint64_t version = deletion.version;
-      deletions_[version] = {std::move(deletion), stored.position};
+      RememberDeletion(std::move(deletion), stored.position);
       break;
     }
     case 'k': {
@@ -239,6 +238,11 @@ bool OffsetState::WasGroupDeleted(const GroupDefinition& group) const {
   return HasForgottenDeletionsSince(group.version) || std::any_of(deletions_.upper_bound(group.version), deletions_.end(), [&](const auto& deletion) {
            return deletion.second.value.kind == Deletion::Kind::kGroup && deletion.second.value.name == group.name;
          });
+}
+
+uint64_t OffsetState::DeletionBefore(const GroupDefinition& group) const {
+  const auto last = last_group_deletions_.find(group.name);
+  return last != last_group_deletions_.end() && index::TimeOfVersion(last->second) <= group.created ? last->second : 0;
 }
 
 std::optional<Term> OffsetState::ClaimOf(std::string_view shard) const {
@@ -373,7 +377,10 @@ void OffsetState::ApplySubscription(const SubscriptionRecord& record, LogPositio
 absl::Status OffsetState::ApplyFormat(std::string_view body, LogPosition position) {
   const uint32_t before = format_version();
   FULMAR_RETURN_IF_ERROR(format_.Apply(body, position, index::kFirstIndexFormat, batch_));
-  if (format_version() > before) events_.push_back({.kind = DefinitionEvent::kFormat, .format_version = format_version()});
+  if (format_version() == before) return absl::OkStatus();
+  events_.push_back({.kind = DefinitionEvent::kFormat, .format_version = format_version()});
+  // Progress of the first format does not say that it is newer than these, and its subscriptions are stored next.
+  if (before == kFirstFormatVersion) last_group_deletions_.clear();
   return absl::OkStatus();
 }
 
@@ -389,8 +396,7 @@ void OffsetState::ApplyDeletion(DeletionRecord record, LogPosition position) {
     }
   }
   batch_.Put(index::DeletionKey(deletion.version), EncodeStored(position, Encode(deletion)));
-  const uint64_t version = deletion.version;
-  deletions_[version] = {std::move(deletion), position};
+  RememberDeletion(std::move(deletion), position);
   ForgetOldDeletions();
 }
 
@@ -462,8 +468,19 @@ void OffsetState::RaiseCounters(const DefinitionCounters& counters, LogPosition 
   batch_.Put(index::kDefinitionCountersKey, EncodeStored(position, Encode(raised)));
 }
 
+void OffsetState::RememberDeletion(Deletion deletion, LogPosition position) {
+  const uint64_t version = deletion.version;
+  if (deletion.kind == Deletion::Kind::kGroup) {
+    uint64_t& last = last_group_deletions_[deletion.name];
+    last = std::max(last, version);
+  }
+  deletions_[version] = {std::move(deletion), position};
+}
+
 void OffsetState::ForgetOldDeletions() {
   while (deletions_.size() > max_deletions_) {
+    const auto last = last_group_deletions_.find(deletions_.begin()->second.value.name);
+    if (last != last_group_deletions_.end() && last->second == deletions_.begin()->first) last_group_deletions_.erase(last);
     batch_.Delete(index::DeletionKey(deletions_.begin()->first));
     deletions_.erase(deletions_.begin());
   }

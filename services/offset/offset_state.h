@@ -79,6 +79,8 @@ class OffsetState {
   // Since this definition was made; also when so many were deleted since that nobody can tell.
   bool WasTopicDeleted(const index::TopicDefinition& topic) const;
   bool WasGroupDeleted(const index::GroupDefinition& group) const;
+  // The version with which the last group of that name before this one was deleted, if that is remembered, or else 0.
+  uint64_t DeletionBefore(const index::GroupDefinition& group) const;
 
   std::optional<Term> ClaimOf(std::string_view shard) const;
   std::vector<std::string> Shards() const;  // that were ever claimed
@@ -116,6 +118,7 @@ class OffsetState {
   // The sequence of the whole copy of a queue's progress that is kept under `key`, 0 without one.
   uint64_t KeptSequence(const std::string& key) const;
   void RaiseCounters(const DefinitionCounters& counters, LogPosition position, bool snapshot);
+  void RememberDeletion(Deletion deletion, LogPosition position);
   void ForgetOldDeletions();
   bool HasForgottenDeletionsSince(uint64_t version) const { return deletions_.size() >= max_deletions_ && max_deletions_ > 0 && deletions_.begin()->first > version; }
   // The shards of which there is progress, whether or not their claim is known yet (a claim may have been appended again
@@ -142,6 +145,7 @@ class OffsetState {
   absl::btree_map<uint32_t, std::string> topic_names_;
   common::GrowingMap<std::string, Held<index::GroupDefinition>> groups_;
   absl::btree_map<uint64_t, Held<Deletion>> deletions_;  // by version
+  absl::btree_map<std::string, uint64_t> last_group_deletions_;  // by name
   absl::btree_map<std::string, Held<ShardClaim>> claims_;
   index::SubscriptionTable subscriptions_;
   index::StoredFormat format_;

@@ -1,4 +1,5 @@
 // The part of OffsetCore that keeps the cluster's format version, and the subscriptions that came with version 2.
+#include <algorithm>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
@@ -86,14 +87,21 @@ absl::StatusOr<std::optional<OffsetCore::Planned>> OffsetCore::PlanSubscription(
     return errors::TopicNotFound(absl::StrCat("topic '", wanted.topic, "' does not exist"));
 
   const SubscriptionDefinition* const now = state_.subscriptions().Find(wanted.id());
+  if (now != nullptr) wanted.earlier_removed = std::max(wanted.earlier_removed, now->earlier_removed);
   if (now != nullptr && (now->version > wanted.version || *now == wanted)) return std::nullopt;
   if (const size_t bytes = index::Encode(wanted).size(); bytes > index::kMaxSubscriptionBytes) {
     return errors::BadRequest(absl::StrCat("the filters of group '", wanted.group, "' in topic '", wanted.topic,
                                            "' have ", bytes, " bytes, and at most ", index::kMaxSubscriptionBytes,
                                            " can be stored"));
   }
-  if (now != nullptr && now->removed && wanted.created == absl::UnixEpoch()) wanted.earlier_removed = now->version;
-  if (wanted.created == absl::UnixEpoch()) wanted.created = absl::FromUnixMicros(absl::ToUnixMicros(env_.clock.Now()));
+  if (wanted.created == absl::UnixEpoch()) {
+    wanted.created = absl::FromUnixMicros(absl::ToUnixMicros(env_.clock.Now()));
+    wanted.earlier_removed =
+        now != nullptr && now->removed ? now->version : std::max(wanted.earlier_removed, state_.DeletionBefore(*group));
+    // The shard that reports it may not have heard that the group's own start has changed.
+    if (wanted.origin != index::SubscriptionOrigin::kOperator && wanted.start == group->created)
+      wanted.start = index::StartOfSubscription(*group);
+  }
   // Shards pass over lower versions, and the clock may have gone back since this service lost its data.
   if (wanted.version != index::kAnyVersion) counters.version = std::max(counters.version, wanted.version);
   wanted.version = NewVersion(counters);

@@ -42,7 +42,13 @@ def lose(context, end, elections=0):
     behind.launch()
     until(lambda: cluster.registry.run_ctl("send", "t", "other").returncode == 0, FILL_SECONDS, "the two serve")
 
+    if elections > 0:  # so that the two cannot elect each other
+        behind.stop()
     intact.launch()
+    if elections > 0:
+        forgetful._serving()  # finds its ports
+        until(lambda: "entries are lost" in forgetful.http("/healthz")[1], FILL_SECONDS, "one of them has stopped")
+        behind.launch()
     return cluster, intact, sent
 
 

@@ -58,6 +58,10 @@ std::string FiltersText(const Subscription& subscription) {
   return texts.empty() ? "-" : absl::StrJoin(texts, "; ");
 }
 
+void WarnIfUnconfirmed(const std::string& why) {
+  if (!why.empty()) std::cerr << "warning: a shard has not confirmed it, and will follow later: " << why << "\n";
+}
+
 absl::Status CreateSubscription(Session& session, const SubscriptionArguments& arguments, bool json) {
   admin::v1::CreateSubscriptionRequest request;
   request.set_group(arguments.group);
@@ -68,6 +72,7 @@ absl::Status CreateSubscription(Session& session, const SubscriptionArguments& a
     FULMAR_ASSIGN_OR_RETURN(*request.mutable_time(), MomentProto(arguments.from));
   }
   FULMAR_ASSIGN_OR_RETURN(const auto answer, CallAdmin(session, &AdminService::Stub::CreateSubscription, request));
+  WarnIfUnconfirmed(answer.unconfirmed());
   const char* const result = answer.created() ? "created" : "exists";
   if (json) {
     ordered_json out = SubscriptionJson(answer.subscription());
@@ -86,8 +91,7 @@ absl::Status DeleteSubscription(Session& session, const SubscriptionArguments& a
   request.set_group(arguments.group);
   request.set_topic(arguments.topic);
   FULMAR_ASSIGN_OR_RETURN(const auto answer, CallAdmin(session, &AdminService::Stub::DeleteSubscription, request));
-  if (!answer.unconfirmed().empty())
-    std::cerr << "warning: a shard has not confirmed it, and will follow later: " << answer.unconfirmed() << "\n";
+  WarnIfUnconfirmed(answer.unconfirmed());
   const ordered_json out = {{"group", arguments.group}, {"topic", arguments.topic}, {"result", "deleted"}};
   std::cout << (json ? out.dump()
                      : absl::StrCat("subscription of ", arguments.group, " to ", arguments.topic, " deleted"))

@@ -18,6 +18,8 @@ constexpr absl::Duration kNewsPause = absl::Milliseconds(50);
 constexpr int kNewsPauses = 40;
 // A shard hears of a new topic within this time.
 constexpr absl::Duration kNewTopicFor = absl::Seconds(5);
+// What consumers finish within this time after the deletion of their group only races with it.
+constexpr absl::Duration kRacesWithDeletion = absl::Milliseconds(100);
 
 // What the log's refusal means to a client.
 absl::Status AppendError(const absl::Status& status) {
@@ -51,6 +53,7 @@ void AutoCreate::Start() {
 
 void AutoCreate::Stop(const absl::Status& why) {
   watch_.reset();
+  deleted_in_use_.clear();
   for (auto& [name, waiting] : std::exchange(waiting_topics_, {})) {
     for (UseTopic& use : waiting) std::move(use)(why);
   }
@@ -249,6 +252,7 @@ void AutoCreate::OnEvent(index::DefinitionEvent event) {
       Topic* const known = context_.state.FindTopic(event.topic.name);
       const bool is_news = known == nullptr || known->definition.version < event.topic.version;
       if (is_news && !HeldHere(event.topic)) NoteElsewhere(event.topic);
+      if (known != nullptr && index::Succeeds(known->definition, event.topic)) NoteDeletion(event.topic.name, known->definition.created);  // which the authority has lost
       if (known != nullptr && !known->deleting && compare_ != nullptr && compare_(*known, event.topic)) return;
       if (is_news && HeldHere(event.topic)) Copy(std::move(event.topic), [](const absl::Status&) {});
       return;
@@ -259,7 +263,7 @@ void AutoCreate::OnEvent(index::DefinitionEvent event) {
       if (known != nullptr && known->definition.version >= event.group.version) return;
       return Copy(event.group, [](const absl::Status&) {});
     }
-    case index::DefinitionEvent::kGroupDeleted: return DeleteGroup(event.group);
+    case index::DefinitionEvent::kGroupDeleted: return OnGroupDeleted(event.group);
     case index::DefinitionEvent::kSubscription: return Copy(event.subscription, [](const absl::Status&) {});
     case index::DefinitionEvent::kFormat: return RaiseFormat(event.format_version);
   }
@@ -276,35 +280,18 @@ void AutoCreate::RaiseFormat(uint32_t version) {
                        });
 }
 
-// An authority that has lost a subscription lets it be declared again, with a start behind the group's backlog. A shard that knows the earlier start
-// gives it back, and those that had only the later one go back to it.
+// An authority that has lost a subscription lets it be made again, or knows only its predecessor. A shard that knows better gives that back.
 void AutoCreate::Copy(const index::SubscriptionDefinition& subscription, absl::AnyInvocable<void(absl::Status) &&> done) {
   const index::SubscriptionDefinition* const known = context_.state.subscriptions().Find(subscription.id());
   if (known != nullptr && known->version >= subscription.version) return std::move(done)(absl::OkStatus());
   const Group* const group = context_.state.FindGroup(subscription.group);
-  if (subscription.removed || group == nullptr || group->deleting) return Log(subscription, std::move(done));
-  const absl::Time of_group = index::StartOfSubscription(group->definition);
-  absl::Time followed = of_group;  // the start that a place on this shard has had so far
-  if (known != nullptr && !known->removed && known->version <= subscription.earlier_removed) {
-    followed = absl::FromUnixMicros(static_cast<int64_t>(subscription.earlier_removed));  // the shard has missed this deletion
-  } else if (known != nullptr && !known->removed) {
-    if (known->start < subscription.start) {
-      index::SubscriptionDefinition earlier = subscription;
-      earlier.start = known->start;
-      ++earlier.version;  // above the authority's, so that the next comparison repeats this if it gets lost
-      context_.env.definitions.PutSubscription(earlier, [](const auto&) {});
-      return Log(earlier, std::move(done));
-    }
-    // Such a one says only that a consumer has come to a shard that did not know of the subscription.
-    const bool starts_by_default = subscription.origin != index::SubscriptionOrigin::kOperator && subscription.created > known->created && subscription.start == of_group;
-    followed = starts_by_default ? subscription.start : known->start;
+  if (known == nullptr || group == nullptr || group->deleting) return Log(subscription, std::move(done));
+  index::SubscriptionDefinition merged = index::Merge(group->definition, *known, subscription);
+  if (merged.start != subscription.start || merged.created != subscription.created) {
+    ++merged.version;  // above the authority's, so that the next comparison repeats this if it gets lost
+    context_.env.definitions.PutSubscription(merged, [](const auto&) {});
   }
-  if (subscription.start >= followed) return Log(subscription, std::move(done));
-  // The copy comes second, so that the next leader repeats this if it does not last.
-  on_outdated_.begin_earlier(subscription, followed, [this, subscription, done = std::move(done)](const absl::Status& kept) mutable {
-    if (!kept.ok()) return std::move(done)(kept);
-    Log(subscription, std::move(done));
-  });
+  Log(merged, std::move(done));
 }
 
 void AutoCreate::Log(const index::SubscriptionDefinition& subscription, absl::AnyInvocable<void(absl::Status) &&> done) {
@@ -322,7 +309,7 @@ void AutoCreate::Log(const index::SubscriptionDefinition& subscription, absl::An
 
 // From here on nothing is appended to the topic, so that its last message stands before its deletion in the log.
 void AutoCreate::DeleteTopic(const index::TopicDefinition& gone) {
-  NoteDeletion(gone);
+  NoteDeletion(gone.name, index::TimeOfVersion(gone.version));
   Topic* topic = context_.state.FindTopic(gone.name);
   // By its name, too: the authority may have lost this one, made it again, and deleted that.
   const bool known = topic != nullptr && (topic->definition.topic_id == gone.topic_id || topic->definition.version < gone.version);
@@ -347,13 +334,11 @@ void AutoCreate::DeleteTopic(const index::TopicDefinition& gone) {
   AppendDeletion(log::RecordType::kTopicDeleted, EncodeTopicDeleted({known ? topic->definition.topic_id : gone.topic_id, gone.version, gone.name}));
 }
 
-// Versions follow the clock.
-void AutoCreate::NoteDeletion(const index::TopicDefinition& gone) {
+void AutoCreate::NoteDeletion(const std::string& topic, absl::Time deleted) {
   constexpr size_t kMostNames = 4096;
-  const absl::Time deleted = absl::FromUnixMicros(static_cast<int64_t>(gone.version));
   if (deleted < context_.env.clock.Now() - context_.options.broadcast_retention) return;
   auto& names = context_.deleted_lately;
-  names.emplace_back(gone.name, deleted);
+  names.emplace_back(topic, deleted);
   if (names.size() > kMostNames) names.pop_front();
 }
 
@@ -388,14 +373,31 @@ void AutoCreate::AppendDeletion(log::RecordType type, const std::string& body) {
                        });
 }
 
+// If the shard hears of it late, the name may belong to a new group by now, whose consumers are at work here. That one takes the places over.
+void AutoCreate::OnGroupDeleted(const index::GroupDefinition& gone) {
+  const Group* const group = context_.state.FindGroup(gone.name);
+  const bool is_in_use = group != nullptr && !group->deleting && group->definition.version <= gone.version &&
+                         (IsDeletionOfGroupOutdated(context_, *group, gone.version, started_) ||
+                          on_outdated_.has_consumed_since(gone.name, index::TimeOfVersion(gone.version) + kRacesWithDeletion));
+  if (!is_in_use) return DeleteGroup(gone);
+  deleted_in_use_.insert(gone.name);
+  auto decide = [this, gone, term = context_.term](absl::StatusOr<index::GroupDefinition> now) {
+    if (watch_ == nullptr || context_.term != term) return;
+    if (now.ok()) OnEvent({.kind = index::DefinitionEvent::kGroup, .group = *std::move(now)});
+    deleted_in_use_.erase(gone.name);
+    DeleteGroup(gone);
+  };
+  context_.env.definitions.GetGroup(gone.name, context_.OnShard<absl::StatusOr<index::GroupDefinition>>(std::move(decide)));
+}
+
 void AutoCreate::DeleteGroup(const index::GroupDefinition& gone) {
   Group* group = context_.state.FindGroup(gone.name);
   // A group that was made again has a higher version than the deletion.
   const bool known = group != nullptr && group->definition.version <= gone.version;
-  if (known && !group->deleting && IsDeletionOfGroupOutdated(context_, *group, gone.version, started_)) return KeepGroup(group->definition, gone.version);
   const auto coming = coming_groups_.find(gone.name);
+  if (coming != coming_groups_.end() && coming->second.version > gone.version) return;
+  if (known && !group->deleting && IsDeletionOfGroupOutdated(context_, *group, gone.version, started_)) return KeepGroup(group->definition, gone.version);
   if (coming != coming_groups_.end()) {
-    if (coming->second.version > gone.version) return;
     coming->second.deleted = true;
   } else if (!known || group->deleting) {
     return;
@@ -488,7 +490,9 @@ void AutoCreate::Unite(const index::GroupDefinition& known, index::GroupDefiniti
 void AutoCreate::Copy(index::GroupDefinition group, absl::AnyInvocable<void(absl::Status) &&> done) {
   const Group* known = context_.state.FindGroup(group.name);
   if (known != nullptr && known->definition == group && !known->deleting) return std::move(done)(absl::OkStatus());
-  if (known != nullptr && !known->deleting && known->definition.created != group.created) {
+  const auto on_its_way = coming_groups_.find(group.name);
+  const bool succeeds = deleted_in_use_.contains(group.name) || (on_its_way != coming_groups_.end() && on_its_way->second.version == group.version);
+  if (known != nullptr && !known->deleting && known->definition.created != group.created && !succeeds) {
     Unite(known->definition, group);
     done = [this, group, done = std::move(done)](const absl::Status& logged) mutable {
       if (logged.ok()) GiveBack({.topics = {}, .groups = {group}});

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "absl/container/btree_map.h"
+#include "absl/container/btree_set.h"
 #include "absl/functional/any_invocable.h"
 #include "services/broker/base/shard_context.h"
 
@@ -60,7 +61,7 @@ class AutoCreate {
   struct OnOutdated {
     absl::AnyInvocable<void(const absl::btree_map<index::QueueId, int64_t>& cuts)> remove_oldest;  // of a topic that stays
     absl::AnyInvocable<void()> give_back;  // all subscriptions and progress
-    absl::AnyInvocable<void(const index::SubscriptionDefinition&, absl::Time instead_of, absl::AnyInvocable<void(absl::Status) &&> kept)> begin_earlier;
+    absl::AnyInvocable<bool(const std::string& group, absl::Time)> has_consumed_since;
   };
   void ReactBy(OnOutdated reactions) { on_outdated_ = std::move(reactions); }
 
@@ -79,11 +80,12 @@ class AutoCreate {
   void AnswerTopic(const std::string& name, const absl::Status& status);
   void AnswerGroup(const std::string& name, const absl::Status& status);
   void OnEvent(index::DefinitionEvent event);
-  void NoteDeletion(const index::TopicDefinition& gone);
+  void NoteDeletion(const std::string& topic, absl::Time deleted);
   void AppendDeletion(log::RecordType type, const std::string& body);
   void Log(const index::SubscriptionDefinition& subscription, absl::AnyInvocable<void(absl::Status) &&> done);
   void RaiseFormat(uint32_t version);
   void DeleteTopic(const index::TopicDefinition& topic);
+  void OnGroupDeleted(const index::GroupDefinition& gone);
   void DeleteGroup(const index::GroupDefinition& group);
   void KeepGroup(index::GroupDefinition group, uint64_t deletion);
   void Copy(index::TopicDefinition topic, absl::AnyInvocable<void(absl::Status) &&> done);
@@ -112,6 +114,7 @@ class AutoCreate {
   absl::btree_map<std::string, std::vector<UseTopic>> waiting_topics_;
   absl::btree_map<std::string, std::vector<UseGroup>> waiting_groups_;
   absl::btree_map<std::string, Coming> coming_topics_, coming_groups_;
+  absl::btree_set<std::string> deleted_in_use_;  // groups that wait to hear whether they have a successor
   int64_t coming_subscriptions_ = 0;
   absl::btree_map<uint32_t, absl::Time> new_elsewhere_;  // topics that were just created on other shards, by id
 };

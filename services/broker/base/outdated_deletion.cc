@@ -21,7 +21,7 @@ constexpr size_t kMostRead = 4096;
 
 // The first millisecond after a deletion. Nothing: the shard has heard of it in time.
 std::optional<int64_t> AfterLateDeletion(uint64_t version, absl::Time heard_in_time_from) {
-  const absl::Time deleted = absl::FromUnixMicros(static_cast<int64_t>(version));
+  const absl::Time deleted = index::TimeOfVersion(version);
   if (deleted < kFirstTimeInVersions || deleted >= heard_in_time_from) return std::nullopt;
   return absl::ToUnixMillis(deleted) + 1;
 }

@@ -308,7 +308,7 @@ void Delivery::Serve(Subscription& subscription) {
   absl::InlinedVector<uint64_t, 4> satisfied;  // takers for which there is nothing more
   size_t at = 0;
   while (at < subscription.waiting.size() && !subscription.group->definition.suspended && !subscription.start_is_in_doubt() &&
-         moves_.MayDeliver(subscription)) {
+         !subscription.awaits_start && moves_.MayDeliver(subscription)) {
     WaitingReceive* receive = parked_.Find(subscription.waiting[at]);
     FULMAR_CHECK(receive != nullptr);
     if (std::find(satisfied.begin(), satisfied.end(), receive->taker) != satisfied.end() || WorksAlone(subscription, receive->client) ||

@@ -448,18 +448,6 @@ void Pulls::MoveTo(SubscribedQueue& queue, int64_t offset) {
   for (const uint64_t id : outdated) Redirect(id, offset);
 }
 
-bool Pulls::BeginEarlier(const index::SubscriptionDefinition& subscription, absl::Time instead_of) {
-  const Topic* const topic = context_.state.FindTopic(subscription.topic);  // it may have two ids
-  Subscription* const place = topic == nullptr ? nullptr : consumers_.Find(subscription.group, topic->definition.topic_id);
-  if (place == nullptr) return false;
-  for (const auto& queue : place->queues) {
-    const int64_t start = StartOf(context_, subscription.start, queue->queue);
-    if (start < std::min(queue->progress.cursor(), StartOf(context_, instead_of, queue->queue))) MoveTo(*queue, start);
-  }
-  delivery_.Wake(*place);
-  return true;
-}
-
 void Pulls::ResetGroupOffset(const std::string& group, const std::string& topic, const ResetOffset& reset, DoneStatus done) {
   Group* its_group = context_.state.FindGroup(group);
   if (its_group == nullptr) return std::move(done)(errors::ConsumerGroupNotFound(absl::StrCat("group '", group, "' does not exist")));

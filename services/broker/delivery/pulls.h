@@ -40,8 +40,8 @@ class Pulls {
 
   // Every queue of the topic, or of all topics of the group when `topic` is empty.
   void ResetGroupOffset(const std::string& group, const std::string& topic, const ResetOffset& reset, DoneStatus done);
-  // Resets the group to the subscription's start, in the queues that have messages between the two times. False: it has no place here.
-  bool BeginEarlier(const index::SubscriptionDefinition& subscription, absl::Time instead_of);
+  // A reset of one queue. Pulls that wait there are told to go on at `offset`.
+  void MoveTo(SubscribedQueue& queue, int64_t offset);
 
   // More can be read from these queues.
   void Wake(const std::vector<Queue*>& grown);
@@ -93,7 +93,6 @@ class Pulls {
   void Fail(Pulling::iterator pull, const absl::Status& why);
   // Answers that the client has to go on at `offset`.
   void Redirect(uint64_t id, int64_t offset);
-  void MoveTo(SubscribedQueue& queue, int64_t offset);
   // One queue of ResetGroupOffset().
   absl::Status ResetQueue(SubscribedQueue& queue, const std::string& topic, const ResetOffset& reset);
 

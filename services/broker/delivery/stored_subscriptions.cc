@@ -14,6 +14,7 @@ namespace {
 constexpr int kSubscriptionsPerStep = 100;
 constexpr size_t kMaxReportsUnderWay = 64;  // they share the syncs of the offset service
 constexpr absl::Duration kReportPause = absl::Seconds(1), kFetchPatience = absl::Seconds(1);
+constexpr absl::Duration kStartPatience = absl::Seconds(30);
 
 index::SubscriptionOrigin OriginOf(const Subscription& place) {
   const auto was_stored = [](const auto& queue) { return queue->confirmed > 0; };
@@ -87,6 +88,24 @@ void StoredSubscriptions::OnChanges(const Changes& changes) {
   Schedule();
 }
 
+void StoredSubscriptions::OnAdded(Subscription& place) {
+  Report(place);
+  const Id id{place.group_name(), place.topic->definition.topic_id};
+  const index::GroupDefinition& group = place.group->definition;
+  place.awaits_start = work_ != nullptr && place.ordered && place.instance == nullptr &&
+                       group.from == index::StartFrom::kLatest && Find(id).group != nullptr &&
+                       context_.state.subscriptions().FindLive(group, id.topic_id) == nullptr &&
+                       !context_.conflicts.contains(place.topic_name());
+  if (!place.awaits_start) return;
+  context_.After(kStartPatience, WhileServing([this, number = place.id] {
+                   if (Subscription* const waiting = consumers_.Find(number)) StopWaiting(*waiting);
+                 }));
+}
+
+void StoredSubscriptions::StopWaiting(Subscription& place) {
+  if (std::exchange(place.awaits_start, false)) reactions_.ready(place);
+}
+
 void StoredSubscriptions::Report(const Subscription& place) {
   if (work_ == nullptr) {  // only the progress of the first queue can keep the filters
     if (serving_ && !place.queues.empty() && place.queues.front()->kept) changes_.Changed(*place.queues.front());
@@ -142,11 +161,14 @@ void StoredSubscriptions::Follow(const Id& id) {
   if (pair.group == nullptr) return FollowForTwin(id);
   if (pair.group->definition.mode != index::ConsumeMode::kClustering) return;
   const Definition* const stored = context_.state.subscriptions().FindLive(pair.group->definition, id.topic_id);
-  if (stored == nullptr) return;
   Subscription* place = consumers_.Find(id.group, id.topic_id);
+  if (stored == nullptr && place != nullptr) Report(*place);  // a new group has taken it over
+  if (stored == nullptr) return;
   if (place == nullptr) place = GivePlace(pair, *stored);
   if (place == nullptr) return;
-  if (stored->origin == index::SubscriptionOrigin::kOperator) StartAsDeclared(*place);
+  KeepToStart(*place, *stored);
+  // A shard that was away may have heard of the group's progress elsewhere before it has heard of the subscription.
+  if (stored->origin == index::SubscriptionOrigin::kOperator) SkipToStart(*place, stored->start);
   filters_.Follow(*place);
   Report(*place);
 }
@@ -160,20 +182,21 @@ void StoredSubscriptions::FollowForTwin(const Id& id) {
     work_->to_report.insert({id.group, own});
     Schedule();
     const Definition* const of_own = context_.state.subscriptions().FindLive(pair.group->definition, own);
-    if (of_own != nullptr && stored->start < of_own->start) {
-      Definition earlier = *stored;
-      earlier.topic_id = own;
-      definitions_.Copy(earlier, [](const absl::Status&) {});
+    if (of_own != nullptr) {
+      if (stored->start >= of_own->start && stored->earlier_removed <= of_own->earlier_removed) continue;
+      Definition renewed = *stored;
+      renewed.topic_id = own;
+      renewed.filters = of_own->filters;
+      definitions_.Copy(renewed, [](const absl::Status&) {});
+      continue;
     }
-    if (consumers_.Find(id.group, own) != nullptr) continue;
-    Subscription* const place = GivePlace(pair, *stored);
+    Subscription* const known = consumers_.Find(id.group, own);
+    Subscription* const place = known != nullptr ? known : GivePlace(pair, *stored);
     if (place == nullptr) continue;
+    KeepToStart(*place, *stored);
+    if (known != nullptr) continue;
     place->undecided.clear();
-    for (const auto& queue : place->queues) {
-      const int64_t start = StartOf(context_, stored->start, queue->queue);
-      if (start < queue->progress.cursor()) queue->ResetTo(context_, start);
-      queue->progress.StartAt(start);
-    }
+    SkipToStart(*place, stored->start);
   }
 }
 
@@ -191,14 +214,37 @@ void StoredSubscriptions::RemoveForTwin(const Id& id) {
   }
 }
 
-// A shard that was away may have heard of the group's progress elsewhere before it has heard of the subscription.
-void StoredSubscriptions::StartAsDeclared(Subscription& place) {
+// The place goes back if the subscription has messages that it has not offered: those from before its own start, and
+// those that it has offered only to a subscription that was deleted since.
+void StoredSubscriptions::KeepToStart(Subscription& place, const Definition& stored) {
+  const uint64_t generation = context_.state.subscriptions().GenerationOf(place.group->definition, stored.topic_id);
+  // Earlier versions stored no basis. Their progress is older than any deletion that a subscription names.
+  const bool follows_deletion =
+      stored.earlier_removed != 0 && stored.origin != index::SubscriptionOrigin::kEarlierProgress;
+  const Basis unknown{follows_deletion ? 0 : generation, stored.start};
+  for (const auto& queue : place.queues) {
+    const Basis before = queue->basis.value_or(unknown);
+    const absl::Time offered_since =
+        before.generation < generation ? std::max(before.start, index::TimeOfVersion(generation)) : before.start;
+    const Basis now{std::max(before.generation, generation), std::min(offered_since, stored.start)};
+    if (std::exchange(queue->basis, now) != now && queue->kept) changes_.Changed(*queue);
+    if (stored.start >= offered_since) continue;
+    const int64_t start = StartOf(context_, stored.start, queue->queue);
+    if (start >= std::min(queue->progress.cursor(), StartOf(context_, offered_since, queue->queue))) continue;
+    reactions_.go_back(*queue, start);
+    reactions_.ready(place);
+  }
+  StopWaiting(place);
+}
+
+void StoredSubscriptions::SkipToStart(Subscription& place, absl::Time start) {
   for (const auto& queue : place.queues) {
     const index::QueueCounts counts = queue->progress.counts();
     if (counts != index::QueueCounts{.began = counts.began} || queue->progress.flights() > 0) continue;  // it is in use
-    const int64_t start = StartOf(context_, *place.group, queue->queue);
-    if (start <= queue->progress.cursor()) continue;
-    queue->progress.StartAt(start);
+    const int64_t first = StartOf(context_, start, queue->queue);
+    if (first <= queue->progress.cursor()) continue;
+    queue->progress.StartAt(first);
+    if (queue->basis) queue->basis->start = start;
     changes_.Changed(*queue);
   }
 }

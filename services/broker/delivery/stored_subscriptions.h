@@ -23,23 +23,37 @@ namespace fulmar::broker {
 
 // Keeps what this shard knows of its groups in step with the cluster's subscriptions, in both directions:
 //
-//   follow   a stored subscription gives its group a place in the topic here, and its filters count here
+//   follow   a stored subscription gives its group a place in the topic here, which offers all messages since its
+//   start,
+//            and its filters count here
 //   report   a place that has no subscription, and the filters of the members here, go to the offset service
 //
 // A report is the whole subscription as it should be, based on the copy here. If another shard was faster, the answer
-// brings its change, and this one reports again. Nothing waits for a report, so groups go on while the service is away.
-// Does nothing before format version 2. Borrows everything. Leader only.
+// brings its change, and this one reports again. Groups go on while the service is away; only OnAdded() may make one
+// wait. Does nothing before format version 2. Borrows everything. Leader only.
 class StoredSubscriptions {
  public:
+  struct Reactions {
+    absl::AnyInvocable<void(SubscribedQueue&, int64_t offset)> go_back;
+    absl::AnyInvocable<void(Subscription&)> ready;  // it may have messages for receives
+  };
   StoredSubscriptions(ShardContext& context, AutoCreate& definitions, Consumers& consumers, GroupFilters& filters,
-                      QueueChanges& changes)
-      : context_(context), definitions_(definitions), consumers_(consumers), filters_(filters), changes_(changes) {}
+                      QueueChanges& changes, Reactions reactions)
+      : context_(context),
+        definitions_(definitions),
+        consumers_(consumers),
+        filters_(filters),
+        changes_(changes),
+        reactions_(std::move(reactions)) {}
 
   // The shard serves, with its progress adopted.
   void Start();
   void Stop();
   void OnChanges(const Changes& changes);
-  // The place is new, or the filters of its members have changed.
+  // An ordered group cannot go back without breaking its order. So a new place that would skip older messages waits for
+  // its subscription, which may start earlier than this shard knows, but at most for half a minute.
+  void OnAdded(Subscription& place);
+  // The filters of its members have changed.
   void Report(const Subscription& place);
   // The offset service knows the topic's name under this id. If it is another one, the subscriptions of that id count
   // for the topic here too, but without their filters.
@@ -68,7 +82,9 @@ class StoredSubscriptions {
   void FollowForTwin(const Id& id);
   void RemoveForTwin(const Id& id);
   Subscription* GivePlace(const Pair& pair, const Definition& stored);
-  void StartAsDeclared(Subscription& place);
+  void KeepToStart(Subscription& place, const Definition& stored);
+  void SkipToStart(Subscription& place, absl::Time start);
+  void StopWaiting(Subscription& place);
   // Nullopt: there is nothing to report.
   std::optional<Definition> Wanted(const Id& id);
   std::optional<Definition> WantedForTwin(const Pair& pair, uint32_t id_of_authority);
@@ -83,6 +99,7 @@ class StoredSubscriptions {
   Consumers& consumers_;
   GroupFilters& filters_;
   QueueChanges& changes_;
+  Reactions reactions_;
 
   // Everything of one time of serving. Timers and answers hold it weakly, and do nothing once it is gone.
   struct Work {

@@ -129,6 +129,60 @@ TEST_F(StoredSubscriptionsTest, AnEarlierStartCountsAlthoughAConsumerHasComeBefo
   EXPECT_THAT(Drain("t", "late"), ElementsAre("a1"));
 }
 
+// The ordered group "late" starts behind the message "a1", and the shard is cut off from the offset service.
+class LateOrderedGroupTest : public StoredSubscriptionsTest {
+ protected:
+  void SetUp() override {
+    definitions.topics["t"].type = index::TopicType::kMixed;
+    Start();
+    Put({"a1"});
+    scheduler.RunFor(absl::Seconds(1));
+    definitions.groups["late"] = {.name = "late", .from = index::StartFrom::kLatest, .created = clock.Now()};
+    ASSERT_TRUE(Group("late").ok());
+    Put({"a2"});
+  }
+};
+
+TEST_F(LateOrderedGroupTest, ItGetsNothingBeforeTheShardKnowsWhereItStarts) {
+  definitions.news_take = absl::Hours(1);
+  definitions.PutSubscription({.group = "late",
+                               .group_created = definitions.groups["late"].created,
+                               .topic = "t",
+                               .topic_id = 900,
+                               .origin = index::SubscriptionOrigin::kOperator},
+                              [](const auto&) {});
+  definitions.away = true;
+  EXPECT_THAT(Drain("t", "late"), IsEmpty());
+
+  definitions.away = false;
+  scheduler.RunFor(absl::Seconds(2));
+  EXPECT_THAT(Drain("t", "late"), ElementsAre("a1", "a2"));
+}
+
+TEST_F(LateOrderedGroupTest, ItDoesNotWaitForEver) {
+  definitions.away = true;
+  Receive("t", "late").IgnoreError();
+  scheduler.RunFor(absl::Seconds(31));
+  EXPECT_THAT(Drain("t", "late"), ElementsAre("a2"));
+}
+
+TEST_F(StoredSubscriptionsTest, AnEarlierStartCountsAlthoughTheProgressIsFromBeforeIt) {
+  Start();
+  Put({"a1"});
+  scheduler.RunFor(absl::Seconds(1));
+  Store([now = clock.Now()](SubscriptionDefinition& it) { it.start = now; });
+  const auto before = progress.kept;
+  Store([](SubscriptionDefinition& it) { it.start = absl::InfinitePast(); });
+  Kill();
+  progress.kept = before;
+  Start();
+
+  EXPECT_THAT(Get(By("a", "a")), ElementsAre("a1"));
+  scheduler.RunFor(absl::Seconds(1));
+  Crash();
+  EXPECT_THAT(Get(By("a", "a")), IsEmpty()) << "it goes back only once";
+}
+
 TEST_F(StoredSubscriptionsTest, AFilterOfAnotherShardCountsUntilThatShardEndsIt) {
   Start();
   AddMemberElsewhere("b");

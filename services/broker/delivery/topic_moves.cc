@@ -38,8 +38,6 @@ std::string MomentText(absl::Time time) { return absl::FormatTime(absl::RFC3339_
 
 bool AreTwins(const Topic& topic, const index::TopicDefinition& of_authority) { return topic.definition.topic_id != of_authority.topic_id; }
 
-bool IsLaterTwin(const Topic& topic, const index::TopicDefinition& of_authority) { return AreTwins(topic, of_authority) && topic.definition.created > of_authority.created; }
-
 // The log's copy of a topic that has left says that each queue ends one message later than it does. So the next message would void the mark, and
 // every version reads it as a closed topic.
 std::vector<int64_t> EndsAfterLeaving(const Topic& topic) {
@@ -250,7 +248,7 @@ bool TopicMoves::Compare(Topic& topic, const index::TopicDefinition& of_authorit
   const index::TopicDefinition* const before = Differing(topic);
   const bool was_twin = before != nullptr && AreTwins(topic, *before), is_twin = AreTwins(topic, of_authority);
   if (is_twin && !index::IsHeldBy(own, self)) return false;  // the log of a shard with another name
-  if (!IsLaterTwin(topic, of_authority)) tell_id_(topic, of_authority.topic_id);
+  if (!index::Succeeds(topic.definition, of_authority)) tell_id_(topic, of_authority.topic_id);
   if (was_twin != is_twin) context_.conflicts.erase(own.name);
   const bool is_held = index::IsHeldBy(of_authority, self);
   if (!is_twin && (is_held || of_authority.version <= own.version)) {
@@ -293,7 +291,7 @@ int64_t TopicMoves::CountLeft() const {
 std::optional<absl::Duration> TopicMoves::Reconcile(Topic& topic, const index::TopicDefinition& of_authority, Leaving& leaving) {
   const std::string& self = context_.options.name;
   if (leaving.asking || definitions_.IsCopying(topic.definition.name) || !timers_counted_) return kInAMoment;
-  if (IsLaterTwin(topic, of_authority)) return Outrank(topic, of_authority, leaving);
+  if (index::Succeeds(topic.definition, of_authority)) return Outrank(topic, of_authority, leaving);
   const ClosedShard* const own = index::FindClosed(topic.definition, self);
   const bool is_held = index::IsHeldBy(of_authority, self);
   // Whether consumed messages stay for later groups is for the authority to say.

@@ -44,6 +44,11 @@ std::unique_ptr<GroupQueue> MakeProgress(int64_t cursor, MessageGroups* groups) 
 
 GroupQueue::Gaps GapsIn(const Topic& topic) { return topic.definition.retention.latest_of_key ? GroupQueue::Gaps::kPossible : GroupQueue::Gaps::kNone; }
 
+std::optional<Basis> BasisOfAdopted(const index::QueueProgress& progress, const std::optional<Basis>& of_new_place) {
+  if (!of_new_place || (progress.generation == 0 && !progress.start)) return std::nullopt;
+  return Basis{progress.generation, progress.start.value_or(of_new_place->start)};
+}
+
 // An ordered group goes back and forth between its front and the messages that wait below it.
 bool HasOlderToTake(SubscribedQueue& queue) {
   const OrderedQueue* const order = queue.progress.ordered();
@@ -207,7 +212,11 @@ void Consumers::AddNewQueues(const Topic& topic, absl::FunctionRef<void(Subscrib
 
 void Consumers::AddQueues(Subscription& subscription, Subscribes when) {
   const bool first = subscription.queues.empty();
-  if (subscription.instance == nullptr) ExpectMembers(subscription);
+  std::optional<Basis> basis;
+  if (subscription.instance == nullptr) {
+    ExpectMembers(subscription);
+    basis = BasisOfNewPlace(context_, *subscription.group, *subscription.topic);
+  }
   for (size_t i = subscription.queues.size(); i < subscription.topic->queues.size(); ++i) {
     Queue& queue = *subscription.topic->queues[i];
     // Messages of a queue that was added later were all sent after the group came, so none of them is skipped.
@@ -217,11 +226,13 @@ void Consumers::AddQueues(Subscription& subscription, Subscribes when) {
     subscription.queues.push_back(MakeQueue(subscription, queue, begin));
     SubscribedQueue& made = *subscription.queues.back();
     made.kept = latest;
+    made.basis = basis;
     made.sequence = first_sequence_;
     const auto adopted = adopted_.find({subscription.group_name(), queue.id, subscription.instance == nullptr ? "" : subscription.instance->client_id, 0});
     if (adopted == adopted_.end()) continue;
     index::CutAt(queue.counters.next, adopted->second);
     Restore(made, adopted->second);
+    made.basis = BasisOfAdopted(adopted->second, basis);
     made.sequence = adopted->second.sequence;
     made.changes_at_service = made.changes_in_log = adopted->second.replaces_changes;
     adopted_.erase(adopted);
@@ -303,6 +314,7 @@ std::unique_ptr<SubscribedQueue> Consumers::MakeQueue(Subscription& subscription
 std::unique_ptr<SubscribedQueue> Consumers::Renew(std::unique_ptr<SubscribedQueue>& queue, int64_t cursor) {
   std::unique_ptr<SubscribedQueue> anew = MakeQueue(queue->subscription, queue->queue, cursor);
   anew->own_start = queue->own_start;
+  anew->basis = queue->basis;
   anew->sequence = queue->sequence;
   anew->confirmed = queue->confirmed;
   anew->counted_out = queue->counted_out;

@@ -20,6 +20,7 @@
 #include "services/broker/queue/ordered_queue.h"
 #include "services/broker/base/shard_context.h"
 #include "services/broker/groups/fallbacks.h"
+#include "services/broker/groups/group_start.h"
 #include "services/broker/groups/reset_mark.h"
 #include "services/broker/groups/takers.h"
 #include "services/common/threads/long_work.h"
@@ -45,6 +46,7 @@ struct SubscribedQueue {
     reset_mark = ResetMark(context.term, context.serials);
   }
   int64_t own_start = progress.cursor();  // of a broadcast client: where it begins if it has no predecessor
+  std::optional<Basis> basis;             // none for such a client, and for progress of earlier versions until it has met its subscription
   uint64_t sequence = 0;    // of the last copy written anywhere (index::QueueProgress::sequence)
   uint64_t confirmed = 0;   // of the last copy that the offset service has
   bool marked = false;      // ProgressFlusher has it on its list
@@ -104,6 +106,7 @@ struct Subscription {
   absl::btree_set<int32_t> undecided;
   int64_t decided_at_ms = INT64_MAX;
   bool asked_by_offset = false;  // it was made for such a client
+  bool awaits_start = false;     // receives get nothing until the offset service has said where it starts (StoredSubscriptions)
 
   uint64_t instance_id() const { return instance == nullptr ? 0 : instance->id; }
   // It gets no messages meanwhile.

@@ -29,6 +29,13 @@ absl::Time StartTimeOf(const ShardContext& context, const Group& group, uint32_t
   return stored != nullptr ? stored->start : index::StartOfSubscription(group.definition);
 }
 
+std::optional<Basis> BasisOfNewPlace(const ShardContext& context, const Group& group, const Topic& topic) {
+  if (context.state.format_version() < kFormatWithSubscriptions) return std::nullopt;
+  if (topic.definition.name.starts_with(index::kRetryPrefix)) return std::nullopt;
+  const uint32_t id = topic.definition.topic_id;
+  return Basis{context.state.subscriptions().GenerationOf(group.definition, id), StartTimeOf(context, group, id)};
+}
+
 // "Latest" is when the group was made: what came since is for it, though nobody consumed.
 int64_t StartOf(const ShardContext& context, const Group& group, const Queue& queue) {
   return StartOf(context, StartTimeOf(context, group, queue.id.topic_id), queue);

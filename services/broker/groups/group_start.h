@@ -2,6 +2,7 @@
 #define FULMAR_BROKER_GROUP_START_H_
 
 #include <cstdint>
+#include <optional>
 #include <string_view>
 
 #include "absl/status/statusor.h"
@@ -14,6 +15,17 @@ namespace fulmar::broker {
 // The group starts with the first message of the topic that was stored then or later: as its subscription says, or else
 // its definition.
 absl::Time StartTimeOf(const ShardContext& context, const Group& group, uint32_t topic_id);
+
+// The subscription that a group's place in a queue was made for. It is stored with the progress, so a place can be
+// compared with the subscription that counts now, whatever was missed or restored in between.
+struct Basis {
+  uint64_t generation = 0;  // SubscriptionTable::GenerationOf()
+  absl::Time start;
+  friend bool operator==(const Basis&, const Basis&) = default;
+};
+
+// For a place that is made now. Nullopt where no subscription says where it starts.
+std::optional<Basis> BasisOfNewPlace(const ShardContext& context, const Group& group, const Topic& topic);
 
 // Of a group that has no place in the topic yet.
 int64_t StartOf(const ShardContext& context, const Group& group, const Queue& queue);

@@ -120,7 +120,8 @@ void ProgressFlusher::SaveMembers(SubscribedQueue& queue, index::QueueProgress& 
   CheckBalance(context_, queue);
   if (context_.state.format_version() >= kFormatWithSubscriptions) {
     entry.counts = queue.progress.counts();
-    entry.generation = context_.state.subscriptions().GenerationOf(queue.subscription.group->definition, queue.queue.id.topic_id);
+    entry.generation = queue.basis ? queue.basis->generation : context_.state.subscriptions().GenerationOf(queue.subscription.group->definition, queue.queue.id.topic_id);
+    if (queue.basis) entry.start = queue.basis->start;
   }
   queue.fallbacks.SaveTo(entry);
   queue.reset_mark.SaveTo(entry, context_.term, context_.serials);

@@ -17,6 +17,8 @@ namespace {
 
 constexpr size_t kSizedAtOnce = 4096;  // about a millisecond
 constexpr int kRemovedAtOnce = 4096;
+// The service may be away for everybody, and the disk must not fill up for that.
+constexpr int64_t kWaitsForServiceMs = 10 * int64_t{60'000};
 
 bool HasLimits(const index::Retention& retention) {
   return retention.time > absl::ZeroDuration() || retention.messages > 0 || retention.bytes > 0;
@@ -44,6 +46,8 @@ std::optional<int64_t> FirstAwaited(Consumers& consumers, const Topic& topic, co
 void TopicRetention::Start() {
   ++round_;
   listing_ = false;
+  was_answered_ = true;
+  cut_off_since_ms_.reset();
   left_.clear();
   bytes_.clear();
   Arm();
@@ -62,20 +66,49 @@ void TopicRetention::Check() {
   Arm();
   if (!left_.empty() || std::exchange(listing_, true)) return;
   absl::erase_if(removed_early_, [this](const auto& of) { return context_.state.FindTopic(of.first) == nullptr; });
-  const auto keep_longer = std::make_shared<bool>(false);
-  const auto list = [this, keep_longer](const std::string&, const std::unique_ptr<Topic>& topic) {
+  struct Found {
+    bool keep_longer = false;
+    std::string keeps_unconsumed;  // any such topic
+  };
+  const auto found = std::make_shared<Found>();
+  const auto list = [this, found](const std::string& name, const std::unique_ptr<Topic>& topic) {
     NoteInheritedTimes(context_, consumers_, *topic);
     if (HasLimits(topic->definition.retention) || HasCopies(*topic)) left_.push_back(topic->definition.topic_id);
-    *keep_longer |= topic->definition.retention.time > context_.options.retention_time;
+    found->keep_longer |= topic->definition.retention.time > context_.options.retention_time;
+    if (topic->definition.retention.unconsumed > absl::ZeroDuration()) found->keeps_unconsumed = name;
   };
-  const auto begin = [this, keep_longer] {
+  const auto check = [this] {
     listing_ = false;
-    some_keep_longer_ = *keep_longer;
     if (left_.empty()) return bytes_.clear();
     CheckNext();
   };
+  const auto begin = [this, found, check] {
+    some_keep_longer_ = found->keep_longer;
+    if (found->keeps_unconsumed.empty() || context_.state.format_version() < kFormatWithSubscriptions) {
+      cut_off_since_ms_.reset();
+      return check();
+    }
+    AskService(found->keeps_unconsumed, check);
+  };
   const auto is_wanted = [this, round = round_] { return round == round_; };
   Slices::Walk(context_, common::Work::kRetention, context_.state.topics(), is_wanted, list, begin);
+}
+
+void TopicRetention::AskService(const std::string& topic, absl::AnyInvocable<void() &&> then) {
+  using Answer = absl::StatusOr<index::TopicDefinition>;
+  auto note = [this, round = round_, then = std::move(then)](const Answer& answer) mutable {
+    if (round != round_) return;
+    const bool is_answered = answer.ok() || absl::IsNotFound(answer.status());
+    // After a break, the watch has until the next check to catch up.
+    if (std::exchange(was_answered_, is_answered) && is_answered) cut_off_since_ms_.reset();
+    if (!is_answered && !cut_off_since_ms_) cut_off_since_ms_ = context_.NowMs();
+    std::move(then)();
+  };
+  context_.env.definitions.GetTopic(topic, context_.OnShard<Answer>(std::move(note)));
+}
+
+bool TopicRetention::MayLackSubscriptions() const {
+  return cut_off_since_ms_ && context_.NowMs() - *cut_off_since_ms_ < kWaitsForServiceMs;
 }
 
 void TopicRetention::CheckNext() {
@@ -101,7 +134,8 @@ absl::StatusOr<int64_t> TopicRetention::AwaitedFrom(const Topic& topic, const Ba
   const absl::Duration time = UnconsumedTime(context_, consumers_, topic);
   // Dead letters stay for the whole time. They wait before they have a reader, and one that was sent again is needed
   // once more if another shard loses the copy.
-  const bool by_readers = readers_.KnowsAllOf(topic) && !topic.definition.name.starts_with(index::kDeadLetterPrefix);
+  const bool by_readers = readers_.KnowsAllOf(topic) && !MayLackSubscriptions() &&
+                          !topic.definition.name.starts_with(index::kDeadLetterPrefix);
   if (time == absl::ZeroDuration()) return counters.next;
   const std::optional<int64_t> first = FirstAwaited(consumers_, topic, backlog, queue);
   if (by_readers && !first.has_value() && InheritsFrom(topic).empty()) return counters.next;

@@ -3,8 +3,10 @@
 
 #include <cstdint>
 #include <optional>
+#include <string>
 #include <vector>
 
+#include "absl/functional/any_invocable.h"
 #include "absl/status/statusor.h"
 #include "services/broker/base/shard_context.h"
 #include "services/broker/groups/backlog.h"
@@ -47,6 +49,10 @@ class TopicRetention {
  private:
   void Arm();
   void Check();
+  // Runs `then` once it is known whether the offset service answers.
+  void AskService(const std::string& topic, absl::AnyInvocable<void() &&> then);
+  // Whether a subscription may have been declared of which the shard has not heard.
+  bool MayLackSubscriptions() const;
   void CheckNext();
   // What has to go, of some thousand messages. True: there may be more.
   absl::StatusOr<bool> Find(const Topic& topic, Removals::Cuts& cuts);
@@ -61,7 +67,9 @@ class TopicRetention {
   uint64_t round_ = 0;    // steps of earlier ones do nothing
   bool listing_ = false;  // `left_` is being filled
   bool some_keep_longer_ = false;
-  std::vector<uint32_t> left_;  // topics to look at
+  bool was_answered_ = true;                 // at the last check
+  std::optional<int64_t> cut_off_since_ms_;  // from the offset service
+  std::vector<uint32_t> left_;               // topics to look at
   absl::btree_map<index::QueueId, QueueBytes> bytes_;
   absl::btree_map<uint32_t, uint64_t> removed_early_;  // by topic id
 };

@@ -1,0 +1,211 @@
+"""Groups and subscriptions that change while a shard is cut off or stopped, or that a restore takes back in part."""
+
+import json
+
+from confirmed_drains import expect, send
+from cpp_client_balancing import port_of
+from cpp_client_order import CuttableLine
+from harness import case, check, free_address, same, until
+from lost_drains import lose_offset_data
+from released import KEEP, unpack
+from restored_clusters import await_lag, restore
+from shards import MOVE_SECONDS, Shards
+
+
+class CutOff(Shards):
+    """Shard a has the topic t, and reaches the offset service over `line`."""
+
+    def __init__(self, context, *topic_flags):
+        super().__init__(context)
+        self.line = CuttableLine(port_of(free_address()), port_of(self.offset.endpoint), 10**9)
+        flags = ("--broker.offset_endpoints=" + self.line.endpoint, "--broker.retention.check_interval=200ms")
+        self.shard = self.brokers["a"] = self.add("a", *flags)
+        self.ctl("topic", "create", "t", "--type", "fifo", "--queues", 1, *topic_flags)
+        self.ctl("topic", "create", "spare", "--queues", 1, "--retention-messages", 2)
+        self.shard.ctl("topic", "describe", "spare")
+
+    def put(self, prefix):
+        bodies = [f"{prefix}-{number}" for number in range(5)]
+        self.ctl("send", "t", "--lines", "--message-group", "customer", stdin="\n".join(bodies) + "\n")
+        return bodies
+
+    def take(self, wait="1s"):
+        done = self.shard.run_ctl(
+            "--output", "json", "receive", "t", "--group", "g", "--max", 32, "--ack", "--wait", wait
+        )
+        return [json.loads(line)["body"] for line in done.stdout.splitlines()]
+
+    def mend(self):
+        self.line.is_cut = False
+        self.ctl("topic", "delete", "spare", "--force")
+        until(lambda: "topic_deleted_here" in self.shard.text(), MOVE_SECONDS, "the shard follows the service again")
+
+
+def earlier_start_during_break(context, *command):
+    shards = CutOff(context)
+    sent = shards.put("old")
+    shards.ctl("group", "create", "g", "--from", "latest")
+    shards.shard.ctl("group", "describe", "g")
+    shards.line.cut()
+    shards.ctl(*command, "--from", "earliest")
+    sent += shards.put("new")
+    got = shards.take()
+
+    shards.mend()
+
+    until(lambda: got.extend(shards.take()) or len(got) >= len(sent), MOVE_SECONDS, "all messages")
+    same(got, sent, "messages")
+
+
+@case("missed changes: a subscription that is declared during a break counts from its start, in order")
+def _(context):
+    earlier_start_during_break(context, "subscription", "create", "g", "t")
+
+
+@case("missed changes: so does the start that a group gets during a break", gate=True)
+def _(context):
+    earlier_start_during_break(context, "group", "update", "g")
+
+
+@case("missed changes: retention waits for a subscription that is declared during a break, and the command warns")
+def _(context):
+    shards = CutOff(context, "--retention-messages", 2, "--keep-unconsumed", "1h")
+    shards.ctl("group", "create", "g")
+    shards.line.cut()
+    declared = shards.registry.run_ctl("subscription", "create", "g", "t", "--from", "earliest")
+    check(declared.returncode == 0 and "a shard has not confirmed it" in declared.stderr, declared)
+    sent = shards.put("m")
+    send(shards, "m", topic="spare")
+    until(lambda: "m-0" not in shards.shard.ctl("message", "find", "spare"), MOVE_SECONDS, "retention has been at work")
+
+    shards.mend()
+
+    same(shards.take(), sent, "messages")
+
+
+def group_created_again_during_break(context, start):
+    shards = CutOff(context)
+    shards.ctl("group", "create", "g")
+    old = shards.put("old")
+    same(shards.take(), old, "messages of the first group")
+    shards.line.cut()
+    shards.ctl("group", "delete", "g", "--force")
+    shards.ctl("group", "create", "g", "--from", start)
+    new = shards.put("new")
+    same(shards.take(), new, "messages during the break")
+    shards.mend()
+    until(lambda: shards.json("subscription", "list"), MOVE_SECONDS, "the new group has a subscription")
+    return shards, old
+
+
+@case("missed changes: a group that is created again during a break does not get again what it has acknowledged")
+def _(context):
+    shards, _ = group_created_again_during_break(context, "latest")
+    last = shards.put("last")
+    same(shards.take(), last, "messages after the break")
+
+
+@case("missed changes: such a group gets the old messages if it starts with them")
+def _(context):
+    shards, old = group_created_again_during_break(context, "earliest")
+    expect(shards, set(old))
+
+
+def skip_all(shards):
+    shards.ctl("group", "create", "g")
+    shards.ctl("subscription", "create", "g", "t", "--from", "earliest")
+    shards.ctl("group", "reset-offset", "g", "--topic", "t", "--to", "latest")
+
+
+def declare_again(shards, *deleted):
+    shards.ctl(*deleted, "--force")
+    shards.ctl("group", "create", "g")
+    shards.ctl("subscription", "create", "g", "t", "--from", "earliest")
+
+
+def with_skipped_messages_on_b(context):
+    shards = Shards(context, "a", "b")
+    shards.ctl("topic", "create", "t", "--shards", "a,b")
+    shards.brokers["a"].stop()
+    sent = send(shards, "m")
+    shards.brokers["a"].start()
+    skip_all(shards)
+    context.fulmar("backup", "--data", shards.offset.data, "--to", "copy")
+    return shards, sent
+
+
+@case("missed changes: a shard that is restored from before a group was created again forgets the old group's reset")
+def _(context):
+    shards, sent = with_skipped_messages_on_b(context)
+    context.fulmar("backup", "--data", shards.brokers["b"].data, "--to", "copy-of-b")
+    declare_again(shards, "group", "delete", "g")
+    await_lag(shards, len(sent))
+    shards.brokers["a"].stop()
+    restore(context, shards.brokers["b"], "copy-of-b")
+    lose_offset_data(context, shards, "copy")
+
+    shards.offset.start()
+    for broker in shards.brokers.values():
+        broker.start()
+
+    expect(shards, sent)
+
+
+@case("missed changes: a consumer does not undo the deletion of a subscription that a restore has taken back")
+def _(context):
+    shards, sent = with_skipped_messages_on_b(context)
+    shards.brokers["b"].stop()
+    declare_again(shards, "subscription", "delete", "g", "t")
+    shards.brokers["a"].ctl("group", "describe", "g")
+    shards.brokers["a"].stop()
+    lose_offset_data(context, shards, "copy")
+    shards.offset.start()
+    shards.brokers["b"].start()
+    shards.brokers["b"].ctl("receive", "t", "--group", "g", "--wait", "1s")
+    until(lambda: shards.json("subscription", "list")[0]["filters"], MOVE_SECONDS, "the consumer's filter is stored")
+
+    shards.brokers["a"].start()
+
+    expect(shards, sent)
+
+
+@case("missed changes: the deletion of a subscription also ends its place under the topic's earlier id")
+def _(context):
+    shards = Shards(context, "a", "b")
+    context.fulmar("backup", "--data", shards.offset.data, "--to", "copy")
+    shards.brokers["b"].stop()
+    shards.ctl("topic", "create", "t", "--shards", "a")
+    sent = send(shards, "m")
+    skip_all(shards)
+    shards.brokers["a"].stop()
+    lose_offset_data(context, shards, "copy")
+    shards.offset.start()
+    shards.brokers["b"].start()
+    create = ("topic", "create", "t", "--shards", "b")
+    until(lambda: shards.registry.run_ctl(*create).returncode == 0, MOVE_SECONDS, "the topic is created again")
+    skip_all(shards)
+    declare_again(shards, "subscription", "delete", "g", "t")
+
+    shards.brokers["a"].start()
+
+    expect(shards, sent)
+
+
+@case("missed changes: progress of format version 1 does not count for a group that was created again since")
+def _(context):
+    server = context.server(*KEEP, data=unpack(context, "af129d0"))
+    server.stop()
+    context.fulmar("backup", "--data", server.data, "--to", "copy")
+    server.start()
+    server.ctl("cluster", "finalize")
+    server.ctl("group", "delete", "g-normal", "--force")
+    server.ctl("group", "create", "g-normal")
+    server.ctl("subscription", "create", "g-normal", "t-normal", "--from", "earliest")
+    stored = server.json("group", "describe", "g-normal")["lag"]
+    server.stop()
+    (server.data / "offset").rename(context.dir / "set-aside")
+    context.fulmar("restore", "--from", "copy", "--log", "offset", "--data", server.data)
+
+    server.start()
+
+    until(lambda: server.json("group", "describe", "g-normal")["lag"] == stored, MOVE_SECONDS, f"a lag of {stored}")
