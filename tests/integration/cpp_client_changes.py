@@ -146,6 +146,23 @@ def _(context):
         expiry_in_the_prefetch(Cluster(context, brokers=1).registry, agent, own_ttl=False)
 
 
+@case("C++ client: a frozen consumer does not begin what has expired on its way")
+def _(context):
+    server = context.server()
+    server.ctl("topic", "create", "t", "--queues", 1)
+    with agent_of(context) as agent:
+        consumer = PushConsumer(agent, server.endpoint, "g", {"t": "*"}, threads=1)
+        server.ctl("send", "t", "first")
+        delivered(consumer, 1)
+        agent.process.send_signal(signal.SIGSTOP)
+        server.ctl("send", "t", "expires", "--ttl", "1s")
+        time.sleep(2)
+        agent.process.send_signal(signal.SIGCONT)
+        server.ctl("send", "t", "last")
+
+        same([got.body for got in delivered(consumer, 2)], [b"first", b"last"], "messages")
+
+
 @on_both_protocols("a message whose time to live was raised in the prefetch loses no attempt")
 def _(context, agent):
     server, ttl_seconds = context.server(), 5

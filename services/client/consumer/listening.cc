@@ -11,20 +11,7 @@ namespace {
 
 // With so little work for each message, threads that share a delivery mostly wake and disturb each other.
 constexpr std::chrono::microseconds kQuickListener(3);
-constexpr Duration kBetweenTurnLooks(50), kOnItsWay(250);
-
-// A server delivers no expired message. If one seems to have expired well before it arrived, the clocks disagree, or
-// its time has begun anew. It then counts from its arrival. So a message that is handed back by mistake soon gets
-// through.
-bool HasExpired(const ReceivedMessage& message, Duration topic_ttl, Time arrived) {
-  const bool has_own = message.ttl && message.dead_letter_of.empty();
-  if (!has_own && topic_ttl == Duration(0)) return false;
-  const Duration most = topic_ttl == Duration(0) ? kForever : topic_ttl;
-  const Duration ttl = has_own ? std::clamp(*message.ttl, Duration(0), most) : most;
-  const Time begun = std::min(std::max(message.stored_at, message.deliver_at.value_or(Time())), arrived);
-  const bool is_plausible = begun + ttl + kOnItsWay > arrived;
-  return (is_plausible ? begun : arrived) + ttl <= std::chrono::system_clock::now();
-}
+constexpr Duration kBetweenTurnLooks(50);
 
 }  // namespace
 
@@ -136,7 +123,8 @@ ReceivedMessage* Listening::ClaimNext(Job& job, ReceivedMessage& scratch, size_t
       job.feed.Finish(delivery, index, Outcome::kRetry);
     } else if (MustDrop(job, index, *message)) {
       Drop(job, index);
-    } else if (HasExpired(*message, job.feed.topic_ttl(), delivery.arrived())) {
+    } else if (expiry_.HasExpired(*message, job.feed.topic_ttl(), delivery.arrived(),
+                                  /*may_ask=*/message->attempt < max_attempts_)) {  // older servers count an attempt
       job.feed.HandBack(delivery, index);  // and not acknowledged, so that only the server's clock can end a message
     } else {
       return message;

@@ -7,6 +7,7 @@
 #include <span>
 #include <vector>
 
+#include "services/client/consumer/expiry.h"
 #include "services/client/consumer/feed.h"
 #include "services/client/consumer/ledger_guard.h"
 
@@ -52,6 +53,7 @@ class Listening {
   const PushConsumerOptions& options_;
   Event& giving_up_;
   const Listeners listeners_;
+  Expiry expiry_;
   std::atomic<Workers::Pace> pace_ = Workers::Pace::kAllThreads;
   std::atomic<LedgerGuard::Scope> ledger_scope_ = LedgerGuard::Scope::kGroup;
   std::atomic<int> max_attempts_ = 0;
