@@ -3,6 +3,7 @@
 import shutil
 import signal
 
+from classic_producer import Producer
 from harness import NOT_FINAL, SMALL_SEGMENTS, Server, case, check, free_address, same, until
 from index_formats import AnyVersion, older_program
 from lost_drains import lose_offset_data
@@ -442,3 +443,27 @@ def _(context):
 
     drain(cluster, "shard-0")
     same([event for one in cluster.brokers for event in one.events() if event["event"] == "topic_still_here"], [])
+
+
+@case("confirmed drains: a drained shard takes no copy for a retry topic, and no dead letter of another shard")
+def _(context):
+    shards = Shards(context, "a", "b")
+    shards.ctl("group", "create", "g")
+    drain(shards)
+
+    for name, is_taken in (("a", False), ("b", True)):
+        producer = Producer(shards.brokers[name])
+        for properties in ({}, {"RETRY_TOPIC": "%RETRY%g"}, {"RETRY_TOPIC": "elsewhere", "DELAY": "-1"}):
+            sent = producer.offer("%RETRY%g", b"copy", **properties)
+            same(sent.code == 0, is_taken, f"whether {name} takes a copy with {properties}: {sent.remark}")
+    drain(shards)
+
+
+@case("confirmed drains: a group that reads only on another shard holds up none", gate=True)
+def _(context):
+    shards = Shards(context, "a", "b")
+    for topic, shard, group in (("t", "a", "g"), ("u", "b", "h")):
+        shards.ctl("topic", "create", topic, "--shards", shard)
+        expect(shards, send(shards, "m", topic=topic), topic, group)
+
+    drain(shards)

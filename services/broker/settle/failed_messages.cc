@@ -159,7 +159,7 @@ void FailedMessages::Decide(const index::GroupDefinition& group, const Failure& 
   }
   if (absl::Status here = CheckShard(failure); !here.ok()) return std::move(done)(std::move(here));
   message.group_hash = 0;  // a retry comes whatever the others of its message group do
-  StoreRetry(group.name, DelayOf(group, failure.delay_level, failure.failures), EncodeRetry(context_, message, source),
+  StoreRetry(failure, DelayOf(group, failure.delay_level, failure.failures), EncodeRetry(context_, message, source),
              std::move(done));
 }
 
@@ -196,10 +196,21 @@ absl::Status FailedMessages::CheckShard(const Failure& failure) const {
                                             "', and takes none of its retries"));
 }
 
+// A shard that is drained stores only what comes from the topics that it still has.
+absl::Status FailedMessages::CheckIsOpen(const Failure& failure, const absl::StatusOr<Topic*>& store) const {
+  if (!store.ok() || !failure.may_be_of_other_shard) return store.status();
+  const Topic* const origin = context_.state.FindTopic(failure.topic);
+  const bool is_from_here = origin != nullptr && !origin->left && !failure.topic.starts_with(kRetryPrefix);
+  if (is_from_here || index::FindClosed((*store)->definition, context_.options.name) == nullptr)
+    return absl::OkStatus();
+  return errors::TopicNotFound(absl::StrCat("topic '", (*store)->definition.name, "' is leaving shard '",
+                                            context_.options.name, "'; send to another shard"));
+}
+
 void FailedMessages::StoreDeadLetter(const Failure& failure, std::string record, index::DoneStatus done) {
   definitions_.WithDeadLetterTopic(failure.group, [this, failure, record = std::move(record),
                                                    done = std::move(done)](absl::StatusOr<Topic*> topic) mutable {
-    if (!topic.ok()) return std::move(done)(topic.status());
+    if (absl::Status open = CheckIsOpen(failure, topic); !open.ok()) return std::move(done)(std::move(open));
     auto stored = [this, failure, letters = (*topic)->definition.topic_id,
                    done = std::move(done)](const absl::StatusOr<Sender::Placed>& placed) mutable {
       if (!placed.ok()) return std::move(done)(placed.status());
@@ -213,17 +224,17 @@ void FailedMessages::StoreDeadLetter(const Failure& failure, std::string record,
   });
 }
 
-void FailedMessages::StoreRetry(const std::string& group, absl::Duration delay, std::string record,
+void FailedMessages::StoreRetry(const Failure& failure, absl::Duration delay, std::string record,
                                 index::DoneStatus done) {
   const int64_t due_ms = absl::ToUnixMillis(context_.env.clock.Now() + delay);
-  definitions_.WithRetryTopic(
-      group, [this, due_ms, record = std::move(record), done = std::move(done)](absl::StatusOr<Topic*> topic) mutable {
-        if (!topic.ok()) return std::move(done)(topic.status());
-        Sender::Hold(context_, **topic, HeldKind::kTimed, due_ms, std::move(record),
-                     [done = std::move(done)](const absl::StatusOr<Sender::Placed>& placed) mutable {
-                       std::move(done)(placed.status());
-                     });
-      });
+  definitions_.WithRetryTopic(failure.group, [this, failure, due_ms, record = std::move(record),
+                                              done = std::move(done)](absl::StatusOr<Topic*> topic) mutable {
+    if (absl::Status open = CheckIsOpen(failure, topic); !open.ok()) return std::move(done)(std::move(open));
+    Sender::Hold(context_, **topic, HeldKind::kTimed, due_ms, std::move(record),
+                 [done = std::move(done)](const absl::StatusOr<Sender::Placed>& placed) mutable {
+                   std::move(done)(placed.status());
+                 });
+  });
 }
 
 }  // namespace fulmar::broker

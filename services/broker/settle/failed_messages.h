@@ -59,8 +59,9 @@ class FailedMessages {
   index::DoneStatus ThenNote(const Failure& failure, index::Outcome how, index::DoneStatus done);
   absl::Status EndInBroadcast(const Failure& failure, bool is_last);
   absl::Status CheckShard(const Failure& failure) const;
+  absl::Status CheckIsOpen(const Failure& failure, const absl::StatusOr<Topic*>& store) const;
   void StoreDeadLetter(const Failure& failure, std::string record, index::DoneStatus done);
-  void StoreRetry(const std::string& group, absl::Duration delay, std::string record, index::DoneStatus done);
+  void StoreRetry(const Failure& failure, absl::Duration delay, std::string record, index::DoneStatus done);
 
   ShardContext& context_;
   AutoCreate& definitions_;
