@@ -151,7 +151,7 @@ void AddBackupReports(CLI::App& backup, int& exit_code) {
   CLI::App* verify = backup.add_subcommand("verify", "Read and check one generation as a restore would, and exit with 0 if it is whole. It needs no server");
   for (CLI::App* const each : {list, verify}) each->add_option("--from", arguments->from, "Folder with the backups, or s3://BUCKET/FOLDER")->required();
   list->add_option("--output", arguments->output, "text or json")->check(CLI::IsMember({"text", "json"}));
-  verify->add_option("--generation", arguments->generation, "Its number; the newest by default")->check(CLI::NonNegativeNumber);
+  verify->add_option("--generation", arguments->generation, "Its number; the newest by default")->check(CLI::Range(0, 1'000'000'000));
   list->callback([&exit_code, arguments] {
     const absl::Status listed = ListBackups(arguments->from, arguments->output == "json" ? ListFormat::kJson : ListFormat::kText);
     if (!listed.ok()) exit_code = Fail(listed, kFailed);
@@ -185,7 +185,7 @@ void AddRestoreCommand(CLI::App& app, int& exit_code) {
   CLI::App* restore = app.add_subcommand("restore", "Make a data folder from a backup. Start the shard's other replicas empty: they copy everything from this one");
   restore->add_option("--from", arguments->from, "Folder with the backups, or s3://BUCKET/FOLDER; or broker.tier.location followed by /SHARD")->required();
   restore->add_option("--data", arguments->data, "Data folder to create (server.data)")->required();
-  restore->add_option("--generation", arguments->generation, "Its number in `fulmar backup list`; the newest by default")->check(CLI::NonNegativeNumber);
+  restore->add_option("--generation", arguments->generation, "Its number in `fulmar backup list`; the newest by default")->check(CLI::Range(0, 1'000'000'000));
   restore->add_option("--log", arguments->log, "Restore only this log of a backup that has both")->check(CLI::IsMember({"broker", "offset"}));
   restore->add_option("--replica", arguments->replica, "The server's replica.id, if the shard has several replicas")->check(CLI::PositiveNumber)->capture_default_str();
   restore->add_flag("--partial", arguments->partial, "Restore what is there although a part is missing for good, with its messages, topics and groups");

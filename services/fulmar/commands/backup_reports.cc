@@ -92,6 +92,7 @@ absl::Status ListBackups(const std::string& from, ListFormat format) {
   }
   if (list.empty()) return unreadable.ok() ? absl::NotFoundError("no backup in " + from) : unreadable;
   list.Print(format);
+  if (!std::cout.flush()) return absl::UnavailableError("the list cannot be written to the standard output");
   return unreadable;
 }
 
