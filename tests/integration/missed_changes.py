@@ -3,6 +3,7 @@
 import json
 
 from confirmed_drains import expect, send
+from cpp_client import PushConsumer, agent_of, delivered
 from cpp_client_balancing import port_of
 from cpp_client_order import CuttableLine
 from harness import case, check, free_address, same, until
@@ -91,23 +92,36 @@ def group_created_again_during_break(context, start):
     shards.line.cut()
     shards.ctl("group", "delete", "g", "--force")
     shards.ctl("group", "create", "g", "--from", start)
-    new = shards.put("new")
-    same(shards.take(), new, "messages during the break")
+    return shards, old
+
+
+def mend_and_await_subscription(shards):
     shards.mend()
     until(lambda: shards.json("subscription", "list"), MOVE_SECONDS, "the new group has a subscription")
-    return shards, old
 
 
 @case("missed changes: a group that is created again during a break does not get again what it has acknowledged")
 def _(context):
-    shards, _ = group_created_again_during_break(context, "latest")
-    last = shards.put("last")
-    same(shards.take(), last, "messages after the break")
+    for streams in (True, False):
+        shards, _ = group_created_again_during_break(context, "latest")
+        with agent_of(context, streams=streams) as agent:
+            consumer = PushConsumer(agent, shards.shard.endpoint, "g", {"t": "*"})
+            sent = shards.put("new")
+            delivered(consumer, len(sent))
+
+            mend_and_await_subscription(shards)
+
+            sent += shards.put("last")
+            same([got.body.decode() for got in delivered(consumer, len(sent))], sent, "messages")
 
 
 @case("missed changes: such a group gets the old messages if it starts with them")
 def _(context):
     shards, old = group_created_again_during_break(context, "earliest")
+    same(shards.put("new"), shards.take(), "messages during the break")
+
+    mend_and_await_subscription(shards)
+
     expect(shards, set(old))
 
 

@@ -28,6 +28,8 @@ constexpr int64_t kWaitingForEachOut = 10;
 
 // After this time, a stream that is over a quota asks again.
 constexpr absl::Duration kStreamQuotaPause = absl::Milliseconds(100);
+// So long even a receive that does not want to wait gives the offset service to say where its group starts.
+constexpr absl::Duration kUsualWaitForStart = absl::Milliseconds(200);
 
 std::shared_ptr<const HandleSource> HandleSourceOf(const ShardContext& context, const Subscription& subscription) {
   return std::make_shared<const HandleSource>(HandleSource{.shard = context.options.name,
@@ -146,6 +148,10 @@ void Delivery::Start(std::unique_ptr<WaitingReceive> receive, const std::string&
     return;
   }
   receive->subscription = subscription.id;
+  if (subscription.awaits_start && receive->command.wait < kUsualWaitForStart) {
+    receive->command.wait = kUsualWaitForStart;
+    receive->deadline_ms = context_.NowMs() + absl::ToInt64Milliseconds(kUsualWaitForStart);
+  }
   // What a lost answer held would keep its message groups back, or be renewed for hours since its client lives. The rest comes again by itself.
   if (subscription.ordered || receive->command.auto_renew) {
     const ClientRef& client = receive->command.client;

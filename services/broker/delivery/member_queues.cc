@@ -159,6 +159,7 @@ absl::StatusOr<bool> MemberQueues::Save(Group& group, const QueueName& name, con
   if (place == cursor) return is_first;
   if (place > cursor) {
     queue->progress.Commit(place);  // what receivers were done with above it stays done
+    queue->subscription.settled_ms = context_.NowMs();
   } else {
     queue->ResetTo(context_, place);
   }

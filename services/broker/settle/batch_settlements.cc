@@ -124,6 +124,7 @@ absl::Status Acknowledgements::SettleAll(const SettleCommand& command, Settlemen
   }
 
   if (settlement.acknowledged == 0) return absl::OkStatus();
+  subscription->settled_ms = settlement.now_ms;
   context_.observer().OnAcknowledged(subscription->topic_name(), group, settlement.acknowledged);
   if (AnswersWhenKept()) progress_.WhenKept(settlement.BeginPart());
   return absl::OkStatus();
