@@ -9,7 +9,7 @@ fulmar_library(fulmar_client SRCS ${FULMAR_CLIENT_RULES} DEPS fulmar_client_prot
 add_library(Fulmar::client ALIAS fulmar_client)
 
 fulmar_test(client_test
-  SRCS consumer/consumer_test.cc producer/balancers_test.cc producer/producer_test.cc protocol/coding_test.cc protocol/errors_test.cc testing/fake_server.cc
+  SRCS consumer/consumer_test.cc consumer/expiry_test.cc producer/balancers_test.cc producer/producer_test.cc protocol/coding_test.cc protocol/errors_test.cc testing/fake_server.cc
   DEPS fulmar_client fulmar_sim
   LABELS core)
 fulmar_fuzzer(client_decoding_fuzzer SRCS protocol/decoding_fuzzer.cc DEPS fulmar_client_protocol CORPUS protocol/corpus)

@@ -444,11 +444,10 @@ TEST(PushHoldingTest, ItKeepsItsMessagesWhenAClientWithItsIdSaysGoodbye) {
 TEST_P(PushConsumerTest, AMessageThatExpiresInThePrefetchGoesBackToTheServer) {
   std::vector<pb::Message> messages = Numbered(4);
   (*messages[1].mutable_user_properties())["FULMAR_TTL_MS"] = "50";
-  // By our clock, both were stored long ago. But the server delivers the one again, and the other is a dead letter.
+  // By our clock, both were stored long ago. But the server has delivered them.
   (*messages[2].mutable_user_properties())["FULMAR_TTL_MS"] = "3600000";
   (*messages[3].mutable_user_properties())["FULMAR_TTL_MS"] = "50";
   messages[3].mutable_system_properties()->mutable_dead_letter_queue()->set_topic("other");
-  messages.push_back(messages[2]);
   Server server = Serving({.messages = messages});
   StuckAtFirst listener;
   PushConsumer consumer = Pushing(server, std::ref(listener), {.threads = 1});
@@ -458,10 +457,10 @@ TEST_P(PushConsumerTest, AMessageThatExpiresInThePrefetchGoesBackToTheServer) {
   listener.freed.Set();
   consumer.Close(1h);
 
-  EXPECT_EQ(listener.seen, (Texts{"0", "3", "2"}));
+  EXPECT_EQ(listener.seen, (Texts{"0", "2", "3"}));
   EXPECT_TRUE(listener.held.ok());
-  EXPECT_EQ(server.state().retried, (Texts{"1", "2"}));
-  EXPECT_EQ(consumer.statistics().dropped, 2U);
+  EXPECT_EQ(server.state().retried, Texts{"1"});
+  EXPECT_EQ(consumer.statistics().dropped, 1U);
   EXPECT_EQ(consumer.statistics().listener_failures, 0U);
   EXPECT_EQ(PushConsumer::CheckHeld(ReceivedMessage()).code(), Code::kInvalidArgument);
 }

@@ -1,9 +1,11 @@
 #ifndef FULMAR_CLIENT_CONSUMER_EXPIRY_H_
 #define FULMAR_CLIENT_CONSUMER_EXPIRY_H_
 
+#include <cstdint>
 #include <mutex>
 #include <set>
 #include <string>
+#include <tuple>
 
 #include "fulmar/client/message.h"
 
@@ -20,10 +22,10 @@ class Expiry {
   bool HasExpired(const ReceivedMessage& message, Duration topic_ttl, Time arrived, bool may_ask);
 
  private:
-  bool DoClocksDisagree(const std::string& id, Time arrived);
+  bool DoClocksDisagree(const ReceivedMessage& message, Time arrived);
 
   std::mutex mutex_;
-  std::set<std::string> asked_;  // ids of messages that were handed back on their arrival
+  std::set<std::tuple<std::string, int, int64_t>> asked_;  // id, queue and offset of those handed back on arrival
   Time clocks_disagree_until_;
 };
 

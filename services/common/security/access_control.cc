@@ -170,7 +170,7 @@ absl::StatusOr<std::shared_ptr<const User>> AccessControl::Authenticate(const Pr
 absl::StatusOr<std::shared_ptr<const User>> AccessControl::Current(const std::shared_ptr<const User>& user, std::string_view address) const {
   const std::shared_ptr<const Acl> acl = this->acl();
   std::shared_ptr<const User> now = acl->Find(user->access_key);
-  if (now == nullptr || now->secret != user->secret) return errors::Unauthorized(absl::StrCat(UserText(user->access_key), " does not exist any more"));
+  if (now == nullptr || now->secret != user->secret) return errors::Unauthorized(absl::StrCat(UserText(user->access_key), " does not exist any more, or has another secret"));
   if (!now->enabled) return errors::Unauthorized(absl::StrCat(UserText(user->access_key), " is switched off"));
   if (!now->from.empty()) {
     const std::optional<Address> from = ParseAddress(address);
