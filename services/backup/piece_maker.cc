@@ -83,6 +83,7 @@ absl::StatusOr<PieceName> PieceMaker::Store(const SourceLog::Cut& cut) {
   FULMAR_RETURN_IF_ERROR(target_.Write(name.Path(), cut.bytes));
   written_bytes_ += cut.bytes.size();
   FULMAR_ASSIGN_OR_RETURN(const PieceFile written, ReadPieceFile(target_, name));
+  if (!written.damage.ok()) FULMAR_RETURN_IF_ERROR(lock_.Confirm());  // the run that took over may have removed it
   FULMAR_RETURN_IF_ERROR(Annotate(written.damage, "the target has not kept what was written"));
   return name;
 }

@@ -66,7 +66,7 @@ class Producer(Consumer):
         """Its number."""
         return self.store(topic, body, queue, TRAN_MSG="true", PGROUP=self.group, **options).number
 
-    def end(self, number, how=COMMIT, asked=False, one_way=False):
+    def end(self, number, how=COMMIT, asked=False, one_way=False, **fields):
         """The code of the answer, if there is one."""
         self._is_one_way = one_way
         self.send(
@@ -76,6 +76,7 @@ class Producer(Consumer):
             commitOrRollback=how,
             fromTransactionCheck=json.dumps(asked),
             bname="shard-0",
+            **fields,
         )
         self._is_one_way = False
         return None if one_way else self.answer()[0]

@@ -5,6 +5,7 @@ import shutil
 import time
 
 from classic_consumer import QUERY_OFFSET, Consumer
+from classic_producer import COMMIT, ROLLBACK, Producer
 from confirmed_drains import await_well, created_again_while_away, drain, expect, send, troubles
 from harness import case, check, same, until
 from lost_drains import lose_offset_data
@@ -500,3 +501,21 @@ def _(context):
 @case("restored clusters: the progress of a deleted group does not count for the next one")
 def _(context):
     restored_with_outlived_progress(context, ("group", "delete", "g"))
+
+
+@case("restored clusters: a classic producer's decision for a lost transaction ends no other one with its number")
+def _(context):
+    server = context.server()
+    server.ctl("topic", "create", "t", "--type", "transaction")
+    context.fulmar("backup", "--data", server.data, "--to", "copy")
+    lost = Producer(server).store("t", b"lost", TRAN_MSG="true", PGROUP="of-the-lost-one")
+    restore(context, server, "copy")
+    server.start()
+    producer = Producer(server)
+    kept = producer.store("t", b"kept", TRAN_MSG="true", PGROUP=producer.group)
+
+    for field in ("transactionId", "msgId"):  # as if the two had got the same position
+        check(producer.end(kept.number, ROLLBACK, **{field: lost.fields["transactionId"]}) != 0, "it is refused")
+    same(producer.end(kept.number, COMMIT, msgId=kept.fields["msgId"]), 0, "the commit")
+
+    same([one["body"] for one in server.receive("t", "g", 1)], ["kept"], "messages")

@@ -6,7 +6,10 @@
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "services/broker/held/held_handles.h"
+#include "services/broker/state/held_records.h"
+#include "services/broker/state/message_record.h"
 #include "services/common/base/errors.h"
+#include "services/common/base/status.h"
 
 namespace fulmar::broker {
 namespace {
@@ -31,6 +34,15 @@ std::optional<int64_t> NumberOf(std::string_view text, std::string_view shard) {
   return number;
 }
 
+// A number is a position in the log, and a log that was restored gives positions a second time.
+absl::Status CheckIsOfMessage(std::string_view message_id, const absl::StatusOr<common::SharedBytes>& body, std::string_view name) {
+  if (!body.ok()) return errors::HaNotAvailable(absl::StrCat(name, " cannot be read: ", body.status().message()));
+  FULMAR_ASSIGN_OR_RETURN(const HeldMessageRecord held, DecodeHeldMessage(body->view()));
+  FULMAR_ASSIGN_OR_RETURN(const MessageView message, ParseMessageRecord(held.message));
+  if (message.message_id == message_id) return absl::OkStatus();
+  return errors::InvalidTransactionId(absl::StrCat(name, " is of another message; a restore of the shard may have lost the one that is meant"));
+}
+
 }  // namespace
 
 void Transactions::End(const EndTransactionCommand& command, DoneStatus done) {
@@ -53,8 +65,19 @@ void Transactions::EndByNumber(const EndTransactionCommand& command, DoneStatus 
   // A connection has its client's id only from its first heartbeat on. But only the sender knows the number without being asked.
   const uint64_t group = context_.state.held().ChoiceOf(*state).producer_group;
   const bool is_sender = !half.was_asked && group != 0 && group == ClientHash(half.producer_group);
-  Settle(half.number, std::move(name), is_sender ? 0 : ClientHash(command.client.client_id), command.resolution,
-         [done = std::move(done)](const absl::Status& status) mutable { std::move(done)(ForProducer(status)); });
+  auto settle = [this, number = half.number, name, client = is_sender ? 0 : ClientHash(command.client.client_id), resolution = command.resolution,
+                 done = std::move(done)](const absl::Status& checked) mutable {
+    if (!checked.ok()) return std::move(done)(checked);
+    Settle(number, std::move(name), client, resolution, [done = std::move(done)](const absl::Status& status) mutable { std::move(done)(ForProducer(status)); });
+  };
+  // For these clients, the transaction id is the id of the message, if they name it.
+  if (command.transaction_id.empty() || state->stage != HeldStage::kWaiting) return settle(absl::OkStatus());
+  if (const std::optional<common::SharedBytes> body = context_.log->TryRead(state->body, state->body_bytes))
+    return settle(CheckIsOfMessage(command.transaction_id, *body, name));
+  context_.log->Read(state->body, state->body_bytes,
+                     [message_id = command.transaction_id, name, settle = std::move(settle)](const absl::StatusOr<common::SharedBytes>& body) mutable {
+                       settle(CheckIsOfMessage(message_id, body, name));
+                     });
 }
 
 void Transactions::EndIn(const Topic& topic, const EndTransactionCommand& command, DoneStatus done) {

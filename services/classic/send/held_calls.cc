@@ -23,6 +23,13 @@ broker::Resolution ResolutionOf(int64_t commit_or_rollback) {
   return commit_or_rollback == kRolledBack ? broker::Resolution::kRollback : broker::Resolution::kUnknown;
 }
 
+// Clients repeat the id of the message, which they were told as the transaction's. Empty: this one does not.
+std::string MessageIdIn(const Fields& fields, int64_t number) {
+  if (!fields.Text("transactionId").empty()) return std::string(fields.Text("transactionId"));
+  const absl::StatusOr<OffsetMessageId> place = OffsetMessageId::Parse(fields.Text("msgId"));
+  return place.ok() && place->position == number ? "" : std::string(fields.Text("msgId"));
+}
+
 absl::StatusOr<broker::EndTransactionCommand> ToEnd(const Call& call) {
   FULMAR_ASSIGN_OR_RETURN(const int64_t number, call.fields().Number("commitLogOffset"));
   FULMAR_ASSIGN_OR_RETURN(const int64_t resolution, call.fields().Number("commitOrRollback"));
@@ -33,7 +40,7 @@ absl::StatusOr<broker::EndTransactionCommand> ToEnd(const Call& call) {
       .check_topic = [caller = call.caller](const std::string& topic) { return caller.CheckPub(topic); }};
   return broker::EndTransactionCommand{.client = call.session->client(),
                                        .topic = {},
-                                       .transaction_id = {},
+                                       .transaction_id = MessageIdIn(call.fields(), number),
                                        .resolution = ResolutionOf(resolution),
                                        .by_number = std::move(half)};
 }
