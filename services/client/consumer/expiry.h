@@ -13,20 +13,18 @@ namespace fulmar::client::internal {
 
 // Tells which messages a push consumer hands back because their time to live seems to be over. The server decides.
 //
-// A server delivers no expired message. So one that seems expired on its arrival has been long on its way, as to a
-// frozen process, or else the clocks disagree. It is handed back once. If it comes again, the clocks disagree, and
-// times count from the arrival for a while. Threads: any.
+// Our clock may be ahead of the server's. So it alone makes a message go back only once, and only if that costs
+// nothing but time. Otherwise the time counts from the message's arrival, which is never too early. Threads: any.
 class Expiry {
  public:
-  // `topic_ttl` 0: none. `may_ask`: handing the message back by mistake costs only time.
+  // `topic_ttl` 0: none. `may_ask`: the server delivers a message again at once, and counts no attempt.
   bool HasExpired(const ReceivedMessage& message, Duration topic_ttl, Time arrived, bool may_ask);
 
  private:
-  bool DoClocksDisagree(const ReceivedMessage& message, Time arrived);
+  bool IsFirstQuestion(const ReceivedMessage& message);
 
   std::mutex mutex_;
-  std::set<std::tuple<std::string, int, int64_t>> asked_;  // id, queue and offset of those handed back on arrival
-  Time clocks_disagree_until_;
+  std::set<std::tuple<std::string, int, int64_t>> asked_;  // id, queue and offset, since a repeated send keeps its id
 };
 
 }  // namespace fulmar::client::internal

@@ -20,9 +20,8 @@ bool SeemsExpiredAndGoesBack(Expiry& expiry, int64_t offset, bool may_ask = true
 TEST(ExpiryTest, AMessageThatSeemsExpiredOnArrivalGoesBackOnce) {
   Expiry expiry;
   EXPECT_TRUE(SeemsExpiredAndGoesBack(expiry, 1));
-  EXPECT_TRUE(SeemsExpiredAndGoesBack(expiry, 2)) << "a copy says nothing about the clocks";
+  EXPECT_TRUE(SeemsExpiredAndGoesBack(expiry, 2)) << "a copy is another message";
   EXPECT_FALSE(SeemsExpiredAndGoesBack(expiry, 1));
-  EXPECT_FALSE(SeemsExpiredAndGoesBack(expiry, 3)) << "the clocks are known to disagree";
 }
 
 TEST(ExpiryTest, ItStaysIfTheServerWouldCountAnAttempt) {
