@@ -516,6 +516,7 @@ def _(context):
 
     for field in ("transactionId", "msgId"):  # as if the two had got the same position
         check(producer.end(kept.number, ROLLBACK, **{field: lost.fields["transactionId"]}) != 0, "it is refused")
-    same(producer.end(kept.number, COMMIT, msgId=kept.fields["msgId"]), 0, "the commit")
+    as_go_may = {"msgId": kept.fields["transactionId"], "transactionId": lost.fields["transactionId"]}
+    same(producer.end(kept.number, COMMIT, **as_go_may), 0, "the commit")
 
     same([one["body"] for one in server.receive("t", "g", 1)], ["kept"], "messages")

@@ -23,11 +23,13 @@ broker::Resolution ResolutionOf(int64_t commit_or_rollback) {
   return commit_or_rollback == kRolledBack ? broker::Resolution::kRollback : broker::Resolution::kUnknown;
 }
 
-// Clients repeat the id of the message, which they were told as the transaction's. Empty: this one does not.
+// Clients repeat the id of the message. Go may name that of an earlier send as the transaction's, so that comes second.
+// Empty: this client names none.
 std::string MessageIdIn(const Fields& fields, int64_t number) {
-  if (!fields.Text("transactionId").empty()) return std::string(fields.Text("transactionId"));
-  const absl::StatusOr<OffsetMessageId> place = OffsetMessageId::Parse(fields.Text("msgId"));
-  return place.ok() && place->position == number ? "" : std::string(fields.Text("msgId"));
+  const std::string_view id = fields.Text("msgId");
+  const absl::StatusOr<OffsetMessageId> place = OffsetMessageId::Parse(id);
+  const bool is_only_number = id.empty() || (place.ok() && place->position == number);
+  return std::string(is_only_number ? fields.Text("transactionId") : id);
 }
 
 absl::StatusOr<broker::EndTransactionCommand> ToEnd(const Call& call) {

@@ -77,7 +77,9 @@ std::string Warning(const log::LeftReplica& replica, const absl::Status& verifie
                       absl::StrJoin(others, ", "),
                       "), is LOST FOR EVER. Do this only if a majority of their disks is gone.\n", damage,
                       "- If several replicas are left, choose the one with the highest term, and only among equal "
-                      "terms the highest entry.\n",
+                      "terms the highest entry.\n"
+                      "- But a replica that has stopped because acknowledged entries are lost may have their only "
+                      "copy, whatever its term: read docs/lost-majority.md before you empty it.\n",
                       "- The others must never start again with their old data: empty their folders first. They are "
                       "filled from this one.\n\n",
                       "To go ahead, give this command again with\n\n    --confirm ", ConfirmationFor(replica), "\n");
