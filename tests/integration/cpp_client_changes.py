@@ -298,6 +298,25 @@ def _(context, agent):
     until(lambda: call(consumer, "status")["status"] == "", SECONDS, "it is ready again")
 
 
+@on_both_protocols("an acknowledgement that is refused for a wrong secret is repeated")
+def _(context, agent):
+    secret = "a-secret-of-the-tests"
+    users = f"anonymous: {{admin: true}}\nusers: {{app: {{secret: {secret}, pub: [t], sub: [t], groups: [g]}}}}"
+    server = context.server(f"--security.acl={context.write('acl.yaml', users)}")
+    server.ctl("topic", "create", "t", "--type=fifo")
+    user = {"access_key": "app", "secret": secret, "provided": True}
+    stored(Producer(agent, server.endpoint, **user), [message("t", i, message_group="x") for i in range(3)])
+    consumer = PushConsumer(agent, server.endpoint, "g", {"t": "*"}, hold=True, **user)
+    delivered(consumer, 1)
+
+    call(consumer, "credentials", access_key="app", secret="wrong")
+    consumer.release()
+    until(lambda: "UNAUTHORIZED" in call(consumer, "status")["status"], SECONDS, "calls are refused")
+    call(consumer, "credentials", access_key="app", secret=secret)
+
+    until(lambda: total(server, "group", "g", "lag") == 0, SECONDS, "all are acknowledged")
+
+
 @case("C++ client: closing a consumer makes no duplicates for another one with its client id")
 def _(context):
     server = context.server()

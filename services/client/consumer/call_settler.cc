@@ -4,6 +4,11 @@
 #include <string>
 
 namespace fulmar::client::internal {
+namespace {
+
+constexpr Duration kBetweenRefusals = std::chrono::seconds(1);
+
+}  // namespace
 
 Duration RetryDelay(const Settings& settings, int attempt) {
   const std::vector<Duration>& delays = settings.retry_delays;
@@ -64,7 +69,11 @@ void CallSettler::Insist(const Session::Attempt& attempt, const DoneStatus& done
       end(!status.ok() && giving_up_.is_set() ? Closed() : status);
     });
   };
-  session_.Call(from_, Instant::max(), logged, done);
+  session_.Call(from_, Instant::max(), logged, [this, attempt, done](const Status& status) {
+    if (status.code() != Code::kPermissionDenied) return done(status);
+    // Credentials and rights change while it runs.
+    session_.loop().At(After(kBetweenRefusals), [this, attempt, done] { Insist(attempt, done); });
+  });
 }
 
 void CallSettler::Release(const std::vector<Entry>& entries) {

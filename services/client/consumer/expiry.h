@@ -3,6 +3,7 @@
 
 #include <cstdint>
 #include <mutex>
+#include <optional>
 #include <set>
 #include <string>
 #include <tuple>
@@ -11,20 +12,22 @@
 
 namespace fulmar::client::internal {
 
-// Tells which messages a push consumer hands back because their time to live seems to be over. The server decides.
+// Tells which messages a push consumer hands back because their time to live is over. The server has the last word.
 //
-// Our clock may be ahead of the server's. So it alone makes a message go back only once, and only if that costs
-// nothing but time. Otherwise the time counts from the message's arrival, which is never too early. Threads: any.
+// A message that goes back by mistake loses its place, and may expire behind others. So our own clock only measures
+// how long ago something happened. Threads: any.
 class Expiry {
  public:
-  // `topic_ttl` 0: none. `may_ask`: the server delivers a message again at once, and counts no attempt.
-  bool HasExpired(const ReceivedMessage& message, Duration topic_ttl, Time arrived, bool may_ask);
+  // `topic_ttl` 0: none. Without `clock_ahead` (Control), the time counts from the arrival, which is never too early.
+  bool HasExpired(const ReceivedMessage& message, Duration topic_ttl, Time arrived,
+                  std::optional<Duration> clock_ahead);
 
  private:
-  bool IsFirstQuestion(const ReceivedMessage& message);
+  bool IsFirstQuestion(const ReceivedMessage& message, Time now);
 
   std::mutex mutex_;
   std::set<std::tuple<std::string, int, int64_t>> asked_;  // id, queue and offset, since a repeated send keeps its id
+  Time last_asked_;
 };
 
 }  // namespace fulmar::client::internal

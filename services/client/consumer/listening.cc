@@ -36,7 +36,6 @@ std::vector<Task> Listening::TasksFor(Feed& feed, const DeliveryPtr& delivery) {
   const Settings& settings = session_.presence().settings();
   ledger_scope_ = settings.is_broadcast ? LedgerGuard::Scope::kClient : LedgerGuard::Scope::kGroup;
   max_attempts_ = settings.max_attempts;
-  takes_unseen_ = settings.takes_unseen;
   std::vector<Task> tasks;
   if (settings.client_keeps_order && !delivery->is_encoded() && delivery->ClaimAll()) {
     std::map<std::string, std::vector<size_t>> groups;
@@ -124,7 +123,8 @@ ReceivedMessage* Listening::ClaimNext(Job& job, ReceivedMessage& scratch, size_t
       job.feed.Finish(delivery, index, Outcome::kRetry);
     } else if (MustDrop(job, index, *message)) {
       Drop(job, index);
-    } else if (expiry_.HasExpired(*message, job.feed.topic_ttl(), delivery.arrived(), /*may_ask=*/takes_unseen_)) {
+    } else if (expiry_.HasExpired(*message, job.feed.topic_ttl(), delivery.arrived(),
+                                  session_.control().clock_ahead())) {
       job.feed.HandBack(delivery, index);  // and not acknowledged, so that only the server's clock can end a message
     } else {
       return message;

@@ -57,7 +57,6 @@ class Listening {
   std::atomic<Workers::Pace> pace_ = Workers::Pace::kAllThreads;
   std::atomic<LedgerGuard::Scope> ledger_scope_ = LedgerGuard::Scope::kGroup;
   std::atomic<int> max_attempts_ = 0;
-  std::atomic<bool> takes_unseen_ = false;
 };
 
 }  // namespace fulmar::client::internal

@@ -1,6 +1,7 @@
 #ifndef FULMAR_CLIENT_PROTOCOL_TRANSPORT_H_
 #define FULMAR_CLIENT_PROTOCOL_TRANSPORT_H_
 
+#include <atomic>
 #include <cstddef>
 #include <cstdint>
 #include <functional>
@@ -181,9 +182,19 @@ class Control {
   void CompleteKey(const Place& at, const LedgerClaim& claim, uint64_t token, DoneStatus done);
   void AbandonKey(const Place& at, const LedgerClaim& claim, uint64_t token, DoneStatus done);
 
+  // How far our clock is ahead of the server's at most. Only push consumers learn it, and not from older servers. Any
+  // thread.
+  std::optional<Duration> clock_ahead() const {
+    const Duration ahead = clock_ahead_;
+    return ahead == Duration::max() ? std::nullopt : std::optional(ahead);
+  }
+
  private:
+  void CompareClocks(std::optional<Time> of_server, Instant asked);
+
   Rpc& rpc_;
   const Profile& profile_;
+  std::atomic<Duration> clock_ahead_{Duration::max()};
 };
 
 }  // namespace fulmar::client::internal
