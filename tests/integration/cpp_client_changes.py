@@ -156,7 +156,7 @@ def _(context):
         delivered(consumer, 1)
         agent.process.send_signal(signal.SIGSTOP)
         server.ctl("send", "t", "expires", "--ttl", "1s")
-        time.sleep(2)
+        time.sleep(4)  # so long that the consumer asks whether it still holds the message
         agent.process.send_signal(signal.SIGCONT)
         server.ctl("send", "t", "last")
 

@@ -68,8 +68,10 @@ absl::StatusOr<std::vector<v2::MessageQueue>> BrokersOf(Session& session, const 
 absl::StatusOr<std::vector<v2::Message>> ReceiveFrom(Session& session, v2::ReceiveMessageRequest request,
                                                      const v2::MessageQueue& queue, absl::Duration wait) {
   *request.mutable_message_queue() = queue;
-  return Await<std::vector<v2::Message>>(
+  absl::StatusOr<library::PulledV2> answer = Await<library::PulledV2>(
       session, [&](const auto& done) { library::ReceiveV2(session.rpc(), std::move(request), ToClient(wait), done); });
+  if (!answer.ok()) return answer.status();
+  return std::move(answer->messages);
 }
 
 absl::Status AcknowledgeAt(Session& session, const v2::MessageQueue& queue, const v2::Resource& group,

@@ -12,8 +12,6 @@ constexpr size_t kMostAddresses = 16;
 constexpr int kMessageTtlField = 1000;
 // And to both responses: the name of each shard that has the topic and is left out, because it is away. The client cannot tell such a shard its filter.
 constexpr int kAwayShardField = 1001;
-// And to the assignment: this server's time in milliseconds, so that the client need not trust its own clock.
-constexpr int kServerTimeField = 1002;
 
 void AddAwayShards(const index::TopicDefinition& topic, const absl::flat_hash_set<std::string>& named, google::protobuf::Message* response) {
   for (const std::string& shard : index::HoldersOf(topic))
@@ -97,8 +95,7 @@ void FillRoute(const registry::Route& route, const pb::Resource& topic, pb::Quer
   }
 }
 
-void FillAssignment(const registry::Assignment& assignment, const pb::Resource& topic, absl::Time now, pb::QueryAssignmentResponse* response) {
-  response->GetReflection()->MutableUnknownFields(response)->AddVarint(kServerTimeField, static_cast<uint64_t>(absl::ToUnixMillis(now)));
+void FillAssignment(const registry::Assignment& assignment, const pb::Resource& topic, pb::QueryAssignmentResponse* response) {
   absl::flat_hash_set<std::string> named;
   for (const registry::AssignedQueue& queue : assignment.queues) named.insert(queue.broker.name);
   AddAwayShards(assignment.topic, named, response);

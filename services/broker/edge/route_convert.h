@@ -18,7 +18,7 @@ pb::Endpoints ToProto(const std::vector<registry::Endpoint>& endpoints);
 
 // `topic` is repeated as it was asked for. Queues are on broker id 0.
 void FillRoute(const registry::Route& route, const pb::Resource& topic, pb::QueryRouteResponse* response);
-void FillAssignment(const registry::Assignment& assignment, const pb::Resource& topic, absl::Time now, pb::QueryAssignmentResponse* response);
+void FillAssignment(const registry::Assignment& assignment, const pb::Resource& topic, pb::QueryAssignmentResponse* response);
 // What they were filled from. Of the topic's definition only what they tell: name, type and, of an assignment, the time to live.
 registry::Route RouteFrom(const pb::QueryRouteResponse& response, const std::string& topic);
 registry::Assignment AssignmentFrom(const pb::QueryAssignmentResponse& response, const std::string& topic);

@@ -79,8 +79,8 @@ void RouteHandler::QueryAssignment(common::UnaryCall* unary, const pb::QueryAssi
   registry::AssignmentQuery query{
       .topic = WholeName(request->topic(), call), .group = WholeName(request->group(), call), .requested = AccessPointOf(request->endpoints(), unary->context()), .habits = HabitsOf(call)};
   if (const absl::Status status = CheckConsumer(call, query.topic, query.group); !status.ok()) return reply.End(status);
-  routes_.QueryAssignment(std::move(query), [reply, topic = request->topic(), &clock = clock_](absl::StatusOr<registry::Assignment> assignment) {
-    if (assignment.ok()) FillAssignment(*assignment, topic, clock.Now(), &*reply);
+  routes_.QueryAssignment(std::move(query), [reply, topic = request->topic()](absl::StatusOr<registry::Assignment> assignment) {
+    if (assignment.ok()) FillAssignment(*assignment, topic, &*reply);
     reply.EndOnLoop(assignment.status());
   });
 }

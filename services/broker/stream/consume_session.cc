@@ -111,7 +111,7 @@ class ConsumeSession final : public StreamSession {
         took);
     if (has_ended()) return Release();
     if (absl::IsUnavailable(refused.status())) return End(refused.status());
-    Answer(EncodeSettled(sequence, refused));
+    Answer(EncodeSettled(sequence, refused) + EncodeTime(edge_.clock.Now()));
   }
 
   absl::Status CheckRights() const { return call_.caller.CheckConsume(receive_.group, receive_.topic); }
@@ -172,8 +172,8 @@ class ConsumeSession final : public StreamSession {
 
   void WriteBatch(const HandleSource& source, std::span<const Delivered> messages) {
     const std::string& handle = window_.emplace_back(BatchHandleOf(source, messages));
-    common::OutBytes batch =
-        EncodeBatch({.handle = handle, .shard = source.shard, .name_space = call_.name_space}, messages);
+    common::OutBytes batch = EncodeBatch(
+        {.handle = handle, .shard = source.shard, .name_space = call_.name_space, .now = edge_.clock.Now()}, messages);
     is_behind_ = batch.size() >= kFullBatchBytes || std::ssize(messages) == receive_.max_messages;
     Write(std::move(batch));
     last_written_ = handle;

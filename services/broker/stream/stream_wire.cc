@@ -131,8 +131,14 @@ std::string EncodeSettled(uint64_t sequence, const absl::StatusOr<std::vector<Ba
   return out;
 }
 
+std::string EncodeTime(absl::Time now) {
+  std::string out;
+  Writer(out).TimeMs(ConsumeResponse::kTimeFieldNumber, absl::ToUnixMillis(now));
+  return out;
+}
+
 common::OutBytes EncodeBatch(const BatchHead& head, std::span<const Delivered> messages) {
-  size_t most = head.handle.size() + head.shard.size() + 32;
+  size_t most = head.handle.size() + head.shard.size() + 48;
   for (const Delivered& message : messages) most += message.record.size();
   ::fulmar::wire::Builder batch = BuilderForAnswer(most);
   batch.Bytes(stream::v1::Batch::kHandleFieldNumber, head.handle);
@@ -140,6 +146,7 @@ common::OutBytes EncodeBatch(const BatchHead& head, std::span<const Delivered> m
   WriteBatchMessages(stream::v1::Batch::kMessagesFieldNumber, messages, head.name_space, batch);
   common::OutBytes out;
   Writer(out.head).Head(ConsumeResponse::kBatchFieldNumber, batch.size());
+  batch.TimeMs(ConsumeResponse::kTimeFieldNumber, absl::ToUnixMillis(head.now));
   out.body = std::move(batch).Share();
   return out;
 }

@@ -44,8 +44,11 @@ inline constexpr std::string_view kRegistryEndsStream = "\xc0\x3e\x01";
 // The three kinds of ConsumeResponse.
 std::string EncodeSubscribed();
 std::string EncodeSettled(uint64_t sequence, const absl::StatusOr<std::vector<BatchRange>>& refused);
+// To be appended to a Settled.
+std::string EncodeTime(absl::Time now);
 struct BatchHead {
   std::string_view handle, shard, name_space;
+  absl::Time now;
 };
 // Copies each message once, into one buffer. No message takes more bytes there than its record has.
 common::OutBytes EncodeBatch(const BatchHead& head, std::span<const Delivered> messages);

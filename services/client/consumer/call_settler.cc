@@ -7,6 +7,7 @@ namespace fulmar::client::internal {
 namespace {
 
 constexpr Duration kBetweenRefusals = std::chrono::seconds(1);
+constexpr int kMostRefusals = 120;  // by then, a shard that refuses the heartbeats too has freed the messages
 
 }  // namespace
 
@@ -62,17 +63,17 @@ void CallSettler::SendAcks() {
 }
 
 // Without a time limit: the server would keep the message from everybody else for as long as this client lives.
-void CallSettler::Insist(const Session::Attempt& attempt, const DoneStatus& done) {
+void CallSettler::Insist(const Session::Attempt& attempt, const DoneStatus& done, int refusals) {
   const auto logged = [this, attempt](const Place& at, const DoneStatus& end) {
     attempt(at, [this, end](const Status& status) {
       session_.logger().Report("a message may come again", status);
       end(!status.ok() && giving_up_.is_set() ? Closed() : status);
     });
   };
-  session_.Call(from_, Instant::max(), logged, [this, attempt, done](const Status& status) {
-    if (status.code() != Code::kPermissionDenied) return done(status);
+  session_.Call(from_, Instant::max(), logged, [=, this](const Status& status) {
+    if (status.code() != Code::kPermissionDenied || refusals == kMostRefusals) return done(status);
     // Credentials and rights change while it runs.
-    session_.loop().At(After(kBetweenRefusals), [this, attempt, done] { Insist(attempt, done); });
+    session_.loop().At(After(kBetweenRefusals), [=, this] { Insist(attempt, done, refusals + 1); });
   });
 }
 

@@ -34,7 +34,7 @@ class CallSettler {
   // No outcome: the listener has not got it.
   void HandBack(const Entry& entry, std::optional<Outcome> outcome);
   void SendAcks();
-  void Insist(const Session::Attempt& attempt, const DoneStatus& done);
+  void Insist(const Session::Attempt& attempt, const DoneStatus& done, int refusals = 0);
   void Release(const std::vector<Entry>& entries);
 
   Session& session_;

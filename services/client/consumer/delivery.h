@@ -36,7 +36,7 @@ class Delivery {
   size_t BytesOf(size_t index) const {
     return is_encoded() ? batch_.messages[index].size() : messages_[index].body.size();
   }
-  Time arrived() const { return arrived_; }
+  Time sent() const { return sent_; }  // by the shard's clock
   bool has_unclaimed() const { return claimed_ < size(); }
   // Of the messages that are not lost. Ask this first.
   bool IsSure() const { return RoughlyNow() < sure_until_.load(std::memory_order_acquire); }
@@ -59,6 +59,8 @@ class Delivery {
   bool Park() { return !is_parked_.exchange(true); }
 
   // On the loop.
+  // Before the workers get it.
+  void SetSent(Time time) { sent_ = time; }
   // False if a worker has claimed one already.
   bool ClaimAll();
   void SetSureUntil(Instant time) { sure_until_.store(time, std::memory_order_release); }
@@ -82,7 +84,7 @@ class Delivery {
   std::vector<ReceivedMessage> messages_;  // of an official call
   EncodedBatch batch_;                     // or of a stream
   std::vector<Mark> marks_;
-  const Time arrived_ = std::chrono::system_clock::now();
+  Time sent_;
   std::atomic<Instant> sure_until_{Instant()};
   std::atomic<bool> is_withdrawn_ = false, is_parked_ = false;
   std::atomic<size_t> claimed_ = 0, finished_ = 0;

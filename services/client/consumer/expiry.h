@@ -1,34 +1,29 @@
 #ifndef FULMAR_CLIENT_CONSUMER_EXPIRY_H_
 #define FULMAR_CLIENT_CONSUMER_EXPIRY_H_
 
-#include <cstdint>
-#include <mutex>
-#include <optional>
-#include <set>
-#include <string>
-#include <tuple>
+#include <atomic>
+#include <chrono>
 
 #include "fulmar/client/message.h"
+#include "services/client/base/timing.h"
 
+// When a push consumer hands a message back because its time to live is over. One that goes back by mistake loses its
+// place, and may expire behind others. So only the shard's clock counts.
 namespace fulmar::client::internal {
 
-// Tells which messages a push consumer hands back because their time to live is over. The server has the last word.
-//
-// A message that goes back by mistake loses its place, and may expire behind others. So our own clock only measures
-// how long ago something happened. Threads: any.
-class Expiry {
+// What a shard's clock shows at least: the last time that it has told, and the time since. If it tells none, as older
+// ones do on a stream, this clock is in 1970. Threads: any.
+class ShardClock {
  public:
-  // `topic_ttl` 0: none. Without `clock_ahead` (Control), the time counts from the arrival, which is never too early.
-  bool HasExpired(const ReceivedMessage& message, Duration topic_ttl, Time arrived,
-                  std::optional<Duration> clock_ahead);
+  void Set(Time time) { ahead_ = std::chrono::floor<Duration>(time.time_since_epoch() - Now().time_since_epoch()); }
+  Time Read() const { return Time(std::chrono::floor<Duration>(Now().time_since_epoch()) + ahead_.load()); }
 
  private:
-  bool IsFirstQuestion(const ReceivedMessage& message, Time now);
-
-  std::mutex mutex_;
-  std::set<std::tuple<std::string, int, int64_t>> asked_;  // id, queue and offset, since a repeated send keeps its id
-  Time last_asked_;
+  std::atomic<Duration> ahead_{Duration(0)};  // of our steady clock
 };
+
+// `topic_ttl` 0: none. `sent`: by `clock`.
+bool HasExpired(const ReceivedMessage& message, Duration topic_ttl, Time sent, const ShardClock& clock);
 
 }  // namespace fulmar::client::internal
 

@@ -42,7 +42,8 @@ Feed::Feed(const Env& env, Place from, Filter filter)
       from_(std::move(from)),
       filter_(std::move(filter)),
       window_(WindowFor(env.options)),
-      hooks_{std::bind_front(&Feed::Deliver, this), std::bind_front(&Feed::OnBreak, this), [this] { Advance(); }},
+      hooks_{std::bind_front(&Feed::Deliver, this), std::bind_front(&Feed::OnBreak, this), [this] { Advance(); },
+             std::bind_front(&ShardClock::Set, &shard_clock_)},
       settler_(env.session, from_, env.giving_up, [this] { Advance(); }) {}
 
 void Feed::MoveTo(const std::string& address) {
@@ -236,7 +237,7 @@ void Feed::Call(size_t max_messages) {
   // A receive that was given up may still wait at the broker. What it takes comes only with the next call.
   Duration wait = Now() < wary_until_ ? std::chrono::seconds(1) : kLongPoll;
   if (!is_introduced_) wait = Duration(0);  // only an answer shows that the shard knows the filter
-  const Fetch fetch{from_, filter_, max_messages, wait};
+  const Fetch fetch{from_, filter_, max_messages, wait, hooks_.on_time};
   call_ = env_.session.batches().Receive(fetch, std::nullopt, attempt_id_, [this, fetch, asked = Now()](auto messages) {
     OnReceived(fetch, asked, std::move(messages));
   });
@@ -286,6 +287,7 @@ void Feed::Rest(const Place& from, const Status& why) {
 }
 
 void Feed::Deliver(const DeliveryPtr& delivery) {
+  delivery->SetSent(shard_clock_.Read());
   for (size_t i = 0; i < delivery->size(); ++i) working_bytes_ += delivery->BytesOf(i);
   working_ += delivery->size();
   env_.session.statistics().received += delivery->size();

@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "services/client/consumer/call_settler.h"
+#include "services/client/consumer/expiry.h"
 #include "services/client/consumer/tap.h"
 
 namespace fulmar::client::internal {
@@ -66,6 +67,7 @@ class Feed {
 
   // From any thread.
   bool is_paused() const { return is_paused_; }
+  const ShardClock& shard_clock() const { return shard_clock_; }
   Duration topic_ttl() const { return topic_ttl_; }  // 0: none
   bool is_giving_up() const { return env_.giving_up.is_set() || is_abandoned_; }
   // Whether a worker can either begin or drop the next message. Otherwise it must call Park().
@@ -121,6 +123,7 @@ class Feed {
   Place from_;
   Filter filter_;
   const std::optional<Window> window_;
+  ShardClock shard_clock_;
   const Tap::Hooks hooks_;
   std::list<Tap> taps_;  // only the last one may be receiving
   CallSettler settler_;

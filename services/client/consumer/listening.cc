@@ -72,7 +72,7 @@ void Listening::ProcessAll(Job& job) {
   ReceivedMessage scratch;
   for (size_t index = 0; ReceivedMessage* const message = ClaimNext(job, scratch, index); ++count) {
     const std::optional<Outcome> outcome = Process(job, index, *message);
-    outcome ? job.feed.Finish(*job.delivery, index, outcome) : Drop(job, index);
+    outcome ? job.feed.Finish(*job.delivery, index, outcome) : Drop(job, index, *message);
   }
   if (count > 0)
     pace_ = Now() - begun < count * kQuickListener ? Workers::Pace::kOneThread : Workers::Pace::kAllThreads;
@@ -106,7 +106,7 @@ void Listening::ProcessInOrder(Job& job, const std::vector<size_t>& line, const 
       giving_up_.WaitFor(RetryDelay(settings, message.attempt++));
     }
     outcome ? job.feed.Finish(*job.delivery, index, outcome == Outcome::kRetry ? Outcome::kDeadLetter : *outcome)
-            : Drop(job, index);
+            : Drop(job, index, message);
   }
 }
 
@@ -121,11 +121,8 @@ ReceivedMessage* Listening::ClaimNext(Job& job, ReceivedMessage& scratch, size_t
     if (message == nullptr) {
       session_.logger().Report("a message has failed", {Code::kInternal, "it cannot be read"});
       job.feed.Finish(delivery, index, Outcome::kRetry);
-    } else if (MustDrop(job, index, *message)) {
-      Drop(job, index);
-    } else if (expiry_.HasExpired(*message, job.feed.topic_ttl(), delivery.arrived(),
-                                  session_.control().clock_ahead())) {
-      job.feed.HandBack(delivery, index);  // and not acknowledged, so that only the server's clock can end a message
+    } else if (MustDrop(job, index, *message) || IsExpired(job, *message)) {
+      Drop(job, index, *message);
     } else {
       return message;
     }
@@ -141,10 +138,15 @@ bool Listening::MustDrop(const Job& job, size_t index, const ReceivedMessage& me
   return job.delivery->is_encoded() || message.attempt < max_attempts_ || !message.message_group.empty();
 }
 
-// The end of a stream or of the client frees a message. Without either, the server may still count it as ours.
-void Listening::Drop(Job& job, size_t index) const {
-  if (job.delivery->is_encoded() || job.feed.is_giving_up()) return job.feed.Finish(*job.delivery, index, std::nullopt);
-  job.feed.HandBack(*job.delivery, index);
+bool Listening::IsExpired(const Job& job, const ReceivedMessage& message) {
+  return HasExpired(message, job.feed.topic_ttl(), job.delivery->sent(), job.feed.shard_clock());
+}
+
+// The end of a stream or of the client frees a message. Without either, the server may still count it as ours. An
+// expired one is not acknowledged, so that only the server can end a message.
+void Listening::Drop(Job& job, size_t index, const ReceivedMessage& message) const {
+  const bool is_freed = MustDrop(job, index, message) && (job.delivery->is_encoded() || job.feed.is_giving_up());
+  is_freed ? job.feed.Finish(*job.delivery, index, std::nullopt) : job.feed.HandBack(*job.delivery, index);
 }
 
 // For a worker that has waited since it claimed the message. False: drop it.
@@ -164,7 +166,7 @@ std::optional<Outcome> Listening::Process(Job& job, size_t index, ReceivedMessag
   if (!options_.ledger) return Listen(job, index, message);
   bool is_dropped = false;
   const auto listen = [&](const ReceivedMessage& one) {
-    is_dropped = !AwaitTurn(job, index, one);
+    is_dropped = !AwaitTurn(job, index, one) || IsExpired(job, one);  // the ledger may have taken long
     return is_dropped ? Outcome::kRetry : Listen(job, index, one);
   };
   const std::optional<Outcome> outcome =

@@ -7,7 +7,6 @@
 #include <span>
 #include <vector>
 
-#include "services/client/consumer/expiry.h"
 #include "services/client/consumer/feed.h"
 #include "services/client/consumer/ledger_guard.h"
 
@@ -40,7 +39,8 @@ class Listening {
   void ProcessInOrder(Job& job, const std::vector<size_t>& line, const Settings& settings);
   ReceivedMessage* ClaimNext(Job& job, ReceivedMessage& scratch, size_t& index);
   bool MustDrop(const Job& job, size_t index, const ReceivedMessage& message) const;
-  void Drop(Job& job, size_t index) const;
+  static bool IsExpired(const Job& job, const ReceivedMessage& message);
+  void Drop(Job& job, size_t index, const ReceivedMessage& message) const;
   bool AwaitTurn(Job& job, size_t index, const ReceivedMessage& message);
   std::optional<Outcome> Process(Job& job, size_t index, ReceivedMessage& message);
   Outcome Listen(Job& job, size_t index, const ReceivedMessage& message);
@@ -53,7 +53,6 @@ class Listening {
   const PushConsumerOptions& options_;
   Event& giving_up_;
   const Listeners listeners_;
-  Expiry expiry_;
   std::atomic<Workers::Pace> pace_ = Workers::Pace::kAllThreads;
   std::atomic<LedgerGuard::Scope> ledger_scope_ = LedgerGuard::Scope::kGroup;
   std::atomic<int> max_attempts_ = 0;

@@ -28,7 +28,8 @@ void Tap::Open(const Place& from, const Filter& filter, Window window) {
     Advance();
     hooks_.on_change();
   };
-  const ConsumeHooks hooks{subscribed, std::bind_front(&Tap::OnBatch, this), std::bind_front(&Tap::OnSettled, this)};
+  const ConsumeHooks hooks{subscribed, std::bind_front(&Tap::OnBatch, this), std::bind_front(&Tap::OnSettled, this),
+                           hooks_.on_time};
   call_ = session_.streams().OpenConsume(from_, filter_, window_, hooks, std::bind_front(&Tap::OnEnd, this));
   Advance();
 }

@@ -54,14 +54,6 @@ void Control::AskIsFulmar(const std::string& address, Duration timeout, Done<boo
              });
 }
 
-// The time on the way makes our clock seem further ahead than it is. So a slow answer replaces no better knowledge.
-void Control::CompareClocks(std::optional<Time> of_server, Instant asked) {
-  constexpr Duration kQuickAnswer(250);
-  const Duration ahead =
-      of_server ? std::chrono::ceil<Duration>(std::chrono::system_clock::now() - *of_server) : Duration::max();
-  if (!of_server || Now() - asked < kQuickAnswer || ahead < clock_ahead_.load()) clock_ahead_ = ahead;
-}
-
 // Unlike a route, an assignment also names the shards that have no leader at the moment.
 void Control::FindRoute(const Place& at, Done<Route> done) {
   if (profile_.role != Role::kPush) {
@@ -80,19 +72,16 @@ void Control::FindRoute(const Place& at, Done<Route> done) {
   *request.mutable_topic() = NameFor(rpc_, at.topic);
   *request.mutable_group() = NameFor(rpc_, profile_.group);
   *request.mutable_endpoints() = EndpointsOf(at.address);
-  CallV2<pb::QueryAssignmentResponse>(rpc_, {at.address}, "QueryAssignment", request,
-                                      [this, at, done, asked = Now()](const auto& answer) {
-                                        if (!answer.ok()) return done(answer.status());
-                                        CompareClocks(ServerTimeOf(*answer), asked);
-                                        std::vector<pb::MessageQueue> queues;
-                                        for (const pb::Assignment& assignment : answer->assignments())
-                                          queues.push_back(assignment.message_queue());
-                                        Result<Route> route = RouteOf(at.topic, queues);
-                                        if (!route.ok()) return done(std::move(route));
-                                        AddAwayShards(*answer, at.address, *route);
-                                        for (Shard& shard : *route) shard.message_ttl = MessageTtlOf(*answer);
-                                        done(std::move(route));
-                                      });
+  CallV2<pb::QueryAssignmentResponse>(rpc_, {at.address}, "QueryAssignment", request, [at, done](const auto& answer) {
+    if (!answer.ok()) return done(answer.status());
+    std::vector<pb::MessageQueue> queues;
+    for (const pb::Assignment& assignment : answer->assignments()) queues.push_back(assignment.message_queue());
+    Result<Route> route = RouteOf(at.topic, queues);
+    if (!route.ok()) return done(std::move(route));
+    AddAwayShards(*answer, at.address, *route);
+    for (Shard& shard : *route) shard.message_ttl = MessageTtlOf(*answer);
+    done(std::move(route));
+  });
 }
 
 CallId Control::OpenTelemetry(const std::string& address, TelemetryHooks hooks, DoneStatus done) {

@@ -188,9 +188,12 @@ bool SplitResponse(Input input, EncodedBatch& batch, stream::v1::ConsumeResponse
   return ForDelimited(in, [&](uint32_t tag, int bytes) {
     if (tag == TextTag(Response::kBatchFieldNumber)) return SplitBatch(in, bytes, batch);
     if (tag == TextTag(Response::kSubscribedFieldNumber)) rest.mutable_subscribed();
-    if (tag != TextTag(Response::kSettledFieldNumber)) return in.Skip(bytes);
-    std::string settled;
-    return in.ReadString(&settled, bytes) && rest.mutable_settled()->ParseFromString(settled);
+    google::protobuf::Message* part = nullptr;
+    if (tag == TextTag(Response::kSettledFieldNumber)) part = rest.mutable_settled();
+    if (tag == TextTag(Response::kTimeFieldNumber)) part = rest.mutable_time();
+    if (part == nullptr) return in.Skip(bytes);
+    std::string fields;
+    return in.ReadString(&fields, bytes) && part->ParseFromString(fields);
   });
 }
 

@@ -67,6 +67,7 @@ bool Hear(const Place& from, const ConsumeHooks& hooks, Input input) {
   EncodedBatch batch;
   api::ConsumeResponse response;
   if (!SplitResponse(std::move(input), batch, response)) return false;
+  if (response.has_time()) hooks.on_time(TimeOf(response.time()));
   if (response.has_subscribed()) hooks.on_subscribed();
   if (response.has_settled()) {
     Ranges refused;

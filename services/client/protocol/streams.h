@@ -35,6 +35,7 @@ struct ConsumeHooks {
   std::function<void(EncodedBatch)> on_batch{};
   // With an error and `refused` ranges, the settlement holds for the other messages.
   std::function<void(uint64_t sequence, const Status& status, const Ranges& refused)> on_settled{};
+  std::function<void(Time)> on_time = [](Time) {};  // of the shard; before the other hooks of that response
 };
 
 // The requests and responses of fulmar.stream.v1, without its types. `done` always gets an error, which says why the

@@ -1,7 +1,6 @@
 #ifndef FULMAR_CLIENT_PROTOCOL_TRANSPORT_H_
 #define FULMAR_CLIENT_PROTOCOL_TRANSPORT_H_
 
-#include <atomic>
 #include <cstddef>
 #include <cstdint>
 #include <functional>
@@ -80,6 +79,7 @@ struct Fetch {
   Filter filter{};
   size_t max_messages = 0;
   Duration wait{};
+  std::function<void(Time)> on_time{};  // of the shard, before the answer to a receive
 };
 
 struct Pulled {
@@ -182,19 +182,9 @@ class Control {
   void CompleteKey(const Place& at, const LedgerClaim& claim, uint64_t token, DoneStatus done);
   void AbandonKey(const Place& at, const LedgerClaim& claim, uint64_t token, DoneStatus done);
 
-  // How far our clock is ahead of the server's at most. Only push consumers learn it, and not from older servers. Any
-  // thread.
-  std::optional<Duration> clock_ahead() const {
-    const Duration ahead = clock_ahead_;
-    return ahead == Duration::max() ? std::nullopt : std::optional(ahead);
-  }
-
  private:
-  void CompareClocks(std::optional<Time> of_server, Instant asked);
-
   Rpc& rpc_;
   const Profile& profile_;
-  std::atomic<Duration> clock_ahead_{Duration::max()};
 };
 
 }  // namespace fulmar::client::internal

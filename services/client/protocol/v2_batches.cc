@@ -46,15 +46,17 @@ CallId Batches::Receive(const Fetch& fetch, std::optional<Duration> invisible, c
   request.set_attempt_id(attempt_id);
   request.set_auto_renew(!invisible);
   if (invisible) *request.mutable_invisible_duration() = ToProto(*invisible);
-  const auto answered = [=, this](Result<std::vector<pb::Message>> answer) {
+  const auto answered = [=, this](Result<PulledV2> answer) {
     if (answer.status().protocol_code() == pb::ILLEGAL_POLLING_TIME && fetch.wait < kRocketMqLeastWait) {
       // PushConsumer::Create() waits for this answer.
       if (!invisible && fetch.wait == Duration(0)) return done(std::vector<ReceivedMessage>());
-      Receive({fetch.from, fetch.filter, fetch.max_messages, kRocketMqLeastWait}, invisible, attempt_id, done);
+      Receive({fetch.from, fetch.filter, fetch.max_messages, kRocketMqLeastWait, fetch.on_time}, invisible, attempt_id,
+              done);
       return;
     }
     if (!answer.ok()) return done(answer.status());
-    std::vector<ReceivedMessage> messages = Take(*answer);
+    if (answer->sent && fetch.on_time) fetch.on_time(*answer->sent);
+    std::vector<ReceivedMessage> messages = Take(answer->messages);
     const auto from = std::make_shared<const Place>(fetch.from);
     for (ReceivedMessage& message : messages) message.receipt.from = from;
     done(std::move(messages));

@@ -48,6 +48,8 @@ CallId Collect(Rpc& rpc, const char* method, Request& request, Duration wait, Do
     if (part.has_message()) state->answer.messages.push_back(std::move(*part.mutable_message()));
     if constexpr (std::is_same_v<Part, pb::PullMessageResponse>) {
       if (part.has_next_offset()) state->answer.end = part;
+    } else if (part.has_delivery_timestamp()) {
+      state->answer.sent = TimeOf(part.delivery_timestamp());
     }
   };
   *request.mutable_long_polling_timeout() = ToProto(wait);
@@ -147,10 +149,8 @@ void AckV2(Rpc& rpc, const std::string& address, const pb::AckMessageRequest& re
   });
 }
 
-CallId ReceiveV2(Rpc& rpc, pb::ReceiveMessageRequest request, Duration wait, Done<std::vector<pb::Message>> done) {
-  return Collect<pb::ReceiveMessageResponse>(rpc, "ReceiveMessage", request, wait, [done](Result<PulledV2> answer) {
-    answer.ok() ? done(std::move(answer->messages)) : done(answer.status());
-  });
+CallId ReceiveV2(Rpc& rpc, pb::ReceiveMessageRequest request, Duration wait, Done<PulledV2> done) {
+  return Collect<pb::ReceiveMessageResponse>(rpc, "ReceiveMessage", request, wait, std::move(done));
 }
 
 CallId PullV2(Rpc& rpc, pb::PullMessageRequest request, Duration wait, Done<PulledV2> done) {

@@ -49,11 +49,12 @@ void StoreV2(Rpc& rpc, const CallOptions& options, pb::Message message, Done<pb:
 void AckV2(Rpc& rpc, const std::string& address, const pb::AckMessageRequest& request, DoneStatus done);
 
 // These two call the broker of the request's queue. No messages: none came within `wait`.
-CallId ReceiveV2(Rpc& rpc, pb::ReceiveMessageRequest request, Duration wait, Done<std::vector<pb::Message>> done);
 struct PulledV2 {
   std::vector<pb::Message> messages;
-  pb::PullMessageResponse end;  // the part with next_offset
+  pb::PullMessageResponse end;  // of a pull: the part with next_offset
+  std::optional<Time> sent;     // of a receive: by the server's clock
 };
+CallId ReceiveV2(Rpc& rpc, pb::ReceiveMessageRequest request, Duration wait, Done<PulledV2> done);
 CallId PullV2(Rpc& rpc, pb::PullMessageRequest request, Duration wait, Done<PulledV2> done);
 
 }  // namespace fulmar::client::internal

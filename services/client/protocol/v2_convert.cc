@@ -22,7 +22,6 @@ std::chrono::nanoseconds NanosOf(int64_t seconds, int32_t nanos) {
   return std::chrono::seconds(std::clamp(seconds, -kMaxSeconds, kMaxSeconds)) + std::chrono::nanoseconds(nanos);
 }
 
-Time TimeOf(const google::protobuf::Timestamp& time) { return TimeAt(time.seconds(), time.nanos()); }
 Duration DurationOf(const google::protobuf::Duration& time) {
   return std::chrono::ceil<Duration>(NanosOf(time.seconds(), time.nanos()));
 }
@@ -62,14 +61,13 @@ using google::protobuf::UnknownField;
 // The field that Fulmar adds to some messages of the official protocol.
 constexpr int kAdditionField = 1000;
 // Routes and assignments have a second one.
-constexpr int kAwayShardField = 1001, kServerTimeField = 1002;
+constexpr int kAwayShardField = 1001;
 
 // Null: it is not there.
-const UnknownField* AdditionTo(const google::protobuf::Message& answer, UnknownField::Type type,
-                               int number = kAdditionField) {
+const UnknownField* AdditionTo(const google::protobuf::Message& answer, UnknownField::Type type) {
   const google::protobuf::UnknownFieldSet& fields = answer.GetReflection()->GetUnknownFields(answer);
   for (int i = 0; i < fields.field_count(); ++i)
-    if (fields.field(i).number() == number && fields.field(i).type() == type) return &fields.field(i);
+    if (fields.field(i).number() == kAdditionField && fields.field(i).type() == type) return &fields.field(i);
   return nullptr;
 }
 
@@ -234,16 +232,11 @@ std::string TopicKeyOf(const pb::PullMessageResponse& last_part) {
   return key == nullptr ? "" : std::string(key->length_delimited());
 }
 
+Time TimeOf(const google::protobuf::Timestamp& time) { return TimeAt(time.seconds(), time.nanos()); }
+
 Duration MessageTtlOf(const pb::QueryAssignmentResponse& response) {
   const UnknownField* const ms = AdditionTo(response, UnknownField::TYPE_VARINT);
   return Duration(ms == nullptr ? 0 : std::min<uint64_t>(ms->varint(), kForever.count()));
-}
-
-std::optional<Time> ServerTimeOf(const pb::QueryAssignmentResponse& response) {
-  constexpr uint64_t kLatestMs = uint64_t{1} << 42;  // in the year 2109; later times could overflow
-  const UnknownField* const ms = AdditionTo(response, UnknownField::TYPE_VARINT, kServerTimeField);
-  if (ms == nullptr || ms->varint() > kLatestMs) return std::nullopt;
-  return Time(Duration(ms->varint()));
 }
 
 Settings FromProto(const pb::Settings& settings) {

@@ -40,8 +40,8 @@ std::vector<ReceivedMessage> Take(std::vector<pb::Message>& messages);
 
 std::string TopicKeyOf(const pb::PullMessageResponse& last_part);
 // 0: the topic has none, or the server does not say it.
+Time TimeOf(const google::protobuf::Timestamp& time);
 Duration MessageTtlOf(const pb::QueryAssignmentResponse& response);
-std::optional<Time> ServerTimeOf(const pb::QueryAssignmentResponse& response);
 Settings FromProto(const pb::Settings& settings);
 Result<Route> RouteOf(const std::string& topic, const std::vector<pb::MessageQueue>& queues);
 // Those that the `response` of the server at `address` names beside its queues.
