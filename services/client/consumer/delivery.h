@@ -10,6 +10,7 @@
 #include <utility>
 #include <vector>
 
+#include "services/client/consumer/expiry.h"
 #include "services/client/protocol/streams.h"
 
 namespace fulmar::client::internal {
@@ -36,7 +37,7 @@ class Delivery {
   size_t BytesOf(size_t index) const {
     return is_encoded() ? batch_.messages[index].size() : messages_[index].body.size();
   }
-  Time sent() const { return sent_; }  // by the shard's clock
+  const Arrival& arrival() const { return arrival_; }
   bool has_unclaimed() const { return claimed_ < size(); }
   // Of the messages that are not lost. Ask this first.
   bool IsSure() const { return RoughlyNow() < sure_until_.load(std::memory_order_acquire); }
@@ -60,7 +61,7 @@ class Delivery {
 
   // On the loop.
   // Before the workers get it.
-  void SetSent(Time time) { sent_ = time; }
+  void SetArrival(const Arrival& arrival) { arrival_ = arrival; }
   // False if a worker has claimed one already.
   bool ClaimAll();
   void SetSureUntil(Instant time) { sure_until_.store(time, std::memory_order_release); }
@@ -84,7 +85,7 @@ class Delivery {
   std::vector<ReceivedMessage> messages_;  // of an official call
   EncodedBatch batch_;                     // or of a stream
   std::vector<Mark> marks_;
-  Time sent_;
+  Arrival arrival_;
   std::atomic<Instant> sure_until_{Instant()};
   std::atomic<bool> is_withdrawn_ = false, is_parked_ = false;
   std::atomic<size_t> claimed_ = 0, finished_ = 0;

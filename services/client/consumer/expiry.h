@@ -3,6 +3,7 @@
 
 #include <atomic>
 #include <chrono>
+#include <optional>
 
 #include "fulmar/client/message.h"
 #include "services/client/base/timing.h"
@@ -11,19 +12,28 @@
 // place, and may expire behind others. So only the shard's clock counts.
 namespace fulmar::client::internal {
 
-// What a shard's clock shows at least: the last time that it has told, and the time since. If it tells none, as older
-// ones do on a stream, this clock is in 1970. Threads: any.
+// What a shard's clock shows at least: the last time that it has told, and the time since. Threads: any.
 class ShardClock {
  public:
   void Set(Time time) { ahead_ = std::chrono::floor<Duration>(time.time_since_epoch() - Now().time_since_epoch()); }
-  Time Read() const { return Time(std::chrono::floor<Duration>(Now().time_since_epoch()) + ahead_.load()); }
+  // Nullopt: it has told none, as older ones do on a stream.
+  std::optional<Time> Read() const {
+    const Duration ahead = ahead_;
+    if (ahead == Duration::min()) return std::nullopt;
+    return Time(std::chrono::floor<Duration>(Now().time_since_epoch()) + ahead);
+  }
 
  private:
-  std::atomic<Duration> ahead_{Duration(0)};  // of our steady clock
+  std::atomic<Duration> ahead_{Duration::min()};  // of our steady clock
 };
 
-// `topic_ttl` 0: none. `sent`: by `clock`.
-bool HasExpired(const ReceivedMessage& message, Duration topic_ttl, Time sent, const ShardClock& clock);
+struct Arrival {
+  Instant at;
+  std::optional<Time> sent;  // by the shard's clock
+};
+
+// `topic_ttl` 0: none.
+bool HasExpired(const ReceivedMessage& message, Duration topic_ttl, const Arrival& arrival, const ShardClock& clock);
 
 }  // namespace fulmar::client::internal
 

@@ -12,8 +12,9 @@ using std::chrono::minutes;
 // The time to live is five minutes. Both times are so long ago by the shard's clock.
 bool GoesBack(const ShardClock& clock, Duration stored, Duration sent) {
   ReceivedMessage message;
-  message.stored_at = clock.Read() - stored;
-  return HasExpired(message, minutes(5), clock.Read() - sent, clock);
+  const Time now = clock.Read().value_or(Time());
+  message.stored_at = now - stored;
+  return HasExpired(message, minutes(5), {Now() - sent, now - sent}, clock);
 }
 
 TEST(ExpiryTest, OnlyTheShardsClockCounts) {
@@ -28,11 +29,15 @@ TEST(ExpiryTest, OnlyTheShardsClockCounts) {
 }
 
 TEST(ExpiryTest, WithoutTheShardsTimeItCountsFromTheArrival) {
-  const ShardClock clock;
+  ShardClock clock;
   ReceivedMessage message;
   message.stored_at = std::chrono::system_clock::now() - minutes(60);
-  EXPECT_FALSE(HasExpired(message, minutes(5), clock.Read() - minutes(4), clock));
-  EXPECT_TRUE(HasExpired(message, minutes(5), clock.Read() - minutes(6), clock));
+  const Arrival lately{Now() - minutes(4), clock.Read()}, long_ago{Now() - minutes(6), clock.Read()};
+  for (const char* const server : {"the older one", "its successor"}) {
+    EXPECT_FALSE(HasExpired(message, minutes(5), lately, clock)) << server;
+    EXPECT_TRUE(HasExpired(message, minutes(5), long_ago, clock)) << server;
+    clock.Set(std::chrono::system_clock::now());
+  }
 }
 
 }  // namespace

@@ -287,7 +287,7 @@ void Feed::Rest(const Place& from, const Status& why) {
 }
 
 void Feed::Deliver(const DeliveryPtr& delivery) {
-  delivery->SetSent(shard_clock_.Read());
+  delivery->SetArrival({Now(), shard_clock_.Read()});
   for (size_t i = 0; i < delivery->size(); ++i) working_bytes_ += delivery->BytesOf(i);
   working_ += delivery->size();
   env_.session.statistics().received += delivery->size();

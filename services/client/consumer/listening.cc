@@ -139,7 +139,7 @@ bool Listening::MustDrop(const Job& job, size_t index, const ReceivedMessage& me
 }
 
 bool Listening::IsExpired(const Job& job, const ReceivedMessage& message) {
-  return HasExpired(message, job.feed.topic_ttl(), job.delivery->sent(), job.feed.shard_clock());
+  return HasExpired(message, job.feed.topic_ttl(), job.delivery->arrival(), job.feed.shard_clock());
 }
 
 // The end of a stream or of the client frees a message. Without either, the server may still count it as ours. An
