@@ -19,6 +19,7 @@ constexpr size_t kSizedAtOnce = 4096;  // about a millisecond
 constexpr int kRemovedAtOnce = 4096;
 // The service may be away for everybody, and the disk must not fill up for that.
 constexpr int64_t kWaitsForServiceMs = 10 * int64_t{60'000};
+constexpr int64_t kWaitsForWatchMs = 5000;  // which connects again by itself
 
 bool HasLimits(const index::Retention& retention) {
   return retention.time > absl::ZeroDuration() || retention.messages > 0 || retention.bytes > 0;
@@ -46,8 +47,8 @@ std::optional<int64_t> FirstAwaited(Consumers& consumers, const Topic& topic, co
 void TopicRetention::Start() {
   ++round_;
   listing_ = false;
-  was_answered_ = true;
-  cut_off_since_ms_.reset();
+  is_cut_off_ = false;
+  doubts_until_ms_ = INT64_MIN;
   left_.clear();
   bytes_.clear();
   Arm();
@@ -84,10 +85,7 @@ void TopicRetention::Check() {
   };
   const auto begin = [this, found, check] {
     some_keep_longer_ = found->keep_longer;
-    if (found->keeps_unconsumed.empty() || context_.state.format_version() < kFormatWithSubscriptions) {
-      cut_off_since_ms_.reset();
-      return check();
-    }
+    if (found->keeps_unconsumed.empty() || context_.state.format_version() < kFormatWithSubscriptions) return check();
     AskService(found->keeps_unconsumed, check);
   };
   const auto is_wanted = [this, round = round_] { return round == round_; };
@@ -98,17 +96,12 @@ void TopicRetention::AskService(const std::string& topic, absl::AnyInvocable<voi
   using Answer = absl::StatusOr<index::TopicDefinition>;
   auto note = [this, round = round_, then = std::move(then)](const Answer& answer) mutable {
     if (round != round_) return;
-    const bool is_answered = answer.ok() || absl::IsNotFound(answer.status());
-    // After a break, the watch has until the next check to catch up.
-    if (std::exchange(was_answered_, is_answered) && is_answered) cut_off_since_ms_.reset();
-    if (!is_answered && !cut_off_since_ms_) cut_off_since_ms_ = context_.NowMs();
+    const bool is_cut_off = !answer.ok() && !absl::IsNotFound(answer.status());
+    if (std::exchange(is_cut_off_, is_cut_off) != is_cut_off)
+      doubts_until_ms_ = context_.NowMs() + (is_cut_off ? kWaitsForServiceMs : kWaitsForWatchMs);
     std::move(then)();
   };
   context_.env.definitions.GetTopic(topic, context_.OnShard<Answer>(std::move(note)));
-}
-
-bool TopicRetention::MayLackSubscriptions() const {
-  return cut_off_since_ms_ && context_.NowMs() - *cut_off_since_ms_ < kWaitsForServiceMs;
 }
 
 void TopicRetention::CheckNext() {
@@ -134,7 +127,7 @@ absl::StatusOr<int64_t> TopicRetention::AwaitedFrom(const Topic& topic, const Ba
   const absl::Duration time = UnconsumedTime(context_, consumers_, topic);
   // Dead letters stay for the whole time. They wait before they have a reader, and one that was sent again is needed
   // once more if another shard loses the copy.
-  const bool by_readers = readers_.KnowsAllOf(topic) && !MayLackSubscriptions() &&
+  const bool by_readers = readers_.KnowsAllOf(topic) && context_.NowMs() >= doubts_until_ms_ &&
                           !topic.definition.name.starts_with(index::kDeadLetterPrefix);
   if (time == absl::ZeroDuration()) return counters.next;
   const std::optional<int64_t> first = FirstAwaited(consumers_, topic, backlog, queue);

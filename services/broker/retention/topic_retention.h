@@ -51,8 +51,6 @@ class TopicRetention {
   void Check();
   // Runs `then` once it is known whether the offset service answers.
   void AskService(const std::string& topic, absl::AnyInvocable<void() &&> then);
-  // Whether a subscription may have been declared of which the shard has not heard.
-  bool MayLackSubscriptions() const;
   void CheckNext();
   // What has to go, of some thousand messages. True: there may be more.
   absl::StatusOr<bool> Find(const Topic& topic, Removals::Cuts& cuts);
@@ -67,9 +65,9 @@ class TopicRetention {
   uint64_t round_ = 0;    // steps of earlier ones do nothing
   bool listing_ = false;  // `left_` is being filled
   bool some_keep_longer_ = false;
-  bool was_answered_ = true;                 // at the last check
-  std::optional<int64_t> cut_off_since_ms_;  // from the offset service
-  std::vector<uint32_t> left_;               // topics to look at
+  bool is_cut_off_ = false;              // from the offset service, at the last check
+  int64_t doubts_until_ms_ = INT64_MIN;  // that the shard knows all subscriptions
+  std::vector<uint32_t> left_;           // topics to look at
   absl::btree_map<index::QueueId, QueueBytes> bytes_;
   absl::btree_map<uint32_t, uint64_t> removed_early_;  // by topic id
 };
