@@ -23,9 +23,8 @@ namespace fulmar::broker {
 
 // Keeps what this shard knows of its groups in step with the cluster's subscriptions, in both directions:
 //
-//   follow   a stored subscription gives its group a place in the topic here, which offers all messages since its
-//   start,
-//            and its filters count here
+//   follow   a stored subscription gives its group a place in the topic here, which offers all messages since
+//            its start, and its filters count here
 //   report   a place that has no subscription, and the filters of the members here, go to the offset service
 //
 // A report is the whole subscription as it should be, based on the copy here. If another shard was faster, the answer

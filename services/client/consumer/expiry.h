@@ -12,11 +12,13 @@
 // place, and may expire behind others. So only the shard's clock counts.
 namespace fulmar::client::internal {
 
-// What a shard's clock shows at least: the last time that it has told, and the time since. Threads: any.
+// What a shard's clock shows at least: the time in its last answer, and the time since. Threads: any.
 class ShardClock {
  public:
-  void Set(Time time) { ahead_ = std::chrono::floor<Duration>(time.time_since_epoch() - Now().time_since_epoch()); }
-  // Nullopt: it has told none, as older ones do on a stream.
+  // From each answer. Nullopt: it has none, as on the streams of older servers. Another server's time must not stay.
+  void Set(std::optional<Time> time) {
+    ahead_ = time ? std::chrono::floor<Duration>(time->time_since_epoch() - Now().time_since_epoch()) : Duration::min();
+  }
   std::optional<Time> Read() const {
     const Duration ahead = ahead_;
     if (ahead == Duration::min()) return std::nullopt;

@@ -28,6 +28,17 @@ TEST(ExpiryTest, OnlyTheShardsClockCounts) {
   }
 }
 
+TEST(ExpiryTest, TheTimeOfAServerDoesNotOutlastASuccessorThatTellsNone) {
+  ShardClock clock;
+  ReceivedMessage message;
+  message.stored_at = std::chrono::system_clock::now();
+  clock.Set(message.stored_at + minutes(6));
+  const Arrival arrival{Now(), message.stored_at};
+  EXPECT_TRUE(HasExpired(message, minutes(5), arrival, clock));
+  clock.Set(std::nullopt);
+  EXPECT_FALSE(HasExpired(message, minutes(5), arrival, clock));
+}
+
 TEST(ExpiryTest, WithoutTheShardsTimeItCountsFromTheArrival) {
   ShardClock clock;
   ReceivedMessage message;

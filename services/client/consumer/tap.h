@@ -33,7 +33,7 @@ class Tap {
     std::function<void(const DeliveryPtr&)> on_batch;
     std::function<void(const Tap&, const Status&)> on_break;  // while it was receiving
     Task on_change;                                           // may destroy the tap
-    std::function<void(Time)> on_time;                        // of the shard
+    std::function<void(std::optional<Time>)> on_time;         // of the shard
   };
 
   // After `giving_up`, no request is repeated any more. While the settlements of `most_failing` messages fail, it

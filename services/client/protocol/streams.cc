@@ -67,7 +67,7 @@ bool Hear(const Place& from, const ConsumeHooks& hooks, Input input) {
   EncodedBatch batch;
   api::ConsumeResponse response;
   if (!SplitResponse(std::move(input), batch, response)) return false;
-  if (response.has_time()) hooks.on_time(TimeOf(response.time()));
+  hooks.on_time(response.has_time() ? std::optional(TimeOf(response.time())) : std::nullopt);
   if (response.has_subscribed()) hooks.on_subscribed();
   if (response.has_settled()) {
     Ranges refused;

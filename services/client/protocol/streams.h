@@ -35,7 +35,8 @@ struct ConsumeHooks {
   std::function<void(EncodedBatch)> on_batch{};
   // With an error and `refused` ranges, the settlement holds for the other messages.
   std::function<void(uint64_t sequence, const Status& status, const Ranges& refused)> on_settled{};
-  std::function<void(Time)> on_time = [](Time) {};  // of the shard; before the other hooks of that response
+  // The shard's, if it tells it; before the other hooks of each response.
+  std::function<void(std::optional<Time>)> on_time = [](std::optional<Time>) {};
 };
 
 // The requests and responses of fulmar.stream.v1, without its types. `done` always gets an error, which says why the
