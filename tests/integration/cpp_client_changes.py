@@ -317,6 +317,24 @@ def _(context, agent):
     until(lambda: total(server, "group", "g", "lag") == 0, SECONDS, "all are acknowledged")
 
 
+@on_both_protocols("a consumer drops what it has prefetched for a group that was deleted")
+def _(context, agent):
+    server = context.server("--definitions.auto_create_groups=false")
+    server.ctl("topic", "create", "t", "--type=fifo")
+    server.ctl("group", "create", "g")
+    stored(Producer(agent, server.endpoint), [message("t", i, message_group=f"of-{i}") for i in range(5)])
+    consumer = PushConsumer(agent, server.endpoint, "g", {"t": "*"}, hold=True, threads=1)
+    delivered(consumer, 1)
+    until(lambda: call(consumer, "status")["pending"] == 5, SECONDS, "all are prefetched")
+
+    server.ctl("group", "delete", "g", "--force")
+    until(lambda: call(consumer, "status")["status"] != "", SECONDS, "it has heard of that")
+    consumer.release()
+
+    until(lambda: call(consumer, "status")["pending"] == 0, SECONDS, "nothing is left")
+    same(len(consumer.deliveries()), 1, "calls of the listener")
+
+
 @case("C++ client: closing a consumer makes no duplicates for another one with its client id")
 def _(context):
     server = context.server()

@@ -57,6 +57,7 @@ void CallSettler::SendAcks() {
   };
   Insist(ack, [this, batch](const Status& status) {
     if (status.ok()) session_.statistics().acknowledged += batch->size();
+    if (!status.ok()) on_refused_(status);
     SendAcks();
     Release(*batch);
   });

@@ -16,9 +16,14 @@ namespace fulmar::client::internal {
 // Tells one shard the outcomes of messages by official calls. Borrows: the references. Threads: the loop.
 class CallSettler {
  public:
-  // After `giving_up`, no call is repeated any more. `on_settled` runs when open() has fallen.
-  CallSettler(Session& session, Place from, const Event& giving_up, Task on_settled)
-      : session_(session), from_(std::move(from)), giving_up_(giving_up), on_settled_(std::move(on_settled)) {}
+  // After `giving_up`, no call is repeated any more. `on_settled` runs when open() has fallen, and `on_refused` before
+  // that if an acknowledgement has failed.
+  CallSettler(Session& session, Place from, const Event& giving_up, Task on_settled, DoneStatus on_refused)
+      : session_(session),
+        from_(std::move(from)),
+        giving_up_(giving_up),
+        on_settled_(std::move(on_settled)),
+        on_refused_(std::move(on_refused)) {}
 
   void Settle(const DeliveryPtr& delivery, const Delivery::Finished& finished);
   // Messages for which the server has not answered yet.
@@ -41,6 +46,7 @@ class CallSettler {
   const Place from_;
   const Event& giving_up_;
   const Task on_settled_;
+  const DoneStatus on_refused_;
   std::vector<Entry> acks_;
   bool is_acking_ = false;
   size_t messages_ = 0, bytes_ = 0;

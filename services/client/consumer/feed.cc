@@ -44,7 +44,8 @@ Feed::Feed(const Env& env, Place from, Filter filter)
       window_(WindowFor(env.options)),
       hooks_{std::bind_front(&Feed::Deliver, this), std::bind_front(&Feed::OnBreak, this), [this] { Advance(); },
              std::bind_front(&ShardClock::Set, &shard_clock_)},
-      settler_(env.session, from_, env.giving_up, [this] { Advance(); }) {}
+      settler_(
+          env.session, from_, env.giving_up, [this] { Advance(); }, std::bind_front(&Feed::OnRefusedCall, this)) {}
 
 void Feed::MoveTo(const std::string& address) {
   if (std::exchange(from_.address, address) != address) {
@@ -247,6 +248,7 @@ void Feed::OnReceived(const Fetch& fetch, Instant asked, Result<std::vector<Rece
   call_ = 0;
   if (!messages.ok()) {
     wary_until_ = After(kLongPoll);
+    OnRefusedCall(messages.status());
     Rest(fetch.from, messages.status());
     return Advance();
   }
@@ -259,6 +261,17 @@ void Feed::OnReceived(const Fetch& fetch, Instant asked, Result<std::vector<Rece
   answers_.push_back({delivery, fetch.from.address, std::max(asked, last_beat_) + kKnownFor});
   delivery->SetSureUntil(answers_.back().sure_until);
   Deliver(delivery);
+}
+
+// Official calls cannot ask whether a message is still ours. But a deletion or a reset takes all of them, so the first
+// sign of one counts for all. Where that would cost attempts, a refused handle is too weak a sign.
+void Feed::OnRefusedCall(const Status& why) {
+  const bool is_free_to_drop = env_.session.presence().settings().takes_unseen;
+  if (why.code() != Code::kNotFound && (why.code() != Code::kStale || !is_free_to_drop)) return;
+  for (Answer& answer : answers_) {
+    answer.sure_until = Instant();
+    answer.delivery->SetSureUntil(Instant());
+  }
 }
 
 void Feed::OnBreak(const Tap& tap, const Status& why) {

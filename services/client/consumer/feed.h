@@ -114,6 +114,7 @@ class Feed {
   void OnReceived(const Fetch& fetch, Instant asked, Result<std::vector<ReceivedMessage>> messages);
   void OnBreak(const Tap& tap, const Status& why);
   void OnFailedStream(const Place& from, const Status& why);
+  void OnRefusedCall(const Status& why);
   void Rest(const Place& from, const Status& why);
   void Deliver(const DeliveryPtr& delivery);
   void LookSoon();
