@@ -263,14 +263,13 @@ void Feed::OnReceived(const Fetch& fetch, Instant asked, Result<std::vector<Rece
   Deliver(delivery);
 }
 
-// Official calls cannot ask whether a message is still ours. But a deletion or a reset takes all of them, so the first
-// sign of one counts for all. Where that would cost attempts, a refused handle is too weak a sign.
+// Official calls cannot ask whether a message is still ours, and a deletion or a reset takes all of them. A refused
+// handle may also concern only its message. So then only what has not begun goes back, and only if that is free.
 void Feed::OnRefusedCall(const Status& why) {
-  const bool is_free_to_drop = env_.session.presence().settings().takes_unseen;
-  if (why.code() != Code::kNotFound && (why.code() != Code::kStale || !is_free_to_drop)) return;
+  const bool may_be_reset = why.code() == Code::kStale && env_.session.presence().settings().takes_unseen;
   for (Answer& answer : answers_) {
-    answer.sure_until = Instant();
-    answer.delivery->SetSureUntil(Instant());
+    if (may_be_reset) answer.delivery->Withdraw();
+    if (why.code() == Code::kNotFound) answer.delivery->SetSureUntil(answer.sure_until = Instant());
   }
 }
 
