@@ -311,6 +311,8 @@ void Feed::Deliver(const DeliveryPtr& delivery) {
 
 void Feed::Finish(Delivery& delivery, size_t index, std::optional<Outcome> outcome) {
   Loop& loop = env_.session.loop();
+  // A listener that was told so gives up. The server may still count the message as ours, and must count no attempt.
+  if (outcome == Outcome::kRetry && !delivery.is_encoded() && delivery.IsLost(index)) delivery.NoteUnheard(index);
   if (delivery.Finish(index, outcome)) loop.Post([this] { Collect(); });
   if (!will_look_ && !will_look_.exchange(true)) loop.Post([this] { LookSoon(); });
 }
