@@ -84,7 +84,11 @@ absl::Status Process::Serve() {
   if (!options_.server.metrics.empty()) {
     absl::StatusOr<std::unique_ptr<common::MetricsServer>> started = common::MetricsServer::Start(
         options_.server.metrics, machine_.metrics, [this] { return health(); }, [this] { return Note(); });
-    if (!started.ok()) return Annotate(started.status(), "metrics page (server.metrics, --metrics; empty: none)");
+    if (!started.ok()) {
+      // The services have posted tasks to the server's loop. Those must run now: the services are destroyed before the server.
+      server_->Shutdown(absl::ZeroDuration());
+      return Annotate(started.status(), "metrics page (server.metrics, --metrics; empty: none)");
+    }
     metrics = *std::move(started);
   }
   FULMAR_RETURN_IF_ERROR(server_->Start());
