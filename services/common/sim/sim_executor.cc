@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "absl/container/inlined_vector.h"
 #include "services/common/base/status.h"
 
 namespace fulmar::sim {
@@ -72,7 +73,7 @@ void SimScheduler::MoveTimers(const SimExecutor& executor, Timers& from, Timers&
 }
 
 SimExecutor* SimScheduler::NextExecutor() {
-  std::vector<SimExecutor*> ready;
+  absl::InlinedVector<SimExecutor*, 64> ready;
   for (SimExecutor* executor : executors_)
     if (!executor->posted_.empty() && !executor->paused_) ready.push_back(executor);
   if (ready.empty()) return nullptr;
@@ -121,7 +122,8 @@ common::Executor::TimerId SimExecutor::After(absl::Duration delay, Task task) {
   const TimerId id = ++scheduler_.last_timer_;
   if (stopped_) return id;
   // The clock counts whole nanoseconds; a timer between two of them would never be reached.
-  const absl::Duration whole = absl::Ceil(std::max(delay, absl::ZeroDuration()), absl::Nanoseconds(1));
+  absl::Duration whole = std::max(delay, absl::ZeroDuration());
+  if (whole != absl::Nanoseconds(absl::ToInt64Nanoseconds(whole))) whole = absl::Ceil(whole, absl::Nanoseconds(1));
   const absl::Duration due = scheduler_.clock_.Steady() + whole;
   (paused_ ? held_timers_ : scheduler_.timers_).emplace(std::make_pair(due, id), SimScheduler::Timer{this, std::move(task)});
   scheduler_.timer_times_.emplace(id, due);

@@ -228,8 +228,10 @@ std::string BodyOf(int number, size_t size) {
   std::string body = absl::StrCat("record-", number, ":");
   const size_t begin = body.size();
   body.resize(std::max(size, begin));
+  constexpr size_t kLetters = 26;
   char* const bytes = body.data();
-  for (size_t i = begin; i < size; ++i) bytes[i] = static_cast<char>('a' + (i * 7 + static_cast<size_t>(number)) % 26);
+  for (size_t i = begin; i < std::min(size, begin + kLetters); ++i) bytes[i] = static_cast<char>('a' + (i * 7 + static_cast<size_t>(number)) % kLetters);
+  for (size_t filled = kLetters; begin + filled < size; filled *= 2) std::copy_n(bytes + begin, std::min(filled, size - begin - filled), bytes + begin + filled);
   return body;
 }
 
