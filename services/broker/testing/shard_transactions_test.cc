@@ -386,6 +386,24 @@ TEST_F(ShardTransactionsTest, AListHasPagesAndKnowsTopics) {
   EXPECT_THAT(List({.parked_only = true, .max = 1000}).transactions, SizeIs(200));
 }
 
+TEST_F(ShardTransactionsTest, AListShowsTransactionsThatChecksMoveMeanwhile) {
+  world.Stop();
+  world.options.transaction_max_checks = 1000;
+  world.Start();
+  Connect("producer");
+  std::set<std::string> all;
+  for (int i = 0; i < 20; ++i) ASSERT_TRUE(SendHalf(*all.insert(absl::StrCat("m", i)).first).ok());
+
+  for (int tasks = 0; tasks < 100; ++tasks) {
+    const size_t asked = questions.size();
+    ASSERT_TRUE(world.scheduler.RunUntil([&] { return questions.size() > asked; }, absl::Minutes(1)));
+    for (int i = 0; i < tasks; ++i) world.scheduler.RunOne();
+    const std::vector<std::string> listed = Bodies(List({.max = 1000}));
+    ASSERT_EQ(std::set(listed.begin(), listed.end()), all) << tasks << " tasks after the first question";
+    world.scheduler.RunFor(absl::Seconds(1));
+  }
+}
+
 // ---- windows, time to live, deleted topics
 
 TEST_F(ShardTransactionsTest, InADedupWindowARepeatedHalfMessageIsTheSameTransaction) {
