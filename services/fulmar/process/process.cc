@@ -85,7 +85,7 @@ absl::Status Process::Serve() {
     absl::StatusOr<std::unique_ptr<common::MetricsServer>> started = common::MetricsServer::Start(
         options_.server.metrics, machine_.metrics, [this] { return health(); }, [this] { return Note(); });
     if (!started.ok()) {
-      // The services have posted tasks to the server's loop. Those must run now: the services are destroyed before the server.
+      // What the services have posted to the server's loop must run now, for they are destroyed before the server.
       server_->Shutdown(absl::ZeroDuration());
       return Annotate(started.status(), "metrics page (server.metrics, --metrics; empty: none)");
     }
