@@ -338,6 +338,7 @@ void Consumers::Reorder(const Changes& changes, absl::FunctionRef<void(Subscript
       const std::unique_ptr<SubscribedQueue> old = Renew(queue, queue->progress.cursor());
       queue->fallbacks = old->fallbacks;
       if (OrderedQueue* const order = queue->progress.ordered(); order != nullptr) order->TakeOver(old->progress);
+      if (!ordered) queue->reset_mark = ResetMark(context_.term, context_.serials);  // what was out is void, also for later leaders
       queue->progress.ContinueCounts(old->progress.counts(), GapsIn(*subscription.topic));
       if (queue->kept) changed(*queue);
       on_restored_(*queue);
