@@ -17,12 +17,14 @@ bool Delivery::TakeAgain(Subscription& subscription, WaitingReceive& receive) {
     if (static_cast<size_t>(message.queue) >= subscription.queues.size()) continue;
     SubscribedQueue& queue = *subscription.queues[static_cast<size_t>(message.queue)];
     if (!IsOut(subscription, receive.batch, message)) continue;
-    const std::pair<int32_t, uint64_t> group(message.queue, queue.progress.Find(message.offset)->group);
+    const Flight& flight = *queue.progress.Find(message.offset);
+    if (flight.acked && !flight.ready) continue;  // a note whose time is over is void
+    const std::pair<int32_t, uint64_t> group(message.queue, flight.group);
     if (const OrderedQueue* const order = queue.progress.ordered(); order != nullptr) {
       const auto before = last.find(group);
       const bool follows = before != last.end() && order->Follows(before->second, message.offset);
       if (!order->IsNext(message.offset) && (receive.command.auto_renew || !follows)) {
-        const Flight& flight = *queue.progress.Find(message.offset);  // one whose time is over comes again by itself
+        // One whose time is over comes again by itself.
         if (receive.command.auto_renew && !flight.ready && queue.progress.Return(message.offset, flight.serial, context_.NowMs())) changes_.Changed(queue);
         continue;
       }
@@ -38,8 +40,7 @@ bool Delivery::TakeAgain(Subscription& subscription, WaitingReceive& receive) {
 bool Delivery::IsOut(const Subscription& subscription, uint64_t batch, const DeliveredBatches::Message& message) {
   if (static_cast<size_t>(message.queue) >= subscription.queues.size()) return false;
   const Flight* flight = subscription.queues[static_cast<size_t>(message.queue)]->progress.Find(message.offset);
-  if (flight == nullptr || flight->batch != batch || flight->state != Flight::State::kOut) return false;
-  return !flight->acked || flight->ready;  // a note whose time is over is void
+  return flight != nullptr && flight->batch == batch && flight->state == Flight::State::kOut;
 }
 
 void Delivery::Remember(Subscription& subscription, const WaitingReceive& receive, const std::vector<Delivered>& out) {

@@ -196,6 +196,36 @@ TEST_F(ShardOrderTest, AChangeOfOrderIsKeptOverARestartThoughNothingIsConsumedMe
   EXPECT_THAT(Get(Push()), ElementsAre("a-1"));
 }
 
+// A leader that knows nothing of a delivery takes a push consumer's failure for a wish for more time.
+TEST_F(ShardOrderTest, AHandleThatAChangeOfOrderHasVoidedStaysVoidOverARestart) {
+  world.Start();
+  ASSERT_TRUE(Send({"a-1"}).ok());
+  ASSERT_THAT(Get(Push()), ElementsAre("a-1"));
+  world.definitions.UpdateGroup({.name = "g", .order = index::DeliveryOrder::kConcurrent}, [](const auto&) {});
+  world.scheduler.RunFor(absl::Seconds(1));
+  world.Kill();
+  world.Start();
+
+  EXPECT_V2(world.Change("orders", "g", Handle("a-1"), absl::Hours(10)).status(), 40013);
+  EXPECT_THAT(Get(Push()), ElementsAre("a-1"));
+}
+
+TEST_F(ShardOrderTest, ARepeatedAttemptGetsAMessageWhoseEarlyAcknowledgementRanOutWhateverCameBetween) {
+  world.Start();
+  ASSERT_TRUE(Send({"a-1", "a-2"}).ok());
+  ASSERT_THAT(Get(With(10, absl::Seconds(10), "first")), ElementsAre("a-1", "a-2"));
+  ASSERT_TRUE(Ack("a-2").ok());
+  const std::string longer = world.Change("orders", "g", Handle("a-1"), absl::Minutes(1)).value();
+  ASSERT_TRUE(Send({"b-1"}).ok());
+  ASSERT_THAT(Get(With(10, absl::Minutes(1), "second")), ElementsAre("b-1"));
+  world.scheduler.RunFor(absl::Seconds(11));
+  ASSERT_TRUE(world.Ack("orders", "g", longer).ok());
+  ASSERT_TRUE(Send({"c-1"}).ok());
+
+  EXPECT_THAT(Get(With(10, absl::Seconds(10), "first")), ElementsAre("a-2"));
+  EXPECT_EQ(attempts["a-2"], 1);
+}
+
 // ---- push consumers
 
 TEST_F(ShardOrderTest, APushConsumerGetsOneMessageOfEachGroupAndTheNextWhenItIsDone) {
