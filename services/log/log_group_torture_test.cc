@@ -331,7 +331,9 @@ uint64_t Storms() {
 
 TEST(LogGroupTortureTest, NoStormBreaksAPromise) {
   int64_t acknowledged = 0, begun_anew = 0, stores_taken = 0;
-  for (uint64_t i = 0; i < Storms(); ++i) {
+  // The usual number of storms sometimes misses a rare path; then more follow.
+  const auto has_missed_a_path = [&] { return Storms() >= kUsualStorms && (begun_anew == 0 || stores_taken == 0); };
+  for (uint64_t i = 0; i < Storms() || (has_missed_a_path() && i < 10 * kUsualStorms); ++i) {
     const uint64_t seed = sim::TestSeed() + i;
     Storm storm(seed);
     storm.Rage(absl::Seconds(60));

@@ -213,12 +213,15 @@ class ClientsRun {
       return Problem(absl::StrCat(number, " came though ", message.holder, " works on it"));
     if (NowMs() < message.not_before) return Problem(absl::StrCat(number, " came before its delay was over"));
     if (message.topic == 0 && in_order_ && !message.may_repeat) CheckOrder(number, answer);
+    message.done = false;  // also when it is repeated: its successors wait for it again
     message.holder = arrives ? static_cast<int>(&consumer - consumers_.data()) : -1;
     message.life = consumer.life;
     message.handle = delivered.receipt_handle;
     message.came = NowMs();
     message.proven = 0;
     message.in_doubt = consumer.habit == Habit::kBlind && !consumer.has_stream;
+    // The server's clock cannot tell what went out just before the stream ended from what went out after it.
+    if (message.in_doubt) ForEachHeldBy(consumer, [&](Message& other) { other.in_doubt |= other.came == NowMs(); });
   }
 
   // One of each message group at a time.

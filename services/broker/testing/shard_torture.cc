@@ -102,8 +102,10 @@ ShardTorture::ShardTorture(uint64_t seed, const TortureOptions& options) : world
   if (options.message_groups) {
     world.definitions.topics[topic_] = {.name = topic_, .topic_id = 900, .version = 900, .type = index::TopicType::kFifo, .queues = 2};
   }
+  // No delay is longer than Finish() waits.
+  const index::RetryPolicy retry{.max_attempts = 1000000, .delays = {absl::Seconds(1), absl::Seconds(5), absl::Seconds(10), absl::Seconds(30)}};
   for (const std::string& group : groups_) {
-    world.definitions.groups[group] = {.name = group, .version = 1, .order = options.order, .retry = {.max_attempts = 1000000, .delays = {}}};
+    world.definitions.groups[group] = {.name = group, .version = 1, .order = options.order, .retry = retry};
   }
 }
 
