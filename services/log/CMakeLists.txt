@@ -73,7 +73,7 @@ fulmar_test(raft_core_test
     raft/raft_core_late_test.cc
     raft/raft_core_test.cc
     raft/raft_core_test_group.cc
-  DEPS fulmar_log
+  DEPS fulmar_log fulmar_sim
   LABELS unit core)
 
 fulmar_bench(raft_core_bench SRCS raft/raft_core_bench.cc DEPS fulmar_log)

@@ -3,12 +3,12 @@
 #include <gtest/gtest.h>
 
 #include <algorithm>
-#include <cstdlib>
 #include <random>
 #include <string>
 #include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "services/common/sim/test_seed.h"
 #include "services/log/raft/raft_core_test_group.h"
 
 namespace fulmar::log {
@@ -309,11 +309,6 @@ std::string Describe(const RaftReady& ready) {
   return text;
 }
 
-uint64_t Seed() {
-  const char* seed = std::getenv("FULMAR_SEED");
-  return seed != nullptr ? std::strtoull(seed, nullptr, 10) : 1;
-}
-
 // A group under random faults. `record` gets everything that its replicas say.
 class Storm {
  public:
@@ -415,7 +410,7 @@ class Storm {
 TEST(RaftCoreGroupTest, ReplicasAgreeWhateverHappens) {
   constexpr uint64_t kStorms = 500;
   uint64_t applied = 0;
-  for (uint64_t seed = Seed(); seed < Seed() + kStorms; ++seed) {
+  for (uint64_t seed = sim::TestSeed(); seed < sim::TestSeed() + kStorms; ++seed) {
     SCOPED_TRACE(absl::StrCat("FULMAR_SEED=", seed));
     Storm storm(seed);
     std::string record;
@@ -435,8 +430,8 @@ TEST(RaftCoreGroupTest, ReplicasAgreeWhateverHappens) {
 
 TEST(RaftCoreGroupTest, TheSameInputsGiveTheSameOutputsByteForByte) {
   std::string records[3];
-  for (int run = 0; run < 2; ++run) Storm(Seed()).Run(5000, &records[run]);
-  Storm(Seed() + 1).Run(5000, &records[2]);
+  for (int run = 0; run < 2; ++run) Storm(sim::TestSeed()).Run(5000, &records[run]);
+  Storm(sim::TestSeed() + 1).Run(5000, &records[2]);
 
   EXPECT_GT(records[0].size(), 10000u);
   EXPECT_TRUE(records[0] == records[1]);
