@@ -1,6 +1,7 @@
 """Finds the seeded tests of a build, runs them with fresh seeds, and sorts what fails by its cause."""
 
 import concurrent.futures
+import contextlib
 import dataclasses
 import json
 import math
@@ -16,14 +17,18 @@ import time
 import ctest
 import report
 
-HANG_SECONDS = 1800
+HANG_SECONDS = 900
 MOST_LISTED = 100  # of more tests, only those that fail are named
-USES_SEED = re.compile(r"^FULMAR_SEED=\d+$", re.MULTILINE)  # sim::TestSeed() prints this when it is first called
+USES_SEED = re.compile(r"FULMAR_SEED=\d+$", re.MULTILINE)  # sim::TestSeed() prints this when it is first called
 # A test that tries many seeds names the one that failed, sometimes with settings that make it try only this one.
 HINT = re.compile(r"(?:FULMAR_[A-Z_]+=\w+ )*FULMAR_SEED=\d+(?: FULMAR_[A-Z_]+=\w+)*")
 FAILURE = re.compile(r"^(\S+:\d+): Failure\n(.*?)(?=^\S+:\d+: Failure|^\[  FAILED|\Z)", re.MULTILINE | re.DOTALL)
 # What Google Test says around a test's own words.
 FRAME = re.compile(r"\s*(Value of:|Actual:|Expected|Google Test trace|Failed$|$)")
+# A place in a source file, or else what differs from run to run: an id or a number.
+PLACE_OR_NUMBER = re.compile(r"(\.(?:cc|h|py|rs):\d+)|\b(?:0x)?(?=[a-f]*\d)[0-9a-f]{6,}\b(?!\.\d)|\d+(?:\.\d+)?")
+HANGS = "it does not end"
+BUILD = "tools/build release fulmar fulmarctl fulmar_unit_tests"
 
 
 @dataclasses.dataclass
@@ -45,6 +50,7 @@ class Case:
     failures: dict = dataclasses.field(default_factory=dict)  # cause -> how often, and the quickest such run
 
     def run(self, settings):
+        """Raises KeyboardInterrupt if Ctrl-C has ended the test, which may happen before this process hears of it."""
         environment = {**ctest.SANITIZER_OPTIONS, **os.environ, **settings}
         environment.pop(report.RESULTS_VARIABLE, None)
         began = time.monotonic()
@@ -57,11 +63,13 @@ class Case:
                 stderr=subprocess.STDOUT,
                 timeout=HANG_SECONDS,
             )
+            if done.returncode == -signal.SIGINT:
+                raise KeyboardInterrupt
             output, failed = done.stdout, done.returncode != 0
             if done.returncode < 0:
                 output += f"\nended by {signal.Signals(-done.returncode).name}".encode()
         except subprocess.TimeoutExpired as hang:
-            output, failed = (hang.stdout or b"") + b"\nit does not end", True
+            output, failed = (hang.stdout or b"") + f"\n{HANGS}".encode(), True
         return Run(settings, output.decode(errors="replace"), time.monotonic() - began, failed)
 
     def note(self, run):
@@ -79,19 +87,24 @@ class Case:
 
 
 def cases_of(build):
-    """Each case of the Google Test programs that can read a seed, and the other tests that have the label `seeded`."""
+    """Each case of the Google Test programs that can read a seed, and the other tests that have the label `seeded`.
+    Also returns the names of the tests that are not built."""
+    if not (build / "CTestTestfile.cmake").exists():
+        raise SystemExit(f"{build} is no build folder; `{BUILD}` makes build/release")
     listed = subprocess.run(["ctest", "--test-dir", build, "--show-only=json-v1"], capture_output=True, check=True)
-    cases = []
+    cases, missing = [], []
     for test in json.loads(listed.stdout)["tests"]:
         labels = next((one["value"] for one in test["properties"] if one["name"] == "LABELS"), [])
         program = build / "bin" / "test" / test["name"]
-        if "seeded" in labels:
+        if "command" not in test:
+            missing += [test["name"]] if {"seeded", "unit"} & set(labels) else []
+        elif "seeded" in labels:
             cases.append(Case(test["name"], test["command"], seeded=True))
         elif "unit" in labels and program.exists() and b"FULMAR_SEED" in program.read_bytes():
             cases += [
                 Case(f"{program.name}: {name}", [program, f"--gtest_filter={name}"]) for name in names_in(program)
             ]
-    return cases
+    return cases, missing
 
 
 def names_in(program):
@@ -123,7 +136,10 @@ def explore(cases, seconds, runs, jobs):
             if case is None:  # a first run is under way, and may turn out to be seeded
                 stopped.wait(0.1)
                 continue
-            run = case.run({"FULMAR_SEED": str(random.SystemRandom().randrange(1, 1 << 31))})
+            try:
+                run = case.run({"FULMAR_SEED": str(random.SystemRandom().randrange(1, 1 << 31))})
+            except KeyboardInterrupt:
+                stopped.set()
             with lock:
                 if stopped.is_set():
                     return
@@ -134,12 +150,11 @@ def explore(cases, seconds, runs, jobs):
                         f"found in {case.name}, seed {run.settings['FULMAR_SEED']}: {cause_of(run.output)}", flush=True
                     )
 
-    with concurrent.futures.ThreadPoolExecutor(jobs) as pool:
+    # After Ctrl-C, what was found so far is still told.
+    with contextlib.suppress(KeyboardInterrupt), concurrent.futures.ThreadPoolExecutor(jobs) as pool:
         try:
             for worker in [pool.submit(work) for _ in range(jobs)]:
                 worker.result()
-        except KeyboardInterrupt:  # what was found so far is still told
-            pass
         finally:
             stopped.set()
 
@@ -158,13 +173,14 @@ def cause_of(output):
 
 
 def without_numbers(text):
-    return re.sub(r"\d+(\.\d+)?", "N", text)[:200]
+    masked = PLACE_OR_NUMBER.sub(lambda found: found[1] or "N", text)[:200]
+    return "".join(letter if letter.isprintable() else "?" for letter in masked)
 
 
 def shortest(case, cause, run):
     """The quickest run that fails for the same cause, and whether it did so twice."""
     failure = FAILURE.search(run.output)
-    hints = HINT.findall(failure[2]) if failure else []
+    hints = HINT.findall(failure[2]) if failure else HINT.findall(run.output)[-1:]
     for settings in [*(dict(word.split("=") for word in hint.split()) for hint in hints[:1]), run.settings]:
         again = case.run(settings)
         if again.failed and cause_of(again.output) == cause:
@@ -175,15 +191,37 @@ def shortest(case, cause, run):
 def tell(cases, result, logs):
     """Reports each seeded case that never failed, and each cause of failures."""
     logs.mkdir(parents=True, exist_ok=True)
-    for case in cases:
-        if case.seeded and not case.failures:
+    seeded = [case for case in cases if case.seeded and case.runs]
+    for case in seeded:
+        if not case.failures:
             result.line("PASS", case.name, f"{case.runs} runs", quiet=len(cases) > MOST_LISTED)
+    if unreached := [case.name for case in cases if not case.runs]:
+        result.line("SKIP", some_of(unreached), "interrupted before the first run had ended")
+    tell_failures(cases, result, logs)
+    runs = [case.runs for case in seeded]
+    print(f"{sum(runs)} runs of {len(runs)} seeded tests, at least {min(runs, default=0)} of each", flush=True)
+    if unseeded := sum(1 for case in cases if case.runs and not case.seeded):
+        print(f"tests that ran only once, because they do not use the seed: {unseeded}", flush=True)
+
+
+def tell_failures(cases, result, logs):
+    inherited = {name: value for name, value in os.environ.items() if name.startswith("FULMAR_")}
+    inherited.pop(report.RESULTS_VARIABLE, None)
+    interrupted = False
     for case in cases:
-        for number, (cause, (count, quickest)) in enumerate(case.failures.items(), 1):
-            run, repeats = shortest(case, cause, quickest)
+        for number, (cause, (count, run)) in enumerate(case.failures.items(), 1):
+            remark = " (not repeated)"
+            if not interrupted and cause != HANGS:
+                try:
+                    run, repeats = shortest(case, cause, run)
+                    remark = "" if repeats else " (its seed did not repeat it)"
+                except KeyboardInterrupt:
+                    interrupted = True
             log = logs / (re.sub(r"[^\w.]+", "-", case.name) + f"-{number}.log")
             log.write_text(run.output)
-            text = f"{count} of {case.runs} runs: {cause}" + ("" if repeats else " (its seed did not repeat it)")
-            result.line("FAIL", case.name, text, again=report.command_line(*case.command, **run.settings), log=log)
-    seeded = [case.runs for case in cases if case.seeded]
-    print(f"{sum(seeded)} runs of {len(seeded)} seeded tests, at least {min(seeded, default=0)} of each", flush=True)
+            again = report.command_line(*case.command, **{**inherited, **run.settings})
+            result.line("FAIL", case.name, f"{count} of {case.runs} runs: {cause}{remark}", again=again, log=log)
+
+
+def some_of(names):
+    return ", ".join(names[:3]) + (f" and {len(names) - 3} more" if len(names) > 3 else "")

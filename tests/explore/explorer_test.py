@@ -2,7 +2,9 @@
 
 import contextlib
 import io
+import os
 import pathlib
+import signal
 import subprocess
 import sys
 import tempfile
@@ -11,6 +13,7 @@ from unittest import mock
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 import explorer
+import report
 
 # Tries three seeds in a row, as the models do. Two of every eight fail, each in its own way.
 MODEL = r"""
@@ -68,6 +71,44 @@ class ExplorerTest(unittest.TestCase):
         )
 
         self.assertEqual(explorer.cause_of(output), "b.cc:1: skips N")
+
+    def test_ids_are_masked_and_places_are_not(self):
+        self.assertEqual(explorer.cause_of("panicked at a.rs:17: id 7fa3bc\0"), "panicked at a.rs:17: id N?")
+
+    def test_again_has_the_inherited_settings_and_the_last_seed_that_a_script_named(self):
+        script = "echo trying FULMAR_SEED=$FULMAR_SEED; echo FULMAR_SEED=5 FULMAR_WORLDS=1; echo lost; exit 1"
+        with mock.patch.dict(os.environ, FULMAR_STEPS="9"):
+            _, lines = explored(script, runs=1)
+
+        settings = set(lines[0].kwargs["again"].split(" sh ")[0].split())
+        self.assertLessEqual({"FULMAR_SEED=5", "FULMAR_WORLDS=1", "FULMAR_STEPS=9"}, settings)
+
+    def test_a_run_that_was_interrupted_neither_passes_nor_fails(self):
+        with mock.patch("subprocess.run", return_value=mock.Mock(returncode=-signal.SIGINT)):
+            _, lines = explored("true", runs=5)
+
+        self.assertEqual([line.args[0] for line in lines], ["SKIP"])
+
+    def test_a_failure_is_told_although_its_repetition_is_interrupted(self):
+        with mock.patch("explorer.shortest", side_effect=KeyboardInterrupt):
+            _, lines = explored("echo lost; exit 1", runs=1)
+
+        self.assertEqual([line.args for line in lines], [("FAIL", "a", "1 of 1 runs: lost (not repeated)")])
+
+    def test_programs_that_are_not_built_are_named(self):
+        with tempfile.TemporaryDirectory() as folder:
+            build = pathlib.Path(folder)
+            self.assertRaisesRegex(SystemExit, "tools/build", explorer.cases_of, build)
+            tests = f"add_test(a {build}/bin/test/a)\nset_tests_properties(a PROPERTIES LABELS unit)\n"
+            (build / "CTestTestfile.cmake").write_text(tests)
+
+            self.assertEqual(explorer.cases_of(build), ([], ["a"]))
+
+    def test_no_google_test_reads_the_seed_by_itself_for_it_would_count_as_unseeded(self):
+        sources = (file for top in ("services", "tests", "tools") for file in (report.ROOT / top).rglob("*.cc"))
+        readers = [file.name for file in sources if b'getenv("FULMAR_SEED")' in file.read_bytes()]
+
+        self.assertEqual(readers, ["test_seed.cc"])
 
 
 if __name__ == "__main__":
