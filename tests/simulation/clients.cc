@@ -199,7 +199,7 @@ void Consumer::Receive() {
 void Consumer::NoteAsked(Machine& machine, const std::string& tags) {
   if (tags == "*" || !static_cast<BrokerMachine&>(machine).HoldsLease()) return;
   for (const char tag : kTags)
-    if (tags.find(tag) != std::string::npos) world_.history.Asked(group_, topic_, tag);
+    if (tags.find(tag) != std::string::npos) world_.history.Asked(group_, TopicAt(machine, topic_), tag);
 }
 
 void Consumer::Acknowledge(const broker::Delivered& delivered) {

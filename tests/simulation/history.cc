@@ -40,8 +40,12 @@ void History::Asked(const std::string& group, const std::string& topic, char tag
 bool History::IsFor(const std::string& group, const std::string& topic, const std::string& body) const {
   const auto members = asked_.find(group);
   if (members == asked_.end()) return true;
-  const auto since = members->second.find({topic.substr(0, topic.find(kElsewhere)), TagOf(body)});
-  return since != members->second.end() && tried_.at(body).number >= since->second;
+  const auto was_asked_at = [&](const std::string& place) {
+    const auto since = members->second.find({place, TagOf(body)});
+    return since != members->second.end() && tried_.at(body).number >= since->second;
+  };
+  // Filters move with their topic. But a shard that is cut off from the offset service cannot hear of one that is new on the topic's next shard.
+  return was_asked_at(topic) || was_asked_at(topic.substr(0, topic.find(kElsewhere)));
 }
 
 void History::Stored(const std::string& topic, const std::string& body) { stored_.emplace(body, topic); }

@@ -28,5 +28,24 @@ TEST(HistoryTest, OnlyAnotherLeaderMayGoBackToAMessageAndOnlyIfNobodyWantedIt) {
   EXPECT_THAT(ProblemsOfLateMessage(/*was_wanted=*/true, Term{2}), out_of_turn);
 }
 
+bool IsLost(const std::string& asked_at, const std::string& stored_at) {
+  const std::string body = "m";
+  History history(absl::Milliseconds(150));
+  history.Asked("g", asked_at, TagOf(body));
+  history.Tried(body);
+  history.Stored(stored_at, body);
+  history.Finish({"g"});
+  return !history.problems().empty();
+}
+
+TEST(HistoryTest, AFilterCountsWhereItWasAskedForAndWhereItsTopicMoves) {
+  const std::string first = "t", second = first + History::kElsewhere;
+
+  EXPECT_TRUE(IsLost(first, first));
+  EXPECT_TRUE(IsLost(first, second));
+  EXPECT_TRUE(IsLost(second, second));
+  EXPECT_FALSE(IsLost(second, first));
+}
+
 }  // namespace
 }  // namespace fulmar::simulation
