@@ -213,10 +213,10 @@ void Consumer::Acknowledge(const broker::Delivered& delivered) {
           const History::Place place{TopicAt(machine, topic_), delivered.queue, delivered.offset};
           world_.history.AcknowledgementCame(group_, place);
           broker::AckCommand command{.client = {.client_id = absl::StrCat("consumer-", id_)}, .topic = topic_, .group = group_, .entries = {{delivered.receipt_handle, ""}}};
-          shard.Ack(std::move(command), [this, &machine, &shard, place, handle = delivered.receipt_handle, term = replicas->term, answer = std::move(answer)](absl::StatusOr<Statuses> statuses) mutable {
+          shard.Ack(std::move(command), [this, &machine, &shard, place, handle = delivered.receipt_handle, term = replicas->term, came = world_.clock.Steady(), answer = std::move(answer)](absl::StatusOr<Statuses> statuses) mutable {
             if (statuses.ok() && statuses->front().ok()) {
-              shard.Replicas([this, &machine, place, handle, term, at = world_.clock.Steady()](const absl::StatusOr<log::ReplicaGroup>& after) {
-                if (after->term == term) world_.history.Acknowledged(group_, place, handle, TermAt(machine, term), at);
+              shard.Replicas([this, &machine, place, handle, term, came, at = world_.clock.Steady()](const absl::StatusOr<log::ReplicaGroup>& after) {
+                if (after->term == term) world_.history.Acknowledged(group_, place, handle, TermAt(machine, term), came, at);
               });
             }
             std::move(answer)(std::move(statuses));

@@ -147,9 +147,9 @@ void History::AcknowledgementCame(const std::string& group, const Place& place) 
   open->second.asked_as_next = open->second.asked_as_next || open == line.begin();
 }
 
-void History::Acknowledged(const std::string& group, const Place& place, const std::string& handle, Term term, absl::Duration at) {
+void History::Acknowledged(const std::string& group, const Place& place, const std::string& handle, Term term, absl::Duration came, absl::Duration at) {
   ++acknowledged_;
-  last_ack_[term] = std::max(last_ack_[term], at);
+  last_ack_[term] = std::max(last_ack_[term], came);  // an answer that has waited says nothing of acknowledgements that came meanwhile
   Tell(group, place, at, absl::StrCat("acknowledged in term ", term.value));
   Line& line = LineOf(group, place);
   const auto open = line.find(place);

@@ -63,7 +63,7 @@ class History {
   void Delivered(const std::string& group, const std::vector<Delivery>& deliveries, Term term, absl::Duration at, absl::Time wall);
   // An acknowledgement came to a replica; it was answered with OK by the leader of `term` or of a later one.
   void AcknowledgementCame(const std::string& group, const Place& place);
-  void Acknowledged(const std::string& group, const Place& place, const std::string& handle, Term term, absl::Duration at);
+  void Acknowledged(const std::string& group, const Place& place, const std::string& handle, Term term, absl::Duration came, absl::Duration at);
   // The offset service has, or gave back, this state.
   void Kept(const std::string& shard, const index::QueueProgress& progress);
   void Claimed(const std::string& shard, const std::vector<index::QueueProgress>& progress);

@@ -47,5 +47,25 @@ TEST(HistoryTest, AFilterCountsWhereItWasAskedForAndWhereItsTopicMoves) {
   EXPECT_FALSE(IsLost(second, first));
 }
 
+// The acknowledgement of "undone" comes at 2 s, and the next leader delivers it again. Another one is answered at 3 s.
+bool IsUndoneWrongly(absl::Duration other_came) {
+  const History::Place undone{"t", 0, 0}, other{"t", 1, 0};
+  const absl::Duration second = absl::Seconds(1);
+  History history(absl::Milliseconds(150));
+  history.Tried("undone");
+  history.Tried("other");
+  history.Delivered("g", {{undone, "undone", "h0", 9 * second}, {other, "other", "h1", 9 * second}}, Term{1}, second,
+                    absl::UnixEpoch());
+  history.Acknowledged("g", undone, "h0", Term{1}, 2 * second, 2 * second);
+  history.Acknowledged("g", other, "h1", Term{1}, other_came, 3 * second);
+  history.Delivered("g", {{undone, "undone", "h2", second}}, Term{2}, 20 * second, absl::UnixEpoch());
+  return !history.problems().empty();
+}
+
+TEST(HistoryTest, ALeadersLastIntervalEndsWhenTheLastAcknowledgementCameThatItAnswered) {
+  EXPECT_FALSE(IsUndoneWrongly(absl::Milliseconds(1900)));
+  EXPECT_TRUE(IsUndoneWrongly(absl::Milliseconds(2200)));
+}
+
 }  // namespace
 }  // namespace fulmar::simulation
