@@ -4,7 +4,6 @@
 #include <cstdlib>
 
 #include "absl/strings/numbers.h"
-#include "absl/synchronization/mutex.h"
 #include "services/common/base/status.h"
 #include "services/common/system/system_random.h"
 
@@ -18,10 +17,6 @@ uint64_t ChooseSeed() {
   } else {
     seed = common::SystemRandom().Next() >> 33;  // short enough to type
   }
-#ifdef NDEBUG
-  // Builds with sanitizers check the order of locks. This one explores seeds, where that check takes a tenth of the time.
-  absl::SetMutexDeadlockDetectionMode(absl::OnDeadlockCycle::kIgnore);
-#endif
   std::fprintf(stderr, "FULMAR_SEED=%llu\n", static_cast<unsigned long long>(seed));
   return seed;
 }
