@@ -224,8 +224,9 @@ fn check_append_response(message: &Message, node: &RawNode<Mirror>) -> Result<()
 
 fn check_vote_response(message: &Message, node: &RawNode<Mirror>) -> Result<(), Fail> {
     let raft = &node.raft;
+    let counts = raft.state == StateRole::Candidate && message.term == raft.term && !message.reject;
     // The request leaves only when everything before it is durable; raft-rs asserts that on winning.
-    if raft.state == StateRole::Candidate && !message.reject && raft.raft_log.persisted != raft.raft_log.last_index() {
+    if counts && raft.raft_log.persisted != raft.raft_log.last_index() {
         return invalid(format!(
             "node {} answers a vote request that was not sent yet",
             message.from

@@ -8,7 +8,7 @@ use std::collections::VecDeque;
 use fulmar_raft_engine::engine::{Engine, Options, Stored};
 use fulmar_raft_engine::mirror::{Handle, Kind, Meta};
 use prost::Message as _;
-use raft::eraftpb::{ConfChangeSingle, ConfState, Entry, Message, Snapshot, SnapshotMetadata};
+use raft::eraftpb::{ConfChangeSingle, ConfState, Entry, Message, MessageType, Snapshot, SnapshotMetadata};
 
 struct Dice(u64);
 
@@ -276,6 +276,39 @@ fn no_message_makes_the_engine_panic() {
         count == 1 || committed > 20 * count,
         "only {committed} entries committed"
     );
+}
+
+#[test]
+fn a_candidate_ignores_a_late_vote_and_refuses_one_that_it_has_not_asked_for() {
+    let to_node_1 = |kind: MessageType, term, entries| {
+        let message = Message {
+            msg_type: kind as i32,
+            from: 2,
+            to: 1,
+            term,
+            entries,
+            ..Message::default()
+        };
+        message.encode_to_vec()
+    };
+    let vote = |term| to_node_1(MessageType::MsgRequestVoteResponse, term, vec![]);
+    let first = Entry {
+        term: 1,
+        index: 1,
+        ..Entry::default()
+    };
+
+    // An odd seed goes without pre-vote. The node campaigns before its only entry is durable.
+    let mut engine = open(1, 1).engine;
+    for (kind, entries) in [(MessageType::MsgRequestVote, vec![]), (MessageType::MsgAppend, vec![first])] {
+        engine.step(&to_node_1(kind, 1, entries), None).unwrap();
+    }
+    engine.campaign().unwrap();
+    assert_eq!(engine.node().raft.term, 2);
+
+    engine.step(&vote(1), None).unwrap();
+    assert!(engine.step(&vote(2), None).is_err());
+    assert_eq!(engine.node().raft.state, raft::StateRole::Candidate);
 }
 
 #[test]
