@@ -95,6 +95,10 @@ def _(context):
         error = context.fulmar("standalone", "--listen", "127.0.0.1:0", "--metrics", address, "--data", "d2", status=1)
         check(address in error and "--metrics" in error, error)
         check("grpc_listening" not in error, "a call that it took meanwhile would keep it from ending:", error)
+        for role in ("registry", "offset", "broker"):
+            peer = [] if role == "offset" else [f"--{role}.offset_endpoints={address}"]
+            error = context.fulmar(role, "--listen", "127.0.0.1:0", "--metrics", address, "--data", role, *peer, status=1)
+            check(address in error and "--metrics" in error, role, error)
 
 
 @case("an unwritable data folder ends the start with one sentence")

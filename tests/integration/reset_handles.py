@@ -1,4 +1,4 @@
-"""Which handles a new leader honours when the group was reset."""
+"""Which handles a new leader honours when the group was reset, or its order was changed."""
 
 import signal
 
@@ -65,6 +65,19 @@ def _(context):
 @case("reset handles: later leaders do the same for an ordered group, after a clean stop")
 def _(context):
     check_handles(context, "fifo", signal.SIGTERM)
+
+
+@case("reset handles: those that a change of order has voided stay void after a restart")
+def _(context):
+    server = context.server()
+    fill(server, "fifo")
+    old = hold(server, "g")
+    server.ctl("group", "update", "g", "--order", "concurrent")
+    server.stop()
+    server.start()
+
+    same(settle(server, "g", old), {INVALID_HANDLE})
+    same(sorted(one["body"] for one in server.receive("t", "g", len(BODIES))), BODIES)
 
 
 @case(f"reset handles: a transfer keeps them void, and {WITHOUT_STREAMS} reads such progress")
