@@ -70,6 +70,7 @@ ShardImpl::ShardImpl(const ShardOptions& options, Env env)
       compaction_(context_, consumers_, removals_, topic_retention_),
       lookups_(context_) {
   moves_.OnIdOfAuthority([this](const Topic& topic, uint32_t id) { subscriptions_.OnIdOfAuthority(topic, id); });
+  moves_.BeforeTwinLeaves([this](const Topic& topic) { return subscriptions_.HandOverTwin(topic); });
   definitions_.ReactBy({.remove_oldest = [this](const Removals::Cuts& cuts) { removals_.Remove(cuts, Removals::Why::kRetention, [](const absl::Status&) {}); },
                         .give_back = [this] {
                           if (phase_ != Phase::kServing) return;

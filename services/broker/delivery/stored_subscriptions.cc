@@ -127,6 +127,20 @@ void StoredSubscriptions::OnIdOfAuthority(const Topic& topic, uint32_t id) {
   Schedule();
 }
 
+bool StoredSubscriptions::HandOverTwin(const Topic& topic) {
+  const auto twin = twins_.find(topic.definition.topic_id);
+  if (work_ == nullptr || twin == twins_.end()) return true;
+  bool has_all = true;
+  for (const Id& id : context_.state.subscriptions().OfTopic(twin->first)) {
+    const Pair pair = Find(id);
+    if (pair.group == nullptr || !WantedForTwin(pair, twin->second)) continue;
+    work_->to_report.insert(id);
+    has_all = false;
+  }
+  Schedule();
+  return has_all;
+}
+
 void StoredSubscriptions::Schedule() {
   const bool may_report = !work_->paused && work_->under_way.size() < kMaxReportsUnderWay;
   if (work_->to_follow.empty() && (work_->to_report.empty() || !may_report)) return;

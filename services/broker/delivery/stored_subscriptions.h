@@ -57,6 +57,8 @@ class StoredSubscriptions {
   // The offset service knows the topic's name under this id. If it is another one, the subscriptions of that id count
   // for the topic here too, but without their filters.
   void OnIdOfAuthority(const Topic& topic, uint32_t id);
+  // Whether the offset service's topic has what this twin's subscriptions say. If not, they are reported again.
+  bool HandOverTwin(const Topic& topic);
   // The offset service may have lost subscriptions, and gets them back.
   void Compare();
   // For those who look at what they have just changed. `done` runs when the group's subscriptions are here as the

@@ -129,6 +129,34 @@ TEST_F(StoredSubscriptionsTest, AnEarlierStartCountsAlthoughAConsumerHasComeBefo
   EXPECT_THAT(Drain("t", "late"), ElementsAre("a1"));
 }
 
+// The offset service has lost the topic, which was then created again on another shard, and subscribed later.
+TEST_F(StoredSubscriptionsTest, AnEmptyTwinStaysUntilTheOffsetServiceHasTheEarlierStartOfItsSubscription) {
+  Start();
+  const absl::Time earlier = absl::FromUnixSeconds(absl::ToUnixSeconds(clock.Now()));
+  Store([&](SubscriptionDefinition& it) {
+    it.origin = index::SubscriptionOrigin::kOperator;
+    it.start = earlier;
+  });
+  SubscriptionDefinition again = Stored().value();
+  Kill();
+  index::TopicDefinition& topic = definitions.topics["t"];
+  again.topic_id = topic.topic_id = 901;
+  again.start = topic.created = clock.Now();
+  topic.shards = {"shard-b"};
+  topic.version += 10;
+  definitions.subscriptions = {};
+  definitions.PutSubscription(again, [](const auto&) {});
+
+  definitions.away = true;
+  Start();
+  scheduler.RunFor(absl::Seconds(10));
+  definitions.away = false;
+  scheduler.RunFor(absl::Seconds(10));
+
+  EXPECT_EQ(definitions.subscriptions.Find({"g", 901})->start, earlier);
+  EXPECT_EQ(Status().health, absl::OkStatus());  // the twin has left
+}
+
 // The ordered group "late" starts behind the message "a1", and the shard is cut off from the offset service.
 class LateOrderedGroupTest : public StoredSubscriptionsTest {
  protected:

@@ -297,6 +297,7 @@ std::optional<absl::Duration> TopicMoves::Reconcile(Topic& topic, const index::T
   // Whether consumed messages stay for later groups is for the authority to say.
   const bool may_go = !is_held && own != nullptr && !own->ends.empty() && (leaving.offered || topic.messages() == 0);
   if ((!AreTwins(topic, of_authority) && HasLeft(topic)) || (may_go && Wanted(topic, 1).empty())) {
+    if (AreTwins(topic, of_authority) && !hand_over_twin_(topic)) return kLookPeriod;
     Leave(topic, of_authority);
     return kInAMoment;
   }

@@ -45,6 +45,8 @@ class TopicMoves {
   }
   // `tell` hears under which id the authority knows the name of a topic that is here.
   void OnIdOfAuthority(absl::AnyInvocable<void(const Topic&, uint32_t)> tell) { tell_id_ = std::move(tell); }
+  // A twin's subscriptions are deleted with it. So it leaves only when `hand_over` says that the authority has them.
+  void BeforeTwinLeaves(absl::AnyInvocable<bool(const Topic&)> hand_over) { hand_over_twin_ = std::move(hand_over); }
 
   void Start();
   void Stop();
@@ -118,6 +120,7 @@ class TopicMoves {
   const GroupMembers& members_;
   absl::AnyInvocable<void(Subscription&)> wake_;
   absl::AnyInvocable<void(const Topic&, uint32_t)> tell_id_ = [](const Topic&, uint32_t) {};
+  absl::AnyInvocable<bool(const Topic&)> hand_over_twin_ = [](const Topic&) { return true; };
   absl::btree_map<uint32_t, Leaving> leaving_;  // by topic id
   absl::btree_map<uint32_t, index::TopicDefinition> differing_;  // by the id of the shard's own topic
   common::Executor::TimerId timer_ = 0;
