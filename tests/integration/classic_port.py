@@ -152,12 +152,15 @@ def _(context):
 
 CLIENT_MEMORY = 32  # MiB
 LITTLE_MEMORY = [f"--server.client_memory_bytes={CLIENT_MEMORY}MiB", "--broker.log.cache_bytes=8MiB"]
+# Otherwise the allocator keeps freed pages for ten seconds, and the resident memory says little about what is held.
+FREES_AT_ONCE = {"MALLOC_CONF": "dirty_decay_ms:0"}
 
 
-def gateway(context):
+def gateway(context, environment=None):
     """A registry that passes classic clients on, and its broker."""
     offset = context.server(role="offset").endpoint
-    registry = context.server(*LITTLE_MEMORY, "--registry.offset_endpoints=" + offset, role="registry")
+    flags = [*LITTLE_MEMORY, "--registry.offset_endpoints=" + offset]
+    registry = context.server(*flags, role="registry", environment=environment)
     others = ["--broker.offset_endpoints=" + offset, "--broker.registries=" + registry.endpoint]
     broker = context.server(*LITTLE_MEMORY, *others, role="broker")
     until(lambda: Connection(registry).ask(GET_ROUTE, topic="t")[0] == SUCCESS, 30, "the registry is ready")
@@ -166,12 +169,12 @@ def gateway(context):
 
 @case("what heartbeats of classic clients say counts as memory for clients, which has a limit")
 def _(context):
-    check_heartbeats_count(context.server(*LITTLE_MEMORY))
+    check_heartbeats_count(context.server(*LITTLE_MEMORY, environment=FREES_AT_ONCE))
 
 
 @case("heartbeats of classic clients count at a registry too, which keeps them for the next leader")
 def _(context):
-    check_heartbeats_count(gateway(context)[0])
+    check_heartbeats_count(gateway(context, FREES_AT_ONCE)[0])
 
 
 @case("one large message for hundreds of waiting pulls of classic clients takes no more memory than clients have")
@@ -216,7 +219,7 @@ def check_heartbeats_count(server):
             continue  # closed, since it holds most
         server.ctl("send", "t", "others are served")
 
-    check_growth(memory(server, "VmRSS") - before, 4 * CLIENT_MEMORY)
+    check_growth(memory(server, "VmRSS") - before, 3 * CLIENT_MEMORY)
     check(server.metric("fulmar_classic_gave_way_total") > 0, "some were closed")
 
 
