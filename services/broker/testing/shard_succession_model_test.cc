@@ -84,15 +84,17 @@ class Host {
     }
     AskForTheDead();
   }
-  // It finishes `most` of the messages that it gets.
-  void Consume(Consumer& consumer, size_t most) {
-    for (const Delivered& message : Receive(consumer, /*by_stream=*/false)) {
-      if (most == 0) return;
+  // It finishes `most` of the messages that it gets. False: it got none.
+  bool Consume(Consumer& consumer, size_t most) {
+    const std::vector<Delivered> messages = Receive(consumer, /*by_stream=*/false);
+    for (const Delivered& message : messages) {
+      if (most == 0) break;
       --most;
       Note(absl::StrCat("finishes ", ShardWorld::Body(message)), consumer);
       if (consumer.owed.erase(ShardWorld::Body(message)) == 0) ++consumer.finished_again;
       world_.Ack("t", "g", message.receipt_handle).IgnoreError();
     }
+    return !messages.empty();
   }
   void Pass(absl::Duration time) {
     for (const absl::Duration end = Now() + time; Now() < end;) {
@@ -115,7 +117,10 @@ class Host {
     }
     for (int round = 0; round < 20; ++round) {
       Pass(absl::Seconds(10));
-      for (Consumer& consumer : consumers_) Consume(consumer, SIZE_MAX);
+      for (Consumer& consumer : consumers_) {
+        // A suspect comes in an answer of its own, so each message may need one.
+        for (int answers = 0; answers <= sent_ && Consume(consumer, SIZE_MAX);) ++answers;
+      }
     }
   }
 
@@ -252,6 +257,20 @@ TEST(ShardSuccessionTest, TheOnlyConsumerOfAHostFinishesNothingTwice) {
   EXPECT_EQ(only.finished_again, 0);
 }
 
+TEST(ShardSuccessionTest, SuspectsOfAPredecessorAllComeThoughOneAtATime) {
+  Host host(1, {"*"});
+  Consumer& only = host.consumers()[0];
+  host.Start(only);
+  for (int message = 0; message < 30; ++message) host.Send("a");
+  host.Consume(only, 0);
+  host.Pass(absl::Minutes(1));
+  host.Consume(only, 0);
+  host.Stop(only);
+  host.Pass(absl::Minutes(1));
+
+  ExpectNothingMissed(host);
+}
+
 void DoSomething(Host& host) {
   Consumer& consumer = host.consumers()[host.Below(host.consumers().size())];
   const uint64_t choice = host.Below(100);
@@ -261,7 +280,7 @@ void DoSomething(Host& host) {
   if (choice < 43) return host.RestartShard();
   if (consumer.id.empty() && choice < 50) consumer.ChangeTag(std::string(1, "ab*"[host.Below(3)]));  // and starts
   if (consumer.id.empty()) return choice < 70 ? host.Start(consumer) : void();
-  if (choice < 80) return host.Consume(consumer, host.Below(2) == 0 ? SIZE_MAX : 1);
+  if (choice < 80) return void(host.Consume(consumer, host.Below(2) == 0 ? SIZE_MAX : 1));
   return choice < 94 ? host.Stop(consumer) : host.DieSilently(consumer);
 }
 
