@@ -63,6 +63,8 @@ fulmar_test(log_group_torture_test HOT OPTIMISED
 
 fulmar_test(log_contradictions_test SRCS replicas/contradictions_test.cc DEPS fulmar_log_test_node)
 
+fulmar_test(raft_state_test SRCS format/raft_state_test.cc DEPS fulmar_log fulmar_sim)
+
 fulmar_test(log_full_folder_test SRCS storage/full_folder_test.cc DEPS fulmar_log_test_node)
 
 fulmar_bench(log_bench SRCS log_bench.cc DEPS fulmar_log)

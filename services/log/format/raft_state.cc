@@ -25,13 +25,11 @@ uint32_t SlotCrc(std::string_view slot) {
   return common::Crc32cExtend(common::Crc32c(slot.substr(0, kCrcAt)), slot.substr(kSequenceAt));
 }
 
-absl::Status WriteSlots(common::File& file, const RaftStateSlot& slot) {
-  const std::string bytes = EncodeRaftStateSlot(slot);
-  for (const uint64_t offset : {uint64_t{0}, uint64_t{kRaftStateSlotBytes}}) {
-    FULMAR_RETURN_IF_ERROR(file.PWrite(offset, bytes));
-    FULMAR_RETURN_IF_ERROR(file.Sync());
-  }
-  return absl::OkStatus();
+constexpr uint64_t kFirstSlot = 0, kSecondSlot = kRaftStateSlotBytes;
+
+absl::Status WriteSlot(common::File& file, uint64_t offset, std::string_view bytes) {
+  FULMAR_RETURN_IF_ERROR(file.PWrite(offset, bytes));
+  return file.Sync();
 }
 
 }  // namespace
@@ -130,8 +128,14 @@ absl::StatusOr<std::unique_ptr<RaftStateFile>> RaftStateFile::Open(common::Files
   RaftStateSlot slot = !first.has_value()                                           ? *std::move(second)
                        : second.has_value() && second->sequence > first->sequence ? *std::move(second)
                                                                                     : *std::move(first);
-  if (!whole) FULMAR_RETURN_IF_ERROR(WriteSlots(*file, slot));
-  return std::unique_ptr<RaftStateFile>(new RaftStateFile(std::move(file), std::move(slot.state), slot.sequence));
+  std::string newest = EncodeRaftStateSlot(slot);
+  // While the second slot is damaged, the first one is all there is, and stays untouched.
+  if (!whole && second.has_value()) FULMAR_RETURN_IF_ERROR(WriteSlot(*file, kFirstSlot, newest));
+  if (!whole) FULMAR_RETURN_IF_ERROR(WriteSlot(*file, kSecondSlot, newest));
+  std::unique_ptr<RaftStateFile> opened(new RaftStateFile(std::move(file), std::move(slot.state), slot.sequence));
+  // What looks whole may be in the page cache only. After a failed sync, even another sync would not write it.
+  if (whole) opened->owed_to_second_ = std::move(newest);
+  return opened;
 }
 
 absl::StatusOr<std::unique_ptr<RaftStateFile>> RaftStateFile::Create(common::Files& files, const std::string& path,
@@ -139,14 +143,21 @@ absl::StatusOr<std::unique_ptr<RaftStateFile>> RaftStateFile::Create(common::Fil
   // Under another name until it is whole: a crash in between must not leave a file that looks damaged.
   const std::string fresh = absl::StrCat(path, ".new");
   FULMAR_ASSIGN_OR_RETURN(std::unique_ptr<common::File> file, files.Open(fresh, common::OpenMode::kCreateOrOpen));
-  FULMAR_RETURN_IF_ERROR(WriteSlots(*file, {.sequence = 1, .state = state}));
+  const std::string bytes = EncodeRaftStateSlot({.sequence = 1, .state = state});
+  for (const uint64_t offset : {kFirstSlot, kSecondSlot}) FULMAR_RETURN_IF_ERROR(WriteSlot(*file, offset, bytes));
   FULMAR_RETURN_IF_ERROR(files.Rename(fresh, path));
   return std::unique_ptr<RaftStateFile>(new RaftStateFile(std::move(file), std::move(state), 1));
 }
 
 absl::Status RaftStateFile::Write(const RaftState& state) {
-  FULMAR_RETURN_IF_ERROR(WriteSlots(*file_, {.sequence = sequence_ + 1, .state = state}));
-  ++sequence_;
+  if (!owed_to_second_.empty()) FULMAR_RETURN_IF_ERROR(WriteSlot(*file_, kSecondSlot, owed_to_second_));
+  owed_to_second_.clear();
+  // A failed attempt uses up its sequence, so that slots with the same one say the same.
+  std::string bytes = EncodeRaftStateSlot({.sequence = ++sequence_, .state = state});
+  FULMAR_RETURN_IF_ERROR(WriteSlot(*file_, kFirstSlot, bytes));
+  owed_to_second_ = std::move(bytes);
+  FULMAR_RETURN_IF_ERROR(WriteSlot(*file_, kSecondSlot, owed_to_second_));
+  owed_to_second_.clear();
   state_ = state;
   return absl::OkStatus();
 }

@@ -38,6 +38,7 @@ struct RaftState {
 
 // The file raft.state: two slots of 4096 bytes that are written one after the other, each synced before the next. So at
 // most one of them is ever being written; either one alone tells the truth; and a damaged one is made whole by the other.
+// That also holds after an error or a kill: the first slot gets nothing new until the second one is known to be on the disk.
 //
 //   slot: magic 8, version u32, crc u32, then 8 each: sequence, term, vote, node id, committed index, committed end,
 //         members index; then u32 each: auto_leave, counts of voters, learners, outgoing voters, next learners, name bytes;
@@ -64,6 +65,7 @@ class RaftStateFile {
   std::unique_ptr<common::File> file_;
   RaftState state_;
   uint64_t sequence_;
+  std::string owed_to_second_;  // what the first slot holds, while the disk may not have it in the second one
 };
 
 inline constexpr size_t kRaftStateSlotBytes = 4096;
