@@ -217,10 +217,13 @@ bool Compaction::IsInWork(index::QueueId queue, int64_t offset) {
 
 void Compaction::End(const Topic& topic) {
   Removals::Cuts cuts;
+  pass_->known.cut.resize(pass_->kept.size());
   for (size_t i = 0; i < pass_->kept.size(); ++i) {
     const Queue& queue = *topic.queues[i];
-    if (pass_->kept[i] > queue.counters.min) cuts[queue.id] = pass_->kept[i];
+    // A trim of the index may have moved the minimum there already, but that leaves no record for a new index.
+    if (pass_->kept[i] > std::min(queue.counters.min, pass_->known.cut[i])) cuts[queue.id] = pass_->kept[i];
   }
+  pass_->known.cut = pass_->kept;
   removals_.Remove(cuts, Removals::Why::kCompaction, [](const absl::Status&) {});
   pass_->known.swept_ms = context_.NowMs();
   known_[pass_->topic_id] = std::move(pass_->known);

@@ -37,6 +37,7 @@ class Compaction {
   using Key = std::array<unsigned char, 16>;  // BLAKE2b of a message's keys
   struct Known {
     std::vector<int64_t> learnt;  // by queue: the keys of the messages below have been swept
+    std::vector<int64_t> cut;     // by queue: where the last pass let it begin
     int64_t left = 0;             // messages that the last pass left
     int64_t swept_ms = 0, passes = 0;
     bool learnt_all = true;  // the last pass had room for all new keys

@@ -147,6 +147,34 @@ TEST_F(ShardCleaningTest, ACarriedMessageKeepsItsPlaceItsHandleAndItsKeys) {
   EXPECT_THAT(world.Drain("t", "g"), ElementsAre("a-2"));
 }
 
+TEST_F(ShardCleaningTest, ANewIndexKnowsWhereAQueueBeginsAlthoughItsCompactionWasInterrupted) {
+  const auto lowest_offset = [&] {
+    std::optional<absl::StatusOr<PullOutcome>> answer;
+    world.shard->Pull({.topic = "t", .offset = 1, .only_looks = true},
+                      [&](auto result) { answer = std::move(result); });
+    return world.Await(answer)->min_offset;
+  };
+  Start();
+  Send("a-1", {"k"});
+  Send("a-2", {"l"});
+  Noise(10);
+  Run(30);
+  ASSERT_GT(world.counts.carried_bytes, 0u);
+  Send("a-3", {"k"});
+  world.scheduler.RunUntil([&] { return world.counts.compacted > 0; }, absl::Seconds(5));
+  ASSERT_TRUE(world.kv->Flush().ok());
+  world.Kill();
+  world.Start();
+  Run(5);
+  ASSERT_EQ(lowest_offset(), 1);
+
+  world.Kill();
+  world.kv = std::make_unique<index::MemKv>();
+  world.Start();
+  EXPECT_EQ(lowest_offset(), 1);
+  EXPECT_THAT(Bodies(), ElementsAre("a-2", "a-3"));
+}
+
 TEST_F(ShardCleaningTest, SegmentsThatAreMostlyAliveAreNotCopiedEvenBeyondTheBrokersLimits) {
   world.options.retention_time = absl::Minutes(1);
   world.options.retention_bytes = 2 * kSegment;
