@@ -106,7 +106,7 @@ void ShardImpl::OnLeaderBegin(LogPosition begin) {
 
 // It may lead before the last slice, and then has consumers to move.
 void ShardImpl::TrimBehindLeader(LogPosition begin) {
-  const auto on_moved = [this](Queue& queue) { removals_.MoveConsumers(queue, Removals::Why::kRetention); };
+  const auto on_moved = [this](Queue& queue) { removals_.OnTrimmed(queue); };
   Slices::Run(context_, common::Work::kRetention, [this, begin, on_moved] {
     if (!forgetting_ && phase_ != Phase::kStopping && phase_ != Phase::kStopped) {
       const absl::StatusOr<bool> done = context_.state.Trim(begin, trim_place_, kLookUpsPerSlice, on_moved);
@@ -182,7 +182,7 @@ void ShardImpl::OnStoreWritten(LogIndex applied) {
     context_.state.ReportDamage(absl::DataLossError("the copy of the leader's index is not what it says"));
   CheckDamage();
   // The copy may be of another leader than the one whose log this began with.
-  const auto on_moved = [this](Queue& queue) { removals_.MoveConsumers(queue, Removals::Why::kRetention); };
+  const auto on_moved = [this](Queue& queue) { removals_.OnTrimmed(queue); };
   Slices::Run(context_, common::Work::kRetention,
               [this, on_moved, begin = log_->Stats().begin, at = ShardState::TrimPlace()]() mutable {
                 if (forgetting_ || phase_ == Phase::kStopping || phase_ == Phase::kStopped) return true;

@@ -15,6 +15,7 @@
 #include "services/broker/state/message_parts.h"
 #include "services/broker/state/message_ttl.h"
 #include "services/broker/groups/priority_order.h"
+#include "services/broker/groups/removed_messages.h"
 #include "services/common/base/errors.h"
 #include "services/common/monitoring/log.h"
 #include "services/common/base/status.h"
@@ -499,7 +500,7 @@ void Delivery::Skip(SubscribedQueue& queue, int64_t offset, index::Outcome how) 
 void Delivery::SkipGap(SubscribedQueue& queue, int64_t offset) {
   const index::QueueCounters& counters = queue.queue.counters;
   if (offset < counters.min) {  // retention was faster
-    context_.observer().OnLost(queue.subscription.topic_name(), queue.subscription.group_name(), static_cast<uint64_t>(queue.progress.MoveUp(counters.min)));
+    context_.observer().OnLost(queue.subscription.topic_name(), queue.subscription.group_name(), PassRemovedMessages(queue));
   } else {
     queue.progress.SkipGap(offset, queue.window.empty() ? counters.next : queue.window.front().offset);
   }

@@ -16,6 +16,7 @@
 
 #include "services/broker/base/attempts.h"
 #include "services/broker/groups/consumers.h"
+#include "services/broker/groups/removed_messages.h"
 #include "services/common/base/status.h"
 
 namespace fulmar::broker {
@@ -208,8 +209,8 @@ void Consumers::BeginAgain(Subscription& own) {
       Restore(queue, inherited);
       InheritBlame(*places.front(), inherited, own.group->definition.retry, queue.progress);
     }
-    if (const int64_t lost = queue.progress.MoveUp(queue.queue.counters.min); lost > 0 && !own.start_is_in_doubt())
-      context_.observer().OnLost(own.topic_name(), own.group_name(), static_cast<uint64_t>(lost));
+    if (const uint64_t lost = PassRemovedMessages(queue); lost > 0 && !own.start_is_in_doubt())
+      context_.observer().OnLost(own.topic_name(), own.group_name(), lost);
     on_restored_(queue);
   }
 }

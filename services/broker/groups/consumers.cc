@@ -5,6 +5,7 @@
 #include "absl/strings/str_cat.h"
 #include "services/broker/base/slices.h"
 #include "services/broker/groups/group_start.h"
+#include "services/broker/groups/removed_messages.h"
 #include "services/common/base/errors.h"
 #include "services/common/base/status.h"
 #include "services/common/monitoring/log.h"
@@ -237,8 +238,8 @@ void Consumers::AddQueues(Subscription& subscription, Subscribes when) {
     made.changes_at_service = made.changes_in_log = adopted->second.replaces_changes;
     adopted_.erase(adopted);
     made.kept = true;
-    if (const int64_t lost = made.progress.MoveUp(queue.counters.min); lost > 0 && subscription.in_use()) {
-      context_.observer().OnLost(subscription.topic_name(), subscription.group_name(), static_cast<uint64_t>(lost));
+    if (const uint64_t lost = PassRemovedMessages(made); lost > 0 && subscription.in_use()) {
+      context_.observer().OnLost(subscription.topic_name(), subscription.group_name(), lost);
     }
     on_restored_(made);
   }

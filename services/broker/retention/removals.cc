@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "services/broker/groups/backlog.h"
+#include "services/broker/groups/removed_messages.h"
 #include "services/broker/state/records.h"
 #include "services/common/monitoring/log.h"
 
@@ -76,6 +77,11 @@ void Removals::OnMoved(Queue& queue, int64_t from) {
                       {"why", "the topic was full"}});
   }
   MoveConsumers(queue, Why::kOverflow);
+}
+
+void Removals::OnTrimmed(Queue& queue) {
+  const Topic* const topic = context_.state.FindTopic(queue.id.topic_id);
+  MoveConsumers(queue, topic != nullptr && OnlyCompactionRemovesFrom(*topic) ? Why::kCompaction : Why::kRetention);
 }
 
 uint64_t Removals::UnconsumedBelow(const Queue& queue, int64_t from) {

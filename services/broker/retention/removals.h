@@ -34,12 +34,14 @@ class Removals {
 
   // The log says that the queue begins at its counters.min, which was `from` before.
   void OnMoved(Queue& queue, int64_t from);
+  // Its counters.min has moved because segments go. That also takes it over gaps that compaction has left.
+  void OnTrimmed(Queue& queue);
   // The topic is full, and drops new messages that were for this reader.
   void CountNeverStored(const Subscription& reader, uint64_t messages);
-  // Consumers leave what lies below counters.min.
-  void MoveConsumers(Queue& queue, Why why);
 
  private:
+  // Consumers leave what lies below counters.min.
+  void MoveConsumers(Queue& queue, Why why);
   void Append(index::QueueId queue, log::RecordType type, std::string body,
               absl::AnyInvocable<void(const absl::Status&) &&> done);
   // Messages of [from, counters.min) that a group had not consumed.

@@ -289,7 +289,7 @@ void Retention::Trim(LogPosition end) {
   trimming_ = true;
   Slices::Run(context_, common::Work::kRetention, [this, end, run = run_, at = ShardState::TrimPlace()]() mutable {
     if (!IsCurrent(run)) return true;
-    const absl::StatusOr<bool> done = context_.state.Trim(end, at, kLookUpsPerSlice, [this](Queue& queue) { removals_.MoveConsumers(queue, Removals::Why::kRetention); });
+    const absl::StatusOr<bool> done = context_.state.Trim(end, at, kLookUpsPerSlice, [this](Queue& queue) { removals_.OnTrimmed(queue); });
     if (done.ok() && !*done) return false;
     trimming_ = false;
     // What the index cannot tell (it is damaged) may be needed for a new one.

@@ -70,6 +70,20 @@ TEST_F(ShardCleaningTest, OnlyTheLatestMessageWithTheSameKeysInAnyOrderStays) {
   EXPECT_EQ(world.counts.lost, 0u);
 }
 
+TEST_F(ShardCleaningTest, ReplacedMessagesAreNoLossAlthoughTheGroupsProgressIsOlderThanTheCompaction) {
+  Start();
+  Send("a-1", {"k"});
+  ASSERT_THAT(world.Drain("t", "g"), ElementsAre("a-1"));
+  Run(1);
+  for (const char* const body : {"a-2", "a-3", "a-4"}) Send(body, {"k"});
+  ASSERT_TRUE(world.scheduler.RunUntil([&] { return world.counts.compacted == 3; }, absl::Seconds(5)));
+  world.scheduler.RunFor(absl::Milliseconds(5));
+  world.Kill();
+  world.Start();
+  EXPECT_THAT(world.Drain("t", "g"), ElementsAre("a-4"));
+  EXPECT_EQ(world.counts.lost, 0u);
+}
+
 TEST_F(ShardCleaningTest, ATopicWithMessagesCanBecomeCompactedAndThenWantsKeys) {
   Start({});
   Send("a-1", {});
