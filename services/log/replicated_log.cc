@@ -42,7 +42,7 @@ absl::StatusOr<std::unique_ptr<RaftStateFile>> OpenState(common::Files& files, c
     if (segments || applied.index.value > 0)
       return absl::DataLossError(absl::StrCat(
           path, " is missing, but ", segments ? SegmentsDir(options.dir) + " holds segments" : "the index is not empty",
-          "; restore the file from a backup or from another replica"));
+          "; restore the whole data folder from a backup"));
     RaftState fresh{.shard_name = options.shard_name, .node_id = options.node_id, .voters = options.voters};
     std::sort(fresh.voters.begin(), fresh.voters.end());
     FULMAR_ASSIGN_OR_RETURN(std::unique_ptr<RaftStateFile> file, RaftStateFile::Create(files, path, std::move(fresh)));

@@ -120,7 +120,7 @@ absl::StatusOr<std::unique_ptr<RaftStateFile>> RaftStateFile::Open(common::Files
       got > kRaftStateSlotBytes ? ParseRaftStateSlot(read.substr(kRaftStateSlotBytes)) : std::nullopt;
   if (!first.has_value() && !second.has_value())
     return absl::DataLossError(absl::StrCat(path, ": both slots (bytes 0 and ", kRaftStateSlotBytes,
-                                            ") are damaged; restore the file from a backup or from another replica"));
+                                            ") are damaged; restore the whole data folder from a backup"));
 
   // The first slot is written first. If it is damaged, either that write was cut off, and nothing has happened yet that
   // depends on it, or it rotted later, and then the second one says the same.
