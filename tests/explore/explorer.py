@@ -20,6 +20,7 @@ import report
 HANG_SECONDS = 900
 MOST_LISTED = 100  # of more tests, only those that fail are named
 USES_SEED = re.compile(r"FULMAR_SEED=\d+$", re.MULTILINE)  # sim::TestSeed() prints this when it is first called
+SKIPS = re.compile(r"^(?:\[  SKIPPED \]|SKIP )", re.MULTILINE)
 # A test that tries many seeds names the one that failed, sometimes with settings that make it try only this one.
 HINT = re.compile(r"(?:FULMAR_[A-Z_]+=\w+ )*FULMAR_SEED=\d+(?: FULMAR_[A-Z_]+=\w+)*")
 FAILURE = re.compile(r"^(\S+:\d+): Failure\n(.*?)(?=^\S+:\d+: Failure|^\[  FAILED|\Z)", re.MULTILINE | re.DOTALL)
@@ -44,6 +45,7 @@ class Case:
     name: str
     command: list
     seeded: bool = False  # known to use the seed; other cases are left after their first run
+    skipped: bool = False  # it cannot run here, and is not tried again
     started: int = 0
     runs: int = 0
     seconds: float = 0
@@ -76,6 +78,7 @@ class Case:
         self.runs += 1
         self.seconds += run.seconds
         self.seeded = self.seeded or bool(USES_SEED.search(run.output))
+        self.skipped = self.skipped or bool(SKIPS.search(run.output))
         if run.failed:
             cause = cause_of(run.output)
             count, quickest = self.failures.get(cause, (0, run))
@@ -123,7 +126,7 @@ def explore(cases, seconds, runs, jobs):
 
     def is_due(case):
         more = case.seeded and case.runs and time.monotonic() < deadline and (runs is None or case.started < runs)
-        return case.started == 0 or more
+        return case.started == 0 or (more and not case.skipped)
 
     def work():
         while not stopped.is_set():
@@ -191,12 +194,16 @@ def shortest(case, cause, run):
 def tell(cases, result, logs):
     """Reports each seeded case that never failed, and each cause of failures."""
     logs.mkdir(parents=True, exist_ok=True)
-    seeded = [case for case in cases if case.seeded and case.runs]
+    seeded = [case for case in cases if case.seeded and case.runs and not case.skipped]
     for case in seeded:
         if not case.failures:
             result.line("PASS", case.name, f"{case.runs} runs", quiet=len(cases) > MOST_LISTED)
+    if skipped := [case.name for case in cases if case.seeded and case.skipped]:
+        result.line("SKIP", some_of(skipped), "the test says that it cannot run here")
     if unreached := [case.name for case in cases if not case.runs]:
         result.line("SKIP", some_of(unreached), "interrupted before the first run had ended")
+    if cases and all(case.runs and not case.seeded and not case.failures for case in cases):
+        result.line("FAIL", "the choice of tests", "none of them uses the seed")
     tell_failures(cases, result, logs)
     runs = [case.runs for case in seeded]
     print(f"{sum(runs)} runs of {len(runs)} seeded tests, at least {min(runs, default=0)} of each", flush=True)

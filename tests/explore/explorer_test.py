@@ -49,6 +49,17 @@ class ExplorerTest(unittest.TestCase):
         self.assertEqual(explored("echo FULMAR_SEED=$FULMAR_SEED", runs=5)[0].runs, 5)
         self.assertEqual(explored("true", runs=5)[0].runs, 1)
 
+    def test_a_test_that_skips_itself_has_not_passed(self):
+        for words in ("[  SKIPPED ] A.B", "SKIP a: it needs grpcurl"):
+            case, lines = explored(f"echo FULMAR_SEED=$FULMAR_SEED; echo '{words}'", runs=5)
+
+            self.assertEqual((case.runs, [line.args[0] for line in lines]), (1, ["SKIP"]))
+
+    def test_a_choice_without_a_seeded_test_is_called_so(self):
+        _, lines = explored("true", runs=5)
+
+        self.assertEqual([line.args for line in lines], [("FAIL", "the choice of tests", "none of them uses the seed")])
+
     def test_a_crash_is_a_failure(self):
         _, lines = explored("echo FULMAR_SEED=$FULMAR_SEED; echo check failed: 3 is 4; kill -9 $$", runs=2)
 
