@@ -92,6 +92,31 @@ TEST_F(RaftCoreLateTest, ALeaderThatWasHeardIsNotForgotten) {
   EXPECT_EQ(core->Status().vote, 2u);
 }
 
+// Goal: a first leader whose entry has reached nobody can be elected again, but never by a node that has lost its disk.
+// Method: a node without an entry hears of a new term in each way, and restarts with nothing but term and vote.
+TEST_F(RaftCoreLateTest, OnlyANodeThatHasVotedBeforeStaysAFounderThroughNewTermsAndRestarts) {
+  const PeerMessage news[] = {
+      {.type = PeerMessage::kPreVoteResponse, .from = 1, .term = 2, .reject = true},
+      {.type = PeerMessage::kHeartbeat, .from = 1, .term = 2},
+      {.type = PeerMessage::kAppend, .from = 1, .term = 2, .entries = {TermStart(1, 1)}},
+  };
+  for (const uint64_t first_vote : {1u, 0u}) {
+    for (const PeerMessage& message : news) {
+      RaftStored stored;
+      stored.conf_state.voters = {1, 2, 3};
+      stored.hard_state = {{1}, first_vote, {0}};
+      core = *RaftCore::Open({.node_id = 3}, stored);
+      Step(message);
+      stored.hard_state = core->TakeReady().hard_state.value_or(stored.hard_state);
+
+      core = *RaftCore::Open({.node_id = 3}, stored);
+      for (int tick = 0; tick < 10; ++tick) core->Tick();
+      Step({.type = PeerMessage::kVote, .from = 1, .term = 3, .index = 1, .log_term = 1});
+      EXPECT_EQ(core->Status().vote, first_vote) << "after a message of type " << message.type;
+    }
+  }
+}
+
 TEST_F(RaftCoreLateTest, AnAnswerToAHeartbeatWaitsForItsTermToBeDurable) {
   Step({.type = PeerMessage::kHeartbeat, .from = 1, .term = 5});
   const RaftReady ready = core->TakeReady();

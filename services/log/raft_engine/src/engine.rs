@@ -302,7 +302,19 @@ impl Engine {
         self.election_timeout = draw_timeout(&mut self.election_rng, self.node.raft.election_timeout());
     }
 
+    // After a restart only its vote tells that a node is a founder, and a new term clears the vote. So until an entry is durable, a founder
+    // that hears of a term in another way than by voting gives that term's vote to itself.
+    fn stay_founder(&mut self) {
+        let raft = &mut self.node.raft;
+        if raft.vote != raft::INVALID_ID {
+            self.is_founder = true;
+        } else if self.is_founder && raft.raft_log.persisted == 0 {
+            raft.vote = raft.id;
+        }
+    }
+
     fn note_change(&mut self) {
+        self.stay_founder();
         let now = (self.node.raft.term, self.node.raft.state);
         if now != self.seen {
             self.seen = now;
@@ -428,7 +440,6 @@ impl Engine {
         if led_term == Some(self.node.raft.term) && self.node.raft.check_quorum {
             self.quiet_ticks = self.quiet_ticks.max(self.node.raft.election_timeout());
         }
-        self.is_founder |= self.node.raft.vote != raft::INVALID_ID;
         self.note_change();
         Ok(result?)
     }
