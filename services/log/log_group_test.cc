@@ -10,6 +10,7 @@
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
 #include "services/common/sim/test_seed.h"
+#include "services/log/format/segment_names.h"
 #include "services/log/testing/log_test_group.h"
 
 namespace fulmar::log {
@@ -118,6 +119,73 @@ TEST_F(LogGroupTest, AFollowerThatWasAwayIsFilledFromTheFiles) {
 
   EXPECT_EQ(Node(away).machine.forgotten, 0) << "its log was still part of the leader's";
   ExpectAllHaveAll();
+}
+
+// A leader has the only copy of some entries, and reads them from its files, because it was restarted and elected again while `other` was down.
+class LogGroupDamageTest : public LogGroupTest {
+ protected:
+  void SetUp() override {
+    options.cache_bytes = 1 << 10;
+    options.max_message_bytes = 4 << 10;
+    StartAll();
+    ASSERT_NE(AwaitLeader(), nullptr);
+    leading = IdOf(Leader());
+    behind = leading % 3 + 1;
+    other = 6 - leading - behind;
+    AppendMany(Node(leading), 10);
+    scheduler.RunFor(absl::Seconds(1));
+  }
+  // Returns the segments that it has then.
+  std::vector<SegmentInfo> AppendAloneAndRestart() {
+    CutOff(leading);
+    for (int i = 0; i < 100; ++i) {
+      (void)Node(leading).Append(BodyOf(i, 1000));
+      scheduler.RunFor(absl::Milliseconds(2));
+    }
+    Kill(other);
+    const AppliedPoint applied = Node(leading).machine.applied;
+    std::vector<RecordingMachine::Record> records = Node(leading).machine.records;
+    Kill(leading);
+    EXPECT_TRUE(TryStart(leading, applied, std::move(records)).ok());
+    return Node(leading).Segments();
+  }
+  void DamageAndElect(const SegmentInfo& segment) {
+    replicas[leading]->files.FlipBit(SegmentPath(options.dir, segment.base), 6000);
+    network.Heal();
+    const auto is_elected = [&] { return Node(leading).OnShard([&] { return Node(leading).log().Replicas(); }).leader == leading; };
+    ASSERT_TRUE(scheduler.RunUntil(is_elected, absl::Seconds(30)));
+    scheduler.RunFor(absl::Seconds(5));
+    Start(other);
+    scheduler.RunFor(absl::Seconds(60));
+  }
+  void ExpectToGoOn() {
+    ASSERT_NE(Leader(), nullptr);
+    const std::shared_ptr<Outcome> outcome = Leader()->Append(BodyOf(0, 100));
+    ASSERT_TRUE(scheduler.RunUntil([&] { return outcome->result.has_value(); }, absl::Seconds(10)));
+    EXPECT_TRUE(outcome->result->ok()) << outcome->result->status();
+    std::vector<std::string> bodies = Leader()->machine.Bodies();
+    bodies.resize(acknowledged_.size());
+    EXPECT_EQ(bodies, acknowledged_);
+  }
+
+  uint64_t leading = 0, behind = 0, other = 0;
+};
+
+TEST_F(LogGroupDamageTest, ALeaderWhoseUncommittedEntryIsDamagedMakesWay) {
+  DamageAndElect(AppendAloneAndRestart().at(2));
+
+  ExpectToGoOn();
+  EXPECT_TRUE(absl::IsDataLoss(Node(leading).Stats().fault));
+}
+
+TEST_F(LogGroupDamageTest, AFollowerThatNeedsADamagedEntryDoesNotKeepTheOtherWaiting) {
+  CutOff(behind);
+  AppendMany(Node(leading), 100, 1000);
+  scheduler.RunFor(absl::Seconds(2));
+  DamageAndElect(AppendAloneAndRestart().at(2));
+
+  ExpectToGoOn();
+  EXPECT_TRUE(Node(leading).Stats().fault.ok()) << Node(leading).Stats().fault;
 }
 
 // Goal: a shard whose followers had no space goes on by itself. Method: both disks are full for longer than the open segments last, so that writes

@@ -208,6 +208,7 @@ class LogImpl final : public ReplicatedLog, private OwnedTasks {
   LogIndex at_hand_from_;                        // what the Raft core believes
   absl::btree_set<LogIndex> laggards_;           // followers need entries from here on that only the files have
   bool reading_for_laggards_ = false;
+  LogIndex unreadable_;                          // where the last read for them began, if it failed
   absl::btree_map<LogIndex, LogCursor> laggard_cursors_;  // where the last reads ended
   std::vector<Entry> read_for_laggards_;         // until the next messages are out
   int64_t before_laggards_ms_ = 0;               // the time of the entry before those

@@ -196,8 +196,11 @@ void LogImpl::WeighDisks() {
 
 void LogImpl::ServeLaggards() {
   if (reading_for_laggards_ || laggards_.empty() || stopping_) return;
-  const LogIndex first = *laggards_.begin();
-  laggards_.erase(laggards_.begin());
+  // Whoever needs what cannot be read asks again and again, and must not keep the others waiting.
+  auto next = laggards_.upper_bound(std::exchange(unreadable_, LogIndex()));
+  if (next == laggards_.end()) next = laggards_.begin();
+  const LogIndex first = *next;
+  laggards_.erase(next);
   const auto known = laggard_cursors_.find(first);
   const RecoveredSegment* const segment =
       known != laggard_cursors_.end() ? segments_.Find(known->second.position) : segments_.FindEntry(first);
@@ -237,7 +240,10 @@ void LogImpl::OnReadForLaggards(LogIndex first, absl::StatusOr<ColdReader::Run> 
   } else if (!run.ok() && still_there) {
     // Never spread; another replica may have it whole.
     pause = kAfterDamage;
+    unreadable_ = first;
     FULMAR_LOG_EVERY(absl::Seconds(10), kError, "log_damaged", {{"shard", options_.shard_name}, {"error", run.status()}});
+    // Nothing can be committed behind an entry that this leader cannot pass on, and the others elect nobody while they hear from it.
+    if (absl::IsDataLoss(run.status()) && role_ == RaftRole::kLeader && first > committed_) Fault(run.status());
   }
   core_->ProvideEntries(first, entries.empty() ? Term{} : run->previous_term, entries);
   SchedulePump();
