@@ -99,7 +99,7 @@ class Storm {
     if (problems.empty() && !AllAgree()) Problem("after a minute of calm the replicas still differ");
     for (const auto& [id, replica] : group.replicas) {
       if (!problems.empty()) return;
-      const LogPosition begin = replica->node->Segments().front().base;
+      const LogPosition begin = std::max(replica->node->Segments().front().base, removed_before_copy_[id]);
       for (const int64_t position : promised_)
         if (position >= begin.value && !has_[id].contains(position)) Problem(absl::StrCat("replica ", id, " lacks the record at ", position));
     }
@@ -131,10 +131,12 @@ class Storm {
         ++begun_anew;
         looked_[id] = 0;
         has_[id].clear();
+        removed_before_copy_[id] = {};
       }
       if (machine.stores_taken != taken_[id]) {
         taken_[id] = machine.stores_taken;
         ++stores_taken;
+        removed_before_copy_[id] = removed_below_;
       }
       for (size_t& at = looked_[id]; at < machine.records.size(); ++at) {
         const RecordingMachine::Record& record = machine.records[at];
@@ -259,7 +261,9 @@ class Storm {
       case 11:  // who was away for long begins anew
         if (LogNode* const leader = group.Leader()) {
           const std::vector<SegmentInfo> segments = leader->Segments();
-          leader->RemoveSegmentsBelow(segments[Draw(segments.size())].base);
+          const LogPosition begin = segments[Draw(segments.size())].base;
+          leader->RemoveSegmentsBelow(begin);
+          removed_below_ = std::max(removed_below_, begin);
         }
         break;
       case 12:
@@ -288,6 +292,7 @@ class Storm {
     if (Draw(2) == 0) {
       applied_[id] = {};
       records_[id] = {};
+      removed_before_copy_[id] = {};
     }
     const auto start = [&] { return group.TryStart(id, applied_[id], records_[id]); };
     absl::Status started = start();
@@ -317,6 +322,9 @@ class Storm {
   std::map<uint64_t, std::set<int64_t>> has_;
   std::map<uint64_t, size_t> looked_;   // into the records of this life
   std::map<uint64_t, int> forgotten_, taken_;
+  // A copy of a store may lack what a leader had removed by then, even if the log came from an earlier leader and still has it.
+  LogPosition removed_below_;
+  std::map<uint64_t, LogPosition> removed_before_copy_;
   std::map<uint64_t, AppliedPoint> applied_;
   std::map<uint64_t, std::vector<RecordingMachine::Record>> records_;
 };
