@@ -58,9 +58,11 @@ void LocalAdminView::DescribeTopic(std::string topic, index::Done<admin::v1::Des
 }
 
 void LocalAdminView::DescribeGroup(std::string group, index::Done<admin::v1::DescribeGroupResponse> done) {
-  shard_.DescribeGroup(std::move(group), [name = shard_name_, done = std::move(done)](absl::StatusOr<broker::GroupState> state) mutable {
+  shard_.DescribeGroup(std::move(group), [name = shard_name_, background = background_, done = std::move(done)](absl::StatusOr<broker::GroupState> state) mutable {
+    constexpr size_t kMostQueuesAtOnce = 512;
     if (!state.ok()) return std::move(done)(state.status());
-    std::move(done)(ToProto(name, *state));
+    if (background == nullptr || state->queues.size() <= kMostQueuesAtOnce) return std::move(done)(ToProto(name, *state));
+    background->Post([name, state = *std::move(state), done = std::move(done)]() mutable { std::move(done)(ToProto(name, state)); });
   });
 }
 

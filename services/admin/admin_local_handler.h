@@ -9,6 +9,7 @@
 #include "services/admin/replica_admin_convert.h"
 #include "services/broker/api/drop_counts.h"
 #include "services/broker/api/shard.h"
+#include "services/common/threads/executor.h"
 
 namespace fulmar::admin {
 
@@ -26,6 +27,9 @@ class LocalAdminView : public AdminView {
 
   // Without it, nothing is said of dropped messages. Borrows it.
   void ShowDropped(const broker::DropCounts& dropped) { dropped_ = &dropped; }
+
+  // Where the description of a large group is converted, which would hold up the shard. Borrows it.
+  void ConvertOn(common::Executor& background) { background_ = &background; }
 
   // Says whether a reset stays within its `at_most`. Before the first call.
   using CheckReset = std::function<void(const admin::v1::ResetGroupOffsetRequest& request, index::DoneStatus done)>;
@@ -62,6 +66,7 @@ class LocalAdminView : public AdminView {
   const std::function<std::vector<admin::v1::ServiceStatus>()> other_services_;
   ReplicaAdmin replicas_;
   const broker::DropCounts* dropped_ = nullptr;
+  common::Executor* background_ = nullptr;
   CheckReset check_reset_;
   ResolveId resolve_id_;
 };

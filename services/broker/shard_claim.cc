@@ -5,7 +5,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "services/broker/base/slices.h"
-#include "services/broker/groups/claimed_groups.h"
+#include "services/broker/groups/claimed_places.h"
 #include "services/broker/shard_impl.h"
 #include "services/broker/state/records.h"
 #include "services/common/base/errors.h"
@@ -43,6 +43,28 @@ void AddAsNewest(std::vector<index::QueueProgress> own, std::vector<index::Queue
     copy.sequence = std::max(copy.sequence, newest[IdOfCopy(copy)]) + 1;
     copies.push_back(std::move(copy));
   }
+}
+
+// The log's rows are ordered by queue first, so those of other broadcast clients lie between them.
+std::vector<index::QueueProgress> LoggedCopiesOf(const ShardState& state, const PlaceId& place) {
+  std::vector<index::QueueProgress> copies;
+  const auto& rows = state.logged_progress();
+  const auto first_in = [&](int32_t queue) {
+    common::CountVisits(1);
+    return rows.lower_bound({place.group, {place.topic_id, queue}, place.instance, 0});
+  };
+  auto row = first_in(0);
+  while (row != rows.end() && row->first.group == place.group && row->first.queue.topic_id == place.topic_id) {
+    if (row->first.instance != place.instance) {
+      row = first_in(row->first.queue.queue + (row->first.instance > place.instance ? 1 : 0));
+      continue;
+    }
+    common::CountVisits(common::kVisitsPerLookUp);
+    absl::StatusOr<index::QueueProgress> copy = state.ReadLoggedProgress(row->first);
+    if (copy.ok()) copies.push_back(*std::move(copy));
+    ++row;
+  }
+  return copies;
 }
 
 }  // namespace
@@ -99,21 +121,21 @@ void ShardImpl::OnClaimed(Term term, absl::StatusOr<std::vector<index::QueueProg
     return ClaimLater(term);
   }
   context_.claim_mark = context_.serials.mark();
-  ClaimedGroups claimed(*std::move(progress));
-  for (const auto& [group, copies] : own_progress_) claimed.Include(group);
-  auto slice = [this, term, groups = std::move(claimed)]() mutable {
+  auto slice = [this, term, places = ClaimedPlaces(*std::move(progress))]() mutable {
     if (!Claims(term)) return true;
-    if (!groups.Next(context_, readers_, std::bind_front(&ShardImpl::Adopt, this))) return false;
+    if (!places.Next(context_, readers_, own_progress_, std::bind_front(&ShardImpl::Adopt, this))) return false;
     consumers_.Adopt({});  // from now on, members have their time to come
     claims_again_ = false;
-    readers_.Start(groups.for_readers());
+    readers_.Start(places.for_readers());
     Serve();
     return true;
   };
   Slices::Run(context_, common::Work::kGroups, std::move(slice));
 }
 
-void ShardImpl::Adopt(const std::string& group, std::vector<index::QueueProgress> claimed) {
+void ShardImpl::Adopt(const PlaceId& place, std::vector<index::QueueProgress> claimed) {
+  if (place.topic_id == 0) return;  // it has notes, not progress
+  const std::string& group = place.group;
   std::erase_if(claimed, [&](const index::QueueProgress& copy) {
     // A service with older data still has the progress of a deleted subscription, which would bring that back.
     const index::SubscriptionDefinition* const stored = context_.state.subscriptions().Find({group, copy.topic_id});
@@ -127,30 +149,24 @@ void ShardImpl::Adopt(const std::string& group, std::vector<index::QueueProgress
     if (known != nullptr) VoidIfOutlived(context_.state, *known, entry);
     if (entry.deleted) outlived[IdOfCopy(entry)] = entry.sequence;
   }
-  std::vector<index::QueueProgress> logged;
-  const auto& rows = context_.state.logged_progress();
-  for (auto row = rows.lower_bound({group, {}, "", 0}); row != rows.end() && row->first.group == group; ++row) {
-    absl::StatusOr<index::QueueProgress> entry = context_.state.ReadLoggedProgress(row->first);
-    if (entry.ok()) logged.push_back(*std::move(entry));
-  }
-  for (index::QueueProgress& entry : index::MergeChanges(std::move(logged))) {
+  for (index::QueueProgress& entry : index::MergeChanges(LoggedCopiesOf(context_.state, place))) {
     if (const auto other = outlived.find(IdOfCopy(entry)); other != outlived.end())
       entry.sequence = std::max(entry.sequence, other->second + 1);
     kept.push_back(std::move(entry));
   }
-  auto own = own_progress_.extract(group);
+  auto own = own_progress_.extract(place);
   const bool served_before = !own.empty();
   if (served_before) AddAsNewest(std::move(own.mapped()), kept);
   consumers_.Adopt(std::move(kept));
-  consumers_.ForEachOfGroup(group, [&](Subscription& subscription) {
-    for (auto& queue : subscription.queues) {
-      const auto known = at_service.find({subscription.group_name(), queue->queue.id,
-                                          subscription.instance == nullptr ? "" : subscription.instance->client_id, 0});
-      queue->confirmed = known == at_service.end() ? 0 : known->second;
-      if (queue->sequence > queue->confirmed) progress_.MarkLacking(*queue);
-      if (served_before && queue->kept) progress_.MarkChanged(*queue);  // the log may lack it, too
-    }
-  });
+  Subscription* const subscription = consumers_.Find(place);
+  if (subscription == nullptr) return;
+  for (auto& queue : subscription->queues) {
+    common::CountVisits(1);
+    const auto stored = at_service.find({group, queue->queue.id, place.instance, 0});
+    queue->confirmed = stored == at_service.end() ? 0 : stored->second;
+    if (queue->sequence > queue->confirmed) progress_.MarkLacking(*queue);
+    if (served_before && queue->kept) progress_.MarkChanged(*queue);  // the log may lack it, too
+  }
 }
 
 // Whoever is refused asks again: the mistake may be corrected, or the other one gone for good.

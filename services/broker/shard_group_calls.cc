@@ -35,9 +35,7 @@ void ShardImpl::Join(GroupMember member) {
 // A group without any place counts as one that waits for its first consumer (FirstLags). So a group whose members keep
 // their offsets themselves gets a place in its retry topic, as other classic groups have.
 void ShardImpl::NoteFirstMember(const std::string& group) {
-  bool has_place = false;
-  consumers_.ForEachOfGroup(group, [&](const Subscription&) { has_place = true; });
-  if (has_place) return;
+  if (consumers_.HasPlace(group)) return;
   definitions_.WithRetryTopic(group, [this, group](const absl::StatusOr<Topic*>& topic) {
     Group* const found = context_.state.FindGroup(group);
     if (!topic.ok() || found == nullptr || found->deleting || phase_ != Phase::kServing) return;

@@ -132,7 +132,7 @@ void ShardImpl::OnChanges() {
     context_.observer().OnTopicDeleted(name);
   }
   for (const std::string& name : changes_.deleted_groups) {
-    own_progress_.erase(name);
+    own_progress_.erase(own_progress_.lower_bound({name, 0, ""}), own_progress_.lower_bound({name + '\0', 0, ""}));
     Consumers::Ended ended = consumers_.RemoveGroup(name);
     delivery_.EndOf(ended.subscriptions, errors::ConsumerGroupNotFound(absl::StrCat("group '", name, "' was deleted")));
     if (phase_ == Phase::kServing) progress_.Forget(std::move(ended.forget));

@@ -140,7 +140,7 @@ class ShardImpl final : public Shard, private log::StateMachine {
   enum class Need { kLead, kStore, kKnow, kServe };
   using Gated = absl::AnyInvocable<void(const absl::Status&) &&>;
 
-  GroupState StateOf(const Group& group);
+  void AnswerWithState(const Group& group, Done<GroupState> done);
   void SubscribeNext(ClientRef client, std::string group, std::vector<std::string> topics, DoneStatus done);
 
   // log::StateMachine
@@ -168,8 +168,8 @@ class ShardImpl final : public Shard, private log::StateMachine {
   // Stops serving, but remembers the progress for the next claim of this term.
   void PauseUntilClaimed(Phase phase, const absl::Status& why);
   void OnClaimed(Term term, absl::StatusOr<std::vector<index::QueueProgress>> progress);
-  // Takes the progress of each of the group's queues into use: own_progress_, or else the newer of the claimed and the logged one.
-  void Adopt(const std::string& group, std::vector<index::QueueProgress> claimed);
+  // Takes the progress of each of the place's queues into use: own_progress_, or else the newer of the claimed and the logged one.
+  void Adopt(const PlaceId& place, std::vector<index::QueueProgress> claimed);
   void Serve();
   void StepDown(Phase phase, const absl::Status& why);
   void OnChanges();
@@ -264,7 +264,7 @@ class ShardImpl final : public Shard, private log::StateMachine {
   uint64_t last_waiting_ = 0;
   absl::Duration claim_backoff_;
   bool claims_again_ = false;  // since the offset service has lost something
-  absl::btree_map<std::string, std::vector<index::QueueProgress>> own_progress_;  // by group, as it was when this leader had to stop serving
+  ProgressFlusher::Copies own_progress_;  // as it was when this leader had to stop serving
   struct Handover {
     uint64_t id;
     uint64_t to;

@@ -8,6 +8,7 @@
 #include "absl/strings/str_cat.h"
 #include "services/broker/api/inspector.h"
 #include "services/broker/base/retry_topics.h"
+#include "services/broker/groups/backlog.h"
 #include "services/broker/groups/group_start.h"
 #include "services/broker/groups/member_differences.h"
 #include "services/broker/shard_impl.h"
@@ -78,13 +79,14 @@ class ShardInspector final : public Inspector {
       return errors::TopicNotFound(absl::StrCat("topic '", topic_name, "' does not exist"));
 
     std::vector<QueueMove> moves;
+    Targets targets;
     absl::Status status;
     consumers_.ForEachOfGroup(group_name, [&](const Subscription& subscription) {
       if (subscription.in_use() && (topic == nullptr || subscription.topic == topic))
-        status.Update(AddMoves(*group, *subscription.topic, &subscription, reset, moves));
+        status.Update(AddMoves(*group, *subscription.topic, &subscription, reset, targets, moves));
     });
     if (moves.empty() && topic != nullptr && group->definition.mode != index::ConsumeMode::kBroadcast)
-      status.Update(AddMoves(*group, *topic, nullptr, reset, moves));
+      status.Update(AddMoves(*group, *topic, nullptr, reset, targets, moves));
     FULMAR_RETURN_IF_ERROR(status);
     std::erase_if(moves,
                   [&](const QueueMove& move) { return ResetLeavesAlone(topic_name, move.topic, move.from, move.to); });
@@ -93,6 +95,7 @@ class ShardInspector final : public Inspector {
 
  private:
   using Readings = absl::btree_map<std::string, Reading>;
+  using Targets = absl::btree_map<index::QueueId, int64_t>;  // of a reset: the same for all broadcast clients
 
   static TopicRow RowOf(const Topic& topic) {
     TopicRow row{.name = topic.definition.name,
@@ -130,8 +133,8 @@ class ShardInspector final : public Inspector {
   // Only a broadcast group has several subscriptions for one key.
   void KeepFurthestBehind(Subscription& subscription, Detail detail, const std::string& key, Readings& readings) {
     if (!IsShown(subscription)) return;
-    Reading reading = ReadingOf(subscription, detail);
-    if (Reading& kept = readings[key]; reading.lag >= kept.lag) kept = std::move(reading);
+    const auto [kept, is_first] = readings.try_emplace(key);
+    if (is_first || UnconsumedOf(subscription) > kept->second.lag) kept->second = ReadingOf(subscription, detail);
   }
 
   Reading ReadingOf(Subscription& subscription, Detail detail) {
@@ -176,12 +179,14 @@ class ShardInspector final : public Inspector {
   }
 
   // Of the first message at or after `offset`. Consumers::Entry() would discard what the group has read ahead.
-  std::optional<absl::Time> StoreTimeAt(const Queue& queue, int64_t offset) const {
+  std::optional<absl::Time> StoreTimeAt(const Queue& queue, int64_t offset) {
     if (offset >= queue.counters.next) return std::nullopt;
+    const auto [time, is_new] = store_times_.try_emplace({queue.id, offset});
+    if (!is_new) return time->second;
     common::CountVisits(common::kVisitsPerLookUp);
     const auto entries = context_.state.index().Read(queue.id, offset, queue.counters.next, 1);
-    if (!entries.ok() || entries->empty()) return std::nullopt;
-    return absl::FromUnixMillis(entries->front().store_time_ms);
+    if (entries.ok() && !entries->empty()) time->second = absl::FromUnixMillis(entries->front().store_time_ms);
+    return time->second;
   }
 
   // One walk over all clients serves all groups.
@@ -218,10 +223,13 @@ class ShardInspector final : public Inspector {
 
   // `subscription` is null if the group has no progress in the topic yet.
   absl::Status AddMoves(const Group& group, const Topic& topic, const Subscription* subscription,
-                        const ResetOffset& reset, std::vector<QueueMove>& moves) {
+                        const ResetOffset& reset, Targets& targets, std::vector<QueueMove>& moves) {
     for (size_t i = 0; i < topic.queues.size(); ++i) {
       const Queue& queue = *topic.queues[i];
-      FULMAR_ASSIGN_OR_RETURN(const int64_t to, ResetTarget(context_, queue, reset));
+      if (!targets.contains(queue.id)) {
+        FULMAR_ASSIGN_OR_RETURN(targets[queue.id], ResetTarget(context_, queue, reset));
+      }
+      const int64_t to = targets[queue.id];
       QueueMove move = subscription != nullptr && i < subscription->queues.size()
                            ? MoveOf(queue, subscription->queues[i]->progress, to)
                            : MoveOf(queue, GroupQueue(consumers_.BeginOf(group, queue)), to);
@@ -264,6 +272,8 @@ class ShardInspector final : public Inspector {
   absl::btree_map<std::string, int32_t> consumers_of_;  // gRPC clients, by group
   absl::btree_map<uint64_t, std::string> client_ids_;   // by their number
   int64_t steps_left_ = 10'000;                         // of a preview; in an ordered queue, each may read the index
+  // By queue and offset: many clients of a broadcast group stand at the same message.
+  absl::btree_map<std::pair<index::QueueId, int64_t>, std::optional<absl::Time>> store_times_;
 };
 
 }  // namespace

@@ -1,10 +1,10 @@
 // What ShardImpl reports about topics, groups and itself.
 #include <algorithm>
 #include <iterator>
-#include <tuple>
+#include <optional>
 #include <utility>
 
-#include "absl/container/flat_hash_map.h"
+#include "absl/container/btree_map.h"
 #include "absl/strings/str_cat.h"
 #include "services/broker/api/inspector.h"
 #include "services/broker/base/oldest_message.h"
@@ -17,45 +17,51 @@
 namespace fulmar::broker {
 namespace {
 
-// The clients of a broadcast group have a line each: they become one, with the lag of the one that is furthest behind.
-std::vector<GroupLag> FurthestBehind(std::vector<GroupLag> lags) {
-  std::vector<GroupLag> groups;
-  for (GroupLag& lag : lags) {
-    if (groups.empty() || groups.back().group != lag.group || groups.back().topic != lag.topic) {
-      groups.push_back(std::move(lag));
-      continue;
-    }
-    groups.back().lag = std::max(groups.back().lag, lag.lag);
-    groups.back().in_flight += lag.in_flight;
-    groups.back().waiting_retry += lag.waiting_retry;
-    groups.back().balance += lag.balance;
-  }
-  return groups;
-}
+// The lags of one group, found in slices. A broadcast group has the lag of the client that is furthest behind.
+class LagsOfGroup {
+ public:
+  explicit LagsOfGroup(std::vector<uint64_t> subscriptions) : subscriptions_(std::move(subscriptions)) {}
 
-// Sorted by topic.
-std::vector<GroupLag> LagsOf(ShardContext& context, Consumers& consumers, const Group& group) {
-  std::vector<GroupLag> lags;
-  consumers.ForEachOfGroup(group.definition.name, [&](Subscription& subscription) {
+  // True: it has looked at all.
+  bool Next(ShardContext& context, Consumers& consumers, const common::SliceBudget& budget) {
+    do {
+      if (at_ == subscriptions_.size()) break;
+      if (const Subscription* const subscription = consumers.Find(subscriptions_[at_++])) Add(context, *subscription);
+    } while (!budget.spent());
+    return at_ == subscriptions_.size();
+  }
+  // Sorted by topic.
+  void MoveTo(std::vector<GroupLag>& lags) {
+    for (auto& [topic, lag] : by_topic_) lags.push_back(std::move(lag));
+  }
+
+ private:
+  void Add(ShardContext& context, const Subscription& subscription) {
+    common::CountVisits(1);
     // Nobody is behind where nobody consumes.
     if (!subscription.in_use() || subscription.topic->left ||
         (subscription.instance != nullptr && !subscription.instance->here))
       return;
-    GroupLag& lag = lags.emplace_back();
+    common::CountVisits(subscription.queues.size());
+    GroupLag& lag = by_topic_[subscription.topic_name()];
     lag.group = subscription.group_name();
     lag.topic = subscription.topic_name();
-    lag.lag = lag.waiting_retry = RetriesNotDue(context, *subscription.topic);
-    lag.balance = {.offered = lag.lag, .waiting = lag.lag};
-    for (auto& queue : subscription.queues) {
+    int64_t behind = RetriesNotDue(context, *subscription.topic);
+    lag.waiting_retry += behind;
+    lag.balance += {.offered = behind, .waiting = behind};
+    for (const auto& queue : subscription.queues) {
       lag.balance += queue->progress.BalanceBelow(queue->queue.counters.next);
-      lag.lag += queue->progress.Lag(queue->queue.counters.next);
+      behind += queue->progress.Lag(queue->queue.counters.next);
       lag.in_flight += queue->progress.out();
       lag.waiting_retry += queue->progress.flights() - queue->progress.out();
     }
-  });
-  std::sort(lags.begin(), lags.end(), [](const GroupLag& a, const GroupLag& b) { return a.topic < b.topic; });
-  return FurthestBehind(std::move(lags));
-}
+    lag.lag = std::max(lag.lag, behind);
+  }
+
+  std::vector<uint64_t> subscriptions_;
+  size_t at_ = 0;
+  absl::btree_map<std::string, GroupLag> by_topic_;
+};
 
 void AddFirstLags(FirstLags& first_lags, const Group& group, std::vector<GroupLag>& lags) {
   first_lags.ForEachOf(group, [&lags, &group](const Topic& topic, const Queue& queue, int64_t from) {
@@ -67,6 +73,54 @@ void AddFirstLags(FirstLags& first_lags, const Group& group, std::vector<GroupLa
     }
     lags.back().lag += queue.counters.next - from;
   });
+}
+
+// By queue and offset: many clients of a broadcast group stand at the same message.
+using StoreTimes = absl::btree_map<std::pair<index::QueueId, int64_t>, std::optional<absl::Time>>;
+
+GroupQueueState StateOf(ShardContext& context, Consumers& consumers, SubscribedQueue& queue, StoreTimes& times) {
+  const Subscription& subscription = queue.subscription;
+  common::CountVisits(2);
+  GroupQueueState out;
+  out.topic = subscription.topic_name();
+  out.queue = queue.queue.id.queue;
+  if (subscription.instance != nullptr) out.client_id = subscription.instance->client_id;
+  out.min_offset = queue.queue.counters.min;
+  out.next_offset = queue.queue.counters.next;
+  out.cursor = queue.progress.cursor();
+  out.lag = queue.progress.Lag(out.next_offset);
+  out.in_flight = queue.progress.out();
+  out.waiting_retry = queue.progress.flights() - queue.progress.out();
+  const int64_t not_due = out.queue == 0 ? RetriesNotDue(context, *subscription.topic) : 0;
+  out.lag += not_due;
+  out.waiting_retry += not_due;
+  out.balance = queue.progress.BalanceBelow(out.next_offset);
+  out.balance += {.offered = not_due, .waiting = not_due};
+  if (out.lag == 0) return out;
+  const int64_t first = queue.progress.first_open();
+  const auto [time, is_new] = times.try_emplace({queue.queue.id, first});
+  if (is_new) {
+    common::CountVisits(common::kVisitsPerLookUp);
+    const auto entry = consumers.Entry(queue, first);
+    if (entry.ok()) time->second = absl::FromUnixMillis((*entry)->store_time_ms);
+  }
+  out.oldest_unconsumed = time->second;
+  return out;
+}
+
+bool IsDescribed(const Subscription* place) { return place != nullptr && place->in_use() && !place->topic->left; }
+
+// Sorted by client and topic.
+std::vector<const Subscription*> DescribedPlaces(Consumers& consumers, const std::string& group) {
+  std::vector<const Subscription*> places;
+  for (const uint64_t id : consumers.IdsOfGroup(group)) {
+    if (const Subscription* const place = consumers.Find(id); IsDescribed(place)) places.push_back(place);
+  }
+  std::ranges::sort(places, {}, [](const Subscription* place) {
+    const std::string_view client = place->instance == nullptr ? std::string_view() : place->instance->client_id;
+    return std::pair<std::string_view, std::string_view>(client, place->topic_name());
+  });
+  return places;
 }
 
 StateInGroup::Is StateAt(const GroupQueue& progress, int64_t offset) {
@@ -117,7 +171,7 @@ void ShardImpl::DescribeGroup(std::string name, Done<GroupState> done) {
       if (group == nullptr)
         return std::move(answer->done)(errors::ConsumerGroupNotFound(absl::StrCat("group '", name, "' was deleted")));
       RetriesOfGroup(context_, consumers_, *group);  // they count before anybody reads them
-      std::move(answer->done)(StateOf(*group));
+      AnswerWithState(*group, std::move(answer->done));
     };
     definitions_.WithCurrentGroup(name, [answer, count](const absl::StatusOr<Group*>& found) {
       answer->found = found.status();
@@ -145,7 +199,7 @@ void ShardImpl::StatesOf(FoundMessage message, Done<std::vector<StateInGroup>> d
   });
 }
 
-GroupState ShardImpl::StateOf(const Group& group) {
+void ShardImpl::AnswerWithState(const Group& group, Done<GroupState> done) {
   const std::string& name = group.definition.name;
   GroupState state;
   state.definition = group.definition;
@@ -157,40 +211,29 @@ GroupState ShardImpl::StateOf(const Group& group) {
            absl::UnixEpoch() + context_.WallMinusSteady() + absl::Milliseconds(instance.seen_ms)});
     });
   }
-  // Many clients of a broadcast group stand at the same message.
-  absl::flat_hash_map<std::pair<const Queue*, int64_t>, std::optional<absl::Time>> store_times;
-  consumers_.ForEachOfGroup(name, [&](Subscription& subscription) {
-    if (!subscription.in_use() || subscription.topic->left) return;
-    for (auto& queue : subscription.queues) {
-      GroupQueueState& out = state.queues.emplace_back();
-      out.topic = subscription.topic_name();
-      out.queue = queue->queue.id.queue;
-      if (subscription.instance != nullptr) out.client_id = subscription.instance->client_id;
-      out.min_offset = queue->queue.counters.min;
-      out.next_offset = queue->queue.counters.next;
-      out.cursor = queue->progress.cursor();
-      out.lag = queue->progress.Lag(out.next_offset);
-      out.in_flight = queue->progress.out();
-      out.waiting_retry = queue->progress.flights() - queue->progress.out();
-      const int64_t not_due = out.queue == 0 ? RetriesNotDue(context_, *subscription.topic) : 0;
-      out.lag += not_due;
-      out.waiting_retry += not_due;
-      out.balance = queue->progress.BalanceBelow(out.next_offset);
-      out.balance += {.offered = not_due, .waiting = not_due};
-      if (out.lag == 0) continue;
-      const int64_t first = queue->progress.first_open();
-      const auto [time, is_new] = store_times.try_emplace({&queue->queue, first});
-      if (is_new) {
-        const auto entry = consumers_.Entry(*queue, first);
-        if (entry.ok()) time->second = absl::FromUnixMillis((*entry)->store_time_ms);
-      }
-      out.oldest_unconsumed = time->second;
+  std::vector<uint64_t> ids;
+  size_t queues = 0;
+  for (const Subscription* const place : DescribedPlaces(consumers_, name)) {
+    ids.push_back(place->id);
+    queues += place->queues.size();
+  }
+  state.queues.reserve(queues);  // so that no slice has to move them all
+  auto slice = [this, life = consumers_.life(), state = std::move(state), ids = std::move(ids), at = size_t{0},
+                times = StoreTimes(), done = std::move(done)]() mutable {
+    if (life != consumers_.life()) {
+      std::move(done)(errors::HaNotAvailable("the shard has stopped serving"));
+      return true;
     }
-  });
-  std::sort(state.queues.begin(), state.queues.end(), [](const GroupQueueState& a, const GroupQueueState& b) {
-    return std::tie(a.client_id, a.topic, a.queue) < std::tie(b.client_id, b.topic, b.queue);
-  });
-  return state;
+    for (const common::SliceBudget budget; at < ids.size(); ++at) {
+      if (budget.spent()) return false;
+      Subscription* const place = consumers_.Find(ids[at]);
+      if (!IsDescribed(place)) continue;
+      for (const auto& queue : place->queues) state.queues.push_back(StateOf(context_, consumers_, *queue, times));
+    }
+    std::move(done)(std::move(state));
+    return true;
+  };
+  Slices::Run(context_, common::Work::kReports, std::move(slice));
 }
 
 void ShardImpl::CollectLag(Done<std::vector<GroupLag>> done) {
@@ -200,18 +243,27 @@ void ShardImpl::CollectLag(Done<std::vector<GroupLag>> done) {
     // So that no slice has to move them all.
     room.reserve(consumers_.size() + std::min(context_.state.groups().size(), size_t{FirstLags::kMaxGroups}) *
                                          std::min(context_.state.topics().size(), FirstLags::kMaxTopics));
-    auto slice = [this, lags = std::move(room), walk = common::MapWalk<std::string>(), without_place = 0,
-                  done = std::move(done)]() mutable {
+    auto slice = [this, lags = std::move(room), name = std::string(), begun = std::optional<LagsOfGroup>(),
+                  without_place = 0, done = std::move(done)]() mutable {
       const bool knows_places = phase_ == Phase::kServing;
       FirstLags first_lags(context_, consumers_, clients_);
-      const auto add = [&](const std::string&, const std::unique_ptr<Group>& group) {
-        if (knows_places) RetriesOfGroup(context_, consumers_, *group);  // they count before anybody reads them
-        std::ranges::move(LagsOf(context_, consumers_, *group), std::back_inserter(lags));
-        if (!knows_places || without_place == FirstLags::kMaxGroups || !first_lags.HasNoPlace(*group)) return;
-        AddFirstLags(first_lags, *group, lags);
+      const auto& groups = context_.state.groups();
+      const common::SliceBudget budget;
+      for (auto it = groups.lower_bound(name); it != groups.end(); ++it) {
+        Group& group = *it->second;
+        if (std::exchange(name, it->first) != it->first) begun.reset();
+        if (budget.spent()) return false;
+        common::CountVisits(1);
+        if (!begun) {
+          if (knows_places) RetriesOfGroup(context_, consumers_, group);  // they count before anybody reads them
+          begun.emplace(consumers_.IdsOfGroup(name));
+        }
+        if (!begun->Next(context_, consumers_, budget)) return false;
+        begun->MoveTo(lags);
+        if (!knows_places || without_place == FirstLags::kMaxGroups || !first_lags.HasNoPlace(group)) continue;
+        AddFirstLags(first_lags, group, lags);
         ++without_place;
-      };
-      if (!walk.Next(context_.state.groups(), add)) return false;
+      }
       std::move(done)(std::move(lags));
       return true;
     };

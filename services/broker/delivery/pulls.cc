@@ -464,9 +464,10 @@ void Pulls::ResetGroupOffset(const std::string& group, const std::string& topic,
     }
     if (its_group->definition.mode != index::ConsumeMode::kBroadcast) consumers_.Ensure(*its_group, *its_topic);
   }
-  std::vector<uint64_t> subscriptions;  // of a broadcast group: of every client that has progress there
-  consumers_.ForEachOfGroup(group, [&](Subscription& subscription) {
-    if (subscription.in_use() && (its_topic == nullptr || subscription.topic == its_topic)) subscriptions.push_back(subscription.id);
+  std::vector<uint64_t> subscriptions = consumers_.IdsOfGroup(group);  // of a broadcast group: of every client that has progress there
+  std::erase_if(subscriptions, [&](uint64_t id) {
+    const Subscription& subscription = *consumers_.Find(id);
+    return !subscription.in_use() || (its_topic != nullptr && subscription.topic != its_topic);
   });
   if (subscriptions.empty() && its_group->definition.mode == index::ConsumeMode::kBroadcast) {
     return std::move(done)(errors::BadRequest(absl::StrCat("the broadcast group '", group, "' has no client there; new ones start at the latest message")));

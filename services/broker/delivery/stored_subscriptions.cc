@@ -291,11 +291,12 @@ Subscription* StoredSubscriptions::AnyPlace(const Pair& pair) {
   const index::GroupDefinition& group = pair.group->definition;
   if (group.mode == index::ConsumeMode::kClustering)
     return consumers_.Find(group.name, pair.topic->definition.topic_id);
-  Subscription* any = nullptr;
-  consumers_.ForEachOfGroup(group.name, [&](Subscription& place) {
-    if (place.topic == pair.topic && place.in_use()) any = &place;
-  });
-  return any;
+  const std::vector<uint64_t> ids = consumers_.IdsOfGroup(group.name);
+  for (auto id = ids.rbegin(); id != ids.rend(); ++id) {
+    Subscription* const place = consumers_.Find(*id);
+    if (place->topic == pair.topic && place->in_use()) return place;
+  }
+  return nullptr;
 }
 
 std::optional<StoredSubscriptions::Definition> StoredSubscriptions::Wanted(const Id& id) {

@@ -243,7 +243,7 @@ void Consumers::DropSucceeded(Ended& ended) {
     });
     if (!topics.empty() && !has_other_places) instance.succeeded = true;
     for (const uint32_t topic_id : topics)
-      Drop(group, topic_id, *groups_.find(group)->second.extract({instance.id, topic_id}).mapped(), ended);
+      Drop(std::move(groups_.find(group)->second.extract({instance.id, topic_id}).mapped()), ended);
   });
 }
 

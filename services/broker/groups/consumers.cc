@@ -68,17 +68,17 @@ SubscribedQueue::SubscribedQueue(Subscription& of, Queue& its_queue, int64_t cur
 void Consumers::Adopt(std::vector<index::QueueProgress> progress) {
   heard_all_ms_ = context_.NowMs() + absl::ToInt64Milliseconds(context_.options.client_silence);
   earlier_groups_ = context_.state.groups_added();
-  absl::btree_set<std::string> groups;
+  std::vector<ShardState::ProgressId> ids;
   for (index::QueueProgress& entry : progress) {
     if (entry.topic_id == 0) continue;  // it has notes, not progress
     if (entry.deleted) {
       first_sequence_ = std::max(first_sequence_, entry.sequence);
       continue;
     }
-    groups.insert(entry.group);
     ShardState::ProgressId id{entry.group, {entry.topic_id, entry.queue}, entry.instance, 0};
     auto it = adopted_.find(id);
     if (it == adopted_.end()) {
+      ids.push_back(id);
       adopted_.emplace(std::move(id), std::move(entry));
     } else {
       const bool changes = it->second.replaces_changes || entry.replaces_changes;
@@ -86,7 +86,7 @@ void Consumers::Adopt(std::vector<index::QueueProgress> progress) {
       it->second.replaces_changes = changes;
     }
   }
-  for (const std::string& group : groups) AdoptWaiting(group);
+  GivePlaces(ids);
 }
 
 void Consumers::AdoptWaiting(const Changes& changes) {
@@ -95,19 +95,24 @@ void Consumers::AdoptWaiting(const Changes& changes) {
 }
 
 void Consumers::AdoptWaiting(const std::string& only) {
+  std::vector<ShardState::ProgressId> ids;
+  for (auto it = adopted_.lower_bound({only, {}, "", 0}); it != adopted_.end() && (only.empty() || it->first.group == only); ++it) ids.push_back(it->first);
+  GivePlaces(ids);
+}
+
+void Consumers::GivePlaces(const std::vector<ShardState::ProgressId>& ids) {
   struct Known {
     Group* group;
     Topic* topic;
     BroadcastInstances::Instance* instance;
   };
   std::vector<Known> known;
-  for (auto it = adopted_.lower_bound({only, {}, "", 0}); it != adopted_.end() && (only.empty() || it->first.group == only); ++it) {
-    const auto& [id, progress] = *it;
+  for (const ShardState::ProgressId& id : ids) {
     common::CountVisits(1);
     Group* group = context_.state.FindGroup(id.group);
     Topic* topic = context_.state.FindTopic(id.queue.topic_id);
     if (group == nullptr || topic == nullptr) continue;
-    BroadcastInstances::Instance* const instance = id.instance.empty() ? nullptr : RestoreInstance(progress);
+    BroadcastInstances::Instance* const instance = id.instance.empty() ? nullptr : RestoreInstance(adopted_.at(id));
     known.push_back({group, topic, instance});
   }
   for (const Known& one : known) Ensure(*one.group, *one.topic, one.instance);
@@ -167,6 +172,7 @@ Subscription& Consumers::Ensure(Group& group, Topic& topic, BroadcastInstances::
   subscription->topic = &topic;
   subscription->group = &group;
   subscription->group_key = group.definition.name;
+  subscription->topic_id = topic_id;
   subscription->instance = instance;
   if (instance != nullptr) subscription->succession = std::make_unique<Succession>();
   subscription->ordered = index::InOrder(group.definition, topic.definition);
@@ -364,6 +370,32 @@ void Consumers::ForEachInSlices(absl::AnyInvocable<void(Subscription&)> visit, a
       [visit = std::move(visit)](uint64_t, Subscription* subscription) mutable { visit(Counted(*subscription)); }, std::move(done));
 }
 
+void Consumers::ForEachInSlices(std::vector<uint64_t> ids, absl::AnyInvocable<void(Subscription&)> visit) {
+  Slices::Run(context_, common::Work::kGroups, [this, ids = std::move(ids), visit = std::move(visit), at = size_t{0}]() mutable {
+    for (const common::SliceBudget budget; at < ids.size() && !budget.spent(); ++at) {
+      common::CountVisits(1);
+      if (Subscription* const subscription = Find(ids[at]); subscription != nullptr) visit(Counted(*subscription));
+    }
+    return at == ids.size();
+  });
+}
+
+std::vector<uint64_t> Consumers::IdsOfGroup(std::string_view group) const {
+  std::vector<uint64_t> ids;
+  const auto it = groups_.find(group);
+  if (it == groups_.end()) return ids;
+  for (const auto& [key, subscription] : it->second) ids.push_back(subscription->id);
+  common::CountVisits(ids.size());
+  return ids;
+}
+
+std::vector<uint64_t> Consumers::IdsOfTopic(uint32_t topic_id) const {
+  std::vector<uint64_t> ids;
+  for (auto it = of_topic_.lower_bound({topic_id, 0}); it != of_topic_.end() && it->first.first == topic_id; ++it) ids.push_back(it->first.second);
+  common::CountVisits(ids.size());
+  return ids;
+}
+
 bool Consumers::IsRead(uint32_t topic_id, absl::FunctionRef<bool(const Subscription&)> counts) const {
   for (auto it = of_topic_.lower_bound({topic_id, 0}); it != of_topic_.end() && it->first.first == topic_id; ++it) {
     if (counts(*it->second)) return true;
@@ -382,26 +414,30 @@ int64_t Consumers::BusyOf(const Subscription& of) const {
 }
 
 // Topic, group and queues of the subscription may be gone already: only ids are used here.
-void Consumers::Drop(const std::string& group, uint32_t topic_id, Subscription& subscription, Ended& ended) {
+void Consumers::Drop(std::unique_ptr<Subscription> dropped, Ended& ended) {
+  Subscription& subscription = *dropped_.emplace_back(std::move(dropped));
   int64_t flights = 0;
-  for (const auto& queue : subscription.queues) flights += queue->progress.flights();
-  if (flights > 0) ended.freed.emplace_back(group, flights);
+  EndedPlace place{subscription.place(), {}};
   for (size_t i = 0; i < subscription.queues.size(); ++i) {
-    if (!subscription.queues[i]->kept) continue;
-    index::QueueProgress& entry = ended.forget.emplace_back();
-    entry.group = group;
-    entry.topic_id = topic_id;
-    entry.queue = static_cast<int32_t>(i);
-    if (subscription.instance != nullptr) entry.instance = subscription.instance->client_id;
-    entry.replaces_changes = subscription.queues[i]->changes_at_service;
-    entry.deleted = true;
-    entry.sequence = subscription.queues[i]->sequence + 1;
-    first_sequence_ = std::max(first_sequence_, entry.sequence);
+    const SubscribedQueue& queue = *subscription.queues[i];
+    flights += queue.progress.flights();
+    if (!queue.kept) continue;
+    place.queues.push_back({static_cast<int32_t>(i), queue.changes_at_service, queue.sequence + 1});
+    first_sequence_ = std::max(first_sequence_, queue.sequence + 1);
   }
+  if (flights > 0) ended.freed.emplace_back(subscription.group_key, flights);
+  if (!place.queues.empty()) ended.forget.push_back(std::move(place));
   AddOut(subscription, -subscription.out);
   ended.subscriptions.push_back(subscription.id);
-  of_topic_.erase({topic_id, subscription.id});
+  of_topic_.erase({subscription.topic_id, subscription.id});
   by_id_.erase(subscription.id);
+}
+
+void Consumers::FreeDropped() {
+  size_t queues = 0;
+  for (const auto& subscription : dropped_) queues += subscription->queues.size();
+  if (std::cmp_less(queues, common::kVisitsPerSlice)) return dropped_.clear();
+  context_.env.reader.Post([gone = std::exchange(dropped_, {})] {});
 }
 
 Consumers::Ended Consumers::RemoveTopic(uint32_t topic_id, const std::string& name) {
@@ -410,7 +446,6 @@ Consumers::Ended Consumers::RemoveTopic(uint32_t topic_id, const std::string& na
   Ended ended;
   std::vector<Subscription*> readers;
   ForEachOfTopic(topic_id, [&readers](Subscription& reader) { readers.push_back(&reader); });
-  std::vector<std::unique_ptr<Subscription>> gone;
   for (Subscription* const reader : readers) {
     if (reader->instance != nullptr && !reader->succession->is_succeeded()) {
       absl::btree_set<std::string>& deleted = reader->instance->deleted_topics;
@@ -418,11 +453,10 @@ Consumers::Ended Consumers::RemoveTopic(uint32_t topic_id, const std::string& na
       deleted.insert(name);
     }
     const auto group = groups_.find(reader->group_key);
-    gone.push_back(std::move(group->second.extract({reader->instance_id(), topic_id}).mapped()));
-    Drop(group->first, topic_id, *reader, ended);
+    Drop(std::move(group->second.extract({reader->instance_id(), topic_id}).mapped()), ended);
     if (group->second.empty()) groups_.erase(group);
   }
-  common::Discard(gone, context_.env.reader);
+  FreeDropped();
   for (auto it = adopted_.begin(); it != adopted_.end();) {
     it = it->first.queue.topic_id == topic_id ? adopted_.erase(it) : std::next(it);
   }
@@ -433,8 +467,8 @@ Consumers::Ended Consumers::RemoveGroup(std::string_view group) {
   Ended ended;
   auto it = groups_.find(group);
   if (it != groups_.end()) {
-    for (auto& [key, subscription] : it->second) Drop(it->first, key.second, *subscription, ended);
-    common::Discard(it->second, context_.env.reader);
+    for (auto& [key, subscription] : it->second) Drop(std::move(subscription), ended);
+    FreeDropped();
     groups_.erase(it);
   }
   for (auto adopted = adopted_.lower_bound({std::string(group), {}, "", 0}); adopted != adopted_.end() && adopted->first.group == group;)
@@ -447,10 +481,11 @@ Consumers::Ended Consumers::RemoveGroup(std::string_view group) {
 Consumers::Ended Consumers::RemoveSubscription(const index::SubscriptionId& id) {
   Ended ended;
   if (const auto of_group = groups_.find(id.group); of_group != groups_.end()) {
-    absl::erase_if(of_group->second, [&](const auto& each) {
-      if (each.first.second == id.topic_id) Drop(id.group, id.topic_id, *each.second, ended);
-      return each.first.second == id.topic_id;
-    });
+    for (auto& [key, subscription] : of_group->second) {
+      if (key.second == id.topic_id) Drop(std::move(subscription), ended);
+    }
+    absl::erase_if(of_group->second, [](const auto& each) { return each.second == nullptr; });
+    FreeDropped();
   }
   adopted_.erase(adopted_.lower_bound({id.group, {id.topic_id, 0}, "", 0}), adopted_.lower_bound({id.group, {id.topic_id, INT32_MAX}, "", 0}));
   return ended;
@@ -470,10 +505,11 @@ Consumers::Ended Consumers::SweepInstances(absl::FunctionRef<void(SubscribedQueu
     if (of_group == groups_.end()) continue;
     for (auto it = of_group->second.lower_bound({instance.id, 0}); it != of_group->second.end() && it->first.first == instance.id;) {
       it->second->instance = &instance;
-      Drop(group, it->first.second, *it->second, ended);
+      Drop(std::move(it->second), ended);
       it = of_group->second.erase(it);
     }
   }
+  FreeDropped();
   // By this time, the next leader tells which clients of a host have ended together.
   const int64_t period_ms = absl::ToInt64Milliseconds(std::min(context_.options.broadcast_retention / 24, absl::Minutes(1)));
   instances_.ForEach([&](const std::string& group, BroadcastInstances::Instance& instance) {

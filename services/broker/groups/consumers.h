@@ -21,6 +21,7 @@
 #include "services/broker/base/shard_context.h"
 #include "services/broker/groups/fallbacks.h"
 #include "services/broker/groups/group_start.h"
+#include "services/broker/groups/place_id.h"
 #include "services/broker/groups/reset_mark.h"
 #include "services/broker/groups/takers.h"
 #include "services/common/threads/long_work.h"
@@ -82,6 +83,7 @@ struct Subscription {
   Topic* topic = nullptr;
   Group* group = nullptr;
   std::string group_key;  // the group's name, also when the group is gone
+  uint32_t topic_id = 0;  // also when the topic is gone
   int64_t out = 0;        // messages of all queues (Consumers::CountOut())
   std::vector<std::unique_ptr<SubscribedQueue>> queues;
   size_t rotation = 0;           // the queue that the next receive begins with
@@ -109,6 +111,7 @@ struct Subscription {
   bool awaits_start = false;     // receives get nothing until the offset service has said where it starts (StoredSubscriptions)
 
   uint64_t instance_id() const { return instance == nullptr ? 0 : instance->id; }
+  PlaceId place() const { return {group_key, topic_id, instance == nullptr ? "" : instance->client_id}; }
   // It gets no messages meanwhile.
   bool start_is_in_doubt() const { return succession != nullptr && succession->in_doubt; }
   // A group that was made a broadcast group keeps its common progress, and the other way round, in case that it is changed back.
@@ -139,6 +142,7 @@ class Consumers {
   // `instance`: of a broadcast group, BroadcastInstances::IdOf().
   Subscription* Find(std::string_view group, uint32_t topic_id, uint64_t instance = 0);
   Subscription* Find(uint64_t id);
+  Subscription* Find(const PlaceId& place) { return Find(place.group, place.topic_id, place.instance.empty() ? 0 : BroadcastInstances::IdOf(place.instance)); }
   // The one with the next higher id, or null.
   Subscription* After(uint64_t id);
   // What the client consumes by: its own subscription in a broadcast group, else the group's. Errors: as BroadcastInstances::Enter().
@@ -176,7 +180,7 @@ class Consumers {
   // The topic (group) is gone.
   struct Ended {
     std::vector<uint64_t> subscriptions;
-    std::vector<index::QueueProgress> forget;  // what the offset service need not keep any more
+    std::vector<EndedPlace> forget;  // what the offset service need not keep any more
     std::vector<std::pair<std::string, int64_t>> freed;  // groups that had flights there, and how many
   };
   Ended RemoveTopic(uint32_t topic_id, const std::string& name);
@@ -210,6 +214,11 @@ class Consumers {
 
   // Calls `visit` for all subscriptions, and then `done`. With few, that happens at once. Clear() ends it without `done`.
   void ForEachInSlices(absl::AnyInvocable<void(Subscription&)> visit, absl::AnyInvocable<void() &&> done = [] {});
+  // The same for those of `ids` that still exist at their turn.
+  void ForEachInSlices(std::vector<uint64_t> ids, absl::AnyInvocable<void(Subscription&)> visit);
+  // For work in slices: to list subscriptions costs much less than to look at their queues.
+  std::vector<uint64_t> IdsOfGroup(std::string_view group) const;
+  std::vector<uint64_t> IdsOfTopic(uint32_t topic_id) const;
   // Those that have messages out.
   template <class F>
   void ForEachWithOut(F f) {
@@ -250,6 +259,8 @@ class Consumers {
     return subscription;
   }
   void AddOut(Subscription& subscription, int64_t more);
+  // Those of `ids` whose group and topic the shard knows get their place.
+  void GivePlaces(const std::vector<ShardState::ProgressId>& ids);
   // Of all groups, if `only` is empty.
   void AdoptWaiting(const std::string& only);
   void AddQueues(Subscription& subscription, Subscribes when);
@@ -276,7 +287,9 @@ class Consumers {
   void ForEachOfInstance(const std::string& group, uint64_t instance, absl::FunctionRef<void(Subscription&)> visit);
   // A gone client of the same host has unread messages from before the topic's arrival. This one may be its successor.
   bool MayInheritBacklog(const Group& group, const Topic& topic, std::string_view client_id);
-  void Drop(const std::string& group, uint32_t topic_id, Subscription& subscription, Ended& ended);
+  // Its memory goes with the next FreeDropped().
+  void Drop(std::unique_ptr<Subscription> subscription, Ended& ended);
+  void FreeDropped();
 
   ShardContext& context_;
   const ClientTable& clients_;
@@ -285,6 +298,7 @@ class Consumers {
   BroadcastInstances instances_;
   common::GrowingMap<std::string, OfGroup> groups_;
   common::GrowingMap<uint64_t, Subscription*> by_id_;
+  std::vector<std::unique_ptr<Subscription>> dropped_;
   absl::btree_set<uint64_t> with_out_;
   int64_t out_ = 0;
   absl::btree_map<std::pair<uint32_t, uint64_t>, Subscription*> of_topic_;

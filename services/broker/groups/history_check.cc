@@ -146,9 +146,10 @@ absl::StatusOr<bool> HistoryCheck::Prepare(Pass& pass) {
   // In each slice, because the mark may have come since the last one, and new messages after it.
   FULMAR_ASSIGN_OR_RETURN(std::optional<LogPosition> limit, ReadMark());
   if (pass.fork.has_value()) limit = std::min(*pass.fork, limit.value_or(*pass.fork));
-  // The copies of one group in one topic follow each other, and stay together.
+  // The copies of one progress follow each other, and stay together.
   const auto continues = [](const index::QueueProgress& last, const index::QueueProgress& next) {
-    return last.topic_id == next.topic_id && last.group == next.group;
+    return last.topic_id == next.topic_id && last.queue == next.queue && last.group == next.group &&
+           last.instance == next.instance;
   };
   Progress some;
   for (; pass.checked < claimed.size(); ++pass.checked) {

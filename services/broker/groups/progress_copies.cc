@@ -2,7 +2,7 @@
 
 #include <string>
 
-#include "absl/types/span.h"
+#include "services/broker/base/slices.h"
 #include "services/broker/state/records.h"
 
 namespace fulmar::broker {
@@ -49,27 +49,32 @@ void ProgressCopies::OnTopics(const std::vector<std::string>& names) {
   for (const std::string& name : names) {
     const Topic* const topic = context_.state.FindTopic(name);
     if (topic == nullptr) continue;
-    consumers_.ForEachOfTopic(topic->definition.topic_id, [this](const Subscription& subscription) {
-      if (StaysInLog(context_, subscription)) Add(subscription);
-    });
+    consumers_.ForEachInSlices(consumers_.IdsOfTopic(topic->definition.topic_id),
+                               [this](const Subscription& subscription) {
+                                 if (StaysInLog(context_, subscription)) Add(subscription);
+                               });
   }
 }
 
 void ProgressCopies::OnReset(const std::string& group) {
-  consumers_.ForEachOfGroup(group, [this](const Subscription& subscription) { Add(subscription); });
+  consumers_.ForEachInSlices(consumers_.IdsOfGroup(group),
+                             [this](const Subscription& subscription) { Add(subscription); });
 }
 
 // If the log refuses this, the next leader restores those clients, and forgets them again.
-void ProgressCopies::OnClientsForgotten(std::vector<index::QueueProgress> deleted) {
-  for (size_t begin = 0; begin < deleted.size(); begin += kMaxCopiesInRecord) {
+void ProgressCopies::OnClientsForgotten(std::vector<EndedPlace> deleted) {
+  Slices::Run(context_, common::Work::kGroups, [this, run = run_, deleted = std::move(deleted)]() mutable {
+    if (run != run_ || deleted.empty()) return true;
     std::vector<std::string> entries;
-    for (index::QueueProgress& entry : absl::MakeSpan(deleted).subspan(begin, kMaxCopiesInRecord)) {
+    while (!deleted.empty() && entries.size() < kMaxCopiesInRecord) {
+      index::QueueProgress entry = TakeDeletion(deleted);
       entry.replaces_changes = true;
       entries.push_back(index::Encode(entry));
     }
     context_.log->Append(log::RecordType::kProgressBatch, EncodeProgressBatch(entries), log::Durability::kSync,
                          log::AppendClass::kInternal, [](const absl::StatusOr<log::RecordPlace>& /*place*/) {});
-  }
+    return deleted.empty();
+  });
 }
 
 void ProgressCopies::AddPeriodically() {

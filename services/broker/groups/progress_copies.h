@@ -31,7 +31,7 @@ class ProgressCopies {
   void OnTopics(const std::vector<std::string>& names);
   void OnReset(const std::string& group);
   // These places of broadcast clients have ended, so their copies must not bring them back.
-  void OnClientsForgotten(std::vector<index::QueueProgress> deleted);
+  void OnClientsForgotten(std::vector<EndedPlace> deleted);
 
   // Whether the log keeps its copy although the offset service has it too.
   static bool StaysInLog(const ShardContext& context, const Subscription& subscription);

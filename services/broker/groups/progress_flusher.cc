@@ -41,7 +41,7 @@ ProgressFlusher::ProgressFlusher(ShardContext& context, Consumers& consumers, ab
     : context_(context), consumers_(consumers), on_fenced_(std::move(on_fenced)), on_first_write_(std::move(on_first_write)), backoff_(kFirstBackoff) {}
 
 void ProgressFlusher::MarkChanged(SubscribedQueue& queue) {
-  Outdate(queue.subscription.group_key);
+  Outdate(queue.subscription);
   if (queue.marked) return;
   queue.kept = queue.marked = true;
   if (changed_since_ == absl::InfiniteDuration()) changed_since_ = context_.env.clock.Steady();
@@ -54,8 +54,10 @@ void ProgressFlusher::MarkLacking(SubscribedQueue& queue) {
   Arm();
 }
 
-void ProgressFlusher::Forget(std::vector<index::QueueProgress> deleted) {
-  for (const index::QueueProgress& entry : deleted) Outdate(entry.group);
+void ProgressFlusher::Forget(std::vector<EndedPlace> deleted) {
+  if (copying_) {
+    for (const EndedPlace& place : deleted) copying_->outdated.insert(place.id);
+  }
   deleted_.insert(deleted_.end(), std::make_move_iterator(deleted.begin()), std::make_move_iterator(deleted.end()));
   if (!deleted_.empty()) Arm();
 }
@@ -161,22 +163,23 @@ void ProgressFlusher::CopyAll(absl::AnyInvocable<void() &&> done) {
 
 void ProgressFlusher::AddCopies(Subscription& subscription) {
   if (!copying_ || subscription.group->deleting) return;
+  const PlaceId place = subscription.place();
   for (const auto& queue : subscription.queues) {
     if (!queue->kept) continue;
     common::CountVisits(1);
     queue->fallbacks.Update(context_, *queue);
-    copying_->copies[subscription.group_key].push_back(WholeCopyOf(*queue));
+    copying_->copies[place].push_back(WholeCopyOf(*queue));
   }
 }
 
-void ProgressFlusher::Outdate(const std::string& group) {
-  if (copying_) copying_->outdated.insert(group);
+void ProgressFlusher::Outdate(const Subscription& subscription) {
+  if (copying_) copying_->outdated.insert(subscription.place());
 }
 
 ProgressFlusher::Copies ProgressFlusher::TakeCopies() {
-  for (const std::string& group : std::exchange(copying_->outdated, {})) {
-    copying_->copies.erase(group);
-    consumers_.ForEachOfGroup(group, [this](Subscription& subscription) { AddCopies(subscription); });
+  for (const PlaceId& place : std::exchange(copying_->outdated, {})) {
+    copying_->copies.erase(place);
+    if (Subscription* const subscription = consumers_.Find(place); subscription != nullptr) AddCopies(*subscription);
   }
   return std::move(std::exchange(copying_, std::nullopt)->copies);
 }
@@ -186,7 +189,7 @@ void ProgressFlusher::Save(SubscribedQueue& queue, SubscribedQueue::Sink sink, i
   Name(queue, entry);
   if (BroadcastInstances::Instance* const instance = queue.subscription.instance; instance != nullptr) instance->saved_ms = instance->seen_ms;
   entry.sequence = ++queue.sequence;
-  Outdate(entry.group);
+  Outdate(queue.subscription);
   queue.fallbacks.Update(context_, queue);
   if (queue.last_copied == 0) on_first_write_(queue);
   if (away_ && sink == SubscribedQueue::Sink::kService) {  // an attempt, beside the copies that go to the log
@@ -224,10 +227,7 @@ ProgressFlusher::Piece ProgressFlusher::TakePiece(Round& round, SubscribedQueue:
   size_t bytes = 0;
   const auto fits = [&] { return piece.entries.size() < kMaxPieceEntries && bytes < kMaxPieceBytes; };
   // What was deleted goes first: a group that was made again at once has new progress under the same name.
-  for (; !round.deleted.empty() && fits(); round.deleted.pop_back()) {
-    bytes += index::MaxEncodedBytes(round.deleted.back());
-    piece.entries.push_back(std::move(round.deleted.back()));
-  }
+  while (!round.deleted.empty() && fits()) bytes += index::MaxEncodedBytes(piece.entries.emplace_back(TakeDeletion(round.deleted)));
   for (absl::btree_set<QueueKey>* keys : {&round.changed, &round.lacking}) {
     auto key = keys->begin();
     for (; key != keys->end() && fits(); ++key) {
@@ -335,9 +335,9 @@ void ProgressFlusher::OnServiceAnswer(uint64_t epoch, const absl::Status& status
     return;
   }
   if (absl::IsAborted(status)) return on_fenced_(status);
-  std::vector<index::QueueProgress> deleted;
-  for (index::QueueProgress& entry : in_write_.entries) {
-    if (entry.deleted) deleted.push_back(std::move(entry));
+  std::vector<EndedPlace> deleted;
+  for (const index::QueueProgress& entry : in_write_.entries) {
+    if (entry.deleted) deleted.push_back(EndedPlaceOf(entry));
   }
   std::erase_if(in_write_.entries, [](const index::QueueProgress& entry) { return entry.deleted; });
   GoAway(status);

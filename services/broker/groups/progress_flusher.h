@@ -36,7 +36,7 @@ class ProgressFlusher {
   // What an earlier leader left in the log only: the service lacks it.
   void MarkLacking(SubscribedQueue& queue);
   // The group is gone: the service forgets these.
-  void Forget(std::vector<index::QueueProgress> deleted);
+  void Forget(std::vector<EndedPlace> deleted);
   // `done` when everything marked until now is durable, at the service or in the log. For acknowledgements with interval 0.
   void WhenKept(DoneStatus done);
   // The service may have lost the newest copies: everything is written again, whole. `marked` when all of it is due.
@@ -52,8 +52,8 @@ class ProgressFlusher {
   index::QueueProgress WholeCopyOf(SubscribedQueue& queue) const;
   // Makes such a copy of all progress that is worth keeping, in slices, and then calls `done`. Nothing happens if that is under way.
   void CopyAll(absl::AnyInvocable<void() &&> done);
-  // Within `done`: the copies by group, with what has changed meanwhile.
-  using Copies = absl::btree_map<std::string, std::vector<index::QueueProgress>>;
+  // Within `done`: the copies by place, with what has changed meanwhile.
+  using Copies = absl::btree_map<PlaceId, std::vector<index::QueueProgress>>;
   Copies TakeCopies();
   bool dirty() const { return !changed_.empty() || !lacking_.empty() || writing_ || logging_; }
   bool away() const { return away_; }
@@ -68,7 +68,7 @@ class ProgressFlusher {
   };
   // What was to be written when a round began and has not been taken by one of its pieces.
   struct Round {
-    std::vector<index::QueueProgress> deleted;
+    std::vector<EndedPlace> deleted;
     absl::btree_set<QueueKey> changed, lacking;
     std::vector<DoneStatus> waiting;  // for all of it
     bool empty() const { return deleted.empty() && changed.empty() && lacking.empty(); }
@@ -80,10 +80,10 @@ class ProgressFlusher {
   };
   struct Copying {
     Copies copies;
-    absl::btree_set<std::string> outdated;  // groups that have changed since the beginning
+    absl::btree_set<PlaceId> outdated;  // places that have changed since the beginning
   };
   void AddCopies(Subscription& subscription);
-  void Outdate(const std::string& group);
+  void Outdate(const Subscription& subscription);
   void Arm();
   void OnTimer();
   // As much as a piece may hold.
@@ -117,7 +117,7 @@ class ProgressFlusher {
 
   absl::btree_set<QueueKey> changed_;   // since they were last written anywhere
   absl::btree_set<QueueKey> lacking_;   // written to the log, not to the service
-  std::vector<index::QueueProgress> deleted_;
+  std::vector<EndedPlace> deleted_;
   std::vector<DoneStatus> waiting_;     // for what is in changed_
 
   // When the oldest change came that is in changed_, in the round, on its way to the log; infinite: none is.

@@ -82,8 +82,7 @@ void Dedup::Expire(int64_t now_ms, absl::AnyInvocable<bool()> may_write) {
   int64_t rows = kFewestRowsToExpire + 2 * std::max<int64_t>(rows_applied_ - before, 0);
   Slices::Run(context_, common::Work::kDedup, [this, now_ms, rows, may_write = std::move(may_write)]() mutable {
     if (!may_write()) return true;
-    context_.state.ExpireDedup(kLookUpsPerSlice, now_ms);
-    rows -= static_cast<int64_t>(kLookUpsPerSlice);
+    rows -= 1 + static_cast<int64_t>(context_.state.ExpireDedup(kLookUpsPerSlice, now_ms));
     return rows <= 0 || context_.state.dedup().walk_ended();
   });
 }

@@ -41,6 +41,8 @@ std::string PositionRow(const DedupEntry& entry) {
   return row;
 }
 
+LogPosition PositionIn(std::string_view row) { return LogPosition{static_cast<int64_t>(index::ReadBigEndian64(row.substr(kByPosition.size())))}; }
+
 // What the row says, if it still counts.
 std::optional<DedupEntry> EntryOf(const DedupIndex& index, std::string_view row) {
   if (row.size() != kByPositionBytes) return std::nullopt;
@@ -81,7 +83,7 @@ std::optional<DedupEntry> DedupIndex::Find(uint32_t topic_id, const DedupKey& ke
 std::string DedupIndex::StartOf(LogPosition position) { return PositionRow(position); }
 
 std::vector<DedupEntry> DedupIndex::NextBelow(std::string& from, LogPosition to, size_t max, absl::FunctionRef<bool(const DedupEntry&)> wanted) const {
-  const LogPosition first{static_cast<int64_t>(index::ReadBigEndian64(std::string_view(from).substr(kByPosition.size())))};
+  const LogPosition first = PositionIn(from);
   if (first >= to) return {};
   const std::string end = PositionRow(EndOfSlice(first, to));
   std::vector<DedupEntry> entries;
@@ -94,13 +96,24 @@ std::vector<DedupEntry> DedupIndex::NextBelow(std::string& from, LogPosition to,
   return entries;
 }
 
-bool DedupIndex::Expire(size_t slice, absl::FunctionRef<bool(const DedupEntry&)> is_over, index::KvBatch& batch) {
-  const bool from_start = walk_.empty();
-  auto it = kv_.Scan(from_start ? oldest_ : walk_, index::PrefixEnd(kByPosition));
-  if (!it->Valid() && from_start) return false;
-  all_removed_ |= from_start;
-  for (; it->Valid() && slice > 0; it->Next(), --slice) {
-    if (all_removed_) oldest_ = it->key();
+void DedupIndex::Load(LogPosition end) {
+  const auto it = kv_.Scan(StartOf({}), StartOf(end));
+  oldest_ = it->Valid() && it->key().size() == kByPositionBytes ? std::string(it->key()) : StartOf(end);
+  walk_.clear();
+}
+
+size_t DedupIndex::Expire(size_t slice, LogPosition end, absl::FunctionRef<bool(const DedupEntry&)> is_over, index::KvBatch& batch) {
+  if (walk_.empty()) {
+    if (PositionIn(oldest_) >= end) return 0;
+    walk_ = oldest_;
+    all_removed_ = true;
+  }
+  const LogPosition to = EndOfSlice(PositionIn(walk_), end);
+  const std::string to_row = PositionRow(to);
+  size_t rows = 0;
+  const auto it = kv_.Scan(walk_, to_row);
+  for (; it->Valid() && rows < slice; it->Next(), ++rows) {
+    if (all_removed_ && it->key().size() == kByPositionBytes) oldest_ = it->key();
     const std::optional<DedupEntry> entry = EntryOf(*this, it->key());
     if (entry && !is_over(*entry)) {
       all_removed_ = false;
@@ -109,8 +122,11 @@ bool DedupIndex::Expire(size_t slice, absl::FunctionRef<bool(const DedupEntry&)>
     batch.Delete(it->key());
     if (entry) batch.Delete(KeyRow(entry->topic_id, entry->key));
   }
-  walk_ = it->Valid() ? std::string(it->key()) : std::string();
-  return true;
+  if (!it->status().ok()) return rows;
+  walk_ = it->Valid() && it->key().size() == kByPositionBytes ? std::string(it->key()) : to_row;
+  if (all_removed_) oldest_ = walk_;
+  if (PositionIn(walk_) >= end) walk_.clear();
+  return rows;
 }
 
 std::string EncodeDedupEntries(const std::vector<DedupEntry>& entries) {

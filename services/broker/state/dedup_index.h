@@ -46,9 +46,11 @@ class DedupIndex {
   std::vector<DedupEntry> NextBelow(std::string& from, LogPosition to, size_t max, absl::FunctionRef<bool(const DedupEntry&)> wanted) const;
   static std::string StartOf(LogPosition position);
 
-  // Removes from the next `slice` rows those that `is_over` names and those that are void. The walk begins anew at the end.
-  // False: there is not one row.
-  bool Expire(size_t slice, absl::FunctionRef<bool(const DedupEntry&)> is_over, index::KvBatch& batch);
+  // Removes from the next `slice` rows those that `is_over` names and those that are void, and returns how many rows it has looked at. It is
+  // one slice (slice_bounds.h), which may find none. The walk begins anew at `end`, below which all rows lie.
+  size_t Expire(size_t slice, LogPosition end, absl::FunctionRef<bool(const DedupEntry&)> is_over, index::KvBatch& batch);
+  // The store has other rows now. Finds the oldest one.
+  void Load(LogPosition end);
   bool walk_ended() const { return walk_.empty(); }
 
  private:

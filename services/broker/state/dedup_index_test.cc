@@ -35,7 +35,7 @@ class DedupIndexTest : public testing::Test {
   }
   bool Expire(size_t slice, absl::FunctionRef<bool(const DedupEntry&)> is_over) {
     index::KvBatch batch;
-    const bool some = dedup.Expire(slice, is_over, batch);
+    const bool some = dedup.Expire(slice, LogPosition{1000}, is_over, batch) > 0;
     kv.Write(batch);
     return some;
   }

@@ -38,6 +38,7 @@ absl::Status ShardState::Load(ShardState* loaded) {
   index_format_ = index::ReadIndexFormat(kv_);
   applied_ = index::ReadApplied(kv_);
   FULMAR_RETURN_IF_ERROR(format_.Load(kv_));
+  dedup_.Load(applied_.position);
   FULMAR_RETURN_IF_ERROR(held_.Load());
   FULMAR_RETURN_IF_ERROR(keys_of_messages_.Load());
   if (loaded != nullptr) {
@@ -121,6 +122,24 @@ ShardState::LoggedRow ShardState::EraseLogged(LoggedRow row) {
   const auto other = logged_progress_.lower_bound({of.second, {of.first, 0}, "", 0});
   if (other == logged_progress_.end() || other->first.queue.topic_id != of.first || other->first.group != of.second) logged_groups_.erase(of);
   return row;
+}
+
+void ShardState::EraseLoggedOf(const std::string& group, uint32_t topic_id) {
+  constexpr size_t kMostSingleRows = 256;  // a deleted range makes every read slower until RocksDB has compacted it
+  const ProgressId from{group, {topic_id, 0}, "", 0};
+  const auto first = logged_progress_.lower_bound(from);
+  auto last = first;
+  size_t rows = 0;
+  for (; last != logged_progress_.end() && last->first.queue.topic_id == topic_id && last->first.group == group; ++last) ++rows;
+  if (rows > kMostSingleRows) {
+    std::string prefix = KeyOf(from);
+    prefix.resize(prefix.size() - sizeof from.queue.queue);
+    batch_.DeleteRange(prefix, index::PrefixEnd(prefix));
+  } else {
+    for (auto row = first; row != last; ++row) batch_.Delete(KeyOf(row->first));
+  }
+  logged_progress_.erase(first, last);
+  logged_groups_.erase({topic_id, from.group});
 }
 
 std::vector<ShardState::ProgressId> ShardState::LoggedProgressOf(uint32_t topic_id) const {
@@ -326,10 +345,11 @@ std::vector<DedupEntry> ShardState::NextInDedupWindow(std::string& from, LogPosi
   return dedup_.NextBelow(from, to, kLookUpsPerSlice, [this](const DedupEntry& entry) { return InDedupWindow(entry, newest_store_ms_); });
 }
 
-void ShardState::ExpireDedup(size_t slice, int64_t now_ms) {
+size_t ShardState::ExpireDedup(size_t slice, int64_t now_ms) {
   batch_.Clear();
-  dedup_.Expire(slice, [&](const DedupEntry& entry) { return !InDedupWindow(entry, now_ms); }, batch_);
+  const size_t rows = dedup_.Expire(slice, applied_.position, [&](const DedupEntry& entry) { return !InDedupWindow(entry, now_ms); }, batch_);
   if (!batch_.empty()) kv_.Write(batch_);
+  return rows;
 }
 
 absl::Status ShardState::ApplyTopic(const log::AppliedRecord& record, Changes& changes) {
@@ -385,7 +405,9 @@ void ShardState::RemoveQueues(uint32_t topic_id, Changes& changes) {
   }
   last_queue_ = nullptr;
   subscriptions_.RemoveTopic(topic_id, batch_);
-  for (const ProgressId& id : LoggedProgressOf(topic_id)) EraseLogged(logged_progress_.find(id));
+  for (auto of = logged_groups_.lower_bound({topic_id, ""}); of != logged_groups_.end() && of->first == topic_id; of = logged_groups_.lower_bound({topic_id, ""})) {
+    EraseLoggedOf(of->second, topic_id);
+  }
 }
 
 void ShardState::RemoveTopic(absl::btree_map<std::string, std::unique_ptr<Topic>>::iterator topic, Changes& changes) {
@@ -425,9 +447,9 @@ absl::Status ShardState::ApplyGroup(const log::AppliedRecord& record, Changes& c
 absl::Status ShardState::ApplyGroupDeleted(const log::AppliedRecord& record, Changes& changes) {
   FULMAR_ASSIGN_OR_RETURN(const GroupDeleted deleted, DecodeGroupDeleted(record.body.view()));
   definitions_version_ = std::max(definitions_version_, deleted.version);
-  for (auto it = logged_progress_.lower_bound({.group = deleted.name, .queue = {}, .instance = "", .changes = 0});
-       it != logged_progress_.end() && it->first.group == deleted.name;) {
-    it = EraseLogged(it);
+  const ProgressId first{deleted.name, {}, "", 0};
+  for (auto row = logged_progress_.lower_bound(first); row != logged_progress_.end() && row->first.group == deleted.name; row = logged_progress_.lower_bound(first)) {
+    EraseLoggedOf(deleted.name, row->first.queue.topic_id);
   }
   deleting_groups_.erase(deleted.name);
   subscriptions_.RemoveGroup(deleted.name, batch_);
@@ -443,10 +465,7 @@ absl::Status ShardState::ApplySubscription(const log::AppliedRecord& record, Cha
   const Put put = subscriptions_.Apply(subscription, record.position, batch_);
   if (put == Put::kNew) (subscription.removed ? changes.removed_subscriptions : changes.subscriptions).push_back(subscription.id());
   if (put == Put::kOlder || !subscription.removed) return absl::OkStatus();
-  for (auto it = logged_progress_.lower_bound({.group = subscription.group, .queue = {subscription.topic_id, 0}, .instance = "", .changes = 0});
-       it != logged_progress_.end() && it->first.group == subscription.group && it->first.queue.topic_id == subscription.topic_id;) {
-    it = EraseLogged(it);
-  }
+  EraseLoggedOf(subscription.group, subscription.topic_id);
   return absl::OkStatus();
 }
 

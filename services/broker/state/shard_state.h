@@ -185,7 +185,7 @@ class ShardState {
   const HeldMessages& held() const { return held_; }
   const DedupIndex& dedup() const { return dedup_; }
   // Removes a slice of the entries whose window is over. Not said by the log: until all are gone, equal logs may differ in them.
-  void ExpireDedup(size_t slice, int64_t now_ms);
+  size_t ExpireDedup(size_t slice, int64_t now_ms);  // returns how many rows it has looked at
   // New keys and carried ones: each leaves a row that ExpireDedup() must remove.
   int64_t dedup_rows_applied() const { return added_.dedup_keys + added_.dedup_copies; }
   // One slice of DedupIndex::NextBelow(), with the entries whose window is not over.
@@ -231,6 +231,7 @@ class ShardState {
   void SetLogged(const ProgressId& id, LoggedProgress logged);
   // Also from the index. Returns the next row.
   LoggedRow EraseLogged(LoggedRow row);
+  void EraseLoggedOf(const std::string& group, uint32_t topic_id);
   void AttachQueues(Topic& topic);
   // Errors: the record cannot be decoded.
   absl::Status ApplyRecord(const log::AppliedRecord& record, Changes& changes);

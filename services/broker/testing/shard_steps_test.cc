@@ -86,17 +86,17 @@ class ShardStepsTest : public ShardHeldTest {
     world.scheduler.RunUntil(after_each_task, time);
     return most;
   }
-  void ExpectBoundedSteps(absl::Duration time = absl::Seconds(3), int64_t most_skipped = kMostSkipped) {
+  void ExpectBoundedSteps(absl::Duration time = absl::Seconds(3)) {
     const MostWork most = Watch(time);
     EXPECT_LE(most.rows, kMostRows);
     EXPECT_LE(most.rows_to_apply, kMostRowsToApply);
-    EXPECT_LE(most.skipped, most_skipped);
+    EXPECT_LE(most.skipped, kMostSkipped);
     EXPECT_LE(most.visits, kMostVisits);
   }
-  void ExpectRemovedInBoundedSteps(int64_t most_skipped = kMostSkipped) {
+  void ExpectRemovedInBoundedSteps() {
     const LogPosition end = Seal();
 
-    ExpectBoundedSteps(world.options.retention_time + 2 * world.options.retention_check_interval, most_skipped);
+    ExpectBoundedSteps(world.options.retention_time + 2 * world.options.retention_check_interval);
 
     EXPECT_GE(world.Status().log.begin, end);
   }
@@ -176,14 +176,26 @@ TEST_F(ShardStepsTest, DedupKeysAreCarriedAndExpireInBoundedSteps) {
   world.definitions.topics.at("once").dedup_window = absl::Seconds(10);
   world.Start();
   Store("once", kStored);
-  // The walk that expires keys has no such bound: it steps over what its last round deleted between keys that stayed.
-  ExpectRemovedInBoundedSteps(/*most_skipped=*/kStored);
+  ExpectRemovedInBoundedSteps();
   EXPECT_EQ(Rows("dk"), kStored);
 
   const MostWork most = Watch(absl::Seconds(20));
 
   EXPECT_LE(most.rows, kMostRows);
   EXPECT_EQ(Rows("d"), 0);
+}
+
+TEST_F(ShardStepsTest, ExpiredDedupKeysBetweenTwoThatStayArePassedInBoundedSteps) {
+  world.definitions.topics.at("once").dedup_window = absl::Seconds(10);
+  Topic("rare", index::TopicType::kNormal).dedup_window = absl::Hours(1);
+  world.Start();
+  Store("rare", 1, {}, 1);
+  Store("once", kStored);
+  Store("rare", 1, {}, 1);
+
+  ExpectBoundedSteps(absl::Seconds(30));
+
+  EXPECT_EQ(Rows("dk"), 2);
 }
 
 TEST_F(ShardStepsTest, DedupKeysExpireAsFastAsTheyCome) {
@@ -674,6 +686,91 @@ TEST_F(GroupStepsTest, AnOffsetServiceWithoutItsDataGetsAllProgressInBoundedStep
   EXPECT_GE(world.progress.kept.size(), size_t{kGroups});
   EXPECT_TRUE(world.Ack("t3", "g3", out.front().receipt_handle).ok());
   EXPECT_EQ(Lag(), kGroups - 2);
+}
+
+// Each client of one broadcast group has progress in many queues, and lacks the only message.
+class BroadcastStepsTest : public FollowerStepsTest {
+ protected:
+  static constexpr size_t kClients = 300, kQueues = 64;
+
+  void SetUp() override {
+    Topic("news", index::TopicType::kNormal).queues = kQueues;
+    world.definitions.groups["all"] = {.name = "all", .mode = index::ConsumeMode::kBroadcast};
+    FollowerStepsTest::SetUp();
+    for (size_t i = 0; i < kClients; ++i) ASSERT_FALSE(Receive(i).ok());
+    ASSERT_TRUE(world.Send("news", {"x"}).ok());
+    world.scheduler.RunFor(absl::Seconds(2));
+  }
+  absl::StatusOr<std::vector<Delivered>> Receive(size_t client) {
+    return world.Receive("news", "all", {.client = {.client_id = absl::StrCat("host-", client, "@1")}});
+  }
+  void ExpectEachClientGetsTheMessage() {
+    for (size_t i = 0; i < kClients; ++i) ASSERT_EQ(Receive(i).value_or(std::vector<Delivered>()).size(), 1u) << i;
+  }
+};
+
+TEST_F(BroadcastStepsTest, ANewLeaderAdoptsThePlacesOfAllClientsInBoundedSteps) {
+  ChangeLeader();
+  ExpectBoundedSteps();
+
+  ExpectEachClientGetsTheMessage();
+}
+
+TEST_F(BroadcastStepsTest, ItFindsThemInItsLogIfTheOffsetServiceHasLostThem) {
+  world.progress.kept.clear();
+
+  ChangeLeader();
+  ExpectBoundedSteps(absl::Seconds(10));
+
+  EXPECT_GE(world.progress.kept.size(), kClients * kQueues);
+  ExpectEachClientGetsTheMessage();
+}
+
+TEST_F(BroadcastStepsTest, ALeaderThatClaimsAgainKeepsWhatIsOutInBoundedSteps) {
+  world.progress.kept.clear();
+  world.progress.claimed = Term();
+  const std::vector<Delivered> out = Receive(0).value();
+
+  ExpectBoundedSteps(absl::Seconds(15));
+
+  EXPECT_GE(world.progress.kept.size(), kClients * kQueues);
+  EXPECT_TRUE(world.Ack("news", "all", out.front().receipt_handle).ok());
+  EXPECT_FALSE(Receive(0).ok());
+  EXPECT_TRUE(Receive(1).ok());
+}
+
+TEST_F(BroadcastStepsTest, LagADescriptionAndAResetTakeBoundedSteps) {
+  std::vector<GroupLag> lags;
+  GroupState state;
+
+  world.shard->CollectLag([&lags](const auto& found) { lags = found.value(); });
+  world.shard->DescribeGroup("all", [&state](const auto& found) { state = found.value(); });
+  ExpectBoundedSteps();
+  world.shard->ResetGroupOffset("all", "news", {.policy = OffsetPolicy::kEnd},
+                                [](const auto& reset) { EXPECT_TRUE(reset.ok()); });
+  ExpectBoundedSteps();
+
+  ASSERT_EQ(lags.size(), 1u);
+  EXPECT_EQ(lags.front().lag, 1);
+  EXPECT_EQ(lags.front().balance.waiting, int64_t{kClients});
+  EXPECT_EQ(state.queues.size(), kClients * kQueues);
+  EXPECT_TRUE(std::ranges::is_sorted(state.queues, {}, &GroupQueueState::client_id));
+  EXPECT_FALSE(Receive(kClients - 1).ok());
+}
+
+TEST_F(BroadcastStepsTest, TheProgressOfAllClientsGoesWithTheirTopicAndNoOtherDoes) {
+  ASSERT_FALSE(world.Receive("once", "all", {.client = {.client_id = "host-0@1"}}).ok());
+  world.scheduler.RunFor(absl::Seconds(2));
+  const auto rows = [](const Replica& replica) { return RowsOf(replica.kv, "pall"); };
+  const int64_t of_other_topic = world.definitions.topics.at("once").queues;
+  ASSERT_EQ(rows(replicas_.at(1)), int64_t{kClients * kQueues} + of_other_topic);
+
+  world.definitions.DeleteTopic("news", [](const auto&) {});
+
+  EXPECT_LE(Watch(absl::Seconds(5)).rows_to_apply, kMostRowsToApply);
+  EXPECT_EQ(std::ranges::count_if(world.progress.kept, [](const auto& one) { return one.second.group == "all"; }),
+            of_other_topic);
+  for (const auto& [id, replica] : replicas_) EXPECT_EQ(rows(replica), of_other_topic) << id;
 }
 
 }  // namespace

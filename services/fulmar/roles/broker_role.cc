@@ -165,6 +165,7 @@ absl::Status RunBroker(Config& config) {
                                    ReplicaRow(process, options.broker.shard, link->replicas().own_id)};
                              });
   view.ShowDropped(broker->metrics().drop_counts());
+  view.ConvertOn(process.control());
   view.ResolveOffsetIdsBy(classic.OffsetIdResolver(stores));
   AdminServices admin(process, stores, view, [&options, &link, &known_registries] {
     std::vector<admin::v1::ServiceStatus> known = known_registries.Rows();

@@ -69,6 +69,7 @@ absl::Status RunStandalone(Config& config) {
         return std::vector<admin::v1::ServiceStatus>{RegistryRow(process), row};
       });
   view.ShowDropped(broker->metrics().drop_counts());
+  view.ConvertOn(process.control());
   view.ResolveOffsetIdsBy(classic.OffsetIdResolver(offset->core()));
   AdminServices admin(process, offset->core(), view);
   ShardInsight insight(process, admin, offset->core(), *broker, view);

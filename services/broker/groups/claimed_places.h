@@ -1,0 +1,67 @@
+#ifndef FULMAR_BROKER_GROUPS_CLAIMED_PLACES_H_
+#define FULMAR_BROKER_GROUPS_CLAIMED_PLACES_H_
+
+#include <cstddef>
+#include <utility>
+#include <vector>
+
+#include "absl/container/btree_map.h"
+#include "services/broker/base/shard_context.h"
+#include "services/broker/groups/place_id.h"
+#include "services/broker/groups/topic_readers.h"
+#include "services/common/threads/long_work.h"
+#include "services/index/progress.h"
+
+namespace fulmar::broker {
+
+// Hands out the answer to a claim place by place, so that a new leader can adopt any number of groups, topics and
+// broadcast clients in short steps. Places of which only the shard's log has progress come too, without copies.
+class ClaimedPlaces {
+ public:
+  using Copies = std::vector<index::QueueProgress>;
+  using ByPlace = absl::btree_map<PlaceId, Copies>;
+  explicit ClaimedPlaces(Copies claimed) : claimed_(std::move(claimed)) {}
+
+  // One slice, which calls `adopt(place, copies)` for some places; also for all that `own` has. True: all have had
+  // their turn.
+  template <class Adopt>
+  bool Next(ShardContext& context, const TopicReaders& readers, const ByPlace& own, Adopt adopt) {
+    const common::SliceBudget budget;
+    for (; sorted_ < claimed_.size(); ++sorted_) {
+      if (budget.spent()) return false;
+      common::CountVisits(2);
+      index::QueueProgress& copy = claimed_[sorted_];
+      if (readers.IsNews(copy)) for_readers_.push_back(copy);
+      Copies& of_place = places_[PlaceOf(copy)];
+      of_place.push_back(std::move(copy));
+    }
+    common::Discard(claimed_, context.env.reader);
+    const auto add_logged = [this](const ShardState::ProgressId& id, const auto&) {
+      places_.try_emplace({id.group, id.queue.topic_id, id.instance});
+    };
+    const auto add_own = [this](const PlaceId& id, const auto&) { places_.try_emplace(id); };
+    has_logged_ = has_logged_ || logged_.Next(context.state.logged_progress(), add_logged, budget);
+    has_all_ = has_all_ || (has_logged_ && own_.Next(own, add_own, budget));
+    while (has_all_ && !places_.empty() && !budget.spent()) {
+      auto place = places_.extract(places_.begin());
+      common::CountVisits(1 + 2 * place.mapped().size());
+      adopt(place.key(), std::move(place.mapped()));
+    }
+    return has_all_ && places_.empty();
+  }
+  // For TopicReaders::Start().
+  const Copies& for_readers() const { return for_readers_; }
+
+ private:
+  Copies claimed_, for_readers_;
+  size_t sorted_ = 0;  // so many of `claimed_` have moved to `places_`
+  common::MapWalk<ShardState::ProgressId> logged_;
+  common::MapWalk<PlaceId> own_;
+  bool has_logged_ = false;  // `places_` names those in the log
+  bool has_all_ = false;     // and the own ones
+  ByPlace places_;
+};
+
+}  // namespace fulmar::broker
+
+#endif  // FULMAR_BROKER_GROUPS_CLAIMED_PLACES_H_
