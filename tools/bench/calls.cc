@@ -105,7 +105,7 @@ void Call::Open(Engine& engine, int connection, const char* path, absl::Duration
                                 {"te", "trailers"},
                                 {"content-type", "application/grpc"},
                                 {"user-agent", "fulmar-bench"},
-                                {"x-mq-client-id", engine_->client_id_},
+                                {"x-mq-client-id", client_id_.empty() ? engine_->client_id_ : client_id_},
                                 {"x-mq-language", "CPP"},
                                 {"x-mq-client-version", "fulmar-bench"},
                                 {"x-mq-protocol-version", "v2"}};

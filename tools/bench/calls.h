@@ -52,6 +52,8 @@ class Call : private common::Http2Call {
   void Write(common::OutBytes request);
   // The call ends soon with CANCELLED. Any thread, but not before Begin() has returned.
   void Cancel();
+  // The next calls come from this client. Empty: from the engine's own.
+  void ActAs(std::string client_id) { client_id_ = std::move(client_id); }
 
  private:
   virtual void OnMessage(std::string_view message) = 0;
@@ -64,13 +66,14 @@ class Call : private common::Http2Call {
 
   Engine* engine_ = nullptr;
   std::optional<common::MessageReader> reader_;
-  std::string http_status_, message_;
+  std::string client_id_, http_status_, message_;
   int code_ = 0;  // below 0: none has come
 };
 
 // One unary call at a time, again and again.
 class UnaryCall : private Call {
  protected:
+  using Call::ActAs;
   // Done() follows on the engine's thread.
   void Start(Engine& engine, int connection, const char* path, std::string request, absl::Duration timeout);
   virtual void Done(const absl::Status& status, std::string_view answer) = 0;

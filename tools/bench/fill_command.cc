@@ -16,6 +16,7 @@
 #include "fulmar/admin/v1/admin.pb.h"
 #include "services/common/base/status.h"
 #include "tools/bench/commands.h"
+#include "tools/bench/messages.h"
 
 namespace fulmar::bench {
 namespace {
@@ -23,7 +24,7 @@ namespace {
 namespace protocol = apache::rocketmq::v2;
 
 struct FillOptions : LoadOptions {
-  int64_t topics = 0, groups = 0, messages = 0, keys = 0;
+  int64_t topics = 0, groups = 0, clients = 0, messages = 0, keys = 0;
   std::string type = "normal";
   absl::Duration due_in = absl::Hours(1);
   bool commit = false;
@@ -32,6 +33,7 @@ struct FillOptions : LoadOptions {
 struct FillRequest {
   const char* path;
   std::string bytes;
+  std::string client_id = {};
 };
 // The calls of one job follow each other. Gives the next one from the answer to the last; nothing ends the job.
 using NextRequest =
@@ -62,6 +64,7 @@ class FillWorker final : private UnaryCall {
     absl::StatusOr<std::optional<FillRequest>> next = status.ok() ? jobs_.next(job_, call_++, answer) : status;
     jobs_.status.Update(next.status());
     if (!next.ok() || !next->has_value()) return TakeJob();
+    ActAs(std::move((*next)->client_id));
     Start(jobs_.engine, 0, (*next)->path, std::move((*next)->bytes), absl::Seconds(60));
   }
 
@@ -136,6 +139,22 @@ absl::StatusOr<Response> AnswerOfFill(std::string_view bytes) {
   return absl::UnavailableError(absl::StrCat("the server has refused: ", response.status().message()));
 }
 
+// A receive gives a client of a broadcast group its progress.
+absl::Status FillClients(const FillOptions& options) {
+  const auto next = [&](int64_t job, int call, std::string_view answer) -> absl::StatusOr<std::optional<FillRequest>> {
+    if (call == 0) {
+      const auto receive = ReceiveRequest(TopicOfFill(options, job), options.topic, 1, {}, absl::Seconds(30));
+      return FillRequest{"/apache.rocketmq.v2.MessagingService/ReceiveMessage", receive.SerializeAsString(),
+                         absl::StrCat("host-", job, "@fulmar-bench")};
+    }
+    protocol::ReceiveMessageResponse last;
+    const protocol::Code code = Parse(answer, last) && last.has_status() ? last.status().code() : protocol::OK;
+    if (code == protocol::OK || code == protocol::MESSAGE_NOT_FOUND) return std::nullopt;
+    return absl::UnavailableError(absl::StrCat("the server has refused: ", last.status().message()));
+  };
+  return RunFillJobs(options, options.clients, next);
+}
+
 absl::Status FillMessages(const FillOptions& options) {
   const absl::Time due = absl::Now() + options.due_in;
   const auto next = [&](int64_t job, int call, std::string_view answer) -> absl::StatusOr<std::optional<FillRequest>> {
@@ -162,6 +181,7 @@ absl::Status RunFill(const FillOptions& options, Report& report) {
   const absl::Time begin = absl::Now();
   FULMAR_RETURN_IF_ERROR(FillTopics(options));
   FULMAR_RETURN_IF_ERROR(FillGroups(options));
+  FULMAR_RETURN_IF_ERROR(FillClients(options));
   FULMAR_RETURN_IF_ERROR(FillMessages(options));
   report.Time("fill_ms", "time to fill", absl::Now() - begin);
   return absl::OkStatus();
@@ -179,6 +199,7 @@ void AddFillCommand(CLI::App& app, Invocation& invocation) {
   command->add_option("--topic", options->topic, "A topic that exists, unless --topics is given")->required();
   add_count("--topics", options->topics, "Make so many topics, TOPIC-0 and so on, and use them in turn");
   add_count("--groups", options->groups, "Make so many groups, TOPIC-group-0 and so on, each with progress in a topic");
+  add_count("--clients", options->clients, "So many clients of the group TOPIC receive once, for a broadcast group");
   add_count("--messages", options->messages, "Send so many messages");
   add_count("--keys", options->keys, "Give them so many different keys");
   add_count("--batch", options->batch, "Messages in one SendMessage");
