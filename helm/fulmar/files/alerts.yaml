@@ -59,7 +59,7 @@ groups:
         expr: fulmar_log_fault == 1
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} could not write to its log ({{ $labels.log }}) and accepts nothing until it is restarted"
+          summary: "{{ $labels.instance }} could not write or read its log ({{ $labels.log }}) and accepts nothing until it is restarted"
           description: "Check the disk before you restart it. Nothing that was acknowledged is lost."
       - alert: FulmarLogDamaged
         expr: fulmar_log_damaged == 1

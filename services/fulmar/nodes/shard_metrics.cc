@@ -27,7 +27,7 @@ LogMetrics::LogMetrics(common::Metrics& metrics, const std::string& log_name)
       space_low_(metrics.AddGauge("fulmar_log_space_low", "1 while the disk has less free space than broker.disk.warn_bytes.", {{"log", log_name}})),
       space_exhausted_(metrics.AddGauge("fulmar_log_space_exhausted", "1 while the disk is full and new messages are refused.", {{"log", log_name}})),
       sends_refused_(metrics.AddGauge("fulmar_log_sends_refused", "1 while this leader refuses new messages because its disk, or the disks of too many other replicas, are full.", {{"log", log_name}})),
-      fault_(metrics.AddGauge("fulmar_log_fault", "1 after a write or sync has failed. Nothing is accepted until a restart.", {{"log", log_name}})),
+      fault_(metrics.AddGauge("fulmar_log_fault", "1 after a write or sync has failed, or a leader could not read an entry that no majority has. Nothing is accepted until a restart.", {{"log", log_name}})),
       damaged_(metrics.AddGauge("fulmar_log_damaged", "1 if a check of the log has found damage since the last start.", {{"log", log_name}})),
       format_version_(metrics.AddGauge("fulmar_format_version", "Format version of the log. It rises when an upgrade is finalised.", {{"log", log_name}})),
       replicas_(metrics, log_name) {
