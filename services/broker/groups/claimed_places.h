@@ -30,12 +30,10 @@ class ClaimedPlaces {
     for (; sorted_ < claimed_.size(); ++sorted_) {
       if (budget.spent()) return false;
       common::CountVisits(2);
-      index::QueueProgress& copy = claimed_[sorted_];
+      const index::QueueProgress& copy = claimed_[sorted_];
       if (readers.IsNews(copy)) for_readers_.push_back(copy);
-      Copies& of_place = places_[PlaceOf(copy)];
-      of_place.push_back(std::move(copy));
+      places_[PlaceOf(copy)].push_back(sorted_);
     }
-    common::Discard(claimed_, context.env.reader);
     const auto add_logged = [this](const ShardState::ProgressId& id, const auto&) {
       places_.try_emplace({id.group, id.queue.topic_id, id.instance});
     };
@@ -43,23 +41,27 @@ class ClaimedPlaces {
     has_logged_ = has_logged_ || logged_.Next(context.state.logged_progress(), add_logged, budget);
     has_all_ = has_all_ || (has_logged_ && own_.Next(own, add_own, budget));
     while (has_all_ && !places_.empty() && !budget.spent()) {
-      auto place = places_.extract(places_.begin());
+      const auto place = places_.extract(places_.begin());
       common::CountVisits(1 + 2 * place.mapped().size());
-      adopt(place.key(), std::move(place.mapped()));
+      Copies copies;
+      for (const size_t at : place.mapped()) copies.push_back(std::move(claimed_[at]));
+      adopt(place.key(), std::move(copies));
     }
-    return has_all_ && places_.empty();
+    if (!has_all_ || !places_.empty()) return false;
+    common::Discard(claimed_, context.env.reader);
+    return true;
   }
   // For TopicReaders::Start().
   const Copies& for_readers() const { return for_readers_; }
 
  private:
   Copies claimed_, for_readers_;
-  size_t sorted_ = 0;  // so many of `claimed_` have moved to `places_`
+  size_t sorted_ = 0;  // so many of `claimed_` are in `places_`
   common::MapWalk<ShardState::ProgressId> logged_;
   common::MapWalk<PlaceId> own_;
-  bool has_logged_ = false;  // `places_` names those in the log
-  bool has_all_ = false;     // and the own ones
-  ByPlace places_;
+  bool has_logged_ = false;                               // `places_` names those in the log
+  bool has_all_ = false;                                  // and the own ones
+  absl::btree_map<PlaceId, std::vector<size_t>> places_;  // each with where its copies are in `claimed_`
 };
 
 }  // namespace fulmar::broker
