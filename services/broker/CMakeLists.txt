@@ -39,6 +39,7 @@ fulmar_library(fulmar_broker HOT
     held/recalls.cc
     delivery/retry.cc
     send/placement.cc
+    send/send_turns.cc
     send/sender.cc
     shard_impl.cc
     delivery/suspects.cc

@@ -83,6 +83,7 @@ ShardImpl::ShardImpl(const ShardOptions& options, Env env)
                           consumers_.ForEachOfGroup(group, [&](const Subscription& place) { has = has || place.settled_ms > ms; });
                           return has;
                         }});
+  consumers_.OnChanged([this](SubscribedQueue& queue) { queue_changes_.Changed(queue); });
   consumers_.OnAdded([this](Subscription& subscription) { subscriptions_.OnAdded(subscription); });
 }
 
@@ -142,15 +143,10 @@ void ShardImpl::OnChanges() {
   if (changes_.format && context_.options.index_format == 0) context_.state.RaiseIndexFormat(NewestStoreFormat());
   // Also while the progress is being adopted, which takes many steps.
   if (phase_ == Phase::kServing || Claims(context_.term)) {
-    const auto changed = [this](SubscribedQueue& queue) { queue_changes_.Changed(queue); };
-    const auto end = [this](Subscription& subscription) {
-      delivery_.EndOf({subscription.id}, errors::MessageNotFound("the order or the mode of the group was changed"));
-    };
-    consumers_.Reorder(changes_, end, changed);
+    consumers_.Follow(changes_, [this](const std::vector<uint64_t>& outdated) {
+      delivery_.EndOf(outdated, errors::MessageNotFound("the order or the mode of the group was changed"));
+    });
     consumers_.AdoptWaiting(changes_);
-    for (const std::string& name : changes_.topics) {
-      if (const Topic* const topic = context_.state.FindTopic(name); topic != nullptr) consumers_.AddNewQueues(*topic, changed);
-    }
   }
   if (phase_ == Phase::kServing) {
     for (const auto& [queue, from] : changes_.moved) removals_.OnMoved(*queue, from);
@@ -280,6 +276,7 @@ void ShardImpl::EndWork(const absl::Status& why, const absl::Status& to_polls) {
   readers_.Stop();
   retention_.Stop();
   topic_retention_.Stop();
+  sender_.Stop(why);
   capacity_.Stop(why);
   moves_.Stop();
   timers_.Stop();

@@ -26,7 +26,10 @@ class LagsOfGroup {
   bool Next(ShardContext& context, Consumers& consumers, const common::SliceBudget& budget) {
     do {
       if (at_ == subscriptions_.size()) break;
-      if (const Subscription* const subscription = consumers.Find(subscriptions_[at_++])) Add(context, *subscription);
+      Subscription* const subscription = consumers.Find(subscriptions_[at_++]);
+      if (subscription == nullptr) continue;
+      consumers.CatchUp(*subscription);
+      Add(context, *subscription);
     } while (!budget.spent());
     return at_ == subscriptions_.size();
   }
@@ -228,6 +231,7 @@ void ShardImpl::AnswerWithState(const Group& group, Done<GroupState> done) {
       if (budget.spent()) return false;
       Subscription* const place = consumers_.Find(ids[at]);
       if (!IsDescribed(place)) continue;
+      consumers_.CatchUp(*place);
       for (const auto& queue : place->queues) state.queues.push_back(StateOf(context_, consumers_, *queue, times));
     }
     std::move(done)(std::move(state));

@@ -268,7 +268,7 @@ void Delivery::WakeTopic(uint32_t topic_id) {
 }
 
 void Delivery::WakeGroup(std::string_view group) {
-  consumers_.ForEachOfGroup(group, [this](Subscription& subscription) { Wake(subscription); });
+  for (const uint64_t id : consumers_.IdsOfGroup(group)) Wake(*consumers_.Find(id));
 }
 
 void Delivery::WakeAll() {

@@ -34,7 +34,10 @@ std::vector<ReceiveId> ParkedReceives::All() const {
 }
 
 std::vector<ReceiveId> ParkedReceives::Of(const std::vector<uint64_t>& subscriptions) const {
-  const auto is_meant = [&](uint64_t id) { return std::find(subscriptions.begin(), subscriptions.end(), id) != subscriptions.end(); };
+  if (subscriptions.empty()) return {};
+  std::vector<uint64_t> sorted = subscriptions;
+  std::sort(sorted.begin(), sorted.end());
+  const auto is_meant = [&sorted](uint64_t id) { return std::binary_search(sorted.begin(), sorted.end(), id); };
   std::vector<ReceiveId> ids;
   for (const auto& [id, receive] : receives_) {
     if (is_meant(receive->subscription) || (!receive->taken.empty() && is_meant(receive->taken_from))) ids.push_back(id);

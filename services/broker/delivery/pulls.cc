@@ -478,6 +478,7 @@ void Pulls::ResetGroupOffset(const std::string& group, const std::string& topic,
     for (const common::SliceBudget budget; status.ok() && at < subscriptions.size();) {
       if (budget.spent()) return false;
       Subscription* const subscription = consumers_.Find(subscriptions[at]);
+      if (subscription != nullptr) consumers_.CatchUp(*subscription);
       if (subscription != nullptr && number < subscription->queues.size()) {
         status = ResetQueue(*subscription->queues[number++], topic, reset);
         continue;

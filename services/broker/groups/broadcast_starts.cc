@@ -155,7 +155,9 @@ std::vector<Subscription*> Consumers::OtherPlaces(const Subscription& own) {
   instances_.ForEachOf(own.group_key, [&](const BroadcastInstances::Instance& other) {
     if (!BroadcastInstances::IsSameHost(other.client_id, own.instance->client_id)) return;
     Subscription* const place = Find(own.group_key, own.topic->definition.topic_id, other.id);
-    if (place != nullptr && place != &own) places.push_back(place);
+    if (place == nullptr || place == &own) return;
+    CatchUp(*place);
+    places.push_back(place);
   });
   return places;
 }

@@ -17,6 +17,7 @@ constexpr size_t kReadAhead = 64;  // one seek of the index costs as much as som
 constexpr size_t kMostReadAhead = 512;  // for a group that has used up smaller windows: 28 KiB
 // Push consumers look every 5 s for topics that were subscribed since, and ask for messages then.
 constexpr int64_t kFindsTopicsMs = 6000;
+constexpr absl::Duration kQueuesAreAddedWithin = absl::Minutes(1);  // to all subscriptions of a topic
 constexpr absl::Duration kJustCreated = absl::Seconds(5);
 
 class IndexedGroups final : public MessageGroups {
@@ -48,6 +49,10 @@ GroupQueue::Gaps GapsIn(const Topic& topic) { return topic.definition.retention.
 std::optional<Basis> BasisOfAdopted(const index::QueueProgress& progress, const std::optional<Basis>& of_new_place) {
   if (!of_new_place || (progress.generation == 0 && !progress.start)) return std::nullopt;
   return Basis{progress.generation, progress.start.value_or(of_new_place->start)};
+}
+
+bool HasOldOrder(const Subscription& subscription) {
+  return subscription.ordered != index::InOrder(subscription.group->definition, subscription.topic->definition);
 }
 
 // An ordered group goes back and forth between its front and the messages that wait below it.
@@ -163,7 +168,7 @@ Subscription& Consumers::Ensure(Group& group, Topic& topic, BroadcastInstances::
   const uint32_t topic_id = topic.definition.topic_id;
   const uint64_t instance_id = instance == nullptr ? 0 : instance->id;
   if (Subscription* known = Find(group.definition.name, topic_id, instance_id); known != nullptr) {
-    if (known->queues.size() < topic.queues.size()) AddQueues(*known, when);
+    CatchUp(*known, when);
     return *known;
   }
   std::unique_ptr<Subscription>& subscription = groups_[group.definition.name][{instance_id, topic_id}];
@@ -209,12 +214,36 @@ bool Consumers::MayInheritBacklog(const Group& group, const Topic& topic, std::s
   return may;
 }
 
-void Consumers::AddNewQueues(const Topic& topic, absl::FunctionRef<void(SubscribedQueue&)> added) {
-  ForEachOfTopic(topic.definition.topic_id, [&](Subscription& subscription) {
-    const size_t before = subscription.queues.size();
-    AddQueues(subscription, Subscribes::kNow);
-    for (size_t i = before; i < subscription.queues.size(); ++i) added(*subscription.queues[i]);
-  });
+void Consumers::Follow(const Changes& changes, absl::FunctionRef<void(const std::vector<uint64_t>&)> end) {
+  if (changes.groups.empty() && changes.topics.empty()) return;
+  std::vector<uint64_t> ids, outdated;
+  const auto add = [&](const Subscription& subscription) {
+    if (HasOldOrder(subscription) || (!subscription.in_use() && !subscription.waiting.empty())) outdated.push_back(subscription.id);
+    if (HasOldOrder(subscription) || subscription.queues.size() < subscription.topic->queues.size()) ids.push_back(subscription.id);
+  };
+  for (const std::string& group : changes.groups) {
+    for (const uint64_t id : IdsOfGroup(group)) add(*Find(id));
+  }
+  for (const std::string& name : changes.topics) {
+    const Topic* const topic = context_.state.FindTopic(name);
+    if (topic == nullptr) continue;
+    for (const uint64_t id : IdsOfTopic(topic->definition.topic_id)) {
+      Subscription& subscription = *Find(id);
+      if (subscription.instance == nullptr) ExpectMembers(subscription);  // the topic may have got another shard
+      add(subscription);
+    }
+  }
+  if (!outdated.empty()) end(outdated);
+  ForEachInSlices(std::move(ids), [this](Subscription& subscription) { CatchUp(subscription); });
+}
+
+void Consumers::CatchUp(Subscription& subscription, Subscribes when) {
+  if (HasOldOrder(subscription)) Reorder(subscription);
+  const size_t before = subscription.queues.size();
+  if (before >= subscription.topic->queues.size()) return;
+  AddQueues(subscription, when);
+  common::CountVisits(2 * (subscription.queues.size() - before));
+  for (size_t i = before; i < subscription.queues.size(); ++i) on_changed_(*subscription.queues[i]);
 }
 
 void Consumers::AddQueues(Subscription& subscription, Subscribes when) {
@@ -224,18 +253,30 @@ void Consumers::AddQueues(Subscription& subscription, Subscribes when) {
     ExpectMembers(subscription);
     basis = BasisOfNewPlace(context_, *subscription.group, *subscription.topic);
   }
+  // The last leader may have ended before it wrote a broadcast client's place in a queue that was just added.
+  std::optional<absl::Time> was_there;
+  if (first && subscription.instance != nullptr) {
+    const auto adopted = adopted_.find({subscription.group_name(), {subscription.topic_id, 0}, subscription.instance->client_id, 0});
+    if (adopted != adopted_.end()) was_there = adopted->second.seen - kQueuesAreAddedWithin;
+  }
   for (size_t i = subscription.queues.size(); i < subscription.topic->queues.size(); ++i) {
     Queue& queue = *subscription.topic->queues[i];
     // Messages of a queue that was added later were all sent after the group came, so none of them is skipped.
     const bool latest = first && (subscription.instance != nullptr || StartTimeOf(context_, *subscription.group, queue.id.topic_id) != absl::InfinitePast());
     int64_t begin = queue.counters.min;
     if (latest) begin = subscription.instance != nullptr ? BeginOf(*subscription.instance, queue, when) : BeginOf(*subscription.group, queue);
+    const auto adopted = adopted_.find({subscription.group_name(), queue.id, subscription.instance == nullptr ? "" : subscription.instance->client_id, 0});
+    const bool was_not_written = was_there.has_value() && adopted == adopted_.end();
+    if (was_not_written) {
+      common::CountVisits(common::kVisitsPerLookUp);
+      begin = std::min(begin, FirstSince(*was_there, queue));
+    }
     subscription.queues.push_back(MakeQueue(subscription, queue, begin));
     SubscribedQueue& made = *subscription.queues.back();
     made.kept = latest;
     made.basis = basis;
     made.sequence = first_sequence_;
-    const auto adopted = adopted_.find({subscription.group_name(), queue.id, subscription.instance == nullptr ? "" : subscription.instance->client_id, 0});
+    if (was_not_written) on_changed_(made);
     if (adopted == adopted_.end()) continue;
     index::CutAt(queue.counters.next, adopted->second);
     Restore(made, adopted->second);
@@ -333,27 +374,18 @@ std::unique_ptr<SubscribedQueue> Consumers::Renew(std::unique_ptr<SubscribedQueu
   return std::exchange(queue, std::move(anew));
 }
 
-void Consumers::Reorder(const Changes& changes, absl::FunctionRef<void(Subscription&)> before, absl::FunctionRef<void(SubscribedQueue&)> changed) {
-  const auto reorder = [&](Subscription& subscription) {
-    if (!subscription.in_use() && !subscription.waiting.empty()) before(subscription);
-    const bool ordered = index::InOrder(subscription.group->definition, subscription.topic->definition);
-    if (ordered == subscription.ordered) return;
-    before(subscription);
-    subscription.ordered = ordered;
-    if (!ordered) subscription.batches = {};
-    for (auto& queue : subscription.queues) {
-      const std::unique_ptr<SubscribedQueue> old = Renew(queue, queue->progress.cursor());
-      queue->fallbacks = old->fallbacks;
-      if (OrderedQueue* const order = queue->progress.ordered(); order != nullptr) order->TakeOver(old->progress);
-      if (!ordered) queue->reset_mark = ResetMark(context_.term, context_.serials);  // what was out is void, also for later leaders
-      queue->progress.ContinueCounts(old->progress.counts(), GapsIn(*subscription.topic));
-      if (queue->kept) changed(*queue);
-      on_restored_(*queue);
-    }
-  };
-  for (const std::string& group : changes.groups) ForEachOfGroup(group, reorder);
-  for (const std::string& name : changes.topics) {
-    if (const Topic* const topic = context_.state.FindTopic(name); topic != nullptr) ForEachOfTopic(topic->definition.topic_id, reorder);
+void Consumers::Reorder(Subscription& subscription) {
+  subscription.ordered = !subscription.ordered;
+  if (!subscription.ordered) subscription.batches = {};
+  common::CountVisits(2 * subscription.queues.size());
+  for (auto& queue : subscription.queues) {
+    const std::unique_ptr<SubscribedQueue> old = Renew(queue, queue->progress.cursor());
+    queue->fallbacks = old->fallbacks;
+    if (OrderedQueue* const order = queue->progress.ordered(); order != nullptr) order->TakeOver(old->progress);
+    if (!subscription.ordered) queue->reset_mark = ResetMark(context_.term, context_.serials);  // what was out is void, also for later leaders
+    queue->progress.ContinueCounts(old->progress.counts(), GapsIn(*subscription.topic));
+    if (queue->kept) on_changed_(*queue);  // else the next leader would restore what was out in the other order
+    on_restored_(*queue);
   }
 }
 

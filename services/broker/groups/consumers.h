@@ -133,6 +133,8 @@ class Consumers {
 
   // `added` is told of each new subscription, before it has its queues.
   void OnAdded(absl::AnyInvocable<void(Subscription&)> added) { on_added_ = std::move(added); }
+  // `changed` is told of progress that must be written anew: that of a queue which was added, or whose order has changed.
+  void OnChanged(absl::AnyInvocable<void(SubscribedQueue&)> changed) { on_changed_ = std::move(changed); }
 
   // What an earlier leader left (index::MergeChanges), the newer of each two copies. Taken into use as soon as the shard knows group and topic.
   void Adopt(std::vector<index::QueueProgress> progress);
@@ -151,11 +153,8 @@ class Consumers {
   enum class Subscribes { kNow, kBefore, kElsewhere };
   absl::StatusOr<Subscription*> Enter(Group& group, Topic& topic, const ClientRef& client, Subscribes when = Subscribes::kNow);
   // Made at the group's first contact with the topic, at the start that the group's definition names; an instance starts
-  // at the latest. A topic that got more queues gets them here too.
+  // at the latest. One that exists catches up (CatchUp()).
   Subscription& Ensure(Group& group, Topic& topic, BroadcastInstances::Instance* instance = nullptr, Subscribes when = Subscribes::kNow);
-
-  // Gives the groups of a topic their place in queues that were added to it, also while they are away. `added`: that place must be written.
-  void AddNewQueues(const Topic& topic, absl::FunctionRef<void(SubscribedQueue&)> added);
 
   // A topic that is on several shards has come or changed. Until Arrived(), the shard does not know who reads it elsewhere, and remembers
   // where these readers begin.
@@ -173,10 +172,12 @@ class Consumers {
   int64_t BeginOf(const Group& group, const Queue& queue) const;
   // Messages of this group (this instance) that clients have, or will have in a moment, in all topics: the measure of its bound.
   int64_t BusyOf(const Subscription& subscription) const;
-  // Definitions changed. A subscription that is ordered from now on keeps what is out; one that is not any more begins again at its lowest open
-  // message. Who waits there, or where nothing will come any more since the group's mode is another one, is ended by `before`.
-  // `changed`: the progress must be written anew, else the next leader would restore what was out in the other order.
-  void Reorder(const Changes& changes, absl::FunctionRef<void(Subscription&)> before, absl::FunctionRef<void(SubscribedQueue&)> changed);
+  // Definitions changed: their subscriptions catch up, in slices. Before that, `end` must end the receives of those whose order changes, and
+  // of those where nothing will come any more since the group's mode is another one. New receives come through Ensure(), and so need not wait.
+  void Follow(const Changes& changes, absl::FunctionRef<void(const std::vector<uint64_t>&)> end);
+  // Gives a subscription the order that the definitions ask for, and its place in queues that were added. One that is ordered from now on keeps
+  // what is out; one that is not any more begins again at its lowest open message. In both cases it gets new SubscribedQueues.
+  void CatchUp(Subscription& subscription, Subscribes when = Subscribes::kNow);
   // The topic (group) is gone.
   struct Ended {
     std::vector<uint64_t> subscriptions;
@@ -263,6 +264,7 @@ class Consumers {
   void GivePlaces(const std::vector<ShardState::ProgressId>& ids);
   // Of all groups, if `only` is empty.
   void AdoptWaiting(const std::string& only);
+  void Reorder(Subscription& subscription);
   void AddQueues(Subscription& subscription, Subscribes when);
   std::unique_ptr<SubscribedQueue> MakeQueue(Subscription& subscription, Queue& queue, int64_t cursor);
   int64_t BeginOf(const BroadcastInstances::Instance& instance, const Queue& queue, Subscribes when) const;
@@ -295,6 +297,7 @@ class Consumers {
   const ClientTable& clients_;
   absl::AnyInvocable<void(SubscribedQueue&)> on_restored_;
   absl::AnyInvocable<void(Subscription&)> on_added_ = [](Subscription&) {};
+  absl::AnyInvocable<void(SubscribedQueue&)> on_changed_ = [](SubscribedQueue&) {};
   BroadcastInstances instances_;
   common::GrowingMap<std::string, OfGroup> groups_;
   common::GrowingMap<uint64_t, Subscription*> by_id_;

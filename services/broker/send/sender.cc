@@ -162,18 +162,18 @@ void Sender::Send(SendCommand&& command, Done<std::vector<SendOutcome>> done) {
     return std::move(done)(errors::NotImplemented(absl::StrCat("messages of type ", static_cast<int>(command.type), " cannot be sent yet")));
   }
   if (Topic* topic = context_.state.FindTopic(command.topic); topic != nullptr && !topic->deleting) {
-    return SendTo(*topic, std::move(command), std::move(done));
+    return turns_.Enter(*topic, std::move(command), std::move(done));
   }
   const std::string name = command.topic;
   definitions_.WithTopic(name, [this, command = std::move(command), done = std::move(done)](absl::StatusOr<Topic*> topic) mutable {
     if (!topic.ok()) return std::move(done)(topic.status());
-    SendTo(**topic, std::move(command), std::move(done));
+    turns_.Enter(**topic, std::move(command), std::move(done));
   });
 }
 
 void Sender::SendTo(Topic& topic, SendCommand&& command, Done<std::vector<SendOutcome>> done) {
   const absl::Duration now = context_.env.clock.Steady();
-  // It waited for a leader or for its topic, and its client counts it as failed by now.
+  // It waited for a leader, for its topic or for its turn, and its client counts it as failed by now.
   if (command.remaining != absl::InfiniteDuration() && now - command.arrived >= command.remaining) {
     context_.observer().OnSendRefused(command.messages.size());
     return std::move(done)(errors::ProxyTimeout("the deadline of the call passed before the message could be stored"));

@@ -14,6 +14,7 @@
 #include "services/broker/base/client_table.h"
 #include "services/broker/send/dedup.h"
 #include "services/broker/send/send_fences.h"
+#include "services/broker/send/send_turns.h"
 #include "services/broker/held/producers.h"
 #include "services/broker/base/shard_context.h"
 #include "services/broker/state/held_records.h"
@@ -30,6 +31,8 @@ class Sender {
   }
 
   void Send(SendCommand&& command, Done<std::vector<SendOutcome>> done);
+  // The sends that wait for their turn get `why`.
+  void Stop(const absl::Status& why) { turns_.Stop(why); }
 
   // Puts one record at the end of a queue of `topic`; `done` as the log's durability says, with the place it got in the queue.
   using Placed = Dedup::Place;
@@ -69,6 +72,7 @@ class Sender {
   Dedup& dedup_;
   Capacity& capacity_;
   SendFences fences_;
+  SendTurns turns_{context_, [this](Topic& topic, SendCommand&& command, SendTurns::Answer done) { SendTo(topic, std::move(command), std::move(done)); }};
 };
 
 }  // namespace fulmar::broker

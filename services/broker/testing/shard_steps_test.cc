@@ -378,6 +378,158 @@ TEST_F(WideTopicStepsTest, ItsOldestMessagesGoInSeveralSteps) {
   EXPECT_EQ(world.counts.dropped, uint64_t{kQueues});
 }
 
+// The last of many broadcast clients acts long before the slices of a change have reached its place.
+class SlicedChangeTest : public ShardStepsTest {
+ protected:
+  static constexpr size_t kClients = 600;
+  static constexpr int kQueues = 64;
+
+  void Begin(index::TopicType type) {
+    Topic("news", type).queues = kQueues;
+    world.definitions.topics.at("news").version = 0;  // below those of updates
+    world.definitions.groups["all"] = {
+        .name = "all", .order = index::DeliveryOrder::kConcurrent, .mode = index::ConsumeMode::kBroadcast};
+    world.Start();
+    for (size_t i = 0; i < kClients; ++i) ASSERT_TRUE(Receive(absl::StrCat("host-", i, "@1")).empty());
+    world.scheduler.RunFor(absl::Seconds(2));
+  }
+  std::vector<Delivered> Receive(const std::string& client) {
+    return world.Receive("news", "all", {.client = {.client_id = client}, .max_messages = 32})
+        .value_or(std::vector<Delivered>());
+  }
+  size_t Count(const std::string& client) {
+    size_t count = 0;
+    while (const size_t more = Receive(client).size()) count += more;
+    return count;
+  }
+  void RunUntilSlicesBegin() {
+    const auto was_slice = [this] { return counted_.front()->EndStep().visits > int64_t{kClients} + 100; };
+    counted_.front()->EndStep();
+    ASSERT_TRUE(world.scheduler.RunUntil(was_slice, absl::Seconds(1)));
+  }
+  // Doubles the queues, and stores a message in each.
+  void WidenAndSend() {
+    index::TopicDefinition wider = world.definitions.topics.at("news");
+    wider.queues = 2 * kQueues;
+    world.definitions.UpdateTopic(wider, [](const auto&) {});
+    RunUntilSlicesBegin();
+    for (int i = 0; i < 2 * kQueues; ++i)
+      world.shard->Send(ShardWorld::MakeSend("news", {"x"}, ""), [this](const auto& sent) { stored_ += sent.ok(); });
+  }
+  void AwaitSends() {
+    ASSERT_TRUE(world.scheduler.RunUntil([this] { return stored_ == 2 * kQueues; }, absl::Seconds(1)));
+  }
+
+  const std::string last_ = absl::StrCat("host-", kClients - 1, "@1");
+  int stored_ = 0;
+};
+
+TEST_F(SlicedChangeTest, AClientGetsTheMessagesOfAddedQueues) {
+  Begin(index::TopicType::kNormal);
+
+  WidenAndSend();
+  AwaitSends();
+
+  EXPECT_EQ(Count(last_), size_t{2 * kQueues});
+}
+
+TEST_F(SlicedChangeTest, AClientGetsThemAlsoIfTheLeaderDiesBeforeItHasWrittenItsPlaceThere) {
+  Begin(index::TopicType::kNormal);
+  WidenAndSend();
+  AwaitSends();
+
+  world.Kill();
+  world.Start();
+
+  EXPECT_EQ(Count(last_), size_t{2 * kQueues});
+}
+
+TEST_F(SlicedChangeTest, ANewOrderHoldsForAReceiveThatComesAtOnce) {
+  Begin(index::TopicType::kFifo);
+  world.shard->Send(ShardWorld::MakeFifo("news", {"a-1", "a-2"}), [](const auto&) {});
+  world.scheduler.RunFor(absl::Seconds(1));
+  index::GroupDefinition changed = world.definitions.groups.at("all");
+  changed.order = index::DeliveryOrder::kFifo;
+  const ReceiveCommand one{.client = {.client_id = last_}, .max_messages = 1};
+
+  world.definitions.UpdateGroup(changed, [](const auto&) {});
+  RunUntilSlicesBegin();
+
+  EXPECT_TRUE(world.Receive("news", "all", one).ok());
+  EXPECT_FALSE(world.Receive("news", "all", one).ok());  // "a-2" waits for "a-1"
+}
+
+class FloodTest : public ShardStepsTest {
+ protected:
+  static constexpr int kBatch = 1000, kSends = 40;
+
+  void Flood(const std::string& topic) {
+    for (int i = 0; i < kSends; ++i) {
+      world.shard->Send(MakeBatch(topic, absl::Hours(1), kBatch), [this, i](const auto& sent) {
+        (sent.ok() ? stored_ : refused_).push_back(i);
+        if (!sent.ok()) why_ = sent.status();
+      });
+    }
+  }
+  void AwaitAnswers() {
+    const auto has_all = [this] { return stored_.size() + refused_.size() == kSends; };
+    ASSERT_TRUE(world.scheduler.RunUntil(has_all, absl::Minutes(1)));
+  }
+
+  std::vector<int> stored_, refused_;
+  absl::Status why_;
+};
+
+TEST_F(FloodTest, ASendToAnotherTopicPassesItAndItKeepsItsOrder) {
+  world.definitions.topics.at("once").dedup_window = absl::Hours(1);
+  Topic("other", index::TopicType::kNormal);
+  world.Start();
+  for (const char* const topic : {"once", "later", "money", "ordered"}) {
+    stored_.clear();
+    Flood(topic);
+
+    ASSERT_TRUE(world.Send("other", {"x"}).ok());
+    EXPECT_LE(stored_.size(), size_t{kSends / 2}) << topic;
+    AwaitAnswers();
+
+    EXPECT_EQ(stored_.size(), size_t{kSends}) << topic;
+    EXPECT_TRUE(std::ranges::is_sorted(stored_)) << topic;
+  }
+}
+
+TEST_F(FloodTest, WhatWaitsForItsTurnIsBounded) {
+  world.options.log.max_pending_bytes = 8 << 20;
+  world.Start();
+
+  Flood("later");
+  AwaitAnswers();
+
+  EXPECT_GE(stored_.size(), 9u);
+  EXPECT_FALSE(refused_.empty());
+  EXPECT_NE(why_.message().find("topic 'later' gets messages faster"), std::string::npos) << why_;
+  EXPECT_EQ(Rows("wt"), std::ssize(stored_) * kBatch);
+}
+
+TEST_F(FloodTest, WhatWaitsForItsTurnIsAnsweredWhenTheShardStops) {
+  world.Start();
+  Flood("later");
+
+  world.shard->Stop([] {});
+
+  AwaitAnswers();
+  EXPECT_FALSE(refused_.empty());
+}
+
+TEST_F(FloodTest, WhatWaitsForItsTurnIsAnsweredWhenItsTopicIsDeleted) {
+  world.Start();
+  Flood("later");
+
+  world.definitions.DeleteTopic("later", [](const auto&) {});
+
+  AwaitAnswers();
+  EXPECT_TRUE(absl::IsNotFound(why_)) << why_;
+}
+
 // The world's own shard is not used: `world.shard` is the leader of three replicas.
 class FollowerStepsTest : public ShardStepsTest, private log::LogTransport {
  protected:
@@ -695,6 +847,7 @@ class BroadcastStepsTest : public FollowerStepsTest {
 
   void SetUp() override {
     Topic("news", index::TopicType::kNormal).queues = kQueues;
+    world.definitions.topics.at("news").version = 0;  // below those of updates
     world.definitions.groups["all"] = {.name = "all", .mode = index::ConsumeMode::kBroadcast};
     FollowerStepsTest::SetUp();
     for (size_t i = 0; i < kClients; ++i) ASSERT_FALSE(Receive(i).ok());
@@ -756,6 +909,28 @@ TEST_F(BroadcastStepsTest, LagADescriptionAndAResetTakeBoundedSteps) {
   EXPECT_EQ(state.queues.size(), kClients * kQueues);
   EXPECT_TRUE(std::ranges::is_sorted(state.queues, {}, &GroupQueueState::client_id));
   EXPECT_FALSE(Receive(kClients - 1).ok());
+}
+
+TEST_F(BroadcastStepsTest, AllClientsGetAddedQueuesInBoundedSteps) {
+  index::TopicDefinition wider = world.definitions.topics.at("news");
+  wider.queues = 2 * kQueues;
+
+  world.definitions.UpdateTopic(wider, [](const auto&) {});
+  ExpectBoundedSteps();
+
+  EXPECT_GE(world.progress.kept.size(), 2 * kClients * kQueues);
+}
+
+TEST_F(BroadcastStepsTest, AChangeOfOrderTakesBoundedSteps) {
+  index::GroupDefinition changed = world.definitions.groups.at("all");
+  changed.order = index::DeliveryOrder::kFifo;
+
+  world.definitions.UpdateGroup(changed, [](const auto&) {});
+  ExpectBoundedSteps();
+
+  const auto is_ordered = [](const auto& one) { return one.second.ordered; };
+  EXPECT_EQ(std::ranges::count_if(world.progress.kept, is_ordered), int64_t{kClients * kQueues});
+  ExpectEachClientGetsTheMessage();
 }
 
 TEST_F(BroadcastStepsTest, TheProgressOfAllClientsGoesWithTheirTopicAndNoOtherDoes) {

@@ -1,0 +1,59 @@
+#ifndef FULMAR_BROKER_SEND_SEND_TURNS_H_
+#define FULMAR_BROKER_SEND_SEND_TURNS_H_
+
+#include <cstddef>
+#include <cstdint>
+#include <list>
+#include <utility>
+#include <vector>
+
+#include "absl/container/btree_map.h"
+#include "absl/functional/any_invocable.h"
+#include "services/broker/base/shard_context.h"
+
+namespace fulmar::broker {
+
+// Keeps a flood of one topic from filling the log's queue, in which the sends of all topics wait in one order. That
+// queue is limited in bytes, but a message with a dedup key, a time, a transaction or a message group takes ten times
+// as long as a plain one, so a full queue of small ones is seconds of work. A topic therefore has only so many of them
+// in the log's queue, and its further sends wait here, in their order.
+// Borrows: the context. Threads: the shard's.
+class SendTurns {
+ public:
+  using Answer = Done<std::vector<SendOutcome>>;
+  using Resume = absl::AnyInvocable<void(Topic& topic, SendCommand&& command, Answer done)>;
+
+  SendTurns(ShardContext& context, Resume resume) : context_(context), resume_(std::move(resume)) {}
+
+  // Calls `resume`, at once or when it is the send's turn.
+  // Errors in `done`: TooManyRequests (too many bytes wait), TopicNotFound (it was deleted meanwhile).
+  void Enter(Topic& topic, SendCommand&& command, Answer done);
+  // What waits gets `why`.
+  void Stop(const absl::Status& why);
+
+ private:
+  struct Waiting {
+    SendCommand command;
+    Answer done;
+    uint64_t bytes = 0;
+  };
+  struct Line {
+    size_t messages = 0;  // costly ones that have had their turn and are not answered
+    std::list<Waiting> waiting;
+    bool posted = false;  // Next() is about to run
+  };
+  bool HasRoom(const Line& line) const;
+  void Admit(Topic& topic, SendCommand&& command, Answer done);
+  // Gives the next send its turn in a step of its own, or forgets an idle line.
+  void Tend(uint32_t topic_id);
+  void Next(uint32_t topic_id);
+
+  ShardContext& context_;
+  Resume resume_;
+  absl::btree_map<uint32_t, Line> lines_;  // by topic id
+  uint64_t waiting_bytes_ = 0;
+};
+
+}  // namespace fulmar::broker
+
+#endif  // FULMAR_BROKER_SEND_SEND_TURNS_H_
