@@ -367,6 +367,7 @@ std::unique_ptr<SubscribedQueue> Consumers::Renew(std::unique_ptr<SubscribedQueu
   anew->confirmed = queue->confirmed;
   anew->counted_out = queue->counted_out;
   anew->kept = queue->kept;
+  anew->sent = queue->sent;
   anew->reset_mark = queue->reset_mark;
   anew->taken_until_ms = queue->taken_until_ms;
   anew->changes_at_service = queue->changes_at_service;

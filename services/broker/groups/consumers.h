@@ -51,6 +51,7 @@ struct SubscribedQueue {
   uint64_t sequence = 0;    // of the last copy written anywhere (index::QueueProgress::sequence)
   uint64_t confirmed = 0;   // of the last copy that the offset service has
   bool marked = false;      // ProgressFlusher has it on its list
+  bool sent = false;        // to the offset service, since the claim
   bool kept = false;        // something worth keeping ever happened: an explicit start, a delivery, an end
   // Where its last copy went: what changed since can follow there alone (ProgressFlusher).
   enum class Sink : uint8_t { kNone, kService, kLog } last_copy = Sink::kNone;

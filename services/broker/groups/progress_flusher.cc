@@ -189,6 +189,7 @@ void ProgressFlusher::Save(SubscribedQueue& queue, SubscribedQueue::Sink sink, i
   Name(queue, entry);
   if (BroadcastInstances::Instance* const instance = queue.subscription.instance; instance != nullptr) instance->saved_ms = instance->seen_ms;
   entry.sequence = ++queue.sequence;
+  queue.sent |= sink == SubscribedQueue::Sink::kService;
   Outdate(queue.subscription);
   queue.fallbacks.Update(context_, queue);
   if (queue.last_copied == 0) on_first_write_(queue);
@@ -418,21 +419,30 @@ void ProgressFlusher::LogAll(const absl::Status& why, DoneStatus done) {
   });
 }
 
+void ProgressFlusher::MarkWhole(SubscribedQueue& queue) {
+  queue.last_copy = SubscribedQueue::Sink::kNone;
+  queue.changes_at_service = queue.changes_in_log = true;
+  changed_.emplace(queue.subscription.id, queue.queue.id.queue);
+  Arm();
+}
+
 void ProgressFlusher::WriteAll(absl::AnyInvocable<void() &&> marked) {
   const auto mark = [this](Subscription& subscription) {
     for (const auto& queue : subscription.queues) {
-      if (!queue->kept) continue;
-      queue->last_copy = SubscribedQueue::Sink::kNone;
-      queue->changes_at_service = queue->changes_in_log = true;
-      changed_.emplace(subscription.id, queue->queue.id.queue);
-      Arm();
+      if (queue->kept) MarkWhole(*queue);
     }
   };
   consumers_.ForEachInSlices(mark, std::move(marked));
 }
 
+// Not all: acknowledgements would wait behind that after each change of leader.
 void ProgressFlusher::WriteAgain() {
-  if (has_sent_) WriteAll();
+  if (!has_sent_) return;
+  consumers_.ForEachInSlices([this](Subscription& subscription) {
+    for (const auto& queue : subscription.queues) {
+      if (queue->sent) MarkWhole(*queue);
+    }
+  });
 }
 
 // A piece at a time, so that the shard is not held for long.

@@ -41,7 +41,7 @@ class ProgressFlusher {
   void WhenKept(DoneStatus done);
   // The service may have lost the newest copies: everything is written again, whole. `marked` when all of it is due.
   void WriteAll(absl::AnyInvocable<void() &&> marked = [] {});
-  // The same, if anything was sent to the service since the claim.
+  // The same for what was sent to the service since the claim: it drops the progress of groups and topics that it does not know yet.
   void WriteAgain();
   // The service has lost what it had: all progress goes into the shard's own log, whole. `done` when it is there.
   void LogAll(const absl::Status& why, DoneStatus done);
@@ -82,6 +82,7 @@ class ProgressFlusher {
     Copies copies;
     absl::btree_set<PlaceId> outdated;  // places that have changed since the beginning
   };
+  void MarkWhole(SubscribedQueue& queue);
   void AddCopies(Subscription& subscription);
   void Outdate(const Subscription& subscription);
   void Arm();

@@ -746,6 +746,20 @@ TEST_F(GroupStepsTest, ANewLeaderAdoptsAllProgressInBoundedSteps) {
   EXPECT_EQ(Lag(), kGroups);
 }
 
+TEST_F(GroupStepsTest, ANewLeaderWritesOnlyWhatChangesAlsoIfThatBeginsAtOnce) {
+  world.definitions.misses_reminders = true;  // so that the answer to one comes after the first write
+  ChangeLeader();
+  world.scheduler.RunFor(absl::Seconds(3));
+  const uint64_t before = world.progress.bytes;
+
+  ASSERT_TRUE(world.Receive("t3", "g3").ok());
+  world.scheduler.RunFor(absl::Seconds(1));
+  world.definitions.misses_reminders = false;
+  world.scheduler.RunFor(absl::Seconds(5));
+
+  EXPECT_LE(world.progress.bytes - before, 10u * kGroups);
+}
+
 TEST_F(GroupStepsTest, AResetOfManyTopicsTakesBoundedSteps) {
   for (int i = kTopics; i < 400; ++i) {
     ASSERT_TRUE(world.Send(absl::StrCat("t", i), {"x"}).ok());
