@@ -7,6 +7,7 @@ fulmar_library(fulmar_broker HOT
   SRCS
     settle/acknowledgements.cc
     base/auto_create.cc
+    groups/background_writes.cc
     groups/backlog.cc
     retention/capacity.cc
     groups/claim_keeper.cc

@@ -1,6 +1,7 @@
 // How a leader claims the progress of its groups from the offset service.
 #include <algorithm>
 #include <functional>
+#include <iterator>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
@@ -18,35 +19,35 @@ namespace {
 constexpr absl::Duration kFirstClaimBackoff = absl::Milliseconds(50);
 constexpr absl::Duration kMaxClaimBackoff = absl::Seconds(1);
 
-using Sequences = absl::btree_map<ShardState::ProgressId, uint64_t>;
-
-ShardState::ProgressId IdOfCopy(const index::QueueProgress& copy) {
-  return {copy.group, {copy.topic_id, copy.queue}, copy.instance, 0};
+// In the copies of one place, as index::MergeChanges() orders them.
+const index::QueueProgress* FindQueue(const std::vector<index::QueueProgress>& merged, int32_t queue) {
+  const auto after = std::ranges::upper_bound(merged, queue, {}, &index::QueueProgress::queue);
+  return after == merged.begin() || std::prev(after)->queue != queue ? nullptr : &*std::prev(after);
 }
 
 // A service with older data still has the progress of a deleted group or subscription. Its sequence goes on counting,
 // or the service would take the next copies for late ones.
-void VoidIfOutlived(const ShardState& state, const Group& group, index::QueueProgress& copy) {
-  if (copy.generation == 0 || copy.generation >= state.subscriptions().GenerationOf(group.definition, copy.topic_id))
-    return;
-  copy.deleted = true;
+void VoidOutlived(ShardState& state, const PlaceId& place, std::vector<index::QueueProgress>& copies) {
+  const Group* const group = state.FindGroup(place.group);
+  if (group == nullptr) return;
+  const uint64_t generation = state.subscriptions().GenerationOf(group->definition, place.topic_id);
+  for (index::QueueProgress& copy : copies) copy.deleted |= copy.generation != 0 && copy.generation < generation;
 }
 
-// Adds `own` to `copies`, so that each counts more than all others of its queue.
+// Adds `own` to the `copies` of the same place, so that each counts more than all others of its queue.
 void AddAsNewest(std::vector<index::QueueProgress> own, std::vector<index::QueueProgress>& copies) {
-  Sequences newest;
-  for (const index::QueueProgress& copy : copies) {
-    uint64_t& sequence = newest[IdOfCopy(copy)];
-    sequence = std::max(sequence, copy.sequence);
-  }
+  absl::btree_map<int32_t, uint64_t> newest;
+  for (const index::QueueProgress& copy : copies) newest[copy.queue] = std::max(newest[copy.queue], copy.sequence);
   for (index::QueueProgress& copy : own) {
-    copy.sequence = std::max(copy.sequence, newest[IdOfCopy(copy)]) + 1;
+    copy.sequence = std::max(copy.sequence, newest[copy.queue]) + 1;
     copies.push_back(std::move(copy));
   }
 }
 
-// The log's rows are ordered by queue first, so those of other broadcast clients lie between them.
-std::vector<index::QueueProgress> LoggedCopiesOf(const ShardState& state, const PlaceId& place) {
+// The log's rows are ordered by queue first, so those of other broadcast clients lie between them. A queue is left out
+// if the log has only a whole copy of it, and `at_service` the same or a newer one.
+std::vector<index::QueueProgress> LoggedCopiesOf(const ShardState& state, const PlaceId& place,
+                                                 const std::vector<index::QueueProgress>& at_service) {
   std::vector<index::QueueProgress> copies;
   const auto& rows = state.logged_progress();
   const auto first_in = [&](int32_t queue) {
@@ -59,10 +60,15 @@ std::vector<index::QueueProgress> LoggedCopiesOf(const ShardState& state, const 
       row = first_in(row->first.queue.queue + (row->first.instance > place.instance ? 1 : 0));
       continue;
     }
-    common::CountVisits(common::kVisitsPerLookUp);
-    absl::StatusOr<index::QueueProgress> copy = state.ReadLoggedProgress(row->first);
-    if (copy.ok()) copies.push_back(*std::move(copy));
+    const auto& [id, logged] = *row;
     ++row;
+    const bool has_changes = id.changes != 0 || (row != rows.end() && row->first.changes != 0);
+    const index::QueueProgress* const other = FindQueue(at_service, id.queue.queue);
+    common::CountVisits(1);
+    if (!has_changes && other != nullptr && !other->deleted && other->sequence >= logged.sequence) continue;
+    common::CountVisits(common::kVisitsPerLookUp);
+    absl::StatusOr<index::QueueProgress> copy = state.ReadLoggedProgress(id);
+    if (copy.ok()) copies.push_back(*std::move(copy));
   }
   return copies;
 }
@@ -135,25 +141,21 @@ void ShardImpl::OnClaimed(Term term, absl::StatusOr<std::vector<index::QueueProg
 
 void ShardImpl::Adopt(const PlaceId& place, std::vector<index::QueueProgress> claimed) {
   if (place.topic_id == 0) return;  // it has notes, not progress
-  const std::string& group = place.group;
-  std::erase_if(claimed, [&](const index::QueueProgress& copy) {
-    // A service with older data still has the progress of a deleted subscription, which would bring that back.
-    const index::SubscriptionDefinition* const stored = context_.state.subscriptions().Find({group, copy.topic_id});
-    return index::IsReaderElsewhere(copy) || (stored != nullptr && stored->removed);
-  });
+  // A service with older data still has the progress of a deleted subscription, which would bring that back.
+  const index::SubscriptionDefinition* const stored =
+      context_.state.subscriptions().Find({place.group, place.topic_id});
+  if (stored != nullptr && stored->removed) claimed.clear();
+  std::erase_if(claimed, index::IsReaderElsewhere);
   std::vector<index::QueueProgress> kept = index::MergeChanges(std::move(claimed));
-  Sequences at_service, outlived;
-  Group* const known = context_.state.FindGroup(group);
-  for (index::QueueProgress& entry : kept) {
-    at_service[IdOfCopy(entry)] = entry.sequence;
-    if (known != nullptr) VoidIfOutlived(context_.state, *known, entry);
-    if (entry.deleted) outlived[IdOfCopy(entry)] = entry.sequence;
+  VoidOutlived(context_.state, place, kept);
+  std::vector<index::QueueProgress> logged = index::MergeChanges(LoggedCopiesOf(context_.state, place, kept));
+  for (index::QueueProgress& copy : logged) {
+    const index::QueueProgress* const other = FindQueue(kept, copy.queue);
+    if (other != nullptr && other->deleted) copy.sequence = std::max(copy.sequence, other->sequence + 1);
   }
-  for (index::QueueProgress& entry : index::MergeChanges(LoggedCopiesOf(context_.state, place))) {
-    if (const auto other = outlived.find(IdOfCopy(entry)); other != outlived.end())
-      entry.sequence = std::max(entry.sequence, other->second + 1);
-    kept.push_back(std::move(entry));
-  }
+  absl::btree_map<int32_t, uint64_t> at_service;
+  for (const index::QueueProgress& copy : kept) at_service[copy.queue] = copy.sequence;
+  std::ranges::move(logged, std::back_inserter(kept));
   auto own = own_progress_.extract(place);
   const bool served_before = !own.empty();
   if (served_before) AddAsNewest(std::move(own.mapped()), kept);
@@ -162,8 +164,8 @@ void ShardImpl::Adopt(const PlaceId& place, std::vector<index::QueueProgress> cl
   if (subscription == nullptr) return;
   for (auto& queue : subscription->queues) {
     common::CountVisits(1);
-    const auto stored = at_service.find({group, queue->queue.id, place.instance, 0});
-    queue->confirmed = stored == at_service.end() ? 0 : stored->second;
+    const auto confirmed = at_service.find(queue->queue.id.queue);
+    queue->confirmed = confirmed == at_service.end() ? 0 : confirmed->second;
     if (queue->sequence > queue->confirmed) progress_.MarkLacking(*queue);
     if (served_before && queue->kept) progress_.MarkChanged(*queue);  // the log may lack it, too
   }

@@ -13,17 +13,25 @@ void ShardImpl::TransferLeader(uint64_t id, DoneStatus done) {
       return std::move(done)(absl::UnavailableError("leadership is being handed over already"));
     const uint64_t handover = ++last_handover_;
     handover_ = Handover{handover, to, std::move(done)};
-    // The next leader learns from the offset service what is out at clients.
-    NoteReceived();
-    progress_.WhenKept([this, handover](const absl::Status& kept) {
-      if (!handover_.has_value() || handover_->id != handover) return;
-      const absl::Status asked = kept.ok() ? log_->TransferLeader(handover_->to) : kept;
-      if (!asked.ok()) EndHandover(asked);
-    });
-    context_.After(2 * context_.options.progress_write_timeout, [this, handover] {
-      if (handover_.has_value() && handover_->id == handover)
-        EndHandover(absl::DeadlineExceededError("the other replica did not take over"));
-    });
+    if (!progress_.has_background()) return PauseAndHandOver(handover);
+    // The shard serves on while it writes. What is left after this time is done again by the next leader.
+    progress_.WhenAllKept([this, handover](const absl::Status& /*kept*/) { PauseAndHandOver(handover); });
+    context_.After(context_.options.progress_write_timeout, [this, handover] { PauseAndHandOver(handover); });
+  });
+}
+
+void ShardImpl::PauseAndHandOver(uint64_t handover) {
+  if (!handover_.has_value() || handover_->id != handover || std::exchange(handover_->pauses, true)) return;
+  // The next leader learns from the offset service what is out at clients.
+  NoteReceived();
+  progress_.WhenKept([this, handover](const absl::Status& kept) {
+    if (!handover_.has_value() || handover_->id != handover) return;
+    const absl::Status asked = kept.ok() ? log_->TransferLeader(handover_->to) : kept;
+    if (!asked.ok()) EndHandover(asked);
+  });
+  context_.After(2 * context_.options.progress_write_timeout, [this, handover] {
+    if (handover_.has_value() && handover_->id == handover)
+      EndHandover(absl::DeadlineExceededError("the other replica did not take over"));
   });
 }
 

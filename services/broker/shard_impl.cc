@@ -83,7 +83,9 @@ ShardImpl::ShardImpl(const ShardOptions& options, Env env)
                           consumers_.ForEachOfGroup(group, [&](const Subscription& place) { has = has || place.settled_ms > ms; });
                           return has;
                         }});
-  consumers_.OnChanged([this](SubscribedQueue& queue) { queue_changes_.Changed(queue); });
+  consumers_.OnChanged([this](SubscribedQueue& queue, Consumers::Write write) {
+    write == Consumers::Write::kSoon ? queue_changes_.Changed(queue) : queue_changes_.ChangedInBackground(queue);
+  });
   consumers_.OnAdded([this](Subscription& subscription) { subscriptions_.OnAdded(subscription); });
 }
 
@@ -204,7 +206,8 @@ void ShardImpl::OnLeader(Term term) {
 void ShardImpl::Serve() {
   health_ = absl::OkStatus();
   phase_ = Phase::kServing;
-  FULMAR_LOG(kInfo, "shard_serves", {{"shard", context_.options.name}, {"term", context_.term.value}, {"groups", context_.state.groups().size()}});
+  FULMAR_LOG(kInfo, "shard_serves", {{"shard", context_.options.name}, {"term", context_.term.value}, {"groups", context_.state.groups().size()},
+                                     {"leads_for_ms", absl::ToInt64Milliseconds(context_.env.clock.Now() - context_.leads_since)}});
   definitions_.Start();
   members_.Start();
   member_queues_.Start();
@@ -251,7 +254,7 @@ void ShardImpl::OnSpace(bool exhausted) {
 
 void ShardImpl::OnLease() {
   if (phase_ == Phase::kClaiming) RunWaiting();
-  if (phase_ != Phase::kServing || handover_.has_value()) return;
+  if (phase_ != Phase::kServing || PausesForHandover()) return;
   RunWaiting();
   delivery_.WakeAll();
 }
@@ -507,7 +510,7 @@ void ShardImpl::Stop(absl::AnyInvocable<void() &&> done) {
     EndWork(WhyNot(), errors::MessageNotFound("the shard is stopping"));
     if (!was_serving || !progress_.dirty()) return FinishStop();
     // The offset service, or the own log while it is away; twice the time that a write may take covers both.
-    progress_.WhenKept([this](const absl::Status&) { FinishStop(); });
+    progress_.WhenAllKept([this](const absl::Status&) { FinishStop(); });
     context_.After(2 * context_.options.progress_write_timeout, [this] { FinishStop(); });
   });
 }

@@ -181,6 +181,8 @@ class ShardImpl final : public Shard, private log::StateMachine {
   void TrimBehindLeader(LogPosition begin);
   void TrimToLog();
   void LoadAnew(ShardState* loaded = nullptr);
+  void PauseAndHandOver(uint64_t handover);
+  bool PausesForHandover() const { return handover_.has_value() && handover_->pauses; }
   void EndHandover(const absl::Status& result);
   void SweepClients();
   void ClientsGone(const std::vector<uint64_t>& numbers, RetryTimes::Gone how, std::string_view group = "");
@@ -269,8 +271,9 @@ class ShardImpl final : public Shard, private log::StateMachine {
     uint64_t id;
     uint64_t to;
     DoneStatus done;
+    bool pauses = false;  // nothing is served any more
   };
-  std::optional<Handover> handover_;  // to another replica: nothing is served meanwhile
+  std::optional<Handover> handover_;  // to another replica
   uint64_t last_handover_ = 0;
   bool following_begin_ = false;
   bool forgetting_ = false;  // the index is being emptied: nobody may write to it

@@ -17,6 +17,8 @@
 namespace fulmar::broker {
 namespace {
 
+constexpr absl::Duration kUsualClaim = absl::Milliseconds(100);
+
 // The lags of one group, found in slices. A broadcast group has the lag of the client that is furthest behind.
 class LagsOfGroup {
  public:
@@ -243,6 +245,7 @@ void ShardImpl::AnswerWithState(const Group& group, Done<GroupState> done) {
 void ShardImpl::CollectLag(Done<std::vector<GroupLag>> done) {
   context_.Post([this, done = std::move(done)]() mutable {
     common::NameStep(common::Work::kReports);
+    if (phase_ != Phase::kServing) return std::move(done)(std::vector<GroupLag>());  // it has no places, or not all
     std::vector<GroupLag> room;
     // So that no slice has to move them all.
     room.reserve(consumers_.size() + std::min(context_.state.groups().size(), size_t{FirstLags::kMaxGroups}) *
@@ -286,6 +289,8 @@ void ShardImpl::Status(Done<ShardStatus> done) {
     status.log = log_->Stats();
     status.index = context_.env.kv.GetStats();
     status.serving = phase_ == Phase::kServing && status.log.fault.ok();
+    status.claiming = phase_ == Phase::kClaiming && status.log.fault.ok() &&
+                      context_.env.clock.Now() - context_.leads_since > kUsualClaim;
     status.health = !status.log.fault.ok()                                   ? status.log.fault
                     : phase_ == Phase::kServing || phase_ == Phase::kDamaged ? health_
                                                                              : WhyNot();

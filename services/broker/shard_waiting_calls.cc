@@ -18,7 +18,7 @@ bool ShardImpl::Ready(Need need) const {
   if (need != Need::kLead && !history_.MayStore()) return false;
   if (need != Need::kServe)
     return (phase_ == Phase::kServing || phase_ == Phase::kClaiming) && (need != Need::kKnow || context_.MayServe());
-  return phase_ == Phase::kServing && !handover_.has_value() && context_.MayServe();
+  return phase_ == Phase::kServing && !PausesForHandover() && context_.MayServe();
 }
 
 absl::Status ShardImpl::WhyNot() const {

@@ -162,10 +162,12 @@ void PutIn(QueueProgress& whole, absl::Span<const QueueProgress> changes) {
 }  // namespace
 
 std::vector<QueueProgress> MergeChanges(std::vector<QueueProgress> copies) {
-  std::sort(copies.begin(), copies.end(), [](const QueueProgress& a, const QueueProgress& b) {
+  const auto is_before = [](const QueueProgress& a, const QueueProgress& b) {
     return std::tuple_cat(QueueOf(a), std::tie(a.sequence)) < std::tuple_cat(QueueOf(b), std::tie(b.sequence));
-  });
+  };
+  if (!std::is_sorted(copies.begin(), copies.end(), is_before)) std::sort(copies.begin(), copies.end(), is_before);
   std::vector<QueueProgress> merged;
+  merged.reserve(copies.size());
   for (size_t i = 0; i < copies.size();) {
     size_t end = i + 1;
     while (end < copies.size() && copies[end].changes_since != 0 && QueueOf(copies[end]) == QueueOf(copies[i])) ++end;

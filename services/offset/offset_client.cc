@@ -27,6 +27,9 @@ absl::StatusOr<T> NotOurs(const absl::StatusOr<T>& decoded) {
   return absl::DataLossError(absl::StrCat("answer of the offset service: ", decoded.status().message()));
 }
 
+constexpr uint64_t kMostReservedProgress = 1 << 22;
+constexpr int64_t kMostTimeoutsOfClaim = 8;
+
 template <class Request>
 void SetClaimant(Request& request, index::ShardLog shard, Term term, const std::string& address) {
   request.set_shard(std::move(shard.name));
@@ -62,9 +65,9 @@ class OffsetClient::Calls {
   // One request, an answer in parts; `add` gets each, its first error is the result.
   template <class Request, class Part>
   void Parts(const char* method, const Request& request, std::function<absl::Status(const Part&)> add, absl::AnyInvocable<void(absl::Status) &&> finish,
-             Patience patience = Patience::kUntilTimeout) {
+             Patience patience = Patience::kUntilTimeout, int64_t timeouts = 1) {
     auto whole = std::make_shared<Whole<Part>>(Whole<Part>{std::move(add), std::move(finish)});
-    replicas_->Ask(timeout_, patience, [method = std::string(method), request, whole](const common::ReplicasClient::Try& one) {
+    replicas_->Ask(timeout_ * timeouts, patience, [method = std::string(method), request, whole](const common::ReplicasClient::Try& one) {
       auto reader = std::make_shared<PartsReader<Request, Part>>(one, method, whole);
       reader->SetTimeout(one.timeout);
       reader->WriteLast(request);
@@ -119,9 +122,11 @@ void OffsetClient::Claim(index::ShardLog shard, Term term, index::Done<std::vect
   v1::ClaimRequest request;
   SetClaimant(request, std::move(shard), term, options_.address);
   auto all = std::make_shared<std::vector<QueueProgress>>();
+  const int64_t timeouts = claim_timeouts_;
   calls_->Parts<v1::ClaimRequest, v1::ClaimResponse>(
       "Claim", std::move(request),
       [all](const v1::ClaimResponse& part) {
+        all->reserve(std::min(part.total(), kMostReservedProgress));
         for (const std::string& bytes : part.progress()) {
           absl::StatusOr<QueueProgress> progress = NotOurs(index::DecodeProgress(bytes));
           if (!progress.ok()) return progress.status();
@@ -129,11 +134,14 @@ void OffsetClient::Claim(index::ShardLog shard, Term term, index::Done<std::vect
         }
         return absl::OkStatus();
       },
-      [all, done = std::move(done)](absl::Status status) mutable {
+      [this, timeouts, all, done = std::move(done)](absl::Status status) mutable {
+        // Or a shard with millions of queues would begin again for ever.
+        if (absl::IsDeadlineExceeded(status)) claim_timeouts_ = std::min(2 * timeouts, kMostTimeoutsOfClaim);
         if (!status.ok()) return std::move(done)(std::move(status));
+        claim_timeouts_ = 1;
         std::move(done)(std::move(*all));
       },
-      Calls::Patience::kNone);
+      Calls::Patience::kNone, timeouts);
 }
 
 void OffsetClient::Write(index::ShardLog shard, Term term, std::vector<QueueProgress> entries, index::DoneStatus done) {

@@ -2,6 +2,7 @@
 #define FULMAR_OFFSET_OFFSET_CLIENT_H_
 
 #include <cstdint>
+#include <atomic>
 #include <memory>
 #include <string>
 #include <vector>
@@ -21,7 +22,7 @@ namespace fulmar::offset {
 
 struct OffsetClientOptions {
   std::string address = "";  // of this process, if it has a shard
-  absl::Duration call_timeout = absl::Seconds(5);  // then DeadlineExceeded
+  absl::Duration call_timeout = absl::Seconds(5);  // then DeadlineExceeded; the next claim gets twice as long, up to eight times
   absl::Duration min_backoff = absl::Milliseconds(100);  // before a watch that ended is opened again; doubles, without luck,
   absl::Duration max_backoff = absl::Seconds(3);         // up to this
 };
@@ -71,6 +72,7 @@ class OffsetClient final : public index::ProgressStore, public index::Definition
   class RemoteWatch;
   const OffsetClientOptions options_;
   common::Executor& timers_;
+  std::atomic<int64_t> claim_timeouts_{1};  // the next claim may take so many times `call_timeout`
   const std::shared_ptr<Calls> calls_;
 };
 

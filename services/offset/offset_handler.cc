@@ -186,7 +186,11 @@ void OffsetHandler::Claim(common::ServerCall* call, const v1::ClaimRequest* requ
   auto* reply = new PartsReply<v1::ClaimResponse>(*call);
   progress_.Claim(LogOf(*request), Term{request->term()}, [reply, drains = drains_, shard = request->shard()](absl::StatusOr<std::vector<QueueProgress>> progress) {
     if (drains != nullptr && progress.ok()) drains->OnClaim(shard);
-    reply->Send(std::move(progress), [](v1::ClaimResponse& part, std::string bytes) { part.add_progress(std::move(bytes)); });
+    const size_t total = progress.ok() ? progress->size() : 0;
+    reply->Send(std::move(progress), [total](v1::ClaimResponse& part, std::string bytes) {
+      part.set_total(total);
+      part.add_progress(std::move(bytes));
+    });
   });
 }
 

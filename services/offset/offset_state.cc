@@ -1,6 +1,7 @@
 #include "services/offset/offset_state.h"
 
 #include <algorithm>
+#include <deque>
 #include <tuple>
 #include <utility>
 
@@ -165,14 +166,17 @@ absl::StatusOr<std::vector<QueueProgress>> OffsetState::ReadClaimed(std::string_
 }
 
 absl::StatusOr<std::vector<QueueProgress>> OffsetState::ReadProgressBelow(const std::string& prefix) const {
-  std::vector<QueueProgress> all;
+  // A row is a tenth of what it is decoded to, so it is cheaper to collect these first than to let `all` grow.
+  std::deque<std::string> rows;
   const auto it = kv_.Scan(prefix, index::PrefixEnd(prefix));
-  for (; it->Valid(); it->Next()) {
-    FULMAR_ASSIGN_OR_RETURN(const index::Stored stored, index::DecodeStored(it->value()));
-    FULMAR_ASSIGN_OR_RETURN(QueueProgress progress, index::DecodeProgress(stored.body));
-    all.push_back(std::move(progress));
-  }
+  for (; it->Valid(); it->Next()) rows.emplace_back(it->value());
   FULMAR_RETURN_IF_ERROR(it->status());
+  std::vector<QueueProgress> all;
+  all.reserve(rows.size());
+  for (; !rows.empty(); rows.pop_front()) {
+    FULMAR_ASSIGN_OR_RETURN(const index::Stored stored, index::DecodeStored(rows.front()));
+    FULMAR_ASSIGN_OR_RETURN(all.emplace_back(), index::DecodeProgress(stored.body));
+  }
   return all;
 }
 

@@ -34,7 +34,6 @@ struct Announcer::Shared : std::enable_shared_from_this<Announcer::Shared> {
 
   void OnDefinition(index::DefinitionEvent event) {
     const bool is_deletion = event.kind == index::DefinitionEvent::kTopicDeleted;
-    if (!is_deletion && event.kind != index::DefinitionEvent::kTopic) return;
     // The authority may have been started with older data; it hears from the shards what it has lost. What it gets back is announced again, because
     // a registry may have believed the older definition meanwhile.
     if (const auto known = topics.find(event.topic.name); known != topics.end() && known->second.version > event.topic.version) return;
@@ -81,6 +80,7 @@ struct Announcer::Shared : std::enable_shared_from_this<Announcer::Shared> {
       announcement.term = state.term;
       announcement.leader = state.leader;
       announcement.serving = state.serving;
+      announcement.claiming = state.claiming;
       announcement.endpoint = options.endpoint;
       announcement.version = options.version;
       announcement.lease = options.lease;
@@ -116,6 +116,7 @@ Announcer::~Announcer() {
 void Announcer::Start() {
   std::weak_ptr<Shared> weak = shared_;
   shared_->watch = shared_->definitions.WatchDefinitions(0, [weak](index::DefinitionEvent event) {
+    if (event.kind != index::DefinitionEvent::kTopic && event.kind != index::DefinitionEvent::kTopicDeleted) return;
     std::shared_ptr<Shared> shared = weak.lock();
     if (shared == nullptr) return;
     shared->executor.Post([shared, event = std::move(event)]() mutable { shared->OnDefinition(std::move(event)); });

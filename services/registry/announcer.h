@@ -61,6 +61,7 @@ class Announcer {
     bool serving = false;
     uint64_t log = 0;  // as Announcement::log
     uint32_t format_version = 0;  // of that log; it is not announced
+    bool claiming = false;
   };
   // Asks the shard; the answer may come on any thread.
   using AskState = absl::AnyInvocable<void(absl::AnyInvocable<void(State) &&>)>;

@@ -12,6 +12,7 @@ v1::Announcement ToProto(const Announcement& announcement) {
   proto.set_term(announcement.term);
   proto.set_leader(announcement.leader);
   proto.set_serving(announcement.serving);
+  proto.set_claiming(announcement.claiming);
   proto.set_endpoint(ToString(announcement.endpoint));
   proto.set_version(announcement.version);
   proto.mutable_lease()->set_seconds(absl::ToInt64Seconds(announcement.lease));
@@ -34,6 +35,7 @@ absl::StatusOr<Announcement> FromProto(const v1::Announcement& proto) {
   announcement.term = proto.term();
   announcement.leader = proto.leader();
   announcement.serving = proto.serving();
+  announcement.claiming = proto.claiming();
   FULMAR_ASSIGN_OR_RETURN(announcement.endpoint, ParseEndpoint(proto.endpoint()));
   announcement.version = proto.version();
   announcement.lease = absl::Seconds(proto.lease().seconds());

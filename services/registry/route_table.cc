@@ -82,6 +82,10 @@ void RouteTable::TakeLocked(const Announcement& announcement) {
   }
   Replica& replica = replicas_[{announcement.shard, announcement.replica}];
   replica.lease_until = clock_.Steady() + announcement.lease;
+  // Only the offset service can say whether a log that has not served here may have the shard's name.
+  const auto served = served_.find(announcement.shard);
+  const bool has_served = served != served_.end() && served->second == announcement.log;
+  replica.takes_calls = announcement.leader && (announcement.serving || (announcement.claiming && has_served));
   BrokerView& view = replica.view;
   if (announcement.full) view.topics = 0;
   view.shard = announcement.shard;
@@ -200,7 +204,7 @@ std::optional<BrokerView> RouteTable::LeaderOfLocked(const std::string& shard) c
   const Replica* best = nullptr;
   for (auto it = replicas_.lower_bound({shard, 0}); it != replicas_.end() && it->first.first == shard; ++it) {
     const Replica& replica = it->second;
-    if (!replica.view.leader || !replica.view.serving || replica.lease_until <= now) continue;
+    if (!replica.takes_calls || replica.lease_until <= now) continue;
     if (best == nullptr || best->view.term < replica.view.term) best = &replica;
   }
   if (best == nullptr) return std::nullopt;
@@ -233,7 +237,7 @@ std::vector<ShardPlace> RouteTable::Places(const std::vector<std::string>& shard
       const BrokerView& view = it->second.view;
       const bool lives = it->second.lease_until > now;
       if (lives) place.replicas.emplace_back(view.replica, view.endpoint);
-      const std::tuple<bool, bool, uint64_t> rank{lives, view.leader && view.serving, view.term};
+      const std::tuple<bool, bool, uint64_t> rank{lives, it->second.takes_calls, view.term};
       if (!place.leader.host.empty() && rank <= best) continue;
       best = rank;
       place.leader = view.endpoint;

@@ -34,6 +34,7 @@ struct Announcement {
   uint64_t term = 0;
   bool leader = false;
   bool serving = false;
+  bool claiming = false;  // it takes sends; other calls wait there until it has claimed its progress
   Endpoint endpoint;      // where clients reach it
   std::string version;    // of the program
   absl::Duration lease = absl::Seconds(15);
@@ -96,7 +97,7 @@ class RouteTable {
   // new ones yet, and would get nothing. Otherwise none.
   std::vector<std::string> FamiliarShards(const std::string& topic) const;
 
-  // The serving leader of a shard while its lease holds.
+  // The leader of a shard that takes calls, while its lease holds.
   std::optional<BrokerView> LeaderOf(const std::string& shard) const;
   // Leaders of those of `shards` that are there, in the order given; empty `shards`: all, by name.
   std::vector<BrokerView> Leaders(const std::vector<std::string>& shards) const;
@@ -114,6 +115,7 @@ class RouteTable {
   struct Replica {
     BrokerView view;
     absl::Duration lease_until;  // steady
+    bool takes_calls = false;
   };
   struct Stranger {
     Endpoint endpoint;

@@ -50,6 +50,23 @@ class RouteTableTest : public testing::Test {
   RouteTable table_{clock_};
 };
 
+TEST_F(RouteTableTest, ALeaderThatStillClaimsGetsCallsOnlyIfItsLogHasServedBefore) {
+  const auto announce = [this](uint64_t replica, uint64_t term, bool serving) {
+    Announcement announcement = From("a", replica, term, 1000 + static_cast<int>(replica));
+    announcement.log = 7;
+    announcement.serving = serving;
+    announcement.claiming = !serving;
+    table_.Announce(announcement);
+  };
+
+  announce(/*replica=*/1, /*term=*/1, /*serving=*/false);
+  EXPECT_FALSE(table_.LeaderOf("a").has_value());
+
+  announce(/*replica=*/1, /*term=*/1, /*serving=*/true);
+  announce(/*replica=*/2, /*term=*/2, /*serving=*/false);
+  EXPECT_EQ(table_.LeaderOf("a").value().replica, 2u);
+}
+
 TEST_F(RouteTableTest, AShardIsExpectedForAsLongAsItHoldsATopic) {
   const auto expected = [this] {
     std::vector<std::string> shards;

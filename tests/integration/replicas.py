@@ -106,6 +106,22 @@ def _(context):
     same(set(cluster.receive("late", len(sent))), sent, "everything that was acknowledged is there")
 
 
+@case("a new leader takes sends through the gateway while it cannot claim its progress yet", gate=True)
+def _(context):
+    cluster = Cluster(context)
+    cluster.ctl("topic", "create", "t", "--queues", 2)
+    sent = cluster.send(5, "before")
+    old = cluster.leader()
+
+    cluster.offsets[0].stop(signal.SIGKILL)
+    cluster.brokers[old].stop(signal.SIGKILL)
+    sent |= cluster.send(5, "claiming")
+
+    cluster.offsets[0].start()
+    cluster.leader()
+    same(set(cluster.receive("g", len(sent))), sent, "everything that was acknowledged is there")
+
+
 def with_messages_out(context):
     """A cluster, what was sent, and as much of it as a consumer holds now: all."""
     cluster = Cluster(context)

@@ -220,6 +220,7 @@ struct ShardStatus {
   std::string name;
   bool serving = false;        // leader, progress claimed, log healthy
   absl::Status health;         // why not
+  bool claiming = false;       // it leads and takes sends, but the claim of its progress takes longer than usual
   bool following = false;      // as ReplicaGroup's, with an index that is sound
   Term term;
   uint64_t log_identity = 0;   // ShardState::log_identity()

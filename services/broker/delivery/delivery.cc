@@ -176,7 +176,8 @@ absl::StatusOr<Subscription*> Delivery::Enter(Group& group, Topic& topic, const 
   const absl::StatusOr<Subscription*> subscription = consumers_.Enter(group, topic, client, when);
   if (!subscription.ok()) return subscription;
   for (auto& queue : (*subscription)->queues) {
-    if (queue->kept && queue->last_copied == 0 && queue->confirmed == 0) changes_.Changed(*queue);  // "latest" must stay where it was on this day
+    const bool was_never_written = queue->last_copied == 0 && queue->confirmed == 0 && !queue->in_background;
+    if (queue->kept && was_never_written) changes_.Changed(*queue);  // "latest" must stay where it was on this day
   }
   return subscription;
 }

@@ -439,7 +439,7 @@ void Pulls::QueryOffset(const std::string& topic, int32_t queue, OffsetPolicy po
 
 void Pulls::MoveTo(SubscribedQueue& queue, int64_t offset) {
   queue.ResetTo(context_, offset);
-  changes_.Changed(queue);
+  changes_.ChangedInBackground(queue);
   member_queues_.Moved(queue);
   std::vector<uint64_t> outdated;
   for (auto it = of_queue_.lower_bound({queue.queue.id, 0}); it != of_queue_.end() && it->first == queue.queue.id; ++it) {
@@ -492,7 +492,7 @@ void Pulls::ResetGroupOffset(const std::string& group, const std::string& topic,
       return true;
     }
     // An operator who reads "done" must not find it undone after a crash.
-    progress_.WhenKept([this, done = std::move(done)](const absl::Status& kept) mutable {
+    progress_.WhenAllKept([this, done = std::move(done)](const absl::Status& kept) mutable {
       if (!kept.ok()) return std::move(done)(kept);
       member_queues_.WhenKept(std::move(done));
     });

@@ -12,4 +12,10 @@ void QueueChanges::Changed(SubscribedQueue& queue) {
   delivery_.WakeForRoom(queue.subscription);
 }
 
+void QueueChanges::ChangedInBackground(SubscribedQueue& queue) {
+  progress_.MarkInBackground(queue);
+  retry_.Watch(queue);
+  delivery_.WakeForRoom(queue.subscription);
+}
+
 }  // namespace fulmar::broker

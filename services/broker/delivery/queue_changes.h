@@ -19,6 +19,9 @@ class QueueChanges {
 
   // To be called after every change of `queue.progress`; once is enough for several.
   void Changed(SubscribedQueue& queue);
+  // The same for a change that no client has caused, and that may come to all groups at once. Acknowledgements do not
+  // wait until it is written, so it must be one that the next leader makes again (ProgressFlusher::MarkInBackground).
+  void ChangedInBackground(SubscribedQueue& queue);
 
   // For the messages of one call: calls Changed() once for all that follow each other in the same queue, at the latest
   // in its destructor.

@@ -241,7 +241,7 @@ void StoredSubscriptions::KeepToStart(Subscription& place, const Definition& sto
     const absl::Time offered_since =
         before.generation < generation ? std::max(before.start, index::TimeOfVersion(generation)) : before.start;
     const Basis now{std::max(before.generation, generation), std::min(offered_since, stored.start)};
-    if (std::exchange(queue->basis, now) != now && queue->kept) changes_.Changed(*queue);
+    if (std::exchange(queue->basis, now) != now && queue->kept) changes_.ChangedInBackground(*queue);
     if (stored.start >= offered_since) continue;
     const int64_t start = StartOf(context_, stored.start, queue->queue);
     if (start >= std::min(queue->progress.cursor(), StartOf(context_, offered_since, queue->queue))) continue;
@@ -259,7 +259,7 @@ void StoredSubscriptions::SkipToStart(Subscription& place, absl::Time start) {
     if (first <= queue->progress.cursor()) continue;
     queue->progress.StartAt(first);
     if (queue->basis) queue->basis->start = start;
-    changes_.Changed(*queue);
+    changes_.ChangedInBackground(*queue);
   }
 }
 
@@ -280,7 +280,7 @@ Subscription* StoredSubscriptions::GivePlace(const Pair& pair, const Definition&
   for (const auto& queue : place.queues) {
     if (client_chooses && !queue->kept && ClientMayChooseStart(context_, *pair.group, *pair.topic, queue->queue))
       place.undecided.insert(queue->queue.id.queue);
-    changes_.Changed(*queue);
+    changes_.ChangedInBackground(*queue);
   }
   return &place;
 }

@@ -2,6 +2,7 @@
 #define FULMAR_BROKER_GROUPS_CLAIMED_PLACES_H_
 
 #include <cstddef>
+#include <tuple>
 #include <utility>
 #include <vector>
 
@@ -31,11 +32,19 @@ class ClaimedPlaces {
       if (budget.spent()) return false;
       common::CountVisits(2);
       const index::QueueProgress& copy = claimed_[sorted_];
-      if (readers.IsNews(copy)) for_readers_.push_back(copy);
-      places_[PlaceOf(copy)].push_back(sorted_);
+      // The copies of a group's place follow each other, and IsNews() says the same of them all.
+      if (sorted_ == 0 || !IsOfSamePlace(claimed_[sorted_ - 1], copy)) {
+        if (readers.IsNews(copy)) for_readers_.push_back(copy);
+        last_ = &places_.try_emplace(places_.end(), PlaceOf(copy))->second;
+      }
+      last_->push_back(sorted_);
     }
     const auto add_logged = [this](const ShardState::ProgressId& id, const auto&) {
-      places_.try_emplace({id.group, id.queue.topic_id, id.instance});
+      if (std::tie(id.group, id.queue.topic_id, id.instance) ==
+          std::tie(last_logged_.group, last_logged_.topic_id, last_logged_.instance))
+        return;
+      last_logged_ = {id.group, id.queue.topic_id, id.instance};
+      places_.try_emplace(last_logged_);
     };
     const auto add_own = [this](const PlaceId& id, const auto&) { places_.try_emplace(id); };
     has_logged_ = has_logged_ || logged_.Next(context.state.logged_progress(), add_logged, budget);
@@ -44,6 +53,7 @@ class ClaimedPlaces {
       const auto place = places_.extract(places_.begin());
       common::CountVisits(1 + 2 * place.mapped().size());
       Copies copies;
+      copies.reserve(place.mapped().size());
       for (const size_t at : place.mapped()) copies.push_back(std::move(claimed_[at]));
       adopt(place.key(), std::move(copies));
     }
@@ -55,8 +65,15 @@ class ClaimedPlaces {
   const Copies& for_readers() const { return for_readers_; }
 
  private:
+  static bool IsOfSamePlace(const index::QueueProgress& one, const index::QueueProgress& other) {
+    return one.topic_id == other.topic_id && one.group == other.group && one.instance == other.instance &&
+           one.deleted == other.deleted;
+  }
+
   Copies claimed_, for_readers_;
-  size_t sorted_ = 0;  // so many of `claimed_` are in `places_`
+  size_t sorted_ = 0;                    // so many of `claimed_` are in `places_`
+  std::vector<size_t>* last_ = nullptr;  // in `places_`: of the last of them
+  PlaceId last_logged_;
   common::MapWalk<ShardState::ProgressId> logged_;
   common::MapWalk<PlaceId> own_;
   bool has_logged_ = false;                               // `places_` names those in the log

@@ -112,8 +112,12 @@ void Consumers::GivePlaces(const std::vector<ShardState::ProgressId>& ids) {
     BroadcastInstances::Instance* instance;
   };
   std::vector<Known> known;
+  const ShardState::ProgressId* last = nullptr;
   for (const ShardState::ProgressId& id : ids) {
     common::CountVisits(1);
+    // A client of a broadcast group was last seen when the newest of its copies says.
+    const ShardState::ProgressId* const before = std::exchange(last, &id);
+    if (before != nullptr && id.instance.empty() && before->instance.empty() && before->queue.topic_id == id.queue.topic_id && before->group == id.group) continue;
     Group* group = context_.state.FindGroup(id.group);
     Topic* topic = context_.state.FindTopic(id.queue.topic_id);
     if (group == nullptr || topic == nullptr) continue;
@@ -243,7 +247,7 @@ void Consumers::CatchUp(Subscription& subscription, Subscribes when) {
   if (before >= subscription.topic->queues.size()) return;
   AddQueues(subscription, when);
   common::CountVisits(2 * (subscription.queues.size() - before));
-  for (size_t i = before; i < subscription.queues.size(); ++i) on_changed_(*subscription.queues[i]);
+  for (size_t i = before; i < subscription.queues.size(); ++i) on_changed_(*subscription.queues[i], Write::kInBackground);
 }
 
 void Consumers::AddQueues(Subscription& subscription, Subscribes when) {
@@ -259,13 +263,17 @@ void Consumers::AddQueues(Subscription& subscription, Subscribes when) {
     const auto adopted = adopted_.find({subscription.group_name(), {subscription.topic_id, 0}, subscription.instance->client_id, 0});
     if (adopted != adopted_.end()) was_there = adopted->second.seen - kQueuesAreAddedWithin;
   }
+  // Messages of a queue that was added later were all sent after the group came, so none of them is skipped.
+  const bool latest = first && (subscription.instance != nullptr || (basis ? basis->start : StartTimeOf(context_, *subscription.group, subscription.topic_id)) != absl::InfinitePast());
+  ShardState::ProgressId id{subscription.group_name(), {}, subscription.instance == nullptr ? "" : subscription.instance->client_id, 0};
+  subscription.queues.reserve(subscription.topic->queues.size());
   for (size_t i = subscription.queues.size(); i < subscription.topic->queues.size(); ++i) {
     Queue& queue = *subscription.topic->queues[i];
-    // Messages of a queue that was added later were all sent after the group came, so none of them is skipped.
-    const bool latest = first && (subscription.instance != nullptr || StartTimeOf(context_, *subscription.group, queue.id.topic_id) != absl::InfinitePast());
+    id.queue = queue.id;
+    const auto adopted = adopted_.find(id);
     int64_t begin = queue.counters.min;
-    if (latest) begin = subscription.instance != nullptr ? BeginOf(*subscription.instance, queue, when) : BeginOf(*subscription.group, queue);
-    const auto adopted = adopted_.find({subscription.group_name(), queue.id, subscription.instance == nullptr ? "" : subscription.instance->client_id, 0});
+    if (latest && subscription.instance != nullptr) begin = BeginOf(*subscription.instance, queue, when);
+    if (latest && subscription.instance == nullptr && adopted == adopted_.end()) begin = BeginOf(*subscription.group, queue);
     const bool was_not_written = was_there.has_value() && adopted == adopted_.end();
     if (was_not_written) {
       common::CountVisits(common::kVisitsPerLookUp);
@@ -276,7 +284,7 @@ void Consumers::AddQueues(Subscription& subscription, Subscribes when) {
     made.kept = latest;
     made.basis = basis;
     made.sequence = first_sequence_;
-    if (was_not_written) on_changed_(made);
+    if (was_not_written) on_changed_(made, Write::kSoon);
     if (adopted == adopted_.end()) continue;
     index::CutAt(queue.counters.next, adopted->second);
     Restore(made, adopted->second);
@@ -368,6 +376,7 @@ std::unique_ptr<SubscribedQueue> Consumers::Renew(std::unique_ptr<SubscribedQueu
   anew->counted_out = queue->counted_out;
   anew->kept = queue->kept;
   anew->sent = queue->sent;
+  anew->in_background = queue->in_background;
   anew->reset_mark = queue->reset_mark;
   anew->taken_until_ms = queue->taken_until_ms;
   anew->changes_at_service = queue->changes_at_service;
@@ -385,7 +394,7 @@ void Consumers::Reorder(Subscription& subscription) {
     if (OrderedQueue* const order = queue->progress.ordered(); order != nullptr) order->TakeOver(old->progress);
     if (!subscription.ordered) queue->reset_mark = ResetMark(context_.term, context_.serials);  // what was out is void, also for later leaders
     queue->progress.ContinueCounts(old->progress.counts(), GapsIn(*subscription.topic));
-    if (queue->kept) on_changed_(*queue);  // else the next leader would restore what was out in the other order
+    if (queue->kept) on_changed_(*queue, Write::kInBackground);  // else the next leader would restore what was out in the other order
     on_restored_(*queue);
   }
 }

@@ -51,6 +51,7 @@ struct SubscribedQueue {
   uint64_t sequence = 0;    // of the last copy written anywhere (index::QueueProgress::sequence)
   uint64_t confirmed = 0;   // of the last copy that the offset service has
   bool marked = false;      // ProgressFlusher has it on its list
+  bool in_background = false;  // or among its BackgroundWrites
   bool sent = false;        // to the offset service, since the claim
   bool kept = false;        // something worth keeping ever happened: an explicit start, a delivery, an end
   // Where its last copy went: what changed since can follow there alone (ProgressFlusher).
@@ -135,7 +136,9 @@ class Consumers {
   // `added` is told of each new subscription, before it has its queues.
   void OnAdded(absl::AnyInvocable<void(Subscription&)> added) { on_added_ = std::move(added); }
   // `changed` is told of progress that must be written anew: that of a queue which was added, or whose order has changed.
-  void OnChanged(absl::AnyInvocable<void(SubscribedQueue&)> changed) { on_changed_ = std::move(changed); }
+  // kSoon: the next leader could not make the same change again.
+  enum class Write { kSoon, kInBackground };
+  void OnChanged(absl::AnyInvocable<void(SubscribedQueue&, Write)> changed) { on_changed_ = std::move(changed); }
 
   // What an earlier leader left (index::MergeChanges), the newer of each two copies. Taken into use as soon as the shard knows group and topic.
   void Adopt(std::vector<index::QueueProgress> progress);
@@ -298,7 +301,7 @@ class Consumers {
   const ClientTable& clients_;
   absl::AnyInvocable<void(SubscribedQueue&)> on_restored_;
   absl::AnyInvocable<void(Subscription&)> on_added_ = [](Subscription&) {};
-  absl::AnyInvocable<void(SubscribedQueue&)> on_changed_ = [](SubscribedQueue&) {};
+  absl::AnyInvocable<void(SubscribedQueue&, Write)> on_changed_ = [](SubscribedQueue&, Write) {};
   BroadcastInstances instances_;
   common::GrowingMap<std::string, OfGroup> groups_;
   common::GrowingMap<uint64_t, Subscription*> by_id_;

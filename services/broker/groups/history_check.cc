@@ -39,6 +39,13 @@ bool LogHasNewerCopy(const ShardState& state, const index::QueueProgress& copy) 
   return logged != state.logged_progress().end() && logged->second.sequence > copy.sequence;
 }
 
+// Whether index::CutAt() would leave it as it is.
+bool EndsWithin(int64_t end, const index::QueueProgress& progress) {
+  return progress.cursor <= end && (progress.acked.empty() || progress.acked.back().end <= end) &&
+         (progress.in_flight.empty() || progress.in_flight.back().offset < end) &&
+         (progress.open.empty() || progress.open.back() < end);
+}
+
 // Returns whether the progress relied on records from `reach` on.
 bool FallBack(ShardState& state, LogPosition reach, index::QueueProgress& progress) {
   const std::optional<int64_t> offset = TakeStepsBeyond(reach, progress);
@@ -151,14 +158,21 @@ absl::StatusOr<bool> HistoryCheck::Prepare(Pass& pass) {
     return last.topic_id == next.topic_id && last.queue == next.queue && last.group == next.group &&
            last.instance == next.instance;
   };
+  const LogPosition reach = limit.has_value() ? std::min(*limit, ReachOfLog(context_)) : ReachOfLog(context_);
   Progress some;
   for (; pass.checked < claimed.size(); ++pass.checked) {
     const index::QueueProgress& copy = claimed[pass.checked];
     if (budget.spent() && (some.empty() || !continues(some.back(), copy))) break;
-    common::CountVisits(4);
-    if (!index::IsLineage(copy)) some.push_back(copy);
+    common::CountVisits(1);
+    if (index::IsLineage(copy)) continue;
+    FULMAR_ASSIGN_OR_RETURN(const int64_t end, EndOf(pass, {copy.topic_id, copy.queue}, limit));
+    const bool is_alone =
+        copy.changes_since == 0 && (pass.checked + 1 == claimed.size() || !continues(copy, claimed[pass.checked + 1]));
+    if (is_alone && EndsWithin(end, copy) && !HasStepsBeyond(reach, copy)) continue;  // as nearly all
+    common::CountVisits(3);
+    some.push_back(copy);
   }
-  FULMAR_ASSIGN_OR_RETURN(const Progress corrections, Corrections(std::move(some), limit));
+  FULMAR_ASSIGN_OR_RETURN(const Progress corrections, Corrections(pass, std::move(some), limit, reach));
   pass.corrections.insert(pass.corrections.end(), corrections.begin(), corrections.end());
   if (pass.checked < claimed.size()) return false;
   shortened_ |= !pass.corrections.empty();
@@ -167,12 +181,12 @@ absl::StatusOr<bool> HistoryCheck::Prepare(Pass& pass) {
   return true;
 }
 
-absl::StatusOr<HistoryCheck::Progress> HistoryCheck::Corrections(Progress claimed, std::optional<LogPosition> limit) {
+absl::StatusOr<HistoryCheck::Progress> HistoryCheck::Corrections(Pass& pass, Progress claimed,
+                                                                 std::optional<LogPosition> limit, LogPosition reach) {
   Progress corrections;
-  const LogPosition reach = limit.has_value() ? std::min(*limit, ReachOfLog(context_)) : ReachOfLog(context_);
   for (const index::QueueProgress& copy : index::MergeChanges(std::move(claimed))) {
     if (LogHasNewerCopy(context_.state, copy)) continue;
-    FULMAR_ASSIGN_OR_RETURN(const int64_t end, EndOf({copy.topic_id, copy.queue}, limit));
+    FULMAR_ASSIGN_OR_RETURN(const int64_t end, EndOf(pass, {copy.topic_id, copy.queue}, limit));
     index::QueueProgress cut = copy;
     index::CutAt(end, cut);
     const bool fell_back = FallBack(context_.state, reach, cut);
@@ -195,11 +209,14 @@ absl::StatusOr<HistoryCheck::Progress> HistoryCheck::Corrections(Progress claime
   return corrections;
 }
 
-absl::StatusOr<int64_t> HistoryCheck::EndOf(index::QueueId id, std::optional<LogPosition> limit) {
+absl::StatusOr<int64_t> HistoryCheck::EndOf(Pass& pass, index::QueueId id, std::optional<LogPosition> limit) {
   const Queue* const queue = context_.state.FindQueue(id);
   if (queue == nullptr) return 0;  // it was created in the lost part of the log
   if (!limit.has_value() || queue->newest_record < *limit) return queue->counters.next;
-  return context_.state.index().FindByPosition(id, queue->counters, *limit);
+  if (const auto known = pass.ends.find(id); known != pass.ends.end()) return known->second;
+  common::CountVisits(4 * common::kVisitsPerLookUp);
+  FULMAR_ASSIGN_OR_RETURN(const int64_t end, context_.state.index().FindByPosition(id, queue->counters, *limit));
+  return pass.ends[id] = end;
 }
 
 void HistoryCheck::LogLineage(std::unique_ptr<Pass> pass) {

@@ -8,6 +8,7 @@
 #include <utility>
 #include <vector>
 
+#include "absl/container/btree_map.h"
 #include "absl/functional/any_invocable.h"
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
@@ -59,8 +60,9 @@ class HistoryCheck {
  private:
   struct Pass {
     Progress progress;
-    size_t searched = 0, checked = 0;  // so many copies were searched for the lineage, and checked
-    std::optional<LogPosition> fork;   // where the service's history leaves that of the log
+    size_t searched = 0, checked = 0;               // so many copies were searched for the lineage, and checked
+    std::optional<LogPosition> fork;                // where the service's history leaves that of the log
+    absl::btree_map<index::QueueId, int64_t> ends;  // EndOf(), of the queues that were looked up
     Progress corrections;
     size_t written = 0;  // the service has the copies before this one
     Done<Progress> done;
@@ -73,10 +75,11 @@ class HistoryCheck {
   absl::StatusOr<index::QueueProgress> ReadLineage() const;
   // One slice. True: the corrections are complete, and stand at the end of `pass.progress`.
   absl::StatusOr<bool> Prepare(Pass& pass);
-  absl::StatusOr<Progress> Corrections(Progress claimed, std::optional<LogPosition> limit);
+  absl::StatusOr<Progress> Corrections(Pass& pass, Progress claimed, std::optional<LogPosition> limit,
+                                       LogPosition reach);
   void LogLineage(std::unique_ptr<Pass> pass);
   void WriteLineage(std::unique_ptr<Pass> pass);
-  absl::StatusOr<int64_t> EndOf(index::QueueId id, std::optional<LogPosition> limit);
+  absl::StatusOr<int64_t> EndOf(Pass& pass, index::QueueId id, std::optional<LogPosition> limit);
   void WriteBack(std::unique_ptr<Pass> pass);
   void RemoveMark(std::unique_ptr<Pass> pass);
   void Append(const Progress& copies, log::AppendClass append_class, DoneStatus done);

@@ -18,6 +18,7 @@ constexpr size_t kMaxPieceEntries = 256;
 constexpr size_t kMaxPieceBytes = 1 << 20;
 // Of the queues that only the log has. The others follow in later rounds, so that beginning one is a short step.
 constexpr size_t kMaxRoundOfLacking = 2048;
+constexpr int64_t kSeenAheadOfWritesMs = 30'000;
 
 void CheckBalance(ShardContext& context, SubscribedQueue& queue) {
   const int64_t messages = queue.progress.BookUnexplained();
@@ -49,6 +50,14 @@ void ProgressFlusher::MarkChanged(SubscribedQueue& queue) {
   Arm();
 }
 
+void ProgressFlusher::MarkInBackground(SubscribedQueue& queue) {
+  Outdate(queue.subscription);
+  queue.kept = true;
+  if (std::exchange(queue.in_background, true)) return;
+  background_.Add({queue.subscription.id, queue.queue.id.queue}, context_.NowMs());
+  Arm();
+}
+
 void ProgressFlusher::MarkLacking(SubscribedQueue& queue) {
   lacking_.emplace(queue.subscription.id, queue.queue.id.queue);
   Arm();
@@ -58,12 +67,17 @@ void ProgressFlusher::Forget(std::vector<EndedPlace> deleted) {
   if (copying_) {
     for (const EndedPlace& place : deleted) copying_->outdated.insert(place.id);
   }
-  deleted_.insert(deleted_.end(), std::make_move_iterator(deleted.begin()), std::make_move_iterator(deleted.end()));
-  if (!deleted_.empty()) Arm();
+  background_.AddDeletions(std::move(deleted));
+  if (background_.has_deletions()) Arm();
 }
 
 void ProgressFlusher::WhenKept(DoneStatus done) {
   waiting_.push_back(std::move(done));
+  Arm();
+}
+
+void ProgressFlusher::WhenAllKept(DoneStatus done) {
+  background_.AddWaiting(std::move(done));
   Arm();
 }
 
@@ -79,9 +93,9 @@ void ProgressFlusher::Clear(const absl::Status& why) {
   copying_.reset();
   common::Discard(changed_, context_.env.reader);
   common::Discard(lacking_, context_.env.reader);
-  deleted_.clear();
   in_write_ = {};
-  writing_ = away_ = logging_ = has_sent_ = false;
+  writing_ = away_ = logging_ = false;
+  unanswered_by_log_ = 0;
   ++epoch_;
   ++log_epoch_;
   for (common::Executor::TimerId* timer : {&timer_, &slow_timer_, &retry_timer_}) {
@@ -90,6 +104,7 @@ void ProgressFlusher::Clear(const absl::Status& why) {
   AnswerAll(std::exchange(waiting_, {}), why);
   AnswerAll(std::exchange(round_, {}).waiting, why);
   AnswerAll(std::exchange(log_round_, {}).waiting, why);
+  AnswerAll(background_.Clear(context_.env.reader), why);
 }
 
 void ProgressFlusher::Arm() {
@@ -98,10 +113,31 @@ void ProgressFlusher::Arm() {
   timer_ = context_.After(context_.options.progress_flush_interval / 2, [this] { OnTimer(); });
 }
 
+void ProgressFlusher::ArmForBackground() {
+  const bool has_changes = background_.has_changes() && !logging_ && unanswered_by_log_ == 0;
+  if (!has_changes && (away_ || !background_.has_deletions())) return;
+  if (timer_ != 0) context_.env.shard.Cancel(timer_);
+  timer_ = context_.After(absl::ZeroDuration(), [this] { OnTimer(); });
+}
+
+void ProgressFlusher::TakeFromBackground() {
+  if (logging_ || unanswered_by_log_ > 0) return;
+  for (const QueueKey& key : background_.TakeChanges()) {
+    common::CountVisits(1);
+    Subscription* const subscription = consumers_.Find(key.first);
+    if (subscription == nullptr) continue;
+    subscription->queues[static_cast<size_t>(key.second)]->in_background = false;
+    changed_.insert(key);
+  }
+  if (away_ || !background_.has_deletions()) background_.TakeWaiting(waiting_);
+}
+
 void ProgressFlusher::OnTimer() {
   timer_ = 0;
   if (away_) {
-    if (logging_ || (changed_.empty() && waiting_.empty())) return;  // the end of the round arms the next
+    if (logging_) return;  // the end of the round arms the next
+    TakeFromBackground();
+    if (changed_.empty() && waiting_.empty()) return ArmForBackground();
     log_since_ = std::min(log_since_, std::exchange(changed_since_, absl::InfiniteDuration()));
     log_round_ = {.changed = std::exchange(changed_, {}), .waiting = std::exchange(waiting_, {})};
     logged_ = std::make_shared<absl::Status>();
@@ -142,7 +178,9 @@ void ProgressFlusher::Name(const SubscribedQueue& queue, index::QueueProgress& e
   entry.queue = queue.queue.id.queue;
   if (const BroadcastInstances::Instance* const instance = queue.subscription.instance; instance != nullptr) {
     entry.instance = instance->client_id;
-    entry.seen = absl::UnixEpoch() + context_.WallMinusSteady() + absl::Milliseconds(instance->seen_ms);
+    // In added queues that were not written, the next leader begins a minute before this time (Consumers::AddQueues).
+    const int64_t seen_ms = std::min(instance->seen_ms - kSeenAheadOfWritesMs, background_.since_ms()) + kSeenAheadOfWritesMs;
+    entry.seen = absl::UnixEpoch() + context_.WallMinusSteady() + absl::Milliseconds(seen_ms);
   }
 }
 
@@ -226,30 +264,34 @@ void ProgressFlusher::CopiesLost(const std::vector<Written>& written) {
 ProgressFlusher::Piece ProgressFlusher::TakePiece(Round& round, SubscribedQueue::Sink sink) {
   Piece piece;
   size_t bytes = 0;
-  const auto fits = [&] { return piece.entries.size() < kMaxPieceEntries && bytes < kMaxPieceBytes; };
-  // What was deleted goes first: a group that was made again at once has new progress under the same name.
-  while (!round.deleted.empty() && fits()) bytes += index::MaxEncodedBytes(piece.entries.emplace_back(TakeDeletion(round.deleted)));
-  for (absl::btree_set<QueueKey>* keys : {&round.changed, &round.lacking}) {
-    auto key = keys->begin();
-    for (; key != keys->end() && fits(); ++key) {
-      SubscribedQueue* queue = Find(*key);
-      if (queue == nullptr) continue;  // its topic or group was deleted
-      queue->marked = false;
-      index::QueueProgress& entry = piece.entries.emplace_back();
-      Save(*queue, sink, entry);
-      bytes += index::MaxEncodedBytes(entry);
-      piece.written.push_back({*key, entry.sequence});
-      if (keys == &round.changed) piece.fresh.insert(*key);
+  while (!round.empty() && piece.entries.size() < kMaxPieceEntries && bytes < kMaxPieceBytes) {
+    if (!round.deleted.empty()) {
+      bytes += index::MaxEncodedBytes(piece.entries.emplace_back(TakeDeletion(round.deleted)));
+      continue;
     }
-    keys->erase(keys->begin(), key);
+    absl::btree_set<QueueKey>& keys = round.changed.empty() ? round.lacking : round.changed;
+    const QueueKey key = *keys.begin();
+    SubscribedQueue* const queue = Find(key);
+    // What was deleted goes first: a group that was made again at once has new progress under the same name.
+    const bool may_follow_deletion = queue != nullptr && sink == SubscribedQueue::Sink::kService && background_.has_deletions();
+    if (may_follow_deletion && background_.TakeDeletionsOf(queue->subscription.place(), round.deleted)) continue;
+    keys.erase(keys.begin());
+    if (queue == nullptr) continue;  // its topic or group was deleted
+    queue->marked = false;
+    index::QueueProgress& entry = piece.entries.emplace_back();
+    Save(*queue, sink, entry);
+    bytes += index::MaxEncodedBytes(entry);
+    piece.written.push_back({key, entry.sequence});
+    if (&keys == &round.changed) piece.fresh.insert(key);
   }
   return piece;
 }
 
 void ProgressFlusher::WriteToService() {
   if (round_.empty()) {
-    round_.deleted = std::exchange(deleted_, {});
+    round_.deleted = background_.TakeDeletions();
     if (!away_) {  // else what changes goes to the log, whatever becomes of this attempt
+      TakeFromBackground();
       round_since_ = std::min(round_since_, std::exchange(changed_since_, absl::InfiniteDuration()));
       round_.changed = std::exchange(changed_, {});
       round_.waiting.insert(round_.waiting.end(), std::make_move_iterator(waiting_.begin()), std::make_move_iterator(waiting_.end()));
@@ -271,6 +313,7 @@ void ProgressFlusher::WriteToService() {
   if (in_write_.entries.empty()) {
     away_ = false;  // there is nothing to try it with: the next change does
     round_since_ = absl::InfiniteDuration();
+    ArmForBackground();
     AnswerAll(std::exchange(round_.waiting, {}), absl::OkStatus());
     return;
   }
@@ -300,7 +343,6 @@ void ProgressFlusher::NoteReachAndSend() {
 
 void ProgressFlusher::Send() {
   const uint64_t epoch = epoch_;
-  has_sent_ = true;
   context_.env.progress.Write(context_.Self(), context_.term, in_write_.entries,
                               context_.OnShard<absl::Status>([this, epoch](const absl::Status& status) { OnServiceAnswer(epoch, status); }));
 }
@@ -326,7 +368,8 @@ void ProgressFlusher::OnServiceAnswer(uint64_t epoch, const absl::Status& status
     if (!round_.empty()) return WriteToService();
     round_since_ = absl::InfiniteDuration();
     AnswerAll(std::exchange(round_.waiting, {}), absl::OkStatus());
-    if (!changed_.empty() || !lacking_.empty() || !deleted_.empty() || !waiting_.empty()) Arm();
+    if (!changed_.empty() || !lacking_.empty() || !waiting_.empty()) Arm();
+    ArmForBackground();
     return;
   }
   context_.observer().OnProgressWritten(ShardObserver::ProgressResult::kFailed, took, in_write_.entries.size());
@@ -342,7 +385,7 @@ void ProgressFlusher::OnServiceAnswer(uint64_t epoch, const absl::Status& status
   }
   std::erase_if(in_write_.entries, [](const index::QueueProgress& entry) { return entry.deleted; });
   GoAway(status);
-  deleted_.insert(deleted_.begin(), std::make_move_iterator(deleted.begin()), std::make_move_iterator(deleted.end()));
+  background_.AddDeletions(std::move(deleted));
   in_write_ = {};
   TryServiceLater();
 }
@@ -363,7 +406,7 @@ void ProgressFlusher::OnServiceSlow(uint64_t epoch) {
 
 void ProgressFlusher::EndRound() {
   Round round = std::exchange(round_, {});
-  deleted_.insert(deleted_.begin(), std::make_move_iterator(round.deleted.begin()), std::make_move_iterator(round.deleted.end()));
+  background_.AddDeletions(std::move(round.deleted));
   if (round.changed.size() > changed_.size()) std::swap(changed_, round.changed);  // one of them may have all queues
   common::CountVisits(round.changed.size());
   changed_.insert(round.changed.begin(), round.changed.end());
@@ -397,7 +440,7 @@ void ProgressFlusher::GoAway(const absl::Status& why) {
   in_write_.fresh.clear();
   EndRound();
   away_ = true;
-  if (!changed_.empty() || !waiting_.empty()) Arm();
+  if (!changed_.empty() || !waiting_.empty() || background_.has_changes()) Arm();
 }
 
 void ProgressFlusher::LogAll(const absl::Status& why, DoneStatus done) {
@@ -412,7 +455,7 @@ void ProgressFlusher::LogAll(const absl::Status& why, DoneStatus done) {
   GoAway(why);
   in_write_ = {};
   WriteAll([this, done = std::move(done)]() mutable {
-    WhenKept([this, done = std::move(done)](const absl::Status& logged) mutable {
+    WhenAllKept([this, done = std::move(done)](const absl::Status& logged) mutable {
       if (!logged.ok() && std::exchange(all_waits_, false)) TryServiceLater();
       std::move(done)(logged);
     });
@@ -422,8 +465,7 @@ void ProgressFlusher::LogAll(const absl::Status& why, DoneStatus done) {
 void ProgressFlusher::MarkWhole(SubscribedQueue& queue) {
   queue.last_copy = SubscribedQueue::Sink::kNone;
   queue.changes_at_service = queue.changes_in_log = true;
-  changed_.emplace(queue.subscription.id, queue.queue.id.queue);
-  Arm();
+  MarkInBackground(queue);
 }
 
 void ProgressFlusher::WriteAll(absl::AnyInvocable<void() &&> marked) {
@@ -435,9 +477,7 @@ void ProgressFlusher::WriteAll(absl::AnyInvocable<void() &&> marked) {
   consumers_.ForEachInSlices(mark, std::move(marked));
 }
 
-// Not all: acknowledgements would wait behind that after each change of leader.
 void ProgressFlusher::WriteAgain() {
-  if (!has_sent_) return;
   consumers_.ForEachInSlices([this](Subscription& subscription) {
     for (const auto& queue : subscription.queues) {
       if (queue->sent) MarkWhole(*queue);
@@ -472,9 +512,12 @@ void ProgressFlusher::AppendToLog(const std::vector<index::QueueProgress>& entri
   encoded.reserve(entries.size());
   for (const index::QueueProgress& entry : entries) encoded.push_back(index::Encode(entry));
   context_.observer().OnProgressWritten(ShardObserver::ProgressResult::kLogged, absl::ZeroDuration(), entries.size());
+  ++unanswered_by_log_;
   context_.log->Append(log::RecordType::kProgressBatch, EncodeProgressBatch(encoded), log::Durability::kSync,
                        log::AppendClass::kInternal,
                        [this, write = ++log_writes_, epoch = log_epoch_, fresh = std::move(fresh), done = std::move(done)](const absl::StatusOr<log::RecordPlace>& place) mutable {
+                         if (epoch == log_epoch_) --unanswered_by_log_;
+                         if (place.ok() && epoch == log_epoch_) ArmForBackground();
                          if (!place.ok() && epoch == log_epoch_) {
                            changed_since_ = std::min(changed_since_, log_since_);
                            changed_.merge(fresh);

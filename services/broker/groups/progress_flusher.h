@@ -11,6 +11,7 @@
 #include "absl/container/btree_map.h"
 #include "absl/container/btree_set.h"
 #include "absl/functional/any_invocable.h"
+#include "services/broker/groups/background_writes.h"
 #include "services/broker/groups/consumers.h"
 #include "services/broker/base/shard_context.h"
 
@@ -20,6 +21,7 @@ namespace fulmar::broker {
 // that writes cannot overtake each other). Of a queue that has much in flight only what changed is written, until these copies together are as
 // large as the whole one before them, which the next whole one replaces. While the service is away, what changes goes into the shard's
 // own log at the same pace, and everything the service lacks is offered to it again and again, with growing pauses.
+// What no client waits for goes along in portions (BackgroundWrites).
 //
 //            write fails or takes too long
 //   kThere ───────────────────────────────► kAway: changes → own log; everything lacking → service, by backoff
@@ -33,13 +35,17 @@ class ProgressFlusher {
                   absl::AnyInvocable<void(const SubscribedQueue&)> on_first_write);
 
   void MarkChanged(SubscribedQueue& queue);
+  // For a change that the next leader would make again by itself, or whose caller waits with WhenAllKept().
+  void MarkInBackground(SubscribedQueue& queue);
   // What an earlier leader left in the log only: the service lacks it.
   void MarkLacking(SubscribedQueue& queue);
   // The group is gone: the service forgets these.
   void Forget(std::vector<EndedPlace> deleted);
-  // `done` when everything marked until now is durable, at the service or in the log. For acknowledgements with interval 0.
+  // `done` when everything given to MarkChanged() until now is durable, at the service or in the log. For acknowledgements with interval 0.
   void WhenKept(DoneStatus done);
-  // The service may have lost the newest copies: everything is written again, whole. `marked` when all of it is due.
+  // The same with what is written in the background.
+  void WhenAllKept(DoneStatus done);
+  // The service may have lost the newest copies: everything is written again, whole, in the background. `marked` when all of it is due.
   void WriteAll(absl::AnyInvocable<void() &&> marked = [] {});
   // The same for what was sent to the service since the claim: it drops the progress of groups and topics that it does not know yet.
   void WriteAgain();
@@ -55,13 +61,14 @@ class ProgressFlusher {
   // Within `done`: the copies by place, with what has changed meanwhile.
   using Copies = absl::btree_map<PlaceId, std::vector<index::QueueProgress>>;
   Copies TakeCopies();
-  bool dirty() const { return !changed_.empty() || !lacking_.empty() || writing_ || logging_; }
+  bool dirty() const { return !changed_.empty() || !lacking_.empty() || background_.has_changes() || writing_ || logging_; }
+  bool has_background() const { return background_.has_changes() || background_.has_deletions(); }
   bool away() const { return away_; }
   // Forgets all; what waits gets `why`.
   void Clear(const absl::Status& why);
 
  private:
-  using QueueKey = std::pair<uint64_t, int32_t>;  // Subscription::id, queue
+  using QueueKey = BackgroundWrites::QueueKey;
   struct Written {
     QueueKey key;
     uint64_t sequence;
@@ -86,6 +93,10 @@ class ProgressFlusher {
   void AddCopies(Subscription& subscription);
   void Outdate(const Subscription& subscription);
   void Arm();
+  // For the next portion, which need not wait for the interval.
+  void ArmForBackground();
+  // Moves the next portion to `changed_`, unless the log has yet to answer for the last one.
+  void TakeFromBackground();
   void OnTimer();
   // As much as a piece may hold.
   Piece TakePiece(Round& round, SubscribedQueue::Sink sink);
@@ -118,16 +129,16 @@ class ProgressFlusher {
 
   absl::btree_set<QueueKey> changed_;   // since they were last written anywhere
   absl::btree_set<QueueKey> lacking_;   // written to the log, not to the service
-  std::vector<EndedPlace> deleted_;
+  BackgroundWrites background_;
   std::vector<DoneStatus> waiting_;     // for what is in changed_
 
   // When the oldest change came that is in changed_, in the round, on its way to the log; infinite: none is.
   absl::Duration changed_since_ = absl::InfiniteDuration(), round_since_ = absl::InfiniteDuration(), log_since_ = absl::InfiniteDuration();
   uint64_t log_writes_ = 0;
+  size_t unanswered_by_log_ = 0;
   std::optional<Copying> copying_;
 
   bool away_ = false;
-  bool has_sent_ = false;               // to the service, since the claim
   bool all_waits_ = false;              // acknowledgements are answered when they are kept (LogAll)
   bool writing_ = false;                // a write to the service is under way
   uint64_t epoch_ = 0;                  // of that write; answers of others are late

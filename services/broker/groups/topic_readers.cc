@@ -165,7 +165,9 @@ void TopicReaders::GivePlace(Group& group, Topic& topic, const index::QueueProgr
   if (stored != nullptr && stored->removed) return;  // the other shard has not heard of that yet
   const Subscription* const added = consumers_.AddReader(group, topic, elsewhere);
   if (added == nullptr) return;
-  for (const auto& queue : added->queues) flusher_.MarkChanged(*queue);
+  // The next leader would find a group's start again, but not that of a broadcast client.
+  for (const auto& queue : added->queues)
+    added->instance == nullptr ? flusher_.MarkInBackground(*queue) : flusher_.MarkChanged(*queue);
 }
 
 }  // namespace fulmar::broker

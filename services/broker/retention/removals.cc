@@ -119,7 +119,7 @@ void Removals::MoveConsumers(Queue& queue, Why why) {
     SubscribedQueue& subscribed = *subscription.queues[static_cast<size_t>(queue.id.queue)];
     const int64_t flights = subscribed.progress.flights();
     const int64_t lost = subscribed.progress.MoveUp(queue.counters.min, how);
-    if (lost > 0 || subscribed.progress.flights() < flights) changes_.Changed(subscribed);
+    if (lost > 0 || subscribed.progress.flights() < flights) changes_.ChangedInBackground(subscribed);
     if (lost == 0 || why == Why::kCompaction || !subscription.in_use()) return;
     const auto messages = static_cast<uint64_t>(lost);
     if (why == Why::kOverflow)

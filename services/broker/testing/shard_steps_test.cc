@@ -935,6 +935,25 @@ TEST_F(BroadcastStepsTest, AllClientsGetAddedQueuesInBoundedSteps) {
   EXPECT_GE(world.progress.kept.size(), 2 * kClients * kQueues);
 }
 
+TEST_F(BroadcastStepsTest, ALeaderThatIsToHandOverServesOnWhileItWritesAddedQueues) {
+  world.progress.write_takes = absl::Milliseconds(100);  // 7.5 s for all
+  index::TopicDefinition wider = world.definitions.topics.at("news");
+  wider.queues = 2 * kQueues;
+  world.definitions.UpdateTopic(wider, [](const auto&) {});
+  world.scheduler.RunFor(absl::Milliseconds(100));
+  Shard& before = *world.shard;
+  bool has_served = false;
+
+  ChangeLeader();
+  before.Receive(world.MakeReceive("news", "all", {.client = {.client_id = "host-0@1"}}),
+                 [&has_served](const auto& got) { has_served = got.ok(); });
+  world.scheduler.RunFor(absl::Milliseconds(100));
+
+  EXPECT_TRUE(has_served);
+  world.scheduler.RunFor(absl::Seconds(4));
+  EXPECT_TRUE(world.Status().serving);
+}
+
 TEST_F(BroadcastStepsTest, AChangeOfOrderTakesBoundedSteps) {
   index::GroupDefinition changed = world.definitions.groups.at("all");
   changed.order = index::DeliveryOrder::kFifo;

@@ -29,7 +29,7 @@ void FakeProgressStore::Write(index::ShardLog, Term term, std::vector<index::Que
   ++writes;
   largest_write = std::max(largest_write, entries.size());
   if (silent) return;
-  executor_.Post([this, term, entries = std::move(entries), done = std::move(done)]() mutable {
+  auto write = [this, term, entries = std::move(entries), done = std::move(done)]() mutable {
     if (away) return std::move(done)(absl::UnavailableError("the offset service is away"));
     if (term < claimed) return std::move(done)(absl::FailedPreconditionError("claimed by a higher term"));
     if (term > claimed) return std::move(done)(absl::AbortedError("claimed by a lower term"));
@@ -53,7 +53,9 @@ void FakeProgressStore::Write(index::ShardLog, Term term, std::vector<index::Que
       }
     }
     std::move(done)(absl::OkStatus());
-  });
+  };
+  if (write_takes == absl::ZeroDuration()) return executor_.Post(std::move(write));
+  executor_.After(write_takes, std::move(write));
 }
 
 void FakeProgressStore::Renew(index::ShardLog, Term, index::StoreMark seen, index::Done<index::StoreMark> done) {
@@ -64,7 +66,7 @@ void FakeProgressStore::Renew(index::ShardLog, Term, index::StoreMark seen, inde
       return std::move(done)(absl::AbortedError("older data than before"));
     }
     if (away) return std::move(done)(absl::UnavailableError("the offset service is away"));
-    std::move(done)(seen);
+    std::move(done)(leadership == 0 ? seen : index::StoreMark{.leadership = leadership});
   });
 }
 

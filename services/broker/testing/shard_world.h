@@ -48,6 +48,8 @@ class FakeProgressStore final : public index::ProgressStore {
   bool away = false;    // answers Unavailable
   bool silent = false;  // never answers
   bool set_back = false;  // is there again from the next Renew() on, which says that this is an older copy
+  absl::Duration write_takes;
+  uint64_t leadership = 0;  // not 0: Renew() names it
   int64_t writes = 0;
   size_t largest_write = 0;  // entries
   uint64_t bytes = 0;        // of all entries

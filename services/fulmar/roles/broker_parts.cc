@@ -46,6 +46,7 @@ registry::Announcer::AskState AskShard(broker::Shard& shard) {
         state.term = static_cast<uint64_t>(status->term.value);
         state.leader = status->log.leader;
         state.serving = status->serving;
+        state.claiming = status->claiming;
         state.log = status->log_identity;
         state.format_version = status->format_version;
       }

@@ -31,7 +31,10 @@ void ShardWatch::Seen(absl::StatusOr<broker::ShardStatus> status) {
   if (!status.ok()) {
     process_.SetHealth(status.status());
   } else {
-    if (std::exchange(serving_, status->serving) != status->serving) on_role_();
+    const bool has_new_role = serving_ != status->serving || claiming_ != status->claiming;
+    serving_ = status->serving;
+    claiming_ = status->claiming;
+    if (has_new_role) on_role_();
     process_.SetHealth(status->serving || status->following ? absl::OkStatus()
                        : !status->health.ok()               ? status->health
                                                             : absl::UnavailableError("the shard is not serving yet"));

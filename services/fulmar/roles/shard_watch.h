@@ -30,6 +30,7 @@ class ShardWatch : public std::enable_shared_from_this<ShardWatch> {
   BrokerNode& node_;
   const std::function<void()> on_role_;
   bool serving_ = false;  // the following on the control thread
+  bool claiming_ = false;
   int looks_ = 0;
   bool collects_lag_ = false;  // or rests after that
   bool stopped_ = false;
