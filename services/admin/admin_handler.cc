@@ -101,6 +101,8 @@ AdminHandler::AdminHandler(index::DefinitionStore& definitions, AdminView& view,
   AddUnary("ResolveTransaction", &AdminHandler::ResolveTransaction);
   AddUnary("RetryDeadLetters", &AdminHandler::RetryDeadLetters);
   AddUnary("PreviewRetryDeadLetters", &AdminHandler::PreviewRetryDeadLetters);
+  AddUnary("RedriveDeadLetters", &AdminHandler::RedriveDeadLetters);
+  AddUnary("PreviewRedriveDeadLetters", &AdminHandler::PreviewRedriveDeadLetters);
   AddUnary("DismissDeadLetters", &AdminHandler::DismissDeadLetters);
   AddUnary("ForwardRetry", &AdminHandler::ForwardRetry);
   AddUnary("FindMessages", &AdminHandler::FindMessages);

@@ -24,7 +24,9 @@ class AdminView {
   virtual void ResetGroupOffset(admin::v1::ResetGroupOffsetRequest request, index::DoneStatus done) = 0;
   virtual void ListTransactions(admin::v1::ListTransactionsRequest request, index::Done<admin::v1::ListTransactionsResponse> done) = 0;
   virtual void ResolveTransaction(admin::v1::ResolveTransactionRequest request, index::DoneStatus done) = 0;
-  enum class Retrying { kReally, kPreview };
+  struct Retrying {
+    bool is_preview = false, is_redrive = false;
+  };
   virtual void RetryDeadLetters(Retrying /*how*/, admin::v1::RetryDeadLettersRequest /*request*/, index::Done<admin::v1::RetryDeadLettersResponse> done) {
     std::move(done)(absl::UnimplementedError("this server has no dead letters: ask a registry or a broker"));
   }
@@ -72,6 +74,8 @@ class AdminHandler final : public common::RpcService {
   void ResolveTransaction(common::UnaryCall* reply, const admin::v1::ResolveTransactionRequest* request, admin::v1::ResolveTransactionResponse* response);
   void RetryDeadLetters(common::UnaryCall* reply, const admin::v1::RetryDeadLettersRequest* request, admin::v1::RetryDeadLettersResponse* response);
   void PreviewRetryDeadLetters(common::UnaryCall* reply, const admin::v1::RetryDeadLettersRequest* request, admin::v1::RetryDeadLettersResponse* response);
+  void RedriveDeadLetters(common::UnaryCall* reply, const admin::v1::RetryDeadLettersRequest* request, admin::v1::RetryDeadLettersResponse* response);
+  void PreviewRedriveDeadLetters(common::UnaryCall* reply, const admin::v1::RetryDeadLettersRequest* request, admin::v1::RetryDeadLettersResponse* response);
   void DismissDeadLetters(common::UnaryCall* reply, const admin::v1::DismissDeadLettersRequest* request, admin::v1::DismissDeadLettersResponse* response);
   void ForwardRetry(common::UnaryCall* reply, const admin::v1::ForwardRetryRequest* request, admin::v1::ForwardRetryResponse* response);
   void FindMessages(common::UnaryCall* reply, const admin::v1::FindMessagesRequest* request, admin::v1::FindMessagesResponse* response);
@@ -91,6 +95,9 @@ class AdminHandler final : public common::RpcService {
   void SetLogLevel(common::UnaryCall* reply, const admin::v1::SetLogLevelRequest* request, admin::v1::SetLogLevelResponse* response);
 
  private:
+  void Redrive(AdminView::Retrying how, common::UnaryCall* reply, const admin::v1::RetryDeadLettersRequest* request, admin::v1::RetryDeadLettersResponse* response);
+  // Learns from a preview where the letters go, and sends only those for which the caller has the right.
+  void RedriveAsAllowed(AdminView::Retrying how, common::UnaryCall* reply, const admin::v1::RetryDeadLettersRequest* request, admin::v1::RetryDeadLettersResponse* response);
   void Retry(AdminView::Retrying how, common::UnaryCall* reply, const admin::v1::RetryDeadLettersRequest* request, admin::v1::RetryDeadLettersResponse* response);
   void ChangeTopic(common::UnaryCall* reply, index::TopicDefinition wanted, admin::v1::UpdateTopicResponse* response);
   // `wanted` changes what is tied to the messages of a topic: its type, or the queues in which its message groups are at home.

@@ -1,5 +1,5 @@
-// How a registry gives dead letters back to their group: each batch is one of a single shard. Receivers ask only the
-// shards of their topics, so a letter whose topic is elsewhere is forwarded there.
+// How a registry gives dead letters back to their group or topic: each batch is one of a single shard. Receivers ask
+// only the shards of their topics, so a letter whose topic is elsewhere is forwarded there.
 #include <algorithm>
 #include <memory>
 #include <optional>
@@ -20,7 +20,7 @@ class RemoteAdminView::RetryBatch : public std::enable_shared_from_this<RetryBat
   using Response = admin::v1::RetryDeadLettersResponse;
   RetryBatch(RemoteAdminView& view, Retrying how, admin::v1::RetryDeadLettersRequest request,
              index::Done<Response> done)
-      : view_(view), is_preview_(how == Retrying::kPreview), request_(std::move(request)), done_(std::move(done)) {}
+      : view_(view), how_(how), request_(std::move(request)), done_(std::move(done)) {}
 
   void Start(RetryRun run) {
     run_ = std::move(run);
@@ -30,6 +30,11 @@ class RemoteAdminView::RetryBatch : public std::enable_shared_from_this<RetryBat
  private:
   using Forwarded = admin::v1::ForwardRetryResponse;
   static constexpr absl::Duration kTimeout = absl::Seconds(60);
+
+  const char* MethodOf(bool is_preview) const {
+    if (how_.is_redrive) return is_preview ? "PreviewRedriveDeadLetters" : "RedriveDeadLetters";
+    return is_preview ? "PreviewRetryDeadLetters" : "RetryDeadLetters";
+  }
 
   // This batch lives until `then` has run.
   template <class Answer, class Request>
@@ -48,7 +53,8 @@ class RemoteAdminView::RetryBatch : public std::enable_shared_from_this<RetryBat
   void PreviewFrom(size_t place) {
     if (place == run_.size()) return TakeTurn();
     request_.set_page(ToText(run_[place].page));
-    Ask<Response>(run_[place].page.shard, "PreviewRetryDeadLetters", request_,
+    request_.set_forwards(how_.is_redrive);  // or the shard would check the rights of this registry's user
+    Ask<Response>(run_[place].page.shard, MethodOf(/*is_preview=*/true), request_,
                   [this, place](absl::StatusOr<Response> preview) {
                     if (!preview.ok()) return std::move(done_)(preview.status());
                     run_[place].preview = *std::move(preview);
@@ -74,12 +80,12 @@ class RemoteAdminView::RetryBatch : public std::enable_shared_from_this<RetryBat
       response_ = *std::move(batch);
       ForwardNext();
     };
-    Ask<Response>(run_[place].page.shard, is_preview_ ? "PreviewRetryDeadLetters" : "RetryDeadLetters", request_,
-                  retried);
+    Ask<Response>(run_[place].page.shard, MethodOf(how_.is_preview), request_, retried);
   }
 
   void Finish() {
-    response_.set_next_page(PageOfRun(run_));
+    if (how_.is_redrive && !failure_.ok()) response_.set_ends_run(true);
+    response_.set_next_page(response_.ends_run() ? "" : PageOfRun(run_));
     std::move(done_)(std::move(response_));
   }
 
@@ -91,11 +97,13 @@ class RemoteAdminView::RetryBatch : public std::enable_shared_from_this<RetryBat
       if (copy.empty()) continue;
       const std::optional<index::TopicDefinition> topic = view_.table_.FindTopic(result.topic());
       if (!topic || topic->shards.empty()) {
-        result.set_error(absl::StrCat("topic '", result.topic(), "' does not exist; use `dlq redrive --to`"));
-      } else if (is_preview_ || !failure_.ok()) {
+        result.set_error(
+            how_.is_redrive ? "its topic was deleted; create it again, name another one with --to, or use `dlq dismiss`"
+                            : absl::StrCat("topic '", result.topic(), "' does not exist; use `dlq redrive --to`"));
+      } else if (how_.is_preview || !failure_.ok()) {
         Note(result);
       } else {
-        return Forward(result, topic->shards.front(), std::move(copy));
+        return Forward(result, how_.is_redrive ? index::HomeOf(*topic, 0) : topic->shards.front(), std::move(copy));
       }
     }
     Finish();
@@ -104,10 +112,16 @@ class RemoteAdminView::RetryBatch : public std::enable_shared_from_this<RetryBat
   void Forward(admin::v1::RetriedDeadLetter& result, const std::string& shard, std::string copy) {
     admin::v1::ForwardRetryRequest step;
     step.set_group(request_.group());
-    step.set_copy(std::move(copy));
+    if (how_.is_redrive) {
+      step.mutable_redrive()->set_topic(result.topic());
+      step.mutable_redrive()->set_copy(std::move(copy));
+    } else {
+      step.set_copy(std::move(copy));
+    }
     Ask<Forwarded>(shard, "ForwardRetry", step, [this, &result](const absl::StatusOr<Forwarded>& stored) {
       failure_ = stored.status();
       Note(result);
+      if (how_.is_redrive && broker::RefusesOnlyThisLetter(failure_)) failure_ = absl::OkStatus();
       stored.ok() ? Mark(result) : ForwardNext();
     });
   }
@@ -133,7 +147,7 @@ class RemoteAdminView::RetryBatch : public std::enable_shared_from_this<RetryBat
   }
 
   RemoteAdminView& view_;
-  const bool is_preview_;
+  const Retrying how_;
   admin::v1::RetryDeadLettersRequest request_;
   index::Done<Response> done_;
   RetryRun run_;

@@ -115,6 +115,7 @@ admin::v1::RetryDeadLettersResponse ToProto(const std::string& shard, broker::Re
     out.set_topic(std::move(result.topic));
     out.set_copy(std::move(result.copy));
   }
+  response.set_ends_run(letters.ends_run);
   if (letters.next) response.set_next_page(ToText(RetryPage{shard, *letters.next}));
   return response;
 }

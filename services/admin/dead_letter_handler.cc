@@ -1,5 +1,6 @@
-// The calls that give dead letters back to their group, or dismiss them: in the service, and at a shard of the own
-// process.
+// The calls that give dead letters back to their group or their topic, or dismiss them: in the service, and at a shard
+// of the own process.
+#include <map>
 #include <memory>
 #include <string>
 #include <utility>
@@ -16,6 +17,27 @@ namespace {
 
 void EndRetryCall(common::UnaryCall* reply, const absl::Status& status) {
   reply->Finish({static_cast<grpc::StatusCode>(status.code()), std::string(status.message())});
+}
+
+auto AnswerWithBatch(common::UnaryCall* reply, admin::v1::RetryDeadLettersResponse* response) {
+  return [reply, response](absl::StatusOr<admin::v1::RetryDeadLettersResponse> batch) {
+    if (batch.ok()) response->Swap(&*batch);
+    EndRetryCall(reply, batch.status());
+  };
+}
+
+// Whether the caller may send to each topic.
+using SendRights = std::map<std::string, absl::Status>;
+
+void RefuseWithoutRight(const SendRights& rights, admin::v1::RetryDeadLettersResponse& batch) {
+  for (admin::v1::RetriedDeadLetter& result : *batch.mutable_results()) {
+    const auto right = rights.find(result.topic());
+    const bool is_to_send =
+        result.outcome() == admin::v1::RETRY_OUTCOME_RETRIED || result.outcome() == admin::v1::RETRY_OUTCOME_REFUSED;
+    if (!is_to_send || right == rights.end() || right->second.ok()) continue;
+    result.set_outcome(admin::v1::RETRY_OUTCOME_REFUSED);
+    result.set_error(std::string(right->second.message()));
+  }
 }
 
 absl::Status CheckTakesRetries(const absl::StatusOr<index::GroupDefinition>& group) {
@@ -46,12 +68,12 @@ void MarkAsSent(broker::Shard& shard, const broker::LettersOf& letters, const st
 
 void AdminHandler::RetryDeadLetters(common::UnaryCall* reply, const admin::v1::RetryDeadLettersRequest* request,
                                     admin::v1::RetryDeadLettersResponse* response) {
-  Retry(AdminView::Retrying::kReally, reply, request, response);
+  Retry({}, reply, request, response);
 }
 
 void AdminHandler::PreviewRetryDeadLetters(common::UnaryCall* reply, const admin::v1::RetryDeadLettersRequest* request,
                                            admin::v1::RetryDeadLettersResponse* response) {
-  Retry(AdminView::Retrying::kPreview, reply, request, response);
+  Retry({.is_preview = true}, reply, request, response);
 }
 
 void AdminHandler::Retry(AdminView::Retrying how, common::UnaryCall* reply,
@@ -59,21 +81,80 @@ void AdminHandler::Retry(AdminView::Retrying how, common::UnaryCall* reply,
                          admin::v1::RetryDeadLettersResponse* response) {
   absl::Status valid = RetryFrom(*request, "").status();
   if (request->forwards()) valid.Update(reply->context().caller().CheckService("ForwardRetry"));
+  if (!request->to().empty())
+    valid.Update(absl::InvalidArgumentError("`to` is for RedriveDeadLetters; a retry goes to its group"));
   if (!valid.ok()) return EndRetryCall(reply, valid);
   const auto retry = [this, how, reply, request, response](const absl::Status& ready) {
     if (!ready.ok()) return EndRetryCall(reply, ready);
-    view_.RetryDeadLetters(how, *request, [reply, response](absl::StatusOr<admin::v1::RetryDeadLettersResponse> batch) {
-      if (batch.ok()) response->Swap(&*batch);
-      EndRetryCall(reply, batch.status());
-    });
+    view_.RetryDeadLetters(how, *request, AnswerWithBatch(reply, response));
   };
   definitions_.GetGroup(
       request->group(), [this, how, request, retry](const absl::StatusOr<index::GroupDefinition>& group) {
         const absl::Status takes = CheckTakesRetries(group);
-        if (!takes.ok() || how == AdminView::Retrying::kPreview || !view_.has_shard()) return retry(takes);
+        if (!takes.ok() || how.is_preview || !view_.has_shard()) return retry(takes);
         definitions_.EnsureGroup(RedriveGroup(request->progress_namespace()),
                                  [retry](const absl::StatusOr<index::GroupDefinition>& made) { retry(made.status()); });
       });
+}
+
+void AdminHandler::RedriveDeadLetters(common::UnaryCall* reply, const admin::v1::RetryDeadLettersRequest* request,
+                                      admin::v1::RetryDeadLettersResponse* response) {
+  Redrive({.is_redrive = true}, reply, request, response);
+}
+
+void AdminHandler::PreviewRedriveDeadLetters(common::UnaryCall* reply,
+                                             const admin::v1::RetryDeadLettersRequest* request,
+                                             admin::v1::RetryDeadLettersResponse* response) {
+  Redrive({.is_preview = true, .is_redrive = true}, reply, request, response);
+}
+
+void AdminHandler::Redrive(AdminView::Retrying how, common::UnaryCall* reply,
+                           const admin::v1::RetryDeadLettersRequest* request,
+                           admin::v1::RetryDeadLettersResponse* response) {
+  const index::GroupDefinition marks = RedriveGroup(request->progress_namespace());
+  const std::string letters = index::DeadLetterTopicOf(request->group());
+  absl::Status valid = RetryFrom(*request, "").status();
+  if (!request->to().empty()) valid.Update(index::CheckTopicName(request->to()));
+  if (valid.ok()) {
+    valid = request->forwards() ? reply->context().caller().CheckService("ForwardRetry")
+                                : reply->context().caller().CheckConsume(marks.name, letters);
+  }
+  if (!valid.ok()) return EndRetryCall(reply, valid);
+  const auto redrive = [this, how, reply, request, response](const absl::Status& ready) {
+    if (!ready.ok()) return EndRetryCall(reply, ready);
+    if (!request->forwards()) return RedriveAsAllowed(how, reply, request, response);
+    view_.RetryDeadLetters(how, *request, AnswerWithBatch(reply, response));  // the registry has checked the rights
+  };
+  definitions_.GetTopic(letters,
+                        [this, how, reply, marks, redrive](const absl::StatusOr<index::TopicDefinition>& topic) {
+                          if (absl::IsNotFound(topic.status()))
+                            return EndRetryCall(reply, absl::OkStatus());  // no message ever died
+                          if (!topic.ok() || how.is_preview || !view_.has_shard()) return redrive(topic.status());
+                          definitions_.EnsureGroup(marks, [redrive](const auto& made) { redrive(made.status()); });
+                        });
+}
+
+void AdminHandler::RedriveAsAllowed(AdminView::Retrying how, common::UnaryCall* reply,
+                                    const admin::v1::RetryDeadLettersRequest* request,
+                                    admin::v1::RetryDeadLettersResponse* response) {
+  using Batch = absl::StatusOr<admin::v1::RetryDeadLettersResponse>;
+  view_.RetryDeadLetters({.is_preview = true, .is_redrive = true}, *request, [=, this](Batch preview) {
+    if (!preview.ok()) return EndRetryCall(reply, preview.status());
+    admin::v1::RetryDeadLettersRequest allowed = *request;
+    allowed.clear_allowed_topics();
+    SendRights rights;
+    for (const admin::v1::RetriedDeadLetter& result : preview->results()) {
+      if (result.topic().empty() || rights.contains(result.topic())) continue;
+      const absl::Status& right = rights[result.topic()] = reply->context().caller().CheckPub(result.topic());
+      if (right.ok()) allowed.add_allowed_topics(result.topic());
+    }
+    auto answer = [reply, response, rights = std::move(rights)](Batch batch) {
+      if (batch.ok()) RefuseWithoutRight(rights, *batch);
+      AnswerWithBatch(reply, response)(std::move(batch));
+    };
+    if (how.is_preview) return answer(std::move(preview));
+    view_.RetryDeadLetters(how, std::move(allowed), std::move(answer));
+  });
 }
 
 void AdminHandler::DismissDeadLetters(common::UnaryCall* reply, const admin::v1::DismissDeadLettersRequest* request,
@@ -112,7 +193,9 @@ void LocalAdminView::RetryDeadLetters(Retrying how, admin::v1::RetryDeadLettersR
                                       index::Done<admin::v1::RetryDeadLettersResponse> done) {
   absl::StatusOr<broker::RetryLettersCommand> command = RetryFrom(request, shard_name_);
   if (!command.ok()) return std::move(done)(command.status());
-  command->is_preview = how == Retrying::kPreview;
+  command->is_preview = how.is_preview;
+  if (how.is_redrive)
+    command->redrive = {request.to(), {request.allowed_topics().begin(), request.allowed_topics().end()}};
   auto answer = [name = shard_name_, forwards = request.forwards(),
                  done = std::move(done)](absl::StatusOr<broker::RetriedLetters> letters) mutable {
     if (!letters.ok()) return std::move(done)(letters.status());
@@ -149,6 +232,9 @@ void LocalAdminView::DismissDeadLetters(admin::v1::DismissDeadLettersRequest req
 }
 
 void LocalAdminView::ForwardRetry(admin::v1::ForwardRetryRequest request, index::DoneStatus done) {
+  if (request.has_redrive())
+    return shard_.StoreRedrive(request.redrive().topic(), std::move(*request.mutable_redrive()->mutable_copy()),
+                               std::move(done));
   if (!request.has_sent())
     return shard_.StoreRetry(request.group(), std::move(*request.mutable_copy()), std::move(done));
   shard_.MarkRetried({request.group(), RedriveGroup(request.progress_namespace()).name},

@@ -30,6 +30,7 @@ fulmar_library(fulmar_broker HOT
     base/message_bodies.cc
     base/oldest_message.cc
     delivery/parked_receives.cc
+    groups/orphaned_filters.cc
     groups/priority_order.cc
     held/producers.cc
     groups/progress_copies.cc
@@ -66,6 +67,7 @@ fulmar_library(fulmar_broker HOT
     retention/topic_retention.cc
     # Groups whose members share the queues among themselves.
     settle/failed_messages.cc
+    settle/redriven_message.cc
     groups/group_members.cc
     groups/group_start.cc
     groups/reset_mark.cc
@@ -79,6 +81,7 @@ fulmar_library(fulmar_broker HOT
     base/retry_topics.cc
     delivery/delivery_of_retries.cc
     delivery/retry_finder.cc
+    settle/dead_letter_redrives.cc
     settle/dead_letter_retries.cc
     shard_dead_letter_calls.cc
     # Streams.

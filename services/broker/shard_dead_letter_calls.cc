@@ -22,6 +22,16 @@ void ShardImpl::StoreRetry(std::string group, std::string copy, DoneStatus done)
   When(Need::kServe, std::move(store), bytes);
 }
 
+void ShardImpl::StoreRedrive(std::string topic, std::string copy, DoneStatus done) {
+  const uint64_t bytes = copy.size();
+  auto store = [this, topic = std::move(topic), copy = std::move(copy),
+                done = std::move(done)](const absl::Status& ready) mutable {
+    if (!ready.ok()) return std::move(done)(ready);
+    dead_letter_retries_.StoreRedrive(topic, std::move(copy), std::move(done));
+  };
+  When(Need::kServe, std::move(store), bytes);
+}
+
 void ShardImpl::MarkRetried(LettersOf letters, LetterPlace place, DoneStatus done) {
   When(Need::kServe,
        [this, letters = std::move(letters), place, done = std::move(done)](const absl::Status& ready) mutable {

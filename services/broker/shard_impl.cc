@@ -54,7 +54,7 @@ ShardImpl::ShardImpl(const ShardOptions& options, Env env)
       member_queues_(context_, consumers_, queue_changes_, delivery_, clients_, members_, locks_),
       pulls_(context_, consumers_, definitions_, progress_, queue_changes_, delivery_, clients_, moves_, member_queues_, filters_),
       failed_messages_(context_, definitions_, consumers_),
-      dead_letter_retries_(context_, consumers_, definitions_, progress_, queue_changes_),
+      dead_letter_retries_(context_, consumers_, definitions_, progress_, queue_changes_, sender_),
       dedup_(context_),
       removals_(context_, consumers_, queue_changes_),
       capacity_(context_, consumers_, removals_),

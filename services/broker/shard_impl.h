@@ -131,6 +131,7 @@ class ShardImpl final : public Shard, private log::StateMachine {
   // DeadLetterCalls, in shard_dead_letter_calls.cc
   void RetryDeadLetters(RetryLettersCommand command, Done<RetriedLetters> done) override;
   void StoreRetry(std::string group, std::string copy, DoneStatus done) override;
+  void StoreRedrive(std::string topic, std::string copy, DoneStatus done) override;
   void MarkRetried(LettersOf letters, LetterPlace place, DoneStatus done) override;
 
  private:

@@ -42,6 +42,12 @@ struct RetryLettersCommand {
   int32_t max_redrives = 3;
   LetterPage page;
   bool is_preview = false;
+  // The letters go to a topic, for all its groups.
+  struct Redrive {
+    std::string to;                           // empty: each to the topic that it came from
+    std::vector<std::string> allowed_topics;  // letters for others are refused, except in a preview
+  };
+  std::optional<Redrive> redrive = std::nullopt;
 };
 
 struct RetriedLetter {
@@ -51,15 +57,22 @@ struct RetriedLetter {
   Outcome outcome = Outcome::kRetried;
   std::string error;
   std::string topic;  // under which the group gets it
-  std::string copy;   // if it was refused because this shard lacks that topic: for StoreRetry() of another one
+  std::string
+      copy;  // if it was refused because this shard lacks that topic: for StoreRetry() or StoreRedrive() of another one
 };
 
 struct RetriedLetters {
   std::vector<RetriedLetter> results;
   std::optional<LetterPage> next;
+  bool ends_run = false;  // of a redrive: later letters would overtake the last one, which was refused for now
 };
 
-// Gives dead letters back to their group. Threads and callbacks as Shard's.
+// Whether a redrive goes on after this refusal. After the others, the next letter would fare no better, or overtake.
+inline bool RefusesOnlyThisLetter(const absl::Status& why) {
+  return absl::IsInvalidArgument(why) || absl::IsFailedPrecondition(why) || absl::IsNotFound(why);
+}
+
+// Gives dead letters back to their group, or to a topic. Threads and callbacks as Shard's.
 class DeadLetterCalls {
  public:
   virtual ~DeadLetterCalls() = default;
@@ -71,6 +84,9 @@ class DeadLetterCalls {
   // The two steps for a dead letter whose topic is on another shard.
   virtual void StoreRetry(std::string /*group*/, std::string /*copy*/, index::DoneStatus done) {
     std::move(done)(absl::UnimplementedError("this shard has no retries"));
+  }
+  virtual void StoreRedrive(std::string /*topic*/, std::string /*copy*/, index::DoneStatus done) {
+    std::move(done)(absl::UnimplementedError("this shard has no topics"));
   }
   virtual void MarkRetried(LettersOf /*letters*/, LetterPlace /*place*/, index::DoneStatus done) {
     std::move(done)(absl::UnimplementedError("this shard has no dead letters"));

@@ -90,19 +90,18 @@ void ClientTable::Stream(const ClientRef& ref, int delta, int64_t now_ms) {
 void ClientTable::JoinGroup(uint64_t number, std::string_view group) {
   auto it = clients_.find(number);
   if (it == clients_.end() || is_full() || it->second.groups.contains(group)) return;
-  const auto cost = [](std::string_view name) { return static_cast<int64_t>(kNameBytes + name.size()); };
   auto& groups = it->second.groups;
-  if (groups.size() >= kMaxGroupsOfClient) {
-    Charge(number, -cost(*groups.begin()));
-    groups.erase(groups.begin());
-  }
+  if (groups.size() >= kMaxGroupsOfClient) LeaveGroup(number, std::string(*groups.begin()));
   groups.emplace(group);
-  Charge(number, cost(group));
+  by_group_.emplace(ClientHash(group), number);
+  Charge(number, static_cast<int64_t>(kNameBytes + group.size()));
 }
 
 void ClientTable::LeaveGroup(uint64_t number, std::string_view group) {
   const auto it = clients_.find(number);
-  if (it != clients_.end() && it->second.groups.erase(group) > 0) Charge(number, -static_cast<int64_t>(kNameBytes + group.size()));
+  if (it == clients_.end() || it->second.groups.erase(group) == 0) return;
+  by_group_.erase({ClientHash(group), number});
+  Charge(number, -static_cast<int64_t>(kNameBytes + group.size()));
 }
 
 bool ClientTable::IsIn(uint64_t number, std::string_view group) const {
@@ -149,6 +148,7 @@ void ClientTable::Forget(uint64_t number) {
   const Client& client = it->second;
   if (client.streams > 0) left_streams_[Name(client.id, client.nonce)] = client.streams;
   if (const auto hash = by_hash_.find(ClientHash(client.id, client.nonce)); hash != by_hash_.end() && hash->second == number) by_hash_.erase(hash);
+  for (const std::string& group : client.groups) by_group_.erase({ClientHash(group), number});
   bytes_ -= client.bytes;
   numbers_.erase(NameView(client.id, client.nonce));
   clients_.erase(it);
@@ -243,11 +243,18 @@ std::vector<std::string> ClientTable::GroupsOf(uint64_t number) const {
   return {it->second.groups.begin(), it->second.groups.end()};
 }
 
+std::vector<uint64_t> ClientTable::NumbersOf(std::string_view group) const {
+  std::vector<uint64_t> numbers;
+  const uint64_t hash = ClientHash(group);
+  for (auto it = by_group_.lower_bound({hash, 0}); it != by_group_.end() && it->first == hash; ++it) {
+    if (IsIn(it->second, group)) numbers.push_back(it->second);
+  }
+  return numbers;
+}
+
 std::vector<std::string> ClientTable::MembersOf(std::string_view group) const {
   std::vector<std::string> ids;
-  for (const auto& [number, client] : clients_) {
-    if (client.groups.contains(group)) ids.push_back(client.id);
-  }
+  for (const uint64_t number : NumbersOf(group)) ids.push_back(clients_.at(number).id);
   return ids;
 }
 

@@ -82,6 +82,8 @@ class ClientTable {
   enum class Life : uint8_t { kEnded, kUnknown, kShown };
   Life LifeSince(std::string_view client_id, int64_t since_ms, int64_t now_ms) const;
   std::vector<std::string> MembersOf(std::string_view group) const;
+  // Their numbers, ascending.
+  std::vector<uint64_t> NumbersOf(std::string_view group) const;
   // Every client with each of its groups.
   void ForEachMember(absl::FunctionRef<void(uint64_t number, const std::string& client_id, const std::string& group)> visit) const;
   std::vector<std::string> GroupsOf(uint64_t number) const;
@@ -126,6 +128,7 @@ class ClientTable {
   std::vector<Cut> cut_;
   absl::btree_map<uint64_t, int64_t> sent_blindly_;  // to clients without a stream, since the last TakeCut(): number -> the first time
   absl::btree_map<uint64_t, uint64_t> by_hash_;     // ClientHash() -> number
+  absl::btree_set<std::pair<uint64_t, uint64_t>> by_group_;  // ClientHash() of each group of a client, and its number
   absl::btree_map<Name, int, ByName> left_streams_;  // open ones of clients that are not there
   uint64_t last_number_ = 0;
 };

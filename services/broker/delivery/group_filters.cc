@@ -13,6 +13,8 @@ namespace {
 
 using MemberKind = Takers::Member::Kind;
 
+constexpr int64_t kSweepMs = 1000;
+
 Takers::Member AsClassic(const ClientRef& client) {
   return {.kind = MemberKind::kClassic, .client = ClientHash(client.client_id)};
 }
@@ -62,6 +64,14 @@ Holders WhoEntered(const index::SubscribedFilter& filter, const std::string& own
   for (const std::string& shard : filter.shards)
     (shard == own ? holders.this_shard : index::IsHeldBy(topic, shard) ? holders.others : holders.departed) = true;
   return holders;
+}
+
+// The next leader must know who wants what, from a whole copy of the first queue's progress. Null: writing a first one
+// would settle where the group starts.
+SubscribedQueue* KeeperOfFilters(Subscription& subscription) {
+  if (subscription.queues.empty() || !subscription.queues.front()->kept) return nullptr;
+  subscription.queues.front()->last_copy = SubscribedQueue::Sink::kNone;
+  return subscription.queues.front().get();
 }
 
 // A member that reads by offset never looks at what was left for it.
@@ -149,7 +159,7 @@ void GroupFilters::Follow(Subscription& subscription) {
   for (Takers::Taker& taker : takers.all()) taker.elsewhere = elsewhere.contains(taker.id);
   const bool has_new = takers.all().size() > before;
   EndUnused(subscription);
-  if (has_new && !takers.alike()) LookAgain(subscription, {});
+  if (has_new && !takers.alike()) LookAgain(subscription, {});  // the stored subscription tells the next leader, too
 }
 
 void GroupFilters::AddClassicMembers(Subscription& subscription) {
@@ -190,6 +200,7 @@ absl::StatusOr<uint64_t> GroupFilters::Add(Subscription& subscription, const Wis
   EndUnused(subscription);
   if (is_new) {
     LookAgain(subscription, {});
+    if (SubscribedQueue* const first = KeeperOfFilters(subscription)) changes_.Changed(*first);
     WarnOfOtherFilter(subscription, wish.filter, wish.client_id);
   }
   return id;
@@ -230,6 +241,7 @@ void GroupFilters::ClientsGone(const std::vector<uint64_t>& clients, std::string
 void GroupFilters::EndInTime(Subscription& subscription) {
   const std::vector<Takers::Taker>& takers = subscription.takers.all();
   if (takers.size() != 1 || !takers.front().here || !takers.front().members.empty()) return;
+  if (swept_.contains(subscription.id)) return;
   if (context_.state.format_version() >= kFormatWithSubscriptions && SharesMessages(subscription))
     ending_.emplace(takers.front().until_ms, subscription.id);
 }
@@ -241,22 +253,25 @@ void GroupFilters::Sweep() {
     ending_.erase(ending_.begin());
     if (subscription != nullptr) EndUnused(*subscription);
   }
-  for (const uint64_t id : std::exchange(differing_, {})) {
-    Subscription* const subscription = consumers_.Find(id);
-    if (subscription == nullptr) continue;
-    EndUnused(*subscription);
-    ForgetFinished(*subscription);
-  }
+  const absl::btree_set<uint64_t> ids = std::exchange(swept_, {});  // after a change of leader: all
+  consumers_.ForEachInSlices(std::vector(ids.begin(), ids.end()), [this](Subscription& subscription) {
+    EndUnused(subscription);
+    ForgetFinished(subscription);
+  });
 }
 
 void GroupFilters::EndUnused(Subscription& subscription) {
   const int64_t now_ms = context_.NowMs();
+  bool may_have_silent_member = false;
   for (Takers::Taker& taker : subscription.takers.all()) {
-    if (taker.here && taker.IsOver(now_ms) && now_ms < taker.inherited_until_ms && HasSilentClient(subscription))
-      taker.until_ms = now_ms + MemoryMs();
+    if (!taker.here || !taker.members.empty() || now_ms >= taker.inherited_until_ms) continue;
+    may_have_silent_member = true;
+    // Nothing says when that member leaves, so its time afterwards begins anew every second.
+    const bool was_just_renewed = taker.until_ms > now_ms + std::max<int64_t>(MemoryMs() - kSweepMs, 0);
+    if (!was_just_renewed && HasSilentClient(subscription)) taker.until_ms = now_ms + MemoryMs();
   }
   std::vector<Takers::Taker> ended = subscription.takers.RemoveEnded(now_ms);
-  if (!subscription.takers.alike()) differing_.insert(subscription.id);
+  if (!subscription.takers.alike() || may_have_silent_member) swept_.insert(subscription.id);
   EndInTime(subscription);
   if (std::exchange(subscription.takers.changed_here, false)) report_(subscription);
   if (ended.empty()) return;
@@ -271,7 +286,11 @@ void GroupFilters::EndUnused(Subscription& subscription) {
                 {"filter", taker.filter.ToString()},
                 {"effect", "no member has this filter any more, so messages that only it takes are skipped"}});
   }
+  const bool was_written = std::ranges::any_of(ended, [](const Takers::Taker& taker) { return !taker.unheard; });
   LookAgain(subscription, std::move(ended));
+  // After a change of leader, this comes to all groups at once.
+  if (SubscribedQueue* const first = was_written ? KeeperOfFilters(subscription) : nullptr)
+    changes_.ChangedInBackground(*first);
 }
 
 bool GroupFilters::HasSilentClient(Subscription& subscription) const {
@@ -280,11 +299,9 @@ bool GroupFilters::HasSilentClient(Subscription& subscription) const {
     for (const Takers::Member& member : taker.members)
       heard.insert(member.kind == MemberKind::kReceiver ? member.client : clients_.NumberOf(member.client));
   }
-  bool has_silent = false;
-  clients_.ForEachMember([&](uint64_t number, const std::string&, const std::string& group) {
-    has_silent = has_silent || (group == subscription.group_name() && !heard.contains(number));
-  });
-  return has_silent;
+  const std::vector<uint64_t> members = clients_.NumbersOf(subscription.group_name());
+  common::CountVisits(members.size());
+  return std::ranges::any_of(members, [&heard](uint64_t number) { return !heard.contains(number); });
 }
 
 // ---- what follows
@@ -294,10 +311,6 @@ void GroupFilters::LookAgain(Subscription& subscription, std::vector<Takers::Tak
   for (Takers::Taker& taker : subscription.takers.all()) Reopen(subscription, taker);
   for (auto& queue : subscription.queues) queue->progress.LookAgain();
   wake_(subscription);
-  // The next leader must know who wants what: in a whole copy. Writing a first one would settle where the group starts.
-  if (subscription.queues.empty() || !subscription.queues.front()->kept) return;
-  subscription.queues.front()->last_copy = SubscribedQueue::Sink::kNone;
-  changes_.Changed(*subscription.queues.front());
 }
 
 void GroupFilters::Reopen(Subscription& subscription, Takers::Taker& taker) {

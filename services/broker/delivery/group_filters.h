@@ -86,8 +86,8 @@ class GroupFilters {
   QueueChanges& changes_;
   absl::AnyInvocable<void(Subscription&)> wake_, report_;
   FilterCache compiled_;
-  absl::btree_set<uint64_t> differing_;                   // ids of subscriptions with several takers
-  absl::btree_set<std::pair<int64_t, uint64_t>> ending_;  // of those with one that has no member: its end, and the id
+  absl::btree_set<uint64_t> swept_;  // ids of subscriptions with several takers, or an inherited one
+  absl::btree_set<std::pair<int64_t, uint64_t>> ending_;  // of others whose taker has no member: its end, and the id
 };
 
 }  // namespace fulmar::broker

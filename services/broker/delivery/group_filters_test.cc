@@ -107,6 +107,19 @@ TEST_F(GroupFiltersTest, TheFilterOfABusyMemberOutlastsTheLeader) {
   EXPECT_THAT(Get(By("busy", "a")), ElementsAre("a1"));
 }
 
+TEST_F(GroupFiltersTest, ABusyMemberThatLeavesWithoutHavingAskedTheNewLeaderHasItsTwoMinutesToComeBack) {
+  Start();
+  Get(By("busy", "a"));
+  Put({"a1"});
+  Crash();
+  Pass(absl::Seconds(110), [&] { Beat("busy"); });
+
+  shard->ClientTerminated({.client_id = "busy"}, "g");
+  Pass(absl::Seconds(110), [&] { Get(By("quick", "b")); });
+
+  EXPECT_THAT(Get(By("restarted", "a")), ElementsAre("a1"));
+}
+
 TEST_F(GroupFiltersTest, TheFilterOfAnEarlierLeaderEndsWhenNoClientCanBeItsMember) {
   Start();
   Get(By("gone", "a"));

@@ -299,6 +299,40 @@ TEST_F(StoredSubscriptionsTest, MembersThatOutliveTheirSubscriptionHaveTimeToAsk
   EXPECT_THAT(Get(By("b", "b")), ElementsAre("b1"));
 }
 
+TEST_F(StoredSubscriptionsTest, TheFilterOfABusyMemberOutlivesItsSubscriptionItsGroupAndItsTopic) {
+  definitions.topics.at("t").version = definitions.groups.at("g").version = 0;  // below those of their deletions
+  Start();
+  const std::function<void()> deletions[] = {
+      [&] { Store([](SubscriptionDefinition& it) { it.removed = true, it.filters.clear(); }); },
+      [&] { definitions.DeleteGroup("g", [](const auto&) {}); },
+      [&] { definitions.DeleteTopic("t", [](const auto&) {}); }};
+  int round = 0;
+  for (const auto& deletion : deletions) {
+    Pass(absl::Minutes(5), [&] { Get(By("a", "a")), Get(By("b", "b")); });
+    deletion();
+    scheduler.RunFor(absl::Seconds(1));
+    const std::string body = absl::StrCat("b", ++round);
+    Put({body});
+
+    Pass(absl::Hours(1), [&] { Beat("b"), Get(By("a", "a")); });
+
+    EXPECT_THAT(Get(By("b", "b")), testing::Contains(body));
+  }
+}
+
+TEST_F(StoredSubscriptionsTest, TheFilterOfAMemberThatHasLeftAfterItsGroupWasDeletedEndsSoonInTheNextGroup) {
+  definitions.groups.at("g").version = 0;  // below that of its deletion
+  Start();
+  Pass(absl::Minutes(5), [&] { Get(By("b", "b")); });
+  definitions.DeleteGroup("g", [](const auto&) {});
+  scheduler.RunFor(absl::Minutes(5));
+  Put({"b1"});
+
+  Pass(absl::Seconds(140), [&] { Get(By("a", "a")); });
+
+  EXPECT_EQ(Row().lag, 0);
+}
+
 TEST_F(StoredSubscriptionsTest, AnOffsetServiceThatHasLostOneGetsItBack) {
   Start();
   Get(By("a", "a"));

@@ -187,6 +187,7 @@ Subscription& Consumers::Ensure(Group& group, Topic& topic, BroadcastInstances::
   subscription->ordered = index::InOrder(group.definition, topic.definition);
   by_id_[subscription->id] = subscription.get();
   of_topic_[{topic_id, subscription->id}] = subscription.get();
+  if (instance == nullptr) orphaned_filters_.GiveTo(group.definition.name, topic.definition.name, subscription->takers);
   on_added_(*subscription);
   AddQueues(*subscription, when);
   return *subscription;
@@ -494,6 +495,7 @@ Consumers::Ended Consumers::RemoveTopic(uint32_t topic_id, const std::string& na
       if (deleted.size() == kMostDeletedTopics) deleted.erase(deleted.begin());
       deleted.insert(name);
     }
+    if (reader->instance == nullptr) orphaned_filters_.Keep(reader->group_key, name, reader->takers);
     const auto group = groups_.find(reader->group_key);
     Drop(std::move(group->second.extract({reader->instance_id(), topic_id}).mapped()), ended);
     if (group->second.empty()) groups_.erase(group);
@@ -509,7 +511,10 @@ Consumers::Ended Consumers::RemoveGroup(std::string_view group) {
   Ended ended;
   auto it = groups_.find(group);
   if (it != groups_.end()) {
-    for (auto& [key, subscription] : it->second) Drop(std::move(subscription), ended);
+    for (auto& [key, subscription] : it->second) {
+      if (subscription->instance == nullptr) orphaned_filters_.Keep(subscription->group_key, subscription->topic_name(), subscription->takers);
+      Drop(std::move(subscription), ended);
+    }
     FreeDropped();
     groups_.erase(it);
   }
@@ -524,7 +529,9 @@ Consumers::Ended Consumers::RemoveSubscription(const index::SubscriptionId& id) 
   Ended ended;
   if (const auto of_group = groups_.find(id.group); of_group != groups_.end()) {
     for (auto& [key, subscription] : of_group->second) {
-      if (key.second == id.topic_id) Drop(std::move(subscription), ended);
+      if (key.second != id.topic_id) continue;
+      if (subscription->instance == nullptr) orphaned_filters_.Keep(id.group, subscription->topic_name(), subscription->takers);
+      Drop(std::move(subscription), ended);
     }
     absl::erase_if(of_group->second, [](const auto& each) { return each.second == nullptr; });
     FreeDropped();
@@ -577,6 +584,7 @@ void Consumers::Clear() {
   arrivals_.clear();
   groups_elsewhere_.clear();
   instances_.Clear();
+  orphaned_filters_.Clear();
 }
 
 absl::StatusOr<const index::QueueEntry*> Consumers::Entry(SubscribedQueue& queue, int64_t offset) {

@@ -21,6 +21,7 @@
 #include "services/broker/base/shard_context.h"
 #include "services/broker/groups/fallbacks.h"
 #include "services/broker/groups/group_start.h"
+#include "services/broker/groups/orphaned_filters.h"
 #include "services/broker/groups/place_id.h"
 #include "services/broker/groups/reset_mark.h"
 #include "services/broker/groups/takers.h"
@@ -303,6 +304,7 @@ class Consumers {
   absl::AnyInvocable<void(Subscription&)> on_added_ = [](Subscription&) {};
   absl::AnyInvocable<void(SubscribedQueue&, Write)> on_changed_ = [](SubscribedQueue&, Write) {};
   BroadcastInstances instances_;
+  OrphanedFilters orphaned_filters_{context_};
   common::GrowingMap<std::string, OfGroup> groups_;
   common::GrowingMap<uint64_t, Subscription*> by_id_;
   std::vector<std::unique_ptr<Subscription>> dropped_;

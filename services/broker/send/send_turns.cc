@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "absl/strings/str_cat.h"
+#include "services/broker/send/placement.h"
 #include "services/common/base/errors.h"
 
 namespace fulmar::broker {

@@ -5,11 +5,10 @@
 #include <utility>
 
 #include "absl/algorithm/container.h"
-#include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "services/broker/base/attempts.h"
 #include "services/broker/base/message_bodies.h"
-#include "services/broker/send/sender.h"
+#include "services/broker/settle/redriven_message.h"
 #include "services/broker/state/message_retries.h"
 #include "services/broker/state/message_ttl.h"
 #include "services/common/base/errors.h"
@@ -19,35 +18,15 @@ namespace {
 
 using LetterOutcome = RetriedLetter::Outcome;
 
-constexpr std::string_view kRedrivesProperty = "FULMAR_REDRIVE_COUNT";
-// A batch ends after so much work, also if it has selected nothing.
-constexpr int32_t kMaxLettersLookedAt = 2000;
-constexpr uint64_t kMaxLetterBytesRead = 4 << 20;
-
-absl::Status RetryInterrupted() {
-  return errors::HaNotAvailable("the shard stopped serving while it sent dead letters again; repeat the command");
-}
-
 bool IsSelected(const RetryLettersCommand& command, const MessageView& letter) {
   const auto has = [&](const auto& wanted) { return FindUserProperty(letter.user, wanted.first) == wanted.second; };
   return (command.tags.takes_all() || command.tags.Matches(letter)) && absl::c_all_of(command.properties, has);
 }
 
-int32_t RedrivesOf(const MessageView& letter) {
-  int32_t count = 0;
-  return absl::SimpleAtoi(FindUserProperty(letter.user, kRedrivesProperty).value_or(""), &count) ? std::max(count, 0)
-                                                                                                 : 0;
-}
-
 std::string RetryOf(ShardContext& context, MessageView letter, std::string_view topic) {
-  const std::string user = WithUserProperty(letter.user, kRedrivesProperty, absl::StrCat(RedrivesOf(letter) + 1));
+  const std::string user = WithOneMoreRedrive(letter);
   letter.user = user;
-  return EncodeRetry(context, letter, {.topic = topic});
-}
-
-void RefuseLetter(RetriedLetter& result, std::string_view why) {
-  result.outcome = LetterOutcome::kRefused;
-  result.error = why;
+  return EncodeRetry(context, letter, {.topic = topic, .queue = SourceOfCopy(letter, /*group=*/"").queue});
 }
 
 bool IsBeingSent(const Flight* flight) {
@@ -57,25 +36,6 @@ bool IsBeingSent(const Flight* flight) {
 }
 
 }  // namespace
-
-struct DeadLetterRetries::Batch {
-  RetryLettersCommand command;  // its page moves on
-  Done<RetriedLetters> done;
-  uint64_t life = 0;
-  RetriedLetters answer;
-  int32_t looked_at = 0;
-  uint64_t bytes_read = 0;
-  size_t unfinished = 0;
-
-  bool is_full() const {
-    return answer.results.size() >= command.max_messages || looked_at >= kMaxLettersLookedAt ||
-           bytes_read >= kMaxLetterBytesRead;
-  }
-  void End(const absl::Status& status) {
-    if (!status.ok()) return std::move(done)(status);
-    std::move(done)(std::move(answer));
-  }
-};
 
 SubscribedQueue* DeadLetterRetries::MarksOf(const LettersOf& letters, int32_t queue) {
   const Topic* const topic = context_.state.FindTopic(index::DeadLetterTopicOf(letters.group));
@@ -96,7 +56,7 @@ void DeadLetterRetries::WithMarks(const LettersOf& letters, DoneStatus then) {
 
 void DeadLetterRetries::Retry(RetryLettersCommand command, Done<RetriedLetters> done) {
   if (command.page.until_ms == 0) command.page.until_ms = context_.last_store_ms;
-  const auto batch = std::make_shared<Batch>();
+  const auto batch = std::make_shared<LetterBatch>();
   batch->command = std::move(command);
   batch->done = std::move(done);
   batch->life = life_;
@@ -105,7 +65,7 @@ void DeadLetterRetries::Retry(RetryLettersCommand command, Done<RetriedLetters> 
             [this, batch](const absl::Status& made) { made.ok() ? Select(batch) : batch->End(made); });
 }
 
-std::optional<LetterPlace> DeadLetterRetries::NextPlace(const Batch& batch, const Topic& topic) {
+std::optional<LetterPlace> DeadLetterRetries::NextPlace(const LetterBatch& batch, const Topic& topic) {
   const RetryLettersCommand& command = batch.command;
   if (command.only) {
     const auto named = absl::c_lower_bound(*command.only, command.page.from);
@@ -121,7 +81,7 @@ std::optional<LetterPlace> DeadLetterRetries::NextPlace(const Batch& batch, cons
 }
 
 void DeadLetterRetries::Select(const Running& batch) {
-  if (batch->life != life_) return batch->End(RetryInterrupted());
+  if (batch->life != life_) return batch->Interrupt();
   RetryLettersCommand& command = batch->command;
   const Topic* const topic = context_.state.FindTopic(index::DeadLetterTopicOf(command.letters.group));
   for (std::optional<LetterPlace> at; topic != nullptr && (at = NextPlace(*batch, *topic));) {
@@ -163,21 +123,27 @@ void DeadLetterRetries::Read(const Running& batch, index::QueueId queue, const i
   });
 }
 
-void DeadLetterRetries::Judge(const RetryLettersCommand& command, RetriedLetter& result) {
-  if (result.outcome == LetterOutcome::kRefused) return;
-  const MessageView letter = *ParseMessageRecord(result.letter.record.view());
+bool DeadLetterRetries::MaySend(const RetryLettersCommand& command, RetriedLetter& result) {
   const SubscribedQueue* const marks = MarksOf(command.letters, result.letter.queue);
-  result.topic = SourceOfCopy(letter, command.letters.group).topic;
-  const Topic* const topic = context_.state.FindTopic(result.topic);
   if (marks != nullptr && marks->progress.Done(result.letter.offset)) {
     result.outcome = LetterOutcome::kSentBefore;
-  } else if (RedrivesOf(letter) >= command.max_redrives) {
+  } else if (RedrivesOf(*ParseMessageRecord(result.letter.record.view())) >= command.max_redrives) {
     result.outcome = LetterOutcome::kHeldBack;
   } else if (marks == nullptr && !command.is_preview) {
     RefuseLetter(result, absl::StrCat("group '", command.letters.progress_group, "' must exist and be concurrent"));
   } else if (marks != nullptr && IsBeingSent(marks->progress.Find(result.letter.offset))) {
-    RefuseLetter(result, "another run of `dlq retry` or `dlq redrive` holds it");
-  } else if (result.topic.empty()) {
+    RefuseLetter(result, kHeldByAnotherRun);
+  }
+  return result.outcome == LetterOutcome::kRetried;
+}
+
+void DeadLetterRetries::Judge(const RetryLettersCommand& command, RetriedLetter& result) {
+  if (result.outcome == LetterOutcome::kRefused) return;
+  const MessageView letter = *ParseMessageRecord(result.letter.record.view());
+  result.topic = SourceOfCopy(letter, command.letters.group).topic;
+  const Topic* const topic = context_.state.FindTopic(result.topic);
+  if (!MaySend(command, result)) return;
+  if (result.topic.empty()) {
     RefuseLetter(result, "a client sent it to the dead letters; use `dlq redrive`");
   } else if (topic == nullptr || topic->left ||
              index::FindClosed(topic->definition, context_.options.name) != nullptr) {
@@ -189,6 +155,7 @@ void DeadLetterRetries::Judge(const RetryLettersCommand& command, RetriedLetter&
 }
 
 void DeadLetterRetries::EndSelection(const Running& batch) {
+  if (batch->command.redrive.has_value()) return BeginRedrive(batch);
   if (batch->command.is_preview || batch->answer.results.empty()) {
     for (RetriedLetter& result : batch->answer.results) Judge(batch->command, result);
     return batch->End(absl::OkStatus());
@@ -212,20 +179,10 @@ void DeadLetterRetries::StoreAll(const Running& batch, Topic& retries) {
 
 void DeadLetterRetries::Store(const Running& batch, Topic& retries, RetriedLetter& result) {
   ++batch->unfinished;
-  const int64_t offset = result.letter.offset;
-  const uint32_t hold = MarksOf(batch->command.letters, result.letter.queue)->progress.Hold(offset);
-  auto stored = [this, batch, &result, offset, hold](const absl::StatusOr<Sender::Placed>& placed) {
+  const uint32_t hold = MarksOf(batch->command.letters, result.letter.queue)->progress.Hold(result.letter.offset);
+  auto stored = [this, batch, &result, hold](const absl::StatusOr<Sender::Placed>& placed) {
     if (!placed.ok()) RefuseLetter(result, placed.status().message());
-    SubscribedQueue* const marks =
-        batch->life == life_ ? MarksOf(batch->command.letters, result.letter.queue) : nullptr;
-    if (marks != nullptr && marks->progress.IsHeld(offset, hold)) {
-      if (placed.ok()) {
-        marks->progress.MarkDone(offset);
-      } else {
-        marks->progress.Release(offset, context_.NowMs(), context_.NowMs());
-      }
-      changes_.Changed(*marks);
-    }
+    EndHold(*batch, result, hold, placed.ok());
     EndOne(batch);
   };
   Sender::Append(context_, retries, *retries.queues.front(),
@@ -233,9 +190,25 @@ void DeadLetterRetries::Store(const Running& batch, Topic& retries, RetriedLette
                  log::Durability::kSync, std::move(stored));
 }
 
+void DeadLetterRetries::EndHold(const LetterBatch& batch, const RetriedLetter& result, uint32_t hold, bool was_sent) {
+  const int64_t offset = result.letter.offset;
+  SubscribedQueue* const marks = batch.life == life_ ? MarksOf(batch.command.letters, result.letter.queue) : nullptr;
+  if (marks == nullptr || !marks->progress.IsHeld(offset, hold)) return;
+  if (was_sent) {
+    marks->progress.MarkDone(offset);
+  } else {
+    marks->progress.Release(offset, context_.NowMs(), context_.NowMs());
+  }
+  changes_.Changed(*marks);
+}
+
 void DeadLetterRetries::EndOne(const Running& batch) {
-  if (--batch->unfinished > 0) return;
-  if (batch->life != life_) return batch->End(RetryInterrupted());
+  if (--batch->unfinished == 0) EndWhenKept(batch);
+}
+
+void DeadLetterRetries::EndWhenKept(const Running& batch) {
+  if (batch->life != life_) return batch->Interrupt();
+  if (batch->command.is_preview) return batch->End(absl::OkStatus());
   progress_.WhenKept([batch](const absl::Status& kept) { batch->End(kept); });
 }
 

@@ -5,6 +5,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <string_view>
 
 #include "services/broker/api/dead_letter_calls.h"
 #include "services/broker/base/auto_create.h"
@@ -12,46 +13,68 @@
 #include "services/broker/delivery/queue_changes.h"
 #include "services/broker/groups/consumers.h"
 #include "services/broker/groups/progress_flusher.h"
+#include "services/broker/send/sender.h"
+#include "services/broker/settle/letter_batch.h"
 
 namespace fulmar::broker {
 
 // Copies dead letters into the retry topic of their group, with new attempts and a new time to live (DeadLetterCalls).
-// A batch reads its letters one after the other, and then stores all copies at once, in their order. First a copy
-// becomes durable, then its letter is marked as sent, so a crash can send one twice but never skips one. Leader only.
+// A batch reads its letters one after the other, and then stores all copies at once, in their order. A redrive sends
+// them to a topic instead (dead_letter_redrives.cc). First a copy becomes durable, then its letter is marked as sent,
+// so a crash can send one twice but never skips one. Leader only.
 class DeadLetterRetries {
  public:
   DeadLetterRetries(ShardContext& context, Consumers& consumers, AutoCreate& definitions, ProgressFlusher& progress,
-                    QueueChanges& changes)
-      : context_(context), consumers_(consumers), definitions_(definitions), progress_(progress), changes_(changes) {}
+                    QueueChanges& changes, Sender& sender)
+      : context_(context),
+        consumers_(consumers),
+        definitions_(definitions),
+        progress_(progress),
+        changes_(changes),
+        sender_(sender) {}
 
   void Retry(RetryLettersCommand command, Done<RetriedLetters> done);
   void StoreCopy(const std::string& group, std::string copy, DoneStatus done);
+  void StoreRedrive(const std::string& topic, std::string letter, DoneStatus done);
   void Mark(const LettersOf& letters, LetterPlace place, DoneStatus done);
   // The shard serves no more. Batches fail at their next step.
   void Stop() { ++life_; }
 
  private:
-  struct Batch;
-  using Running = std::shared_ptr<Batch>;
+  using Running = std::shared_ptr<LetterBatch>;
+  static constexpr std::string_view kHeldByAnotherRun = "another run of `dlq retry` or `dlq redrive` holds it";
 
   // The progress that says which letters were sent; null: there is none.
   SubscribedQueue* MarksOf(const LettersOf& letters, int32_t queue);
   void WithMarks(const LettersOf& letters, DoneStatus then);
   // The first place to look at, from the batch's page on.
-  std::optional<LetterPlace> NextPlace(const Batch& batch, const Topic& topic);
+  std::optional<LetterPlace> NextPlace(const LetterBatch& batch, const Topic& topic);
   void Select(const Running& batch);
   void Read(const Running& batch, index::QueueId queue, const index::QueueEntry& entry);
+  // False: `result` says why not.
+  bool MaySend(const RetryLettersCommand& command, RetriedLetter& result);
   void Judge(const RetryLettersCommand& command, RetriedLetter& result);
   void EndSelection(const Running& batch);
   void StoreAll(const Running& batch, Topic& retries);
   void Store(const Running& batch, Topic& retries, RetriedLetter& result);
+  void EndHold(const LetterBatch& batch, const RetriedLetter& result, uint32_t hold, bool was_sent);
   void EndOne(const Running& batch);
+  void EndWhenKept(const Running& batch);
+
+  void BeginRedrive(const Running& batch);
+  void RedriveNext(const Running& batch);
+  // Nothing: this shard does not take the letter for that topic.
+  std::optional<SendCommand> RedriveHere(const std::string& name, const MessageView& letter);
+  void OnRedriven(const Running& batch, const absl::Status& stored);
+  // The results after `last` are left for another run.
+  void EndRunAt(LetterBatch& batch, size_t last);
 
   ShardContext& context_;
   Consumers& consumers_;
   AutoCreate& definitions_;
   ProgressFlusher& progress_;
   QueueChanges& changes_;
+  Sender& sender_;
   uint64_t life_ = 0;
 };
 

@@ -68,8 +68,8 @@ void DeadLetters::Append(const Key& key, const common::SharedBytes& body, Topic&
   if (queue == nullptr) return Finish(key, End::kFailed, errors::ConsumerGroupNotFound("the topic or group was deleted"));
   absl::StatusOr<MessageView> message = ParseMessageRecord(body.view());
   if (!message.ok()) return Finish(key, End::kFailed, message.status());
-  const MessageSource source = SourceOf(*message, queue->subscription.topic_name(), 0);
-  Sender::Append(context_, topic, EncodeCopy(*message, {.topic = source.topic}), log::Durability::kSync,
+  const MessageSource source = SourceOf(*message, queue->subscription.topic_name(), 0, queue->queue.id.queue);
+  Sender::Append(context_, topic, EncodeCopy(*message, {.topic = source.topic, .queue = source.queue}), log::Durability::kSync,
                  [this, key, topic_id = topic.definition.topic_id](const absl::StatusOr<Sender::Placed>& placed) {
                    if (placed.ok()) context_.trace.Add(TraceKind::kStored, {topic_id, placed->queue}, placed->offset, 0, "", "");
                    Finish(key, placed.ok() ? End::kMoved : End::kFailed, placed.status());

@@ -84,7 +84,7 @@ void FailedMessages::SendBack(FailedMessage message, index::DoneStatus done) {
                   done = std::move(done)](const absl::StatusOr<common::SharedBytes>& record) mutable {
     const absl::StatusOr<MessageView> view = record.ok() ? ParseMessageRecord(record->view()) : record.status();
     if (!view.ok()) return std::move(done)(view.status());
-    const MessageSource source = SourceOf(*view, place.topic, place.entry.store_time_ms);
+    const MessageSource source = SourceOf(*view, place.topic, place.entry.store_time_ms, place.queue.queue);
     const int32_t before = std::max(source.failures, AttemptsOfReceivers(message.group, place));
     Settle({.group = message.group,
             .record = *record,
@@ -92,6 +92,7 @@ void FailedMessages::SendBack(FailedMessage message, index::DoneStatus done) {
             .since_ms = source.since_ms,
             .failures = std::max(std::min(before, kMostFailures) + 1, CountInBroadcast(message)),
             .topic_id = source.topic_id,
+            .queue = source.queue,
             .delay_level = message.delay_level,
             .client_retries = message.max_retries,
             .place = place,
@@ -142,8 +143,11 @@ void FailedMessages::Settle(Failure failure, index::DoneStatus done) {
 void FailedMessages::Decide(const index::GroupDefinition& group, const Failure& failure, index::DoneStatus done) {
   if (context_.state.FindTopic(failure.topic) != nullptr) context_.observer().OnHandedBack(failure.topic, group.name);
   MessageView message = *ParseMessageRecord(failure.record.view());
-  MessageSource source{
-      .topic = failure.topic, .since_ms = failure.since_ms, .failures = failure.failures, .topic_id = failure.topic_id};
+  MessageSource source{.topic = failure.topic,
+                       .since_ms = failure.since_ms,
+                       .failures = failure.failures,
+                       .topic_id = failure.topic_id,
+                       .queue = failure.queue};
   if (HasExpired(context_, message, source)) {
     context_.observer().OnExpired(CountedTopic(context_, failure.topic), group.name, 1);
     return ThenNote(failure, index::Outcome::kExpired, std::move(done))(absl::OkStatus());

@@ -39,6 +39,7 @@ class FailedMessages {
     int64_t since_ms = 0;
     int32_t failures = 0;
     uint32_t topic_id = 0;
+    int32_t queue = 0;
     int32_t delay_level = 0;
     int32_t client_retries = -1;
     bool may_be_of_other_shard = false;

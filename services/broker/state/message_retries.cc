@@ -14,7 +14,7 @@ namespace fulmar::broker {
 namespace {
 
 // Of the system properties; readers that do not know it skip it. 1: since_ms. 2: the topic, unless it is the origin.
-// 3: topic_id.
+// 3: topic_id. 4: queue.
 constexpr uint32_t kSourceField = 1001;
 
 // The server writes only numbers and bytes there.
@@ -53,14 +53,17 @@ MessageSource SourceOfCopy(const MessageView& copy, std::string_view group) {
       if (in.field() == 1) source.since_ms = static_cast<int64_t>(in.varint());
       if (in.field() == 2) source.topic = in.bytes();
       if (in.field() == 3) source.topic_id = static_cast<uint32_t>(in.varint());
+      if (in.field() == 4) source.queue = static_cast<int32_t>(in.varint() & INT32_MAX);
     }
   }
   if (source.topic.empty()) source.topic = TopicOfMirrored(copy, group);
   return source;
 }
 
-MessageSource SourceOf(const MessageView& message, std::string_view topic, int64_t entered_ms) {
-  if (!topic.starts_with(index::kRetryPrefix)) return {.topic = topic, .since_ms = entered_ms};
+MessageSource SourceOf(const MessageView& message, std::string_view topic, int64_t entered_ms, int32_t queue) {
+  // A dead letter that fails again keeps its first origin.
+  if (topic.starts_with(index::kDeadLetterPrefix)) queue = SourceOfCopy(message, /*group=*/"").queue;
+  if (!topic.starts_with(index::kRetryPrefix)) return {.topic = topic, .since_ms = entered_ms, .queue = queue};
   MessageSource source = SourceOfCopy(message, topic.substr(index::kRetryPrefix.size()));
   if (source.topic.empty()) source.topic = topic;
   if (source.since_ms <= 0) source.since_ms = entered_ms;
@@ -77,6 +80,7 @@ std::string EncodeCopy(MessageView message, const MessageSource& source) {
   note.NumberIfSet(1, source.since_ms);
   if (source.topic != message.origin_topic) note.Bytes(2, source.topic);
   note.NumberIfSet(3, source.topic_id);
+  note.NumberIfSet(4, source.queue);
   wire::Writer(system).BytesIfSet(kSourceField, noted);
   const std::string user =
       WithUserProperty(message.user, kRetriesProperty, source.failures > 0 ? absl::StrCat(source.failures) : "");

@@ -21,11 +21,12 @@ struct MessageSource {
   int64_t since_ms = 0;    // wall clock: when its time to live began; 0: when the copy enters its queue
   int32_t failures = 0;
   uint32_t topic_id = 0;  // of a retry: tells its topic from a later one with that name; 0: not known
+  int32_t queue = 0;      // in that topic; 0 also if it is not known
 };
 // Of a retry or a dead letter of `group`. Views into the copy.
 MessageSource SourceOfCopy(const MessageView& copy, std::string_view group);
-// Of any message that came into a queue of `topic` at `entered_ms`. Views into the arguments.
-MessageSource SourceOf(const MessageView& message, std::string_view topic, int64_t entered_ms);
+// Of any message that came into `queue` of `topic` at `entered_ms`. Views into the arguments.
+MessageSource SourceOf(const MessageView& message, std::string_view topic, int64_t entered_ms, int32_t queue = 0);
 
 // The record of a retry or a dead letter.
 std::string EncodeCopy(MessageView message, const MessageSource& source);

@@ -16,7 +16,7 @@ namespace {
 constexpr int64_t kClients = 300, kQueues = 64;
 constexpr absl::Duration kWriteTakes = absl::Milliseconds(40);  // of 256 queues: 3 s for all
 // The rest of one round and all of the next, each with three writes.
-constexpr absl::Duration kLongestAck = 7 * kWriteTakes;
+const absl::Duration kLongestAck = 7 * kWriteTakes;
 
 class BackgroundWritesTest : public ShardHeldTest {
  protected:

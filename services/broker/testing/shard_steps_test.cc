@@ -760,6 +760,22 @@ TEST_F(GroupStepsTest, ANewLeaderWritesOnlyWhatChangesAlsoIfThatBeginsAtOnce) {
   EXPECT_LE(world.progress.bytes - before, 10u * kGroups);
 }
 
+TEST_F(GroupStepsTest, ANewLeaderWaitsForTheMembersOfAllGroupsInBoundedStepsAndWithoutWriting) {
+  for (int i = 0; i < kGroups; ++i) {
+    const ReceiveCommand command = world.MakeReceive(absl::StrCat("t", i % kTopics), absl::StrCat("g", i),
+                                                     {.filter = *Filter::Parse(FilterKind::kTag, "none")});
+    world.shard->Receive(command, [](const auto&) {});
+    if (i % 250 == 249) world.scheduler.RunFor(absl::Milliseconds(100));
+  }
+  world.scheduler.RunFor(absl::Seconds(1));
+  const uint64_t before = world.progress.bytes;
+
+  ChangeLeader();
+  ExpectBoundedSteps(absl::Seconds(20));
+
+  EXPECT_LE(world.progress.bytes - before, 10u * kGroups);
+}
+
 TEST_F(GroupStepsTest, AResetOfManyTopicsTakesBoundedSteps) {
   for (int i = kTopics; i < 400; ++i) {
     ASSERT_TRUE(world.Send(absl::StrCat("t", i), {"x"}).ok());

@@ -42,7 +42,8 @@ constexpr Row kRows[] = {
      "SearchTransactions GetDefinitionsFile"},
     {"fulmar.admin.v1.InsightService", Need::kAdmin, "GetAccess"},
     {"fulmar.admin.v1.ShardReportService", Need::kService, "Report"},
-    {"fulmar.admin.v1.AdminService", Need::kAdmin, "RetryDeadLetters PreviewRetryDeadLetters DismissDeadLetters"},
+    {"fulmar.admin.v1.AdminService", Need::kAdmin,
+     "RetryDeadLetters PreviewRetryDeadLetters RedriveDeadLetters PreviewRedriveDeadLetters DismissDeadLetters"},
     {"fulmar.admin.v1.AdminService", Need::kService, "ForwardRetry"},
     {"apache.rocketmq.v2.Admin", Need::kAdmin,
      "ChangeLogLevel DescribeTopicStatus ListSubscription DescribeSubscription DeleteSubscription "
