@@ -5,3 +5,7 @@ fulmar_test(simulation_test OPTIMISED
   TIMEOUT 900)
 set_tests_properties(simulation_test PROPERTIES COST 100)  # the longest test starts first
 fulmar_seed_test(simulation_test *OlderData* 1)
+
+fulmar_test(accounts_model_test OPTIMISED
+  SRCS accounts.cc accounts_model_test.cc group_member.cc
+  DEPS fulmar_broker fulmar_offset fulmar_sim)
