@@ -95,9 +95,18 @@ class Cell:
         self._running.append(self.stage.consumer(self.stage, column, wish))
         self.consumers.append(self._running[-1])
 
-    def stop(self):
-        while self._running:
-            self._running.pop().stop()
+    def running(self):
+        return list(self._running)
+
+    def stop(self, only=None):
+        for consumer in reversed(self.running() if only is None else only):
+            self._running.remove(consumer)
+            consumer.stop()
+
+    def filters(self):
+        """Those that count for the group."""
+        rows = json.loads(self.ctl("subscription", "list"))
+        return {one["expression"] for row in rows if row["group"] == self.group for one in row["filters"]}
 
     def send(self, *bodies, queue=None, **properties):
         """As a classic producer: to this queue, or to both in turn. Returns the bodies."""

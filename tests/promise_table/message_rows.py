@@ -51,6 +51,21 @@ def sql(c):
     c.expect(*c.send("a", "b", size=9))
 
 
+@ROWS.row("send --tag")
+def rolling_update(c):
+    """Members with different filters lose nothing: while a new filter is rolled out, its messages wait for it."""
+    c.start(filter="old")
+    c.expect(*c.send("a", "b", TAGS="old"))
+    old = c.running()
+    c.start(filter="old || new")
+    c.until(lambda: len(c.filters()) == 2, "the new filter counts")
+    sent = c.send("c", "d", "e", "f", TAGS="new") + c.send("g", "h", TAGS="old")
+    time.sleep(0.5)  # so that the old members come to them
+    c.stop(old)
+    c.wait(*sent)
+    c.until(lambda: c.lag() == 0, "the lag is 0")
+
+
 def send_group(c):
     c.send("a", "b", __SHARDINGKEY="k")
     c.send_grpc("c", "--message-group", "k")
