@@ -99,6 +99,7 @@ void ShardImpl::SweepClients() {
   ClientsGone(clients_.TakeGone(context_.NowMs()), RetryTimes::Gone::kVanished);
   retry_.ConnectionsEnded(clients_.TakeCut());
   ExpireDedup();
+  RemoveRowsOfDeletedTopics();
   if (phase_ == Phase::kServing) {
     transaction_checks_.Look();
     SweepMembers();

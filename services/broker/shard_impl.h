@@ -206,7 +206,9 @@ class ShardImpl final : public Shard, private log::StateMachine {
   absl::Status WhyNot() const;
   // The other replica that is known to lead, while this one does not; 0: none.
   uint64_t LeaderElsewhere() const;
+  bool MayTidyIndex() const;
   void ExpireDedup();
+  void RemoveRowsOfDeletedTopics();
   void LoadIndex(ShardState* loaded = nullptr);
   // Gives the index the format of the options once all replicas take it. `refused_for`: the replica that the last warning named.
   void TendIndexFormat(uint64_t refused_for);
@@ -277,6 +279,7 @@ class ShardImpl final : public Shard, private log::StateMachine {
   std::optional<Handover> handover_;  // to another replica
   uint64_t last_handover_ = 0;
   bool following_begin_ = false;
+  bool removes_rows_ = false;  // of deleted topics
   bool forgetting_ = false;  // the index is being emptied: nobody may write to it
   int64_t applied_ms_ = 0;   // the leader's wall clock in the newest entry that this process applied
   ShardState::TrimPlace trim_place_;

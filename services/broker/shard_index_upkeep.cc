@@ -195,13 +195,25 @@ absl::Status ShardImpl::TakesUserRecords() const {
   return errors::TooManyRequests(absl::StrCat("no disk space for the index of shard '", context_.options.name, "'"));
 }
 
+bool ShardImpl::MayTidyIndex() const {
+  return !forgetting_ && phase_ != Phase::kDamaged && (phase_ == Phase::kServing || log_->Replicas().following);
+}
+
 // A replica that does not lead goes by the log's time: no later leader is behind it. While the log is replayed nothing
 // expires: a topic whose window counts may come behind its messages, where retention wrote it again.
 void ShardImpl::ExpireDedup() {
-  const auto may_write = [this] {
-    return !forgetting_ && phase_ != Phase::kDamaged && (phase_ == Phase::kServing || log_->Replicas().following);
-  };
-  dedup_.Expire(phase_ == Phase::kServing ? absl::ToUnixMillis(context_.env.clock.Now()) : applied_ms_, may_write);
+  dedup_.Expire(phase_ == Phase::kServing ? absl::ToUnixMillis(context_.env.clock.Now()) : applied_ms_,
+                [this] { return MayTidyIndex(); });
+}
+
+void ShardImpl::RemoveRowsOfDeletedTopics() {
+  if (context_.state.deleted_topic_rows().empty() || std::exchange(removes_rows_, true)) return;
+  Slices::Run(context_, common::Work::kGroups, [this] {
+    DeletedTopicRows& rows = context_.state.deleted_topic_rows();
+    removes_rows_ = !rows.empty() && MayTidyIndex() && context_.state.damage().ok();
+    if (removes_rows_) context_.state.ReportDamage(rows.RemoveSome());
+    return !removes_rows_;
+  });
 }
 
 }  // namespace fulmar::broker

@@ -16,7 +16,6 @@
 
 // Every key of an index. The first byte says what it is; numbers in keys are big-endian, so that byte order is number order;
 // numbers in values are little-endian. A name in a key ends with a zero byte, which no name holds.
-//
 //   bytes of the key                                          value
 //   'a'                                                       applied point: index u64 | term u64 | position u64
 //   'f'                                                       format of the index u32 | from version 2 on: the log's format version u32
@@ -34,6 +33,7 @@
 //   'g' name                                                  stored: GroupDefinition
 //   'h' key id u32                                            stored: key of receipt handles
 //   'p' group 0 topic_id u32 | queue u32 | instance | changes stored: QueueProgress (a broker shard's copy while the offset service is away)
+//   'u' topic_id u32                                          stored: nothing; the topic's older 's' and 'p' rows are void; see broker/deleted_topic_rows.h
 //   'm' ...                                                   message ids and keys, to look messages up; see index/key_index.h
 //   held messages (timers, half messages), a broker shard only; see broker/held_messages.h:
 //   'w' 'i' id u64                                            state of one held message

@@ -49,9 +49,13 @@ void SubscriptionTable::RemoveTopic(uint32_t topic_id, KvBatch& batch) { Remove(
 void SubscriptionTable::Remove(const std::vector<SubscriptionId>& ids, KvBatch& batch) {
   for (const SubscriptionId& id : ids) {
     batch.Delete(SubscriptionKey(id.group, id.topic_id));
-    by_topic_.erase({id.topic_id, id.group});
-    rows_.erase(id);
+    Forget(id);
   }
+}
+
+void SubscriptionTable::Forget(const SubscriptionId& id) {
+  by_topic_.erase({id.topic_id, id.group});
+  rows_.erase(id);
 }
 
 const SubscriptionDefinition* SubscriptionTable::Find(const SubscriptionId& id) const {

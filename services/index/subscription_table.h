@@ -37,6 +37,8 @@ class SubscriptionTable {
   Put Apply(const SubscriptionDefinition& subscription, LogPosition position, KvBatch& batch);
   void RemoveGroup(const std::string& group, KvBatch& batch);
   void RemoveTopic(uint32_t topic_id, KvBatch& batch);
+  // Only from memory: the caller removes its row from the index.
+  void Forget(const SubscriptionId& id);
 
   const SubscriptionDefinition* Find(const SubscriptionId& id) const;
   // Null also if it was removed, or belongs to an earlier group of that name.

@@ -177,7 +177,11 @@ absl::StatusOr<Subscription*> Delivery::Enter(Group& group, Topic& topic, const 
   if (!subscription.ok()) return subscription;
   for (auto& queue : (*subscription)->queues) {
     const bool was_never_written = queue->last_copied == 0 && queue->confirmed == 0 && !queue->in_background;
-    if (queue->kept && was_never_written) changes_.Changed(*queue);  // "latest" must stay where it was on this day
+    if (!queue->kept || !was_never_written) continue;
+    // "Latest" must stay where it was on this day. The first queue tells the next leader of the place. In the others it
+    // finds a group's start again, and for a broadcast client an earlier one, unless that has messages to catch up on.
+    const bool is_found_again = (*subscription)->instance == nullptr || queue->progress.cursor() == queue->queue.counters.next;
+    queue->queue.id.queue > 0 && is_found_again ? changes_.ChangedInBackground(*queue) : changes_.Changed(*queue);
   }
   return subscription;
 }

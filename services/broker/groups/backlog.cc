@@ -49,6 +49,28 @@ Backlog BacklogOf(Consumers& consumers, const Topic& topic, std::string_view gro
   return backlog;
 }
 
+std::vector<const Subscription*> SlowestIn(const std::vector<Subscription*>& readers, const Queue& queue) {
+  const auto number = static_cast<size_t>(queue.id.queue);
+  const Subscription* slowest = nullptr;  // of those that have consumed nothing beyond their cursor
+  int64_t its_cursor = INT64_MAX;
+  std::vector<const Subscription*> others;
+  for (const Subscription* const reader : readers) {
+    if (number >= reader->queues.size()) return {reader};
+    const GroupQueue& progress = reader->queues[number]->progress;
+    if (progress.cursor() >= its_cursor) continue;
+    if (progress.Lag(queue.counters.next) < queue.counters.next - progress.cursor()) {
+      others.push_back(reader);
+      continue;
+    }
+    slowest = reader;
+    its_cursor = progress.cursor();
+  }
+  std::erase_if(others,
+                [&](const Subscription* other) { return other->queues[number]->progress.cursor() >= its_cursor; });
+  if (slowest != nullptr) others.push_back(slowest);
+  return others;
+}
+
 int64_t UnconsumedOf(const Subscription& reader) {
   int64_t messages = 0;
   for (size_t i = 0; i < reader.topic->queues.size(); ++i) messages += UnconsumedIn(reader, i);

@@ -27,6 +27,10 @@ Backlog BacklogOf(Consumers& consumers, const Topic& topic, std::string_view gro
 // What the subscription has not consumed, in all queues of its topic.
 int64_t UnconsumedOf(const Subscription& reader);
 
+// Those of `readers` that no other one stands for: a reader that has consumed nothing beyond its cursor in the queue
+// stands for all that are further on. With many readers, that usually leaves one.
+std::vector<const Subscription*> SlowestIn(const std::vector<Subscription*>& readers, const Queue& queue);
+
 }  // namespace fulmar::broker
 
 #endif  // FULMAR_BROKER_BACKLOG_H_

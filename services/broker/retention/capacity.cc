@@ -320,19 +320,23 @@ absl::StatusOr<Removals::Cuts> Capacity::FindExcess(const Topic& topic, Room& ro
   if (limit.overflow == index::Overflow::kDropIdle) NoteUses(topic, room, backlog, context_.NowMs());
   const Backlog unarchived = Archives(topic) ? BacklogOf(consumers_, topic, kArchiveGroups) : Backlog();
   OldestFirst oldest(context_.state.index());
-  std::vector<std::vector<int64_t>> open(topic.queues.size());  // of each reader in each queue
+  std::vector<std::vector<const Subscription*>> readers(topic.queues.size());
+  std::vector<std::vector<int64_t>> open(topic.queues.size());  // of each of those in each queue
+  size_t most_readers = 0;
   for (size_t i = 0; i < topic.queues.size(); ++i) {
     const Queue& queue = *topic.queues[i];
     const int64_t rank = limit.overflow == index::Overflow::kDropIdle ? room.uses[i].at_ms : 0;
     const int64_t end = Archives(topic) ? unarchived.queues[i].first : queue.counters.next;
     FULMAR_RETURN_IF_ERROR(oldest.Add(queue, backlog.queues[i].first, end, rank));
-    for (const Subscription* reader : backlog.readers) {
+    readers[i] = SlowestIn(backlog.readers, queue);
+    most_readers = std::max(most_readers, readers[i].size());
+    for (const Subscription* reader : readers[i]) {
       open[i].push_back(i < reader->queues.size() ? reader->queues[i]->progress.Lag(queue.counters.next)
                                                   : queue.counters.next - queue.counters.min);
     }
     if (backlog.readers.empty()) open[i].push_back(backlog.queues[i].messages);
   }
-  const size_t most = std::clamp<size_t>(kMostDropsTimesReaders / (1 + backlog.readers.size()), 1, kDroppedAtOnce);
+  const size_t most = std::clamp<size_t>(kMostDropsTimesReaders / (1 + most_readers), 1, kDroppedAtOnce);
   for (size_t dropped = 0; excess() && dropped < most; ++dropped) {
     FULMAR_ASSIGN_OR_RETURN(const std::optional<OldestFirst::Message> next, oldest.Next());
     if (!next) break;
@@ -340,8 +344,8 @@ absl::StatusOr<Removals::Cuts> Capacity::FindExcess(const Topic& topic, Room& ro
     const int64_t before = *std::max_element(open[i].begin(), open[i].end());
     bool any = backlog.readers.empty();
     if (any) --open[i].front();
-    for (size_t r = 0; r < backlog.readers.size(); ++r) {
-      const Subscription& reader = *backlog.readers[r];
+    for (size_t r = 0; r < readers[i].size(); ++r) {
+      const Subscription& reader = *readers[i][r];
       if (i < reader.queues.size() && reader.queues[i]->progress.Done(next->entry.offset)) continue;
       --open[i][r];
       any = true;

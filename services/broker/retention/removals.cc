@@ -87,7 +87,7 @@ void Removals::OnTrimmed(Queue& queue) {
 uint64_t Removals::UnconsumedBelow(const Queue& queue, int64_t from) {
   const Topic* const topic = context_.state.FindTopic(queue.id.topic_id);
   if (topic == nullptr) return 0;
-  const std::vector<Subscription*> readers = ReadersOf(consumers_, *topic);
+  const std::vector<const Subscription*> readers = SlowestIn(ReadersOf(consumers_, *topic), queue);
   if (readers.empty()) return static_cast<uint64_t>(queue.counters.min - from);
   const auto number = static_cast<size_t>(queue.id.queue);
   int64_t lowest = queue.counters.min;  // the cut also takes all that was consumed before

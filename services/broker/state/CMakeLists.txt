@@ -3,7 +3,7 @@ fulmar_library(fulmar_broker_state HOT
   SRCS
     batch_handle.cc
     cleaning_records.cc
-    dedup_index.cc
+    dedup_index.cc deleted_topic_rows.cc
     held_messages.cc
     held_records.cc
     lookup_keys.cc

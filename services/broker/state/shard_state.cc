@@ -41,6 +41,7 @@ absl::Status ShardState::Load(ShardState* loaded) {
   dedup_.Load(applied_.position);
   FULMAR_RETURN_IF_ERROR(held_.Load());
   FULMAR_RETURN_IF_ERROR(keys_of_messages_.Load());
+  FULMAR_RETURN_IF_ERROR(deleted_topic_rows_.Load());
   if (loaded != nullptr) {
     topics_.swap(loaded->topics_);
     topics_by_id_.swap(loaded->topics_by_id_);
@@ -54,6 +55,11 @@ absl::Status ShardState::Load(ShardState* loaded) {
     return absl::OkStatus();
   }
   FULMAR_RETURN_IF_ERROR(subscriptions_.Load(kv_));
+  std::vector<index::SubscriptionId> of_deleted_topics;
+  for (const auto& [id, row] : subscriptions_.rows()) {
+    if (deleted_topic_rows_.IsVoid(id.topic_id, row.position)) of_deleted_topics.push_back(id);
+  }
+  for (const index::SubscriptionId& id : of_deleted_topics) subscriptions_.Forget(id);
   FULMAR_ASSIGN_OR_RETURN(const auto counters, index_.ReadAllCounters());
   for (const auto& [id, stored] : counters) {
     Queue& queue = EnsureQueue(id);
@@ -94,7 +100,7 @@ absl::Status ShardState::Load(ShardState* loaded) {
   for (const auto& it = logged; it->Valid(); it->Next()) {
     FULMAR_ASSIGN_OR_RETURN(const index::Stored stored, index::DecodeStored(it->value()));
     FULMAR_ASSIGN_OR_RETURN(const index::QueueProgress progress, index::DecodeProgress(stored.body));
-    SetLogged(IdOf(progress), {progress.sequence, stored.position});
+    if (!deleted_topic_rows_.IsVoid(progress.topic_id, stored.position)) SetLogged(IdOf(progress), {progress.sequence, stored.position});
   }
   // A walk that met damage ended early: what it did not see must not count as missing.
   for (const auto* walk : {&topics, &groups, &keys, &logged}) FULMAR_RETURN_IF_ERROR((*walk)->status());
@@ -358,7 +364,7 @@ absl::Status ShardState::ApplyTopic(const log::AppliedRecord& record, Changes& c
   auto it = topics_.find(definition.name);
   // Made again under its name while this shard missed the deletion: the old one goes first.
   if (it != topics_.end() && it->second->definition.topic_id != definition.topic_id) {
-    RemoveTopic(it, changes);
+    RemoveTopic(it, record.position, changes);
     it = topics_.end();
   }
   if (it == topics_.end()) {
@@ -396,7 +402,7 @@ absl::Status ShardState::CheckIdentity(const index::TopicDefinition& topic) cons
 }
 
 // Everything that is kept under a topic's id.
-void ShardState::RemoveQueues(uint32_t topic_id, Changes& changes) {
+void ShardState::RemoveQueues(uint32_t topic_id, LogPosition record, Changes& changes) {
   for (auto it = queues_.lower_bound({topic_id, 0}); it != queues_.end() && it->first.topic_id == topic_id; it = queues_.erase(it)) {
     entries_.Remove(it->first);
     std::erase(touched_, it->second.get());
@@ -404,15 +410,35 @@ void ShardState::RemoveQueues(uint32_t topic_id, Changes& changes) {
     std::erase_if(changes.moved, [&it](const auto& moved) { return moved.first == it->second.get(); });
   }
   last_queue_ = nullptr;
-  subscriptions_.RemoveTopic(topic_id, batch_);
-  for (auto of = logged_groups_.lower_bound({topic_id, ""}); of != logged_groups_.end() && of->first == topic_id; of = logged_groups_.lower_bound({topic_id, ""})) {
-    EraseLoggedOf(of->second, topic_id);
+  RemoveRowsOfGroups(topic_id, record);
+}
+
+void ShardState::RemoveRowsOfGroups(uint32_t topic_id, LogPosition record) {
+  constexpr size_t kMostGroupsAtOnce = 64;
+  const auto first = logged_groups_.lower_bound({topic_id, ""});
+  auto last = first;
+  std::vector<std::string> groups;
+  for (; last != logged_groups_.end() && last->first == topic_id; ++last) groups.push_back(last->second);
+  const std::vector<index::SubscriptionId> subscribed = subscriptions_.OfTopic(topic_id);
+  if (std::max(groups.size(), subscribed.size()) <= kMostGroupsAtOnce) {
+    subscriptions_.RemoveTopic(topic_id, batch_);
+    for (const std::string& group : groups) EraseLoggedOf(group, topic_id);
+    return;
+  }
+  deleted_topic_rows_.Mark(topic_id, record, batch_);
+  for (const index::SubscriptionId& id : subscribed) subscriptions_.Forget(id);
+  logged_groups_.erase(first, last);
+  for (const std::string& group : groups) {
+    const auto begin = logged_progress_.lower_bound({group, {topic_id, 0}, "", 0});
+    auto end = begin;
+    while (end != logged_progress_.end() && end->first.queue.topic_id == topic_id && end->first.group == group) ++end;
+    logged_progress_.erase(begin, end);
   }
 }
 
-void ShardState::RemoveTopic(absl::btree_map<std::string, std::unique_ptr<Topic>>::iterator topic, Changes& changes) {
+void ShardState::RemoveTopic(absl::btree_map<std::string, std::unique_ptr<Topic>>::iterator topic, LogPosition record, Changes& changes) {
   const uint32_t id = topic->second->definition.topic_id;
-  RemoveQueues(id, changes);
+  RemoveQueues(id, record, changes);
   batch_.Delete(index::TopicKey(topic->first));
   changes.deleted_topics.emplace_back(topic->first, id);
   topics_by_id_.erase(id);
@@ -424,11 +450,11 @@ absl::Status ShardState::ApplyTopicDeleted(const log::AppliedRecord& record, Cha
   definitions_version_ = std::max(definitions_version_, deleted.version);
   auto it = topics_.find(deleted.name);
   if (it != topics_.end() && it->second->definition.topic_id == deleted.topic_id) {
-    RemoveTopic(it, changes);
+    RemoveTopic(it, record.position, changes);
     return absl::OkStatus();
   }
   // In a rebuild the copy may have been in a segment that is gone, while messages of the topic are still there.
-  if (!topics_by_id_.contains(deleted.topic_id)) RemoveQueues(deleted.topic_id, changes);
+  if (!topics_by_id_.contains(deleted.topic_id)) RemoveQueues(deleted.topic_id, record.position, changes);
   return absl::OkStatus();
 }
 

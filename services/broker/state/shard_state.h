@@ -15,6 +15,7 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "services/broker/state/dedup_index.h"
+#include "services/broker/state/deleted_topic_rows.h"
 #include "services/broker/state/message_record.h"
 #include "services/broker/state/held_messages.h"
 #include "services/broker/state/receipt_handle.h"
@@ -216,6 +217,8 @@ class ShardState {
   std::vector<std::pair<log::RecordType, std::string>> SnapshotsBelow(
       LogPosition position, SnapshotPlace& at, absl::FunctionRef<bool(const ProgressId&, uint64_t sequence)> is_stored) const;
 
+  DeletedTopicRows& deleted_topic_rows() { return deleted_topic_rows_; }
+
   // The leader starts to give offsets.
   void ResetProjections();
   // Those from `offset` on were given and not used.
@@ -232,6 +235,8 @@ class ShardState {
   // Also from the index. Returns the next row.
   LoggedRow EraseLogged(LoggedRow row);
   void EraseLoggedOf(const std::string& group, uint32_t topic_id);
+  // Its subscriptions and its logged progress.
+  void RemoveRowsOfGroups(uint32_t topic_id, LogPosition record);
   void AttachQueues(Topic& topic);
   // Errors: the record cannot be decoded.
   absl::Status ApplyRecord(const log::AppliedRecord& record, Changes& changes);
@@ -250,8 +255,8 @@ class ShardState {
   absl::StatusOr<bool> TrimEntries(Queue& queue, LogPosition begin, size_t& left, absl::FunctionRef<void(Queue&)> on_moved);
   absl::Status ApplyTopic(const log::AppliedRecord& record, Changes& changes);
   bool HasOtherName(const index::TopicDefinition& topic) const;
-  void RemoveQueues(uint32_t topic_id, Changes& changes);
-  void RemoveTopic(absl::btree_map<std::string, std::unique_ptr<Topic>>::iterator topic, Changes& changes);
+  void RemoveQueues(uint32_t topic_id, LogPosition record, Changes& changes);
+  void RemoveTopic(absl::btree_map<std::string, std::unique_ptr<Topic>>::iterator topic, LogPosition record, Changes& changes);
   absl::Status ApplyTopicDeleted(const log::AppliedRecord& record, Changes& changes);
   absl::Status ApplyGroup(const log::AppliedRecord& record, Changes& changes);
   absl::Status ApplyGroupDeleted(const log::AppliedRecord& record, Changes& changes);
@@ -273,6 +278,7 @@ class ShardState {
   bool InDedupWindow(const DedupEntry& entry, int64_t now_ms) const;
 
   index::KvStore& kv_;
+  DeletedTopicRows deleted_topic_rows_{kv_};
   index::QueueIndex index_;
   DedupIndex dedup_;
   int64_t newest_store_ms_ = 0;                                    // of the messages applied by this process

@@ -105,6 +105,30 @@ TEST_F(BackgroundWritesTest, AcknowledgementsPassAddedQueuesAlsoIfAllTheirClient
   EXPECT_LE(LongestAck(), kLongestAck);
 }
 
+TEST_F(BackgroundWritesTest, AcknowledgementsPassTheFirstWritesOfManyNewClients) {
+  for (int64_t i = kClients; i < 2 * kClients; ++i) {
+    world.shard->Receive(world.MakeReceive("news", "all", {.client = {.client_id = absl::StrCat("host-", i, "@1")}}),
+                         [](const auto&) {});
+  }
+
+  EXPECT_LE(LongestAck(), kLongestAck + 2 * kWriteTakes);  // the first queue of each does not wait
+  world.scheduler.RunFor(absl::Seconds(5));
+  EXPECT_EQ(Kept(), 2 * kClients * kQueues);
+}
+
+TEST_F(BackgroundWritesTest, ANewClientLosesNothingIfOnlyItsFirstQueueWasWritten) {
+  for (int64_t i = kClients; i < 2 * kClients; ++i) ASSERT_TRUE(Receive(i).empty());
+  SendToAllQueues();
+  world.scheduler.RunFor(absl::Milliseconds(500));
+  ASSERT_LT(Kept(), 2 * kClients * kQueues);
+
+  world.Kill();
+  world.scheduler.RunFor(absl::Seconds(30));
+  world.Start();
+
+  EXPECT_EQ(Count(2 * kClients - 1), kMessages);
+}
+
 TEST_F(BackgroundWritesTest, AcknowledgementsPassAChangeOfOrder) {
   index::GroupDefinition changed = Broadcast();
   changed.order = index::DeliveryOrder::kFifo;

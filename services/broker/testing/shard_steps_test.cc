@@ -378,6 +378,49 @@ TEST_F(WideTopicStepsTest, ItsOldestMessagesGoInSeveralSteps) {
   EXPECT_EQ(world.counts.dropped, uint64_t{kQueues});
 }
 
+// Each group has a subscription and, in the log, copies of its progress.
+class CrowdedTopicTest : public ShardStepsTest {
+ protected:
+  static constexpr int kGroups = 3000;
+  void Begin(index::Capacity capacity = {}) {
+    world.options.progress_copy_interval = absl::Seconds(1);
+    Topic("crowded", index::TopicType::kNormal).capacity = capacity;
+    world.definitions.topics.at("crowded").version = 0;  // below that of its deletion
+    world.Start();
+    ASSERT_FALSE(world.Receive("plain", "g0").ok());
+    for (int i = 0; i < kGroups; ++i) ASSERT_FALSE(world.Receive("crowded", absl::StrCat("g", i)).ok());
+    world.scheduler.RunFor(absl::Seconds(3));
+  }
+};
+
+TEST_F(CrowdedTopicTest, ItDropsItsOldestMessagesAsFastAsOneWithFewGroups) {
+  Begin({.messages = 200, .overflow = index::Overflow::kDropOldest});
+
+  Store("crowded", 8000);
+  world.scheduler.RunFor(absl::Milliseconds(200));
+
+  EXPECT_EQ(world.counts.dropped, 7800u);
+}
+
+TEST_F(CrowdedTopicTest, ItsRowsGoInSlicesAfterItsDeletionAlsoAcrossACrash) {
+  Begin();
+  ASSERT_GE(Rows("pg"), kGroups);
+  const int64_t of_other_topic = Rows("pg") - kGroups;
+
+  world.definitions.DeleteTopic("crowded", [](const auto&) {});
+  EXPECT_LE(Watch(absl::Milliseconds(10)).rows_to_apply, kMostRowsToApply);
+  ASSERT_TRUE(RunUntilSlice());
+  ASSERT_TRUE(world.kv->Flush().ok());
+  world.Kill();
+  world.Start();
+
+  EXPECT_TRUE(world.Group("g1").value().queues.empty());
+  ExpectBoundedSteps();
+  EXPECT_EQ(Rows("pg"), of_other_topic);
+  EXPECT_EQ(Rows("s"), 1);
+  EXPECT_EQ(Rows("u"), 0);
+}
+
 // The last of many broadcast clients acts long before the slices of a change have reached its place.
 class SlicedChangeTest : public ShardStepsTest {
  protected:
