@@ -189,6 +189,7 @@ admin::v1::DescribeGroupResponse ToProto(const std::string& shard, const broker:
     if (queue.oldest_unconsumed.has_value()) SetTime(*queue.oldest_unconsumed, out->mutable_oldest_unconsumed());
   }
   for (const std::string& client : state.clients) proto.add_client_ids(client);
+  for (const std::string& topic : state.topics_without_progress) proto.add_topics_without_progress(topic);
   for (const broker::InstanceState& instance : state.instances) {
     admin::v1::BroadcastClient* out = proto.add_broadcast_clients();
     out->set_client_id(instance.client_id);

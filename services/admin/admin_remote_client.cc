@@ -151,6 +151,10 @@ void RemoteAdminView::DescribeTopic(std::string topic, index::Done<admin::v1::De
 void AddDescription(const admin::v1::DescribeGroupResponse& one, admin::v1::DescribeGroupResponse& merged) {
   *merged.mutable_group() = one.group();
   merged.mutable_queues()->MergeFrom(one.queues());
+  auto& topics = *merged.mutable_topics_without_progress();
+  topics.MergeFrom(one.topics_without_progress());
+  std::sort(topics.begin(), topics.end());
+  topics.erase(std::unique(topics.begin(), topics.end()), topics.end());
   auto& ids = *merged.mutable_client_ids();  // a client talks to several shards
   ids.MergeFrom(one.client_ids());
   std::sort(ids.begin(), ids.end());

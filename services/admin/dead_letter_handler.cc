@@ -115,6 +115,10 @@ void AdminHandler::Redrive(AdminView::Retrying how, common::UnaryCall* reply,
   const std::string letters = index::DeadLetterTopicOf(request->group());
   absl::Status valid = RetryFrom(*request, "").status();
   if (!request->to().empty()) valid.Update(index::CheckTopicName(request->to()));
+  if (request->to().starts_with(index::kRetryPrefix) || request->to() == letters) {
+    valid.Update(absl::InvalidArgumentError(absl::StrCat(
+        "topic '", request->to(), "' cannot take these dead letters; `dlq retry` gives them back to their group")));
+  }
   if (valid.ok()) {
     valid = request->forwards() ? reply->context().caller().CheckService("ForwardRetry")
                                 : reply->context().caller().CheckConsume(marks.name, letters);

@@ -139,6 +139,7 @@ static admin::v1::MessageInGroup::State EndAfter(broker::TraceKind last) {
     case broker::TraceKind::kDeadLettered:
     case broker::TraceKind::kGivenUp: return In::DEAD;
     case broker::TraceKind::kHandedBack: return In::HANDED_BACK;
+    case broker::TraceKind::kSkipped: return In::SKIPPED;
     default: return In::UNKNOWN;
   }
 }
@@ -154,7 +155,7 @@ admin::v1::MessageInGroup ToProto(const broker::StateInGroup& state, const std::
     return out;
   }
   for (const broker::TraceEvent& event : events) {
-    if (event.group == state.group && (state.client_id.empty() || event.client == state.client_id)) out.set_state(EndAfter(event.kind));
+    if (event.time_ms >= state.since_ms && event.group == state.group && (state.client_id.empty() || event.client == state.client_id)) out.set_state(EndAfter(event.kind));
   }
   return out;
 }

@@ -198,7 +198,9 @@ void ShardImpl::StatesOf(FoundMessage message, Done<std::vector<StateInGroup>> d
       if (IsRedriveGroup(of.group_name())) return;
       states.push_back({.group = of.group_name(),
                         .client_id = of.instance == nullptr ? "" : of.instance->client_id,
-                        .is = StateAt(of.queues[static_cast<size_t>(message.queue)]->progress, message.offset)});
+                        .is = StateAt(of.queues[static_cast<size_t>(message.queue)]->progress, message.offset),
+                        .since_ms = absl::ToUnixMillis(index::TimeOfVersion(
+                            context_.state.subscriptions().GenerationOf(of.group->definition, of.topic_id)))});
     });
     std::move(done)(std::move(states));
   });
@@ -209,6 +211,12 @@ void ShardImpl::AnswerWithState(const Group& group, Done<GroupState> done) {
   GroupState state;
   state.definition = group.definition;
   state.clients = members_.ClientsOf(name);
+  absl::btree_set<std::string> without_progress;
+  members_.ForEachOf(name, [&without_progress](const GroupMember& member) {
+    if (!member.is_broadcast) return;
+    for (const GroupMember::Topic& topic : member.topics) without_progress.insert(topic.name);
+  });
+  state.topics_without_progress.assign(without_progress.begin(), without_progress.end());
   if (group.definition.mode == index::ConsumeMode::kBroadcast) {
     consumers_.instances().ForEachOf(name, [&](const BroadcastInstances::Instance& instance) {
       state.instances.push_back(

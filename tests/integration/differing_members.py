@@ -47,6 +47,21 @@ def _(context):
         same(rows(server, "lag"), [0] * 4)
 
 
+@case("filters: a lite pull member that takes all tags counts before it has a queue", gate=True)
+def _(context):
+    server = context.server()
+    topic_with(server, 0)
+    old = Member(server, "g", {"t": "created"}, "a", lite=True)
+    new = Member(server, "g", {"t": "*"}, "b", lite=True)
+    same(old.poll() + new.poll(), [])
+    fill(server, 5, properties="TAGS\1paid\2")
+
+    same(old.poll(), [])
+    old.leave()
+
+    new.consume(5)
+
+
 @case("filters: a classic member that has not announced its tags gets nothing that it would drop", gate=True)
 def _(context):
     server = context.server()

@@ -38,6 +38,20 @@ def _(context):
         server.ctl("topic", "delete", "t", "--force")
 
 
+@case("redrives: a delayed classic message gets no message group, and retry topics are no destination", gate=True)
+def _(context):
+    server = with_messages(context, topic=["--type", "fifo"])
+    Producer(server).heartbeat().store("t", b"late", TIMER_DELAY_MS=1)
+    fail_all(server, 1, delay_level=DEAD)
+    for own in ("%RETRY%g", "%DLQ%g"):
+        check("cannot take" in server.run_ctl("dlq", "redrive", "g", "--to", own).stderr, own)
+
+    server.ctl("dlq", "redrive", "g")
+
+    original, copy = stored_in(server, 0, 0)
+    same(copy.properties, original.properties | {"FULMAR_REDRIVE_COUNT": "1"})
+
+
 @case("redrives: no letter overtakes one that a full topic has refused, and the next run goes on", gate=True)
 def _(context):
     server = with_messages(context, b"0", b"1", b"2", topic=["--max-messages", 3])

@@ -145,7 +145,7 @@ def _(context):
     same(balance(server), {"offered": 3, "acknowledged": 1, "skipped": 1, "waiting": 1})
     check("SKIPPED" in server.ctl("group", "describe", "g"))
     same(states(server, done), {"g": "acknowledged", "idle": "waiting"})
-    same([states(server, one)["g"] for one in (skipped, held)], ["unknown", "in flight"])
+    same([states(server, one)["g"] for one in (skipped, held)], ["skipped", "in flight"])
     series = 'fulmar_broker_group_balance_messages{group="g",part="skipped"'
     until(lambda: server.metric(series) == 1, 20, "the metric")
 
@@ -196,3 +196,48 @@ def _(context):
 
     until(lambda: server.metric('fulmar_broker_group_lag_messages{group="g"') == 0, 20, "the guess is over")
     same(server.metric("fulmar_broker_group_lag_is_guess"), 0)
+
+
+@case("subscriptions: a trace says what a reset has skipped, and forgets an earlier group of that name", gate=True)
+def _(context):
+    server = context.server()
+    server.ctl("topic", "create", "t", "--type", "normal", "--queues", 1)
+    done = server.json("send", "t", "done")["messageId"]
+    server.receive("t", "g", 1)
+    left = server.json("send", "t", "left")["messageId"]
+
+    server.ctl("group", "reset-offset", "g", "--topic", "t", "--to", "latest")
+    same([states(server, one) for one in (done, left)], [{"g": "acknowledged"}, {"g": "skipped"}])
+
+    server.ctl("group", "delete", "g", "--force")
+    server.ctl("group", "create", "g", "--from", "latest")
+    server.ctl("subscription", "create", "g", "t")
+    same(states(server, done), {"g": "unknown"})
+
+
+@case("subscriptions: what one classic member has passed and the next one has processed is acknowledged", gate=True)
+def _(context):
+    server = context.server()
+    server.ctl("topic", "create", "t", "--type", "normal", "--queues", 1)
+    server.ctl("group", "create", "g", "--from", "earliest")
+    for tag in "bcb":
+        server.ctl("send", "t", tag, "--tag", tag)
+    old = Member(server, "g", {"t": "a"}, "old")
+    same(old.pull("t", old.take("t")).messages, [])
+    old.socket.close()
+
+    Member(server, "g", {"t": "a || b"}, "new").consume(2)
+
+    same(balance(server), {"offered": 3, "acknowledged": 2, "filtered": 1})
+
+
+@case("subscriptions: a topic that a classic member reads in the mode BROADCASTING is not called unread", gate=True)
+def _(context):
+    server = context.server()
+    for topic in ("t", "other"):
+        server.ctl("topic", "create", topic)
+
+    member = Member(server, "g", ["t"], broadcast=True)
+    member.poll()
+
+    same(server.json("subscription", "list", "--unread"), ["other"])

@@ -217,7 +217,7 @@ class SendAgain {
     request_.set_max_redrives(arguments_.max_redrives);
     if (absl::Status wrong = Select(session_, arguments_, request_); !wrong.ok() || arguments_.to.empty()) return wrong;
     request_.set_to(session_.WholeName(arguments_.to));
-    if (arguments_.dry_run) return absl::OkStatus();
+    if (arguments_.dry_run || request_.to().starts_with("%RETRY%")) return absl::OkStatus();  // which the server refuses
     v2::Resource topic;
     topic.set_name(request_.to());
     return BrokersOf(session_, topic).status();  // makes it, as a producer would

@@ -190,6 +190,7 @@ const char* EventName(admin::v1::TraceKind kind) {
     case admin::v1::TRACE_KIND_GIVEN_UP: return "given up";
     case admin::v1::TRACE_KIND_FILTERED: return "filtered out";
     case admin::v1::TRACE_KIND_HANDED_BACK: return "handed back";
+    case admin::v1::TRACE_KIND_SKIPPED: return "skipped";
     default: return "unknown";
   }
 }

@@ -41,6 +41,7 @@ absl::StatusOr<Reader> ReaderOf(Session& session, const std::string& group) {
   Reader reader{.group = group, .topics = {}, .clients = {}};
   reader.is_broadcast = answer->group().mode() == admin::v1::CONSUME_MODE_BROADCAST;
   for (const admin::v1::GroupQueueState& queue : answer->queues()) reader.topics.insert(queue.topic());
+  reader.topics.insert(answer->topics_without_progress().begin(), answer->topics_without_progress().end());
   // Of several shards each names the client.
   std::set<std::string> clients(answer->client_ids().begin(), answer->client_ids().end());
   std::erase_if(clients, [](const std::string& client) { return absl::StrContains(client, "@fulmarctl@"); });

@@ -107,6 +107,11 @@ absl::Status ListUnread(Session& session, const admin::v1::ListSubscriptionsResp
     if (!topic.name().starts_with('%')) unread.insert(topic.name());  // those are retries and dead letters
   }
   for (const Subscription& subscription : all.subscriptions()) unread.erase(subscription.topic());
+  // Classic members in the mode BROADCASTING read without a subscription.
+  FULMAR_ASSIGN_OR_RETURN(const auto readers, unread.empty() ? std::vector<Reader>() : AllReaders(session));
+  for (const Reader& reader : readers) {
+    for (const std::string& topic : reader.topics) unread.erase(topic);
+  }
   std::vector<std::vector<std::string>> rows;
   for (const std::string& name : unread) rows.push_back({name});
   std::cout << (json ? ordered_json(unread).dump() + "\n" : Table({"TOPIC THAT NOBODY READS"}, rows));

@@ -208,6 +208,7 @@ struct GroupState {
   std::vector<GroupQueueState> queues;
   std::vector<std::string> clients;
   std::vector<InstanceState> instances;
+  std::vector<std::string> topics_without_progress;  // of members that keep their offsets themselves; sorted
 };
 struct ResetOffset {
   OffsetPolicy policy = OffsetPolicy::kBeginning;

@@ -35,6 +35,7 @@ enum class TraceKind : uint8_t {
   kGivenUp = 12,      // `client` of the broadcast `group` has no attempt left
   kFiltered = 13,     // no filter of `group` takes it
   kHandedBack = 14,   // by a classic consumer of `group`: a copy waits in its retry topic
+  kSkipped = 15,      // a reset has moved `group` past it
 };
 
 struct TraceEvent {
@@ -96,6 +97,10 @@ class Trace {
         run_ = {queue, offset, 0, attempt};
       }
       ++run_.count;
+    }
+    void AddAll(index::QueueId queue, int64_t first, int64_t end) {
+      Add(queue, first);
+      run_.count += end - first - 1;
     }
 
    private:

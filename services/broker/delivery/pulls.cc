@@ -276,6 +276,7 @@ void Pulls::Finish(uint64_t id) {
     } else {
       const Flight* const tried = own == nullptr ? nullptr : own->progress.Find(delivered.offset);  // by receivers
       if (tried != nullptr) delivered.attempt = tried->attempt + 1;
+      if (own != nullptr) own->progress.NotePulled(delivered.offset);
       good.push_back(std::move(delivered));
     }
   }
@@ -501,11 +502,29 @@ void Pulls::ResetGroupOffset(const std::string& group, const std::string& topic,
   Slices::Run(context_, common::Work::kGroups, std::move(slice));
 }
 
+// Messages that are done may lie between those that a reset skips. If they reach very far, the rest is not traced.
+static void TraceSkipped(ShardContext& context, SubscribedQueue& queue, int64_t target) {
+  constexpr int64_t kMostLookedAt = 1024;
+  const int64_t first = queue.progress.cursor(), end = queue.queue.counters.next;
+  if (!context.trace.on() || target <= first) return;
+  const Subscription& of = queue.subscription;
+  Trace::Batch skipped(context.trace, TraceKind::kSkipped, of.group_name(), of.instance == nullptr ? std::string_view() : of.instance->client_id);
+  int64_t done = end - first - queue.progress.Lag(end), offset = first;
+  for (; done > 0 && offset < std::min(target, first + kMostLookedAt); ++offset) {
+    common::CountVisits(1);
+    queue.progress.Done(offset) ? void(--done) : skipped.Add(queue.queue.id, offset);
+  }
+  if (done == 0 && offset < target) skipped.AddAll(queue.queue.id, offset, target);
+}
+
 absl::Status Pulls::ResetQueue(SubscribedQueue& queue, const std::string& topic, const ResetOffset& reset) {
   if (reset.queue && *reset.queue != queue.queue.id.queue) return absl::OkStatus();
   common::CountVisits(reset.policy == OffsetPolicy::kTime ? 4 * common::kVisitsPerLookUp : 4);  // a search takes several look-ups
   const absl::StatusOr<int64_t> target = ResetTarget(context_, queue.queue, reset);
-  if (target.ok() && !ResetLeavesAlone(topic, queue.subscription.topic_name(), queue.progress.cursor(), *target)) MoveTo(queue, *target);
+  if (target.ok() && !ResetLeavesAlone(topic, queue.subscription.topic_name(), queue.progress.cursor(), *target)) {
+    TraceSkipped(context_, queue, *target);
+    MoveTo(queue, *target);
+  }
   return target.status();
 }
 

@@ -31,6 +31,17 @@ class PassedOver {
     if (runs_.size() < kMaxRuns) runs_.emplace_hint(next, begin, Run{end, how});
   }
 
+  // A member with another filter has got the message after all.
+  void Given(int64_t offset) {
+    auto it = runs_.upper_bound(offset);
+    if (it == runs_.begin()) return;
+    const Run run = (--it)->second;
+    if (run.end <= offset || run.how != index::Outcome::kFiltered) return;
+    it->second.end = offset;
+    if (it->first == offset) runs_.erase(it);
+    if (offset + 1 < run.end && runs_.size() < kMaxRuns) runs_.emplace(offset + 1, run);
+  }
+
   // Calls `move_up` for ascending offsets up to `to`, each time with the outcome of what lies below.
   void TakeBelow(int64_t to, absl::FunctionRef<void(int64_t, index::Outcome)> move_up) {
     while (!runs_.empty() && runs_.begin()->first < to) {

@@ -82,6 +82,7 @@ void SendAsVisible(const index::TopicDefinition& target, SendCommand& command) {
   if (!command.is_classic && target.type != own && target.type != index::TopicType::kMixed) return;
   command.type = sent_as::kNormal;
   command.are_copies = true;
+  if (target.type == index::TopicType::kFifo) command.is_classic = false;  // or it would get a message group now
 }
 
 }  // namespace

@@ -209,26 +209,25 @@ TEST_F(BackgroundWritesTest, ALateDeletionDoesNotTakeTheProgressOfAGroupThatWasM
 }
 
 // The next leader begins those queues a minute before the client was last seen.
-TEST_F(BackgroundWritesTest, AClientLosesNothingInAddedQueuesThatWaitForMinutesToBeWritten) {
+TEST_F(BackgroundWritesTest, ANewClientLosesNothingInQueuesThatWaitForMinutesToBeWritten) {
   world.progress.write_takes = absl::Milliseconds(1900);
-  Widen();
+  std::optional<absl::Status> reset;
+  SkipAll(reset);
   world.scheduler.RunFor(absl::Seconds(1));
+  ASSERT_TRUE(Receive(kClients).empty());
   SendToAllQueues();
-  for (int seconds = 0; seconds < 110; ++seconds) {
-    world.shard->TouchClient({.client_id = absl::StrCat("host-", kClients - 1, "@1")}, "all");
+  for (int seconds = 0; seconds < 135; ++seconds) {
+    world.shard->TouchClient({.client_id = absl::StrCat("host-", kClients, "@1")}, "all");
     world.scheduler.RunFor(absl::Seconds(1));
   }
-  world.shard->UpdateOffset({.client_id = absl::StrCat("host-", kClients - 1, "@1")}, "news", "all", /*queue=*/0,
-                            /*offset=*/0, [](const absl::Status& updated) { EXPECT_TRUE(updated.ok()); });
-  world.scheduler.RunFor(absl::Seconds(15));
-  ASSERT_LT(Kept(), 2 * kClients * kQueues);
+  ASSERT_EQ(Kept(), kClients * kQueues + 1);
 
   world.Kill();
   world.progress.write_takes = absl::ZeroDuration();
   world.scheduler.RunFor(absl::Seconds(2));
   world.Start();
 
-  EXPECT_EQ(Count(kClients - 1), kMessages);
+  EXPECT_EQ(Count(kClients), kMessages);
 }
 
 }  // namespace

@@ -13,12 +13,21 @@
 namespace fulmar::classic {
 namespace {
 
+// A DefaultMQPullConsumer names "*" for all its topics, in Java with version 0. Lite pull consumers and Go's pull
+// consumer name their real filter.
+bool MayFilterInPulls(const Session& session, const ConsumerGroup& group) {
+  if (group.type != "CONSUME_ACTIVELY" || session.language() == kGo) return false;
+  const auto has_version = [](const Subscription& each) { return each.version != 0; };
+  return session.language() != kJava ||
+         std::none_of(group.subscriptions.begin(), group.subscriptions.end(), has_version);
+}
+
 broker::GroupMember MemberOf(const Session& session, const ConsumerGroup& group, uint64_t connection) {
   broker::GroupMember member{.client = session.client(), .group = group.name, .connection = connection, .topics = {}};
   for (const Subscription& each : group.subscriptions)
     member.topics.push_back({each.topic, each.expression, each.is_sql});
   member.is_broadcast = group.is_broadcast;
-  member.may_filter_in_pulls = group.type == "CONSUME_ACTIVELY";
+  member.may_filter_in_pulls = MayFilterInPulls(session, group);
   member.is_passed_on = session.is_passed_on();
   return member;
 }

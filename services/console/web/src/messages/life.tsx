@@ -18,6 +18,7 @@ const tones: Partial<Record<TraceKind, Tone>> = {
   [TraceKind.EXPIRED]: "warning",
   [TraceKind.RESCHEDULED]: "warning",
   [TraceKind.HANDED_BACK]: "warning",
+  [TraceKind.SKIPPED]: "warning",
 };
 
 const msOf = ({ time }: TraceEvent) => (time ? timestampMs(time) : 0);

@@ -415,6 +415,7 @@ export const en = {
     [TraceKind.GIVEN_UP]: "Given up",
     [TraceKind.FILTERED]: "Filtered out",
     [TraceKind.HANDED_BACK]: "Handed back",
+    [TraceKind.SKIPPED]: "Skipped by a reset",
   },
   notYetDelivered: "Waiting",
   knowsFormat: "Knows format",

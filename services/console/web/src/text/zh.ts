@@ -395,6 +395,7 @@ export const zh: typeof en = {
     [TraceKind.GIVEN_UP]: "已放弃",
     [TraceKind.FILTERED]: "已过滤",
     [TraceKind.HANDED_BACK]: "已退回",
+    [TraceKind.SKIPPED]: "已被重置跳过",
   },
   notYetDelivered: "等待投递",
   knowsFormat: "支持的格式版本",
