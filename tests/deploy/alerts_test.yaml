@@ -109,6 +109,25 @@ tests:
         exp_samples:
           - {labels: '{alertname="FulmarGroupFallsBehind"}', value: 1}
 
+  - name: the first loss of a group makes its counter appear, and raises an alert for a while
+    interval: 1m
+    input_series:
+      - {series: 'fulmar_broker_lost_by_retention_total{instance="a",topic="t",group="g"}', values: '_x30 20x90'}
+      - {series: 'fulmar_broker_dropped_unconsumed_total{instance="a",topic="t",group="g"}', values: '_x30 15x90'}
+      - {series: 'fulmar_broker_unexplained_messages_total{instance="a",topic="t",group="g"}', values: '_x30 1x90'}
+      - {series: 'fulmar_broker_dead_letters_total{instance="a",topic="t",group="g"}', values: '_x30 1x90'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 35m
+        exp_samples:
+          - {labels: '{alertname="FulmarMessagesLostByRetention"}', value: 1}
+          - {labels: '{alertname="FulmarGroupLosesMessages"}', value: 1}
+          - {labels: '{alertname="FulmarBalanceIsOff"}', value: 1}
+          - {labels: '{alertname="FulmarDeadLetters"}', value: 1}
+      - expr: ALERTS
+        eval_time: 100m
+        exp_samples: []
+
   - name: a backup of any replica counts for 26 hours
     interval: 5m
     input_series:

@@ -133,8 +133,9 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot read some of the messages that it stored"
           description: "Usually the disk is damaged. Other messages are still delivered."
+      # The counters of a group appear with its first loss, which increase() alone does not see.
       - alert: FulmarMessagesLostByRetention
-        expr: increase(fulmar_broker_lost_by_retention_total[15m]) > 0
+        expr: increase(fulmar_broker_lost_by_retention_total[15m]) > 0 or (fulmar_broker_lost_by_retention_total > 0 unless fulmar_broker_lost_by_retention_total offset 15m)
         labels: {severity: critical}
         annotations:
           summary: "Messages of {{ $labels.topic }} were deleted before group {{ $labels.group }} had consumed them"
@@ -192,19 +193,19 @@ groups:
           summary: "Group {{ $labels.group }} is {{ $value }} messages behind in {{ $labels.topic }}, and falling further behind"
           description: "`fulmarctl group describe` shows its queues and clients."
       - alert: FulmarGroupLosesMessages
-        expr: increase(fulmar_broker_dropped_unconsumed_total[15m]) > 0 or increase(fulmar_broker_given_up_total[15m]) > 0
+        expr: increase(fulmar_broker_dropped_unconsumed_total[15m]) > 0 or (fulmar_broker_dropped_unconsumed_total > 0 unless fulmar_broker_dropped_unconsumed_total offset 15m) or increase(fulmar_broker_given_up_total[15m]) > 0 or (fulmar_broker_given_up_total > 0 unless fulmar_broker_given_up_total offset 15m)
         labels: {severity: warning}
         annotations:
           summary: "Group {{ $labels.group }} will never get some messages of {{ $labels.topic }}"
           description: "The topic was full, or a client of a broadcast group had no attempt left. `fulmarctl group describe` shows the balance."
       - alert: FulmarBalanceIsOff
-        expr: increase(fulmar_broker_unexplained_messages_total[1h]) > 0
+        expr: increase(fulmar_broker_unexplained_messages_total[1h]) > 0 or (fulmar_broker_unexplained_messages_total > 0 unless fulmar_broker_unexplained_messages_total offset 1h)
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} cannot account for some messages"
           description: "This is a fault of Fulmar. The log event balance_does_not_add_up names the group and the topic."
       - alert: FulmarDeadLetters
-        expr: increase(fulmar_broker_dead_letters_total[15m]) > 0
+        expr: increase(fulmar_broker_dead_letters_total[15m]) > 0 or (fulmar_broker_dead_letters_total > 0 unless fulmar_broker_dead_letters_total offset 15m)
         labels: {severity: warning}
         annotations:
           summary: "Group {{ $labels.group }} could not process some messages of {{ $labels.topic }}: they are now dead letters"

@@ -490,7 +490,7 @@ TakenMessage& Delivery::HoldFor(WaitingReceive& receive, SubscribedQueue& queue,
 
 void Delivery::Expire(SubscribedQueue& queue, int64_t offset) {
   context_.observer().OnExpired(queue.subscription.topic_name(), queue.subscription.group_name(), 1);
-  context_.trace.Add(TraceKind::kExpired, queue.queue.id, offset, 0, queue.subscription.group_name(), "");
+  context_.trace.Add(TraceKind::kExpired, queue.queue.id, offset, 0, queue.subscription.group_name(), queue.subscription.client_id());
   Skip(queue, offset, index::Outcome::kExpired);
 }
 

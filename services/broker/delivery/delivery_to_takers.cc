@@ -47,7 +47,8 @@ Delivery::Taken Delivery::Decline(SubscribedQueue& queue, int64_t offset, const 
   const bool too_large = own != nullptr && !own->TakesSize(message.bytes);
   if (others.empty() && !too_large) {
     context_.observer().OnFiltered(subscription.topic_name(), subscription.group_name(), 1);
-    context_.trace.Add(TraceKind::kFiltered, queue.queue.id, offset, 0, subscription.group_name(), "");
+    context_.trace.Add(TraceKind::kFiltered, queue.queue.id, offset, 0, subscription.group_name(),
+                       subscription.client_id());
     Skip(queue, offset, index::Outcome::kFiltered);
     return Taken::kDone;
   }

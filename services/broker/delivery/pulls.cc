@@ -229,7 +229,7 @@ void Pulls::PassOver(SubscribedQueue* own, int64_t offset, Why why) {
   const Subscription& subscription = own->subscription;
   const bool filtered = why == Why::kFiltered;
   own->progress.NotePassedOver(offset, filtered ? index::Outcome::kFiltered : index::Outcome::kExpired);
-  context_.trace.Add(filtered ? TraceKind::kFiltered : TraceKind::kExpired, own->queue.id, offset, 0, subscription.group_name(), "");
+  context_.trace.Add(filtered ? TraceKind::kFiltered : TraceKind::kExpired, own->queue.id, offset, 0, subscription.group_name(), subscription.client_id());
   if (filtered) return context_.observer().OnFiltered(subscription.topic_name(), subscription.group_name(), 1);
   context_.observer().OnExpired(subscription.topic_name(), subscription.group_name(), 1);
 }
@@ -508,7 +508,7 @@ static void TraceSkipped(ShardContext& context, SubscribedQueue& queue, int64_t 
   const int64_t first = queue.progress.cursor(), end = queue.queue.counters.next;
   if (!context.trace.on() || target <= first) return;
   const Subscription& of = queue.subscription;
-  Trace::Batch skipped(context.trace, TraceKind::kSkipped, of.group_name(), of.instance == nullptr ? std::string_view() : of.instance->client_id);
+  Trace::Batch skipped(context.trace, TraceKind::kSkipped, of.group_name(), of.client_id());
   int64_t done = end - first - queue.progress.Lag(end), offset = first;
   for (; done > 0 && offset < std::min(target, first + kMostLookedAt); ++offset) {
     common::CountVisits(1);

@@ -109,6 +109,16 @@ void InheritBlame(const GroupQueue& predecessor, const index::QueueProgress& inh
 
 }  // namespace
 
+void Consumers::EnterConnectedClients(const std::string& group) {
+  const Group* const found = context_.state.FindGroup(group);
+  if (found == nullptr || found->definition.mode != index::ConsumeMode::kBroadcast) return;
+  for (const std::string& client_id : clients_.MembersOf(group)) {
+    if (instances_.Find(group, BroadcastInstances::IdOf(client_id)) != nullptr) continue;
+    const auto instance = instances_.Enter(group, client_id, context_.NowMs());
+    if (instance.ok()) (*instance)->owed_since_ms = context_.NowMs();  // else its receives are refused, too
+  }
+}
+
 absl::StatusOr<Subscription*> Consumers::EnterBroadcast(Group& group, Topic& topic, const ClientRef& client,
                                                         Subscribes when) {
   const int64_t now_ms = context_.NowMs();

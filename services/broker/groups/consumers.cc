@@ -227,6 +227,7 @@ void Consumers::Follow(const Changes& changes, absl::FunctionRef<void(const std:
     if (HasOldOrder(subscription) || subscription.queues.size() < subscription.topic->queues.size()) ids.push_back(subscription.id);
   };
   for (const std::string& group : changes.groups) {
+    EnterConnectedClients(group);
     for (const uint64_t id : IdsOfGroup(group)) add(*Find(id));
   }
   for (const std::string& name : changes.topics) {
@@ -331,7 +332,8 @@ int64_t Consumers::BeginOf(const Group& group, const Queue& queue) const {
 // A client of a broadcast group begins when it subscribes.
 int64_t Consumers::BeginOf(const BroadcastInstances::Instance& instance, const Queue& queue, Subscribes when) const {
   const int64_t now_ms = context_.NowMs();
-  const int64_t subscribed_ms = when != Subscribes::kBefore ? now_ms : std::max(instance.came_ms, now_ms - kFindsTopicsMs);
+  int64_t subscribed_ms = when != Subscribes::kBefore ? now_ms : std::max(instance.came_ms, now_ms - kFindsTopicsMs);
+  if (now_ms - absl::ToInt64Milliseconds(context_.options.auto_renew_limit) < instance.owed_since_ms) subscribed_ms = std::min(subscribed_ms, instance.owed_since_ms);
   const absl::Time now = context_.env.clock.Now();
   const int64_t own = subscribed_ms >= now_ms ? queue.counters.next : FirstSince(now - absl::Milliseconds(now_ms - subscribed_ms), queue);
   const auto arrival = arrivals_.find(queue.id.topic_id);

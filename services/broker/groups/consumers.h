@@ -114,7 +114,9 @@ struct Subscription {
   bool awaits_start = false;     // receives get nothing until the offset service has said where it starts (StoredSubscriptions)
 
   uint64_t instance_id() const { return instance == nullptr ? 0 : instance->id; }
-  PlaceId place() const { return {group_key, topic_id, instance == nullptr ? "" : instance->client_id}; }
+  PlaceId place() const { return {group_key, topic_id, std::string(client_id())}; }
+  // Of a broadcast group: whose place it is.
+  std::string_view client_id() const { return instance == nullptr ? std::string_view() : instance->client_id; }
   // It gets no messages meanwhile.
   bool start_is_in_doubt() const { return succession != nullptr && succession->in_doubt; }
   // A group that was made a broadcast group keeps its common progress, and the other way round, in case that it is changed back.
@@ -283,6 +285,8 @@ class Consumers {
   std::unique_ptr<SubscribedQueue> Renew(std::unique_ptr<SubscribedQueue>& queue, int64_t cursor);
   // broadcast_starts.cc
   absl::StatusOr<Subscription*> EnterBroadcast(Group& group, Topic& topic, const ClientRef& client, Subscribes when);
+  // They have subscribed before the group was made again or became a broadcast group, and a busy one will not say so again.
+  void EnterConnectedClients(const std::string& group);
   // Whether another client of its host was reading an earlier topic of this name. One that is gone counts only once.
   bool HasHostReadDeletedTopic(const Subscription& own);
   // The places in its topic of the other clients of its host.

@@ -32,6 +32,7 @@ class BroadcastInstances {
     uint64_t id = 0;            // IdOf(client_id)
     std::string client_id;
     int64_t came_ms = INT64_MIN;  // when its client was first here; of one that an earlier leader knew: long ago
+    int64_t owed_since_ms = INT64_MAX;  // it was connected when its group became a broadcast group, so its places begin then
     int64_t seen_ms = 0;        // when its client was last here
     int64_t saved_ms = 0;       // what of that the progress says that was written
     bool here = false;          // at the last look

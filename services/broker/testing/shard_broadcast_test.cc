@@ -87,6 +87,32 @@ class ShardBroadcastTest : public testing::Test {
   ShardWorld world;
 };
 
+TEST_F(ShardBroadcastTest, ABusyClientMissesNothingAfterItsGroupBecameABroadcastGroupOrWasMadeAgain) {
+  const index::GroupDefinition broadcast = world.definitions.groups["g"];
+  world.definitions.groups["g"].mode = index::ConsumeMode::kClustering;
+  world.Start();
+  const auto stay_busy = [&] {
+    for (int beats = 0; beats < 6; ++beats) {
+      world.shard->TouchClient({.client_id = "busy@1"}, "g");
+      world.scheduler.RunFor(absl::Seconds(10));
+    }
+  };
+  ASSERT_THAT(Drain("busy@1"), IsEmpty());
+  stay_busy();
+
+  Update(broadcast);
+  ASSERT_TRUE(world.Send("t", {"after the change"}).ok());
+  stay_busy();
+  EXPECT_THAT(Drain("busy@1"), ElementsAre("after the change"));
+
+  world.definitions.DeleteGroup("g", [](const auto&) {});
+  stay_busy();
+  Update(broadcast);
+  ASSERT_TRUE(world.Send("t", {"in the new group"}).ok());
+  stay_busy();
+  EXPECT_THAT(Drain("busy@1"), ElementsAre("in the new group"));
+}
+
 TEST_F(ShardBroadcastTest, EveryClientGetsEveryMessageThatIsSentAfterItCame) {
   world.Start();
   Send({"before"});
