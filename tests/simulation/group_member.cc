@@ -96,9 +96,14 @@ absl::Status Member::Receive(const std::string& topic, size_t shard) {
 absl::Status Member::Pull(const std::string& topic, size_t shard, int32_t queue) {
   using FilterIs = broker::PullCommand::FilterIs;
   broker::Shard& server = cluster_.shard(shard);
-  const auto start = cluster_.Ask<absl::StatusOr<int64_t>>([&](auto done) {
+  auto start = cluster_.Ask<absl::StatusOr<int64_t>>([&](auto done) {
     server.TakeQueue({client(), group_, {topic, queue}}, done);
   });
+  if (absl::IsNotFound(start.status())) {  // the group has no offset, so the client chooses: CONSUME_FROM_FIRST_OFFSET
+    start = cluster_.Ask<absl::StatusOr<int64_t>>([&](auto done) {
+      server.QueryOffset(topic, queue, broker::OffsetPolicy::kBeginning, absl::UnixEpoch(), done);
+    });
+  }
   if (!start.ok()) return start.status();  // other members still work on messages of the queue
   broker::PullCommand pull;
   pull.client = client();
