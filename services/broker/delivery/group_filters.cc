@@ -24,6 +24,10 @@ bool SharesMessages(const Subscription& subscription) {
   return subscription.instance == nullptr && !subscription.topic_name().starts_with(index::kRetryPrefix);
 }
 
+bool MaySkip(Takers& takers) {
+  return std::ranges::any_of(takers.all(), [](const Takers::Taker& taker) { return !taker.filter.takes_all(); });
+}
+
 void WarnOfOtherFilter(Subscription& subscription, const Filter& filter, std::string_view client_id) {
   for (const Takers::Taker& other : subscription.takers.all()) {
     if (other.unheard || other.filter == filter) continue;
@@ -257,6 +261,22 @@ void GroupFilters::Sweep() {
   consumers_.ForEachInSlices(std::vector(ids.begin(), ids.end()), [this](Subscription& subscription) {
     EndUnused(subscription);
     ForgetFinished(subscription);
+  });
+}
+
+void GroupFilters::AwaitSilentClients() {
+  consumers_.ForEachInSlices([this](Subscription& subscription) {
+    if (!SharesMessages(subscription) || !MaySkip(subscription.takers)) return;
+    if (index::HoldersOf(subscription.topic->definition).size() < 2 || !HasSilentClient(subscription)) return;
+    subscription.takers.ExpectOthers(Takers::From::kOtherShard, context_.NowMs() + 3 * kSweepMs);
+    for (Takers::Taker& taker : subscription.takers.all()) taker.is_stored = false;
+    swept_.insert(subscription.id);
+    FULMAR_LOG_EVERY(absl::Minutes(1), kWarn, "filters_in_doubt",
+                     {{"topic", subscription.topic_name()},
+                      {"group", subscription.group_name()},
+                      {"effect",
+                       "a client of the group has not asked this shard, and the offset service cannot say what it "
+                       "takes; messages that no other member takes wait meanwhile"}});
   });
 }
 

@@ -57,6 +57,9 @@ class GroupFilters {
   void ClientsGone(const std::vector<uint64_t>& clients, std::string_view group, absl::Duration silent);
   // Each second: ends the filters whose time is over.
   void Sweep();
+  // Each second while the shard may lack the filters that other shards have reported. A connected client that has not
+  // asked here may have one of them, so its group skips nothing for the next few seconds.
+  void AwaitSilentClients();
 
  private:
   struct Wish {

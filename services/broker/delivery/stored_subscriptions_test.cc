@@ -263,6 +263,74 @@ TEST_F(StoredSubscriptionsTest, GroupsGoOnWhileTheOffsetServiceIsAway) {
   EXPECT_THAT(Filters(), ElementsAre("a@shard-a"));
 }
 
+class CutOffShardTest : public StoredSubscriptionsTest {
+ protected:
+  CutOffShardTest() {
+    Start();
+    PassWith("a", absl::Minutes(3));  // a shard that has just got the topic skips nothing anyway
+  }
+  void SetAway(bool away) { definitions.away = progress.away = away; }
+};
+
+TEST_F(CutOffShardTest, ItSkipsNothingWhileAClientOfTheGroupHasNotAskedIt) {
+  SetAway(true);
+  Pass(absl::Seconds(20), [&] { Beat("busy-elsewhere"); });
+  Put({"b1", "c1", "a1"});
+
+  EXPECT_THAT(Get(By("a", "a")), ElementsAre("a1"));
+  Pass(absl::Hours(1), [&] {
+    Beat("busy-elsewhere");
+    Get(By("a", "a"));
+  });
+
+  EXPECT_THAT(Get(By("busy-elsewhere", "b")), ElementsAre("b1"));
+  PassWith("a", absl::Seconds(20));
+  EXPECT_EQ(Row().lag, 0);
+}
+
+TEST_F(CutOffShardTest, ItWaitsUntilItHasHeardWhatWasReportedMeanwhile) {
+  SetAway(true);
+  Pass(absl::Seconds(20), [&] { Beat("busy-elsewhere"); });
+  Put({"b1", "c1"});
+
+  SetAway(false);
+  scheduler.RunFor(absl::Seconds(5));
+  Get(By("a", "a"));
+  AddMemberElsewhere("b");
+  Pass(absl::Seconds(30), [&] {
+    Beat("busy-elsewhere");
+    Get(By("a", "a"));
+  });
+
+  EXPECT_EQ(Row().lag, 1);
+  EXPECT_THAT(Get(By("busy-elsewhere", "b")), ElementsAre("b1"));
+}
+
+TEST_F(CutOffShardTest, APullStopsAtWhatTheSilentClientMayTake) {
+  Classic classic{"classic", "a", 1};
+  Announce(classic);
+  ASSERT_TRUE(Take(classic).ok());
+  Pull(classic);
+  SetAway(true);
+  Pass(absl::Seconds(20), [&] {
+    Announce(classic);
+    Beat("busy-elsewhere");
+  });
+  Put({"a1", "b1"});
+
+  EXPECT_THAT(Pull(classic), ElementsAre("a1"));
+  EXPECT_EQ(Row().lag, 1);
+}
+
+TEST_F(CutOffShardTest, ItSkipsAsAlwaysIfEveryClientHasAskedIt) {
+  SetAway(true);
+  PassWith("a", absl::Seconds(20));
+  Put({"b1", "a1"});
+
+  EXPECT_THAT(Get(By("a", "a")), ElementsAre("a1"));
+  EXPECT_EQ(Row().lag, 0);
+}
+
 TEST_F(StoredSubscriptionsTest, ADeletedOneTakesItsProgressAlongAndStaysDeleted) {
   Start();
   Put({"a1", "a2"});

@@ -12,6 +12,8 @@ namespace {
 
 constexpr absl::Duration kPeriod = absl::Seconds(2);
 constexpr int64_t kUnansweredUntilLost = 2;  // an election takes less
+constexpr int64_t kOverdueMs = 3000;         // a period, and a second for the answer
+constexpr int64_t kCatchingUpMs = 10'000;    // other shards find the service again and report, and the watch resumes
 
 }  // namespace
 
@@ -19,8 +21,14 @@ void ClaimKeeper::Start() {
   ++run_;
   seen_ = {};
   unanswered_ = 0;
+  answered_ms_ = context_.NowMs();
   Remind();
   Renew();
+}
+
+bool ClaimKeeper::MayLackNews() const {
+  const int64_t now_ms = context_.NowMs();
+  return now_ms > answered_ms_ + kOverdueMs || now_ms < catches_up_until_ms_;
 }
 
 void ClaimKeeper::Remind() {
@@ -78,6 +86,8 @@ void ClaimKeeper::OnRenewed(const absl::StatusOr<index::StoreMark>& mark) {
   unanswered_ = mark.ok() ? 0 : unanswered_ + 1;
   if (unanswered_ == kUnansweredUntilLost) reactions_.lost();
   if (!mark.ok()) return;
+  const int64_t now_ms = context_.NowMs();
+  if (now_ms > std::exchange(answered_ms_, now_ms) + kOverdueMs) catches_up_until_ms_ = now_ms + kCatchingUpMs;
   const bool new_leader = seen_.leadership != 0 && seen_.leadership != mark->leadership;
   seen_ = *mark;
   if (!new_leader) return;

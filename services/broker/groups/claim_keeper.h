@@ -32,6 +32,8 @@ class ClaimKeeper {
   // The progress was claimed.
   void Start();
   void Stop() { ++run_; }
+  // The service does not answer, or has only just come back: the shard may lack what other shards have reported.
+  bool MayLackNews() const;
 
  private:
   void Remind();
@@ -44,6 +46,7 @@ class ClaimKeeper {
   uint64_t run_ = 0;  // answers to earlier ones are late
   index::StoreMark seen_;
   int64_t unanswered_ = 0;  // in a row
+  int64_t answered_ms_ = 0, catches_up_until_ms_ = 0;
 };
 
 }  // namespace fulmar::broker
