@@ -7,6 +7,8 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
+#include "services/common/base/status.h"
 #include "services/common/grpc/rpc_client.h"
 #include "services/admin/transaction_convert.h"
 #include "services/admin/lookup_convert.h"
@@ -182,12 +184,19 @@ void RemoteAdminView::ResetGroupOffset(admin::v1::ResetGroupOffsetRequest reques
   using Response = admin::v1::ResetGroupOffsetResponse;
   absl::StatusOr<std::vector<registry::BrokerView>> leaders = LeadersOf(request.topic());
   if (!leaders.ok()) return std::move(done)(leaders.status());
-  auto all = std::make_shared<Collected<Response>>();
+  auto all = std::make_shared<Collected<std::vector<std::string>>>();  // the shards that have done it
   AskLeaders<admin::v1::ResetGroupOffsetRequest, Response>(
       *std::move(leaders), std::move(request),
       "ResetGroupOffset",
-      [all](const registry::BrokerView&, const absl::StatusOr<Response>& answer) { all->Take(answer, [](const Response&, Response&) {}); },
-      [all, done = std::move(done)]() mutable { std::move(done)(all->Result().status()); }, timeout_);
+      [all](const registry::BrokerView& leader, const absl::StatusOr<Response>& answer) {
+        all->Take(answer, [&leader](const Response&, std::vector<std::string>& shards) { shards.push_back(leader.shard); });
+      },
+      [all, done = std::move(done)]() mutable {
+        if (all->error.ok() || all->merged.empty()) return std::move(done)(all->Result().status());
+        const std::string part = absl::StrCat("the group was reset only on '", absl::StrJoin(all->merged, "', '"), "'; repeat the reset for the rest");
+        std::move(done)(Annotate(all->error, part));
+      },
+      timeout_);
 }
 
 template <class Request, class Response>

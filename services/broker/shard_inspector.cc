@@ -146,7 +146,7 @@ class ShardInspector final : public Inspector {
       reading.lag += lag;
       reading.done += queue->queue.counters.next - lag;
       reading.in_flight += progress.out();
-      reading.waiting_retry += progress.flights() - progress.out();
+      reading.waiting_retry += WaitingForRetry(*queue);
       if (const OrderedQueue* ordered = progress.ordered())
         reading.waiting_in_order += ordered->waiting() + ordered->flights() - ordered->lines();
       if (lag > 0 && detail == Detail::kAll) LookAtOldest(queue->queue, progress, reading);

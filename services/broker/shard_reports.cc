@@ -58,7 +58,7 @@ class LagsOfGroup {
       lag.balance += queue->progress.BalanceBelow(queue->queue.counters.next);
       behind += queue->progress.Lag(queue->queue.counters.next);
       lag.in_flight += queue->progress.out();
-      lag.waiting_retry += queue->progress.flights() - queue->progress.out();
+      lag.waiting_retry += WaitingForRetry(*queue);
     }
     lag.lag = std::max(lag.lag, behind);
   }
@@ -95,7 +95,7 @@ GroupQueueState StateOf(ShardContext& context, Consumers& consumers, SubscribedQ
   out.cursor = queue.progress.cursor();
   out.lag = queue.progress.Lag(out.next_offset);
   out.in_flight = queue.progress.out();
-  out.waiting_retry = queue.progress.flights() - queue.progress.out();
+  out.waiting_retry = WaitingForRetry(queue);
   const int64_t not_due = out.queue == 0 ? RetriesNotDue(context, *subscription.topic) : 0;
   out.lag += not_due;
   out.waiting_retry += not_due;
@@ -131,9 +131,9 @@ std::vector<const Subscription*> DescribedPlaces(Consumers& consumers, const std
 StateInGroup::Is StateAt(const GroupQueue& progress, int64_t offset) {
   if (progress.Done(offset)) return StateInGroup::Is::kDone;
   const Flight* const flight = progress.Find(offset);
-  if (flight == nullptr || flight->attempt == 0) return StateInGroup::Is::kWaiting;
-  const bool is_out = flight->state == Flight::State::kOut && !flight->nacked && !flight->ready;
-  return is_out ? StateInGroup::Is::kInFlight : StateInGroup::Is::kWaitingForRetry;
+  if (flight == nullptr) return StateInGroup::Is::kWaiting;
+  if (flight->state == Flight::State::kOut && !flight->nacked && !flight->ready) return StateInGroup::Is::kInFlight;
+  return flight->attempt == 0 ? StateInGroup::Is::kWaiting : StateInGroup::Is::kWaitingForRetry;
 }
 
 }  // namespace
@@ -193,14 +193,17 @@ void ShardImpl::StatesOf(FoundMessage message, Done<std::vector<StateInGroup>> d
     std::vector<StateInGroup> states;
     const Topic* const topic = context_.state.FindTopic(message.topic);
     if (topic == nullptr || message.stage != MessageStage::kInQueue) return std::move(done)(std::move(states));
+    // Each replica has only the events of its own times as leader. Another one may have ended the message anew.
+    const absl::Time complete_since = log_->Replicas().replicas.size() > 1 ? context_.leads_since : absl::UnixEpoch();
     consumers_.ForEachOfTopic(topic->definition.topic_id, [&](const Subscription& of) {
       if (states.size() == kMaxStates || !of.in_use() || message.queue >= std::ssize(of.queues)) return;
       if (IsRedriveGroup(of.group_name())) return;
+      const absl::Time made =
+          index::TimeOfVersion(context_.state.subscriptions().GenerationOf(of.group->definition, of.topic_id));
       states.push_back({.group = of.group_name(),
                         .client_id = of.instance == nullptr ? "" : of.instance->client_id,
                         .is = StateAt(of.queues[static_cast<size_t>(message.queue)]->progress, message.offset),
-                        .since_ms = absl::ToUnixMillis(index::TimeOfVersion(
-                            context_.state.subscriptions().GenerationOf(of.group->definition, of.topic_id)))});
+                        .since_ms = absl::ToUnixMillis(std::max(made, complete_since))});
     });
     std::move(done)(std::move(states));
   });

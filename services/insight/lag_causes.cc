@@ -131,6 +131,9 @@ std::vector<v1::Finding> CausesOfWaiting(const v1::GroupFigures& group, absl::Ti
 
 std::vector<v1::Finding> CausesOfLag(const v1::GroupFigures& group, absl::Time now) {
   std::vector<v1::Finding> causes = CausesOfWaiting(group, now);
+  // What only another member takes may wait however fast the rest goes.
+  if (!group.differences().empty())
+    std::erase_if(causes, [](const v1::Finding& cause) { return cause.code() == kCatchingUp.code; });
   for (const std::string& difference : group.differences())
     causes.push_back(FindingOf(kMembersDiffer, {{"detail", difference}}));
   for (const v1::Loss& loss : group.losses()) {

@@ -40,7 +40,8 @@ struct StateInGroup {
   enum class Is : uint8_t { kWaiting, kInFlight, kWaitingForRetry, kDone };
   std::string group, client_id;
   Is is = Is::kWaiting;
-  int64_t since_ms = 0;  // earlier events are those of a group or subscription that was deleted
+  // Earlier events are those of a group or subscription that was deleted, or another leader may have later ones.
+  int64_t since_ms = 0;
 };
 
 // The order of a list by time, over all shards.

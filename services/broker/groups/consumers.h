@@ -126,6 +126,14 @@ struct Subscription {
   const std::string& group_name() const { return group->definition.name; }
 };
 
+// The messages that have failed and will come again. Those that only wait for a member with another filter are not among them.
+inline int64_t WaitingForRetry(const SubscribedQueue& queue) {
+  const int64_t waiting = queue.progress.flights() - queue.progress.out();
+  if (waiting == 0 || queue.subscription.takers.alike()) return waiting;
+  common::CountVisits(static_cast<size_t>(waiting) / 64);  // a page of flights
+  return waiting - queue.progress.CountLeftUntried();
+}
+
 // Every group's progress in every topic of this shard: what the claim returned, and what came since. Leader only.
 class Consumers {
  public:

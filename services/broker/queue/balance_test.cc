@@ -93,6 +93,26 @@ TEST_F(BalanceTest, DroppedBeforeTheyWereStored) {
   ExpectAlsoAfterACrash(5, 2, {{Outcome::kDropped, 3}});
 }
 
+TEST_F(BalanceTest, ABroadcastClientThatIsAwayIsOfferedWhatWasDroppedBeforeItWasStored) {
+  definitions.groups["g"].mode = index::ConsumeMode::kBroadcast;
+  definitions.topics["t"].capacity = {.messages = 2, .overflow = index::Overflow::kDropNewest};
+  Begin("*");
+  scheduler.RunFor(absl::Minutes(5));
+  Put({"a1", "a2", "a3", "a4", "a5"});
+  Beat("c");
+  scheduler.RunFor(absl::Seconds(2));
+  Expect(5, 2, {{Outcome::kDropped, 3}});
+}
+
+TEST_F(BalanceTest, WhatWaitsForAnotherMemberWaitsForNoRetry) {
+  Begin("a");
+  Get(By("other", "b"));
+  Put({"b1"});
+  Get(By("c", "a"));
+  EXPECT_EQ(Row().lag, 1);
+  EXPECT_EQ(Row().waiting_retry, 0);
+}
+
 TEST_F(BalanceTest, TheOffsetOfAClassicMemberDoesNotAcknowledgeWhatWasFiltered) {
   Start();
   Classic member{.id = "m", .filter = "a", .connection = 1};

@@ -271,6 +271,12 @@ void GroupQueue::ForEachOut(absl::FunctionRef<void(const Flight&)> visit) const 
   });
 }
 
+int64_t GroupQueue::CountLeftUntried() const {
+  int64_t count = 0;
+  flights_.ForEach([&count](int64_t, const Flight& flight) { count += flight.attempt == 0 && flight.state == Flight::State::kWaiting ? 1 : 0; });
+  return count;
+}
+
 bool GroupQueue::Doubt(absl::FunctionRef<bool(const Flight&)> in_doubt) {
   bool any = false;
   flights_.ForEach([&](int64_t offset, Flight& flight) {

@@ -146,6 +146,8 @@ class GroupQueue {
   int64_t ReturnIf(absl::FunctionRef<bool(const Flight&)> ends, int64_t now_ms);
   // Visits those that are with a client now.
   void ForEachOut(absl::FunctionRef<void(const Flight&)> visit) const;
+  // How many wait that nobody has had yet, because they were left for another member. It looks at every flight.
+  int64_t CountLeftUntried() const;
   // Deliveries that may not have reached their client. True: the progress said that one had.
   bool Doubt(absl::FunctionRef<bool(const Flight&)> in_doubt);
   // Notes the auto-renewed deliveries that have. True: of one that was not known.

@@ -193,7 +193,9 @@ void Capacity::CountNeverStored(uint32_t topic_id) {
   const Topic* const topic = context_.state.FindTopic(topic_id);
   if (room == rooms_.end() || topic == nullptr || room->second.never_stored == 0) return;
   const uint64_t messages = std::exchange(room->second.never_stored, 0);
-  for (const Subscription* reader : ReadersOf(consumers_, *topic)) removals_.CountNeverStored(*reader, messages);
+  consumers_.ForEachOfTopic(topic_id, [&](const Subscription& reader) {  // also broadcast clients that may come back
+    if (reader.in_use()) removals_.CountNeverStored(reader, messages);
+  });
 }
 
 void Capacity::DropNew(const Topic& topic, Room& room, SendCommand& command, Answer& done) {

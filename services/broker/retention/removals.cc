@@ -10,14 +10,37 @@
 #include "services/common/monitoring/log.h"
 
 namespace fulmar::broker {
+namespace {
+
+// Moves the reader up to where its queue begins, and returns how many of `survivors` it has lost.
+int64_t MoveOverGaps(SubscribedQueue& reader, const std::vector<int64_t>& survivors) {
+  const int64_t min = reader.queue.counters.min;
+  int64_t lost = 0;
+  for (auto it = std::ranges::lower_bound(survivors, reader.progress.cursor()); it != survivors.end() && *it < min;
+       ++it) {
+    reader.progress.MoveUp(*it, index::Outcome::kCompacted);
+    lost += reader.progress.MoveUp(*it + 1, index::Outcome::kRemoved);
+  }
+  reader.progress.MoveUp(min, index::Outcome::kCompacted);
+  return lost;
+}
+
+}  // namespace
 
 void Removals::Remove(Cuts cuts, Why why, absl::AnyInvocable<void(const absl::Status&) &&> done) {
   constexpr size_t kMostPlacesMoved = 1024;
   std::vector<CountersRecord> records;
-  for (size_t places = 0; !cuts.empty() && places < kMostPlacesMoved; cuts.erase(cuts.begin())) {
-    const auto [id, to] = *cuts.begin();
+  for (size_t places = 0; !cuts.empty() && places < kMostPlacesMoved;) {
+    const auto [id, wanted] = *cuts.begin();
+    cuts.erase(cuts.begin());
     const Topic* const topic = context_.state.FindTopic(id.topic_id);
     if (topic == nullptr || topic->deleting) continue;  // since an earlier turn
+    int64_t to = wanted;
+    if (why == Why::kRetention && topic->definition.retention.latest_of_key) {
+      to = NoteSurvivors(*topic->queues[static_cast<size_t>(id.queue)], wanted);
+      if (to < wanted) cuts[id] = wanted;
+      places += kMostPlacesMoved;
+    }
     if (why == Why::kOverflow) overflow_[id] = to;
     if (why == Why::kCompaction) compacted_[id] = to;
     records.push_back({id, {.next = topic->queues[static_cast<size_t>(id.queue)]->counters.next, .min = to}});
@@ -41,6 +64,19 @@ void Removals::Remove(Cuts cuts, Why why, absl::AnyInvocable<void(const absl::St
              Remove(std::move(round->rest), why, std::move(round->done));
            });
   }
+}
+
+int64_t Removals::NoteSurvivors(const Queue& queue, int64_t to) {
+  constexpr size_t kMostSurvivors = 1024, kMostTimesReaders = 1 << 16;
+  const size_t readers = consumers_.CountOfTopic(queue.id.topic_id);
+  if (readers == 0) return to;
+  const size_t most = std::clamp<size_t>(kMostTimesReaders / readers, 16, kMostSurvivors);
+  const auto entries = context_.state.index().Read(queue.id, queue.counters.min, to, most);
+  if (!entries.ok()) return to;  // then all count as removed
+  Survivors& survivors =
+      survivors_[queue.id] = {.below = entries->size() < most ? to : entries->back().offset + 1, .offsets = {}};
+  for (const index::QueueEntry& entry : *entries) survivors.offsets.push_back(entry.offset);
+  return survivors.below;
 }
 
 void Removals::Remove(const MessagesRemoved& messages, absl::AnyInvocable<void(const absl::Status&) &&> done) {
@@ -114,18 +150,25 @@ void Removals::MoveConsumers(Queue& queue, Why why) {
   const index::Outcome how = why == Why::kOverflow     ? index::Outcome::kDropped
                              : why == Why::kCompaction ? index::Outcome::kCompacted
                                                        : index::Outcome::kRemoved;
+  const auto noted = survivors_.find(queue.id);
+  const bool knows_gaps =
+      noted != survivors_.end() && why == Why::kRetention && queue.counters.min <= noted->second.below;
   consumers_.ForEachOfTopic(queue.id.topic_id, [&](Subscription& subscription) {
     if (static_cast<size_t>(queue.id.queue) >= subscription.queues.size()) return;
     SubscribedQueue& subscribed = *subscription.queues[static_cast<size_t>(queue.id.queue)];
     const int64_t flights = subscribed.progress.flights();
-    const int64_t lost = subscribed.progress.MoveUp(queue.counters.min, how);
-    if (lost > 0 || subscribed.progress.flights() < flights) changes_.ChangedInBackground(subscribed);
+    const int64_t cursor = subscribed.progress.cursor();
+    const int64_t lost = knows_gaps ? MoveOverGaps(subscribed, noted->second.offsets)
+                                    : subscribed.progress.MoveUp(queue.counters.min, how);
+    if (subscribed.progress.cursor() > cursor || subscribed.progress.flights() < flights)
+      changes_.ChangedInBackground(subscribed);
     if (lost == 0 || why == Why::kCompaction || !subscription.in_use()) return;
     const auto messages = static_cast<uint64_t>(lost);
     if (why == Why::kOverflow)
       return context_.observer().OnDroppedOf(subscription.topic_name(), subscription.group_name(), messages);
     context_.observer().OnLost(subscription.topic_name(), subscription.group_name(), messages);
   });
+  if (noted != survivors_.end() && queue.counters.min >= noted->second.below) survivors_.erase(noted);
 }
 
 }  // namespace fulmar::broker

@@ -3,6 +3,7 @@
 
 #include <cstdint>
 #include <utility>
+#include <vector>
 
 #include "absl/container/btree_map.h"
 #include "absl/functional/any_invocable.h"
@@ -44,6 +45,9 @@ class Removals {
   void MoveConsumers(Queue& queue, Why why);
   void Append(index::QueueId queue, log::RecordType type, std::string body,
               absl::AnyInvocable<void(const absl::Status&) &&> done);
+  // In a compacted queue, a cut also passes gaps, which are no loss. Notes which messages it really removes, and
+  // returns how far it may go in one turn.
+  int64_t NoteSurvivors(const Queue& queue, int64_t to);
   // Messages of [from, counters.min) that a group had not consumed.
   uint64_t UnconsumedBelow(const Queue& queue, int64_t from);
 
@@ -51,6 +55,11 @@ class Removals {
   Consumers& consumers_;
   QueueChanges& changes_;
   Cuts overflow_, compacted_;  // decided for that reason: up to here
+  struct Survivors {
+    int64_t below = 0;
+    std::vector<int64_t> offsets;  // ascending
+  };
+  absl::btree_map<index::QueueId, Survivors> survivors_;
   absl::btree_map<index::QueueId, int> under_way_;
 };
 

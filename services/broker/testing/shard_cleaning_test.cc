@@ -84,6 +84,21 @@ TEST_F(ShardCleaningTest, ReplacedMessagesAreNoLossAlthoughTheGroupsProgressIsOl
   EXPECT_EQ(world.counts.lost, 0u);
 }
 
+TEST_F(ShardCleaningTest, RetentionCountsOnlyWhatCompactionHasLeftAsLost) {
+  Start({.time = absl::Seconds(60), .latest_of_key = true});
+  ASSERT_THAT(world.Drain("t", "g"), ElementsAre());
+  Send("a-1", {"a"});
+  for (int i = 0; i < 8; ++i) Send("b-" + std::to_string(i), {"b"});
+  ASSERT_TRUE(world.scheduler.RunUntil([&] { return world.counts.compacted == 7; }, absl::Seconds(30)));
+
+  Run(90);
+
+  const index::Balance balance = world.Group("g").value().queues.back().balance;
+  EXPECT_EQ(balance.ended[index::Outcome::kRemoved], 2);
+  EXPECT_EQ(balance.ended[index::Outcome::kCompacted], 7);
+  EXPECT_EQ(world.counts.lost, 2u);
+}
+
 TEST_F(ShardCleaningTest, ATopicWithMessagesCanBecomeCompactedAndThenWantsKeys) {
   Start({});
   Send("a-1", {});
