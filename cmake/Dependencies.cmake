@@ -65,6 +65,7 @@ fulmar_imported(httplib SHARED_LIBS cpp-httplib)
 target_compile_definitions(fulmar_dep_httplib INTERFACE
   CPPHTTPLIB_OPENSSL_SUPPORT CPPHTTPLIB_ZLIB_SUPPORT CPPHTTPLIB_BROTLI_SUPPORT)
 fulmar_imported(curl SHARED_LIBS curl)
+fulmar_imported(cjose SHARED_LIBS cjose)
 fulmar_imported(pugixml LIBS pugixml)
 fulmar_imported(pq SHARED_LIBS pq)
 fulmar_imported(json)   # nlohmann-json, headers only

@@ -57,16 +57,16 @@ GATE = [
 FULL = [
     CHECKS,
     Part("unit", "tests beside the code, ASan + UBSan", ["fuzz"], [], {"dev": ["fulmar_unit_tests"]}, 2400),
-    Part("integration", "a running server, from outside", [], ["grpcurl", "postgresql", "s3", "java"], {"release": INTEGRATION}, 2700,
+    Part("integration", "a running server, from outside", [], ["grpcurl", "postgresql", "s3", "java", "issuers"], {"release": INTEGRATION}, 2700,
          [["tools/build-released", "f34cc78"]]),
-    CONSOLE,
-    Part("deploy", "image, chart, alert rules", ["deploy", "node"], ["containers"], {"release": SERVER}, 3300),
+    dataclasses.replace(CONSOLE, wants=["issuers"]),
+    Part("deploy", "image, chart, alert rules", ["deploy", "node"], ["containers", "issuers"], {"release": SERVER}, 3300),
     Part("interop", "official and classic clients, upgrades", [], LANGUAGES, {"release": INTEROP}, 4800,
          [CLIENTS, ["tools/build-released", PREVIOUS]], ["--previous-commit", PREVIOUS]),
     Part("torture", "kill -9 under load, simulated clusters", [], [], {"release": [*TORTURE, "simulation_test"]}, 900),
     Part("explore", "every seeded test with fresh seeds", [], [], {"release": [*SERVER, "fulmar_unit_tests"]}, 2700),
     Part("fuzz", "every fuzz target, briefly", ["fuzz"], [], {"dev": ["fulmar_fuzzers"]}, 600),
-    Part("sanitizers", "thread roles by clang, core under TSan, server under ASan", ["fuzz"], ["grpcurl", "postgresql", "s3"],
+    Part("sanitizers", "thread roles by clang, core under TSan, server under ASan", ["fuzz"], ["grpcurl", "postgresql", "s3", "issuers"],
          {"release": INTEGRATION, "dev": ["fulmar_libraries", "fulmar", "fulmarctl", "fulmar-archive", "client_agent"], "tsan": ["fulmar_core_tests"]}, 3600),
 ]
 

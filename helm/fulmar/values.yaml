@@ -39,6 +39,14 @@ commonAnnotations: {}         # for every object, but not for pods
 # For example: {broker.retention.time: 168h, definitions.auto_create_topics: false}
 config: {}
 
+# Zones, by the nodes' label topology.kubernetes.io/zone (docs/zones.md).
+zones:
+  # How the pods of each shard, of the offset service and of the registries are spread over them. soft: evenly if possible, also on nodes without a zone.
+  # hard: a pod waits rather than make it uneven. none: not at all. A topologySpreadConstraint of your own for zones replaces this.
+  spread: soft
+  # true: servers ask Kubernetes for the zone of their node, and the chart makes a ClusterRole for that. Needed unless Kubernetes copies that label to pods.
+  lookup: false
+
 # The address that clients connect to.
 service:
   type: ClusterIP             # or NodePort, LoadBalancer
@@ -47,6 +55,7 @@ service:
   loadBalancerClass: null
   loadBalancerSourceRanges: []
   externalTrafficPolicy: null  # Local: servers see the clients' own addresses
+  trafficDistribution: ""     # PreferClose: clients use a registry of their own zone if it has one (Kubernetes 1.31 or later)
   labels: {}
   annotations: {}
   # For all services of the chart. In a Kubernetes cluster that has only IPv6, set ipFamilies: [IPv6]; servers then listen on IPv6 too.
@@ -163,6 +172,7 @@ serviceAccount:
   create: true
   name: ""
   annotations: {}
+  mountToken: false           # true: servers get its token, with which they fetch the keys for the tokens of service accounts (docs/tokens.md)
 
 podSecurityContext:
   runAsNonRoot: true

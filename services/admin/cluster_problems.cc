@@ -8,6 +8,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
+#include "absl/strings/str_split.h"
 #include "services/admin/finalizing.h"
 
 namespace fulmar::admin {
@@ -200,6 +201,15 @@ void LookAtServing(const ServiceStatus& process, std::vector<Problem>& problems)
     problems.push_back(OfProcess("object_storage_fails", process, line.substr(kStorageFails.size())));
     rest.remove_prefix(std::min(line.size() + 1, rest.size()));
   }
+  while (rest.starts_with(kIssuerAway)) {
+    const std::string_view line = rest.substr(0, rest.find('\n'));
+    const std::pair<std::string, std::string> parts =
+        absl::StrSplit(std::string(line.substr(kIssuerAway.size())), absl::MaxSplits(": ", 1));
+    Arguments arguments = OfProcess("issuer_away", process, parts.second).arguments;
+    arguments["issuer"] = parts.first;
+    problems.push_back(MakeProblem("issuer_away", std::move(arguments)));
+    rest.remove_prefix(std::min(line.size() + 1, rest.size()));
+  }
   if (!rest.empty()) problems.push_back(OfProcess("file_refused", process, rest));
 }
 
@@ -226,6 +236,30 @@ void LookAtFormats(const GetClusterStatusResponse& status, std::vector<Problem>&
   }
   for (const auto& [log, replica] : blocking)
     problems.push_back(OfLog("index_format_refused", log, {{"replica", absl::StrCat(replica)}}));
+}
+
+// A log with one replica and a single registry are left out: whoever runs those does not count on surviving a failure.
+void LookAtZones(const GetClusterStatusResponse& status, std::vector<Problem>& problems) {
+  for (const ShardReplicas& replicas : status.replicas()) {
+    const Voters voters(status, replicas);
+    std::map<std::string, size_t> zones;
+    for (const ServiceStatus* const voter : voters.there) ++zones[voter->zone()];
+    for (const auto& [zone, there] : zones) {
+      if (zone.empty() || voters.count < 2 || voters.count - there >= voters.majority()) continue;
+      problems.push_back(
+          OfVoters("zone_stops_log", replicas.shard(), voters, {{"zone", zone}, {"there", absl::StrCat(there)}}));
+    }
+  }
+  std::map<std::string, size_t> of_registries;
+  const bool has_zones = std::ranges::any_of(status.services(), [](const auto& one) { return !one.zone().empty(); });
+  for (const ServiceStatus& process : status.services()) {
+    if (process.role() == "registry") ++of_registries[process.zone()];
+    if (has_zones && Answers(process) && process.zone().empty())
+      problems.push_back(OfProcess("zone_unknown", process, ""));
+  }
+  if (of_registries.size() != 1) return;
+  if (const auto& [zone, there] = *of_registries.begin(); !zone.empty() && there > 1)
+    problems.push_back(MakeProblem("zone_has_all_registries", {{"zone", zone}, {"there", absl::StrCat(there)}}));
 }
 
 // Of a replica that would go: why the others could not go on.
@@ -293,6 +327,7 @@ std::vector<Problem> ProblemsOf(const GetClusterStatusResponse& status) {
   LookAtFreeSpace(status, problems);
   LookAtFormats(status, problems);
   LookAtFormatVersions(status, problems);
+  LookAtZones(status, problems);
   SortWorstFirst(problems);
   return problems;
 }

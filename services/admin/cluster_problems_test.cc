@@ -71,6 +71,60 @@ class ClusterProblemsTest : public ::testing::Test {
   GetClusterStatusResponse status;
 };
 
+class ZoneProblemsTest : public ClusterProblemsTest {
+ protected:
+  // A letter for each process: the registries, the offset service, the brokers.
+  void Place(const std::string& zones) {
+    for (int i = 0; i < status.services_size(); ++i)
+      status.mutable_services(i)->set_zone(
+          zones[static_cast<size_t>(i)] == '-' ? "" : zones.substr(static_cast<size_t>(i), 1));
+  }
+};
+
+TEST_F(ZoneProblemsTest, ThreeZonesAreSafeAndSoIsKnowingNone) {
+  Place(
+      "ab"
+      "abc"
+      "cab");
+  EXPECT_THAT(Codes(), IsEmpty());
+  Place(
+      "--"
+      "---"
+      "---");
+  EXPECT_THAT(Codes(), IsEmpty());
+}
+
+TEST_F(ZoneProblemsTest, AZoneWithAMajorityOfALogOrWithAllRegistriesIsNamed) {
+  Place(
+      "ab"
+      "abc"
+      "bab");
+  ASSERT_THAT(Codes(), ElementsAre("zone_stops_log"));
+  EXPECT_EQ(ProblemsOf(status)[0].text,
+            "shard-0 stops if the zone b fails: 2 of its 3 replicas are there, and 2 must run");
+  Place(
+      "aa"
+      "aaa"
+      "aaa");
+  EXPECT_THAT(Codes(), ElementsAre("zone_stops_log", "zone_stops_log", "zone_has_all_registries"));
+}
+
+TEST_F(ZoneProblemsTest, AProcessWithoutAZoneIsNamedIfOthersHaveOne) {
+  Place(
+      "ab"
+      "abc"
+      "a-c");
+  EXPECT_THAT(Codes(), ElementsAre("zone_unknown"));
+}
+
+TEST_F(ClusterProblemsTest, EachIssuerThatIsAwayIsAProblemOfItsOwn) {
+  status.mutable_services(0)->set_problem(
+      "no keys from the issuer a: https://a: timeout\nno keys from the issuer b: https://b: refused\nacl.yaml:3: "
+      "wrong");
+  ASSERT_THAT(Codes(), ElementsAre("issuer_away", "issuer_away", "file_refused"));
+  EXPECT_THAT(ProblemsOf(status)[1].text, HasSubstr("the issuer b: https://b: refused"));
+}
+
 TEST_F(ClusterProblemsTest, TwoVotersAreWorthANote) {
   status.mutable_replicas(0)->mutable_replicas()->RemoveLast();
 

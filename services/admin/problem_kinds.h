@@ -38,6 +38,8 @@ Problem MakeProblem(std::string_view code, std::map<std::string, std::string> ar
 
 // Beginnings of ServiceStatus.problem that have a meaning. Another problem may follow in the next line.
 inline constexpr std::string_view kStorageFails = "object storage fails: ", kEmptyLog = "its log is empty: ";
+inline constexpr std::string_view kIssuerAway =
+    "no keys from the issuer ";  // "NAME: why" follows; there may be several
 
 }  // namespace fulmar::admin
 

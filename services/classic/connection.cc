@@ -96,6 +96,7 @@ Connection::Connection(Server& server, std::unique_ptr<common::Socket> socket)
       held_(std::make_shared<common::HeldBytes>(server.held_)),
       session_(std::make_shared<Session>(EndOf(socket_->fd(), getpeername), ToldEndOf(socket_->fd(), server.vip_ports_),
                                          server.loop_, [this](const Frame& frame) { Write(frame); })) {
+  if (socket_->is_tls()) session_->SetTls();
   held_->Add(kIdleBytes);
   out_.CountIn(*held_);
 }

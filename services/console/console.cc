@@ -4,7 +4,9 @@
 #include <nlohmann/json.hpp>
 #include <string_view>
 #include <utility>
+#include <vector>
 
+#include "services/common/security/issuer_keys.h"
 #include "services/common/threads/run_and_wait.h"
 #include "services/console/page.h"
 
@@ -14,7 +16,36 @@ namespace {
 constexpr std::string_view kSessionPath = "/session";
 
 Response JsonResponse(const nlohmann::json& body) {
-  return {.headers = {{"Content-Type", "application/json"}, {"Cache-Control", "no-store"}}, .body = body.dump() + "\n"};
+  return {.headers = {{"Content-Type", "application/json"}, {"Cache-Control", "no-store"}},
+          .body = body.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace) + "\n"};
+}
+
+// The issuers through which people can sign in. The endpoints are empty until the issuer has answered.
+nlohmann::json SignInsOf(const security::AccessControl& access) {
+  nlohmann::json all = nlohmann::json::array();
+  const std::shared_ptr<const security::Acl> acl = access.acl();
+  if (acl == nullptr) return all;
+  for (const security::Issuer& issuer : acl->issuers()) {
+    if (issuer.console_client.empty()) continue;
+    const security::IssuerKeys::Known known = access.issuer_keys().Of(issuer.name);
+    all.push_back({{"name", issuer.name},
+                   {"url", issuer.url},
+                   {"client", issuer.console_client},
+                   {"scope", issuer.console_scope},
+                   {"authorizationEndpoint", known.authorization_endpoint},
+                   {"tokenEndpoint", known.token_endpoint}});
+  }
+  return all;
+}
+
+// The page fetches its tokens there.
+std::vector<std::string> OriginsOfSignIns(const security::AccessControl& access) {
+  std::vector<std::string> origins;
+  for (const nlohmann::json& issuer : SignInsOf(access)) {
+    std::string origin = security::OriginOf(issuer["tokenEndpoint"].get<std::string>());
+    if (!origin.empty()) origins.push_back(std::move(origin));
+  }
+  return origins;
 }
 
 }  // namespace
@@ -51,14 +82,15 @@ void Console::OnRequest(const ExchangePtr& exchange) {
   // The page's files hold no secret. Behind an unknown proxy they must load, so that the page can say what to set.
   const absl::Status ours = is_page ? options_.guards.CheckHost(head) : options_.guards.Check(head);
   if (!ours.ok()) return exchange->Answer(ErrorResponse(ours));
-  if (is_page) return exchange->Answer(ServePage(head, env_.random));
+  if (is_page) return exchange->Answer(ServePage(head, OriginsOfSignIns(env_.access), env_.random));
   if (is_call) return Authenticate(exchange, options_.guards.SenderOf(head));
   Response refusal = ErrorResponse(absl::UnimplementedError("pages take GET, and methods of the API take POST"), 405);
   refusal.headers.emplace_back("Allow", "GET, HEAD, POST");
   exchange->Answer(std::move(refusal));
 }
 
-void Console::Authenticate(const ExchangePtr& exchange, const Sender& sender) {
+void Console::Authenticate(const ExchangePtr& exchange, const Sender& sender,
+                           std::optional<absl::Duration> awaits_keys_since) {
   const std::string authorization = exchange->head().Header("authorization");
   if (env_.access.is_on() && !authorization.empty() && !AcceptsSecretsOf(sender)) {
     return exchange->Answer(ErrorResponse(
@@ -67,10 +99,17 @@ void Console::Authenticate(const ExchangePtr& exchange, const Sender& sender) {
   // The page asks this before it shows the login form, which is no failed login.
   if (env_.access.is_on() && authorization.empty() && exchange->head().path == kSessionPath &&
       env_.access.acl()->Find("") == nullptr) {
-    return exchange->Answer(JsonResponse({{"hasUsers", true}, {"needsTls", !AcceptsSecretsOf(sender)}}));
+    return exchange->Answer(JsonResponse(
+        {{"hasUsers", true}, {"needsTls", !AcceptsSecretsOf(sender)}, {"issuers", SignInsOf(env_.access)}}));
   }
-  const absl::StatusOr<security::Caller> caller = logins_.Identify(authorization, sender.address);
+  const absl::StatusOr<security::Caller> caller = logins_.Identify(authorization, sender.address, awaits_keys_since);
   if (!caller.ok()) return exchange->Answer(ErrorResponse(caller.status()));
+  if (const std::optional<absl::Duration> since = caller->awaits_keys_since()) {
+    loop_.After(security::Caller::kKeysPause, [this, exchange, sender, since] {
+      if (exchange->is_open()) Authenticate(exchange, sender, since);
+    });
+    return;
+  }
 
   const Visitor visitor{*caller, sender.address};
   // A connection carries one request at a time, so it need not remember a doubt.
@@ -103,10 +142,12 @@ Response Console::SessionOf(const RequestHead& head, const Visitor& visitor) {
   const security::Rights rights =
       caller.is_limited() ? *caller.rights() : security::Rights{.pub = {"*"}, .admin = true};
   const std::string token = logins_.TokenFor(head.Header("authorization"));
-  if (!token.empty()) env_.access.audit_trail().LogAndKeep({caller.name(), visitor.address, "Login", ""});
+  const bool signs_in = caller.token() != nullptr && !head.Parameter("login").empty();
+  if (!token.empty() || signs_in) env_.access.audit_trail().LogAndKeep({caller.name(), visitor.address, "Login", ""});
   return JsonResponse({{"hasUsers", caller.is_limited()},
                        {"needsTls", !AcceptsSecretsOf(options_.guards.SenderOf(head))},
-                       {"user", caller.credentials() == security::Caller::Credentials::kGood ? caller.name() : ""},
+                       {"issuers", SignInsOf(env_.access)},
+                       {"user", caller.is_limited() ? caller.user()->access_key : ""},
                        {"token", token},
                        {"mayView", rights.view || rights.admin},
                        {"mayAdminister", rights.admin},

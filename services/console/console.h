@@ -1,6 +1,7 @@
 #ifndef FULMAR_CONSOLE_CONSOLE_H_
 #define FULMAR_CONSOLE_CONSOLE_H_
 
+#include <optional>
 #include <string>
 
 #include "services/common/grpc/listener.h"
@@ -49,7 +50,8 @@ class Console {
 
  private:
   void OnRequest(const ExchangePtr& exchange);
-  void Authenticate(const ExchangePtr& exchange, const Sender& sender);
+  void Authenticate(const ExchangePtr& exchange, const Sender& sender,
+                    std::optional<absl::Duration> awaits_keys_since = std::nullopt);
   void OnJudged(const ExchangePtr& exchange, const Visitor& visitor);
   Response SessionOf(const RequestHead& head, const Visitor& visitor);
   bool AcceptsSecretsOf(const Sender& sender) const { return sender.is_private || options_.allow_plaintext; }

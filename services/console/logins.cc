@@ -61,8 +61,15 @@ std::optional<Credentials> ParseCredentials(std::string_view authorization) {
 }
 
 // It signs as a client would, so that AccessControl judges, counts and logs all callers in one place.
-absl::StatusOr<security::Caller> Logins::Identify(std::string_view authorization, const std::string& address) {
+absl::StatusOr<security::Caller> Logins::Identify(std::string_view authorization, const std::string& address,
+                                                  std::optional<absl::Duration> awaits_keys_since) {
   if (!access_.is_on() || authorization.empty()) return access_.Admit({.address = address});
+  if (absl::StartsWithIgnoreCase(authorization, "Bearer ") && !absl::StrContains(authorization, '/')) {
+    return access_.Admit({.authorization = authorization,
+                          .address = address,
+                          .is_private = true,
+                          .awaits_keys_since = awaits_keys_since});
+  }
   const std::optional<Credentials> credentials = ParseCredentials(authorization);
   if (!credentials)
     return absl::UnauthenticatedError(

@@ -15,6 +15,7 @@ namespace fulmar::console {
 // What the header `Authorization` says:
 //
 //   Basic base64(ACCESS-KEY:SECRET)
+//   Bearer JWT                          of an issuer in the file of users; AccessControl judges it
 //   Bearer ACCESS-KEY/EXPIRY/MAC        MAC: HMAC-SHA256 of the first two parts, keyed with the user's secret
 //
 // A token needs no state, so every registry accepts it, and a new secret ends it. Unlike a cookie, no browser sends it
@@ -32,8 +33,9 @@ class Logins {
   Logins(security::AccessControl& access, common::Clock& clock) : access_(access), clock_(clock) {}
 
   // A wrong secret or token gives a caller who may do nothing. Errors: Unauthenticated, for a malformed header or an
-  // expired token.
-  absl::StatusOr<security::Caller> Identify(std::string_view authorization, const std::string& address);
+  // expired token. The request must have come in a way that suits secrets.
+  absl::StatusOr<security::Caller> Identify(std::string_view authorization, const std::string& address,
+                                            std::optional<absl::Duration> awaits_keys_since);
   // A token for eight hours. Empty unless `authorization` has a secret: a token cannot prolong itself.
   std::string TokenFor(std::string_view authorization) const;
 

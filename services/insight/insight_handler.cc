@@ -17,6 +17,7 @@
 #include "services/admin/subscription_handler.h"
 #include "services/admin/transaction_convert.h"
 #include "services/common/security/audit_trail.h"
+#include "services/common/security/issuer_keys.h"
 #include "services/insight/findings.h"
 #include "services/insight/history.h"
 #include "services/insight/message_problems.h"
@@ -50,6 +51,8 @@ bool GaveUpOnArchives(common::UnaryCall* call, const absl::StatusOr<Answer>& ans
   return true;
 }
 
+constexpr absl::Time kLastTime = absl::FromUnixSeconds(253'402'300'799);  // that a Timestamp can hold: the end of 9999
+
 v1::GetAccessResponse::User UserProto(const security::User& user) {
   const security::Rights& rights = user.rights;
   v1::GetAccessResponse::User out;
@@ -62,6 +65,10 @@ v1::GetAccessResponse::User UserProto(const security::User& user) {
   if (rights.view) out.add_rights("view");
   if (rights.admin) out.add_rights("admin");
   if (rights.service) out.add_rights("service");
+  if (user.quota != nullptr) {
+    out.mutable_quota()->set_messages(user.quota->messages);
+    out.mutable_quota()->set_bytes(user.quota->bytes);
+  }
   return out;
 }
 
@@ -108,6 +115,7 @@ InsightHandler::InsightHandler(Env env) : RpcService("fulmar.admin.v1.InsightSer
   AddUnary("SearchTransactions", &InsightHandler::SearchTransactions);
   AddUnary("GetDefinitionsFile", &InsightHandler::GetDefinitionsFile);
   AddUnary("GetAccess", &InsightHandler::GetAccess);
+  AddUnary("GetCaller", &InsightHandler::GetCaller);
 }
 
 void InsightHandler::GetHealth(Call* call, const v1::GetHealthRequest*, v1::GetHealthResponse* response) {
@@ -302,6 +310,14 @@ void InsightHandler::GetDefinitionsFile(Call* call, const v1::GetDefinitionsFile
 void InsightHandler::GetAccess(Call* call, const v1::GetAccessRequest*, v1::GetAccessResponse* response) {
   if (const std::shared_ptr<const security::Acl> acl = env_.access.acl()) {
     for (const auto& [name, user] : acl->users()) *response->add_users() = UserProto(*user);
+    for (const security::Issuer& issuer : acl->issuers()) {
+      const security::IssuerKeys::Known known = env_.access.issuer_keys().Of(issuer.name);
+      v1::GetAccessResponse::Issuer& out = *response->add_issuers();
+      out.set_name(issuer.name);
+      out.set_url(issuer.url);
+      out.set_has_keys(known.keys != nullptr);
+      out.set_problem(std::string(known.problem.message()));
+    }
   }
   for (const security::AuditTrail::Event& event : env_.access.audit_trail().Kept()) {
     v1::GetAccessResponse::Event& out = *response->add_events();
@@ -310,6 +326,14 @@ void InsightHandler::GetAccess(Call* call, const v1::GetAccessRequest*, v1::GetA
     out.set_address(event.address);
     out.set_method(event.method);
     out.set_request(event.request);
+  }
+  call->Finish(grpc::Status::OK);
+}
+
+void InsightHandler::GetCaller(Call* call, const v1::GetCallerRequest*, v1::GetCallerResponse* response) {
+  if (const security::User* const user = call->context().caller().user()) {
+    *response->mutable_user() = UserProto(*user);
+    if (user->token) *response->mutable_valid_until() = v2edge::ToProto(std::min(user->token->valid_until, kLastTime));
   }
   call->Finish(grpc::Status::OK);
 }

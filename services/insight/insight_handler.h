@@ -50,6 +50,7 @@ class InsightHandler final : public common::RpcService {
   void GetDefinitionsFile(Call* call, const v1::GetDefinitionsFileRequest* request,
                           v1::GetDefinitionsFileResponse* response);
   void GetAccess(Call* call, const v1::GetAccessRequest* request, v1::GetAccessResponse* response);
+  void GetCaller(Call* call, const v1::GetCallerRequest* request, v1::GetCallerResponse* response);
 
   // The further steps of GetHealth(), each of which calls the next. Only their groups show how archives are.
   void FindFullTopics(Call* call, v1::GetHealthResponse* response);

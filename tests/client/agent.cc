@@ -14,6 +14,7 @@
 #include <condition_variable>
 #include <cstdlib>
 #include <deque>
+#include <fstream>
 #include <iostream>
 #include <mutex>
 #include <nlohmann/json.hpp>
@@ -146,6 +147,13 @@ class Client {
  private:
   ConnectionOptions Connection() {
     ConnectionOptions connection = ConnectionOf(start_);
+    if (start_.contains("token_file")) {
+      connection.credentials_provider = [file = Text(start_, "token_file")] {
+        Credentials credentials;
+        std::ifstream(file) >> credentials.token;
+        return credentials;
+      };
+    }
     if (!start_.value("provided", false)) return connection;
     credentials_ = std::exchange(connection.credentials, {});
     connection.credentials_provider = [this] {

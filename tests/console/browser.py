@@ -87,17 +87,25 @@ class Tab:
 
 
 @contextlib.contextmanager
-def opened(context, address, route="", *, width=1280, locale="en-US", theme="light", expected=None):
-    """`expected`: a pattern for the errors that the case provokes in the browser's log."""
+def opened(context, address, route="", *, width=1280, locale="en-US", theme="light", expected=None, issuer=None):
+    """`expected`: a pattern for the errors that the case provokes in the browser's log. `issuer`: another origin that the
+    page may call, whatever its certificate is."""
     url, errors = f"http://{address}/", []
     with chromium().new_context(
-        viewport={"width": width, "height": 800}, locale=locale, color_scheme=theme, reduced_motion="reduce"
+        viewport={"width": width, "height": 800},
+        locale=locale,
+        color_scheme=theme,
+        reduced_motion="reduce",
+        ignore_https_errors=issuer is not None,
     ) as profile:
         page = profile.new_page()
         page.set_default_timeout(PATIENCE_MS)
         page.on("console", lambda line: line.type == "error" and errors.append(f"{line.text} {line.location['url']}"))
         page.on("pageerror", lambda error: errors.append(str(error)))
-        page.on("request", lambda request: request.url.startswith((url, "blob:")) or errors.append(request.url))
+        page.on(
+            "request",
+            lambda request: request.url.startswith((url, "blob:", issuer or url)) or errors.append(request.url),
+        )
         tab = Tab(page, url)
         try:
             tab.go(route)

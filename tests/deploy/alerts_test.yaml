@@ -144,3 +144,33 @@ tests:
         exp_samples:
           - {labels: '{alertname="FulmarBackupOld",job="a"}', value: 1}
           - {labels: '{alertname="FulmarBackupOld",job="emptied"}', value: 1}
+
+  - name: a zone with most replicas of a shard is named, and so is an issuer that is away
+    interval: 1m
+    input_series:
+      - {series: 'fulmar_zone_info{job="spread",instance="spread-1",zone="a"}', values: '1x30'}
+      - {series: 'fulmar_replication_connected{job="spread",instance="spread-1",peer="2"}', values: '1x30'}
+      - {series: 'fulmar_replication_connected{job="spread",instance="spread-1",peer="3"}', values: '1x30'}
+      - {series: 'fulmar_zone_info{job="spread",instance="spread-2",zone="b"}', values: '1x30'}
+      - {series: 'fulmar_replication_connected{job="spread",instance="spread-2",peer="1"}', values: '1x30'}
+      - {series: 'fulmar_replication_connected{job="spread",instance="spread-2",peer="3"}', values: '1x30'}
+      - {series: 'fulmar_zone_info{job="spread",instance="spread-3",zone="c"}', values: '1x30'}
+      - {series: 'fulmar_replication_connected{job="spread",instance="spread-3",peer="1"}', values: '1x30'}
+      - {series: 'fulmar_replication_connected{job="spread",instance="spread-3",peer="2"}', values: '1x30'}
+      - {series: 'fulmar_zone_info{job="crowded",instance="crowded-1",zone="a"}', values: '1x30'}
+      - {series: 'fulmar_replication_connected{job="crowded",instance="crowded-1",peer="2"}', values: '1x30'}
+      - {series: 'fulmar_replication_connected{job="crowded",instance="crowded-1",peer="3"}', values: '1x30'}
+      - {series: 'fulmar_zone_info{job="crowded",instance="crowded-2",zone="b"}', values: '1x30'}
+      - {series: 'fulmar_replication_connected{job="crowded",instance="crowded-2",peer="1"}', values: '1x30'}
+      - {series: 'fulmar_replication_connected{job="crowded",instance="crowded-2",peer="3"}', values: '1x30'}
+      - {series: 'fulmar_zone_info{job="crowded",instance="crowded-3",zone="a"}', values: '1x30'}
+      - {series: 'fulmar_replication_connected{job="crowded",instance="crowded-3",peer="1"}', values: '1x30'}
+      - {series: 'fulmar_replication_connected{job="crowded",instance="crowded-3",peer="2"}', values: '1x30'}
+      - {series: 'fulmar_zone_info{job="single",instance="single-1",zone="a"}', values: '1x30'}
+      - {series: 'fulmar_security_issuer_away{job="registry",instance="r",issuer="company"}', values: '0x10 1x20'}
+    promql_expr_test:
+      - expr: count by (alertname, job, zone) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="FulmarZoneHasMajority",job="crowded",zone="a"}', value: 1}
+          - {labels: '{alertname="FulmarIssuerAway",job="registry"}', value: 1}

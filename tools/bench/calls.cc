@@ -3,6 +3,7 @@
 #include <unistd.h>
 
 #include <array>
+#include <cstdlib>
 #include <limits>
 #include <utility>
 
@@ -12,6 +13,7 @@
 #include "absl/time/clock.h"
 #include "services/common/grpc/call_context.h"
 #include "services/common/net/host_port.h"
+#include "services/common/security/signing.h"
 #include "services/common/threads/run_and_wait.h"
 #include "tools/bench/process.h"
 
@@ -19,6 +21,15 @@ namespace fulmar::bench {
 namespace {
 
 constexpr absl::Duration kConnectPause = absl::Milliseconds(20);
+
+// The headers for the variables that fulmarctl reads, too.
+using Credentials = std::vector<std::pair<std::string, std::string>>;
+Credentials CredentialsOfEnvironment() {
+  const char *const token = std::getenv("FULMAR_TOKEN"), *const access_key = std::getenv("FULMAR_ACCESS_KEY"), *const secret = std::getenv("FULMAR_SECRET");
+  if (access_key == nullptr || secret == nullptr) return token == nullptr ? Credentials() : Credentials{{"authorization", absl::StrCat("Bearer ", token)}};
+  const std::string now = absl::FormatTime("%Y%m%dT%H%M%SZ", absl::Now(), absl::UTCTimeZone());
+  return {{"x-mq-date-time", now}, {"authorization", security::AuthorizationHeader(access_key, secret, now)}};
+}
 
 std::vector<common::SocketAddress> AddressesOf(const std::string& endpoint) {
   const absl::StatusOr<common::HostPort> server = common::ParseHostPort(endpoint);
@@ -109,6 +120,8 @@ void Call::Open(Engine& engine, int connection, const char* path, absl::Duration
                                 {"x-mq-language", "CPP"},
                                 {"x-mq-client-version", "fulmar-bench"},
                                 {"x-mq-protocol-version", "v2"}};
+  static const Credentials credentials = CredentialsOfEnvironment();
+  for (const auto& [name, value] : credentials) fields.push_back({name, value});
   const std::string milliseconds = absl::StrCat(absl::ToInt64Milliseconds(timeout), "m");
   if (timeout != absl::InfiniteDuration()) fields.push_back({"grpc-timeout", milliseconds});
   engine_->clients_[static_cast<size_t>(connection) % engine_->clients_.size()]->Start(*this, fields, timeout);

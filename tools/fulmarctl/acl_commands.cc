@@ -35,8 +35,25 @@ std::string OthersText(const User& user) {
   if (user.rights.view) others.push_back("view");
   if (user.rights.admin) others.push_back("admin");
   if (user.rights.service) others.push_back("service");
+  if (user.quota != nullptr) others.push_back("quota");
   if (!user.enabled) others.push_back("SWITCHED OFF");
   return PatternsText(others);
+}
+
+std::string RulesTable(const std::vector<security::Issuer>& issuers) {
+  std::vector<std::vector<std::string>> rows;
+  for (const security::Issuer& issuer : issuers) {
+    for (const security::Issuer::Rule& rule : issuer.rules) {
+      std::vector<std::string> when;
+      for (const auto& [claim, patterns] : rule.when) when.push_back(absl::StrCat(claim, " is ", absl::StrJoin(patterns, " or ")));
+      User user;
+      user.rights = rule.rights;
+      user.quota = rule.quota;
+      rows.push_back({issuer.name, absl::StrJoin(when, ", and "), PatternsText(rule.rights.pub), PatternsText(rule.rights.sub), PatternsText(rule.rights.groups),
+                      OthersText(user)});
+    }
+  }
+  return Table({"ISSUER", "WHEN", "SENDS TO", "RECEIVES FROM", "AS GROUP", "ELSE"}, rows);
 }
 
 absl::Status Show(const std::string& path, bool json) {
@@ -56,6 +73,7 @@ absl::Status Show(const std::string& path, bool json) {
   for (const auto& [access_key, user] : (*acl)->users())
     rows.push_back({NameOf(*user), PatternsText(user->rights.pub), PatternsText(user->rights.sub), PatternsText(user->rights.groups), OthersText(*user)});
   std::cout << Table({"USER", "SENDS TO", "RECEIVES FROM", "AS GROUP", "ELSE"}, rows);
+  if (!(*acl)->issuers().empty()) std::cout << "\n" << RulesTable((*acl)->issuers());
   return absl::OkStatus();
 }
 

@@ -58,6 +58,7 @@ void PrintJson(const admin::v1::GetClusterStatusResponse& status, const std::vec
                                {"version", service.version()},
                                {"formatVersion", service.format_version()},
                                {"newestFormatVersion", service.newest_format_version()},
+                               {"zone", service.zone()},
                                {"log", service.log()},
                                {"replica", service.replica()},
                                {"state", admin::StateOf(status, service)}});
@@ -85,12 +86,16 @@ void PrintShards(const admin::v1::GetClusterStatusResponse& status) {
 void PrintProcesses(const admin::v1::GetClusterStatusResponse& status) {
   std::vector<std::vector<std::string>> rows;
   const auto text = [](const std::string& value) { return value.empty() ? "-" : value; };
+  std::vector<std::string> titles = {"PROCESS", "ENDPOINT", "SHARD", "REPLICA", "STATE", "VERSION", "KNOWS FORMAT"};
+  const bool has_zones = std::ranges::any_of(status.services(), [](const auto& service) { return !service.zone().empty(); });
+  if (has_zones) titles.emplace_back("ZONE");
   for (const admin::v1::ServiceStatus& service : status.services()) {
     rows.push_back({service.role(), text(service.endpoint()), service.role() == "broker" ? text(service.log()) : "-",
                     service.replica() == 0 ? "-" : absl::StrCat(service.replica()), admin::StateOf(status, service), text(service.version()),
                     service.version().empty() ? "-" : absl::StrCat(FormatVersionOf(service.newest_format_version()))});
+    if (has_zones) rows.back().push_back(text(service.zone()));
   }
-  if (!rows.empty()) std::cout << Table({"PROCESS", "ENDPOINT", "SHARD", "REPLICA", "STATE", "VERSION", "KNOWS FORMAT"}, rows);
+  if (!rows.empty()) std::cout << Table(titles, rows);
   if (const uint32_t version = admin::FormatVersionOfCluster(status); version != 0) std::cout << "\nformat version " << version << "\n";
 }
 

@@ -139,7 +139,8 @@ void LookAtBroker(Session& session, const v2::MessageQueue& queue, Findings& fin
 void LookAsClassicClient(const SessionOptions& options, const std::string& topic, Findings& findings) {
   if (options.skip_verify || !options.certificate_file.empty()) return;  // the caller always verifies, and has no certificate
   const common::SystemClock clock;
-  mirror::Caller caller({{options.endpoint}, options.tls, options.ca_file, options.access_key, options.secret, options.timeout}, clock);
+  const std::string access_key = options.token ? options.token() : options.access_key;
+  mirror::Caller caller({{options.endpoint}, options.tls, options.ca_file, access_key, options.secret, options.timeout}, clock);
   const mirror::Request ask{classic::kGetRouteInfoByTopic, {{"topic", topic}}};
   const absl::StatusOr<classic::Frame> answer = caller.CallNameServer(ask);
   const absl::StatusOr<nlohmann::json> route = answer.ok() ? mirror::ParseLooseJson(answer->body.view(), "it") : answer.status();
@@ -208,7 +209,7 @@ void LookAtCluster(Session& session, Findings& findings) {
   const auto status = CallAdmin(session, &admin::v1::AdminService::Stub::GetClusterStatus, admin::v1::GetClusterStatusRequest());
   if (!status.ok()) return;
   for (const admin::Problem& problem : AllProblems(session, *status)) {
-    if (problem.severity == admin::Severity::kNote && problem.code != "upgrade_not_finalized") continue;
+    if (problem.severity == admin::Severity::kNote && problem.code != "upgrade_not_finalized" && !problem.code.starts_with("zone_")) continue;
     const bool down = problem.severity == admin::Severity::kDown && problem.code != "no_broker";  // a new cluster has none yet
     findings.Add({down ? Verdict::kBad : Verdict::kDoubtful, problem.text, problem.remedy});
   }
@@ -233,7 +234,7 @@ void LookAsOperator(Session& session, const std::string& topic, Findings& findin
       findings.Add({Verdict::kGood, absl::StrCat(name, " at ", shard->endpoint(), " serves the topic")});
     }
   }
-  findings.Add({Verdict::kDoubtful, absl::StrCat("'", session.options().access_key, "' may not send to topic '", topic, "' or receive from it, so its route cannot be seen"),
+  findings.Add({Verdict::kDoubtful, absl::StrCat(session.options().token ? "the token" : absl::StrCat("'", session.options().access_key, "'"), " may not send to topic '", topic, "' or receive from it, so its route cannot be seen"),
                 "to see exactly what a client meets, use that client's access key"});
 }
 

@@ -10,6 +10,7 @@
 #include <string>
 #include <vector>
 
+#include "absl/algorithm/container.h"
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
@@ -57,6 +58,8 @@ std::string Text(const v1::ExplainGroupResponse& answer) {
   std::string text;
   if (group.causes().empty())
     text = answer.missing().empty() ? "The group keeps up.\n" : "The shards that answer show no cause.\n";
+  if (group.causes().empty() && answer.missing().empty() && group.readings().empty() && group.consumers() == 0)
+    text = "The group has no consumer, and its place in no topic, so it has no lag.\n";
   for (const v1::Finding& cause : group.causes()) absl::StrAppend(&text, cause.text(), "\n  ", cause.remedy(), "\n");
   for (const v1::Reading& reading : group.readings()) {
     if (group.causes().empty() || !reading.has_obstacle()) continue;
@@ -139,19 +142,43 @@ std::string Text(const v1::PreviewResetResponse& answer) {
       Table({"SHARD", "QUEUE", "FROM", "TO", "AGAIN", "SKIPPED", ""}, rows));
 }
 
+std::string UsersTable(const std::vector<v1::GetAccessResponse::User>& users) {
+  Rows rows;
+  for (const auto& user : users) {
+    std::vector<std::string> quota;
+    if (const auto messages = user.quota().messages()) quota.push_back(absl::StrCat(messages, " messages/s"));
+    if (const auto bytes = user.quota().bytes()) quota.push_back(absl::StrCat(bytes, " bytes/s"));
+    rows.push_back({user.name().empty() ? "anonymous" : user.name(),
+                    user.enabled() ? absl::StrJoin(user.rights(), ",") : "switched off", absl::StrJoin(user.pub(), ","),
+                    absl::StrJoin(user.sub(), ","), absl::StrJoin(user.groups(), ","), absl::StrJoin(quota, ", ")});
+  }
+  return Table({"USER", "RIGHTS", "PUB", "SUB", "GROUPS", "QUOTA"}, rows);
+}
+
+std::string WhoText(const v1::GetCallerResponse& caller) {
+  if (!caller.has_user()) return "This server has no users: everybody may do everything.\n";
+  const v1::GetAccessResponse::User& user = caller.user();
+  return absl::StrCat("You are ", user.name().empty() ? "anonymous" : user.name(),
+                      user.roles().empty() ? "" : ", with the roles ", absl::StrJoin(user.roles(), ", "), ".",
+                      caller.has_valid_until()
+                          ? absl::StrCat(" Your token counts until ", TimeText(TimeOf(caller.valid_until())), ".")
+                          : "",
+                      "\n\n", UsersTable({user}));
+}
+
 std::string Text(const v1::GetAccessResponse& answer) {
-  Rows users, events;
-  for (const auto& user : answer.users()) {
-    users.push_back({user.name().empty() ? "anonymous" : user.name(),
-                     user.enabled() ? absl::StrJoin(user.rights(), ",") : "switched off",
-                     absl::StrJoin(user.pub(), ","), absl::StrJoin(user.sub(), ","),
-                     absl::StrJoin(user.groups(), ",")});
+  Rows issuers, events;
+  for (const auto& issuer : answer.issuers()) {
+    const char* const keys = issuer.has_keys() ? "has keys" : "has no keys";
+    issuers.push_back(
+        {issuer.name(), issuer.url(), absl::StrCat(keys, issuer.problem().empty() ? "" : "; ", issuer.problem())});
   }
   for (const auto& event : answer.events()) {
     events.push_back({TimeText(TimeOf(event.time())), event.user(), event.address(),
                       event.method().substr(event.method().rfind('/') + 1), event.request()});
   }
-  return Table({"USER", "RIGHTS", "PUB", "SUB", "GROUPS"}, users) + "\n" +
+  return UsersTable({answer.users().begin(), answer.users().end()}) + "\n" +
+         (issuers.empty() ? "" : Table({"ISSUER", "URL", "STATE"}, issuers) + "\n") +
          Table({"TIME", "USER", "FROM", "CALL", "REQUEST"}, events);
 }
 
@@ -211,6 +238,19 @@ void AddHealth(CLI::App& cluster, Invocation& invocation) {
   });
 }
 
+// Administrators get more than their own row. Earlier servers do not know GetCaller.
+absl::Status ShowAccess(Session& session, bool json) {
+  const auto caller = CallInsight(session, &InsightStub::GetCaller, v1::GetCallerRequest());
+  if (!caller.ok() && !absl::IsUnimplemented(caller.status())) return caller.status();
+  const bool sees_all = !caller.ok() || !caller->has_user() || absl::c_linear_search(caller->user().rights(), "admin");
+  absl::StatusOr<v1::GetAccessResponse> all = v1::GetAccessResponse();
+  if (sees_all) all = CallInsight(session, &InsightStub::GetAccess, v1::GetAccessRequest());
+  if (!all.ok() || !caller.ok()) return Show(all, json);
+  *all->mutable_caller() = *caller;
+  if (!json) std::cout << WhoText(*caller) << (sees_all ? "\n" : "");
+  return json || sees_all ? Show(all, json) : absl::OkStatus();
+}
+
 void AddHistory(CLI::App& cluster, Invocation& invocation) {
   CLI::App& command = *cluster.add_subcommand("history", "Show the rates and the lag of the last hour");
   v1::GetHistoryRequest& request = Calls(command, invocation, &InsightStub::GetHistory);
@@ -262,8 +302,12 @@ void AddInsightCommands(CLI::App& app, Invocation& invocation) {
 
   insight::AddHealth(cluster, invocation);
   insight::AddHistory(cluster, invocation);
-  Calls(*cluster.add_subcommand("access", "Show the users, and the latest logins and changes at this server"),
-        invocation, &InsightStub::GetAccess);
+  const char* const help =
+      "Say who you are, or why you are refused. Administrators also see the users, the issuers of tokens, and the "
+      "latest logins and changes at this server";
+  cluster.add_subcommand("access", help)->callback([&invocation] {
+    invocation.run = [&invocation](Session& session) { return insight::ShowAccess(session, invocation.json); };
+  });
 }
 
 }  // namespace fulmar::ctl

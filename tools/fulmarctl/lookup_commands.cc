@@ -38,7 +38,7 @@ struct FindArguments {
 };
 
 absl::Status NoMessage(const Session& session, const GetArguments& arguments) {
-  const bool may_be_hidden = arguments.topic.empty() && !session.options().access_key.empty();
+  const bool may_be_hidden = arguments.topic.empty() && (!session.options().access_key.empty() || session.options().token);
   return absl::NotFoundError(absl::StrCat("no message '", arguments.id, "' is stored in ", arguments.topic.empty() ? "any topic" : "topic " + arguments.topic,
                                           ": it never was, or it is already deleted (broker.retention.time and .bytes)",
                                           may_be_hidden ? ". Unless you have the right admin, only the topics in your sub were searched" : ""));
@@ -234,7 +234,7 @@ void Print(const admin::v1::MessageTrace& trace) {
   if (!rows.empty()) std::cout << Table({"TIME", "EVENT", "GROUP", "ATTEMPT", "CLIENT"}, rows);
   const bool is_retry = trace.message().message().topic().name().starts_with("%RETRY%");  // nobody has sent that copy
   if (!is_retry && (trace.events().empty() || trace.events(0).kind() != admin::v1::TRACE_KIND_STORED)) {
-    std::cout << "(earlier events are already deleted: broker.trace.bytes)\n";
+    std::cout << "(earlier events are already deleted: broker.trace.bytes; or another replica was the leader then)\n";
   }
   for (const admin::v1::MessageInGroup& in : trace.groups()) {
     std::cout << "for " << in.group() << (in.client_id().empty() ? "" : " at ") << in.client_id() << ": " << StateName(in.state())

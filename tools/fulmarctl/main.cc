@@ -5,7 +5,9 @@
 #include <iostream>
 #include <string>
 
+#include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
 #include "absl/time/time.h"
 #include "services/common/options/command_line.h"
 #include "tools/fulmarctl/commands.h"
@@ -29,11 +31,27 @@ absl::Status ReadSecret(const std::string& file, SessionOptions& session) {
   return session.secret.empty() ? absl::InvalidArgumentError("--access-key needs its secret: give --secret-file or set FULMAR_SECRET") : absl::OkStatus();
 }
 
+// The file is read for each call, so that a command which runs for long gets the next token.
+absl::Status ChooseToken(const std::string& file, SessionOptions& session) {
+  const char* const given = std::getenv("FULMAR_TOKEN");
+  if (file.empty() && (given == nullptr || *given == '\0' || !session.access_key.empty())) return absl::OkStatus();
+  if (!session.access_key.empty()) return absl::InvalidArgumentError("give either --token-file or --access-key");
+  if (!session.tls) return absl::InvalidArgumentError("a token is sent only over TLS: add --tls");
+  session.token = [file, given] {
+    std::string token(file.empty() ? absl::StripAsciiWhitespace(given) : "");
+    if (!file.empty()) std::ifstream(file) >> token;
+    return token;
+  };
+  const std::string first = session.token();
+  if (!first.empty() && client::internal::FitsHeader(first)) return absl::OkStatus();
+  return absl::InvalidArgumentError(absl::StrCat(file.empty() ? "FULMAR_TOKEN" : file, " does not hold a token"));
+}
+
 constexpr char kFooter[] = R"(Exit codes: 0 done, 1 failed, 2 wrong usage or bad value, 3 not found, 4 exists with other settings or a
 precondition does not hold, 5 no answer from the server, 6 not allowed. `cluster status` also has 7: everything
 serves, but something is missing or wrong, and 8: a shard or the offset service does not serve.
 Environment: FULMAR_ENDPOINT and FULMAR_ACCESS_KEY set the defaults of --endpoint and --access-key, FULMAR_SECRET is the secret,
-FULMAR_PROFILE the default of --profile, and FULMAR_PROFILES another file of profiles.)";
+FULMAR_TOKEN a token to use instead, FULMAR_PROFILE the default of --profile, and FULMAR_PROFILES another file of profiles.)";
 
 int Main(int argc, char** argv) {
   CLI::App app{"Manages a Fulmar cluster and sends and receives messages through it.", "fulmarctl"};
@@ -68,6 +86,8 @@ int Main(int argc, char** argv) {
   app.add_option("--access-key", invocation.session.access_key, "Your access key, if the server has users")->envname("FULMAR_ACCESS_KEY");
   app.add_option("--secret-file", secret_file, "File with the secret of your access key. Without it, FULMAR_SECRET is used")
       ->check(CLI::ExistingFile);
+  std::string token_file;
+  app.add_option("--token-file", token_file, "With --tls, instead of an access key: file with a token (JWT). Without it, FULMAR_TOKEN is used")->check(CLI::ExistingFile);
   AddTopicCommands(app, invocation);
   AddGroupCommands(app, invocation);
   AddSubscriptionCommands(app, invocation);
@@ -100,7 +120,9 @@ int Main(int argc, char** argv) {
   }
   invocation.json = absl::EqualsIgnoreCase(output, "json");
   invocation.session.timeout = DurationOfText(invocation.timeout);
-  if (const absl::Status read = ReadSecret(secret_file, invocation.session); !read.ok()) {
+  absl::Status read = ChooseToken(token_file, invocation.session);
+  read.Update(ReadSecret(secret_file, invocation.session));
+  if (!read.ok()) {
     std::cerr << "fulmarctl: " << read.message() << "\n";
     return kUsage;
   }

@@ -19,6 +19,7 @@ client::internal::Dialer DialerOf(const SessionOptions& options) {
                                        .request_timeout = ToClient(options.timeout),
                                        .retry_timeout = client::Duration(0),
                                        .on_log = [](client::LogLevel, std::string_view) {}};
+  if (options.token) connection.credentials_provider = [token = options.token] { return client::Credentials{.token = token()}; };
   if (options.tls && options.skip_verify) connection.tls = client::TlsOptions{.insecure_skip_verify = true};
   else if (options.tls) connection.tls = client::TlsOptions{options.ca_file, options.certificate_file, options.key_file};
   return client::internal::Dialer::Create(std::move(connection)).value();
@@ -64,6 +65,7 @@ client::internal::Rpc& Session::rpc() {
 std::unique_ptr<grpc::ClientContext> Session::NewContext(absl::Duration extra) const {
   auto context = std::make_unique<grpc::ClientContext>();
   dialer_.Prepare(*context, ToClient(options_.timeout + extra));
+  dialer_.SignAsProvided(*context).ok();  // without its token, the call is refused by the server
   return context;
 }
 

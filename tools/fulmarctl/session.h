@@ -26,6 +26,7 @@ struct SessionOptions {
   std::string certificate_file, key_file;  // shown to a server that wants to see one; both or none
   bool skip_verify = false;        // take any certificate (a self-signed one of `standalone`)
   std::string access_key, secret;  // calls are signed when there is an access key
+  std::function<std::string()> token;  // instead of these; null: none
   absl::Duration timeout = absl::Seconds(5);
   bool timeout_given = false;      // so it also ends what would wait longer
   std::string resource_namespace;  // of topics and groups in messages

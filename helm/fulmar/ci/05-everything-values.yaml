@@ -36,3 +36,4 @@ archives:
   payments: {config: {archive.topics: [payments]}, envFrom: [{secretRef: {name: payments-database}}], podLabels: {example: "yes"}}
   nightly: {schedule: "0 2 * * *", config: {archive.topics: [orders], archive.older_than: 168h}, resources: {limits: {memory: 512Mi}}}
 backup: {schedule: "0 3 * * *", bucket: "s3://backups/messages", envFrom: [{secretRef: {name: backup-bucket}}], podLabels: {example: "yes"}}
+zones: {spread: hard, lookup: true}

@@ -147,6 +147,23 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} does not use the new {{ $labels.file }} file, because there is an error in it"
           description: "The old one stays in force until a restart. The health page (/healthz) names the error."
+      - alert: FulmarIssuerAway
+        expr: fulmar_security_issuer_away == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot fetch the keys of the issuer {{ $labels.issuer }}"
+          description: "Tokens with known keys are still accepted, but not after a restart. The health page (/healthz) names the error."
+      - alert: FulmarZoneHasMajority
+        expr: |
+          2 * count by (namespace, job, zone) (fulmar_zone_info and on (namespace, job, instance) fulmar_replication_connected)
+          > on (namespace, job) group_left
+          (max by (namespace, job) (count by (namespace, job, instance) (fulmar_replication_connected)) + 1)
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }} stops if the zone {{ $labels.zone }} fails"
+          description: "Most of its replicas are in that zone. Spread them over three zones."
       - alert: FulmarCertificateExpires
         expr: fulmar_security_certificate_expiry_timestamp_seconds - time() < 7 * 86400
         for: 5m

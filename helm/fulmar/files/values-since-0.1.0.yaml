@@ -3,6 +3,7 @@ allowRemoval: false
 finalizeUpgrades: false
 provisioning: {subscriptions: {}}
 archives: {}
+serviceAccount: {mountToken: false}
 namespaceOverride: ''
 commonAnnotations: {}
 service:
@@ -10,6 +11,8 @@ service:
   ipFamilyPolicy: null
   ipFamilies: []
   appProtocol: auto
+  trafficDistribution: ''
+zones: {spread: soft, lookup: false}
 ingress:
   enabled: false
   className: ''

@@ -18,12 +18,12 @@ metadata:
     {{- toYaml . | nindent 4 }}
     {{- end }}
 spec:
-  {{- include "fulmar.podSettings" (dict "root" $root "values" $values) | nindent 2 }}
+  {{- include "fulmar.podSettings" (dict "root" $root "values" $values "callsKubernetes" (or $root.Values.zones.lookup $root.Values.serviceAccount.mountToken)) | nindent 2 }}
   terminationGracePeriodSeconds: {{ max (int $values.terminationGracePeriodSeconds) (include "fulmar.seconds" (get .config "server.shutdown_grace") | int | add 30) }}
   {{- with include "fulmar.affinity" (dict "values" $values "selector" .selector) | fromYaml }}
   affinity: {{- toYaml . | nindent 4 }}
   {{- end }}
-  {{- with include "fulmar.spread" (dict "constraints" $values.topologySpreadConstraints "selector" .selector) }}
+  {{- with include "fulmar.spread" (dict "constraints" $values.topologySpreadConstraints "selector" .selector "zones" (eq .component "standalone" | ternary "none" $root.Values.zones.spread)) }}
   {{- . | nindent 2 }}
   {{- end }}
   {{- with $values.initContainers }}
@@ -54,6 +54,15 @@ spec:
         # The image sets these, and the environment is stronger than the file.
         {{- range list "listen" "metrics" "data" }}
         - {name: FULMAR_SERVER_{{ upper . }}, value: {{ get $.config (printf "server.%s" .) | quote }}}
+        {{- end }}
+        {{- if not (hasKey $.config "zone.name") }}
+        # Newer versions of Kubernetes copy this label from the node. Otherwise it is empty.
+        - name: FULMAR_ZONE_NAME
+          valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
+        {{- end }}
+        {{- if $root.Values.zones.lookup }}
+        - name: FULMAR_ZONE_KUBERNETES_NODE
+          valueFrom: {fieldRef: {fieldPath: spec.nodeName}}
         {{- end }}
         {{- $console := and ($root.Values.console).enabled (has .component (list "registry" "standalone")) }}
         {{- if $console }}
@@ -121,10 +130,10 @@ spec:
     {{- end }}
 {{- end -}}
 
-{{/* What pods of servers and of jobs have in common. Takes root, values. */}}
+{{/* What pods of servers and of jobs have in common. Takes root, values, and perhaps callsKubernetes. */}}
 {{- define "fulmar.podSettings" -}}
 serviceAccountName: {{ include "fulmar.serviceAccount" .root }}
-automountServiceAccountToken: false
+automountServiceAccountToken: {{ default false .callsKubernetes }}
 enableServiceLinks: false
 securityContext: {{- toYaml .root.Values.podSecurityContext | nindent 2 }}
 {{- with include "fulmar.pullSecrets" .root }}
@@ -213,10 +222,15 @@ the chart's own; otherwise it only changes the times.
 {{- toYaml $affinity -}}
 {{- end -}}
 
-{{/* Takes constraints, and the selector of those that have none. */}}
+{{/* Takes constraints, the selector of those that have none, and zones: how to spread over them, unless a constraint says so. */}}
 {{- define "fulmar.spread" -}}
 {{- $constraints := list -}}
-{{- range .constraints -}}
+{{- $key := "topology.kubernetes.io/zone" -}}
+{{- $given := default list .constraints -}}
+{{- $when := get (dict "soft" "ScheduleAnyway" "hard" "DoNotSchedule") .zones -}}
+{{- range $given }}{{ if eq .topologyKey $key }}{{ $when = "" }}{{ end }}{{ end -}}
+{{- if $when }}{{ $given = append $given (dict "maxSkew" 1 "topologyKey" $key "whenUnsatisfiable" $when) }}{{ end -}}
+{{- range $given -}}
 {{- $constraints = append $constraints (merge (dict) . (dict "labelSelector" (dict "matchLabels" (fromYaml $.selector)))) -}}
 {{- end -}}
 {{- with $constraints -}}

@@ -28,6 +28,9 @@ spec:
   {{- with .Values.service.externalTrafficPolicy }}
   externalTrafficPolicy: {{ . }}
   {{- end }}
+  {{- with .Values.service.trafficDistribution }}
+  trafficDistribution: {{ . }}
+  {{- end }}
 {{- if (.Values.console).enabled }}
 ---
 # A service of its own, so that a load balancer for clients does not publish the console.

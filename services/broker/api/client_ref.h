@@ -2,8 +2,11 @@
 #define FULMAR_BROKER_CLIENT_REF_H_
 
 #include <cstdint>
+#include <memory>
 #include <optional>
 #include <string>
+
+#include "services/common/base/user_quota.h"
 
 namespace fulmar::broker {
 
@@ -24,6 +27,7 @@ struct ClientRef {
   uint64_t nonce = 0;
   // An open stream calls in the client's name, also if the client has died without closing its connection.
   bool by_stream = false;
+  std::shared_ptr<const common::UserQuota> quota = nullptr;  // of the user who calls; null: none
   friend bool operator==(const ClientRef&, const ClientRef&) = default;
 };
 

@@ -66,37 +66,51 @@ void Quotas::Take(Accounts& accounts, std::string_view name, const index::RateQu
   if (quota.bytes > 0) account.bytes.Take(bytes, quota.bytes, now_ms);
 }
 
-absl::Status Quotas::AdmitSend(const index::TopicDefinition& topic, std::string_view client_id, uint64_t messages, uint64_t bytes,
+absl::Status Quotas::CheckUser(Accounts& users, const ClientRef& client, int64_t now_ms) {
+  if (client.quota == nullptr) return absl::OkStatus();
+  const index::RateQuota quota{.messages = client.quota->messages, .bytes = client.quota->bytes};
+  const int64_t wait = WaitMs(users, client.quota->user, quota, now_ms);
+  return wait > 0 ? Over("user", client.quota->user, quota, wait) : absl::OkStatus();
+}
+
+void Quotas::TakeOfUser(Accounts& users, const ClientRef& client, uint64_t messages, uint64_t bytes, int64_t now_ms) {
+  if (client.quota != nullptr) Take(users, client.quota->user, {.messages = client.quota->messages, .bytes = client.quota->bytes}, messages, bytes, now_ms);
+}
+
+absl::Status Quotas::AdmitSend(const index::TopicDefinition& topic, const ClientRef& client, uint64_t messages, uint64_t bytes,
                                int64_t now_ms) {
   const index::RateQuota of_topic = Either(topic.quota, options_.topic_quota);
   if (const int64_t wait = WaitMs(topics_, topic.name, of_topic, now_ms); wait > 0) return Over("topic", topic.name, of_topic, wait);
   const index::RateQuota& of_client = options_.client_quota;
-  if (const int64_t wait = WaitMs(senders_, client_id, of_client, now_ms); wait > 0) return Over("client", client_id, of_client, wait);
+  if (const int64_t wait = WaitMs(senders_, client.client_id, of_client, now_ms); wait > 0) return Over("client", client.client_id, of_client, wait);
+  if (absl::Status over = CheckUser(sending_users_, client, now_ms); !over.ok()) return over;
+  TakeOfUser(sending_users_, client, messages, bytes, now_ms);
   Take(topics_, topic.name, of_topic, messages, bytes, now_ms);
-  Take(senders_, client_id, of_client, messages, bytes, now_ms);
+  Take(senders_, client.client_id, of_client, messages, bytes, now_ms);
   return absl::OkStatus();
 }
 
-absl::Status Quotas::AdmitReceive(const index::GroupDefinition& group, std::string_view client_id, int64_t now_ms) {
+absl::Status Quotas::AdmitReceive(const index::GroupDefinition& group, const ClientRef& client, int64_t now_ms) {
   if (const int64_t wait = DeliveryWaitMs(group, now_ms); wait > 0) {
     return Over("group", group.name, Either(group.quota, options_.group_quota), wait);
   }
   const index::RateQuota& of_client = options_.client_quota;
-  if (const int64_t wait = WaitMs(receivers_, client_id, of_client, now_ms); wait > 0) return Over("client", client_id, of_client, wait);
-  return absl::OkStatus();
+  if (const int64_t wait = WaitMs(receivers_, client.client_id, of_client, now_ms); wait > 0) return Over("client", client.client_id, of_client, wait);
+  return CheckUser(receiving_users_, client, now_ms);
 }
 
 int64_t Quotas::DeliveryWaitMs(const index::GroupDefinition& group, int64_t now_ms) {
   return WaitMs(groups_, group.name, Either(group.quota, options_.group_quota), now_ms);
 }
 
-void Quotas::Delivered(const index::GroupDefinition& group, std::string_view client_id, uint64_t messages, uint64_t bytes, int64_t now_ms) {
+void Quotas::Delivered(const index::GroupDefinition& group, const ClientRef& client, uint64_t messages, uint64_t bytes, int64_t now_ms) {
   Take(groups_, group.name, Either(group.quota, options_.group_quota), messages, bytes, now_ms);
-  Take(receivers_, client_id, options_.client_quota, messages, bytes, now_ms);
+  Take(receivers_, client.client_id, options_.client_quota, messages, bytes, now_ms);
+  TakeOfUser(receiving_users_, client, messages, bytes, now_ms);
 }
 
 void Quotas::Sweep(int64_t now_ms) {
-  for (Accounts* accounts : {&topics_, &groups_, &senders_, &receivers_}) {
+  for (Accounts* accounts : {&topics_, &groups_, &senders_, &receivers_, &sending_users_, &receiving_users_}) {
     absl::erase_if(*accounts, [now_ms](auto& entry) {
       Account& account = entry.second;
       return (account.quota.messages == 0 || account.messages.Full(account.quota.messages, now_ms)) &&

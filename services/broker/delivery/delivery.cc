@@ -142,7 +142,7 @@ void Delivery::Start(std::unique_ptr<WaitingReceive> receive, const std::string&
   receive->taker = *taker;
   clients_.JoinGroup(receive->client, group_name);
   // One that would only wait for the quota is told so; those that are parked already wait. Its filter counts all the same.
-  if (absl::Status over = context_.quotas.AdmitReceive(group->definition, receive->command.client.client_id, context_.NowMs()); !over.ok()) {
+  if (absl::Status over = context_.quotas.AdmitReceive(group->definition, receive->command.client, context_.NowMs()); !over.ok()) {
     context_.observer().OnThrottled(ShardObserver::Throttled::kReceive);
     if (receive->command.stream == 0) return Refuse(std::move(receive->done), std::move(over));
     context_.After(kStreamQuotaPause, [done = std::move(receive->done), over]() mutable { std::move(done)(errors::MessageNotFound(over.message())); });
@@ -559,7 +559,7 @@ void Delivery::Finish(WaitingReceive& receive) {
   clients_.Sent(receive.client, now_ms, receive.command.auto_renew);
   const std::unique_ptr<WaitingReceive> answered = parked_.Remove(receive.id);
   context_.observer().OnDelivered(taken_from.topic_name(), subscription->group_name(), out.size(), bytes, redelivered);
-  context_.quotas.Delivered(subscription->group->definition, answered->command.client.client_id, out.size(), bytes, now_ms);
+  context_.quotas.Delivered(subscription->group->definition, answered->command.client, out.size(), bytes, now_ms);
   std::move(answered->done)(std::move(out));
 }
 

@@ -63,7 +63,7 @@ void Pulls::Pull(ReceiveId id, PullCommand command, Done<PullOutcome> done) {
     return std::move(done)(errors::TooManyRequests(absl::StrCat(parked(), " pulls already wait here, which is the limit")));
   }
   const index::GroupDefinition& group = DefinitionOf(context_.state.FindGroup(command.group), command.group);
-  if (absl::Status over = context_.quotas.AdmitReceive(group, command.client.client_id, context_.NowMs()); !over.ok()) {
+  if (absl::Status over = context_.quotas.AdmitReceive(group, command.client, context_.NowMs()); !over.ok()) {
     context_.observer().OnThrottled(ShardObserver::Throttled::kReceive);
     return std::move(done)(std::move(over));
   }
@@ -346,7 +346,7 @@ void Pulls::Answer(uint64_t id) {
   // A pull can name any group, and metrics keep each name until its group is deleted.
   const std::string_view counted = group == nullptr ? std::string_view() : pull->command.group;
   context_.observer().OnDelivered(pull->command.topic, counted, pull->outcome.messages.size(), bytes, 0);
-  context_.quotas.Delivered(DefinitionOf(group, pull->command.group), pull->command.client.client_id, pull->outcome.messages.size(), bytes, context_.NowMs());
+  context_.quotas.Delivered(DefinitionOf(group, pull->command.group), pull->command.client, pull->outcome.messages.size(), bytes, context_.NowMs());
   std::move(pull->done)(std::move(pull->outcome));
 }
 

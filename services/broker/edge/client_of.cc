@@ -12,7 +12,8 @@ ClientRef ClientOf(const v2edge::CallInfo& call) {
           .slow_heartbeat = traits.slow_heartbeat,
           .may_lack_stream = traits.may_lack_stream,
           .pauses_after_errors = traits.pauses_after_errors,
-          .nonce = call.nonce};
+          .nonce = call.nonce,
+          .quota = call.caller.quota()};
 }
 
 }  // namespace fulmar::broker

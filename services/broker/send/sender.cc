@@ -192,7 +192,7 @@ void Sender::SendTo(Topic& topic, SendCommand&& command, Done<std::vector<SendOu
   }
   uint64_t bytes = 0;
   for (const NewMessage& message : command.messages) bytes += message.record.size();
-  if (absl::Status over = context_.quotas.AdmitSend(topic.definition, command.client.client_id, command.messages.size(), bytes, absl::ToInt64Milliseconds(now));
+  if (absl::Status over = context_.quotas.AdmitSend(topic.definition, command.client, command.messages.size(), bytes, absl::ToInt64Milliseconds(now));
       !over.ok()) {
     context_.observer().OnThrottled(ShardObserver::Throttled::kSend);
     context_.observer().OnSendRefused(command.messages.size());

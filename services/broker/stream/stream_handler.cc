@@ -56,6 +56,7 @@ class StreamHandler::Call final : public common::ServerReactor, public StreamLin
   void OnWriteDone(bool ok) override {
     if (ok) session_->OnWritten();
   }
+  void OnTokenEnds(const absl::Status& why) override { session_->Stop(why); }
   void OnCancel() override {
     session_->OnBroken();
     Finish(grpc::Status::CANCELLED);

@@ -42,7 +42,7 @@ class StreamSession : public std::enable_shared_from_this<StreamSession> {
   void OnRequestsEnd();
   void OnWritten();
   void OnBroken();
-  // The server stops.
+  // The server stops, or the client's token ends.
   virtual void Stop(const absl::Status& why) { End(why); }
 
  protected:

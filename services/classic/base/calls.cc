@@ -57,27 +57,51 @@ void CallTable::Add(RequestCode code, Handler handler) {
                absl::StrCat("two handlers for request code ", code));
 }
 
-security::Caller CallTable::Admit(const Session& session, const Frame& request) const {
+security::Caller CallTable::Admit(const Call& call) const {
   if (access_ == nullptr || !access_->is_on()) return {};
-  const std::string address = session.peer().ToText();
+  const Frame& request = call.request;
+  const std::string address = call.session->peer().ToText();
   if (!request.fields.Has("AccessKey"))
     return access_->Admit({.authorization = "", .date_time = "", .address = address});
   const std::string authorization = Authorization(request.fields), signed_text = SignedText(request);
-  return access_->Admit(
-      {.authorization = authorization, .date_time = signed_text, .address = address, .may_be_service = false});
+  return access_->Admit({.authorization = authorization,
+                         .date_time = signed_text,
+                         .address = address,
+                         .may_be_service = false,
+                         .session_token = request.fields.Text("SecurityToken"),
+                         .is_private = call.session->is_tls() || call.session->is_passed_on(),  // the registry checks
+                         .awaits_keys_since = call.caller.awaits_keys_since()});
 }
 
 void CallTable::Serve(std::shared_ptr<Session> session, Frame request, std::function<void(Frame)> write) {
-  security::Caller caller = Admit(*session, request);
-  const absl::Duration penalty = caller.penalty();
-  Reply reply = [this, form = request.form, opaque = request.opaque, is_one_way = request.is_one_way, penalty,
-                 overlooks = OverlooksRefusals(*session, request), write = std::move(write)](Answer answer) {
+  Serve({.request = std::move(request), .session = std::move(session), .caller = {}}, std::move(write));
+}
+
+// Its memory goes with the connection.
+void CallTable::AwaitKeys(Call call, std::function<void(Frame)> write) {
+  using Waiting = std::pair<Call, std::function<void(Frame)>>;
+  const auto waiting = std::make_shared<Waiting>(std::move(call), std::move(write));
+  waiting->first.session->Keep(waiting);
+  loop_.After(security::Caller::kKeysPause, [this, weak = std::weak_ptr(waiting)] {
+    const std::shared_ptr<Waiting> still = weak.lock();
+    if (still == nullptr) return;
+    still->first.session->Drop(still);
+    Serve(std::move(still->first), std::move(still->second));
+  });
+}
+
+void CallTable::Serve(Call call, std::function<void(Frame)> write) {
+  call.caller = Admit(call);
+  if (call.caller.awaits_keys_since()) return AwaitKeys(std::move(call), std::move(write));
+  const Frame& request = call.request;
+  Reply reply = [this, form = request.form, opaque = request.opaque, is_one_way = request.is_one_way,
+                 penalty = call.caller.penalty(), overlooks = OverlooksRefusals(*call.session, request),
+                 write = std::move(write)](Answer answer) {
     if (is_one_way || (overlooks && WithholdRefusal(answer))) return;
     Frame frame = AnswerFrame(form, opaque, std::move(answer));
     if (penalty == absl::ZeroDuration()) return write(std::move(frame));
     loop_.After(penalty, [write, frame = std::move(frame)]() mutable { write(std::move(frame)); });
   };
-  Call call{.request = std::move(request), .session = std::move(session), .caller = std::move(caller)};
   if (call.request.code == kQueryConsumerOffset) reply = RefuseWithoutSkip(call, std::move(reply));
   if (guess_turns_.MayKnow(call.caller, call.session->is_doubtful())) return Run(std::move(call), std::move(reply));
   // Its memory must go with the connection, which may be long before its turn.

@@ -46,6 +46,8 @@ struct Call {
   security::Caller caller;           // each handler checks it for the topics and groups that it is asked about
 
   const Fields& fields() const { return request.fields; }
+  // For sends and receives, which count against the quota of the user.
+  broker::ClientRef client() const { return {.client_id = session->client_id(), .quota = caller.quota()}; }
 };
 
 // Hears who consumes. On the loop.
@@ -87,7 +89,10 @@ class CallTable {
   void Serve(std::shared_ptr<Session> session, Frame request, std::function<void(Frame)> write);
 
  private:
-  security::Caller Admit(const Session& session, const Frame& request) const;
+  // `call.caller` is what an earlier try has given.
+  security::Caller Admit(const Call& call) const;
+  void Serve(Call call, std::function<void(Frame)> write);
+  void AwaitKeys(Call call, std::function<void(Frame)> write);
   void Run(Call call, Reply reply);
 
   common::Executor& loop_;

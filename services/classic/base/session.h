@@ -41,6 +41,8 @@ class Session : public std::enable_shared_from_this<Session> {
   // A registry stands between, which finds the leader: the client knows no other address.
   bool is_passed_on() const { return is_passed_on_; }
   void SetPassedOn() { is_passed_on_ = true; }
+  bool is_tls() const { return is_tls_; }
+  void SetTls() { is_tls_ = true; }
   // It has asked for the list of brokers or topics, which producers and consumers never do.
   bool is_tool() const { return is_tool_; }
   void SetTool() { is_tool_ = true; }
@@ -117,6 +119,7 @@ class Session : public std::enable_shared_from_this<Session> {
   int32_t last_opaque_ = 0;
   bool is_doubtful_ = false;
   bool is_passed_on_ = false;
+  bool is_tls_ = false;
   bool is_tool_ = false;
   absl::btree_set<std::shared_ptr<void>> waiting_;
   absl::btree_map<int32_t, Question> questions_;

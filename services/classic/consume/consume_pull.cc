@@ -146,7 +146,7 @@ absl::StatusOr<broker::PullCommand> ConsumePull::ToCommand(const Call& call, con
                                                            const Subscription* announced) {
   const Fields& fields = call.fields();
   broker::PullCommand command;
-  command.client = call.session->client();
+  command.client = call.client();
   FULMAR_ASSIGN_OR_RETURN(command.group, fields.Required("consumerGroup"));
   FULMAR_ASSIGN_OR_RETURN(command.topic, fields.Required("topic"));
   FULMAR_RETURN_IF_ERROR(call.caller.CheckConsume(command.group, command.topic));

@@ -167,7 +167,7 @@ bool PopCalls::Finish(const Session& session, broker::ReceiveId id) {
 absl::StatusOr<broker::ReceiveCommand> PopCalls::ToCommand(const Call& call) {
   const Fields& fields = call.fields();
   broker::ReceiveCommand command;
-  command.client = call.session->client();
+  command.client = call.client();
   FULMAR_ASSIGN_OR_RETURN(command.group, fields.Required("consumerGroup"));
   FULMAR_ASSIGN_OR_RETURN(command.topic, fields.Required("topic"));
   FULMAR_RETURN_IF_ERROR(call.caller.CheckConsume(command.group, command.topic));

@@ -66,7 +66,7 @@ class Sender {
   absl::StatusOr<broker::SendCommand> ToCommand(const Call& call, const SendHeader& header) {
     FULMAR_RETURN_IF_ERROR(index::CheckTopicName(header.topic));
     FULMAR_RETURN_IF_ERROR(call.caller.CheckPub(header.topic));
-    broker::SendCommand command{.client = call.session->client(),
+    broker::SendCommand command{.client = call.client(),
                                 .topic = header.topic,
                                 .queue = std::max(-1, header.queue),
                                 .messages = {},

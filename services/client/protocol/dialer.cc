@@ -83,10 +83,18 @@ std::string DateTimeNow() {
 }
 
 void Sign(grpc::ClientContext& context, const Credentials& credentials) {
+  if (!credentials.token.empty()) return context.AddMetadata("authorization", "Bearer " + credentials.token);
   if (credentials.access_key.empty()) return;
   const std::string now = DateTimeNow();
   context.AddMetadata("x-mq-date-time", now);
   context.AddMetadata("authorization", security::AuthorizationHeader(credentials.access_key, credentials.secret, now));
+}
+
+Status CheckToken(const Credentials& credentials, const ConnectionOptions& options) {
+  if (credentials.token.empty()) return {};
+  if (!credentials.access_key.empty()) return Invalid("credentials have a token or an access key, not both");
+  if (!options.tls) return Invalid("a token is sent only over TLS: set tls");
+  return FitsHeader(credentials.token) ? Status() : Invalid("the token has a line break or another such character");
 }
 
 Code CodeOf(grpc::StatusCode code) {
@@ -140,6 +148,7 @@ Result<Dialer> Dialer::Create(ConnectionOptions options) {
   if (options.client_id.empty()) options.client_id = NewClientId();
   if (!FitsHeader(options.client_id + options.resource_namespace + options.credentials.access_key))
     return Invalid("client id, namespace and access key may contain only printable ASCII characters");
+  if (Status token = CheckToken(options.credentials, options); !token.ok()) return token;
   options.request_timeout = std::min(options.request_timeout, kForever);
   if (!options.tls) return Dialer(std::move(options), grpc::InsecureChannelCredentials());
   const auto credentials = CredentialsFor(*options.tls);
@@ -179,6 +188,8 @@ Status Dialer::SignAsProvided(grpc::ClientContext& context) const {
   if (!asked.ok()) return {Code::kUnavailable, asked.message()};
   if (!FitsHeader(credentials.access_key))
     return {Code::kUnavailable, "the access key of credentials_provider may contain only printable ASCII characters"};
+  if (const Status token = CheckToken(credentials, options_); !token.ok())
+    return {Code::kUnavailable, "credentials_provider: " + token.message()};
   Sign(context, credentials);
   return {};
 }

@@ -30,7 +30,7 @@ Status CheckConnection(const ConnectionOptions& options) {
     if (!IsHostAndPort(endpoint)) return Invalid("endpoint '" + endpoint + "': expected one HOST:PORT");
   if (options.credentials.access_key.empty() != options.credentials.secret.empty())
     return Invalid("credentials.access_key and credentials.secret belong together: set both or none");
-  if (options.credentials_provider && !options.credentials.access_key.empty())
+  if (options.credentials_provider && !(options.credentials.access_key + options.credentials.token).empty())
     return Invalid("credentials and credentials_provider exclude each other");
   if (options.request_timeout <= Duration(0) || options.statistics_interval <= Duration(0))
     return Invalid("request_timeout and statistics_interval must be above 0");

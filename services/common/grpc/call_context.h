@@ -31,7 +31,7 @@ class CallContext {
   const security::Caller& caller() const { return caller_; }
   // The call came through RpcDispatcher::CallLocally().
   bool is_local() const { return is_local_; }
-  // Its method is one that the right `view` allows.
+  // Its method is one that the right `view` allows, or one that needs no right.
   bool only_views() const { return only_views_; }
   // Until the client's deadline; InfiniteDuration() without one, below 0 after it.
   absl::Duration Remaining() const;

@@ -137,6 +137,7 @@ class ServerCall final : public Http2Stream, public std::enable_shared_from_this
   const RpcService* service_ = nullptr;   // once it is found
   const void* counted_on_ = nullptr;      // the connection whose calls to services for everybody are counted
   uint64_t acl_version_ = 0;   // at which the caller's rights were looked at last
+  bool awaits_renewal_ = false, knows_token_ends_ = false;
   size_t parsed_ = 0;          // memory of what was parsed, about
   size_t charged_ = 0;         // the part of held() that requests have
   Wanted wanted_ = Wanted::kNothing;
@@ -191,6 +192,8 @@ class ServerReactor {
   // The call has ended by itself: the client cancelled or vanished, its deadline passed, the server stops. Finish() is still owed. Comes at
   // most once, and not after the end was asked for on the loop.
   virtual void OnCancel() {}
+  // The caller's token is about to end, and the call with it. A stream may end in good order before that, with this status. Comes at most once.
+  virtual void OnTokenEnds(const absl::Status& /*why*/) {}
   // The last reaction, after Finish() and once everything has left or cannot any more. The reactor may delete itself.
   virtual void OnDone() = 0;
 

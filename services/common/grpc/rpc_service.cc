@@ -125,12 +125,25 @@ void RpcDispatcher::Begin(ServerCall& call) {
   } else if (service.whom() != RpcService::For::kServices) {
     call.reader_.SetMax(std::min(options_.max_client_message_bytes, options_.max_message_bytes));
   }
-  const Served& served = found->second;
+  IdentifyAndStart(call, found->second);
+}
+
+void RpcDispatcher::IdentifyAndStart(ServerCall& call, const Served& served) {
   if (!Identify(call, served)) {
     call.is_refused_ = true;
     return;
   }
   const security::Caller& caller = call.context().caller();
+  if (caller.awaits_keys_since()) {
+    loop_.After(security::Caller::kKeysPause, [this, &served, waiting = call.weak_from_this()] {
+      const std::shared_ptr<ServerCall> open = waiting.lock();
+      if (open == nullptr || open->closed_ || open->status_sent_) return;
+      IdentifyAndStart(*open, served);
+      open->TakeWhatCame();
+    });
+    return;
+  }
+  if (!awaiting_renewal_.empty()) RenewStreamsBy(call.context());
   if (guess_turns_.MayKnow(caller, call.connection_mark())) return Start(call, served);
   guess_turns_.Wait(caller, [this, &served, waiting = call.weak_from_this()](bool in_time) {
     const std::shared_ptr<ServerCall> open = waiting.lock();
@@ -151,7 +164,7 @@ void RpcDispatcher::Start(ServerCall& call, const Served& served) {
     call.is_refused_ = true;
     return;
   }
-  call.context().only_views_ = served.need == security::Need::kView;
+  call.context().only_views_ = served.need == security::Need::kView || served.need == security::Need::kKnown;
   const RpcService::Method& method = *served.method;
   if (!method.reads_request) {
     call.begun_ = true;
@@ -197,7 +210,10 @@ bool RpcDispatcher::Identify(ServerCall& call, const Served& served) {
                                             .date_time = context.Header("x-mq-date-time"),
                                             .address = context.peer(),
                                             .passed_for = context.Header(security::kPassedForHeader),
-                                            .may_be_service = may_be_service}));
+                                            .may_be_service = may_be_service,
+                                            .session_token = context.Header(security::kSessionTokenHeader),
+                                            .is_private = call.is_tls(),
+                                            .awaits_keys_since = context.caller().awaits_keys_since()}));
   return true;
 }
 
@@ -213,6 +229,28 @@ bool RpcDispatcher::Admit(ServerCall& call, const Served& served) {
     if (const std::shared_ptr<ServerCall> open = waiting.lock(); open != nullptr) service.Refuse(*open, allowed);
   });
   return false;
+}
+
+void RpcDispatcher::AwaitRenewal(ServerCall& stream) {
+  const std::string_view client_id = stream.context().Header("x-mq-client-id");
+  if (!client_id.empty() && !stream.closed_ && !std::exchange(stream.awaits_renewal_, true)) awaiting_renewal_.emplace(client_id, &stream);
+}
+
+void RpcDispatcher::EndAwaitingRenewal(ServerCall& stream) {
+  stream.awaits_renewal_ = false;
+  awaiting_renewal_.erase({stream.context().Header("x-mq-client-id"), &stream});
+}
+
+void RpcDispatcher::RenewStreamsBy(const CallContext& later) {
+  constexpr int kMostLookedAt = 64;  // a client with thousands of waiting receives must not make each of its calls slow
+  const std::string_view client_id = later.Header("x-mq-client-id");
+  auto next = awaiting_renewal_.lower_bound({client_id, nullptr});
+  for (int left = kMostLookedAt; left > 0 && next != awaiting_renewal_.end() && next->first == client_id; --left) {
+    ServerCall& stream = *(next++)->second;
+    if (!stream.context().caller().RenewBy(later.caller())) continue;
+    stream.acl_version_ = 0;  // the new token may give fewer rights
+    EndAwaitingRenewal(stream);
+  }
 }
 
 void RpcDispatcher::OnOver() {

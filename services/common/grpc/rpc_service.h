@@ -7,6 +7,7 @@
 #include <functional>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -195,6 +196,8 @@ class RpcDispatcher {
 
   void Begin(ServerCall& call);
   void BeginLocally(ServerCall& call, const LocalCall& local);
+  // The call may have to wait: for the key of its token, or for its turn after wrong signatures.
+  void IdentifyAndStart(ServerCall& call, const Served& served);
   void Start(ServerCall& call, const Served& served);
   // Finds out who calls. False: the call has been refused already.
   bool Identify(ServerCall& call, const Served& served);
@@ -203,12 +206,17 @@ class RpcDispatcher {
   // False: the connection has too many calls of services for everybody, and the call has been told.
   bool EnterOpenService(ServerCall& call);
   void LeaveOpenService(const void* connection);
+  // The token of this stream ends soon. Another call of the same client with a later token renews it: Go and Python would need minutes to open a new one.
+  void AwaitRenewal(ServerCall& stream);
+  void EndAwaitingRenewal(ServerCall& stream);
+  void RenewStreamsBy(const CallContext& later);
   void OnOver();
 
   EventLoop& loop_;
   const Options options_;
   absl::flat_hash_map<std::string, Served> methods_;  // by path
   absl::flat_hash_map<const void*, int> open_calls_;  // of services for everybody, by connection
+  std::set<std::pair<std::string_view, ServerCall*>> awaiting_renewal_;  // each after its client id
   SystemClock clock_;
   security::GuessTurns guess_turns_{loop_, clock_, options_.access};
 

@@ -400,6 +400,7 @@ void Http2Connection::Remove(Http2Stream& stream) {
 const std::string& Http2Stream::peer() const { return connection_->peer_; }
 uint64_t Http2Stream::connection_id() const { return connection_->id_; }
 bool Http2Stream::is_certified() const { return connection_->is_certified_; }
+bool Http2Stream::is_tls() const { return connection_->socket_->is_tls(); }
 bool& Http2Stream::connection_mark() { return connection_->mark_; }
 
 bool Http2Stream::IsTooMuchHeld() const { return is_open() && connection_->server_.IsFull(); }

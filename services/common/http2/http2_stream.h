@@ -71,6 +71,7 @@ class Http2Stream {
   uint64_t connection_id() const;
   // As Socket::is_certified(). Of an open stream.
   bool is_certified() const;
+  bool is_tls() const;
   // A mark that its connection keeps for whoever makes the streams. Of an open stream.
   bool& connection_mark();
   // The fields are used before the return.

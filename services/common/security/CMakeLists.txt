@@ -11,8 +11,14 @@ fulmar_library(fulmar_security
     audit_trail.cc
     file_watch.cc
     guess_turns.cc
+    issuer_keys.cc
+    jwt.cc
     signature.cc
-  DEPS fulmar_common fulmar_signing fulmar::openssl fulmar::yaml)
+    tokens.cc
+  DEPS fulmar_common fulmar_signing fulmar::cjose fulmar::json fulmar::openssl fulmar::yaml)
+
+# Apart from the rest, because only servers fetch keys.
+fulmar_library(fulmar_https_get SRCS https_get.cc DEPS fulmar_common fulmar::curl)
 
 fulmar_test(security_test
   SRCS
@@ -22,5 +28,8 @@ fulmar_test(security_test
     file_watch_test.cc
     guess_turns_test.cc
     signature_test.cc
+    tokens_test.cc
   DEPS fulmar_security fulmar_sim
   LABELS unit core)
+
+fulmar_fuzzer(token_fuzzer SRCS token_fuzzer.cc DEPS fulmar_security CORPUS corpus)

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "absl/hash/hash.h"
+#include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "services/common/base/cut_text.h"
@@ -12,12 +13,16 @@
 #include "services/common/base/status.h"
 #include "services/common/monitoring/log.h"
 #include "services/common/security/audit_trail.h"
+#include "services/common/security/jwt.h"
+#include "services/common/security/tokens.h"
 
 namespace fulmar::security {
 namespace {
 
 constexpr size_t kMaxToldName = 300;  // in logs and answers; longer ones are nobody's
 constexpr absl::Duration kLogPeriod = absl::Milliseconds(100);  // of refusals; the next line says how many were left out
+constexpr std::string_view kBearer = "Bearer ";
+constexpr std::string_view kOfToken = "token/";  // instead of the access key in kPassedForHeader
 
 // The audit log is part of the log, but no level switches it off.
 void Audit(common::LogLimiter& limiter, std::string_view event, std::initializer_list<common::LogField> fields) {
@@ -74,6 +79,7 @@ AccessControl::AccessControl(common::Clock& clock, common::Metrics& metrics, int
     : clock_(clock),
       counters_(std::make_unique<Counters>(metrics)),
       audit_trail_(std::make_unique<AuditTrail>(clock)),
+      tokens_(std::make_unique<Tokens>(clock, metrics)),
       guesses_per_second_(guesses_per_second),
       failures_left_(guesses_per_second),
       refilled_(clock.Steady()) {}
@@ -82,12 +88,16 @@ AccessControl::~AccessControl() = default;
 
 void AccessControl::Use(std::shared_ptr<const Acl> acl) {
   absl::MutexLock lock(&mutex_);
-  acl_ = std::move(acl);
+  acl_ = acl;
   signed_.clear();
   own_proof_ = {};
-  version_.fetch_add(1, std::memory_order_release);
+  tokens_->Use(std::move(acl));
   is_on_.store(true, std::memory_order_release);
 }
+
+IssuerKeys& AccessControl::issuer_keys() const { return tokens_->keys(); }
+
+uint64_t AccessControl::version() const { return tokens_->version(); }
 
 std::shared_ptr<const Acl> AccessControl::acl() const {
   absl::MutexLock lock(&mutex_);
@@ -102,7 +112,7 @@ Caller AccessControl::Admit(const Proof& proof) {
     seen.user = *std::move(user);
   } else {
     seen.refused = user.status();
-    seen.penalty = TakePenalty();
+    if (!seen.awaits_keys_since) seen.penalty = TakePenalty();
   }
   return Caller(std::make_shared<const Caller::Seen>(std::move(seen)));
 }
@@ -130,11 +140,13 @@ absl::StatusOr<std::shared_ptr<const User>> AccessControl::Authenticate(const Pr
     return errors::Unauthorized(sentence);
   };
 
+  if (absl::StartsWithIgnoreCase(proof.authorization, kBearer))
+    return AuthenticateToken(absl::StripAsciiWhitespace(proof.authorization.substr(kBearer.size())), proof, seen);
   Authorization shown;
   if (!proof.authorization.empty()) {
     seen.credentials = Caller::Credentials::kWrong;  // until they are found good
     const absl::StatusOr<Authorization> parsed = ParseAuthorization(proof.authorization);
-    seen.source = SourceOf(proof.address, parsed.ok() ? parsed->access_key : std::string_view());
+    if (!parsed.ok()) seen.source = SourceOf(proof.address, {});
     if (!parsed.ok()) return fail("malformed", parsed.status().message());
     shown = *parsed;
     access_key = shown.access_key;
@@ -143,6 +155,12 @@ absl::StatusOr<std::shared_ptr<const User>> AccessControl::Authenticate(const Pr
   const std::shared_ptr<const Acl> acl = this->acl();
   std::shared_ptr<const User> user = acl->Find(access_key);
   user_is_known = user != nullptr;
+  // Clients that have no field for a token give it as their access key. A user of the file may send a token of some other system along.
+  if (user == nullptr || access_key.empty()) {
+    const std::string_view token = LooksLikeJwt(access_key) ? access_key : proof.session_token;
+    if (LooksLikeJwt(token) && (user == nullptr || !acl->issuers().empty())) return AuthenticateToken(token, proof, seen);
+  }
+  seen.source = SourceOf(proof.address, access_key);
   if (user == nullptr && access_key.empty()) return fail("no_credentials", "this server requires authentication: give the client its access key and secret");
   if (!access_key.empty()) {
     if (proof.date_time.empty()) return fail("malformed", "the header x-mq-date-time is missing, which the signature must cover");
@@ -161,15 +179,40 @@ absl::StatusOr<std::shared_ptr<const User>> AccessControl::Authenticate(const Pr
   const size_t slash = std::min(proof.passed_for.find('/'), proof.passed_for.size() - 1);
   seen.address = std::string(proof.passed_for.substr(0, slash));
   access_key = proof.passed_for.substr(slash + 1);
+  if (access_key == kOfToken) return AuthenticateToken(proof.session_token, proof, seen);
   user = acl->Find(access_key);
   user_is_known = user != nullptr;
   if (user == nullptr) return fail("unknown_user", "the access key is not known, or the secret is wrong");
   return user;
 }
 
+// Nobody can guess a token, so a wrong one makes no other call wait for its turn.
+absl::StatusOr<std::shared_ptr<const User>> AccessControl::AuthenticateToken(std::string_view token, const Proof& proof, Caller::Seen& seen) {
+  const auto fail = [&](const char* reason, const absl::Status& why) {
+    counters_->Failed(reason).Add();
+    Audit(counters_->failures, "authentication_failed", {{"from", seen.address}, {"reason", reason}, {"why", why.message()}});
+    return why;
+  };
+  seen.credentials = Caller::Credentials::kNone;
+  if (!proof.is_private) return fail("token_without_tls", errors::Unauthorized("the token came without TLS, so others may have seen it: switch TLS on in the client"));
+  const absl::Duration since = proof.awaits_keys_since.value_or(clock_.Steady());
+  const Tokens::Verdict verdict = tokens_->Verify(token, since);
+  if (verdict.awaits_keys) {
+    seen.awaits_keys_since = since;
+    return verdict.refusal;
+  }
+  if (verdict.user == nullptr) return fail(verdict.reason, verdict.refusal);
+  absl::StatusOr<std::shared_ptr<const User>> current = Current(verdict.user, seen.address);
+  return current.ok() ? current : fail("not_allowed", current.status());
+}
+
 absl::StatusOr<std::shared_ptr<const User>> AccessControl::Current(const std::shared_ptr<const User>& user, std::string_view address) const {
-  const std::shared_ptr<const Acl> acl = this->acl();
-  std::shared_ptr<const User> now = acl->Find(user->access_key);
+  std::shared_ptr<const User> now = user->token ? user : acl()->Find(user->access_key);
+  if (user->token && !tokens_->StillHolds(*user)) {
+    Tokens::Verdict verdict = tokens_->Verify(user->token->text, /*shown=*/std::nullopt);
+    if (verdict.user == nullptr) return verdict.refusal;
+    now = std::move(verdict.user);
+  }
   if (now == nullptr || now->secret != user->secret) return errors::Unauthorized(absl::StrCat(UserText(user->access_key), " does not exist any more, or has another secret"));
   if (!now->enabled) return errors::Unauthorized(absl::StrCat(UserText(user->access_key), " is switched off"));
   if (!now->from.empty()) {
@@ -215,7 +258,7 @@ template <class May>
 absl::Status Caller::Check(std::string_view action, std::string_view kind, std::string_view name, May may) const {
   if (seen_ == nullptr) return absl::OkStatus();
   if (seen_->user == nullptr) return seen_->refused;
-  const absl::StatusOr<std::shared_ptr<const User>> now = seen_->control.Current(seen_->user, seen_->address);
+  const absl::StatusOr<std::shared_ptr<const User>> now = seen_->control.Current(Latest(), seen_->address);
   if (!now.ok()) return now.status();
   return may((*now)->rights) ? absl::OkStatus() : seen_->control.Denied(*this, action, kind, name);
 }
@@ -276,7 +319,7 @@ absl::Status Caller::CheckNeed(Need need, std::string_view method) const {
 absl::Status Caller::CheckKept() const {
   if (seen_ == nullptr) return absl::OkStatus();
   if (seen_->user == nullptr) return seen_->refused;
-  const absl::StatusOr<std::shared_ptr<const User>> now = seen_->control.Current(seen_->user, seen_->address);
+  const absl::StatusOr<std::shared_ptr<const User>> now = seen_->control.Current(Latest(), seen_->address);
   if (!now.ok()) return now.status();
   if ((*now)->rights.Covers(seen_->user->rights)) return absl::OkStatus();
   return errors::Unauthorized(absl::StrCat(UserText(seen_->user->access_key), " has lost rights since this call began; call again"));
@@ -287,9 +330,33 @@ std::string_view Caller::name() const {
   return seen_->user->access_key.empty() ? "anonymous" : std::string_view(seen_->user->access_key);
 }
 
+std::shared_ptr<const User> Caller::Latest() const {
+  if (!seen_->user->token) return seen_->user;
+  absl::MutexLock lock(&seen_->control.mutex_);
+  return seen_->renewed != nullptr ? seen_->renewed : seen_->user;
+}
+
+std::shared_ptr<const std::string> Caller::token() const {
+  if (user() == nullptr || !user()->token) return nullptr;
+  const std::shared_ptr<const User> latest = Latest();
+  return {latest, &latest->token->text};
+}
+
+absl::Duration Caller::time_left() const {
+  return user() == nullptr || !user()->token ? absl::InfiniteDuration() : Latest()->token->valid_until - seen_->control.clock_.Now();
+}
+
+bool Caller::RenewBy(const Caller& later) const {
+  if (token() == nullptr || later.token() == nullptr || name() != later.name() || address() != later.address()) return false;
+  if (later.user()->token->valid_until <= Latest()->token->valid_until) return false;
+  absl::MutexLock lock(&seen_->control.mutex_);
+  seen_->renewed = later.seen_->user;
+  return true;
+}
+
 AuditTrail& Caller::audit_trail() const { return seen_->control.audit_trail(); }
 
-std::string Caller::ToPassOn() const { return absl::StrCat(seen_->address, "/", seen_->user->access_key); }
+std::string Caller::ToPassOn() const { return absl::StrCat(seen_->address, "/", seen_->user->token ? kOfToken : seen_->user->access_key); }
 
 void LogAdminCall(const Caller& caller, std::string_view method, std::string_view request) {
   AuditTrail::Log({caller.name(), caller.address(), method, request});

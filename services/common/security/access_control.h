@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <map>
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -23,9 +24,13 @@ namespace fulmar::security {
 
 class AccessControl;
 class AuditTrail;
+class IssuerKeys;
+class Tokens;
 
 // With it a process of the cluster names the user in whose name it asks: Caller::ToPassOn(). From others it means nothing.
 inline constexpr const char* kPassedForHeader = "x-fulmar-for";
+// Official clients send their security token in it. With a call that is passed on, it has the token of the client.
+inline constexpr const char* kSessionTokenHeader = "x-mq-session-token";
 
 // What an RPC asks of whoever calls it, before it looks at names: a right of this kind, on whatever.
 enum class Need {
@@ -70,6 +75,19 @@ class Caller {
 
   // The caller's rights when the call began, for answers that leave out what the caller may not see. Null: nobody is asked, or the caller was refused.
   const Rights* rights() const { return seen_ == nullptr || seen_->user == nullptr ? nullptr : &seen_->user->rights; }
+  // As the caller was known when the call began. Null as with rights().
+  const User* user() const { return seen_ == nullptr ? nullptr : seen_->user.get(); }
+  // Null: none.
+  std::shared_ptr<const common::UserQuota> quota() const { return user() == nullptr ? nullptr : user()->quota; }
+  // Null unless the caller was let in by one. It must reach no log and no answer.
+  std::shared_ptr<const std::string> token() const;
+  // How long that token is still valid. Infinite without one.
+  absl::Duration time_left() const;
+  // If `later` is the same user at the same address, with a token that lasts longer, this caller and its copies go on with that token.
+  bool RenewBy(const Caller& later) const;
+  // The token's key is being fetched. The transport holds the call, and asks again after kKeysPause with this as Proof::awaits_keys_since.
+  std::optional<absl::Duration> awaits_keys_since() const { return seen_ == nullptr ? std::nullopt : seen_->awaits_keys_since; }
+  static constexpr absl::Duration kKeysPause = absl::Milliseconds(100);
   // The trail of this process. Only for a limited caller.
   AuditTrail& audit_trail() const;
 
@@ -96,7 +114,11 @@ class Caller {
     absl::Duration penalty;
     Credentials credentials = Credentials::kNone;
     uint64_t source = 0;
+    std::optional<absl::Duration> awaits_keys_since = std::nullopt;
+    mutable std::shared_ptr<const User> renewed = nullptr;  // guarded by the mutex of `control`
   };
+  // `user`, or the one of its newest token.
+  std::shared_ptr<const User> Latest() const;
   explicit Caller(std::shared_ptr<const Seen> seen) : seen_(std::move(seen)) {}
   template <class May>
   absl::Status Check(std::string_view action, std::string_view kind, std::string_view name, May may) const;
@@ -126,8 +148,9 @@ class AccessControl {
   AuditTrail& audit_trail() { return *audit_trail_; }
   int guesses_per_second() const { return guesses_per_second_; }
   bool is_on() const { return is_on_.load(std::memory_order_acquire); }
-  // Another one after each Use().
-  uint64_t version() const { return version_.load(std::memory_order_acquire); }
+  IssuerKeys& issuer_keys() const;
+  // Another one after each Use(), and when the keys of an issuer have changed.
+  uint64_t version() const;
 
   // What a transport knows of a call; used before the return only.
   struct Proof {
@@ -135,6 +158,9 @@ class AccessControl {
     std::string_view address;                   // of the other end, without a port
     std::string_view passed_for = {};           // the header kPassedForHeader
     bool may_be_service = true;                 // false: the processes of this cluster show certificates, and the other end has none
+    std::string_view session_token = {};        // the header kSessionTokenHeader
+    bool is_private = false;                    // nobody on the way can read the call; otherwise no token counts
+    std::optional<absl::Duration> awaits_keys_since = std::nullopt;  // of the Caller that an earlier try has given
   };
   // The headers of a call that this process makes to another one of its cluster, signed as Acl::service(). Both empty without one.
   struct OwnProof {
@@ -156,6 +182,7 @@ class AccessControl {
 
   // Who signed, or the user in whose name a process of the cluster asks. `seen` gets his address, and what was shown.
   absl::StatusOr<std::shared_ptr<const User>> Authenticate(const Proof& proof, Caller::Seen& seen);
+  absl::StatusOr<std::shared_ptr<const User>> AuthenticateToken(std::string_view token, const Proof& proof, Caller::Seen& seen);
   // The same user as the ACL of this moment knows it. Error: it has gone, or may not call any more.
   absl::StatusOr<std::shared_ptr<const User>> Current(const std::shared_ptr<const User>& user, std::string_view address) const;
   Mac Expected(const std::shared_ptr<const User>& user, std::string_view date_time);
@@ -165,9 +192,9 @@ class AccessControl {
   common::Clock& clock_;
   const std::unique_ptr<Counters> counters_;
   const std::unique_ptr<AuditTrail> audit_trail_;
+  const std::unique_ptr<Tokens> tokens_;
   const int guesses_per_second_;
   std::atomic<bool> is_on_ = false;
-  std::atomic<uint64_t> version_ = 0;
   mutable absl::Mutex mutex_;
   std::shared_ptr<const Acl> acl_ ABSL_GUARDED_BY(mutex_);  // null until the first Use()
   // The last text that each access key signed: clients write the time in seconds, so the same one comes with many calls.

@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "absl/strings/ascii.h"
+
 namespace fulmar::security {
 namespace {
 
@@ -56,6 +58,14 @@ bool Rights::Covers(const Rights& less) const {
 
 bool User::MayComeFrom(const Address& address) const {
   return from.empty() || std::any_of(from.begin(), from.end(), [&](const Network& network) { return network.Contains(address); });
+}
+
+std::string OriginOf(std::string_view url) {
+  constexpr std::string_view kScheme = "https://";
+  if (!url.starts_with(kScheme) || !std::ranges::all_of(url, [](unsigned char c) { return absl::ascii_isgraph(c); })) return "";
+  const std::string_view origin = url.substr(0, url.find('/', kScheme.size())), host = origin.substr(kScheme.size());
+  const auto is_of_host = [](unsigned char c) { return absl::ascii_isalnum(c) || std::string_view(".-_:[]").find(static_cast<char>(c)) != std::string_view::npos; };
+  return !host.empty() && std::ranges::all_of(host, is_of_host) ? absl::AsciiStrToLower(origin) : "";
 }
 
 std::shared_ptr<const User> Acl::Find(std::string_view access_key) const {

@@ -1,14 +1,18 @@
 #ifndef FULMAR_COMMON_SECURITY_ACL_H_
 #define FULMAR_COMMON_SECURITY_ACL_H_
 
+#include <cstdint>
 #include <functional>
 #include <map>
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
 
 #include "absl/status/statusor.h"
+#include "absl/time/time.h"
+#include "services/common/base/user_quota.h"
 #include "services/common/security/address.h"
 
 namespace fulmar::security {
@@ -31,15 +35,46 @@ struct Rights {
 };
 
 struct User {
-  std::string access_key;  // empty: whoever shows no credentials
+  std::string access_key;  // empty: whoever shows no credentials. With a token: "ISSUER/NAME"
   std::string secret;
   bool enabled = true;
   std::vector<std::string> roles;
   std::vector<Network> from;  // empty: anywhere
   Rights rights;              // its own and those of its roles
+  std::shared_ptr<const common::UserQuota> quota;  // null: none
+  struct Token {
+    std::string text;
+    absl::Time valid_until;
+    uint64_t version = 0;  // Tokens::version() when it was checked
+  };
+  std::optional<Token> token;  // of a user who is not in the file
 
   bool MayComeFrom(const Address& address) const;
 };
+
+// An OpenID Connect provider or a Kubernetes cluster whose tokens count, and which rights they give.
+struct Issuer {
+  struct Rule {
+    std::map<std::string, std::vector<std::string>> when;  // each claim must have a value that matches one of its patterns
+    std::vector<std::string> roles;
+    Rights rights;                                   // its own and those of its roles; never `service`
+    std::shared_ptr<const common::UserQuota> quota;  // for each user; null: none
+  };
+
+  std::string name;
+  std::string url;  // exactly as tokens have it in `iss`
+  std::vector<std::string> audiences;
+  std::string name_claim = "sub";
+  std::string keys_url;               // empty: the one that the issuer's discovery document names
+  std::string authority, token_file;  // as in HttpsRequest
+  std::string console_client;         // the console's client id, which is an audience too; empty: it offers no sign-in
+  std::string console_scope = "openid profile email";
+  std::vector<Network> from;  // empty: anywhere
+  std::vector<Rule> rules;
+};
+
+// "https://host:port" of an address. Empty unless it begins with https:// and a plain host.
+std::string OriginOf(std::string_view url);
 
 // Who there is, out of one YAML file:
 //
@@ -49,6 +84,8 @@ struct User {
 //     billing-service: {secret: 5d1f…, roles: [billing], from: [10.0.0.0/8]}
 //     operator:        {secret: 91ac…, admin: true}
 //   anonymous: {pub: ["public-*"]}        # those without credentials; without this line they may do nothing
+//   issuers:
+//     company: {url: "https://sso.example.com", audience: fulmar, rules: [{when: {groups: billing}, roles: [billing]}]}
 //
 // Never changes: a new file makes a new one.
 class Acl {
@@ -66,10 +103,12 @@ class Acl {
     return anonymous != users_.end() && anonymous->second->rights.service && anonymous->second->from.empty();
   }
   const std::map<std::string, std::shared_ptr<const User>, std::less<>>& users() const { return users_; }
+  const std::vector<Issuer>& issuers() const { return issuers_; }
 
  private:
   std::map<std::string, std::shared_ptr<const User>, std::less<>> users_;
   std::shared_ptr<const User> service_;
+  std::vector<Issuer> issuers_;
 };
 
 // Whether `name` is `pattern` with any text for each '*'.

@@ -3,9 +3,11 @@
 #include <utility>
 
 #include "absl/strings/ascii.h"
+#include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "services/common/base/status.h"
+#include "services/common/options/option_values.h"
 #include "services/common/options/options.h"
 #include "services/common/options/yaml_text.h"
 #include "services/common/security/acl.h"
@@ -18,10 +20,14 @@ constexpr size_t kMinSecretBytes = 8;
 // Topic and group of `fulmarctl cluster check`, and of the chart's test: operators send a message through each shard.
 const std::vector<std::string> kCheckNames = {"fulmar-check", "*%fulmar-check"};
 
-const std::vector<std::string> kSections = {"users", "roles", "anonymous"};
+const std::vector<std::string> kSections = {"users", "roles", "anonymous", "issuers"};
 const std::vector<std::string> kRightsKeys = {"pub", "sub", "groups", "admin", "service", "view"};
-const std::vector<std::string> kUserKeys = {"secret", "roles", "from", "enabled", "pub", "sub", "groups", "admin", "service", "view"};
-const std::vector<std::string> kAnonymousKeys = {"roles", "from", "pub", "sub", "groups", "admin", "service", "view"};
+const std::vector<std::string> kUserKeys = {"secret", "roles", "from", "enabled", "pub", "sub", "groups", "admin", "service", "view", "quota"};
+const std::vector<std::string> kAnonymousKeys = {"roles", "from", "pub", "sub", "groups", "admin", "service", "view", "quota"};
+const std::vector<std::string> kIssuerKeys = {"url",        "audience",       "name_claim",    "keys_url", "authority",
+                                              "token_file", "console_client", "console_scope", "from",     "rules"};
+const std::vector<std::string> kRuleKeys = {"when", "roles", "pub", "sub", "groups", "admin", "view", "quota"};
+const std::vector<std::string> kQuotaKeys = {"messages", "bytes"};
 
 // Reads the file and collects what is wrong with it. Messages give the line and quote nothing but the keys above: one typo
 // makes a secret part of a name, a key or a list, and the messages appear on /healthz, which needs no login.
@@ -33,7 +39,7 @@ class Reader {
     // An export that failed leaves such a file, and everybody would be locked out.
     if (root.IsNull() || !root.IsDefined()) return Problem(root, "the file is empty; to let nobody in, write users: {}");
     EachKey(root, "the file", kSections, [&](const std::string& key, const YAML::Node& value) {
-      (key == "roles" ? roles_node_ : key == "users" ? users_node_ : anonymous_node_).reset(value);
+      (key == "roles" ? roles_node_ : key == "users" ? users_node_ : key == "issuers" ? issuers_node_ : anonymous_node_).reset(value);
     });
     EachName(roles_node_, "role", [&](const YAML::Node& role, const YAML::Node& value) {
       const std::string what = "this role";
@@ -43,11 +49,13 @@ class Reader {
     });
     EachName(users_node_, "user", [&](const YAML::Node& access_key, const YAML::Node& value) { ReadUser(access_key.Scalar(), value); });
     if (anonymous_node_.IsDefined()) ReadUser("", anonymous_node_);
+    EachName(issuers_node_, "issuer", [&](const YAML::Node& name, const YAML::Node& value) { ReadIssuer(name.Scalar(), value); });
   }
 
   const std::vector<std::string>& problems() const { return problems_; }
   std::map<std::string, std::shared_ptr<const User>, std::less<>> TakeUsers() { return std::move(users_); }
   const std::shared_ptr<const User>& service() const { return service_; }
+  std::vector<Issuer> TakeIssuers() { return std::move(issuers_); }
 
  private:
   void Problem(const YAML::Node& node, std::string_view text) {
@@ -111,19 +119,84 @@ class Reader {
       else if (key == "enabled") user->enabled = Bool(what, key, item);
       else if (key == "roles") user->roles = Texts(what, key, item);
       else if (key == "from") user->from = Networks(what, item);
+      else if (key == "quota") user->quota = Quota(anonymous ? "anonymous/" : access_key, item);
       else ReadRight(what, key, item, user->rights);
     });
     if (!anonymous && user->secret.size() < kMinSecretBytes)
       Problem(value, absl::StrCat(what, " needs a secret of at least ", kMinSecretBytes, " characters"));
-    for (const std::string& role : user->roles) {
-      const auto found = roles_.find(role);
-      if (found == roles_.end()) Problem(value, absl::StrCat(what, " has a role that is not listed below roles"));
-      else user->rights.Add(found->second);
-    }
-    if (user->rights.admin) user->rights.Add({.pub = kCheckNames, .sub = kCheckNames, .groups = kCheckNames});
+    AddRoles(what, value, user->roles, user->rights);
     if (user->rights.service) user->rights.Add({.pub = {"*"}, .sub = {"*"}, .groups = {"*"}, .admin = true});
     if (service_ == nullptr && user->rights.service && user->enabled && !anonymous) service_ = user;
     users_[access_key] = std::move(user);
+  }
+
+  void AddRoles(const std::string& what, const YAML::Node& value, const std::vector<std::string>& roles, Rights& rights) {
+    for (const std::string& role : roles) {
+      const auto found = roles_.find(role);
+      if (found == roles_.end()) Problem(value, absl::StrCat(what, " has a role that is not listed below roles"));
+      else rights.Add(found->second);
+    }
+    if (rights.admin) rights.Add({.pub = kCheckNames, .sub = kCheckNames, .groups = kCheckNames});
+  }
+
+  void ReadIssuer(const std::string& name, const YAML::Node& value) {
+    const std::string what = "this issuer";
+    Issuer issuer;
+    issuer.name = name;
+    const std::map<std::string, std::string*> texts = {
+        {"url", &issuer.url},               {"name_claim", &issuer.name_claim},         {"keys_url", &issuer.keys_url},          {"authority", &issuer.authority},
+        {"token_file", &issuer.token_file}, {"console_client", &issuer.console_client}, {"console_scope", &issuer.console_scope}};
+    EachKey(value, what, kIssuerKeys, [&](const std::string& key, const YAML::Node& item) {
+      if (key == "audience") issuer.audiences = Texts(what, key, item);
+      else if (key == "from") issuer.from = Networks(what, item);
+      else if (key == "rules") issuer.rules = Rules(item);
+      else if (item.IsScalar()) *texts.at(key) = item.Scalar();
+      else Problem(item, absl::StrCat(what, ": ", key, " must be one text"));
+    });
+    if (!value.IsMap()) return;
+    const auto is_of_name = [](unsigned char c) { return absl::ascii_isalnum(c) || c == '-' || c == '_' || c == '.'; };
+    if (name.empty() || name.size() > kMaxAccessKeyBytes || !std::all_of(name.begin(), name.end(), is_of_name))
+      Problem(value, absl::StrCat("the name of an issuer has at most ", kMaxAccessKeyBytes, " letters, digits, '-', '_' and '.'"));
+    // Kubernetes may be told to name itself by any text.
+    const bool is_asked = issuer.keys_url.empty() || !issuer.console_client.empty();
+    if (issuer.url.empty() || (is_asked && OriginOf(issuer.url).empty())) Problem(value, absl::StrCat(what, " needs a url that begins with https://"));
+    if (!issuer.keys_url.empty() && OriginOf(issuer.keys_url).empty()) Problem(value, absl::StrCat(what, ": keys_url must begin with https://"));
+    if (issuer.audiences.empty() && issuer.console_client.empty())
+      Problem(value, absl::StrCat(what, " needs an audience, or its tokens for every other service would count here too"));
+    if (std::ranges::find(issuers_, issuer.url, &Issuer::url) != issuers_.end()) Problem(value, absl::StrCat(what, " has the url of another one"));
+    issuers_.push_back(std::move(issuer));
+  }
+
+  std::vector<Issuer::Rule> Rules(const YAML::Node& list) {
+    std::vector<Issuer::Rule> rules;
+    if (!list.IsSequence()) Problem(list, "rules must be a list");
+    if (!list.IsSequence()) return rules;
+    for (const YAML::Node& value : list) {
+      const std::string what = "this rule";
+      Issuer::Rule& rule = rules.emplace_back();
+      const auto add_claim = [&](const YAML::Node& claim, const YAML::Node& patterns) { rule.when[claim.Scalar()] = Texts(what, "each claim of when", patterns); };
+      EachKey(value, what, kRuleKeys, [&](const std::string& key, const YAML::Node& item) {
+        if (key == "when") EachName(item, "claim", add_claim);
+        else if (key == "roles") rule.roles = Texts(what, key, item);
+        else if (key == "quota") rule.quota = Quota("", item);
+        else ReadRight(what, key, item, rule.rights);
+      });
+      if (rule.when.empty()) Problem(value, absl::StrCat(what, " needs claims below when; for everybody, write when: {sub: \"*\"}"));
+      AddRoles(what, value, rule.roles, rule.rights);
+      if (rule.rights.service) Problem(value, absl::StrCat(what, " has a role with the right service, which no token can have"));
+    }
+    return rules;
+  }
+
+  std::shared_ptr<const common::UserQuota> Quota(const std::string& user, const YAML::Node& value) {
+    auto quota = std::make_shared<common::UserQuota>(common::UserQuota{user});
+    EachKey(value, "this quota", kQuotaKeys, [&](const std::string& key, const YAML::Node& item) {
+      const absl::StatusOr<int64_t> bytes = common::OptionValue<int64_t>::Parse(item.IsScalar() ? item.Scalar() : "", common::OptionFormat::kBytes);
+      if (key == "bytes" && bytes.ok() && *bytes >= 0) quota->bytes = static_cast<uint64_t>(*bytes);
+      else if (key == "bytes") Problem(item, "this quota: bytes must be a size such as 10MiB");
+      else if (!item.IsScalar() || !absl::SimpleAtoi(item.Scalar(), &quota->messages)) Problem(item, "this quota: messages must be a whole number");
+    });
+    return quota;
   }
 
   // A list, or a single text.
@@ -156,6 +229,8 @@ class Reader {
 
   const std::string name_;
   YAML::Node roles_node_{YAML::NodeType::Undefined}, users_node_{YAML::NodeType::Undefined}, anonymous_node_{YAML::NodeType::Undefined};
+  YAML::Node issuers_node_{YAML::NodeType::Undefined};
+  std::vector<Issuer> issuers_;
   std::map<std::string, Rights> roles_;
   std::map<std::string, std::shared_ptr<const User>, std::less<>> users_;
   std::shared_ptr<const User> service_;  // the first one of the file
@@ -172,6 +247,7 @@ absl::StatusOr<std::shared_ptr<const Acl>> Acl::Parse(const std::string& yaml, s
   auto acl = std::make_shared<Acl>();
   acl->users_ = reader.TakeUsers();
   acl->service_ = reader.service();
+  acl->issuers_ = reader.TakeIssuers();
   return acl;
 }
 

@@ -70,6 +70,17 @@ FULMAR_OPTIONS(ServerOptions, "server", "tls", SERVER_OPTIONS);
          "for their turn. Whoever has signed correctly from there never waits.")
 FULMAR_OPTIONS(SecurityOptions, "security", "", SECURITY_OPTIONS);
 
+// A section of its own, because earlier programs pass over the variables of a section that they do not know.
+#define ZONE_OPTIONS(OPTION)                                                                                           \
+  OPTION(std::string, name, "", Any(), kRestart,                                                                       \
+         "The zone in which this process runs: machines that can fail together (docs/zones.md). Empty: not known.")    \
+  OPTION(std::string, kubernetes_node, "", Any(), kRestart,                                                            \
+         "Without zone.name: the Kubernetes node whose label topology.kubernetes.io/zone is the zone. The pod's "      \
+         "service account needs the right to get nodes.")                                                              \
+  OPTION(std::string, kubernetes_account, "/var/run/secrets/kubernetes.io/serviceaccount", NotEmpty(), kRestart,       \
+         "Folder with the files token and ca.crt of that service account.")
+FULMAR_OPTIONS(ZoneOptions, "zone", "", ZONE_OPTIONS);
+
 #define LOGGING_OPTIONS(OPTION)                                                                                  \
   OPTION(std::string, level, "info", OneOf("debug", "info", "warn", "error"), kLive,                             \
          "The least important lines that are logged. To change it at run time, use fulmarctl log-level, or "     \
@@ -262,6 +273,7 @@ FULMAR_OPTIONS(ConsoleOptions, "console", "", CONSOLE_OPTIONS);
 struct ProcessOptions {
   ServerOptions server;
   SecurityOptions security;
+  ZoneOptions zone;
   LoggingOptions logging;
   MetricsOptions metrics;
   ConsoleOptions console;
@@ -275,6 +287,7 @@ struct ProcessOptions {
   void Join(common::OptionSet& set) {
     server.Join(set);
     security.Join(set);
+    zone.Join(set);
     logging.Join(set);
     metrics.Join(set);
     console.Join(set);

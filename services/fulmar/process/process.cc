@@ -8,11 +8,15 @@
 
 #include "absl/strings/str_cat.h"
 #include "fulmar/version.h"
+#include "services/admin/problem_kinds.h"
 #include "services/common/monitoring/log.h"
 #include "services/common/monitoring/step_metrics.h"
 #include "services/common/net/host_port.h"
+#include "services/common/security/https_get.h"
+#include "services/common/security/issuer_keys.h"
 #include "services/fulmar/config/client_memory.h"
 #include "services/fulmar/process/rpc_rights.h"
+#include "services/fulmar/process/zone.h"
 
 namespace fulmar {
 namespace {
@@ -50,6 +54,7 @@ absl::Status Process::Bind() {
   for (auto& callback : common::AddStepMetrics(machine_.metrics)) process_metrics_.push_back(std::move(callback));
   credentials_ = CredentialsOf(own_identity_.get());
   FULMAR_RETURN_IF_ERROR(WatchFiles(tls));
+  FindZone();
   FULMAR_ASSIGN_OR_RETURN(common::HostPort listen, common::ParseHostPort(options_.server.listen));
   listen.port = server_->port();
   listening_ = common::FormatHostPort(listen);
@@ -204,7 +209,7 @@ void Process::Shutdown() {
   for (index::DoneStatus& drained : when_drained) std::move(drained)(absl::OkStatus());
   server_->Shutdown(options_.server.shutdown_grace);
   metrics_server_.reset();
-  control_.Stop();
+  StopFetching();
   FULMAR_LOG(kInfo, "stopped", {{"role", RoleName()}});
 }
 
@@ -281,22 +286,76 @@ absl::Status Process::WatchFiles(common::TlsMode tls) {
   }
   const std::string& path = options_.security.acl;
   if (path.empty()) return absl::OkStatus();
-  return files_.Add("acl", {path}, [this, path](const std::vector<std::string>& contents) {
-    absl::StatusOr<std::shared_ptr<const security::Acl>> acl = security::Acl::Parse(contents[0], path);
-    if (!acl.ok()) return acl.status();
-    if (role_ != Role::kStandalone && (*acl)->service() == nullptr && !(*acl)->is_open())
-      return absl::InvalidArgumentError(absl::StrCat(
-          path, ": no user has the right 'service', which the processes of a cluster need to call each other"));
-    if ((*acl)->is_open()) {
-      FULMAR_LOG(kWarn, "open_to_everybody",
-                 {{"file", path},
-                  {"remedy",
-                   "callers without credentials have the right 'service' and may do everything: take it from "
-                   "'anonymous' when all clients have their credentials"}});
-    }
-    access_.Use(*std::move(acl));
-    return absl::OkStatus();
+  return files_.Add("acl", {path}, [this](const std::vector<std::string>& contents) { return TakeAcl(contents[0]); });
+}
+
+absl::Status Process::TakeAcl(const std::string& text) {
+  const std::string& path = options_.security.acl;
+  FULMAR_ASSIGN_OR_RETURN(std::shared_ptr<const security::Acl> acl, security::Acl::Parse(text, path));
+  if (role_ != Role::kStandalone && acl->service() == nullptr && !acl->is_open())
+    return absl::InvalidArgumentError(absl::StrCat(
+        path, ": no user has the right 'service', which the processes of a cluster need to call each other"));
+  if (role_ != Role::kStandalone && !acl->issuers().empty() && options_.server.tls_authority.empty()) {
+    return absl::InvalidArgumentError(absl::StrCat(
+        path, ": issuers need server.tls.authority, because registries pass the tokens of clients on to the shards"));
+  }
+  if (acl->is_open()) {
+    FULMAR_LOG(kWarn, "open_to_everybody",
+               {{"file", path},
+                {"remedy",
+                 "callers without credentials have the right 'service' and may do everything: take it from "
+                 "'anonymous' when all clients have their credentials"}});
+  }
+  if (!acl->issuers().empty()) {
+    const auto get = [this](const security::HttpsRequest& request) { return HttpsGet(request, stops_fetching_); };
+    access_.issuer_keys().FetchBy({.timers = &control_, .workers = &Fetchers(), .get = get});
+  }
+  access_.Use(std::move(acl));
+  return absl::OkStatus();
+}
+
+std::string Process::Warnings() const {
+  std::string rest;
+  for (const std::string& problem : access_.issuer_keys().Problems())
+    rest = Lines(rest, absl::StrCat(admin::kIssuerAway, problem));
+  rest = Lines(rest, std::string(files_.problem().message()));
+  absl::MutexLock lock(&mutex_);
+  return Lines(storage_problem_, rest);
+}
+
+common::Executor& Process::Fetchers() {
+  constexpr int kThreads = 4;  // so many issuers may be silent at once before others wait for them
+  absl::MutexLock lock(&mutex_);
+  if (fetchers_ == nullptr) fetchers_ = std::make_unique<common::PoolExecutor>("fetch", kThreads);
+  return *fetchers_;
+}
+
+void Process::StopFetching() {
+  stops_fetching_ = true;
+  control_.Stop();  // it starts each fetch
+  absl::ReleasableMutexLock lock(&mutex_);
+  const std::unique_ptr<common::PoolExecutor> fetchers = std::move(fetchers_);
+  lock.Release();
+}
+
+void Process::FindZone() {
+  if (!options_.zone.name.empty() || options_.zone.kubernetes_node.empty()) return SetZone(options_.zone.name);
+  Fetchers().Post([this] {
+    const absl::StatusOr<std::string> zone = ZoneOfKubernetesNode(options_.zone, stops_fetching_);
+    if (zone.ok()) return SetZone(*zone);
+    FULMAR_LOG_EVERY(absl::Minutes(10), kWarn, "zone_not_found",
+                     {{"error", zone.status()}, {"remedy", "let the service account get nodes, or set zone.name"}});
+    control_.After(absl::Seconds(10), [this] { FindZone(); });
   });
+}
+
+void Process::SetZone(const std::string& zone) {
+  if (zone.empty()) return;
+  machine_.metrics.AddGauge("fulmar_zone_info", "1, with the zone of this process if it is known", {{"zone", zone}})
+      .Set(1);
+  FULMAR_LOG(kInfo, "zone", {{"zone", zone}});
+  absl::MutexLock lock(&mutex_);
+  zone_ = zone;
 }
 
 absl::Status Process::TakeIdentity(const common::TlsIdentity& identity) {

@@ -20,6 +20,7 @@
 #include "services/common/monitoring/process_metrics.h"
 #include "services/common/security/access_control.h"
 #include "services/common/security/file_watch.h"
+#include "services/common/threads/pool_executor.h"
 #include "services/common/threads/thread_executor.h"
 #include "services/fulmar/config/config.h"
 #include "services/fulmar/config/replicas.h"
@@ -45,6 +46,7 @@ class Process {
         process_metrics_(common::AddProcessMetrics(machine_.metrics)) {
     ShowLastBackups(machine_, role_, DataDirs(options_.server.data), process_metrics_);
   }
+  ~Process() { StopFetching(); }
 
   Role role() const { return role_; }
   Machine& machine() { return machine_; }
@@ -54,6 +56,11 @@ class Process {
   v2edge::RpcMetrics& rpc_metrics() { return rpc_metrics_; }
   const std::string& advertised() const { return advertised_; }
   security::AccessControl& access() { return access_; }
+  // Empty: not known. Any thread.
+  std::string zone() const {
+    absl::MutexLock lock(&mutex_);
+    return zone_;
+  }
   // To another process of the cluster. After Bind().
   std::shared_ptr<grpc::Channel> ChannelTo(const std::string& endpoint) const {
     return MakeChannel(endpoint, credentials_);
@@ -102,12 +109,9 @@ class Process {
     absl::MutexLock lock(&mutex_);
     storage_problem_ = std::move(problem);
   }
-  // That problem, and why a changed certificate or file of users is not in force. Any thread.
-  std::string Warnings() const {
-    const std::string file(files_.problem().message());
-    absl::MutexLock lock(&mutex_);
-    return Lines(storage_problem_, file);
-  }
+  // That problem, the issuers of tokens that are away, and why a changed certificate or file of users is not in force.
+  // Any thread.
+  std::string Warnings() const;
 
   // Ends the process in good order, as SIGTERM would, but with an error. Any thread.
   void End(absl::Status why);
@@ -150,6 +154,12 @@ class Process {
   // A certificate, key and authority out of changed files, for everybody whom this process calls or who calls it. An
   // error keeps the last ones.
   absl::Status TakeIdentity(const common::TlsIdentity& identity);
+  absl::Status TakeAcl(const std::string& text);
+  // The threads that wait for issuers of tokens and for Kubernetes. Most processes never need them.
+  common::Executor& Fetchers();
+  void StopFetching();
+  void FindZone();
+  void SetZone(const std::string& zone);
   // Says until when the certificate is good, on the metrics page, and in the log if it is not.
   void ShowExpiry(absl::Time expiry);
 
@@ -175,6 +185,9 @@ class Process {
   absl::Status end_ ABSL_GUARDED_BY(mutex_);
   std::string storage_problem_ ABSL_GUARDED_BY(mutex_);
   std::string note_ ABSL_GUARDED_BY(mutex_);
+  std::string zone_ ABSL_GUARDED_BY(mutex_);
+  std::atomic<bool> stops_fetching_ = false;
+  std::unique_ptr<common::PoolExecutor> fetchers_ ABSL_GUARDED_BY(mutex_);
   std::vector<index::DoneStatus> when_drained_ ABSL_GUARDED_BY(mutex_);
   std::unique_ptr<common::GrpcServer> server_;
   std::vector<common::Metrics::Callback> client_memory_;  // of the server

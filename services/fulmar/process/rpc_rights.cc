@@ -41,6 +41,7 @@ constexpr Row kRows[] = {
      "GetHealth RankTopics RankGroups ExplainTopic ExplainGroup GetHistory PreviewReset SearchMessages SearchTraces "
      "SearchTransactions GetDefinitionsFile"},
     {"fulmar.admin.v1.InsightService", Need::kAdmin, "GetAccess"},
+    {"fulmar.admin.v1.InsightService", Need::kKnown, "GetCaller"},
     {"fulmar.admin.v1.ShardReportService", Need::kService, "Report"},
     {"fulmar.admin.v1.AdminService", Need::kAdmin,
      "RetryDeadLetters PreviewRetryDeadLetters RedriveDeadLetters PreviewRedriveDeadLetters DismissDeadLetters"},

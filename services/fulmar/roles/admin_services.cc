@@ -20,17 +20,18 @@ absl::StatusOr<std::string> SetLevelByName(std::string_view name) {
 }
 
 admin::v1::ServiceStatus OwnRow(const char* role, const Process& process, const absl::Status& health) {
-  admin::v1::ServiceStatus row = ServiceRow(role, process.advertised(), health);
+  admin::v1::ServiceStatus row = ServiceRow(role, process, health);
   if (health.ok()) row.set_problem(process.Warnings());
   return row;
 }
 
 }  // namespace
 
-admin::v1::ServiceStatus ServiceRow(const char* role, const std::string& endpoint, const absl::Status& health) {
+admin::v1::ServiceStatus ServiceRow(const char* role, const Process& process, const absl::Status& health) {
   admin::v1::ServiceStatus row;
   row.set_role(role);
-  row.set_endpoint(endpoint);
+  row.set_endpoint(process.advertised());
+  row.set_zone(process.zone());
   row.set_serving(health.ok());
   if (!health.ok()) row.set_problem(std::string(health.message()));
   row.set_version(Version());

@@ -16,7 +16,7 @@
 namespace fulmar {
 
 // One line of the cluster status.
-admin::v1::ServiceStatus ServiceRow(const char* role, const std::string& endpoint, const absl::Status& health);
+admin::v1::ServiceStatus ServiceRow(const char* role, const Process& process, const absl::Status& health);
 // The same of a replica of the log `log`.
 admin::v1::ServiceStatus RegistryRow(const Process& process);
 admin::v1::ServiceStatus ReplicaRow(const Process& process, const std::string& log, uint64_t replica);

@@ -62,12 +62,12 @@ absl::Status RunStandalone(Config& config) {
   classic.AnswerRoutes(routes);
   classic.Administer(offset->core(), broker->metrics());
   auto offset_watch = std::make_shared<OffsetWatch>(process.control(), *offset, process.machine().metrics, nullptr);
-  admin::LocalAdminView view(
-      options.broker.shard, broker->shard(), {process.advertised(), Version()}, [&process, &offset, offset_watch] {
-        admin::v1::ServiceStatus row = ServiceRow("offset", process.advertised(), offset_watch->health());
-        row.set_format_version(offset->core().format_version());
-        return std::vector<admin::v1::ServiceStatus>{RegistryRow(process), row};
-      });
+  admin::LocalAdminView view(options.broker.shard, broker->shard(), {process.advertised(), Version()},
+                             [&process, &offset, offset_watch] {
+                               admin::v1::ServiceStatus row = ServiceRow("offset", process, offset_watch->health());
+                               row.set_format_version(offset->core().format_version());
+                               return std::vector<admin::v1::ServiceStatus>{RegistryRow(process), row};
+                             });
   view.ShowDropped(broker->metrics().drop_counts());
   view.ConvertOn(process.control());
   view.ResolveOffsetIdsBy(classic.OffsetIdResolver(offset->core()));

@@ -16,7 +16,7 @@ namespace {
 // ours, and in whose name we ask. The request id is new in each call, and would push these out of HPACK's table.
 constexpr std::string_view kPassedHeaders[] = {"x-mq-client-id", "x-mq-language", "x-mq-namespace",
                                                v2edge::kNonceHeader};
-constexpr size_t kOwnHeaders = 11;
+constexpr size_t kOwnHeaders = 12;
 
 // Rounded up. Empty beyond the eight digits that gRPC allows, which are 27 hours.
 std::string GrpcTimeoutOf(absl::Duration timeout) {
@@ -54,10 +54,13 @@ void ShardCall::Begin(const Head& head) {
   add("authorization", proof.authorization);
   add("x-mq-date-time", proof.date_time);
   std::string connection, user;
+  std::shared_ptr<const std::string> token;
   if (head.client != nullptr) {
     for (const std::string_view name : kPassedHeaders) add(name, head.client->Header(name));
     connection = absl::StrCat(head.client->connection_id());
     if (head.client->caller().is_limited()) user = head.client->caller().ToPassOn();
+    token = head.client->caller().token();
+    if (token != nullptr) add(security::kSessionTokenHeader, *token);
   }
   add(v2edge::kConnectionHeader, connection);
   add(security::kPassedForHeader, user);

@@ -46,7 +46,7 @@ class Agent:
 
     _numbers = itertools.count(1)
 
-    def __init__(self, language, logs, tls=False):
+    def __init__(self, language, logs, tls=False, environment=None):
         self.language = language.name
         number = next(Agent._numbers)
         home = logs / f"agent-{number}-{language.name}"  # the clients log below the home directory
@@ -55,7 +55,7 @@ class Agent:
         self._client_log = home / "logs" / "rocketmq_python" / "rocketmq_client.log"
         self._stderr = open(home / "stderr.log", "wb")
         self.process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=self._stderr,
-                                        env={**os.environ, **language.environment, "HOME": str(home)})
+                                        env={**os.environ, **language.environment, **(environment or {}), "HOME": str(home)})
         self._write = threading.Lock()
         self._state = threading.Condition()
         self._calls = {}

@@ -50,8 +50,8 @@ class AgentPool:
                 self._shared[name] = self.fresh(name)
             return self._shared[name]
 
-    def fresh(self, name, tls=False):
-        agent = Agent(self._languages[name], self._logs, tls)
+    def fresh(self, name, tls=False, environment=None):
+        agent = Agent(self._languages[name], self._logs, tls, environment)
         self._all.append(agent)
         return agent
 
@@ -96,9 +96,9 @@ class Context:
         """To the cluster's endpoint, for a `with`; 0: it is not slow, but can break."""
         return contextlib.closing(SlowLine(self.cluster.free_port(), int(self.cluster.endpoint.rpartition(":")[2]), bytes_per_second))
 
-    def own_agent(self, lang=None, tls=False):
+    def own_agent(self, lang=None, tls=False, environment=None):
         """An agent for this scenario only, killed at its end."""
-        agent = self.pool.fresh(lang or self.lang, tls)
+        agent = self.pool.fresh(lang or self.lang, tls, environment)
         self._own_agents.append(agent)
         return agent
 

@@ -54,6 +54,13 @@ class Process:
         acl = write_config(self.log.with_suffix(".acl"), {"users": {administrator["access_key"]: rights}})
         self.command.append(f"--security.acl={acl}")
 
+    def use_issuer(self, issuer):
+        """From its next start on, clients need a token of this issuer, whose certificate is that of the servers too. fulmarctl needs none."""
+        everything = {"when": {"sub": "*"}, "pub": ["*"], "sub": ["*"], "groups": ["*"]}
+        users = ACL | {"anonymous": {"admin": True}, "issuers": {"test": issuer.entry(everything)}}
+        self.use_certificate(issuer.certificate, issuer.key)
+        self.command += [f"--server.tls.authority={issuer.certificate}", f"--security.acl={write_config(self.log.with_suffix('.acl'), users)}"]
+
     def start(self):
         self.wanted = True
         with open(self.log, "ab") as output:

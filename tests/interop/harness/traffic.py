@@ -32,15 +32,15 @@ class Call:
 class Traffic:
     """Runs while its block does; at the end everything that was acknowledged must have come to both consumers."""
 
-    def __init__(self, c, endpoint=None):
-        """`endpoint`: what the clients know, instead of one registry."""
+    def __init__(self, c, endpoint=None, agent=None, **options):
+        """`endpoint`: what the clients know, instead of one registry. `options`: of all three clients."""
         self.c = c
-        agent = c.own_agent(tls=c.long and c.lang in TLS_BY_DEFAULT)
+        agent = agent or c.own_agent(tls=c.long and c.lang in TLS_BY_DEFAULT)
         endpoint = endpoint or c.endpoint(agent)
         self.topic, self.ordered, simple_group, push_group = c.topic(), c.topic(kind="fifo"), c.group(), c.group()
-        self.simple = SimpleConsumer(agent, endpoint, simple_group, {self.topic: "*"}, await_ms=1000)
-        self.push = PushConsumer(agent, endpoint, push_group, {self.topic: "*"})
-        self.producer = Producer(agent, endpoint, self.topic, self.ordered)
+        self.simple = SimpleConsumer(agent, endpoint, simple_group, {self.topic: "*"}, await_ms=1000, **options)
+        self.push = PushConsumer(agent, endpoint, push_group, {self.topic: "*"}, **options)
+        self.producer = Producer(agent, endpoint, self.topic, self.ordered, **options)
         # Two threads add to these, so others read copies. Use x.copy().items(): in list(x.items()) the garbage collector can let a thread in.
         self.calls = []
         self.begun = {}  # body -> time at which its send began

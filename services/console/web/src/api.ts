@@ -22,7 +22,7 @@ export const queries = new QueryClient({
 });
 
 const withLogin: Interceptor = (next) => async (request) => {
-  const header = authorization();
+  const header = await authorization();
   if (header) request.header.set("authorization", header);
   try {
     return await next(request);

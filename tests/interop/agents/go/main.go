@@ -33,6 +33,7 @@ type request struct {
 	RequestTimeoutMs int64             `json:"request_timeout_ms"`
 	AccessKey        string            `json:"access_key"`
 	Secret           string            `json:"secret"`
+	TokenFile        string            `json:"token_file"`
 	FailAttempts     int32             `json:"fail_attempts"`
 	FailTag          string            `json:"fail_tag"`
 	Hold             bool              `json:"hold"`
@@ -118,8 +119,19 @@ func (a *agent) check(r request, view *rmq.MessageView) rmq.TransactionResolutio
 	return map[string]rmq.TransactionResolution{"commit": rmq.COMMIT, "rollback": rmq.ROLLBACK}[r.Checker[min(number, len(r.Checker)-1)]]
 }
 
+// The client has no hook for credentials, but reads the field for each call.
+func renewToken(config *rmq.Config, file string) {
+	if token, err := os.ReadFile(file); err == nil {
+		config.Credentials = &credentials.SessionCredentials{AccessKey: string(token), AccessSecret: "unused"}
+	}
+	time.AfterFunc(500*time.Millisecond, func() { renewToken(config, file) })
+}
+
 func (a *agent) start(r request) error {
 	config := &rmq.Config{Endpoint: r.Endpoint, ConsumerGroup: r.Group, Credentials: &credentials.SessionCredentials{AccessKey: r.AccessKey, AccessSecret: r.Secret}}
+	if r.TokenFile != "" {
+		renewToken(config, r.TokenFile)
+	}
 	subscriptions := map[string]*rmq.FilterExpression{}
 	for topic, expression := range r.Subscriptions {
 		subscriptions[topic] = rmq.NewFilterExpression(expression)

@@ -2,6 +2,7 @@
 // Interop agent for the official Node.js client: executes the line protocol of
 // tests/interop/README.md on stdin and stdout.
 
+const fs = require('node:fs');
 const path = require('node:path');
 const readline = require('node:readline');
 
@@ -61,6 +62,9 @@ async function start(r) {
     endpoints: r.endpoint, namespace: '', sslEnabled: tls, logger, requestTimeout: r.request_timeout_ms,
     sessionCredentials: r.access_key && { accessKey: r.access_key, accessSecret: r.secret },
   };
+  if (r.token_file) {
+    common.sessionCredentials = { accessKey: 'token', accessSecret: 'unused', get securityToken() { return fs.readFileSync(r.token_file, 'utf8'); } };
+  }
   const consumer = { ...common, consumerGroup: r.group, subscriptions: new Map(Object.entries(r.subscriptions ?? {}).map(([topic, text]) => [topic, r.sql ? new rocketmq.FilterExpression(text, SQL) : text])) };
   let client;
   switch (r.kind) {

@@ -82,8 +82,20 @@ def seconds(milliseconds):
     return max(1, (milliseconds + 999) // 1000)  # This client knows whole seconds only.
 
 
+class TokenFile(Credentials):
+    def __init__(self, path):
+        super().__init__("", "unused")
+        self.path = path
+
+    @property
+    def ak(self):
+        with open(self.path, encoding="ascii") as file:
+            return file.read()
+
+
 def start(r):
-    configuration = ClientConfiguration(r["endpoint"], Credentials(r.get("access_key", ""), r.get("secret", "")), "", seconds(r["request_timeout_ms"]))
+    credentials = TokenFile(r["token_file"]) if "token_file" in r else Credentials(r.get("access_key", ""), r.get("secret", ""))
+    configuration = ClientConfiguration(r["endpoint"], credentials, "", seconds(r["request_timeout_ms"]))
     subscriptions = {topic: FilterExpression(text, FilterType.SQL if r.get("sql") else FilterType.TAG) for topic, text in r.get("subscriptions", {}).items()}
     if r["kind"] == "producer":
         client = Producer(configuration, r["topics"], checker=Checker(r) if "checker" in r else None, tls_enable=tls)

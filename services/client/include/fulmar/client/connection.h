@@ -30,6 +30,8 @@ struct TlsOptions {
 struct Credentials {
   std::string access_key{};
   std::string secret{};
+  // Instead of these: a JWT, which needs TLS. To renew it, use ConnectionOptions::credentials_provider.
+  std::string token{};
 };
 
 enum class LogLevel { kDebug, kInfo, kWarning, kError };

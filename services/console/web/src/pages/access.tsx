@@ -1,4 +1,8 @@
-import type { GetAccessResponse_Event as AuditEvent, GetAccessResponse_User as User } from "@insight";
+import type {
+  GetAccessResponse_Event as AuditEvent,
+  GetAccessResponse_Issuer as Issuer,
+  GetAccessResponse_User as User,
+} from "@insight";
 import { useInsight } from "../api";
 import { Card, Page, Time } from "../parts/layout";
 import { Empty, Loaded, Notice, State } from "../parts/states";
@@ -23,6 +27,17 @@ const userColumns: Column<User>[] = [
   { title: t.pages.groups, cell: list("groups") },
 ];
 
+function IssuerState({ hasKeys, problem }: Issuer) {
+  if (!hasKeys) return <State tone="bad">{t.issuerWithoutKeys}</State>;
+  return <State tone={problem ? "warning" : "good"}>{problem ? t.issuerAwayWithKeys : t.issuerAnswers}</State>;
+}
+
+const issuerColumns: Column<Issuer>[] = [
+  { title: t.issuer, cell: ({ name }) => name },
+  { title: t.state, cell: IssuerState },
+  { title: t.address, cell: ({ url }) => <span className="mono">{url}</span> },
+];
+
 const unbroken = (text?: string) => <span style={{ whiteSpace: "nowrap" }}>{text}</span>;
 const eventColumns: Column<AuditEvent>[] = [
   { title: t.time, cell: ({ time }) => <Time of={time} /> },
@@ -43,12 +58,17 @@ function UsersAndEvents() {
   const query = useInsight("getAccess", {});
   return (
     <Loaded query={query}>
-      {({ users, events }) => (
+      {({ users, issuers, events }) => (
         <>
           {users.length > 0 && (
             <Card title={t.users}>
               <PagedTable rows={users} columns={userColumns} keyOf={({ name }) => name} />
               <span className="muted">{t.usersHint}</span>
+            </Card>
+          )}
+          {issuers.length > 0 && (
+            <Card title={t.issuers}>
+              <PagedTable rows={issuers} columns={issuerColumns} keyOf={({ name }) => name} />
             </Card>
           )}
           <Card title={t.audit}>

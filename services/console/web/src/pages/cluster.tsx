@@ -132,6 +132,8 @@ const processColumns: Column<ServiceStatus>[] = [
   },
 ];
 
+const zoneColumn: Column<ServiceStatus> = { title: t.zone, cell: ({ zone }) => zone || "?" };
+
 export function Cluster() {
   const query = useInsight("getHealth", {});
   return (
@@ -148,7 +150,7 @@ export function Cluster() {
             <Card title={t.processes}>
               <DataTable
                 rows={status?.services ?? []}
-                columns={processColumns}
+                columns={status?.services.some(({ zone }) => zone) ? [...processColumns, zoneColumn] : processColumns}
                 keyOf={({ role, endpoint, log, replica }) => [role, endpoint, log, replica].join()}
               />
             </Card>

@@ -118,6 +118,22 @@ export const findings: Record<string, [string, string]> = {
     "{endpoint} 访问对象存储失败：{detail}",
     "请检查对象存储和凭证；在此之前，磁盘占用会持续增长，存储桶中也不会有新消息。",
   ],
+  issuer_away: [
+    "{role} {endpoint} 无法获取签发方 {issuer} 的密钥：{detail}",
+    "请检查签发方及到它的网络；在此之前，该进程只接受用已知密钥签名的令牌。",
+  ],
+  zone_stops_log: [
+    "如果可用区 {zone} 发生故障，{log} 将停止服务：其 {voters} 个副本中有 {there} 个在该可用区，而至少需要 {majority} 个副本运行。",
+    "请把副本分布到三个可用区，参见 docs/zones.md。",
+  ],
+  zone_has_all_registries: [
+    "如果可用区 {zone} 发生故障，客户端将找不到 registry：全部 {there} 个都在该可用区。",
+    "请在另一个可用区运行 registry，参见 docs/zones.md。",
+  ],
+  zone_unknown: [
+    "{role} {endpoint} 不知道自己所在的可用区，而其他进程知道。",
+    "请设置它的 zone.name，否则该可用区的副本过多时不会有任何提示。",
+  ],
   archive_stalled: ["{host} 上消费者组 {group} 的归档已停滞。", "原因请见其 /healthz 和日志。"],
   archive_behind: [
     "消费者组 {group} 还有 {lag} 条消息未归档，最早的一条在 {age} 之前。",

@@ -132,7 +132,23 @@ public class ClassicAgent {
     }
   }
 
+  private static String read(String file) {
+    try {
+      return java.nio.file.Files.readString(java.nio.file.Path.of(file));
+    } catch (java.io.IOException error) {
+      throw new java.io.UncheckedIOException(error);
+    }
+  }
+
   private static RPCHook hook(JsonObject r) {
+    if (r.has("token_file")) {
+      return new AclClientRPCHook(new SessionCredentials("token", "unused") {
+        @Override
+        public String getSecurityToken() {
+          return read(r.get("token_file").getAsString());
+        }
+      });
+    }
     return r.has("access_key") ? new AclClientRPCHook(new SessionCredentials(r.get("access_key").getAsString(), r.get("secret").getAsString())) : null;
   }
 

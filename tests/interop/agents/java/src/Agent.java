@@ -25,6 +25,7 @@ import java.util.concurrent.atomic.AtomicLong;
 import org.apache.rocketmq.client.apis.ClientConfiguration;
 import org.apache.rocketmq.client.apis.ClientConfigurationBuilder;
 import org.apache.rocketmq.client.apis.ClientServiceProvider;
+import org.apache.rocketmq.client.apis.SessionCredentials;
 import org.apache.rocketmq.client.apis.StaticSessionCredentialsProvider;
 import org.apache.rocketmq.client.apis.consumer.ConsumeResult;
 import org.apache.rocketmq.client.apis.consumer.FilterExpression;
@@ -128,6 +129,9 @@ public final class Agent {
     }
     if (r.has("access_key")) {
       builder.setCredentialProvider(new StaticSessionCredentialsProvider(r.get("access_key").getAsString(), r.get("secret").getAsString()));
+    }
+    if (r.has("token_file")) {
+      builder.setCredentialProvider(() -> new SessionCredentials("token", "unused", read(r.get("token_file").getAsString())));
     }
     ClientConfiguration configuration = builder.build();
     FilterExpressionType type = r.has("sql") && r.get("sql").getAsBoolean() ? FilterExpressionType.SQL92 : FilterExpressionType.TAG;
@@ -271,6 +275,14 @@ public final class Agent {
       reply.addProperty("error", e.toString());
     }
     write(reply);
+  }
+
+  private static String read(String file) {
+    try {
+      return java.nio.file.Files.readString(java.nio.file.Path.of(file));
+    } catch (java.io.IOException error) {
+      throw new java.io.UncheckedIOException(error);
+    }
   }
 
   public static void main(String[] args) throws Exception {

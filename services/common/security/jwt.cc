@@ -1,0 +1,203 @@
+#include "services/common/security/jwt.h"
+
+#include <cjose/cjose.h>
+#include <openssl/err.h>
+
+#include <algorithm>
+#include <cstdint>
+#include <nlohmann/json.hpp>
+#include <utility>
+
+#include "absl/cleanup/cleanup.h"
+#include "absl/strings/ascii.h"
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_split.h"
+#include "services/common/base/cut_text.h"
+
+namespace fulmar::security {
+
+struct KeySet::Key {
+  std::string id, algorithm;  // either may be empty
+  std::string public_part;    // as JSON
+  std::shared_ptr<cjose_jwk_t> key;
+};
+
+struct Jwt::Parts {
+  std::shared_ptr<cjose_jws_t> signed_text;
+  nlohmann::json claims;
+};
+
+namespace {
+
+using nlohmann::json;
+
+constexpr size_t kShortestRsaBits = 2048;
+// Those with a public key. With a shared secret (HS256), whoever can check a token could also make one.
+constexpr std::string_view kAlgorithms[] = {"RS256", "RS384", "RS512", "PS256", "PS384",
+                                            "PS512", "ES256", "ES384", "ES512"};
+
+// What a failed check leaves in OpenSSL's list of errors would pass for an error of this thread's next TLS call.
+auto ClearErrorsAtEnd() {
+  return absl::Cleanup([] { ERR_clear_error(); });
+}
+
+std::string TextIn(const json& object, const char* name) {
+  const auto found = object.find(name);
+  return found != object.end() && found->is_string() ? found->get<std::string>() : "";
+}
+
+// Null: it is of no use for checking tokens.
+std::shared_ptr<const KeySet::Key> ReadKey(const json& given) {
+  const std::string type = TextIn(given, "kty"), use = TextIn(given, "use");
+  if ((type != "RSA" && type != "EC") || (!use.empty() && use != "sig")) return nullptr;
+  json public_part = {{"kty", type}};
+  for (const char* const name : type == "RSA" ? std::vector{"n", "e"} : std::vector{"crv", "x", "y"}) {
+    if (TextIn(given, name).empty()) return nullptr;
+    public_part[name] = TextIn(given, name);
+  }
+  KeySet::Key key{TextIn(given, "kid"), TextIn(given, "alg"), public_part.dump(), nullptr};
+  cjose_err error;
+  cjose_jwk_t* const imported = cjose_jwk_import(key.public_part.data(), key.public_part.size(), &error);
+  if (imported == nullptr) return nullptr;
+  key.key.reset(imported, cjose_jwk_release);
+  if (type == "RSA" && cjose_jwk_get_keysize(imported, &error) < kShortestRsaBits) return nullptr;
+  return std::make_shared<const KeySet::Key>(std::move(key));
+}
+
+std::string InHeader(cjose_jws_t* signed_text, const char* name) {
+  cjose_err error;
+  const char* const value = cjose_header_get(cjose_jws_get_protected(signed_text), name, &error);
+  return value == nullptr ? "" : value;
+}
+
+bool HasCriticalExtensions(cjose_jws_t* signed_text) {
+  cjose_err error;
+  char* const list = cjose_header_get_raw(cjose_jws_get_protected(signed_text), "crit", &error);
+  if (list == nullptr) return false;
+  cjose_get_dealloc()(list);
+  return true;
+}
+
+// The longest name that exists is taken first, since names have dots, too.
+const json* FindClaim(const json& claims, std::string_view path) {
+  const json* object = &claims;
+  for (size_t end = path.size(); object->is_object() && end != 0 && end != std::string_view::npos;) {
+    const auto found = object->find(path.substr(0, end));
+    if (found == object->end()) {
+      end = path.rfind('.', end - 1);
+      continue;
+    }
+    if (end == path.size()) return &*found;
+    object = &*found;
+    path.remove_prefix(end + 1);
+    end = path.size();
+  }
+  return nullptr;
+}
+
+void AddValue(const json& value, std::vector<std::string>& values) {
+  if (value.is_string()) values.push_back(value.get<std::string>());
+  if (value.is_boolean() || value.is_number()) values.push_back(value.dump());
+}
+
+}  // namespace
+
+bool LooksLikeJwt(std::string_view text) {
+  return text.starts_with("ey") && std::ranges::count(text, '.') == 2 && text.find('/') == std::string_view::npos;
+}
+
+absl::StatusOr<std::shared_ptr<const KeySet>> KeySet::Parse(std::string_view text) {
+  const auto clear = ClearErrorsAtEnd();
+  const json all = json::parse(text, nullptr, /*allow_exceptions=*/false);
+  const auto keys = all.find("keys");
+  if (keys == all.end() || !keys->is_array()) return absl::InvalidArgumentError("this is no JSON key set");
+  if (keys->size() > kMaxKeys)
+    return absl::InvalidArgumentError(absl::StrCat("it has ", keys->size(), " keys, and ", kMaxKeys, " are allowed"));
+  auto set = std::make_shared<KeySet>();
+  for (const json& given : *keys) {
+    if (std::shared_ptr<const Key> key = ReadKey(given)) set->keys_.push_back(std::move(key));
+  }
+  if (set->keys_.empty())
+    return absl::InvalidArgumentError("it has no key for signatures with EC, or with RSA and at least 2048 bits");
+  return set;
+}
+
+const KeySet::Key* KeySet::Find(std::string_view id) const {
+  if (id.empty()) return keys_.size() == 1 ? keys_.front().get() : nullptr;
+  const auto found = std::ranges::find_if(keys_, [id](const auto& key) { return key->id == id; });
+  return found == keys_.end() ? nullptr : found->get();
+}
+
+bool KeySet::HasSameKeysAs(const KeySet& other) const {
+  return std::ranges::is_permutation(keys_, other.keys_, [](const auto& one, const auto& another) {
+    return one->id == another->id && one->algorithm == another->algorithm && one->public_part == another->public_part;
+  });
+}
+
+absl::StatusOr<Jwt> Jwt::Parse(std::string_view token) {
+  if (token.size() > kMaxTokenBytes) {
+    return absl::InvalidArgumentError(
+        absl::StrCat("has ", token.size(), " bytes, and at most ", kMaxTokenBytes, " are allowed"));
+  }
+  const auto belongs = [](unsigned char c) { return absl::ascii_isalnum(c) || c == '-' || c == '_' || c == '.'; };
+  if (!LooksLikeJwt(token) || !std::ranges::all_of(token, belongs))
+    return absl::InvalidArgumentError("is no JSON Web Token, which has three parts in base64url with dots between");
+  if (token.ends_with('.')) return absl::InvalidArgumentError("has no signature");
+
+  const auto clear = ClearErrorsAtEnd();
+  cjose_err error;
+  cjose_jws_t* const imported = cjose_jws_import(token.data(), token.size(), &error);
+  if (imported == nullptr) return absl::InvalidArgumentError("is malformed, or signed in a way that is not known");
+  Jwt jwt;
+  jwt.parts_ = std::make_shared<Parts>(Parts{{imported, cjose_jws_release}, {}});
+  jwt.algorithm_ = InHeader(imported, "alg");
+  jwt.key_id_ = InHeader(imported, "kid");
+  if (std::ranges::find(kAlgorithms, jwt.algorithm_) == std::end(kAlgorithms)) {
+    return absl::InvalidArgumentError(absl::StrCat("is signed with '", common::CutText(jwt.algorithm_, 16),
+                                                   "', expected a signature with a public key, such as RS256"));
+  }
+  if (HasCriticalExtensions(imported)) return absl::InvalidArgumentError("needs an extension (crit) that is not known");
+  uint8_t* claims = nullptr;
+  size_t size = 0;
+  if (cjose_jws_get_plaintext(imported, &claims, &size, &error))
+    jwt.parts_->claims = json::parse(claims, claims + size, nullptr, /*allow_exceptions=*/false);
+  if (!jwt.parts_->claims.is_object()) return absl::InvalidArgumentError("has claims that are no JSON object");
+  return jwt;
+}
+
+bool Jwt::IsSignedBy(const KeySet::Key& key) const {
+  if (!key.algorithm.empty() && key.algorithm != algorithm_) return false;
+  const auto clear = ClearErrorsAtEnd();
+  cjose_err error;
+  const bool is_elliptic = cjose_jwk_get_kty(key.key.get(), &error) == CJOSE_JWK_KTY_EC;
+  return is_elliptic == algorithm_.starts_with("ES") &&
+         cjose_jws_verify(parts_->signed_text.get(), key.key.get(), &error);
+}
+
+std::vector<std::string> Jwt::Values(std::string_view claim) const {
+  const json* const found = FindClaim(parts_->claims, claim);
+  if (found == nullptr) return {};
+  if (found->is_string() && (claim == "scope" || claim == "scp"))
+    return absl::StrSplit(found->get<std::string>(), ' ', absl::SkipEmpty());
+  std::vector<std::string> values;
+  AddValue(*found, values);
+  if (found->is_array()) {
+    for (const json& item : *found) AddValue(item, values);
+  }
+  return values;
+}
+
+std::string Jwt::Text(std::string_view claim) const {
+  const json* const found = FindClaim(parts_->claims, claim);
+  return found != nullptr && found->is_string() ? found->get<std::string>() : "";
+}
+
+std::optional<absl::Time> Jwt::Time(std::string_view claim) const {
+  const json* const found = FindClaim(parts_->claims, claim);
+  if (found == nullptr || !found->is_number()) return std::nullopt;
+  return absl::UnixEpoch() + absl::Seconds(found->get<double>());
+}
+
+bool Jwt::Has(std::string_view claim) const { return FindClaim(parts_->claims, claim) != nullptr; }
+
+}  // namespace fulmar::security

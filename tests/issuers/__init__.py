@@ -1,0 +1,1 @@
+"""Issuers of tokens that tests start on this machine. See README.md."""
