@@ -52,6 +52,19 @@ struct Collected {
   }
 };
 
+absl::Status CheckAllShards(const registry::RouteTable& table, const std::vector<registry::BrokerView>& leaders, std::string_view effect) {
+  for (const registry::BrokerView& replica : table.Expected()) {
+    if (std::ranges::find(leaders, replica.shard, &registry::BrokerView::shard) == leaders.end())
+      return absl::UnavailableError(absl::StrCat("shard '", replica.shard, "' is not there now, so ", effect));
+  }
+  return absl::OkStatus();
+}
+
+// For a search that finds nothing. With a topic, LeadersOf() has demanded all of its shards.
+absl::Status CheckAllSearched(const registry::RouteTable& table, const std::string& topic) {
+  return topic.empty() ? CheckAllShards(table, table.Leaders({}), "it was not searched; the other shards do not have the message") : absl::OkStatus();
+}
+
 }  // namespace
 
 RemoteAdminView::RemoteAdminView(common::RpcClients& clients, registry::RouteTable& table, MakeChannel make_channel,
@@ -168,6 +181,8 @@ void RemoteAdminView::DescribeGroup(std::string group, index::Done<admin::v1::De
   using Response = admin::v1::DescribeGroupResponse;
   absl::StatusOr<std::vector<registry::BrokerView>> leaders = LeadersOf({});
   if (!leaders.ok()) return std::move(done)(leaders.status());
+  const absl::Status complete = CheckAllShards(table_, *leaders, "the figures would be incomplete; `fulmarctl group why` shows those of the other shards");
+  if (!complete.ok()) return std::move(done)(complete);
   admin::v1::DescribeGroupRequest request;
   request.set_name(std::move(group));
   auto all = std::make_shared<Collected<Response>>();
@@ -218,7 +233,13 @@ void RemoteAdminView::AskForPage(Request request, const char* method, absl::Dura
 }
 
 void RemoteAdminView::FindMessages(admin::v1::FindMessagesRequest request, index::Done<admin::v1::FindMessagesResponse> done) {
-  AskForPage(std::move(request), "FindMessages", kLookupTimeout, std::move(done));
+  using Response = admin::v1::FindMessagesResponse;
+  const absl::Status complete = CheckAllSearched(table_, request.topic());
+  AskForPage<admin::v1::FindMessagesRequest, Response>(std::move(request), "FindMessages", kLookupTimeout,
+                                                       [complete, done = std::move(done)](absl::StatusOr<Response> found) mutable {
+                                                         if (!complete.ok() && found.ok() && found->messages().empty()) found = complete;
+                                                         std::move(done)(std::move(found));
+                                                       });
 }
 
 void RemoteAdminView::TraceMessage(admin::v1::TraceMessageRequest request, index::Done<admin::v1::TraceMessageResponse> done) {
@@ -232,7 +253,11 @@ void RemoteAdminView::TraceMessage(admin::v1::TraceMessageRequest request, index
       [all](const registry::BrokerView&, const absl::StatusOr<Response>& answer) {
         all->Take(answer, [](const Response& one, Response& merged) { merged.mutable_traces()->MergeFrom(one.traces()); });
       },
-      [all, done = std::move(done)]() mutable { std::move(done)(all->Result()); }, kLookupTimeout);
+      [all, complete = CheckAllSearched(table_, request.topic()), done = std::move(done)]() mutable {
+        if (!complete.ok() && all->merged.traces().empty()) return std::move(done)(complete);
+        std::move(done)(all->Result());
+      },
+      kLookupTimeout);
 }
 
 void RemoteAdminView::ListTransactions(admin::v1::ListTransactionsRequest request, index::Done<admin::v1::ListTransactionsResponse> done) {

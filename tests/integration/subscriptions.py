@@ -181,6 +181,35 @@ def _(context):
     check("differ" not in server.ctl("group", "why", "g"))
 
 
+@case("subscriptions: group why names the filter of a member that has left, while messages wait for it")
+def _(context):
+    server = context.server()
+    topic_with(server, 0)
+    members = [Member(server, "g", {"t": tag}, tag) for tag in "ab"]
+    for member in members:
+        member.poll()
+    members[1].leave()
+    server.ctl("send", "t", "waits", "--tag", "b")
+
+    check("'b' (its member has left" in server.ctl("group", "why", "g"))
+
+
+@case("subscriptions: while a shard is away, a group's figures and a search that finds nothing say so")
+def _(context):
+    shards = Shards(context, "a", "b")
+    registry = shards.registry
+    ids = {}
+    for name in "ab":
+        registry.ctl("topic", "create", name, "--shards", name)
+        ids[name] = registry.lines("send", name, "x")[0]["messageId"]
+    registry.ctl("group", "create", "g")
+    shards.brokers["b"].stop()
+
+    for command in (["group", "describe", "g"], ["message", "get", ids["b"]], ["message", "trace", ids["b"]]):
+        until(lambda one=command: "shard 'b' is not there now" in registry.run_ctl(*one).stderr, 15, command)
+    registry.ctl("message", "get", ids["a"])
+
+
 @case("subscriptions: the lag of a group without any is only a metric, which is marked as a guess", gate=True)
 def _(context):
     server = context.server()

@@ -287,8 +287,9 @@ void GroupFilters::EndUnused(Subscription& subscription) {
     if (!taker.here || !taker.members.empty() || now_ms >= taker.inherited_until_ms) continue;
     may_have_silent_member = true;
     // Nothing says when that member leaves, so its time afterwards begins anew every second.
-    const bool was_just_renewed = taker.until_ms > now_ms + std::max<int64_t>(MemoryMs() - kSweepMs, 0);
-    if (!was_just_renewed && HasSilentClient(subscription)) taker.until_ms = now_ms + MemoryMs();
+    const int64_t afterwards_ms = taker.unheard ? 3 * kSweepMs : MemoryMs();
+    const bool was_just_renewed = taker.until_ms > now_ms + std::max<int64_t>(afterwards_ms - kSweepMs, 0);
+    if (!was_just_renewed && HasSilentClient(subscription)) taker.until_ms = now_ms + afterwards_ms;
   }
   std::vector<Takers::Taker> ended = subscription.takers.RemoveEnded(now_ms);
   if (!subscription.takers.alike() || may_have_silent_member) swept_.insert(subscription.id);

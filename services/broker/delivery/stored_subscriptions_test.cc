@@ -3,6 +3,7 @@
 #include <gtest/gtest.h>
 
 #include "services/broker/testing/members_world.h"
+#include "services/log/testing/plain_copy.h"
 
 namespace fulmar::broker {
 namespace {
@@ -329,6 +330,78 @@ TEST_F(CutOffShardTest, ItSkipsAsAlwaysIfEveryClientHasAskedIt) {
 
   EXPECT_THAT(Get(By("a", "a")), ElementsAre("a1"));
   EXPECT_EQ(Row().lag, 0);
+}
+
+// The shard and the offset service go back to a time before the member with the filter "b" came.
+class RestoredShardTest : public StoredSubscriptionsTest {
+ protected:
+  void SetUp() override {
+    definitions.topics["t"].shards = {"shard-a"};
+    Start();
+    PassWith("a", absl::Minutes(3));
+    ASSERT_TRUE(log::CopyLog(files, options.log.dir, "/backup").ok());
+    Stop();
+    options.log.dir = "/restored";
+    kv = std::make_unique<index::MemKv>();
+    ASSERT_TRUE(log::RestoreLog(files, "/backup", options.log.dir, 1).ok());
+    Start();
+  }
+};
+
+TEST_F(RestoredShardTest, ItSkipsNothingWhileAClientOfTheGroupHasNotAskedIt) {
+  Put({"b1", "c1"});
+  PassWith("a", absl::Seconds(5));
+  Pass(absl::Minutes(30), [&] {
+    Beat("busy");
+    Get(By("a", "a"));
+  });
+  Put({"b2", "a1"});
+
+  EXPECT_THAT(Get(By("a", "a")), ElementsAre("a1"));
+  EXPECT_THAT(Get(By("busy", "b")), ElementsAre("b1", "b2"));
+  PassWith("a", absl::Seconds(20));
+  EXPECT_EQ(Row().lag, 0);
+}
+
+TEST_F(RestoredShardTest, APullStopsAtWhatThatClientMayTake) {
+  Classic classic{"classic", "a", 1};
+  Announce(classic);
+  ASSERT_TRUE(Take(classic).ok());
+  Put({"a1", "b1"});
+  Pass(absl::Minutes(5), [&] {
+    Announce(classic);
+    Beat("busy");
+    Pull(classic);
+  });
+  EXPECT_EQ(Row().lag, 1);
+
+  Get(By("busy", "b"));
+  Pull(classic);  // it gives the queue to receivers only when it knows of one
+  EXPECT_THAT(Get(By("busy", "b")), ElementsAre("b1"));
+}
+
+TEST_F(RestoredShardTest, ItSkipsAsAlwaysOnceEveryClientHasAskedIt) {
+  Put({"b1"});
+  PassWith("a", absl::Seconds(40));
+
+  EXPECT_EQ(Row().lag, 0);
+}
+
+TEST_F(StoredSubscriptionsTest, WaitingReceivesAreServedAtTheRateOfTheirUser) {
+  Start();
+  ReceiveCommand command = MakeReceive("t", "g", By("a", "a"));
+  command.client.quota = std::make_shared<common::UserQuota>(common::UserQuota{"shop", 2, 0});
+  command.wait = absl::Seconds(20);
+  command.max_messages = 1;
+  const auto served = std::make_shared<int>(0);
+  for (int i = 0; i < 20; ++i) shard->Receive(command, [served](const auto& got) { *served += got.ok(); });
+  scheduler.RunFor(absl::Seconds(1));
+
+  Put(Bodies(20, "a1"));
+  scheduler.RunFor(absl::Seconds(2));
+  EXPECT_THAT(*served, testing::AllOf(testing::Ge(4), testing::Le(8)));
+  scheduler.RunFor(absl::Seconds(10));
+  EXPECT_EQ(*served, 20);
 }
 
 TEST_F(StoredSubscriptionsTest, ADeletedOneTakesItsProgressAlongAndStaysDeleted) {

@@ -9,6 +9,7 @@
 #include "services/common/base/errors.h"
 #include "services/common/base/status.h"
 #include "services/common/monitoring/log.h"
+#include "services/log/format/histories.h"
 
 namespace fulmar::broker {
 namespace {
@@ -19,6 +20,12 @@ constexpr size_t kMostReadAhead = 512;  // for a group that has used up smaller 
 constexpr int64_t kFindsTopicsMs = 6000;
 constexpr absl::Duration kQueuesAreAddedWithin = absl::Minutes(1);  // to all subscriptions of a topic
 constexpr absl::Duration kJustCreated = absl::Seconds(5);
+
+// Whether this is one of the first leaders since the log was restored or recovered.
+bool FollowsRestore(Term term) {
+  constexpr int64_t kFirstTerms = 10;
+  return term.value >= log::kTermsAhead && term.value % log::kTermsOfHistory <= kFirstTerms;
+}
 
 class IndexedGroups final : public MessageGroups {
  public:
@@ -309,6 +316,14 @@ void Consumers::ExpectMembers(Subscription& subscription) const {
   const auto added = context_.members_come_until_ms.find(topic.topic_id);
   if (added != context_.members_come_until_ms.end()) subscription.takers.ExpectOthers(Takers::From::kOtherShard, added->second);
   if (!subscription.queues.empty()) return;
+  // The copy lacks the filters of members that came after it was made. Any client that has not asked yet may have one.
+  const int64_t silent_until_ms = heard_all_ms_ + absl::ToInt64Milliseconds(context_.options.auto_renew_limit);
+  if (FollowsRestore(context_.term) && now_ms < silent_until_ms) {
+    subscription.takers.ExpectOthers(Takers::From::kOtherShard, heard_all_ms_);
+    for (Takers::Taker& taker : subscription.takers.all()) {
+      if (taker.unheard) taker.inherited_until_ms = silent_until_ms;
+    }
+  }
   const bool moved = !topic.closed.empty() && topic.closed.front().shard != context_.options.name;
   const auto* const stored = context_.state.subscriptions().Find({subscription.group_name(), topic.topic_id});
   const bool was_deleted = stored != nullptr && stored->removed;  // with the filters of members that may still be there

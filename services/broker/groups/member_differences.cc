@@ -1,5 +1,6 @@
 #include "services/broker/groups/member_differences.h"
 
+#include <algorithm>
 #include <map>
 #include <set>
 
@@ -9,6 +10,8 @@
 
 namespace fulmar::broker {
 namespace {
+
+constexpr const char* kDeparted = "its member has left; its messages wait for two minutes, then they are skipped";
 
 // The ids of clients, by what they ask for.
 using Camps = std::map<std::string, std::set<std::string>>;
@@ -24,6 +27,11 @@ void AddDifference(std::string_view what, const Camps& camps, std::vector<std::s
   }
   if (camps.size() > kMaxCamps) parts.emplace_back("...");
   differences.push_back(absl::StrCat(what, ": ", absl::StrJoin(parts, "; ")));
+}
+
+bool HasLag(const Subscription& subscription) {
+  return std::ranges::any_of(subscription.queues,
+                             [](const auto& one) { return one->progress.Lag(one->queue.counters.next) > 0; });
 }
 
 std::string TopicsText(const GroupMember& member) {
@@ -61,8 +69,12 @@ std::vector<std::string> DifferencesOf(const Group& group, Consumers& consumers,
     if (subscription.takers.alike()) return;
     Camps filters;
     for (const Takers::Taker& taker : subscription.takers.all()) {
-      for (const Takers::Member& member : taker.members)
-        filters[absl::StrCat("'", taker.filter.ToString(), "'")].insert(id_of(member));
+      const std::string text = absl::StrCat("'", taker.filter.ToString(), "'");
+      for (const Takers::Member& member : taker.members) filters[text].insert(id_of(member));
+    }
+    for (const Takers::Taker& taker : subscription.takers.all()) {
+      if (taker.unheard || !taker.here || taker.elsewhere || !HasLag(subscription)) continue;
+      filters.try_emplace(absl::StrCat("'", taker.filter.ToString(), "'"), std::set<std::string>{kDeparted});
     }
     AddDifference(absl::StrCat("filters in ", subscription.topic_name()), filters, differences);
   });

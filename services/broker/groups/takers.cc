@@ -80,7 +80,7 @@ void Takers::Remember(const Filter& filter, uint64_t max_bytes, int64_t until_ms
 }
 
 void Takers::KnowOtherShards() {
-  for (Taker& taker : takers_) taker.is_stored = taker.of_other_shard;
+  for (Taker& taker : takers_) taker.is_stored = taker.of_other_shard && taker.inherited_until_ms == 0;
 }
 
 std::vector<index::MemberWish> Takers::WishesHere() const {

@@ -324,12 +324,14 @@ absl::StatusOr<Removals::Cuts> Capacity::FindExcess(const Topic& topic, Room& ro
   OldestFirst oldest(context_.state.index());
   std::vector<std::vector<const Subscription*>> readers(topic.queues.size());
   std::vector<std::vector<int64_t>> open(topic.queues.size());  // of each of those in each queue
+  std::vector<int64_t> expected(topic.queues.size());           // the offset that comes next, unless there is a gap
   size_t most_readers = 0;
   for (size_t i = 0; i < topic.queues.size(); ++i) {
     const Queue& queue = *topic.queues[i];
     const int64_t rank = limit.overflow == index::Overflow::kDropIdle ? room.uses[i].at_ms : 0;
     const int64_t end = Archives(topic) ? unarchived.queues[i].first : queue.counters.next;
     FULMAR_RETURN_IF_ERROR(oldest.Add(queue, backlog.queues[i].first, end, rank));
+    expected[i] = std::max(backlog.queues[i].first, queue.counters.min);
     readers[i] = SlowestIn(backlog.readers, queue);
     most_readers = std::max(most_readers, readers[i].size());
     for (const Subscription* reader : readers[i]) {
@@ -343,6 +345,15 @@ absl::StatusOr<Removals::Cuts> Capacity::FindExcess(const Topic& topic, Room& ro
     FULMAR_ASSIGN_OR_RETURN(const std::optional<OldestFirst::Message> next, oldest.Next());
     if (!next) break;
     const auto i = static_cast<size_t>(next->queue->id.queue);
+    // A gap that compaction has left counts as messages. It goes first, and may be all that was too much.
+    const int64_t gap = next->entry.offset - std::exchange(expected[i], next->entry.offset + 1);
+    if (gap > 0 && limit.messages > 0) {
+      used.messages -= std::min(used.messages, static_cast<uint64_t>(gap));
+      if (!excess()) {
+        cuts[next->queue->id] = next->entry.offset;
+        break;
+      }
+    }
     const int64_t before = *std::max_element(open[i].begin(), open[i].end());
     bool any = backlog.readers.empty();
     if (any) --open[i].front();
@@ -353,7 +364,8 @@ absl::StatusOr<Removals::Cuts> Capacity::FindExcess(const Topic& topic, Room& ro
       any = true;
     }
     if (!any) continue;  // consumed by all: it goes only where one behind it has to
-    used.messages -= static_cast<uint64_t>(before - *std::max_element(open[i].begin(), open[i].end()));
+    const int64_t after = *std::max_element(open[i].begin(), open[i].end());
+    used.messages -= std::min(used.messages, static_cast<uint64_t>(before - after));
     used.bytes -= std::min<uint64_t>(used.bytes, next->entry.length);
     cuts[next->queue->id] = next->entry.offset + 1;
   }

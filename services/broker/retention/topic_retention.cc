@@ -164,14 +164,19 @@ absl::StatusOr<bool> TopicRetention::Find(const Topic& topic, Removals::Cuts& cu
     messages += static_cast<uint64_t>(queue.counters.next - first);
     FULMAR_RETURN_IF_ERROR(oldest.Add(queue, first, end));
   }
-  for (int removed = 0;
-       (limits.messages > 0 && messages > limits.messages) || (limits.bytes > 0 && bytes > limits.bytes); ++removed) {
+  const auto is_over = [&] {
+    return (limits.messages > 0 && messages > limits.messages) || (limits.bytes > 0 && bytes > limits.bytes);
+  };
+  for (int removed = 0; is_over(); ++removed) {
     if (removed == kRemovedAtOnce) return true;
     FULMAR_ASSIGN_OR_RETURN(const std::optional<OldestFirst::Message> next, oldest.Next());
     if (!next) break;
     int64_t& cut = cuts.try_emplace(next->queue->id, next->queue->counters.min).first->second;
-    messages -= static_cast<uint64_t>(next->entry.offset + 1 - cut);  // more than one after compaction
-    cut = next->entry.offset + 1;
+    messages -= static_cast<uint64_t>(next->entry.offset - cut);  // the gap that compaction has left before it
+    cut = next->entry.offset;
+    if (!is_over()) break;
+    --messages;
+    ++cut;
     bytes -= std::min<uint64_t>(bytes, next->entry.length);
   }
   return false;

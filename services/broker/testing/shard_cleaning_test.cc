@@ -120,6 +120,32 @@ TEST_F(ShardCleaningTest, LimitsOfBytesWorkOverTheGapsThatCompactionLeft) {
   EXPECT_THAT(Bodies(), ElementsAre("a-599"));
 }
 
+class GapsTest : public ShardCleaningTest {
+ protected:
+  // Offsets 0 and 30 to 33 are left, and a group has consumed none of them.
+  GapsTest() {
+    Start();
+    world.Drain("t", "g");
+    Send("a-1", {"a"});
+    for (int i = 0; i < 30; ++i) Send(absl::StrCat("b-", i), {"b"});
+    for (const std::string key : {"c", "d", "e"}) Send(key + "-1", {key});
+    Run(10);
+  }
+};
+
+TEST_F(GapsTest, AFullTopicDropsAGapInsteadOfTheMessagesBehindIt) {
+  world.definitions.topics["t"].capacity = {.messages = 10, .overflow = index::Overflow::kDropOldest};
+  Change({});
+
+  EXPECT_THAT(Bodies(), ElementsAre("b-29", "c-1", "d-1", "e-1"));
+}
+
+TEST_F(GapsTest, SoDoesRetentionByCount) {
+  Change({.messages = 10});
+
+  EXPECT_THAT(Bodies(), ElementsAre("b-29", "c-1", "d-1", "e-1"));
+}
+
 TEST_F(ShardCleaningTest, AReplacedMessageStaysWhileAConsumerHasIt) {
   Start();
   Send("a-1", {"k"});
