@@ -82,6 +82,7 @@ std::set<std::string> AskForEveryMethod(const std::string& endpoint) {
       const RawAnswer answer = client->Raw(PathOf(*method), RequestOf(*method));
       is_served = is_served && answer.status.error_code() != grpc::StatusCode::UNIMPLEMENTED;
       if (!is_served) continue;
+      if (client == &powerless && method->name() == "GetCaller") continue;  // every user may ask who it is
       if (!of_clients) {
         EXPECT_EQ(answer.status.error_code(), grpc::StatusCode::UNAUTHENTICATED) << answer.status.error_message();
         EXPECT_TRUE(answer.messages.empty());

@@ -4,10 +4,12 @@ import hmac
 import json
 import os
 import shutil
+import ssl
 import subprocess
 import time
 
 import console_client
+from classic_port import Connection
 from harness import ROOT, SMALL_SEGMENTS, Server, Skip, case, check, free_address, same, until
 from issuers.oidc_provider import OidcProvider
 from issuers.own import OwnIssuer, encoded
@@ -176,6 +178,58 @@ def _(context):
         for call, _, status in calls:
             said = call.communicate()[0]
             check(f"Code: {status}" in said and "expired" in said, call.args[-1], said)
+
+
+class ClassicHolder(Connection):
+    """A classic client with a token."""
+
+    def __init__(self, server, issuer, token):
+        super().__init__(server)
+        tls = ssl.create_default_context(cafile=issuer.certificate)
+        self.socket, self.token = tls.wrap_socket(self.socket, server_hostname="127.0.0.1"), token
+
+    def send(self, code, body=b"", user=None, **fields):
+        super().send(code, body, "token", SecurityToken=self.token, **fields)
+
+
+@case("tokens: a classic pull or POP that waits brings nothing once the token has ended or its rule is gone")
+def _(context):
+    with OwnIssuer(context.dir / "issuer") as issuer:
+        rules = [{"when": {"sub": name}, "sub": ["orders"], "groups": ["*"]} for name in ("ends", "removed")]
+        server = context.server(*flags_for(context, issuer, SHOP | {"admin": True}, *rules))
+        app, removed = (Holder(server, issuer, issuer.token(name)) for name in ("app", "removed"))
+        app.ctl("topic", "create", "orders", "--queues", 1)
+        pull = {"queueId": "0", "queueOffset": "0", "sysFlag": "2", "suspendTimeoutMillis": "20000"}
+        pop = {"invisibleTime": "60000", "pollTime": "20000", "exp": "*"}
+        waiting, ends = [], Holder(server, issuer, issuer.token("ends", seconds=4))
+        for holder in (ends, removed):
+            for code, fields in ((11, pull), (200050, pop)):
+                waiting.append(ClassicHolder(server, issuer, holder.token))
+                waiting[-1].send(code, consumerGroup=f"g{len(waiting)}", topic="orders", maxMsgNums="9", **fields)
+
+        flags_for(context, issuer, SHOP, rules[0])
+        for holder in (ends, removed):
+            until(lambda one=holder: server.run_ctl("cluster", "access", *one.flags).returncode, 15, "it is refused")
+        app.ctl("send", "orders", "a secret")
+
+        for connection in waiting:
+            check(connection.answer()[0] != 0 and b"a secret" not in connection.body, connection.body)
+
+
+@case("quotas: what a classic consumer sends to its retry topic needs the right on its topic, and counts")
+def _(context):
+    with OwnIssuer(context.dir / "issuer") as issuer:
+        server = context.server(*flags_for(context, issuer, SHOP | {"admin": True, "quota": {"bytes": "1KiB"}}))
+        Holder(server, issuer, issuer.token()).ctl("topic", "create", "orders")
+        app = ClassicHolder(server, issuer, issuer.token())
+        header = {"producerGroup": "p", "queueId": "0", "sysFlag": "0", "bornTimestamp": "0", "flag": "0"}
+
+        def send_back(topic):
+            return app.ask(10, b"x" * 100_000, topic="%RETRY%billing", properties=f"RETRY_TOPIC\1{topic}\2", **header)
+
+        check("lacks the right 'sub' on topic 'other'" in send_back("other")[1])
+        same(send_back("orders"), (0, ""))
+        check("is over its quota" in send_back("orders")[1])
 
 
 @case("tokens: the servers of a cluster refuse issuers unless they call each other over TLS")

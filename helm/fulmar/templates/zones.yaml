@@ -1,5 +1,8 @@
 {{- include "fulmar.completeValues" . -}}
 {{- if .Values.zones.lookup }}
+{{- if eq (include "fulmar.serviceAccount" .) "default" }}
+{{- fail "zones.lookup would let every pod of the namespace read the nodes: set serviceAccount.create or serviceAccount.name" }}
+{{- end }}
 {{- /* These objects have no namespace, so their name has it. */}}
 {{- $name := printf "%s-%s-zones" (include "fulmar.namespace" .) (include "fulmar.fullname" .) }}
 # Servers read the zone from the labels of their node.

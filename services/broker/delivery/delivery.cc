@@ -332,6 +332,12 @@ void Delivery::Serve(Subscription& subscription) {
       WakeAfter(subscription, wait_ms);
       break;
     }
+    if (const ClientRef& client = receive->command.client;
+        client.quota != nullptr && !context_.quotas.AdmitReceive(subscription.group->definition, client, context_.NowMs()).ok()) {
+      WakeAfter(subscription, absl::ToInt64Milliseconds(kStreamQuotaPause));  // the members of other users go on
+      ++at;
+      continue;
+    }
     const int32_t before = budget;
     const Pass pass = Fill(subscription, *receive, budget);
     // A message that is in memory takes less than a visit.

@@ -18,7 +18,7 @@ namespace {
 
 // Of index entries that one reading looks at: with a filter, and at least, since some may have expired.
 constexpr size_t kScan = 256, kLeastScan = 32;
-constexpr int64_t kLookAtMoveMs = 200;
+constexpr int64_t kLookAtMoveMs = 200, kUserQuotaPauseMs = 100;
 constexpr int64_t kScanOverMs = 2000;  // beyond the time that a pull may wait
 constexpr int64_t kStopMs = 1000;      // clients pull again at once after an empty answer
 
@@ -176,7 +176,9 @@ void Pulls::Read(uint64_t id) {
 
 int64_t Pulls::PauseMs(const PullCommand& command, const Group* group, SubscribedQueue* own) {
   if (own != nullptr && member_queues_.MayNeedOrder(*own) && !moves_.MayDeliver(own->subscription)) return kLookAtMoveMs;
-  return context_.quotas.DeliveryWaitMs(DefinitionOf(group, command.group), context_.NowMs());
+  const index::GroupDefinition& definition = DefinitionOf(group, command.group);
+  if (const int64_t wait_ms = context_.quotas.DeliveryWaitMs(definition, context_.NowMs()); wait_ms > 0) return wait_ms;
+  return command.client.quota == nullptr || context_.quotas.AdmitReceive(definition, command.client, context_.NowMs()).ok() ? 0 : kUserQuotaPauseMs;
 }
 
 // A pull from below the oldest message begins at the oldest. A client that was sent there instead would come too late again and again.

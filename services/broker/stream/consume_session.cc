@@ -137,6 +137,7 @@ class ConsumeSession final : public StreamSession {
 
   void Receive() {
     const uint64_t number = ++last_receive_;
+    receive_.client.quota = call_.caller.quota();  // the file of users may have changed
     receives_[number] =
         edge_.shard.Receive(receive_, OnLoop([this, number, began = edge_.clock.Steady()](Received received) {
                               receives_.erase(number);

@@ -194,12 +194,14 @@ void ConsumePull::Pull(Call call, Reply reply) {
   const Session* const session = call.session.get();
   const uint64_t replica = session->is_passed_on() ? 0 : core_.replica;
   auto done = [this, alive = std::weak_ptr<bool>(alive_), id, session, here = session->local(), asked, replica,
-               topic = command->topic,
+               topic = command->topic, caller = call.caller,
                reply = std::move(reply)](const absl::StatusOr<broker::PullOutcome>& outcome) mutable {
     if (alive.expired()) return;
     // What the old filter has passed over is read again.
     if (Close(session, **id) && (outcome.ok() ? !outcome->outside : absl::IsCancelled(outcome.status())))
       return std::move(reply)(GoOnAt(replica, asked));
+    // The client pulls again, and is refused then unless it has a new token.
+    if (outcome.ok() && !caller.CheckKept().ok()) return std::move(reply)(GoOnAt(replica, asked));
     Answer answer = ToAnswer(outcome, asked, {.topic = topic, .cluster = core_.cluster, .store_host = here}, replica);
     if (replica == 0 || answer.code != kServiceNotAvailable) return std::move(reply)(std::move(answer));
     core_.shard.Replicas(OnLoop<absl::StatusOr<log::ReplicaGroup>>(

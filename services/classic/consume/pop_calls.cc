@@ -165,6 +165,7 @@ bool PopCalls::Finish(const Session& session, broker::ReceiveId id) {
 }
 
 absl::StatusOr<broker::ReceiveCommand> PopCalls::ToCommand(const Call& call) {
+  constexpr absl::Duration kAnswersBeforeTokenEnds = absl::Seconds(1);
   const Fields& fields = call.fields();
   broker::ReceiveCommand command;
   command.client = call.client();
@@ -179,7 +180,7 @@ absl::StatusOr<broker::ReceiveCommand> PopCalls::ToCommand(const Call& call) {
   FULMAR_ASSIGN_OR_RETURN(const int64_t invisible_ms, fields.Number("invisibleTime"));
   command.invisible_duration = std::max(absl::Milliseconds(invisible_ms), min_invisible_);
   FULMAR_ASSIGN_OR_RETURN(const int64_t wait_ms, fields.NumberOr("pollTime", 0));
-  command.wait = absl::Milliseconds(wait_ms);
+  command.wait = std::min(absl::Milliseconds(wait_ms), call.caller.time_left() - kAnswersBeforeTokenEnds);
   command.reports_failures = true;
   const auto kind = fields.Text("expType") == "SQL92" ? broker::FilterKind::kSql : broker::FilterKind::kClassicTag;
   FULMAR_ASSIGN_OR_RETURN(command.filter, filters_.Get(kind, std::string(fields.Text("exp"))));
@@ -192,11 +193,15 @@ void PopCalls::Pop(const Call& call, Reply reply) {
   const std::string group = command->group;
   const auto id = std::make_shared<broker::ReceiveId>();  // set before `done` can run on the loop
   auto done = [this, alive = std::weak_ptr<bool>(alive_), id, session = call.session, group, topic = command->topic,
-               invisible = command->invisible_duration, reply = std::move(reply)](Popped popped) mutable {
+               invisible = command->invisible_duration, caller = call.caller,
+               reply = std::move(reply)](Popped popped) mutable {
     if (alive.expired()) return;
     if (!Finish(*session, *id)) {
       ReturnPopped(core_.shard, group, popped);
       popped = errors::HaNotAvailable("the client has left its group");
+    } else if (const absl::Status allowed = caller.CheckConsume(group, topic); !allowed.ok()) {
+      ReturnPopped(core_.shard, group, popped);  // the rights have gone while it waited
+      popped = allowed;
     }
     const DeliveredFrom from{.topic = topic, .cluster = core_.cluster, .store_host = session->local()};
     std::move(reply)(PopAnswer(core_, popped, from, invisible));

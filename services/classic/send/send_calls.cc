@@ -44,6 +44,14 @@ absl::Status CheckRoomForRetry(std::string_view properties, std::string_view top
                                                         "'"));
 }
 
+// A message that is sent back reaches the group as one of `topic`. Ordered Java listeners name that without the
+// namespace, which the group has too.
+absl::Status CheckSendsBack(const security::Caller& caller, std::string_view group, std::string_view topic) {
+  if (topic.empty() || caller.rights() == nullptr) return caller.CheckGroup(group);
+  const std::string whole = absl::StrCat(group.substr(0, group.find('%') + 1), topic);
+  return caller.CheckConsume(group, caller.rights()->MaySub(whole) ? whole : topic);
+}
+
 class Sender {
  public:
   Sender(const Core& core, SendLimits limits) : core_(core), limits_(limits), rounds_(core.shard, core.loop) {}
@@ -91,16 +99,17 @@ class Sender {
                               .sys_flag = header.sys_flag,
                               .born_ms = header.born_ms,
                               .born_host = call.session->peer()};
-    if (const absl::Status allowed = call.caller.CheckGroup(group); !allowed.ok())
-      return std::move(reply)(ErrorAnswer(allowed));
+    const std::vector<Property> properties = ParseProperties(header.properties);
+    const absl::Status allowed = CheckSendsBack(call.caller, group, FindProperty(properties, property::kRetryTopic));
+    if (!allowed.ok()) return std::move(reply)(ErrorAnswer(allowed));
     absl::StatusOr<RecordToSend> record = ToRecord(message, limits_, core_.clock.Now(), digester_, core_.random);
     if (!record.ok()) return std::move(reply)(ErrorAnswer(record.status()));
     int32_t level = 0;
-    (void)absl::SimpleAtoi(FindProperty(ParseProperties(header.properties), property::kDelayLevel), &level);
+    (void)absl::SimpleAtoi(FindProperty(properties, property::kDelayLevel), &level);
     // It has no queue yet, and clients only look whether the fields are there.
     broker::SendOutcome outcome{.status = {}, .message_id = record->message.message_id};
     core_.shard.SendBack(
-        broker::FailedCopy{.client = call.session->client(),
+        broker::FailedCopy{.client = call.client(),
                            .group = group,
                            .record = record->message.record.Flat(),
                            .delay_level = level,

@@ -311,15 +311,14 @@ void ServerCall::OnTick() {
 
 // Who may begin a call was judged at its beginning. One that answers once is over soon; a stream would go on for ever.
 void ServerCall::CheckRights() {
-  constexpr absl::Duration kTimeToRenew = absl::Minutes(1);  // clients send a heartbeat every 10 to 30 s
-  constexpr absl::Duration kTimeToEnd = absl::Seconds(3);    // for the next tick, and for the answers that are open
+  constexpr absl::Duration kTimeToEnd = absl::Seconds(3);  // for the next tick, and for the answers that are open
   if (reactor_ == nullptr || finishing_ || status_sent_ || !context_.caller().is_limited()) return;
   const uint64_t version = dispatcher_.options().access->version();
   const absl::Duration time_left = context_.caller().time_left();
   if (std::exchange(acl_version_, version) != version || time_left <= absl::ZeroDuration()) {
     if (const absl::Status kept = context_.caller().CheckKept(); !kept.ok()) return EndByRefusal(kept);
   }
-  if (time_left < kTimeToRenew) dispatcher_.AwaitRenewal(*this);
+  if (time_left != absl::InfiniteDuration()) dispatcher_.AwaitRenewal(*this);
   if (time_left < kTimeToEnd && !std::exchange(knows_token_ends_, true))
     reactor_->OnTokenEnds(errors::HaNotAvailable("the token of this stream has expired; open a new stream with a new token"));
 }

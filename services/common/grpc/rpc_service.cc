@@ -241,14 +241,18 @@ void RpcDispatcher::EndAwaitingRenewal(ServerCall& stream) {
   awaiting_renewal_.erase({stream.context().Header("x-mq-client-id"), &stream});
 }
 
+// A stream awaits renewal again from its next tick on, so a client with thousands of waiting receives does not make each of its calls slow.
 void RpcDispatcher::RenewStreamsBy(const CallContext& later) {
-  constexpr int kMostLookedAt = 64;  // a client with thousands of waiting receives must not make each of its calls slow
+  constexpr int kMostOfOtherUsers = 64;
   const std::string_view client_id = later.Header("x-mq-client-id");
   auto next = awaiting_renewal_.lower_bound({client_id, nullptr});
-  for (int left = kMostLookedAt; left > 0 && next != awaiting_renewal_.end() && next->first == client_id; --left) {
+  for (int others = 0; others < kMostOfOtherUsers && next != awaiting_renewal_.end() && next->first == client_id;) {
     ServerCall& stream = *(next++)->second;
-    if (!stream.context().caller().RenewBy(later.caller())) continue;
-    stream.acl_version_ = 0;  // the new token may give fewer rights
+    if (stream.context().caller().name() != later.caller().name()) {
+      ++others;
+      continue;
+    }
+    if (stream.context().caller().RenewBy(later.caller())) stream.acl_version_ = 0;  // the new token may give fewer rights
     EndAwaitingRenewal(stream);
   }
 }

@@ -336,6 +336,12 @@ std::shared_ptr<const User> Caller::Latest() const {
   return seen_->renewed != nullptr ? seen_->renewed : seen_->user;
 }
 
+std::shared_ptr<const common::UserQuota> Caller::quota() const {
+  if (user() == nullptr) return nullptr;
+  const absl::StatusOr<std::shared_ptr<const User>> now = seen_->control.Current(Latest(), seen_->address);
+  return now.ok() ? (*now)->quota : user()->quota;
+}
+
 std::shared_ptr<const std::string> Caller::token() const {
   if (user() == nullptr || !user()->token) return nullptr;
   const std::shared_ptr<const User> latest = Latest();

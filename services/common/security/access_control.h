@@ -77,8 +77,8 @@ class Caller {
   const Rights* rights() const { return seen_ == nullptr || seen_->user == nullptr ? nullptr : &seen_->user->rights; }
   // As the caller was known when the call began. Null as with rights().
   const User* user() const { return seen_ == nullptr ? nullptr : seen_->user.get(); }
-  // Null: none.
-  std::shared_ptr<const common::UserQuota> quota() const { return user() == nullptr ? nullptr : user()->quota; }
+  // By the ACL of this moment. Null: none.
+  std::shared_ptr<const common::UserQuota> quota() const;
   // Null unless the caller was let in by one. It must reach no log and no answer.
   std::shared_ptr<const std::string> token() const;
   // How long that token is still valid. Infinite without one.

@@ -119,7 +119,7 @@ class Reader {
       else if (key == "enabled") user->enabled = Bool(what, key, item);
       else if (key == "roles") user->roles = Texts(what, key, item);
       else if (key == "from") user->from = Networks(what, item);
-      else if (key == "quota") user->quota = Quota(anonymous ? "anonymous/" : access_key, item);
+      else if (key == "quota") user->quota = Quota(anonymous ? "(anonymous)" : access_key, item);
       else ReadRight(what, key, item, user->rights);
     });
     if (!anonymous && user->secret.size() < kMinSecretBytes)

@@ -117,7 +117,7 @@ absl::StatusOr<std::shared_ptr<const KeySet>> KeySet::Parse(std::string_view tex
   for (const json& given : *keys) {
     if (std::shared_ptr<const Key> key = ReadKey(given)) set->keys_.push_back(std::move(key));
   }
-  if (set->keys_.empty())
+  if (set->keys_.empty() && !keys->empty())  // with an empty list, the issuer withdraws all keys
     return absl::InvalidArgumentError("it has no key for signatures with EC, or with RSA and at least 2048 bits");
   return set;
 }

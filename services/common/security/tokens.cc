@@ -136,8 +136,10 @@ Tokens::Verdict Tokens::Check(std::string_view token, const Acl& acl, uint64_t v
   const IssuerKeys::Known known = keys_.Of(issuer->name);
   const KeySet::Key* const key = known.keys == nullptr ? nullptr : known.keys->Find(jwt->key_id());
   if (key == nullptr) return WithoutKey(*issuer, known, shown);
-  if (!jwt->IsSignedBy(*key))
+  if (!jwt->IsSignedBy(*key)) {
+    if (shown) keys_.AskAgain(issuer->name);  // some issuers give a new key the name of the old one, or none
     return TokenRefused("token_signature", "has a signature that is not that of the issuer '", issuer->name, "'");
+  }
   return JudgeClaims(*jwt, *issuer, clock_.Now(), {.text = std::string(token), .valid_until = {}, .version = version});
 }
 

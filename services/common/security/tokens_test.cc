@@ -247,14 +247,38 @@ TEST_F(TokensTest, KnownKeysCountWhileTheIssuerIsAwayAndThatIsSaid) {
 }
 
 TEST_F(TokensTest, AnAnswerWithoutUsableKeysChangesNothing) {
-  for (const std::string& answer : {json{{"keys", {SigningKey::Rsa("short", 1024).Public()}}}.dump(),
-                                    std::string(R"({"keys": []})"), std::string("<html>")}) {
+  for (const std::string& answer :
+       {json{{"keys", {SigningKey::Rsa("short", 1024).Public()}}}.dump(), std::string("{}"), std::string("<html>")}) {
     documents_[kKeysUrl] = answer;
     scheduler_.RunFor(IssuerKeys::kRefreshPeriod);
 
     EXPECT_TRUE(With(json::object()).CheckKnown().ok());
     EXPECT_THAT(control_.issuer_keys().Problems(), ElementsAre(HasSubstr(kKeysUrl)));
   }
+}
+
+TEST_F(TokensTest, AnEmptyListOfKeysWithdrawsTheLastOne) {
+  const Caller caller = With(json::object());
+  documents_[kKeysUrl] = R"({"keys": []})";
+  scheduler_.RunFor(IssuerKeys::kRefreshPeriod);
+
+  EXPECT_THAT(std::string(caller.CheckKept().message()), HasSubstr("does not publish"));
+}
+
+TEST_F(TokensTest, ANewKeyWithTheNameOfTheOldOneCountsWithinSeconds) {
+  const SigningKey next = SigningKey::Elliptic("first");
+  Publish({next.Public()});
+  EXPECT_FALSE(Bearer(next.Sign(Claims())).CheckKnown().ok());
+  scheduler_.RunFor(absl::Seconds(3));
+
+  EXPECT_TRUE(Bearer(next.Sign(Claims())).CheckKnown().ok());
+}
+
+TEST_F(TokensTest, ACallerHasTheQuotaOfThePresentFile) {
+  const Caller caller = With(json::object());
+  Use(absl::StrReplaceAll(kFileWithIssuer, {{"1MiB", "2MiB"}}));
+
+  EXPECT_EQ(caller.quota()->bytes, 2u << 20);
 }
 
 TEST_F(TokensTest, TokensCauseFewFetchesAndOnlyFromTheAddressesOfTheIssuer) {
