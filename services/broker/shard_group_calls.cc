@@ -156,9 +156,6 @@ void ShardImpl::SendBack(FailedCopy copy, DoneStatus done) {
       Need::kServe,
       [this, copy = std::move(copy), done = std::move(done)](const absl::Status& ready) mutable {
         if (!ready.ok()) return std::move(done)(ready);
-        const ClientRef user{.client_id = {}, .quota = copy.client.quota};  // no other quota holds back a retry
-        absl::Status over = context_.quotas.AdmitSend({}, user, 1, copy.record.size(), context_.NowMs());
-        if (!over.ok()) return std::move(done)(std::move(over));
         failed_messages_.SendBack(std::move(copy), std::move(done));
       },
       bytes);

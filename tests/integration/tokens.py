@@ -230,6 +230,22 @@ def _(context):
         check("lacks the right 'sub' on topic 'other'" in send_back("other")[1])
         same(send_back("orders"), (0, ""))
         check("is over its quota" in send_back("orders")[1])
+        check("takes no batches" in app.ask(10, b"x", topic="%RETRY%billing", batch="true", **header)[1])
+
+
+@case("quotas: a message that a classic consumer hands back by its position counts as sent")
+def _(context):
+    with OwnIssuer(context.dir / "issuer") as issuer:
+        reader = SHOP | {"when": {"sub": "reader"}, "pub": [], "quota": {"bytes": "1KiB"}}
+        server = context.server(*flags_for(context, issuer, SHOP, reader))
+        app, reader = (ClassicHolder(server, issuer, issuer.token(name)) for name in ("app", "reader"))
+        Holder(server, issuer, issuer.token()).ctl("send", "orders", "makes the topic")
+        header = {"producerGroup": "p", "queueId": "0", "sysFlag": "0", "bornTimestamp": "0", "flag": "0"}
+        same(app.ask(10, b"x" * 100_000, topic="orders", **header), (0, ""))
+        failed = {"offset": str(int(app.fields["msgId"][-16:], 16)), "originTopic": "orders", "delayLevel": "1"}
+
+        same(reader.ask(36, group="billing", **failed), (0, ""))
+        check("is over its quota" in reader.ask(36, group="billing", **failed)[1])
 
 
 @case("tokens: the servers of a cluster refuse issuers unless they call each other over TLS")

@@ -350,7 +350,7 @@ class RestoredShardTest : public StoredSubscriptionsTest {
 
 TEST_F(RestoredShardTest, ItSkipsNothingWhileAClientOfTheGroupHasNotAskedIt) {
   Put({"b1", "c1"});
-  PassWith("a", absl::Seconds(5));
+  PassWith("a", absl::Seconds(150));  // the other one needs so long to connect again
   Pass(absl::Minutes(30), [&] {
     Beat("busy");
     Get(By("a", "a"));
@@ -382,7 +382,7 @@ TEST_F(RestoredShardTest, APullStopsAtWhatThatClientMayTake) {
 
 TEST_F(RestoredShardTest, ItSkipsAsAlwaysOnceEveryClientHasAskedIt) {
   Put({"b1"});
-  PassWith("a", absl::Seconds(40));
+  PassWith("a", absl::Seconds(200));
 
   EXPECT_EQ(Row().lag, 0);
 }

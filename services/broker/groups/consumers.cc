@@ -20,6 +20,8 @@ constexpr size_t kMostReadAhead = 512;  // for a group that has used up smaller 
 constexpr int64_t kFindsTopicsMs = 6000;
 constexpr absl::Duration kQueuesAreAddedWithin = absl::Minutes(1);  // to all subscriptions of a topic
 constexpr absl::Duration kJustCreated = absl::Seconds(5);
+// After a long outage, gRPC pauses for up to 144 s before it connects again, and the next heartbeat takes another 10 s.
+constexpr int64_t kReconnectsWithinMs = 155'000;
 
 // Whether this is one of the first leaders since the log was restored or recovered.
 bool FollowsRestore(Term term) {
@@ -319,7 +321,7 @@ void Consumers::ExpectMembers(Subscription& subscription) const {
   // The copy lacks the filters of members that came after it was made. Any client that has not asked yet may have one.
   const int64_t silent_until_ms = heard_all_ms_ + absl::ToInt64Milliseconds(context_.options.auto_renew_limit);
   if (FollowsRestore(context_.term) && now_ms < silent_until_ms) {
-    subscription.takers.ExpectOthers(Takers::From::kOtherShard, heard_all_ms_);
+    subscription.takers.ExpectOthers(Takers::From::kOtherShard, heard_all_ms_ + kReconnectsWithinMs);
     for (Takers::Taker& taker : subscription.takers.all()) {
       if (taker.unheard) taker.inherited_until_ms = silent_until_ms;
     }

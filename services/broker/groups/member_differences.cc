@@ -11,7 +11,8 @@
 namespace fulmar::broker {
 namespace {
 
-constexpr const char* kDeparted = "its member has left; its messages wait for two minutes, then they are skipped";
+constexpr const char* kDeparted = "its member has left this shard; its messages wait two minutes for another one";
+constexpr const char* kRestored = "the shard was restored, and skips nothing until all clients of the group have asked";
 
 // The ids of clients, by what they ask for.
 using Camps = std::map<std::string, std::set<std::string>>;
@@ -73,8 +74,12 @@ std::vector<std::string> DifferencesOf(const Group& group, Consumers& consumers,
       for (const Takers::Member& member : taker.members) filters[text].insert(id_of(member));
     }
     for (const Takers::Taker& taker : subscription.takers.all()) {
-      if (taker.unheard || !taker.here || taker.elsewhere || !HasLag(subscription)) continue;
-      filters.try_emplace(absl::StrCat("'", taker.filter.ToString(), "'"), std::set<std::string>{kDeparted});
+      if (!taker.here || !HasLag(subscription)) continue;
+      if (!taker.unheard) {
+        filters.try_emplace(absl::StrCat("'", taker.filter.ToString(), "'"), std::set<std::string>{kDeparted});
+      } else if (taker.inherited_until_ms > 0) {
+        filters["perhaps others"].insert(kRestored);
+      }
     }
     AddDifference(absl::StrCat("filters in ", subscription.topic_name()), filters, differences);
   });

@@ -37,6 +37,11 @@ std::string_view CountedTopic(ShardContext& context, const std::string& topic) {
   return context.state.FindTopic(topic) == nullptr ? std::string_view() : topic;
 }
 
+// Each message that comes back is stored again, so it counts as sent by its user. No other quota holds it back.
+absl::Status AdmitCopy(ShardContext& context, const ClientRef& client, uint64_t bytes) {
+  return context.quotas.AdmitSend({}, {.client_id = {}, .quota = client.quota}, 1, bytes, context.NowMs());
+}
+
 }  // namespace
 
 absl::StatusOr<FailedMessages::Place> FailedMessages::FindIn(const Topic* topic, LogPosition position) const {
@@ -80,6 +85,8 @@ int32_t FailedMessages::AttemptsOfReceivers(const std::string& group, const Plac
 void FailedMessages::SendBack(FailedMessage message, index::DoneStatus done) {
   const absl::StatusOr<Place> found = Find(message);
   if (!found.ok()) return std::move(done)(found.status());
+  if (absl::Status over = AdmitCopy(context_, message.client, found->entry.length); !over.ok())
+    return std::move(done)(std::move(over));
   auto on_read = [this, message = std::move(message), place = *found,
                   done = std::move(done)](const absl::StatusOr<common::SharedBytes>& record) mutable {
     const absl::StatusOr<MessageView> view = record.ok() ? ParseMessageRecord(record->view()) : record.status();
@@ -105,6 +112,8 @@ void FailedMessages::SendBack(FailedMessage message, index::DoneStatus done) {
 void FailedMessages::SendBack(FailedCopy copy, index::DoneStatus done) {
   const absl::StatusOr<MessageView> view = ParseMessageRecord(copy.record);
   if (!view.ok()) return std::move(done)(view.status());
+  if (absl::Status over = AdmitCopy(context_, copy.client, copy.record.size()); !over.ok())
+    return std::move(done)(std::move(over));
   std::string topic = view->origin_topic.empty() ? copy.topic : std::string(view->origin_topic);
   // Ordered Java listeners name it without the namespace, which the group has too.
   if (const size_t end = copy.group.find('%'); end != std::string::npos) {

@@ -10,7 +10,7 @@ namespace {
 absl::StatusOr<broker::FailedMessage> ToFailedMessage(const Call& call) {
   const Fields& fields = call.fields();
   broker::FailedMessage message;
-  message.client = call.session->client();
+  message.client = call.client();
   FULMAR_ASSIGN_OR_RETURN(message.group, fields.Required("group"));
   FULMAR_RETURN_IF_ERROR(call.caller.CheckGroup(message.group));
   message.topic = std::string(fields.Text("originTopic"));

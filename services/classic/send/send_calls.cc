@@ -92,6 +92,10 @@ class Sender {
 
   // A consumer that could not hand back a failed message sends it to its group's retry topic.
   void SendBack(const Call& call, const SendHeader& header, Reply reply) {
+    if (header.is_batch) {
+      return std::move(reply)(ErrorAnswer(errors::Unsupported(
+          absl::StrCat("topic '", header.topic, "' takes no batches: send its messages one by one"))));
+    }
     const std::string group = header.topic.substr(index::kRetryPrefix.size());
     const SentMessage message{.body = call.request.body.view(),
                               .properties = header.properties,
