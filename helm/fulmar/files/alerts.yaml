@@ -157,7 +157,7 @@ groups:
       - alert: FulmarZoneHasMajority
         expr: |
           2 * count by (namespace, job, zone) (fulmar_zone_info and on (namespace, job, instance) fulmar_replication_connected)
-          > on (namespace, job) group_left
+          > on (namespace, job) group_left ()
           (max by (namespace, job) (count by (namespace, job, instance) (fulmar_replication_connected)) + 1)
         for: 15m
         labels: {severity: warning}
