@@ -210,7 +210,9 @@ groups:
           summary: "Group {{ $labels.group }} is {{ $value }} messages behind in {{ $labels.topic }}, and falling further behind"
           description: "`fulmarctl group describe` shows its queues and clients."
       - alert: FulmarGroupLosesMessages
-        expr: increase(fulmar_broker_dropped_unconsumed_total[15m]) > 0 or (fulmar_broker_dropped_unconsumed_total > 0 unless fulmar_broker_dropped_unconsumed_total offset 15m) or increase(fulmar_broker_given_up_total[15m]) > 0 or (fulmar_broker_given_up_total > 0 unless fulmar_broker_given_up_total offset 15m)
+        expr: |
+          increase(fulmar_broker_dropped_unconsumed_total[15m]) > 0 or (fulmar_broker_dropped_unconsumed_total > 0 unless fulmar_broker_dropped_unconsumed_total offset 15m)
+          or increase(fulmar_broker_given_up_total[15m]) > 0 or (fulmar_broker_given_up_total > 0 unless fulmar_broker_given_up_total offset 15m)
         labels: {severity: warning}
         annotations:
           summary: "Group {{ $labels.group }} will never get some messages of {{ $labels.topic }}"
