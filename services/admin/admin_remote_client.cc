@@ -52,17 +52,14 @@ struct Collected {
   }
 };
 
-absl::Status CheckAllShards(const registry::RouteTable& table, const std::vector<registry::BrokerView>& leaders, std::string_view effect) {
-  for (const registry::BrokerView& replica : table.Expected()) {
-    if (std::ranges::find(leaders, replica.shard, &registry::BrokerView::shard) == leaders.end())
-      return absl::UnavailableError(absl::StrCat("shard '", replica.shard, "' is not there now, so ", effect));
-  }
-  return absl::OkStatus();
-}
-
 // For a search that finds nothing. With a topic, LeadersOf() has demanded all of its shards.
 absl::Status CheckAllSearched(const registry::RouteTable& table, const std::string& topic) {
-  return topic.empty() ? CheckAllShards(table, table.Leaders({}), "it was not searched; the other shards do not have the message") : absl::OkStatus();
+  if (!topic.empty()) return absl::OkStatus();
+  for (const registry::BrokerView& replica : table.Expected()) {
+    if (!table.LeaderOf(replica.shard))
+      return absl::UnavailableError(absl::StrCat("shard '", replica.shard, "' is not there now, so it was not searched; the other shards do not have the message"));
+  }
+  return absl::OkStatus();
 }
 
 }  // namespace
@@ -181,8 +178,6 @@ void RemoteAdminView::DescribeGroup(std::string group, index::Done<admin::v1::De
   using Response = admin::v1::DescribeGroupResponse;
   absl::StatusOr<std::vector<registry::BrokerView>> leaders = LeadersOf({});
   if (!leaders.ok()) return std::move(done)(leaders.status());
-  const absl::Status complete = CheckAllShards(table_, *leaders, "the figures would be incomplete; `fulmarctl group why` shows those of the other shards");
-  if (!complete.ok()) return std::move(done)(complete);
   admin::v1::DescribeGroupRequest request;
   request.set_name(std::move(group));
   auto all = std::make_shared<Collected<Response>>();

@@ -208,6 +208,8 @@ def _(context):
     for command in (["group", "describe", "g"], ["message", "get", ids["b"]], ["message", "trace", ids["b"]]):
         until(lambda one=command: "shard 'b' is not there now" in registry.run_ctl(*one).stderr, 15, command)
     registry.ctl("message", "get", ids["a"])
+    for command in (["subscription", "list", "--unread"], ["topic", "delete", "a"], ["group", "delete", "g"]):
+        registry.ctl(*command)
 
 
 @case("subscriptions: the lag of a group without any is only a metric, which is marked as a guess", gate=True)
