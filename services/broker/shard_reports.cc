@@ -201,7 +201,7 @@ void ShardImpl::StatesOf(FoundMessage message, Done<std::vector<StateInGroup>> d
       const absl::Time made =
           index::TimeOfVersion(context_.state.subscriptions().GenerationOf(of.group->definition, of.topic_id));
       states.push_back({.group = of.group_name(),
-                        .client_id = of.instance == nullptr ? "" : of.instance->client_id,
+                        .client_id = std::string(of.client_id()),
                         .is = StateAt(of.queues[static_cast<size_t>(message.queue)]->progress, message.offset),
                         .since_ms = absl::ToUnixMillis(std::max(made, complete_since))});
     });

@@ -14,6 +14,7 @@ namespace {
 using MemberKind = Takers::Member::Kind;
 
 constexpr int64_t kSweepMs = 1000;
+constexpr int64_t kDoubtLastsMs = 3 * kSweepMs;  // after the last sweep that has found a silent client
 
 Takers::Member AsClassic(const ClientRef& client) {
   return {.kind = MemberKind::kClassic, .client = ClientHash(client.client_id)};
@@ -268,7 +269,7 @@ void GroupFilters::AwaitSilentClients() {
   consumers_.ForEachInSlices([this](Subscription& subscription) {
     if (!SharesMessages(subscription) || !MaySkip(subscription.takers)) return;
     if (index::HoldersOf(subscription.topic->definition).size() < 2 || !HasSilentClient(subscription)) return;
-    subscription.takers.ExpectOthers(Takers::From::kOtherShard, context_.NowMs() + 3 * kSweepMs);
+    subscription.takers.ExpectOthers(Takers::From::kOtherShard, context_.NowMs() + kDoubtLastsMs);
     for (Takers::Taker& taker : subscription.takers.all()) taker.is_stored = false;
     swept_.insert(subscription.id);
     FULMAR_LOG_EVERY(absl::Minutes(1), kWarn, "filters_in_doubt",
@@ -287,7 +288,7 @@ void GroupFilters::EndUnused(Subscription& subscription) {
     if (!taker.here || !taker.members.empty() || now_ms >= taker.inherited_until_ms) continue;
     may_have_silent_member = true;
     // Nothing says when that member leaves, so its time afterwards begins anew every second.
-    const int64_t afterwards_ms = taker.unheard ? 3 * kSweepMs : MemoryMs();
+    const int64_t afterwards_ms = taker.unheard ? kDoubtLastsMs : MemoryMs();
     const bool was_just_renewed = taker.until_ms > now_ms + std::max<int64_t>(afterwards_ms - kSweepMs, 0);
     if (!was_just_renewed && HasSilentClient(subscription)) taker.until_ms = now_ms + afterwards_ms;
   }

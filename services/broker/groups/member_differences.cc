@@ -1,11 +1,11 @@
 #include "services/broker/groups/member_differences.h"
 
-#include <algorithm>
 #include <map>
 #include <set>
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
+#include "services/broker/groups/backlog.h"
 #include "services/broker/state/message_record.h"
 
 namespace fulmar::broker {
@@ -28,11 +28,6 @@ void AddDifference(std::string_view what, const Camps& camps, std::vector<std::s
   }
   if (camps.size() > kMaxCamps) parts.emplace_back("...");
   differences.push_back(absl::StrCat(what, ": ", absl::StrJoin(parts, "; ")));
-}
-
-bool HasLag(const Subscription& subscription) {
-  return std::ranges::any_of(subscription.queues,
-                             [](const auto& one) { return one->progress.Lag(one->queue.counters.next) > 0; });
 }
 
 std::string TopicsText(const GroupMember& member) {
@@ -73,8 +68,9 @@ std::vector<std::string> DifferencesOf(const Group& group, Consumers& consumers,
       const std::string text = absl::StrCat("'", taker.filter.ToString(), "'");
       for (const Takers::Member& member : taker.members) filters[text].insert(id_of(member));
     }
+    const bool has_lag = UnconsumedOf(subscription) > 0;
     for (const Takers::Taker& taker : subscription.takers.all()) {
-      if (!taker.here || !HasLag(subscription)) continue;
+      if (!taker.here || !has_lag) continue;
       if (!taker.unheard) {
         filters.try_emplace(absl::StrCat("'", taker.filter.ToString(), "'"), std::set<std::string>{kDeparted});
       } else if (taker.inherited_until_ms > 0) {

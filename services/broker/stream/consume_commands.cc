@@ -43,8 +43,7 @@ uint32_t WindowOf(const stream::v1::Subscribe& request) {
 absl::StatusOr<ReceiveCommand> ToStreamReceive(const stream::v1::Subscribe& request, const v2edge::CallInfo& call,
                                                FilterCache& filters) {
   ReceiveCommand command;
-  command.client = {
-      .client_id = std::string(call.client_id), .nonce = call.nonce, .by_stream = true, .quota = call.caller.quota()};
+  command.client = {.client_id = std::string(call.client_id), .nonce = call.nonce, .by_stream = true};
   command.topic = v2edge::WholeName(call.name_space, request.topic());
   command.group = v2edge::WholeName(call.name_space, request.group());
   FULMAR_RETURN_IF_ERROR(CheckConsumer(call, command.topic, command.group));
