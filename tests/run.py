@@ -59,7 +59,7 @@ FULL = [
     Part("unit", "tests beside the code, ASan + UBSan", ["fuzz"], [], {"dev": ["fulmar_unit_tests"]}, 2400),
     Part("integration", "a running server, from outside", [], ["grpcurl", "postgresql", "s3", "java", "issuers"], {"release": INTEGRATION}, 2700,
          [["tools/build-released", "f34cc78"]]),
-    dataclasses.replace(CONSOLE, wants=["issuers"]),
+    dataclasses.replace(CONSOLE, wants=["issuers", "python"]),
     Part("deploy", "image, chart, alert rules", ["deploy", "node"], ["containers", "issuers"], {"release": SERVER}, 3300),
     Part("interop", "official and classic clients, upgrades", [], LANGUAGES, {"release": INTEROP}, 4800,
          [CLIENTS, ["tools/build-released", PREVIOUS]], ["--previous-commit", PREVIOUS]),

@@ -7,6 +7,7 @@
 #include "services/admin/admin_convert.h"
 #include "services/admin/finalizing.h"
 #include "services/admin/message_rights.h"
+#include "services/admin/remedy_convert.h"
 #include "services/admin/transaction_convert.h"
 #include "services/common/base/status.h"
 
@@ -97,6 +98,8 @@ AdminHandler::AdminHandler(index::DefinitionStore& definitions, AdminView& view,
   AddUnary("ListGroups", &AdminHandler::ListGroups);
   AddUnary("DescribeGroup", &AdminHandler::DescribeGroup);
   AddUnary("ResetGroupOffset", &AdminHandler::ResetGroupOffset);
+  AddUnary("SettleDeliveries", &AdminHandler::SettleDeliveries);
+  AddUnary("DisconnectClient", &AdminHandler::DisconnectClient);
   AddUnary("ListTransactions", &AdminHandler::ListTransactions);
   AddUnary("ResolveTransaction", &AdminHandler::ResolveTransaction);
   AddUnary("RetryDeadLetters", &AdminHandler::RetryDeadLetters);
@@ -266,6 +269,16 @@ void AdminHandler::DescribeGroup(common::UnaryCall* reply, const admin::v1::Desc
 void AdminHandler::ResetGroupOffset(common::UnaryCall* reply, const admin::v1::ResetGroupOffsetRequest* request, admin::v1::ResetGroupOffsetResponse* /*response*/) {
   if (absl::StatusOr<broker::ResetOffset> reset = ResetFrom(*request); !reset.ok()) return Fail(reply, reset.status());
   view_.ResetGroupOffset(*request, AnswerStatus(reply));
+}
+
+void AdminHandler::SettleDeliveries(common::UnaryCall* reply, const admin::v1::SettleDeliveriesRequest* request, admin::v1::SettleDeliveriesResponse* response) {
+  if (absl::Status checked = CheckSettle(*request); !checked.ok()) return Fail(reply, checked);
+  view_.SettleDeliveries(*request, Answer(reply, response, [](auto settled, auto* out) { *out = std::move(settled); }));
+}
+
+void AdminHandler::DisconnectClient(common::UnaryCall* reply, const admin::v1::DisconnectClientRequest* request, admin::v1::DisconnectClientResponse* /*response*/) {
+  if (request->client_id().empty()) return Fail(reply, absl::InvalidArgumentError("client_id is empty"));
+  view_.DisconnectClient(request->client_id(), AnswerStatus(reply));
 }
 
 void AdminHandler::ListTransactions(common::UnaryCall* reply, const admin::v1::ListTransactionsRequest* request, admin::v1::ListTransactionsResponse* response) {

@@ -24,6 +24,12 @@ class AdminView {
   virtual void ResetGroupOffset(admin::v1::ResetGroupOffsetRequest request, index::DoneStatus done) = 0;
   virtual void ListTransactions(admin::v1::ListTransactionsRequest request, index::Done<admin::v1::ListTransactionsResponse> done) = 0;
   virtual void ResolveTransaction(admin::v1::ResolveTransactionRequest request, index::DoneStatus done) = 0;
+  virtual void SettleDeliveries(admin::v1::SettleDeliveriesRequest /*request*/, index::Done<admin::v1::SettleDeliveriesResponse> done) {
+    std::move(done)(absl::UnimplementedError("this server delivers no messages: ask a registry or a broker"));
+  }
+  virtual void DisconnectClient(std::string /*client_id*/, index::DoneStatus done) {
+    std::move(done)(absl::UnimplementedError("this server has no clients: ask a registry or a broker"));
+  }
   struct Retrying {
     bool is_preview = false, is_redrive = false;
   };
@@ -70,6 +76,8 @@ class AdminHandler final : public common::RpcService {
   void ListGroups(common::UnaryCall* reply, const admin::v1::ListGroupsRequest* request, admin::v1::ListGroupsResponse* response);
   void DescribeGroup(common::UnaryCall* reply, const admin::v1::DescribeGroupRequest* request, admin::v1::DescribeGroupResponse* response);
   void ResetGroupOffset(common::UnaryCall* reply, const admin::v1::ResetGroupOffsetRequest* request, admin::v1::ResetGroupOffsetResponse* response);
+  void SettleDeliveries(common::UnaryCall* reply, const admin::v1::SettleDeliveriesRequest* request, admin::v1::SettleDeliveriesResponse* response);
+  void DisconnectClient(common::UnaryCall* reply, const admin::v1::DisconnectClientRequest* request, admin::v1::DisconnectClientResponse* response);
   void ListTransactions(common::UnaryCall* reply, const admin::v1::ListTransactionsRequest* request, admin::v1::ListTransactionsResponse* response);
   void ResolveTransaction(common::UnaryCall* reply, const admin::v1::ResolveTransactionRequest* request, admin::v1::ResolveTransactionResponse* response);
   void RetryDeadLetters(common::UnaryCall* reply, const admin::v1::RetryDeadLettersRequest* request, admin::v1::RetryDeadLettersResponse* response);

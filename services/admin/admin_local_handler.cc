@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "services/admin/admin_convert.h"
+#include "services/admin/remedy_convert.h"
 #include "services/admin/transaction_convert.h"
 #include "services/admin/lookup_convert.h"
 
@@ -69,10 +70,28 @@ void LocalAdminView::DescribeGroup(std::string group, index::Done<admin::v1::Des
 void LocalAdminView::ResetGroupOffset(admin::v1::ResetGroupOffsetRequest request, index::DoneStatus done) {
   absl::StatusOr<broker::ResetOffset> reset = ResetFrom(request);
   if (!reset.ok()) return std::move(done)(reset.status());
-  if (request.at_most().empty()) return shard_.ResetGroupOffset(request.group(), request.topic(), *reset, std::move(done));
-  check_reset_(request, [this, request, reset = *reset, done = std::move(done)](const absl::Status& within) mutable {
-    if (!within.ok()) return std::move(done)(within);
-    shard_.ResetGroupOffset(request.group(), request.topic(), reset, std::move(done));
+  if (!request.at_most().empty()) reset->check = [request, shard = shard_name_](int64_t again, int64_t skipped) { return CheckResetLimits(request, shard, again, skipped); };
+  shard_.ResetGroupOffset(request.group(), request.topic(), *reset, std::move(done));
+}
+
+void LocalAdminView::SettleDeliveries(admin::v1::SettleDeliveriesRequest request, index::Done<admin::v1::SettleDeliveriesResponse> done) {
+  broker::SettleDeliveriesCommand command = SettleFrom(request, shard_name_);
+  if (std::ssize(command.deliveries) < request.deliveries_size())
+    return std::move(done)(absl::InvalidArgumentError(absl::StrCat("this broker has only the deliveries of shard '", shard_name_, "': ask a registry")));
+  shard_.SettleDeliveries(std::move(command), [done = std::move(done)](const absl::StatusOr<int32_t>& settled) mutable {
+    if (!settled.ok()) return std::move(done)(settled.status());
+    admin::v1::SettleDeliveriesResponse response;
+    response.set_settled(*settled);
+    std::move(done)(std::move(response));
+  });
+}
+
+void LocalAdminView::DisconnectClient(std::string client_id, index::DoneStatus done) {
+  disconnect_(client_id, [this, client_id, done = std::move(done)](const absl::StatusOr<bool>& was_connected) mutable {
+    shard_.ForgetClient(client_id, [client_id, had_connection = was_connected.value_or(false), done = std::move(done)](const absl::StatusOr<bool>& was_known) mutable {
+      if (!was_known.ok() || *was_known || had_connection) return std::move(done)(was_known.status());
+      std::move(done)(absl::NotFoundError(absl::StrCat("no client with the id '", client_id, "' is connected")));
+    });
   });
 }
 

@@ -31,9 +31,9 @@ class LocalAdminView : public AdminView {
   // Where the description of a large group is converted, which would hold up the shard. Borrows it.
   void ConvertOn(common::Executor& background) { background_ = &background; }
 
-  // Says whether a reset stays within its `at_most`. Before the first call.
-  using CheckReset = std::function<void(const admin::v1::ResetGroupOffsetRequest& request, index::DoneStatus done)>;
-  void CheckResetsBy(CheckReset check) { check_reset_ = std::move(check); }
+  // Closes the connections of a client, and answers whether it had any. Before the first call.
+  using Disconnect = std::function<void(const std::string& client_id, index::Done<bool> done)>;
+  void DisconnectBy(Disconnect disconnect) { disconnect_ = std::move(disconnect); }
   // Turns the id that a classic producer got for the place of a message into the message's own id; NotFound for any other text. Before the first call.
   using ResolveId = std::function<void(const std::string& topic, const std::string& id, index::Done<std::string> done)>;
   void ResolveOffsetIdsBy(ResolveId resolve) { resolve_id_ = std::move(resolve); }
@@ -45,6 +45,8 @@ class LocalAdminView : public AdminView {
   void DescribeTopic(std::string topic, index::Done<admin::v1::DescribeTopicResponse> done) override;
   void DescribeGroup(std::string group, index::Done<admin::v1::DescribeGroupResponse> done) override;
   void ResetGroupOffset(admin::v1::ResetGroupOffsetRequest request, index::DoneStatus done) override;
+  void SettleDeliveries(admin::v1::SettleDeliveriesRequest request, index::Done<admin::v1::SettleDeliveriesResponse> done) override;
+  void DisconnectClient(std::string client_id, index::DoneStatus done) override;
   void ListTransactions(admin::v1::ListTransactionsRequest request, index::Done<admin::v1::ListTransactionsResponse> done) override;
   void ResolveTransaction(admin::v1::ResolveTransactionRequest request, index::DoneStatus done) override;
   void RetryDeadLetters(Retrying how, admin::v1::RetryDeadLettersRequest request, index::Done<admin::v1::RetryDeadLettersResponse> done) override;
@@ -67,7 +69,7 @@ class LocalAdminView : public AdminView {
   ReplicaAdmin replicas_;
   const broker::DropCounts* dropped_ = nullptr;
   common::Executor* background_ = nullptr;
-  CheckReset check_reset_;
+  Disconnect disconnect_;
   ResolveId resolve_id_;
 };
 

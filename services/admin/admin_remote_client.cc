@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <map>
 #include <optional>
+#include <set>
 #include <utility>
 
 #include "absl/strings/match.h"
@@ -52,14 +53,25 @@ struct Collected {
   }
 };
 
-// For a search that finds nothing. With a topic, LeadersOf() has demanded all of its shards.
-absl::Status CheckAllSearched(const registry::RouteTable& table, const std::string& topic) {
-  if (!topic.empty()) return absl::OkStatus();
+// With a topic there are none: LeadersOf() has demanded all of its shards.
+std::set<std::string> MissingShards(const registry::RouteTable& table, const std::string& topic) {
+  std::set<std::string> missing;
+  if (!topic.empty()) return missing;
   for (const registry::BrokerView& replica : table.Expected()) {
-    if (!table.LeaderOf(replica.shard))
-      return absl::UnavailableError(absl::StrCat("shard '", replica.shard, "' is not there now, so it was not searched; the other shards do not have the message"));
+    if (!table.LeaderOf(replica.shard)) missing.insert(replica.shard);
   }
-  return absl::OkStatus();
+  return missing;
+}
+
+template <class Response>
+absl::StatusOr<Response> NameMissing(const std::set<std::string>& missing, absl::StatusOr<Response> answer) {
+  if (answer.ok()) answer->mutable_missing_shards()->Assign(missing.begin(), missing.end());
+  return answer;
+}
+
+// For a search that has found nothing.
+absl::Status NotAllSearched(const std::set<std::string>& missing) {
+  return absl::UnavailableError(absl::StrCat("shard '", *missing.begin(), "' is not there now, so it was not searched; the other shards do not have the message"));
 }
 
 }  // namespace
@@ -187,7 +199,7 @@ void RemoteAdminView::DescribeGroup(std::string group, index::Done<admin::v1::De
       [all](const registry::BrokerView&, const absl::StatusOr<Response>& answer) {
         all->Take(answer, [](const Response& one, Response& merged) { AddDescription(one, merged); });
       },
-      [all, done = std::move(done)]() mutable { std::move(done)(all->Result()); }, timeout_);
+      [all, missing = MissingShards(table_, {}), done = std::move(done)]() mutable { std::move(done)(NameMissing(missing, all->Result())); }, timeout_);
 }
 
 void RemoteAdminView::ResetGroupOffset(admin::v1::ResetGroupOffsetRequest request, index::DoneStatus done) {
@@ -207,6 +219,43 @@ void RemoteAdminView::ResetGroupOffset(admin::v1::ResetGroupOffsetRequest reques
         std::move(done)(Annotate(all->error, part));
       },
       timeout_);
+}
+
+// One shard after the other, each with its own deliveries.
+void RemoteAdminView::SettleDeliveries(admin::v1::SettleDeliveriesRequest request, index::Done<admin::v1::SettleDeliveriesResponse> done) {
+  using Response = admin::v1::SettleDeliveriesResponse;
+  if (request.deliveries().empty()) return std::move(done)(Response());
+  const std::string shard = request.deliveries(0).shard();
+  const std::optional<registry::BrokerView> leader = table_.LeaderOf(shard);
+  if (!leader) return std::move(done)(absl::UnavailableError(absl::StrCat("shard '", shard, "' is not there now")));
+  admin::v1::SettleDeliveriesRequest own = request;
+  own.clear_deliveries();
+  for (admin::v1::Delivery& delivery : std::exchange(*request.mutable_deliveries(), {}))
+    *(delivery.shard() == shard ? own : request).add_deliveries() = std::move(delivery);
+  auto first = std::make_shared<absl::StatusOr<Response>>();
+  AskLeaders<admin::v1::SettleDeliveriesRequest, Response>(
+      {*leader}, own, "SettleDeliveries", [first](const registry::BrokerView&, const absl::StatusOr<Response>& answer) { *first = answer; },
+      [this, first, rest = std::move(request), done = std::move(done)]() mutable {
+        if (!first->ok()) return std::move(done)(first->status());
+        SettleDeliveries(std::move(rest), [first, done = std::move(done)](absl::StatusOr<Response> others) mutable {
+          if (others.ok()) others->set_settled(others->settled() + (*first)->settled());
+          std::move(done)(std::move(others));
+        });
+      },
+      timeout_);
+}
+
+void RemoteAdminView::DisconnectClient(std::string client_id, index::DoneStatus done) {
+  using Response = admin::v1::DisconnectClientResponse;
+  absl::StatusOr<std::vector<registry::BrokerView>> leaders = LeadersOf({});
+  if (!leaders.ok()) return std::move(done)(leaders.status());
+  admin::v1::DisconnectClientRequest request;
+  request.set_client_id(std::move(client_id));
+  auto all = std::make_shared<Collected<Response>>();
+  AskLeaders<admin::v1::DisconnectClientRequest, Response>(
+      *std::move(leaders), request, "DisconnectClient",
+      [all](const registry::BrokerView&, const absl::StatusOr<Response>& answer) { all->Take(answer, [](const Response&, Response&) {}); },
+      [all, done = std::move(done)]() mutable { std::move(done)(all->Result().status()); }, timeout_);
 }
 
 template <class Request, class Response>
@@ -229,12 +278,11 @@ void RemoteAdminView::AskForPage(Request request, const char* method, absl::Dura
 
 void RemoteAdminView::FindMessages(admin::v1::FindMessagesRequest request, index::Done<admin::v1::FindMessagesResponse> done) {
   using Response = admin::v1::FindMessagesResponse;
-  const absl::Status complete = CheckAllSearched(table_, request.topic());
-  AskForPage<admin::v1::FindMessagesRequest, Response>(std::move(request), "FindMessages", kLookupTimeout,
-                                                       [complete, done = std::move(done)](absl::StatusOr<Response> found) mutable {
-                                                         if (!complete.ok() && found.ok() && found->messages().empty()) found = complete;
-                                                         std::move(done)(std::move(found));
-                                                       });
+  auto answer = [missing = MissingShards(table_, request.topic()), done = std::move(done)](absl::StatusOr<Response> found) mutable {
+    if (!missing.empty() && found.ok() && found->messages().empty()) return std::move(done)(NotAllSearched(missing));
+    std::move(done)(NameMissing(missing, std::move(found)));
+  };
+  AskForPage<admin::v1::FindMessagesRequest, Response>(std::move(request), "FindMessages", kLookupTimeout, std::move(answer));
 }
 
 void RemoteAdminView::TraceMessage(admin::v1::TraceMessageRequest request, index::Done<admin::v1::TraceMessageResponse> done) {
@@ -248,9 +296,9 @@ void RemoteAdminView::TraceMessage(admin::v1::TraceMessageRequest request, index
       [all](const registry::BrokerView&, const absl::StatusOr<Response>& answer) {
         all->Take(answer, [](const Response& one, Response& merged) { merged.mutable_traces()->MergeFrom(one.traces()); });
       },
-      [all, complete = CheckAllSearched(table_, request.topic()), done = std::move(done)]() mutable {
-        if (!complete.ok() && all->merged.traces().empty()) return std::move(done)(complete);
-        std::move(done)(all->Result());
+      [all, missing = MissingShards(table_, request.topic()), done = std::move(done)]() mutable {
+        if (!missing.empty() && all->merged.traces().empty()) return std::move(done)(NotAllSearched(missing));
+        std::move(done)(NameMissing(missing, all->Result()));
       },
       kLookupTimeout);
 }

@@ -68,6 +68,8 @@ fulmar_library(fulmar_broker HOT
     # Groups whose members share the queues among themselves.
     settle/failed_messages.cc
     settle/redriven_message.cc
+    settle/remedies.cc
+    shard_remedy_calls.cc
     groups/group_members.cc
     groups/group_start.cc
     groups/reset_mark.cc

@@ -54,6 +54,7 @@ ShardImpl::ShardImpl(const ShardOptions& options, Env env)
       member_queues_(context_, consumers_, queue_changes_, delivery_, clients_, members_, locks_),
       pulls_(context_, consumers_, definitions_, progress_, queue_changes_, delivery_, clients_, moves_, member_queues_, filters_),
       failed_messages_(context_, definitions_, consumers_),
+      remedies_(context_, {consumers_, clients_, queue_changes_, progress_, member_queues_, pulls_, dead_letters_, failed_messages_}),
       dead_letter_retries_(context_, consumers_, definitions_, progress_, queue_changes_, sender_),
       dedup_(context_),
       removals_(context_, consumers_, queue_changes_),
@@ -126,7 +127,7 @@ void ShardImpl::Apply(const log::AppliedEntry& entry) {
 void ShardImpl::OnChanges() {
   for (const auto& [name, topic_id] : changes_.deleted_topics) {
     Consumers::Ended ended = consumers_.RemoveTopic(topic_id, name);
-    member_queues_.TopicDeleted(ended.subscriptions);
+    member_queues_.OnDeleted(ended.subscriptions, MemberQueues::Deleted::kTopicOrSubscription);
     delivery_.EndOf(ended.subscriptions, context_.state.FindTopic(name) != nullptr
                                              ? errors::MessageNotFound("another topic has the name now")
                                              : errors::TopicNotFound(absl::StrCat("topic '", name, "' was deleted")));
@@ -137,6 +138,7 @@ void ShardImpl::OnChanges() {
   for (const std::string& name : changes_.deleted_groups) {
     own_progress_.erase(own_progress_.lower_bound({name, 0, ""}), own_progress_.lower_bound({name + '\0', 0, ""}));
     Consumers::Ended ended = consumers_.RemoveGroup(name);
+    member_queues_.OnDeleted(ended.subscriptions, MemberQueues::Deleted::kGroup);
     delivery_.EndOf(ended.subscriptions, errors::ConsumerGroupNotFound(absl::StrCat("group '", name, "' was deleted")));
     if (phase_ == Phase::kServing) progress_.Forget(std::move(ended.forget));
     context_.observer().OnGroupDeleted(name);
@@ -181,7 +183,7 @@ void ShardImpl::OnChanges() {
 
 void ShardImpl::EndSubscription(const index::SubscriptionId& id) {
   Consumers::Ended ended = consumers_.RemoveSubscription(id);
-  member_queues_.TopicDeleted(ended.subscriptions);
+  member_queues_.OnDeleted(ended.subscriptions, MemberQueues::Deleted::kTopicOrSubscription);
   delivery_.EndOf(ended.subscriptions, errors::MessageNotFound("the subscription was deleted"));
   if (phase_ == Phase::kServing) progress_.Forget(std::move(ended.forget));
   if (!ended.freed.empty()) delivery_.WakeGroup(id.group);
@@ -429,10 +431,10 @@ void ShardImpl::ResetGroupOffset(std::string group, std::string topic, ResetOffs
     if (!ready.ok()) return std::move(done)(ready);
     definitions_.WithCurrentGroup(group, [this, group, topic, reset, done = std::move(done)](absl::StatusOr<Group*> found) mutable {
       if (!found.ok()) return std::move(done)(found.status());
-      if (topic.empty()) return pulls_.ResetGroupOffset(group, topic, reset, std::move(done));
+      if (topic.empty()) return CheckAndReset(group, topic, reset, std::move(done));
       definitions_.WithCurrentTopic(topic, [this, group, topic, reset, done = std::move(done)](absl::StatusOr<Topic*> its_topic) mutable {
         if (!its_topic.ok()) return std::move(done)(its_topic.status());
-        pulls_.ResetGroupOffset(group, topic, reset, std::move(done));
+        CheckAndReset(group, topic, reset, std::move(done));
       });
     });
   });

@@ -23,6 +23,7 @@
 #include "services/broker/send/dedup.h"
 #include "services/broker/delivery/delivery.h"
 #include "services/broker/settle/failed_messages.h"
+#include "services/broker/settle/remedies.h"
 #include "services/broker/groups/group_members.h"
 #include "services/broker/groups/history_check.h"
 #include "services/broker/lookups.h"
@@ -134,6 +135,12 @@ class ShardImpl final : public Shard, private log::StateMachine {
   void StoreRedrive(std::string topic, std::string copy, DoneStatus done) override;
   void MarkRetried(LettersOf letters, LetterPlace place, DoneStatus done) override;
 
+  // RemedyCalls, in shard_remedy_calls.cc
+  void ListDeliveries(ListDeliveriesCommand command, Done<DeliveryList> done) override;
+  void SettleDeliveries(SettleDeliveriesCommand command, Done<int32_t> done) override;
+  void ListHoldings(std::string group, Done<std::vector<Holding>> done) override;
+  void ForgetClient(std::string client_id, Done<bool> done) override;
+
  private:
   enum class Phase { kStarting, kFollowing, kClaiming, kServing, kFenced, kDamaged, kStopping, kStopped };
   // kLead: the log takes appends. kKnow: nobody else can lead, so that "there is no such thing" is true. kServe: progress is claimed, too.
@@ -142,6 +149,8 @@ class ShardImpl final : public Shard, private log::StateMachine {
   using Gated = absl::AnyInvocable<void(const absl::Status&) &&>;
 
   void AnswerWithState(const Group& group, Done<GroupState> done);
+  // Resets in this step, unless ResetOffset::check refuses. In shard_inspector.cc.
+  void CheckAndReset(const std::string& group, const std::string& topic, const ResetOffset& reset, DoneStatus done);
   void SubscribeNext(ClientRef client, std::string group, std::vector<std::string> topics, DoneStatus done);
 
   // log::StateMachine
@@ -239,6 +248,7 @@ class ShardImpl final : public Shard, private log::StateMachine {
   MemberQueues member_queues_;
   Pulls pulls_;
   FailedMessages failed_messages_;
+  Remedies remedies_;
   DeadLetterRetries dead_letter_retries_;
   Dedup dedup_;
   Removals removals_;

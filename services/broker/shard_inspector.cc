@@ -278,6 +278,21 @@ class ShardInspector final : public Inspector {
 
 }  // namespace
 
+void ShardImpl::CheckAndReset(const std::string& group, const std::string& topic, const ResetOffset& reset,
+                              DoneStatus done) {
+  if (reset.check != nullptr) {
+    const auto moves = ShardInspector(context_, consumers_, clients_, members_).PreviewReset(group, topic, reset);
+    if (!moves.ok()) return std::move(done)(moves.status());
+    int64_t again = 0, skipped = 0;
+    for (const Inspector::QueueMove& move : *moves) {
+      again += move.again;
+      skipped += move.skipped;
+    }
+    if (absl::Status allowed = reset.check(again, skipped); !allowed.ok()) return std::move(done)(allowed);
+  }
+  pulls_.ResetGroupOffset(group, topic, reset, std::move(done));
+}
+
 void ShardImpl::Inspect(Done<Inspector*> look) {
   When(Need::kServe, [this, look = std::move(look)](const absl::Status& ready) mutable {
     if (!ready.ok()) return std::move(look)(ready);

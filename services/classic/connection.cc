@@ -97,6 +97,7 @@ Connection::Connection(Server& server, std::unique_ptr<common::Socket> socket)
       session_(std::make_shared<Session>(EndOf(socket_->fd(), getpeername), ToldEndOf(socket_->fd(), server.vip_ports_),
                                          server.loop_, [this](const Frame& frame) { Write(frame); })) {
   if (socket_->is_tls()) session_->SetTls();
+  session_->DisconnectBy([this] { Close(); });
   held_->Add(kIdleBytes);
   out_.CountIn(*held_);
 }

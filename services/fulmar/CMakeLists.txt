@@ -7,7 +7,7 @@ fulmar_library(fulmar_config SRCS config/config.cc config/exec_beside.cc config/
 fulmar_executable(fulmar
   SRCS config/client_memory.cc nodes/nodes.cc nodes/shard_metrics.cc nodes/shard_tier.cc process/allocator.cc process/backup_notes.cc process/channels.cc process/library_log.cc
        process/process.cc process/replica_link.cc process/rpc_rights.cc process/watchdog.cc process/zone.cc roles/admin_services.cc roles/broker_parts.cc
-       roles/broker_role.cc roles/classic_edge.cc roles/classic_facts.cc roles/classic_registry.cc roles/console_port.cc roles/drain_notes.cc roles/insight_services.cc
+       roles/broker_role.cc roles/classic_edge.cc roles/classic_facts.cc roles/classic_registry.cc roles/client_connections.cc roles/console_port.cc roles/drain_notes.cc roles/insight_services.cc
        roles/log_care.cc roles/lost_redrives.cc roles/offset_role.cc roles/offset_watch.cc roles/registry_parts.cc roles/registry_role.cc roles/restored_replica.cc roles/roles.cc
        roles/shard_watch.cc roles/standalone_role.cc commands/backup_command.cc commands/backup_place.cc commands/backup_reports.cc
        commands/health_command.cc commands/index_command.cc commands/leader_question.cc commands/recover_command.cc commands/restore_command.cc commands/self_test_command.cc main.cc

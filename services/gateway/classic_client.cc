@@ -180,7 +180,9 @@ class ClassicLine final : public std::enable_shared_from_this<ClassicLine> {
   // Each frame can end the stream, or the line.
   void Read(ShardCall& from) {
     while (&from == stream_.get() && from.has_message()) Take(from.Next()->view());
-    if (&from == stream_.get() && from.end().has_value()) Reconnect();
+    if (&from != stream_.get() || !from.end().has_value()) return;
+    if (absl::IsAborted(*from.end())) session_->Disconnect();  // by an operator
+    Reconnect();
   }
 
   void Take(std::string_view bytes) {

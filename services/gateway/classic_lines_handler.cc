@@ -41,6 +41,7 @@ class ClassicLinesHandler::Line final : public common::ServerStream<Passed, Pass
     session_ = std::make_shared<classic::Session>(*client, *server, all_.loop_,
                                                   [this](const classic::Frame& frame) { Send(frame); });
     session_->SetPassedOn();
+    session_->DisconnectBy([this] { End({grpc::StatusCode::ABORTED, "an operator has disconnected the client"}); });
     return absl::OkStatus();
   }
 

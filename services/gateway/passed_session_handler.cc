@@ -68,7 +68,7 @@ void PassedSession::Connect(const ShardsClient::Leader& leader) {
     shard.call->Leave();
   }
   shard.term = leader.term;
-  shard.call = ShardCall::Start(*leader.link, {.service = v2edge::kMessagingService, .method = "Telemetry", .client = &context()}, [this](ShardCall&) { ReadShards(); });
+  shard.call = ShardCall::Start(*leader.link, {.service = v2edge::kMessagingService, .method = "Telemetry", .client = &context(), .tells_address = true}, [this](ShardCall&) { ReadShards(); });
   shard.call->Write(common::ToOutBytes(*settings_));
 }
 
@@ -118,6 +118,7 @@ void PassedSession::OnCommand(const Command& command) {
 
 void PassedSession::OnShardEnd(const absl::Status& status) {
   if (ending_) return;
+  if (absl::IsAborted(status)) return call().Disconnect();  // by an operator
   // Its settings, or its credentials, are no good anywhere.
   if (absl::IsInvalidArgument(status) || absl::IsUnauthenticated(status)) return End({static_cast<grpc::StatusCode>(status.code()), std::string(status.message())});
   ConnectLater();

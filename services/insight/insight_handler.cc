@@ -14,10 +14,12 @@
 #include "services/admin/definitions_file.h"
 #include "services/admin/lookup_convert.h"
 #include "services/admin/message_rights.h"
+#include "services/admin/remedy_convert.h"
 #include "services/admin/subscription_handler.h"
 #include "services/admin/transaction_convert.h"
 #include "services/common/security/audit_trail.h"
 #include "services/common/security/issuer_keys.h"
+#include "services/insight/client_list.h"
 #include "services/insight/findings.h"
 #include "services/insight/history.h"
 #include "services/insight/message_problems.h"
@@ -110,6 +112,8 @@ InsightHandler::InsightHandler(Env env) : RpcService("fulmar.admin.v1.InsightSer
   AddUnary("ExplainGroup", &InsightHandler::ExplainGroup);
   AddUnary("GetHistory", &InsightHandler::GetHistory);
   AddUnary("PreviewReset", &InsightHandler::PreviewReset);
+  AddUnary("ListDeliveries", &InsightHandler::ListDeliveries);
+  AddUnary("ListClients", &InsightHandler::ListClients);
   AddUnary("SearchMessages", &InsightHandler::SearchMessages);
   AddUnary("SearchTraces", &InsightHandler::SearchTraces);
   AddUnary("SearchTransactions", &InsightHandler::SearchTransactions);
@@ -242,6 +246,41 @@ void InsightHandler::PreviewReset(Call* call, const v1::ResetGroupOffsetRequest*
     for (const v1::ShardReport& report : reports.answers) {
       for (const v1::QueueMove& move : report.moves()) AddMove(move, *response);
     }
+  });
+}
+
+void InsightHandler::ListDeliveries(Call* call, const v1::ListDeliveriesRequest* request,
+                                    v1::ListDeliveriesResponse* response) {
+  constexpr uint32_t kUsual = 100;
+  if (!v1::Delivery::State_IsValid(request->state()))
+    return call->Finish(ToGrpc(absl::InvalidArgumentError("state must be HELD, WAITING or FETCHED")));
+  const uint32_t max = request->max() == 0 ? kUsual : std::min<uint32_t>(request->max(), admin::kMostDeliveries);
+  v1::ShardQuestion question;
+  *question.mutable_deliveries() = *request;
+  question.mutable_deliveries()->set_max(max);
+  AnswerFromReports(call, question, response->mutable_missing(), [response, max](Reports& reports) {
+    std::vector<v1::ListDeliveriesResponse> lists = TakeParts(reports, &v1::ShardReport::mutable_deliveries);
+    for (const v1::ListDeliveriesResponse& list : lists) response->set_total(response->total() + list.total());
+    // The shards take turns, so each has its longest begun ones on the page.
+    for (int row = 0; std::cmp_less(row, max); ++row) {
+      for (v1::ListDeliveriesResponse& list : lists) {
+        if (row < list.deliveries_size() && std::cmp_less(response->deliveries_size(), max))
+          *response->add_deliveries() = std::move(*list.mutable_deliveries(row));
+      }
+    }
+  });
+}
+
+void InsightHandler::ListClients(Call* call, const v1::ListClientsRequest* request, v1::ListClientsResponse* response) {
+  v1::ShardQuestion question;
+  *question.mutable_clients() = *request;
+  AnswerFromReports(call, question, response->mutable_missing(), [request, response](Reports& reports) {
+    ClientList list;
+    for (const v1::ShardReport& report : reports.answers) {
+      for (const v1::Client& client : report.clients().clients()) list.Add(client);
+      if (report.clients().more()) response->set_more(true);
+    }
+    response->MergeFrom(std::move(list).Page(*request));
   });
 }
 

@@ -43,6 +43,8 @@ class InsightHandler final : public common::RpcService {
   void ExplainGroup(Call* call, const v1::ExplainRequest* request, v1::ExplainGroupResponse* response);
   void GetHistory(Call* call, const v1::GetHistoryRequest* request, v1::GetHistoryResponse* response);
   void PreviewReset(Call* call, const v1::ResetGroupOffsetRequest* request, v1::PreviewResetResponse* response);
+  void ListDeliveries(Call* call, const v1::ListDeliveriesRequest* request, v1::ListDeliveriesResponse* response);
+  void ListClients(Call* call, const v1::ListClientsRequest* request, v1::ListClientsResponse* response);
   void SearchMessages(Call* call, const v1::SearchMessagesRequest* request, v1::SearchMessagesResponse* response);
   void SearchTraces(Call* call, const v1::TraceMessageRequest* request, v1::SearchTracesResponse* response);
   void SearchTransactions(Call* call, const v1::ListTransactionsRequest* request,

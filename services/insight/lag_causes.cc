@@ -28,12 +28,12 @@ constexpr Cause kNoConsumers{
 constexpr Cause kBlocked{
     "blocked", v1::Finding::DEGRADED,
     "A message in {topic} fails (attempt {attempt}), and later messages of its message group must wait for it.",
-    "Fix the consumer, or lower the group's maximum of attempts so that the message becomes a dead letter."};
+    "Fix the consumer, or skip the message or make it a dead letter with `fulmarctl group skip`. "
+    "`fulmarctl group deliveries {group}` says where it is."};
 constexpr Cause kUnacknowledged{"unacknowledged", v1::Finding::DEGRADED,
                                 "A consumer has had a message of {topic} for {seconds} s without acknowledging it.",
                                 "Check whether the client {client} hangs. The message comes again when its invisible "
-                                "time ends. A reset of the group "
-                                "would also repeat the later messages that were acknowledged."};
+                                "time ends, or at once with `fulmarctl group deliver-now {group} --client ID`."};
 constexpr Cause kQuota{"quota", v1::Finding::DEGRADED, "The group's quota slows down the deliveries from {topic}.",
                        "Raise or remove the quota in the group's settings."};
 constexpr Cause kRetries{
@@ -42,6 +42,10 @@ constexpr Cause kRetries{
 constexpr Cause kStalled{"stalled", v1::Finding::DEGRADED,
                          "Consumers are connected, but they finish no messages of {topic}.",
                          "Check that they still subscribe to this topic, and that they do not hang."};
+constexpr Cause kWaitsForMember{
+    "waits_for_member", v1::Finding::DEGRADED,
+    "Consumers finish no messages of {topic}, where some may be waiting for a member with another filter.",
+    "Finish the update of the consumers. A filter that no member has any more ends by itself."};
 constexpr Cause kTooSlow{"too_slow", v1::Finding::DEGRADED,
                          "{topic} gets {in_rate} messages a second, and the consumers finish only {done_rate}.",
                          "Add consumers or threads, or make the processing faster."};
@@ -79,13 +83,15 @@ std::optional<v1::Finding> CauseInDeliveries(const v1::Reading& reading, absl::T
     const absl::Duration out = now - v2edge::FromProto(obstacle.out_since());
     if (out > kUsualWait && !WorksThrough(backlog, out)) {
       return FindingOf(kUnacknowledged, {{"topic", reading.topic()},
+                                         {"group", reading.group()},
                                          {"seconds", Rounded(absl::ToDoubleSeconds(out))},
                                          {"client", obstacle.client_id()}});
     }
     if (obstacle.attempt() == 1) return std::nullopt;
   }
-  return FindingOf(backlog.waiting_in_order() > 0 ? kBlocked : kRetries,
-                   {{"topic", reading.topic()}, {"attempt", absl::StrCat(obstacle.attempt())}});
+  return FindingOf(
+      backlog.waiting_in_order() > 0 ? kBlocked : kRetries,
+      {{"topic", reading.topic()}, {"group", reading.group()}, {"attempt", absl::StrCat(obstacle.attempt())}});
 }
 
 v1::Finding CauseInRates(const v1::Reading& reading) {
@@ -113,6 +119,12 @@ std::optional<v1::Finding> CauseIn(const v1::Reading& reading, absl::Time now) {
   return CauseInRates(reading);
 }
 
+bool DiffersInFilters(const v1::GroupFigures& group, const std::string& topic) {
+  const std::string prefix = absl::StrCat("filters in ", topic, ": ");  // as broker::DifferencesOf() says it
+  return std::ranges::any_of(group.differences(),
+                             [&prefix](const std::string& one) { return one.starts_with(prefix); });
+}
+
 std::vector<v1::Finding> CausesOfWaiting(const v1::GroupFigures& group, absl::Time now) {
   if (group.suspended()) return {FindingOf(kSuspended, {{"group", group.name()}})};
   if (group.backlog().lag() > 0 && group.consumers() == 0) {
@@ -122,7 +134,10 @@ std::vector<v1::Finding> CausesOfWaiting(const v1::GroupFigures& group, absl::Ti
   }
   std::vector<v1::Finding> causes;
   for (const v1::Reading& reading : group.readings()) {
-    if (std::optional<v1::Finding> cause = CauseIn(reading, now)) causes.push_back(*std::move(cause));
+    std::optional<v1::Finding> cause = CauseIn(reading, now);
+    if (cause && cause->code() == kStalled.code && DiffersInFilters(group, reading.topic()))
+      cause = FindingOf(kWaitsForMember, {{"topic", reading.topic()}});
+    if (cause) causes.push_back(*std::move(cause));
   }
   return causes;
 }

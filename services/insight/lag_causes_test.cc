@@ -25,6 +25,26 @@ TEST(LagCausesTest, MessagesOnTheirWayNeedNoCause) {
             "none");
 }
 
+TEST(LagCausesTest, ConsumersAreNotSaidToHangWhereTheirFiltersDiffer) {
+  v1::GroupFigures group;
+  ASSERT_TRUE(google::protobuf::TextFormat::ParseFromString(
+      R"(consumers: 1 differences: "filters in t: 'a' (one); 'b' (two)"
+         readings {
+  topic:
+    "t" backlog {
+    lag:
+      9 oldest{seconds : 1} done_rate : 0
+    }}
+         readings {topic: "u" backlog {lag: 9 oldest {seconds: 1} done_rate: 0}})",
+      &group));
+
+  const std::vector<v1::Finding> causes = CausesOfLag(group, absl::FromUnixSeconds(100));
+
+  ASSERT_EQ(causes.size(), 3U);
+  EXPECT_EQ(causes[0].code(), "waits_for_member");
+  EXPECT_EQ(causes[1].code(), "stalled");
+}
+
 TEST(LagCausesTest, TheRatesExplainOldMessages) {
   EXPECT_EQ(CauseOf("backlog {lag: 9 oldest {seconds: 1}}"), "measuring");
   EXPECT_EQ(CauseOf("backlog {lag: 9 oldest {seconds: 1} in_rate: 5 done_rate: 0}"), "stalled");

@@ -10,6 +10,7 @@
 #include "absl/strings/str_cat.h"
 #include "services/admin/admin_convert.h"
 #include "services/admin/lookup_convert.h"
+#include "services/admin/remedy_convert.h"
 #include "services/v2/status_convert.h"
 
 namespace fulmar::insight {
@@ -37,7 +38,7 @@ v1::Obstacle ObstacleProto(const std::string& shard, const Inspector::Obstacle& 
   *out.mutable_stored() = v2edge::ToProto(obstacle.stored);
   out.set_attempt(obstacle.attempt);
   if (obstacle.out_since) *out.mutable_out_since() = v2edge::ToProto(*obstacle.out_since);
-  out.set_client_id(obstacle.client_id);
+  out.set_client_id(admin::ClientText(obstacle.client_id));
   return out;
 }
 
@@ -65,25 +66,6 @@ v1::Loss LossProto(const std::string& shard, const LossCounts::Row& row) {
   out.set_messages(static_cast<int64_t>(row.messages));
   *out.mutable_last() = v2edge::ToProto(row.last);
   return out;
-}
-
-absl::Status CheckLimits(const v1::ResetGroupOffsetRequest& request, const std::string& shard,
-                         const std::vector<Inspector::QueueMove>& moves) {
-  if (request.at_most().empty()) return absl::OkStatus();
-  v1::ResetLimit limit;
-  limit.set_again(0);
-  for (const v1::ResetLimit& one : request.at_most()) {
-    if (one.shard() == shard) limit = one;
-  }
-  int64_t again = 0, skipped = 0;
-  for (const Inspector::QueueMove& move : moves) {
-    again += move.again;
-    skipped += move.skipped;
-  }
-  if ((!limit.has_again() || again <= limit.again()) && skipped <= limit.skipped()) return absl::OkStatus();
-  return absl::FailedPreconditionError(absl::StrCat("on shard '", shard, "', this reset of group '", request.group(),
-                                                    "' would now repeat ", again, " messages and skip ", skipped,
-                                                    ", which is more than at_most allows; nothing was changed there"));
 }
 
 // Dead letters outlive their group.
@@ -118,7 +100,7 @@ void AddDeletedGroups(const Snapshot& snapshot, v1::ShardReport& report) {
 LocalReports::LocalReports(Options options, Env env)
     : RpcService("fulmar.admin.v1.ShardReportService"),
       options_(std::move(options)),
-      env_(env),
+      env_(std::move(env)),
       history_(options_.max_series) {
   AddUnary("Report", &LocalReports::Report);
 }
@@ -172,6 +154,10 @@ void LocalReports::Answer(const v1::ShardQuestion& question, Done done) {
     case v1::ShardQuestion::kTransactions:
       return env_.view.ListTransactions(question.transactions(),
                                         Into(&v1::ShardReport::mutable_transactions, std::move(done)));
+    case v1::ShardQuestion::kDeliveries:
+      return AboutDeliveries(question.deliveries(), std::move(done));
+    case v1::ShardQuestion::kClients:
+      return AboutClients(question.clients(), std::move(done));
     case v1::ShardQuestion::ABOUT_NOT_SET:
       return std::move(done)(absl::UnimplementedError("this version does not know the question"));
   }
@@ -213,17 +199,55 @@ void LocalReports::AboutReset(const v1::ResetGroupOffsetRequest& request, Done d
         const auto moves = (*inspector)->PreviewReset(request.group(), request.topic(), reset);
         if (!moves.ok()) return std::move(done)(moves.status());
         v1::ShardReport report;
-        for (const Inspector::QueueMove& move : *moves) *report.add_moves() = MoveProto(options_.shard, move);
-        if (absl::Status within = CheckLimits(request, options_.shard, *moves); !within.ok())
+        int64_t again = 0, skipped = 0;
+        for (const Inspector::QueueMove& move : *moves) {
+          *report.add_moves() = MoveProto(options_.shard, move);
+          again += move.again;
+          skipped += move.skipped;
+        }
+        if (absl::Status within = admin::CheckResetLimits(request, options_.shard, again, skipped); !within.ok())
           return std::move(done)(std::move(within));
         std::move(done)(std::move(report));
       });
 }
 
-void LocalReports::CheckReset(const v1::ResetGroupOffsetRequest& request, index::DoneStatus done) {
-  AboutReset(request, [done = std::move(done)](const absl::StatusOr<v1::ShardReport>& preview) mutable {
-    std::move(done)(preview.status());
-  });
+void LocalReports::AboutDeliveries(const v1::ListDeliveriesRequest& request, Done done) {
+  auto convert = [this, done = std::move(done)](absl::StatusOr<broker::DeliveryList> list) mutable {
+    if (!list.ok()) return std::move(done)(list.status());
+    env_.executor.Post([this, list = *std::move(list), done = std::move(done)]() mutable {
+      v1::ShardReport report;
+      report.mutable_deliveries()->set_total(list.total);
+      for (const broker::OpenDelivery& delivery : list.deliveries)
+        *report.mutable_deliveries()->add_deliveries() = admin::ToProto(options_.shard, delivery);
+      std::move(done)(std::move(report));
+    });
+  };
+  env_.shard.ListDeliveries({.group = request.group(),
+                             .topic = request.topic(),
+                             .client_id = request.client_id(),
+                             .state = static_cast<broker::OpenDelivery::State>(request.state()),  // same numbers
+                             .max = std::min<size_t>(request.max(), admin::kMostDeliveries)},
+                            std::move(convert));
+}
+
+void LocalReports::AboutClients(const v1::ListClientsRequest& request, Done done) {
+  using Holdings = std::vector<broker::Holding>;
+  using Connections = std::vector<v1::Client>;
+  auto merge = [this, request, done = std::move(done)](absl::StatusOr<Holdings> holdings) mutable {
+    if (!holdings.ok()) return std::move(done)(holdings.status());
+    env_.connections(request.group(), [this, request, holdings = *std::move(holdings),
+                                       done = std::move(done)](absl::StatusOr<Connections> connections) mutable {
+      if (!connections.ok()) return std::move(done)(connections.status());
+      env_.executor.Post([this, request, holdings = std::move(holdings), connections = *std::move(connections),
+                          done = std::move(done)]() mutable {
+        ClientList list;
+        for (const v1::Client& client : connections) list.Add(client);
+        for (const broker::Holding& holding : holdings) list.Add(options_.shard, holding);
+        Into(&v1::ShardReport::mutable_clients, std::move(done))(std::move(list).Page(request));
+      });
+    });
+  };
+  env_.shard.ListHoldings(request.group(), std::move(merge));
 }
 
 void LocalReports::AboutMessages(const v1::SearchMessagesRequest& request, Done done) {

@@ -9,6 +9,7 @@
 #include "services/common/grpc/rpc_service.h"
 #include "services/common/system/clock.h"
 #include "services/common/threads/executor.h"
+#include "services/insight/client_list.h"
 #include "services/insight/history.h"
 #include "services/insight/loss_counts.h"
 #include "services/insight/meters.h"
@@ -28,6 +29,7 @@ class LocalReports final : public ReportSource, public common::RpcService {
     const LossCounts& losses;
     common::Executor& executor;
     common::Clock& clock;
+    ListConnections connections;
   };
   struct Options {
     std::string shard;
@@ -38,8 +40,6 @@ class LocalReports final : public ReportSource, public common::RpcService {
 
   void Start() { Sample(); }
   void Ask(const v1::ShardQuestion& question, index::Done<Reports> done) override;
-  // As LocalAdminView::CheckReset.
-  void CheckReset(const v1::ResetGroupOffsetRequest& request, index::DoneStatus done);
 
  private:
   using Done = index::Done<v1::ShardReport>;
@@ -52,6 +52,8 @@ class LocalReports final : public ReportSource, public common::RpcService {
   void AboutGroup(const std::string& name, Done done);
   void AboutHistory(const v1::GetHistoryRequest& request, Done done);
   void AboutReset(const v1::ResetGroupOffsetRequest& request, Done done);
+  void AboutDeliveries(const v1::ListDeliveriesRequest& request, Done done);
+  void AboutClients(const v1::ListClientsRequest& request, Done done);
   void AboutMessages(const v1::SearchMessagesRequest& request, Done done);
   // Returns a callback that adds the rows of the topic or group `name` to a report, and passes that on to `done`.
   Done WithRows(decltype(&TakeSnapshotOfTopic) take, std::string name, Done done);

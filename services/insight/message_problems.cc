@@ -47,7 +47,7 @@ constexpr Cause kParked{"parked_transactions", v1::Finding::DEGRADED,
                         "Transactions that no producer has decided wait for you: {transactions}.",
                         "Commit them or roll them back: `fulmarctl transaction list --parked`."};
 constexpr Cause kDeadLetters{"dead_letters", v1::Finding::NOTE, "Dead letters wait for your decision: {letters}.",
-                             "Fix the cause, and then send them again: `fulmarctl dlq retry GROUP`."};
+                             "Fix the cause, and then send them again: `fulmarctl dlq retry GROUP`. Or dismiss them."};
 
 const Cause* CauseOfLoss(v1::Loss::Kind kind) {
   switch (kind) {

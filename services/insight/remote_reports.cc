@@ -16,6 +16,7 @@ std::string TopicOf(const v1::ShardQuestion& question) {
   if (question.has_messages()) return question.messages().find().topic();
   if (question.has_traces()) return question.traces().topic();
   if (question.has_transactions()) return question.transactions().topic();
+  if (question.has_deliveries()) return question.deliveries().topic();
   return question.topic();
 }
 

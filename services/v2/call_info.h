@@ -13,6 +13,8 @@ namespace fulmar::v2edge {
 inline constexpr const char* kMessagingService = "apache.rocketmq.v2.MessagingService";
 // With a call that a gateway passes on: the id of the client's connection to it.
 inline constexpr const char* kConnectionHeader = "x-fulmar-connection";
+// With a stream that a gateway passes on: where the client is. Only for people to read.
+inline constexpr const char* kAddressHeader = "x-fulmar-client-address";
 // From our C++ client: a random number that tells it from other clients with its id.
 inline constexpr const char* kNonceHeader = "x-fulmar-client-nonce";
 

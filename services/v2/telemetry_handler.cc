@@ -75,7 +75,13 @@ class TelemetryHandler::Stream final : public common::ServerStream<pb::Telemetry
     Pump();
   }
 
+  void Disconnect() {
+    if (context().Header(kConnectionHeader).empty()) return call().Disconnect();
+    End({grpc::StatusCode::ABORTED, "an operator has disconnected the client"});
+  }
+
   const std::string& client_id() const { return client_id_; }
+  const pb::Settings& settings() const { return settings_; }
   CallInfo info() const { return CallInfoOf(context()); }
   // On the loop: whether this is a consumer that has its settings, and of which group.
   bool has_policy() const { return told_.has_value(); }
@@ -289,6 +295,23 @@ void TelemetryHandler::Send(std::string_view client_id, absl::FunctionRef<bool(c
   const auto stream = std::find_if(streams.rbegin(), streams.rend(), [&](const auto& open) { return may(open->context().caller()); });
   if (stream == streams.rend()) return std::move(taken)(false);
   (*stream)->Write(make((*stream)->info()), std::move(taken));
+}
+
+void TelemetryHandler::ForEachStream(absl::FunctionRef<void(const common::CallContext&, const pb::Settings&)> visit) const {
+  absl::MutexLock lock(&mutex_);
+  for (const auto& [id, streams] : of_client_) {
+    for (const std::shared_ptr<Stream>& stream : streams) visit(stream->context(), stream->settings());
+  }
+}
+
+bool TelemetryHandler::Disconnect(std::string_view client_id) {
+  std::vector<std::shared_ptr<Stream>> streams;
+  {
+    absl::MutexLock lock(&mutex_);
+    if (const auto found = of_client_.find(client_id); found != of_client_.end()) streams = found->second;
+  }
+  for (const std::shared_ptr<Stream>& stream : streams) stream->Disconnect();
+  return !streams.empty();
 }
 
 void TelemetryHandler::Stop() {

@@ -15,6 +15,7 @@ from shop import fail_all, order, with_orders
 ROUTES = {
     "topics": "topics",
     "groups": "groups",
+    "clients": "clients",
     "messages": "messages?topic=refunds",
     "dead-letters": "dead-letters",
     "dead-letters-of-group": "dead-letters?name=refunding",

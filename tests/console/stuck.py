@@ -21,31 +21,23 @@ def acknowledge(server, topic, group, received):
     check(answers and answers[0]["status"]["code"] == "OK", answers, error)
 
 
-@case("stuck: what a hanging consumer holds is delivered again, and the preview says so")
+@case("stuck: what a consumer held before it ended is delivered again, and no acknowledged message with it")
 def _(context):
     server, api = standalone(context)
-    with_orders(api, 5)
+    with_orders(api, 25)
     server.ctl("receive", "orders", "--group=billing", "--max=5", "--invisible=2h")
-    with consuming(server, "orders", "billing", "--ack"), opened(context, api.address, "groups?name=billing") as tab:
-        tab.click("Deliver again now")
-        tab.sees("Only unfinished messages come again, and none is skipped.", "5 messages are in flight")
-        tab.screenshot("deliver-again")
-        same(api.lag("billing"), 5)
-        tab.confirm("Deliver again now")
-        tab.sees("No message waits for this group.")
-
-
-@case("stuck: a held message is not offered again if acknowledged ones would come with it")
-def _(context):
-    server, api = standalone(context)
-    with_orders(api, 21)
-    server.ctl("receive", "orders", "--group=billing", "--max=1", "--invisible=2h")
     server.receive("orders", "billing", 20)
     with consuming(server, "orders", "billing", "--ack"), opened(context, api.address, "groups?name=billing") as tab:
-        tab.sees("without acknowledging it", "would also repeat 20 acknowledged messages")
-        expect(tab.main.get_by_role("button", name="Deliver again now")).to_have_count(0)
-        tab.screenshot("would-repeat")
-    check("would also repeat" in server.ctl("group", "why", "billing"), "the warning of group why")
+        tab.sees("without acknowledging it")
+        check("group deliver-now billing" in server.ctl("group", "why", "billing"), "the remedy of group why")
+        tab.click("Deliver again now")
+        tab.sees("Only these messages come again")
+        tab.screenshot("deliver-again")
+        same(api.lag("billing"), 5)
+        tab.click("Deliver 5 messages now")
+        tab.confirm("Done")
+        tab.sees("No message waits for this group.")
+    same(server.json("group", "describe", "billing")["balances"][0]["offered"], 25)
 
 
 @case("stuck: a slow consumer that fetches ahead is called slow")
@@ -118,7 +110,7 @@ def _(context):
     with opened(context, api.address) as tab:
         tab.click("Groups", "link")
         tab.click("billing", "link")
-        tab.sees("Balance", "Offered", "Skipped by a reset", within=tab.main)
+        tab.sees("Balance", "Offered", "Skipped by an operator", within=tab.main)
         expect(tab.main.get_by_role("row", name="orders 20 7 0 13")).to_be_visible()
         expect(tab.main).not_to_contain_text("Expired")
         tab.screenshot("balance")

@@ -3,7 +3,7 @@
 import signal
 
 from harness import case, same, until
-from streams import MESSAGE_GROUP, Consumer, batch, store
+from streams import MESSAGE_GROUP, Consumer, batch, publish, store
 from streams_of_versions import WITHOUT_STREAMS, MixedCluster
 
 ACCEPTED, INVALID_HANDLE = 20000, 40013
@@ -86,6 +86,8 @@ def _(context):
     registry = cluster.registry
     cluster.ctl("topic", "create", "t", "--type=normal", "--queues=1")  # before let_lead() asks for it
     cluster.let_lead(cluster.NEW)
+    # Streams are not passed on to another leader, and let_lead() cannot tell two brokers of this version apart.
+    until(lambda: publish(registry, batch(["x"], topic="probe"))[0], 60, "the registry calls the new leader")
     fill(registry)
     old = hold(registry, "g")
     cluster.ctl("group", "reset-offset", "g", "--topic", "t", "--offset", 1)

@@ -194,7 +194,7 @@ def _(context):
     check("'b' (its member has left" in server.ctl("group", "why", "g"))
 
 
-@case("subscriptions: while a shard is away, a group's figures and a search that finds nothing say so")
+@case("subscriptions: while a shard is away, a group's figures and searches say so")
 def _(context):
     shards = Shards(context, "a", "b")
     registry = shards.registry
@@ -207,7 +207,9 @@ def _(context):
 
     for command in (["group", "describe", "g"], ["message", "get", ids["b"]], ["message", "trace", ids["b"]]):
         until(lambda one=command: "shard 'b' is not there now" in registry.run_ctl(*one).stderr, 15, command)
-    registry.ctl("message", "get", ids["a"])
+    for command in ("get", "trace"):
+        found = registry.run_ctl("message", command, ids["a"])
+        same((found.returncode, "shard 'b' is not there now" in found.stderr), (0, True))
     for command in (["subscription", "list", "--unread"], ["topic", "delete", "a"], ["group", "delete", "g"]):
         registry.ctl(*command)
 

@@ -25,6 +25,9 @@ WITHOUT_CONSUMERS = {
         "group list",
         "group top",
         "group why",
+        "group deliveries",
+        "client list",
+        "dlq export",
         "subscription list",
         "message get",
         "message find",
@@ -42,6 +45,11 @@ WITHOUT_CONSUMERS = {
     ],
     "They are gRPC clients themselves": ["receive", "cluster check", "archive"],
     "It concerns only `dlq retry`, `dlq redrive` and `shard drain`": ["dlq dismiss"],
+    "They act on single deliveries and clients, which the tests of remedies try with each kind": [
+        "group deliver-now",
+        "group skip",
+        "client disconnect",
+    ],
     "They concern producers": ["send --file", "send --lines", "transaction resume"],
     "Consumers notice at most a change of leader, as with `shard transfer`": [
         "shard add",

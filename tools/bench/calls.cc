@@ -28,7 +28,9 @@ Credentials CredentialsOfEnvironment() {
   const char *const token = std::getenv("FULMAR_TOKEN"), *const access_key = std::getenv("FULMAR_ACCESS_KEY"), *const secret = std::getenv("FULMAR_SECRET");
   if (access_key == nullptr || secret == nullptr) return token == nullptr ? Credentials() : Credentials{{"authorization", absl::StrCat("Bearer ", token)}};
   const std::string now = absl::FormatTime("%Y%m%dT%H%M%SZ", absl::Now(), absl::UTCTimeZone());
-  return {{"x-mq-date-time", now}, {"authorization", security::AuthorizationHeader(access_key, secret, now)}};
+  Credentials headers{{"x-mq-date-time", now}, {"authorization", security::AuthorizationHeader(access_key, secret, now)}};
+  if (token != nullptr) headers.emplace_back("x-mq-session-token", token);  // as the official Java client sends it
+  return headers;
 }
 
 std::vector<common::SocketAddress> AddressesOf(const std::string& endpoint) {

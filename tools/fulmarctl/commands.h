@@ -4,6 +4,7 @@
 #include <CLI/CLI.hpp>
 #include <cstdint>
 #include <functional>
+#include <memory>
 #include <optional>
 #include <string>
 
@@ -22,10 +23,22 @@ struct Invocation {
   ExitCode exit_code = kOk;  // if `run` succeeds
 };
 
+// Makes `command` call `run`. Returns the arguments, for its options to fill; they live as long as the command.
+template <class Arguments>
+Arguments& Runs(CLI::App& command, Invocation& invocation, absl::Status (*run)(Session&, const Arguments&, bool json)) {
+  const auto arguments = std::make_shared<Arguments>();
+  command.callback([&invocation, run, arguments] {
+    invocation.run = [&invocation, run, arguments](Session& session) { return run(session, *arguments, invocation.json); };
+  });
+  return *arguments;
+}
+
 // Each adds its commands to `app`.
 void AddTopicCommands(CLI::App& app, Invocation& invocation);
 void AddGroupCommands(CLI::App& app, Invocation& invocation);
 void AddSubscriptionCommands(CLI::App& app, Invocation& invocation);
+void AddDeliveryCommands(CLI::App& app, Invocation& invocation);  // after the commands for groups
+void AddClientCommands(CLI::App& app, Invocation& invocation);
 void AddMessageCommands(CLI::App& app, Invocation& invocation);
 void AddLookupCommands(CLI::App& app, Invocation& invocation);
 void AddLedgerCommands(CLI::App& app, Invocation& invocation);

@@ -11,6 +11,7 @@
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
 #include "tools/fulmarctl/commands.h"
+#include "tools/fulmarctl/message_output.h"
 #include "tools/fulmarctl/output.h"
 #include "tools/fulmarctl/readers.h"
 #include "tools/fulmarctl/messaging.h"
@@ -121,12 +122,13 @@ void SayResult(ordered_json letter, std::string_view why, bool json) {
 // ---- list
 
 // By look-ups, which work for a suspended group, too, and leave no trace.
-absl::Status List(Session& session, const Selection& selection, bool json) {
+enum class Listing { kTable, kJson, kWhole };
+absl::Status List(Session& session, const Selection& selection, Listing how) {
   if (absl::Status wrong = CheckSelection(selection); !wrong.ok()) return wrong;
   admin::v1::FindMessagesRequest request;
   request.set_topic(absl::StrCat("%DLQ%", session.WholeName(selection.group)));
   request.set_max_messages(kPage);
-  request.set_body_bytes(0);
+  if (how != Listing::kWhole) request.set_body_bytes(0);
   std::vector<std::vector<std::string>> rows;
   int listed = 0;
   do {
@@ -137,8 +139,10 @@ absl::Status List(Session& session, const Selection& selection, bool json) {
       const v2::Message& message = letter.message();
       if (listed >= selection.max || !Matches(selection, message)) continue;
       ++listed;
-      if (json) {
-        std::cout << ToJson(message, letter.body_bytes(), "").dump() << "\n";
+      if (how != Listing::kTable) {
+        ordered_json out = ToJson(message, letter.body_bytes(), "");
+        if (how == Listing::kWhole) out.update(MessageJson(message));
+        std::cout << out.dump() << "\n";
         continue;
       }
       const v2::SystemProperties& system = message.system_properties();
@@ -147,7 +151,7 @@ absl::Status List(Session& session, const Selection& selection, bool json) {
     }
     request.set_page(page->next_page());
   } while (!request.page().empty() && listed < selection.max);
-  if (json) return absl::OkStatus();
+  if (how != Listing::kTable) return absl::OkStatus();
   if (rows.empty()) {
     std::cout << "group " << selection.group << " has no such dead letters\n";
   } else {
@@ -318,7 +322,13 @@ void AddDeadLetterCommands(CLI::App& app, Invocation& invocation) {
   CLI::App* list = dlq->add_subcommand("list", "List the dead letters of a group, including those that were sent again or dismissed");
   AddSelection(*list, *selection);
   list->callback([&invocation, selection] {
-    invocation.run = [&invocation, selection](Session& session) { return List(session, *selection, invocation.json); };
+    invocation.run = [&invocation, selection](Session& session) { return List(session, *selection, invocation.json ? Listing::kJson : Listing::kTable); };
+  });
+
+  CLI::App* whole = dlq->add_subcommand("export", "Write the same dead letters with their properties and bodies, as JSON Lines");
+  AddSelection(*whole, *selection);
+  whole->callback([&invocation, selection] {
+    invocation.run = [selection](Session& session) { return List(session, *selection, Listing::kWhole); };
   });
 
   auto arguments = std::make_shared<RedriveArguments>();

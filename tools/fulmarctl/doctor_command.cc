@@ -184,7 +184,7 @@ void LookForReaders(Session& session, Findings& findings) {
     return findings.Add({Verdict::kDoubtful, absl::StrCat("cannot find out who reads the topics: ", status.message())});
   }
   for (const Reader& reader : *readers) {
-    if (reader.clients.size() > 1) LookAtMembers(session, reader.group, findings);
+    if (!reader.clients.empty()) LookAtMembers(session, reader.group, findings);
     for (const std::string& client : reader.clients) {
       if (!client.ends_with(broker::kDuplicateIdMark)) continue;
       findings.Add({Verdict::kDoubtful, absl::StrCat("two processes of group '", reader.group, "' get the same messages: ", client),

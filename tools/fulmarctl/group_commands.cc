@@ -191,22 +191,15 @@ std::string TableOf(const std::map<std::string, Listener>& listeners) {
   return Table({"CLIENT", "CONNECTED", "LAG", "IN FLIGHT", "RETRY", "OLDEST UNCONSUMED"}, rows);
 }
 
-// DescribeGroup leaves out a shard that is away, without a word. Earlier servers cannot say which are.
-absl::Status CheckNoShardIsMissing(Session& session, const std::string& group) {
-  admin::v1::ExplainRequest request;
-  request.set_name(group);
-  const auto answer = CallInsight(session, &InsightStub::ExplainGroup, request);
-  if (!answer.ok() || answer->missing().empty()) return absl::OkStatus();
-  return absl::UnavailableError(absl::StrCat("shard '", answer->missing(0).shard(), "' is not there now, so the figures would be incomplete; ",
-                                             "`fulmarctl group why` shows those of the other shards"));
-}
-
 absl::Status Describe(Session& session, const std::string& name, bool json) {
   admin::v1::DescribeGroupRequest request;
   request.set_name(name);
   const auto answer = CallAdmin(session, &AdminService::Stub::DescribeGroup, request);
   if (!answer.ok()) return answer.status();
-  if (absl::Status complete = CheckNoShardIsMissing(session, name); !complete.ok()) return complete;
+  if (!answer->missing_shards().empty()) {
+    return absl::UnavailableError(absl::StrCat("shard '", answer->missing_shards(0), "' is not there now, so the figures would be incomplete; ",
+                                               "`fulmarctl group why` shows those of the other shards"));
+  }
   const bool broadcast = answer->group().mode() == admin::v1::CONSUME_MODE_BROADCAST;
   const std::map<std::string, Listener> listeners = broadcast ? ListenersOf(*answer) : std::map<std::string, Listener>();
   const Backlog backlog = BacklogOf(*answer, listeners);

@@ -79,6 +79,10 @@ std::string HeadLine(const StoredMessage& stored) {
                       "  stored ", TimeText(TimeOf(message.system_properties().store_timestamp())), "\n");
 }
 
+void WarnOfMissing(const google::protobuf::RepeatedPtrField<std::string>& shards) {
+  for (const std::string& shard : shards) std::cerr << "warning: shard '" << shard << "' is not there now, and may have further copies\n";
+}
+
 // ---- get
 
 absl::Status Get(Session& session, const GetArguments& arguments, bool json) {
@@ -88,6 +92,7 @@ absl::Status Get(Session& session, const GetArguments& arguments, bool json) {
   const auto found = CallAdmin(session, &AdminService::Stub::FindMessages, request);
   if (!found.ok()) return found.status();
   if (found->messages().empty()) return NoMessage(session, arguments);
+  WarnOfMissing(found->missing_shards());
   if (arguments.raw) {
     std::cout << found->messages(0).message().body();
     return absl::OkStatus();
@@ -249,6 +254,7 @@ absl::Status Trace(Session& session, const GetArguments& arguments, bool json) {
   const auto traced = CallAdmin(session, &AdminService::Stub::TraceMessage, request);
   if (!traced.ok()) return traced.status();
   if (traced->traces().empty()) return NoMessage(session, arguments);
+  WarnOfMissing(traced->missing_shards());
   for (const admin::v1::MessageTrace& trace : traced->traces()) {
     if (json) std::cout << ToJson(trace).dump() << "\n";
     else Print(trace);

@@ -91,6 +91,8 @@ int Main(int argc, char** argv) {
   AddTopicCommands(app, invocation);
   AddGroupCommands(app, invocation);
   AddSubscriptionCommands(app, invocation);
+  AddDeliveryCommands(app, invocation);
+  AddClientCommands(app, invocation);
   AddMessageCommands(app, invocation);
   AddLookupCommands(app, invocation);
   AddLedgerCommands(app, invocation);

@@ -113,6 +113,8 @@ bool IsPlainText(std::string_view bytes) {
   return true;
 }
 
+std::string CellText(std::string_view said) { return said.empty() ? "-" : PreviewText(said, said.size(), said.size() + 1); }
+
 std::string DeletionWarning(std::string_view name, std::string_view unconfirmed) {
   if (unconfirmed.empty()) return "";
   return absl::StrCat("warning: a shard has not confirmed the deletion (", unconfirmed, "). It takes '", name,

@@ -36,6 +36,8 @@ ExitCode ExitCodeOf(const absl::Status& status);
 bool IsPlainText(std::string_view bytes);
 // The beginning of a text on one line, at most `columns` wide. `whole_bytes`: of the text, when `bytes` is only its beginning. "(binary)": it is none.
 std::string PreviewText(std::string_view bytes, size_t whole_bytes, size_t columns);
+// What a client has said, whole but on one line, for a table. "-" if it is empty.
+std::string CellText(std::string_view said);
 
 // A line for a deletion that some shard has not confirmed, for the reason `unconfirmed`. Without a reason: empty.
 std::string DeletionWarning(std::string_view name, std::string_view unconfirmed);

@@ -146,18 +146,6 @@ absl::Status ListSubscriptions(Session& session, const SubscriptionArguments& ar
   return absl::OkStatus();
 }
 
-// Returns the arguments, for the options of `command` to fill; they live as long as the command.
-SubscriptionArguments& Runs(CLI::App& command, Invocation& invocation,
-                            absl::Status (*run)(Session&, const SubscriptionArguments&, bool)) {
-  const auto arguments = std::make_shared<SubscriptionArguments>();
-  command.callback([&invocation, run, arguments] {
-    invocation.run = [&invocation, run, arguments](Session& session) {
-      return run(session, *arguments, invocation.json);
-    };
-  });
-  return *arguments;
-}
-
 SubscriptionArguments& AddGroupAndTopic(CLI::App& command, SubscriptionArguments& arguments) {
   command.add_option("GROUP", arguments.group, "The consumer group's name")->required();
   command.add_option("TOPIC", arguments.topic, "The topic's name")->required();

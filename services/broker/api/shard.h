@@ -2,6 +2,7 @@
 #define FULMAR_BROKER_SHARD_H_
 
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -18,6 +19,7 @@
 #include "services/broker/filter/filter.h"
 #include "services/broker/api/found_message.h"
 #include "services/broker/api/group_calls.h"
+#include "services/broker/api/remedy_calls.h"
 #include "services/broker/api/shard_observer.h"
 #include "services/broker/api/stream_calls.h"
 #include "services/broker/state/message_record.h"
@@ -215,6 +217,8 @@ struct ResetOffset {
   absl::Time time;
   std::optional<int64_t> offset;
   std::optional<int32_t> queue = std::nullopt;  // only this one
+  // May refuse the reset for the messages that it would repeat and skip. It is asked in the step in which the reset begins.
+  std::function<absl::Status(int64_t again, int64_t skipped)> check = nullptr;
 };
 
 struct ShardStatus {
@@ -242,7 +246,7 @@ class Inspector;      // inspector.h
 // Owns:    the log, queues, groups, parked receives, timers. Borrows: Env (outlives it).
 // Threads: any thread may call the commands; each posts to the shard executor and answers from there.
 // Crash:   nothing acknowledged is lost; what progress.flush_interval covers may be delivered again.
-class Shard : public log::ReplicaControl, public GroupCalls, public DeadLetterCalls, public StreamCalls {
+class Shard : public log::ReplicaControl, public GroupCalls, public DeadLetterCalls, public StreamCalls, public RemedyCalls {
  public:
   struct Env : log::LogEnv {
     index::KvStore& kv;

@@ -35,7 +35,7 @@ enum class TraceKind : uint8_t {
   kGivenUp = 12,      // `client` of the broadcast `group` has no attempt left
   kFiltered = 13,     // no filter of `group` takes it
   kHandedBack = 14,   // by a classic consumer of `group`: a copy waits in its retry topic
-  kSkipped = 15,      // a reset has moved `group` past it
+  kSkipped = 15,      // an operator has moved `group` past it
 };
 
 struct TraceEvent {

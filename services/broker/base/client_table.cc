@@ -143,6 +143,19 @@ uint64_t ClientTable::Remove(const ClientRef& client) {
   return number;
 }
 
+std::vector<uint64_t> ClientTable::RemoveAll(std::string_view client_id) {
+  std::vector<uint64_t> numbers;
+  ForEachWithId(client_id, [&](const Client& client) { numbers.push_back(numbers_.find(NameView(client.id, client.nonce))->second); });
+  std::sort(numbers.begin(), numbers.end());
+  for (const uint64_t number : numbers) Forget(number);
+  return numbers;
+}
+
+std::string ClientTable::IdOf(uint64_t number) const {
+  const auto found = clients_.find(number);
+  return found == clients_.end() ? "" : found->second.id;
+}
+
 void ClientTable::Forget(uint64_t number) {
   const auto it = clients_.find(number);
   const Client& client = it->second;

@@ -48,6 +48,8 @@ class ClientTable {
   // 0 when it was not there.
   uint64_t Find(const ClientRef& client) const;
   uint64_t Remove(const ClientRef& client);
+  // All clients with the id. Returns their numbers, ascending.
+  std::vector<uint64_t> RemoveAll(std::string_view client_id);
   // Forgets those whose time is over and returns their numbers, ascending.
   std::vector<uint64_t> TakeGone(int64_t now_ms);
   // Clients whose connection has ended since the last call, ascending, each with the time since which it may have missed what was sent to it:
@@ -68,6 +70,8 @@ class ClientTable {
   bool is_full() const { return bytes_ > max_bytes_; }
   size_t bytes() const { return bytes_; }
   bool Alive(uint64_t number) const { return clients_.contains(number); }
+  // Empty: it is not there.
+  std::string IdOf(uint64_t number) const;
   // The id of a client that has a stream open, so that it can be told something; else nothing.
   std::optional<std::string> Reachable(uint64_t number) const;
   // Of the client whose id and nonce have this ClientHash(); 0: it is not there.

@@ -15,6 +15,8 @@ index::RateQuota Either(const index::RateQuota& own, const index::RateQuota& by_
   return {.messages = own.messages > 0 ? own.messages : by_default.messages, .bytes = own.bytes > 0 ? own.bytes : by_default.bytes};
 }
 
+index::RateQuota RateOf(const common::UserQuota& quota) { return {.messages = quota.messages, .bytes = quota.bytes}; }
+
 absl::Status Over(std::string_view who, std::string_view name, const index::RateQuota& quota, int64_t wait_ms) {
   const auto text = [](uint64_t rate) { return rate == 0 ? std::string("any number of") : absl::StrCat(rate); };
   return errors::TooManyRequests(absl::StrCat(who, " '", name, "' is over its quota of ", text(quota.messages), " messages and ", text(quota.bytes),
@@ -68,13 +70,13 @@ void Quotas::Take(Accounts& accounts, std::string_view name, const index::RateQu
 
 absl::Status Quotas::CheckUser(Accounts& users, const ClientRef& client, int64_t now_ms) {
   if (client.quota == nullptr) return absl::OkStatus();
-  const index::RateQuota quota{.messages = client.quota->messages, .bytes = client.quota->bytes};
+  const index::RateQuota quota = RateOf(*client.quota);
   const int64_t wait = WaitMs(users, client.quota->user, quota, now_ms);
   return wait > 0 ? Over("user", client.quota->user, quota, wait) : absl::OkStatus();
 }
 
 void Quotas::TakeOfUser(Accounts& users, const ClientRef& client, uint64_t messages, uint64_t bytes, int64_t now_ms) {
-  if (client.quota != nullptr) Take(users, client.quota->user, {.messages = client.quota->messages, .bytes = client.quota->bytes}, messages, bytes, now_ms);
+  if (client.quota != nullptr) Take(users, client.quota->user, RateOf(*client.quota), messages, bytes, now_ms);
 }
 
 absl::Status Quotas::AdmitSend(const index::TopicDefinition& topic, const ClientRef& client, uint64_t messages, uint64_t bytes,
@@ -101,6 +103,12 @@ absl::Status Quotas::AdmitReceive(const index::GroupDefinition& group, const Cli
 
 int64_t Quotas::DeliveryWaitMs(const index::GroupDefinition& group, int64_t now_ms) {
   return WaitMs(groups_, group.name, Either(group.quota, options_.group_quota), now_ms);
+}
+
+int64_t Quotas::PauseOfUserMs(const ClientRef& client, int64_t now_ms) {
+  constexpr int64_t kLongestMs = 100;
+  if (client.quota == nullptr) return 0;
+  return std::min(kLongestMs, WaitMs(receiving_users_, client.quota->user, RateOf(*client.quota), now_ms));
 }
 
 void Quotas::Delivered(const index::GroupDefinition& group, const ClientRef& client, uint64_t messages, uint64_t bytes, int64_t now_ms) {

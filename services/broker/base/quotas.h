@@ -45,6 +45,8 @@ class Quotas {
   absl::Status AdmitReceive(const index::GroupDefinition& group, const ClientRef& client, int64_t now_ms);
   // How long a group's parked receives must wait before the next is served; 0: now.
   int64_t DeliveryWaitMs(const index::GroupDefinition& group, int64_t now_ms);
+  // The same for the receives of this client's user. It is at most 100 ms, since users with different debts share a timer.
+  int64_t PauseOfUserMs(const ClientRef& client, int64_t now_ms);
   void Delivered(const index::GroupDefinition& group, const ClientRef& client, uint64_t messages, uint64_t bytes, int64_t now_ms);
 
   // Forgets what is full again; to be called now and then.

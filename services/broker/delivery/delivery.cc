@@ -332,9 +332,8 @@ void Delivery::Serve(Subscription& subscription) {
       WakeAfter(subscription, wait_ms);
       break;
     }
-    if (const ClientRef& client = receive->command.client;
-        client.quota != nullptr && !context_.quotas.AdmitReceive(subscription.group->definition, client, context_.NowMs()).ok()) {
-      WakeAfter(subscription, absl::ToInt64Milliseconds(kStreamQuotaPause));  // the members of other users go on
+    if (const int64_t pause_ms = context_.quotas.PauseOfUserMs(receive->command.client, context_.NowMs()); pause_ms > 0) {
+      WakeAfter(subscription, pause_ms);  // the members of other users go on
       ++at;
       continue;
     }

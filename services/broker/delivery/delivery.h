@@ -75,7 +75,7 @@ class Delivery {
   Subscription* RetriesFor(Subscription& reader);
   Pass FillWithRetries(Subscription& reader, WaitingReceive& receive, int32_t& budget);
   // False: it may have left some that another receive could take.
-  bool TakeRetries(RetryFinder::Search& search, bool in_order, WaitingReceive& receive, int32_t& budget);
+  bool TakeRetries(RetryFinder::Search& search, Subscription& reader, WaitingReceive& receive, int32_t& budget);
   void TakeBehind(WaitingReceive& receive, int64_t room, uint64_t& bytes, int32_t& budget);
   // What an earlier answer to this attempt id held and is still out, for a client that did not get it.
   bool TakeAgain(Subscription& subscription, WaitingReceive& receive);

@@ -1,12 +1,31 @@
 // A receive also gets those messages of its topic that wait in the retry topic of its group. Their progress is that of
 // the retry topic, which classic members pull from, so each goes to one member of either kind. An answer holds either
 // retries or other messages, never both.
+#include <algorithm>
 #include <utility>
 
 #include "absl/container/btree_set.h"
 #include "services/broker/delivery/delivery.h"
 
 namespace fulmar::broker {
+namespace {
+
+// Classic members pull the retry topic as it comes, or not at all, so nothing waits for them.
+bool MayReceive(const Takers::Taker& taker) {
+  const auto is_classic = [](const Takers::Member& member) { return member.kind == Takers::Member::Kind::kClassic; };
+  return taker.members.empty() || !std::ranges::all_of(taker.members, is_classic);
+}
+
+// A retry was once taken by the group, so it is never skipped: if no filter takes it now, any member gets it.
+bool IsForOthers(const RetryFinder::Found& retry, uint64_t own, Takers& takers) {
+  if (std::ranges::find(retry.takers, own) != retry.takers.end()) return false;
+  return std::ranges::any_of(retry.takers, [&takers](uint64_t id) {
+    const Takers::Taker* const other = takers.Find(id);
+    return other != nullptr && MayReceive(*other);
+  });
+}
+
+}  // namespace
 
 Subscription* Delivery::RetriesFor(Subscription& reader) {
   Subscription* const retries = RetriesOfGroup(context_, consumers_, *reader.group);
@@ -19,8 +38,7 @@ Delivery::Pass Delivery::FillWithRetries(Subscription& reader, WaitingReceive& r
   RetryFinder::Search& search = retry_finder_.SearchOf(reader, *retries);
   const auto is_busy = [&] { return WorksAlone(*retries, receive.client) || MustFinish(*retries, receive.client); };
   while (search.pending_reads == 0 && !is_busy()) {
-    if (std::exchange(search.has_news, false) && !TakeRetries(search, reader.ordered, receive, budget))
-      search.has_news = true;
+    if (std::exchange(search.has_news, false) && !TakeRetries(search, reader, receive, budget)) search.has_news = true;
     if (!receive.taken.empty()) return Pass::kTook;
     if (budget <= 0) return Pass::kOutOfBudget;
     if (is_busy() || !retry_finder_.ReadOn(search, budget)) break;
@@ -28,17 +46,23 @@ Delivery::Pass Delivery::FillWithRetries(Subscription& reader, WaitingReceive& r
   return Pass::kNothing;
 }
 
-bool Delivery::TakeRetries(RetryFinder::Search& search, bool in_order, WaitingReceive& receive, int32_t& budget) {
+bool Delivery::TakeRetries(RetryFinder::Search& search, Subscription& reader, WaitingReceive& receive,
+                           int32_t& budget) {
   Subscription& retries = *consumers_.Find(search.retries);
   int64_t room = RoomIn(retries);
   uint64_t bytes = 0;
+  bool has_left_one = false;
   absl::btree_set<uint64_t> begun;  // message groups with an earlier retry that is open
   for (auto it = search.open.begin(); it != search.open.end();) {
-    const auto [place, message_group] = *it;
+    const RetryFinder::Place place = it->first;
+    const uint64_t message_group = it->second.message_group;
     SubscribedQueue& queue = *retries.queues[static_cast<size_t>(place.first)];
     const Flight* const flight = queue.progress.Find(place.second);
     const bool is_free = flight == nullptr ? room > 0 && !queue.progress.Done(place.second) : flight->ready;
-    if (is_free && !begun.contains(message_group)) {
+    const bool is_next = is_free && !begun.contains(message_group);
+    if (is_next && IsForOthers(it->second, receive.taker, reader.takers)) {
+      has_left_one = true;
+    } else if (is_next) {
       const Taken taken = Take(queue, place.second, receive, bytes, budget);
       if (taken == Taken::kUnreadable || IsFull(receive, bytes)) return false;
       if (taken == Taken::kHeld) --room;
@@ -47,10 +71,10 @@ bool Delivery::TakeRetries(RetryFinder::Search& search, bool in_order, WaitingRe
       it = search.open.erase(it);
       continue;
     }
-    if (in_order && message_group != 0) begun.insert(message_group);
+    if (reader.ordered && message_group != 0) begun.insert(message_group);
     ++it;
   }
-  return true;
+  return !has_left_one;
 }
 
 }  // namespace fulmar::broker

@@ -63,7 +63,10 @@ SubscribedQueue* MemberQueues::Find(const Group& group, const Queue& queue, cons
 
 absl::StatusOr<SubscribedQueue*> MemberQueues::Enter(Group& group, const QueueName& name, const ClientRef& client) {
   FULMAR_ASSIGN_OR_RETURN(SubscribedQueue* const queue, FindOrSubscribe(group, name, client));
-  if (outdated_.empty() || outdated_.erase(LentTo(group, name, client)) == 0) return queue;
+  if (outdated_.empty()) return queue;
+  const auto outdated = outdated_.extract(LentTo(group, name, client));
+  if (outdated.empty()) return queue;
+  if (outdated.mapped().topic_id == queue->queue.id.topic_id && !HasChosenStart(*queue)) return queue;
   if (EachGetsAll(group)) {  // the client is older than all messages of the new topic
     queue->ResetTo(context_, queue->queue.counters.min);
     changes_.Changed(*queue);
@@ -87,6 +90,13 @@ absl::StatusOr<SubscribedQueue*> MemberQueues::FindOrSubscribe(Group& group, con
       subscription->undecided.insert(each->queue.id.queue);
   }
   return subscription->queues[static_cast<size_t>(name.queue)].get();
+}
+
+bool MemberQueues::HasChosenStart(const SubscribedQueue& queue) const {
+  const index::GroupDefinition& group = queue.subscription.group->definition;
+  if (group.mode == index::ConsumeMode::kBroadcast) return false;
+  const auto* const stored = context_.state.subscriptions().FindLive(group, queue.queue.id.topic_id);
+  return group.earliest_was_chosen || (stored != nullptr && stored->origin == index::SubscriptionOrigin::kOperator);
 }
 
 bool MemberQueues::IsUndecided(const SubscribedQueue& queue) const {
@@ -212,7 +222,7 @@ absl::StatusOr<std::optional<int64_t>> MemberQueues::Admit(const PullCommand& pu
 void MemberQueues::Answered(SubscribedQueue& queue, const ClientRef& client, const PullOutcome& outcome) {
   Loan& loan = loans_[KeyOf(queue)];
   if (loan.fence && outcome.outside) loan.fence->Inform(client.client_id, outcome.next_offset);
-  if (loan.fence && !outcome.outside) loan.fence->Served(outcome.next_offset);
+  if (loan.fence && !outcome.outside) loan.fence->Served(client.client_id, outcome.next_offset);
   if (loan.client_id != client.client_id || loan.waits) return;
   queue.pulled_to = outcome.next_offset;
   if (!outcome.messages.empty()) loan.fetched_to = outcome.messages.back().offset + 1;
@@ -270,6 +280,19 @@ absl::Status MemberQueues::Lend(SubscribedQueue& queue, Loan& loan, const Client
 
 void MemberQueues::Publish(SubscribedQueue& queue, const Loan& loan) {
   queue.taken_until_ms = std::max(loan.until_ms, locks_.UntilMs(queue.subscription.group_name(), queue.queue.id));
+}
+
+std::optional<MemberQueues::Borrower> MemberQueues::BorrowerOf(const SubscribedQueue& queue) const {
+  const auto found = loans_.find(KeyOf(queue));
+  if (found == loans_.end() || found->second.waits) return std::nullopt;
+  const Loan& loan = found->second;
+  // A member that has fetched all it has room for pulls no more, and still works on that.
+  const bool is_there =
+      queue.IsTaken(context_.NowMs()) || (queue.pulled_to > queue.progress.cursor() && queue.progress.flights() == 0 &&
+                                          members_.Find(queue.subscription.group_name(), loan.client_id) != nullptr);
+  if (loan.client_id.empty() || !is_there) return std::nullopt;
+  const int64_t fetched_to = std::min(loan.fetched_to, std::max(queue.pulled_to, queue.progress.cursor()));
+  return Borrower{.client_id = loan.client_id, .fetched_to = std::max(fetched_to, queue.progress.cursor())};
 }
 
 bool MemberQueues::MayNeedOrder(const SubscribedQueue& queue) const {
@@ -392,7 +415,7 @@ void MemberQueues::Start() {
 
 void MemberQueues::Restore(const LentQueue& name, const LoanNote& note) {
   if (context_.state.FindTopic(note.topic_id) == nullptr) {
-    outdated_[name] = In(GroupMembers::kSilence);
+    outdated_[name] = {.until_ms = In(GroupMembers::kSilence)};
     return;
   }
   // The note may have been written before the group's first progress.
@@ -420,20 +443,28 @@ void MemberQueues::Moved(SubscribedQueue& queue) {
   Note(queue, loan);
 }
 
-void MemberQueues::TopicDeleted(const std::vector<uint64_t>& subscriptions) {
+void MemberQueues::OnDeleted(const std::vector<uint64_t>& subscriptions, Deleted what) {
   for (const uint64_t id : subscriptions) {
     for (auto it = loans_.lower_bound(Key(id, 0)); it != loans_.end() && it->first.first == id; it = loans_.erase(it)) {
-      if (it->second.note) outdated_[it->second.name] = In(GroupMembers::kSilence);
+      const Loan& loan = it->second;
+      if (!loan.note) continue;
+      const bool are_true = what == Deleted::kGroup && (!loan.fence || loan.fence->is_followed());
+      outdated_[loan.name] = {.until_ms = In(GroupMembers::kSilence), .topic_id = are_true ? loan.note->topic_id : 0};
     }
   }
 }
 
 void MemberQueues::SweepOutdated() {
   for (auto it = outdated_.begin(); it != outdated_.end();) {
-    const LentQueue& name = it->first;
-    if (members_.Subscribes(name.group, name.topic)) it->second = In(GroupMembers::kSilence);
-    const bool is_over = it->second <= context_.NowMs() || context_.state.FindGroup(name.group) == nullptr;
-    if (is_over) notes_.Set(name, std::nullopt);
+    auto& [name, outdated] = *it;
+    if (members_.Subscribes(name.group, name.topic)) outdated.until_ms = In(GroupMembers::kSilence);
+    const bool is_over = outdated.until_ms <= context_.NowMs();
+    const Group* const group = context_.state.FindGroup(name.group);  // notes are deleted with their group
+    if (is_over) {
+      notes_.Set(name, std::nullopt);
+    } else if (group != nullptr && std::exchange(outdated.noted_in, group->number) != group->number) {
+      notes_.Set(name, LoanNote{.topic_id = outdated.topic_id});
+    }
     it = is_over ? outdated_.erase(it) : std::next(it);
   }
 }

@@ -72,6 +72,12 @@ class MemberQueues {
   // The member's pull has stopped at a message that is for others. Receivers get the queue once it has finished the
   // rest.
   void Stopped(SubscribedQueue& queue, const ClientRef& client, int64_t offset);
+  // The member that has the queue now, and how far it may have fetched.
+  struct Borrower {
+    std::string client_id;
+    int64_t fetched_to = 0;
+  };
+  std::optional<Borrower> BorrowerOf(const SubscribedQueue& queue) const;
   // Ordered listeners lock their queues. The locks of a broadcast group are not kept, so all its clients count.
   bool MayNeedOrder(const SubscribedQueue& queue) const;
 
@@ -79,8 +85,10 @@ class MemberQueues {
   void AwaitMembers(const std::string& group);
   // The progress was moved, and not by a member: the members have to follow.
   void Moved(SubscribedQueue& queue);
-  // Members keep their offsets of a deleted topic. In a new topic of that name they have to follow, as after Moved().
-  void TopicDeleted(const std::vector<uint64_t>& subscriptions);
+  // Members keep their offsets when their topic, subscription or group is deleted. In the next one of that name they
+  // have to follow, as after Moved(). Only a new group that has the same topic and no chosen start goes on with them.
+  enum class Deleted { kTopicOrSubscription, kGroup };
+  void OnDeleted(const std::vector<uint64_t>& subscriptions, Deleted what);
   // Its queues are free in a moment, when its last offsets have come; locked ones only if it `said_so`.
   void Left(const GroupMember& member, bool said_so);
   // Each second: gives back what no member has any more, and tells members what they have to know.
@@ -113,6 +121,7 @@ class MemberQueues {
   absl::StatusOr<SubscribedQueue*> FindOrSubscribe(Group& group, const QueueName& name, const ClientRef& client);
   void Restore(const LentQueue& name, const LoanNote& note);
   void SweepOutdated();
+  bool HasChosenStart(const SubscribedQueue& queue) const;
   // Writes the loan's note if that has changed.
   void Note(const SubscribedQueue& queue, Loan& loan);
   bool IsUndecided(const SubscribedQueue& queue) const;
@@ -133,8 +142,13 @@ class MemberQueues {
   QueueLocks& locks_;
   LoanNotes notes_;
   absl::btree_map<Key, Loan> loans_;
-  // Where members have offsets of a deleted topic, and until when they may come with them.
-  absl::btree_map<LentQueue, int64_t> outdated_;
+  // Members have offsets of something that was deleted.
+  struct Outdated {
+    int64_t until_ms = 0;   // they may come with them
+    uint32_t topic_id = 0;  // in which these are still true; 0: none
+    uint64_t noted_in = 0;  // the Group::number that has its note
+  };
+  absl::btree_map<LentQueue, Outdated> outdated_;
 };
 
 }  // namespace fulmar::broker

@@ -18,7 +18,7 @@ namespace {
 
 // Of index entries that one reading looks at: with a filter, and at least, since some may have expired.
 constexpr size_t kScan = 256, kLeastScan = 32;
-constexpr int64_t kLookAtMoveMs = 200, kUserQuotaPauseMs = 100;
+constexpr int64_t kLookAtMoveMs = 200;
 constexpr int64_t kScanOverMs = 2000;  // beyond the time that a pull may wait
 constexpr int64_t kStopMs = 1000;      // clients pull again at once after an empty answer
 
@@ -176,9 +176,8 @@ void Pulls::Read(uint64_t id) {
 
 int64_t Pulls::PauseMs(const PullCommand& command, const Group* group, SubscribedQueue* own) {
   if (own != nullptr && member_queues_.MayNeedOrder(*own) && !moves_.MayDeliver(own->subscription)) return kLookAtMoveMs;
-  const index::GroupDefinition& definition = DefinitionOf(group, command.group);
-  if (const int64_t wait_ms = context_.quotas.DeliveryWaitMs(definition, context_.NowMs()); wait_ms > 0) return wait_ms;
-  return command.client.quota == nullptr || context_.quotas.AdmitReceive(definition, command.client, context_.NowMs()).ok() ? 0 : kUserQuotaPauseMs;
+  const int64_t now_ms = context_.NowMs();
+  return std::max(context_.quotas.DeliveryWaitMs(DefinitionOf(group, command.group), now_ms), context_.quotas.PauseOfUserMs(command.client, now_ms));
 }
 
 // A pull from below the oldest message begins at the oldest. A client that was sent there instead would come too late again and again.
@@ -331,6 +330,8 @@ void Pulls::Answer(uint64_t id) {
   const std::unique_ptr<Waiting> pull = Remove(pulls_.find(id));
   if (!context_.MayServe()) return std::move(pull->done)(errors::HaNotAvailable("another replica may lead the shard by now"));
   if (const absl::StatusOr<Queue*> queue = FindQueue(context_, pull->command.topic, pull->command.queue); queue.ok()) {
+    // The topic was made anew while it waited.
+    if (pull->command.refuse_outside && (*queue)->id != pull->queue) pull->outcome = {.next_offset = (*queue)->counters.min, .outside = true};
     pull->outcome.min_offset = (*queue)->counters.min;
     pull->outcome.end_offset = (*queue)->counters.next;
     // Also for other readers that are not redirected: by it, they notice a topic that was created again.
@@ -443,6 +444,11 @@ void Pulls::QueryOffset(const std::string& topic, int32_t queue, OffsetPolicy po
 void Pulls::MoveTo(SubscribedQueue& queue, int64_t offset) {
   queue.ResetTo(context_, offset);
   changes_.ChangedInBackground(queue);
+  SendMembersToCursor(queue);
+}
+
+void Pulls::SendMembersToCursor(SubscribedQueue& queue) {
+  const int64_t offset = queue.progress.cursor();
   member_queues_.Moved(queue);
   std::vector<uint64_t> outdated;
   for (auto it = of_queue_.lower_bound({queue.queue.id, 0}); it != of_queue_.end() && it->first == queue.queue.id; ++it) {
@@ -526,6 +532,7 @@ absl::Status Pulls::ResetQueue(SubscribedQueue& queue, const std::string& topic,
   if (target.ok() && !ResetLeavesAlone(topic, queue.subscription.topic_name(), queue.progress.cursor(), *target)) {
     TraceSkipped(context_, queue, *target);
     MoveTo(queue, *target);
+    moves_.OnReset(queue.subscription);
   }
   return target.status();
 }

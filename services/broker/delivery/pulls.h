@@ -42,6 +42,8 @@ class Pulls {
   void ResetGroupOffset(const std::string& group, const std::string& topic, const ResetOffset& reset, DoneStatus done);
   // A reset of one queue. Pulls that wait there are told to go on at `offset`.
   void MoveTo(SubscribedQueue& queue, int64_t offset);
+  // The queue's cursor was moved, and not by its member.
+  void SendMembersToCursor(SubscribedQueue& queue);
 
   // More can be read from these queues.
   void Wake(const std::vector<Queue*>& grown);

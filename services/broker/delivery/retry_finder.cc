@@ -9,6 +9,18 @@
 #include "services/broker/state/message_retries.h"
 
 namespace fulmar::broker {
+namespace {
+
+std::vector<uint64_t> TakersOf(const MessageView& message, Takers& takers) {
+  std::vector<uint64_t> ids;
+  if (takers.heard() < 2) return ids;
+  for (const Takers::Taker& taker : takers.all()) {
+    if (!taker.unheard && taker.filter.Matches(message)) ids.push_back(taker.id);
+  }
+  return ids;
+}
+
+}  // namespace
 
 Subscription* RetriesOfGroup(ShardContext& context, Consumers& consumers, Group& group) {
   if (group.deleting || group.definition.mode != index::ConsumeMode::kClustering) return nullptr;
@@ -28,11 +40,13 @@ RetryFinder::Search& RetryFinder::SearchOf(const Subscription& reader, const Sub
   uint64_t resets = 0;
   for (const auto& queue : retries.queues) resets += queue->progress.resets();
   std::shared_ptr<Search>& search = searches_[{retries.id, reader.id}];
-  if (search == nullptr || search->resets != resets || search->anew_ms <= context_.NowMs()) {
+  if (search == nullptr || search->resets != resets || search->takers != reader.takers.version() ||
+      search->anew_ms <= context_.NowMs()) {
     search = std::make_shared<Search>();
     search->reader = reader.id;
     search->retries = retries.id;
     search->resets = resets;
+    search->takers = reader.takers.version();
   }
   search->next.resize(retries.queues.size());
   return *search;
@@ -79,16 +93,19 @@ uint64_t RetryFinder::Read(Search& search, SubscribedQueue& queue, int64_t offse
 
 void RetryFinder::Note(Search& search, Place place, const absl::StatusOr<common::SharedBytes>& record) {
   const absl::StatusOr<MessageView> message = record.ok() ? ParseMessageRecord(record->view()) : record.status();
+  Found found;
   if (message.ok()) {
     const MessageSource source = SourceOf(*message, consumers_.Find(search.retries)->topic_name(), 0);
-    if (source.topic != consumers_.Find(search.reader)->topic_name()) return;
+    Subscription& reader = *consumers_.Find(search.reader);
+    if (source.topic != reader.topic_name()) return;
+    found = {.message_group = message->group_hash, .takers = TakersOf(*message, reader.takers)};
   } else if (!absl::IsNotFound(message.status())) {  // what is gone ends when it is taken, by any reader
     context_.observer().OnUnreadable();
     const int64_t later_ms = context_.NowMs() + absl::ToInt64Milliseconds(context_.options.unreadable_retry);
     search.anew_ms = std::min(search.anew_ms, later_ms);
     return;
   }
-  search.open[place] = message.ok() ? message->group_hash : 0;
+  search.open[place] = std::move(found);
   search.has_news = true;
 }
 

@@ -25,14 +25,19 @@ bool HasOpenRetries(ShardContext& context, Consumers& consumers, Group& group);
 class RetryFinder {
  public:
   using Place = std::pair<int32_t, int64_t>;  // queue and offset in the retry topic
+  struct Found {
+    uint64_t message_group = 0;
+    std::vector<uint64_t> takers;  // of the reader: those whose filter takes it. Empty while all ask for the same
+  };
   struct Search {
-    uint64_t reader = 0, retries = 0;       // ids of the two subscriptions
-    absl::btree_map<Place, uint64_t> open;  // what was found, with its message group; the caller erases what is done
-    bool has_news = true;                   // since the caller last looked through `open`
-    int32_t pending_reads = 0;              // `open` has holes until they have ended
-    std::vector<int64_t> next;              // of each queue: the first offset that was not read
-    uint64_t resets = 0;                    // of the progress, when the search began
-    int64_t anew_ms = INT64_MAX;            // when it begins again, because something could not be read
+    uint64_t reader = 0, retries = 0;    // ids of the two subscriptions
+    absl::btree_map<Place, Found> open;  // the caller erases what is done
+    bool has_news = true;                // since the caller last looked through `open`
+    int32_t pending_reads = 0;           // `open` has holes until they have ended
+    std::vector<int64_t> next;           // of each queue: the first offset that was not read
+    uint64_t resets = 0;                 // of the progress, when the search began
+    uint64_t takers = 0;                 // the reader's Takers::version() then
+    int64_t anew_ms = INT64_MAX;         // when it begins again, because something could not be read
   };
   // Of one search. Further retries wait until some of these are done.
   static constexpr size_t kMaxOpen = 4096;

@@ -375,7 +375,7 @@ std::string TopicMoves::WaitsFor(const Topic& topic) {
 }
 
 // Empty: it has no time of its own. Dead letters and retries get theirs from other topics.
-std::string TopicMoves::KeptUntil(const Topic& topic) const {
+std::string TopicMoves::KeptUntil(const Topic& topic) {
   const index::Retention& retention = topic.definition.retention;
   if (topic.definition.name.starts_with('%') || retention.latest_of_key) return "";
   int64_t last_ms = 0;
@@ -385,7 +385,8 @@ std::string TopicMoves::KeptUntil(const Topic& topic) const {
     if (last.ok() && !last->empty()) last_ms = std::max(last_ms, last->front().store_time_ms);
   }
   const absl::Duration time = retention.time > absl::ZeroDuration() ? retention.time : context_.options.retention_time;
-  return last_ms == 0 ? "" : MomentText(absl::FromUnixMillis(last_ms) + std::max(time, retention.unconsumed));
+  const absl::Duration kept = Unconsumed(topic).empty() ? time : std::max(time, retention.unconsumed);
+  return last_ms == 0 ? "" : MomentText(absl::FromUnixMillis(last_ms) + kept);
 }
 
 std::string TopicMoves::AbsentGroups(const Topic& topic) {
@@ -539,11 +540,23 @@ TopicMoves::HeldOfTopic TopicMoves::ReadHeld(uint32_t topic_id) {
 
 // ---- shards before this one
 
+void TopicMoves::OnReset(Subscription& subscription) {
+  constexpr absl::Duration kOthersAreResetWithin = absl::Seconds(4);  // a registry asks all at once, and reports a shard that takes 3 s
+  const index::TopicDefinition& topic = subscription.topic->definition;
+  if (!subscription.ordered || topic.closed.empty() || topic.closed.front().shard == context_.options.name) return;
+  const int64_t from_ms = context_.NowMs() + absl::ToInt64Milliseconds(kOthersAreResetWithin);
+  if (std::exchange(subscription.asks_from_ms, from_ms) == from_ms) return;
+  subscription.caught_up = 0;
+  context_.After(kOthersAreResetWithin + kInAMoment, [this, id = subscription.id] {
+    if (Subscription* const still = consumers_.Find(id)) wake_(*still);
+  });
+}
+
 bool TopicMoves::HasCaughtUp(Subscription& subscription) {
   const index::TopicDefinition& topic = subscription.topic->definition;
   // The first one to hold it waits for nobody.
   if (topic.closed.front().shard == context_.options.name || subscription.caught_up == topic.version) return true;
-  if (std::exchange(subscription.asked, true)) return false;
+  if (context_.NowMs() < subscription.asks_from_ms || std::exchange(subscription.asked, true)) return false;
   const index::TopicDefinition* const other = Differing(*subscription.topic);
   context_.env.progress.HasCaughtUp(
       context_.options.name, (other == nullptr ? topic : *other).topic_id, subscription.group_name(), subscription.instance == nullptr ? "" : subscription.instance->client_id,
@@ -552,7 +565,7 @@ bool TopicMoves::HasCaughtUp(Subscription& subscription) {
           Subscription* const still = consumers_.Find(id);
           if (still == nullptr) return;
           still->asked = false;
-          if (with != 0) still->caught_up = with;
+          if (with != 0 && context_.NowMs() >= still->asks_from_ms) still->caught_up = with;
           wake_(*still);
         };
         if (caught_up.value_or(false)) return ended(version);

@@ -57,6 +57,8 @@ class TopicMoves {
   bool MayDeliver(Subscription& subscription) {
     return !subscription.ordered || subscription.topic->definition.closed.empty() || HasCaughtUp(subscription);
   }
+  // The group is reset on the shards before this one, too, so it has to catch up there again.
+  void OnReset(Subscription& subscription);
   // Why this shard, which takes none of its new messages, still holds the topic; empty: it takes them, or leaves.
   std::string WaitsFor(const Topic& topic);
   // Topics that have left. The state keeps their queues' counters, in case that they come back.
@@ -108,7 +110,7 @@ class TopicMoves {
   std::string DeadLetters(const Topic& topic);
   std::string Held(const Topic& topic);
   HeldOfTopic ReadHeld(uint32_t topic_id);
-  std::string KeptUntil(const Topic& topic) const;
+  std::string KeptUntil(const Topic& topic);
   // Some of the groups that have read only other topics; empty: there is none.
   std::string AbsentGroups(const Topic& topic);
   bool HasCaughtUp(Subscription& subscription);

@@ -134,6 +134,24 @@ TEST_F(TopicMovesTest, TheNewShardTakesMessageGroupsWhenTheOldOneHasClosedAndDel
   ASSERT_TRUE(world.Await(parked, absl::Seconds(1)).ok()) << "woken by itself";
 }
 
+TEST_F(TopicMovesTest, AfterAResetTheNewShardWaitsForTheOldOneAgainAlsoIfThatIsResetALittleLater) {
+  world.definitions.topics["t"].closed = {{.shard = "old", .ends = {5, 0}}};
+  world.Start();
+  ASSERT_TRUE(Send("x-0").ok());
+  ReceiveCommand brief;
+  brief.wait = absl::Seconds(1);
+  ASSERT_TRUE(world.Ack("t", "g", world.Receive("t", "g", brief)->front().receipt_handle).ok());
+
+  world.shard->ResetGroupOffset("g", "t", {}, [](const absl::Status&) {});
+
+  EXPECT_FALSE(world.Receive("t", "g", brief).ok());
+  world.progress.behind = {"g"};
+  brief.wait = absl::Seconds(10);
+  EXPECT_FALSE(world.Receive("t", "g", brief).ok());
+  world.progress.behind.clear();
+  EXPECT_TRUE(world.Receive("t", "g", brief).ok());
+}
+
 TEST_F(TopicMovesTest, AShardLeavesTheTopicByItselfWhenTheRetentionTookItsLastMessage) {
   world.options.retention_time = absl::Hours(1);
   world.options.retention_check_interval = absl::Seconds(10);

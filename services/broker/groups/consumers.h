@@ -57,8 +57,8 @@ struct SubscribedQueue {
   bool kept = false;        // something worth keeping ever happened: an explicit start, a delivery, an end
   // Where its last copy went: what changed since can follow there alone (ProgressFlusher).
   enum class Sink : uint8_t { kNone, kService, kLog } last_copy = Sink::kNone;
-  uint64_t last_copied = 0;  // its sequence
   bool changes_at_service = false, changes_in_log = false;  // copies of changes were written there, and not replaced
+  uint64_t last_copied = 0;                                 // the sequence of the last copy
   size_t whole_bytes = 0, changes_bytes = 0;                // of the last whole copy, and of the changes behind it
   int64_t counted_out = 0;       // Consumers::CountOut()
   int64_t armed_ms = INT64_MAX;  // RetryTimes will look at it then
@@ -104,6 +104,7 @@ struct Subscription {
   BroadcastInstances::Instance* instance = nullptr;  // broadcast only
   std::unique_ptr<Succession> succession;            // the same
   uint64_t caught_up = 0;        // TopicMoves: the version of the topic's definition whose closed shards the group is done with
+  int64_t asks_from_ms = INT64_MIN;  // after a reset, what the offset service says of that is not true before then
   bool asked = false;            // and the offset service is being asked
   int64_t settled_ms = INT64_MIN;   // when a consumer last acknowledged a message or gave one back
   int64_t received_ms = INT64_MIN;  // when the last receive came

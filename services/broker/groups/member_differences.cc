@@ -11,8 +11,14 @@
 namespace fulmar::broker {
 namespace {
 
-constexpr const char* kDeparted = "its member has left this shard; its messages wait two minutes for another one";
 constexpr const char* kRestored = "the shard was restored, and skips nothing until all clients of the group have asked";
+
+// Of a filter that has no member here.
+const char* WhyItCounts(const Takers::Taker& taker) {
+  if (!taker.here) return "its member has lately asked only other shards";
+  if (taker.inherited_until_ms > 0) return "its member has left, or has not asked this shard's leader yet";
+  return "its member has left this shard; its messages wait two minutes for another one";
+}
 
 // The ids of clients, by what they ask for.
 using Camps = std::map<std::string, std::set<std::string>>;
@@ -70,9 +76,9 @@ std::vector<std::string> DifferencesOf(const Group& group, Consumers& consumers,
     }
     const bool has_lag = UnconsumedOf(subscription) > 0;
     for (const Takers::Taker& taker : subscription.takers.all()) {
-      if (!taker.here || !has_lag) continue;
+      if (!has_lag) break;
       if (!taker.unheard) {
-        filters.try_emplace(absl::StrCat("'", taker.filter.ToString(), "'"), std::set<std::string>{kDeparted});
+        filters.try_emplace(absl::StrCat("'", taker.filter.ToString(), "'"), std::set<std::string>{WhyItCounts(taker)});
       } else if (taker.inherited_until_ms > 0) {
         filters["perhaps others"].insert(kRestored);
       }

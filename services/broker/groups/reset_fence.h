@@ -34,8 +34,10 @@ class ResetFence {
     from_ = std::min(from_, offset);
     return true;
   }
-  // A pull that was admitted has been answered up to here.
-  void Served(int64_t next) { to_ = std::max(to_, next); }
+  // A pull has been answered up to here. One that has waited since before the fence says nothing.
+  void Served(const std::string& client, int64_t next) {
+    if (const auto known = follows_.find(client); known != follows_.end() && known->second) to_ = std::max(to_, next);
+  }
   bool AdmitsSave(int64_t offset) const { return from_ <= offset && offset <= to_; }
 
   bool Knows(const std::string& client) const { return follows_.contains(client); }

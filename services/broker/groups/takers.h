@@ -97,6 +97,8 @@ class Takers {
   bool MustStop(const Filter* own, const Message& message) const;
   // Those that are known to be there.
   size_t heard() const;
+  // Changes whenever a taker is added or removed.
+  uint64_t version() const { return 2 * uint64_t{last_id_} - takers_.size(); }
   // Everybody asks for the same.
   bool alike() const { return takers_.size() <= 1; }
   // Of asking all filters, as Filter::CostOf().

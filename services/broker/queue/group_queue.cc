@@ -139,7 +139,7 @@ void GroupQueue::SkipGap(int64_t begin, int64_t end) {
   const int64_t before = DoneInAll();
   cursor_.MarkRunDone(begin, end);
   tally().counts.ended[index::Outcome::kCompacted] += DoneInAll() - before;
-  noting_ = false;  // the next copy is a whole one
+  changed_ = nullptr;
 }
 
 bool GroupQueue::Return(int64_t offset, uint32_t serial, int64_t now_ms) {
@@ -155,6 +155,14 @@ bool GroupQueue::Return(int64_t offset, uint32_t serial, int64_t now_ms) {
   Changed(offset);
   SetReady(offset, flight);
   return true;
+}
+
+void GroupQueue::EndWait(int64_t offset, int64_t now_ms) {
+  Flight& flight = *flights_.Find(offset);
+  ClearTime(offset, flight);
+  flight.until_ms = now_ms;
+  Changed(offset);
+  SetReady(offset, flight);
 }
 
 GroupQueue::Handle GroupQueue::Check(int64_t offset, int32_t attempt, uint32_t serial, bool own_term) {
@@ -304,7 +312,7 @@ bool GroupQueue::NoteReceived(absl::FunctionRef<bool(const Flight&)> received) {
 
 void GroupQueue::ResetTo(int64_t cursor) {
   ++resets_;
-  noting_ = false;
+  changed_ = nullptr;
   cursor_.Reset(cursor);
   flights_.Clear();
   times_.Clear();
@@ -350,23 +358,22 @@ index::InFlight GroupQueue::Saved(int64_t offset, const Flight& flight, absl::Du
 }
 
 void GroupQueue::Changed(int64_t offset) {
-  if (!noting_) return;
-  if (changed_.size() < flights_.size()) return changed_.push_back(offset);
-  noting_ = false;  // the next copy is a whole one
-  changed_ = {};
+  if (changed_ == nullptr) return;
+  if (changed_->size() < flights_.size()) return changed_->push_back(offset);
+  changed_ = nullptr;
 }
 
 void GroupQueue::NoteChanges() {
-  changed_.clear();
-  noting_ = flights_.size() >= kNotedFrom && ordered() == nullptr;
+  const bool notes = flights_.size() >= kNotedFrom && ordered() == nullptr;
+  changed_ = notes ? std::make_unique<std::vector<int64_t>>() : nullptr;
 }
 
 bool GroupQueue::SaveChanges(absl::Duration wall_minus_steady, index::QueueProgress& out) {
-  if (!noting_ || changed_.size() > flights_.size() / 2) return false;
-  std::sort(changed_.begin(), changed_.end());
-  changed_.erase(std::unique(changed_.begin(), changed_.end()), changed_.end());
+  if (changed_ == nullptr || changed_->size() > flights_.size() / 2) return false;
+  std::sort(changed_->begin(), changed_->end());
+  changed_->erase(std::unique(changed_->begin(), changed_->end()), changed_->end());
   out.cursor = cursor_.cursor();
-  for (const int64_t offset : changed_) {
+  for (const int64_t offset : *changed_) {
     if (offset < out.cursor) continue;
     const Flight* const flight = Find(offset);
     if (cursor_.Done(offset)) {
@@ -378,7 +385,7 @@ bool GroupQueue::SaveChanges(absl::Duration wall_minus_steady, index::QueueProgr
       out.open.push_back(offset);
     }
   }
-  changed_.clear();
+  changed_->clear();
   return true;
 }
 

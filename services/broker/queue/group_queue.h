@@ -120,6 +120,8 @@ class GroupQueue {
   virtual bool IsNext(int64_t) const { return true; }
   // A delivery that never reached its client: ready at once, the attempt does not count. False for a stale serial.
   bool Return(int64_t offset, uint32_t serial, int64_t now_ms);
+  // A message that waits for its retry is ready at once.
+  void EndWait(int64_t offset, int64_t now_ms);
   // What a handle of this (offset, attempt, serial) means now. `own_term`: made under the present leader's term.
   // Expired but not taken again counts as current: the work is done, so why do it twice.
   enum class Handle { kCurrent, kDone, kStale };
@@ -204,6 +206,9 @@ class GroupQueue {
 
   // ---- looking
   const Flight* Find(int64_t offset) const { return flights_.Find(offset); }
+  // In the order of their offsets.
+  void ForEachFlight(absl::FunctionRef<void(int64_t offset, const Flight&)> visit) const { flights_.ForEach(visit); }
+  static bool CountsAsOut(const Flight& flight) { return flight.state == Flight::State::kOut && !flight.nacked && !flight.ready; }
   // Only its attempts and what it is suspected of may be changed.
   Flight* FindForBlame(int64_t offset) { return flights_.Find(offset); }
   virtual bool Done(int64_t offset) const { return cursor_.Done(offset); }
@@ -245,7 +250,6 @@ class GroupQueue {
   void AddRestored(const index::InFlight& saved, const RestoreTimes& times, Flight& flight);
   // `flight`, which is new here, is as `other` is in another queue.
   void AddFrom(const Flight& other, int64_t offset, Flight& flight);
-  static bool CountsAsOut(const Flight& flight) { return flight.state == Flight::State::kOut && !flight.nacked && !flight.ready; }
 
   std::unique_ptr<Tally> tally_;
   QueueCursor cursor_;
@@ -256,8 +260,7 @@ class GroupQueue {
   int64_t out_ = 0;
   uint64_t resets_ = 0;
   uint32_t last_hold_ = 0;
-  bool noting_ = false;
-  std::vector<int64_t> changed_;  // since the last copy; some more than once
+  std::unique_ptr<std::vector<int64_t>> changed_;  // since the last copy; some more than once. Null: the next copy is a whole one
 };
 
 }  // namespace fulmar::broker

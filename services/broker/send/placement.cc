@@ -92,7 +92,6 @@ std::optional<int32_t> QueueOf(const Topic& topic, const SendCommand& command, c
 }
 
 void JoinGroupOfQueue(NewMessage& message, int32_t queue) {
-  constexpr uint32_t kTypeField = 6, kMessageGroupField = 17;  // of SystemProperties; the last value of a field counts
   absl::StatusOr<MessageView> view = ParseMessageRecord(message.record);
   FULMAR_CHECK(view.ok(), "an edge has made a damaged record");
   const std::string group = absl::StrCat("queue-", queue);

@@ -15,6 +15,9 @@ namespace sent_as {
 inline constexpr uint8_t kNormal = 1, kFifo = 2, kDelay = 3, kTransaction = 4, kPriority = 6;
 }  // namespace sent_as
 
+// Of the protocol's SystemProperties. The last value of a field counts.
+inline constexpr uint32_t kTypeField = 6, kMessageGroupField = 17;
+
 // The type of a topic binds gRPC producers only, as in RocketMQ.
 // Errors: MessagePropertyConflict, IllegalMessageGroup, BadRequest (no such queue).
 absl::Status CheckPlaces(const Topic& topic, const SendCommand& command, const ShardOptions& options);

@@ -18,9 +18,8 @@ namespace {
 constexpr std::string_view kRedrivesProperty = "FULMAR_REDRIVE_COUNT";
 constexpr std::string_view kAddedToLetters[] = {"FULMAR_MIRRORED", "ARCHIVE_ERROR", "ARCHIVE_TOPIC",
                                                 "ARCHIVE_MESSAGE_GROUP", "ARCHIVE_PRIORITY"};
-constexpr char kSender[] = "dlq redrive";  // as traces name it
-// Of the system properties. The last value of a field counts.
-constexpr uint32_t kTypeField = 6, kMessageGroupField = 17, kPriorityField = 22, kClassicField = 1000;
+constexpr char kSender[] = "dlq redrive";                      // as traces name it
+constexpr uint32_t kPriorityField = 22, kClassicField = 1000;  // of the system properties
 
 std::string_view PropertyOf(const MessageView& letter, std::string_view key) {
   return FindUserProperty(letter.user, key).value_or("");

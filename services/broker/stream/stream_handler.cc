@@ -30,11 +30,13 @@ class StreamHandler::Call final : public common::ServerReactor, public StreamLin
 
   void Begin(const MakeSession& make) {
     session_ = make(*this, context());
-    handler_.open_.insert(session_.get());
+    handler_.open_.insert(this);
     gauge_.Add(1);
     StartSendInitialMetadata();  // some stubs send nothing before they have it
     session_->Begin();
   }
+  void Stop(const absl::Status& why) { session_->Stop(why); }
+  bool publishes() const { return &gauge_ == &handler_.publishers_; }
 
  private:
   void Read() override { call().Read(); }
@@ -62,7 +64,7 @@ class StreamHandler::Call final : public common::ServerReactor, public StreamLin
     Finish(grpc::Status::CANCELLED);
   }
   void OnDone() override {
-    handler_.open_.erase(session_.get());
+    handler_.open_.erase(this);
     gauge_.Add(-1);
     delete this;
   }
@@ -112,8 +114,22 @@ void StreamHandler::Open(common::ServerCall& call, const MakeSession& make, comm
 void StreamHandler::Stop() {
   common::RunAndWait(loop_, [this] {
     stopped_ = errors::HaNotAvailable("the server is stopping; open a new stream");
-    for (StreamSession* const session : open_) session->Stop(stopped_);
+    for (Call* const call : open_) call->Stop(stopped_);
   });
+}
+
+void StreamHandler::ForEachStream(absl::FunctionRef<void(const common::CallContext&, bool)> visit) const {
+  for (const Call* const call : open_) visit(call->context(), call->publishes());
+}
+
+bool StreamHandler::Disconnect(std::string_view client_id) {
+  bool had_one = false;
+  for (Call* const call : open_) {
+    if (v2edge::CallInfoOf(call->context()).client_id != client_id) continue;
+    call->Stop(errors::HaNotAvailable("an operator has disconnected the client; open a new stream"));
+    had_one = true;
+  }
+  return had_one;
 }
 
 void StreamHandler::Refuse(common::ServerCall& call, const absl::Status& why) const {

@@ -38,6 +38,10 @@ class StreamHandler final : public common::RpcService {
   // until the sessions know.
   void Stop();
 
+  void ForEachStream(absl::FunctionRef<void(const common::CallContext& call, bool publishes)> visit) const;
+  // Ends the client's streams as Stop() does, so that nothing counts against its messages. False: it has none.
+  bool Disconnect(std::string_view client_id);
+
   void Refuse(common::ServerCall& call, const absl::Status& why) const override;
 
  private:
@@ -49,7 +53,7 @@ class StreamHandler final : public common::RpcService {
   const Sessions sessions_;
   common::Executor& loop_;
   common::Gauge &publishers_, &consumers_;
-  absl::flat_hash_set<StreamSession*> open_;
+  absl::flat_hash_set<Call*> open_;
   absl::Status stopped_;
 };
 

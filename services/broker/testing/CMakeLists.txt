@@ -57,6 +57,7 @@ fulmar_test(shard_by_offset_test SRCS shard_group_calls_test.cc shard_model_pull
 
 # Failed messages of groups with both kinds of members.
 fulmar_test(shard_retries_test SRCS shard_retries_test.cc DEPS fulmar_shard_world)
+fulmar_test(shard_remedies_test SRCS shard_remedies_test.cc DEPS fulmar_shard_world)
 
 # Delayed messages, recall, transactions; the same way.
 fulmar_test(shard_held_test HOT

@@ -142,6 +142,42 @@ TEST_F(ShardRetriesTest, ManyRetriesOfAnotherTopicAreCountedAndDelayNobodyAlsoAf
   EXPECT_EQ(Lag(), 0);
 }
 
+ReceiveCommand Wanting(const std::string& client, const std::string& tags) {
+  ReceiveCommand command;
+  command.client.client_id = client;
+  command.filter = *Filter::Parse(FilterKind::kTag, tags);
+  return command;
+}
+
+TEST_F(ShardRetriesTest, ARetryGoesToTheMemberWhoseFilterTakesItOrElseToAny) {
+  world.Start();
+  ASSERT_THAT(Receive("t", Wanting("old", "a")), IsEmpty());
+  ASSERT_THAT(Receive("t", Wanting("new", "b")), IsEmpty());
+  Fail(ShardWorld::MakeSend("t", {"for new"}, "b"));
+  Fail(ShardWorld::MakeSend("t", {"for nobody"}, "c"));
+  world.scheduler.RunFor(absl::Seconds(11));
+
+  const std::vector<Delivered> of_old = Receive("t", Wanting("old", "a")), of_new = Receive("t", Wanting("new", "b"));
+
+  ASSERT_THAT(of_old, SizeIs(1));
+  ASSERT_THAT(of_new, SizeIs(1));
+  EXPECT_EQ(ShardWorld::Body(of_old[0]), "for nobody");
+  EXPECT_EQ(ShardWorld::Body(of_new[0]), "for new");
+}
+
+TEST_F(ShardRetriesTest, ARetryWaitsForADepartedMemberUntilItsFilterEnds) {
+  world.Start();
+  ASSERT_THAT(Receive("t", Wanting("gone", "b")), IsEmpty());
+  ASSERT_THAT(Receive("t", Wanting("stays", "a")), IsEmpty());
+  Fail(ShardWorld::MakeSend("t", {"m"}, "b"));
+
+  int receives = 1;
+  while (receives < 30 && Receive("t", Wanting("stays", "a")).empty()) ++receives;
+
+  EXPECT_GT(receives, 4);
+  EXPECT_LT(receives, 30);
+}
+
 TEST_F(ShardRetriesTest, ALostAnswerComesAgainAndItsHandleOutlivesTheServer) {
   world.Start();
   Fail("t", {"m"});

@@ -266,24 +266,6 @@ void GetAllProgress(const Core& core, const broker::Traffic& traffic, Reply repl
 
 // ---- clients
 
-std::string_view NameOf(Language language) {
-  switch (language) {
-    case kJava:
-      return "JAVA";
-    case kCpp:
-      return "CPP";
-    case kDotNet:
-      return "DOTNET";
-    case kPython:
-      return "PYTHON";
-    case kGo:
-      return "GO";
-    case kOther:
-      break;
-  }
-  return "OTHER";
-}
-
 json ConnectionOf(const Session& session) {
   return {{"clientId", session.client_id()},
           {"clientAddr", common::FormatHostPort({session.peer().ToText(), session.peer().port})},

@@ -76,6 +76,14 @@ class Session : public std::enable_shared_from_this<Session> {
   // ended).
   void Ask(Frame request, absl::Duration timeout, Asked done);
 
+  // Closes the connection, in a task of its own. Whoever owns the connection says how.
+  void Disconnect() {
+    loop_.Post([self = shared_from_this()] {
+      if (!self->has_ended() && self->close_ != nullptr) self->close_();
+    });
+  }
+  void DisconnectBy(std::function<void()> close) { close_ = std::move(close); }
+
   // `react` runs on the loop when the connection ends; at once if it has ended.
   void OnEnd(absl::AnyInvocable<void() &&> react);
   bool has_ended() const { return write_ == nullptr; }
@@ -110,6 +118,7 @@ class Session : public std::enable_shared_from_this<Session> {
   const Host peer_, local_;
   common::Executor& loop_;
   Write write_;  // null: ended
+  std::function<void()> close_;
   Heartbeat heartbeat_;
   size_t heartbeat_bytes_ = 0, kept_bytes_ = 0;
   security::Caller caller_;

@@ -139,6 +139,8 @@ void AppendBinaryHeader(const Frame& frame, std::string& out) {
 
 }  // namespace
 
+std::string_view NameOf(Language language) { return kLanguages[language < kLanguages.size() ? language : kOther]; }
+
 absl::StatusOr<size_t> FrameBytesIn(std::string_view first_four) {
   const uint64_t bytes = BigEndianReader(first_four).Number(kLengthBytes);
   if (bytes + kLengthBytes > kMaxFrameBytes)

@@ -28,6 +28,9 @@ inline constexpr size_t kMaxFields = 256;
 enum class HeaderForm : uint8_t { kJson = 0, kBinary = 1 };
 enum Language : uint8_t { kJava = 0, kCpp = 1, kDotNet = 2, kPython = 3, kOther = 7, kGo = 9 };
 
+// As the protocol writes it: "JAVA".
+std::string_view NameOf(Language language);
+
 // Ours, as clients read it: RocketMQ 5.5.0. A consumer with SQL filters wants at least 4.1.0.
 inline constexpr int32_t kOwnVersion = 513;
 

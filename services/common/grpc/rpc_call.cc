@@ -300,6 +300,10 @@ void ServerCall::Cancel() {
   loop_.Post([self = shared_from_this()] { self->Reset(NGHTTP2_CANCEL); });
 }
 
+void ServerCall::Disconnect() {
+  loop_.Post([self = shared_from_this()] { self->CloseConnection(); });
+}
+
 void ServerCall::OnTick() {
   if (context_.Remaining() < absl::ZeroDuration()) return Reset(NGHTTP2_CANCEL);  // the client knows by itself
   if (is_plain_http_ && !data_ended_ && ++request_ticks_ > dispatcher_.options().request_ticks) return Reset(NGHTTP2_CANCEL);

@@ -66,6 +66,8 @@ class ServerCall final : public Http2Stream, public std::enable_shared_from_this
   void Answer(OutBytes message);
   // Ends the call as if the client had: OnCancel() follows, later.
   void Cancel();
+  // The same for all calls of its connection, which is closed.
+  void Disconnect();
 
   void Keep(std::unique_ptr<Kept> kept) { kept_ = std::move(kept); }
   // From OnDone(): whether all of the answer has left.

@@ -206,7 +206,7 @@ class RpcDispatcher {
   // False: the connection has too many calls of services for everybody, and the call has been told.
   bool EnterOpenService(ServerCall& call);
   void LeaveOpenService(const void* connection);
-  // The token of this stream ends soon. Another call of the same client with a later token renews it: Go and Python would need minutes to open a new one.
+  // Another call of the same client with a later token renews the token of this stream: Go and Python would need minutes to open a new one.
   void AwaitRenewal(ServerCall& stream);
   void EndAwaitingRenewal(ServerCall& stream);
   void RenewStreamsBy(const CallContext& later);

@@ -442,6 +442,10 @@ void Http2Stream::Reset(uint32_t error) {
   connection_->FlushLater();
 }
 
+void Http2Stream::CloseConnection() {
+  if (is_open()) connection_->Close();
+}
+
 void Http2Stream::Consumed(size_t bytes) {
   if (!is_open() || bytes == 0) return;
   (void)nghttp2_session_consume_stream(connection_->session_, id_, bytes);

@@ -83,6 +83,8 @@ class Http2Stream {
   void SendEnd();
   // Ends the stream at once; `error` is a code of HTTP/2.
   void Reset(uint32_t error);
+  // Ends its connection with all streams at once. Only in a task of its own, not in a reaction of any stream.
+  void CloseConnection();
   // So many bytes of those that came need no room any more: the client may send others.
   void Consumed(size_t bytes);
 

@@ -106,7 +106,12 @@ std::vector<std::string> IssuerKeys::Problems() const {
   absl::MutexLock lock(&mutex_);
   std::vector<std::string> problems;
   for (const auto& [name, state] : states_) {
-    if (!state->known.problem.ok()) problems.push_back(absl::StrCat(name, ": ", state->known.problem.message()));
+    const Known& known = state->known;
+    if (!known.problem.ok()) {
+      problems.push_back(absl::StrCat(name, ": ", known.problem.message()));
+    } else if (known.keys != nullptr && known.keys->empty()) {
+      problems.push_back(absl::StrCat(name, ": it publishes none"));
+    }
   }
   return problems;
 }

@@ -27,11 +27,13 @@ class KeySet {
   static constexpr size_t kMaxKeys = 100;
   struct Key;
 
-  // Leaves out keys that are not for signatures, not RSA or EC, or too short. Errors: InvalidArgument if none is left.
+  // Leaves out keys that are not for signatures, not RSA or EC, or too short. Errors: InvalidArgument if
+  // there are only such keys. An empty list is no error: the issuer has withdrawn all.
   static absl::StatusOr<std::shared_ptr<const KeySet>> Parse(std::string_view json);
 
   // An empty id finds the only key of a set. Null: there is no such key.
   const Key* Find(std::string_view id) const;
+  bool empty() const { return keys_.empty(); }
   bool HasSameKeysAs(const KeySet& other) const;
 
  private:

@@ -246,6 +246,13 @@ TEST_F(TokensTest, KnownKeysCountWhileTheIssuerIsAwayAndThatIsSaid) {
   EXPECT_THAT(control_.issuer_keys().Problems(), IsEmpty());
 }
 
+TEST_F(TokensTest, AnIssuerThatPublishesNoKeyIsAProblem) {
+  documents_[kKeysUrl] = R"({"keys": []})";
+  scheduler_.RunFor(IssuerKeys::kRefreshPeriod);
+
+  EXPECT_THAT(control_.issuer_keys().Problems(), ElementsAre("company: it publishes none"));
+}
+
 TEST_F(TokensTest, AnAnswerWithoutUsableKeysChangesNothing) {
   for (const std::string& answer :
        {json{{"keys", {SigningKey::Rsa("short", 1024).Public()}}}.dump(), std::string("{}"), std::string("<html>")}) {

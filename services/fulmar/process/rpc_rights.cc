@@ -36,10 +36,10 @@ constexpr Row kRows[] = {
     {"fulmar.admin.v1.AdminService", Need::kAdmin,
      "CreateTopic UpdateTopic DeleteTopic CreateGroup UpdateGroup DeleteGroup ResetGroupOffset ResolveTransaction "
      "ChangeReplicas TransferLeader DrainShard DrainNode SetLogLevel CreateSubscription DeleteSubscription "
-     "FinalizeCluster"},
+     "FinalizeCluster SettleDeliveries DisconnectClient"},
     {"fulmar.admin.v1.InsightService", Need::kView,
      "GetHealth RankTopics RankGroups ExplainTopic ExplainGroup GetHistory PreviewReset SearchMessages SearchTraces "
-     "SearchTransactions GetDefinitionsFile"},
+     "SearchTransactions GetDefinitionsFile ListDeliveries ListClients"},
     {"fulmar.admin.v1.InsightService", Need::kAdmin, "GetAccess"},
     {"fulmar.admin.v1.InsightService", Need::kKnown, "GetCaller"},
     {"fulmar.admin.v1.ShardReportService", Need::kService, "Report"},

@@ -173,7 +173,8 @@ absl::Status RunBroker(Config& config) {
     for (auto& row : KnownReplicas("broker", options.broker.shard, link->known())) known.push_back(std::move(row));
     return known;
   });
-  ShardInsight insight(process, admin, stores, *broker, view);
+  ShardInsight insight(process, admin, stores, *broker, view,
+                       {process.server().data_plane(), messaging.telemetry(), streams, classic.clients()});
   offset::LedgerForwarder ledger(process.server().clients(), offset_channels, process.control());
   process.server().AddService(ledger);
   FULMAR_RETURN_IF_ERROR(process.Serve());

@@ -38,6 +38,8 @@ class ClassicEdge {
   // For clients that registries pass on.
   classic::CallTable& calls() { return calls_; }
 
+  const classic::Clients& clients() const { return clients_; }
+
   // What tools ask for, and the queues that the server assigns. Before process.Serve(). `metrics`: of the shard.
   void Administer(index::DefinitionStore& definitions, const ShardMetrics& metrics);
 

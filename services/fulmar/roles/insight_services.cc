@@ -1,5 +1,6 @@
 #include "services/fulmar/roles/insight_services.h"
 
+#include <functional>
 #include <string>
 #include <utility>
 
@@ -17,13 +18,12 @@ insight::LocalReports::Options ReportOptionsOf(const ProcessOptions& options) {
 }  // namespace
 
 ShardInsight::ShardInsight(Process& process, AdminServices& admin, index::DefinitionStore& definitions,
-                           BrokerNode& broker, admin::LocalAdminView& view)
+                           BrokerNode& broker, admin::LocalAdminView& view, const ClientConnections& connections)
     : reports_(ReportOptionsOf(process.options()),
-               {broker.shard(), view, broker.losses(), process.control(), process.machine().clock}),
+               {broker.shard(), view, broker.losses(), process.control(), process.machine().clock,
+                std::bind_front(&ClientConnections::List, connections)}),
       handler_({reports_, admin.survey(), definitions, process.access(), process.control(), process.machine().clock}) {
-  view.CheckResetsBy([this](const admin::v1::ResetGroupOffsetRequest& request, index::DoneStatus done) {
-    reports_.CheckReset(request, std::move(done));
-  });
+  view.DisconnectBy(std::bind_front(&ClientConnections::Close, connections));
   process.server().AddService(reports_);
   process.server().AddService(handler_);
 }

@@ -4,6 +4,7 @@
 #include "services/fulmar/nodes/nodes.h"
 #include "services/fulmar/process/process.h"
 #include "services/fulmar/roles/admin_services.h"
+#include "services/fulmar/roles/client_connections.h"
 #include "services/insight/insight_handler.h"
 #include "services/insight/local_reports.h"
 #include "services/insight/remote_reports.h"
@@ -14,7 +15,7 @@ namespace fulmar {
 class ShardInsight {
  public:
   ShardInsight(Process& process, AdminServices& admin, index::DefinitionStore& definitions, BrokerNode& broker,
-               admin::LocalAdminView& view);
+               admin::LocalAdminView& view, const ClientConnections& connections);
   // Begins to measure rates. After the shard has started.
   void Start() { reports_.Start(); }
 

@@ -59,6 +59,7 @@ void ShardCall::Begin(const Head& head) {
     for (const std::string_view name : kPassedHeaders) add(name, head.client->Header(name));
     connection = absl::StrCat(head.client->connection_id());
     if (head.client->caller().is_limited()) user = head.client->caller().ToPassOn();
+    if (head.tells_address) add(v2edge::kAddressHeader, head.client->peer());
     token = head.client->caller().token();
     if (token != nullptr) add(security::kSessionTokenHeader, *token);
   }

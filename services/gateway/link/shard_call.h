@@ -28,6 +28,7 @@ class ShardCall final : private common::Http2Call, public std::enable_shared_fro
     std::string_view service, method;
     const common::CallContext* client = nullptr;  // in whose name the call is made; null: in our own
     absl::Duration timeout = absl::InfiniteDuration();
+    bool tells_address = false;  // of the client, for `fulmarctl client list`
   };
   // Runs in a task of its own when the headers, whole messages or the end have come: once for all that one round of the
   // loop has brought.

@@ -27,8 +27,9 @@ absl::Status EndOfLeg(const absl::Status& status, int v2_code, std::string_view 
 Leg::Leg(const ShardsClient::Leader& leader, const char* method, const common::CallContext& client,
          ShardCall::Wake wake)
     : leader_(leader),
-      call_(ShardCall::Start(*leader.link, {.service = broker::kStreamService, .method = method, .client = &client},
-                             std::move(wake))) {}
+      call_(ShardCall::Start(
+          *leader.link, {.service = broker::kStreamService, .method = method, .client = &client, .tells_address = true},
+          std::move(wake))) {}
 
 void Leg::Cancel(const absl::Status& why) {
   if (!call_->end().has_value()) cancelled_ = why;

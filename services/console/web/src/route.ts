@@ -2,7 +2,7 @@
 import { useSyncExternalStore } from "react";
 
 export type PageName =
-  "overview" | "topics" | "groups" | "messages" | "dead-letters" | "waiting" | "cluster" | "access";
+  "overview" | "topics" | "groups" | "clients" | "messages" | "dead-letters" | "waiting" | "cluster" | "access";
 export type Params = Partial<Record<string, string>>;
 
 function parse(hash: string): { page: string; params: Params } {

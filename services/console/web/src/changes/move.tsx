@@ -1,7 +1,7 @@
 import type { ResetGroupOffsetRequest, ResetLimit } from "@admin";
 import { type Timestamp, timestampDate, timestampFromMs } from "@bufbuild/protobuf/wkt";
 import { Code, ConnectError } from "@connectrpc/connect";
-import type { Backlog, PreviewResetResponse, QueueMove, Reading } from "@insight";
+import type { Backlog, PreviewResetResponse, QueueMove } from "@insight";
 import { Button, Checkbox, NativeSelect, Radio, SimpleGrid, Text, TextInput } from "@mantine/core";
 import { useQuery } from "@tanstack/react-query";
 import { useState } from "react";
@@ -11,7 +11,7 @@ import { Failure, Loaded, Missing, Notice } from "../parts/states";
 import { type Column, PagedTable } from "../parts/table";
 import { TopicInput } from "../parts/topic-input";
 import { t } from "../text";
-import { Change, Confirm, Outcome } from "./change";
+import { Confirm, Outcome } from "./change";
 
 /** In the place of a topic's name. */
 const ALL = "*";
@@ -201,27 +201,5 @@ export function MoveForm({ group, topics }: { group: string; topics: string[] })
         />
       )}
     </Confirm>
-  );
-}
-
-/** Gets back what consumers hold. That takes a move, so it is offered only if no finished message would come again. */
-export function DeliverAgain({ reading: { group, topic, backlog } }: { reading: Reading }) {
-  const oldest = backlog?.oldest;
-  const request = { group, topic, to: oldest && ({ case: "time", value: oldest } as const) };
-  const { data } = useInsight("previewReset", request, { enabled: oldest !== undefined });
-  if (!data || data.missing.length > 0 || data.skipped) return null;
-  if (data.again) return <Text maw={280}>{t.move.wouldRepeat(data.again)}</Text>;
-  return (
-    <Change label={t.move.now} subject={group}>
-      <Confirm
-        action={t.move.now}
-        command={["group", "reset-offset", group, "--topic", topic, "--time", targetAt(oldest).time]}
-        run={() => moveWithin(request, data.limits)}
-      >
-        <Notice tone="note" title={t.move.onlyBegun}>
-          {t.move.begun(begunIn(backlog))}
-        </Notice>
-      </Confirm>
-    </Change>
   );
 }

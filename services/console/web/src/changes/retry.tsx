@@ -12,10 +12,10 @@ import { Confirm, Outcome } from "./change";
 const MAX_LISTED_FAILURES = 1000;
 const MANY_REDRIVES = 1000;
 /** Of letters that one request may name, and that one dialog keeps in memory. */
-const MAX_NAMED = 1000;
-const MAX_AT_ONCE = 50_000;
+export const MAX_NAMED = 1000;
+export const MAX_AT_ONCE = 50_000;
 
-const inParts = (letters: StoredMessage[]) =>
+export const inParts = (letters: StoredMessage[]) =>
   Array.from({ length: Math.ceil(letters.length / MAX_NAMED) }, (_, part) =>
     letters.slice(part * MAX_NAMED, (part + 1) * MAX_NAMED),
   );

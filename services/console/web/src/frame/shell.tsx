@@ -1,8 +1,9 @@
 import { AppShell, Box, Burger, Button, Group, Stack, Text } from "@mantine/core";
 import { useDisclosure, useMediaQuery } from "@mantine/hooks";
-import { Clock, Gauge, KeyRound, Layers, Mail, MailX, Server, Users } from "lucide-react";
+import { Clock, Gauge, KeyRound, Layers, Mail, MailX, Plug, Server, Users } from "lucide-react";
 import type { ComponentType } from "react";
 import { Access } from "../pages/access";
+import { Clients } from "../pages/clients";
 import { Cluster } from "../pages/cluster";
 import { DeadLetters, DeadLettersOfGroup } from "../pages/dead-letters";
 import { GroupPage } from "../pages/group";
@@ -24,6 +25,7 @@ const places: { page: PageName; Icon: ComponentType; All: ComponentType; One?: C
   { page: "overview", Icon: Gauge, All: Overview },
   { page: "topics", Icon: Layers, All: Topics, One: TopicPage },
   { page: "groups", Icon: Users, All: Groups, One: GroupPage },
+  { page: "clients", Icon: Plug, All: Clients },
   { page: "messages", Icon: Mail, All: Messages },
   { page: "dead-letters", Icon: MailX, All: DeadLetters, One: DeadLettersOfGroup },
   { page: "waiting", Icon: Clock, All: Waiting },

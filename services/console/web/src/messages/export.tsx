@@ -57,9 +57,15 @@ async function exportAs(format: keyof typeof formats, messages: StoredMessage[])
   download(`messages.${format}`, parts);
 }
 
-export function Export({ messages }: { messages: StoredMessage[] }) {
+interface ExportProps {
+  messages: StoredMessage[];
+  /** Finds all messages, of which `messages` are only the first. */
+  loadAll?: () => Promise<StoredMessage[]>;
+}
+
+export function Export({ messages, loadAll }: ExportProps) {
   const { mutate, isPending, error } = useMutation({
-    mutationFn: (format: keyof typeof formats) => exportAs(format, messages),
+    mutationFn: async (format: keyof typeof formats) => exportAs(format, loadAll ? await loadAll() : messages),
   });
   if (messages.length === 0) return null;
   return (
@@ -67,7 +73,7 @@ export function Export({ messages }: { messages: StoredMessage[] }) {
       <Menu position="bottom-end" shadow="md" withInitialFocusPlaceholder={false}>
         <Menu.Target>
           <Button variant="default" size="xs" leftSection={<Download />} loading={isPending}>
-            {t.export(messages.length)}
+            {loadAll ? t.exportAll : t.export(messages.length)}
           </Button>
         </Menu.Target>
         <Menu.Dropdown>

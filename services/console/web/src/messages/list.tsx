@@ -10,7 +10,7 @@ import { NameLink, Time } from "../parts/layout";
 import { Empty, Loaded, Missing } from "../parts/states";
 import { type Column, DataTable, PAGE_ROWS } from "../parts/table";
 import { t } from "../text";
-import { EXCERPT_BYTES, excerptOf, keyOfMessage, linkToMessage, systemOf, topicOf } from "./message";
+import { EXCERPT_BYTES, excerptOf, keyOfMessage, linkToMessage, missingError, systemOf, topicOf } from "./message";
 
 export type Search = RequestOf<"searchMessages">;
 
@@ -50,6 +50,19 @@ export function searchPage(search: Search, page = "") {
     newestFirst: true,
     find: find && { ...find, page, maxMessages: find.maxMessages || PAGE_ROWS, bodyBytes: EXCERPT_BYTES },
   });
+}
+
+/** All pages of a search, but at most about `most` messages. Fails if a shard is missing. */
+export async function allMatching({ find, ...search }: Search, most: number) {
+  const messages: StoredMessage[] = [];
+  let page = "";
+  do {
+    const { found, missing } = await searchPage({ ...search, find: { ...find, maxMessages: 1000 } } as Search, page);
+    if (missing.length > 0) throw missingError(missing);
+    messages.push(...(found?.messages ?? []));
+    page = found?.nextPage ?? "";
+  } while (page && messages.length < most);
+  return { messages, isCut: page !== "" };
 }
 
 export function useMessages(search: Search) {

@@ -1,6 +1,7 @@
 import type { StoredMessage } from "@admin";
 import { create } from "@bufbuild/protobuf";
 import { Code, ConnectError } from "@connectrpc/connect";
+import type { MissingShard } from "@insight";
 import { Encoding, SystemPropertiesSchema } from "@v2/definition";
 import { insight } from "../api";
 import { linkWith } from "../route";
@@ -24,13 +25,15 @@ export const keyOfMessage = (stored?: StoredMessage) => `${placeOf(stored)}/${sy
 export const linkToMessage = (stored: StoredMessage) =>
   linkWith({ message: systemOf(stored).messageId, at: placeOf(stored) });
 
+export const missingError = (missing: MissingShard[]) =>
+  new ConnectError(t.missing(missing.map(({ shard }) => shard).join(", ")), Code.Unavailable);
+
 /** The message with its whole body: the copy at `place` if that is still there, otherwise the oldest in its topic. */
 export async function loadMessage(messageId: string, place = "") {
   const { found, missing } = await insight.searchMessages({ find: { messageId, topic: place.split("/")[0] } });
   const message = found?.messages.find((copy) => placeOf(copy) === place) ?? found?.messages.at(-1);
   if (message) return message;
-  if (missing.length > 0)
-    throw new ConnectError(t.missing(missing.map(({ shard }) => shard).join(", ")), Code.Unavailable);
+  if (missing.length > 0) throw missingError(missing);
   throw new ConnectError(t.messageGone, Code.NotFound);
 }
 

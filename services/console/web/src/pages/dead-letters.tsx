@@ -1,22 +1,24 @@
 import { RetryOutcome, type StoredMessage } from "@admin";
 import { type GroupFigures, RankRequest_Order } from "@insight";
-import { Button, Checkbox } from "@mantine/core";
-import { useMap } from "@mantine/hooks";
-import { keepPreviousData, useQuery } from "@tanstack/react-query";
+import { Button, Checkbox, Group, SimpleGrid, TextInput } from "@mantine/core";
+import { useDebouncedValue, useMap } from "@mantine/hooks";
+import { keepPreviousData, useMutation, useQuery } from "@tanstack/react-query";
+import { FilterType } from "@v2/definition";
 import { RotateCcw } from "lucide-react";
 import { useEffect } from "react";
 import { admin, once, useInsight } from "../api";
 import { Change } from "../changes/change";
-import { batches, RetryForm, retryRequest } from "../changes/retry";
+import { DismissForm } from "../changes/dismiss";
+import { batches, MAX_AT_ONCE, RetryForm, retryRequest } from "../changes/retry";
 import { Export } from "../messages/export";
-import { MessageList, messageColumns, useMessages } from "../messages/list";
+import { allMatching, MessageList, messageColumns, type Search, useMessages } from "../messages/list";
 import { keyOfMessage, systemOf } from "../messages/message";
 import { GroupState } from "../parts/findings";
 import { Card, Figure, NameLink, Page, Tile } from "../parts/layout";
 import { RankedTable, useRanking } from "../parts/ranking";
-import { Empty, Loaded, Notice, State } from "../parts/states";
+import { Empty, Failure, Loaded, Notice, State } from "../parts/states";
 import type { Column } from "../parts/table";
-import { linkTo } from "../route";
+import { linkTo, setParams, useRoute } from "../route";
 import { useSession } from "../session";
 import { t } from "../text";
 
@@ -102,9 +104,47 @@ function Deleted({ name }: { name: string }) {
   );
 }
 
+const filters = { tag: t.tag, sql: t.sqlFilter, text: t.bodyContains };
+
+/** The filter in the address, once the user has stopped typing. */
+function useSearch(group: string): { search: Search; isFiltered: boolean } {
+  const { params } = useRoute();
+  const [settled] = useDebouncedValue(JSON.stringify([params.tag, params.sql, params.text]), 300);
+  const [tag, sql, text] = JSON.parse(settled) as (string | null)[];
+  const expression = sql || tag;
+  const filter = expression ? { type: sql ? FilterType.SQL : FilterType.TAG, expression } : undefined;
+  const search = { bodyContains: new TextEncoder().encode(text ?? ""), find: { topic: `%DLQ%${group}`, filter } };
+  return { search, isFiltered: Boolean(expression || text) };
+}
+
+function FilterInputs() {
+  const { params } = useRoute();
+  return (
+    <SimpleGrid cols={{ base: 1, sm: 3 }} verticalSpacing="xs">
+      {Object.entries(filters).map(([name, label]) => (
+        <TextInput
+          key={name}
+          label={label}
+          value={params[name] ?? ""}
+          disabled={name === "tag" && Boolean(params.sql)}
+          onChange={(event) => setParams({ [name]: event.target.value })}
+        />
+      ))}
+    </SimpleGrid>
+  );
+}
+
+/** Fails rather than pass off a part of them as all. */
+async function allLetters(search: Search) {
+  const { messages, isCut } = await allMatching(search, MAX_AT_ONCE);
+  if (isCut) throw new Error(t.tooManyLetters(MAX_AT_ONCE));
+  return messages;
+}
+
 export function DeadLettersOfGroup({ name }: { name: string }) {
   const figures = useFigures(name);
-  const list = useMessages({ find: { topic: `%DLQ%${name}` } });
+  const { search, isFiltered } = useSearch(name);
+  const list = useMessages(search);
   // New dead letters appear without polling the list itself.
   const stored = figures?.deadLetters;
   useEffect(() => {
@@ -116,6 +156,14 @@ export function DeadLettersOfGroup({ name }: { name: string }) {
   const isSent = (letter: StoredMessage) => outcomes?.get(keyOfMessage(letter)) === RetryOutcome.SENT_BEFORE;
   const selected = [...ticked.values()];
   const waiting = Number(figures?.waitingDeadLetters ?? 0);
+  // With a filter, an action on all letters would surprise.
+  const mayAct = waiting > 0 && (selected.length > 0 || !isFiltered);
+  const selectAll = useMutation({
+    mutationFn: () => allLetters(search),
+    onSuccess: (letters) => {
+      for (const letter of letters) ticked.set(keyOfMessage(letter), letter);
+    },
+  });
 
   const tick = (letter: StoredMessage) => (
     <Checkbox
@@ -143,7 +191,7 @@ export function DeadLettersOfGroup({ name }: { name: string }) {
       subject={name}
       variant="filled"
       leftSection={<RotateCcw />}
-      disabled={waiting === 0 || figures?.deleted}
+      disabled={!mayAct || figures?.deleted}
     >
       <RetryForm group={name} selected={selected} onSent={() => ticked.clear()} />
     </Change>
@@ -159,6 +207,9 @@ export function DeadLettersOfGroup({ name }: { name: string }) {
               {t.retry.unselect(selected.length)}
             </Button>
           )}
+          <Change label={selected.length > 0 ? t.dismiss.selected : t.dismiss.label} subject={name} disabled={!mayAct}>
+            <DismissForm group={name} selected={selected} onDismissed={() => ticked.clear()} />
+          </Change>
           {sendAgain}
         </>
       }
@@ -178,11 +229,34 @@ export function DeadLettersOfGroup({ name }: { name: string }) {
           <Figure value={figures?.consumers} incomplete={figures?.incomplete} />
         </Tile>
       </div>
-      <Card title={t.newestFirst} actions={<Export messages={selected.length > 0 ? selected : list.messages} />}>
+      <Card
+        title={t.newestFirst}
+        actions={
+          <Group gap="xs">
+            {isFiltered && list.messages.length > 0 && (
+              <Button variant="default" size="xs" loading={selectAll.isPending} onClick={() => selectAll.mutate()}>
+                {t.selectMatching}
+              </Button>
+            )}
+            {selected.length > 0 ? (
+              <Export messages={selected} />
+            ) : (
+              <Export
+                messages={list.messages}
+                loadAll={list.query.hasNextPage ? () => allLetters(search) : undefined}
+              />
+            )}
+          </Group>
+        }
+      >
+        {selectAll.error && <Failure error={selectAll.error} />}
         {figures?.deadLetters === 0n && !figures.incomplete ? (
           none
         ) : (
-          <MessageList list={list} columns={columns} empty={none} />
+          <>
+            <FilterInputs />
+            <MessageList list={list} columns={columns} empty={isFiltered ? <Empty title={t.nothingFound} /> : none} />
+          </>
         )}
       </Card>
     </Page>

@@ -1,17 +1,17 @@
-import type { Group, GroupQueueState } from "@admin";
-import { timestampFromMs, timestampMs } from "@bufbuild/protobuf/wkt";
+import { ConsumeMode, Delivery_State, type Group, type GroupQueueState } from "@admin";
 import type { ExplainGroupResponse, Finding, GroupFigures, Obstacle } from "@insight";
 import { Button } from "@mantine/core";
 import { History, Pause, Play } from "lucide-react";
-import { admin, once, useInsight } from "../api";
+import { admin, useInsight } from "../api";
 import { Change, Confirm } from "../changes/change";
-import { DeliverAgain, isRetryTopic, MoveForm } from "../changes/move";
+import { DeliverNow, MessageLink, Skip } from "../changes/deliveries";
+import { isRetryTopic, MoveForm } from "../changes/move";
 import { Remove } from "../changes/remove";
 import { EditSettings, SettingsCard } from "../changes/settings";
 import { age, count } from "../format";
-import { linkToMessage, placeOf } from "../messages/message";
 import { Balances } from "../parts/balance";
 import { HistoryCard } from "../parts/charts";
+import { Deliveries } from "../parts/deliveries";
 import { FindingNotice, keyOfFinding } from "../parts/findings";
 import { Card, Figure, Page, Tile } from "../parts/layout";
 import { Losses } from "../parts/losses";
@@ -20,6 +20,7 @@ import { Empty, Loaded, Missing, Notice } from "../parts/states";
 import { type Column, PagedTable } from "../parts/table";
 import { linkTo } from "../route";
 import { t } from "../text";
+import { ClientTable } from "./clients";
 import { DeadLetterCount } from "./groups";
 
 interface Props {
@@ -71,21 +72,22 @@ function Actions({ group, figures }: Props) {
   );
 }
 
-/** The explanation names only the message's place, so that reading it takes the usual right. */
-function ObstacleLink({ topic, obstacle: { shard, queue, offset, stored } }: { topic: string; obstacle: Obstacle }) {
-  const to = stored && timestampFromMs(timestampMs(stored) + 1);
-  const { data } = useInsight(
-    "searchMessages",
-    { find: { topic, from: stored, to, maxMessages: 1000, bodyBytes: 0 } },
-    once,
-  );
-  const message = data?.found?.messages.find((message) => placeOf(message) === [topic, shard, queue, offset].join("/"));
+const isBroadcast = (group: Group) => group.mode === ConsumeMode.BROADCAST;
+
+/** The oldest message that the group has begun in a topic, and the ways past it. */
+function ObstacleActions({ group, topic, obstacle }: { group: Group; topic: string; obstacle: Obstacle }) {
+  const place = { ...obstacle, topic };
+  const { clientId, outSince } = obstacle;
   return (
-    message && (
-      <Button component="a" href={linkToMessage(message)}>
-        {t.showMessage}
-      </Button>
-    )
+    <>
+      <MessageLink place={place} />
+      {outSince ? (
+        <DeliverNow group={group.name} topic={topic} state={Delivery_State.HELD} clientId={clientId} />
+      ) : (
+        <DeliverNow group={group.name} topic={topic} state={Delivery_State.WAITING} />
+      )}
+      <Skip group={group.name} isBroadcast={isBroadcast(group)} place={place} clientId={clientId} />
+    </>
   );
 }
 
@@ -95,15 +97,14 @@ function Remedy({ cause, group, figures }: Props & { cause: Finding }) {
     <>
       {cause.code === "suspended" && <SuspendOrResume group={group} />}
       {["blocked", "retries", "unacknowledged"].includes(cause.code) && reading?.obstacle && (
-        <ObstacleLink topic={reading.topic} obstacle={reading.obstacle} />
+        <ObstacleActions group={group} topic={reading.topic} obstacle={reading.obstacle} />
       )}
-      {cause.code === "unacknowledged" && reading && <DeliverAgain reading={reading} />}
       {cause.ofMessages && (
         <Button component="a" variant="default" href={linkTo("topics", { name: cause.arguments.topic })}>
           {t.showTopic}
         </Button>
       )}
-      {["blocked", "quota"].includes(cause.code) && <EditSettings of={group} />}
+      {cause.code === "quota" && <EditSettings of={group} />}
     </>
   );
 }
@@ -181,23 +182,17 @@ const queueColumns: Column<GroupQueueState>[] = [
   { title: t.oldest, number: true, cell: (queue) => age(queue.oldestUnconsumed) },
 ];
 
-function Details({ answer: { description, defaultQuotas } }: { answer: ExplainGroupResponse }) {
+function Details({ answer: { description, defaultQuotas, figures } }: { answer: ExplainGroupResponse }) {
   if (!description?.group) return null;
-  const { group, clientIds, queues } = description;
+  const { group, queues } = description;
   return (
     <>
       <Balances queues={queues} />
-      <div className="pair">
-        <Card title={t.consumers}>
-          <PagedTable
-            rows={clientIds}
-            keyOf={String}
-            columns={[{ title: t.clientId, cell: (id) => <bdi className="mono">{id}</bdi> }]}
-            empty={<Empty title={t.causes.no_consumers}>{t.noConsumersHint}</Empty>}
-          />
-        </Card>
-        <SettingsCard of={group} server={{ quotas: defaultQuotas, retentions: [] }} />
-      </div>
+      <Card title={t.consumers}>
+        <ClientTable group={group.name} empty={<Empty title={t.causes.no_consumers}>{t.noConsumersHint}</Empty>} />
+      </Card>
+      <Deliveries group={group.name} isBroadcast={isBroadcast(group)} backlog={figures?.backlog} />
+      <SettingsCard of={group} server={{ quotas: defaultQuotas, retentions: [] }} />
       {queues.length > 0 && (
         <Card title={t.queues}>
           <PagedTable

@@ -7,6 +7,10 @@ const some = (amount: Amount, one: string, many = `${one}s`) => `${count(amount)
 /** Text and remedy by code. The server's own English is used for all others. */
 const findings: Partial<Record<string, [string, string]>> = {
   suspended: ["The group is suspended, so it receives nothing.", "Resume it when its consumers are ready."],
+  blocked: [
+    "A message in {topic} fails (attempt {attempt}), and later messages of its message group must wait for it.",
+    "Fix the consumer, or skip the message or make it a dead letter.",
+  ],
   unacknowledged: [
     "A consumer has had a message of {topic} for {duration} without acknowledging it.",
     "Check whether the client {client} hangs or has ended. The message comes again when its invisible time ends.",
@@ -15,7 +19,10 @@ const findings: Partial<Record<string, [string, string]>> = {
     "Transactions that no producer has decided wait for you: {transactions}.",
     "Commit them or roll them back.",
   ],
-  dead_letters: ["Dead letters wait for your decision: {letters}.", "Fix the cause, and then send them again."],
+  dead_letters: [
+    "Dead letters wait for your decision: {letters}.",
+    "Fix the cause and send them again, or dismiss them.",
+  ],
   catching_up: ["The group is catching up in {topic}, and needs about {duration} more.", "Wait, or add consumers."],
 };
 
@@ -25,6 +32,7 @@ export const en = {
     overview: "Overview",
     topics: "Topics",
     groups: "Groups",
+    clients: "Clients",
     messages: "Messages",
     "dead-letters": "Dead letters",
     waiting: "Waiting",
@@ -198,6 +206,7 @@ export const en = {
     quota: "Held by its quota",
     retries: "Failing",
     stalled: "Stalled",
+    waits_for_member: "Waits for a member",
     too_slow: "Too slow",
     catching_up: "Catching up",
     topic_full: "A topic is full",
@@ -236,7 +245,6 @@ export const en = {
     },
     effect: (again: Amount, skipped: Amount) =>
       `${again ? some(again, "message comes", "messages come") : "No message comes"} again, and ${skipped ? some(skipped, "is", "are") : "none is"} skipped.`,
-    now: "Deliver again now",
     onlyBegun: "Only unfinished messages come again, and none is skipped.",
     begun: (messages: Amount) =>
       `${some(messages, "message is", "messages are")} in flight or waiting for a retry. Those that are not skipped are delivered again at once.`,
@@ -248,8 +256,6 @@ export const en = {
       `${some(messages, "message stays", "messages stay")}: in other topics, as retries that are not due yet, or as new arrivals.`,
     takeLater: "Also replay what the group finishes until I confirm",
     outdated: "This would now do more than the preview said, so it was refused. Check the new numbers.",
-    wouldRepeat: (messages: Amount) =>
-      `Delivering it again now would also repeat ${some(messages, "acknowledged message")}, so that is not offered.`,
     skipAndReplay: (skipped: Amount, again: Amount) => `Skip ${count(skipped)} and replay ${some(again, "message")}`,
     byQueue: "By queue",
     again: "Again",
@@ -260,6 +266,54 @@ export const en = {
     done: "The group has moved.",
     back: "Move back…",
     backHint: "Moving back returns to the oldest message that was waiting, and may repeat later ones.",
+  },
+  deliveries: {
+    title: "Begun and not finished",
+    attempt: "Attempt",
+    heldFor: (time: string) => `Held for ${time}`,
+    dueIn: (time: string) => `Retry in ${time}`,
+    fetched: "Fetched; the oldest of its queue",
+    giveBack: "Deliver again now",
+    retryNow: "Retry now",
+    deliver: (messages: Amount) => `Deliver ${some(messages, "message")} now`,
+    onlyThese: "Only these messages come again. No finished one does, and none is skipped.",
+    heldEffect:
+      "They are taken from their consumer, and this attempt does not count. Any consumer may get them, also the same one. If it is only slow, they are processed twice.",
+    waitingEffect: "They do not wait for the rest of their retry delay. Each uses up an attempt, as it would later.",
+    delivered: (messages: Amount) => `${some(messages, "message is", "messages are")} delivered again.`,
+    changed: (messages: Amount) => `${count(messages)} had ended or changed meanwhile, and stayed as they were.`,
+    skip: "Skip the message",
+    whatBecomes: "What becomes of it",
+    keep: "It becomes a dead letter, which you can send again",
+    drop: "This group never gets it again",
+    makeDead: "Make 1 dead letter",
+    skipOne: "Skip 1 message",
+    onlyThis: "No other message is skipped or repeated.",
+    behind: (messages: Amount) =>
+      `Up to ${some(messages, "later message")} that the consumer has will be delivered again.`,
+    behindHint: "It may also process the copies that it has, later and out of order. Restart it to prevent that.",
+    isDead: "The message is a dead letter.",
+    isSkipped: "The message is skipped.",
+    hasEnded: "The group has finished this message meanwhile, or it waits for an earlier one. Nothing was changed.",
+  },
+  connected: {
+    filter: "Filter by id, address, user, group or topic",
+    none: "No client is connected.",
+    hint: "Programs that make only single calls, such as fulmarctl, are listed only while they consume, and without an address.",
+    more: (clients: Amount) => `These are the first ${count(clients)}. The page Clients finds others by a filter.`,
+    library: "Library",
+    classic: "classic",
+    consumer: "Consumer",
+    kinds: { push: "Push consumer", simple: "Simple consumer", pull: "Pull consumer", broadcast: "Broadcast consumer" },
+    anyQueue: "Any",
+    holds: "Holds",
+    disconnect: "Disconnect",
+    disconnectIt: "Close its connections",
+    comesBack: "A client that lives connects again by itself.",
+    effect:
+      "What it holds as a push consumer goes to the group again within seconds. A simple consumer's messages stay invisible until their time. Calls under way fail or are repeated.",
+    classicEffect:
+      "Its queues go to the other members until it is back; those that it has locked, within a minute. What it has not reported as done may come again.",
   },
   remove: {
     label: "Delete",
@@ -418,7 +472,7 @@ export const en = {
     [TraceKind.GIVEN_UP]: "Given up",
     [TraceKind.FILTERED]: "Filtered out",
     [TraceKind.HANDED_BACK]: "Handed back",
-    [TraceKind.SKIPPED]: "Skipped by a reset",
+    [TraceKind.SKIPPED]: "Skipped by an operator",
   },
   notYetDelivered: "Waiting",
   knowsFormat: "Knows format",
@@ -435,7 +489,7 @@ export const en = {
       dropped: "Dropped",
       removed: "Removed by retention",
       compacted: "Compacted",
-      skipped: "Skipped by a reset",
+      skipped: "Skipped by an operator",
       dead: "Dead",
       handedBack: "Handed back",
       unexplained: "Unexplained",
@@ -467,7 +521,19 @@ export const en = {
   noDeadLetters: "No dead letters",
   noDeadLettersHint: "A message appears here when a group has failed its last attempt.",
   lettersOfDeleted: "The group was deleted, and its dead letters have stayed.",
-  lettersOfDeletedHint: "To send them again, create the group anew. To be rid of them, delete their topic.",
+  lettersOfDeletedHint:
+    "To send them again, create the group anew. To be rid of them, dismiss them or delete their topic.",
+  selectMatching: "Select all that match",
+  exportAll: "Export all that match",
+  tooManyLetters: (most: Amount) => `More than ${count(most)} match. Narrow the filter, or use fulmarctl dlq.`,
+  dismiss: {
+    label: "Dismiss",
+    selected: "Dismiss the selected",
+    action: (letters: Amount) => `Dismiss ${some(letters, "message")}`,
+    effect: "These dead letters will never be sent again.",
+    hint: "They stay in this list until retention removes them.",
+    result: (letters: Amount) => `${some(letters, "message was", "messages were")} dismissed.`,
+  },
   retry: {
     label: "Send again",
     selected: "Send the selected again",
@@ -481,7 +547,7 @@ export const en = {
     result: (sent: Amount, failed: Amount) =>
       `${some(sent, "message was", "messages were")} sent again${failed ? `, and ${count(failed)} not` : ""}.`,
     waiting: "Waiting",
-    sentBefore: "Sent again",
+    sentBefore: "Sent again or dismissed",
     heldBack: "It was sent again too often",
   },
 

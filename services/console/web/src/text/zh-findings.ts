@@ -12,7 +12,7 @@ export const findings: Record<string, [string, string]> = {
   ],
   blocked: [
     "{topic} 中有一条消息消费失败（第 {attempt} 次），同一消息组的后续消息都在等待。",
-    "请修复消费者，或调低最大投递次数，使这条消息转为死信。",
+    "请修复消费者，或跳过这条消息，或将它转为死信。",
   ],
   unacknowledged: [
     "有消费者收到 {topic} 的消息已有 {duration}，仍未确认。",
@@ -24,6 +24,10 @@ export const findings: Record<string, [string, string]> = {
     "请查看消费者日志中的错误。最后一次重试失败后，消息会转为死信。",
   ],
   stalled: ["消费者在线，但没有完成 {topic} 的任何消息。", "请检查消费者是否仍订阅此主题，以及是否卡住。"],
+  waits_for_member: [
+    "消费者没有完成 {topic} 的任何消息，其中一些可能在等待使用其他过滤条件的成员。",
+    "请完成消费者的更新。不再有成员使用的过滤条件会自动失效。",
+  ],
   too_slow: [
     "{topic} 每秒写入 {in_rate} 条消息，而消费者每秒只完成 {done_rate} 条。",
     "请增加消费者或消费线程，或加快处理速度。",
@@ -61,7 +65,7 @@ export const findings: Record<string, [string, string]> = {
   ],
   more_topics: ["另有 {problems} 个主题问题未列出。", "消费者组列表会显示每个正在丢失消息的组。"],
   parked_transactions: ["有 {transactions} 个事务未得到生产者的答复，需要人工处理。", "请提交或回滚这些事务。"],
-  dead_letters: ["有 {letters} 条死信等待处理。", "请先排除故障，再重新投递。"],
+  dead_letters: ["有 {letters} 条死信等待处理。", "请排除故障后重新投递，或将其忽略。"],
 
   shard_electing: ["{log} 当前没有 Leader，无法收发消息。", election],
   offset_electing: [`位点服务当前没有 Leader：${withoutOffsets}`, election],

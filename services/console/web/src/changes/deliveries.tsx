@@ -1,0 +1,216 @@
+// Remedies for single messages. Each names the deliveries of its preview, so it touches none that has come since.
+import { SettleDeliveriesRequest_Action as Action, type Delivery, Delivery_State } from "@admin";
+import { type Timestamp, timestampFromMs, timestampMs } from "@bufbuild/protobuf/wkt";
+import { Button, type ButtonProps, Radio, Stack } from "@mantine/core";
+import { useState } from "react";
+import { admin, once, useInsight } from "../api";
+import { EXCERPT_BYTES, excerptOf, linkToMessage, placeOf, systemOf } from "../messages/message";
+import { Facts } from "../parts/layout";
+import { Loaded, Missing, Notice } from "../parts/states";
+import { t } from "../text";
+import { Change, Confirm, Outcome } from "./change";
+
+const MOST_DELIVERIES = 10_000;
+const fresh = { ...once, gcTime: 0 };
+
+export interface Place {
+  topic: string;
+  shard: string;
+  queue: number;
+  offset: bigint;
+  stored?: Timestamp;
+}
+
+export const keyOfPlace = ({ topic, shard, queue, offset }: Place) => [topic, shard, queue, offset].join("/");
+
+/** Figures name only a message's place, so that reading it takes the usual right. */
+function useMessageAt(place: Place) {
+  const { topic, stored } = place;
+  const to = stored && timestampFromMs(timestampMs(stored) + 1);
+  const find = { topic, from: stored, to, maxMessages: 1000, bodyBytes: EXCERPT_BYTES };
+  const { data } = useInsight("searchMessages", { find }, { ...once, enabled: stored !== undefined });
+  return data?.found?.messages.find((message) => placeOf(message) === keyOfPlace(place));
+}
+
+export function MessageLink({ place }: { place: Place }) {
+  const message = useMessageAt(place);
+  return (
+    message && (
+      <Button component="a" href={linkToMessage(message)}>
+        {t.showMessage}
+      </Button>
+    )
+  );
+}
+
+interface Selection {
+  group: string;
+  state: Delivery_State;
+  topic?: string;
+  /** An empty one stands for the clients that are gone. */
+  clientId?: string;
+}
+
+function commandOf({ group, state, topic, clientId }: Selection) {
+  if (clientId === "") return undefined;
+  const which = state === Delivery_State.WAITING ? "--waiting" : "--held";
+  return [
+    "group",
+    "deliver-now",
+    group,
+    which,
+    ...(topic ? ["--topic", topic] : []),
+    ...(clientId ? [`--client=${clientId}`] : []),
+  ];
+}
+
+function DeliverNowForm(selection: Selection) {
+  const { group, state, clientId } = selection;
+  const [settled, setSettled] = useState<{ count: number; of: number }>();
+  const preview = useInsight("listDeliveries", { ...selection, max: MOST_DELIVERIES }, { ...fresh, enabled: !settled });
+  const listed = preview.data?.deliveries ?? [];
+  const deliveries = listed.filter((delivery) => clientId === undefined || delivery.clientId === clientId);
+  async function run() {
+    const answer = await admin.settleDeliveries({ group, action: Action.DELIVER_NOW, deliveries });
+    setSettled({ count: answer.settled, of: deliveries.length });
+  }
+
+  if (settled) {
+    return (
+      <Outcome>
+        <Notice tone="good" title={t.deliveries.delivered(settled.count)}>
+          {settled.count < settled.of && t.deliveries.changed(settled.of - settled.count)}
+        </Notice>
+      </Outcome>
+    );
+  }
+  return (
+    <Confirm
+      action={t.deliveries.deliver(deliveries.length)}
+      command={commandOf(selection)}
+      disabled={deliveries.length === 0}
+      run={run}
+      staysOpen
+    >
+      <Loaded query={preview}>
+        {({ missing, total }) => (
+          <>
+            <Missing shards={missing} />
+            <Notice tone="note" title={t.deliveries.onlyThese}>
+              {state === Delivery_State.WAITING ? t.deliveries.waitingEffect : t.deliveries.heldEffect}{" "}
+              {total > listed.length && t.retry.onlyOldest(listed.length)}
+            </Notice>
+          </>
+        )}
+      </Loaded>
+    </Confirm>
+  );
+}
+
+export function DeliverNow({ size, ...selection }: Selection & Pick<ButtonProps, "size">) {
+  const label = selection.state === Delivery_State.WAITING ? t.deliveries.retryNow : t.deliveries.giveBack;
+  return (
+    <Change label={label} subject={selection.clientId || selection.group} size={size}>
+      <DeliverNowForm {...selection} />
+    </Change>
+  );
+}
+
+interface SkipProps {
+  group: string;
+  isBroadcast: boolean;
+  place: Place;
+  clientId: string;
+}
+
+function SkipChoice({ group, isBroadcast, delivery }: { group: string; isBroadcast: boolean; delivery: Delivery }) {
+  const [keeps, setKeeps] = useState(!isBroadcast);
+  const [settled, setSettled] = useState<number>();
+  const message = useMessageAt(delivery);
+  const { topic, shard, queue, offset, clientId, heldBehind } = delivery;
+  async function run() {
+    const action = keeps ? Action.DEAD_LETTER : Action.SKIP;
+    setSettled((await admin.settleDeliveries({ group, action, deliveries: [delivery] })).settled);
+  }
+
+  if (settled !== undefined) {
+    const done = keeps ? t.deliveries.isDead : t.deliveries.isSkipped;
+    return (
+      <Outcome>
+        <Notice tone={settled ? "good" : "note"} title={settled ? done : t.deliveries.hasEnded} />
+      </Outcome>
+    );
+  }
+  const place = ["--topic", topic, "--shard", shard, "--queue", String(queue), "--offset", String(offset)];
+  return (
+    <Confirm
+      action={keeps ? t.deliveries.makeDead : t.deliveries.skipOne}
+      command={[
+        "group",
+        "skip",
+        group,
+        ...place,
+        ...(isBroadcast ? [`--client=${clientId}`] : []),
+        ...(keeps ? ["--dead-letter"] : []),
+      ]}
+      danger={!keeps}
+      run={run}
+      staysOpen
+    >
+      <Facts
+        facts={[
+          [t.topic, topic],
+          [t.place, t.inQueue(shard, queue, offset)],
+          [t.messageId, message && systemOf(message).messageId],
+          [t.key, message && systemOf(message).keys.join(", ")],
+          [t.body, message && excerptOf(message)],
+        ]}
+      />
+      {!isBroadcast && (
+        <Radio.Group
+          label={t.deliveries.whatBecomes}
+          value={String(keeps)}
+          onChange={(value) => setKeeps(value === "true")}
+        >
+          <Stack gap="xs" mt="xs">
+            <Radio value="true" label={t.deliveries.keep} />
+            <Radio value="false" label={t.deliveries.drop} />
+          </Stack>
+        </Radio.Group>
+      )}
+      <Notice
+        tone={heldBehind ? "warning" : "note"}
+        title={heldBehind ? t.deliveries.behind(heldBehind) : t.deliveries.onlyThis}
+      >
+        {heldBehind > 0 && t.deliveries.behindHint}
+      </Notice>
+    </Confirm>
+  );
+}
+
+function SkipForm({ group, isBroadcast, place, clientId }: SkipProps) {
+  const request = { group, topic: place.topic, clientId: isBroadcast ? clientId : "", max: MOST_DELIVERIES };
+  // The list must not change under the open dialog, also not after its own action.
+  const [delivery, setDelivery] = useState<Delivery>();
+  const preview = useInsight("listDeliveries", request, { ...fresh, enabled: !delivery });
+  const found = preview.data?.deliveries.find((one) => keyOfPlace(one) === keyOfPlace(place) && one.isNext);
+  if (found && !delivery) setDelivery({ ...found, stored: found.stored ?? place.stored });
+  if (delivery) return <SkipChoice group={group} isBroadcast={isBroadcast} delivery={delivery} />;
+  return (
+    <Loaded query={preview}>
+      {({ missing }) => (
+        <Outcome>
+          {missing.length > 0 ? <Missing shards={missing} /> : <Notice tone="note" title={t.deliveries.hasEnded} />}
+        </Outcome>
+      )}
+    </Loaded>
+  );
+}
+
+export function Skip({ size, ...props }: SkipProps & Pick<ButtonProps, "size">) {
+  return (
+    <Change label={t.deliveries.skip} subject={props.group} size={size}>
+      <SkipForm {...props} />
+    </Change>
+  );
+}

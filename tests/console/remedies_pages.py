@@ -1,0 +1,138 @@
+"""The remedies for single messages and clients, with the official Python client."""
+
+import contextlib
+import json
+import sys
+
+from browser import opened
+from harness import ROOT, case, same, until
+from insight import standalone
+from playwright.sync_api import expect
+from report import Skip
+from shop import fail_all, order, with_orders
+
+sys.path.append(str(ROOT / "tests/interop/harness"))
+import agent
+import install
+
+SECONDS = 60
+
+
+@contextlib.contextmanager
+def python_client(context):
+    languages, missing = install.install_all(["python"], ROOT / "build/interop", context.dir)
+    if missing:
+        raise Skip(missing["python"])
+    client = agent.Agent(languages["python"], context.dir)
+    try:
+        yield client
+    finally:
+        client.kill()
+
+
+def bodies(consumer):
+    return [one.body.decode() for one in consumer.deliveries()]
+
+
+@case("remedy: a hanging consumer is named, and gives back what it holds and nothing else")
+def _(context):
+    server, api = standalone(context)
+    api.topic("orders", queues=1)
+    api.send("orders", "hangs")
+    with python_client(context) as client:
+        hanging = agent.PushConsumer(client, server.endpoint, "billing", {"orders": "*"}, hold=True)
+        hanging.wait(len, SECONDS)
+        with opened(context, api.address, "groups?name=billing") as tab:
+            tab.sees("without acknowledging it")
+            tab.sees("127.0.0.1", "PYTHON", "Push consumer", within=tab.main.get_by_role("region", name="Consumers"))
+            tab.screenshot("hanging")
+            tab.click("Deliver again now")
+            tab.sees("Only these messages come again", "--client=", within=tab.dialog)
+            tab.click("Deliver 1 message now")
+            tab.sees("1 message is delivered again.")
+            tab.confirm("Done")
+            hanging.wait(lambda seen: len(seen) == 2, SECONDS)
+            same(bodies(hanging), ["hangs", "hangs"])
+
+            tab.click("Clients", "link")
+            tab.fill("Filter by id, address, user, group or topic", "BILLING")
+            tab.click("Disconnect")
+            tab.screenshot("disconnect")
+            tab.confirm("Close its connections")
+            hanging.release()
+            until(lambda: api.lag("billing") == 0, SECONDS, "the consumer is back, and finishes")
+            tab.click("Access", "link")
+            tab.sees("SettleDeliveries", "DisconnectClient")
+
+
+@case("remedy: a poisonous ordered message becomes a dead letter, and its message group goes on")
+def _(context):
+    server, api = standalone(context)
+    api.topic("payments", "FIFO", queues=1)
+    api.group("ledger", "payments", maxAttempts=1000, retryDelays=["3600s"])
+    api.send("payments", "the poison", messageGroup="alice", tag="poison")
+    api.send("payments", "the next", messageGroup="alice")
+    api.send("payments", "of bob", messageGroup="bob")
+    with python_client(context) as client, opened(context, api.address, "groups?name=ledger") as tab:
+        consumer = agent.PushConsumer(client, server.endpoint, "ledger", {"payments": "*"}, fail_tag="poison")
+        notice = tab.main.locator(".notice")
+        tab.click("Skip the message", within=notice)
+        tab.sees("the poison", "--dead-letter", within=tab.dialog)
+        tab.screenshot("skip")
+        tab.click("Make 1 dead letter")
+        tab.sees("The message is a dead letter.")
+        tab.confirm("Done")
+        until(lambda: api.lag("ledger") == 0, SECONDS, "the group goes on")
+        same(sorted(body for body in bodies(consumer) if body != "the poison"), ["of bob", "the next"])
+        tab.sees("1 message has failed every attempt.")
+
+
+@case("remedy: a message that waits for its retry is retried now")
+def _(context):
+    server, api = standalone(context)
+    api.topic("orders", queues=1)
+    api.group("billing", "orders", retryDelays=["3600s"])
+    api.send("orders", "fails once")
+    with python_client(context) as client, opened(context, api.address, "groups?name=billing") as tab:
+        consumer = agent.PushConsumer(client, server.endpoint, "billing", {"orders": "*"}, fail_attempts=1)
+        tab.click("Retry now")
+        tab.click("Deliver 1 message now")
+        tab.confirm("Done")
+        tab.sees("No message waits for this group.")
+        same([one.attempt for one in consumer.deliveries()], [1, 2])
+
+
+@case("remedy: members that differ are named, and are not said to hang")
+def _(context):
+    server, api = standalone(context)
+    api.topic("orders", queues=1)
+    with python_client(context) as client, opened(context, api.address, "groups?name=billing", expected="404") as tab:
+        old = agent.SimpleConsumer(client, server.endpoint, "billing", {"orders": "paid"})
+        old.receive()
+        agent.PushConsumer(client, server.endpoint, "billing", {"orders": "new"})
+        api.send("orders", "for the old one", tag="paid")
+        tab.sees("may be waiting for a member with another filter", "'new'", "'paid'")
+        expect(tab.main).not_to_contain_text("do not hang")
+
+
+@case("remedy: dead letters are filtered, all that match are exported, and the selected ones are dismissed")
+def _(context):
+    server, api = standalone(context)
+    with_orders(api, 1)
+    api.store([order(number) for number in range(4701, 4820)])
+    fail_all(server, api, "shipping", "orders", 120)
+    with opened(context, api.address, "dead-letters?name=shipping") as tab:
+        tab.fill("SQL filter", "region = 'eu'")
+        expect(tab.main.get_by_role("button", name="Dismiss", exact=True)).to_be_disabled()
+        tab.click("Export all that match")
+        exported = [json.loads(line) for line in tab.download("JSON Lines", "menuitem").splitlines()]
+        same([one["message"]["userProperties"]["region"] for one in exported], ["eu"] * 60)
+        tab.click("Select all that match")
+        tab.click("Dismiss the selected")
+        tab.screenshot("dismiss")
+        tab.click("Dismiss 60 messages")
+        tab.sees("60 messages were dismissed.")
+        tab.confirm("Done")
+        tab.sees("60", within=tab.box("Waiting"))
+    same(len(server.lines("dlq", "retry", "shipping", "--property", "region=us")), 60)
+    same(int(api.figures("shipping")["waitingDeadLetters"]), 0)

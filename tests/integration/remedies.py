@@ -1,0 +1,96 @@
+"""Single deliveries and clients, as an operator sees and settles them."""
+
+import contextlib
+import json
+
+from classic_client import Client
+from classic_consumer import FIRST, Member
+from classic_groups import topic_with
+from classic_port import SUCCESS
+from harness import case, check, same, until
+from insight import standalone
+from shards import Shards
+from streams import Consumer
+from subscriptions import NOT_FOUND, USAGE, balance
+
+
+def deliveries(server, *options):
+    return server.json("group", "deliveries", "g", *options)
+
+
+def place_of(delivery):
+    return [word for part in ("topic", "shard", "queue", "offset") for word in (f"--{part}", delivery[part])]
+
+
+@case("remedies: on two shards, only held messages come again, and one is skipped or becomes a dead letter", gate=True)
+def _(context):
+    shards = Shards(context, "a", "b")
+    server = shards.registry
+    server.ctl("topic", "create", "t", "--queues", 1)
+    for number in range(8):
+        server.ctl("send", "t", f"m{number}")
+        if number == 1:
+            server.receive("t", "g", 2)
+    holder = Consumer(server, invisible={1: 600})
+    held = holder.take(6, settle=False)
+    listed = deliveries(server)
+    same(({one["shard"] for one in listed}, {one["state"] for one in listed}, len(listed)), ({"a", "b"}, {"held"}, 6))
+    (client,) = [one for one in server.json("client", "list", "--group", "g") if one["memberships"][0]["holds"]]
+    same(
+        (client["id"], client["addresses"], client["memberships"][0]["holds"]),
+        (listed[0]["clientId"], ["127.0.0.1"], 6),
+    )
+    holder.finish()
+
+    same(server.json("group", "deliver-now", "g", "--held", "--dry-run")["messages"], 6)
+    same(server.json("group", "deliver-now", "g", "--client", "somebody else")["messages"], 0)
+    server.ctl("group", "skip", "g", *place_of(listed[0]))
+    server.ctl("group", "skip", "g", *place_of(listed[1]), "--dead-letter")
+    same(server.run_ctl("group", "skip", "g", *place_of(listed[1])).returncode, NOT_FOUND)
+    same(server.json("group", "deliver-now", "g", "--held")["messages"], 4)
+
+    again = [one["body"] for one in server.receive("t", "g", 4)]
+    (letter,) = [json.loads(line)["body"] for line in server.ctl("dlq", "export", "g").splitlines()]
+    check(len({*again, letter}) == 5 and {*again, letter} < set(held), again, letter, held)
+    same(balance(server), {"offered": 8, "acknowledged": 6, "skipped": 1, "dead": 1})
+
+
+@case("remedies: a classic member is listed with its queues, and its connection to a registry is closed")
+def _(context):
+    shards = Shards(context, "a")
+    server = shards.registry
+    topic_with(shards.brokers["a"], 3)
+    until(lambda: Client(server).try_send("other", b"x", 0)[0] == SUCCESS, 20, "the registry serves classic clients")
+    member = Member(server, "g", ["t"], "10.0.0.7@worker", start=FIRST)
+    until(lambda: member.rebalance() or ("t", 0) in member.offsets, 20, "it has the queue")
+    member.pull("t", 0)
+
+    (client,) = server.json("client", "list", "--filter", "WORKER")
+    same((client["classic"], client["addresses"], client["memberships"][0]["holds"]), (True, ["127.0.0.1"], 3))
+    same([(one["state"], one["offset"], one["heldBehind"]) for one in deliveries(server)], [("fetched", 0, 2)])
+    server.ctl("client", "disconnect", client["id"])
+
+    member.socket.settimeout(20)
+    with contextlib.suppress(ConnectionResetError):
+        while member.socket.recv(4096):
+            pass
+    until(lambda: not server.json("client", "list", "--filter", "worker"), 20, "it is gone")
+
+
+@case("remedies: wrong requests are refused with what was expected", gate=True)
+def _(context):
+    server, api = standalone(context)
+    server.ctl("group", "create", "g")
+    same(server.run_ctl("group", "deliver-now", "g").returncode, USAGE)
+    same(server.run_ctl("group", "deliveries", "other").returncode, NOT_FOUND)
+    same(server.run_ctl("client", "disconnect", "nobody").returncode, NOT_FOUND)
+    listed = {"shard": "shard-0", "topic": "t", "state": "HELD", "mark": "4294967296", "queue": -1, "offset": "-5"}
+    for request, text in (
+        ({"deliveries": [listed]}, "action must be"),
+        ({"action": "SKIP"}, "expected 1 to 100"),
+        ({"action": "SKIP", "deliveries": [listed] * 101}, "expected 1 to 100"),
+        ({"action": "SKIP", "deliveries": [{**listed, "mark": "0"}]}, "as ListDeliveries gave it"),
+    ):
+        refusal = api("SettleDeliveries", status=400, group="g", **request)
+        check(text in refusal["message"], request, refusal)
+    same(api("SettleDeliveries", group="g", action="SKIP", deliveries=[listed]).get("settled", 0), 0)
