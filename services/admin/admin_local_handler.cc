@@ -87,9 +87,10 @@ void LocalAdminView::SettleDeliveries(admin::v1::SettleDeliveriesRequest request
 }
 
 void LocalAdminView::DisconnectClient(std::string client_id, index::DoneStatus done) {
-  disconnect_(client_id, [this, client_id, done = std::move(done)](const absl::StatusOr<bool>& was_connected) mutable {
-    shard_.ForgetClient(client_id, [client_id, had_connection = was_connected.value_or(false), done = std::move(done)](const absl::StatusOr<bool>& was_known) mutable {
-      if (!was_known.ok() || *was_known || had_connection) return std::move(done)(was_known.status());
+  shard_.ForgetClient(client_id, [this, client_id, done = std::move(done)](const absl::StatusOr<bool>& known) mutable {
+    if (!known.ok()) return std::move(done)(known.status());
+    disconnect_(client_id, [client_id, was_known = *known, done = std::move(done)](const absl::StatusOr<bool>& was_connected) mutable {
+      if (was_known || was_connected.value_or(false)) return std::move(done)(absl::OkStatus());
       std::move(done)(absl::NotFoundError(absl::StrCat("no client with the id '", client_id, "' is connected")));
     });
   });

@@ -32,6 +32,7 @@ void ShardImpl::ForgetClient(std::string client_id, Done<bool> done) {
   When(Need::kServe, [this, id = std::move(client_id), done = std::move(done)](const absl::Status& ready) mutable {
     if (!ready.ok()) return std::move(done)(ready);
     const std::vector<uint64_t> numbers = clients_.RemoveAll(id);
+    remedies_.TakeBackFrom(numbers);
     ClientsGone(numbers, RetryTimes::Gone::kSaidSo);
     std::move(done)(!numbers.empty());
   });

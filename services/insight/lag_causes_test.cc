@@ -27,16 +27,14 @@ TEST(LagCausesTest, MessagesOnTheirWayNeedNoCause) {
 
 TEST(LagCausesTest, ConsumersAreNotSaidToHangWhereTheirFiltersDiffer) {
   v1::GroupFigures group;
-  ASSERT_TRUE(google::protobuf::TextFormat::ParseFromString(
-      R"(consumers: 1 differences: "filters in t: 'a' (one); 'b' (two)"
-         readings {
-  topic:
-    "t" backlog {
-    lag:
-      9 oldest{seconds : 1} done_rate : 0
-    }}
-         readings {topic: "u" backlog {lag: 9 oldest {seconds: 1} done_rate: 0}})",
-      &group));
+  group.set_consumers(1);
+  group.add_differences("filters in t: 'a' (one); 'b' (two)");
+  for (const char* const topic : {"t", "u"}) {
+    v1::Reading& reading = *group.add_readings();
+    ASSERT_TRUE(
+        google::protobuf::TextFormat::ParseFromString("backlog {lag: 9 oldest {seconds: 1} done_rate: 0}", &reading));
+    reading.set_topic(topic);
+  }
 
   const std::vector<v1::Finding> causes = CausesOfLag(group, absl::FromUnixSeconds(100));
 

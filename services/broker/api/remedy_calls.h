@@ -71,7 +71,8 @@ class RemedyCalls {
   virtual void ListHoldings(std::string /*group*/, index::Done<std::vector<Holding>> done) {
     std::move(done)(std::vector<Holding>());
   }
-  // As if the clients with this id had said goodbye. Answers whether there were any.
+  // As if the clients with this id had said goodbye; the caller closes their connections next. Answers whether there
+  // were any.
   virtual void ForgetClient(std::string /*client_id*/, index::Done<bool> done) { std::move(done)(false); }
 };
 

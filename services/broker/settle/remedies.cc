@@ -211,6 +211,36 @@ void Remedies::Settle(const SettleDeliveriesCommand& command, index::Done<int32_
   round->End(absl::OkStatus());
 }
 
+// Unlike the end of a client, this voids the handles: a stream's client would else keep the messages on its next
+// stream.
+void Remedies::TakeBackFrom(const std::vector<uint64_t>& clients) {
+  struct Held {
+    uint64_t subscription;
+    size_t queue;
+    int64_t offset;
+    uint32_t serial;
+  };
+  std::vector<Held> all;
+  rules_.consumers.ForEachWithOut([&](Subscription& subscription) {
+    for (size_t queue = 0; queue < subscription.queues.size(); ++queue) {
+      subscription.queues[queue]->progress.ForEachFlight([&](int64_t offset, const Flight& flight) {
+        if (flight.auto_renew && std::ranges::binary_search(clients, flight.client))
+          all.push_back({subscription.id, queue, offset, flight.serial});
+      });
+    }
+  });
+  context_.After(context_.options.give_back_delay / 2, [this, all = std::move(all)] {
+    for (const Held& held : all) {
+      Subscription* const subscription = rules_.consumers.Find(held.subscription);
+      if (subscription == nullptr) continue;
+      SubscribedQueue& queue = *subscription->queues[held.queue];
+      const Flight* const flight = queue.progress.Find(held.offset);
+      if (flight == nullptr || StateOfFlight(*flight) != DeliveryState::kHeld) continue;
+      if (queue.progress.Return(held.offset, held.serial, context_.NowMs())) rules_.changes.Changed(queue);
+    }
+  });
+}
+
 SubscribedQueue* Remedies::Find(const Group& group, const OpenDelivery& delivery) {
   const bool is_broadcast = group.definition.mode == index::ConsumeMode::kBroadcast;
   Subscription* const subscription =

@@ -38,6 +38,9 @@ class Remedies {
 
   absl::StatusOr<DeliveryList> List(const ListDeliveriesCommand& command);
   void Settle(const SettleDeliveriesCommand& command, index::Done<int32_t> done);
+  // Takes away what these push consumers (ascending) hold now, as soon as their connections must be closed. Until then
+  // it would go straight back to them.
+  void TakeBackFrom(const std::vector<uint64_t>& clients);
   void ListHoldings(const std::string& group, index::Done<std::vector<Holding>> done);
 
  private:

@@ -208,7 +208,9 @@ TEST_F(ShardRemediesTest, WhatAForgottenClientHeldGoesToOthers) {
   EXPECT_TRUE(Ask<bool>([&](auto done) { world.shard->ForgetClient("hanging", done); }).value());
 
   world.scheduler.RunFor(absl::Seconds(2));
-  EXPECT_THAT(Bodies(Take("well", "t")), ElementsAre("a"));
+  const std::vector<Delivered> again = Take("well", "t");
+  ASSERT_THAT(Bodies(again), ElementsAre("a"));
+  EXPECT_EQ(again[0].attempt, 1);
 }
 
 TEST_F(ShardRemediesTest, AResetIsCheckedInTheStepInWhichItHappens) {

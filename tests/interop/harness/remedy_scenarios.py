@@ -47,21 +47,17 @@ def a_hanging_consumer_is_listed_and_disconnected(c):
     client, own = holder(c, group, 1)
     check(client["addresses"] and client["language"] and client["version"], f"it is listed as {client}")
     check((own["kind"], own["topics"]) == ("push", [{"topic": topic, "filter": "a || b"}]), f"it is listed as {own}")
-    other = c.push(group, topic, "a || b")
+    (held,) = c.cluster.control("group", "deliveries", group)
 
     c.cluster.control("client", "disconnect", "--", client["id"])
 
-    eventually(lambda: len(hanging.deliveries() + other.deliveries()) > 1 or holder_again(c, group), "it comes again")
-    other.stop()
+    eventually(
+        lambda: [one for one in c.cluster.control("group", "deliveries", group) if one != held], "it comes again"
+    )
     hanging.release()
     later = c.send(producer, topic, tag="b")
     check(hanging.wait(has_all([sent, later]), 2 * PATIENCE)[1], "the consumer does not go on")
     c.note = f"{client['language']} {client['version']}"
-
-
-def holder_again(c, group):
-    """The hanging consumer has got the message once more, and has no thread for it."""
-    return any(one["attempt"] > 1 for one in c.cluster.control("group", "deliveries", group))
 
 
 @scenario(ALL, gateway=True)
