@@ -84,18 +84,6 @@ class MovesModel {
 
  private:
   size_t Below(size_t bound) { return world_.random.Next() % bound; }
-  template <class T, class Call>
-  absl::StatusOr<T> Ask(Call call) {
-    std::optional<absl::StatusOr<T>> answer;
-    call([&answer](absl::StatusOr<T> result) { answer = std::move(result); });
-    return world_.Await(answer);
-  }
-  template <class Call>
-  absl::Status Do(Call call) {
-    std::optional<absl::StatusOr<bool>> answer;
-    call([&answer](const absl::Status& status) { answer = status.ok() ? absl::StatusOr<bool>(true) : status; });
-    return world_.Await(answer).status();
-  }
   void DefineGroup(const std::string& name) {
     world_.definitions.EnsureGroup({.name = name,
                                     .order = index::DeliveryOrder::kConcurrent,
@@ -111,7 +99,7 @@ class MovesModel {
            topic->second.closed.empty();
   }
   std::string WaitsFor(const std::string& name) {
-    const auto state = Ask<TopicState>([&](auto done) { world_.shard->DescribeTopic(name, done); });
+    const auto state = world_.Ask<TopicState>([&](auto done) { world_.shard->DescribeTopic(name, done); });
     return state.ok() ? state->waits_for : state.status().ToString();
   }
   std::string Owed() const {
@@ -179,7 +167,8 @@ class MovesModel {
       const absl::Duration delay = Below(2) == 0 ? kLongDelay : absl::Seconds(20);
       command.messages.front().delivery_ms = absl::ToUnixMillis(world_.clock.Now() + delay);
     }
-    const auto sent = Ask<std::vector<SendOutcome>>([&](auto done) { world_.shard->Send(std::move(command), done); });
+    const auto sent =
+        world_.Ask<std::vector<SendOutcome>>([&](auto done) { world_.shard->Send(std::move(command), done); });
     if (!sent.ok() || !sent->front().status.ok()) return;  // not for this type of topic
     taken.insert({producer, kind});
     if (kind == kHalf) {
@@ -190,7 +179,8 @@ class MovesModel {
   }
   void EndTransaction(std::string body) {
     const Resolution end = Below(3) == 0 ? Resolution::kRollback : Resolution::kCommit;
-    ASSERT_EQ(Do([&](auto done) { world_.shard->ResolveTransaction(halves_[body], end, done); }), absl::OkStatus());
+    ASSERT_EQ(world_.Do([&](auto done) { world_.shard->ResolveTransaction(halves_[body], end, done); }),
+              absl::OkStatus());
     halves_.erase(body);
     if (end == Resolution::kCommit) Owe(body);
   }
@@ -257,7 +247,7 @@ class MovesModel {
                                        .receipt_handle = message.receipt_handle,
                                        .invisible_duration = absl::Seconds(20),
                                        .has_failed = group == "pop"};
-    return Ask<std::string>([&](auto done) { world_.shard->ChangeInvisible(again, done); }).status();
+    return world_.Ask<std::string>([&](auto done) { world_.shard->ChangeInvisible(again, done); }).status();
   }
   absl::Status SettleOnStream(const HandleSource& source, const Delivered& message, Verdict verdict) {
     using Action = SettleCommand::Action;
@@ -271,7 +261,7 @@ class MovesModel {
                                           : verdict == Verdict::kRetry ? Action::kRetry
                                                                        : Action::kDeadLetter,
                                 .handle = EncodeBatchHandle(source, {run})};
-    return Ask<std::vector<BatchRange>>([&](auto done) { world_.shard->Settle(command, done); }).status();
+    return world_.Ask<std::vector<BatchRange>>([&](auto done) { world_.shard->Settle(command, done); }).status();
   }
 
   // A classic member reads by offset, and hands back what fails.
@@ -280,7 +270,7 @@ class MovesModel {
     for (int32_t queue = 0; queue < world_.definitions.topics[topic].queues && !HasLeft(topic); ++queue) {
       int64_t& offset = pulled_[{topic, queue}];
       const PullCommand pull{.client = member, .topic = topic, .group = "classic", .queue = queue, .offset = offset};
-      const auto got = Ask<PullOutcome>([&](auto done) { world_.shard->Pull(pull, done); });
+      const auto got = world_.Ask<PullOutcome>([&](auto done) { world_.shard->Pull(pull, done); });
       ASSERT_EQ(got.status(), absl::OkStatus());
       for (const Delivered& message : got->messages) {
         const Verdict verdict = Judge(may_fail);
@@ -290,13 +280,14 @@ class MovesModel {
                                    .position = message.position,
                                    .delay_level = verdict == Verdict::kDead ? -1 : 0};
         if (verdict != Verdict::kDone) {
-          ASSERT_EQ(Do([&](auto done) { world_.shard->SendBack(failed, done); }), absl::OkStatus());
+          ASSERT_EQ(world_.Do([&](auto done) { world_.shard->SendBack(failed, done); }), absl::OkStatus());
         }
         Note("classic", message, verdict);
       }
       offset = got->next_offset;
-      ASSERT_EQ(Do([&](auto done) { world_.shard->UpdateOffset(member, topic, "classic", queue, offset, done); }),
-                absl::OkStatus());
+      ASSERT_EQ(
+          world_.Do([&](auto done) { world_.shard->UpdateOffset(member, topic, "classic", queue, offset, done); }),
+          absl::OkStatus());
     }
   }
 
@@ -305,28 +296,29 @@ class MovesModel {
     const ClientRef member{.client_id = "both"};
     for (int32_t queue = 0; queue < world_.definitions.topics["t"].queues; ++queue) {
       const PullCommand pull{.client = member, .topic = "t", .group = "both", .queue = queue, .max_messages = 1};
-      const auto got = Ask<PullOutcome>([&](auto done) { world_.shard->Pull(pull, done); });
+      const auto got = world_.Ask<PullOutcome>([&](auto done) { world_.shard->Pull(pull, done); });
       if (!got.ok() || got->messages.empty()) continue;
       const FailedMessage failed{.client = member,
                                  .group = "both",
                                  .topic = "t",
                                  .position = got->messages[0].position,
                                  .delay_level = kLevelOfLongRetry};
-      ASSERT_EQ(Do([&](auto done) { world_.shard->SendBack(failed, done); }), absl::OkStatus());
-      ASSERT_EQ(Do([&](auto done) { world_.shard->UpdateOffset(member, "t", "both", queue, 1, done); }),
+      ASSERT_EQ(world_.Do([&](auto done) { world_.shard->SendBack(failed, done); }), absl::OkStatus());
+      ASSERT_EQ(world_.Do([&](auto done) { world_.shard->UpdateOffset(member, "t", "both", queue, 1, done); }),
                 absl::OkStatus());
     }
   }
 
   void DismissAll(const std::string& group) {
     RetryLettersCommand preview{.letters = {group, kMarks}, .max_messages = 1000, .is_preview = true};
-    const auto found = Ask<RetriedLetters>([&](auto done) { world_.shard->RetryDeadLetters(preview, done); });
+    const auto found = world_.Ask<RetriedLetters>([&](auto done) { world_.shard->RetryDeadLetters(preview, done); });
     ASSERT_EQ(found.status(), absl::OkStatus());
     EXPECT_EQ(std::ssize(found->results), dead_[group]) << group;
     for (const RetriedLetter& one : found->results) {
       Compare();
       const LetterPlace place{one.letter.queue, one.letter.offset};
-      ASSERT_EQ(Do([&](auto done) { world_.shard->MarkRetried(preview.letters, place, done); }), absl::OkStatus());
+      ASSERT_EQ(world_.Do([&](auto done) { world_.shard->MarkRetried(preview.letters, place, done); }),
+                absl::OkStatus());
       --dead_[group];
     }
   }

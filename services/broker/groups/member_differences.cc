@@ -36,6 +36,16 @@ void AddDifference(std::string_view what, const Camps& camps, std::vector<std::s
   differences.push_back(absl::StrCat(what, ": ", absl::StrJoin(parts, "; ")));
 }
 
+void AddFiltersWithoutMember(Takers& takers, Camps& filters) {
+  for (const Takers::Taker& taker : takers.all()) {
+    if (!taker.unheard) {
+      filters.try_emplace(absl::StrCat("'", taker.filter.ToString(), "'"), std::set<std::string>{WhyItCounts(taker)});
+    } else if (taker.inherited_until_ms > 0) {
+      filters["perhaps others"].insert(kRestored);
+    }
+  }
+}
+
 std::string TopicsText(const GroupMember& member) {
   std::set<std::string_view> names;
   for (const GroupMember::Topic& topic : member.topics) {
@@ -74,15 +84,7 @@ std::vector<std::string> DifferencesOf(const Group& group, Consumers& consumers,
       const std::string text = absl::StrCat("'", taker.filter.ToString(), "'");
       for (const Takers::Member& member : taker.members) filters[text].insert(id_of(member));
     }
-    const bool has_lag = UnconsumedOf(subscription) > 0;
-    for (const Takers::Taker& taker : subscription.takers.all()) {
-      if (!has_lag) break;
-      if (!taker.unheard) {
-        filters.try_emplace(absl::StrCat("'", taker.filter.ToString(), "'"), std::set<std::string>{WhyItCounts(taker)});
-      } else if (taker.inherited_until_ms > 0) {
-        filters["perhaps others"].insert(kRestored);
-      }
-    }
+    if (UnconsumedOf(subscription) > 0) AddFiltersWithoutMember(subscription.takers, filters);
     AddDifference(absl::StrCat("filters in ", subscription.topic_name()), filters, differences);
   });
   return differences;

@@ -31,23 +31,11 @@ class ShardRemediesTest : public testing::Test {
     world.Start();
   }
 
-  template <class T, class Call>
-  absl::StatusOr<T> Ask(Call call) {
-    std::optional<absl::StatusOr<T>> answer;
-    call([&answer](absl::StatusOr<T> result) { answer = std::move(result); });
-    return world.Await(answer);
-  }
-  template <class Call>
-  absl::Status Do(Call call) {
-    return Ask<bool>([&](auto answer) {
-             call([answer](const absl::Status& status) { answer(status.ok() ? absl::StatusOr<bool>(true) : status); });
-           })
-        .status();
-  }
   void SendInOrder(const Strings& bodies) {
-    ASSERT_TRUE(Ask<std::vector<SendOutcome>>([&](auto done) {
-                  world.shard->Send(ShardWorld::MakeFifo("f", bodies), done);
-                }).ok());
+    ASSERT_TRUE(world
+                    .Ask<std::vector<SendOutcome>>(
+                        [&](auto done) { world.shard->Send(ShardWorld::MakeFifo("f", bodies), done); })
+                    .ok());
   }
   // As a push consumer.
   std::vector<Delivered> Take(const std::string& client, const std::string& topic, int32_t most = 32) {
@@ -59,10 +47,13 @@ class ShardRemediesTest : public testing::Test {
   }
   std::vector<OpenDelivery> List(const std::string& client = "", State state = State::kAny) {
     const ListDeliveriesCommand command{.group = "g", .client_id = client, .state = state, .max = 100};
-    return Ask<DeliveryList>([&](auto done) { world.shard->ListDeliveries(command, done); }).value().deliveries;
+    return world.Ask<DeliveryList>([&](auto done) { world.shard->ListDeliveries(command, done); }).value().deliveries;
   }
   int32_t Settle(Action action, const std::vector<OpenDelivery>& deliveries) {
-    return Ask<int32_t>([&](auto done) { world.shard->SettleDeliveries({"g", action, deliveries}, done); }).value();
+    return world.Ask<int32_t>([&](auto done) {
+                  world.shard->SettleDeliveries({"g", action, deliveries}, done);
+                })
+        .value();
   }
   index::Balance Balance() {
     index::Balance sum;
@@ -90,22 +81,24 @@ class ShardRemediesTest : public testing::Test {
             .refuse_outside = true};
   }
   PullOutcome Pull(int64_t offset) {
-    return Ask<PullOutcome>([&](auto done) { world.shard->Pull(PullAt(offset), done); }).value();
+    return world.Ask<PullOutcome>([&](auto done) { world.shard->Pull(PullAt(offset), done); }).value();
   }
   absl::Status Save(int64_t offset) {
-    return Do([&](auto done) { world.shard->SaveOffset({.client_id = "m"}, "g", {"t", 0}, offset, done); });
+    return world.Do([&](auto done) { world.shard->SaveOffset({.client_id = "m"}, "g", {"t", 0}, offset, done); });
   }
   void ConsumeTwoByOffset() {
     ASSERT_TRUE(world.Send("t", {"old", "old"}).ok());
     Join();
-    ASSERT_TRUE(Ask<int64_t>([&](auto done) {
-                  world.shard->TakeQueue({.client = {.client_id = "m"}, .group = "g", .queue = {"t", 0}}, done);
-                }).ok());
+    ASSERT_TRUE(world
+                    .Ask<int64_t>([&](auto done) {
+                      world.shard->TakeQueue({.client = {.client_id = "m"}, .group = "g", .queue = {"t", 0}}, done);
+                    })
+                    .ok());
     ASSERT_THAT(Pull(0).messages, SizeIs(2));
     ASSERT_TRUE(Save(2).ok());
   }
   void MakeTopicAgain() {
-    ASSERT_TRUE(Do([&](auto done) { world.definitions.DeleteTopic("t", done); }).ok());
+    ASSERT_TRUE(world.Do([&](auto done) { world.definitions.DeleteTopic("t", done); }).ok());
     world.scheduler.RunFor(absl::Seconds(3));
     world.definitions.topics["t"] = {.name = "t", .topic_id = 1000, .version = 1000, .queues = 1};
     ASSERT_TRUE(world.Send("t", {"0", "1", "2"}).ok());
@@ -201,11 +194,12 @@ TEST_F(ShardRemediesTest, WhatAForgottenClientHeldGoesToOthers) {
   ASSERT_TRUE(world.Send("t", {"a", "b"}).ok());
   ASSERT_THAT(Take("hanging", "t", 1), SizeIs(1));
   ASSERT_THAT(Take("well", "t"), SizeIs(1));
-  const auto holdings = Ask<std::vector<Holding>>([&](auto done) { world.shard->ListHoldings("g", done); }).value();
+  const auto holdings =
+      world.Ask<std::vector<Holding>>([&](auto done) { world.shard->ListHoldings("g", done); }).value();
   EXPECT_EQ(std::pair(holdings.at(0).client_id, holdings.at(0).messages),
             std::pair(std::string("hanging"), int64_t{1}));
 
-  EXPECT_TRUE(Ask<bool>([&](auto done) { world.shard->ForgetClient("hanging", done); }).value());
+  EXPECT_TRUE(world.Ask<bool>([&](auto done) { world.shard->ForgetClient("hanging", done); }).value());
 
   world.scheduler.RunFor(absl::Seconds(2));
   const std::vector<Delivered> again = Take("well", "t");
@@ -244,10 +238,10 @@ TEST_F(ShardRemediesTest, APullThatWaitedInADeletedTopicMakesNoOldOffsetGood) {
 
 TEST_F(ShardRemediesTest, OldOffsetsCountNoMoreWhenGroupAndTopicWereMadeAgainAlsoForTheNextLeader) {
   ConsumeTwoByOffset();
-  ASSERT_TRUE(Do([&](auto done) { world.definitions.DeleteGroup("g", done); }).ok());
+  ASSERT_TRUE(world.Do([&](auto done) { world.definitions.DeleteGroup("g", done); }).ok());
   MakeTopicAgain();
   world.definitions.groups["g"] = {.name = "g", .version = 2000};
-  ASSERT_TRUE(Ask<index::GroupDefinition>([&](auto done) { world.shard->ResolveGroup("g", done); }).ok());
+  ASSERT_TRUE(world.Ask<index::GroupDefinition>([&](auto done) { world.shard->ResolveGroup("g", done); }).ok());
   world.scheduler.RunFor(absl::Seconds(2));
   world.Kill();
   world.Start();

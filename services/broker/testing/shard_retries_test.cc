@@ -30,30 +30,18 @@ class ShardRetriesTest : public testing::Test {
     world.definitions.topics["u"] = {.name = "u", .topic_id = 52, .version = 52, .queues = 1};
   }
 
-  template <class T, class Call>
-  absl::StatusOr<T> Ask(Call call) {
-    std::optional<absl::StatusOr<T>> answer;
-    call([&answer](absl::StatusOr<T> result) { answer = std::move(result); });
-    return world.Await(answer);
-  }
-  template <class Call>
-  absl::Status Do(Call call) {
-    std::optional<absl::StatusOr<bool>> answer;
-    call([&answer](const absl::Status& status) { answer = status.ok() ? absl::StatusOr<bool>(true) : status; });
-    return world.Await(answer).status();
-  }
   void MoveTo(const std::string& topic, int64_t offset) {
     EXPECT_TRUE(
-        Do([&](auto done) { world.shard->UpdateOffset({.client_id = "a"}, topic, "g", 0, offset, done); }).ok());
+        world.Do([&](auto done) { world.shard->UpdateOffset({.client_id = "a"}, topic, "g", 0, offset, done); }).ok());
   }
   absl::Status HandBack(const std::string& topic, LogPosition position, int32_t level = 0) {
     const FailedMessage failed{
         .client = {.client_id = "a"}, .group = "g", .topic = topic, .position = position, .delay_level = level};
-    return Do([&](auto done) { world.shard->SendBack(failed, done); });
+    return world.Do([&](auto done) { world.shard->SendBack(failed, done); });
   }
   // A classic member fails with these new messages, and goes on behind them.
   void Fail(const SendCommand& send, int32_t level = 0) {
-    const auto sent = Ask<std::vector<SendOutcome>>([&](auto done) { world.shard->Send(send, done); });
+    const auto sent = world.Ask<std::vector<SendOutcome>>([&](auto done) { world.shard->Send(send, done); });
     ASSERT_TRUE(sent.ok()) << sent.status();
     for (const SendOutcome& one : *sent) ASSERT_EQ(HandBack(send.topic, one.position, level), absl::OkStatus());
     MoveTo(send.topic, sent->back().offset + 1);
@@ -84,7 +72,7 @@ class ShardRetriesTest : public testing::Test {
     command.letters = {"g", "marks"};
     command.max_messages = most;
     command.page = page;
-    return Ask<RetriedLetters>([&](auto done) { world.shard->RetryDeadLetters(command, done); }).value();
+    return world.Ask<RetriedLetters>([&](auto done) { world.shard->RetryDeadLetters(command, done); }).value();
   }
 
   common::LogCapture quiet;
@@ -203,7 +191,7 @@ TEST_F(ShardRetriesTest, ReceiversFollowAResetAndADeletionOfTheRetryTopic) {
 
   MoveTo("%RETRY%g", 0);
   EXPECT_THAT(Receive("t"), SizeIs(1));
-  ASSERT_TRUE(Do([&](auto done) { world.definitions.DeleteTopic("%RETRY%g", done); }).ok());
+  ASSERT_TRUE(world.Do([&](auto done) { world.definitions.DeleteTopic("%RETRY%g", done); }).ok());
   EXPECT_THAT(Receive("t"), IsEmpty());
   Fail("t", {"next"});
   EXPECT_THAT(Consume("t"), ElementsAre("next"));
@@ -218,7 +206,7 @@ TEST_F(ShardRetriesTest, TheTimeToLiveRunsOnInARetryAndMakesNoDeadLetter) {
 
   ASSERT_TRUE(HandBack("t", slow, /*level=*/-1).ok());
   const PullCommand pull{.client = {.client_id = "a"}, .topic = "%RETRY%g", .group = "g"};
-  const PullOutcome pulled = Ask<PullOutcome>([&](auto done) { world.shard->Pull(pull, done); }).value();
+  const PullOutcome pulled = world.Ask<PullOutcome>([&](auto done) { world.shard->Pull(pull, done); }).value();
 
   EXPECT_THAT(pulled.messages, IsEmpty());
   EXPECT_EQ(pulled.next_offset, 1);

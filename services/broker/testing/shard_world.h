@@ -171,6 +171,20 @@ class ShardWorld {
     if (!scheduler.RunUntil([&] { return answer.has_value(); }, limit)) return absl::DeadlineExceededError("no answer");
     return *answer;
   }
+  // Gives `call` a callback, and runs until that has its answer.
+  template <class T, class Call>
+  absl::StatusOr<T> Ask(Call call) {
+    std::optional<absl::StatusOr<T>> answer;
+    call([&answer](absl::StatusOr<T> result) { answer = std::move(result); });
+    return Await(answer);
+  }
+  // The same for a callback that takes only a status.
+  template <class Call>
+  absl::Status Do(Call call) {
+    std::optional<absl::StatusOr<bool>> answer;
+    call([&answer](const absl::Status& status) { answer = status.ok() ? absl::StatusOr<bool>(true) : status; });
+    return Await(answer).status();
+  }
   static std::string Body(const Delivered& delivered);
   // An entry of MessageView::user; both below 100 bytes.
   static std::string UserProperty(std::string_view key, std::string_view value);
