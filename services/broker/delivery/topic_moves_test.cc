@@ -135,8 +135,8 @@ TEST_F(TopicMovesTest, TheNewShardTakesMessageGroupsWhenTheOldOneHasClosedAndDel
 }
 
 TEST_F(TopicMovesTest, AfterAResetTheNewShardWaitsForTheOldOneAgainAlsoIfThatIsResetALittleLater) {
-  world.definitions.topics["t"].closed = {{.shard = "old", .ends = {5, 0}}};
   world.Start();
+  Define({"shard-a"}, {{.shard = "old", .ends = {5, 0}}});
   ASSERT_TRUE(Send("x-0").ok());
   ReceiveCommand brief;
   brief.wait = absl::Seconds(1);

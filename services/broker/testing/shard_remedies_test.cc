@@ -168,7 +168,7 @@ TEST_P(ShardBlockerTest, ItsMessageGroupGoesOnInOrderAlsoAfterAKill) {
   world.Kill();
   world.Start();
 
-  EXPECT_THAT(Bodies(Take("other", "f")), ElementsAre("a-1", "a-2"));
+  EXPECT_THAT(Bodies(world.Receive("f", "g").value()), ElementsAre("a-1", "a-2"));
   ExpectOneEnded();
 }
 
