@@ -168,6 +168,7 @@ void ShardImpl::OnChanges() {
       delivery_.WakeGroup(name);
       pulls_.WakeGroup(name);
     }
+    if (!changes_.groups.empty()) member_queues_.OnGroupsChanged();
     subscriptions_.OnChanges(changes_);
     NoteInheritedTimes(context_, consumers_, changes_);
     uint32_t woken = 0;

@@ -155,7 +155,7 @@ absl::StatusOr<bool> MemberQueues::Save(Group& group, const QueueName& name, con
   }
   if (found != loans_.end()) {
     Loan& loan = found->second;
-    if (loan.waits) return false;
+    if (loan.waits || (place < cursor && loan.fence && loan.fence->IsLateEcho(offset))) return false;
     if (loan.client_id == client.client_id && queue->IsTaken(context_.NowMs())) {
       loan.until_ms = std::max(loan.until_ms, In(kSilence));
       Publish(*queue, loan);
@@ -414,8 +414,8 @@ void MemberQueues::Start() {
 }
 
 void MemberQueues::Restore(const LentQueue& name, const LoanNote& note) {
-  if (context_.state.FindTopic(note.topic_id) == nullptr) {
-    outdated_[name] = {.until_ms = In(GroupMembers::kSilence)};
+  if (const bool has_topic = context_.state.FindTopic(note.topic_id) != nullptr; !has_topic || note.is_outdated) {
+    outdated_[name] = {.until_ms = In(GroupMembers::kSilence), .topic_id = has_topic ? note.topic_id : 0};
     return;
   }
   // The note may have been written before the group's first progress.
@@ -454,6 +454,10 @@ void MemberQueues::OnDeleted(const std::vector<uint64_t>& subscriptions, Deleted
   }
 }
 
+void MemberQueues::OnGroupsChanged() {
+  if (!outdated_.empty()) context_.Post([this] { SweepOutdated(); });
+}
+
 void MemberQueues::SweepOutdated() {
   for (auto it = outdated_.begin(); it != outdated_.end();) {
     auto& [name, outdated] = *it;
@@ -463,7 +467,7 @@ void MemberQueues::SweepOutdated() {
     if (is_over) {
       notes_.Set(name, std::nullopt);
     } else if (group != nullptr && std::exchange(outdated.noted_in, group->number) != group->number) {
-      notes_.Set(name, LoanNote{.topic_id = outdated.topic_id});
+      notes_.Set(name, LoanNote{.topic_id = outdated.topic_id, .is_outdated = true});
     }
     it = is_over ? outdated_.erase(it) : std::next(it);
   }

@@ -89,6 +89,8 @@ class MemberQueues {
   // have to follow, as after Moved(). Only a new group that has the same topic and no chosen start goes on with them.
   enum class Deleted { kTopicOrSubscription, kGroup };
   void OnDeleted(const std::vector<uint64_t>& subscriptions, Deleted what);
+  // A group that is made again gets the notes of its members' old offsets at once.
+  void OnGroupsChanged();
   // Its queues are free in a moment, when its last offsets have come; locked ones only if it `said_so`.
   void Left(const GroupMember& member, bool said_so);
   // Each second: gives back what no member has any more, and tells members what they have to know.

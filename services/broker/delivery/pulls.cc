@@ -121,6 +121,7 @@ void Pulls::Read(uint64_t id) {
   const Queue& queue = **found;
   pull.outcome = {};
   pull.reads.clear();
+  pull.unwanted.clear();
   // A topic that was made anew under a waiting pull has other offsets.
   if (pull.command.refuse_outside && queue.id != pull.queue) return Redirect(id, queue.counters.min);
   const Group* const group = context_.state.FindGroup(pull.command.group);
@@ -274,6 +275,12 @@ void Pulls::Finish(uint64_t id) {
       PassOver(own, delivered.offset, Why::kFiltered);
     } else if (!pull.command.archives && HasExpired(context_, *message, pull.visible_since_ms[i])) {
       PassOver(own, delivered.offset, Why::kExpired);
+    } else if (KnownFilterOf(pull.command) == nullptr && own != nullptr &&
+               own->subscription.takers.AllRefuse({.tag_hash = message->tag_hash, .view = &*message})) {
+      // The client looks at the tags itself. It still gets the message, in case it has a filter that nobody has heard of yet.
+      PassOver(own, delivered.offset, Why::kFiltered);
+      pull.unwanted.push_back(delivered.offset);
+      good.push_back(std::move(delivered));
     } else {
       const Flight* const tried = own == nullptr ? nullptr : own->progress.Find(delivered.offset);  // by receivers
       if (tried != nullptr) delivered.attempt = tried->attempt + 1;
@@ -344,7 +351,7 @@ void Pulls::Answer(uint64_t id) {
   Trace::Batch traced(context_.trace, TraceKind::kPulled, pull->command.group, pull->command.client.client_id);
   for (const Delivered& delivered : pull->outcome.messages) {
     bytes += delivered.record.size();
-    traced.Add({pull->queue.topic_id, delivered.queue}, delivered.offset);
+    if (!std::ranges::binary_search(pull->unwanted, delivered.offset)) traced.Add({pull->queue.topic_id, delivered.queue}, delivered.offset);
   }
   // A pull can name any group, and metrics keep each name until its group is deleted.
   const std::string_view counted = group == nullptr ? std::string_view() : pull->command.group;

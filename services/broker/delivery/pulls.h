@@ -65,6 +65,7 @@ class Pulls {
     PullOutcome outcome;
     std::vector<absl::Status> reads;
     std::vector<int64_t> visible_since_ms;  // wall clock: when each came into its queue
+    std::vector<int64_t> unwanted;          // offsets in `outcome` that the client will filter out itself
     common::Executor::TimerId timer = 0;
     bool paused = false;   // a timer will read again
     bool stopped = false;  // at a message for other members: it reads no more

@@ -22,7 +22,8 @@ std::string EncodeLoanNote(const LentQueue& queue, const std::optional<LoanNote>
   row.deleted = !note;
   if (note) {
     row.cursor = note->topic_id;
-    row.members.push_back({.sql = note->is_fenced, .expression = note->lock_owner});
+    row.members.push_back(
+        {.sql = note->is_fenced, .expression = note->lock_owner, .max_bytes = note->is_outdated ? 1U : 0U});
   }
   return index::Encode(row);
 }
@@ -49,7 +50,8 @@ absl::btree_map<LentQueue, LoanNote> LoanNotes::Start() {
     if (!row.ok() || row->members.empty()) continue;
     notes[*queue] = {.topic_id = static_cast<uint32_t>(row->cursor),
                      .is_fenced = row->members.front().sql,
-                     .lock_owner = row->members.front().expression};
+                     .lock_owner = row->members.front().expression,
+                     .is_outdated = row->members.front().max_bytes != 0};
   }
   return notes;
 }

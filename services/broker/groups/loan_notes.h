@@ -23,6 +23,7 @@ struct LoanNote {
   uint32_t topic_id = 0;  // to which the members' offsets belong
   bool is_fenced = false;
   std::string lock_owner;
+  bool is_outdated = false;  // the members have their offsets from a group or topic that was deleted
   friend bool operator==(const LoanNote&, const LoanNote&) = default;
 };
 

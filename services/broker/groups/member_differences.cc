@@ -77,6 +77,10 @@ std::vector<std::string> DifferencesOf(const Group& group, Consumers& consumers,
   std::vector<std::string> differences;
   AddDifference("modes", modes, differences);
   AddDifference("topics", topics, differences);
+  bool has_retries = false;  // these wait for a filter of their first topic
+  consumers.ForEachOfGroup(group.definition.name, [&](Subscription& subscription) {
+    if (subscription.topic_name().starts_with(index::kRetryPrefix)) has_retries = UnconsumedOf(subscription) > 0;
+  });
   consumers.ForEachOfGroup(group.definition.name, [&](Subscription& subscription) {
     if (subscription.takers.alike()) return;
     Camps filters;
@@ -84,7 +88,7 @@ std::vector<std::string> DifferencesOf(const Group& group, Consumers& consumers,
       const std::string text = absl::StrCat("'", taker.filter.ToString(), "'");
       for (const Takers::Member& member : taker.members) filters[text].insert(id_of(member));
     }
-    if (UnconsumedOf(subscription) > 0) AddFiltersWithoutMember(subscription.takers, filters);
+    if (has_retries || UnconsumedOf(subscription) > 0) AddFiltersWithoutMember(subscription.takers, filters);
     AddDifference(absl::StrCat("filters in ", subscription.topic_name()), filters, differences);
   });
   return differences;

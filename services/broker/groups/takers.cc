@@ -121,6 +121,11 @@ bool Takers::MustStop(const Filter* own, const Message& message) const {
   return taking > 0 && static_cast<size_t>(taking) < heard();
 }
 
+bool Takers::AllRefuse(const Message& message) const {
+  return heard() > 0 && std::none_of(takers_.begin(), takers_.end(),
+                                     [&](const Taker& taker) { return !taker.unheard && taker.MayTake(message); });
+}
+
 size_t Takers::heard() const {
   return static_cast<size_t>(
       std::count_if(takers_.begin(), takers_.end(), [](const Taker& taker) { return !taker.unheard; }));
