@@ -61,6 +61,7 @@ broker::SettleDeliveriesCommand SettleFrom(const v1::SettleDeliveriesRequest& re
                                   .offset = delivery.offset(),
                                   .state = static_cast<broker::OpenDelivery::State>(delivery.state()),
                                   .client_id = delivery.client_id(),
+                                  .held_behind = delivery.held_behind(),
                                   .mark = delivery.mark()});
   }
   return command;

@@ -1,5 +1,6 @@
 #include <algorithm>
 #include <optional>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
@@ -12,6 +13,7 @@
 #include "services/broker/groups/group_start.h"
 #include "services/broker/groups/member_differences.h"
 #include "services/broker/shard_impl.h"
+#include "services/broker/state/message_ttl.h"
 #include "services/common/base/errors.h"
 #include "services/common/base/status.h"
 #include "services/common/threads/long_work.h"
@@ -55,16 +57,20 @@ class ShardInspector final : public Inspector {
     auto it = groups.lower_bound(std::exchange(from, ""));
     const Topic* topic = context_.state.FindTopic(name);
     if (topic == nullptr) return {};
-    Readings by_group;
+    std::vector<GroupRow> rows;
     for (const common::SliceBudget budget; it != groups.end() && !budget.spent(); ++it) {
       common::CountVisits(1);
+      Readings readings;
       consumers_.ForEachOfGroup(it->first, [&](Subscription& subscription) {
-        if (subscription.topic == topic) KeepFurthestBehind(subscription, Detail::kAll, it->first, by_group);
+        if (subscription.topic == topic) KeepFurthestBehind(subscription, Detail::kAll, name, readings);
       });
+      if (!readings.empty()) {
+        rows.push_back({.name = it->first, .readings = {std::move(readings[name])}});
+      } else if (std::ranges::binary_search(UntrackedTopicsOf(it->first), name)) {
+        rows.push_back({.name = it->first, .untracked_topics = {name}});
+      }
     }
     if (it != groups.end()) from = it->first;
-    std::vector<GroupRow> rows;
-    for (auto& [group, reading] : by_group) rows.push_back({.name = group, .readings = {std::move(reading)}});
     return rows;
   }
 
@@ -119,10 +125,21 @@ class ShardInspector final : public Inspector {
     if (detail == Detail::kAll) {
       AddConsumers(row, by_topic);
       row.differences = DifferencesOf(group, consumers_, members_, clients_, client_ids_);
+      row.untracked_topics = UntrackedTopicsOf(row.name);
       CountDeadLetters(row);
     }
     for (auto& [topic, reading] : by_topic) row.readings.push_back(std::move(reading));
     return row;
+  }
+
+  // Sorted.
+  std::vector<std::string> UntrackedTopicsOf(const std::string& group) const {
+    std::set<std::string> names;
+    members_.ForEachOf(group, [&](const GroupMember& member) {
+      if (!member.is_broadcast) return;
+      for (const GroupMember::Topic& topic : member.topics) names.insert(topic.name);
+    });
+    return {names.begin(), names.end()};
   }
 
   static bool IsShown(const Subscription& subscription) {
@@ -152,6 +169,9 @@ class ShardInspector final : public Inspector {
       if (lag > 0 && detail == Detail::kAll) LookAtOldest(queue->queue, progress, reading);
     }
     if (detail == Detail::kCounters) return reading;
+    reading.has_expired =
+        reading.oldest && ExpiredByTopic(subscription.topic->definition, absl::ToUnixMillis(*reading.oldest),
+                                         absl::ToUnixMillis(context_.env.clock.Now()));
     reading.throttled = subscription.quota_timer ||
                         context_.quotas.DeliveryWaitMs(subscription.group->definition, context_.NowMs()) > 0;
     for (const Takers::Taker& taker : subscription.takers.all()) {

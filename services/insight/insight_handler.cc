@@ -206,7 +206,10 @@ void InsightHandler::ExplainTopic(Call* call, const v1::ExplainRequest* request,
     by_lag.set_order(v1::RankRequest::LAG);
     by_lag.set_max(kMaxReadings);
     const v1::RankGroupsResponse readers = GroupsPage(summary, by_lag);
-    for (const v1::GroupFigures& group : readers.groups()) response->mutable_readings()->MergeFrom(group.readings());
+    for (const v1::GroupFigures& group : readers.groups()) {
+      response->mutable_readings()->MergeFrom(group.readings());
+      if (group.readings().empty() && !group.untracked_topics().empty()) response->add_untracked_groups(group.name());
+    }
   });
 }
 

@@ -28,7 +28,7 @@ constexpr Cause kNoConsumers{
 constexpr Cause kBlocked{
     "blocked", v1::Finding::DEGRADED,
     "A message in {topic} fails (attempt {attempt}), and later messages of its message group must wait for it.",
-    "Fix the consumer, or skip the message or make it a dead letter with `fulmarctl group skip`. "
+    "Fix the consumer, or end the message with `fulmarctl group skip`. "
     "`fulmarctl group deliveries {group}` says where it is."};
 constexpr Cause kUnacknowledged{"unacknowledged", v1::Finding::DEGRADED,
                                 "A consumer has had a message of {topic} for {seconds} s without acknowledging it.",
@@ -36,16 +36,18 @@ constexpr Cause kUnacknowledged{"unacknowledged", v1::Finding::DEGRADED,
                                 "time ends, or at once with `fulmarctl group deliver-now {group} --client ID`."};
 constexpr Cause kQuota{"quota", v1::Finding::DEGRADED, "The group's quota slows down the deliveries from {topic}.",
                        "Raise or remove the quota in the group's settings."};
-constexpr Cause kRetries{
-    "retries", v1::Finding::DEGRADED, "Consumers fail to process messages of {topic}, which are delivered again.",
-    "Look for errors in the consumers' logs. After the last attempt, a message becomes a dead letter."};
+constexpr Cause kRetries{"retries", v1::Finding::DEGRADED,
+                         "Messages of {topic} are delivered again: consumers have failed or not acknowledged them.",
+                         "Look for errors in the consumers' logs. After the last attempt, a message becomes a dead "
+                         "letter; a broadcast group gives it up instead."};
 constexpr Cause kStalled{"stalled", v1::Finding::DEGRADED,
                          "Consumers are connected, but they finish no messages of {topic}.",
                          "Check that they still subscribe to this topic, and that they do not hang."};
 constexpr Cause kWaitsForMember{
     "waits_for_member", v1::Finding::DEGRADED,
-    "Consumers finish no messages of {topic}, where some may be waiting for a member with another filter.",
-    "Finish the update of the consumers. A filter that no member has any more ends by itself."};
+    "Messages stay unfinished in {topic}, where some may be waiting for a member with another filter.",
+    "Finish the update of the consumers. A filter that no member has any more ends by itself. If the members are meant "
+    "to differ, check that each kind keeps up."};
 constexpr Cause kTooSlow{"too_slow", v1::Finding::DEGRADED,
                          "{topic} gets {in_rate} messages a second, and the consumers finish only {done_rate}.",
                          "Add consumers or threads, or make the processing faster."};
@@ -56,6 +58,13 @@ constexpr Cause kMembersDiffer{
     "members_differ", v1::Finding::NOTE, "The members of the group differ in their {detail}.",
     "This is usual while an update is rolled out. Otherwise give all members the same subscriptions, or each kind a "
     "group of its own: a message that its member cannot take waits for another one."};
+constexpr Cause kHasExpired{"has_expired", v1::Finding::NOTE,
+                            "Some of the messages that wait in {topic} have expired, and will not come.",
+                            "They leave the lag, and count as expired, when a consumer of the group comes to them."};
+constexpr Cause kUntracked{
+    "untracked", v1::Finding::NOTE,
+    "Consumers read {topic} in the mode BROADCASTING, so only they know what waits for them.",
+    "To see their lag, give the group `--mode broadcast`, and let the consumers use the mode CLUSTERING."};
 constexpr Cause kMeasuring{"measuring", v1::Finding::NOTE,
                            "Messages wait in {topic}, and the rates are not measured yet.",
                            "Look again in ten seconds."};
@@ -135,7 +144,8 @@ std::vector<v1::Finding> CausesOfWaiting(const v1::GroupFigures& group, absl::Ti
   std::vector<v1::Finding> causes;
   for (const v1::Reading& reading : group.readings()) {
     std::optional<v1::Finding> cause = CauseIn(reading, now);
-    if (cause && cause->code() == kStalled.code && DiffersInFilters(group, reading.topic()))
+    const bool blames_consumers = cause && (cause->code() == kStalled.code || cause->code() == kTooSlow.code);
+    if (blames_consumers && DiffersInFilters(group, reading.topic()))
       cause = FindingOf(kWaitsForMember, {{"topic", reading.topic()}});
     if (cause) causes.push_back(*std::move(cause));
   }
@@ -151,6 +161,10 @@ std::vector<v1::Finding> CausesOfLag(const v1::GroupFigures& group, absl::Time n
     std::erase_if(causes, [](const v1::Finding& cause) { return cause.code() == kCatchingUp.code; });
   for (const std::string& difference : group.differences())
     causes.push_back(FindingOf(kMembersDiffer, {{"detail", difference}}));
+  for (const v1::Reading& reading : group.readings()) {
+    if (reading.has_expired()) causes.push_back(FindingOf(kHasExpired, {{"topic", reading.topic()}}));
+  }
+  for (const std::string& topic : group.untracked_topics()) causes.push_back(FindingOf(kUntracked, {{"topic", topic}}));
   for (const v1::Loss& loss : group.losses()) {
     if (std::optional<v1::Finding> cause = FindingOfLoss(loss, now)) causes.push_back(*std::move(cause));
   }

@@ -43,6 +43,16 @@ TEST(LagCausesTest, ConsumersAreNotSaidToHangWhereTheirFiltersDiffer) {
   EXPECT_EQ(causes[1].code(), "stalled");
 }
 
+TEST(LagCausesTest, MembersThatDifferAreNotCalledSlow) {
+  v1::GroupFigures group;
+  group.set_consumers(1);
+  group.add_differences("filters in t: 'a' (one); 'b' (two)");
+  ASSERT_TRUE(google::protobuf::TextFormat::ParseFromString(
+      "topic: 't' backlog {lag: 9 oldest {seconds: 1} in_rate: 2 done_rate: 1}", group.add_readings()));
+
+  EXPECT_EQ(CausesOfLag(group, absl::FromUnixSeconds(100)).at(0).code(), "waits_for_member");
+}
+
 TEST(LagCausesTest, TheRatesExplainOldMessages) {
   EXPECT_EQ(CauseOf("backlog {lag: 9 oldest {seconds: 1}}"), "measuring");
   EXPECT_EQ(CauseOf("backlog {lag: 9 oldest {seconds: 1} in_rate: 5 done_rate: 0}"), "stalled");

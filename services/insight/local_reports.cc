@@ -303,6 +303,7 @@ void LocalReports::AddRows(const Snapshot& snapshot, v1::ShardReport& report) co
     out.set_dead_letters(group.dead_letters);
     out.set_waiting_dead_letters(group.waiting_dead_letters);
     out.mutable_differences()->Add(group.differences.begin(), group.differences.end());
+    out.mutable_untracked_topics()->Add(group.untracked_topics.begin(), group.untracked_topics.end());
     for (const Inspector::Reading& reading : group.readings) *out.add_readings() = ToProto(group, reading);
   }
 }
@@ -323,6 +324,7 @@ v1::Reading LocalReports::ToProto(const Inspector::GroupRow& group, const Inspec
   out.set_throttled(
       reading.throttled ||
       (group.quota_messages > 0 && backlog.done_rate() >= kNearQuota * static_cast<double>(group.quota_messages)));
+  out.set_has_expired(reading.has_expired);
   out.mutable_filters()->Add(reading.filters.begin(), reading.filters.end());
   return out;
 }

@@ -78,6 +78,7 @@ void AddReading(const v1::Reading& one, v1::Reading& sum) {
   if (one.has_obstacle() && (!sum.has_obstacle() || IsBefore(one.obstacle().stored(), sum.obstacle().stored())))
     *sum.mutable_obstacle() = one.obstacle();
   sum.set_throttled(sum.throttled() || one.throttled());
+  sum.set_has_expired(sum.has_expired() || one.has_expired());
   for (const std::string& filter : one.filters()) {
     if (!absl::c_linear_search(sum.filters(), filter)) sum.add_filters(filter);
   }
@@ -91,6 +92,9 @@ void AddGroup(v1::GroupFigures& one, v1::GroupFigures& sum) {
   sum.set_waiting_dead_letters(sum.waiting_dead_letters() + one.waiting_dead_letters());
   for (const std::string& difference : one.differences()) {
     if (!absl::c_linear_search(sum.differences(), difference)) sum.add_differences(difference);
+  }
+  for (const std::string& topic : one.untracked_topics()) {
+    if (!absl::c_linear_search(sum.untracked_topics(), topic)) sum.add_untracked_topics(topic);
   }
   MergeRows(*one.mutable_readings(), *sum.mutable_readings(), AddReading);
 }
@@ -166,6 +170,11 @@ void CompleteGroup(v1::GroupFigures& group, absl::Time now, Summary& summary) {
   for (const v1::Reading& reading : group.readings()) {
     AddBacklog(reading.backlog(), *group.mutable_backlog());
     CountReader(reading, summary.topics);
+  }
+  for (const std::string& name : group.untracked_topics()) {
+    v1::TopicFigures* const topic = FindRow(summary.topics, name);
+    if (topic != nullptr && std::ranges::find(group.readings(), name, &v1::Reading::topic) == group.readings().end())
+      topic->set_groups(topic->groups() + 1);
   }
   for (v1::Finding& cause : CausesOfLag(group, now)) group.mutable_causes()->Add(std::move(cause));
 }

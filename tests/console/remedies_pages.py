@@ -5,6 +5,7 @@ import json
 import sys
 
 from browser import opened
+from classic_consumer import Member
 from harness import ROOT, case, same, until
 from insight import standalone
 from playwright.sync_api import expect
@@ -136,3 +137,48 @@ def _(context):
         tab.sees("60", within=tab.box("Waiting"))
     same(len(server.lines("dlq", "retry", "shipping", "--property", "region=us")), 60)
     same(int(api.figures("shipping")["waitingDeadLetters"]), 0)
+
+
+@case("remedy: a skip that would repeat more than its dialog says is refused, and shows the new number")
+def _(context):
+    server, api = standalone(context)
+    api.topic("orders", queues=1)
+    api.group("billing", "orders")
+    api.send("orders", "the poison")
+    member = Member(server, "billing", ["orders"])
+    member.rebalance()
+    same(len(member.pull("orders", 0).messages), 1)
+    with opened(context, api.address, "groups?name=billing", expected="400") as tab:
+        tab.click("Skip the message", within=tab.main.locator(".notice"))
+        tab.sees("No other message is skipped or repeated.", within=tab.dialog)
+        api.send("orders", "comes meanwhile")
+        same(len(member.pull("orders", 1).messages), 1)
+        tab.click("Make 1 dead letter")
+        tab.sees("nothing was changed", "Up to 1 later message", within=tab.dialog)
+        same(api.lag("billing"), 2)
+        tab.click("Make 1 dead letter")
+        tab.sees("The message is a dead letter.")
+
+
+@case("truth: a consumer that keeps its own progress is a reader whose lag is unknown")
+def _(context):
+    server, api = standalone(context)
+    api.topic("prices", queues=1)
+    member = Member(server, "caches", ["prices"], broadcast=True)
+    member.poll()
+    api.send("prices", "unread")
+    with opened(context, api.address, "topics?name=prices") as tab:
+        tab.click("caches", "link")
+        tab.sees("only they know what waits for them")
+        tab.sees("?", within=tab.box("Lag"))
+        expect(tab.main).not_to_contain_text("No message waits")
+
+
+@case("truth: messages that have expired in the lag of an absent group are named")
+def _(context):
+    server, api = standalone(context)
+    api.topic("quotes", queues=1, messageTtl="1s")
+    api.group("traders", "quotes")
+    api.send("quotes", "stale")
+    with opened(context, api.address, "groups?name=traders") as tab:
+        tab.sees("have expired, and will not come")

@@ -1,3 +1,4 @@
+#include <algorithm>
 #include <iostream>
 #include <nlohmann/json.hpp>
 
@@ -74,8 +75,10 @@ void AddClientRows(const ListedClient& client, std::vector<std::vector<std::stri
               out, topic.name(),
               topic.filter().empty() || topic.filter() == "*" ? "" : absl::StrCat("[", topic.filter(), "]"));
         });
+    const auto queues = std::ranges::count_if(
+        membership.queues(), [](const ListedClient::Queue& queue) { return !queue.topic().starts_with("%RETRY%"); });
     add(absl::StrCat(membership.kind(), membership.kind().empty() ? "" : " ", "consumer"), membership.group(), topics,
-        client.classic() ? absl::StrCat(membership.queues_size()) : "all", absl::StrCat(membership.holds()));
+        client.classic() ? absl::StrCat(queues) : "all", absl::StrCat(membership.holds()));
   }
 }
 
@@ -95,7 +98,8 @@ absl::Status ListClients(Session& session, const ClientArguments& arguments, boo
                      : Table({"CLIENT", "ADDRESS", "USER", "LIBRARY", "ROLE", "GROUP", "TOPICS", "QUEUES", "HOLDS"},
                              rows));
   if (list.more()) std::cerr << "there are more: use --max or --filter\n";
-  return absl::OkStatus();
+  if (list.missing().empty()) return absl::OkStatus();
+  return absl::UnavailableError(absl::StrCat("the clients of shard '", list.missing(0).shard(), "' were left out"));
 }
 
 absl::Status DisconnectClient(Session& session, const ClientArguments& arguments, bool json) {

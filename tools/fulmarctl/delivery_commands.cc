@@ -90,7 +90,8 @@ absl::Status ListDeliveries(Session& session, const DeliveryArguments& arguments
                      : Table({"TOPIC", "SHARD", "QUEUE", "OFFSET", "STORED", "ATTEMPT", "STATE", "CLIENT"}, rows));
   if (list.total() > list.deliveries_size())
     std::cerr << "these are " << list.deliveries_size() << " of " << list.total() << "; --max shows more\n";
-  return absl::OkStatus();
+  if (list.missing().empty()) return absl::OkStatus();
+  return absl::UnavailableError(absl::StrCat("the messages on shard '", list.missing(0).shard(), "' were left out"));
 }
 
 absl::Status DeliverNow(Session& session, const DeliveryArguments& arguments, bool json) {

@@ -48,7 +48,7 @@ class Inspector {
     std::optional<absl::Time> oldest;
     std::optional<Obstacle> obstacle;
     std::vector<std::string> filters;
-    bool throttled = false;
+    bool throttled = false, has_expired = false;
   };
   struct GroupRow {
     std::string name;
@@ -58,6 +58,7 @@ class Inspector {
     // With Detail::kAll:
     int32_t consumers = 0;
     std::vector<std::string> differences;  // between its members, in words
+    std::vector<std::string> untracked_topics;
     int64_t dead_letters = 0, waiting_dead_letters = 0;
   };
   struct QueueMove {
@@ -76,7 +77,7 @@ class Inspector {
   // more.
   virtual std::vector<TopicRow> Topics(const std::string& from, size_t max) = 0;
   virtual std::vector<GroupRow> Groups(const std::string& from, size_t max, Detail detail) = 0;
-  // The groups that have progress in the topic, each with that reading alone. It looks at a slice of the groups,
+  // The groups that read the topic, each with what concerns that topic alone. It looks at a slice of the groups,
   // and moves `from` to the name at which the next one begins; empty after the last.
   virtual std::vector<GroupRow> ReadersOf(const std::string& topic, std::string& from) = 0;
   // Messages that wait for their time.

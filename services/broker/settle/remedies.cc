@@ -25,6 +25,18 @@ uint64_t MarkOf(const SubscribedQueue& queue, uint32_t serial) {
   return uint64_t{queue.queue.id.topic_id} << 32 | serial;
 }
 
+// Offsets and serials of the later messages of this flight's message group that consumers hold.
+std::vector<std::pair<int64_t, uint32_t>> HeldBehind(SubscribedQueue& queue, int64_t offset) {
+  std::vector<std::pair<int64_t, uint32_t>> behind;
+  const uint64_t line = queue.progress.Find(offset)->group;
+  if (line == 0) return behind;
+  queue.progress.ForEachFlight([&](int64_t later, const Flight& other) {
+    if (later > offset && other.group == line && StateOfFlight(other) == DeliveryState::kHeld)
+      behind.emplace_back(later, other.serial);
+  });
+  return behind;
+}
+
 absl::Status NoSuchGroup(const std::string& group) {
   return errors::ConsumerGroupNotFound(absl::StrCat("group '", group, "' does not exist"));
 }
@@ -194,6 +206,7 @@ void Remedies::Settle(const SettleDeliveriesCommand& command, index::Done<int32_
     return std::move(done)(errors::PreconditionFailed(
         absl::StrCat("the broadcast group '", command.group, "' has no dead letters; skip the message instead")));
   }
+  if (absl::Status outdated = CheckRepeats(*group, command); !outdated.ok()) return std::move(done)(outdated);
   const auto round = std::make_shared<Round>(rules_.progress, std::move(done));
   absl::btree_map<std::pair<uint64_t, int32_t>, SubscribedQueue*> changed;
   for (const OpenDelivery& delivery : command.deliveries) {
@@ -209,6 +222,27 @@ void Remedies::Settle(const SettleDeliveriesCommand& command, index::Done<int32_
   }
   for (const auto& [key, queue] : changed) rules_.changes.Changed(*queue);
   round->End(absl::OkStatus());
+}
+
+absl::Status Remedies::CheckRepeats(const Group& group, const SettleDeliveriesCommand& command) {
+  if (command.action == Action::kDeliverNow) return absl::OkStatus();
+  for (const OpenDelivery& delivery : command.deliveries) {
+    SubscribedQueue* const queue = Find(group, delivery);
+    if (queue == nullptr) continue;
+    int64_t again = 0;
+    if (delivery.state == DeliveryState::kFetched) {
+      const auto borrower = rules_.member_queues.BorrowerOf(*queue);
+      if (borrower && queue->progress.cursor() == delivery.offset) again = borrower->fetched_to - delivery.offset - 1;
+    } else if (queue->progress.Find(delivery.offset) != nullptr && queue->progress.IsNext(delivery.offset)) {
+      again = std::ssize(HeldBehind(*queue, delivery.offset));
+    }
+    if (again <= delivery.held_behind) continue;
+    return errors::PreconditionFailed(
+        absl::StrCat("ending the message at offset ", delivery.offset, " of queue ", delivery.queue, " in topic '",
+                     delivery.topic, "' would now repeat ", again, " later messages, not ", delivery.held_behind,
+                     "; nothing was changed on its shard. Try again, or suspend the group first"));
+  }
+  return absl::OkStatus();
 }
 
 // Unlike the end of a client, this voids the handles: a stream's client would else keep the messages on its next
@@ -268,14 +302,7 @@ bool Remedies::EndFlight(SubscribedQueue& queue, int64_t offset, Action action, 
   if (flight == nullptr || flight->acked || !queue.progress.IsNext(offset)) return false;
   if (rules_.dead_letters.Moving(queue, offset)) return false;
   // A consumer that is stuck at this message would never get to the later ones that it has.
-  std::vector<std::pair<int64_t, uint32_t>> behind;
-  if (const uint64_t line = flight->group; line != 0) {
-    queue.progress.ForEachFlight([&](int64_t later, const Flight& other) {
-      if (later > offset && other.group == line && StateOfFlight(other) == DeliveryState::kHeld)
-        behind.emplace_back(later, other.serial);
-    });
-  }
-  for (const auto& [later, serial] : behind) queue.progress.Return(later, serial, context_.NowMs());
+  for (const auto& [later, serial] : HeldBehind(queue, offset)) queue.progress.Return(later, serial, context_.NowMs());
 
   if (action == Action::kSkip) {
     queue.progress.MarkDone(offset, index::Outcome::kSkipped);

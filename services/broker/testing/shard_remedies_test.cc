@@ -24,7 +24,7 @@ using Strings = std::vector<std::string>;
 class ShardRemediesTest : public testing::Test {
  protected:
   ShardRemediesTest() {
-    world.definitions.groups["g"] = {.name = "g", .version = 50, .retry = {.delays = {absl::Hours(1)}}};
+    world.definitions.groups["g"] = {.name = "g", .version = 1, .retry = {.delays = {absl::Hours(1)}}};
     world.definitions.topics["t"] = {.name = "t", .topic_id = 51, .version = 51, .queues = 1};
     world.definitions.topics["f"] = {
         .name = "f", .topic_id = 52, .version = 52, .type = index::TopicType::kFifo, .queues = 1};
@@ -188,6 +188,30 @@ TEST_P(ShardBlockerTest, AClassicMemberIsSentPastItAndCannotUndoThat) {
   ExpectOneEnded();
 }
 
+TEST_P(ShardBlockerTest, ItIsRefusedIfMoreWouldComeAgainThanWasListed) {
+  ConsumeTwoByOffset();
+  ASSERT_TRUE(world.Send("t", {"poison"}).ok());
+  ASSERT_THAT(Pull(2).messages, SizeIs(1));
+  SendInOrder({"a-poison", "a-1"});
+  const Delivered first = Take("one", "f", 1).at(0);
+  const std::vector<OpenDelivery> listed = List();
+  ASSERT_THAT(listed, SizeIs(2));
+
+  ASSERT_TRUE(world.Send("t", {"next"}).ok());
+  ASSERT_THAT(Pull(3).messages, SizeIs(1));
+  ASSERT_TRUE(world.Change("f", "g", first.receipt_handle, absl::Seconds(1)).ok());
+  ASSERT_EQ(Settle(Action::kDeliverNow, List("", State::kWaiting)), 1);
+  ASSERT_THAT(world.Receive("f", "g").value(), SizeIs(2));
+
+  for (const OpenDelivery& one : listed) {
+    const auto settled = world.Ask<int32_t>([&](auto done) {
+      world.shard->SettleDeliveries({"g", GetParam(), {one}}, done);
+    });
+    EXPECT_THAT(settled.status().ToString(), testing::HasSubstr("would now repeat 1 later messages, not 0"));
+  }
+  EXPECT_EQ(Balance().waiting, 4);
+}
+
 INSTANTIATE_TEST_SUITE_P(Both, ShardBlockerTest, testing::Values(Action::kSkip, Action::kDeadLetter));
 
 TEST_F(ShardRemediesTest, WhatAForgottenClientHeldGoesToOthers) {
@@ -252,6 +276,51 @@ TEST_F(ShardRemediesTest, OldOffsetsCountNoMoreWhenGroupAndTopicWereMadeAgainAls
 
   EXPECT_THAT(told.messages, IsEmpty());
   EXPECT_EQ(told.next_offset, 0);
+}
+
+TEST_F(ShardRemediesTest, AGroupThatIsMadeAgainKeepsItsChosenStartAlsoWithTheNextLeader) {
+  ConsumeTwoByOffset();
+  ASSERT_TRUE(world.Do([&](auto done) { world.definitions.DeleteGroup("g", done); }).ok());
+  world.scheduler.RunFor(absl::Seconds(3));
+  world.definitions.groups["g"] = {.name = "g", .version = 2000};
+  world.definitions.groups["g"].earliest_was_chosen = true;
+  const auto known = world.Ask<index::GroupDefinition>([&](auto done) { world.shard->ResolveGroup("g", done); });
+  ASSERT_TRUE(known.value().earliest_was_chosen);
+  world.scheduler.RunFor(absl::Milliseconds(100));
+  world.Kill();
+  world.Start();
+  Join();
+
+  EXPECT_FALSE(Save(2).ok());
+  EXPECT_EQ(Pull(2).next_offset, 0);
+}
+
+TEST_F(ShardRemediesTest, AMemberThatSavesItsNewPlaceLateRepeatsNothing) {
+  ConsumeTwoByOffset();
+  MakeTopicAgain();
+  ASSERT_TRUE(Pull(2).outside);
+  ASSERT_THAT(Pull(0).messages, SizeIs(3));
+  ASSERT_TRUE(Save(3).ok());
+
+  EXPECT_TRUE(Save(0).ok());
+
+  EXPECT_EQ(Balance().waiting, 0);
+}
+
+TEST_F(ShardRemediesTest, WhatAMemberFiltersOutItselfBeforeItsHeartbeatCountsAsFiltered) {
+  ConsumeTwoByOffset();
+  world.shard->Join({.client = {.client_id = "m"}, .group = "g", .connection = 1, .topics = {{"t", "a"}}});
+  world.scheduler.RunFor(absl::Seconds(100));
+  world.shard->Join({.client = {.client_id = "m"}, .group = "g", .connection = 1, .topics = {{"t", "a"}}});
+  world.scheduler.RunFor(absl::Seconds(100));
+  ASSERT_TRUE(world.Send("t", {"without a tag"}).ok());
+  PullCommand pull = PullAt(2);
+  pull.filter_is = PullCommand::FilterIs::kUnknown;
+
+  EXPECT_THAT(world.Ask<PullOutcome>([&](auto done) { world.shard->Pull(pull, done); }).value().messages, SizeIs(1));
+  ASSERT_TRUE(Save(3).ok());
+
+  EXPECT_EQ(Balance().ended[index::Outcome::kFiltered], 1);
 }
 
 }  // namespace

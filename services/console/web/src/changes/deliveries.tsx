@@ -1,9 +1,10 @@
 // Remedies for single messages. Each names the deliveries of its preview, so it touches none that has come since.
 import { SettleDeliveriesRequest_Action as Action, type Delivery, Delivery_State } from "@admin";
 import { type Timestamp, timestampFromMs, timestampMs } from "@bufbuild/protobuf/wkt";
+import { Code, ConnectError } from "@connectrpc/connect";
 import { Button, type ButtonProps, Radio, Stack } from "@mantine/core";
 import { useState } from "react";
-import { admin, once, useInsight } from "../api";
+import { admin, insight, once, useInsight } from "../api";
 import { EXCERPT_BYTES, excerptOf, linkToMessage, placeOf, systemOf } from "../messages/message";
 import { Facts } from "../parts/layout";
 import { Loaded, Missing, Notice } from "../parts/states";
@@ -123,14 +124,33 @@ interface SkipProps {
   clientId: string;
 }
 
-function SkipChoice({ group, isBroadcast, delivery }: { group: string; isBroadcast: boolean; delivery: Delivery }) {
+const requestFor = ({ group, isBroadcast, place, clientId }: SkipProps) => ({
+  group,
+  topic: place.topic,
+  clientId: isBroadcast ? clientId : "",
+  max: MOST_DELIVERIES,
+});
+
+function SkipChoice({ group, isBroadcast, listed }: { group: string; isBroadcast: boolean; listed: Delivery }) {
+  const [delivery, setDelivery] = useState(listed);
   const [keeps, setKeeps] = useState(!isBroadcast);
   const [settled, setSettled] = useState<number>();
   const message = useMessageAt(delivery);
   const { topic, shard, queue, offset, clientId, heldBehind } = delivery;
   async function run() {
     const action = keeps ? Action.DEAD_LETTER : Action.SKIP;
-    setSettled((await admin.settleDeliveries({ group, action, deliveries: [delivery] })).settled);
+    try {
+      setSettled((await admin.settleDeliveries({ group, action, deliveries: [delivery] })).settled);
+    } catch (error) {
+      if (ConnectError.from(error).code !== Code.FailedPrecondition) throw error;
+      const { deliveries } = await insight.listDeliveries(
+        requestFor({ group, isBroadcast, place: delivery, clientId }),
+      );
+      const now = deliveries.find((one) => keyOfPlace(one) === keyOfPlace(delivery));
+      if (!now) throw error;
+      setDelivery({ ...delivery, heldBehind: now.heldBehind });
+      throw new Error(t.deliveries.moreBehind);
+    }
   }
 
   if (settled !== undefined) {
@@ -161,6 +181,7 @@ function SkipChoice({ group, isBroadcast, delivery }: { group: string; isBroadca
         facts={[
           [t.topic, topic],
           [t.place, t.inQueue(shard, queue, offset)],
+          [t.clientId, clientId],
           [t.messageId, message && systemOf(message).messageId],
           [t.key, message && systemOf(message).keys.join(", ")],
           [t.body, message && excerptOf(message)],
@@ -188,14 +209,14 @@ function SkipChoice({ group, isBroadcast, delivery }: { group: string; isBroadca
   );
 }
 
-function SkipForm({ group, isBroadcast, place, clientId }: SkipProps) {
-  const request = { group, topic: place.topic, clientId: isBroadcast ? clientId : "", max: MOST_DELIVERIES };
+function SkipForm(props: SkipProps) {
+  const { group, isBroadcast, place } = props;
   // The list must not change under the open dialog, also not after its own action.
   const [delivery, setDelivery] = useState<Delivery>();
-  const preview = useInsight("listDeliveries", request, { ...fresh, enabled: !delivery });
+  const preview = useInsight("listDeliveries", requestFor(props), { ...fresh, enabled: !delivery });
   const found = preview.data?.deliveries.find((one) => keyOfPlace(one) === keyOfPlace(place) && one.isNext);
   if (found && !delivery) setDelivery({ ...found, stored: found.stored ?? place.stored });
-  if (delivery) return <SkipChoice group={group} isBroadcast={isBroadcast} delivery={delivery} />;
+  if (delivery) return <SkipChoice group={group} isBroadcast={isBroadcast} listed={delivery} />;
   return (
     <Loaded query={preview}>
       {({ missing }) => (

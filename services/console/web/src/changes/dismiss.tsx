@@ -2,6 +2,7 @@ import type { StoredMessage } from "@admin";
 import { useQuery } from "@tanstack/react-query";
 import { useState } from "react";
 import { admin, once } from "../api";
+import { keyOfMessage } from "../messages/message";
 import { Loaded, Notice } from "../parts/states";
 import { t } from "../text";
 import { Confirm, Outcome } from "./change";
@@ -24,6 +25,12 @@ async function dismiss(group: string, selected: StoredMessage[], dryRun: boolean
     } while (page && letters.length < MAX_AT_ONCE);
   }
   return letters;
+}
+
+/** Without those that were sent again or dismissed. */
+export async function stillWaiting(group: string, letters: StoredMessage[]) {
+  const waiting = new Set((await dismiss(group, letters, true)).map(keyOfMessage));
+  return letters.filter((letter) => waiting.has(keyOfMessage(letter)));
 }
 
 interface Props {

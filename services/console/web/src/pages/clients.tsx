@@ -80,7 +80,7 @@ const groupColumn: Column<Row> = {
 
 const columns: Column<Row>[] = [
   { title: t.clientId, cell: ({ client }) => <bdi className="mono wrap">{client.id}</bdi> },
-  { title: t.address, cell: ({ client }) => <Words of={client.addresses} /> },
+  { title: t.address, cell: ({ client }) => client.addresses.join(", ") || "–" },
   { title: t.user, cell: ({ client }) => <Words of={client.users} /> },
   {
     title: t.connected.library,

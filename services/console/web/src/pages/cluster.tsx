@@ -128,7 +128,7 @@ const processColumns: Column<ServiceStatus>[] = [
   {
     title: t.knowsFormat,
     number: true,
-    cell: ({ version, newestFormatVersion }) => (version ? Math.max(1, newestFormatVersion) : "?"),
+    cell: ({ version, serving, newestFormatVersion }) => newestFormatVersion || (version && serving ? 1 : "?"),
   },
 ];
 

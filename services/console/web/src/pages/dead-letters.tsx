@@ -8,7 +8,7 @@ import { RotateCcw } from "lucide-react";
 import { useEffect } from "react";
 import { admin, once, useInsight } from "../api";
 import { Change } from "../changes/change";
-import { DismissForm } from "../changes/dismiss";
+import { DismissForm, stillWaiting } from "../changes/dismiss";
 import { batches, MAX_AT_ONCE, RetryForm, retryRequest } from "../changes/retry";
 import { Export } from "../messages/export";
 import { allMatching, MessageList, messageColumns, type Search, useMessages } from "../messages/list";
@@ -153,13 +153,21 @@ export function DeadLettersOfGroup({ name }: { name: string }) {
   const outcomes = useOutcomes(name, list.messages, figures?.deleted === false);
   // A ticked letter stays selected when newer ones push it out of the list.
   const ticked = useMap<string, StoredMessage>();
+  // No action may take letters that the filter hides.
+  const { tag, sql, text } = useRoute().params;
+  // biome-ignore lint/correctness/useExhaustiveDependencies: it runs because the filter has changed
+  useEffect(() => ticked.clear(), [tag, sql, text]);
+  const mayAdminister = useSession().mayAdminister;
   const isSent = (letter: StoredMessage) => outcomes?.get(keyOfMessage(letter)) === RetryOutcome.SENT_BEFORE;
   const selected = [...ticked.values()];
   const waiting = Number(figures?.waitingDeadLetters ?? 0);
   // With a filter, an action on all letters would surprise.
   const mayAct = waiting > 0 && (selected.length > 0 || !isFiltered);
   const selectAll = useMutation({
-    mutationFn: () => allLetters(search),
+    mutationFn: async () => {
+      const letters = await allLetters(search);
+      return mayAdminister && letters.length > 0 ? stillWaiting(name, letters) : letters;
+    },
     onSuccess: (letters) => {
       for (const letter of letters) ticked.set(keyOfMessage(letter), letter);
     },

@@ -1,6 +1,6 @@
 import { ConsumeMode, Delivery_State, type Group, type GroupQueueState } from "@admin";
 import type { ExplainGroupResponse, Finding, GroupFigures, Obstacle } from "@insight";
-import { Button } from "@mantine/core";
+import { Button, Text } from "@mantine/core";
 import { History, Pause, Play } from "lucide-react";
 import { admin, useInsight } from "../api";
 import { Change, Confirm } from "../changes/change";
@@ -21,7 +21,7 @@ import { type Column, PagedTable } from "../parts/table";
 import { linkTo } from "../route";
 import { t } from "../text";
 import { ClientTable } from "./clients";
-import { DeadLetterCount } from "./groups";
+import { DeadLetterCount, hasUnknownProgress } from "./groups";
 
 interface Props {
   group: Group;
@@ -91,6 +91,13 @@ function ObstacleActions({ group, topic, obstacle }: { group: Group; topic: stri
   );
 }
 
+/** The way past the message at which a classic member stands. */
+function StalledActions({ group, topic }: { group: Group; topic: string }) {
+  const request = { group: group.name, topic, state: Delivery_State.FETCHED, max: 1 };
+  const place = useInsight("listDeliveries", request).data?.deliveries[0];
+  return place && <Skip group={group.name} isBroadcast={isBroadcast(group)} place={place} clientId={place.clientId} />;
+}
+
 function Remedy({ cause, group, figures }: Props & { cause: Finding }) {
   const reading = figures.readings.find(({ topic }) => topic === cause.arguments.topic);
   return (
@@ -99,6 +106,7 @@ function Remedy({ cause, group, figures }: Props & { cause: Finding }) {
       {["blocked", "retries", "unacknowledged"].includes(cause.code) && reading?.obstacle && (
         <ObstacleActions group={group} topic={reading.topic} obstacle={reading.obstacle} />
       )}
+      {cause.code === "stalled" && reading && <StalledActions group={group} topic={reading.topic} />}
       {cause.ofMessages && (
         <Button component="a" variant="default" href={linkTo("topics", { name: cause.arguments.topic })}>
           {t.showTopic}
@@ -124,6 +132,7 @@ function DeadLetterNotice({ figures: { name, waitingDeadLetters } }: { figures: 
 
 function Diagnosis({ group, figures }: Props) {
   const { backlog, causes, incomplete, waitingDeadLetters } = figures;
+  const isPartial = hasUnknownProgress(figures);
   return (
     <>
       {causes.length === 0 && !incomplete && !waitingDeadLetters && (
@@ -139,14 +148,14 @@ function Diagnosis({ group, figures }: Props) {
       {waitingDeadLetters > 0 && <DeadLetterNotice figures={figures} />}
       <div className="tiles">
         <Tile label={t.lag}>
-          <Figure value={backlog?.lag} incomplete={incomplete} short />
+          <Figure value={backlog?.lag} incomplete={isPartial} short />
         </Tile>
         <Tile label={t.oldest}>{age(backlog?.oldest)}</Tile>
         <Tile label={t.inRate}>
-          <Figure value={backlog?.inRate} incomplete={incomplete} short />
+          <Figure value={backlog?.inRate} incomplete={isPartial} short />
         </Tile>
         <Tile label={t.doneRate}>
-          <Figure value={backlog?.doneRate} incomplete={incomplete} short />
+          <Figure value={backlog?.doneRate} incomplete={isPartial} short />
         </Tile>
         <Tile label={t.consumers}>
           <Figure value={figures.consumers} incomplete={incomplete} />
@@ -163,10 +172,12 @@ function Diagnosis({ group, figures }: Props) {
       <Card title={t.pages.topics}>
         <Readings
           readings={figures.readings}
+          untracked={figures.untrackedTopics}
           by="topic"
           incomplete={incomplete}
           empty={<Empty title={t.noReadings}>{t.noConsumersHint}</Empty>}
         />
+        {isBroadcast(group) && <Text c="dimmed">{t.furthestBehind}</Text>}
       </Card>
     </>
   );

@@ -12,6 +12,8 @@ import type { Column } from "../parts/table";
 import { linkTo } from "../route";
 import { t } from "../text";
 
+export const hasUnknownProgress = (group: GroupFigures) => group.incomplete || group.untrackedTopics.length > 0;
+
 export function DeadLetterCount({ group }: { group: GroupFigures }) {
   const figure = <Figure value={group.waitingDeadLetters} incomplete={group.incomplete} />;
   return group.deadLetters > 0 ? <a href={linkTo("dead-letters", { name: group.name })}>{figure}</a> : figure;
@@ -24,7 +26,7 @@ export const groupColumns: Column<GroupFigures>[] = [
     title: t.lag,
     order: "lag",
     number: true,
-    cell: ({ backlog, incomplete }) => <Figure value={backlog?.lag} incomplete={incomplete} />,
+    cell: (group) => <Figure value={group.backlog?.lag} incomplete={hasUnknownProgress(group)} />,
   },
   { title: t.oldest, order: "age", number: true, cell: ({ backlog }) => age(backlog?.oldest) },
   {

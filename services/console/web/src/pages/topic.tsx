@@ -61,7 +61,7 @@ export function TopicPage({ name }: { name: string }) {
   return (
     <Page title={name} parent="topics" actions={topic && <Actions topic={topic} figures={query.data?.figures} />}>
       <Loaded query={query}>
-        {({ description, figures, readings, missing, defaultQuotas }) => (
+        {({ description, figures, readings, untrackedGroups, missing, defaultQuotas }) => (
           <>
             <Missing shards={missing} />
             {description && <Warnings description={description} />}
@@ -84,6 +84,7 @@ export function TopicPage({ name }: { name: string }) {
             <Card title={t.pages.groups}>
               <Readings
                 readings={readings}
+                untracked={untrackedGroups}
                 by="group"
                 incomplete={missing.length > 0}
                 empty={<Empty title={t.noReaders}>{t.noGroupsHint}</Empty>}

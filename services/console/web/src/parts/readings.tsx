@@ -1,4 +1,5 @@
-import type { Reading } from "@insight";
+import { create } from "@bufbuild/protobuf";
+import { type Reading, ReadingSchema } from "@insight";
 import type { ReactNode } from "react";
 import { age } from "../format";
 import { t } from "../text";
@@ -8,18 +9,22 @@ import { PagedTable } from "./table";
 /** The groups of a topic, or the topics of a group. */
 export function Readings({
   readings,
+  untracked,
   by,
   incomplete,
   empty,
 }: {
   readings: Reading[];
+  /** The names of those whose progress the server does not know. */
+  untracked: string[];
   by: "topic" | "group";
   incomplete: boolean;
   empty: ReactNode;
 }) {
+  const unknown = untracked.filter((name) => !readings.some((reading) => reading[by] === name));
   return (
     <PagedTable
-      rows={readings}
+      rows={[...readings, ...unknown.map((name) => create(ReadingSchema, { [by]: name }))]}
       keyOf={(reading) => reading[by]}
       empty={incomplete ? t.unknown : empty}
       columns={[
