@@ -30,8 +30,11 @@ std::optional<double> ScoreOf(const v1::GroupFigures& group, v1::RankRequest::Or
   const v1::Backlog& backlog = group.backlog();
   if (order == v1::RankRequest::RATE) return backlog.done_rate();
   if (order == v1::RankRequest::LAG) return backlog.lag();
-  if (order == v1::RankRequest::AGE)
-    return backlog.has_oldest() ? -backlog.oldest().seconds() : std::numeric_limits<int64_t>::min();
+  if (order == v1::RankRequest::AGE) {
+    if (backlog.has_oldest()) return -backlog.oldest().seconds();
+    // The start page lists the first few, and must show a group that is suspended or loses messages without a lag.
+    return std::numeric_limits<int64_t>::min() / (group.causes().empty() ? 1 : 2);
+  }
   if (order != v1::RankRequest::DEAD_LETTERS) return 0;
   if (group.dead_letters() == 0) return std::nullopt;
   return group.waiting_dead_letters();

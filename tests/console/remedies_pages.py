@@ -85,7 +85,7 @@ def _(context):
         tab.confirm("Done")
         until(lambda: api.lag("ledger") == 0, SECONDS, "the group goes on")
         same(sorted(body for body in bodies(consumer) if body != "the poison"), ["of bob", "the next"])
-        tab.sees("1 message has failed every attempt.")
+        tab.sees("1 dead letter waits for your decision.")
 
 
 @case("remedy: a message that waits for its retry is retried now")
@@ -182,3 +182,29 @@ def _(context):
     api.send("quotes", "stale")
     with opened(context, api.address, "groups?name=traders") as tab:
         tab.sees("have expired, and will not come")
+
+
+@case("truth: a message's panel says where it stands now, and not what happened last")
+def _(context):
+    server, api = standalone(context)
+    api.topic("orders", queues=1)
+    for group in ("billing", "classic"):
+        api.group(group, "orders")
+    api.send("orders", "replayed")
+    fail_all(server, api, "shipping", "orders", 1)
+    [message] = server.lines("receive", "orders", "--group", "billing", "--ack")
+    member = Member(server, "classic", ["orders"])
+    with opened(context, api.address, f"messages?message={message['messageId']}") as tab:
+
+        def badge(group, words):
+            expect(tab.box(group).locator("[data-tone]").first).to_have_text(words)
+
+        badge("billing", "Acknowledged")
+        server.lines("group", "reset-offset", "billing", "--topic", "orders", "--to", "earliest")
+        badge("billing", "Waiting")
+        badge("shipping", "Became a dead letter")
+        server.lines("dlq", "retry", "shipping")
+        badge("shipping", "Waiting")
+        member.consume(1, fails=lambda _: True, delay_level=1)
+        member.consume(1)
+        badge("classic", "Pulled and passed")

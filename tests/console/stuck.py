@@ -68,7 +68,7 @@ def _(context):
     with opened(context, api.address) as tab:
         tab.sees("Has dead letters", within=tab.row("shipping"))
         tab.click("shipping", "link")
-        tab.sees("3 messages have failed every attempt.")
+        tab.sees("3 dead letters wait for your decision.")
         expect(tab.main).not_to_contain_text("No message waits")
         tab.click("Show the dead letters", "link")
         tab.sees("Waiting", within=tab.row('"order": 4700'))

@@ -40,7 +40,7 @@ struct FindArguments {
 absl::Status NoMessage(const Session& session, const GetArguments& arguments) {
   const bool may_be_hidden = arguments.topic.empty() && (!session.options().access_key.empty() || session.options().token);
   return absl::NotFoundError(absl::StrCat("no message '", arguments.id, "' is stored in ", arguments.topic.empty() ? "any topic" : "topic " + arguments.topic,
-                                          ": it never was, or it is already deleted (broker.retention.time and .bytes)",
+                                          ": it never was, or it is already deleted (broker.retention.time and .bytes, or a limit of its topic)",
                                           may_be_hidden ? ". Unless you have the right admin, only the topics in your sub were searched" : ""));
 }
 

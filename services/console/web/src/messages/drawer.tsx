@@ -81,7 +81,7 @@ function Details({ id, place }: { id: string; place?: string }) {
             </>
           )}
           <Title order={3}>{t.life}</Title>
-          <Life messageId={id} topic={systemOf(stored).deadLetterQueue?.topic ?? topicOf(stored)} />
+          <Life stored={stored} />
         </>
       )}
     </Loaded>

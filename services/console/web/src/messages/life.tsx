@@ -1,4 +1,10 @@
-import { MessageInGroup_State, type MessageTrace, type TraceEvent, TraceKind } from "@admin";
+import {
+  type MessageTrace,
+  MessageInGroup_State as Standing,
+  type StoredMessage,
+  type TraceEvent,
+  TraceKind,
+} from "@admin";
 import { timestampMs } from "@bufbuild/protobuf/wkt";
 import { Anchor, Group, Paper, Text, Timeline } from "@mantine/core";
 import { type ReactNode, useState } from "react";
@@ -7,7 +13,7 @@ import { exactMoment } from "../format";
 import { NameLink } from "../parts/layout";
 import { Loaded, Missing, State, type Tone } from "../parts/states";
 import { t } from "../text";
-import { topicOf } from "./message";
+import { systemOf, topicOf } from "./message";
 
 const tones: Partial<Record<TraceKind, Tone>> = {
   [TraceKind.STORED]: "good",
@@ -20,6 +26,35 @@ const tones: Partial<Record<TraceKind, Tone>> = {
   [TraceKind.HANDED_BACK]: "warning",
   [TraceKind.SKIPPED]: "warning",
 };
+
+/** The event that gives each end its words and its tone. */
+const ends: Partial<Record<Standing, TraceKind>> = {
+  [Standing.ACKNOWLEDGED]: TraceKind.ACKNOWLEDGED,
+  [Standing.FILTERED]: TraceKind.FILTERED,
+  [Standing.EXPIRED]: TraceKind.EXPIRED,
+  [Standing.DEAD]: TraceKind.DEAD_LETTERED,
+  [Standing.HANDED_BACK]: TraceKind.HANDED_BACK,
+  [Standing.SKIPPED]: TraceKind.SKIPPED,
+};
+
+/** Retries and dead letters name the topic that they were first sent to. */
+const firstTopicOf = (stored?: StoredMessage) =>
+  systemOf(stored).deadLetterQueue?.topic ||
+  (topicOf(stored).startsWith("%") && stored?.message?.userProperties.RETRY_TOPIC) ||
+  topicOf(stored);
+
+function storedMsOf({ message }: MessageTrace) {
+  const time = systemOf(message).storeTimestamp;
+  return time ? timestampMs(time) : 0;
+}
+
+/** A copy that is still open counts, and otherwise the newest one. `traces` has the oldest first. */
+function standingOf(group: string, traces: MessageTrace[]) {
+  const all = traces.flatMap(({ groups }) => groups.filter((one) => one.group === group).map(({ state }) => state));
+  return (
+    [Standing.IN_FLIGHT, Standing.WAITING_FOR_RETRY, Standing.WAITING].find((one) => all.includes(one)) ?? all.at(-1)
+  );
+}
 
 const msOf = ({ time }: TraceEvent) => (time ? timestampMs(time) : 0);
 
@@ -77,10 +112,24 @@ interface StoryProps {
   title: ReactNode;
   events: TraceEvent[];
   filters?: string[];
-  waits: boolean;
+  standing?: Standing;
+  hasExpired: boolean;
 }
 
-function Story({ label, title, events, filters = [], waits }: StoryProps) {
+/** Where the message stands now. The last event does not tell that: the group may have been moved since. */
+function Badge({ events, standing, hasExpired }: StoryProps) {
+  const last = events.at(-1)?.kind;
+  if (standing === Standing.WAITING && hasExpired) return <State tone="warning">{t.expiredWaiting}</State>;
+  const isGivenUp = standing === Standing.DEAD && last === TraceKind.GIVEN_UP;
+  const kind = standing === undefined || isGivenUp ? last : ends[standing];
+  if (kind !== undefined) return <State tone={tones[kind] ?? "note"}>{t.events[kind]}</State>;
+  const words: Partial<Record<Standing, string>> = t.standings;
+  if (standing === undefined) return <State tone="unknown">{t.noDelivery}</State>;
+  return <State tone={standing === Standing.UNKNOWN ? "unknown" : "note"}>{words[standing]}</State>;
+}
+
+function Story(props: StoryProps) {
+  const { label, title, events, filters = [], standing } = props;
   const last = events.at(-1);
   return (
     <Paper withBorder p="sm" role="group" aria-label={label}>
@@ -88,12 +137,13 @@ function Story({ label, title, events, filters = [], waits }: StoryProps) {
         <Text fw={600} className="wrap">
           {title}
         </Text>
-        {last ? (
-          <State tone={tones[last.kind] ?? "note"}>{t.events[last.kind]}</State>
-        ) : (
-          <State tone={waits ? "note" : "unknown"}>{waits ? t.notYetDelivered : t.noDelivery}</State>
-        )}
+        <Badge {...props} />
       </Group>
+      {standing === Standing.UNKNOWN && (
+        <Text size="xs" c="dimmed">
+          {t.unknownEndHint}
+        </Text>
+      )}
       {last && <Events events={events} />}
       {(!last || last.kind === TraceKind.FILTERED) && filters.some((filter) => filter !== "*") && (
         <Text size="xs" c="dimmed" className="wrap">
@@ -105,15 +155,22 @@ function Story({ label, title, events, filters = [], waits }: StoryProps) {
 }
 
 /** What each group of the topic has done with a message, including the groups that have not received it. */
-export function Life({ messageId, topic }: { messageId: string; topic: string }) {
-  const traces = useInsight("searchTraces", { messageId });
-  const readings = useInsight("explainTopic", { name: topic }).data?.readings ?? [];
+export function Life({ stored }: { stored: StoredMessage }) {
+  const topic = firstTopicOf(stored);
+  const query = useInsight("searchTraces", { messageId: systemOf(stored).messageId });
+  const { readings = [], description } = useInsight("explainTopic", { name: topic }).data ?? {};
+  const ttl = description?.topic?.messageTtl;
   return (
-    <Loaded query={traces}>
+    <Loaded query={query}>
       {({ found, missing }) => {
-        const events = eventsByGroup(found?.traces ?? []);
+        // Messages of other topics may have the same id.
+        const traces = (found?.traces ?? [])
+          .filter(({ message }) => firstTopicOf(message) === topic)
+          .toSorted((a, b) => storedMsOf(a) - storedMsOf(b));
+        const events = eventsByGroup(traces);
         const groups = [...new Set([...events.keys(), ...readings.map(({ group }) => group).sort()])];
-        const states = found?.traces.flatMap((trace) => trace.groups) ?? [];
+        const isOld =
+          ttl !== undefined && traces.every((one) => storedMsOf(one) + 1000 * Number(ttl.seconds) < Date.now());
         return (
           <>
             <Missing shards={missing} />
@@ -124,7 +181,8 @@ export function Life({ messageId, topic }: { messageId: string; topic: string })
                 title={group ? <NameLink page="groups" name={group} /> : t.producer}
                 events={events.get(group) ?? []}
                 filters={readings.find((reading) => reading.group === group)?.filters}
-                waits={states.some((one) => one.group === group && one.state === MessageInGroup_State.WAITING)}
+                standing={standingOf(group, traces)}
+                hasExpired={isOld && readings.some((reading) => reading.group === group && reading.hasExpired)}
               />
             ))}
             <Text size="xs" c="dimmed">

@@ -165,10 +165,12 @@ function Diagnosis({ group, figures }: Props) {
         </Tile>
       </div>
       <Losses losses={figures.losses} by="topic" />
-      <HistoryCard
-        of={{ case: "group", value: group.name }}
-        topic={topicsOf(figures).find((topic) => !isRetryTopic(topic))}
-      />
+      {figures.untrackedTopics.length === 0 && (
+        <HistoryCard
+          of={{ case: "group", value: group.name }}
+          topic={topicsOf(figures).find((topic) => !isRetryTopic(topic))}
+        />
+      )}
       <Card title={t.pages.topics}>
         <Readings
           readings={figures.readings}

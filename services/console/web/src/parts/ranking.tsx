@@ -46,6 +46,8 @@ export function RankedTable<Row extends { name: string }>({
   columns,
   empty,
 }: Props<Row>) {
+  const isPartial = answer.missing.length > 0;
+  const nothing = filter ? <Empty title={t.nothingFound}>{t.filterHint}</Empty> : empty;
   return (
     <>
       <Missing shards={answer.missing} />
@@ -60,7 +62,7 @@ export function RankedTable<Row extends { name: string }>({
             onChange={(event) => setParams({ filter: event.target.value, page: "" })}
           />
           <Text c="dimmed" flex="none">
-            {t.inAll(answer.total)}
+            {!isPartial && t.inAll(answer.total)}
           </Text>
         </Group>
         <DataTable
@@ -68,7 +70,7 @@ export function RankedTable<Row extends { name: string }>({
           columns={columns}
           keyOf={(row) => row.name}
           sorting={{ order, onChange: (order) => setParams({ order, page: "" }) }}
-          empty={filter || answer.missing.length > 0 ? <Empty title={t.nothingFound}>{t.filterHint}</Empty> : empty}
+          empty={isPartial ? <Empty title={t.nothingSoFar} /> : nothing}
         />
         <Pager
           page={page}

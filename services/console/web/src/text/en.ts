@@ -1,4 +1,4 @@
-import { MessageStage, ReplicaRole, TraceKind } from "@admin";
+import { MessageStage, ReplicaRole, MessageInGroup_State as Standing, TraceKind } from "@admin";
 import { Loss_Kind } from "@insight";
 import { type Amount, count } from "../format";
 
@@ -194,8 +194,8 @@ export const en = {
   idle: "No lag",
   keepsUp: "Keeps up",
   groupKeepsUp: "The group keeps up with its messages.",
-  failedForGood: (letters: Amount) => `${some(letters, "message has", "messages have")} failed every attempt.`,
-  failedForGoodHint: "Fix the cause, and then send the dead letters again.",
+  failedForGood: (letters: Amount) => `${some(letters, "dead letter waits", "dead letters wait")} for your decision.`,
+  failedForGoodHint: "Fix the cause, and then send them again. Or dismiss them.",
   showDeadLetters: "Show the dead letters",
   hasDeadLetters: "Has dead letters",
   nothingWaits: "No message waits for this group.",
@@ -447,7 +447,7 @@ export const en = {
   startSearch: "Choose a topic, or enter a key or an id",
   startSearchHint: "Looking at messages does not consume them.",
   noMessagesHint: "Try fewer conditions. Delayed messages that are not due yet are on the page Waiting.",
-  messageGone: "No stored message has this id. It may have been removed because of its age.",
+  messageGone: "No stored message has this id. Retention or a limit of its topic may have removed it.",
   notInOwnTopics: "None of your topics has a message with this id.",
   showMessage: "Show the message",
   showAs: "Show as",
@@ -479,7 +479,15 @@ export const en = {
     [TraceKind.HANDED_BACK]: "Handed back",
     [TraceKind.SKIPPED]: "Skipped by an operator",
   },
-  notYetDelivered: "Waiting",
+  standings: {
+    [Standing.UNKNOWN]: "Unknown",
+    [Standing.WAITING]: "Waiting",
+    [Standing.IN_FLIGHT]: "With a consumer",
+    [Standing.WAITING_FOR_RETRY]: "Waits for its retry",
+    [Standing.PULLED_AND_PASSED]: "Pulled and passed",
+  },
+  expiredWaiting: "Expired, and will not be delivered",
+  unknownEndHint: "The group is past it. It began later, or the events are removed or lie with an earlier leader.",
   knowsFormat: "Knows format",
   zone: "Zone",
   balance: {

@@ -1,4 +1,4 @@
-import { MessageStage, ReplicaRole, TraceKind } from "@admin";
+import { MessageStage, ReplicaRole, MessageInGroup_State as Standing, TraceKind } from "@admin";
 import { Loss_Kind } from "@insight";
 import { count } from "../format";
 import type { en } from "./en";
@@ -170,8 +170,8 @@ export const zh: typeof en = {
   idle: "无堆积",
   keepsUp: "正常",
   groupKeepsUp: "此消费者组消费正常。",
-  failedForGood: (letters) => `${count(letters)} 条消息的所有投递均已失败。`,
-  failedForGoodHint: "请先排除故障，再重新投递死信。",
+  failedForGood: (letters) => `${count(letters)} 条死信等待处理。`,
+  failedForGoodHint: "请先排除故障再重新投递，或将其忽略。",
   showDeadLetters: "查看死信",
   hasDeadLetters: "有死信",
   nothingWaits: "此消费者组没有待消费的消息。",
@@ -419,7 +419,7 @@ export const zh: typeof en = {
   startSearch: "请选择主题，或输入 Key 或消息 ID",
   startSearchHint: "查看消息不会影响消费进度。",
   noMessagesHint: "请尝试减少条件。未到期的定时消息请见“定时与事务”页面。",
-  messageGone: "没有此 ID 的消息，可能已过期并被清理。",
+  messageGone: "没有此 ID 的消息，可能已因保留期限或主题的容量限制被清理。",
   notInOwnTopics: "你的主题中没有此 ID 的消息。",
   showMessage: "查看消息",
   showAs: "显示格式",
@@ -451,7 +451,15 @@ export const zh: typeof en = {
     [TraceKind.HANDED_BACK]: "已退回",
     [TraceKind.SKIPPED]: "已被运维跳过",
   },
-  notYetDelivered: "等待投递",
+  standings: {
+    [Standing.UNKNOWN]: "未知",
+    [Standing.WAITING]: "等待投递",
+    [Standing.IN_FLIGHT]: "消费者处理中",
+    [Standing.WAITING_FOR_RETRY]: "等待重试",
+    [Standing.PULLED_AND_PASSED]: "已拉取，位点已越过",
+  },
+  expiredWaiting: "已过期，不会再投递",
+  unknownEndHint: "消费者组已越过此消息：该组开始得更晚，或轨迹已被清理，或轨迹在之前的 Leader 上。",
   knowsFormat: "支持的格式版本",
   zone: "可用区",
   balance: {
