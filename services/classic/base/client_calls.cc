@@ -14,6 +14,14 @@ absl::Status CheckGroups(const Heartbeat& beat, const security::Caller& caller) 
   return absl::OkStatus();
 }
 
+// Their filters would hold messages back from the members that may read them. Pulls from these topics are refused.
+void DropForbiddenTopics(Heartbeat& beat, const security::Caller& caller) {
+  for (ConsumerGroup& group : beat.consumer_groups) {
+    std::erase_if(group.subscriptions,
+                  [&](const Subscription& one) { return !caller.CheckConsume(group.name, one.topic).ok(); });
+  }
+}
+
 // For the shard, the connection is what a telemetry stream is of a gRPC client: as long as it is open, the client
 // lives.
 void KeepAlive(const Core& core, Session& session) {
@@ -35,6 +43,7 @@ void TakeHeartbeat(const Calls& calls, const Call& call, Reply reply) {
   absl::StatusOr<Heartbeat> beat = ParseHeartbeat(call.request.body.view());
   const absl::Status status = beat.ok() ? CheckGroups(*beat, call.caller) : beat.status();
   if (!status.ok()) return std::move(reply)(ErrorAnswer(status));
+  DropForbiddenTopics(*beat, call.caller);
   Session& session = *call.session;
   const bool is_first = session.client_id() != beat->client_id;
   session.Take(*std::move(beat));
