@@ -97,7 +97,7 @@ def _(context):
     with opened(context, api.address, "groups?name=billing", expected="net::ERR_") as tab:
         expect(tab.page.locator("canvas").first).to_be_visible()
         server.stop()
-        expect(tab.page.locator(".stale .stale")).to_be_visible()
+        expect(tab.page.locator(".stale .stale").first).to_be_visible()
         expect(tab.main.get_by_role("alert")).to_have_count(1)
 
 
