@@ -66,14 +66,22 @@ absl::StatusOr<SubscribedQueue*> MemberQueues::Enter(Group& group, const QueueNa
   if (outdated_.empty()) return queue;
   const auto outdated = outdated_.extract(LentTo(group, name, client));
   if (outdated.empty()) return queue;
+  loans_[KeyOf(*queue)].was_lent = true;
   if (outdated.mapped().topic_id == queue->queue.id.topic_id && !HasChosenStart(*queue)) return queue;
   if (EachGetsAll(group)) {  // the client is older than all messages of the new topic
     queue->ResetTo(context_, queue->queue.counters.min);
     changes_.Changed(*queue);
   }
-  loans_.try_emplace(KeyOf(*queue));
   Moved(*queue);
   return queue;
+}
+
+// A library that remembers its offsets asks for the first one. If no member has had this queue lately, a higher one
+// comes from before a deletion or a reset, or from another cluster. To distrust it repeats messages at worst.
+bool MemberQueues::IsFromElsewhere(const SubscribedQueue& queue, const ClientRef& client, int64_t offset) const {
+  if (!client.remembers_offset || offset <= std::max(queue.progress.cursor(), queue.queue.counters.min)) return false;
+  const auto loan = loans_.find(KeyOf(queue));
+  return queue.subscription.instance == nullptr && (loan == loans_.end() || !loan->second.was_lent);
 }
 
 absl::StatusOr<SubscribedQueue*> MemberQueues::FindOrSubscribe(Group& group, const QueueName& name,
@@ -148,6 +156,7 @@ absl::StatusOr<bool> MemberQueues::Save(Group& group, const QueueName& name, con
   const int64_t cursor = queue->progress.cursor(), place = std::max(offset, stored->counters.min);
   const auto found = loans_.find(KeyOf(*queue));
   if (found != loans_.end()) FULMAR_RETURN_IF_ERROR(CheckFence(*queue, found->second, client, offset));
+  if (IsFromElsewhere(*queue, client, offset)) return false;
   // Late words of a member whose queue has gone to receivers.
   if (!queue->IsTaken(context_.NowMs()) &&
       (queue->progress.flights() > 0 || (place < cursor && !clients_.MembersOf(group.definition.name).empty()))) {
@@ -155,7 +164,8 @@ absl::StatusOr<bool> MemberQueues::Save(Group& group, const QueueName& name, con
   }
   if (found != loans_.end()) {
     Loan& loan = found->second;
-    if (loan.waits || (place < cursor && loan.fence && loan.fence->IsLateEcho(offset))) return false;
+    if (loan.waits) return false;
+    if (client.saves_told_place_late && place < cursor && loan.fence && loan.fence->IsLateEcho(offset)) return false;
     if (loan.client_id == client.client_id && queue->IsTaken(context_.NowMs())) {
       loan.until_ms = std::max(loan.until_ms, In(kSilence));
       Publish(*queue, loan);
@@ -207,6 +217,7 @@ absl::StatusOr<std::optional<int64_t>> MemberQueues::Admit(const PullCommand& pu
     return Elsewhere(consumes ? queue.counters.min : queue.counters.next);
   }
   Loan& loan = loans_[KeyOf(*own)];
+  if (!pull.lacks_place && IsFromElsewhere(*own, pull.client, pull.offset)) Moved(*own);
   FULMAR_RETURN_IF_ERROR(Lend(*own, loan, pull.client, pull.wait + kSilence));  // the answer sets the time anew
   if (IsUndecided(*own)) own->progress.StartAt(std::min(pull.offset, queue.counters.next));
   Decide(*own);
@@ -266,7 +277,7 @@ bool MemberQueues::ReceiversWork(const SubscribedQueue& queue) const {
 }
 
 absl::Status MemberQueues::Lend(SubscribedQueue& queue, Loan& loan, const ClientRef& client, absl::Duration time) {
-  loan.is_read = true;
+  loan.is_read = loan.was_lent = true;
   Note(queue, loan);
   loan.client_id = client.client_id;
   loan.waits = ReceiversWork(queue);
@@ -424,7 +435,8 @@ void MemberQueues::Restore(const LentQueue& name, const LoanNote& note) {
   const Subscription* const subscription = consumers_.Find(name.group, note.topic_id, name.instance);
   if (subscription == nullptr || name.queue >= std::ssize(subscription->queues)) return notes_.Set(name, std::nullopt);
   SubscribedQueue& queue = *subscription->queues[static_cast<size_t>(name.queue)];
-  Loan& loan = loans_[KeyOf(queue)] = {.name = name, .note = note, .is_read = true, .until_ms = context_.NowMs()};
+  Loan& loan = loans_[KeyOf(queue)] = {
+      .name = name, .note = note, .is_read = true, .was_lent = true, .until_ms = context_.NowMs()};
   if (!note.lock_owner.empty()) locks_.Lock(name.group, queue.queue.id, note.lock_owner, context_.NowMs());
   if (note.is_fenced) Moved(queue);
   Publish(queue, loan);

@@ -102,6 +102,7 @@ class MemberQueues {
     LentQueue name;  // known once there is a note
     std::optional<LoanNote> note;
     bool is_read = false;            // a member may have an offset in it
+    bool was_lent = false;           // the same, but also once that member has left
     std::string client_id;           // who asked for the queue last
     int64_t until_ms = 0;            // it has the queue until then, even without a lock
     bool waits = false;              // for receivers to finish
@@ -123,6 +124,7 @@ class MemberQueues {
   absl::StatusOr<SubscribedQueue*> FindOrSubscribe(Group& group, const QueueName& name, const ClientRef& client);
   void Restore(const LentQueue& name, const LoanNote& note);
   void SweepOutdated();
+  bool IsFromElsewhere(const SubscribedQueue& queue, const ClientRef& client, int64_t offset) const;
   bool HasChosenStart(const SubscribedQueue& queue) const;
   // Writes the loan's note if that has changed.
   void Note(const SubscribedQueue& queue, Loan& loan);

@@ -122,8 +122,9 @@ bool Takers::MustStop(const Filter* own, const Message& message) const {
 }
 
 bool Takers::AllRefuse(const Message& message) const {
-  return heard() > 0 && std::none_of(takers_.begin(), takers_.end(),
-                                     [&](const Taker& taker) { return !taker.unheard && taker.MayTake(message); });
+  return heard() > 0 && std::none_of(takers_.begin(), takers_.end(), [&](const Taker& taker) {
+           return !taker.unheard && (taker.filter.kind() == FilterKind::kSql || taker.MayTake(message));
+         });
 }
 
 size_t Takers::heard() const {

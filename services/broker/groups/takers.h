@@ -95,7 +95,7 @@ class Takers {
   // null if that is one of the known ones, but nobody knows which.
   bool MayHaveToStop(const Filter* own) const;
   bool MustStop(const Filter* own, const Message& message) const;
-  // There are known filters, and none of them takes the message.
+  // All known filters are tags, which classic clients check themselves, and none takes the message.
   bool AllRefuse(const Message& message) const;
   // Those that are known to be there.
   size_t heard() const;

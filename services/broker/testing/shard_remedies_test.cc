@@ -83,8 +83,8 @@ class ShardRemediesTest : public testing::Test {
   PullOutcome Pull(int64_t offset) {
     return world.Ask<PullOutcome>([&](auto done) { world.shard->Pull(PullAt(offset), done); }).value();
   }
-  absl::Status Save(int64_t offset) {
-    return world.Do([&](auto done) { world.shard->SaveOffset({.client_id = "m"}, "g", {"t", 0}, offset, done); });
+  absl::Status Save(int64_t offset, const ClientRef& client = {.client_id = "m"}) {
+    return world.Do([&](auto done) { world.shard->SaveOffset(client, "g", {"t", 0}, offset, done); });
   }
   void ConsumeTwoByOffset() {
     ASSERT_TRUE(world.Send("t", {"old", "old"}).ok());
@@ -302,9 +302,26 @@ TEST_F(ShardRemediesTest, AMemberThatSavesItsNewPlaceLateRepeatsNothing) {
   ASSERT_THAT(Pull(0).messages, SizeIs(3));
   ASSERT_TRUE(Save(3).ok());
 
-  EXPECT_TRUE(Save(0).ok());
+  EXPECT_TRUE(Save(0, {.client_id = "m", .saves_told_place_late = true}).ok());
 
   EXPECT_EQ(Balance().waiting, 0);
+  EXPECT_TRUE(Save(0).ok());
+  EXPECT_EQ(Balance().waiting, 3) << "other clients mean it";
+}
+
+TEST_F(ShardRemediesTest, ARememberedOffsetSkipsNothingHoweverLongItsMemberWasAway) {
+  ConsumeTwoByOffset();
+  world.scheduler.RunFor(absl::Hours(1));
+  MakeTopicAgain();
+  PullCommand pull = PullAt(2);
+  pull.client.remembers_offset = true;
+
+  EXPECT_TRUE(Save(2, pull.client).ok());
+  const PullOutcome told = world.Ask<PullOutcome>([&](auto done) { world.shard->Pull(pull, done); }).value();
+
+  EXPECT_EQ(std::pair(told.outside, told.next_offset), std::pair(true, int64_t{0}));
+  EXPECT_FALSE(Save(2, pull.client).ok());
+  EXPECT_EQ(Balance().waiting, 3);
 }
 
 TEST_F(ShardRemediesTest, WhatAMemberFiltersOutItselfBeforeItsHeartbeatCountsAsFiltered) {

@@ -71,7 +71,13 @@ void SaveGroupOffset(const Core& core, const Call& call, Reply reply) {
   const bool is_foreign =
       place->topic.starts_with(index::kRetryPrefix) && place->topic.substr(index::kRetryPrefix.size()) != place->group;
   if (is_foreign && call.caller.CheckAdmin("UPDATE_CONSUMER_OFFSET").ok()) return std::move(reply)({});
-  core.shard.SaveOffset(call.session->client(), place->group, {place->topic, place->queue}, *offset,
+  // Java's and C++'s consumers save without waiting, unlike mqadmin. Go has no tool that saves.
+  const ConsumerGroup* const group = FindGroup(*call.session, place->group);
+  const bool is_go = call.request.language == kGo, may_seek = group != nullptr && group->type == "CONSUME_ACTIVELY";
+  broker::ClientRef client = call.session->client();
+  client.remembers_offset = (call.request.is_one_way || is_go) && !may_seek;
+  client.saves_told_place_late = is_go;
+  core.shard.SaveOffset(std::move(client), place->group, {place->topic, place->queue}, *offset,
                         OnLoop<absl::Status>(core.loop, [reply = std::move(reply)](const absl::Status& saved) mutable {
                           std::move(reply)(ErrorAnswer(saved));
                         }));
