@@ -29,7 +29,6 @@ struct ClientRef {
   bool by_stream = false;
   // Classic: this call's offset is what the library remembers, perhaps of a deleted topic. No application chose it.
   bool remembers_offset = false;
-  bool saves_told_place_late = false;  // classic GO: ten seconds after it was sent there, wherever it is by then
   std::shared_ptr<const common::UserQuota> quota = nullptr;  // of the user who calls; null: none
   friend bool operator==(const ClientRef&, const ClientRef&) = default;
 };

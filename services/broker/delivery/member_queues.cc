@@ -66,8 +66,11 @@ absl::StatusOr<SubscribedQueue*> MemberQueues::Enter(Group& group, const QueueNa
   if (outdated_.empty()) return queue;
   const auto outdated = outdated_.extract(LentTo(group, name, client));
   if (outdated.empty()) return queue;
-  loans_[KeyOf(*queue)].was_lent = true;
-  if (outdated.mapped().topic_id == queue->queue.id.topic_id && !HasChosenStart(*queue)) return queue;
+  Loan& loan = loans_[KeyOf(*queue)];
+  if (outdated.mapped().topic_id == queue->queue.id.topic_id && !HasChosenStart(*queue)) {
+    loan.given_to = INT64_MAX;
+    return queue;
+  }
   if (EachGetsAll(group)) {  // the client is older than all messages of the new topic
     queue->ResetTo(context_, queue->queue.counters.min);
     changes_.Changed(*queue);
@@ -76,12 +79,12 @@ absl::StatusOr<SubscribedQueue*> MemberQueues::Enter(Group& group, const QueueNa
   return queue;
 }
 
-// A library that remembers its offsets asks for the first one. If no member has had this queue lately, a higher one
+// A library that remembers its offsets asks for the first one. One that no member has lately been given
 // comes from before a deletion or a reset, or from another cluster. To distrust it repeats messages at worst.
 bool MemberQueues::IsFromElsewhere(const SubscribedQueue& queue, const ClientRef& client, int64_t offset) const {
   if (!client.remembers_offset || offset <= std::max(queue.progress.cursor(), queue.queue.counters.min)) return false;
   const auto loan = loans_.find(KeyOf(queue));
-  return queue.subscription.instance == nullptr && (loan == loans_.end() || !loan->second.was_lent);
+  return queue.subscription.instance == nullptr && (loan == loans_.end() || offset > loan->second.given_to);
 }
 
 absl::StatusOr<SubscribedQueue*> MemberQueues::FindOrSubscribe(Group& group, const QueueName& name,
@@ -140,7 +143,10 @@ absl::StatusOr<int64_t> MemberQueues::Take(Group& group, const QueueName& name, 
   Loan& loan = loans_[KeyOf(*queue)];
   loan.reader.clear();
   FULMAR_RETURN_IF_ERROR(Lend(*queue, loan, client, kSilence));
-  if (IsUndecided(*queue)) return NoOffset(group.definition.name, name);
+  if (IsUndecided(*queue)) {
+    loan.given_to = INT64_MAX;  // it chooses
+    return NoOffset(group.definition.name, name);
+  }
   Decide(*queue);
   if (loan.fence) loan.fence->Inform(client.client_id, queue->progress.cursor());
   return loan.fetched_to = queue->progress.cursor();
@@ -165,7 +171,8 @@ absl::StatusOr<bool> MemberQueues::Save(Group& group, const QueueName& name, con
   if (found != loans_.end()) {
     Loan& loan = found->second;
     if (loan.waits) return false;
-    if (client.saves_told_place_late && place < cursor && loan.fence && loan.fence->IsLateEcho(offset)) return false;
+    // Java 4 and Go save the place that they were sent to ten seconds later, wherever they are by then.
+    if (client.remembers_offset && place < cursor && loan.fence && loan.fence->IsLateEcho(offset)) return false;
     if (loan.client_id == client.client_id && queue->IsTaken(context_.NowMs())) {
       loan.until_ms = std::max(loan.until_ms, In(kSilence));
       Publish(*queue, loan);
@@ -232,6 +239,7 @@ absl::StatusOr<std::optional<int64_t>> MemberQueues::Admit(const PullCommand& pu
 
 void MemberQueues::Answered(SubscribedQueue& queue, const ClientRef& client, const PullOutcome& outcome) {
   Loan& loan = loans_[KeyOf(queue)];
+  loan.given_to = std::max(loan.given_to, outcome.next_offset);
   if (loan.fence && outcome.outside) loan.fence->Inform(client.client_id, outcome.next_offset);
   if (loan.fence && !outcome.outside) loan.fence->Served(client.client_id, outcome.next_offset);
   if (loan.client_id != client.client_id || loan.waits) return;
@@ -277,7 +285,7 @@ bool MemberQueues::ReceiversWork(const SubscribedQueue& queue) const {
 }
 
 absl::Status MemberQueues::Lend(SubscribedQueue& queue, Loan& loan, const ClientRef& client, absl::Duration time) {
-  loan.is_read = loan.was_lent = true;
+  loan.is_read = true;
   Note(queue, loan);
   loan.client_id = client.client_id;
   loan.waits = ReceiversWork(queue);
@@ -436,7 +444,7 @@ void MemberQueues::Restore(const LentQueue& name, const LoanNote& note) {
   if (subscription == nullptr || name.queue >= std::ssize(subscription->queues)) return notes_.Set(name, std::nullopt);
   SubscribedQueue& queue = *subscription->queues[static_cast<size_t>(name.queue)];
   Loan& loan = loans_[KeyOf(queue)] = {
-      .name = name, .note = note, .is_read = true, .was_lent = true, .until_ms = context_.NowMs()};
+      .name = name, .note = note, .is_read = true, .given_to = INT64_MAX, .until_ms = context_.NowMs()};
   if (!note.lock_owner.empty()) locks_.Lock(name.group, queue.queue.id, note.lock_owner, context_.NowMs());
   if (note.is_fenced) Moved(queue);
   Publish(queue, loan);

@@ -102,7 +102,7 @@ class MemberQueues {
     LentQueue name;  // known once there is a note
     std::optional<LoanNote> note;
     bool is_read = false;            // a member may have an offset in it
-    bool was_lent = false;           // the same, but also once that member has left
+    int64_t given_to = 0;            // the highest offset that members have got in this loan; the maximum: unknown
     std::string client_id;           // who asked for the queue last
     int64_t until_ms = 0;            // it has the queue until then, even without a lock
     bool waits = false;              // for receivers to finish

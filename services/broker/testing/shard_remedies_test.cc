@@ -302,11 +302,11 @@ TEST_F(ShardRemediesTest, AMemberThatSavesItsNewPlaceLateRepeatsNothing) {
   ASSERT_THAT(Pull(0).messages, SizeIs(3));
   ASSERT_TRUE(Save(3).ok());
 
-  EXPECT_TRUE(Save(0, {.client_id = "m", .saves_told_place_late = true}).ok());
+  EXPECT_TRUE(Save(0, {.client_id = "m", .remembers_offset = true}).ok());
 
   EXPECT_EQ(Balance().waiting, 0);
   EXPECT_TRUE(Save(0).ok());
-  EXPECT_EQ(Balance().waiting, 3) << "other clients mean it";
+  EXPECT_EQ(Balance().waiting, 3) << "a seek is meant";
 }
 
 TEST_F(ShardRemediesTest, ARememberedOffsetSkipsNothingHoweverLongItsMemberWasAway) {
@@ -315,6 +315,10 @@ TEST_F(ShardRemediesTest, ARememberedOffsetSkipsNothingHoweverLongItsMemberWasAw
   MakeTopicAgain();
   PullCommand pull = PullAt(2);
   pull.client.remembers_offset = true;
+  const auto locked = world.Ask<std::vector<QueueName>>([&](auto done) {
+    world.shard->LockQueues(pull.client, "g", {{"t", 0}}, done);
+  });
+  ASSERT_THAT(locked.value(), SizeIs(1)) << "an ordered listener renews its lock first";
 
   EXPECT_TRUE(Save(2, pull.client).ok());
   const PullOutcome told = world.Ask<PullOutcome>([&](auto done) { world.shard->Pull(pull, done); }).value();

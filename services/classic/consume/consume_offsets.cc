@@ -73,10 +73,9 @@ void SaveGroupOffset(const Core& core, const Call& call, Reply reply) {
   if (is_foreign && call.caller.CheckAdmin("UPDATE_CONSUMER_OFFSET").ok()) return std::move(reply)({});
   // Java's and C++'s consumers save without waiting, unlike mqadmin. Go has no tool that saves.
   const ConsumerGroup* const group = FindGroup(*call.session, place->group);
-  const bool is_go = call.request.language == kGo, may_seek = group != nullptr && group->type == "CONSUME_ACTIVELY";
+  const bool may_seek = group != nullptr && group->type == "CONSUME_ACTIVELY";
   broker::ClientRef client = call.session->client();
-  client.remembers_offset = (call.request.is_one_way || is_go) && !may_seek;
-  client.saves_told_place_late = is_go;
+  client.remembers_offset = (call.request.is_one_way || call.request.language == kGo) && !may_seek;
   core.shard.SaveOffset(std::move(client), place->group, {place->topic, place->queue}, *offset,
                         OnLoop<absl::Status>(core.loop, [reply = std::move(reply)](const absl::Status& saved) mutable {
                           std::move(reply)(ErrorAnswer(saved));

@@ -167,7 +167,6 @@ absl::StatusOr<broker::PullCommand> ConsumePull::ToCommand(const Call& call, con
   if (filter) command.filter = *std::move(filter);
   // Pull consumers send their filter and no offset to save; their applications may seek.
   command.client.remembers_offset = (flags & kSavesOffset) != 0 || (flags & kHasFilter) == 0;
-  command.client.saves_told_place_late = call.request.language == kGo;
   const bool is_tool = command.group == broker::kToolsGroup;
   command.has_queue = !is_tool && (member == nullptr || !member->is_broadcast);
   command.only_looks =
