@@ -176,7 +176,7 @@ def _(context):
 
 @case("truth: messages that have expired in the lag of an absent group are named")
 def _(context):
-    server, api = standalone(context)
+    _, api = standalone(context)
     api.topic("quotes", queues=1, messageTtl="1s")
     api.group("traders", "quotes")
     api.send("quotes", "stale")
