@@ -304,6 +304,41 @@ def _(context):
         same(offsets(member.consume(8)), list(range(8)), member.group)
 
 
+@case("classic groups: only a consumer that may seek moves its group with an offset of its own", gate=True)
+def _(context):
+    server = context.server()
+    topic_with(server, 8)
+    pushed = Member(server, "g", ["t"], start=classic.FIRST, language="GO")
+    same(pushed.take("t"), 0, "where it begins")
+    pushed.pull("t", 0, most=3)
+    pushed.save("t", 3)
+
+    for offset in (1, 6):
+        pushed.save("t", offset)
+        same(rows(server, "cursor"), [3], f"after the offset {offset}")
+    told = pushed.pull("t", 6, save=6)
+    same((told.code, told.next), (classic.MOVED, 3), "it has never got these")
+
+    pulling = Member(server, "h", ["t"], start=classic.FIRST, language="GO", lite=True)
+    same(pulling.take("t"), 0, "where it begins")
+    same(offsets(pulling.pull("t", 6).messages), [6, 7], "a seek")
+    pulling.save("t", 8)
+    pulling.save("t", 1)
+    same(pulling.take("t"), 1, "after a seek back")
+
+
+@case("classic groups: a consumer that begins before its heartbeat repeats nothing", gate=True)
+def _(context):
+    server = context.server()
+    server.ctl("group", "create", "g")
+    topic_with(server, 4)
+    consumer = Consumer(server, "g", ["t"])
+    same(offsets(consumer.pull("t", consumer.take("t"), most=2).messages), [0, 1], "the first pull")
+
+    same(offsets(consumer.pull("t", 2, save=2).messages), [2, 3], "the second pull")
+    same(rows(server, "cursor"), [2], "the saved offset")
+
+
 @case("classic groups: the successor of a broadcast client whose machine has died waits, and gets what that has left")
 def _(context):
     server = context.server("--broker.client.silence=5s")

@@ -83,6 +83,7 @@ absl::StatusOr<SubscribedQueue*> MemberQueues::Enter(Group& group, const QueueNa
 // comes from before a deletion or a reset, or from another cluster. To distrust it repeats messages at worst.
 bool MemberQueues::IsFromElsewhere(const SubscribedQueue& queue, const ClientRef& client, int64_t offset) const {
   if (!client.remembers_offset || offset <= std::max(queue.progress.cursor(), queue.queue.counters.min)) return false;
+  if (begun_without_place_.contains({queue.subscription.group->number, queue.queue.id})) return false;
   const auto loan = loans_.find(KeyOf(queue));
   return queue.subscription.instance == nullptr && (loan == loans_.end() || offset > loan->second.given_to);
 }
@@ -142,6 +143,7 @@ absl::StatusOr<int64_t> MemberQueues::Take(Group& group, const QueueName& name, 
   FULMAR_ASSIGN_OR_RETURN(SubscribedQueue* const queue, Enter(group, name, client));
   Loan& loan = loans_[KeyOf(*queue)];
   loan.reader.clear();
+  loan.given_to = std::max(loan.given_to, queue->progress.cursor());
   FULMAR_RETURN_IF_ERROR(Lend(*queue, loan, client, kSilence));
   if (IsUndecided(*queue)) {
     loan.given_to = INT64_MAX;  // it chooses
@@ -163,6 +165,8 @@ absl::StatusOr<bool> MemberQueues::Save(Group& group, const QueueName& name, con
   const auto found = loans_.find(KeyOf(*queue));
   if (found != loans_.end()) FULMAR_RETURN_IF_ERROR(CheckFence(*queue, found->second, client, offset));
   if (IsFromElsewhere(*queue, client, offset)) return false;
+  // Such a library means no seek: it is late, or another member has gone on meanwhile.
+  if (client.remembers_offset && place < cursor && !IsUndecided(*queue) && members_.MayHave(group)) return false;
   // Late words of a member whose queue has gone to receivers.
   if (!queue->IsTaken(context_.NowMs()) &&
       (queue->progress.flights() > 0 || (place < cursor && !clients_.MembersOf(group.definition.name).empty()))) {
@@ -171,8 +175,6 @@ absl::StatusOr<bool> MemberQueues::Save(Group& group, const QueueName& name, con
   if (found != loans_.end()) {
     Loan& loan = found->second;
     if (loan.waits) return false;
-    // Java 4 and Go save the place that they were sent to ten seconds later, wherever they are by then.
-    if (client.remembers_offset && place < cursor && loan.fence && loan.fence->IsLateEcho(offset)) return false;
     if (loan.client_id == client.client_id && queue->IsTaken(context_.NowMs())) {
       loan.until_ms = std::max(loan.until_ms, In(kSilence));
       Publish(*queue, loan);
@@ -218,6 +220,8 @@ absl::StatusOr<std::optional<int64_t>> MemberQueues::Admit(const PullCommand& pu
     }
   }
   if (own == nullptr) {
+    if (pull.has_queue && group != nullptr && pull.client.remembers_offset && pull.offset <= queue.counters.min)
+      begun_without_place_[{group->number, queue.id}] = In(GroupMembers::kSilence);
     if (!is_beyond) return Elsewhere();
     // The offset of a member is then one of an earlier topic with this name.
     const bool consumes = pull.has_queue && members_.Find(pull.group, client) != nullptr;
@@ -225,6 +229,7 @@ absl::StatusOr<std::optional<int64_t>> MemberQueues::Admit(const PullCommand& pu
   }
   Loan& loan = loans_[KeyOf(*own)];
   if (!pull.lacks_place && IsFromElsewhere(*own, pull.client, pull.offset)) Moved(*own);
+  loan.given_to = std::max(loan.given_to, own->progress.cursor());
   FULMAR_RETURN_IF_ERROR(Lend(*own, loan, pull.client, pull.wait + kSilence));  // the answer sets the time anew
   if (IsUndecided(*own)) own->progress.StartAt(std::min(pull.offset, queue.counters.next));
   Decide(*own);
@@ -382,6 +387,7 @@ void MemberQueues::Sweep() {
     if (each.second.name.instance != 0) notes_.Set(each.second.name, std::nullopt);
     return true;
   });
+  absl::erase_if(begun_without_place_, [now_ms](const auto& each) { return each.second <= now_ms; });
   SweepOutdated();
   notes_.Write();
   TellResets();
@@ -416,8 +422,9 @@ void MemberQueues::Note(const SubscribedQueue& queue, Loan& loan) {
   const Subscription& of = queue.subscription;
   const std::string_view owner = locks_.OwnerOf(of.group_name(), queue.queue.id);
   std::optional<LoanNote> note;
+  // The next leader trusts the offsets in a queue without a fence. A member that has only locked it has none from here.
   if (loan.is_read || loan.fence || !owner.empty())
-    note = LoanNote{queue.queue.id.topic_id, loan.fence.has_value(), std::string(owner)};
+    note = LoanNote{queue.queue.id.topic_id, loan.fence || loan.given_to < 0, std::string(owner)};
   if (note == loan.note) return;
   loan.name = {of.group_name(), of.topic_name(), queue.queue.id.queue, of.instance_id()};
   loan.note = note;
@@ -428,6 +435,7 @@ void MemberQueues::Start() {
   locks_.Clear();
   loans_.clear();
   outdated_.clear();
+  begun_without_place_.clear();
   for (const auto& [name, note] : notes_.Start()) Restore(name, note);
   members_.ForEachGroup([this](const std::string& group) { AwaitMembers(group); });
 }

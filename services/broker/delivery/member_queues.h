@@ -102,7 +102,7 @@ class MemberQueues {
     LentQueue name;  // known once there is a note
     std::optional<LoanNote> note;
     bool is_read = false;            // a member may have an offset in it
-    int64_t given_to = 0;            // the highest offset that members have got in this loan; the maximum: unknown
+    int64_t given_to = -1;           // the highest offset that members have got in this loan; the maximum: unknown
     std::string client_id;           // who asked for the queue last
     int64_t until_ms = 0;            // it has the queue until then, even without a lock
     bool waits = false;              // for receivers to finish
@@ -153,6 +153,9 @@ class MemberQueues {
     uint64_t noted_in = 0;  // the Group::number that has its note
   };
   absl::btree_map<LentQueue, Outdated> outdated_;
+  // By Group::number: a client has lately pulled from the oldest message, so its offsets are from here. That makes no
+  // place, since before its heartbeat it may be one that keeps its progress itself. The values say until when.
+  absl::btree_map<std::pair<uint64_t, index::QueueId>, int64_t> begun_without_place_;
 };
 
 }  // namespace fulmar::broker

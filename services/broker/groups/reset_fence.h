@@ -39,8 +39,6 @@ class ResetFence {
     if (const auto known = follows_.find(client); known != follows_.end() && known->second) to_ = std::max(to_, next);
   }
   bool AdmitsSave(int64_t offset) const { return from_ <= offset && offset <= to_; }
-  // It is the place that clients were told, and one has gone on from there.
-  bool IsLateEcho(int64_t offset) const { return is_followed_ && offset == from_; }
 
   bool Knows(const std::string& client) const { return follows_.contains(client); }
   bool is_followed() const { return is_followed_; }

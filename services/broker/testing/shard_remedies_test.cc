@@ -328,6 +328,35 @@ TEST_F(ShardRemediesTest, ARememberedOffsetSkipsNothingHoweverLongItsMemberWasAw
   EXPECT_EQ(Balance().waiting, 3);
 }
 
+TEST_F(ShardRemediesTest, ANewLeaderDistrustsTheOffsetOfAMemberThatHasOnlyLockedItsQueue) {
+  ConsumeTwoByOffset();
+  world.scheduler.RunFor(absl::Hours(1));
+  MakeTopicAgain();
+  PullCommand pull = PullAt(2);
+  pull.client.remembers_offset = true;
+  const auto locked = world.Ask<std::vector<QueueName>>([&](auto done) {
+    world.shard->LockQueues(pull.client, "g", {{"t", 0}}, done);
+  });
+  ASSERT_THAT(locked.value(), SizeIs(1));
+  world.Kill();
+  world.Start();
+
+  const PullOutcome told = world.Ask<PullOutcome>([&](auto done) { world.shard->Pull(pull, done); }).value();
+
+  EXPECT_EQ(std::pair(told.outside, told.next_offset), std::pair(true, int64_t{0}));
+}
+
+TEST_F(ShardRemediesTest, AnOldOffsetOfAPushConsumerOffersNothingAgainAtANewLeader) {
+  ConsumeTwoByOffset();
+  world.scheduler.RunFor(absl::Seconds(3));
+  world.Kill();
+  world.Start();
+
+  EXPECT_TRUE(Save(1, {.remembers_offset = true}).ok());
+
+  EXPECT_EQ(Balance().waiting, 0);
+}
+
 TEST_F(ShardRemediesTest, WhatAMemberFiltersOutItselfBeforeItsHeartbeatCountsAsFiltered) {
   ConsumeTwoByOffset();
   world.shard->Join({.client = {.client_id = "m"}, .group = "g", .connection = 1, .topics = {{"t", "a"}}});
