@@ -235,10 +235,14 @@ void RemoteAdminView::SettleDeliveries(admin::v1::SettleDeliveriesRequest reques
   auto first = std::make_shared<absl::StatusOr<Response>>();
   AskLeaders<admin::v1::SettleDeliveriesRequest, Response>(
       {*leader}, own, "SettleDeliveries", [first](const registry::BrokerView&, const absl::StatusOr<Response>& answer) { *first = answer; },
-      [this, first, rest = std::move(request), done = std::move(done)]() mutable {
+      [this, first, shard, rest = std::move(request), done = std::move(done)]() mutable {
         if (!first->ok()) return std::move(done)(first->status());
-        SettleDeliveries(std::move(rest), [first, done = std::move(done)](absl::StatusOr<Response> others) mutable {
+        SettleDeliveries(std::move(rest), [first, shard, done = std::move(done)](absl::StatusOr<Response> others) mutable {
           if (others.ok()) others->set_settled(others->settled() + (*first)->settled());
+          if (!others.ok() && (*first)->settled() > 0) {
+            others = absl::Status(others.status().code(), absl::StrCat("this was done to ", (*first)->settled(), " of the messages, on shard '", shard,
+                                                                       "'. The rest has failed: ", others.status().message()));
+          }
           std::move(done)(std::move(others));
         });
       },

@@ -184,6 +184,17 @@ def _(context):
         tab.sees("have expired, and will not come")
 
 
+@case("truth: a link with a topic opens the message of that topic, also if another has the same id")
+def _(context):
+    _, api = standalone(context)
+    for topic in ("first", "second"):
+        api.topic(topic)
+        api.send(topic, f"body in {topic}", messageId="AB" * 16)
+    for topic in ("first", "second"):
+        with opened(context, api.address, f"messages?topic={topic}&message={'AB' * 16}") as tab:
+            expect(tab.page.get_by_role("dialog")).to_contain_text(f"body in {topic}")
+
+
 @case("truth: a message's panel says where it stands now, and not what happened last")
 def _(context):
     server, api = standalone(context)

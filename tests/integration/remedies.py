@@ -8,7 +8,7 @@ from classic_consumer import FIRST, Member
 from classic_groups import topic_with
 from classic_port import SUCCESS
 from harness import case, check, same, until
-from insight import standalone
+from insight import ShardsWithConsole, standalone
 from shards import Shards
 from streams import Consumer
 from subscriptions import NOT_FOUND, USAGE, balance
@@ -53,6 +53,25 @@ def _(context):
     (letter,) = [json.loads(line)["body"] for line in server.ctl("dlq", "export", "g").splitlines()]
     check(len({*again, letter}) == 5 and {*again, letter} < set(held), again, letter, held)
     same(balance(server), {"offered": 8, "acknowledged": 6, "skipped": 1, "dead": 1})
+
+
+@case("remedies: if a shard goes away after the preview, the refusal says what was done")
+def _(context):
+    shards = ShardsWithConsole(context, "a", "b")
+    server, api = shards.registry, shards.api
+    server.ctl("topic", "create", "t", "--queues", 1)
+    for number in range(4):
+        server.ctl("send", "t", f"m{number}")
+    holder = Consumer(server, invisible={1: 600})
+    holder.take(4, settle=False)
+    listed = sorted(api("ListDeliveries", group="g")["deliveries"], key=lambda one: one["shard"])
+    holder.finish()
+    shards.brokers["b"].stop()
+
+    refusal = api("SettleDeliveries", status=503, group="g", action="DELIVER_NOW", deliveries=listed)
+
+    done = sum(one["shard"] == "a" for one in listed)
+    check(f"done to {done} of the messages, on shard 'a'" in refusal["message"], refusal)
 
 
 @case("remedies: a classic member is listed with its queues, and its connection to a registry is closed")

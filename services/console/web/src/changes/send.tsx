@@ -101,7 +101,7 @@ function SendForm({ topic }: { topic: string }) {
     return (
       <Outcome
         actions={
-          <Button variant="default" component="a" href={linkWith({ message: id })} onClick={close}>
+          <Button variant="default" component="a" href={linkWith({ message: id, at: draft.topic })} onClick={close}>
             {t.showMessage}
           </Button>
         }

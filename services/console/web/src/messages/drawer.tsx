@@ -90,7 +90,7 @@ function Details({ id, place }: { id: string; place?: string }) {
 
 /** Opens over any page whose URL names a message. */
 export function MessageDrawer() {
-  const { message, at } = useRoute().params;
+  const { message, topic, at = topic } = useRoute().params;
   return (
     <Drawer
       opened={message !== undefined}

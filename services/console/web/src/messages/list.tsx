@@ -96,7 +96,13 @@ export function MessageList({
             rows={messages}
             columns={columns}
             keyOf={keyOfMessage}
-            empty={last?.found?.more || missing.length > 0 ? <Empty title={t.nothingSoFar} /> : empty}
+            empty={
+              last?.found?.more || missing.length > 0 ? (
+                <Empty title={missing.length > 0 ? t.unknown : t.nothingSoFar} />
+              ) : (
+                empty
+              )
+            }
           />
           {query.hasNextPage && (
             <Button

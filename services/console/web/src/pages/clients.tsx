@@ -109,7 +109,7 @@ export function ClientTable({ group = "", filter, empty }: { group?: string; fil
             rows={clients.flatMap((client) => rowsOf(client, group))}
             columns={columns.filter((column) => !group || column !== groupColumn)}
             keyOf={({ client, membership }) => `${client.id}/${membership?.group}`}
-            empty={missing.length > 0 ? <Empty title={t.nothingSoFar} /> : empty}
+            empty={missing.length > 0 ? <Empty title={t.unknown} /> : empty}
           />
           {more && <Text c="dimmed">{t.connected.more(MOST_CLIENTS)}</Text>}
         </>

@@ -13,7 +13,7 @@ import { Balances } from "../parts/balance";
 import { HistoryCard } from "../parts/charts";
 import { Deliveries } from "../parts/deliveries";
 import { FindingNotice, keyOfFinding } from "../parts/findings";
-import { Card, Figure, Page, Tile } from "../parts/layout";
+import { Age, Card, Figure, Page, Tile } from "../parts/layout";
 import { Losses } from "../parts/losses";
 import { Readings } from "../parts/readings";
 import { Empty, Loaded, Missing, Notice } from "../parts/states";
@@ -150,7 +150,9 @@ function Diagnosis({ group, figures }: Props) {
         <Tile label={t.lag}>
           <Figure value={backlog?.lag} incomplete={isPartial} short />
         </Tile>
-        <Tile label={t.oldest}>{age(backlog?.oldest)}</Tile>
+        <Tile label={t.oldest}>
+          <Age of={backlog?.oldest} incomplete={isPartial} />
+        </Tile>
         <Tile label={t.inRate}>
           <Figure value={backlog?.inRate} incomplete={isPartial} short />
         </Tile>
@@ -195,12 +197,12 @@ const queueColumns: Column<GroupQueueState>[] = [
   { title: t.oldest, number: true, cell: (queue) => age(queue.oldestUnconsumed) },
 ];
 
-function Details({ answer: { description, defaultQuotas, figures } }: { answer: ExplainGroupResponse }) {
+function Details({ answer: { description, defaultQuotas, figures, missing } }: { answer: ExplainGroupResponse }) {
   if (!description?.group) return null;
   const { group, queues } = description;
   return (
     <>
-      <Balances queues={queues} />
+      <Balances queues={queues} incomplete={missing.length > 0} />
       <Card title={t.consumers}>
         <ClientTable group={group.name} empty={<Empty title={t.causes.no_consumers}>{t.noConsumersHint}</Empty>} />
       </Card>

@@ -2,10 +2,9 @@ import type { GroupFigures } from "@insight";
 import { keepPreviousData } from "@tanstack/react-query";
 import { useInsight } from "../api";
 import { Create } from "../changes/settings";
-import { age } from "../format";
 import { ExportDefinitions } from "../parts/definitions";
 import { GroupState } from "../parts/findings";
-import { Figure, NameLink, Page } from "../parts/layout";
+import { Age, Figure, NameLink, Page } from "../parts/layout";
 import { RankedTable, useRanking } from "../parts/ranking";
 import { Empty, Loaded } from "../parts/states";
 import type { Column } from "../parts/table";
@@ -28,7 +27,12 @@ export const groupColumns: Column<GroupFigures>[] = [
     number: true,
     cell: (group) => <Figure value={group.backlog?.lag} incomplete={hasUnknownProgress(group)} />,
   },
-  { title: t.oldest, order: "age", number: true, cell: ({ backlog }) => age(backlog?.oldest) },
+  {
+    title: t.oldest,
+    order: "age",
+    number: true,
+    cell: (group) => <Age of={group.backlog?.oldest} incomplete={hasUnknownProgress(group)} />,
+  },
   {
     title: t.doneRate,
     order: "rate",

@@ -41,8 +41,8 @@ function Decisions({ transaction: { id, topic } }: { transaction: Transaction })
 const transactionColumns: Column<Transaction>[] = [
   {
     title: t.stored,
-    cell: ({ messageId, sent }) => (
-      <a href={linkWith({ message: messageId })}>
+    cell: ({ messageId, sent, topic }) => (
+      <a href={linkWith({ message: messageId, at: topic })}>
         <Time of={sent} />
       </a>
     ),

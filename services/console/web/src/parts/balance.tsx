@@ -1,7 +1,6 @@
 import type { GroupQueueState } from "@admin";
-import { count } from "../format";
 import { t } from "../text";
-import { Card } from "./layout";
+import { Card, Figure } from "./layout";
 import { type Column, PagedTable } from "./table";
 
 type Part = keyof typeof t.balance.parts;
@@ -9,7 +8,7 @@ const parts = Object.keys(t.balance.parts) as Part[];
 const alwaysShown: Part[] = ["offered", "acknowledged", "waiting"];
 
 /** What has become of the messages of each topic; in a broadcast group, for each client. */
-export function Balances({ queues }: { queues: GroupQueueState[] }) {
+export function Balances({ queues, incomplete }: { queues: GroupQueueState[]; incomplete: boolean }) {
   // A sum without the shards of an older version would look complete.
   if (queues.length === 0 || queues.some(({ balance }) => !balance)) return null;
   const sums = new Map<string, Map<Part, bigint>>();
@@ -25,7 +24,7 @@ export function Balances({ queues }: { queues: GroupQueueState[] }) {
       (part): Column<string> => ({
         title: t.balance.parts[part],
         number: true,
-        cell: (name) => count(sums.get(name)?.get(part) ?? 0n),
+        cell: (name) => <Figure value={sums.get(name)?.get(part) ?? 0n} incomplete={incomplete} />,
       }),
     );
   return (

@@ -3,7 +3,7 @@ import { ActionIcon, CopyButton, Group, Paper, Stack, Text, Title } from "@manti
 import { useDocumentTitle } from "@mantine/hooks";
 import { Check, Copy } from "lucide-react";
 import { Fragment, type ReactNode, useEffect } from "react";
-import { type Amount, compact, count, exactMoment, moment } from "../format";
+import { type Amount, age, compact, count, exactMoment, moment } from "../format";
 import { linkTo, type PageName } from "../route";
 import { t } from "../text";
 
@@ -90,6 +90,11 @@ export function Figure({ value, incomplete, short }: { value?: Amount; incomplet
     );
   const text = short ? compact(value) : count(value);
   return incomplete ? <span title={t.atLeast}>≥ {text}</span> : <span>{text}</span>;
+}
+
+export function Age({ of, incomplete }: { of?: Timestamp; incomplete?: boolean }) {
+  if (!incomplete) return age(of);
+  return of ? <span title={t.atLeast}>≥ {age(of)}</span> : <Figure />;
 }
 
 export function Time({ of }: { of?: Timestamp }) {

@@ -70,7 +70,7 @@ export function RankedTable<Row extends { name: string }>({
           columns={columns}
           keyOf={(row) => row.name}
           sorting={{ order, onChange: (order) => setParams({ order, page: "" }) }}
-          empty={isPartial ? <Empty title={t.nothingSoFar} /> : nothing}
+          empty={isPartial ? <Empty title={t.unknown} /> : nothing}
         />
         <Pager
           page={page}

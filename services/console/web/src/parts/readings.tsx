@@ -1,9 +1,8 @@
 import { create } from "@bufbuild/protobuf";
 import { type Reading, ReadingSchema } from "@insight";
 import type { ReactNode } from "react";
-import { age } from "../format";
 import { t } from "../text";
-import { Figure, NameLink } from "./layout";
+import { Age, Figure, NameLink } from "./layout";
 import { PagedTable } from "./table";
 
 /** The groups of a topic, or the topics of a group. */
@@ -31,7 +30,7 @@ export function Readings({
         { title: t[by], cell: (reading) => <NameLink page={`${by}s`} name={reading[by]} /> },
         { title: t.filter, cell: ({ filters }) => <bdi className="mono">{filters.join(" · ") || "–"}</bdi> },
         { title: t.lag, number: true, cell: ({ backlog }) => <Figure value={backlog?.lag} incomplete={incomplete} /> },
-        { title: t.oldest, number: true, cell: ({ backlog }) => age(backlog?.oldest) },
+        { title: t.oldest, number: true, cell: ({ backlog }) => <Age of={backlog?.oldest} incomplete={incomplete} /> },
         {
           title: t.inFlight,
           number: true,
