@@ -103,7 +103,11 @@ void AddValue(const json& value, std::vector<std::string>& values) {
 }  // namespace
 
 bool LooksLikeJwt(std::string_view text) {
-  return text.starts_with("ey") && std::ranges::count(text, '.') == 2 && text.find('/') == std::string_view::npos;
+  // This runs for each call, and find() is many times faster than counting.
+  constexpr size_t kNone = std::string_view::npos;
+  if (!text.starts_with("ey") || text.find('/') != kNone) return false;
+  const size_t first = text.find('.'), second = first == kNone ? kNone : text.find('.', first + 1);
+  return second != kNone && text.find('.', second + 1) == kNone;
 }
 
 absl::StatusOr<std::shared_ptr<const KeySet>> KeySet::Parse(std::string_view text) {
