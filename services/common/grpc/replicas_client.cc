@@ -33,7 +33,7 @@ class ReplicasClient::Call : public std::enable_shared_from_this<Call> {
   bool Failed(grpc::StatusCode code) {
     const size_t replicas = all_->replicas_.size();
     if (replicas == 1 || !MayLeadElsewhere(code)) return false;
-    all_->PassOver(at_);
+    all_->PassOver(at_, code == grpc::StatusCode::DEADLINE_EXCEEDED);
     if (Left() <= kPause) return false;
     if (++tries_ % replicas == 0) return patience_ == Patience::kUntilTimeout && all_->Pause(shared_from_this());
     Begin();
@@ -79,9 +79,16 @@ size_t ReplicasClient::Answering() const {
   return answering_;
 }
 
-void ReplicasClient::PassOver(size_t silent) {
+void ReplicasClient::PassOver(size_t replica, bool was_silent) {
+  const SteadyClock::time_point now = SteadyClock::now();
   absl::MutexLock lock(&mutex_);
-  if (answering_ == silent) answering_ = (silent + 1) % replicas_.size();
+  if (was_silent) {
+    silent_ = replica;
+    silent_until_ = now + absl::ToChronoNanoseconds(kSilence);
+  }
+  if (answering_ != replica) return;
+  answering_ = (replica + 1) % replicas_.size();
+  if (answering_ == silent_ && now < silent_until_) answering_ = (silent_ + 1) % replicas_.size();
 }
 
 bool ReplicasClient::Pause(std::shared_ptr<Call> call) {

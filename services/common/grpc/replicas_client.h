@@ -4,6 +4,7 @@
 #include <grpcpp/channel.h>
 #include <grpcpp/support/status.h>
 
+#include <chrono>
 #include <functional>
 #include <memory>
 #include <string>
@@ -67,8 +68,8 @@ class ReplicasClient : public std::enable_shared_from_this<ReplicasClient> {
 
  private:
   size_t Answering() const;
-  // `silent` does not answer as leader: the next one is asked first from now on, unless that is so already.
-  void PassOver(size_t silent);
+  // `replica` does not answer as leader: the next one is asked first from now on, unless that is so already.
+  void PassOver(size_t replica, bool was_silent);
   // False: closed, and it will not be woken.
   bool Pause(std::shared_ptr<Call> call);
 
@@ -76,6 +77,9 @@ class ReplicasClient : public std::enable_shared_from_this<ReplicasClient> {
   std::vector<std::unique_ptr<RpcClient>> replicas_;
   mutable absl::Mutex mutex_;
   size_t answering_ ABSL_GUARDED_BY(mutex_) = 0;  // the one that is asked first
+  // Left out for a while, or each round would wait for it again while the others elect its successor.
+  size_t silent_ ABSL_GUARDED_BY(mutex_) = 0;
+  std::chrono::steady_clock::time_point silent_until_ ABSL_GUARDED_BY(mutex_);
   size_t next_stream_ ABSL_GUARDED_BY(mutex_) = 0;
   bool closed_ ABSL_GUARDED_BY(mutex_) = false;
   absl::flat_hash_set<std::shared_ptr<Call>> paused_ ABSL_GUARDED_BY(mutex_);

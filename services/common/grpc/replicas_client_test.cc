@@ -178,6 +178,19 @@ TEST_F(ReplicasClientTest, ASilentReplicaIsPassedOver) {
   EXPECT_EQ(asks_.count(), 3) << "the silent one is not asked first any more";
 }
 
+TEST_F(ReplicasClientTest, ASilentReplicaIsLeftOutWhileTheOthersElectAndAskedAgainLater) {
+  replicas_[0].silent = true;
+  EXPECT_EQ(AnswerOf(kLong, Patience::kNone), "error 14: c does not lead");
+
+  replicas_[1].leads = true;
+  EXPECT_EQ(AnswerOf(kLong, Patience::kNone), "b");
+  EXPECT_EQ(asks_.count(), 4);
+
+  replicas_[0].silent = replicas_[1].leads = false;
+  replicas_[0].leads = true;
+  EXPECT_EQ(AnswerOf(kLong, Patience::kUntilTimeout), "a");
+}
+
 TEST_F(ReplicasClientTest, AReplicaWhoseDiskFailedIsPassedOver) {
   replicas_[0].broken = true;
   replicas_[1].leads = true;
