@@ -33,7 +33,7 @@ def _(context):
         tab.sees("from the east", "No answer from west.")
         tab.go("groups?name=billing")
         tab.sees("in-east", "No answer from west.")
-        tab.sees("≥ 1", within=tab.box("Balance"))
+        tab.sees("in-east≥ 1?≥ 1", within=tab.page.get_by_role("region", name="Balance"))
         tab.sees("≥", within=tab.box("Longest wait"))
         cluster.brokers["west"].process.send_signal(signal.SIGCONT)
         expect(tab.box("Lag")).to_have_text("Lag2")
