@@ -2,10 +2,22 @@
 
 #include <utility>
 
+#include "absl/strings/match.h"
+#include "apache/rocketmq/v2/definition.pb.h"
 #include "services/broker/edge/wire_replies.h"
 #include "services/common/base/errors.h"
 
 namespace fulmar::gateway {
+namespace {
+
+// A topic that the gateway does not know yet, perhaps because this very call creates it, may lie on other shards.
+absl::Status WrongShardIn(std::string_view answer) {
+  if (broker::wire::CodeIn(answer) != apache::rocketmq::v2::TOPIC_NOT_FOUND) return absl::OkStatus();
+  const std::string_view text = FieldAt(answer, {1, 2});
+  return absl::StrContains(text, "' is not on shard '") ? errors::HaNotAvailable(text) : absl::OkStatus();
+}
+
+}  // namespace
 
 void PassedUnary::Ask(const ShardsClient::Leader& leader, absl::Duration timeout) {
   AskOne(leader, timeout);
@@ -25,7 +37,8 @@ void PassedUnary::OnShardEnd(ShardCall& shard, std::string_view name) {
   const bool answered = shard.end()->ok() && shard.has_message();
   if (!silent_.empty() && !(answered && broker::wire::CodeIn(shard.front()) == kV2Ok)) return;
   for (const std::shared_ptr<ShardCall>& other : std::exchange(silent_, {})) other->Ignore();  // they are to be told all the same
-  const absl::Status error = answered ? ErrorIn(shard.front()) : ErrorOf(*shard.end(), name);
+  absl::Status error = answered ? ErrorIn(shard.front()) : ErrorOf(*shard.end(), name);
+  if (answered && error.ok() && target().shard.empty()) error = WrongShardIn(shard.front());
   if (error.ok()) Reply(*shard.Next());
   else Fail(error);
 }

@@ -266,3 +266,11 @@ def _(context):
     same(api("GetHealth")["problems"][0]["severity"], "DOWN")
     done = cluster.registry.run_ctl("--timeout=30s", "topic", "top", "--filter=on-b")
     check("shard b is missing" in done.stderr and done.stdout.splitlines()[1].split() == ["on-b", *"????"], done)
+
+
+@case("insight: a send without a route creates its topic and is stored, on whichever shard the topic comes", gate=True)
+def _(context):
+    api = ShardsWithConsole(context, "a", "b", "c").api
+    for number in range(9):
+        api.send(f"new-{number}", "first")
+        same(bodies(api("FindMessages", topic=f"new-{number}")), ["first"])

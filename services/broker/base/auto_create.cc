@@ -165,7 +165,7 @@ void AutoCreate::OnTopic(const std::string& name, Creation creation, bool made, 
   if (!topic.ok()) return AnswerTopic(name, StoreError("topic", name, topic.status()));
   // A dead-letter topic may be older than this shard.
   if (!HeldHere(*topic) && creation == Creation::kAlways && !joined) return JoinTopic(name, *topic);
-  if (!HeldHere(*topic)) {
+  if (!HeldHere(*topic)) {  // gateways know this case by its words
     return AnswerTopic(name, errors::TopicNotFound(absl::StrCat("topic '", name, "' is not on shard '", context_.options.name, "'")));
   }
   if (made) FULMAR_LOG(kInfo, "topic_created", {{"topic", name}, {"queues", topic->queues}});
