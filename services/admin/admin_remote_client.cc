@@ -69,6 +69,32 @@ absl::StatusOr<Response> NameMissing(const std::set<std::string>& missing, absl:
   return answer;
 }
 
+// Sums what shards say of their parts of a remedy. One that fails keeps no other from doing its part. Threads: any.
+class Settling {
+ public:
+  using Response = admin::v1::SettleDeliveriesResponse;
+  Settling(int answers, index::Done<Response> done) : left_(answers), done_(std::move(done)) {}
+
+  void Take(const absl::StatusOr<Response>& answer) {
+    {
+      absl::MutexLock lock(&mutex_);
+      error_.Update(answer.status());
+      if (answer.ok()) sum_.set_settled(sum_.settled() + answer->settled());
+      if (--left_ > 0) return;
+    }
+    if (error_.ok()) return std::move(done_)(sum_);
+    if (sum_.settled() == 0) return std::move(done_)(error_);
+    std::move(done_)(absl::Status(error_.code(), absl::StrCat("this was done to ", sum_.settled(), " of the messages, and is not confirmed for the rest: ", error_.message())));
+  }
+
+ private:
+  absl::Mutex mutex_;  // until the last answer
+  int left_;
+  absl::Status error_;
+  Response sum_;
+  index::Done<Response> done_;
+};
+
 // For a search that has found nothing.
 absl::Status NotAllSearched(const std::set<std::string>& missing) {
   return absl::UnavailableError(absl::StrCat("shard '", *missing.begin(), "' is not there now, so it was not searched; the other shards do not have the message"));
@@ -223,30 +249,23 @@ void RemoteAdminView::ResetGroupOffset(admin::v1::ResetGroupOffsetRequest reques
 
 // One shard after the other, each with its own deliveries.
 void RemoteAdminView::SettleDeliveries(admin::v1::SettleDeliveriesRequest request, index::Done<admin::v1::SettleDeliveriesResponse> done) {
+  using Request = admin::v1::SettleDeliveriesRequest;
   using Response = admin::v1::SettleDeliveriesResponse;
-  if (request.deliveries().empty()) return std::move(done)(Response());
-  const std::string shard = request.deliveries(0).shard();
-  const std::optional<registry::BrokerView> leader = table_.LeaderOf(shard);
-  if (!leader) return std::move(done)(absl::UnavailableError(absl::StrCat("shard '", shard, "' is not there now")));
-  admin::v1::SettleDeliveriesRequest own = request;
-  own.clear_deliveries();
+  std::map<std::string, Request> parts;  // by shard
   for (admin::v1::Delivery& delivery : std::exchange(*request.mutable_deliveries(), {}))
-    *(delivery.shard() == shard ? own : request).add_deliveries() = std::move(delivery);
-  auto first = std::make_shared<absl::StatusOr<Response>>();
-  AskLeaders<admin::v1::SettleDeliveriesRequest, Response>(
-      {*leader}, own, "SettleDeliveries", [first](const registry::BrokerView&, const absl::StatusOr<Response>& answer) { *first = answer; },
-      [this, first, shard, rest = std::move(request), done = std::move(done)]() mutable {
-        if (!first->ok()) return std::move(done)(first->status());
-        SettleDeliveries(std::move(rest), [first, shard, done = std::move(done)](absl::StatusOr<Response> others) mutable {
-          if (others.ok()) others->set_settled(others->settled() + (*first)->settled());
-          if (!others.ok() && (*first)->settled() > 0) {
-            others = absl::Status(others.status().code(), absl::StrCat("this was done to ", (*first)->settled(), " of the messages, on shard '", shard,
-                                                                       "'. The rest has failed: ", others.status().message()));
-          }
-          std::move(done)(std::move(others));
-        });
-      },
-      timeout_);
+    *parts.try_emplace(delivery.shard(), request).first->second.add_deliveries() = std::move(delivery);
+  auto all = std::make_shared<Settling>(static_cast<int>(parts.size()) + 1, std::move(done));
+  for (const auto& [shard, part] : parts) {
+    const std::optional<registry::BrokerView> leader = table_.LeaderOf(shard);
+    if (!leader) {
+      all->Take(absl::UnavailableError(absl::StrCat("shard '", shard, "' is not there now")));
+      continue;
+    }
+    AskLeaders<Request, Response>(
+        {*leader}, part, "SettleDeliveries", [all](const registry::BrokerView&, const absl::StatusOr<Response>& answer) { all->Take(answer); }, [] {},
+        timeout_);
+  }
+  all->Take(Response());
 }
 
 void RemoteAdminView::DisconnectClient(std::string client_id, index::DoneStatus done) {

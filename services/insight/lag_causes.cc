@@ -137,6 +137,7 @@ bool DiffersInFilters(const v1::GroupFigures& group, const std::string& topic) {
 std::vector<v1::Finding> CausesOfWaiting(const v1::GroupFigures& group, absl::Time now) {
   if (group.suspended()) return {FindingOf(kSuspended, {{"group", group.name()}})};
   if (group.backlog().lag() > 0 && group.consumers() == 0) {
+    if (group.incomplete()) return {};  // they may be at a shard that does not answer
     v1::Finding absent = FindingOf(kNoConsumers, {{"group", group.name()}});
     if (admin::IsArchiveGroup(group.name())) absent.set_severity(v1::Finding::NOTE);  // it may run on a schedule
     return {absent};

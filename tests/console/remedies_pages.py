@@ -193,6 +193,9 @@ def _(context):
     for topic in ("first", "second"):
         with opened(context, api.address, f"messages?topic={topic}&message={'AB' * 16}") as tab:
             expect(tab.page.get_by_role("dialog")).to_contain_text(f"body in {topic}")
+    api.topic("third")
+    with opened(context, api.address, f"messages?topic=third&message={'AB' * 16}", expected="404") as tab:
+        tab.sees("The topic third has no message with this id.")
 
 
 @case("truth: a message's panel says where it stands now, and not what happened last")

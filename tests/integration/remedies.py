@@ -64,14 +64,14 @@ def _(context):
         server.ctl("send", "t", f"m{number}")
     holder = Consumer(server, invisible={1: 600})
     holder.take(4, settle=False)
-    listed = sorted(api("ListDeliveries", group="g")["deliveries"], key=lambda one: one["shard"])
+    listed = api("ListDeliveries", group="g")["deliveries"]
     holder.finish()
-    shards.brokers["b"].stop()
+    shards.brokers["a"].stop()
 
     refusal = api("SettleDeliveries", status=503, group="g", action="DELIVER_NOW", deliveries=listed)
 
-    done = sum(one["shard"] == "a" for one in listed)
-    check(f"done to {done} of the messages, on shard 'a'" in refusal["message"], refusal)
+    done = sum(one["shard"] == "b" for one in listed)
+    check(f"done to {done} of the messages, and is not confirmed" in refusal["message"], refusal)
 
 
 @case("remedies: a classic member is listed with its queues, and its connection to a registry is closed")

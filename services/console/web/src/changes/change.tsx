@@ -5,7 +5,7 @@ import { createContext, type ReactNode, useContext, useState } from "react";
 import { queries } from "../api";
 import { commandLine } from "../format";
 import { CopyIcon } from "../parts/layout";
-import { Failure } from "../parts/states";
+import { Failure, isUnanswered } from "../parts/states";
 import { useSession } from "../session";
 import { t } from "../text";
 
@@ -115,6 +115,7 @@ export function Confirm({ action, command, run, staysOpen, danger, disabled, chi
         </div>
       )}
       {change.error && <Failure error={change.error} />}
+      {change.error && isUnanswered(change.error) && <Text c="dimmed">{t.mayStillHappen}</Text>}
       <Group justify="end" gap="xs">
         <Button variant="default" onClick={close}>
           {t.cancel}

@@ -30,11 +30,12 @@ export const missingError = (missing: MissingShard[]) =>
 
 /** The message with its whole body: the copy at `place` if that is still there, otherwise the oldest in its topic. */
 export async function loadMessage(messageId: string, place = "") {
-  const { found, missing } = await insight.searchMessages({ find: { messageId, topic: place.split("/")[0] } });
+  const [topic] = place.split("/");
+  const { found, missing } = await insight.searchMessages({ find: { messageId, topic } });
   const message = found?.messages.find((copy) => placeOf(copy) === place) ?? found?.messages.at(-1);
   if (message) return message;
   if (missing.length > 0) throw missingError(missing);
-  throw new ConnectError(t.messageGone, Code.NotFound);
+  throw new ConnectError(topic ? t.messageGoneFrom(topic) : t.messageGone, Code.NotFound);
 }
 
 /** Nothing unless the bytes are UTF-8 without control characters. `isCut`: they may end inside a character. */

@@ -8,8 +8,7 @@ import type { ReactNode } from "react";
 import { admin, useInsight } from "../api";
 import { Change, Confirm } from "../changes/change";
 import { DeliverNow } from "../changes/deliveries";
-import { count } from "../format";
-import { Card, NameLink, Page } from "../parts/layout";
+import { Card, Figure, NameLink, Page } from "../parts/layout";
 import { Empty, Loaded, Missing, Notice } from "../parts/states";
 import { type Column, PagedTable } from "../parts/table";
 import { setParams, useRoute } from "../route";
@@ -21,6 +20,7 @@ const MOST_CLIENTS = 1000;
 interface Row {
   client: Client;
   membership?: Client_Membership;
+  incomplete?: boolean;
 }
 
 const rowsOf = (client: Client, group: string): Row[] => [
@@ -92,7 +92,12 @@ const columns: Column<Row>[] = [
   groupColumn,
   { title: t.pages.topics, cell: (row) => <Words of={topicsOf(row)} /> },
   { title: t.queues, cell: (row) => <Queues {...row} /> },
-  { title: t.connected.holds, number: true, cell: ({ membership }) => (membership ? count(membership.holds) : "–") },
+  {
+    title: t.connected.holds,
+    number: true,
+    cell: ({ membership, incomplete }) =>
+      membership ? <Figure value={membership.holds} incomplete={incomplete} /> : "–",
+  },
   { title: t.actions, cell: (row) => <ClientActions {...row} /> },
 ];
 
@@ -106,7 +111,9 @@ export function ClientTable({ group = "", filter, empty }: { group?: string; fil
           {!group && <Missing shards={missing} />}
           <PagedTable
             key={filter}
-            rows={clients.flatMap((client) => rowsOf(client, group))}
+            rows={clients
+              .flatMap((client) => rowsOf(client, group))
+              .map((row) => ({ ...row, incomplete: missing.length > 0 }))}
             columns={columns.filter((column) => !group || column !== groupColumn)}
             keyOf={({ client, membership }) => `${client.id}/${membership?.group}`}
             empty={missing.length > 0 ? <Empty title={t.unknown} /> : empty}

@@ -58,7 +58,7 @@ export function Deliveries({
       title={t.deliveries.title}
       actions={
         <Group gap="xs">
-          <Text c="dimmed">{t.inAll(data.total)}</Text>
+          {data.missing.length === 0 && <Text c="dimmed">{t.inAll(data.total)}</Text>}
           {hasWaiting && <DeliverNow size="xs" group={group} state={Delivery_State.WAITING} />}
         </Group>
       }

@@ -64,14 +64,17 @@ const headings: Partial<Record<Code, string>> = {
   [Code.PermissionDenied]: t.errors.denied,
   [Code.InvalidArgument]: t.errors.invalid,
   [Code.ResourceExhausted]: t.errors.busy,
-  [Code.Unavailable]: t.errors.unreachable,
-  [Code.DeadlineExceeded]: t.errors.unreachable,
 };
+
+export function isUnanswered(error: unknown) {
+  const { code, cause } = ConnectError.from(error);
+  return cause instanceof TypeError || code === Code.Unavailable || code === Code.DeadlineExceeded;
+}
 
 /** A translated heading above the server's own words. */
 export function Failure({ error, retry }: { error: unknown; retry?: () => void }) {
   const { code, rawMessage, cause } = ConnectError.from(error);
-  const title = cause instanceof TypeError ? t.errors.unreachable : (headings[code] ?? t.errors.other);
+  const title = isUnanswered(error) ? t.errors.unreachable : (headings[code] ?? t.errors.other);
   return (
     <Notice
       tone="bad"

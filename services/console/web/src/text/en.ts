@@ -296,6 +296,7 @@ export const en = {
     behind: (messages: Amount) =>
       `Up to ${some(messages, "later message")} that the consumer has will be delivered again.`,
     behindHint: "It may also process the copies that it has, later and out of order. Restart it to prevent that.",
+    orderedHint: "If an ordered listener hangs, its queue goes on only when you also restart that consumer.",
     moreBehind: "The consumer has got more messages meanwhile, so nothing was changed. Check the new number above.",
     isDead: "The message is a dead letter.",
     isSkipped: "The message is skipped.",
@@ -448,6 +449,9 @@ export const en = {
   startSearchHint: "Looking at messages does not consume them.",
   noMessagesHint: "Try fewer conditions. Delayed messages that are not due yet are on the page Waiting.",
   messageGone: "No stored message has this id. Retention or a limit of its topic may have removed it.",
+  messageGoneFrom: (topic: string) =>
+    `The topic ${topic} has no message with this id. Retention or a limit may have removed it.`,
+  mayStillHappen: "The change may still take effect. Look before you repeat it.",
   notInOwnTopics: "None of your topics has a message with this id.",
   showMessage: "Show the message",
   showAs: "Show as",
