@@ -151,7 +151,10 @@ void RouteService::QueryAssignment(AssignmentQuery query, absl::AnyInvocable<voi
   auto with_topic = [this, query, done = std::move(done)](absl::StatusOr<index::TopicDefinition> topic) mutable {
     if (!topic.ok()) return std::move(done)(topic.status());
     auto with_group = [this, topic = *topic, query, done = std::move(done)](absl::StatusOr<index::GroupDefinition> group) mutable {
-      if (!group.ok() && absl::IsNotFound(group.status())) {
+      // A shard creates it, at the first call. Only there is it known whether the offset service has merely lost the group, whose settings
+      // a new one would replace.
+      if (absl::IsNotFound(group.status()) && options_.auto_create_groups) group = index::GroupDefinition{};
+      if (absl::IsNotFound(group.status())) {
         return std::move(done)(errors::ConsumerGroupNotFound(absl::StrCat("consumer group '", query.group, "' does not exist")));
       }
       // Push consumers have one address for each shard, and no other to go to when it is gone.
@@ -173,10 +176,7 @@ void RouteService::QueryAssignment(AssignmentQuery query, absl::AnyInvocable<voi
       }
       std::move(done)(std::move(assignment));
     };
-    if (!options_.auto_create_groups) return definitions_.GetGroup(query.group, std::move(with_group));
-    index::GroupDefinition wanted;
-    wanted.name = query.group;
-    definitions_.AutoCreateGroup(std::move(wanted), std::move(with_group));
+    definitions_.GetGroup(query.group, std::move(with_group));
   };
   FindTopic(query.topic, std::move(with_topic));
 }

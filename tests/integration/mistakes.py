@@ -2,6 +2,7 @@
 
 import signal
 
+from grpc_calls import MESSAGING, call
 from harness import SMALL_SEGMENTS, Server, case, check, free_address, same, until
 
 PATIENCE = 60  # far more than it takes: a test machine may be busy
@@ -116,6 +117,24 @@ def _(context):
     cluster.brokers[0].start()
     until(cluster.serving, PATIENCE, "it serves again")
     same(cluster.receive("t", "g"), [], "nothing comes twice")
+
+
+@case("a push consumer does not replace the settings of a group that the offset service has lost", gate=True)
+def _(context):
+    cluster = Cluster(context)
+    cluster.registry.ctl("topic", "create", "t", "--queues", 1)
+    backup = context.dir / "copy"
+    context.fulmar("backup", "--data", cluster.offset.data, "--to", backup)
+    cluster.registry.ctl("group", "create", "g", "--mode", "broadcast", "--max-attempts", 5)
+    cluster.brokers[0].process.send_signal(signal.SIGSTOP)
+    cluster.return_with("older", backup)
+    until(lambda: cluster.registry.run_ctl("group", "list").returncode == 0, PATIENCE, "the registry has found it")
+
+    request = {"topic": {"name": "t"}, "group": {"name": "g"}}
+    call(cluster.registry, MESSAGING + "QueryAssignment", request, {"x-mq-client-id": "c"}, 20)
+    cluster.brokers[0].process.send_signal(signal.SIGCONT)
+
+    until(lambda: "broadcast" in cluster.registry.ctl("group", "list"), PATIENCE, "the group is back as it was")
 
 
 @case("a second broker that was started without --broker.shard is refused, and moves no group's position")
