@@ -330,13 +330,35 @@ def _(context):
 @case("classic groups: a consumer that begins before its heartbeat repeats nothing", gate=True)
 def _(context):
     server = context.server()
-    server.ctl("group", "create", "g")
-    topic_with(server, 4)
-    consumer = Consumer(server, "g", ["t"])
-    same(offsets(consumer.pull("t", consumer.take("t"), most=2).messages), [0, 1], "the first pull")
+    topic_with(server, 3)
+    for group, start in (("early", "earliest"), ("late", "latest")):
+        server.ctl("group", "create", group, "--from", start)
+    fill(server, 4)
 
-    same(offsets(consumer.pull("t", 2, save=2).messages), [2, 3], "the second pull")
-    same(rows(server, "cursor"), [2], "the saved offset")
+    for group, first in (("early", 0), ("late", 3)):
+        consumer = Consumer(server, group, ["t"])
+        same(offsets(consumer.pull("t", consumer.take("t"), most=2).messages), [first, first + 1], group)
+        same(offsets(consumer.pull("t", first + 2, most=1, save=first + 2).messages), [first + 2], group)
+        same(rows(server, "cursor", group), [first + 2], "the saved offset")
+
+
+@case("classic groups: another member's look at an empty queue lets no offset from elsewhere count", gate=True)
+def _(context):
+    server = context.server()
+    topic_with(server, 0)
+    for group in ("announced", "unannounced"):
+        server.ctl("group", "create", group, "--from", "earliest")
+    Member(server, "announced", ["t"]).poll()
+    server.stop()
+    server.start()
+    Consumer(server, "unannounced", ["t"]).pull("t", 0)
+    fill(server, 8)
+
+    for group in ("announced", "unannounced"):
+        stale = Consumer(server, group, ["t"], "stale", language="GO")
+        stale.save("t", 5)
+        told = stale.pull("t", 5, save=5)
+        same((told.code, told.next), (classic.MOVED, 0), group)
 
 
 @case("classic groups: the successor of a broadcast client whose machine has died waits, and gets what that has left")

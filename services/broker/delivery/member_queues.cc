@@ -68,7 +68,7 @@ absl::StatusOr<SubscribedQueue*> MemberQueues::Enter(Group& group, const QueueNa
   if (outdated.empty()) return queue;
   Loan& loan = loans_[KeyOf(*queue)];
   if (outdated.mapped().topic_id == queue->queue.id.topic_id && !HasChosenStart(*queue)) {
-    loan.given_to = INT64_MAX;
+    loan.given_to = queue->queue.counters.next;
     return queue;
   }
   if (EachGetsAll(group)) {  // the client is older than all messages of the new topic
@@ -83,9 +83,11 @@ absl::StatusOr<SubscribedQueue*> MemberQueues::Enter(Group& group, const QueueNa
 // comes from before a deletion or a reset, or from another cluster. To distrust it repeats messages at worst.
 bool MemberQueues::IsFromElsewhere(const SubscribedQueue& queue, const ClientRef& client, int64_t offset) const {
   if (!client.remembers_offset || offset <= std::max(queue.progress.cursor(), queue.queue.counters.min)) return false;
-  if (begun_without_place_.contains({queue.subscription.group->number, queue.queue.id})) return false;
-  const auto loan = loans_.find(KeyOf(queue));
-  return queue.subscription.instance == nullptr && (loan == loans_.end() || offset > loan->second.given_to);
+  if (queue.subscription.instance != nullptr) return false;
+  if (const auto loan = loans_.find(KeyOf(queue)); loan != loans_.end() && offset <= loan->second.given_to)
+    return false;
+  const auto early = given_without_place_.find({queue.subscription.group->number, queue.queue.id});
+  return early == given_without_place_.end() || offset > early->second.to;
 }
 
 absl::StatusOr<SubscribedQueue*> MemberQueues::FindOrSubscribe(Group& group, const QueueName& name,
@@ -143,7 +145,6 @@ absl::StatusOr<int64_t> MemberQueues::Take(Group& group, const QueueName& name, 
   FULMAR_ASSIGN_OR_RETURN(SubscribedQueue* const queue, Enter(group, name, client));
   Loan& loan = loans_[KeyOf(*queue)];
   loan.reader.clear();
-  loan.given_to = std::max(loan.given_to, queue->progress.cursor());
   FULMAR_RETURN_IF_ERROR(Lend(*queue, loan, client, kSilence));
   if (IsUndecided(*queue)) {
     loan.given_to = INT64_MAX;  // it chooses
@@ -220,8 +221,6 @@ absl::StatusOr<std::optional<int64_t>> MemberQueues::Admit(const PullCommand& pu
     }
   }
   if (own == nullptr) {
-    if (pull.has_queue && group != nullptr && pull.client.remembers_offset && pull.offset <= queue.counters.min)
-      begun_without_place_[{group->number, queue.id}] = In(GroupMembers::kSilence);
     if (!is_beyond) return Elsewhere();
     // The offset of a member is then one of an earlier topic with this name.
     const bool consumes = pull.has_queue && members_.Find(pull.group, client) != nullptr;
@@ -242,9 +241,21 @@ absl::StatusOr<std::optional<int64_t>> MemberQueues::Admit(const PullCommand& pu
   return Elsewhere();
 }
 
-void MemberQueues::Answered(SubscribedQueue& queue, const ClientRef& client, const PullOutcome& outcome) {
+void MemberQueues::AnsweredWithoutPlace(const PullCommand& pull, const Group& group, const PullOutcome& outcome) {
+  const absl::StatusOr<Queue*> queue = FindQueue(context_, pull.topic, pull.queue);
+  if (!pull.has_queue || !queue.ok() || outcome.outside) return;
+  Given& given = given_without_place_[{group.number, (*queue)->id}];
+  given.until_ms = In(GroupMembers::kSilence);
+  if (!pull.client.remembers_offset || pull.offset <= given.to || pull.offset <= StartOf(context_, group, **queue))
+    given.to = std::max(given.to, outcome.next_offset);
+}
+
+void MemberQueues::Answered(SubscribedQueue& queue, const PullCommand& pull, const PullOutcome& outcome) {
+  const ClientRef& client = pull.client;
   Loan& loan = loans_[KeyOf(queue)];
-  loan.given_to = std::max(loan.given_to, outcome.next_offset);
+  // The place may have been made while the pull waited.
+  if (pull.offset <= loan.given_to || pull.lacks_place || !IsFromElsewhere(queue, client, pull.offset))
+    loan.given_to = std::max(loan.given_to, outcome.next_offset);
   if (loan.fence && outcome.outside) loan.fence->Inform(client.client_id, outcome.next_offset);
   if (loan.fence && !outcome.outside) loan.fence->Served(client.client_id, outcome.next_offset);
   if (loan.client_id != client.client_id || loan.waits) return;
@@ -387,7 +398,7 @@ void MemberQueues::Sweep() {
     if (each.second.name.instance != 0) notes_.Set(each.second.name, std::nullopt);
     return true;
   });
-  absl::erase_if(begun_without_place_, [now_ms](const auto& each) { return each.second <= now_ms; });
+  absl::erase_if(given_without_place_, [now_ms](const auto& each) { return each.second.until_ms <= now_ms; });
   SweepOutdated();
   notes_.Write();
   TellResets();
@@ -422,7 +433,7 @@ void MemberQueues::Note(const SubscribedQueue& queue, Loan& loan) {
   const Subscription& of = queue.subscription;
   const std::string_view owner = locks_.OwnerOf(of.group_name(), queue.queue.id);
   std::optional<LoanNote> note;
-  // The next leader trusts the offsets in a queue without a fence. A member that has only locked it has none from here.
+  // The next leader trusts the offsets in a queue without a fence. One that nobody has pulled from has given none.
   if (loan.is_read || loan.fence || !owner.empty())
     note = LoanNote{queue.queue.id.topic_id, loan.fence || loan.given_to < 0, std::string(owner)};
   if (note == loan.note) return;
@@ -435,7 +446,7 @@ void MemberQueues::Start() {
   locks_.Clear();
   loans_.clear();
   outdated_.clear();
-  begun_without_place_.clear();
+  given_without_place_.clear();
   for (const auto& [name, note] : notes_.Start()) Restore(name, note);
   members_.ForEachGroup([this](const std::string& group) { AwaitMembers(group); });
 }
@@ -452,7 +463,7 @@ void MemberQueues::Restore(const LentQueue& name, const LoanNote& note) {
   if (subscription == nullptr || name.queue >= std::ssize(subscription->queues)) return notes_.Set(name, std::nullopt);
   SubscribedQueue& queue = *subscription->queues[static_cast<size_t>(name.queue)];
   Loan& loan = loans_[KeyOf(queue)] = {
-      .name = name, .note = note, .is_read = true, .given_to = INT64_MAX, .until_ms = context_.NowMs()};
+      .name = name, .note = note, .is_read = true, .given_to = queue.queue.counters.next, .until_ms = context_.NowMs()};
   if (!note.lock_owner.empty()) locks_.Lock(name.group, queue.queue.id, note.lock_owner, context_.NowMs());
   if (note.is_fenced) Moved(queue);
   Publish(queue, loan);

@@ -68,7 +68,8 @@ class MemberQueues {
   SubscribedQueue* Of(const PullCommand& pull, const Group* group);
   // A pull has come. Returns an offset if the client has to go on there instead. Errors: as Take().
   absl::StatusOr<std::optional<int64_t>> Admit(const PullCommand& pull, const Queue& queue);
-  void Answered(SubscribedQueue& queue, const ClientRef& client, const PullOutcome& outcome);
+  void Answered(SubscribedQueue& queue, const PullCommand& pull, const PullOutcome& outcome);
+  void AnsweredWithoutPlace(const PullCommand& pull, const Group& group, const PullOutcome& outcome);
   // The member's pull has stopped at a message that is for others. Receivers get the queue once it has finished the
   // rest.
   void Stopped(SubscribedQueue& queue, const ClientRef& client, int64_t offset);
@@ -102,7 +103,7 @@ class MemberQueues {
     LentQueue name;  // known once there is a note
     std::optional<LoanNote> note;
     bool is_read = false;            // a member may have an offset in it
-    int64_t given_to = -1;           // the highest offset that members have got in this loan; the maximum: unknown
+    int64_t given_to = -1;           // the highest offset that members may have got in this loan
     std::string client_id;           // who asked for the queue last
     int64_t until_ms = 0;            // it has the queue until then, even without a lock
     bool waits = false;              // for receivers to finish
@@ -153,9 +154,12 @@ class MemberQueues {
     uint64_t noted_in = 0;  // the Group::number that has its note
   };
   absl::btree_map<LentQueue, Outdated> outdated_;
-  // By Group::number: a client has lately pulled from the oldest message, so its offsets are from here. That makes no
-  // place, since before its heartbeat it may be one that keeps its progress itself. The values say until when.
-  absl::btree_map<std::pair<uint64_t, index::QueueId>, int64_t> begun_without_place_;
+  // How far clients have lately read where their group had no place. That makes none, since before its heartbeat a
+  // client may be one that keeps its progress itself.
+  struct Given {
+    int64_t to = -1, until_ms = 0;
+  };
+  absl::btree_map<std::pair<uint64_t, index::QueueId>, Given> given_without_place_;  // by Group::number
 };
 
 }  // namespace fulmar::broker

@@ -345,7 +345,11 @@ void Pulls::Answer(uint64_t id) {
     if (pull->command.archives || !pull->command.refuse_outside) pull->outcome.for_archive = PullOutcome::ForArchive{context_.state.FindTopic(pull->command.topic)->definition, pull->missing};
   }
   const Group* const group = context_.state.FindGroup(pull->command.group);
-  if (SubscribedQueue* const own = member_queues_.Of(pull->command, group); own != nullptr) member_queues_.Answered(*own, pull->command.client, pull->outcome);
+  if (SubscribedQueue* const own = member_queues_.Of(pull->command, group); own != nullptr) {
+    member_queues_.Answered(*own, pull->command, pull->outcome);
+  } else if (group != nullptr) {
+    member_queues_.AnsweredWithoutPlace(pull->command, *group, pull->outcome);
+  }
   if (pull->outcome.messages.empty() || pull->command.only_looks) return std::move(pull->done)(std::move(pull->outcome));  // how far it looked still counts
   uint64_t bytes = 0;
   Trace::Batch traced(context_.trace, TraceKind::kPulled, pull->command.group, pull->command.client.client_id);
