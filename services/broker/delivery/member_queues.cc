@@ -145,6 +145,7 @@ absl::StatusOr<int64_t> MemberQueues::Take(Group& group, const QueueName& name, 
   FULMAR_ASSIGN_OR_RETURN(SubscribedQueue* const queue, Enter(group, name, client));
   Loan& loan = loans_[KeyOf(*queue)];
   loan.reader.clear();
+  loan.given_to = std::max(loan.given_to, queue->progress.cursor());
   FULMAR_RETURN_IF_ERROR(Lend(*queue, loan, client, kSilence));
   if (IsUndecided(*queue)) {
     loan.given_to = INT64_MAX;  // it chooses
@@ -433,7 +434,7 @@ void MemberQueues::Note(const SubscribedQueue& queue, Loan& loan) {
   const Subscription& of = queue.subscription;
   const std::string_view owner = locks_.OwnerOf(of.group_name(), queue.queue.id);
   std::optional<LoanNote> note;
-  // The next leader trusts the offsets in a queue without a fence. One that nobody has pulled from has given none.
+  // The next leader trusts the offsets in a queue without a fence. A member that has only locked it has none from here.
   if (loan.is_read || loan.fence || !owner.empty())
     note = LoanNote{queue.queue.id.topic_id, loan.fence || loan.given_to < 0, std::string(owner)};
   if (note == loan.note) return;
