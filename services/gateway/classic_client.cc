@@ -32,6 +32,13 @@ bool MayRepeat(const classic::Frame& request) {
          request.code != classic::kPopMessage;
 }
 
+// Clients wait only a second for locks. Java's then closes its connection, and so leaves its groups on all shards.
+absl::Duration PatienceFor(const classic::Frame& request) {
+  const bool is_lock =
+      request.code == classic::kLockBatchMessageQueue || request.code == classic::kUnlockBatchMessageQueue;
+  return is_lock ? absl::Milliseconds(600) : ClassicClients::kPatience;
+}
+
 // The client asks again at once, with all its time before it.
 classic::Answer AskAgain(const classic::Frame& pull) {
   classic::Answer answer{.code = classic::kPullNotFound, .remark = {}, .fields = {}, .body = {}};
@@ -162,7 +169,7 @@ class ClassicLine final : public std::enable_shared_from_this<ClassicLine> {
   void TryAgain() {
     for (auto each = waiting_.begin(); each != waiting_.end();) {
       if (each->second.is_sent || IsPull(each->second.request) ||
-          Now() - each->second.since < ClassicClients::kPatience) {
+          Now() - each->second.since < PatienceFor(each->second.request)) {
         ++each;
         continue;
       }
@@ -194,7 +201,8 @@ class ClassicLine final : public std::enable_shared_from_this<ClassicLine> {
     const auto found = waiting_.find(frame->opaque);
     if (found == waiting_.end()) return;
     // It does not lead any more, or stops: the next one will answer.
-    const bool may_wait = IsPull(found->second.request) || Now() - found->second.since < ClassicClients::kPatience;
+    const bool may_wait =
+        IsPull(found->second.request) || Now() - found->second.since < PatienceFor(found->second.request);
     if (frame->code == classic::kServiceNotAvailable && may_wait && MayRepeat(found->second.request)) {
       found->second.is_sent = false;
       return TryLater();

@@ -164,6 +164,15 @@ class ClassicClientTest : public testing::Test {
       });
 };
 
+TEST_F(ClassicClientTest, WithoutALeaderALockIsRefusedWhileOtherCallsStillWait) {
+  Announce(Listen(metrics_)->port(), 2);  // nobody listens there
+  const std::shared_ptr<Asked> send = Ask(classic::kSendMessage);
+  const std::shared_ptr<Asked> lock = Ask(classic::kLockBatchMessageQueue);
+
+  EXPECT_EQ(Await(*lock).code, classic::kServiceNotAvailable);
+  EXPECT_FALSE(send->done.HasBeenNotified());
+}
+
 TEST_F(ClassicClientTest, TheShardSeesTheClientAsIfItHadConnectedThere) {
   const std::shared_ptr<Asked> pull = Ask(classic::kPullMessage);
 
