@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
 #include "services/admin/admin_convert.h"
 #include "services/admin/finalizing.h"
 #include "services/admin/message_rights.h"
@@ -208,7 +209,13 @@ void AdminHandler::DescribeTopic(common::UnaryCall* reply, const admin::v1::Desc
   definitions_.GetTopic(request->name(), [this, reply, request, response](absl::StatusOr<index::TopicDefinition> found) {
     if (absl::IsNotFound(found.status()) && view_.has_shard()) return view_.DescribeTopic(request->name(), DenyAfterShard(reply, found.status()));
     if (!found.ok()) return reply->Finish(ToGrpc(found.status()));
-    view_.DescribeTopic(request->name(), Answer(reply, response, [](auto state, auto* out) { *out = std::move(state); }));
+    auto answer = Answer(reply, response, [](auto state, auto* out) { *out = std::move(state); });
+    view_.DescribeTopic(request->name(), [this, topic = *std::move(found), answer = std::move(answer)](absl::StatusOr<admin::v1::DescribeTopicResponse> state) mutable {
+      if (absl::IsNotFound(state.status()) && !view_.has_shard()) {  // it was made while its shards were away
+        state = absl::UnavailableError(absl::StrCat("topic '", topic.name, "' is on shard '", absl::StrJoin(topic.shards, "', '"), "', which is not there now"));
+      }
+      std::move(answer)(std::move(state));
+    });
   });
 }
 

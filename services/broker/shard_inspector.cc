@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "absl/container/btree_map.h"
+#include "absl/container/btree_set.h"
 #include "absl/strings/str_cat.h"
 #include "services/broker/api/inspector.h"
 #include "services/broker/base/retry_topics.h"
@@ -161,7 +162,8 @@ class ShardInspector final : public Inspector {
       GroupQueue& progress = queue->progress;
       const int64_t lag = progress.Lag(queue->queue.counters.next);
       reading.lag += lag;
-      reading.done += queue->queue.counters.next - lag;
+      const index::Outcomes ended = progress.counts().ended;
+      reading.done += queue->queue.counters.next - lag - ended[index::Outcome::kSkipped] - ended[index::Outcome::kDead];
       reading.in_flight += progress.out();
       reading.waiting_retry += WaitingForRetry(*queue);
       if (const OrderedQueue* ordered = progress.ordered())
@@ -213,15 +215,16 @@ class ShardInspector final : public Inspector {
   void IndexClients() {
     consumers_of_.clear();
     clients_.ForEachMember([this](uint64_t number, const std::string& client_id, const std::string& group) {
-      ++consumers_of_[group];
+      consumers_of_[group].insert(client_id);
       client_ids_[number] = client_id;
     });
   }
 
   void AddConsumers(GroupRow& row, Readings& by_topic) {
-    row.consumers = consumers_of_[row.name];
+    const absl::btree_set<std::string>& receivers = consumers_of_[row.name];
+    row.consumers = static_cast<int32_t>(receivers.size());
     for (const GroupMember& member : members_.Describe(row.name)) {
-      ++row.consumers;
+      if (!receivers.contains(member.client.client_id)) ++row.consumers;  // one that pops is both
       for (const GroupMember::Topic& topic : member.topics) {
         const auto reading = by_topic.find(topic.name);
         if (reading == by_topic.end()) continue;
@@ -289,9 +292,9 @@ class ShardInspector final : public Inspector {
   Consumers& consumers_;
   const ClientTable& clients_;
   const GroupMembers& members_;
-  absl::btree_map<std::string, int32_t> consumers_of_;  // gRPC clients, by group
-  absl::btree_map<uint64_t, std::string> client_ids_;   // by their number
-  int64_t steps_left_ = 10'000;                         // of a preview; in an ordered queue, each may read the index
+  absl::btree_map<std::string, absl::btree_set<std::string>> consumers_of_;  // ids of receivers, by group
+  absl::btree_map<uint64_t, std::string> client_ids_;                        // by their number
+  int64_t steps_left_ = 10'000;  // of a preview; in an ordered queue, each may read the index
   // By queue and offset: many clients of a broadcast group stand at the same message.
   absl::btree_map<std::pair<index::QueueId, int64_t>, std::optional<absl::Time>> store_times_;
 };

@@ -82,6 +82,8 @@ class TelemetryHandler::Stream final : public common::ServerStream<pb::Telemetry
 
   const std::string& client_id() const { return client_id_; }
   const pb::Settings& settings() const { return settings_; }
+  bool has_left() const { return has_left_; }
+  void OnTermination(std::string_view group) { has_left_ = has_left_ || group == group_; }
   CallInfo info() const { return CallInfoOf(context()); }
   // On the loop: whether this is a consumer that has its settings, and of which group.
   bool has_policy() const { return told_.has_value(); }
@@ -143,6 +145,7 @@ class TelemetryHandler::Stream final : public common::ServerStream<pb::Telemetry
 
   void Answer(const index::GroupDefinition* group) {
     settings_ = std::move(*request_.mutable_settings());
+    has_left_ = false;
     Tell(group);
     const int topics = settings_.publishing().topics_size() + settings_.subscription().subscriptions_size();
     if (std::exchange(may_overlook_, false) && topics > 1) RepeatLater(0);
@@ -224,6 +227,7 @@ class TelemetryHandler::Stream final : public common::ServerStream<pb::Telemetry
   bool wants_read_ = false;        // on the loop
   std::string group_;              // of the last settings; used by one read at a time
   pb::TelemetryCommand request_;   // the same
+  bool has_left_ = false;          // since its last settings
   pb::Settings settings_;          // as the client sent them, when they were answered
   std::optional<index::GroupDefinition> told_;  // to a consumer, with its last settings
   common::Executor::TimerId repeat_timer_ = 0;
@@ -300,8 +304,17 @@ void TelemetryHandler::Send(std::string_view client_id, absl::FunctionRef<bool(c
 void TelemetryHandler::ForEachStream(absl::FunctionRef<void(const common::CallContext&, const pb::Settings&)> visit) const {
   absl::MutexLock lock(&mutex_);
   for (const auto& [id, streams] : of_client_) {
-    for (const std::shared_ptr<Stream>& stream : streams) visit(stream->context(), stream->settings());
+    for (const std::shared_ptr<Stream>& stream : streams) {
+      if (!stream->has_left()) visit(stream->context(), stream->settings());
+    }
   }
+}
+
+void TelemetryHandler::OnTermination(std::string_view client_id, std::string_view group) {
+  absl::MutexLock lock(&mutex_);
+  const auto found = of_client_.find(client_id);
+  if (found == of_client_.end()) return;
+  for (const std::shared_ptr<Stream>& stream : found->second) stream->OnTermination(group);
 }
 
 bool TelemetryHandler::Disconnect(std::string_view client_id) {

@@ -67,8 +67,10 @@ class TelemetryHandler {
   using Taken = absl::AnyInvocable<void(bool taken) &&>;
   void Send(std::string_view client_id, absl::FunctionRef<bool(const security::Caller& caller)> may,
             absl::FunctionRef<pb::TelemetryCommand(const CallInfo& client)> make, Taken taken);
-  // These two on the server's loop. The settings are empty until the first ones were answered.
+  // These three on the server's loop. The settings are empty until the first ones were answered.
   void ForEachStream(absl::FunctionRef<void(const common::CallContext& call, const pb::Settings& settings)> visit) const;
+  // The client has said that it ends, so ForEachStream() leaves it out. Go's client keeps its stream open after that.
+  void OnTermination(std::string_view client_id, std::string_view group);
   // Closes the client's connections; a gateway does that when the stream ends with ABORTED. False: it has no stream.
   bool Disconnect(std::string_view client_id);
   // Ends all streams, and new ones at once, with UNAVAILABLE, upon which clients connect again elsewhere or later.

@@ -274,3 +274,14 @@ def _(context):
     for number in range(9):
         api.send(f"new-{number}", "first")
         same(bodies(api("FindMessages", topic=f"new-{number}")), ["first"])
+
+
+@case("insight: a topic that was made while its shard is away is not said to be missing")
+def _(context):
+    cluster = ShardsWithConsole(context, "a", "b")
+    cluster.brokers["b"].stop(signal.SIGKILL)
+    cluster.registry.run_ctl("topic", "create", "t", "--shards", "b")
+
+    refusal = cluster.api("DescribeTopic", status=503, name="t")
+
+    check("'b'" in refusal["message"], refusal)

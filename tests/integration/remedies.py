@@ -6,7 +6,9 @@ import json
 from classic_client import Client
 from classic_consumer import FIRST, Member
 from classic_groups import topic_with
+from classic_pop import Popper, set_mode
 from classic_port import SUCCESS
+from grpc_calls import MESSAGING, call, start
 from harness import case, check, same, until
 from insight import ShardsWithConsole, standalone
 from shards import Shards
@@ -113,3 +115,38 @@ def _(context):
         refusal = api("SettleDeliveries", status=400, group="g", **request)
         check(text in refusal["message"], request, refusal)
     same(api("SettleDeliveries", group="g", action="SKIP", deliveries=[listed]).get("settled", 0), 0)
+
+
+@case("remedies: a member that pops counts once, and a skip is not its progress")
+def _(context):
+    server, api = standalone(context)
+    topic_with(server, 3)
+    member = Popper(server, "g", ["t"]).heartbeat()
+    set_mode(server, "g", "t", "POP")
+    member.pop("t", invisible_ms=600_000)
+    until(lambda: api.causes("g") == ["unacknowledged"], 60, "it hangs")
+    same(api.figures("g")["consumers"], 1)
+
+    server.ctl("group", "skip", "g", *place_of(deliveries(server)[0]))
+
+    def is_sampled():
+        return api("GetHistory", group="g")["history"]["lag"][-1] == 2
+
+    until(is_sampled, 90, "the next sample")
+    same((api.figures("g")["backlog"].get("doneRate", 0), api.causes("g")), (0, ["unacknowledged"]))
+
+
+@case("remedies: a client that has said that it ends is not listed, although its stream stays open")
+def _(context):
+    server = context.server()
+    server.ctl("topic", "create", "t")
+    who, group = {"x-mq-client-id": "leaver"}, {"name": "g"}
+    settings = {"clientType": "PUSH_CONSUMER", "subscription": {"group": group}}
+    with start(server, MESSAGING + "Telemetry", who, 120) as stream:
+        print(json.dumps({"settings": settings}), file=stream.stdin, flush=True)
+        until(lambda: server.json("client", "list", "--group", "g"), 20, "it is listed")
+
+        call(server, MESSAGING + "NotifyClientTermination", {"group": group}, who)
+
+        same(server.json("client", "list", "--group", "g"), [])
+        stream.kill()

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
 #include "services/broker/base/outdated_deletion.h"
 #include "services/broker/state/records.h"
 #include "services/common/base/errors.h"
@@ -166,7 +167,8 @@ void AutoCreate::OnTopic(const std::string& name, Creation creation, bool made, 
   // A dead-letter topic may be older than this shard.
   if (!HeldHere(*topic) && creation == Creation::kAlways && !joined) return JoinTopic(name, *topic);
   if (!HeldHere(*topic)) {  // gateways know this case by its words
-    return AnswerTopic(name, errors::TopicNotFound(absl::StrCat("topic '", name, "' is not on shard '", context_.options.name, "'")));
+    return AnswerTopic(name, errors::TopicNotFound(absl::StrCat("topic '", name, "' is not on shard '", context_.options.name,
+                                                                "', but on '", absl::StrJoin(topic->shards, "', '"), "'")));
   }
   if (made) FULMAR_LOG(kInfo, "topic_created", {{"topic", name}, {"queues", topic->queues}});
   Copy(*topic, [this, name](const absl::Status& status) { AnswerTopic(name, status); });

@@ -188,6 +188,7 @@ void MessagingHandler::NotifyClientTermination(common::UnaryCall* unary, const p
   absl::Status status = CheckClient(call);
   if (status.ok() && !group.empty()) status = call.caller.CheckGroup(group);
   if (status.ok()) shard_.ClientTerminated(ClientOf(call), group);
+  if (status.ok()) telemetry_.OnTermination(call.client_id, group);
   return reply.End(status);
 }
 

@@ -85,7 +85,7 @@ function SendForm({ topic }: { topic: string }) {
 
   async function run() {
     if (!createsTopic && (await isMissing(draft.topic))) return setMissingTopic(draft.topic);
-    setResult(await send(draft, id));
+    setResult(await send(draft, id).finally(() => setMissingTopic(undefined))); // a failed send may have created it
   }
 
   if (result === "dropped") {

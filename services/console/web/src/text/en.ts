@@ -282,7 +282,7 @@ export const en = {
     deliver: (messages: Amount) => `Deliver ${some(messages, "message")} now`,
     onlyThese: "Only these messages come again. No finished one does, and none is skipped.",
     heldEffect:
-      "They are taken from their consumer, and this attempt does not count. Any consumer may get them, also the same one. If it is only slow, they are processed twice.",
+      "They are taken from their consumer, and this attempt does not count. The same consumer may get them again, and in a broadcast group only that one does. If it is only slow, they are processed twice.",
     waitingEffect: "They do not wait for the rest of their retry delay. Each uses up an attempt, as it would later.",
     delivered: (messages: Amount) => `${some(messages, "message is", "messages are")} delivered again.`,
     changed: (messages: Amount) => `${count(messages)} had ended or changed meanwhile, and stayed as they were.`,
@@ -296,7 +296,7 @@ export const en = {
     behind: (messages: Amount) =>
       `Up to ${some(messages, "later message")} that the consumer has will be delivered again.`,
     behindHint: "It may also process the copies that it has, later and out of order. Restart it to prevent that.",
-    orderedHint: "If an ordered listener hangs, its queue goes on only when you also restart that consumer.",
+    orderedHint: "If an ordered listener hangs, you may also have to restart that consumer.",
     moreBehind: "The consumer has got more messages meanwhile, so nothing was changed. Check the new number above.",
     isDead: "The message is a dead letter.",
     isSkipped: "The message is skipped.",

@@ -256,7 +256,7 @@ export const zh: typeof en = {
     deliver: (messages) => `立即投递 ${count(messages)} 条消息`,
     onlyThese: "只有这些消息会再次投递。已完成的消息不会重复，也不会跳过任何消息。",
     heldEffect:
-      "消息将从消费者处收回，本次不计入投递次数。任何消费者都可能收到它们，包括原消费者。如果它只是较慢，消息会被处理两次。",
+      "消息将从消费者处收回，本次不计入投递次数。原消费者可能再次收到它们；在广播组中只有它会收到。如果它只是较慢，消息会被处理两次。",
     waitingEffect: "消息不再等待剩余的重试间隔。每条消息照常消耗一次投递次数。",
     delivered: (messages) => `${count(messages)} 条消息已重新投递。`,
     changed: (messages) => `${count(messages)} 条消息在此期间已结束或已变化，未做改动。`,
@@ -269,7 +269,7 @@ export const zh: typeof en = {
     onlyThis: "不会跳过或重复其他消息。",
     behind: (messages) => `该消费者持有的后续消息（最多 ${count(messages)} 条）将重新投递。`,
     behindHint: "它之后仍可能乱序处理手中的副本。如需避免，请重启该消费者。",
-    orderedHint: "如果是顺序监听器卡住，还需重启该消费者，其队列才会继续。",
+    orderedHint: "如果是顺序监听器卡住，可能还需要重启该消费者。",
     moreBehind: "消费者在此期间又收到了更多消息，因此未做任何更改。请确认上方的新数量。",
     isDead: "这条消息已转为死信。",
     isSkipped: "已跳过这条消息。",
