@@ -229,12 +229,18 @@ void OffsetHandler::HasCaughtUp(common::UnaryCall* call, const v1::HasCaughtUpRe
 
 // --- Topics.
 
+void OffsetHandler::WhenReminded(absl::AnyInvocable<void() &&> create) {
+  if (drains_ == nullptr) return std::move(create)();
+  drains_->WhenReminded(std::move(create));
+}
+
 void OffsetHandler::EnsureTopic(common::UnaryCall* call, const v1::EnsureTopicRequest* request, v1::EnsureTopicResponse* response) {
   absl::StatusOr<TopicDefinition> topic = index::DecodeTopic(request->topic());
   if (!topic.ok()) return FinishWith(call)(BadRequest(topic.status()));
   const bool names_shards = !topic->shards.empty();
   auto place = [this, call, request, response, topic = *std::move(topic)](const absl::Status& doubt) {
-    if (doubt.ok() && request->automatic()) return definitions_.AutoCreateTopic(topic, FinishWithTopic(call, response));
+    if (doubt.ok() && request->automatic())
+      return WhenReminded([this, call, response, topic] { definitions_.AutoCreateTopic(topic, FinishWithTopic(call, response)); });
     if (doubt.ok()) return definitions_.EnsureTopic(topic, FinishWithTopic(call, response));
     definitions_.GetTopic(topic.name, [doubt, finish = FinishWithTopic(call, response)](const absl::StatusOr<TopicDefinition>& found) {
       finish(found.ok() ? found : doubt);
@@ -298,7 +304,7 @@ void OffsetHandler::ListTopics(common::ServerCall* call, const v1::ListTopicsReq
 void OffsetHandler::EnsureGroup(common::UnaryCall* call, const v1::EnsureGroupRequest* request, v1::EnsureGroupResponse* response) {
   absl::StatusOr<GroupDefinition> group = index::DecodeGroup(request->group());
   if (group.ok()) {
-    if (request->automatic()) definitions_.AutoCreateGroup(*std::move(group), FinishWithGroup(call, response));
+    if (request->automatic()) WhenReminded([this, call, response, wanted = *std::move(group)] { definitions_.AutoCreateGroup(wanted, FinishWithGroup(call, response)); });
     else definitions_.EnsureGroup(*std::move(group), FinishWithGroup(call, response));
   } else {
     FinishWith(call)(BadRequest(group.status()));

@@ -51,6 +51,8 @@ class OffsetHandler final : public common::RpcService {
   void WatchDefinitions(common::ServerCall* call, const v1::WatchDefinitionsRequest* request);
 
  private:
+  void WhenReminded(absl::AnyInvocable<void() &&> create);
+
   index::ProgressStore& progress_;
   index::DefinitionStore& definitions_;
   DrainMemory* drains_ = nullptr;

@@ -280,7 +280,7 @@ def _(context):
 def _(context):
     cluster = ShardsWithConsole(context, "a", "b")
     cluster.brokers["b"].stop(signal.SIGKILL)
-    cluster.registry.run_ctl("topic", "create", "t", "--shards", "b")
+    cluster.offset.run_ctl("topic", "create", "t", "--shards", "b")
 
     refusal = cluster.api("DescribeTopic", status=503, name="t")
 

@@ -475,8 +475,12 @@ void AutoCreate::Copy(index::TopicDefinition topic, absl::AnyInvocable<void(absl
 
 void AutoCreate::Unite(const index::GroupDefinition& known, index::GroupDefinition& heard) {
   if (known.created < heard.created) {
+    // Nobody has chosen the settings of a group that was made automatically.
+    const bool has_defaults = heard == index::GroupDefinition{.name = heard.name, .version = heard.version, .created = heard.created};
+    const uint64_t version = heard.version + 1;
+    if (has_defaults) heard = known;
     heard.created = known.created;
-    ++heard.version;
+    heard.version = version;
     return;
   }
   const index::SubscriptionTable& table = context_.state.subscriptions();
