@@ -155,6 +155,16 @@ std::vector<v1::Finding> CausesOfWaiting(const v1::GroupFigures& group, absl::Ti
 
 }  // namespace
 
+std::optional<v1::Finding> FirstUnjudged(const google::protobuf::RepeatedPtrField<v1::GroupFigures>& groups) {
+  for (const v1::GroupFigures& group : groups) {
+    if (group.causes().empty() || group.causes(0).code() != kMeasuring.code) continue;
+    v1::Finding doubt = group.causes(0);
+    doubt.set_of_messages(true);
+    return doubt;
+  }
+  return std::nullopt;
+}
+
 std::vector<v1::Finding> CausesOfLag(const v1::GroupFigures& group, absl::Time now) {
   std::vector<v1::Finding> causes = CausesOfWaiting(group, now);
   // What only another member takes may wait however fast the rest goes.

@@ -1,6 +1,7 @@
 #ifndef FULMAR_INSIGHT_LAG_CAUSES_H_
 #define FULMAR_INSIGHT_LAG_CAUSES_H_
 
+#include <optional>
 #include <vector>
 
 #include "absl/time/time.h"
@@ -11,6 +12,9 @@ namespace fulmar::insight {
 // Why the group is behind: one cause for the whole group, or at most one for each of its topics. Then one for each way
 // in which it loses messages. The worst comes first. None: it keeps up.
 std::vector<v1::Finding> CausesOfLag(const v1::GroupFigures& group, absl::Time now);
+
+// Why a group with old messages has no verdict yet, as after a change of leader. Then nobody knows that all is well.
+std::optional<v1::Finding> FirstUnjudged(const google::protobuf::RepeatedPtrField<v1::GroupFigures>& groups);
 
 }  // namespace fulmar::insight
 

@@ -47,12 +47,16 @@ def _(context):
     api = Api(cluster.registry.start())
     old = cluster.leader()
     new = (old + 1) % 3
-    with opened(context, api.address, "cluster") as tab:
+    with opened(context, api.address, "cluster", expected="400|503") as tab:
         tab.sees("Every process serves.")
         tab.click("Make leader", within=tab.row(cluster.brokers[new].listen))
         tab.confirm("Change the leader")
         until(lambda: cluster.leader() == new, 30, "the new leader")
+        tab.click("Make leader", within=tab.row(cluster.brokers[old].listen))
         cluster.brokers[old].close()
+        tab.click("Change the leader")
+        expect(tab.dialog.get_by_role("alert")).to_be_visible()
+        tab.click("Cancel")
         tab.sees("Degraded", "Does not answer", "fulmarctl shard replace")
         tab.screenshot("lost-replica")
 

@@ -66,21 +66,26 @@ def _(context):
         api.store([order(5000 + number) for number in range(7)])
         tab.sees("7 messages stay")
         tab.screenshot("skip-390")
+        tab.page.route("**/ResetGroupOffset", lambda route: route.fulfill(status=400), times=1)
+        tab.click("Skip 20 messages")
+        tab.sees("That did not work.")
+        api.store([order(6000)])
+        tab.sees("8 messages stay")
         tab.click("Skip 20 messages")
         tab.sees("The group has moved.")
-        same(api.lag("billing"), 7)
+        same(api.lag("billing"), 8)
 
         tab.click("Move back…")
         tab.sees("Replay 20 messages")
         consumed = []
 
         def consume_first(route):
-            consumed.extend(consumed or server.receive("orders", "billing", 7))
+            consumed.extend(consumed or server.receive("orders", "billing", 8))
             route.continue_()
 
         tab.page.route("**/ResetGroupOffset", consume_first)
         tab.click("Replay 20 messages")
-        tab.sees("This would now do more than the preview said", "Replay 27 messages")
+        tab.sees("This would now do more than the preview said", "Replay 28 messages")
         same(api.lag("billing"), 0)
 
 

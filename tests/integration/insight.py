@@ -2,6 +2,7 @@
 
 import contextlib
 import datetime
+import json
 import signal
 import subprocess
 import time
@@ -9,6 +10,7 @@ import time
 from classic_consumer import FIRST, Member
 from classic_pop import set_mode
 from console_client import LISTEN, WRITABLE, Api, bodies, encoded, message
+from grpc_calls import MESSAGING, call
 from harness import case, check, same, until
 from shards import Shards
 
@@ -280,8 +282,29 @@ def _(context):
 def _(context):
     cluster = ShardsWithConsole(context, "a", "b")
     cluster.brokers["b"].stop(signal.SIGKILL)
-    cluster.offset.run_ctl("topic", "create", "t", "--shards", "b")
+    for name in ("t", "u"):  # new topics go to the shards in turn
+        call(cluster.brokers["a"], MESSAGING + "SendMessage", {"messages": [message(name, "x")]}, {"x-mq-client-id": "c"})
 
-    refusal = cluster.api("DescribeTopic", status=503, name="t")
+    answers = [cluster.api.request("DescribeTopic", json.dumps({"name": name})) for name in ("t", "u")]
 
-    check("'b'" in refusal["message"], refusal)
+    same(sorted(answer.status for answer in answers), [200, 503])
+
+
+@case("insight: a restart does not make a stalled group look well")
+def _(context):
+    server, api = standalone(context)
+    api.topic("orders")
+    api.group("hanging", "orders")
+    api.send("orders", "a")
+    with contextlib.closing(Member(server, "hanging", ["orders"]).socket):
+        until(lambda: api.causes("hanging") == ["stalled"], 60, "it is stalled")
+    server.stop()
+    server.start()
+    api = Api(server)
+
+    def is_stalled_again():
+        check(not api("GetHealth").get("allIsWell"), "all is said to be well")
+        return api.causes("hanging") == ["stalled"]
+
+    with contextlib.closing(Member(server, "hanging", ["orders"]).socket):
+        until(is_stalled_again, 60, "its verdict")

@@ -112,7 +112,8 @@ export function MoveForm({ group, topics }: { group: string; topics: string[] })
       await new Promise((wake) => setTimeout(wake, WRITE_MS));
       return answer;
     },
-    enabled: topic !== "" && chosen.preset === "latest" && !moved,
+    // Only once: a failed move makes all queries ask again.
+    enabled: ({ state }) => topic !== "" && chosen.preset === "latest" && !state.data,
     gcTime: 0,
     ...once,
   });

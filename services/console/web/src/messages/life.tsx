@@ -11,7 +11,7 @@ import { type ReactNode, useState } from "react";
 import { useInsight } from "../api";
 import { exactMoment } from "../format";
 import { NameLink } from "../parts/layout";
-import { Loaded, Missing, State, type Tone } from "../parts/states";
+import { Loaded, Missing, OnlyOwnTopics, State, type Tone } from "../parts/states";
 import { t } from "../text";
 import { systemOf, topicOf } from "./message";
 
@@ -114,17 +114,19 @@ interface StoryProps {
   filters?: string[];
   standing?: Standing;
   hasExpired: boolean;
+  /** The copy in the first topic is removed, or this user may not read it. */
+  lacksOriginal: boolean;
 }
 
 /** Where the message stands now. The last event does not tell that: the group may have been moved since. */
-function Badge({ events, standing, hasExpired }: StoryProps) {
+function Badge({ events, standing, hasExpired, lacksOriginal }: StoryProps) {
   const last = events.at(-1)?.kind;
   if (standing === Standing.WAITING && hasExpired) return <State tone="warning">{t.expiredWaiting}</State>;
   const isGivenUp = standing === Standing.DEAD && last === TraceKind.GIVEN_UP;
   const kind = standing === undefined || isGivenUp ? last : ends[standing];
   if (kind !== undefined) return <State tone={tones[kind] ?? "note"}>{t.events[kind]}</State>;
   const words: Partial<Record<Standing, string>> = t.standings;
-  if (standing === undefined) return <State tone="unknown">{t.noDelivery}</State>;
+  if (standing === undefined) return <State tone="unknown">{lacksOriginal ? t.unknown : t.noDelivery}</State>;
   return <State tone={standing === Standing.UNKNOWN ? "unknown" : "note"}>{words[standing]}</State>;
 }
 
@@ -174,6 +176,7 @@ export function Life({ stored }: { stored: StoredMessage }) {
         return (
           <>
             <Missing shards={missing} />
+            <OnlyOwnTopics />
             {groups.map((group) => (
               <Story
                 key={group}
@@ -182,6 +185,7 @@ export function Life({ stored }: { stored: StoredMessage }) {
                 events={events.get(group) ?? []}
                 filters={readings.find((reading) => reading.group === group)?.filters}
                 standing={standingOf(group, traces)}
+                lacksOriginal={!traces.some(({ message }) => topicOf(message) === topic)}
                 hasExpired={isOld && readings.some((reading) => reading.group === group && reading.hasExpired)}
               />
             ))}
