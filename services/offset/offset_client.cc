@@ -202,11 +202,11 @@ class OffsetClient::Reminder : public std::enable_shared_from_this<Reminder> {
     });
   }
   void RemoveWhatIsThere(const std::vector<GroupDefinition>& groups) {
-    absl::flat_hash_map<std::string_view, uint64_t> there;
-    for (const GroupDefinition& group : groups) there[group.name] = group.version;
+    absl::flat_hash_map<std::string_view, const GroupDefinition*> there;
+    for (const GroupDefinition& group : groups) there[group.name] = &group;
     std::erase_if(known_.groups, [&](const GroupDefinition& group) {
       const auto found = there.find(group.name);
-      return found != there.end() && found->second >= group.version;
+      return found != there.end() && found->second->version >= group.version && found->second->created <= group.created;
     });
   }
 
@@ -215,6 +215,7 @@ class OffsetClient::Reminder : public std::enable_shared_from_this<Reminder> {
     v1::TakeBackDefinitionsRequest request;
     for (; !known_.topics.empty() && request.topics_size() < kAtOnce; known_.topics.pop_back()) request.add_topics(index::Encode(known_.topics.back()));
     for (; !known_.groups.empty() && request.groups_size() < kAtOnce; known_.groups.pop_back()) request.add_groups(index::Encode(known_.groups.back()));
+    std::reverse(request.mutable_groups()->begin(), request.mutable_groups()->end());  // the order of two with one name counts
     if (request.topics_size() == 0 && request.groups_size() == 0) return Finish(std::move(conflicts_));
     calls_->Unary<v1::TakeBackDefinitionsRequest, v1::TakeBackDefinitionsResponse>(
         "TakeBackDefinitions", request, [self = shared_from_this()](const absl::StatusOr<v1::TakeBackDefinitionsResponse>& response) {

@@ -319,6 +319,8 @@ class OffsetCore final : public index::ProgressStore, public index::DefinitionSt
     size_t groups = 0;
   };
   MadeInRound made_in_round_ ABSL_GUARDED_BY(common::kShardThread);
+  // Groups that this process has made because a client named them, with their first version.
+  absl::btree_map<std::string, uint64_t> made_automatically_ ABSL_GUARDED_BY(common::kShardThread);
   absl::btree_set<std::string> groups_being_deleted_ ABSL_GUARDED_BY(common::kShardThread);
   absl::btree_set<uint32_t> topics_being_deleted_ ABSL_GUARDED_BY(common::kShardThread);
 

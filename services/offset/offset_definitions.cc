@@ -302,6 +302,7 @@ absl::StatusOr<std::optional<OffsetCore::Planned>> OffsetCore::PlanEnsureGroup(G
   ++made_in_round_.groups;
   group.version = NewVersion(counters);
   group.created = Stamp(env_.clock);
+  if (max != SIZE_MAX) made_automatically_[group.name] = group.version;
   return Planned{log::RecordType::kGroupDefinition, Encode(GroupRecord{counters, std::move(group)})};
 }
 
@@ -343,6 +344,7 @@ void OffsetCore::DeleteGroup(std::string name, index::DoneStatus done) {
 absl::StatusOr<std::optional<OffsetCore::Planned>> OffsetCore::PlanDeleteGroup(const std::string& name,
                                                                                DefinitionCounters& counters) {
   if (state_.FindGroup(name) == nullptr) return NoSuchGroup(name);
+  made_automatically_.erase(name);
   Deletion deletion{.kind = Deletion::Kind::kGroup, .name = name, .version = NewVersion(counters)};
   return Planned{log::RecordType::kGroupDefinitionDeleted,
                  Encode(DeletionRecord{.counters = counters, .deletion = std::move(deletion)})};

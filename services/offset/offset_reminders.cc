@@ -126,7 +126,12 @@ bool OffsetCore::LacksTopic(const TopicDefinition& topic) const {
 
 bool OffsetCore::LacksGroup(const GroupDefinition& group) const {
   const GroupDefinition* const now = state_.FindGroup(group.name);
-  return now != nullptr ? now->version < group.version : !state_.WasGroupDeleted(group);
+  if (now == nullptr) return !state_.WasGroupDeleted(group);
+  if (now->version < group.version) return true;
+  // A client has made it anew while this service did not know it, so nobody has chosen its settings.
+  const auto made = made_automatically_.find(group.name);
+  return made != made_automatically_.end() && made->second == now->version && group.created < now->created &&
+         !state_.WasGroupDeleted(group);
 }
 
 // It keeps its version. A shard that was away, or that the topic has left, has an outdated definition; with a new
@@ -153,6 +158,8 @@ absl::StatusOr<std::optional<OffsetCore::Planned>> OffsetCore::PlanTakeBack(Grou
                                                                             DefinitionCounters& counters) {
   FULMAR_RETURN_IF_ERROR(index::CheckGroup(group));
   if (!LacksGroup(group)) return std::nullopt;
+  const GroupDefinition* const now = state_.FindGroup(group.name);
+  if (now != nullptr && now->version >= group.version) group.version = NewVersion(counters);
   counters.version = std::max(counters.version, group.version);
   return Planned{log::RecordType::kGroupDefinition, Encode(GroupRecord{counters, std::move(group)})};
 }

@@ -475,12 +475,8 @@ void AutoCreate::Copy(index::TopicDefinition topic, absl::AnyInvocable<void(absl
 
 void AutoCreate::Unite(const index::GroupDefinition& known, index::GroupDefinition& heard) {
   if (known.created < heard.created) {
-    // Nobody has chosen the settings of a group that was made automatically.
-    const bool has_defaults = heard == index::GroupDefinition{.name = heard.name, .version = heard.version, .created = heard.created};
-    const uint64_t version = heard.version + 1;
-    if (has_defaults) heard = known;
     heard.created = known.created;
-    heard.version = version;
+    ++heard.version;
     return;
   }
   const index::SubscriptionTable& table = context_.state.subscriptions();
@@ -500,8 +496,9 @@ void AutoCreate::Copy(index::GroupDefinition group, absl::AnyInvocable<void(absl
   const bool succeeds = deleted_in_use_.contains(group.name) || (on_its_way != coming_groups_.end() && on_its_way->second.version == group.version);
   if (known != nullptr && !known->deleting && known->definition.created != group.created && !succeeds) {
     Unite(known->definition, group);
-    done = [this, group, done = std::move(done)](const absl::Status& logged) mutable {
-      if (logged.ok()) GiveBack({.topics = {}, .groups = {group}});
+    // The authority gets `own` first, and takes its settings if it has made the other one automatically.
+    done = [this, group, own = known->definition, done = std::move(done)](const absl::Status& logged) mutable {
+      if (logged.ok()) GiveBack({.topics = {}, .groups = {own, group}});
       std::move(done)(logged);
     };
   }

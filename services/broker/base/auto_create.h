@@ -92,8 +92,7 @@ class AutoCreate {
   // What the shard has said of its end stays true, also when the authority has not heard of it.
   void KeepEnds(const Topic& known, index::TopicDefinition& topic) const;
   void Copy(index::GroupDefinition group, absl::AnyInvocable<void(absl::Status) &&> done);
-  // A group ends only by a deletion. So these two are one, although they differ in their time of creation. Leaves the earlier time in `heard`,
-  // and the earlier settings if it has only the defaults.
+  // A group ends only by a deletion. So these two are one, although they differ in their time of creation. Leaves the earlier time in `heard`.
   void Unite(const index::GroupDefinition& known, index::GroupDefinition& heard);
   bool HeldHere(const index::TopicDefinition& topic) const;
   void NoteElsewhere(const index::TopicDefinition& topic);
