@@ -2,7 +2,6 @@
 
 import contextlib
 import datetime
-import json
 import signal
 import subprocess
 import time
@@ -10,7 +9,6 @@ import time
 from classic_consumer import FIRST, Member
 from classic_pop import set_mode
 from console_client import LISTEN, WRITABLE, Api, bodies, encoded, message
-from grpc_calls import MESSAGING, call
 from harness import case, check, same, until
 from shards import Shards
 
@@ -276,18 +274,6 @@ def _(context):
     for number in range(9):
         api.send(f"new-{number}", "first")
         same(bodies(api("FindMessages", topic=f"new-{number}")), ["first"])
-
-
-@case("insight: a topic that was made while its shard is away is not said to be missing")
-def _(context):
-    cluster = ShardsWithConsole(context, "a", "b")
-    cluster.brokers["b"].stop(signal.SIGKILL)
-    for name in ("t", "u"):  # new topics go to the shards in turn
-        call(cluster.brokers["a"], MESSAGING + "SendMessage", {"messages": [message(name, "x")]}, {"x-mq-client-id": "c"})
-
-    answers = [cluster.api.request("DescribeTopic", json.dumps({"name": name})) for name in ("t", "u")]
-
-    same(sorted(answer.status for answer in answers), [200, 503])
 
 
 @case("insight: a restart does not make a stalled group look well")

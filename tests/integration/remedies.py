@@ -150,3 +150,22 @@ def _(context):
 
         same(server.json("client", "list", "--group", "g"), [])
         stream.kill()
+
+
+@case("remedies: a message that expires while a consumer has it can still be kept as a dead letter")
+def _(context):
+    server, api = standalone(context)
+    server.ctl("topic", "create", "t", "--queues", 1, "--message-ttl", "3s")
+    api.group("idle", "t")
+    api.group("g", "t")
+    api.group("classic", "t")
+    member = Member(server, "classic", ["t"])
+    api.send("t", "late")
+    server.ctl("receive", "t", "--group", "g", "--invisible=10m")
+    member.pull("t", member.take("t"))
+    until(lambda: "has_expired" in api.causes("idle"), 30, "it has expired")
+
+    for group in ("g", "classic"):
+        (listed,) = server.json("group", "deliveries", group)
+        server.ctl("group", "skip", group, *place_of(listed), "--dead-letter")
+        same([json.loads(line)["body"] for line in server.ctl("dlq", "export", group).splitlines()], ["late"], group)

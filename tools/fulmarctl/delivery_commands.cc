@@ -118,6 +118,7 @@ absl::Status DeliverNow(Session& session, const DeliveryArguments& arguments, bo
   } else {
     std::cout << "messages that " << (arguments.dry_run ? "would be" : "are") << " delivered again now: " << delivered
               << "\n";
+    if (delivered > 0) std::cout << "any whose time to live is over ends as expired instead\n";
     if (changed > 0) std::cout << "left alone, because they have ended or changed meanwhile: " << changed << "\n";
     if (left > 0) std::cout << "left for another run: " << left << "\n";
   }

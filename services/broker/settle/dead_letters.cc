@@ -28,18 +28,19 @@ SubscribedQueue* DeadLetters::Find(const Key& key) {
   return subscription->queues[static_cast<size_t>(std::get<1>(key))].get();
 }
 
-void DeadLetters::Move(SubscribedQueue& queue, int64_t offset, DoneStatus done) {
+void DeadLetters::Move(SubscribedQueue& queue, int64_t offset, DoneStatus done, IfExpired if_expired) {
   const Key key = KeyOf(queue, offset);
   auto [it, inserted] = moving_.try_emplace(key);
   it->second.waiting.push_back(std::move(done));
   if (!inserted) return;
   it->second.hold = queue.progress.Hold(offset);
+  it->second.may_expire = if_expired == IfExpired::kEnd;
   if (queue.subscription.instance != nullptr) return Finish(key, End::kGivenUp, absl::OkStatus());
   const absl::StatusOr<const index::QueueEntry*> entry = consumers_.Entry(queue, offset);
   if (!entry.ok()) return Finish(key, absl::IsNotFound(entry.status()) ? End::kGone : End::kFailed, entry.status());
   it->second.visible_since_ms = (*entry)->store_time_ms;
   const int64_t now_ms = absl::ToUnixMillis(context_.env.clock.Now());
-  if (ExpiredByTopic(queue.subscription.topic->definition, it->second.visible_since_ms, now_ms)) {
+  if (it->second.may_expire && ExpiredByTopic(queue.subscription.topic->definition, it->second.visible_since_ms, now_ms)) {
     return Finish(key, End::kExpired, absl::OkStatus());
   }
   if (std::optional<common::SharedBytes> body = TryReadMessage(context_, queue.queue.id, **entry)) return OnBody(key, *std::move(body));
@@ -53,7 +54,7 @@ void DeadLetters::OnBody(const Key& key, absl::StatusOr<common::SharedBytes> bod
   if (queue == nullptr) return Finish(key, End::kFailed, errors::ConsumerGroupNotFound("the topic or group was deleted"));
   if (!body.ok()) return Finish(key, absl::IsNotFound(body.status()) ? End::kGone : End::kFailed, body.status());
   const absl::StatusOr<MessageView> message = ParseMessageRecord(body->view());
-  if (message.ok() && HasExpired(context_, *message, moving_.at(key).visible_since_ms)) {
+  if (message.ok() && moving_.at(key).may_expire && HasExpired(context_, *message, moving_.at(key).visible_since_ms)) {
     return Finish(key, End::kExpired, absl::OkStatus());
   }
   definitions_.WithDeadLetterTopic(queue->subscription.group_name(), [this, key, body = *std::move(body)](absl::StatusOr<Topic*> topic) {

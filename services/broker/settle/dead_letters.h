@@ -24,9 +24,10 @@ class DeadLetters {
   DeadLetters(ShardContext& context, Consumers& consumers, AutoCreate& definitions, QueueChanges& changes)
       : context_(context), consumers_(consumers), definitions_(definitions), changes_(changes) {}
 
+  enum class IfExpired { kEnd, kKeep };
   // The message, which must not be done, is out of everybody's reach from now on. `done` when it is moved; on an error it is tried
   // again later by itself. Asked twice, it is moved once and both are answered.
-  void Move(SubscribedQueue& queue, int64_t offset, DoneStatus done);
+  void Move(SubscribedQueue& queue, int64_t offset, DoneStatus done, IfExpired if_expired = IfExpired::kEnd);
   bool Moving(const SubscribedQueue& queue, int64_t offset) const { return !moving_.empty() && moving_.contains(KeyOf(queue, offset)); }
   void Clear(const absl::Status& why);
 
@@ -35,6 +36,7 @@ class DeadLetters {
   struct Moved {
     uint32_t hold = 0;
     int64_t visible_since_ms = 0;
+    bool may_expire = true;
     std::vector<DoneStatus> waiting;
   };
   static Key KeyOf(const SubscribedQueue& queue, int64_t offset);

@@ -157,7 +157,7 @@ void FailedMessages::Decide(const index::GroupDefinition& group, const Failure& 
                        .failures = failure.failures,
                        .topic_id = failure.topic_id,
                        .queue = failure.queue};
-  if (HasExpired(context_, message, source)) {
+  if (failure.delay_level != kDeadByOperator && HasExpired(context_, message, source)) {
     context_.observer().OnExpired(CountedTopic(context_, failure.topic), group.name, 1);
     return ThenNote(failure, index::Outcome::kExpired, std::move(done))(absl::OkStatus());
   }

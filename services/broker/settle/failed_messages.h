@@ -20,6 +20,9 @@ namespace fulmar::broker {
 // offset behind it. So a crash between the two leaves a second copy, never none. Leader only.
 class FailedMessages {
  public:
+  // As a delay level: the message becomes a dead letter, even if it has expired.
+  static constexpr int32_t kDeadByOperator = INT32_MIN;
+
   FailedMessages(ShardContext& context, AutoCreate& definitions, Consumers& consumers)
       : context_(context), definitions_(definitions), consumers_(consumers) {}
 

@@ -310,7 +310,8 @@ bool Remedies::EndFlight(SubscribedQueue& queue, int64_t offset, Action action, 
     return true;
   }
   round->Begin();
-  rules_.dead_letters.Move(queue, offset, [round](const absl::Status& moved) { round->End(moved); });
+  rules_.dead_letters.Move(
+      queue, offset, [round](const absl::Status& moved) { round->End(moved); }, DeadLetters::IfExpired::kKeep);
   return true;
 }
 
@@ -336,7 +337,7 @@ bool Remedies::EndFetched(SubscribedQueue& queue, int64_t offset, Action action,
                                                 .group = of.group_name(),
                                                 .topic = of.topic_name(),
                                                 .position = (*entry)->position,
-                                                .delay_level = -1},
+                                                .delay_level = FailedMessages::kDeadByOperator},
                                   std::move(pass));
   return true;
 }

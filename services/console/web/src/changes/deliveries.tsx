@@ -80,7 +80,7 @@ function DeliverNowForm(selection: Selection) {
     return (
       <Outcome>
         <Notice tone="good" title={t.deliveries.delivered(settled.count)}>
-          {settled.count < settled.of && t.deliveries.changed(settled.of - settled.count)}
+          {t.deliveries.unlessExpired} {settled.count < settled.of && t.deliveries.changed(settled.of - settled.count)}
         </Notice>
       </Outcome>
     );
@@ -99,7 +99,7 @@ function DeliverNowForm(selection: Selection) {
             <Missing shards={missing} />
             <Notice tone="note" title={t.deliveries.onlyThese}>
               {state === Delivery_State.WAITING ? t.deliveries.waitingEffect : t.deliveries.heldEffect}{" "}
-              {total > listed.length && t.retry.onlyOldest(listed.length)}
+              {t.deliveries.unlessExpired} {total > listed.length && t.retry.onlyOldest(listed.length)}
             </Notice>
           </>
         )}

@@ -118,6 +118,11 @@ export function ClientTable({ group = "", filter, empty }: { group?: string; fil
             keyOf={({ client, membership }) => `${client.id}/${membership?.group}`}
             empty={missing.length > 0 ? <Empty title={t.unknown} /> : empty}
           />
+          {clients.length > 0 && (
+            <Text size="xs" c="dimmed">
+              {t.connected.holdsHint}
+            </Text>
+          )}
           {more && <Text c="dimmed">{t.connected.more(MOST_CLIENTS)}</Text>}
         </>
       )}

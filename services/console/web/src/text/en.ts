@@ -252,7 +252,8 @@ export const en = {
     onlyBegun: "Only unfinished messages come again, and none is skipped.",
     begun: (messages: Amount) =>
       `${some(messages, "message is", "messages are")} in flight or waiting for a retry. Those that are not skipped are delivered again at once.`,
-    beforeFilters: "Counted now, and before the consumers' filters. Other groups are not affected.",
+    beforeFilters:
+      "Counted now, and before the consumers' filters. Messages whose time to live is over do not come, and count as expired. Other groups are not affected.",
     approximate: "These numbers are estimates. Other groups are not affected.",
     allTopics: "All its topics, with the retries",
     duplicates: "The group has finished the messages that come again, so its consumers get them twice.",
@@ -285,6 +286,7 @@ export const en = {
       "They are taken from their consumer, and this attempt does not count. The same consumer may get them again, and in a broadcast group only that one does. If it is only slow, they are processed twice.",
     waitingEffect: "They do not wait for the rest of their retry delay. Each uses up an attempt, as it would later.",
     delivered: (messages: Amount) => `${some(messages, "message is", "messages are")} delivered again.`,
+    unlessExpired: "A message whose time to live is over ends as expired instead.",
     changed: (messages: Amount) => `${count(messages)} had ended or changed meanwhile, and stayed as they were.`,
     skip: "Skip the message",
     whatBecomes: "What becomes of it",
@@ -313,6 +315,7 @@ export const en = {
     kinds: { push: "Push consumer", simple: "Simple consumer", pull: "Pull consumer", broadcast: "Broadcast consumer" },
     anyQueue: "Any",
     holds: "Holds",
+    holdsHint: "Holds counts what a shard has delivered since its last restart or change of leader.",
     disconnect: "Disconnect",
     disconnectIt: "Close its connections",
     comesBack: "A client that lives connects again by itself.",
