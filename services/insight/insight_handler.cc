@@ -141,12 +141,8 @@ void InsightHandler::FindFullTopics(Call* call, v1::GetHealthResponse* response)
   WithSummary([this, call, response](const absl::StatusOr<Summary>& summary) {
     // Only the definitions have the limits, and listing them all is worth it only where sends were refused.
     if (!summary.ok() || summary->refusals.empty()) return LookAtMessages(call, summary, response);
-    std::map<std::string, int64_t> unconsumed;
-    for (const v1::TopicFigures& topic : summary->topics) {
-      if (topic.unconsumed() > 0) unconsumed[topic.name()] = topic.unconsumed();
-    }
-    auto add = [this, call, response, unconsumed = std::move(unconsumed)](const absl::StatusOr<Definitions>& topics) {
-      if (topics.ok()) AddFullTopics(*topics, unconsumed, *response->mutable_problems());
+    auto add = [this, call, response, fills = FillsOf(*summary)](const absl::StatusOr<Definitions>& topics) {
+      if (topics.ok()) AddFullTopics(*topics, fills, *response->mutable_problems());
       WithSummary([this, call, response](const absl::StatusOr<Summary>& now) { LookAtMessages(call, now, response); });
     };
     env_.definitions.ListTopics(OnExecutor<Definitions>(std::move(add)));

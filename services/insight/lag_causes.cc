@@ -59,8 +59,9 @@ constexpr Cause kMembersDiffer{
     "This is usual while an update is rolled out. Otherwise give all members the same subscriptions, or each kind a "
     "group of its own: a message that its member cannot take waits for another one."};
 constexpr Cause kHasExpired{"has_expired", v1::Finding::NOTE,
-                            "Some of the messages that wait in {topic} have expired, and will not come.",
-                            "They leave the lag, and count as expired, when a consumer of the group comes to them."};
+                            "Some of the messages that wait in {topic} have expired, and will not come any more.",
+                            "They leave the lag, and count as expired, when a consumer of the group comes to them. One "
+                            "that already has such a message can still finish it."};
 constexpr Cause kUntracked{
     "untracked", v1::Finding::NOTE,
     "Consumers read {topic} in the mode BROADCASTING, so only they know what waits for them.",

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "services/admin/cluster_problems.h"
 #include "services/v2/status_convert.h"
 
 namespace fulmar::insight {
@@ -112,15 +113,33 @@ void AddParkedTransactions(const v1::GetClusterStatusResponse& status, Findings&
   if (parked > 0) problems.Add(OfMessages(kParked, {{"transactions", absl::StrCat(parked)}}));
 }
 
-void AddFullTopics(const std::vector<index::TopicDefinition>& topics, const std::map<std::string, int64_t>& unconsumed,
+std::map<std::string, TopicFill> FillsOf(const Summary& summary) {
+  std::map<std::string, int64_t> archives;  // the largest lag, by topic
+  for (const v1::GroupFigures& group : summary.groups) {
+    if (!admin::IsArchiveGroup(group.name())) continue;
+    for (const v1::Reading& reading : group.readings())
+      archives[reading.topic()] = std::max(archives[reading.topic()], reading.backlog().lag());
+  }
+  std::map<std::string, TopicFill> fills;
+  for (const v1::TopicFigures& topic : summary.topics) {
+    const auto archive = archives.find(topic.name());
+    const int64_t unarchived = archive == archives.end() ? topic.messages() : archive->second;
+    if (topic.unconsumed() > 0 || unarchived > 0) fills[topic.name()] = {topic.unconsumed(), unarchived};
+  }
+  return fills;
+}
+
+void AddFullTopics(const std::vector<index::TopicDefinition>& topics, const std::map<std::string, TopicFill>& fills,
                    Findings& problems) {
   std::vector<v1::Finding> found;
   for (const index::TopicDefinition& topic : topics) {
     const index::Capacity& limit = topic.capacity;
+    const bool archives = limit.overflow == index::Overflow::kArchive;
     const bool refuses = limit.overflow == index::Overflow::kReject || limit.overflow == index::Overflow::kSlowDown;
-    if (limit.messages == 0 || !refuses) continue;
-    const auto used = unconsumed.find(topic.name);
-    if (used != unconsumed.end() && std::cmp_greater_equal(used->second, limit.messages))
+    const auto fill = fills.find(topic.name);
+    if (limit.messages == 0 || !(refuses || archives) || fill == fills.end()) continue;
+    const int64_t shards = std::max<int64_t>(1, std::ssize(topic.shards));
+    if (std::cmp_greater_equal(archives ? fill->second.unarchived / shards : fill->second.unconsumed, limit.messages))
       found.push_back(OfMessages(kTopicFull, {{"topic", topic.name}, {"limit", absl::StrCat(limit.messages)}}));
   }
   AddTheWorst(std::move(found), problems);

@@ -19,8 +19,14 @@ namespace fulmar::insight {
 std::optional<v1::Finding> FindingOfLoss(const v1::Loss& loss, absl::Time now);
 
 void AddParkedTransactions(const v1::GetClusterStatusResponse& status, Findings& problems);
-// `unconsumed`: TopicFigures.unconsumed, by name.
-void AddFullTopics(const std::vector<index::TopicDefinition>& topics, const std::map<std::string, int64_t>& unconsumed,
+// What counts toward a topic's capacity.
+struct TopicFill {
+  int64_t unconsumed = 0;  // on its fullest shard
+  int64_t unarchived = 0;  // on all shards together
+};
+std::map<std::string, TopicFill> FillsOf(const Summary& summary);
+// Topics that refuse sends because they hold as many messages as they may.
+void AddFullTopics(const std::vector<index::TopicDefinition>& topics, const std::map<std::string, TopicFill>& fills,
                    Findings& problems);
 // Refusals, waiting dead letters, and one problem for each kind of loss in each topic.
 void AddMessageProblems(const Summary& summary, absl::Time now, Findings& problems);

@@ -133,3 +133,15 @@ def _(context):
     passed = set(re.findall(r"next_\.(On\w+)", (ROOT / "services/insight/loss_counts.h").read_text()))
     check(events, "no event was found")
     same(events - passed, set(), "missing in services/insight/loss_counts.h")
+
+
+@case("health: a topic that waits for its archive is named as full, although its consumers keep up")
+def _(context):
+    server, api = standalone(context)
+    server.ctl("topic", "create", "t", "--queues", 1, "--max-messages", 3, "--overflow", "archive")
+    api.send("t", "a", "b", "c")
+    server.receive("t", "g", 3)
+
+    check(server.run_ctl("--timeout=2s", "send", "t", "d").returncode != 0, "the send is refused")
+
+    until(lambda: "topic_full" in [one["code"] for one in api("GetHealth").get("problems", [])], 30, "the notice")

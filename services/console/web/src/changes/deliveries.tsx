@@ -203,7 +203,7 @@ function SkipChoice({ group, isBroadcast, listed }: { group: string; isBroadcast
         tone={heldBehind ? "warning" : "note"}
         title={heldBehind ? t.deliveries.behind(heldBehind) : t.deliveries.onlyThis}
       >
-        {heldBehind > 0 && t.deliveries.behindHint}{" "}
+        {heldBehind > 0 && `${t.deliveries.behindHint} ${t.deliveries.unlessExpired}`}{" "}
         {delivery.state === Delivery_State.FETCHED && t.deliveries.orderedHint}
       </Notice>
     </Confirm>

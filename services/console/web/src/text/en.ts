@@ -315,7 +315,8 @@ export const en = {
     kinds: { push: "Push consumer", simple: "Simple consumer", pull: "Pull consumer", broadcast: "Broadcast consumer" },
     anyQueue: "Any",
     holds: "Holds",
-    holdsHint: "Holds counts what a shard has delivered since its last restart or change of leader.",
+    holdsHint:
+      "Holds counts what a shard has delivered since its last restart or change of leader. The time for which a message is held also begins anew then.",
     disconnect: "Disconnect",
     disconnectIt: "Close its connections",
     comesBack: "A client that lives connects again by itself.",
@@ -493,7 +494,7 @@ export const en = {
     [Standing.WAITING_FOR_RETRY]: "Waits for its retry",
     [Standing.PULLED_AND_PASSED]: "Pulled and passed",
   },
-  expiredWaiting: "Expired, and will not be delivered",
+  expiredWaiting: "Expired, and will not be delivered from now on",
   unknownEndHint: "The group is past it. It began later, or the events are removed or lie with an earlier leader.",
   knowsFormat: "Knows format",
   zone: "Zone",

@@ -288,7 +288,7 @@ export const zh: typeof en = {
     kinds: { push: "Push 消费者", simple: "Simple 消费者", pull: "Pull 消费者", broadcast: "广播消费者" },
     anyQueue: "任意",
     holds: "持有",
-    holdsHint: "“持有”只统计分片在上次重启或切换 Leader 之后投递的消息。",
+    holdsHint: "“持有”只统计分片在上次重启或切换 Leader 之后投递的消息。消息的持有时间也从那时重新计算。",
     disconnect: "断开",
     disconnectIt: "关闭它的连接",
     comesBack: "仍在运行的客户端会自行重连。",
