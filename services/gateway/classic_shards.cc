@@ -135,9 +135,10 @@ void ClassicShards::PassOnce(classic::Call call, classic::Reply reply) {
   for (registry::ShardPlace& place : directory_.Shards({})) all.push_back(std::move(place.name));
   if (all.empty())
     return std::move(reply)(classic::ErrorAnswer(errors::HaNotAvailable("this registry knows no broker yet")));
-  if (all.size() == 1) return clients_.Pass(all.front(), std::move(call), std::move(reply));
-  if (reach == Reach::kNamed || !classic::NamesShards(call.request.language, call.request.version))
-    return PassUnnamed(all, std::move(call), std::move(reply));
+  const bool names_shards = classic::NamesShards(call.request.language, call.request.version);
+  if (all.size() == 1 && (names_shards || directory_.CountShards() == 1))
+    return clients_.Pass(all.front(), std::move(call), std::move(reply));
+  if (reach == Reach::kNamed || !names_shards) return PassUnnamed(all, std::move(call), std::move(reply));
   if (reach == Reach::kAll) return PassToAll(all, call, std::move(reply));
   if (reach == Reach::kFinder) return PassToFinder(HoldersFor(call, all), call, std::move(reply));
   if (reach == Reach::kAny) {
@@ -164,7 +165,7 @@ void ClassicShards::PassUnnamed(const Names& all, classic::Call call, classic::R
   if (!used.empty() && !classic::NamesShards(call.request.language, call.request.version))
     return clients_.Pass(std::string(used.front()), std::move(call), std::move(reply));
   std::move(reply)(classic::ErrorAnswer(errors::HaNotAvailable(
-      absl::StrCat("the request does not say which of the ", all.size(),
+      absl::StrCat("the request does not say which of the ", std::max(all.size(), directory_.CountShards()),
                    " shards it is for: name one in the field 'bname', or ask for a new route"))));
 }
 

@@ -51,6 +51,7 @@ class RouteService : public RouteSource, public ShardDirectory {
   void FindTopic(const std::string& name, TopicDone done) override;
   void LookUpTopic(const std::string& name, TopicDone done) override;
   std::vector<ShardPlace> Shards(const std::vector<std::string>& names) override { return table_.Places(names); }
+  size_t CountShards() override { return table_.CountShards(); }
 
  private:
   void MakeTopic(const std::string& name, TopicDone done);

@@ -97,6 +97,8 @@ class ShardDirectory {
   virtual void LookUpTopic(const std::string& name, absl::AnyInvocable<void(absl::StatusOr<index::TopicDefinition>) &&> done) { FindTopic(name, std::move(done)); }
   // Those of `names` that have ever been there, in this order; no names: all, by name.
   virtual std::vector<ShardPlace> Shards(const std::vector<std::string>& names) = 0;
+  // Also counts stopped shards that topics still name. A client that cannot name shards must not take the last running one for the only one.
+  virtual size_t CountShards() { return Shards({}).size(); }
 };
 
 }  // namespace fulmar::registry

@@ -226,6 +226,13 @@ std::vector<std::string> RouteTable::NamesLocked() const {
   return names;
 }
 
+size_t RouteTable::CountShards() const {
+  absl::ReaderMutexLock lock(&mutex_);
+  size_t count = topics_of_.size();
+  for (const std::string& name : NamesLocked()) count += topics_of_.contains(name) ? 0 : 1;
+  return count;
+}
+
 std::vector<ShardPlace> RouteTable::Places(const std::vector<std::string>& shards) const {
   absl::ReaderMutexLock lock(&mutex_);
   const absl::Duration now = clock_.Steady();

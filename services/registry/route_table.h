@@ -103,6 +103,7 @@ class RouteTable {
   std::vector<BrokerView> Leaders(const std::vector<std::string>& shards) const;
   // As ShardDirectory says.
   std::vector<ShardPlace> Places(const std::vector<std::string>& shards) const;
+  size_t CountShards() const;
   std::vector<BrokerView> Brokers() const;
   // Those that should be there: also who fell silent, and (replica 0, no endpoint) shards that topics name and nobody has announced. Without those shards
   // that no topic names any more.

@@ -8,6 +8,7 @@ from classic_client import Client
 from classic_consumer import Consumer, Member
 from classic_port import NO_PERMISSION, SUCCESS
 from harness import case, check, same, until
+from shards import Shards
 
 QUICK_RETENTION = "--broker.retention.check_interval=100ms"
 JAVA_4_9_8, CONNECTIONS, MQADMIN_RESET = 409, 203, 222
@@ -379,3 +380,17 @@ def _(context):
 
     same(until(lambda: place(successor), 30, "it gets its place"), "0", "its place")
     same([one.body for one in successor.pull("t", 0).messages], [b"unfinished"], "its messages")
+
+
+@case("classic groups: a client that names no shards does not take the last running one for the only one")
+def _(context):
+    shards = Shards(context, "a", "b")
+    shards.ctl("topic", "create", "t", "--queues", 1)
+    consumer = Consumer(shards.registry, "g", ["t"], language="GO")
+    until(lambda: consumer.ask(classic.ROUTE, topic="t")[0] == SUCCESS, 20, "the registry knows its brokers")
+
+    shards.brokers["b"].stop()
+
+    until(lambda: consumer.ask(classic.ROUTE, topic="t")[0] == SUCCESS and b'"b"' not in consumer.body, 20, "it is gone")
+    check(shards.brokers["a"].endpoint.encode() in consumer.body, "a direct route", consumer.body)
+    same(consumer.save("t", 0)[0], classic.NOT_AVAILABLE, "an offset that may be meant for either shard")

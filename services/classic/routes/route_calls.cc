@@ -118,7 +118,7 @@ class Routes {
 
   bool IsPassedOn(const Asker& asker) {
     if (!options_.takes_everything) return false;
-    if (CanPassOn(asker.language, asker.version, directory_.Shards({}).size())) return true;
+    if (CanPassOn(asker.language, asker.version, directory_.CountShards())) return true;
     FULMAR_LOG_EVERY(
         absl::Minutes(10), kInfo, "classic_client_sent_to_brokers",
         {{"client", asker.session->peer().ToText()},

@@ -40,6 +40,7 @@ class WhenReady final : public registry::ShardDirectory {
   std::vector<registry::ShardPlace> Shards(const std::vector<std::string>& names) override {
     return is_ready_ ? directory_.Shards(names) : std::vector<registry::ShardPlace>();
   }
+  size_t CountShards() override { return directory_.CountShards(); }
 
  private:
   registry::ShardDirectory& directory_;
@@ -92,7 +93,7 @@ std::map<std::string, std::string> ClassicRegistry::BrokersFor(const classic::Se
   const std::string here = classic::AddressFor(session, ToldAddress(options));
   const std::vector<registry::ShardPlace> places = directory_->Shards({});
   const bool is_passed_on =
-      TakesEverything(options) && classic::CanPassOn(session.language(), session.version(), places.size());
+      TakesEverything(options) && classic::CanPassOn(session.language(), session.version(), directory_->CountShards());
   std::map<std::string, std::string> brokers;
   for (const registry::ShardPlace& place : places)
     brokers[place.name] = is_passed_on ? here : registry::ToString(place.leader);
