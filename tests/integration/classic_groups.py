@@ -391,6 +391,8 @@ def _(context):
 
     shards.brokers["b"].stop()
 
-    until(lambda: consumer.ask(classic.ROUTE, topic="t")[0] == SUCCESS and b'"b"' not in consumer.body, 20, "it is gone")
+    until(
+        lambda: consumer.ask(classic.ROUTE, topic="t")[0] == SUCCESS and b'"b"' not in consumer.body, 20, "it is gone"
+    )
     check(shards.brokers["a"].endpoint.encode() in consumer.body, "a direct route", consumer.body)
     same(consumer.save("t", 0)[0], classic.NOT_AVAILABLE, "an offset that may be meant for either shard")
