@@ -103,6 +103,18 @@ class ShardRemediesTest : public testing::Test {
     world.definitions.topics["t"] = {.name = "t", .topic_id = 1000, .version = 1000, .queues = 1};
     ASSERT_TRUE(world.Send("t", {"0", "1", "2"}).ok());
   }
+  // Leaves the member's next pull, at its offset in the deleted topic, in `pull`.
+  void ReturnLateToANewTopic(PullCommand& pull) {
+    ConsumeTwoByOffset();
+    world.scheduler.RunFor(absl::Hours(1));
+    MakeTopicAgain();
+    pull = PullAt(2);
+    pull.client.remembers_offset = true;
+    const auto locked = world.Ask<std::vector<QueueName>>([&](auto done) {
+      world.shard->LockQueues(pull.client, "g", {{"t", 0}}, done);
+    });
+    ASSERT_THAT(locked.value(), SizeIs(1)) << "an ordered listener renews its lock first";
+  }
 
   common::LogCapture quiet;
   ShardWorld world{sim::TestSeed()};
@@ -310,15 +322,8 @@ TEST_F(ShardRemediesTest, AMemberThatSavesItsNewPlaceLateRepeatsNothing) {
 }
 
 TEST_F(ShardRemediesTest, ARememberedOffsetSkipsNothingHoweverLongItsMemberWasAway) {
-  ConsumeTwoByOffset();
-  world.scheduler.RunFor(absl::Hours(1));
-  MakeTopicAgain();
-  PullCommand pull = PullAt(2);
-  pull.client.remembers_offset = true;
-  const auto locked = world.Ask<std::vector<QueueName>>([&](auto done) {
-    world.shard->LockQueues(pull.client, "g", {{"t", 0}}, done);
-  });
-  ASSERT_THAT(locked.value(), SizeIs(1)) << "an ordered listener renews its lock first";
+  PullCommand pull;
+  ASSERT_NO_FATAL_FAILURE(ReturnLateToANewTopic(pull));
 
   EXPECT_TRUE(Save(2, pull.client).ok());
   const PullOutcome told = world.Ask<PullOutcome>([&](auto done) { world.shard->Pull(pull, done); }).value();
@@ -329,15 +334,8 @@ TEST_F(ShardRemediesTest, ARememberedOffsetSkipsNothingHoweverLongItsMemberWasAw
 }
 
 TEST_F(ShardRemediesTest, ANewLeaderDistrustsTheOffsetOfAMemberThatHasOnlyLockedItsQueue) {
-  ConsumeTwoByOffset();
-  world.scheduler.RunFor(absl::Hours(1));
-  MakeTopicAgain();
-  PullCommand pull = PullAt(2);
-  pull.client.remembers_offset = true;
-  const auto locked = world.Ask<std::vector<QueueName>>([&](auto done) {
-    world.shard->LockQueues(pull.client, "g", {{"t", 0}}, done);
-  });
-  ASSERT_THAT(locked.value(), SizeIs(1));
+  PullCommand pull;
+  ASSERT_NO_FATAL_FAILURE(ReturnLateToANewTopic(pull));
   world.Kill();
   world.Start();
 
