@@ -247,7 +247,7 @@ void RemoteAdminView::ResetGroupOffset(admin::v1::ResetGroupOffsetRequest reques
       timeout_);
 }
 
-// One shard after the other, each with its own deliveries.
+// All shards at once, each with its own deliveries.
 void RemoteAdminView::SettleDeliveries(admin::v1::SettleDeliveriesRequest request, index::Done<admin::v1::SettleDeliveriesResponse> done) {
   using Request = admin::v1::SettleDeliveriesRequest;
   using Response = admin::v1::SettleDeliveriesResponse;
