@@ -1,4 +1,4 @@
-"""Reads the links and anchors of Markdown pages, for the site and for tests/checks/links.py."""
+"""Reads the links and anchors of Markdown pages, for the site, the generated pages and tests/checks."""
 
 import collections
 import os
@@ -56,3 +56,14 @@ def anchors_of(page: pathlib.Path) -> set[str]:
     for anchor, count in headings.items():
         anchors |= {anchor, *(f"{anchor}-{number}" for number in range(1, count))}
     return anchors
+
+
+def contents_of(page: pathlib.Path) -> dict[str, dict[str, pathlib.Path]]:
+    """For each section of a table of contents, the titles and pages in the first column of its rows."""
+    contents = {}
+    for section in prose_of(page).split("\n## ")[1:]:
+        rows = re.findall(r"^\| \[([^\]]+)\]\(([^)#]+)\)", section, re.MULTILINE)
+        contents[section.split("\n")[0]] = {
+            title: pathlib.Path(os.path.normpath(page.parent / to)) for title, to in rows
+        }
+    return contents
