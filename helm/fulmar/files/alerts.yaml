@@ -1,4 +1,5 @@
-# Alert rules for Prometheus. docs/alerts.md says what each one means and what to do.
+# Alert rules for Prometheus. After a change, run tools/manual/write-alerts, which makes docs/alerts.md from them.
+# Annotations: `summary` says what has happened, and `description` what to do. `impact` marks the alerts to look at first, and `details` is Markdown that is too long for a notification.
 # The rules tell shards apart by the label `job`: with the Prometheus operator each has its own; in a configuration of your own, give each shard and the offset service one.
 # A rule for something that is gone compares with the last six hours, so it ends by itself six hours after something was removed on purpose.
 groups:
@@ -13,7 +14,11 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "No broker of {{ $labels.job }} accepts or delivers messages"
-          description: "Either a majority of its replicas is down, or the log and the health page (/healthz) of those that run say why."
+          description: >-
+            If a majority of its replicas is down, start one of them again. Otherwise, `curl HOST:9464/healthz` and the log event `not_serving` give
+            the reason. The broker may still be reading its log after a start, have no disk space, or have a damaged index, for which the text names
+            the command.
+          impact: "Clients are affected now"
       - alert: FulmarOffsetServiceDown
         expr: |
           max by (namespace, job) (fulmar_log_leader{log="offset"}) == 0
@@ -23,7 +28,10 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The offset service {{ $labels.job }} has no leader"
-          description: "Until a majority of its replicas runs, topics and groups cannot be created or changed, and a shard cannot get a new leader."
+          description: >-
+            A majority of its replicas is down, so start one of them again. Until then, messages still flow, but nobody can create or change topics
+            and groups, and a shard that needs a new leader cannot start to serve.
+          impact: "Clients are affected now"
       - alert: FulmarNoRegistry
         expr: |
           count by (namespace, job) (max_over_time(fulmar_gateway_waited_calls_total[6h:5m])) unless count by (namespace, job) (fulmar_gateway_waited_calls_total)
@@ -31,21 +39,28 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "No registry of {{ $labels.job }} runs"
-          description: "Clients cannot connect. Start one: registries store nothing."
+          description: >-
+            Clients find no broker, and with `routes: gateway` no message gets through at all. Start new registries: they store nothing.
+          impact: "Clients are affected now"
       - alert: FulmarRegistryDown
         expr: up == 0 and on (namespace, job, instance) max_over_time(fulmar_gateway_waited_calls_total[6h:5m])
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "The registry {{ $labels.instance }} is down"
-          description: "Clients use the others."
+          description: >-
+            Clients use the others. Its log says why it ended.
+          impact: "One more failure would affect clients"
       - alert: FulmarReplicaMissing
         expr: max by (namespace, job, peer) (fulmar_replication_connected) == 0
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "The other replicas of {{ $labels.job }} cannot reach replica {{ $labels.peer }}"
-          description: "Nothing is lost, but messages have one copy less. With three replicas, the loss of another one stops sends and deliveries."
+          description: >-
+            Nothing is lost, and the replica catches up by itself when it is back. Until then, a shard of three replicas stops if it loses another
+            one. In Kubernetes, replica 1 is the pod whose name ends with `-0`. If the machine is gone for good, see docs/repair.md#replace-a-node.
+          impact: "One more failure would affect clients"
       - alert: FulmarReplicaStuck
         expr: |
           delta(fulmar_log_committed_index[5m]) == 0
@@ -54,31 +69,47 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The replica {{ $labels.instance }} no longer follows its leader"
-          description: "It runs, but stores nothing new. Its log and its disk may say why."
+          description: >-
+            It runs, but has stored nothing for five minutes while its leader has. Check its log, its disk, and the network between the replicas.
+          impact: "One more failure would affect clients"
       - alert: FulmarLogFault
         expr: fulmar_log_fault == 1
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} could not write or read its log ({{ $labels.log }}) and accepts nothing until it is restarted"
-          description: "Check the disk before you restart it. Nothing that was acknowledged is lost."
+          description: >-
+            A write failed, so it is unknown what the disk holds, or a leader could not read an entry that no majority has yet. Check the kernel's log
+            and the disk, then restart the server. It continues with everything that is whole. Nothing that was acknowledged is lost.
+          impact: "Clients are affected now"
       - alert: FulmarLogDamaged
         expr: fulmar_log_damaged == 1
         labels: {severity: critical}
         annotations:
           summary: "The disk of {{ $labels.instance }} has damaged parts of the log ({{ $labels.log }})"
-          description: "The event log_damaged names the places. A server with other replicas repairs them by itself. A single one goes on without the damaged messages."
+          description: >-
+            The disk is failing, so check it. The log event `log_damaged` names the file and the byte. A server with other replicas repairs itself: it
+            waits until they can do without it, leaves them, exits with an error, and gets a fresh copy after its restart. A server without replicas
+            has the only copy. It delivers all other messages, and the damaged ones stay until the retention deletes them.
       - alert: FulmarShardFull
         expr: fulmar_replication_disk_full{log="broker"} == 1 and on (namespace, job, instance) fulmar_log_sends_refused{log="broker"} == 1
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.job }} refuses new messages, because the disk of replica {{ $labels.peer }} is full"
-          description: "Consumers go on. `fulmarctl shard list` shows the free space of every replica. Make the volume larger or the retention shorter. Sends then resume by themselves."
+          description: >-
+            The leader's disk is full, or so many others are that no majority can store messages. Deliveries and acknowledgements go on, because each
+            replica keeps a reserve for them. `fulmarctl shard list` shows the free space of every replica. Make the volume larger, or
+            `broker.retention.time` shorter. Sends then resume by themselves within seconds.
+          impact: "Clients are affected now"
       - alert: FulmarDiskFull
         expr: fulmar_log_space_exhausted == 1
         labels: {severity: critical}
         annotations:
           summary: "The disk of {{ $labels.instance }} is full"
-          description: "The replica keeps what is left for acknowledgements. FulmarShardFull says whether its shard refuses sends. Make the volume larger or the retention shorter."
+          description: >-
+            This replica stores no more messages, and keeps what is left for acknowledgements. Clients notice nothing while its leader and a majority
+            have space; otherwise, FulmarShardFull fires too. Make the volume larger, or `broker.retention.time` shorter. The replica then catches up
+            by itself.
+          impact: "One more failure would affect clients"
       - alert: FulmarDiskFillingUp
         expr: |
           kubelet_volume_stats_available_bytes / kubelet_volume_stats_capacity_bytes < 0.15
@@ -87,73 +118,94 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The volume {{ $labels.persistentvolumeclaim }} has only {{ $value | humanizePercentage }} of its space left"
-          description: "When it is full, sends are refused. Make it larger, or set a lower broker.retention.bytes or broker.retention.time."
+          description: >-
+            When it is full, sends are refused. Make it larger (helm/fulmar/UPGRADING.md#larger-volumes), or lower `broker.retention.bytes` or
+            `broker.retention.time`. This rule needs the metrics of the kubelet, so it works only in Kubernetes.
+          impact: "One more failure would affect clients"
       - alert: FulmarDiskLow
         expr: fulmar_log_space_low == 1
         for: 1m
         labels: {severity: warning}
         annotations:
           summary: "The disk of {{ $labels.instance }} has less free space than broker.disk.warn_bytes"
-          description: "Sends will be refused when it has less than broker.disk.refuse_bytes, or is full. Make it larger, or the retention shorter."
+          description: >-
+            Nothing is refused yet. Sends will be when the disk has less than `broker.disk.refuse_bytes`, or is full. Make it larger, or lower
+            `broker.retention.bytes` or `broker.retention.time`. See docs/storage.md#watermarks.
+          impact: "One more failure would affect clients"
       - alert: FulmarObjectStorageFails
         expr: fulmar_tier_failing == 1 or increase(fulmar_tier_read_failures_total[3m]) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} cannot use its object storage"
-          description: "New segments stay on the disk, and consumers of old messages wait. The log events object_storage_fails and message_unreadable say why."
+          description: >-
+            Sends and current consumers go on, but new segments stay on the disk, and consumers of old messages wait. The log events
+            `object_storage_fails` and `message_unreadable` name the object and the reason. See docs/storage.md#when-the-storage-fails.
+          impact: "One more failure would affect clients"
       - alert: FulmarArchiveStalled
         expr: min by (namespace, group) (fulmar_archive_stalled_seconds) > 300
         labels: {severity: warning}
         annotations:
           summary: "The archive {{ $labels.group }} makes no progress"
-          description: "Its /healthz and its log say why."
+          description: >-
+            Its `/healthz` and its log say why. Repair it before the retention deletes what it has not stored. See docs/archive.md#watching-it.
       - alert: FulmarArchiveMissedMessages
         expr: increase(fulmar_archive_missed_total[15m]) > 0
         labels: {severity: warning}
         annotations:
           summary: "The archive {{ $labels.instance }} has missed messages"
-          description: "They were deleted before it read them."
+          description: >-
+            They were deleted before it read them. Give their topic a longer retention, or `--keep-unconsumed`.
       - alert: FulmarArchiveRejectsMessages
         expr: increase(fulmar_archive_rejected_total[15m]) > 0
         labels: {severity: warning}
         annotations:
           summary: "The database of the archive {{ $labels.instance }} rejects messages"
-          description: "The archive's log has the reason."
+          description: >-
+            The archive's log has the reason, such as a constraint. See docs/archive.md#messages-that-the-database-rejects.
       - alert: FulmarIndexUnhealthy
         expr: fulmar_index_healthy == 0
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: "The index of {{ $labels.instance }} cannot be written"
-          description: "Usually the disk is full. The log still has everything."
+          description: >-
+            RocksDB, which stores the index, refuses writes, usually because the disk is full. The log still has everything, and the index recovers by
+            itself. If it does not, stop the server and run `fulmar index rebuild`.
       - alert: FulmarUnreadableMessages
         expr: increase(fulmar_broker_unreadable_messages_total[10m]) > 0
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} cannot read some of the messages that it stored"
-          description: "Usually the disk is damaged. Other messages are still delivered."
+          description: >-
+            Usually the disk is damaged. The log event `message_unreadable` names the place. Other messages are still delivered, and the server tries
+            the affected ones again every minute. Restore them from a copy, or move the group past them with `fulmarctl group reset-offset`.
       # The counters of a group appear with its first loss, which increase() alone does not see.
       - alert: FulmarMessagesLostByRetention
         expr: increase(fulmar_broker_lost_by_retention_total[15m]) > 0 or (fulmar_broker_lost_by_retention_total > 0 unless fulmar_broker_lost_by_retention_total offset 15m)
         labels: {severity: critical}
         annotations:
           summary: "Messages of {{ $labels.topic }} were deleted before group {{ $labels.group }} had consumed them"
-          description: "The group is slower than the retention allows."
+          description: >-
+            The messages reached their maximum age, or the log its maximum size. Make the consumers faster or the retention longer. If nobody needs
+            the group any more, delete it.
       - alert: FulmarFileRefused
         expr: fulmar_security_file_refused == 1
         for: 2m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} does not use the new {{ $labels.file }} file, because there is an error in it"
-          description: "The old one stays in force until a restart. The health page (/healthz) names the error."
+          description: >-
+            The server goes on with the old file, but would not start again with the new one. Correct the error that `/healthz` names.
       - alert: FulmarIssuerAway
         expr: fulmar_security_issuer_away == 1
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} cannot fetch the keys of the issuer {{ $labels.issuer }}"
-          description: "Tokens with known keys are still accepted, but not after a restart. The health page (/healthz) names the error."
+          description: >-
+            The server goes on with the keys that it has, so it refuses only tokens with a new key. After a restart it would have none. `/healthz` and
+            `fulmarctl cluster access` give the error. See docs/tokens.md#keys.
       - alert: FulmarZoneHasMajority
         expr: |
           2 * count by (namespace, job, zone) (fulmar_zone_info and on (namespace, job, instance) fulmar_replication_connected)
@@ -163,27 +215,53 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.job }} stops if the zone {{ $labels.zone }} fails"
-          description: "Most of its replicas are in that zone. Spread them over three zones."
+          description: >-
+            Most of its replicas are in that zone. Spread them over three zones (docs/zones.md#move-a-replica). If you have only one zone and accept
+            that, silence this alert.
       - alert: FulmarCertificateExpires
         expr: fulmar_security_certificate_expiry_timestamp_seconds - time() < 7 * 86400
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "The certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
-          description: "After that, new TLS connections fail. Replace the file or the secret; servers notice by themselves."
+          description: >-
+            After that, clients can open no new TLS connections. Replace the file, or the secret that the chart mounts. Servers use the new one within
+            seconds of seeing it. If your certificates never last longer than seven days, lower the limit in this rule.
       - alert: FulmarSlowDisk
         expr: histogram_quantile(0.99, sum by (instance, log, le) (rate(fulmar_log_sync_duration_seconds_bucket[5m]))) > 0.1
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} needs {{ $value | humanizeDuration }} for one in a hundred writes to its disk ({{ $labels.log }})"
-          description: "Every send waits for such a write."
+          description: >-
+            Sends wait for these writes. Check whether other programs use the same disk. Many network volumes are faster when they are larger.
       - alert: FulmarStalled
         expr: max_over_time(fulmar_loop_longest_step_seconds[10m]) > 1
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} stood still for {{ $value | humanizeDuration }}, while it worked on {{ $labels.work }}"
-          description: "Clients waited that long, and a leader can lose its lead that way. The log event loop_stalled says whether the server computed or waited."
+          description: >-
+            One step of an event loop (docs/architecture.md#threads) held up the calls of all topics and the heartbeats of a leader, which can lose
+            its lead that way. The log event `loop_stalled` gives the time (`for`) and the CPU time (`cpu`) of each step from a quarter of a second
+            on. If `cpu` is far lower, the server waited: check whether its machine or container lacks CPU time or memory, or whether the index's disk
+            is slow. If the two are close, the label `work` says what was too large (docs/alerts.md#fulmarstalled).
+          details: |
+            | `work` | The step |
+            |---|---|
+            | `connections` | read, parsed or answered calls |
+            | `calls` | did anything else on a shard: calls of clients and operators, and the log |
+            | `apply` | applied entries of the log to the index |
+            | `retention` | removed or carried old messages |
+            | `compaction` | removed messages that a newer one with the same key replaces |
+            | `timers` | released delayed messages, or checked open transactions |
+            | `dedup` | removed keys whose dedup window is over |
+            | `groups` | went through many consumer groups: for a new leader, a reset, or clients that are gone |
+            | `reports` | collected lag for the metrics, or figures for the console |
+            | `offsets`, `console` | belonged to the offset service, or to the web console |
+            | `backlog` | was no single step, but many in a row, while timers and connections waited |
+
+            A backlog is logged and counted again each time that it has doubled, and its `cpu` is not known.
+            The log level `debug` shows those of 2 ms and more.
       # One replica of a log is backed up, so the newest of all counts. 0 means that no backup was ever made.
       - alert: FulmarBackupOld
         # A replica that starts with an empty folder has forgotten its backups. A shard that was removed needs none.
@@ -194,21 +272,28 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The last good backup of {{ $labels.job }} ({{ $labels.log }}) is {{ $value | humanizeDuration }} old"
-          description: "Run fulmar backup by hand: it says why it fails. fulmar backup list shows what can be restored."
+          description: >-
+            No replica of this log has had a whole backup for 26 hours. Run `fulmar backup` by hand: it says why it fails
+            (docs/backup.md#when-a-backup-fails). `fulmar backup list` shows what can be restored. A log that was never backed up raises no alert. If
+            the replica that was backed up starts with an empty folder, the alert remembers its last backup for 14 days.
       - alert: FulmarSendsRefused
         expr: sum by (instance) (rate(fulmar_broker_sends_refused_total[5m])) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} refuses sends because too many are waiting"
-          description: "Producers send more than the disk can take."
+          description: >-
+            Producers send more than the disk can take, and the broker refuses what exceeds `broker.log.max_pending_bytes`. Clients try again, so
+            users first notice a delay. Look at the time of a write on the dashboard "Fulmar / Node".
       - alert: FulmarGroupFallsBehind
         expr: fulmar_broker_group_lag_messages > 10000 and deriv(fulmar_broker_group_lag_messages[15m]) > 0 unless fulmar_broker_group_lag_is_guess
         for: 15m
         labels: {severity: warning}
         annotations:
           summary: "Group {{ $labels.group }} is {{ $value }} messages behind in {{ $labels.topic }}, and falling further behind"
-          description: "`fulmarctl group describe` shows its queues and clients."
+          description: >-
+            Its consumers are not running, or are slower than the producers. `fulmarctl group describe GROUP` shows the backlog and the deliveries of
+            each queue. A suspended group looks the same: `fulmarctl group resume` lets it continue.
       - alert: FulmarGroupLosesMessages
         expr: |
           increase(fulmar_broker_dropped_unconsumed_total[15m]) > 0 or (fulmar_broker_dropped_unconsumed_total > 0 unless fulmar_broker_dropped_unconsumed_total offset 15m)
@@ -216,30 +301,39 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Group {{ $labels.group }} will never get some messages of {{ $labels.topic }}"
-          description: "The topic was full, or a client of a broadcast group had no attempt left. `fulmarctl group describe` shows the balance."
+          description: >-
+            A full topic has dropped messages that this group had not consumed, or a client of a broadcast group has failed in all its attempts.
+            `fulmarctl group describe GROUP` shows how many in the balance (docs/subscriptions.md#the-balance). Add consumers, or raise the topic's
+            capacity.
       - alert: FulmarBalanceIsOff
         expr: increase(fulmar_broker_unexplained_messages_total[1h]) > 0 or (fulmar_broker_unexplained_messages_total > 0 unless fulmar_broker_unexplained_messages_total offset 1h)
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} cannot account for some messages"
-          description: "This is a fault of Fulmar. The log event balance_does_not_add_up names the group and the topic."
+          description: >-
+            Messages of a group have ended without being counted, which is a fault of Fulmar. The log event `balance_does_not_add_up` names the group,
+            the topic and the queue. Please report it with `fulmarctl support-bundle`. A reset of the group delivers these messages again.
       - alert: FulmarDeadLetters
         expr: increase(fulmar_broker_dead_letters_total[15m]) > 0 or (fulmar_broker_dead_letters_total > 0 unless fulmar_broker_dead_letters_total offset 15m)
         labels: {severity: warning}
         annotations:
           summary: "Group {{ $labels.group }} could not process some messages of {{ $labels.topic }}: they are now dead letters"
-          description: "`fulmarctl dlq list` shows them, and `fulmarctl dlq redrive` sends them again."
+          description: >-
+            `fulmarctl dlq list GROUP` shows them. Once the cause is fixed, `fulmarctl dlq retry GROUP` gives them back to the group.
       - alert: FulmarTransactionsParked
         expr: fulmar_broker_parked_transactions > 0
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "{{ $value }} transactions on {{ $labels.instance }} wait for your decision"
-          description: "Their producers could not say whether to commit them. `fulmarctl transaction list --parked` shows them."
+          description: >-
+            Their producers could not say whether to commit them. `fulmarctl transaction list --parked` shows them. See docs/transactions.md#parked.
       - alert: FulmarFewDescriptors
         expr: process_open_fds / process_max_fds > 0.8 and on (instance) fulmar_grpc_connections
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} has used {{ $value | humanizePercentage }} of its file descriptors"
-          description: "Each connection needs one or two. Raise the limit of the container or service."
+          description: >-
+            Each connection needs one or two, and at the limit new connections have to wait. Raise the limit (`ulimit -n`, or the default of the
+            container runtime), or look for clients that open connections and never close them.
