@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Holds the table of attacks in docs/security.md against the tests: each row names some, and they are there.
+"""Holds the table in attacks.md against the tests: each row names some, and they are there.
 
     tests/checks/attacks.py              check
     tests/checks/attacks.py --self-test  show that each kind of mistake is found
@@ -12,7 +12,7 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(ROOT / "tests"))
 import table_check  # noqa: E402
 
-PAGE = ROOT / "docs" / "security.md"
+PAGE = ROOT / "tests" / "checks" / "attacks.md"
 HEAD = "| attack | what holds against it | shown by |"
 OPEN = "–"  # in the place of a test: nothing holds, and the row says what that means
 
