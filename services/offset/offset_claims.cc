@@ -27,6 +27,7 @@ namespace {
 
 // Who has said nothing for so long is gone. Brokers speak every two seconds.
 constexpr absl::Duration kSilence = absl::Seconds(30);
+constexpr absl::Duration kMissedCalls = absl::Seconds(5);
 // Between two claims. An election adds one to the term, and a restored backup a million, so a larger step is a mistake,
 // and would shut the shard out.
 constexpr int64_t kLargestStep = 1'000'000'000;
@@ -43,6 +44,7 @@ void OffsetCore::BeginLeadership() {
   leadership_ = std::max<uint64_t>(1, env_.random.Next());
   leads_since_ = env_.clock.Steady();
   leads_from_ = applied_;
+  if (has_restored_note_) Await(ShardsInUse());
 }
 
 std::string OffsetCore::RowsOf(const ShardLog& shard) const {
@@ -62,6 +64,11 @@ std::optional<Term> OffsetCore::ProjectedClaim(const std::string& rows) const {
   const auto pending = pending_claims_.find(rows);
   if (pending != pending_claims_.end() && (!claim || *claim < pending->second.term)) claim = pending->second.term;
   return claim;
+}
+
+bool OffsetCore::IsSilent(const std::string& shard) const {
+  const auto holder = holders_.find(shard);
+  return env_.clock.Steady() - (holder == holders_.end() ? leads_since_ : holder->second.heard) >= kMissedCalls;
 }
 
 bool OffsetCore::IsGone(const ShardLog& claimant) const {
@@ -221,6 +228,7 @@ void OffsetCore::Renew(ShardLog shard, Term term, index::StoreMark seen, index::
       status = absl::AbortedError("the offset service has older data than before, and the shard claims again");
     }
     if (!status.ok()) return std::move(done)(std::move(status));
+    EndWaitForHeardShards();
     std::move(done)(index::StoreMark{.leadership = leadership_, .position = applied_.value});
   });
 }

@@ -191,6 +191,8 @@ class OffsetCore final : public index::ProgressStore, public index::DefinitionSt
   std::string RowsOf(const index::ShardLog& shard) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(common::kShardThread);
   std::string RowsOfHolder(const std::string& shard) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(common::kShardThread);
   std::optional<Term> ProjectedClaim(const std::string& rows) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(common::kShardThread);
+  // Whether the shard's leader has missed several of its calls.
+  bool IsSilent(const std::string& shard) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(common::kShardThread);
   // Whether nobody but the claimant can have the shard now.
   bool IsGone(const index::ShardLog& claimant) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(common::kShardThread);
   absl::Status CheckName(const index::ShardLog& claimant, Term term) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(common::kShardThread);
@@ -239,6 +241,11 @@ class OffsetCore final : public index::ProgressStore, public index::DefinitionSt
   // What shards remind us of (offset_reminders.cc).
   struct Reminder;
   void RemindSome(std::shared_ptr<Reminder> reminder);
+  // This service has lost data, so these shards may know groups that it does not.
+  void Await(const std::vector<std::string>& shards) ABSL_EXCLUSIVE_LOCKS_REQUIRED(common::kShardThread);
+  void EndWaitForHeardShards() ABSL_EXCLUSIVE_LOCKS_REQUIRED(common::kShardThread);
+  // Unavailable: a shard may still give back a group of this name, with settings that a new one would not have.
+  absl::Status CheckNoShardIsAwaited(const std::string& group) ABSL_EXCLUSIVE_LOCKS_REQUIRED(common::kShardThread);
   bool LacksTopic(const index::TopicDefinition& topic) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(common::kShardThread);
   bool LacksGroup(const index::GroupDefinition& group) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(common::kShardThread);
   absl::StatusOr<std::optional<Planned>> PlanTakeBack(index::TopicDefinition topic, DefinitionCounters& counters) ABSL_EXCLUSIVE_LOCKS_REQUIRED(common::kShardThread);
@@ -319,6 +326,8 @@ class OffsetCore final : public index::ProgressStore, public index::DefinitionSt
     size_t groups = 0;
   };
   MadeInRound made_in_round_ ABSL_GUARDED_BY(common::kShardThread);
+  bool has_restored_note_ ABSL_GUARDED_BY(common::kShardThread) = false;
+  absl::btree_set<std::string> awaited_shards_ ABSL_GUARDED_BY(common::kShardThread);
   // Groups that this process has made because a client named them, with their first version.
   absl::btree_map<std::string, uint64_t> made_automatically_ ABSL_GUARDED_BY(common::kShardThread);
   absl::btree_set<std::string> groups_being_deleted_ ABSL_GUARDED_BY(common::kShardThread);

@@ -299,6 +299,7 @@ absl::StatusOr<std::optional<OffsetCore::Planned>> OffsetCore::PlanEnsureGroup(G
   FULMAR_RETURN_IF_ERROR(index::CheckGroup(group));
   if (state_.FindGroup(group.name) != nullptr) return std::nullopt;
   if (const size_t groups = state_.GetSizes().groups + made_in_round_.groups; groups >= max) return TooMany("group", group.name, groups);
+  if (max != SIZE_MAX) FULMAR_RETURN_IF_ERROR(CheckNoShardIsAwaited(group.name));
   ++made_in_round_.groups;
   group.version = NewVersion(counters);
   group.created = Stamp(env_.clock);

@@ -91,8 +91,13 @@ absl::StatusOr<std::vector<std::string>> OffsetCore::PlacesFor(const TopicDefini
   std::vector<std::string> shards = ShardsInUse();
   if (shards.empty()) return absl::UnavailableError("no broker has connected to the offset service yet");
   // On several, clients that choose the shard themselves would send a message group elsewhere whenever one of them is away.
-  if (index::HasMessageGroups(topic.type) || topic.retention.latest_of_key) shards = {shards[topic.topic_id % shards.size()]};
-  return shards;
+  if (!index::HasMessageGroups(topic.type) && !topic.retention.latest_of_key) return shards;
+  std::vector<std::string> running;
+  for (const std::string& shard : shards) {
+    if (!IsSilent(shard)) running.push_back(shard);
+  }
+  if (!running.empty()) shards = std::move(running);
+  return std::vector<std::string>{shards[topic.topic_id % shards.size()]};
 }
 
 absl::Status OffsetCore::CheckShards(const TopicDefinition& topic, const std::vector<std::string>& now) const {

@@ -40,6 +40,13 @@ class OffsetMovesTest : public ::testing::Test {
   uint64_t sequence_ = 0;
 };
 
+TEST_F(OffsetMovesTest, ATopicWithOneShardDoesNotBeginOnASilentOne) {
+  node_.scheduler().RunFor(absl::Seconds(6));
+  ASSERT_TRUE(node_.Claim("b", 2).ok());
+
+  for (int i = 0; i < 20; ++i) EXPECT_EQ(node_.EnsureTopic(absl::StrCat("t", i), 2, TopicType::kFifo).value().shards, Shards{"b"});
+}
+
 TEST_F(OffsetMovesTest, AShardThatIsNotNamedAnyMoreIsClosedAndLeavesWhenItSaysSo) {
   const TopicDefinition topic = node_.EnsureTopic("t").value();
   EXPECT_EQ(topic.shards, (Shards{"a", "b"}));

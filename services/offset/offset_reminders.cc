@@ -5,7 +5,10 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
 #include "services/common/base/status.h"
+#include "services/common/monitoring/log.h"
+#include "services/log/backup/log_copy.h"
 #include "services/offset/offset_core.h"
 
 namespace fulmar::offset {
@@ -118,6 +121,34 @@ void OffsetCore::RemindSome(std::shared_ptr<Reminder> reminder) {
   });
 }
 
+void OffsetCore::Await(const std::vector<std::string>& shards) {
+  for (const std::string& shard : shards) {
+    if (!holders_.contains(shard)) awaited_shards_.insert(shard);
+  }
+}
+
+void OffsetCore::EndWaitForHeardShards() {
+  absl::erase_if(awaited_shards_, [this](const std::string& shard) {
+    kShardThread.AssertHeld(env_.shard);
+    return holders_.contains(shard) || IsDraining(shard);
+  });
+  if (!awaited_shards_.empty() || !std::exchange(has_restored_note_, false)) return;
+  const absl::Status removed = env_.files.Remove(log::RestoredNotePath(options_.log.dir));
+  if (!removed.ok()) FULMAR_LOG(kWarn, "restored_note_not_removed", {{"error", removed}});
+}
+
+absl::Status OffsetCore::CheckNoShardIsAwaited(const std::string& group) {
+  EndWaitForHeardShards();
+  if (awaited_shards_.empty()) return absl::OkStatus();
+  const absl::Status refusal = absl::UnavailableError(
+      absl::StrCat("the offset service has older data than before, and shard '", absl::StrJoin(awaited_shards_, "', '"),
+                   "' has not connected since. It may know group '", group,
+                   "', so a client cannot create that group now. Start the shard, or create the group with `fulmarctl "
+                   "group create`"));
+  FULMAR_LOG_EVERY(absl::Minutes(1), kWarn, "group_not_created", {{"error", refusal}});
+  return refusal;
+}
+
 bool OffsetCore::LacksTopic(const TopicDefinition& topic) const {
   const TopicDefinition* const now = state_.FindTopic(topic.name);
   if (now != nullptr && now->topic_id == topic.topic_id) return now->version < topic.version;
@@ -150,6 +181,7 @@ absl::StatusOr<std::optional<OffsetCore::Planned>> OffsetCore::PlanTakeBack(Topi
   }
   if (by_id == nullptr && !made_in_round_.topic_ids.insert(topic.topic_id).second)
     return absl::UnavailableError(absl::StrCat("the id ", topic.topic_id, " is being given"));
+  if (by_id == nullptr) Await(index::HoldersOf(topic));
   counters.version = std::max(counters.version, topic.version);
   return Planned{log::RecordType::kTopicDefinition, Encode(TopicRecord{counters, std::move(topic)})};
 }
@@ -159,6 +191,7 @@ absl::StatusOr<std::optional<OffsetCore::Planned>> OffsetCore::PlanTakeBack(Grou
   FULMAR_RETURN_IF_ERROR(index::CheckGroup(group));
   if (!LacksGroup(group)) return std::nullopt;
   const GroupDefinition* const now = state_.FindGroup(group.name);
+  if (now == nullptr && state_.DeletionBefore(group) == 0) Await(ShardsInUse());
   if (now != nullptr && now->version >= group.version) group.version = NewVersion(counters);
   counters.version = std::max(counters.version, group.version);
   return Planned{log::RecordType::kGroupDefinition, Encode(GroupRecord{counters, std::move(group)})};

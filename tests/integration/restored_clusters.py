@@ -269,6 +269,63 @@ def _(context):
     same([(one["group"], one["origin"]) for one in shards.json("subscription", "list")], [("g", "operator")], "list")
 
 
+def with_shard_that_missed_a_group(context, backup):
+    """Only the stopped shard a knows the broadcast group g. Returns the shards."""
+    shards = Shards(context, "a", "b")
+    shards.ctl("topic", "create", "t", "--shards", "a,b")
+    send(shards, "m")
+    shards.brokers["b"].ctl("topic", "describe", "t")
+    if backup:
+        context.fulmar("backup", "--data", shards.offset.data, "--to", backup)
+    shards.brokers["b"].stop()
+    shards.ctl("group", "create", "g", "--mode", "broadcast")
+    shards.brokers["a"].ctl("group", "describe", "g")
+    shards.brokers["a"].stop()
+    lose_offset_data(context, shards, backup)
+    shards.offset.start()
+    shards.brokers["b"].start()
+    until(lambda: "t" in shards.offset.ctl("topic", "list").split(), 30, "the service knows the topic")
+    return shards
+
+
+def refusal_at_b(shards, group):
+    return shards.brokers["b"].run_ctl("--timeout=8s", "receive", "t", "--group", group, "--wait", "1s").stderr
+
+
+def expect_wait_for_shard_a(shards):
+    until(lambda: "shard 'a' has not connected since" in refusal_at_b(shards, "g"), 30, "the refusal")
+    shards.offset.ctl("group", "create", "declared")
+    shards.brokers["a"].start()
+    await_well(shards)
+    until(lambda: "has not connected" not in refusal_at_b(shards, "new"), 30, "a client creates a group")
+    modes = {group["name"]: group["mode"] for group in shards.json("group", "list")}
+    same(modes, {"g": "broadcast", "declared": "clustering", "new": "clustering"}, "groups")
+
+
+@case("restored clusters: no client creates a group until every shard has given back those that it knows")
+def _(context):
+    shards = with_shard_that_missed_a_group(context, "copy")
+    shards.offset.stop()
+    shards.offset.start()
+
+    expect_wait_for_shard_a(shards)
+
+    shards.brokers["a"].stop()
+    shards.offset.stop()
+    shards.offset.start()
+
+    def is_created():
+        refusal_at_b(shards, "later")
+        return "later" in shards.offset.ctl("group", "list")
+
+    until(is_created, 30, "a later start waits for no shard")
+
+
+@case("restored clusters: an empty offset service waits with groups for the shards that its topics name")
+def _(context):
+    expect_wait_for_shard_a(with_shard_that_missed_a_group(context, None))
+
+
 @case("restored clusters: a lost group that is created again keeps its own start")
 def _(context):
     def create(shards):
