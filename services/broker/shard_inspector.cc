@@ -23,10 +23,19 @@
 namespace fulmar::broker {
 namespace {
 
+// What was lost or put aside is no progress. With `began`, the clients of a broadcast group have nearly the same count.
+int64_t DoneIn(const index::QueueCounts& counts) {
+  using index::Outcome;
+  const index::Outcomes& ended = counts.ended;
+  return counts.began + ended[Outcome::kAcknowledged] + ended[Outcome::kFiltered] + ended[Outcome::kCompacted] +
+         ended[Outcome::kRetried];
+}
+
 class ShardInspector final : public Inspector {
  public:
-  ShardInspector(ShardContext& context, Consumers& consumers, const ClientTable& clients, const GroupMembers& members)
-      : context_(context), consumers_(consumers), clients_(clients), members_(members) {}
+  ShardInspector(ShardContext& context, Consumers& consumers, const ClientTable& clients, const GroupMembers& members,
+                 Capacity& capacity)
+      : context_(context), consumers_(consumers), clients_(clients), members_(members), capacity_(capacity) {}
 
   std::vector<TopicRow> Topics(const std::string& from, size_t max) override {
     std::vector<TopicRow> rows;
@@ -104,7 +113,7 @@ class ShardInspector final : public Inspector {
   using Readings = absl::btree_map<std::string, Reading>;
   using Targets = absl::btree_map<index::QueueId, int64_t>;  // of a reset: the same for all broadcast clients
 
-  static TopicRow RowOf(const Topic& topic) {
+  TopicRow RowOf(const Topic& topic) {
     TopicRow row{.name = topic.definition.name,
                  .type = topic.definition.type,
                  .queues = static_cast<int32_t>(topic.queues.size())};
@@ -112,6 +121,9 @@ class ShardInspector final : public Inspector {
       row.messages += queue->counters.next - queue->counters.min;
       row.end += queue->counters.next;
     }
+    const Capacity::Fill fill = capacity_.FillOf(topic);
+    if (fill == Capacity::Fill::kOfMessages) row.full_at_messages = topic.definition.capacity.messages;
+    if (fill == Capacity::Fill::kOfBytes) row.full_at_bytes = topic.definition.capacity.bytes;
     return row;
   }
 
@@ -162,8 +174,7 @@ class ShardInspector final : public Inspector {
       GroupQueue& progress = queue->progress;
       const int64_t lag = progress.Lag(queue->queue.counters.next);
       reading.lag += lag;
-      const index::Outcomes ended = progress.counts().ended;
-      reading.done += queue->queue.counters.next - lag - ended[index::Outcome::kSkipped] - ended[index::Outcome::kDead];
+      reading.done += DoneIn(progress.counts());
       reading.in_flight += progress.out();
       reading.waiting_retry += WaitingForRetry(*queue);
       if (const OrderedQueue* ordered = progress.ordered())
@@ -292,6 +303,7 @@ class ShardInspector final : public Inspector {
   Consumers& consumers_;
   const ClientTable& clients_;
   const GroupMembers& members_;
+  Capacity& capacity_;
   absl::btree_map<std::string, absl::btree_set<std::string>> consumers_of_;  // ids of receivers, by group
   absl::btree_map<uint64_t, std::string> client_ids_;                        // by their number
   int64_t steps_left_ = 10'000;  // of a preview; in an ordered queue, each may read the index
@@ -304,7 +316,8 @@ class ShardInspector final : public Inspector {
 void ShardImpl::CheckAndReset(const std::string& group, const std::string& topic, const ResetOffset& reset,
                               DoneStatus done) {
   if (reset.check != nullptr) {
-    const auto moves = ShardInspector(context_, consumers_, clients_, members_).PreviewReset(group, topic, reset);
+    const auto moves =
+        ShardInspector(context_, consumers_, clients_, members_, capacity_).PreviewReset(group, topic, reset);
     if (!moves.ok()) return std::move(done)(moves.status());
     int64_t again = 0, skipped = 0;
     for (const Inspector::QueueMove& move : *moves) {
@@ -320,7 +333,7 @@ void ShardImpl::Inspect(Done<Inspector*> look) {
   When(Need::kServe, [this, look = std::move(look)](const absl::Status& ready) mutable {
     if (!ready.ok()) return std::move(look)(ready);
     common::NameStep(common::Work::kReports);
-    ShardInspector inspector(context_, consumers_, clients_, members_);
+    ShardInspector inspector(context_, consumers_, clients_, members_, capacity_);
     std::move(look)(&inspector);
   });
 }

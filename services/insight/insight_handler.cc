@@ -132,20 +132,7 @@ void InsightHandler::GetHealth(Call* call, const v1::GetHealthRequest*, v1::GetH
     AddParkedTransactions(*status, *response->mutable_problems());
     *response->mutable_status() = *std::move(status);
     if (is_down) return FinishHealth(call, *response);
-    FindFullTopics(call, response);
-  });
-}
-
-void InsightHandler::FindFullTopics(Call* call, v1::GetHealthResponse* response) {
-  using Definitions = std::vector<index::TopicDefinition>;
-  WithSummary([this, call, response](const absl::StatusOr<Summary>& summary) {
-    // Only the definitions have the limits, and listing them all is worth it only where sends were refused.
-    if (!summary.ok() || summary->refusals.empty()) return LookAtMessages(call, summary, response);
-    auto add = [this, call, response, fills = FillsOf(*summary)](const absl::StatusOr<Definitions>& topics) {
-      if (topics.ok()) AddFullTopics(*topics, fills, *response->mutable_problems());
-      WithSummary([this, call, response](const absl::StatusOr<Summary>& now) { LookAtMessages(call, now, response); });
-    };
-    env_.definitions.ListTopics(OnExecutor<Definitions>(std::move(add)));
+    WithSummary([this, call, response](const absl::StatusOr<Summary>& now) { LookAtMessages(call, now, response); });
   });
 }
 

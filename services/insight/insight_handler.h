@@ -55,7 +55,6 @@ class InsightHandler final : public common::RpcService {
   void GetCaller(Call* call, const v1::GetCallerRequest* request, v1::GetCallerResponse* response);
 
   // The further steps of GetHealth(), each of which calls the next. Only their groups show how archives are.
-  void FindFullTopics(Call* call, v1::GetHealthResponse* response);
   void LookAtMessages(Call* call, const absl::StatusOr<Summary>& summary, v1::GetHealthResponse* response);
   void LookAtArchives(Call* call, std::vector<std::string> groups, v1::GetHealthResponse* response);
 

@@ -292,6 +292,8 @@ void LocalReports::AddRows(const Snapshot& snapshot, v1::ShardReport& report) co
     out.set_type(static_cast<v1::TopicType>(topic.type));  // same numbers
     out.set_queues(topic.queues);
     out.set_messages(topic.messages);
+    out.set_full_at_messages(topic.full_at_messages);
+    out.set_full_at_bytes(topic.full_at_bytes);
     if (const std::optional<double> rate = meters_.InRate(topic.name)) out.set_in_rate(*rate);
   }
   for (const Inspector::GroupRow& group : snapshot.groups) {

@@ -1,10 +1,12 @@
 #include "services/insight/message_problems.h"
 
 #include <algorithm>
+#include <cstdint>
+#include <map>
 #include <utility>
+#include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "services/admin/cluster_problems.h"
 #include "services/v2/status_convert.h"
 
 namespace fulmar::insight {
@@ -94,6 +96,18 @@ void FindLossesOf(const v1::TopicFigures& topic, absl::Time now, std::vector<v1:
   for (auto& [kind, loss] : largest) found.push_back(std::move(loss.second));
 }
 
+void AddFullTopics(const Summary& summary, Findings& problems) {
+  std::vector<v1::Finding> found;
+  for (const v1::TopicFigures& topic : summary.topics) {
+    const bool of_messages = topic.full_at_messages() > 0;
+    if (!of_messages && topic.full_at_bytes() == 0) continue;
+    const std::string limit =
+        of_messages ? absl::StrCat(topic.full_at_messages()) : absl::StrCat(topic.full_at_bytes(), " B");
+    found.push_back(OfMessages(kTopicFull, {{"topic", topic.name()}, {"limit", limit}}));
+  }
+  AddTheWorst(std::move(found), problems);
+}
+
 }  // namespace
 
 std::optional<v1::Finding> FindingOfLoss(const v1::Loss& loss, absl::Time now) {
@@ -113,39 +127,8 @@ void AddParkedTransactions(const v1::GetClusterStatusResponse& status, Findings&
   if (parked > 0) problems.Add(OfMessages(kParked, {{"transactions", absl::StrCat(parked)}}));
 }
 
-std::map<std::string, TopicFill> FillsOf(const Summary& summary) {
-  std::map<std::string, int64_t> archives;  // the largest lag, by topic
-  for (const v1::GroupFigures& group : summary.groups) {
-    if (!admin::IsArchiveGroup(group.name())) continue;
-    for (const v1::Reading& reading : group.readings())
-      archives[reading.topic()] = std::max(archives[reading.topic()], reading.backlog().lag());
-  }
-  std::map<std::string, TopicFill> fills;
-  for (const v1::TopicFigures& topic : summary.topics) {
-    const auto archive = archives.find(topic.name());
-    const int64_t unarchived = archive == archives.end() ? topic.messages() : archive->second;
-    if (topic.unconsumed() > 0 || unarchived > 0) fills[topic.name()] = {topic.unconsumed(), unarchived};
-  }
-  return fills;
-}
-
-void AddFullTopics(const std::vector<index::TopicDefinition>& topics, const std::map<std::string, TopicFill>& fills,
-                   Findings& problems) {
-  std::vector<v1::Finding> found;
-  for (const index::TopicDefinition& topic : topics) {
-    const index::Capacity& limit = topic.capacity;
-    const bool archives = limit.overflow == index::Overflow::kArchive;
-    const bool refuses = limit.overflow == index::Overflow::kReject || limit.overflow == index::Overflow::kSlowDown;
-    const auto fill = fills.find(topic.name);
-    if (limit.messages == 0 || !(refuses || archives) || fill == fills.end()) continue;
-    const int64_t shards = std::max<int64_t>(1, std::ssize(topic.shards));
-    if (std::cmp_greater_equal(archives ? fill->second.unarchived / shards : fill->second.unconsumed, limit.messages))
-      found.push_back(OfMessages(kTopicFull, {{"topic", topic.name}, {"limit", absl::StrCat(limit.messages)}}));
-  }
-  AddTheWorst(std::move(found), problems);
-}
-
 void AddMessageProblems(const Summary& summary, absl::Time now, Findings& problems) {
+  AddFullTopics(summary, problems);
   for (const v1::Loss& refusal : summary.refusals) {
     if (std::optional<v1::Finding> finding = FindingOfLoss(refusal, now)) problems.Add(*std::move(finding));
   }

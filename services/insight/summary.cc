@@ -59,6 +59,8 @@ void AddTopic(const v1::TopicFigures& one, v1::TopicFigures& sum) {
   sum.set_queues(sum.queues() + one.queues());
   sum.set_messages(sum.messages() + one.messages());
   sum.set_unconsumed(std::max(sum.unconsumed(), one.unconsumed()));
+  sum.set_full_at_messages(std::max(sum.full_at_messages(), one.full_at_messages()));
+  sum.set_full_at_bytes(std::max(sum.full_at_bytes(), one.full_at_bytes()));
   AddInRate(one, sum);
 }
 

@@ -56,6 +56,37 @@ def _(context):
     check(done.returncode == 7 and "orders is full" in done.stdout and "All is well" not in done.stdout, done)
 
 
+@case("health: a topic that is full by its bytes is named until it has room again")
+def _(context):
+    server, api = standalone(context)
+    api.topic("orders", capacity={"bytes": 1000})
+    refused = overfill(api, "orders", 40)
+    check(0 < refused < 40, refused)
+
+    full, _ = await_problems(api, "topic_full", "sends_refused")
+    same(full["arguments"], {"topic": "orders", "limit": "1000 B"})
+
+    server.receive("orders", "g", 40 - refused)
+    await_problems(api, "sends_refused")
+
+
+@case("health: what a full topic drops does not count as done")
+def _(context):
+    server, api = standalone(context)
+    server.ctl("topic", "create", "t", "--queues", 1, "--max-messages", 2, "--overflow", "drop-oldest")
+    server.ctl("group", "create", "g")
+    server.ctl("subscription", "create", "g", "t")
+
+    def backlog():
+        overfill(api, "t", 5)
+        return api("ExplainGroup", name="g")["figures"]["backlog"]
+
+    for _ in range(2):  # the first sample of a group only begins its count
+        first = backlog().get("inRate", 0)
+        until(lambda first=first: backlog().get("inRate", 0) > first, 60, "another sample")
+    same(backlog()["doneRate"], 0, "done in a second")
+
+
 @case("health: sends over a quota are named as such")
 def _(context):
     _, api = standalone(context)

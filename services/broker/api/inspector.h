@@ -29,6 +29,7 @@ class Inspector {
     index::TopicType type{};
     int32_t queues = 0;
     int64_t messages = 0;
+    uint64_t full_at_messages = 0, full_at_bytes = 0;
     int64_t end = 0;  // the sum of the queues' next offsets: it grows by one with each message
   };
   struct Obstacle {

@@ -31,6 +31,11 @@ bool DropsOld(index::Overflow overflow) {
 constexpr std::string_view kArchiveGroups = "fulmar-archive";  // how their names begin
 bool Archives(const Topic& topic) { return topic.definition.capacity.overflow == index::Overflow::kArchive; }
 
+bool Refuses(const Topic& topic) {
+  const index::Overflow overflow = topic.definition.capacity.overflow;
+  return overflow == index::Overflow::kReject || overflow == index::Overflow::kSlowDown || Archives(topic);
+}
+
 std::string LimitText(const index::Capacity& limit) {
   const std::string messages = limit.messages > 0 ? absl::StrCat(limit.messages, " messages") : "";
   const std::string bytes = limit.bytes > 0 ? absl::StrCat(limit.bytes, " bytes") : "";
@@ -111,7 +116,18 @@ bool Capacity::Admit(const Topic& topic, SendCommand& command, Answer& done, Nee
   return false;
 }
 
-bool Capacity::TakeRoom(const Topic& topic, Room& room, const Amount& size) {
+Capacity::Fill Capacity::FillOf(const Topic& topic) {
+  const auto found = rooms_.find(topic.definition.topic_id);
+  if (found == rooms_.end() || found->second.refused_bytes == 0) return Fill::kHasRoom;
+  Room& room = found->second;
+  if (!Refuses(topic) || HasRoom(topic, room, {.messages = 1, .bytes = room.refused_bytes})) {
+    room.refused_bytes = 0;
+    return Fill::kHasRoom;
+  }
+  return topic.definition.capacity.messages > 0 && room.left.messages == 0 ? Fill::kOfMessages : Fill::kOfBytes;
+}
+
+bool Capacity::HasRoom(const Topic& topic, Room& room, const Amount& size) {
   const index::Capacity& limit = topic.definition.capacity;
   const auto fits = [&] {
     return (limit.messages == 0 || size.messages <= room.left.messages) &&
@@ -135,7 +151,11 @@ bool Capacity::TakeRoom(const Topic& topic, Room& room, const Amount& size) {
     room.left = {.messages = limit.messages - std::min(limit.messages, used->messages + coming),
                  .bytes = limit.bytes - std::min(limit.bytes, used->bytes + coming_bytes)};
   }
-  if (!fits()) return false;
+  return fits();
+}
+
+bool Capacity::TakeRoom(const Topic& topic, Room& room, const Amount& size) {
+  if (!HasRoom(topic, room, size)) return false;
   room.left.messages -= std::min(room.left.messages, size.messages);
   room.left.bytes -= std::min(room.left.bytes, size.bytes);
   return true;
@@ -183,7 +203,8 @@ absl::Status Capacity::Full(const Topic& topic, const Room& room) const {
       who));
 }
 
-void Capacity::Refuse(const Topic& topic, const Room& room, const SendCommand& command, Answer& done) {
+void Capacity::Refuse(const Topic& topic, Room& room, const SendCommand& command, Answer& done) {
+  if (!command.messages.empty()) room.refused_bytes = command.messages.front().record.size();
   context_.observer().OnSendRefused(command.messages.size());
   std::move(done)(Full(topic, room));
 }

@@ -35,11 +35,12 @@ struct TopicRoom {
   };
 
   int64_t measured_ms = INT64_MIN / 2;
-  int64_t pause_ms = 0;       // that a topic with many groups and queues adds between two measurements
-  Amount left;                // when it was measured, without what was taken since
-  std::string slowest;        // the group that was furthest behind then; empty: the topic has none
-  bool dropping = false;      // a look at the excess is on its way
-  uint64_t never_stored = 0;  // new messages that were dropped, and are not yet counted for the readers
+  int64_t pause_ms = 0;        // that a topic with many groups and queues adds between two measurements
+  Amount left;                 // when it was measured, without what was taken since
+  std::string slowest;         // the group that was furthest behind then; empty: the topic has none
+  uint64_t refused_bytes = 0;  // of one message of the last refused send; 0: it has had room since
+  bool dropping = false;       // a look at the excess is on its way
+  uint64_t never_stored = 0;   // new messages that were dropped, and are not yet counted for the readers
   std::deque<Waiting> waiting;
   std::vector<QueueBytes> bytes;
   std::vector<Use> uses;
@@ -77,6 +78,9 @@ class Capacity {
   // kHandle: the answer needs more than a place in a queue, so the messages cannot be dropped.
   enum class Needs : uint8_t { kPlace, kHandle };
   bool Admit(const Topic& topic, SendCommand& command, Answer& done, Needs needs);
+  // Whether the topic has refused a send, and still has no room for one of its messages.
+  enum class Fill : uint8_t { kHasRoom, kOfMessages, kOfBytes };
+  Fill FillOf(const Topic& topic);
 
  private:
   using Amount = TopicRoom::Amount;
@@ -85,9 +89,10 @@ class Capacity {
   // What the groups have not consumed. Bytes: measured from the first such message on, less the share that was consumed
   // behind it.
   absl::StatusOr<Amount> Measure(const Topic& topic, Room& room, const Backlog& backlog);
+  bool HasRoom(const Topic& topic, Room& room, const Amount& size);
   bool TakeRoom(const Topic& topic, Room& room, const Amount& size);
   absl::Status Full(const Topic& topic, const Room& room) const;
-  void Refuse(const Topic& topic, const Room& room, const SendCommand& command, Answer& done);
+  void Refuse(const Topic& topic, Room& room, const SendCommand& command, Answer& done);
   void DropNew(const Topic& topic, Room& room, SendCommand& command, Answer& done);
   void CountNeverStored(uint32_t topic_id);
   void Wait(const Topic& topic, Room& room, const Amount& size, SendCommand& command, Answer& done);

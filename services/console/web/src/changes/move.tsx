@@ -150,7 +150,7 @@ export function MoveForm({ group, topics }: { group: string; topics: string[] })
         }
       >
         <Notice tone="good" title={t.move.done}>
-          {moved.effect}
+          {moved.effect} {t.move.beforeFilters}
         </Notice>
         <Text c="dimmed">{t.move.backHint}</Text>
       </Outcome>

@@ -59,6 +59,9 @@ export function Deliveries({
       actions={
         <Group gap="xs">
           {data.missing.length === 0 && <Text c="dimmed">{t.inAll(data.total)}</Text>}
+          {data.deliveries.some(({ state }) => state === Delivery_State.HELD) && (
+            <DeliverNow size="xs" group={group} state={Delivery_State.HELD} />
+          )}
           {hasWaiting && <DeliverNow size="xs" group={group} state={Delivery_State.WAITING} />}
         </Group>
       }

@@ -285,7 +285,7 @@ export const en = {
     heldEffect:
       "They are taken from their consumer, and this attempt does not count. The same consumer may get them again, and in a broadcast group only that one does. If it is only slow, they are processed twice.",
     waitingEffect: "They do not wait for the rest of their retry delay. Each uses up an attempt, as it would later.",
-    delivered: (messages: Amount) => `${some(messages, "message is", "messages are")} delivered again.`,
+    delivered: (messages: Amount) => `${some(messages, "message is", "messages are")} ready for delivery again.`,
     unlessExpired: "A message whose time to live is over ends as expired instead.",
     changed: (messages: Amount) => `${count(messages)} had ended or changed meanwhile, and stayed as they were.`,
     skip: "Skip the message",

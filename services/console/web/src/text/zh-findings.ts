@@ -44,7 +44,7 @@ export const findings: Record<string, [string, string]> = {
   measuring: ["{topic} 有消息堆积，速率尚未测出。", "请在十秒后再查看。"],
 
   topic_full: [
-    "{topic} 已满，不再接收新消息：未消费消息已达上限 {limit} 条。",
+    "{topic} 已满，不再接收新消息：未消费消息已达上限 {limit}。",
     "请让消费者组赶上进度、删除无人使用的组，或调高主题容量。",
   ],
   sends_refused: [

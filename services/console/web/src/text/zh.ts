@@ -259,7 +259,7 @@ export const zh: typeof en = {
     heldEffect:
       "消息将从消费者处收回，本次不计入投递次数。原消费者可能再次收到它们；在广播组中只有它会收到。如果它只是较慢，消息会被处理两次。",
     waitingEffect: "消息不再等待剩余的重试间隔。每条消息照常消耗一次投递次数。",
-    delivered: (messages) => `${count(messages)} 条消息已重新投递。`,
+    delivered: (messages) => `${count(messages)} 条消息已可重新投递。`,
     unlessExpired: "已超过存活时间的消息不会再投递，而是计为过期。",
     changed: (messages) => `${count(messages)} 条消息在此期间已结束或已变化，未做改动。`,
     skip: "跳过这条消息",
