@@ -21,7 +21,6 @@ fulmar_library(fulmar_broker HOT
     delivery/group_filters.cc
     groups/first_lags.cc
     groups/history_check.cc
-    groups/lineage.cc
     groups/topic_readers.cc
     held/held_ends.cc
     held/held_handles.cc

@@ -11,7 +11,7 @@
 #include "services/broker/state/records.h"
 #include "services/common/base/errors.h"
 #include "services/common/monitoring/log.h"
-#include "services/index/progress_notes.h"
+#include "services/index/notes/progress_notes.h"
 
 namespace fulmar::broker {
 namespace {

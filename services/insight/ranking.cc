@@ -10,7 +10,7 @@
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
-#include "services/index/pop_marks.h"
+#include "services/index/notes/pop_marks.h"
 
 namespace fulmar::insight {
 namespace {

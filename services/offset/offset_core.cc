@@ -10,7 +10,7 @@
 #include "services/index/clear_store.h"
 #include "services/index/keys.h"
 #include "services/index/store_copy.h"
-#include "services/index/progress_notes.h"
+#include "services/index/notes/progress_notes.h"
 #include "services/log/backup/log_copy.h"
 
 // A request's way: any thread -> WhenLeading (the shard executor, leading) -> PassGate (compaction does not need the log for

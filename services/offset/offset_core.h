@@ -164,7 +164,7 @@ class OffsetCore final : public index::ProgressStore, public index::DefinitionSt
 
   // Runs `run` on the shard executor: at once when this replica leads, later while it starts, else with the reason.
   void WhenLeading(WithStatus run);
-  // Once a topic or group is deleted: deletes the marks that have this part (index/pop_marks.h), and then runs `done`.
+  // Once a topic or group is deleted: deletes the marks that have this part (index/notes/pop_marks.h), and then runs `done`.
   WithStatus ThenDeletePopMarks(std::string part, WithStatus done);
   void RunWaiting() ABSL_EXCLUSIVE_LOCKS_REQUIRED(common::kShardThread);
   // The other replica that is known to lead, while this one does not; 0: none.

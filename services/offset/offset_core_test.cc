@@ -9,7 +9,7 @@
 #include "gtest/gtest.h"
 #include "services/common/base/errors.h"
 #include "services/common/sim/test_seed.h"
-#include "services/index/progress_notes.h"
+#include "services/index/notes/progress_notes.h"
 #include "services/offset/offset_testing.h"
 
 namespace fulmar::offset {

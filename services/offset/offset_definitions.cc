@@ -5,7 +5,7 @@
 #include "absl/strings/str_cat.h"
 #include "services/common/base/errors.h"
 #include "services/common/base/status.h"
-#include "services/index/pop_marks.h"
+#include "services/index/notes/pop_marks.h"
 #include "services/offset/offset_core.h"
 
 namespace fulmar::offset {

@@ -12,7 +12,7 @@
 #include "services/common/base/status.h"
 #include "services/index/codec.h"
 #include "services/index/keys.h"
-#include "services/index/progress_notes.h"
+#include "services/index/notes/progress_notes.h"
 
 namespace fulmar::offset {
 

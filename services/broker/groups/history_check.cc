@@ -5,11 +5,11 @@
 
 #include "services/broker/base/slices.h"
 #include "services/broker/groups/fallbacks.h"
-#include "services/broker/groups/lineage.h"
+#include "services/index/notes/lineage.h"
 #include "services/broker/state/records.h"
 #include "services/common/base/status.h"
 #include "services/common/monitoring/log.h"
-#include "services/index/progress_notes.h"
+#include "services/index/notes/progress_notes.h"
 
 namespace fulmar::broker {
 namespace {

@@ -5,7 +5,7 @@
 
 #include "absl/container/btree_set.h"
 #include "services/broker/base/slices.h"
-#include "services/index/progress_notes.h"
+#include "services/index/notes/progress_notes.h"
 
 namespace fulmar::broker {
 namespace {

@@ -6,7 +6,7 @@
 #include "absl/strings/str_cat.h"
 #include "services/common/base/errors.h"
 #include "services/common/base/status.h"
-#include "services/index/progress_notes.h"
+#include "services/index/notes/progress_notes.h"
 
 namespace fulmar::broker {
 

@@ -22,7 +22,7 @@
 #include "services/index/keys.h"
 #include "services/index/mem_kv.h"
 #include "services/index/ports.h"
-#include "services/index/progress_notes.h"
+#include "services/index/notes/progress_notes.h"
 
 namespace fulmar::broker {
 

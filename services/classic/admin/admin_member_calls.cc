@@ -13,7 +13,7 @@
 #include "services/classic/wire/message_id.h"
 #include "services/common/base/errors.h"
 #include "services/common/base/status.h"
-#include "services/index/pop_marks.h"
+#include "services/index/notes/pop_marks.h"
 
 namespace fulmar::classic {
 namespace {

@@ -6,7 +6,7 @@
 // What shards and the offset service tell each other in the form of progress, which earlier versions pass over.
 namespace fulmar::index {
 
-// The entry that names the history of all other progress of a shard (broker/groups/lineage.h). No topic has the id 0.
+// The entry that names the history of all other progress of a shard (index/notes/lineage.h). No topic has the id 0.
 inline constexpr char kLineageGroup[] = "%LINEAGE%";
 inline bool IsLineage(const QueueProgress& entry) { return entry.topic_id == 0 && entry.group == kLineageGroup; }
 

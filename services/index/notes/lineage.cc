@@ -1,10 +1,10 @@
-#include "services/broker/groups/lineage.h"
+#include "services/index/notes/lineage.h"
 
 #include <algorithm>
 #include <cstddef>
 
 #include "absl/strings/str_cat.h"
-#include "services/index/progress_notes.h"
+#include "services/index/notes/progress_notes.h"
 
 namespace fulmar::broker {
 namespace {
