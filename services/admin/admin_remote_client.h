@@ -2,24 +2,14 @@
 #define FULMAR_ADMIN_ADMIN_REMOTE_CLIENT_H_
 
 #include <functional>
-#include <memory>
+#include <set>
 #include <string>
 #include <vector>
 
-#include "absl/base/thread_annotations.h"
-#include "absl/container/flat_hash_map.h"
-#include "absl/synchronization/mutex.h"
 #include "absl/time/time.h"
 #include "services/admin/admin_handler.h"
+#include "services/admin/shard_leaders.h"
 #include "services/registry/route_table.h"
-
-namespace grpc {
-class Channel;
-}
-namespace fulmar::common {
-class RpcClient;
-class RpcClients;
-}  // namespace fulmar::common
 
 namespace fulmar::admin {
 
@@ -31,8 +21,7 @@ void AddDescription(const admin::v1::DescribeGroupResponse& one, admin::v1::Desc
 // half a lag is a lie. Borrows table and the data plane behind `clients`. Threads: any.
 class RemoteAdminView : public AdminView {
  public:
-  using MakeChannel = std::function<std::shared_ptr<grpc::Channel>(const std::string& endpoint)>;
-  RemoteAdminView(common::RpcClients& clients, registry::RouteTable& table, MakeChannel make_channel,
+  RemoteAdminView(common::RpcClients& clients, registry::RouteTable& table, ShardLeaders::MakeChannel make_channel,
                   std::function<std::vector<admin::v1::ServiceStatus>()> own_services, absl::Duration timeout = absl::Seconds(3));
   ~RemoteAdminView() override;  // not on the data plane's thread
 
@@ -54,30 +43,18 @@ class RemoteAdminView : public AdminView {
 
  private:
   class RetryBatch;  // dead_letter_client.cc
-  common::RpcClient& ClientOf(const std::string& endpoint);
-  // Of the shards that hold the topic; of all that are there when it is not known. Unavailable: one of them is away.
-  absl::StatusOr<std::vector<registry::BrokerView>> LeadersOf(const std::string& topic) const;
-
-  // The one call of `method` goes to the leader of `shard`.
+  // The shards that hold the topic; all that are there when it is not known. Unavailable: one of them is away.
+  absl::StatusOr<std::set<std::string>> ServingShardsOf(const std::string& topic) const;
+  // Asks these shards, and answers with `merge(answers)`.
+  template <class Response, class Request, class Merge, class Done>
+  void AskShardsOf(const std::string& topic, const char* method, const Request& request, absl::Duration timeout, Merge merge, Done done);
   template <class Response, class Request>
   void AskLeaderOf(const std::string& shard, const Request& request, const char* method, index::DoneStatus done);
 
-  // Calls `method` of every leader's admin service, `merge`s each answer (one at a time), then `finish`es with the first error or OK.
-  template <class Request, class Response>
-  void AskLeaders(std::vector<registry::BrokerView> leaders, const Request& request, const char* method,
-                  std::function<void(const registry::BrokerView&, const absl::StatusOr<Response>&)> merge,
-                  absl::AnyInvocable<void() &&> finish, absl::Duration timeout);
-  // Asks the leaders of the request's topic, and makes one page of theirs.
-  template <class Request, class Response>
-  void AskForPage(Request request, const char* method, absl::Duration timeout, index::Done<Response> done);
-
-  common::RpcClients& clients_;
   registry::RouteTable& table_;
-  const MakeChannel make_channel_;
   const std::function<std::vector<admin::v1::ServiceStatus>()> own_services_;
   const absl::Duration timeout_;
-  absl::Mutex mutex_;
-  absl::flat_hash_map<std::string, std::unique_ptr<common::RpcClient>> by_endpoint_ ABSL_GUARDED_BY(mutex_);
+  ShardLeaders leaders_;
 };
 
 }  // namespace fulmar::admin

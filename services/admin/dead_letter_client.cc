@@ -11,7 +11,6 @@
 #include "services/admin/admin_remote_client.h"
 #include "services/admin/dead_letter_convert.h"
 #include "services/admin/dead_letter_run_convert.h"
-#include "services/common/grpc/rpc_client.h"
 
 namespace fulmar::admin {
 
@@ -39,15 +38,9 @@ class RemoteAdminView::RetryBatch : public std::enable_shared_from_this<RetryBat
   // This batch lives until `then` has run.
   template <class Answer, class Request>
   void Ask(const std::string& shard, const char* method, const Request& request, index::Done<Answer> then) {
-    const std::optional<registry::BrokerView> leader = view_.table_.LeaderOf(shard);
-    if (!leader) return std::move(then)(absl::UnavailableError(absl::StrCat("shard '", shard, "' has no leader now")));
-    auto answered = [self = shared_from_this(), shard, then = std::move(then)](
-                        const grpc::Status& status, const grpc::ClientContext&, Answer& answer) mutable {
-      if (status.ok()) return std::move(then)(std::move(answer));
-      std::move(then)(absl::Status(static_cast<absl::StatusCode>(status.error_code()),
-                                   absl::StrCat("shard '", shard, "': ", status.error_message())));
-    };
-    view_.ClientOf(ToString(leader->endpoint)).Unary<Answer>(method, request, kTimeout, std::move(answered));
+    view_.leaders_.AskOne<Answer>(shard, method, request, kTimeout,
+                                  [self = shared_from_this(), then = std::move(then)](
+                                      absl::StatusOr<Answer> answer) mutable { std::move(then)(std::move(answer)); });
   }
 
   void PreviewFrom(size_t place) {
@@ -158,12 +151,9 @@ class RemoteAdminView::RetryBatch : public std::enable_shared_from_this<RetryBat
 
 void RemoteAdminView::RetryDeadLetters(Retrying how, admin::v1::RetryDeadLettersRequest request,
                                        index::Done<admin::v1::RetryDeadLettersResponse> done) {
-  const auto leaders = LeadersOf(index::DeadLetterTopicOf(request.group()));
-  if (!leaders.ok()) return std::move(done)(leaders.status());
-  std::vector<std::string> shards;
-  for (const registry::BrokerView& leader : *leaders) shards.push_back(leader.shard);
-  std::sort(shards.begin(), shards.end());
-  absl::StatusOr<RetryRun> run = ParseRetryRun(request.page(), shards);
+  const auto shards = ServingShardsOf(index::DeadLetterTopicOf(request.group()));
+  if (!shards.ok()) return std::move(done)(shards.status());
+  absl::StatusOr<RetryRun> run = ParseRetryRun(request.page(), std::vector(shards->begin(), shards->end()));
   if (!run.ok()) return std::move(done)(run.status());
   std::make_shared<RetryBatch>(*this, how, std::move(request), std::move(done))->Start(*std::move(run));
 }
@@ -173,26 +163,19 @@ void RemoteAdminView::DismissDeadLetters(admin::v1::DismissDeadLettersRequest re
                                          index::Done<admin::v1::DismissDeadLettersResponse> done) {
   using Response = admin::v1::DismissDeadLettersResponse;
   constexpr absl::Duration kColdReads = absl::Seconds(60);
-  auto leaders = LeadersOf(index::DeadLetterTopicOf(request.group()));
-  if (!leaders.ok()) return std::move(done)(leaders.status());
+  const auto shards = ServingShardsOf(index::DeadLetterTopicOf(request.group()));
+  if (!shards.ok()) return std::move(done)(shards.status());
   const absl::StatusOr<RetryPage> page = ParseRetryPage(request.page());
   if (!page.ok()) return std::move(done)(page.status());
-  std::erase_if(*leaders, [&](const registry::BrokerView& leader) { return leader.shard < page->shard; });
-  if (leaders->empty()) return std::move(done)(Response());
-  std::sort(leaders->begin(), leaders->end(), [](const auto& a, const auto& b) { return a.shard < b.shard; });
-  auto answered = [shard = leaders->front().shard,
-                   next_shard = leaders->size() > 1 ? ToText(RetryPage{(*leaders)[1].shard, {}}) : "",
-                   done = std::move(done)](const grpc::Status& status, const grpc::ClientContext&,
-                                           Response& batch) mutable {
-    if (!status.ok()) {
-      return std::move(done)(absl::Status(static_cast<absl::StatusCode>(status.error_code()),
-                                          absl::StrCat("shard '", shard, "': ", status.error_message())));
-    }
-    if (batch.next_page().empty()) batch.set_next_page(next_shard);
+  const auto shard = shards->lower_bound(page->shard);
+  if (shard == shards->end()) return std::move(done)(Response());
+  const auto next = std::next(shard);
+  auto answered = [next_shard = next == shards->end() ? "" : ToText(RetryPage{*next, {}}),
+                   done = std::move(done)](absl::StatusOr<Response> batch) mutable {
+    if (batch.ok() && batch->next_page().empty()) batch->set_next_page(next_shard);
     std::move(done)(std::move(batch));
   };
-  ClientOf(ToString(leaders->front().endpoint))
-      .Unary<Response>("DismissDeadLetters", request, kColdReads, std::move(answered));
+  leaders_.AskOne<Response>(*shard, "DismissDeadLetters", request, kColdReads, std::move(answered));
 }
 
 }  // namespace fulmar::admin

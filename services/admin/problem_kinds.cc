@@ -105,8 +105,6 @@ const char* SeverityText(Severity severity) {
   return severity == Severity::kDown ? "down" : severity == Severity::kDegraded ? "degraded" : "note";
 }
 
-std::span<const ProblemKind> ProblemKinds() { return kProblemKinds; }
-
 Problem MakeProblem(std::string_view code, std::map<std::string, std::string> arguments) {
   const auto* const kind = std::find_if(std::begin(kProblemKinds), std::end(kProblemKinds),
                                         [&](const ProblemKind& one) { return one.code == code; });

@@ -3,7 +3,6 @@
 
 #include <cstdint>
 #include <map>
-#include <span>
 #include <string>
 #include <string_view>
 
@@ -23,7 +22,6 @@ struct ProblemKind {
   Severity severity;
   std::string_view text, remedy;  // in English; "{name}" stands for an argument
 };
-std::span<const ProblemKind> ProblemKinds();
 
 struct Problem {
   std::string code;
@@ -33,7 +31,7 @@ struct Problem {
   Severity severity = Severity::kNote;
   std::string text, remedy;
 };
-// `code` is one of ProblemKinds().
+// `code` is that of a kind in problem_kinds.cc.
 Problem MakeProblem(std::string_view code, std::map<std::string, std::string> arguments);
 
 // Beginnings of ServiceStatus.problem that have a meaning. Another problem may follow in the next line.

@@ -1,7 +1,7 @@
 #include "services/insight/remote_reports.h"
 
-#include <optional>
-#include <vector>
+#include <set>
+#include <string>
 
 namespace fulmar::insight {
 namespace {
@@ -20,66 +20,19 @@ std::string TopicOf(const v1::ShardQuestion& question) {
   return question.topic();
 }
 
-// Calls `done` when the last shard has answered.
-class Round {
- public:
-  Round(size_t shards, index::Done<Reports> done) : left_(shards), done_(std::move(done)) {}
-
-  void Take(const std::string& shard, absl::StatusOr<v1::ShardReport> answer) {
-    {
-      absl::MutexLock lock(&mutex_);
-      collector_.Take(shard, std::move(answer));
-      if (--left_ > 0) return;
-    }
-    std::move(done_)(std::move(collector_).Finish());
-  }
-
- private:
-  absl::Mutex mutex_;
-  size_t left_;
-  ReportCollector collector_;
-  index::Done<Reports> done_;
-};
-
 }  // namespace
 
 void RemoteReports::Ask(const v1::ShardQuestion& question, index::Done<Reports> done) {
-  const std::set<std::string> shards = ShardsFor(question);
+  const std::set<std::string> shards = leaders_.ShardsOf(TopicOf(question));
   if (shards.empty())
     return std::move(done)(absl::UnavailableError("no broker has announced itself to this registry yet"));
-  const auto round = std::make_shared<Round>(shards.size(), std::move(done));
   const absl::Duration patience = question.has_messages() || question.has_traces() ? kSearchPatience : kPatience;
-  for (const std::string& shard : shards) {
-    const std::optional<registry::BrokerView> leader = table_.LeaderOf(shard);
-    if (!leader) {
-      round->Take(shard, absl::UnavailableError("it has no leader"));
-      continue;
-    }
-    const auto take = [round, shard](const grpc::Status& status, const grpc::ClientContext&, v1::ShardReport& report) {
-      if (status.ok()) return round->Take(shard, std::move(report));
-      round->Take(shard, absl::Status(static_cast<absl::StatusCode>(status.error_code()), status.error_message()));
-    };
-    ClientOf(ToString(leader->endpoint)).Unary<v1::ShardReport>("Report", question, patience, take);
-  }
-}
-
-std::set<std::string> RemoteReports::ShardsFor(const v1::ShardQuestion& question) const {
-  if (const std::optional<index::TopicDefinition> topic = table_.FindTopic(TopicOf(question))) {
-    const std::vector<std::string> holders = index::HoldersOf(*topic);
-    return {holders.begin(), holders.end()};
-  }
-  std::set<std::string> shards;
-  for (const registry::BrokerView& broker : table_.Expected()) shards.insert(broker.shard);
-  return shards;
-}
-
-common::RpcClient& RemoteReports::ClientOf(const std::string& endpoint) {
-  absl::MutexLock lock(&mutex_);
-  std::unique_ptr<common::RpcClient>& client = by_endpoint_[endpoint];
-  if (client == nullptr)
-    client =
-        std::make_unique<common::RpcClient>(clients_, make_channel_(endpoint), "fulmar.admin.v1.ShardReportService");
-  return *client;
+  auto collect = [done = std::move(done)](admin::ShardAnswers<v1::ShardReport> answers) mutable {
+    ReportCollector collector;
+    for (auto& answer : answers) collector.Take(answer.shard, std::move(answer.response));
+    std::move(done)(std::move(collector).Finish());
+  };
+  leaders_.AskAll<v1::ShardReport>(shards, "Report", question, patience, std::move(collect));
 }
 
 }  // namespace fulmar::insight
