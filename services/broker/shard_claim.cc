@@ -129,11 +129,10 @@ void ShardImpl::OnClaimed(Term term, absl::StatusOr<std::vector<index::QueueProg
   context_.claim_mark = context_.serials.mark();
   auto slice = [this, term, places = ClaimedPlaces(*std::move(progress))]() mutable {
     if (!Claims(term)) return true;
-    if (!places.Next(context_, readers_, own_progress_, std::bind_front(&ShardImpl::Adopt, this))) return false;
+    if (!places.Next(context_, own_progress_, std::bind_front(&ShardImpl::Adopt, this))) return false;
     consumers_.Adopt({});  // from now on, members have their time to come
     claims_again_ = false;
-    readers_.Start(places.for_readers());
-    Serve();
+    Serve(places.for_readers());
     return true;
   };
   Slices::Run(context_, common::Work::kGroups, std::move(slice));

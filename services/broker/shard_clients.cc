@@ -101,13 +101,13 @@ void ShardImpl::SweepClients() {
   ExpireDedup();
   RemoveRowsOfDeletedTopics();
   if (phase_ == Phase::kServing) {
-    transaction_checks_.Look();
+    duties_->transaction_checks.Look();
     SweepMembers();
     const auto changed = [this](SubscribedQueue& queue) { queue_changes_.Changed(queue); };
     consumers_.DecideStarts(changed, [this](Subscription& subscription) { delivery_.Wake(subscription); });
     Consumers::Ended ended = consumers_.SweepInstances(changed);
     delivery_.EndOf(ended.subscriptions, errors::MessageNotFound("the client was gone for too long"));
-    progress_copies_.OnClientsForgotten(ended.forget);
+    duties_->progress_copies.OnClientsForgotten(ended.forget);
     progress_.Forget(std::move(ended.forget));
   }
   context_.quotas.Sweep(context_.NowMs());
@@ -157,6 +157,14 @@ void ShardImpl::SubscribeNext(ClientRef client, std::string group, std::vector<s
                    done = std::move(done)]() mutable {
       SubscribeNext(std::move(client), std::move(group), std::move(topics), std::move(done));
     });
+  });
+}
+
+void ShardImpl::ClientWillAsk(const ClientRef& client, std::string group, std::string topic, Filter filter) {
+  context_.Post([this, client, group = std::move(group), topic = std::move(topic), filter = std::move(filter)] {
+    const Topic* const found = phase_ == Phase::kServing ? context_.state.FindTopic(topic) : nullptr;
+    Subscription* const subscription = found == nullptr ? nullptr : consumers_.Find(group, found->definition.topic_id);
+    if (subscription != nullptr) filters_.AwaitFirstReceive(*subscription, clients_.Find(client), filter);
   });
 }
 

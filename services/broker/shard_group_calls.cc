@@ -168,7 +168,7 @@ absl::Status ShardImpl::CheckReader(std::string_view topic, std::string_view gro
 
 void ShardImpl::SweepMembers() {
   for (const GroupMember& silent : members_.Sweep()) filters_.Left(silent);
-  if (claim_keeper_.MayLackNews()) filters_.AwaitSilentClients();
+  if (duties_->claim_keeper.MayLackNews()) filters_.AwaitSilentClients();
   filters_.Sweep();
   member_queues_.Sweep();
 }

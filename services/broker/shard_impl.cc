@@ -27,17 +27,10 @@ ShardImpl::ShardImpl(const ShardOptions& options, Env env)
       consumers_(context_, clients_, [this](SubscribedQueue& queue) { retry_.Watch(queue); }),
       definitions_(context_),
       progress_(context_, consumers_, [this](const absl::Status& why) { OnRefused(why); },
-                [this](const SubscribedQueue& queue) { progress_copies_.OnFirstWrite(queue); }),
-      progress_copies_(context_, consumers_, progress_),
-      readers_(context_, definitions_, consumers_, progress_),
+                [this](const SubscribedQueue& queue) {
+                  if (duties_ != nullptr) duties_->progress_copies.OnFirstWrite(queue);
+                }),
       history_(context_, {.wait = [this] { return SendsWait(); }, .resume = [this] { RunWaiting(); }}),
-      claim_keeper_(context_, {.refused = [this](const absl::Status& why) { OnRefused(why); },
-                               .reminded = [this] { progress_.WriteAgain(); },
-                               .new_leader = [this] {
-                                 progress_.WriteAll();
-                                 subscriptions_.Compare();
-                               },
-                               .lost = [this] { progress_.WriteAll(); }}),  // into the own log, since the service does not take it
       retry_(context_, consumers_, clients_, queue_changes_,
              {.ready = [this](Subscription& subscription) { delivery_.Wake(subscription); },
               .exhausted = [this](SubscribedQueue& queue, int64_t offset) { dead_letters_.Move(queue, offset, [](const absl::Status&) {}); }}),
@@ -61,14 +54,9 @@ ShardImpl::ShardImpl(const ShardOptions& options, Env env)
       capacity_(context_, consumers_, removals_),
       sender_(context_, definitions_, clients_, producers_, dedup_, capacity_),
       held_ends_(context_),
-      timers_(context_, held_ends_),
       recalls_(context_, held_ends_, definitions_),
       transactions_(context_, held_ends_, definitions_, producers_),
-      transaction_checks_(context_, held_ends_, producers_),
       transaction_lists_(context_),
-      topic_retention_(context_, consumers_, readers_, removals_),
-      retention_(context_, consumers_, removals_, topic_retention_, held_ends_),
-      compaction_(context_, consumers_, removals_, topic_retention_),
       lookups_(context_) {
   moves_.OnIdOfAuthority([this](const Topic& topic, uint32_t id) { subscriptions_.OnIdOfAuthority(topic, id); });
   moves_.BeforeTwinLeaves([this](const Topic& topic) { return subscriptions_.HandOverTwin(topic); });
@@ -155,12 +143,12 @@ void ShardImpl::OnChanges() {
   if (phase_ == Phase::kServing) {
     for (const auto& [queue, from] : changes_.moved) removals_.OnMoved(*queue, from);
     for (const auto& [line, due] : changes_.held) {
-      if (line == HeldLine::kTimers) timers_.Add(due);
-      if (line == HeldLine::kHalves) transaction_checks_.Add(due);
+      if (line == HeldLine::kTimers) duties_->timers.Add(due);
+      if (line == HeldLine::kHalves) duties_->transaction_checks.Add(due);
     }
     if (!changes_.topics.empty() || !changes_.groups.empty()) {
-      readers_.OnTopics(changes_.topics);
-      progress_copies_.OnTopics(changes_.topics);
+      duties_->readers.OnTopics(changes_.topics);
+      duties_->progress_copies.OnTopics(changes_.topics);
       moves_.OnTopics(changes_.topics);
       capacity_.OnTopics(changes_.topics);
     }
@@ -206,7 +194,22 @@ void ShardImpl::OnLeader(Term term) {
   StartClaiming();
 }
 
-void ShardImpl::Serve() {
+std::unique_ptr<LeaderDuties> ShardImpl::MakeDuties() {
+  // A refusal ends the duties, so it is handled in a task of its own.
+  ClaimKeeper::Reactions reactions{.refused = [this](const absl::Status& why) { context_.Post([this, why] { OnRefused(why); }); },
+                                   .reminded = [this] { progress_.WriteAgain(); },
+                                   .new_leader = [this] {
+                                     progress_.WriteAll();
+                                     subscriptions_.Compare();
+                                   },
+                                   .lost = [this] { progress_.WriteAll(); }};  // into the own log, since the service does not take it
+  const LeaderDuties::Borrowed rules{definitions_, consumers_, progress_, removals_, held_ends_, producers_, ask_producer_};
+  return std::make_unique<LeaderDuties>(context_, rules, std::move(reactions));
+}
+
+void ShardImpl::Serve(const TopicReaders::Claimed& claimed) {
+  duties_ = MakeDuties();
+  duties_->readers.Start(claimed);
   health_ = absl::OkStatus();
   phase_ = Phase::kServing;
   FULMAR_LOG(kInfo, "shard_serves", {{"shard", context_.options.name}, {"term", context_.term.value}, {"groups", context_.state.groups().size()},
@@ -221,15 +224,9 @@ void ShardImpl::Serve() {
     });
   }
   subscriptions_.Start();
-  claim_keeper_.Start();
-  progress_copies_.Start();
   moves_.Start();
-  topic_retention_.Start();
-  retention_.Start();
-  compaction_.Start();
   capacity_.Start();
-  timers_.Start();
-  transaction_checks_.Start();
+  duties_->Start();
   RunWaiting();
 }
 
@@ -274,19 +271,13 @@ void ShardImpl::StepDown(Phase phase, const absl::Status& why) {
 }
 
 void ShardImpl::EndWork(const absl::Status& why, const absl::Status& to_polls) {
+  duties_.reset();
+  producers_.answers().Clear();
   history_.Stop();
   subscriptions_.Stop();
-  claim_keeper_.Stop();
-  compaction_.Stop();
-  progress_copies_.Stop();
-  readers_.Stop();
-  retention_.Stop();
-  topic_retention_.Stop();
   sender_.Stop(why);
   capacity_.Stop(why);
   moves_.Stop();
-  timers_.Stop();
-  transaction_checks_.Stop();
   held_ends_.Clear(why);
   dead_letters_.Clear(why);
   dead_letter_retries_.Stop();
@@ -328,7 +319,7 @@ void ShardImpl::EndTransaction(EndTransactionCommand command, DoneStatus done) {
 }
 
 void ShardImpl::AskProducersBy(AskProducer ask) {
-  context_.Post([this, ask = std::move(ask)] { transaction_checks_.AskBy(ask); });
+  context_.Post([this, ask = std::move(ask)] { ask_producer_ = ask; });
 }
 
 void ShardImpl::ListTransactions(ListTransactionsCommand command, Done<TransactionList> done) {
@@ -424,7 +415,7 @@ void ShardImpl::QueryOffset(std::string topic, int32_t queue, OffsetPolicy polic
 
 void ShardImpl::ResetGroupOffset(std::string group, std::string topic, ResetOffset reset, DoneStatus answer) {
   DoneStatus done = [this, group, answer = std::move(answer)](const absl::Status& status) mutable {
-    if (status.ok()) progress_copies_.OnReset(group);
+    if (status.ok() && duties_ != nullptr) duties_->progress_copies.OnReset(group);
     std::move(answer)(status);
   };
   When(Need::kServe, [this, group = std::move(group), topic = std::move(topic), reset,

@@ -14,9 +14,7 @@
 #include "services/broker/settle/acknowledgements.h"
 #include "services/broker/base/auto_create.h"
 #include "services/broker/retention/capacity.h"
-#include "services/broker/groups/claim_keeper.h"
 #include "services/broker/base/client_table.h"
-#include "services/broker/retention/compaction.h"
 #include "services/broker/groups/consumers.h"
 #include "services/broker/settle/dead_letter_retries.h"
 #include "services/broker/settle/dead_letters.h"
@@ -26,28 +24,23 @@
 #include "services/broker/settle/remedies.h"
 #include "services/broker/groups/group_members.h"
 #include "services/broker/groups/history_check.h"
+#include "services/broker/leader_duties.h"
 #include "services/broker/lookups.h"
 #include "services/broker/held/held_ends.h"
 #include "services/broker/held/producers.h"
-#include "services/broker/groups/progress_copies.h"
 #include "services/broker/groups/progress_flusher.h"
-#include "services/broker/groups/topic_readers.h"
 #include "services/broker/delivery/member_queues.h"
 #include "services/broker/delivery/pulls.h"
 #include "services/broker/delivery/queue_changes.h"
 #include "services/broker/groups/queue_locks.h"
 #include "services/broker/held/recalls.h"
 #include "services/broker/retention/removals.h"
-#include "services/broker/retention/retention.h"
 #include "services/broker/delivery/retry.h"
 #include "services/broker/send/sender.h"
 #include "services/broker/api/shard.h"
 #include "services/broker/base/shard_context.h"
-#include "services/broker/held/timers.h"
 #include "services/broker/delivery/stored_subscriptions.h"
 #include "services/broker/delivery/topic_moves.h"
-#include "services/broker/retention/topic_retention.h"
-#include "services/broker/held/transaction_checks.h"
 #include "services/broker/held/transaction_lists.h"
 #include "services/broker/held/transactions.h"
 
@@ -89,6 +82,7 @@ class ShardImpl final : public Shard, private log::StateMachine {
   void GetOffset(ClientRef client, std::string topic, std::string group, int32_t queue, Done<int64_t> done) override;
   void QueryOffset(std::string topic, int32_t queue, OffsetPolicy policy, absl::Time time, Done<int64_t> done) override;
   void Subscribe(ClientRef client, std::string group, std::vector<std::string> topics, DoneStatus done) override;
+  void ClientWillAsk(const ClientRef& client, std::string group, std::string topic, Filter filter) override;
   void ClientLooksFor(const ClientRef& client, const std::string& topic) override;
   void TouchClient(const ClientRef& client, const std::string& group) override;
   void ClientStream(const ClientRef& client, int delta) override;
@@ -180,7 +174,8 @@ class ShardImpl final : public Shard, private log::StateMachine {
   void OnClaimed(Term term, absl::StatusOr<std::vector<index::QueueProgress>> progress);
   // Takes the progress of each of the place's queues into use: own_progress_, or else the newer of the claimed and the logged one.
   void Adopt(const PlaceId& place, std::vector<index::QueueProgress> claimed);
-  void Serve();
+  void Serve(const TopicReaders::Claimed& claimed);
+  std::unique_ptr<LeaderDuties> MakeDuties();
   void StepDown(Phase phase, const absl::Status& why);
   void OnChanges();
   void EndSubscription(const index::SubscriptionId& id);
@@ -232,10 +227,7 @@ class ShardImpl final : public Shard, private log::StateMachine {
   Consumers consumers_;
   AutoCreate definitions_;
   ProgressFlusher progress_;
-  ProgressCopies progress_copies_;
-  TopicReaders readers_;
   HistoryCheck history_;
-  ClaimKeeper claim_keeper_;
   RetryTimes retry_;
   DeadLetters dead_letters_;
   GroupMembers members_;
@@ -255,15 +247,12 @@ class ShardImpl final : public Shard, private log::StateMachine {
   Capacity capacity_;
   Sender sender_;
   HeldEnds held_ends_;
-  Timers timers_;
   Recalls recalls_;
   Transactions transactions_;
-  TransactionChecks transaction_checks_;
   TransactionLists transaction_lists_;
-  TopicRetention topic_retention_;
-  Retention retention_;
-  Compaction compaction_;
   Lookups lookups_;
+  AskProducer ask_producer_;
+  std::unique_ptr<LeaderDuties> duties_;  // only while it serves
 
   Phase phase_ = Phase::kStarting;
   absl::Status health_;

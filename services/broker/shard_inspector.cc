@@ -23,12 +23,16 @@
 namespace fulmar::broker {
 namespace {
 
-// What was lost or put aside is no progress. With `began`, the clients of a broadcast group have nearly the same count.
-int64_t DoneIn(const index::QueueCounts& counts) {
+// What was lost or put aside is no progress.
+int64_t DoneBy(const Subscription& subscription) {
   using index::Outcome;
-  const index::Outcomes& ended = counts.ended;
-  return counts.began + ended[Outcome::kAcknowledged] + ended[Outcome::kFiltered] + ended[Outcome::kCompacted] +
-         ended[Outcome::kRetried];
+  int64_t done = 0;
+  for (const auto& queue : subscription.queues) {
+    const index::Outcomes ended = queue->progress.counts().ended;
+    done += ended[Outcome::kAcknowledged] + ended[Outcome::kFiltered] + ended[Outcome::kCompacted] +
+            ended[Outcome::kRetried];
+  }
+  return done;
 }
 
 class ShardInspector final : public Inspector {
@@ -164,17 +168,19 @@ class ShardInspector final : public Inspector {
   void KeepFurthestBehind(Subscription& subscription, Detail detail, const std::string& key, Readings& readings) {
     if (!IsShown(subscription)) return;
     const auto [kept, is_first] = readings.try_emplace(key);
+    auto done_by_client = std::move(kept->second.done_by_client);
     if (is_first || UnconsumedOf(subscription) > kept->second.lag) kept->second = ReadingOf(subscription, detail);
+    if (subscription.instance != nullptr) done_by_client.emplace_back(subscription.id, DoneBy(subscription));
+    kept->second.done_by_client = std::move(done_by_client);
   }
 
   Reading ReadingOf(Subscription& subscription, Detail detail) {
-    Reading reading{.topic = subscription.topic_name()};
+    Reading reading{.topic = subscription.topic_name(), .done = DoneBy(subscription), .client = subscription.id};
     reading.lag = reading.waiting_retry = RetriesNotDue(context_, *subscription.topic);
     for (const auto& queue : subscription.queues) {
       GroupQueue& progress = queue->progress;
       const int64_t lag = progress.Lag(queue->queue.counters.next);
       reading.lag += lag;
-      reading.done += DoneIn(progress.counts());
       reading.in_flight += progress.out();
       reading.waiting_retry += WaitingForRetry(*queue);
       if (const OrderedQueue* ordered = progress.ordered())

@@ -145,8 +145,11 @@ void ShardImpl::DescribeTopic(std::string name, Done<TopicState> done) {
       if (!found.ok()) return std::move(done)(found.status());
       const Topic& topic = **found;
       TopicState state;
-      if (phase_ == Phase::kServing) state.waits_for = moves_.WaitsFor(topic);
-      topic_retention_.Describe(topic, state);
+      if (phase_ == Phase::kServing) {
+        state.waits_for = moves_.WaitsFor(topic);
+        state.retention.removed_early = duties_->topic_retention.RemovedEarly(topic);
+      }
+      TopicRetention::Describe(context_, topic, state);
       state.definition = topic.definition;
       for (const Queue* queue : topic.queues) state.has_message_groups |= queue->has_groups;
       state.messages_in = topic.messages_in;
@@ -236,7 +239,7 @@ void ShardImpl::AnswerWithState(const Group& group, Done<GroupState> done) {
   state.queues.reserve(queues);  // so that no slice has to move them all
   auto slice = [this, life = consumers_.life(), state = std::move(state), ids = std::move(ids), at = size_t{0},
                 times = StoreTimes(), done = std::move(done)]() mutable {
-    if (life != consumers_.life()) {
+    if (life.is_over()) {
       std::move(done)(errors::HaNotAvailable("the shard has stopped serving"));
       return true;
     }

@@ -1,6 +1,6 @@
 fulmar_library(fulmar_index HOT
   SRCS clear_store.cc codec.cc definitions.cc first_format.cc key_index.cc keys.cc mem_kv.cc overlay.cc progress.cc queue_index.cc queue_rows.cc queue_writer.cc rocks_files.cc rocks_import.cc rocks_kv.cc rocks_options.cc rocks_reserve.cc store_copy.cc
-    format_record.cc subscription.cc subscription_table.cc notes/lineage.cc
+    format_record.cc subscription.cc subscription_table.cc notes/lineage.cc notes/log_notes.cc notes/member_notes.cc
   DEPS fulmar_common fulmar::rocksdb)
 
 fulmar_test(index_test

@@ -41,12 +41,6 @@ class ManualExecutor : public common::Executor {
     for (Task& task : tasks) std::move(task)();
     return static_cast<int>(tasks.size());
   }
-  std::vector<absl::Duration> TimerDelays() const {
-    absl::MutexLock lock(&mutex_);
-    std::vector<absl::Duration> delays;
-    for (const auto& [delay, task] : timers_) delays.push_back(delay);
-    return delays;
-  }
 
  private:
   mutable absl::Mutex mutex_;

@@ -137,7 +137,11 @@ class TelemetryHandler::Stream final : public common::ServerStream<pb::Telemetry
       return Answer(nullptr);
     }
     owner_.host_.ClientSeen(info(), group_);
-    owner_.host_.ResolveConsumer(info(), group_, TopicsOf(request_.settings(), info()), [self = shared_from_this()](absl::StatusOr<index::GroupDefinition> group) {
+    std::vector<std::string> topics = TopicsOf(request_.settings(), info());
+    size_t next = 0;
+    for (const auto& entry : request_.settings().subscription().subscriptions())
+      owner_.host_.FiltersBy(info(), group_, topics[next++], entry.expression().type(), entry.expression().expression());
+    owner_.host_.ResolveConsumer(info(), group_, std::move(topics), [self = shared_from_this()](absl::StatusOr<index::GroupDefinition> group) {
       if (group.ok()) self->Answer(&*group);
       else self->Reject(group.status());
     });

@@ -78,19 +78,11 @@ class DeadLetterCalls {
   virtual ~DeadLetterCalls() = default;
 
   // One batch. Errors: those of a send, such as a full disk; repeat the batch then.
-  virtual void RetryDeadLetters(RetryLettersCommand /*command*/, index::Done<RetriedLetters> done) {
-    std::move(done)(absl::UnimplementedError("this shard has no dead letters"));
-  }
+  virtual void RetryDeadLetters(RetryLettersCommand command, index::Done<RetriedLetters> done) = 0;
   // The two steps for a dead letter whose topic is on another shard.
-  virtual void StoreRetry(std::string /*group*/, std::string /*copy*/, index::DoneStatus done) {
-    std::move(done)(absl::UnimplementedError("this shard has no retries"));
-  }
-  virtual void StoreRedrive(std::string /*topic*/, std::string /*copy*/, index::DoneStatus done) {
-    std::move(done)(absl::UnimplementedError("this shard has no topics"));
-  }
-  virtual void MarkRetried(LettersOf /*letters*/, LetterPlace /*place*/, index::DoneStatus done) {
-    std::move(done)(absl::UnimplementedError("this shard has no dead letters"));
-  }
+  virtual void StoreRetry(std::string group, std::string copy, index::DoneStatus done) = 0;
+  virtual void StoreRedrive(std::string topic, std::string copy, index::DoneStatus done) = 0;
+  virtual void MarkRetried(LettersOf letters, LetterPlace place, index::DoneStatus done) = 0;
 };
 
 }  // namespace fulmar::broker

@@ -91,46 +91,35 @@ class GroupCalls {
   virtual ~GroupCalls() = default;
 
   // How members hear of changes.
-  virtual void TellMembersBy(TellMember /*tell*/) {}
-  virtual void TellPlacesBy(TellPlaces /*tell*/) {}
+  virtual void TellMembersBy(TellMember tell) = 0;
+  virtual void TellPlacesBy(TellPlaces tell) = 0;
   // It is there, with these topics: to be repeated at least every GroupMembers::kSilence.
-  virtual void Join(GroupMember /*member*/) {}
+  virtual void Join(GroupMember member) = 0;
   // Of one group; or of all of them ("") when the connection ends. `said_so`: its locks are free at once, since it
   // works on nothing any more.
-  virtual void Leave(uint64_t /*connection*/, std::string /*group*/, bool /*said_so*/) {}
+  virtual void Leave(uint64_t connection, std::string group, bool said_so) = 0;
   // Client ids, sorted, among which the queues are to be shared; those of gRPC clients too, behind a "~". Errors:
   // ConsumerGroupNotFound (there is none); HaNotAvailable (a new leader does not know all of them yet; they are told
   // when it does). In a broadcast group the client that asks is the only one.
-  virtual void ListMembers(ClientRef /*client*/, std::string /*group*/, Done<std::vector<std::string>> done) {
-    std::move(done)(absl::UnimplementedError(""));
-  }
-  virtual void DescribeMembers(std::string /*group*/, Done<std::vector<GroupMember>> done) {
-    std::move(done)(absl::UnimplementedError(""));
-  }
+  virtual void ListMembers(ClientRef client, std::string group, Done<std::vector<std::string>> done) = 0;
+  virtual void DescribeMembers(std::string group, Done<std::vector<GroupMember>> done) = 0;
 
   // The member has this queue from now on, and goes on at the answered offset. It keeps the queue as long as it pulls
   // or saves offsets. Errors: OffsetNotFound (the client chooses, and its first pull says where); TooManyRequests
   // (gRPC clients still work on messages of the queue: ask again when members are told of a change).
-  virtual void TakeQueue(TakeQueueCommand /*command*/, Done<int64_t> done) {
-    std::move(done)(absl::UnimplementedError(""));
-  }
+  virtual void TakeQueue(TakeQueueCommand command, Done<int64_t> done) = 0;
   // Everything below `offset` is done. An offset below the last one takes the group back.
   // Errors: IllegalOffset (it is above the end of the queue, or would undo a reset).
-  virtual void SaveOffset(ClientRef /*client*/, std::string /*group*/, QueueName /*queue*/, int64_t /*offset*/,
-                          DoneStatus done) {
-    std::move(done)(absl::UnimplementedError(""));
-  }
+  virtual void SaveOffset(ClientRef client, std::string group, QueueName queue, int64_t offset, DoneStatus done) = 0;
 
   // Answers those queues that the client may work on alone from now on (QueueLocks).
-  virtual void LockQueues(ClientRef /*client*/, std::string /*group*/, std::vector<QueueName> /*queues*/,
-                          Done<std::vector<QueueName>> done) {
-    std::move(done)(absl::UnimplementedError(""));
-  }
-  virtual void UnlockQueues(ClientRef /*client*/, std::string /*group*/, std::vector<QueueName> /*queues*/) {}
+  virtual void LockQueues(ClientRef client, std::string group, std::vector<QueueName> queues,
+                          Done<std::vector<QueueName>> done) = 0;
+  virtual void UnlockQueues(ClientRef client, std::string group, std::vector<QueueName> queues) = 0;
 
   // OK when a copy is stored that comes again later, or is a dead letter. Errors: MessageNotFound, and those of a send.
-  virtual void SendBack(FailedMessage /*message*/, DoneStatus done) { std::move(done)(absl::UnimplementedError("")); }
-  virtual void SendBack(FailedCopy /*message*/, DoneStatus done) { std::move(done)(absl::UnimplementedError("")); }
+  virtual void SendBack(FailedMessage message, DoneStatus done) = 0;
+  virtual void SendBack(FailedCopy message, DoneStatus done) = 0;
 };
 
 }  // namespace fulmar::broker

@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <optional>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "absl/status/statusor.h"
@@ -45,6 +46,9 @@ class Inspector {
     std::string topic;
     int64_t lag = 0, in_flight = 0, waiting_retry = 0, waiting_in_order = 0;
     int64_t done = 0;  // grows by one with each message that the group finishes
+    // Of a broadcast group: that count of each client, by an id of its own, and the id of the one that is shown.
+    std::vector<std::pair<uint64_t, int64_t>> done_by_client;
+    uint64_t client = 0;
     // With Detail::kAll:
     std::optional<absl::Time> oldest;
     std::optional<Obstacle> obstacle;

@@ -61,19 +61,15 @@ class RemedyCalls {
  public:
   virtual ~RemedyCalls() = default;
   // Errors: ConsumerGroupNotFound.
-  virtual void ListDeliveries(ListDeliveriesCommand /*command*/, index::Done<DeliveryList> done) {
-    std::move(done)(DeliveryList());
-  }
+  virtual void ListDeliveries(ListDeliveriesCommand command, index::Done<DeliveryList> done) = 0;
   // Answers how many it has acted on, once a new leader would know that.
   // Errors: ConsumerGroupNotFound, PreconditionFailed (dead letters of a broadcast group), those of the log.
-  virtual void SettleDeliveries(SettleDeliveriesCommand /*command*/, index::Done<int32_t> done) { std::move(done)(0); }
+  virtual void SettleDeliveries(SettleDeliveriesCommand command, index::Done<int32_t> done) = 0;
   // Of the consumers of `group`, or of all if it is empty.
-  virtual void ListHoldings(std::string /*group*/, index::Done<std::vector<Holding>> done) {
-    std::move(done)(std::vector<Holding>());
-  }
+  virtual void ListHoldings(std::string group, index::Done<std::vector<Holding>> done) = 0;
   // As if the clients with this id had said goodbye; the caller closes their connections next. Answers whether there
   // were any.
-  virtual void ForgetClient(std::string /*client_id*/, index::Done<bool> done) { std::move(done)(false); }
+  virtual void ForgetClient(std::string client_id, index::Done<bool> done) = 0;
 };
 
 }  // namespace fulmar::broker

@@ -257,9 +257,9 @@ class Shard : public log::ReplicaControl, public GroupCalls, public DeadLetterCa
   // Blocking recovery of the log; nothing runs until Start().
   static absl::StatusOr<std::unique_ptr<Shard>> Open(const ShardOptions& options, Env env);
   // Between Open() and Start(): what was found wrong with the index. This shard will only say so; one that is opened on an empty index serves.
-  virtual absl::Status IndexDamage() const { return absl::OkStatus(); }
+  virtual absl::Status IndexDamage() const = 0;
   // Whether no other replica can lead now. On the shard executor, or when it runs nothing.
-  virtual bool HoldsLease() const { return false; }
+  virtual bool HoldsLease() const = 0;
   // Replays, leads, claims progress, then serves. Commands that come before that wait for it up to options.start_grace.
   virtual void Start() = 0;
 
@@ -267,23 +267,19 @@ class Shard : public log::ReplicaControl, public GroupCalls, public DeadLetterCa
   virtual void Send(SendCommand command, Done<std::vector<SendOutcome>> done) = 0;
 
   // Takes a delayed message back; answers its id, again when it was recalled before. MessageNotFound: it was delivered.
-  virtual void Recall(std::string topic, std::string recall_handle, Done<std::string> done) {
-    std::move(done)(absl::UnimplementedError("brokers hold delayed messages: QueryRoute names the broker to use"));
-  }
+  virtual void Recall(std::string topic, std::string recall_handle, Done<std::string> done) = 0;
 
   // Commits or rolls back a half message. The first end that is answered OK is final: it may be repeated, and the other one is refused.
   // Errors: TopicNotFound; InvalidTransactionId (not one of ours, ended the other way, forgotten); those of a send.
-  virtual void EndTransaction(EndTransactionCommand /*command*/, DoneStatus done) {
-    std::move(done)(absl::UnimplementedError("brokers hold half messages: QueryRoute names the broker to use"));
-  }
+  virtual void EndTransaction(EndTransactionCommand command, DoneStatus done) = 0;
   // How producers are asked for the end of half messages; before Start(), and `ask` works until Stop() is done.
-  virtual void AskProducersBy(AskProducer /*ask*/) {}
+  virtual void AskProducersBy(AskProducer ask) = 0;
   // The client says that it sends to these topics: it may be asked about their half messages.
-  virtual void ClientProduces(const ClientRef& /*client*/, std::vector<std::string> /*topics*/) {}
+  virtual void ClientProduces(const ClientRef& client, std::vector<std::string> topics) = 0;
   // For operators. TooManyRequests: too many lists at once.
-  virtual void ListTransactions(ListTransactionsCommand /*command*/, Done<TransactionList> done) { std::move(done)(TransactionList()); }
+  virtual void ListTransactions(ListTransactionsCommand command, Done<TransactionList> done) = 0;
   // `id`: "shard:number", or a transaction id. NotFound: not of this shard, or nothing is known of it. FailedPrecondition: ended the other way.
-  virtual void ResolveTransaction(std::string id, Resolution /*resolution*/, DoneStatus done) { std::move(done)(absl::NotFoundError(id)); }
+  virtual void ResolveTransaction(std::string id, Resolution resolution, DoneStatus done) = 0;
 
   // Answers as soon as something is there, or with MessageNotFound after `wait`. The id is for CancelReceive.
   virtual ReceiveId Receive(ReceiveCommand command, Done<std::vector<Delivered>> done) = 0;
@@ -302,20 +298,20 @@ class Shard : public log::ReplicaControl, public GroupCalls, public DeadLetterCa
   // The id is for CancelPull.
   virtual ReceiveId Pull(PullCommand command, Done<PullOutcome> done) = 0;
   // The call is gone: a parked pull is answered with Cancelled and forgotten; unknown ids are ignored.
-  virtual void CancelPull(ReceiveId /*id*/) {}
+  virtual void CancelPull(ReceiveId id) = 0;
   // The group's place, in a broadcast group that of the client.
   virtual void UpdateOffset(ClientRef client, std::string topic, std::string group, int32_t queue, int64_t offset, DoneStatus done) = 0;
   virtual void GetOffset(ClientRef client, std::string topic, std::string group, int32_t queue, Done<int64_t> done) = 0;
   virtual void QueryOffset(std::string topic, int32_t queue, OffsetPolicy policy, absl::Time time, Done<int64_t> done) = 0;
 
+  // A consumer has named its filter in a topic, and is about to receive. What that takes is not skipped meanwhile.
+  virtual void ClientWillAsk(const ClientRef& client, std::string group, std::string topic, Filter filter) = 0;
   // A client of a broadcast group says what it will consume: whatever is stored after `done` is for it, too. For other groups not needed.
-  virtual void Subscribe(ClientRef /*client*/, std::string /*group*/, std::vector<std::string> /*topics*/, DoneStatus done) {
-    std::move(done)(absl::OkStatus());
-  }
+  virtual void Subscribe(ClientRef client, std::string group, std::vector<std::string> topics, DoneStatus done) = 0;
 
   // A client asks where a topic is. One of a broadcast group does that when it subscribes to another topic, long before its settings say so: what is sent from
   // now on is for it, too.
-  virtual void ClientLooksFor(const ClientRef& /*client*/, const std::string& /*topic*/) {}
+  virtual void ClientLooksFor(const ClientRef& client, const std::string& topic) = 0;
 
   // Client life. Touch: any call with this id. A client with open streams is alive; without, for 25 s (90 s) after its last call.
   virtual void TouchClient(const ClientRef& client, const std::string& group) = 0;
@@ -333,23 +329,23 @@ class Shard : public log::ReplicaControl, public GroupCalls, public DeadLetterCa
   virtual void ResetGroupOffset(std::string group, std::string topic, ResetOffset reset, DoneStatus done) = 0;
   virtual void Status(Done<ShardStatus> done) = 0;
   // Of all messages in queues; now, if there is none. Reads one entry of each queue, on another thread.
-  virtual void OldestStoreTime(Done<absl::Time> done) { std::move(done)(absl::UnimplementedError("")); }
+  virtual void OldestStoreTime(Done<absl::Time> done) = 0;
   // Lag per group and topic, for metrics; sorted by group, then topic.
-  virtual void CollectLag(Done<std::vector<GroupLag>> done) { std::move(done)(std::vector<GroupLag>()); }
+  virtual void CollectLag(Done<std::vector<GroupLag>> done) = 0;
 
   // Lends `look` an inspector until it returns. Errors: those of a shard that does not serve.
-  virtual void Inspect(Done<Inspector*> look) { std::move(look)(absl::UnimplementedError("this shard cannot be inspected")); }
+  virtual void Inspect(Done<Inspector*> look) = 0;
 
   // Look-ups for people; they never hold up messages. Errors: TopicNotFound, BadRequest (neither topic, id nor key), TooManyRequests (too many at
   // once), InternalServerError.
-  virtual void FindMessages(FindCommand /*command*/, Done<FindOutcome> done) { std::move(done)(FindOutcome()); }
+  virtual void FindMessages(FindCommand command, Done<FindOutcome> done) = 0;
   // What became of a message that FindMessages() gave, from records of bounded life; PreconditionFailed when none are kept (trace_bytes).
-  virtual void TraceMessage(FoundMessage /*message*/, Done<std::vector<TraceEvent>> done) { std::move(done)(std::vector<TraceEvent>()); }
+  virtual void TraceMessage(FoundMessage message, Done<std::vector<TraceEvent>> done) = 0;
   // Where such a message stands for each group that reads its topic; for at most 1000.
   virtual void StatesOf(FoundMessage message, Done<std::vector<StateInGroup>> done) = 0;
 
   // The other replicas of this shard. A message of one of them:
-  virtual void Step(log::ReplicaMessage /*message*/) {}
+  virtual void Step(log::ReplicaMessage message) = 0;
   void Replicas(Done<log::ReplicaGroup> done) override { std::move(done)(log::ReplicaGroup()); }
   void ChangeMembers(std::vector<log::MemberChange> /*changes*/, DoneStatus done) override { std::move(done)(absl::UnimplementedError("this shard has one replica")); }
   // Stops delivering first: nothing that is out at a client is delivered again.

@@ -85,11 +85,9 @@ class StreamCalls {
 
   // Answers the messages for which the handle no longer counts; the command holds for the others.
   // Errors: InvalidReceiptHandle, BadRequest, IllegalInvisibleTime. After any other, repeat the command.
-  virtual void Settle(SettleCommand /*command*/, index::Done<std::vector<BatchRange>> done) {
-    std::move(done)(absl::UnimplementedError("this shard serves no streams"));
-  }
+  virtual void Settle(SettleCommand command, index::Done<std::vector<BatchRange>> done) = 0;
   // What the stream holds is renewed no more, and comes again soon. A client that closes its last stream has left.
-  virtual void EndStream(StreamRef /*stream*/, StreamEnd /*how*/) {}
+  virtual void EndStream(StreamRef stream, StreamEnd how) = 0;
 };
 
 }  // namespace fulmar::broker

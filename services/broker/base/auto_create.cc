@@ -55,6 +55,7 @@ void AutoCreate::Start() {
 void AutoCreate::Stop(const absl::Status& why) {
   watch_.reset();
   deleted_in_use_.clear();
+  united_.clear();
   for (auto& [name, waiting] : std::exchange(waiting_topics_, {})) {
     for (UseTopic& use : waiting) std::move(use)(why);
   }
@@ -288,7 +289,11 @@ void AutoCreate::Copy(const index::SubscriptionDefinition& subscription, absl::A
   if (known != nullptr && known->version >= subscription.version) return std::move(done)(absl::OkStatus());
   const Group* const group = context_.state.FindGroup(subscription.group);
   if (known == nullptr || group == nullptr || group->deleting) return Log(subscription, std::move(done));
-  index::SubscriptionDefinition merged = index::Merge(group->definition, *known, subscription);
+  index::SubscriptionDefinition heard = subscription;
+  // The authority is about to take the group back with its earlier time. Until then, the subscription must not look like that of another group.
+  if (const auto again = united_.find(heard.group); again != united_.end() && again->second == heard.group_created && group->definition.created < again->second)
+    index::MoveToGroup(group->definition.created, heard);
+  index::SubscriptionDefinition merged = index::Merge(group->definition, *known, std::move(heard));
   if (merged.start != subscription.start || merged.created != subscription.created) {
     ++merged.version;  // above the authority's, so that the next comparison repeats this if it gets lost
     context_.env.definitions.PutSubscription(merged, [](const auto&) {});
@@ -475,7 +480,7 @@ void AutoCreate::Copy(index::TopicDefinition topic, absl::AnyInvocable<void(absl
 
 void AutoCreate::Unite(const index::GroupDefinition& known, index::GroupDefinition& heard) {
   if (known.created < heard.created) {
-    heard.created = known.created;
+    united_[known.name] = std::exchange(heard.created, known.created);
     ++heard.version;
     return;
   }

@@ -115,6 +115,7 @@ class AutoCreate {
   absl::btree_map<std::string, std::vector<UseGroup>> waiting_groups_;
   absl::btree_map<std::string, Coming> coming_topics_, coming_groups_;
   absl::btree_set<std::string> deleted_in_use_;  // groups that wait to hear whether they have a successor
+  absl::btree_map<std::string, absl::Time> united_;  // groups that the authority has made again: when it did
   int64_t coming_subscriptions_ = 0;
   absl::btree_map<uint32_t, absl::Time> new_elsewhere_;  // topics that were just created on other shards, by id
 };

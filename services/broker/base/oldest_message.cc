@@ -24,9 +24,8 @@ void FindOldestStoreTime(ShardContext& context, index::Done<absl::Time> done) {
     }
     std::move(done)(oldest);
   };
-  Slices::Walk(
-      context, common::Work::kReports, context.state.topics(), [] { return true; }, add,
-      [&context, read = std::move(read)]() mutable { context.env.reader.Post(std::move(read)); });
+  Slices::Walk(context, context.watch(), common::Work::kReports, context.state.topics(), add,
+               [&context, read = std::move(read)]() mutable { context.env.reader.Post(std::move(read)); });
 }
 
 }  // namespace fulmar::broker

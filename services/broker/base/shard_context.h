@@ -11,6 +11,7 @@
 #include "absl/functional/any_invocable.h"
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
+#include "services/broker/base/lifetime.h"
 #include "services/broker/base/quotas.h"
 #include "services/broker/base/serials.h"
 #include "services/broker/api/shard.h"
@@ -24,9 +25,17 @@
 namespace fulmar::broker {
 
 // What the rule classes of one shard share. Everything here lives as long as the shard and is used on its executor only.
-struct ShardContext {
+// Its callbacks last as long as the shard, and may be made on any thread. What ends with a term has a Lifetime of its own.
+struct ShardContext : private Lifetime {
+  using Lifetime::After;
+  using Lifetime::OnShard;
+  using Lifetime::OnShardRepeatedly;
+  using Lifetime::Post;
+  using Lifetime::watch;
+
   ShardContext(const ShardOptions& shard_options, Shard::Env shard_env)
-      : options(shard_options),
+      : Lifetime(shard_env.shard),
+        options(shard_options),
         env(shard_env),
         state(shard_env.kv),
         trace(shard_options.log.dir + "/trace", shard_options.trace_bytes, {shard_env.files, shard_env.clock, shard_env.shard, shard_env.reader}) {
@@ -86,40 +95,8 @@ struct ShardContext {
   uint32_t NextSerial() { return serials.Next(); }
   ShardObserver& observer() { return *env.shard_observer; }
 
-  // Makes a callback that a port may run on any thread: `f` runs on the shard executor, if the shard is still there.
-  template <class T, class F>
-  absl::AnyInvocable<void(T) &&> OnShard(F f) {
-    return [&executor = env.shard, alive = std::weak_ptr<bool>(alive_), f = std::move(f)](T result) mutable {
-      executor.Post([alive = std::move(alive), f = std::move(f), result = std::move(result)]() mutable {
-        if (!alive.expired()) std::move(f)(std::move(result));
-      });
-    };
-  }
-  // The same for what runs many times; `f` is copied.
-  template <class T, class F>
-  absl::AnyInvocable<void(T)> OnShardRepeatedly(F f) {
-    return [&executor = env.shard, alive = std::weak_ptr<bool>(alive_), f = std::move(f)](T event) {
-      executor.Post([alive, f, event = std::move(event)]() mutable {
-        if (!alive.expired()) f(std::move(event));
-      });
-    };
-  }
-  template <class F>
-  void Post(F f) {
-    env.shard.Post([alive = std::weak_ptr<bool>(alive_), f = std::move(f)]() mutable {
-      if (!alive.expired()) std::move(f)();
-    });
-  }
-  template <class F>
-  common::Executor::TimerId After(absl::Duration delay, F f) {
-    return env.shard.After(delay, [alive = std::weak_ptr<bool>(alive_), f = std::move(f)]() mutable {
-      if (!alive.expired()) std::move(f)();
-    });
-  }
-
  private:
   ShardObserver no_observer;
-  std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);
 };
 
 }  // namespace fulmar::broker

@@ -28,14 +28,20 @@ class Slices : public std::enable_shared_from_this<Slices> {
     if (!slice()) std::make_shared<Slices>(context, work, std::move(slice))->PostTurn();
   }
 
+  // The same for work that ends with `life`.
+  template <class F>
+  static void Run(ShardContext& context, const Lifetime::Watch& life, common::Work work, F slice) {
+    Run(context, work, [life, slice = std::move(slice)]() mutable { return life.is_over() || slice(); });
+  }
+
   // Calls `visit(key, value)` for the elements of a table of the shard, as common::MapWalk does, and then `done`. It
-  // ends without `done` as soon as `wanted()` is false.
-  template <class Map, class Wanted, class Visit, class Done>
-  static void Walk(ShardContext& context, common::Work work, const Map& map, Wanted wanted, Visit visit, Done done) {
-    Run(context, work,
-        [&map, wanted, visit = std::move(visit), done = std::move(done),
+  // ends without `done` when `life` is over.
+  template <class Map, class Visit, class Done>
+  static void Walk(ShardContext& context, const Lifetime::Watch& life, common::Work work, const Map& map, Visit visit,
+                   Done done) {
+    Run(context, life, work,
+        [&map, visit = std::move(visit), done = std::move(done),
          walk = common::MapWalk<typename Map::key_type>()]() mutable {
-          if (!wanted()) return true;
           if (!walk.Next(map, visit)) return false;
           std::move(done)();
           return true;

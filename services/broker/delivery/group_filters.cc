@@ -15,6 +15,7 @@ using MemberKind = Takers::Member::Kind;
 
 constexpr int64_t kSweepMs = 1000;
 constexpr int64_t kDoubtLastsMs = 3 * kSweepMs;  // after the last sweep that has found a silent client
+constexpr int64_t kFirstReceiveWithinMs = 10'000;
 
 Takers::Member AsClassic(const ClientRef& client) {
   return {.kind = MemberKind::kClassic, .client = ClientHash(client.client_id)};
@@ -117,6 +118,20 @@ absl::Status GroupFilters::Ask(Subscription& subscription, const PullCommand& pu
         .status();
   EndUnused(subscription);
   return absl::OkStatus();
+}
+
+void GroupFilters::AwaitFirstReceive(Subscription& subscription, uint64_t client, const Filter& filter) {
+  if (!SharesMessages(subscription) || !MaySkip(subscription.takers)) return;
+  const auto is_known = [&](const Takers::Taker& taker) {
+    return !taker.unheard && (taker.filter == filter || taker.members.contains({.client = client}));
+  };
+  if (std::ranges::none_of(subscription.takers.all(), is_known)) SkipNothingFor(subscription, kFirstReceiveWithinMs);
+}
+
+void GroupFilters::SkipNothingFor(Subscription& subscription, int64_t ms) {
+  subscription.takers.ExpectOthers(Takers::From::kOtherShard, context_.NowMs() + ms);
+  for (Takers::Taker& taker : subscription.takers.all()) taker.is_stored = false;
+  swept_.insert(subscription.id);
 }
 
 void GroupFilters::Announced(const GroupMember& member) {
@@ -269,9 +284,7 @@ void GroupFilters::AwaitSilentClients() {
   consumers_.ForEachInSlices([this](Subscription& subscription) {
     if (!SharesMessages(subscription) || !MaySkip(subscription.takers)) return;
     if (index::HoldersOf(subscription.topic->definition).size() < 2 || !HasSilentClient(subscription)) return;
-    subscription.takers.ExpectOthers(Takers::From::kOtherShard, context_.NowMs() + kDoubtLastsMs);
-    for (Takers::Taker& taker : subscription.takers.all()) taker.is_stored = false;
-    swept_.insert(subscription.id);
+    SkipNothingFor(subscription, kDoubtLastsMs);
     FULMAR_LOG_EVERY(absl::Minutes(1), kWarn, "filters_in_doubt",
                      {{"topic", subscription.topic_name()},
                       {"group", subscription.group_name()},

@@ -48,6 +48,10 @@ class GroupFilters {
   absl::StatusOr<uint64_t> Ask(Subscription& subscription, const WaitingReceive& receive);
   absl::Status Ask(Subscription& subscription, const PullCommand& pull);
 
+  // A receiver has named this filter in its settings. These can be outdated, so the filter only counts from a receive
+  // on; but if it is new, the group skips nothing for some seconds.
+  void AwaitFirstReceive(Subscription& subscription, uint64_t client, const Filter& filter);
+
   // Takes the filters of the stored subscription.
   void Follow(Subscription& subscription);
   void Announced(const GroupMember& member);
@@ -70,6 +74,7 @@ class GroupFilters {
     int64_t until_ms = 0;  // the filter counts until then, even if the member asks with another one
   };
   absl::StatusOr<uint64_t> Add(Subscription& subscription, const Wish& wish);
+  void SkipNothingFor(Subscription& subscription, int64_t ms);
   void AddClassicMembers(Subscription& subscription);
   void AddAnnounced(Subscription& subscription, const GroupMember& member, const GroupMember::Topic& topic);
   void EndUnused(Subscription& subscription);

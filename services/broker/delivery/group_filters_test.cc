@@ -42,6 +42,19 @@ TEST_F(GroupFiltersTest, TheFilterOfAReceiveThatTheQuotaRefusesCounts) {
   EXPECT_THAT(Get(By("late", "b")), ElementsAre("b1"));
 }
 
+TEST_F(GroupFiltersTest, NothingIsSkippedBetweenTheSettingsOfANewMemberAndItsFirstReceive) {
+  Start();
+  Pass(absl::Minutes(5), [&] { Get(By("early", "a")); });
+  shard->ClientWillAsk({.client_id = "late"}, "g", "t", By("late", "b").filter);
+  Put({"b1", "c1"});
+  Pass(absl::Seconds(5), [&] { Get(By("early", "a")); });
+
+  EXPECT_THAT(Get(By("late", "b")), ElementsAre("b1"));
+
+  Pass(absl::Seconds(10), [&] { Get(By("early", "a")); });
+  EXPECT_EQ(Row().lag, 0);
+}
+
 TEST_F(GroupFiltersTest, AFilterCountsWhileItsMemberIsBusy) {
   Start();
   Get(By("busy", "a"));

@@ -79,12 +79,19 @@ absl::StatusOr<SubscribedQueue*> MemberQueues::Enter(Group& group, const QueueNa
   return queue;
 }
 
-// A library that remembers its offsets asks for the first one. One that no member has lately been given
+// Before its first heartbeat, a connection may be that of any member.
+bool MemberQueues::WasGiven(const Loan& loan, const ClientRef& client, int64_t offset) {
+  return offset <= loan.given_to || std::ranges::any_of(loan.given_to_member, [&](const auto& given) {
+           return offset <= given.second && (client.client_id.empty() || client.client_id == given.first);
+         });
+}
+
+// A library that remembers its offsets asks for the first one. One that the member has not lately been given
 // comes from before a deletion or a reset, or from another cluster. To distrust it repeats messages at worst.
 bool MemberQueues::IsFromElsewhere(const SubscribedQueue& queue, const ClientRef& client, int64_t offset) const {
   if (!client.remembers_offset || offset <= std::max(queue.progress.cursor(), queue.queue.counters.min)) return false;
   if (queue.subscription.instance != nullptr) return false;
-  if (const auto loan = loans_.find(KeyOf(queue)); loan != loans_.end() && offset <= loan->second.given_to)
+  if (const auto loan = loans_.find(KeyOf(queue)); loan != loans_.end() && WasGiven(loan->second, client, offset))
     return false;
   const auto early = given_without_place_.find({queue.subscription.group->number, queue.queue.id});
   return early == given_without_place_.end() || offset > early->second.to;
@@ -255,8 +262,13 @@ void MemberQueues::Answered(SubscribedQueue& queue, const PullCommand& pull, con
   const ClientRef& client = pull.client;
   Loan& loan = loans_[KeyOf(queue)];
   // The place may have been made while the pull waited.
-  if (pull.offset <= loan.given_to || pull.lacks_place || !IsFromElsewhere(queue, client, pull.offset))
-    loan.given_to = std::max(loan.given_to, outcome.next_offset);
+  if (pull.lacks_place || !IsFromElsewhere(queue, client, pull.offset)) {
+    loan.given_to = std::max(loan.given_to, queue.progress.cursor());
+    absl::erase_if(loan.given_to_member, [&loan](const auto& given) { return given.second <= loan.given_to; });
+    const bool is_known = client.remembers_offset && !client.client_id.empty();
+    int64_t& given = is_known ? loan.given_to_member[client.client_id] : loan.given_to;
+    given = std::max(given, outcome.next_offset);
+  }
   if (loan.fence && outcome.outside) loan.fence->Inform(client.client_id, outcome.next_offset);
   if (loan.fence && !outcome.outside) loan.fence->Served(client.client_id, outcome.next_offset);
   if (loan.client_id != client.client_id || loan.waits) return;

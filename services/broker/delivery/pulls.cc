@@ -494,7 +494,7 @@ void Pulls::ResetGroupOffset(const std::string& group, const std::string& topic,
   }
   auto slice = [this, topic, reset, subscriptions = std::move(subscriptions), at = size_t{0}, number = size_t{0}, life = consumers_.life(),
                 done = std::move(done)]() mutable {
-    absl::Status status = life == consumers_.life() ? absl::OkStatus() : errors::HaNotAvailable("the shard has stopped serving during the reset; repeat it");
+    absl::Status status = !life.is_over() ? absl::OkStatus() : errors::HaNotAvailable("the shard has stopped serving during the reset; repeat it");
     for (const common::SliceBudget budget; status.ok() && at < subscriptions.size();) {
       if (budget.spent()) return false;
       Subscription* const subscription = consumers_.Find(subscriptions[at]);

@@ -359,6 +359,11 @@ void MessagingHandler::StreamEnded(const CallInfo& call) {
     shard_.ClientStream(client, -1);
   });
 }
+void MessagingHandler::FiltersBy(const CallInfo& call, const std::string& group, std::string topic, int32_t type, std::string_view expression) {
+  absl::StatusOr<Filter> filter = ToFilter(data_plane_.filters(), type, expression);
+  if (filter.ok()) shard_.ClientWillAsk(ClientOf(call), group, std::move(topic), *std::move(filter));
+}
+
 void MessagingHandler::ClientSeen(const CallInfo& call, const std::string& group) { shard_.TouchClient(ClientOf(call), group); }
 void MessagingHandler::ProducesTo(const CallInfo& call, std::vector<std::string> topics) { shard_.ClientProduces(ClientOf(call), std::move(topics)); }
 

@@ -75,6 +75,7 @@ class MessagingHandler final : public v2edge::MessagingService, private v2edge::
   void ResolveGroup(std::string group, absl::AnyInvocable<void(absl::StatusOr<index::GroupDefinition>) &&> done) override;
   void StreamOpened(const v2edge::CallInfo& call) override;
   void StreamEnded(const v2edge::CallInfo& call) override;
+  void FiltersBy(const v2edge::CallInfo& call, const std::string& group, std::string topic, int32_t type, std::string_view expression) override;
   void ClientSeen(const v2edge::CallInfo& call, const std::string& group) override;
   void ProducesTo(const v2edge::CallInfo& call, std::vector<std::string> topics) override;
   void AskInTurn(const std::string& client_id, OrphanedTransaction question, absl::AnyInvocable<void(bool) &&> done);

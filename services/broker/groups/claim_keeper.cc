@@ -18,9 +18,6 @@ constexpr int64_t kCatchingUpMs = 10'000;    // other shards find the service ag
 }  // namespace
 
 void ClaimKeeper::Start() {
-  ++run_;
-  seen_ = {};
-  unanswered_ = 0;
   answered_ms_ = context_.NowMs();
   Remind();
   Renew();
@@ -41,23 +38,20 @@ void ClaimKeeper::Remind() {
   const auto add_group = [known](const std::string&, const std::unique_ptr<Group>& group) {
     if (!group->deleting) known->groups.push_back(group->definition);
   };
-  const auto is_wanted = [this, run = run_] { return run == run_; };
-  Slices::Walk(context_, common::Work::kGroups, context_.state.topics(), is_wanted, add_topic, [=, this] {
-    Slices::Walk(context_, common::Work::kGroups, context_.state.groups(), is_wanted, add_group,
-                 [this, known] { RemindOf(std::move(*known)); });
-  });
+  Slices::Walk(context_, life_.watch(), common::Work::kGroups, context_.state.topics(), add_topic,
+               [this, known, add_group] {
+                 Slices::Walk(context_, life_.watch(), common::Work::kGroups, context_.state.groups(), add_group,
+                              [this, known] { RemindOf(std::move(*known)); });
+               });
 }
 
 void ClaimKeeper::RemindOf(index::Definitions known) {
   context_.env.definitions.Remind(
       std::move(known),
-      context_.OnShard<absl::StatusOr<std::vector<index::Conflict>>>(
-          [this, run = run_](const absl::StatusOr<std::vector<index::Conflict>>& conflicts) {
-            if (run != run_) return;
+      life_.OnShard<absl::StatusOr<std::vector<index::Conflict>>>(
+          [this](const absl::StatusOr<std::vector<index::Conflict>>& conflicts) {
             if (absl::IsUnavailable(conflicts.status()) || absl::IsDeadlineExceeded(conflicts.status())) {
-              context_.After(kPeriod, [this, run] {
-                if (run == run_) Remind();
-              });
+              life_.After(kPeriod, [this] { Remind(); });
             }
             if (!conflicts.ok()) return;
             for (const index::Conflict& conflict : *conflicts) {
@@ -71,16 +65,12 @@ void ClaimKeeper::RemindOf(index::Definitions known) {
 
 void ClaimKeeper::Renew() {
   context_.env.progress.Renew(context_.Self(), context_.term, seen_,
-                              context_.OnShard<absl::StatusOr<index::StoreMark>>(
-                                  [this, run = run_](const absl::StatusOr<index::StoreMark>& mark) {
-                                    if (run == run_) OnRenewed(mark);
-                                  }));
+                              life_.OnShard<absl::StatusOr<index::StoreMark>>(
+                                  [this](const absl::StatusOr<index::StoreMark>& mark) { OnRenewed(mark); }));
 }
 
 void ClaimKeeper::OnRenewed(const absl::StatusOr<index::StoreMark>& mark) {
-  context_.After(kPeriod, [this, run = run_] {
-    if (run == run_) Renew();
-  });
+  life_.After(kPeriod, [this] { Renew(); });
   if (absl::IsAborted(mark.status()) || absl::IsFailedPrecondition(mark.status()))
     return reactions_.refused(mark.status());
   unanswered_ = mark.ok() ? 0 : unanswered_ + 1;

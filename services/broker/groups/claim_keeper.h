@@ -31,7 +31,6 @@ class ClaimKeeper {
 
   // The progress was claimed.
   void Start();
-  void Stop() { ++run_; }
   // The service does not answer, or has only just come back: the shard may lack what other shards have reported.
   bool MayLackNews() const;
 
@@ -43,7 +42,7 @@ class ClaimKeeper {
 
   ShardContext& context_;
   Reactions reactions_;
-  uint64_t run_ = 0;  // answers to earlier ones are late
+  Lifetime life_{context_.env.shard};
   index::StoreMark seen_;
   int64_t unanswered_ = 0;  // in a row
   int64_t answered_ms_ = 0, catches_up_until_ms_ = 0;

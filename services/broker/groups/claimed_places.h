@@ -26,7 +26,7 @@ class ClaimedPlaces {
   // One slice, which calls `adopt(place, copies)` for some places; also for all that `own` has. True: all have had
   // their turn.
   template <class Adopt>
-  bool Next(ShardContext& context, const TopicReaders& readers, const ByPlace& own, Adopt adopt) {
+  bool Next(ShardContext& context, const ByPlace& own, Adopt adopt) {
     const common::SliceBudget budget;
     for (; sorted_ < claimed_.size(); ++sorted_) {
       if (budget.spent()) return false;
@@ -34,7 +34,7 @@ class ClaimedPlaces {
       const index::QueueProgress& copy = claimed_[sorted_];
       // The copies of a group's place follow each other, and IsNews() says the same of them all.
       if (sorted_ == 0 || !IsOfSamePlace(claimed_[sorted_ - 1], copy)) {
-        if (readers.IsNews(copy)) for_readers_.push_back(copy);
+        if (TopicReaders::IsNews(context.state, copy)) for_readers_.push_back(copy);
         last_ = &places_.try_emplace(places_.end(), PlaceOf(copy))->second;
       }
       last_->push_back(sorted_);

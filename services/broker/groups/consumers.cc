@@ -428,7 +428,7 @@ void Consumers::AddOut(Subscription& subscription, int64_t more) {
 
 void Consumers::ForEachInSlices(absl::AnyInvocable<void(Subscription&)> visit, absl::AnyInvocable<void() &&> done) {
   Slices::Walk(
-      context_, common::Work::kGroups, by_id_, [this, life = life_] { return life == life_; },
+      context_, life_.watch(), common::Work::kGroups, by_id_,
       [visit = std::move(visit)](uint64_t, Subscription* subscription) mutable { visit(Counted(*subscription)); }, std::move(done));
 }
 
@@ -592,7 +592,7 @@ Consumers::Ended Consumers::SweepInstances(absl::FunctionRef<void(SubscribedQueu
 }
 
 void Consumers::Clear() {
-  ++life_;
+  life_.Renew();
   common::Discard(of_topic_, context_.env.reader);
   common::Discard(by_id_, context_.env.reader);
   common::Discard(groups_, context_.env.reader);

@@ -214,7 +214,7 @@ class Consumers {
 
   size_t size() const { return by_id_.size(); }
   // Grows with each Clear().
-  uint64_t life() const { return life_; }
+  Lifetime::Watch life() const { return life_.watch(); }
   // To be called after each change of `queue.progress`.
   void CountOut(SubscribedQueue& queue) {
     const int64_t out = queue.progress.out();
@@ -331,7 +331,7 @@ class Consumers {
   int64_t heard_all_ms_ = 0;
   absl::btree_set<std::string> groups_elsewhere_;
   Unread unread_;
-  uint64_t life_ = 0;
+  Lifetime life_{context_.env.shard};
   uint64_t last_id_ = 0;
   uint64_t first_sequence_ = 0;  // of new queues: copies of one that was dropped may still be on their way, and are then older
 };

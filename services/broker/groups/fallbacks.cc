@@ -5,28 +5,15 @@
 #include <string>
 #include <utility>
 
-#include "absl/strings/numbers.h"
-#include "absl/strings/str_cat.h"
-#include "absl/strings/string_view.h"
-#include "absl/strings/strip.h"
 #include "services/broker/api/inspector.h"
 #include "services/broker/base/retry_topics.h"
 #include "services/broker/groups/consumers.h"
+#include "services/index/notes/log_notes.h"
 
 namespace fulmar::broker {
 namespace {
 
-constexpr char kReachGroup[] = "(reach)";  // no group can have this name
-constexpr char kStepPrefix[] = "#";        // no SQL filter can begin so
-constexpr size_t kMaxFallbackSteps = 32;   // about 500 bytes
-
-std::optional<Fallbacks::Step> AsStep(const index::MemberWish& member) {
-  Fallbacks::Step step{.position = {static_cast<int64_t>(member.max_bytes)}};
-  absl::string_view text = member.expression;
-  if (!member.sql || !absl::ConsumePrefix(&text, kStepPrefix) || !absl::SimpleAtoi(text, &step.offset))
-    return std::nullopt;
-  return step;
-}
+constexpr size_t kMaxFallbackSteps = 32;  // about 500 bytes
 
 // Changes whenever the topic gets a message, also if it was created again. It is 0 before the first one.
 uint64_t StampOfTopic(ShardContext& context, const Topic* topic) {
@@ -47,9 +34,7 @@ uint64_t StampOfCopies(ShardContext& context, const std::string& group) {
 }  // namespace
 
 Fallbacks::Fallbacks(int64_t cursor, const index::QueueProgress& saved) : saved_cursor_(cursor) {
-  for (const index::MemberWish& member : saved.members) {
-    if (const std::optional<Step> step = AsStep(member)) Add(*step);
-  }
+  for (const Step& step : index::FallbackStepsOf(saved)) Add(step);
 }
 
 void Fallbacks::Update(ShardContext& context, const SubscribedQueue& queue) {
@@ -80,44 +65,15 @@ void Fallbacks::Add(Step step) {
 }
 
 void Fallbacks::SaveTo(index::QueueProgress& progress) const {
-  for (const Step& step : steps_) {
-    progress.members.push_back({.sql = true,
-                                .expression = absl::StrCat(kStepPrefix, step.offset),
-                                .max_bytes = static_cast<uint64_t>(step.position.value)});
-  }
+  for (const Step& step : steps_) index::AddNote(step, progress);
 }
 
 LogPosition ReachOfLog(const ShardContext& context) {
   const auto& rows = context.state.logged_progress();
-  const auto note = rows.find({kReachGroup, {0, 0}, "", 0});
+  const auto note = rows.find({index::kReachGroup, {0, 0}, "", 0});
   // A leader of an earlier version may have deleted the note with its segment.
   if (note == rows.end()) return context.log->Stats().begin;
-  return {static_cast<int64_t>(note->second.sequence)};
-}
-
-index::QueueProgress ReachNote(LogPosition position) {
-  index::QueueProgress note;
-  note.group = kReachGroup;
-  note.sequence = static_cast<uint64_t>(position.value);
-  return note;
-}
-
-bool HasStepsBeyond(LogPosition reach, const index::QueueProgress& progress) {
-  return std::any_of(progress.members.begin(), progress.members.end(), [reach](const index::MemberWish& member) {
-    const std::optional<Fallbacks::Step> step = AsStep(member);
-    return step.has_value() && step->position > reach;
-  });
-}
-
-std::optional<int64_t> TakeStepsBeyond(LogPosition reach, index::QueueProgress& progress) {
-  std::optional<int64_t> lowest;
-  std::erase_if(progress.members, [&](const index::MemberWish& member) {
-    const std::optional<Fallbacks::Step> step = AsStep(member);
-    if (!step.has_value() || step->position <= reach) return false;
-    lowest = std::min(step->offset, lowest.value_or(step->offset));
-    return true;
-  });
-  return lowest;
+  return index::ReachInNote(note->second.sequence);
 }
 
 }  // namespace fulmar::broker

@@ -2,11 +2,10 @@
 #define FULMAR_BROKER_GROUPS_FALLBACKS_H_
 
 #include <cstdint>
-#include <optional>
 #include <vector>
 
 #include "services/broker/base/shard_context.h"
-#include "services/index/progress.h"
+#include "services/index/notes/member_notes.h"
 
 namespace fulmar::broker {
 
@@ -17,7 +16,6 @@ struct SubscribedQueue;
 // Progress passes a failed message because the log has a copy of it: a dead letter, a retry, or a dead letter that was
 // sent again. The offset service keeps that progress when a restore loses the copy. So progress that is saved after its
 // group got new copies has a new *step*: "a log that does not reach this position needs the queue from this offset".
-// Steps are stored as entries of `members` whose filter does not parse, which earlier versions pass over.
 //
 // The length of a log does not say what it has lost, because every election adds to it. So before a step goes to the
 // offset service, the leader notes in the log that this *reaches* the step's position.
@@ -25,10 +23,7 @@ struct SubscribedQueue;
 // Threads: the shard's.
 class Fallbacks {
  public:
-  struct Step {
-    LogPosition position;
-    int64_t offset = 0;
-  };
+  using Step = index::FallbackStep;
   explicit Fallbacks(int64_t cursor) : saved_cursor_(cursor) {}
   Fallbacks(int64_t cursor, const index::QueueProgress& saved);
 
@@ -46,12 +41,6 @@ class Fallbacks {
 
 // The log has lost nothing below this position.
 LogPosition ReachOfLog(const ShardContext& context);
-// The row of logged progress that makes ReachOfLog() at least `position`.
-index::QueueProgress ReachNote(LogPosition position);
-
-bool HasStepsBeyond(LogPosition reach, const index::QueueProgress& progress);
-// Removes these steps, and returns the lowest of their offsets.
-std::optional<int64_t> TakeStepsBeyond(LogPosition reach, index::QueueProgress& progress);
 
 }  // namespace fulmar::broker
 

@@ -46,8 +46,7 @@ const GroupSurvey::Result& GroupSurvey::Get() {
     current_until_ms_ = context_.NowMs() + kSurveyCountsMs;
     if (is_long_) ended_();
   };
-  Slices::Walk(
-      context_, common::Work::kGroups, context_.state.groups(), [this, run = run_] { return run == run_; }, visit, end);
+  Slices::Walk(context_, life_.watch(), common::Work::kGroups, context_.state.groups(), visit, end);
   is_long_ = walks_;
   return result_;
 }
@@ -61,7 +60,7 @@ void GroupSurvey::Doubt() {
 }
 
 void GroupSurvey::Stop() {
-  ++run_;
+  life_.Renew();
   walks_ = false;
   result_ = {};
   current_until_ms_ = INT64_MIN;

@@ -46,7 +46,7 @@ class GroupSurvey {
   int64_t current_until_ms_ = INT64_MIN;
   uint64_t groups_added_ = 0;  // ShardState's, when the last walk began
   bool walks_ = false, is_long_ = false;
-  uint64_t run_ = 0;
+  Lifetime life_{context_.env.shard};
 };
 
 }  // namespace fulmar::broker

@@ -5,16 +5,16 @@
 
 #include "services/broker/base/slices.h"
 #include "services/broker/groups/fallbacks.h"
-#include "services/index/notes/lineage.h"
 #include "services/broker/state/records.h"
 #include "services/common/base/status.h"
 #include "services/common/monitoring/log.h"
+#include "services/index/notes/lineage.h"
+#include "services/index/notes/log_notes.h"
 #include "services/index/notes/progress_notes.h"
 
 namespace fulmar::broker {
 namespace {
 
-constexpr char kMarkGroup[] = "(unchecked)";                    // no group can have this name
 constexpr absl::Duration kMarkAfter = absl::Milliseconds(100);  // a claim usually takes less
 constexpr absl::Duration kRepeatLineageAfter = absl::Milliseconds(500);
 constexpr size_t kCorrectedBytesAtOnce = 512 << 10;
@@ -23,16 +23,7 @@ constexpr uint64_t kSequencesAhead = uint64_t{1} << 32;
 // Restore and recovery add a million or more to the term (log/log_copy.cc). No handle outlives half as many elections.
 constexpr int64_t kTermsOfOneHistory = 500'000;
 
-ShardState::ProgressId MarkId() { return {kMarkGroup, {0, 0}, "", 0}; }
-
-// Without a position: the record that removes the mark.
-index::QueueProgress MarkAt(std::optional<LogPosition> position) {
-  index::QueueProgress mark;
-  mark.group = kMarkGroup;
-  mark.cursor = position.value_or(LogPosition()).value;
-  mark.deleted = !position.has_value();
-  return mark;
-}
+ShardState::ProgressId MarkId() { return {index::kUncheckedGroup, {0, 0}, "", 0}; }
 
 bool LogHasNewerCopy(const ShardState& state, const index::QueueProgress& copy) {
   const auto logged = state.logged_progress().find({copy.group, {copy.topic_id, copy.queue}, copy.instance, 0});
@@ -48,7 +39,7 @@ bool EndsWithin(int64_t end, const index::QueueProgress& progress) {
 
 // Returns whether the progress relied on records from `reach` on.
 bool FallBack(ShardState& state, LogPosition reach, index::QueueProgress& progress) {
-  const std::optional<int64_t> offset = TakeStepsBeyond(reach, progress);
+  const std::optional<int64_t> offset = index::TakeStepsBeyond(reach, progress);
   const Queue* const queue = state.FindQueue({progress.topic_id, progress.queue});
   if (!offset.has_value() || queue == nullptr) return false;
   index::CutAt(std::max(*offset, queue->counters.min), progress);
@@ -90,8 +81,7 @@ void HistoryCheck::Stop() {
 absl::StatusOr<std::optional<LogPosition>> HistoryCheck::ReadMark() const {
   if (!context_.state.logged_progress().contains(MarkId())) return std::nullopt;
   FULMAR_ASSIGN_OR_RETURN(const index::QueueProgress mark, context_.state.ReadLoggedProgress(MarkId()));
-  if (mark.deleted) return std::nullopt;
-  return LogPosition{mark.cursor};
+  return index::UncheckedFrom(mark);
 }
 
 void HistoryCheck::MarkSoon() {
@@ -106,7 +96,7 @@ void HistoryCheck::MarkSoon() {
 // As a user's record: a full disk takes no sends anyway, and might have no room to remove the mark.
 void HistoryCheck::Mark() {
   marked_ = true;
-  Append({MarkAt(context_.leads_from)}, log::AppendClass::kUser, [this](const absl::Status& logged) {
+  Append({index::UncheckedNote(context_.leads_from)}, log::AppendClass::kUser, [this](const absl::Status& logged) {
     marked_ = logged.ok();
     if (!logged.ok()) return;
     may_store_ = true;
@@ -133,7 +123,7 @@ void HistoryCheck::Check(Progress claimed, Done<Progress> done) {
 
 absl::StatusOr<index::QueueProgress> HistoryCheck::ReadLineage() const {
   const ShardState::ProgressId id{index::kLineageGroup, {0, 0}, "", 0};
-  if (!context_.state.logged_progress().contains(id)) return EmptyLineage();
+  if (!context_.state.logged_progress().contains(id)) return index::EmptyLineage();
   return context_.state.ReadLoggedProgress(id);
 }
 
@@ -147,7 +137,7 @@ absl::StatusOr<bool> HistoryCheck::Prepare(Pass& pass) {
     if (budget.spent()) return false;
     common::CountVisits(1);
     if (!index::IsLineage(claimed[pass.searched])) continue;
-    pass.fork = ForkOf(pass.lineage, claimed[pass.searched]);
+    pass.fork = index::ForkOf(pass.lineage, claimed[pass.searched]);
     pass.lineage_at_service = claimed[pass.searched].sequence;
   }
   // In each slice, because the mark may have come since the last one, and new messages after it.
@@ -168,7 +158,7 @@ absl::StatusOr<bool> HistoryCheck::Prepare(Pass& pass) {
     FULMAR_ASSIGN_OR_RETURN(const int64_t end, EndOf(pass, {copy.topic_id, copy.queue}, limit));
     const bool is_alone =
         copy.changes_since == 0 && (pass.checked + 1 == claimed.size() || !continues(copy, claimed[pass.checked + 1]));
-    if (is_alone && EndsWithin(end, copy) && !HasStepsBeyond(reach, copy)) continue;  // as nearly all
+    if (is_alone && EndsWithin(end, copy) && !index::HasStepsBeyond(reach, copy)) continue;  // as nearly all
     common::CountVisits(3);
     some.push_back(copy);
   }
@@ -222,7 +212,7 @@ absl::StatusOr<int64_t> HistoryCheck::EndOf(Pass& pass, index::QueueId id, std::
 void HistoryCheck::LogLineage(std::unique_ptr<Pass> pass) {
   if (in_lineage_) return WriteBack(std::move(pass));
   index::QueueProgress longer = pass->lineage;
-  AddLeader(context_.env.random.Next(), unchecked_from_, longer);
+  index::AddLeader(context_.env.random.Next(), unchecked_from_, longer);
   Append({longer}, log::AppendClass::kInternal,
          [this, longer, pass = std::move(pass)](const absl::Status& logged) mutable {
            // A leader whose disk is full must still deliver. It does so under the name of the one before it.
@@ -251,7 +241,7 @@ void HistoryCheck::WriteBack(std::unique_ptr<Pass> pass) {
 // After the corrections, because it says that they were made.
 void HistoryCheck::WriteLineage(std::unique_ptr<Pass> pass) {
   // A service of an earlier version takes only the removal, and is then left without an outdated lineage.
-  index::QueueProgress removal = EmptyLineage();
+  index::QueueProgress removal = index::EmptyLineage();
   removal.deleted = true;
   removal.sequence = pass->lineage.sequence = pass->lineage_at_service + 1;
   Progress entries{removal, pass->lineage};
@@ -275,7 +265,7 @@ void HistoryCheck::RemoveMark(std::unique_ptr<Pass> pass) {
   };
   Stop();  // a mark must not follow its removal
   if (!marked_) return finish(absl::OkStatus());
-  Append({MarkAt(std::nullopt)}, log::AppendClass::kInternal, std::move(finish));
+  Append({index::UncheckedNote(std::nullopt)}, log::AppendClass::kInternal, std::move(finish));
 }
 
 void HistoryCheck::Append(const Progress& copies, log::AppendClass append_class, DoneStatus done) {

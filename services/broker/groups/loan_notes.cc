@@ -3,8 +3,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "absl/strings/numbers.h"
-#include "absl/strings/str_cat.h"
 #include "services/broker/state/records.h"
 #include "services/common/base/errors.h"
 
@@ -13,28 +11,8 @@ namespace {
 
 constexpr size_t kMaxNotesInRecord = 256;
 
-std::string EncodeLoanNote(const LentQueue& queue, const std::optional<LoanNote>& note, uint64_t sequence) {
-  index::QueueProgress row;
-  row.group = queue.group;
-  row.queue = queue.queue;
-  row.instance = absl::StrCat(queue.topic, " ", queue.instance);
-  row.sequence = sequence;
-  row.deleted = !note;
-  if (note) {
-    row.cursor = note->topic_id;
-    row.members.push_back(
-        {.sql = note->is_fenced, .expression = note->lock_owner, .max_bytes = note->is_outdated ? 1U : 0U});
-  }
-  return index::Encode(row);
-}
-
-// Nullopt: the row is no note.
 std::optional<LentQueue> LentQueueOf(const ShardState::ProgressId& id) {
-  const size_t space = id.instance.find(' ');
-  if (id.queue.topic_id != 0 || space == std::string::npos) return std::nullopt;
-  LentQueue queue{.group = id.group, .topic = id.instance.substr(0, space), .queue = id.queue.queue};
-  if (!absl::SimpleAtoi(id.instance.substr(space + 1), &queue.instance)) return std::nullopt;
-  return queue;
+  return index::LentQueueOfRow(id.group, id.queue, id.instance);
 }
 
 }  // namespace
@@ -47,11 +25,7 @@ absl::btree_map<LentQueue, LoanNote> LoanNotes::Start() {
     if (!queue) continue;
     sequence_ = std::max(sequence_, context_.state.logged_progress().at(id).sequence);
     const absl::StatusOr<index::QueueProgress> row = context_.state.ReadLoggedProgress(id);
-    if (!row.ok() || row->members.empty()) continue;
-    notes[*queue] = {.topic_id = static_cast<uint32_t>(row->cursor),
-                     .is_fenced = row->members.front().sql,
-                     .lock_owner = row->members.front().expression,
-                     .is_outdated = row->members.front().max_bytes != 0};
+    if (const std::optional<LoanNote> note = row.ok() ? index::LoanNoteOf(*row) : std::nullopt) notes[*queue] = *note;
   }
   return notes;
 }
@@ -69,7 +43,7 @@ void LoanNotes::Write() {
        it = unwritten_.erase(it)) {
     const Group* const group = context_.state.FindGroup(it->first.group);
     if (group == nullptr || group->deleting) continue;
-    rows.push_back(EncodeLoanNote(it->first, it->second, ++sequence_));
+    rows.push_back(index::Encode(index::RowOfLoanNote(it->first, it->second, ++sequence_)));
     batch.insert(*it);
   }
   if (rows.empty()) return AnswerWaiting(absl::OkStatus());

@@ -8,27 +8,15 @@
 
 #include "absl/container/btree_map.h"
 #include "services/broker/base/shard_context.h"
+#include "services/index/notes/log_notes.h"
 
 namespace fulmar::broker {
 
-// Names the topic as clients do, so it also fits a topic that was deleted and created again.
-struct LentQueue {
-  std::string group, topic;
-  int32_t queue = 0;
-  uint64_t instance = 0;  // of a broadcast group
-  friend auto operator<=>(const LentQueue&, const LentQueue&) = default;
-};
+using index::LentQueue;
+using index::LoanNote;
 
-struct LoanNote {
-  uint32_t topic_id = 0;  // to which the members' offsets belong
-  bool is_fenced = false;
-  std::string lock_owner;
-  bool is_outdated = false;  // the members have their offsets from a group or topic that was deleted
-  friend bool operator==(const LoanNote&, const LoanNote&) = default;
-};
-
-// Keeps in the shard's log what the next leader must know of queues that members read by offset. A note has the form of
-// progress in topic 0, which older versions pass over (docs/formats.md). It is deleted with its group. Leader only.
+// Keeps in the shard's log what the next leader must know of queues that members read by offset. A note is deleted with
+// its group. Leader only.
 class LoanNotes {
  public:
   explicit LoanNotes(ShardContext& context) : context_(context) {}

@@ -29,16 +29,9 @@ bool ProgressCopies::IsOfForgottenClient(const ShardState& state, const ShardSta
 
 void ProgressCopies::Start() {
   AddPeriodically();
-  consumers_.ForEachInSlices([this](const Subscription& subscription) {
+  consumers_.ForEachInSlices(life_.Bind([this](const Subscription& subscription) {
     if (StaysInLog(context_, subscription)) Add(subscription);
-  });
-}
-
-void ProgressCopies::Stop() {
-  ++run_;
-  left_.clear();
-  copying_ = false;
-  if (timer_ != 0) context_.env.shard.Cancel(std::exchange(timer_, 0));
+  }));
 }
 
 void ProgressCopies::OnFirstWrite(const SubscribedQueue& queue) {
@@ -50,21 +43,21 @@ void ProgressCopies::OnTopics(const std::vector<std::string>& names) {
     const Topic* const topic = context_.state.FindTopic(name);
     if (topic == nullptr) continue;
     consumers_.ForEachInSlices(consumers_.IdsOfTopic(topic->definition.topic_id),
-                               [this](const Subscription& subscription) {
+                               life_.Bind([this](const Subscription& subscription) {
                                  if (StaysInLog(context_, subscription)) Add(subscription);
-                               });
+                               }));
   }
 }
 
 void ProgressCopies::OnReset(const std::string& group) {
   consumers_.ForEachInSlices(consumers_.IdsOfGroup(group),
-                             [this](const Subscription& subscription) { Add(subscription); });
+                             life_.Bind([this](const Subscription& subscription) { Add(subscription); }));
 }
 
 // If the log refuses this, the next leader restores those clients, and forgets them again.
 void ProgressCopies::OnClientsForgotten(std::vector<EndedPlace> deleted) {
-  Slices::Run(context_, common::Work::kGroups, [this, run = run_, deleted = std::move(deleted)]() mutable {
-    if (run != run_ || deleted.empty()) return true;
+  Slices::Run(context_, life_.watch(), common::Work::kGroups, [this, deleted = std::move(deleted)]() mutable {
+    if (deleted.empty()) return true;
     std::vector<std::string> entries;
     while (!deleted.empty() && entries.size() < kMaxCopiesInRecord) {
       index::QueueProgress entry = TakeDeletion(deleted);
@@ -79,11 +72,11 @@ void ProgressCopies::OnClientsForgotten(std::vector<EndedPlace> deleted) {
 
 void ProgressCopies::AddPeriodically() {
   const bool all = context_.options.progress_copy_interval > absl::ZeroDuration();
-  timer_ = context_.After(all ? context_.options.progress_copy_interval : kRefreshCopies, [this, all] {
+  life_.After(all ? context_.options.progress_copy_interval : kRefreshCopies, [this, all] {
     AddPeriodically();
-    consumers_.ForEachInSlices([this, all](const Subscription& subscription) {
+    consumers_.ForEachInSlices(life_.Bind([this, all](const Subscription& subscription) {
       if (all || StaysInLog(context_, subscription)) Add(subscription);
-    });
+    }));
   });
 }
 
@@ -92,15 +85,13 @@ void ProgressCopies::Add(const Subscription& subscription) {
 }
 
 void ProgressCopies::Add(const SubscribedQueue& queue) {
-  if (timer_ == 0 || !LogLacks(queue)) return;
+  if (!LogLacks(queue)) return;
   left_.emplace(queue.subscription.id, static_cast<size_t>(queue.queue.id.queue));
   if (!std::exchange(copying_, true)) CopyAfter(absl::ZeroDuration());
 }
 
 void ProgressCopies::CopyAfter(absl::Duration pause) {
-  context_.After(pause, [this, run = run_] {
-    if (run == run_) CopyNext();
-  });
+  life_.After(pause, [this] { CopyNext(); });
 }
 
 void ProgressCopies::CopyNext() {
@@ -118,14 +109,13 @@ void ProgressCopies::CopyNext() {
   }
   copying_ = !copies.empty();
   if (!copying_) return;
-  auto next = [this, run = run_, taken = std::move(taken)](const absl::StatusOr<log::RecordPlace>& place) {
-    if (run != run_) return;
+  auto next = [this, taken = std::move(taken)](const absl::StatusOr<log::RecordPlace>& place) {
     if (!place.ok()) left_.insert(taken.begin(), taken.end());
     CopyAfter(place.ok() ? absl::ZeroDuration() : kCopyAgain);
   };
   // As a user's record, it leaves the last space of a full disk to acknowledgements.
   context_.log->Append(log::RecordType::kProgressBatch, EncodeProgressBatch(copies), log::Durability::kSync,
-                       log::AppendClass::kUser, std::move(next));
+                       log::AppendClass::kUser, life_.Bind(std::move(next)));
 }
 
 bool ProgressCopies::LogLacks(const SubscribedQueue& queue) const {

@@ -26,7 +26,6 @@ class ProgressCopies {
       : context_(context), consumers_(consumers), flusher_(flusher) {}
 
   void Start();
-  void Stop();
   void OnFirstWrite(const SubscribedQueue& queue);
   void OnTopics(const std::vector<std::string>& names);
   void OnReset(const std::string& group);
@@ -49,9 +48,8 @@ class ProgressCopies {
   Consumers& consumers_;
   const ProgressFlusher& flusher_;
   absl::btree_set<std::pair<uint64_t, size_t>> left_;  // to be copied: Subscription::id, queue
-  common::Executor::TimerId timer_ = 0;                // 0: stopped
   bool copying_ = false;
-  uint64_t run_ = 0;  // answers to earlier ones are late
+  Lifetime life_{context_.env.shard};
 };
 
 }  // namespace fulmar::broker

@@ -8,6 +8,7 @@
 #include "services/common/base/errors.h"
 #include "services/common/monitoring/log.h"
 #include "absl/strings/str_cat.h"
+#include "services/index/notes/log_notes.h"
 
 namespace fulmar::broker {
 namespace {
@@ -326,16 +327,16 @@ void ProgressFlusher::WriteToService() {
 
 void ProgressFlusher::NoteReachAndSend() {
   const auto needs_note = [this](const index::QueueProgress& entry) {
-    return !entry.members.empty() && HasStepsBeyond(ReachOfLog(context_), entry);
+    return !entry.members.empty() && index::HasStepsBeyond(ReachOfLog(context_), entry);
   };
   if (std::none_of(in_write_.entries.begin(), in_write_.entries.end(), needs_note)) return Send();
-  const std::vector<std::string> note{index::Encode(ReachNote(context_.state.applied().position))};
+  const std::vector<std::string> note{index::Encode(index::ReachNote(context_.state.applied().position))};
   context_.log->Append(log::RecordType::kProgressBatch, EncodeProgressBatch(note), log::Durability::kSync, log::AppendClass::kInternal,
                        [this, epoch = epoch_](const absl::StatusOr<log::RecordPlace>& place) {
                          if (epoch != epoch_) return;
                          // Groups must go on while the disk is full. The new steps follow with a later write.
                          if (!place.ok()) {
-                           for (index::QueueProgress& entry : in_write_.entries) TakeStepsBeyond(ReachOfLog(context_), entry);
+                           for (index::QueueProgress& entry : in_write_.entries) index::TakeStepsBeyond(ReachOfLog(context_), entry);
                          }
                          Send();
                        });

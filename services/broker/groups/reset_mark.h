@@ -6,22 +6,22 @@
 #include "services/broker/base/serials.h"
 #include "services/broker/state/receipt_handle.h"
 #include "services/common/base/ids.h"
-#include "services/index/progress.h"
+#include "services/index/notes/member_notes.h"
 
 namespace fulmar::broker {
 
 // When a group was last reset in one queue, as a moment in the order of deliveries.
 //
 // A leader honours handles of earlier leaders even if it knows nothing of their delivery, because the progress may lag.
-// A delivery that a reset has wiped out looks the same, and only this mark tells them apart. It is stored as an entry
-// of `members` whose filter does not parse, which earlier versions pass over.
+// A delivery that a reset has wiped out looks the same, and only this mark tells them apart.
 //
 // Pure data. `term` and `serials` are always those of the present leader.
 class ResetMark {
  public:
   ResetMark() = default;
   // The reset happens now.
-  ResetMark(Term term, const Serials& serials) : term_(term), at_(serials.mark()), saved_at_(at_) {}
+  ResetMark(Term term, const Serials& serials)
+      : note_{.term = term, .at = serials.mark(), .saved_at = serials.mark()} {}
 
   static ResetMark Restore(const index::QueueProgress& saved, Term term, const Serials& serials);
   void SaveTo(index::QueueProgress& progress, Term term, const Serials& serials);
@@ -30,9 +30,7 @@ class ResetMark {
   bool Voids(const ReceiptHandle& handle) const;
 
  private:
-  Term term_;              // 0: there was no reset
-  uint64_t at_ = 0;        // Serials::mark() of the reset
-  uint64_t saved_at_ = 0;  // and of the last save in that term, which says how often the serials have wrapped
+  index::ResetNote note_;
 };
 
 }  // namespace fulmar::broker

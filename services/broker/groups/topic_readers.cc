@@ -29,8 +29,8 @@ bool NeedsReaders(const Topic& topic) { return WaitsForReaders(topic) || IsAlsoE
 
 }  // namespace
 
-bool TopicReaders::IsNews(const index::QueueProgress& entry) const {
-  return index::IsReaderElsewhere(entry) || context_.state.FindGroup(entry.group) == nullptr;
+bool TopicReaders::IsNews(ShardState& state, const index::QueueProgress& entry) {
+  return index::IsReaderElsewhere(entry) || state.FindGroup(entry.group) == nullptr;
 }
 
 void TopicReaders::Start(const Claimed& claimed) {
@@ -45,9 +45,7 @@ void TopicReaders::Start(const Claimed& claimed) {
 
 void TopicReaders::LookAtGroups() {
   if (context_.state.format_version() >= kFormatWithSubscriptions) return consumers_.groups_elsewhere().clear();
-  context_.After(kGroupsPeriod, [this, run = run_] {
-    if (run == run_) LookAtGroups();
-  });
+  life_.After(kGroupsPeriod, [this] { LookAtGroups(); });
   const auto& groups = context_.state.groups();
   auto it = groups.upper_bound(last_group_);
   for (int seen = 0, asked = 0; it != groups.end() && seen < kGroupsSeen && asked < kGroupsAsked; ++it, ++seen) {
@@ -61,9 +59,9 @@ void TopicReaders::LookAtGroups() {
 
 // Offset services of earlier versions refuse the question.
 void TopicReaders::AskAbout(const index::GroupDefinition& group) {
-  auto take = [this, run = run_, name = group.name, created = group.created](const absl::StatusOr<bool>& nowhere_else) {
+  auto take = [this, name = group.name, created = group.created](const absl::StatusOr<bool>& nowhere_else) {
     const Group* const still = context_.state.FindGroup(name);
-    if (run != run_ || !nowhere_else.ok() || still == nullptr || still->definition.created != created) return;
+    if (!nowhere_else.ok() || still == nullptr || still->definition.created != created) return;
     if (*nowhere_else) {
       consumers_.groups_elsewhere().erase(name);
     } else if (consumers_.groups_elsewhere().insert(name).second && !known_.empty()) {
@@ -71,12 +69,7 @@ void TopicReaders::AskAbout(const index::GroupDefinition& group) {
     }
   };
   context_.env.progress.HasCaughtUp(context_.options.name, /*topic_id=*/0, group.name, "",
-                                    context_.OnShard<absl::StatusOr<bool>>(std::move(take)));
-}
-
-void TopicReaders::Stop() {
-  ++run_;
-  asking_ = false;
+                                    life_.OnShard<absl::StatusOr<bool>>(std::move(take)));
 }
 
 void TopicReaders::OnTopics(const std::vector<std::string>& names) {
@@ -107,35 +100,30 @@ TopicReaders::Versions TopicReaders::Current() const {
 
 void TopicReaders::AskAfter(absl::Duration pause) {
   if (std::exchange(asking_, true)) return;
-  context_.After(pause, [this, run = run_] {
-    if (run == run_) Ask();
-  });
+  life_.After(pause, [this] { Ask(); });
 }
 
 void TopicReaders::Ask() {
-  auto take = [this, run = run_, versions = Current()](absl::StatusOr<Claimed> claimed) {
-    if (run != run_) return;
+  auto take = [this, versions = Current()](absl::StatusOr<Claimed> claimed) {
     if (!claimed.ok()) {
       asking_ = false;
       return AskAfter(kAskForReadersAgain);  // ClaimKeeper reacts to a refusal
     }
-    auto sift = [this, run, versions, all = *std::move(claimed), news = Claimed(), at = size_t{0}]() mutable {
-      if (run != run_) return true;
+    auto sift = [this, versions, all = *std::move(claimed), news = Claimed(), at = size_t{0}]() mutable {
       for (const common::SliceBudget budget; at < all.size(); ++at) {
         if (budget.spent()) return false;
         common::CountVisits(1);
-        if (IsNews(all[at])) news.push_back(std::move(all[at]));
+        if (IsNews(context_.state, all[at])) news.push_back(std::move(all[at]));
       }
       common::Discard(all, context_.env.reader);
       asking_ = false;
       Take(news, std::move(versions));
       return true;
     };
-    Slices::Run(context_, common::Work::kGroups, std::move(sift));
+    Slices::Run(context_, life_.watch(), common::Work::kGroups, std::move(sift));
   };
   if (!context_.MayServe()) return take(absl::UnavailableError("another replica may lead"));
-  context_.env.progress.Claim(context_.Self(), context_.term,
-                              context_.OnShard<absl::StatusOr<Claimed>>(std::move(take)));
+  context_.env.progress.Claim(context_.Self(), context_.term, life_.OnShard<absl::StatusOr<Claimed>>(std::move(take)));
 }
 
 void TopicReaders::Take(const Claimed& claimed, Versions asked_for) {

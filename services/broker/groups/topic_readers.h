@@ -24,10 +24,9 @@ class TopicReaders {
       : context_(context), definitions_(definitions), consumers_(consumers), flusher_(flusher) {}
 
   // Whether this entry of a claim says something new. The others may be left out of `claimed`.
-  bool IsNews(const index::QueueProgress& entry) const;
+  static bool IsNews(ShardState& state, const index::QueueProgress& entry);
   // The shard's own progress has been adopted.
   void Start(const Claimed& claimed);
-  void Stop();
   void OnTopics(const std::vector<std::string>& names);
   // While this is false, any message of the topic may be unconsumed.
   bool KnowsAllOf(const Topic& topic) const;
@@ -51,7 +50,7 @@ class TopicReaders {
   Versions known_;
   bool asking_ = false;
   std::string last_group_;  // that LookAtGroups() has seen
-  uint64_t run_ = 0;        // timers and answers of earlier ones are late
+  Lifetime life_{context_.env.shard};
 };
 
 }  // namespace fulmar::broker

@@ -21,11 +21,10 @@ absl::Status ClientError(const absl::Status& status) {
 void HeldEnds::With(int64_t id, Task task) {
   auto [it, free] = busy_.try_emplace(id);
   if (!free) return it->second.push_back(std::move(task));
-  std::move(task)(Turn(*this, id, life_));
+  std::move(task)(Turn(*this, id));
 }
 
-void HeldEnds::End(int64_t id, uint64_t life) {
-  if (life != life_) return;
+void HeldEnds::End(int64_t id) {
   const auto it = busy_.find(id);
   if (it == busy_.end()) return;
   if (it->second.empty()) {
@@ -35,14 +34,14 @@ void HeldEnds::End(int64_t id, uint64_t life) {
   // Not from inside the one that ends: its callbacks come first.
   Task next = std::move(it->second.front());
   it->second.pop_front();
-  context_.Post([this, id, life, next = std::move(next)]() mutable {
-    if (life != life_) return std::move(next)(errors::HaNotAvailable("the shard does not lead any more"));
-    std::move(next)(Turn(*this, id, life));
+  context_.Post([this, id, life = life_.watch(), next = std::move(next)]() mutable {
+    if (life.is_over()) return std::move(next)(errors::HaNotAvailable("the shard does not lead any more"));
+    std::move(next)(Turn(*this, id));
   });
 }
 
 void HeldEnds::Clear(const absl::Status& why) {
-  ++life_;
+  life_.Renew();
   for (auto& [id, waiting] : std::exchange(busy_, {})) {
     for (Task& task : waiting) std::move(task)(why);
   }

@@ -26,18 +26,18 @@ class HeldEnds {
   // The right to change one held message; ends with this object.
   class Turn {
    public:
-    Turn(HeldEnds& owner, int64_t id, uint64_t life) : owner_(&owner), id_(id), life_(life) {}
-    Turn(Turn&& other) noexcept : owner_(std::exchange(other.owner_, nullptr)), id_(other.id_), life_(other.life_) {}
+    Turn(HeldEnds& owner, int64_t id) : owner_(&owner), id_(id), life_(owner.life_.watch()) {}
+    Turn(Turn&& other) noexcept : owner_(std::exchange(other.owner_, nullptr)), id_(other.id_), life_(std::move(other.life_)) {}
     Turn& operator=(Turn&&) = delete;
     ~Turn() {
-      if (owner_ != nullptr) owner_->End(id_, life_);
+      if (owner_ != nullptr && !life_.is_over()) owner_->End(id_);
     }
     int64_t id() const { return id_; }
 
    private:
     HeldEnds* owner_;
     int64_t id_;
-    uint64_t life_;
+    Lifetime::Watch life_;
   };
 
   // `task` gets its turn at once, or after those who came before; an error when the shard stops leading first.
@@ -59,12 +59,12 @@ class HeldEnds {
   int64_t busy() const { return static_cast<int64_t>(busy_.size()); }
 
  private:
-  void End(int64_t id, uint64_t life);
+  void End(int64_t id);
   void Append(Turn turn, log::RecordType type, std::string body, Done done);
 
   ShardContext& context_;
   absl::btree_map<int64_t, std::deque<Task>> busy_;  // who waits behind the one whose turn it is
-  uint64_t life_ = 0;
+  Lifetime life_{context_.env.shard};
 };
 
 }  // namespace fulmar::broker

@@ -19,28 +19,7 @@ constexpr absl::Duration kShortest = absl::Microseconds(100);
 
 }  // namespace
 
-void HeldTimers::Start() {
-  ++life_;
-  running_ = true;
-  ahead_.clear();
-  known_to_ = {};
-  all_known_ = false;
-  under_way_ = 0;
-  refused_ = firing_ = reading_ = false;
-  unread_.clear();
-  Run();
-}
-
-void HeldTimers::Stop() {
-  ++life_;
-  running_ = false;
-  ahead_.clear();
-  if (timer_ != 0) context_.env.shard.Cancel(std::exchange(timer_, 0));
-  armed_ms_ = INT64_MAX;
-}
-
 void HeldTimers::Add(HeldDue due) {
-  if (!running_) return;
   if (all_known_ && ahead_.size() < kAhead) {
     known_to_ = std::max(known_to_, due);
   } else if (due > known_to_) {
@@ -58,7 +37,6 @@ void HeldTimers::Add(HeldDue due) {
 }
 
 void HeldTimers::Again() {
-  if (!running_) return;
   ahead_.clear();
   known_to_ = {};
   all_known_ = false;
@@ -73,17 +51,17 @@ bool HeldTimers::caught_up() const {
 void HeldTimers::PostRun() {
   if (turn_posted_) return;
   turn_posted_ = true;
-  context_.Post([this] {
+  life_.Post([this] {
     turn_posted_ = false;
-    if (running_) Run();
+    Run();
   });
 }
 
 void HeldTimers::ReadAhead() {
   if (all_known_ || !ahead_.empty() || std::exchange(reading_, true)) return;
-  ReadLine(context_, line_, known_to_, kAhead, [this, life = life_, after = known_to_](const std::vector<HeldDue>& next) {
-    if (life == life_) OnRead(after, next);
-  });
+  ReadLine(context_, line_, known_to_, kAhead, life_.Bind([this, after = known_to_](const std::vector<HeldDue>& next) {
+    OnRead(after, next);
+  }));
 }
 
 void HeldTimers::OnRead(HeldDue after, const std::vector<HeldDue>& next) {
@@ -101,7 +79,7 @@ void HeldTimers::OnRead(HeldDue after, const std::vector<HeldDue>& next) {
 void HeldTimers::Run() {
   if (std::exchange(firing_, true)) return;
   common::NameStep(common::Work::kTimers);
-  Slices::Run(context_, common::Work::kTimers, [this, life = life_] { return life != life_ || FireSome(); });
+  Slices::Run(context_, life_.watch(), common::Work::kTimers, [this] { return FireSome(); });
 }
 
 bool HeldTimers::FireSome() {
@@ -112,9 +90,9 @@ bool HeldTimers::FireSome() {
     const HeldDue due = *ahead_.begin();
     ahead_.erase(ahead_.begin());
     ++under_way_;
-    fire_(due, [this, due, life = life_](bool settled) {
-      if (life == life_) OnFired(due, settled);
-    });
+    fire_(due, life_.Bind([this, due](bool settled) {
+      OnFired(due, settled);
+    }));
   }
   firing_ = false;
   Arm();
@@ -126,8 +104,7 @@ void HeldTimers::OnFired(HeldDue due, bool settled) {
   if (!settled) {
     ahead_.insert(due);
     if (std::exchange(refused_, true)) return;
-    context_.After(kRetryDelay, [this, life = life_] {
-      if (life != life_) return;
+    life_.After(kRetryDelay, [this] {
       refused_ = false;
       Run();
     });
@@ -144,10 +121,10 @@ void HeldTimers::Arm() {
   if (timer_ != 0) context_.env.shard.Cancel(std::exchange(timer_, 0));
   armed_ms_ = due_ms;
   const absl::Duration wait = absl::FromUnixMillis(due_ms) - context_.env.clock.Now();
-  timer_ = context_.After(std::clamp(wait, kShortest, kLook), [this] {
+  timer_ = life_.After(std::clamp(wait, kShortest, kLook), [this] {
     timer_ = 0;
     armed_ms_ = INT64_MAX;
-    if (running_) Run();
+    Run();
   });
 }
 
@@ -155,17 +132,17 @@ Timers::Timers(ShardContext& context, HeldEnds& ends)
     : context_(context), ends_(ends), line_(context, HeldLine::kTimers, kMaxUnderWay, [this](HeldDue due, HeldTimers::Fired done) { Fire(due, std::move(done)); }) {}
 
 void Timers::Fire(HeldDue due, HeldTimers::Fired done) {
-  ends_.With(due.id, [this, due, done = std::move(done)](absl::StatusOr<HeldEnds::Turn> turn) mutable {
+  ends_.With(due.id, life_.Bind([this, due, done = std::move(done)](absl::StatusOr<HeldEnds::Turn> turn) mutable {
     if (!turn.ok()) return std::move(done)(false);
     const std::optional<HeldState> state = context_.state.held().Find(due.id);
     if (!state || state->stage != HeldStage::kWaiting || state->due_ms != due.due_ms) return std::move(done)(true);  // recalled
-    ends_.Release(*std::move(turn), *state, [this, done = std::move(done)](const absl::Status& status) mutable {
+    ends_.Release(*std::move(turn), *state, [&context = context_, done = std::move(done)](const absl::Status& status) mutable {
       if (!status.ok() && !absl::IsNotFound(status)) {
-        FULMAR_LOG_EVERY(absl::Seconds(10), kWarn, "timer_late", {{"shard", context_.options.name}, {"why", status}});
+        FULMAR_LOG_EVERY(absl::Seconds(10), kWarn, "timer_late", {{"shard", context.options.name}, {"why", status}});
       }
       std::move(done)(status.ok() || absl::IsNotFound(status));
     });
-  });
+  }));
 }
 
 }  // namespace fulmar::broker

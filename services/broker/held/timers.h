@@ -28,8 +28,7 @@ class HeldTimers {
   HeldTimers(ShardContext& context, HeldLine line, int64_t max_under_way, Fire fire)
       : context_(context), line_(line), max_under_way_(max_under_way), fire_(std::move(fire)) {}
 
-  void Start();
-  void Stop();
+  void Start() { Run(); }
   // One that came to wait, or waits for another time from now on.
   void Add(HeldDue due);
   // Hands out once more what was settled without being changed; also what is under way.
@@ -53,8 +52,7 @@ class HeldTimers {
   const HeldLine line_;
   const int64_t max_under_way_;
   Fire fire_;
-  bool running_ = false;
-  uint64_t life_ = 0;                 // answers of an earlier one are not ours
+  Lifetime life_{context_.env.shard};
   absl::btree_set<HeldDue> ahead_;    // everything before known_to_ that is not under way
   HeldDue known_to_;
   bool all_known_ = false;            // nothing waits behind known_to_
@@ -73,7 +71,6 @@ class Timers {
  public:
   Timers(ShardContext& context, HeldEnds& ends);
   void Start() { line_.Start(); }
-  void Stop() { line_.Stop(); }
   void Add(HeldDue due) { line_.Add(due); }
   static constexpr int64_t kMaxUnderWay = 2000;
 
@@ -83,6 +80,7 @@ class Timers {
   ShardContext& context_;
   HeldEnds& ends_;
   HeldTimers line_;
+  Lifetime life_{context_.env.shard};
 };
 
 }  // namespace fulmar::broker

@@ -27,23 +27,14 @@ absl::StatusOr<common::SharedBytes> MessageIn(const absl::StatusOr<common::Share
 
 }  // namespace
 
-TransactionChecks::TransactionChecks(ShardContext& context, HeldEnds& ends, Producers& producers)
+TransactionChecks::TransactionChecks(ShardContext& context, HeldEnds& ends, Producers& producers, const AskProducer& ask)
     : context_(context),
       ends_(ends),
       producers_(producers),
+      ask_(ask),
       line_(context, HeldLine::kHalves, kMaxUnderWay, [this](HeldDue due, HeldTimers::Fired done) { Fire(due, std::move(done)); }) {}
 
 void TransactionChecks::Start() { line_.Start(); }
-
-void TransactionChecks::Stop() {
-  line_.Stop();
-  for (const auto& [id, question] : questions_) {
-    if (question.timer != 0) context_.env.shard.Cancel(question.timer);
-  }
-  questions_.clear();
-  passed_over_.clear();
-  producers_.answers().Clear();
-}
 
 void TransactionChecks::Look() {
   // Not while the line is still walked: those at its end would never have their turn.
@@ -69,12 +60,12 @@ bool TransactionChecks::Waits(HeldDue due) const {
 }
 
 void TransactionChecks::Fire(HeldDue due, HeldTimers::Fired done) {
-  ends_.With(due.id, [this, due, done = std::move(done)](absl::StatusOr<HeldEnds::Turn> turn) mutable {
+  ends_.With(due.id, life_.Bind([this, due, done = std::move(done)](absl::StatusOr<HeldEnds::Turn> turn) mutable {
     if (!turn.ok()) return std::move(done)(false);
     // One that is being asked about for its earlier time (an operator resumed it meanwhile) is handed in again by Finish().
     if (!Waits(due) || questions_.contains(due.id)) return std::move(done)(true);
     FireIn(*std::move(turn), due, std::move(done));
-  });
+  }));
 }
 
 void TransactionChecks::FireIn(HeldEnds::Turn turn, HeldDue due, HeldTimers::Fired done) {
@@ -147,7 +138,7 @@ void TransactionChecks::PassOver(const HeldState& state, const std::string& circ
   }
   passed.present = std::move(present_for_all);
   // In a task of its own, for there may be very many of them.
-  context_.Post([done = std::move(done)]() mutable { std::move(done)(true); });
+  life_.Post([done = std::move(done)]() mutable { std::move(done)(true); });
 }
 
 void TransactionChecks::Ask(HeldDue due, const HeldState& state, const Topic& topic, std::vector<std::string> clients, HeldTimers::Fired done) {
@@ -155,7 +146,7 @@ void TransactionChecks::Ask(HeldDue due, const HeldState& state, const Topic& to
   const uint64_t step = ++last_step_;
   Question& question = questions_[due.id];
   question = {.due = due, .text = {.topic = topic.definition.name, .record = {}, .transaction_id = ""}, .clients = std::move(clients), .sender = state.sender, .done = std::move(done), .step = step};
-  context_.log->Read(state.body, state.body_bytes, [this, id = due.id, step](const absl::StatusOr<common::SharedBytes>& body) {
+  context_.log->Read(state.body, state.body_bytes, life_.Bind([this, id = due.id, step](const absl::StatusOr<common::SharedBytes>& body) {
     Question* asked = Get(id, step);
     if (asked == nullptr) return;
     absl::StatusOr<common::SharedBytes> record = MessageIn(body);
@@ -169,7 +160,7 @@ void TransactionChecks::Ask(HeldDue due, const HeldState& state, const Topic& to
     asked->text.record = *std::move(record);
     asked->text.transaction_id = *handle;
     AskNext(id);
-  });
+  }));
 }
 
 void TransactionChecks::AskNext(int64_t id) {
@@ -180,8 +171,8 @@ void TransactionChecks::AskNext(int64_t id) {
   question.clients.pop_back();
   question.asking = ClientHash(client);
   const uint64_t step = question.step = ++last_step_;
-  question.timer = context_.After(kTakeWithin, [this, id, step] { OnTaken(id, step, false); });
-  ask_(client, question.text, context_.OnShard<bool>([this, id, step](bool taken) { OnTaken(id, step, taken); }));
+  question.timer = life_.After(kTakeWithin, [this, id, step] { OnTaken(id, step, false); });
+  ask_(client, question.text, life_.OnShard<bool>([this, id, step](bool taken) { OnTaken(id, step, taken); }));
 }
 
 void TransactionChecks::OnTaken(int64_t id, uint64_t step, bool taken) {
@@ -197,7 +188,7 @@ void TransactionChecks::OnTaken(int64_t id, uint64_t step, bool taken) {
 void TransactionChecks::Count(int64_t id, bool asked) {
   context_.observer().OnTransactionCheck(asked ? ShardObserver::TransactionCheck::kAsked : ShardObserver::TransactionCheck::kNotTaken);
   const uint64_t step = questions_.find(id)->second.step = ++last_step_;
-  ends_.With(id, [this, id, step, asked](absl::StatusOr<HeldEnds::Turn> turn) {
+  ends_.With(id, life_.Bind([this, id, step, asked](absl::StatusOr<HeldEnds::Turn> turn) {
     const Question* question = Get(id, step);
     if (question == nullptr) return;
     if (!turn.ok()) return Finish(id, step, false);
@@ -205,8 +196,8 @@ void TransactionChecks::Count(int64_t id, bool asked) {
     const uint32_t checks = context_.state.held().Find(id)->checks + (asked ? 1 : 0);
     const absl::Time next = context_.env.clock.Now() + context_.options.transaction_check_interval;
     ends_.Update(*std::move(turn), {.parked = false, .checks = checks, .id = id, .due_ms = absl::ToUnixMillis(next)},
-                 [this, id, step](const absl::Status& status) { Finish(id, step, status.ok()); });
-  });
+                 life_.Bind([this, id, step](const absl::Status& status) { Finish(id, step, status.ok()); }));
+  }));
 }
 
 void TransactionChecks::Finish(int64_t id, uint64_t step, bool settled) {

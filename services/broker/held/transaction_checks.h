@@ -41,11 +41,9 @@ namespace fulmar::broker {
 // Leader only. Borrows: everything given.
 class TransactionChecks {
  public:
-  TransactionChecks(ShardContext& context, HeldEnds& ends, Producers& producers);
+  TransactionChecks(ShardContext& context, HeldEnds& ends, Producers& producers, const AskProducer& ask);
 
-  void AskBy(AskProducer ask) { ask_ = std::move(ask); }
   void Start();
-  void Stop();
   void Add(HeldDue due) { line_.Add(due); }
   // Each second or so: producers may have come to topics that had none.
   void Look();
@@ -91,7 +89,7 @@ class TransactionChecks {
   ShardContext& context_;
   HeldEnds& ends_;
   Producers& producers_;
-  AskProducer ask_;
+  const AskProducer& ask_;
   HeldTimers line_;
   absl::btree_map<int64_t, Question> questions_;  // by the message's number
   uint64_t last_step_ = 0;
@@ -101,6 +99,7 @@ class TransactionChecks {
   };
   absl::btree_map<std::pair<uint32_t, std::string>, PassedOver> passed_over_;  // by topic and circle
   int64_t looked_ms_ = 0;                              // since when nothing that was passed over was looked at
+  Lifetime life_{context_.env.shard};
 };
 
 }  // namespace fulmar::broker

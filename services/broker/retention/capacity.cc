@@ -36,6 +36,16 @@ bool Refuses(const Topic& topic) {
   return overflow == index::Overflow::kReject || overflow == index::Overflow::kSlowDown || Archives(topic);
 }
 
+TopicRoom::Amount AmountOf(const SendCommand& command) {
+  TopicRoom::Amount size{.messages = command.messages.size(), .bytes = 0};
+  for (const NewMessage& message : command.messages) size.bytes += message.record.size();
+  return size;
+}
+
+bool IsBeyond(const TopicRoom::Amount& size, const index::Capacity& limit) {
+  return (limit.messages > 0 && size.messages > limit.messages) || (limit.bytes > 0 && size.bytes > limit.bytes);
+}
+
 std::string LimitText(const index::Capacity& limit) {
   const std::string messages = limit.messages > 0 ? absl::StrCat(limit.messages, " messages") : "";
   const std::string bytes = limit.bytes > 0 ? absl::StrCat(limit.bytes, " bytes") : "";
@@ -46,7 +56,6 @@ std::string LimitText(const index::Capacity& limit) {
 
 void Capacity::Start() {
   running_ = true;
-  ++round_;
   for (const auto& [name, topic] : context_.state.topics()) {
     if (IsLimited(*topic)) rooms_[topic->definition.topic_id];
   }
@@ -55,7 +64,7 @@ void Capacity::Start() {
 
 void Capacity::Stop(const absl::Status& why) {
   running_ = false;
-  ++round_;
+  life_.Renew();
   for (common::Executor::TimerId* timer : {&tick_, &wait_timer_}) {
     if (*timer != 0) context_.env.shard.Cancel(std::exchange(*timer, 0));
   }
@@ -79,9 +88,8 @@ void Capacity::OnTopics(const std::vector<std::string>& changed) {
 bool Capacity::Admit(const Topic& topic, SendCommand& command, Answer& done, Needs needs) {
   if (!running_ || resuming_) return true;
   const index::Capacity& limit = topic.definition.capacity;
-  Amount size{.messages = command.messages.size(), .bytes = 0};
-  for (const NewMessage& message : command.messages) size.bytes += message.record.size();
-  if ((limit.messages > 0 && size.messages > limit.messages) || (limit.bytes > 0 && size.bytes > limit.bytes)) {
+  const Amount size = AmountOf(command);
+  if (IsBeyond(size, limit)) {
     context_.observer().OnSendRefused(size.messages);
     const std::string why = absl::StrCat(
         "topic '", topic.definition.name, "' holds ", LimitText(limit), " on each shard, and this send alone has ",
@@ -118,13 +126,14 @@ bool Capacity::Admit(const Topic& topic, SendCommand& command, Answer& done, Nee
 
 Capacity::Fill Capacity::FillOf(const Topic& topic) {
   const auto found = rooms_.find(topic.definition.topic_id);
-  if (found == rooms_.end() || found->second.refused_bytes == 0) return Fill::kHasRoom;
+  if (found == rooms_.end() || found->second.refused.messages == 0) return Fill::kHasRoom;
   Room& room = found->second;
-  if (!Refuses(topic) || HasRoom(topic, room, {.messages = 1, .bytes = room.refused_bytes})) {
-    room.refused_bytes = 0;
+  const index::Capacity& limit = topic.definition.capacity;
+  if (!Refuses(topic) || IsBeyond(room.refused, limit) || HasRoom(topic, room, room.refused)) {
+    room.refused = {};
     return Fill::kHasRoom;
   }
-  return topic.definition.capacity.messages > 0 && room.left.messages == 0 ? Fill::kOfMessages : Fill::kOfBytes;
+  return limit.messages > 0 && room.left.messages < room.refused.messages ? Fill::kOfMessages : Fill::kOfBytes;
 }
 
 bool Capacity::HasRoom(const Topic& topic, Room& room, const Amount& size) {
@@ -156,6 +165,7 @@ bool Capacity::HasRoom(const Topic& topic, Room& room, const Amount& size) {
 
 bool Capacity::TakeRoom(const Topic& topic, Room& room, const Amount& size) {
   if (!HasRoom(topic, room, size)) return false;
+  room.refused = {};
   room.left.messages -= std::min(room.left.messages, size.messages);
   room.left.bytes -= std::min(room.left.bytes, size.bytes);
   return true;
@@ -204,7 +214,7 @@ absl::Status Capacity::Full(const Topic& topic, const Room& room) const {
 }
 
 void Capacity::Refuse(const Topic& topic, Room& room, const SendCommand& command, Answer& done) {
-  if (!command.messages.empty()) room.refused_bytes = command.messages.front().record.size();
+  room.refused = AmountOf(command);
   context_.observer().OnSendRefused(command.messages.size());
   std::move(done)(Full(topic, room));
 }
@@ -296,9 +306,7 @@ void Capacity::ServeWaiting(uint32_t topic_id, Room& room) {
 void Capacity::ArmDrop(uint32_t topic_id, Room& room) {
   if (room.dropping) return;
   room.dropping = true;
-  context_.After(absl::Milliseconds(kSoonMs + room.pause_ms), [this, topic_id, round = round_] {
-    if (round == round_) DropExcess(topic_id);
-  });
+  life_.After(absl::Milliseconds(kSoonMs + room.pause_ms), [this, topic_id] { DropExcess(topic_id); });
 }
 
 void Capacity::DropExcess(uint32_t topic_id) {
@@ -316,8 +324,7 @@ void Capacity::DropExcess(uint32_t topic_id) {
     return;
   }
   room.dropping = true;
-  removals_.Remove(*cuts, Removals::Why::kOverflow, [this, topic_id, round = round_](const absl::Status& removed) {
-    if (round != round_) return;
+  removals_.Remove(*cuts, Removals::Why::kOverflow, life_.Bind([this, topic_id](const absl::Status& removed) {
     Room& room = rooms_[topic_id];
     room.dropping = false;
     room.measured_ms = INT64_MIN / 2;
@@ -328,7 +335,7 @@ void Capacity::DropExcess(uint32_t topic_id) {
     if (topic->definition.capacity.overflow == index::Overflow::kDropIdle)
       NoteUses(*topic, room, BacklogOf(consumers_, *topic), context_.NowMs());
     if (removed.ok()) ArmDrop(topic_id, room);  // else with the next tick
-  });
+  }));
 }
 
 absl::StatusOr<Removals::Cuts> Capacity::FindExcess(const Topic& topic, Room& room) {

@@ -35,12 +35,12 @@ struct TopicRoom {
   };
 
   int64_t measured_ms = INT64_MIN / 2;
-  int64_t pause_ms = 0;        // that a topic with many groups and queues adds between two measurements
-  Amount left;                 // when it was measured, without what was taken since
-  std::string slowest;         // the group that was furthest behind then; empty: the topic has none
-  uint64_t refused_bytes = 0;  // of one message of the last refused send; 0: it has had room since
-  bool dropping = false;       // a look at the excess is on its way
-  uint64_t never_stored = 0;   // new messages that were dropped, and are not yet counted for the readers
+  int64_t pause_ms = 0;       // that a topic with many groups and queues adds between two measurements
+  Amount left;                // when it was measured, without what was taken since
+  std::string slowest;        // the group that was furthest behind then; empty: the topic has none
+  Amount refused;             // the last send, if it was refused and no room has come for it since
+  bool dropping = false;      // a look at the excess is on its way
+  uint64_t never_stored = 0;  // new messages that were dropped, and are not yet counted for the readers
   std::deque<Waiting> waiting;
   std::vector<QueueBytes> bytes;
   std::vector<Use> uses;
@@ -78,7 +78,7 @@ class Capacity {
   // kHandle: the answer needs more than a place in a queue, so the messages cannot be dropped.
   enum class Needs : uint8_t { kPlace, kHandle };
   bool Admit(const Topic& topic, SendCommand& command, Answer& done, Needs needs);
-  // Whether the topic has refused a send, and still has no room for one of its messages.
+  // Whether the topic has refused its last send, and still has no room for that.
   enum class Fill : uint8_t { kHasRoom, kOfMessages, kOfBytes };
   Fill FillOf(const Topic& topic);
 
@@ -114,7 +114,7 @@ class Capacity {
   Again again_;
   bool running_ = false;
   bool resuming_ = false;
-  uint64_t round_ = 0;                     // steps of earlier ones do nothing
+  Lifetime life_{context_.env.shard};
   absl::btree_map<uint32_t, Room> rooms_;  // of topics with a capacity
   common::Executor::TimerId tick_ = 0, wait_timer_ = 0;
   size_t waiting_ = 0;

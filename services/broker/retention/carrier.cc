@@ -21,15 +21,12 @@ void Carrier::Carry(const Task& task, DoneStatus done) {
       if (queue->counters.min < queue->counters.next) queues_.push_back(queue->id);
     }
   };
-  const auto is_wanted = [this, run = run_] { return run == run_; };
-  Slices::Walk(context_, common::Work::kRetention, context_.state.topics(), is_wanted, list,
+  Slices::Walk(context_, life_.watch(), common::Work::kRetention, context_.state.topics(), list,
                [this] { ThenStep()(absl::OkStatus()); });
 }
 
 DoneStatus Carrier::ThenStep() {
-  return context_.OnShard<absl::Status>([this, run = run_](const absl::Status& status) {
-    if (run == run_) Step(status);
-  });
+  return life_.OnShard<absl::Status>([this](const absl::Status& status) { Step(status); });
 }
 
 void Carrier::Step(const absl::Status& last) {
@@ -44,9 +41,9 @@ void Carrier::Step(const absl::Status& last) {
   }
   const absl::StatusOr<QueueWalk::Step> step = walk_.NextToRead(context_.state, task_.end);
   if (!step.ok()) return ThenStep()(step.status());
-  ReadMessages(context_, *step, [this, run = run_, queue = step->queue](std::vector<WalkedMessage> messages) {
-    if (run == run_) Append(queue, std::move(messages));
-  });
+  ReadMessages(context_, *step, life_.Bind([this, queue = step->queue](std::vector<WalkedMessage> messages) {
+    Append(queue, std::move(messages));
+  }));
 }
 
 absl::StatusOr<int64_t> Carrier::FirstToStay(const Queue& queue) {
@@ -71,10 +68,10 @@ absl::Status Carrier::BeginQueue(const Queue& queue) {
   Removals::Cuts cuts;
   if (first > queue.counters.min && (queue.has_copies() || first < end || early > 0)) cuts[queue.id] = first;
   removals_.Remove(cuts, Removals::Why::kRetention,
-                   [this, id = queue.id, early, next = ThenStep()](const absl::Status& removed) mutable {
+                   life_.Bind([this, id = queue.id, early, next = ThenStep()](const absl::Status& removed) mutable {
                      if (removed.ok() && early > 0) topics_.OnRemovedEarly(id.topic_id, early);
                      std::move(next)(removed);
-                   });
+                   }));
   return absl::OkStatus();
 }
 
@@ -82,9 +79,8 @@ void Carrier::Append(index::QueueId id, std::vector<WalkedMessage> messages) {
   const Queue* const queue = context_.state.FindQueue(id);
   if (queue == nullptr || messages.empty()) return ThenStep()(absl::OkStatus());
   if (removals_.UnderWay(id)) {  // a copy behind its removal would bring a message back
-    context_.After(absl::Milliseconds(1), [this, run = run_, id, messages = std::move(messages)]() mutable {
-      if (run == run_) Append(id, std::move(messages));
-    });
+    life_.After(absl::Milliseconds(1),
+                [this, id, messages = std::move(messages)]() mutable { Append(id, std::move(messages)); });
     return;
   }
   struct Appends {
@@ -106,8 +102,9 @@ void Carrier::Append(index::QueueId id, std::vector<WalkedMessage> messages) {
     ++appends->open;
     context_.log->Append(log::RecordType::kCarriedMessage,
                          EncodeCarriedMessage({entry.position, entry.held, record->view()}), log::Durability::kSync,
-                         task_.append_class, [this, appends](const absl::StatusOr<log::RecordPlace>& place) {
-                           if (place.ok()) context_.observer().OnCarried(place->length);
+                         task_.append_class,
+                         [&context = context_, appends](const absl::StatusOr<log::RecordPlace>& place) {
+                           if (place.ok()) context.observer().OnCarried(place->length);
                            appends->OneIsDone(place.status());
                          });
   }

@@ -25,10 +25,8 @@ class Carrier {
     LogPosition spared;  // a topic's longer time keeps only those that were stored from here on
     log::AppendClass append_class = log::AppendClass::kUser;
   };
-  // One task at a time. `done` does not run after Stop(). Errors: those of reading and appending; the segments must
-  // stay.
+  // One task at a time. Errors: those of reading and appending; the segments must stay.
   void Carry(const Task& task, DoneStatus done);
-  void Stop() { ++run_; }
 
  private:
   void Step(const absl::Status& last);
@@ -44,7 +42,7 @@ class Carrier {
   DoneStatus done_;
   std::vector<index::QueueId> queues_;  // still to be looked at
   QueueWalk walk_;                      // of the present one
-  uint64_t run_ = 0;                    // steps of earlier ones do nothing
+  Lifetime life_{context_.env.shard};
 };
 
 }  // namespace fulmar::broker

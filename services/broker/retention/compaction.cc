@@ -55,16 +55,7 @@ std::optional<Compaction::Key> Compaction::KeyOf(const WalkedMessage& message) {
 }
 
 void Compaction::Start() {
-  timer_ = context_.After(context_.options.retention_check_interval, [this] { Check(); });
-}
-
-void Compaction::Stop() {
-  ++run_;
-  if (timer_ != 0) context_.env.shard.Cancel(std::exchange(timer_, 0));
-  topics_.clear();
-  known_.clear();
-  pass_.reset();
-  listing_ = false;
+  life_.After(context_.options.retention_check_interval, [this] { Check(); });
 }
 
 void Compaction::Check() {
@@ -74,8 +65,7 @@ void Compaction::Check() {
   const auto list = [this](const std::string&, const std::unique_ptr<Topic>& topic) {
     if (topic->definition.retention.latest_of_key) topics_.push_back(topic->definition.topic_id);
   };
-  const auto is_wanted = [this, run = run_] { return run == run_; };
-  Slices::Walk(context_, common::Work::kCompaction, context_.state.topics(), is_wanted, list, [this] {
+  Slices::Walk(context_, life_.watch(), common::Work::kCompaction, context_.state.topics(), list, [this] {
     listing_ = false;
     NextTopic();
   });
@@ -126,9 +116,7 @@ const Topic* Compaction::TopicOfPass() {
 }
 
 absl::AnyInvocable<void(const absl::Status&) &&> Compaction::ThenStep() {
-  return context_.OnShard<const absl::Status&>([this, run = run_](const absl::Status& status) {
-    if (run == run_) Step(status);
-  });
+  return life_.OnShard<const absl::Status&>([this](const absl::Status& status) { Step(status); });
 }
 
 void Compaction::Step(const absl::Status& last) {
@@ -152,11 +140,10 @@ void Compaction::Step(const absl::Status& last) {
   }
   const absl::StatusOr<QueueWalk::Step> step = pass.walk.NextToRead(context_.state);
   if (!step.ok()) return ThenStep()(step.status());
-  ReadMessages(context_, *step, [this, run = run_, queue = step->queue](const std::vector<WalkedMessage>& messages) {
-    if (run != run_) return;
+  ReadMessages(context_, *step, life_.Bind([this, queue = step->queue](const std::vector<WalkedMessage>& messages) {
     for (const WalkedMessage& message : messages) pass_->known.spared |= !message.record.ok();
     return pass_->sweeps ? Sweep(queue, messages) : Learn(queue, messages);
-  });
+  }));
 }
 
 void Compaction::Learn(index::QueueId queue, const std::vector<WalkedMessage>& messages) {
@@ -193,9 +180,9 @@ void Compaction::Sweep(index::QueueId queue, const std::vector<WalkedMessage>& m
   if (gone < messages.size()) kept = std::min(kept, messages[gone].entry.offset);
   pass_->known.left += std::ssize(messages) - std::ssize(replaced.messages);
   if (replaced.messages.empty()) return ThenStep()(absl::OkStatus());
-  removals_.Remove(replaced, [this, name = topic->definition.name, count = replaced.messages.size(),
+  removals_.Remove(replaced, [&context = context_, name = topic->definition.name, count = replaced.messages.size(),
                               next = ThenStep()](const absl::Status& status) mutable {
-    if (status.ok()) context_.observer().OnCompacted(name, count);
+    if (status.ok()) context.observer().OnCompacted(name, count);
     std::move(next)(status);
   });
 }

@@ -31,7 +31,6 @@ class Compaction {
       : context_(context), consumers_(consumers), removals_(removals), retention_(retention) {}
 
   void Start();
-  void Stop();
 
  private:
   using Key = std::array<unsigned char, 16>;  // BLAKE2b of a message's keys
@@ -72,8 +71,7 @@ class Compaction {
   Consumers& consumers_;
   Removals& removals_;
   TopicRetention& retention_;
-  common::Executor::TimerId timer_ = 0;
-  uint64_t run_ = 0;              // steps of earlier ones do nothing
+  Lifetime life_{context_.env.shard};
   std::vector<uint32_t> topics_;  // still to be looked at
   absl::btree_map<uint32_t, Known> known_;
   std::optional<Pass> pass_;

@@ -7,36 +7,15 @@
 #include <utility>
 #include <vector>
 
-#include "absl/strings/numbers.h"
-#include "absl/strings/str_cat.h"
-#include "absl/strings/str_split.h"
-#include "absl/strings/string_view.h"
-#include "absl/strings/strip.h"
 #include "services/broker/state/records.h"
+#include "services/index/notes/log_notes.h"
 
 namespace fulmar::broker {
 namespace {
 
-constexpr char kTimeNotePrefix[] = "(kept) ";  // no group's name can begin so
+using index::TimeNote;
 
-// Two topic ids, which stand in place of the row's group. Its sequence is the time in milliseconds.
-struct TimeNote {
-  uint32_t dead_letters = 0, source = 0;
-};
-
-ShardState::ProgressId RowOfNote(TimeNote note) {
-  return {absl::StrCat(kTimeNotePrefix, note.dead_letters, " ", note.source), {0, 0}, "", 0};
-}
-
-std::optional<TimeNote> AsTimeNote(const ShardState::ProgressId& row) {
-  absl::string_view text = row.group;
-  if (!absl::ConsumePrefix(&text, kTimeNotePrefix)) return std::nullopt;
-  const std::pair<absl::string_view, absl::string_view> ids = absl::StrSplit(text, ' ');
-  TimeNote note;
-  if (!absl::SimpleAtoi(ids.first, &note.dead_letters) || !absl::SimpleAtoi(ids.second, &note.source))
-    return std::nullopt;
-  return note;
-}
+ShardState::ProgressId RowOfNote(TimeNote note) { return {index::GroupOfNote(note), {0, 0}, "", 0}; }
 
 // Zero: the server's limits apply.
 absl::Duration TimeInheritedFrom(const ShardContext& context, const Topic& source) {
@@ -68,9 +47,9 @@ absl::Duration UnconsumedTime(const ShardContext& context, Consumers& consumers,
   });
   const auto& rows = context.state.logged_progress();
   for (auto row = rows.lower_bound(RowOfNote({topic.definition.topic_id, 0})); row != rows.end(); ++row) {
-    const std::optional<TimeNote> note = AsTimeNote(row->first);
+    const std::optional<TimeNote> note = index::TimeNoteOfGroup(row->first.group);
     if (!note.has_value() || note->dead_letters != topic.definition.topic_id) break;
-    if (consumers.Find(group, note->source) == nullptr) time = std::max(time, absl::Milliseconds(row->second.sequence));
+    if (consumers.Find(group, note->source) == nullptr) time = std::max(time, index::TimeInNote(row->second.sequence));
   }
   return time;
 }
@@ -80,12 +59,10 @@ void NoteInheritedTimes(ShardContext& context, Consumers& consumers, const Topic
   const auto& rows = context.state.logged_progress();
   std::vector<std::string> notes;
   consumers.ForEachOfGroup(InheritsFrom(topic), [&](const Subscription& subscription) {
-    const ShardState::ProgressId id = RowOfNote({topic.definition.topic_id, subscription.topic->definition.topic_id});
-    index::QueueProgress note;
-    note.group = id.group;
-    note.sequence = static_cast<uint64_t>(absl::ToInt64Milliseconds(TimeInheritedFrom(context, *subscription.topic)));
-    const auto noted = rows.find(id);
-    if (note.sequence > (noted == rows.end() ? 0 : noted->second.sequence)) notes.push_back(index::Encode(note));
+    const TimeNote note{topic.definition.topic_id, subscription.topic->definition.topic_id};
+    const index::QueueProgress row = index::RowOfTimeNote(note, TimeInheritedFrom(context, *subscription.topic));
+    const auto noted = rows.find(RowOfNote(note));
+    if (row.sequence > (noted == rows.end() ? 0 : noted->second.sequence)) notes.push_back(index::Encode(row));
   });
   if (notes.empty()) return;
   context.log->Append(log::RecordType::kProgressBatch, EncodeProgressBatch(notes), log::Durability::kSync,
@@ -108,7 +85,7 @@ void NoteInheritedTimes(ShardContext& context, Consumers& consumers, const Chang
 }
 
 bool IsObsoleteTimeNote(ShardState& state, const ShardState::ProgressId& id) {
-  const std::optional<TimeNote> note = AsTimeNote(id);
+  const std::optional<TimeNote> note = index::TimeNoteOfGroup(id.group);
   return note.has_value() && state.FindTopic(note->dead_letters) == nullptr;
 }
 

@@ -23,28 +23,13 @@ constexpr int64_t kCarriedBytesAtOnce = 8 << 20;
 
 }  // namespace
 
-void Retention::Start() {
-  running_ = true;
-  append_failed_ = false;
-  appending_ = 0;
-  trimming_ = checking_ = false;
-  ++run_;
-  Arm(context_.options.retention_check_interval);
-}
-
-void Retention::Stop() {
-  running_ = cleaning_ = false;
-  plan_ = {};
-  survey_.Stop();
-  carrier_.Stop();
-  if (timer_ != 0) context_.env.shard.Cancel(std::exchange(timer_, 0));
-}
+void Retention::Start() { Arm(context_.options.retention_check_interval); }
 
 void Retention::Arm(absl::Duration delay) {
   if (timer_ != 0) return;
-  timer_ = context_.After(delay, [this] {
+  timer_ = life_.After(delay, [this] {
     timer_ = 0;
-    if (running_) Check();
+    Check();
   });
 }
 
@@ -90,7 +75,7 @@ void Retention::Check() {
     checking_ = false;
     if (!was_busy) Decide(*have_limits);
   };
-  Slices::Walk(context_, common::Work::kRetention, context_.state.topics(), [this, run = run_] { return IsCurrent(run); }, look, decide);
+  Slices::Walk(context_, life_.watch(), common::Work::kRetention, context_.state.topics(), look, decide);
 }
 
 void Retention::Decide(bool topics_have_limits) {
@@ -103,7 +88,7 @@ void Retention::Decide(bool topics_have_limits) {
       FollowPlan();
     });
   }
-  survey_.Stop();  // its figures are of topics that had limits
+  survey_.Forget();  // its figures are of topics that had limits
   const LogPosition end = std::max(TooOldEnd(), TooMuchEnd());
   if (end > context_.log->Stats().begin && MayRemoveBelow(end)) RemoveBelow(end);
 }
@@ -197,8 +182,7 @@ void Retention::Search(LogPosition end) {
   // More when messages come fast, or carrying would fall behind them.
   const int64_t before = std::exchange(owed_, context_.state.look_ups_owed());
   Room room{.records = kCarriedAtOnce + (owed_ - before), .bytes = kCarriedBytesAtOnce};
-  Slices::Run(context_, common::Work::kRetention, [this, end, room, run = run_, searched = Expect(end)]() mutable {
-    if (!IsCurrent(run)) return true;
+  Slices::Run(context_, life_.watch(), common::Work::kRetention, [this, end, room, searched = Expect(end)]() mutable {
     CarryHeld(end, room);
     CarryDedup(end, room);
     if (!append_failed_ && !room.used_up() && !SearchedAll(end)) return false;
@@ -229,7 +213,7 @@ void Retention::CarryDedup(LogPosition end, Room& room) {
 }
 
 void Retention::CarryOne(int64_t id, LogPosition end) {
-  held_.With(id, [this, id, end, done = Expect(end)](absl::StatusOr<HeldEnds::Turn> turn) mutable {
+  held_.With(id, life_.Bind([this, id, end, done = Expect(end)](absl::StatusOr<HeldEnds::Turn> turn) mutable {
     if (!turn.ok()) return std::move(done)(turn.status());
     const std::optional<HeldState> state = context_.state.held().Find(id);
     if (!state || state->stage == HeldStage::kDropped || state->body >= end) return std::move(done)(absl::OkStatus());
@@ -237,7 +221,7 @@ void Retention::CarryOne(int64_t id, LogPosition end) {
       return held_.Drop(*std::move(turn), *state, DropReason::kTopicDeleted, std::move(done));
     }
     held_.Carry(*std::move(turn), *state, std::move(done));
-  });
+  }));
 }
 
 void Retention::Append(log::RecordType type, std::string body, LogPosition end) {
@@ -247,8 +231,7 @@ void Retention::Append(log::RecordType type, std::string body, LogPosition end) 
 
 DoneStatus Retention::Expect(LogPosition end) {
   ++appending_;
-  return [this, end, run = run_](const absl::Status& status) {
-    if (!IsCurrent(run)) return;
+  return life_.Bind([this, end](const absl::Status& status) {
     append_failed_ |= !status.ok();
     // After a failure, the next check begins again.
     if (appending_ > 1 || append_failed_) {
@@ -256,12 +239,11 @@ DoneStatus Retention::Expect(LogPosition end) {
       return;
     }
     // Counts until then, so that no check begins meanwhile.
-    context_.Post([this, end, run] {
-      if (!IsCurrent(run)) return;
+    life_.Post([this, end] {
       --appending_;
       AppendMore(end);
     });
-  };
+  });
 }
 
 void Retention::AppendSnapshots(LogPosition end) {
@@ -287,8 +269,7 @@ void Retention::AppendSnapshots(LogPosition end) {
 
 void Retention::Trim(LogPosition end) {
   trimming_ = true;
-  Slices::Run(context_, common::Work::kRetention, [this, end, run = run_, at = ShardState::TrimPlace()]() mutable {
-    if (!IsCurrent(run)) return true;
+  Slices::Run(context_, life_.watch(), common::Work::kRetention, [this, end, at = ShardState::TrimPlace()]() mutable {
     const absl::StatusOr<bool> done = context_.state.Trim(end, at, kLookUpsPerSlice, [this](Queue& queue) { removals_.OnTrimmed(queue); });
     if (done.ok() && !*done) return false;
     trimming_ = false;

@@ -31,7 +31,7 @@ class Retention {
       : context_(context), consumers_(consumers), removals_(removals), topics_(topics), held_(held), survey_(context, topics), carrier_(context, removals, topics) {}
 
   void Start();
-  void Stop();
+
  private:
   void Arm(absl::Duration delay);
   void Check();
@@ -73,7 +73,6 @@ class Retention {
   // Keeps the next AppendMore() waiting until the result is called.
   DoneStatus Expect(LogPosition end);
   void Trim(LogPosition end);
-  bool IsCurrent(uint64_t run) const { return running_ && run == run_; }
 
   ShardContext& context_;
   Consumers& consumers_;
@@ -87,8 +86,7 @@ class Retention {
   bool cleaning_ = false;      // the survey or the carrier is at work
   bool carry_failed_ = false;  // so the broker's limits come first in the next plan
   common::Executor::TimerId timer_ = 0;
-  bool running_ = false;
-  uint64_t run_ = 0;  // callbacks of earlier ones do nothing
+  Lifetime life_{context_.env.shard};
   int64_t appending_ = 0;
   // Where the search goes on: nothing needed lies below.
   LogPosition held_from_;

@@ -21,8 +21,7 @@ SegmentSurvey::Alive SegmentSurvey::Of(const log::SegmentInfo& segment) const {
   return it != found_.end() ? it->second : Alive{.all = static_cast<uint64_t>(segment.end.value - segment.base.value)};
 }
 
-void SegmentSurvey::Stop() {
-  ++run_;
+void SegmentSurvey::Forget() {
   found_.clear();
   rests_until_ms_ = 0;
 }
@@ -52,8 +51,7 @@ void SegmentSurvey::Refresh(absl::AnyInvocable<void() &&> done) {
       if (queue->counters.min < queue->counters.next) spans->push_back({queue->id, 0, queue->counters.next});
     }
   };
-  const auto is_wanted = [this, run = run_] { return run == run_; };
-  Slices::Walk(context_, common::Work::kRetention, context_.state.topics(), is_wanted, list, [this, spans] {
+  Slices::Walk(context_, life_.watch(), common::Work::kRetention, context_.state.topics(), list, [this, spans] {
     walk_ = QueueWalk(std::move(*spans));
     Step();
   });
@@ -65,9 +63,7 @@ void SegmentSurvey::Step() {
   const bool queued = !walk_.done();
   if (queued) context_.state.ReportDamage(CountQueued());
   if (context_.state.damage().ok() && (queued || CountHeld())) {
-    return context_.Post([this, run = run_] {
-      if (run == run_) Step();
-    });
+    return life_.Post([this] { Step(); });
   }
   ChooseSpared();
   rests_until_ms_ = context_.NowMs() + counted_ / kCountedForEachMsOfRest;

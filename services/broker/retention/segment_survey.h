@@ -32,9 +32,10 @@ class SegmentSurvey {
   // first stored here or later. With more, the log would mostly copy them round and round.
   LogPosition spared_from() const { return spared_from_; }
 
-  // Makes a new survey if it has rested. `done` runs then, or at once, but not after Stop().
+  // Makes a new survey if it has rested. `done` runs then, or at once.
   void Refresh(absl::AnyInvocable<void() &&> done);
-  void Stop();
+  // Not during a survey.
+  void Forget();
 
  private:
   void Step();
@@ -56,7 +57,7 @@ class SegmentSurvey {
   QueueWalk walk_;
   LogPosition held_from_;
   int64_t counted_ = 0, rests_until_ms_ = 0;
-  uint64_t run_ = 0;  // steps of earlier ones do nothing
+  Lifetime life_{context_.env.shard};
   absl::AnyInvocable<void() &&> done_;
 };
 

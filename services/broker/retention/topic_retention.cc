@@ -45,26 +45,11 @@ std::optional<int64_t> FirstAwaited(Consumers& consumers, const Topic& topic, co
 }  // namespace
 
 void TopicRetention::Start() {
-  ++round_;
-  listing_ = false;
-  is_cut_off_ = false;
-  doubts_until_ms_ = INT64_MIN;
-  left_.clear();
-  bytes_.clear();
-  Arm();
-}
-
-void TopicRetention::Stop() {
-  ++round_;
-  if (timer_ != 0) context_.env.shard.Cancel(std::exchange(timer_, 0));
-}
-
-void TopicRetention::Arm() {
-  timer_ = context_.After(context_.options.retention_check_interval, [this] { Check(); });
+  life_.After(context_.options.retention_check_interval, [this] { Check(); });
 }
 
 void TopicRetention::Check() {
-  Arm();
+  Start();
   if (!left_.empty() || std::exchange(listing_, true)) return;
   absl::erase_if(removed_early_, [this](const auto& of) { return context_.state.FindTopic(of.first) == nullptr; });
   struct Found {
@@ -88,20 +73,18 @@ void TopicRetention::Check() {
     if (found->keeps_unconsumed.empty() || context_.state.format_version() < kFormatWithSubscriptions) return check();
     AskService(found->keeps_unconsumed, check);
   };
-  const auto is_wanted = [this, round = round_] { return round == round_; };
-  Slices::Walk(context_, common::Work::kRetention, context_.state.topics(), is_wanted, list, begin);
+  Slices::Walk(context_, life_.watch(), common::Work::kRetention, context_.state.topics(), list, begin);
 }
 
 void TopicRetention::AskService(const std::string& topic, absl::AnyInvocable<void() &&> then) {
   using Answer = absl::StatusOr<index::TopicDefinition>;
-  auto note = [this, round = round_, then = std::move(then)](const Answer& answer) mutable {
-    if (round != round_) return;
+  auto note = [this, then = std::move(then)](const Answer& answer) mutable {
     const bool is_cut_off = !answer.ok() && !absl::IsNotFound(answer.status());
     if (std::exchange(is_cut_off_, is_cut_off) != is_cut_off)
       doubts_until_ms_ = context_.NowMs() + (is_cut_off ? kWaitsForServiceMs : kWaitsForWatchMs);
     std::move(then)();
   };
-  context_.env.definitions.GetTopic(topic, context_.OnShard<Answer>(std::move(note)));
+  context_.env.definitions.GetTopic(topic, life_.OnShard<Answer>(std::move(note)));
 }
 
 void TopicRetention::CheckNext() {
@@ -112,14 +95,11 @@ void TopicRetention::CheckNext() {
   const absl::StatusOr<bool> more = topic == nullptr || topic->deleting ? false : Find(*topic, cuts);
   if (!more.ok()) context_.state.ReportDamage(more.status());
   if (!more.ok() || !*more) left_.pop_back();
-  auto next = [this, round = round_](const absl::Status& removed) {
-    if (round != round_) return;
+  auto next = [this](const absl::Status& removed) {
     if (!removed.ok()) return left_.clear();  // the next check tries again
-    context_.Post([this, round] {
-      if (round == round_) CheckNext();
-    });
+    life_.Post([this] { CheckNext(); });
   };
-  removals_.Remove(cuts, Removals::Why::kRetention, std::move(next));
+  removals_.Remove(cuts, Removals::Why::kRetention, life_.Bind(std::move(next)));
 }
 
 absl::StatusOr<int64_t> TopicRetention::AwaitedFrom(const Topic& topic, const Backlog& backlog, size_t queue) const {
@@ -223,15 +203,18 @@ void TopicRetention::OnRemovedEarly(uint32_t topic_id, int64_t messages) {
                     {"why", "the log has reached broker.retention.bytes before the topic's retention time"}});
 }
 
-void TopicRetention::Describe(const Topic& topic, TopicState& state) const {
-  state.retention.server_time = context_.options.retention_time;
-  state.retention.server_bytes = context_.options.retention_bytes;
-  if (const auto of = removed_early_.find(topic.definition.topic_id); of != removed_early_.end())
-    state.retention.removed_early = of->second;
+uint64_t TopicRetention::RemovedEarly(const Topic& topic) const {
+  const auto of = removed_early_.find(topic.definition.topic_id);
+  return of == removed_early_.end() ? 0 : of->second;
+}
+
+void TopicRetention::Describe(ShardContext& context, const Topic& topic, TopicState& state) {
+  state.retention.server_time = context.options.retention_time;
+  state.retention.server_bytes = context.options.retention_bytes;
   if (!topic.definition.retention.latest_of_key) return;
-  const int64_t oldest_ms = absl::ToUnixMillis(context_.env.clock.Now() - context_.options.retention_time);
+  const int64_t oldest_ms = absl::ToUnixMillis(context.env.clock.Now() - context.options.retention_time);
   state.retention.has_old_keys = std::any_of(topic.queues.begin(), topic.queues.end(), [&](const Queue* queue) {
-    const auto first = context_.state.index().Read(queue->id, queue->counters.min, queue->counters.next, 1);
+    const auto first = context.state.index().Read(queue->id, queue->counters.min, queue->counters.next, 1);
     return !first.ok() || (!first->empty() && first->front().store_time_ms < oldest_ms);
   });
 }

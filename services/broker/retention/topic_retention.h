@@ -26,7 +26,6 @@ class TopicRetention {
       : context_(context), consumers_(consumers), readers_(readers), removals_(removals) {}
 
   void Start();
-  void Stop();
 
   // Whether the topic has limits of its own, or copies from a time when one had. If none has, segments go as a whole.
   bool HasOwnRules(const Topic& topic) const;
@@ -43,11 +42,11 @@ class TopicRetention {
 
   // The broker's limit of size has removed so many messages before their topic's time.
   void OnRemovedEarly(uint32_t topic_id, int64_t messages);
-  // Adds what `state` says about retention.
-  void Describe(const Topic& topic, TopicState& state) const;
+  uint64_t RemovedEarly(const Topic& topic) const;
+  // Adds the rest of what `state` says about retention.
+  static void Describe(ShardContext& context, const Topic& topic, TopicState& state);
 
  private:
-  void Arm();
   void Check();
   // Runs `then` once it is known whether the offset service answers.
   void AskService(const std::string& topic, absl::AnyInvocable<void() &&> then);
@@ -61,8 +60,7 @@ class TopicRetention {
   Consumers& consumers_;
   const TopicReaders& readers_;
   Removals& removals_;
-  common::Executor::TimerId timer_ = 0;
-  uint64_t round_ = 0;    // steps of earlier ones do nothing
+  Lifetime life_{context_.env.shard};
   bool listing_ = false;  // `left_` is being filled
   bool some_keep_longer_ = false;
   bool is_cut_off_ = false;              // from the offset service, at the last check

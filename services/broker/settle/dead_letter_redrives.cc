@@ -51,7 +51,7 @@ void DeadLetterRetries::BeginRedrive(const Running& batch) {
 }
 
 void DeadLetterRetries::RedriveNext(const Running& batch) {
-  if (batch->life != life_) return batch->Interrupt();
+  if (batch->life.is_over()) return batch->Interrupt();
   std::vector<RetriedLetter>& results = batch->answer.results;
   while (batch->at < results.size() && results[batch->at].outcome != LetterOutcome::kRetried) ++batch->at;
   if (batch->at >= results.size()) return EndWhenKept(batch);
@@ -81,7 +81,7 @@ std::optional<SendCommand> DeadLetterRetries::RedriveHere(const std::string& nam
 }
 
 void DeadLetterRetries::OnRedriven(const Running& batch, const absl::Status& stored) {
-  if (batch->life != life_) return batch->Interrupt();
+  if (batch->life.is_over()) return batch->Interrupt();
   const size_t at = batch->at++;
   RetriedLetter& result = batch->answer.results[at];
   EndHold(*batch, result, batch->holds[at], stored.ok());
@@ -99,12 +99,12 @@ void DeadLetterRetries::EndRunAt(LetterBatch& batch, size_t last) {
 }
 
 void DeadLetterRetries::StoreRedrive(const std::string& topic, std::string letter, DoneStatus done) {
-  definitions_.WithCurrentTopic(topic, [this, topic, letter = std::move(letter), life = life_,
+  definitions_.WithCurrentTopic(topic, [this, topic, letter = std::move(letter), life = life_.watch(),
                                         done = std::move(done)](const absl::StatusOr<Topic*>& found) mutable {
     const absl::StatusOr<MessageView> view = ParseMessageRecord(letter);
     if (!view.ok()) return std::move(done)(errors::MessageCorrupted(view.status().message()));
     if (!found.ok()) return std::move(done)(found.status());
-    std::optional<SendCommand> send = life == life_ ? RedriveHere(topic, *view) : std::nullopt;
+    std::optional<SendCommand> send = life.is_over() ? std::nullopt : RedriveHere(topic, *view);
     if (!send.has_value())
       return std::move(done)(errors::HaNotAvailable(absl::StrCat("topic '", topic, "' takes no messages here now")));
     sender_.Send(*std::move(send), [topic, done = std::move(done)](const auto& sent) mutable {

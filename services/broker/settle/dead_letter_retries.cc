@@ -59,7 +59,7 @@ void DeadLetterRetries::Retry(RetryLettersCommand command, Done<RetriedLetters> 
   const auto batch = std::make_shared<LetterBatch>();
   batch->command = std::move(command);
   batch->done = std::move(done);
-  batch->life = life_;
+  batch->life = life_.watch();
   if (batch->command.is_preview) return Select(batch);
   WithMarks(batch->command.letters,
             [this, batch](const absl::Status& made) { made.ok() ? Select(batch) : batch->End(made); });
@@ -81,7 +81,7 @@ std::optional<LetterPlace> DeadLetterRetries::NextPlace(const LetterBatch& batch
 }
 
 void DeadLetterRetries::Select(const Running& batch) {
-  if (batch->life != life_) return batch->Interrupt();
+  if (batch->life.is_over()) return batch->Interrupt();
   RetryLettersCommand& command = batch->command;
   const Topic* const topic = context_.state.FindTopic(index::DeadLetterTopicOf(command.letters.group));
   for (std::optional<LetterPlace> at; topic != nullptr && (at = NextPlace(*batch, *topic));) {
@@ -192,7 +192,7 @@ void DeadLetterRetries::Store(const Running& batch, Topic& retries, RetriedLette
 
 void DeadLetterRetries::EndHold(const LetterBatch& batch, const RetriedLetter& result, uint32_t hold, bool was_sent) {
   const int64_t offset = result.letter.offset;
-  SubscribedQueue* const marks = batch.life == life_ ? MarksOf(batch.command.letters, result.letter.queue) : nullptr;
+  SubscribedQueue* const marks = batch.life.is_over() ? nullptr : MarksOf(batch.command.letters, result.letter.queue);
   if (marks == nullptr || !marks->progress.IsHeld(offset, hold)) return;
   if (was_sent) {
     marks->progress.MarkDone(offset);
@@ -207,7 +207,7 @@ void DeadLetterRetries::EndOne(const Running& batch) {
 }
 
 void DeadLetterRetries::EndWhenKept(const Running& batch) {
-  if (batch->life != life_) return batch->Interrupt();
+  if (batch->life.is_over()) return batch->Interrupt();
   if (batch->command.is_preview) return batch->End(absl::OkStatus());
   progress_.WhenKept([batch](const absl::Status& kept) { batch->End(kept); });
 }

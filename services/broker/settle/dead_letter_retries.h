@@ -38,7 +38,7 @@ class DeadLetterRetries {
   void StoreRedrive(const std::string& topic, std::string letter, DoneStatus done);
   void Mark(const LettersOf& letters, LetterPlace place, DoneStatus done);
   // The shard serves no more. Batches fail at their next step.
-  void Stop() { ++life_; }
+  void Stop() { life_.Renew(); }
 
  private:
   using Running = std::shared_ptr<LetterBatch>;
@@ -75,7 +75,7 @@ class DeadLetterRetries {
   ProgressFlusher& progress_;
   QueueChanges& changes_;
   Sender& sender_;
-  uint64_t life_ = 0;
+  Lifetime life_{context_.env.shard};
 };
 
 }  // namespace fulmar::broker

@@ -5,7 +5,7 @@
 #include "absl/strings/str_cat.h"
 #include "services/broker/base/attempts.h"
 #include "services/broker/base/message_bodies.h"
-#include "services/broker/send/sender.h"
+#include "services/broker/settle/dead_letter_store.h"
 #include "services/broker/state/message_record.h"
 #include "services/broker/state/message_ttl.h"
 #include "services/common/base/errors.h"
@@ -70,11 +70,12 @@ void DeadLetters::Append(const Key& key, const common::SharedBytes& body, Topic&
   absl::StatusOr<MessageView> message = ParseMessageRecord(body.view());
   if (!message.ok()) return Finish(key, End::kFailed, message.status());
   const MessageSource source = SourceOf(*message, queue->subscription.topic_name(), 0, queue->queue.id.queue);
-  Sender::Append(context_, topic, EncodeCopy(*message, {.topic = source.topic, .queue = source.queue}), log::Durability::kSync,
-                 [this, key, topic_id = topic.definition.topic_id](const absl::StatusOr<Sender::Placed>& placed) {
-                   if (placed.ok()) context_.trace.Add(TraceKind::kStored, {topic_id, placed->queue}, placed->offset, 0, "", "");
-                   Finish(key, placed.ok() ? End::kMoved : End::kFailed, placed.status());
-                 });
+  DeadLetter letter{.group = queue->subscription.group_name(),
+                    .topic = queue->subscription.topic_name(),
+                    .record = EncodeCopy(*message, {.topic = source.topic, .queue = source.queue}),
+                    .queue = queue->queue.id,
+                    .offset = std::get<2>(key)};
+  StoreDeadLetter(context_, topic, std::move(letter), [this, key](const absl::Status& stored) { Finish(key, stored.ok() ? End::kMoved : End::kFailed, stored); });
 }
 
 void DeadLetters::Finish(const Key& key, End end, const absl::Status& status) {
@@ -93,10 +94,7 @@ void DeadLetters::Finish(const Key& key, End end, const absl::Status& status) {
     }
     changes_.Changed(*queue);
   }
-  if (end == End::kMoved && queue != nullptr) {
-    context_.observer().OnDeadLettered(queue->subscription.topic_name(), queue->subscription.group_name());
-    context_.trace.Add(TraceKind::kDeadLettered, queue->queue.id, offset, 0, queue->subscription.group_name(), "");
-  } else if (end == End::kGivenUp && queue != nullptr) {
+  if (end == End::kGivenUp && queue != nullptr) {
     context_.observer().OnGivenUp(queue->subscription.topic_name(), queue->subscription.group_name());
     context_.trace.Add(TraceKind::kGivenUp, queue->queue.id, offset, 0, queue->subscription.group_name(), queue->subscription.instance->client_id);
   } else if (end == End::kExpired && queue != nullptr) {

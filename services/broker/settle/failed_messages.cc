@@ -9,6 +9,7 @@
 #include "services/broker/base/retry_topics.h"
 #include "services/broker/delivery/retry.h"
 #include "services/broker/send/sender.h"
+#include "services/broker/settle/dead_letter_store.h"
 #include "services/common/base/errors.h"
 #include "services/common/base/status.h"
 
@@ -168,7 +169,7 @@ void FailedMessages::Decide(const index::GroupDefinition& group, const Failure& 
   if (is_last) {
     source.since_ms = 0;
     source.topic_id = 0;
-    return StoreDeadLetter(failure, EncodeCopy(message, source), std::move(done));
+    return GiveUp(failure, EncodeCopy(message, source), std::move(done));
   }
   if (absl::Status here = CheckShard(failure); !here.ok()) return std::move(done)(std::move(here));
   message.group_hash = 0;  // a retry comes whatever the others of its message group do
@@ -220,20 +221,16 @@ absl::Status FailedMessages::CheckIsOpen(const Failure& failure, const absl::Sta
                                             context_.options.name, "'; send to another shard"));
 }
 
-void FailedMessages::StoreDeadLetter(const Failure& failure, std::string record, index::DoneStatus done) {
+void FailedMessages::GiveUp(const Failure& failure, std::string record, index::DoneStatus done) {
   definitions_.WithDeadLetterTopic(failure.group, [this, failure, record = std::move(record),
                                                    done = std::move(done)](absl::StatusOr<Topic*> topic) mutable {
     if (absl::Status open = CheckIsOpen(failure, topic); !open.ok()) return std::move(done)(std::move(open));
-    auto stored = [this, failure, letters = (*topic)->definition.topic_id,
-                   done = std::move(done)](const absl::StatusOr<Sender::Placed>& placed) mutable {
-      if (!placed.ok()) return std::move(done)(placed.status());
-      context_.observer().OnDeadLettered(CountedTopic(context_, failure.topic), failure.group);
-      context_.trace.Add(TraceKind::kStored, {letters, placed->queue}, placed->offset, 0, "", "");
-      if (const std::optional<Place>& place = failure.place)
-        context_.trace.Add(TraceKind::kDeadLettered, place->queue, place->entry.offset, 0, failure.group, "");
-      std::move(done)(absl::OkStatus());
-    };
-    Sender::Append(context_, **topic, std::move(record), log::Durability::kSync, std::move(stored));
+    DeadLetter letter{.group = failure.group, .topic = failure.topic, .record = std::move(record)};
+    if (failure.place) {
+      letter.queue = failure.place->queue;
+      letter.offset = failure.place->entry.offset;
+    }
+    StoreDeadLetter(context_, **topic, std::move(letter), std::move(done));
   });
 }
 

@@ -64,7 +64,7 @@ class FailedMessages {
   absl::Status EndInBroadcast(const Failure& failure, bool is_last);
   absl::Status CheckShard(const Failure& failure) const;
   absl::Status CheckIsOpen(const Failure& failure, const absl::StatusOr<Topic*>& store) const;
-  void StoreDeadLetter(const Failure& failure, std::string record, index::DoneStatus done);
+  void GiveUp(const Failure& failure, std::string record, index::DoneStatus done);
   void StoreRetry(const Failure& failure, absl::Duration delay, std::string record, index::DoneStatus done);
 
   ShardContext& context_;

@@ -10,6 +10,7 @@
 
 #include "absl/container/btree_set.h"
 #include "services/broker/api/dead_letter_calls.h"
+#include "services/broker/base/lifetime.h"
 #include "services/common/base/errors.h"
 
 namespace fulmar::broker {
@@ -22,7 +23,7 @@ struct LetterBatch {
 
   RetryLettersCommand command;  // its page moves on
   index::Done<RetriedLetters> done;
-  uint64_t life = 0;
+  Lifetime::Watch life;
   RetriedLetters answer;
   int32_t looked_at = 0;
   uint64_t bytes_read = 0;

@@ -37,11 +37,13 @@ TEST(MessageTtlTest, APropertyIsFoundAmongOthers) {
 
 TEST(MessageTtlTest, DamagedPropertiesAreReadNoFurtherThanTheyGo) {
   const std::string user = Property("FULMAR_TTL_MS", "1200");
-  for (size_t size = 0; size < user.size(); ++size) FindUserProperty(user.substr(0, size), "FULMAR_TTL_MS");
+  // The intact bytes lie right behind the view, so reading too far would find the value.
+  for (size_t size = 0; size < user.size(); ++size) EXPECT_EQ(FindUserProperty(std::string_view(user).substr(0, size), "FULMAR_TTL_MS"), std::nullopt) << size;
   for (size_t at = 0; at < user.size(); ++at) {
     std::string damaged = user;
     damaged[at] = '\xff';
-    FindUserProperty(damaged, "FULMAR_TTL_MS");
+    const std::optional<std::string_view> value = FindUserProperty(damaged, "FULMAR_TTL_MS");
+    EXPECT_TRUE(!value || (value->data() >= damaged.data() && value->data() + value->size() <= damaged.data() + damaged.size())) << at;
   }
 }
 

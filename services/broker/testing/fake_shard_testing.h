@@ -13,7 +13,7 @@
 #include "absl/base/thread_annotations.h"
 #include "absl/strings/str_cat.h"
 #include "absl/synchronization/mutex.h"
-#include "services/broker/api/shard.h"
+#include "services/broker/testing/unimplemented_shard.h"
 #include "services/common/base/errors.h"
 #include "services/common/threads/executor.h"
 
@@ -22,7 +22,7 @@ namespace fulmar::broker {
 // A shard in memory for tests of what stands in front of it: one queue, no groups, no rules. What is sent waits until it is received; what is
 // received is only remembered. Keeps every command for the test to look at.
 // Threads: as Shard says; `Peek` from any.
-class FakeShard final : public Shard {
+class FakeShard final : public UnimplementedShard {
  public:
   explicit FakeShard(common::Executor& executor) : executor_(executor) {}
 

@@ -333,6 +333,20 @@ TEST_F(ShardRemediesTest, ARememberedOffsetSkipsNothingHoweverLongItsMemberWasAw
   EXPECT_EQ(Balance().waiting, 3);
 }
 
+TEST_F(ShardRemediesTest, ARememberedOffsetSkipsNothingThatAnotherMemberHasFetched) {
+  PullCommand late;
+  ASSERT_NO_FATAL_FAILURE(ReturnLateToANewTopic(late));
+  PullCommand other = PullAt(0);
+  other.client = {.client_id = "other", .remembers_offset = true};
+  ASSERT_THAT(world.Ask<PullOutcome>([&](auto done) { world.shard->Pull(other, done); }).value().messages, SizeIs(3));
+
+  EXPECT_TRUE(Save(2, late.client).ok());
+
+  EXPECT_EQ(Balance().waiting, 3);
+  EXPECT_TRUE(Save(2, other.client).ok());
+  EXPECT_EQ(Balance().waiting, 1);
+}
+
 TEST_F(ShardRemediesTest, ANewLeaderDistrustsTheOffsetOfAMemberThatHasOnlyLockedItsQueue) {
   PullCommand pull;
   ASSERT_NO_FATAL_FAILURE(ReturnLateToANewTopic(pull));

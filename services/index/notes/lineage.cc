@@ -6,27 +6,27 @@
 #include "absl/strings/str_cat.h"
 #include "services/index/notes/progress_notes.h"
 
-namespace fulmar::broker {
+namespace fulmar::index {
 namespace {
 
 constexpr size_t kLeadersInLineage = 256;  // 6 kB
 
 }  // namespace
 
-index::QueueProgress EmptyLineage() {
-  index::QueueProgress lineage;
-  lineage.group = index::kLineageGroup;
+QueueProgress EmptyLineage() {
+  QueueProgress lineage;
+  lineage.group = kLineageGroup;
   return lineage;
 }
 
-void AddLeader(uint64_t id, LogPosition from, index::QueueProgress& lineage) {
+void AddLeader(uint64_t id, LogPosition from, QueueProgress& lineage) {
   if (lineage.members.size() >= kLeadersInLineage) lineage.members.erase(lineage.members.begin());
   lineage.members.push_back(
       {.expression = absl::StrCat(absl::Hex(id)), .max_bytes = static_cast<uint64_t>(from.value)});
   ++lineage.sequence;
 }
 
-std::optional<LogPosition> ForkOf(const index::QueueProgress& own, const index::QueueProgress& other) {
+std::optional<LogPosition> ForkOf(const QueueProgress& own, const QueueProgress& other) {
   const auto& ours = own.members;
   const auto& theirs = other.members;
   const auto shared = std::find_first_of(theirs.rbegin(), theirs.rend(), ours.begin(), ours.end());
@@ -41,4 +41,4 @@ std::optional<LogPosition> ForkOf(const index::QueueProgress& own, const index::
   return LogPosition{static_cast<int64_t>(*fork)};
 }
 
-}  // namespace fulmar::broker
+}  // namespace fulmar::index

@@ -1,5 +1,5 @@
-#ifndef FULMAR_BROKER_GROUPS_LINEAGE_H_
-#define FULMAR_BROKER_GROUPS_LINEAGE_H_
+#ifndef FULMAR_INDEX_NOTES_LINEAGE_H_
+#define FULMAR_INDEX_NOTES_LINEAGE_H_
 
 #include <cstdint>
 #include <optional>
@@ -11,15 +11,15 @@
 // A leader adds itself in the log first and at the offset service then. So if the service names a leader that the log
 // does not, its progress was made with another copy of the log.
 //
-// Stored as progress (index::IsLineage) with one entry of `members` for each leader, oldest first.
-namespace fulmar::broker {
+// Stored as progress (IsLineage) with one entry of `members` for each leader, oldest first.
+namespace fulmar::index {
 
-index::QueueProgress EmptyLineage();
-void AddLeader(uint64_t id, LogPosition from, index::QueueProgress& lineage);
+QueueProgress EmptyLineage();
+void AddLeader(uint64_t id, LogPosition from, QueueProgress& lineage);
 
 // The position from which `other` may have other messages than `own`. None if both end with the same leader.
-std::optional<LogPosition> ForkOf(const index::QueueProgress& own, const index::QueueProgress& other);
+std::optional<LogPosition> ForkOf(const QueueProgress& own, const QueueProgress& other);
 
-}  // namespace fulmar::broker
+}  // namespace fulmar::index
 
-#endif  // FULMAR_BROKER_GROUPS_LINEAGE_H_
+#endif  // FULMAR_INDEX_NOTES_LINEAGE_H_

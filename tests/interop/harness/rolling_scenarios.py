@@ -9,6 +9,7 @@ from scenario import scenario
 LANGUAGES = {"java", "java-classic", "go", "go-classic", "cpp"}
 PATIENCE = 120  # classic clients ask for routes every 30 s, and share the queues anew every 20 s
 OLD, NEW = "created", "created || paid"
+SKIPS_NOTHING_AFTER_START = 25  # seconds
 
 
 def filters_of(c, group):
@@ -63,3 +64,18 @@ def rolling_update_of_a_filter_on_two_shards_loses_nothing(c):
         wait_until(lambda group=group: not balance_of(c, group, topic)["waiting"], f"{language} has a lag", PATIENCE)
         balance = balance_of(c, group, topic)
         check(balance["acknowledged"] == balance["offered"] >= len(sent), f"the balance of {language}: {balance}")
+
+
+@scenario({"java", "go"}, own_server=True, replicas=True)
+def a_new_filter_counts_as_soon_as_its_consumer_has_started(c):
+    """The old member must not skip what is sent before the new one's first receive."""
+    topic, group = c.topic(), c.group()
+    producer, old = c.producer(topic), c.push(group, topic, OLD)
+    first = c.send(producer, topic, tag="created")
+    check(old.wait(lambda seen: first.message_id in ids(seen), PATIENCE)[1], "the old member gets nothing")
+    time.sleep(SKIPS_NOTHING_AFTER_START)
+
+    new = c.push(group, topic, "paid", agent=c.own_agent())
+    sent = [c.send(producer, topic, tag="paid") for _ in range(10)]
+
+    check(new.wait(lambda seen: set(ids(sent)) <= set(ids(seen)), PATIENCE)[1], "messages never came")

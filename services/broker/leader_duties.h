@@ -1,0 +1,63 @@
+#ifndef FULMAR_BROKER_LEADER_DUTIES_H_
+#define FULMAR_BROKER_LEADER_DUTIES_H_
+
+#include <utility>
+
+#include "services/broker/groups/claim_keeper.h"
+#include "services/broker/groups/progress_copies.h"
+#include "services/broker/groups/topic_readers.h"
+#include "services/broker/held/timers.h"
+#include "services/broker/held/transaction_checks.h"
+#include "services/broker/retention/compaction.h"
+#include "services/broker/retention/retention.h"
+#include "services/broker/retention/topic_retention.h"
+
+namespace fulmar::broker {
+
+// What a leader does by itself, without a caller who waits for it. It is made when the leader has claimed the progress,
+// and destroyed when it stops serving. Each rule binds its callbacks to a Lifetime, so nothing of it reaches the next
+// term. Borrows: everything given. Threads: the shard's; never destroyed inside one of its own callbacks.
+struct LeaderDuties {
+  struct Borrowed {
+    AutoCreate& definitions;
+    Consumers& consumers;
+    ProgressFlusher& progress;
+    Removals& removals;
+    HeldEnds& held_ends;
+    Producers& producers;
+    const AskProducer& ask_producer;
+  };
+  LeaderDuties(ShardContext& context, const Borrowed& rules, ClaimKeeper::Reactions reactions)
+      : claim_keeper(context, std::move(reactions)),
+        progress_copies(context, rules.consumers, rules.progress),
+        readers(context, rules.definitions, rules.consumers, rules.progress),
+        topic_retention(context, rules.consumers, readers, rules.removals),
+        retention(context, rules.consumers, rules.removals, topic_retention, rules.held_ends),
+        compaction(context, rules.consumers, rules.removals, topic_retention),
+        timers(context, rules.held_ends),
+        transaction_checks(context, rules.held_ends, rules.producers, rules.ask_producer) {}
+
+  // All but `readers`, which begins before the shard serves.
+  void Start() {
+    claim_keeper.Start();
+    progress_copies.Start();
+    topic_retention.Start();
+    retention.Start();
+    compaction.Start();
+    timers.Start();
+    transaction_checks.Start();
+  }
+
+  ClaimKeeper claim_keeper;
+  ProgressCopies progress_copies;
+  TopicReaders readers;
+  TopicRetention topic_retention;
+  Retention retention;
+  Compaction compaction;
+  Timers timers;
+  TransactionChecks transaction_checks;
+};
+
+}  // namespace fulmar::broker
+
+#endif  // FULMAR_BROKER_LEADER_DUTIES_H_

@@ -1,0 +1,79 @@
+#include "services/index/notes/member_notes.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "absl/strings/numbers.h"
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_split.h"
+#include "absl/strings/string_view.h"
+#include "absl/strings/strip.h"
+
+namespace fulmar::index {
+namespace {
+
+// No SQL filter can begin so.
+constexpr char kResetPrefix[] = "#reset ";
+constexpr char kStepPrefix[] = "#";
+
+std::optional<FallbackStep> AsStep(const MemberWish& member) {
+  FallbackStep step{.position = {static_cast<int64_t>(member.max_bytes)}};
+  absl::string_view text = member.expression;
+  if (!member.sql || !absl::ConsumePrefix(&text, kStepPrefix) || !absl::SimpleAtoi(text, &step.offset))
+    return std::nullopt;
+  return step;
+}
+
+}  // namespace
+
+ResetNote ResetNoteOf(const QueueProgress& progress) {
+  for (const MemberWish& member : progress.members) {
+    absl::string_view text = member.expression;
+    if (!member.sql || !absl::ConsumePrefix(&text, kResetPrefix)) continue;
+    const std::pair<absl::string_view, absl::string_view> words = absl::StrSplit(text, ' ');
+    ResetNote note;
+    note.saved_at = member.max_bytes;
+    if (absl::SimpleAtoi(words.first, &note.term.value) && absl::SimpleAtoi(words.second, &note.at)) return note;
+  }
+  return {};
+}
+
+void AddNote(const ResetNote& note, QueueProgress& progress) {
+  progress.members.push_back({.sql = true,
+                              .expression = absl::StrCat(kResetPrefix, note.term.value, " ", note.at),
+                              .max_bytes = note.saved_at});
+}
+
+std::vector<FallbackStep> FallbackStepsOf(const QueueProgress& progress) {
+  std::vector<FallbackStep> steps;
+  for (const MemberWish& member : progress.members) {
+    if (const std::optional<FallbackStep> step = AsStep(member)) steps.push_back(*step);
+  }
+  return steps;
+}
+
+void AddNote(const FallbackStep& step, QueueProgress& progress) {
+  progress.members.push_back({.sql = true,
+                              .expression = absl::StrCat(kStepPrefix, step.offset),
+                              .max_bytes = static_cast<uint64_t>(step.position.value)});
+}
+
+bool HasStepsBeyond(LogPosition reach, const QueueProgress& progress) {
+  return std::any_of(progress.members.begin(), progress.members.end(), [reach](const MemberWish& member) {
+    const std::optional<FallbackStep> step = AsStep(member);
+    return step.has_value() && step->position > reach;
+  });
+}
+
+std::optional<int64_t> TakeStepsBeyond(LogPosition reach, QueueProgress& progress) {
+  std::optional<int64_t> lowest;
+  std::erase_if(progress.members, [&](const MemberWish& member) {
+    const std::optional<FallbackStep> step = AsStep(member);
+    if (!step.has_value() || step->position <= reach) return false;
+    lowest = std::min(step->offset, lowest.value_or(step->offset));
+    return true;
+  });
+  return lowest;
+}
+
+}  // namespace fulmar::index
