@@ -4,4 +4,4 @@ fulmar_library(fulmar_insight
        snapshot.cc summary.cc
   DEPS fulmar_admin_edge fulmar_problems)
 
-fulmar_test(insight_test SRCS history_test.cc lag_causes_test.cc message_problems_test.cc DEPS fulmar_insight)
+fulmar_test(insight_test SRCS history_test.cc lag_causes_test.cc message_problems_test.cc meters_test.cc DEPS fulmar_insight)

@@ -294,6 +294,7 @@ void LocalReports::AddRows(const Snapshot& snapshot, v1::ShardReport& report) co
     out.set_messages(topic.messages);
     out.set_full_at_messages(topic.full_at_messages);
     out.set_full_at_bytes(topic.full_at_bytes);
+    if (topic.full_at_messages > 0 || topic.full_at_bytes > 0) out.add_full_on(options_.shard);
     if (const std::optional<double> rate = meters_.InRate(topic.name)) out.set_in_rate(*rate);
   }
   for (const Inspector::GroupRow& group : snapshot.groups) {

@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
 #include "services/v2/status_convert.h"
 
 namespace fulmar::insight {
@@ -18,8 +19,8 @@ constexpr size_t kMaxOfTopics = 10;  // problems in one list; one more counts th
 
 constexpr Cause kTopicFull{
     "topic_full", v1::Finding::DEGRADED,
-    "{topic} is full and takes no new messages: the unconsumed ones have reached its limit of {limit}.",
-    "Let its groups catch up, delete those that nobody uses, or raise the topic's capacity."};
+    "{topic} is full on {shards}: it has refused a send, and still has no room for it within {option} {limit}.",
+    "Let its groups or its archive catch up, delete groups that nobody uses, or raise the topic's capacity."};
 constexpr Cause kSendsRefused{
     "sends_refused", v1::Finding::DEGRADED,
     "{shard} refuses sends: {messages} since its broker started, the last one {seconds} s ago.",
@@ -99,11 +100,13 @@ void FindLossesOf(const v1::TopicFigures& topic, absl::Time now, std::vector<v1:
 void AddFullTopics(const Summary& summary, Findings& problems) {
   std::vector<v1::Finding> found;
   for (const v1::TopicFigures& topic : summary.topics) {
+    if (topic.full_on().empty()) continue;
     const bool of_messages = topic.full_at_messages() > 0;
-    if (!of_messages && topic.full_at_bytes() == 0) continue;
-    const std::string limit =
-        of_messages ? absl::StrCat(topic.full_at_messages()) : absl::StrCat(topic.full_at_bytes(), " B");
-    found.push_back(OfMessages(kTopicFull, {{"topic", topic.name()}, {"limit", limit}}));
+    const uint64_t limit = of_messages ? topic.full_at_messages() : topic.full_at_bytes();
+    found.push_back(OfMessages(kTopicFull, {{"topic", topic.name()},
+                                            {"shards", absl::StrJoin(topic.full_on(), ", ")},
+                                            {"option", of_messages ? "--max-messages" : "--max-bytes"},
+                                            {"limit", absl::StrCat(limit)}}));
   }
   AddTheWorst(std::move(found), problems);
 }

@@ -29,14 +29,25 @@ void Meters::AddGroup(const Inspector::GroupRow& group, History::Sample& sample)
   for (const Inspector::Reading& reading : group.readings) {
     const auto topic = meters_.find(reading.topic);
     const float in_rate = topic == meters_.end() ? 0 : topic->second.rates[snapshots_ % kWindow];
-    // A group that starts at the end of a topic has not consumed what lies before.
-    const float done_rate = Advance(KeyOf(group.name, reading.topic), reading.done, reading.done);
+    const float done_rate = AdvanceDone(group.name, reading);
     const auto lag = static_cast<float>(reading.lag);
     if (in_rate == 0 && done_rate == 0 && lag == 0) continue;
     sample.active[{History::Kind::kGroup, group.name}].Add({in_rate, done_rate, lag});
     sample.active[{History::Kind::kTopic, reading.topic}].Add({0, done_rate, lag});
     sample.total.Add({0, done_rate, lag});
   }
+}
+
+// The client of a broadcast group that is furthest behind may be another one each time, with a count of its own.
+float Meters::AdvanceDone(const std::string& group, const Inspector::Reading& reading) {
+  const std::string key = KeyOf(group, reading.topic);
+  Meter& meter = meters_.try_emplace(key, Meter{.count = reading.done}).first->second;
+  if (!reading.done_by_client.empty() || !meter.done_by_client.empty()) {
+    const auto before = std::ranges::find(meter.done_by_client, reading.client, &std::pair<uint64_t, int64_t>::first);
+    meter.count = before == meter.done_by_client.end() ? reading.done : before->second;
+    meter.done_by_client = reading.done_by_client;
+  }
+  return Advance(key, reading.done, reading.done);
 }
 
 float Meters::Advance(const std::string& key, int64_t start, int64_t count) {

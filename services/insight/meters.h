@@ -6,6 +6,8 @@
 #include <cstdint>
 #include <optional>
 #include <string>
+#include <utility>
+#include <vector>
 
 #include "absl/container/flat_hash_map.h"
 #include "absl/time/time.h"
@@ -33,11 +35,13 @@ class Meters {
     int64_t count = 0;
     uint64_t snapshot = 0;  // the last one that had it
     std::array<float, kWindow> rates = {};
+    std::vector<std::pair<uint64_t, int64_t>> done_by_client;  // of a broadcast group, in that snapshot
   };
 
   static std::string KeyOf(const std::string& group, const std::string& topic) { return group + '\n' + topic; }
   // Returns the rate. A new meter begins at `start`.
   float Advance(const std::string& key, int64_t start, int64_t count);
+  float AdvanceDone(const std::string& group, const Inspector::Reading& reading);
   void AddGroup(const Inspector::GroupRow& group, History::Sample& sample);
   std::optional<double> MeanOf(const std::string& key) const;
 

@@ -61,6 +61,7 @@ void AddTopic(const v1::TopicFigures& one, v1::TopicFigures& sum) {
   sum.set_unconsumed(std::max(sum.unconsumed(), one.unconsumed()));
   sum.set_full_at_messages(std::max(sum.full_at_messages(), one.full_at_messages()));
   sum.set_full_at_bytes(std::max(sum.full_at_bytes(), one.full_at_bytes()));
+  sum.mutable_full_on()->MergeFrom(one.full_on());
   AddInRate(one, sum);
 }
 

@@ -19,7 +19,7 @@ def _(context):
     api.topic("orders", capacity={"messages": 5})
     same(overfill(api, "orders", 8), 3)
     with opened(context, api.address) as tab:
-        tab.sees("orders is full and takes no new messages")
+        tab.sees("orders is full on shard-0: it has refused a send")
         is_not_well(tab, 1)
         tab.click("Show the topic", "link")
         tab.click("Settings")

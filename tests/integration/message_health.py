@@ -64,9 +64,22 @@ def _(context):
     check(0 < refused < 40, refused)
 
     full, _ = await_problems(api, "topic_full", "sends_refused")
-    same(full["arguments"], {"topic": "orders", "limit": "1000 B"})
+    same(full["arguments"], {"topic": "orders", "shards": "shard-0", "option": "--max-bytes", "limit": "1000"})
 
     server.receive("orders", "g", 40 - refused)
+    await_problems(api, "sends_refused")
+
+
+@case("health: a topic that has refused a large message is not full once it has stored a small one")
+def _(context):
+    _, api = standalone(context)
+    api.topic("orders", capacity={"bytes": 1000})
+    api.send("orders", "x" * 300)
+    check(api("SendMessage", messages=[message("orders", "x" * 700)])["status"]["code"] != "OK", "it is refused")
+    await_problems(api, "topic_full", "sends_refused")
+
+    api.send("orders", "x")
+
     await_problems(api, "sends_refused")
 
 

@@ -61,6 +61,7 @@ function Effect({ preview, begun, left }: { preview: PreviewResetResponse; begun
   return (
     <>
       <Notice tone={preview.skipped || preview.again ? "warning" : "note"} title={effectOf(preview, begun)}>
+        {preview.queues.some(({ clientId }) => clientId) && <div>{t.move.ofEachClient}</div>}
         {preview.again > 0 && <div>{t.move.duplicates}</div>}
         {begun > 0 && <div>{t.move.begun(begun)}</div>}
         {left > 0 && <div>{t.move.left(left)}</div>}

@@ -32,7 +32,7 @@ function Envelope({ stored }: { stored: StoredMessage }) {
         [t.messageGroup, system.messageGroup],
         [t.priority, system.priority],
         [t.stored, <Time key="stored" of={system.storeTimestamp} />],
-        [t.due, stored.stage !== MessageStage.HALF && stored.due && <Time key="due" of={stored.due} />],
+        [t.due, stored.stage === MessageStage.HALF ? undefined : stored.due && <Time key="due" of={stored.due} />],
         [
           t.place,
           isQueued ? t.inQueue(stored.shard, system.queueId, system.queueOffset ?? 0n) : t.stages[stored.stage],

@@ -255,6 +255,7 @@ export const en = {
     beforeFilters:
       "Counted now, and before the consumers' filters. Messages whose time to live is over do not come, and count as expired. Other groups are not affected.",
     approximate: "These numbers are estimates. Other groups are not affected.",
+    ofEachClient: "A message counts once for each client of this broadcast group.",
     allTopics: "All its topics, with the retries",
     duplicates: "The group has finished the messages that come again, so its consumers get them twice.",
     left: (messages: Amount) =>

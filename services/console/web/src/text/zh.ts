@@ -226,6 +226,7 @@ export const zh: typeof en = {
     effect: (again, skipped) => `${count(again)} 条消息将重新投递，${count(skipped)} 条将被跳过。`,
     onlyBegun: "仅重新投递未完成的消息，不跳过任何消息。",
     begun: (messages) => `${count(messages)} 条消息正在处理或等待重试，其中未被跳过的将立即重新投递。`,
+    ofEachClient: "在此广播组中，每条消息按每个客户端各计一次。",
     beforeFilters:
       "按当前数据统计，未考虑消费者的过滤条件。已超过存活时间的消息不会投递，并计为过期。不影响其他消费者组。",
     approximate: "以上数量为估算值。不影响其他消费者组。",
