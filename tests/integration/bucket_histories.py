@@ -1,5 +1,6 @@
 """Copies, changed locations and missing objects: a bucket is restored whole or not at all, and no copy harms it."""
 
+import pathlib
 import shutil
 import signal
 
@@ -180,6 +181,28 @@ def _(context):
         context.bin, objects.environment, server.environment = old, relayed, relayed
         restore(context, objects, "s3://backups/live/shard-0", "third")
         check_whole(server.start(), bodies)
+
+
+@case("bucket: the bucket and the backup of commit af129d0 are restored whole, before and after finalising")
+def _(context):
+    new, context.bin = context.bin, pathlib.Path(released_folder("af129d0"))
+    with storage(context) as objects:
+        server, bodies = filled(context, objects)
+        Client(server).consume("billing", "t", 100)
+        await_uploaded(objects, bytes([3, 0, 7]) + b"billing")  # its progress: services/index/FORMAT.md
+        context.fulmar("backup", "--data", server.data, "--to", "backup", environment=objects.environment)
+        server.stop()
+
+        context.bin = new
+        for name, source in (("first", "s3://backups/live/shard-0"), ("second", "backup")):
+            restore(context, objects, source, name)
+            restored = context.server(data=context.dir / name, environment=objects.environment)
+            check_whole(restored, bodies)
+            same(restored.json("group", "describe", "billing")["lag"], 20, f"the lag from {source}")
+            check(restored.json("cluster", "finalize")["raised"], "the restore has finalised it")
+            restored.stop()
+            check_whole(restored.start(), bodies)
+            same(restored.json("group", "describe", "billing")["lag"], 20, "the lag after finalising")
 
 
 @case("bucket: objects that vanish while their segments are on the disk are uploaded again")

@@ -43,6 +43,8 @@ Cluster::Cluster(uint64_t seed, int64_t pace) : world_(seed, kAckWindow), client
   for (const uint64_t id : registries_) world_.machines[id] = std::make_unique<RegistryMachine>(world_, id);
   for (const uint64_t id : brokers_) world_.machines[id] = std::make_unique<BrokerMachine>(world_, id, kFirstShard, brokers_, BrokerMachine::Others{offsets_, registries_});
   for (const uint64_t id : second_shard_) world_.machines[id] = std::make_unique<BrokerMachine>(world_, id, kSecondShard, second_shard_, BrokerMachine::Others{offsets_, registries_});
+  world_.may_go_back = world_.first_format_version == kFirstFormatVersion;
+  for (const auto& [id, machine] : world_.machines) machine->is_older = world_.may_go_back && Below(2) == 0;
 }
 
 Cluster::~Cluster() {
@@ -115,11 +117,12 @@ void Cluster::Storm(absl::Duration length) {
   // In every second storm, and before the topic moves.
   const absl::Duration set_back = Below(2) == 0 ? begin + (move - begin) * static_cast<double>(Below(100)) / 100 : absl::InfiniteDuration();
   SnapshotOffsets();
-  Later(length, [this] { Finalize(); });
+  const absl::Duration upgrade = begin + length * static_cast<double>(Below(80)) / 100;
   while (world_.clock.Steady() < end) {
     RunWatched(world_.pace * absl::Milliseconds(100 + Below(1500)));
     if (world_.clock.Steady() >= set_back && !moving_ && set_back_ == 0) SetBackInStorm();
     if (world_.clock.Steady() >= move && !std::exchange(moving_, true)) MoveOrdered();
+    if (world_.clock.Steady() >= upgrade && !finalizing_) UpgradeNext();
     RestartFaulted();
     Strike();
   }
@@ -132,6 +135,7 @@ void Cluster::Later(absl::Duration most, std::function<void()> task) {
 void Cluster::Restart(Machine& machine) {
   if (machine.running()) return;
   if (offsets_stay_down_ && std::count(offsets_.begin(), offsets_.end(), machine.id) > 0) return;
+  if (world_.may_go_back) machine.is_older = !upgrading_ && Below(2) == 0;
   machine.files.SetCapacity(std::nullopt);
   // Faults that were ordered may strike now; whoever runs a service starts it again.
   absl::Status started = machine.Start();
@@ -144,7 +148,10 @@ void Cluster::Restart(Machine& machine) {
 void Cluster::RestartFaulted() {
   for (const auto& [id, machine] : world_.machines) {
     if (!machine->running() || machine->frozen()) continue;
-    if (machine->Ask().fault.ok()) continue;
+    const Machine::Report report = machine->Ask();
+    if (report.format_version > kFirstFormatVersion && (world_.may_go_back || machine->is_older))
+      world_.history.Problem(absl::StrCat("replica ", id, " has a format version that the older program cannot read"));
+    if (report.fault.ok()) continue;
     if (Below(2) == 0) {
       machine->Kill();
     } else {
@@ -358,9 +365,19 @@ void Cluster::MoveOrdered() {
   });
 }
 
+// As `fulmarctl cluster finalize` demands, no older program is left when the operator finalises.
+void Cluster::UpgradeNext() {
+  upgrading_ = true;
+  const auto older = std::ranges::find_if(world_.machines, [](const auto& one) { return one.second->is_older; });
+  if (older == world_.machines.end() || world_.mistakes.finalizes_too_early) return Finalize();
+  older->second->Kill();
+  Restart(*older->second);
+}
+
 // The operator repeats it every few seconds, since an offset service that is set back may forget it before any shard has heard of it.
 void Cluster::Finalize() {
   finalizing_ = true;
+  world_.may_go_back = false;
   operator_->RaiseFormat(kNewestFormatVersion, [this](const absl::Status&) { Later(absl::Seconds(10), [this] { Finalize(); }); });
 }
 

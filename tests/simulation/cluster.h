@@ -62,6 +62,7 @@ class Cluster {
   void SetBackInStorm();
   void MendAll();
   void MoveOrdered();
+  void UpgradeNext();
   void Finalize();
   void AwaitSubscriptions();
   bool FirstShardIsDrained();
@@ -89,7 +90,7 @@ class Cluster {
   std::vector<std::string> used_topics_;
   uint64_t stranger_ = 0;                 // of another cluster, in this one by mistake; 0: none
   bool moving_ = false, moved_ = false;   // the topic of the message groups
-  bool finalizing_ = false;
+  bool upgrading_ = false, finalizing_ = false;
   uint64_t damaged_ = 0;                  // the broker with a flipped bit on its disk
   uint64_t strikes_ = 0, replaced_ = 0, flipped_ = 0, strangers_ = 0, set_back_ = 0;
 };

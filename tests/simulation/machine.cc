@@ -143,7 +143,7 @@ Machine::Report OffsetMachine::Ask() {
   std::optional<offset::OffsetStatus> status;
   core_->GetStatus([&](offset::OffsetStatus answer) { status = std::move(answer); });
   FULMAR_CHECK(world_.scheduler.RunUntil([&] { return status.has_value(); }, absl::Seconds(1)));
-  return {status->serving, status->log.term, status->log.fault, index::ReadApplied(*kv)};
+  return {status->serving, status->log.term, status->log.fault, index::ReadApplied(*kv), core_->format_version()};
 }
 
 // ---- registry
@@ -270,7 +270,7 @@ Machine::Report BrokerMachine::Ask() {
   std::optional<broker::ShardStatus> status;
   shard_->Status([&](absl::StatusOr<broker::ShardStatus> answer) { status = *std::move(answer); });
   FULMAR_CHECK(world_.scheduler.RunUntil([&] { return status.has_value(); }, absl::Seconds(1)));
-  return {status->serving, status->log.term, status->log.fault, index::ReadApplied(*kv)};
+  return {status->serving, status->log.term, status->log.fault, index::ReadApplied(*kv), status->format_version};
 }
 
 }  // namespace fulmar::simulation

@@ -33,6 +33,7 @@ class Machine;
 struct Mistakes {
   bool claims_give_nothing = false, progress_is_dropped = false, new_homes_do_not_wait = false, copies_lack_rows = false;
   bool progress_is_cut_only_in_memory = false;  // at the ends of a shortened log
+  bool finalizes_too_early = false;
 };
 
 // What all machines share.
@@ -50,6 +51,7 @@ struct World {
   int64_t pace = 1;  // how many times as long as in a dense storm it takes until clients ask for something new, delayed messages are due, and something breaks
   uint32_t flipped_per_mille = 0;  // of the payloads between replicas: one bit of them
   uint32_t first_format_version = kNewestFormatVersion;
+  bool may_go_back = false;  // to the older program, so nothing may be written that it cannot read
   Mistakes mistakes;
 
   // The latest time that any machine's clock has shown: a timer may be due by a clock that was set right since.
@@ -115,6 +117,7 @@ class Machine {
     Term term;
     absl::Status fault;
     log::AppliedPoint applied;
+    uint32_t format_version = kFirstFormatVersion;
   };
   virtual Report Ask() = 0;
   virtual const std::string& log_dir() const = 0;
@@ -123,6 +126,8 @@ class Machine {
   sim::SimFiles files;
   std::unique_ptr<SimIndex> kv;
   MachineClock clock;
+  // Its program knows only the first format version. It is today's code, whose calls OffsetLink makes and answers as that program did.
+  bool is_older = false;
 
  protected:
   struct Threads {

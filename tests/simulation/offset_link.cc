@@ -60,8 +60,25 @@ void OffsetLink::Ask(std::function<void(offset::OffsetCore&, index::Done<T>)> ru
       });
 }
 
-void OffsetLink::Claim(index::ShardLog shard, Term term, index::Done<std::vector<index::QueueProgress>> done) {
+bool OffsetLink::IsOlder(uint64_t machine) const { return world_.Find(machine) != nullptr && world_.Find(machine)->is_older; }
+
+template <class T>
+void OffsetLink::AskNewer(std::function<void(offset::OffsetCore&, index::Done<T>)> run, index::Done<T> done) {
+  if (!IsOlder(self_) && !IsOlder(replicas_[target_])) return Ask<T>(std::move(run), std::move(done));
+  executor_.Post([alive = std::weak_ptr(alive_), done = std::move(done)]() mutable {
+    if (!alive.expired()) std::move(done)(absl::UnimplementedError("an older program does not know this call"));
+  });
+}
+
+void OffsetLink::Introduce(index::ShardLog& shard) const {
   shard.address = address_;
+  if (!IsOlder(self_) && !IsOlder(replicas_[target_])) return;
+  shard.format_version = shard.newest_format_version = kFirstFormatVersion;
+  shard.is_empty = false;
+}
+
+void OffsetLink::Claim(index::ShardLog shard, Term term, index::Done<std::vector<index::QueueProgress>> done) {
+  Introduce(shard);
   using Progress = std::vector<index::QueueProgress>;
   Ask<Progress>(
       [&world = world_, self = self_, shard, term](offset::OffsetCore& core, index::Done<Progress> answer) {
@@ -78,7 +95,9 @@ void OffsetLink::Claim(index::ShardLog shard, Term term, index::Done<std::vector
 }
 
 void OffsetLink::Write(index::ShardLog shard, Term term, std::vector<index::QueueProgress> entries, index::DoneStatus done) {
-  shard.address = address_;
+  Introduce(shard);
+  if (world_.may_go_back && std::ranges::any_of(entries, [](const index::QueueProgress& entry) { return entry.counts.has_value(); }))
+    world_.history.Problem("progress is written in a version that the older program cannot read");
   if (world_.mistakes.progress_is_dropped) entries.clear();
   Ask<bool>(
       [&history = world_.history, shard, term, entries](offset::OffsetCore& core, index::Done<bool> answer) {
@@ -92,7 +111,7 @@ void OffsetLink::Write(index::ShardLog shard, Term term, std::vector<index::Queu
 }
 
 void OffsetLink::Renew(index::ShardLog shard, Term term, index::StoreMark seen, index::Done<index::StoreMark> done) {
-  shard.address = address_;
+  Introduce(shard);
   Ask<index::StoreMark>([=](offset::OffsetCore& core, auto answer) { core.Renew(shard, term, seen, std::move(answer)); }, std::move(done));
 }
 
@@ -143,15 +162,15 @@ void OffsetLink::Remind(index::Definitions known, index::Done<std::vector<index:
 }
 
 void OffsetLink::PutSubscription(index::SubscriptionDefinition wanted, index::Done<index::SubscriptionDefinition> done) {
-  Ask<index::SubscriptionDefinition>([wanted](offset::OffsetCore& core, auto answer) { core.PutSubscription(wanted, std::move(answer)); }, std::move(done));
+  AskNewer<index::SubscriptionDefinition>([wanted](offset::OffsetCore& core, auto answer) { core.PutSubscription(wanted, std::move(answer)); }, std::move(done));
 }
 
 void OffsetLink::ListSubscriptions(index::SubscriptionPage page, index::Done<std::vector<index::SubscriptionDefinition>> done) {
-  Ask<std::vector<index::SubscriptionDefinition>>([page](offset::OffsetCore& core, auto answer) { core.ListSubscriptions(page, std::move(answer)); }, std::move(done));
+  AskNewer<std::vector<index::SubscriptionDefinition>>([page](offset::OffsetCore& core, auto answer) { core.ListSubscriptions(page, std::move(answer)); }, std::move(done));
 }
 
 void OffsetLink::RaiseFormat(uint32_t version, index::DoneStatus done) {
-  Ask<bool>([version](offset::OffsetCore& core, auto answer) { core.RaiseFormat(version, FromStatus(std::move(answer))); }, ToStatus(std::move(done)));
+  AskNewer<bool>([version](offset::OffsetCore& core, auto answer) { core.RaiseFormat(version, FromStatus(std::move(answer))); }, ToStatus(std::move(done)));
 }
 
 std::unique_ptr<index::DefinitionStore::Watch> OffsetLink::WatchDefinitions(uint64_t since_version,
@@ -176,7 +195,7 @@ void OffsetLink::PollSubscriptions(const std::weak_ptr<Poll>& poll) {
       std::move(answer)(Stored{core.format_version(), *page});
     });
   };
-  Ask<Stored>(read, [poll](const absl::StatusOr<Stored>& stored) {
+  AskNewer<Stored>(read, [poll](const absl::StatusOr<Stored>& stored) {
     const std::shared_ptr<Poll> still = poll.lock();
     if (still == nullptr || !stored.ok()) return;
     still->on_event({.kind = index::DefinitionEvent::kFormat, .format_version = stored->format_version});

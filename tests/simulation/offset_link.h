@@ -47,6 +47,12 @@ class OffsetLink final : public index::ProgressStore, public index::DefinitionSt
   struct Poll;
   template <class T>
   void Ask(std::function<void(offset::OffsetCore&, index::Done<T>)> run, index::Done<T> done);
+  // Fails if this process or the replica that it reaches is an older program.
+  template <class T>
+  void AskNewer(std::function<void(offset::OffsetCore&, index::Done<T>)> run, index::Done<T> done);
+  bool IsOlder(uint64_t machine) const;
+  // As the offset service gets it.
+  void Introduce(index::ShardLog& shard) const;
   void PollSubscriptions(const std::weak_ptr<Poll>& poll);
   void RunPoll(const std::shared_ptr<Poll>& poll);
 

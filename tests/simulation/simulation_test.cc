@@ -119,6 +119,7 @@ constexpr PlantedBug kPlantedBugs[] = {
     {"the offset service drops progress", [](Cluster& cluster) { cluster.mistakes().progress_is_dropped = true; }},
     {"a new leader begins without the progress of the old one", [](Cluster& cluster) { cluster.mistakes().claims_give_nothing = true; }},
     {"a copy of an index lacks rows", [](Cluster& cluster) { cluster.mistakes().copies_lack_rows = true; }},
+    {"the upgrade is finalised beside older programs", [](Cluster& cluster) { cluster.mistakes().finalizes_too_early = true; }},
     {"message groups go on at their new shard at once", [](Cluster& cluster) { cluster.mistakes().new_homes_do_not_wait = true; }},
 };
 

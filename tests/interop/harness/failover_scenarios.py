@@ -180,7 +180,7 @@ def moves_to_a_new_shard(c):
     c.note = f"{len(history.sent)} messages, 0 lost, 0 out of order, {judged.repeats} repeats; {', '.join(f'{count} on {shard}' for shard, count in sorted(places.items()))}"
 
 
-def roll(c, traffic, processes, binaries):
+def replace(c, traffic, processes, binaries):
     """One process after the other is stopped and goes on as the program in `binaries`."""
     for process in processes:
         traffic.await_consumer()
@@ -193,6 +193,10 @@ def roll(c, traffic, processes, binaries):
         await_followers(c, traffic)
         traffic.went_on(time.monotonic(), SECONDS, f"{process.name} was replaced")
         traffic.check_settled(settled, gone)
+
+
+def roll(c, traffic, processes, binaries):
+    replace(c, traffic, processes, binaries)
     check(not traffic.failed, f"{len(traffic.failed)} of {len(traffic.begun)} sends failed, first: {traffic.failed[:1]}")
 
 
@@ -222,3 +226,24 @@ def upgrades_from_an_older_server_and_goes_back(c):
         roll(c, traffic, [c.cluster.leader()], c.cluster.binaries)
     receive_until(c.simple(c.group(), traffic.topic), lambda seen: traffic.sent.keys() <= {message.body for message in seen}, 3 * SECONDS)
     c.note = f"from {old} to {new}, back, and for good: {len(traffic.sent)} messages, no failed send"
+
+
+@scenario(own_server=True, replicas=True, upgrades=True, languages={"go", "java"})
+def upgrades_two_shards_and_goes_back(c):
+    """The same with a second shard, which has one replica. So sends can fail while it is replaced, but every acknowledged message arrives, and the
+    balance of a new group has all that the topic stores."""
+    if not c.previous:
+        raise Skip("no older server: --previous or --previous-commit must name one that can be built (tools/build-released says why not)")
+    c.cluster.add_shard("shard-1", c.previous)
+    with Traffic(c, ";".join(c.cluster.endpoints)) as traffic:
+        for binaries in (c.cluster.binaries, c.previous, c.cluster.binaries):
+            replace(c, traffic, c.cluster.processes, binaries)
+        check(c.cluster.control("--timeout=20s", "cluster", "finalize")["raised"], "the upgrade was final before")
+        replace(c, traffic, [c.cluster.leader(), c.cluster.processes[-1]], c.cluster.binaries)
+    queues = c.cluster.control("topic", "describe", traffic.topic)["queueStates"]
+    check(len({one["shard"] for one in queues if one["messages"]}) == 2, f"a shard has no messages: {queues}")
+    group, stored = c.group(), sum(one["messages"] for one in queues)
+    receive_until(c.simple(group, traffic.topic), lambda seen: traffic.sent.keys() <= {message.body for message in seen}, 3 * SECONDS)
+    [balance] = c.cluster.control("group", "describe", group)["balances"]
+    check(balance["offered"] == balance["acknowledged"] + balance["waiting"] == stored, f"{stored} messages are stored: {balance}")
+    c.note = f"{len(traffic.sent)} messages, {len(traffic.failed)} failed sends"

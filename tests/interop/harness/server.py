@@ -154,13 +154,15 @@ class Cluster:
             health.wait("127.0.0.1", self.relay_port, deadline, lambda: self.relay.process.poll() is None)
         return time.monotonic()
 
-    def add_shard(self, name):
-        """One more broker, which is a shard of its own."""
+    def add_shard(self, name, binaries=None):
+        """One more broker, which is a shard of its own. `binaries`: those of another version."""
         port, like = self._ports.free(), next(process for process in self.processes if process.role == "broker")
         values = json.loads((self.directory / f"{like.name}.yaml").read_text())
         values["broker"] |= {"shard": name, "replicas": []}
         config = write_config(self.directory / f"{name}.yaml", values)
         process = self.fulmar("broker", ["--listen", self.address(port), "--metrics", self.address(self._ports.free()), "--config", config], port, name)
+        if binaries:
+            process.use(binaries)
         if self.has_own_world:
             process.has_own_world()
         self.processes.append(process)
