@@ -5,11 +5,10 @@ import os
 import pathlib
 import re
 import shutil
-import subprocess
 import tempfile
 
-from containers import ROOT, run, wait_until
-from image import Ports
+from containers import ROOT, run
+from launcher import standalone
 
 PAGE = ROOT / "docs" / "cpp-client.md"
 LAST_LINES = {"hello": "received hello from C++", "tour": "read 100"}
@@ -42,17 +41,11 @@ def build(folder, lines, *options):
 
 
 def run_examples(binaries, folder, programs):
-    endpoint, log = f"127.0.0.1:{Ports().free()}", folder / "server.log"
-    command = [binaries / "fulmar", "standalone", "--listen", endpoint, "--data", folder / "data"]
-    command += ["--metrics=127.0.0.1:0", "--server.classic_listen=none", "--console.listen=none"]
-    with open(log, "wb") as output, subprocess.Popen(command, stdout=output, stderr=output) as server:
-        try:
-            wait_until(lambda: '"serving"' in log.read_text(), 60, "the server serves", log.read_text)
-            for program in programs:
-                said = run(program, endpoint, seconds=120)
-                assert LAST_LINES[program.name] in said, said
-        finally:
-            server.kill()
+    flags = ["--server.classic_listen=none", "--console.listen=none"]
+    with standalone([binaries / "fulmar"], folder, *flags) as (endpoint, _):
+        for program in programs:
+            said = run(program, endpoint, seconds=120)
+            assert LAST_LINES[program.name] in said, said
 
 
 def the_cpp_client_works_from_its_package_with_cmake_and_pkg_config(binaries):

@@ -6,7 +6,7 @@ import subprocess
 import tempfile
 
 from containers import wait_until
-from image import Ports
+from launcher import Process, free_address
 
 READY_SECONDS = 60
 
@@ -24,12 +24,11 @@ class Cluster:
     def __init__(self, binaries, folder):
         self.fulmar, self.ctl = binaries / "fulmar", binaries / "fulmarctl"
         self.folder = pathlib.Path(folder)
-        self.ports = Ports()
         self.addresses = {}
         self.processes = {}
 
     def address(self, name):
-        return self.addresses.setdefault(name, f"127.0.0.1:{self.ports.free()}")
+        return self.addresses.setdefault(name, free_address())
 
     def start(self, role, name, **config):
         options = [f"--{key.replace('__', '.')}={value}" for key, value in config.items()]
@@ -43,12 +42,12 @@ class Cluster:
             "--server.metrics=",
             *options,
         ]
-        with open(self.folder / f"{name}.log", "ab") as log:
-            self.processes[name] = subprocess.Popen(command, stdout=log, stderr=log)
+        self.processes[name] = Process(name, self.folder / f"{name}.log")
+        self.processes[name].spawn(command, {})
 
     def stop(self, name):
-        self.processes[name].terminate()
-        self.processes.pop(name).wait(READY_SECONDS)
+        self.processes[name].process.terminate()
+        self.processes.pop(name).wait_end(READY_SECONDS)
 
     def is_ready(self, name):
         asked = [self.fulmar, "health", "--service", "ready", "--listen", self.address(name)]
@@ -78,8 +77,7 @@ def cluster_of(binaries):
             yield cluster
         finally:
             for process in cluster.processes.values():
-                process.kill()
-                process.wait()
+                process.close()
 
 
 def replicas(cluster, *names):

@@ -143,7 +143,7 @@ class Debian:
 
 @install_test
 def the_package_installs_upgrades_under_load_and_goes(_):
-    from ports import Ports  # of tests/interop/harness, which image.py puts on the path
+    from ports import Ports
 
     with tempfile.TemporaryDirectory() as folder:
         run("cp", package(), f"{folder}/fulmar.deb")

@@ -18,7 +18,7 @@ import urllib.request
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 sys.path += [str(ROOT / "tests"), str(ROOT / "tests" / "interop" / "harness")]
 from ctest import SANITIZER_OPTIONS  # noqa: E402
-from ports import Ports  # noqa: E402
+from launcher import NO_SECOND_PORT, Process, free_address, run_ctl  # noqa: E402,F401
 from report import Skip, command_line, seed  # noqa: E402
 
 START_SECONDS = 60
@@ -27,7 +27,6 @@ LOGS = ROOT / "build" / "logs" / ("sanitizers" if SANITIZED else "integration")
 SLOWNESS = 3 if SANITIZED else 1  # the same cases hold the release build to their times
 SMALL_SEGMENTS = ["--broker.log.segment_bytes=8MiB", "--offset.log.segment_bytes=4MiB"]
 NOT_FINAL = "--offset.first_format_version=1"  # for new clusters that an older program is to join or open
-NO_SECOND_PORT = {"FULMAR_SERVER_CLASSIC_LISTEN": "none", "FULMAR_CONSOLE_LISTEN": "none"}  # or a server could get the clients of another
 
 
 @dataclasses.dataclass
@@ -69,23 +68,15 @@ def until(condition, seconds, what):
         time.sleep(0.02)
 
 
-_ports = Ports()
-
-
-def free_address():
-    """For a server whose address others must know before it starts."""
-    return f"127.0.0.1:{_ports.free()}"
-
-
-class Server:
+class Server(Process):
     """A `fulmar` role on free ports; stop() and kill() leave the data, start() goes on with it."""
 
     def __init__(self, context, *flags, role="standalone", data=None, environment=None, endpoint="127.0.0.1:0"):
         self.context, self.flags, self.role, self.environment, self.listen = context, list(flags), role, environment or {}, endpoint
         self.number = context.next_number()
         self.data = data or context.dir / f"data-{self.number}"
-        self.log = context.dir / f"server-{self.number}.log"
-        self.process = self.endpoint = self.metrics = None
+        super().__init__(role, context.dir / f"server-{self.number}.log")
+        self.endpoint = self.metrics = None
         context.servers.append(self)
 
     def command(self):
@@ -93,10 +84,7 @@ class Server:
 
     def launch(self):
         """Starts the process without waiting for anything."""
-        self.offset = self.log.stat().st_size if self.log.exists() else 0
-        with open(self.log, "ab") as output:
-            self.process = subprocess.Popen(self.command(), stdin=subprocess.DEVNULL, stdout=output, stderr=output,
-                                            env={**os.environ, **NO_SECOND_PORT, **self.environment}, cwd=self.context.dir)
+        self.spawn(self.command(), {**NO_SECOND_PORT, **self.environment}, cwd=self.context.dir)
         return self
 
     def start(self):
@@ -113,10 +101,6 @@ class Server:
                 self.metrics = f"127.0.0.1:{event['metrics_port']}"
         return any(event["event"] == "serving" for event in events)
 
-    def text(self):
-        """What it logged since its last start."""
-        return self.log.read_bytes()[self.offset:].decode(errors="replace") if self.log.exists() else ""
-
     def events(self):
         for line in self.text().splitlines():
             try:
@@ -125,21 +109,11 @@ class Server:
                 continue
 
     def wait_end(self, seconds=30):
-        seconds *= SLOWNESS
-        try:
-            return self.process.wait(seconds)
-        except subprocess.TimeoutExpired:
-            raise AssertionError(f"the server did not end within {seconds} s; {self.log}") from None
+        return super().wait_end(seconds * SLOWNESS)
 
     def stop(self, sign=signal.SIGTERM):
         self.process.send_signal(sign)
-        status = self.wait_end()
-        return status
-
-    def close(self):
-        if self.process and self.process.poll() is None:
-            self.process.kill()
-            self.process.wait()
+        return self.wait_end()
 
     def ctl(self, *arguments, status=0, stdin="", json_output=False):
         """fulmarctl; its standard output, or with json_output what it says, one value per line."""
@@ -172,8 +146,7 @@ class Server:
         return [json.loads(line) for line in self.ctl("--output", "json", *arguments).splitlines()]
 
     def run_ctl(self, *arguments, stdin=""):
-        return subprocess.run([str(self.context.bin / "fulmarctl"), "--endpoint", self.endpoint, *map(str, arguments)], text=not isinstance(stdin, bytes),
-                              input=stdin, capture_output=True, timeout=60, check=False)
+        return run_ctl(self.context.bin, self.endpoint, *arguments, stdin=stdin)
 
     def http(self, path):
         """Status and text of a page of the metrics port."""

@@ -1,11 +1,11 @@
 """Seven processes that answer as one server: three brokers, three offset services, a registry that all goes through. One of them at a time is
 killed or frozen, mostly the leader of the shard, and comes back while the others go on."""
 import json
-import signal
 import subprocess
 import time
 
-from server import START_SECONDS, Server, ServerEnded, free_port
+from launcher import START_SECONDS, ServerError, free_port
+from server import Server
 
 REPLICAS = 3
 VICTIMS = ["leader"] * 4 + ["follower", "offset", "registry"]
@@ -42,7 +42,7 @@ class Cluster:
             return
         time.sleep(self.rng.uniform(*AWAY_SECONDS))
         if self.frozen:
-            self.victim.process.send_signal(signal.SIGCONT)
+            self.victim.thaw()
         else:
             self.victim.start()
 
@@ -53,7 +53,7 @@ class Cluster:
             server.wait_serving()
         while not self._whole():
             if time.monotonic() > started + START_SECONDS:
-                raise ServerEnded(f"the shard does not get whole, see {self.log}: {self._shard()}")
+                raise ServerError(f"the shard does not get whole, see {self.log}: {self._shard()}")
             time.sleep(0.1)
         return time.monotonic() - started
 
@@ -76,15 +76,15 @@ class Cluster:
                       "offset": self.replicas["offset"], "registry": [self.registry]}[what]
         self.victim, self.frozen = self.rng.choice(candidates), self.rng.random() < FREEZE_CHANCE
         if self.frozen:
-            self.victim.process.send_signal(signal.SIGSTOP)
+            self.victim.freeze()
         else:
             self.victim.kill()
         if what == "leader":
             now = time.monotonic_ns()
             self.events += [{"e": "kill", "t": now}, {"e": "start", "t": now + SILENCE_NS}]
 
-    def alive(self):
-        return all(server.alive() for server in self.servers)
+    def is_alive(self):
+        return all(server.is_alive() for server in self.servers)
 
     def close(self):
         for server in self.servers:

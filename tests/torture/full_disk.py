@@ -9,7 +9,9 @@ import pathlib
 import subprocess
 import sys
 
-from server import Server, ServerEnded
+sys.path.append(str(pathlib.Path(__file__).resolve().parents[1]))
+from launcher import ServerError  # noqa: E402
+from server import Server  # noqa: E402
 
 DISK_MB = 192
 BALLAST_MB = 80
@@ -60,7 +62,7 @@ def scenario(binaries, disk, server, steps):
     stored = full.get("stored", 0)
     steps.check(full.get("refused") is True and full["code"] == TOO_MANY_REQUESTS, "sends are refused with a retriable status",
                 f"after {stored} messages of {BODY_BYTES >> 10} KiB: {full.get('name', full.get('code'))}: {full.get('message')}")
-    steps.check(server.alive(), "the server lives", server.endpoint)
+    steps.check(server.is_alive(), "the server lives", server.endpoint)
 
     half = drain(server, stored // 2)
     steps.check(len(set(half)) == stored // 2, "receives and acknowledgements go on", f"{len(set(half))} of {stored // 2} asked for")
@@ -69,7 +71,7 @@ def scenario(binaries, disk, server, steps):
         server.start()
         seconds = server.wait_serving()
         steps.check(True, "it starts again after kill -9 on the full disk", f"{seconds:.1f} s")
-    except ServerEnded as error:
+    except ServerError as error:
         return steps.check(False, "it starts again after kill -9 on the full disk", error)
 
     ballast.unlink()

@@ -3,12 +3,12 @@
 The library repeats calls by itself, so this judges what an application sees, and not single calls."""
 
 import concurrent.futures
+import pathlib
+import sys
 import threading
 import time
 
-import server  # noqa: F401  for its path to the harness of tests/interop
-
-# isort: split
+sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "interop" / "harness"))
 import cpp_agent
 from agent import Agent, AgentError, Producer, PushConsumer
 

@@ -9,8 +9,9 @@ import time
 import checker
 import order
 from cluster import Cluster
+from launcher import ServerError
 from library_load import LibraryLoad
-from server import Server, ServerEnded
+from server import Server
 
 SYNC_TOPIC, ASYNC_TOPIC, STRICT_GROUP, LOOSE_GROUP = "torture-sync", "torture-async", "torture-strict", "torture-loose"
 FIFO_TOPIC, ORDERED_GROUPS = "torture-fifo", ("torture-ordered-1", "torture-ordered-2")
@@ -130,9 +131,9 @@ def run(plan, binaries, directory):
             library.judge(outcome.check)
         if not json.loads(answer or '{"drained": false}')["drained"] and not outcome.check.violations and not plan.late_sync_ms:
             outcome.problem = f"not all was consumed in time: {answer.strip()}"
-        if not server.alive():
-            raise ServerEnded(f"the server ended by itself, see {server.log}")
-    except (ServerEnded, RuntimeError, subprocess.TimeoutExpired, OSError) as error:
+        if not server.is_alive():
+            raise ServerError(f"the server ended by itself, see {server.log}")
+    except (RuntimeError, subprocess.TimeoutExpired, OSError) as error:
         outcome.problem = f"{type(error).__name__}: {error}"
     finally:
         if workload is not None and workload.poll() is None:

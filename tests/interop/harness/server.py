@@ -3,18 +3,15 @@
 Everything that knows the command line or a configuration key of Fulmar is in this file.
 """
 import json
-import os
 import pathlib
-import signal
 import subprocess
 import time
 
 import faults
 import health
-from ports import Ports
+import launcher
+from launcher import START_SECONDS, free_port
 from relay import Relay
-
-START_SECONDS = 30
 
 # The protocol's usual minimum of 10 s would make every redelivery test slow.
 MIN_INVISIBLE = "1s"
@@ -22,13 +19,13 @@ MIN_INVISIBLE = "1s"
 AUTO_RENEW_SECONDS = 10
 
 
-class Process:
+class Process(launcher.Process):
     """One server process; kill() and start() again use the same ports and data."""
 
     def __init__(self, role, name, command, log, health_port, data):
-        self.role, self.name, self.command, self.log, self.health_port, self.data = role, name, command, log, health_port, data
+        super().__init__(name, log)
+        self.role, self.command, self.health_port, self.data = role, command, health_port, data
         self.gid = None  # in a world of its own: what tells its packets apart; its disk is small then, too
-        self._process = None
         self.wanted = False  # nobody has ended it
 
     def has_own_world(self):
@@ -63,46 +60,18 @@ class Process:
 
     def start(self):
         self.wanted = True
-        with open(self.log, "ab") as output:
-            environment = {**os.environ, "FULMAR_CONSOLE_LISTEN": "none"}  # older versions would refuse the key in a file
-            self._process = subprocess.Popen(self.command, stdin=subprocess.DEVNULL, stdout=output, stderr=output, group=self.gid, env=environment)
-
-    def is_alive(self):
-        return self._process is not None and self._process.poll() is None
-
-    @property
-    def pid(self):
-        return self._process.pid
-
-    def wait_serving(self, deadline):
-        try:
-            health.wait("127.0.0.1", self.health_port, deadline, self.is_alive)
-        except (RuntimeError, TimeoutError) as error:
-            raise type(error)(f"{self.name}: {error}, see {self.log}") from None
+        self.spawn(self.command, {"FULMAR_CONSOLE_LISTEN": "none"}, group=self.gid)  # older versions would refuse the key in a file
 
     def kill(self):
         self.wanted = False
-        if self._process is not None:
-            self._process.kill()
-            self._process.wait()
-
-    def freeze(self):
-        self._process.send_signal(signal.SIGSTOP)
-
-    def thaw(self):
-        self._process.send_signal(signal.SIGCONT)
+        self.close()
 
     def stop(self, seconds):
         """SIGTERM; the process must end by itself in time, with success."""
         self.wanted = False
-        self._process.terminate()
-        try:
-            status = self._process.wait(seconds)
-        except subprocess.TimeoutExpired:
-            self.kill()
-            raise RuntimeError(f"{self.name} did not end within {seconds} s of SIGTERM, see {self.log}") from None
-        if status != 0:
-            raise RuntimeError(f"{self.name} ended with status {status} after SIGTERM, see {self.log}")
+        self.process.terminate()
+        if status := self.wait_end(seconds):
+            raise self.error(f"it ended with status {status} after SIGTERM")
 
 
 class Cluster:
@@ -110,14 +79,13 @@ class Cluster:
 
     With `python`, an interpreter that has gRPC, a relay stands where the messages pass."""
 
-    def __init__(self, mode, binaries: pathlib.Path, directory: pathlib.Path, ports: Ports, python=None, previous=None, has_own_world=False):
+    def __init__(self, mode, binaries: pathlib.Path, directory: pathlib.Path, python=None, previous=None, has_own_world=False):
         """`previous`: where the servers begin that another version was to take over from. `has_own_world`: faults.own_world() was called."""
         self.binaries, self.directory, self.python, self.relay, self.has_own_world = binaries, directory, python, None, has_own_world
         directory.mkdir(parents=True)
         self.knows_users = mode != "standalone"
         self.is_direct = mode in ("split", "replicas-direct")
-        self._ports = ports
-        self.processes = standalone(self, ports) if mode == "standalone" else split(self, ports, mode)
+        self.processes = standalone(self) if mode == "standalone" else split(self, mode)
         for process in self.processes:
             if previous:
                 process.use(previous)
@@ -127,11 +95,11 @@ class Cluster:
     def address(self, port):
         return f"127.0.0.1:{port}"
 
-    def passing(self, address, ports):
+    def passing(self, address):
         """What clients take for the address of a server that messages pass."""
         if self.python is None:
             return address
-        port = ports.free()
+        port = free_port()
         self.relay, self.relay_port = Relay(self.python, self.address(port), address, self.directory / "relay.log"), port
         return self.address(port)
 
@@ -141,7 +109,7 @@ class Cluster:
         return Process(role, name, [str(self.binaries / "fulmar"), role, *map(str, arguments), "--data", str(data)], self.directory / f"{name}.log", health_port, data)
 
     def free_port(self):
-        return self._ports.free()
+        return free_port()
 
     def start(self, processes=None):
         """Starts these or all; returns the monotonic time at which they reported SERVING."""
@@ -149,18 +117,18 @@ class Cluster:
         for process in processes or self.processes:
             process.start()
         for process in processes or self.processes:
-            process.wait_serving(deadline)
+            process.wait_healthy(process.health_port, deadline - time.monotonic())
         if self.relay:
             health.wait("127.0.0.1", self.relay_port, deadline, lambda: self.relay.process.poll() is None)
         return time.monotonic()
 
     def add_shard(self, name):
         """One more broker, which is a shard of its own."""
-        port, like = self._ports.free(), next(process for process in self.processes if process.role == "broker")
+        port, like = free_port(), next(process for process in self.processes if process.role == "broker")
         values = json.loads((self.directory / f"{like.name}.yaml").read_text())
         values["broker"] |= {"shard": name, "replicas": []}
         config = write_config(self.directory / f"{name}.yaml", values)
-        process = self.fulmar("broker", ["--listen", self.address(port), "--metrics", self.address(self._ports.free()), "--config", config], port, name)
+        process = self.fulmar("broker", ["--listen", self.address(port), "--metrics", self.address(free_port()), "--config", config], port, name)
         if self.has_own_world:
             process.has_own_world()
         self.processes.append(process)
@@ -189,12 +157,11 @@ class Cluster:
     def check_alive(self):
         for process in self.processes:
             if process.wanted and not process.is_alive():
-                raise RuntimeError(f"{process.name} has ended, see {process.log}")
+                raise process.error("it has ended")
 
     def status(self, registry):
         """What `fulmarctl cluster status` says there, whatever its exit code says of the cluster."""
-        command = [str(self.binaries / "fulmarctl"), "--endpoint", self.address(registry.health_port), "--output", "json", "cluster", "status"]
-        return json.loads(subprocess.run(command, capture_output=True, text=True, timeout=30, check=False).stdout)
+        return json.loads(launcher.run_ctl(self.binaries, self.address(registry.health_port), "--output", "json", "cluster", "status").stdout)
 
     def replicas(self):
         """Of the shard, as its leader sees them; none while there is no leader."""
@@ -208,14 +175,11 @@ class Cluster:
 
     def control(self, *arguments):
         """Runs fulmarctl; its standard output, read as JSON where it is."""
-        command = [str(self.binaries / "fulmarctl"), "--endpoint", self.endpoint, "--output", "json", *map(str, arguments)]
-        done = subprocess.run(command, capture_output=True, text=True, timeout=30, check=False)
-        if done.returncode != 0:
-            raise RuntimeError(f"{' '.join(command)}: exit {done.returncode}: {done.stderr.strip()}")
+        said = launcher.control(self.binaries, self.endpoint, *arguments)
         try:
-            return json.loads(done.stdout)
+            return json.loads(said)
         except ValueError:
-            return done.stdout
+            return said
 
     def create_topic(self, name, kind="normal", queues=4, dedup_window=None):
         self.control("topic", "create", name, "--type", kind, "--queues", queues, *(["--dedup-window", dedup_window] if dedup_window else []))
@@ -255,25 +219,25 @@ BROKER_CONFIG = {"receive": {"min_invisible_duration": MIN_INVISIBLE, "auto_rene
 OFFSET_CONFIG = {"log": {"segment_bytes": "4MiB"}}
 
 
-def standalone(cluster, ports):
-    port, metrics = ports.free(), ports.free()
+def standalone(cluster):
+    port, metrics = free_port(), free_port()
     listen = cluster.address(port)
-    cluster.endpoint = cluster.passing(listen, ports)
+    cluster.endpoint = cluster.passing(listen)
     cluster.endpoints = [cluster.endpoint]
     config = write_config(cluster.directory / "fulmar.yaml", {"server": {"classic_listen": "none"}, "broker": BROKER_CONFIG, "offset": OFFSET_CONFIG})
     return [cluster.fulmar("standalone", ["--listen", listen, "--metrics", cluster.address(metrics), "--config", config], port)]
 
 
-def split(cluster, ports, mode):
+def split(cluster, mode):
     """Offset service, broker and registry as processes of their own; clients know the registry only. In the mode "gateway" they never learn
     more: all goes through the registry. So it is in "replicas", where three processes are the offset service, three the broker, and two are registries; in
     "replicas-direct" clients talk to the brokers there."""
     count = 3 if mode.startswith("replicas") else 1
-    port = {role: [ports.free() for _ in range(count if role != "registry" else min(count, 2))] for role in ("offset", "broker", "registry")}
+    port = {role: [free_port() for _ in range(count if role != "registry" else min(count, 2))] for role in ("offset", "broker", "registry")}
     listen = {role: [cluster.address(one) for one in some] for role, some in port.items()}
     replicas = {role: [f"{number}@{address}" for number, address in enumerate(some, 1)] if count > 1 else [] for role, some in listen.items()}
     passed = "broker" if cluster.is_direct else "registry"
-    advertised = listen | {passed: [cluster.passing(address, ports) if count == 1 else address for address in listen[passed]]}
+    advertised = listen | {passed: [cluster.passing(address) if count == 1 else address for address in listen[passed]]}
     cluster.endpoint, cluster.endpoints = advertised["registry"][0], advertised["registry"]
     configs = {
         "offset": {"offset": OFFSET_CONFIG | {"replicas": replicas["offset"]}},
@@ -287,6 +251,6 @@ def split(cluster, ports, mode):
         for number, address in enumerate(listen[role]):
             name = role if len(listen[role]) == 1 else f"{role}-{number + 1}"
             config = write_config(cluster.directory / f"{name}.yaml", security | values)
-            arguments = ["--listen", address, "--advertise", advertised[role][number], "--metrics", cluster.address(ports.free()), "--config", config]
+            arguments = ["--listen", address, "--advertise", advertised[role][number], "--metrics", cluster.address(free_port()), "--config", config]
             processes.append(cluster.fulmar(role, arguments, port[role][number], name))
     return processes

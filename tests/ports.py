@@ -1,4 +1,4 @@
-"""Ports for servers whose address must be known before they start. The other suites take theirs from here, too."""
+"""Ports for servers whose address must be known before they start."""
 
 import random
 import socket
