@@ -6,7 +6,7 @@ import shutil
 import subprocess
 import xml.etree.ElementTree as xml
 
-from report import LOGS, ROOT, command_line
+from report import LOGS, ROOT, Record, command_line, short
 
 SANITIZER_OPTIONS = {
     "ASAN_OPTIONS": "detect_stack_use_after_return=1:strict_string_checks=1",
@@ -44,11 +44,23 @@ def run(result, preset, label, prefix=""):
         program, log = programs[name], logs / f"{name}.log"
         log.write_text(program.findtext("system-out", ""))
         again = functools.partial(command_line, "ctest", "--test-dir", build, "--output-on-failure", "-R", f"^{name}$", **sanitizers)
-        count(result, prefix + name, reports / f"{name}.json", program.get("status") != "run", again, log)
+        for record in records_of(prefix + name, reports / f"{name}.json", program.get("status") != "run", again, log):
+            result.add(record)
 
 
-def count(result, name, report, program_failed, again, log, prefix=None):
-    """Reports the cases in Google Test's `report`. `again(**environment)` gives the command that runs the program. Names begin with `prefix`, by
+def run_program(name, program, log, again, seconds, prefix=None, env=None):
+    """Runs one Google Test program without ctest, and returns the records of its cases."""
+    report = log.with_suffix(".json")
+    report.unlink(missing_ok=True)
+    with open(log, "wb") as output:
+        status = subprocess.run([program, f"--gtest_output=json:{report}"], stdout=output, stderr=output, env=env, timeout=seconds, check=False).returncode
+    if status != 0:
+        print(log.read_text(errors="replace")[-5000:], flush=True)
+    return list(records_of(name, report, status != 0 or not report.exists(), again, log, prefix))
+
+
+def records_of(name, report, program_failed, again, log, prefix=None):
+    """Yields the cases in Google Test's `report`. `again(**environment)` gives the command that runs the program. Names begin with `prefix`, by
     default with the program's."""
     failures = 0
     if report.exists():
@@ -60,10 +72,10 @@ def count(result, name, report, program_failed, again, log, prefix=None):
                 word = "FAIL" if case.get("failures") else "SKIP" if case["result"] == "SKIPPED" else "PASS"
                 failures += word == "FAIL"
                 said = " ".join(" ".join(failure["failure"] for failure in case.get("failures", [])).split())
-                result.line(word, (f"{name}: " if prefix is None else prefix) + own, said[:600], seconds=float(case["time"].rstrip("s")),
-                            again=again(GTEST_FILTER=own), log=log, quiet=True)
+                yield Record(word, (f"{name}: " if prefix is None else prefix) + own, said[:600], seconds=float(case["time"].rstrip("s")),
+                             again=again(GTEST_FILTER=own), log=short(log), quiet=True)
     elif not program_failed:
-        result.line("PASS", name, quiet=True)  # a test that is not written with Google Test
+        yield Record("PASS", name, quiet=True)  # a test that is not written with Google Test
     # A crash, a leak or a race outside of any case fails the program as a whole.
     if program_failed and failures == 0:
-        result.line("FAIL", name, "the program failed outside of its cases", again=again(), log=log)
+        yield Record("FAIL", name, "the program failed outside of its cases", again=again(), log=short(log))

@@ -1,5 +1,6 @@
 """Ports for servers whose address must be known before they start."""
 
+import os
 import random
 import socket
 import threading
@@ -8,6 +9,9 @@ import threading
 # stays ours while its server is down between kill and restart.
 # Servers also take the port two below their own, which is never one of these.
 PORTS = [port for port in range(10000, 32000) if port % 4 < 2]
+# Each worker of pytest-xdist has a share of its own.
+WORKERS = int(os.environ.get("PYTEST_XDIST_WORKER_COUNT", "1"))
+WORKER = int(os.environ.get("PYTEST_XDIST_WORKER", "gw0").removeprefix("gw"))
 
 
 class Ports:
@@ -15,7 +19,7 @@ class Ports:
 
     def __init__(self):
         self._lock = threading.Lock()
-        self._left = list(PORTS)
+        self._left = PORTS[WORKER % WORKERS :: WORKERS]
         random.SystemRandom().shuffle(self._left)  # runs with the same seed may be side by side
 
     def free(self):

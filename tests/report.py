@@ -1,15 +1,19 @@
 """What the runners of all parts share: the seed, the level, and how they report tests (README.md has the contract)."""
 
 import dataclasses
+import datetime
 import json
 import os
 import pathlib
 import shlex
+import shutil
 import threading
+from collections.abc import Callable
 
 ROOT = pathlib.Path(__file__).resolve().parents[1]
 LOGS = ROOT / "build" / "logs"
 RESULTS_VARIABLE = "FULMAR_TEST_RESULTS"  # names the file that gets one line of JSON for each test
+KEPT_RUNS = 5
 USUAL_SEED = 20261225  # so that one commit has one result, for everybody and for the CI; tests/explore tries others
 
 
@@ -33,6 +37,17 @@ def add_levels(parser, gate="the same tests", long="the same tests"):
     levels.add_argument("--long", action="store_true", help=long)
 
 
+def logs_of_run(part, options):
+    """Makes and announces a folder for the logs of this run, and removes those of old runs."""
+    logs = LOGS / part / f"run-{datetime.datetime.now().astimezone():%Y%m%d-%H%M%S}"
+    if not options.list:
+        for old in sorted(logs.parent.glob("run-*"))[:-KEPT_RUNS]:
+            shutil.rmtree(old)
+        logs.mkdir(parents=True, exist_ok=True)
+        print(f"seed {options.seed}; servers from {options.bin}; logs in {logs}", flush=True)
+    return logs
+
+
 def short(word):
     """Paths inside the repository, as seen from its root."""
     inside = isinstance(word, pathlib.Path) and word.is_relative_to(ROOT)
@@ -53,6 +68,7 @@ class Record:
     seconds: float = 0
     again: str = ""  # the command that repeats this test alone
     log: str = ""
+    quiet: bool = False  # a pass is counted but not printed
 
     def __str__(self):
         took = f" ({self.seconds:.1f} s)" if self.seconds else ""
@@ -60,6 +76,19 @@ class Record:
         if self.word == "FAIL":
             lines += [f"     {label} {text}" for label, text in (("again:", self.again), ("log:  ", self.log)) if text]
         return "\n".join(lines)
+
+
+@dataclasses.dataclass
+class Case:
+    """A test for pytest. `run` fails by raising. It returns nothing, a note, or the records of a program's tests."""
+
+    name: str
+    run: Callable[[], str | list[Record] | None]
+    again: str
+    log: pathlib.Path | str = ""
+    gate: bool = True
+    step: str = ""  # if set, --only chooses the case by this word instead of by its name
+    quiet: bool = False
 
 
 def read_records(path):
@@ -75,11 +104,13 @@ class Report:
         self._prefix, self._lock = prefix, threading.Lock()
 
     def line(self, word, name, text="", *, seconds=0, again="", log="", quiet=False):
-        """`quiet`: a pass is counted but not printed."""
-        record = Record(word, self._prefix + name, text, seconds, again, short(log))
+        self.add(Record(word, name, text, seconds, again, short(log), quiet))
+
+    def add(self, record):
+        record = dataclasses.replace(record, name=self._prefix + record.name)
         with self._lock:
-            self.counts[word] += 1
-            if not (quiet and word == "PASS"):
+            self.counts[record.word] += 1
+            if not (record.quiet and record.word == "PASS"):
                 print(record, flush=True)
             if path := os.environ.get(RESULTS_VARIABLE):
                 with open(path, "a", encoding="utf-8") as results:

@@ -4,6 +4,7 @@ import contextlib
 import io
 import os
 import pathlib
+import shutil
 import subprocess
 import sys
 import tempfile
@@ -25,6 +26,27 @@ def records_of(program, limit=60):
 
 def words_of(program):
     return [record.word for record in records_of(program)]
+
+
+PART = """
+import os, report
+def skip(): raise report.Skip("why not")
+def pytest_cases():
+    runs = {"good": lambda: "a note", "bad": lambda: 1 / 0, "skipped": skip, "crash": lambda: os._exit(1)}
+    runs["program"] = lambda: [report.Record("PASS", "first"), report.Record("FAIL", "second")]
+    return [report.Case(name, run, f"repeat {name}") for name, run in runs.items()]
+"""
+
+
+def records_of_pytest(*options):
+    """What tools/test makes of a part that pytest runs, and whose conftest.py is PART."""
+    with tempfile.TemporaryDirectory() as folder, contextlib.redirect_stdout(io.StringIO()):
+        part = pathlib.Path(folder, "tests", "part")
+        part.mkdir(parents=True)
+        for path in (*report.ROOT.glob("tests/*.py"), report.ROOT / "tests/pytest.ini"):
+            shutil.copy(path, part.parent)
+        (part / "conftest.py").write_text(PART)
+        return run.run([shutil.copy(report.ROOT / "tests/torture/run", part), "--bin=.", *options], part / "log", 60)
 
 
 @mock.patch.dict(os.environ, FULMAR_SEED="77")
@@ -51,13 +73,21 @@ class RunnerTest(unittest.TestCase):
         self.assertEqual(words_of("sys.exit(r.finish())"), ["FAIL"])
         self.assertEqual(words_of("print('0 passed, 1 failed, 0 skipped')"), ["FAIL"])
 
+    def test_pytest_reports_every_outcome_also_from_its_workers(self):
+        records = {record.name: record for record in records_of_pytest("--numprocesses=1")}
+        wanted = {"good": "PASS", "bad": "FAIL", "skipped": "SKIP", "crash": "FAIL", "first": "PASS", "second": "FAIL"}
+        self.assertEqual({name: record.word for name, record in records.items()}, wanted)
+        self.assertEqual(records["bad"].again, "repeat bad")
+
+    def test_pytest_fails_if_it_runs_nothing(self):
+        self.assertEqual([record.text for record in records_of_pytest("--only=nothing")], ["it matches none"])
+
     def test_a_runner_that_hangs_is_ended(self):
         self.assertEqual(records_of("signal.pause()", limit=0.2)[0].text, "no result within 0.2 s")
 
     def test_a_program_that_crashes_before_its_report_fails(self):
-        result = mock.Mock()
-        ctest.count(result, "a", pathlib.Path("no-such.json"), True, again=lambda **_: "", log="")
-        self.assertEqual(result.line.call_args.args[:2], ("FAIL", "a"))
+        (record,) = ctest.records_of("a", pathlib.Path("no-such.json"), True, again=lambda **_: "", log="")
+        self.assertEqual((record.word, record.name), ("FAIL", "a"))
 
     def test_without_a_seed_every_program_of_a_part_gets_the_usual_one(self):
         del os.environ["FULMAR_SEED"]

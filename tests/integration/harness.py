@@ -17,6 +17,7 @@ import urllib.request
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 sys.path += [str(ROOT / "tests"), str(ROOT / "tests" / "interop" / "harness")]
+import report  # noqa: E402
 from ctest import SANITIZER_OPTIONS  # noqa: E402
 from launcher import NO_SECOND_PORT, Process, free_address, run_ctl  # noqa: E402,F401
 from report import Skip, command_line, seed  # noqa: E402
@@ -161,13 +162,18 @@ class Server(Process):
         return sum(float(line.rsplit(" ", 1)[1]) for line in self.http("/metrics")[1].splitlines() if line.startswith(start))
 
 
+def kept_logs(name):
+    """Where the logs of a case stay if it fails."""
+    return LOGS / "".join(c if c.isalnum() else "-" for c in name)[:80]
+
+
 class Context:
     """What one case works with; its folder goes with it unless it fails."""
 
     def __init__(self, name, binaries):
         self.name, self.bin = name, binaries
         self.dir = pathlib.Path(tempfile.mkdtemp(prefix="fulmar-integration-"))
-        self.kept = LOGS / "".join(c if c.isalnum() else "-" for c in name)[:80]  # the logs of a failure
+        self.kept = kept_logs(name)
         self.random = random.Random(f"{seed()}/{name}")
         self.servers = []
         self._number = 0
@@ -199,7 +205,7 @@ class Context:
         return path
 
     def install(self, source, name):
-        """Puts a program into the case's folder. A child process writes it: if this one did, the children that other cases start meanwhile would
+        """Puts a program into the case's folder. A child process writes it: if this one did, the children that other threads start meanwhile would
         inherit the open file, and Linux runs no file that is open for writing."""
         subprocess.run(["install", "-m", "755", source, self.dir / name], check=True)
         return self.dir / name
@@ -218,28 +224,26 @@ class Context:
         shutil.rmtree(self.dir, ignore_errors=True)
 
 
-def again(binaries, only, **environment):
+def again(part, binaries, only, **environment):
     """The command that repeats some of these tests."""
-    return command_line("tests/integration/run", "--bin", binaries, "--only", only, **(SANITIZER_OPTIONS if SANITIZED else {}), **environment)
+    return command_line(f"tests/{part}/run", "--bin", binaries, "--only", only, **(SANITIZER_OPTIONS if SANITIZED else {}), **environment)
 
 
-def run_case(one, binaries, result):
-    context = Context(one.name, binaries)
-    started = time.monotonic()
-    word, text = "PASS", ""
+def run_case(one, binaries):
+    context, failed = Context(one.name, binaries), False
     try:
         one.function(context)
         for server in context.servers:  # a server that a case started and did not end is still well
             if server.process and server.process.poll() not in (None, 0, -signal.SIGKILL, -signal.SIGTERM):
                 check(getattr(server, "may_fail", False), f"a server ended with status {server.process.poll()}: {server.text()[-1000:]}")
-    except Skip as reason:
-        word, text = "SKIP", str(reason)
-    except Exception as error:  # pylint: disable=broad-except
-        where = traceback.extract_tb(error.__traceback__)
-        place = [f"{pathlib.Path(f.filename).name}:{f.lineno}" for f in where if f.filename != __file__]
-        word, text = "FAIL", f"{type(error).__name__}: {error} ({', '.join(place)})"
+    except Exception as error:
+        failed = not isinstance(error, Skip)
         context.write("failure.log", traceback.format_exc())
+        raise
     finally:
-        context.close(word == "FAIL")
+        context.close(failed)
+
+
+def for_pytest(one, part, binaries):
     pattern = "^" + re.sub(r"[^\w ,:;/-]", ".", one.name) + "$"
-    result.line(word, one.name, text, seconds=time.monotonic() - started, again=again(binaries, pattern), log=context.kept)
+    return report.Case(one.name, lambda: run_case(one, binaries), again(part, binaries, pattern), kept_logs(one.name), one.gate)

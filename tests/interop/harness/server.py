@@ -157,7 +157,7 @@ class Cluster:
     def check_alive(self):
         for process in self.processes:
             if process.wanted and not process.is_alive():
-                raise process.error("it has ended")
+                raise RuntimeError(f"{process.name} has ended, see {process.log}")
 
     def status(self, registry):
         """What `fulmarctl cluster status` says there, whatever its exit code says of the cluster."""

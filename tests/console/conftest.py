@@ -1,0 +1,41 @@
+"""The web console in Chromium, against real servers. See README.md; the contract is in tests/README.md."""
+
+import argparse
+import importlib
+import sys
+
+from report import LOGS, ROOT, Case
+
+sys.path += [str(ROOT / "tests/integration"), *map(str, ROOT.glob("build/tools/browser/lib/*/site-packages"))]
+import browser
+import harness
+
+MODULES = [
+    "sources",
+    "jobs",
+    "stuck",
+    "remedies_pages",
+    "verdicts",
+    "previews",
+    "settings_pages",
+    "actions",
+    "contents",
+    "clusters",
+    "sign_in",
+    "looks",
+]
+
+# The cases use the harness of the integration tests, with logs of their own.
+harness.LOGS = LOGS / "console"
+harness.LOGS.mkdir(parents=True, exist_ok=True)
+for module in MODULES:
+    importlib.import_module(module)
+
+
+def pytest_cases(options: argparse.Namespace) -> list[Case]:
+    own = [one for one in harness.CASES if one.function.__module__ in MODULES]
+    return [harness.for_pytest(one, "console", options.bin) for one in own]
+
+
+def pytest_sessionfinish() -> None:
+    browser.running.close()

@@ -1,0 +1,46 @@
+"""Judges what Fulmar is deployed with: Dockerfile, chart, alert rules, dashboards, compose file. See README.md."""
+
+import argparse
+import functools
+import os
+import pathlib
+from collections.abc import Callable, Iterator
+
+import alerts
+import chart
+import client_package
+import compose
+import containers
+import control_plane
+import files
+import growth
+import image
+import kubernetes
+import kubernetes_classic  # noqa: F401  (its tests join those of kubernetes)
+import package
+import pytest
+from report import ROOT, Case, Skip, command_line
+
+WITHOUT_CONTAINERS = [
+    test for module in (alerts, chart, growth, control_plane, package, client_package, files) for test in module.TESTS
+]
+containers_problem = functools.cache(containers.problem)
+os.environ["PATH"] = f"{ROOT}/build/tools/deploy/bin:{os.environ['PATH']}"
+
+
+def pytest_addoption(parser: pytest.Parser) -> None:
+    parser.getgroup("fulmar").addoption("--cluster", action="store_true", help="also a real Kubernetes, under traffic")
+
+
+def run(test: Callable[[pathlib.Path], object], binaries: pathlib.Path) -> None:
+    if test not in WITHOUT_CONTAINERS and (problem := containers_problem()):
+        raise Skip(f"this machine runs no containers: {' '.join(problem.split())[:300]}")
+    test(binaries)
+
+
+def pytest_cases(options: argparse.Namespace) -> Iterator[Case]:
+    flags = ["--long"] * options.long + ["--cluster"] * options.cluster
+    optional = compose.TESTS * options.long + kubernetes.TESTS * options.cluster
+    for test in WITHOUT_CONTAINERS + image.TESTS + package.INSTALL_TESTS + optional:
+        again = command_line("tests/deploy/run", *flags, "--bin", options.bin, "--only", test.__name__)
+        yield Case(test.__name__, functools.partial(run, test, options.bin), again)

@@ -1,0 +1,97 @@
+"""A running `fulmar` judged from outside. See README.md; the contract is in tests/README.md."""
+
+import argparse
+import functools
+import importlib
+import os
+import pathlib
+import shutil
+import subprocess
+from collections.abc import Iterator
+
+import collector
+import ctest
+import harness
+import metrics_page
+import pytest
+from harness import LOGS, ROOT, SANITIZED
+from report import Case, Record
+
+for module in sorted((ROOT / "tests/integration").glob("*.py")):  # importing a module registers its cases
+    if module.name != "conftest.py" and "@case(" in module.read_text(encoding="utf-8"):
+        importlib.import_module(module.stem)
+
+SHARDS = 3  # of the Google Test program, side by side: mostly they wait
+WORKERS = 4
+GATE_WORKERS = 5  # its cases are light, and xdist hands them out in batches, so some workers are idle at the end
+CONFIGURATION_HEAD = """# Configuration
+
+All settings of the servers. You can set each of them in four ways; later rows of this table override earlier ones:
+
+| Way | Example |
+|---|---|
+| default | see below |
+| YAML file, given with `--config FILE` | `broker: {log: {segment_bytes: 64MiB}}` or `broker.log.segment_bytes: 64MiB` |
+| environment variable | `FULMAR_BROKER_LOG_SEGMENT_BYTES=64MiB` |
+| flag | `--broker.log.segment_bytes=64MiB` |
+
+- `--listen`, `--metrics`, `--data` and `--advertise` are short for `--server.listen` and so on.
+- All servers of a cluster can use the same file. Each reads only what it needs.
+- A server does not start with unknown keys or wrong values. It names all of them, each with the most similar key that exists.
+- `fulmar config --check` prints the resulting values. `fulmar config --describe --yaml` prints a file with all defaults and comments.
+
+`tests/integration/run --write-docs` makes this page from the program, and a test compares them.
+
+"""
+
+
+def pytest_addoption(parser: pytest.Parser) -> None:
+    add = parser.getgroup("fulmar").addoption
+    add("--write-docs", action="store_true", help="write docs/configuration.md and docs/metrics.md, and stop")
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_cmdline_main(config: pytest.Config) -> int | None:
+    config.option.name_prefix = "asan: " if SANITIZED else ""
+    if not config.option.write_docs:
+        return None
+    described = subprocess.check_output([config.option.bin / "fulmar", "config", "--describe"], text=True)
+    (ROOT / "docs" / "configuration.md").write_text(CONFIGURATION_HEAD + described)
+    (ROOT / "docs" / "metrics.md").write_text(metrics_page.page_of_all())
+    return 0
+
+
+def pytest_xdist_auto_num_workers(config: pytest.Config) -> int:
+    """With 0, the cases run in the main process."""
+    count = len(collector.chosen(config))
+    return 0 if config.option.list or count == 1 else min(count, GATE_WORKERS if config.option.gate else WORKERS)
+
+
+def pytest_sessionstart(session: pytest.Session) -> None:
+    options = session.config.option
+    if not (options.only or options.list or hasattr(session.config, "workerinput")):
+        shutil.rmtree(LOGS, ignore_errors=True)  # who repeats one failure still needs the logs of the others
+    LOGS.mkdir(parents=True, exist_ok=True)
+
+
+def run_gtest(binaries: pathlib.Path, shard: int) -> list[Record]:
+    # The program only talks to servers, so that of any build will do.
+    built = [folder / "test/integration_test" for folder in (binaries, ROOT / "build/release/bin")]
+    program = next(filter(pathlib.Path.exists, built), None)
+    harness.check(program, "it is not built (target fulmar_integration_tests)")
+    shards = {"GTEST_TOTAL_SHARDS": str(SHARDS), "GTEST_SHARD_INDEX": str(shard)}
+    environment = {**os.environ, **harness.NO_SECOND_PORT, "FULMAR_BIN": str(binaries), **shards}
+    again = functools.partial(harness.again, "integration", binaries, "gtest")
+    log = LOGS / f"integration_test-{shard}.log"
+    return ctest.run_program(f"integration_test, part {shard}", program, log, again, 400, prefix="", env=environment)
+
+
+def pytest_cases(options: argparse.Namespace) -> Iterator[Case]:
+    for shard in range(SHARDS):
+        run, again = (
+            functools.partial(run_gtest, options.bin, shard),
+            harness.again("integration", options.bin, "gtest"),
+        )
+        yield Case(f"integration_test, part {shard}", run, again, step="gtest")
+    for one in harness.CASES:
+        yield harness.for_pytest(one, "integration", options.bin)
