@@ -1,11 +1,10 @@
 """The chart in a real Kubernetes: one node with a kubelet, on this machine, in namespaces of its own, with no way out.
 
-The scripts that build, start and end it are in k8s/. FULMAR_OPS names another folder to take them from.
+The scripts that start and end it are in k8s/. FULMAR_OPS names another folder to take them from.
 """
 import json
 import os
 import pathlib
-import shlex
 import shutil
 import subprocess
 import threading
@@ -18,6 +17,9 @@ from prometheus import Prometheus
 
 SCRIPTS = pathlib.Path(os.environ.get("FULMAR_OPS", ROOT / "tests" / "deploy" / "k8s"))
 HOME = ROOT / "build" / "kubernetes"
+PROGRAMS = HOME / "programs"
+# 1.34 accepts both cgroup v1 and Debian 12's containerd 1.6.
+PACKAGES = ["kubernetes-server=1.34.3", "kubernetes-client=1.34.3", "etcd", "coredns"]
 RELEASE, NAMESPACE = "messages", "fulmar"
 NODE_PORT = 30881
 ADDRESS = f"10.99.0.1:{NODE_PORT}"  # the node's, which stays when the service is made anew
@@ -56,7 +58,7 @@ def test(function):
 
 
 def environment():
-    return {**os.environ, "KX_BIN": str(HOME / "bin"), "KX_STATE": str(HOME / "state"), "KUBEBOX_SRC": str(HOME / "source")}
+    return {**os.environ, "KX_BIN": str(PROGRAMS / "bin"), "KX_STATE": str(HOME / "state")}
 
 
 def script(name, *words, seconds=3000):
@@ -167,19 +169,19 @@ class Traffic:
             one.kill()
 
 
-def build_kubernetes():
-    print("building Kubernetes, once: some minutes", flush=True)
-    go, settings = install.go_command(HOME, HOME / "go.log")
-    settings |= {"GOFLAGS": shlex.join(install.GO_FLAGS), "PATH": f"{pathlib.Path(go).parent}:{os.environ['PATH']}"}
-    run(SCRIPTS / "build-kubebox.sh", HOME / "bin", seconds=3000, env=environment() | settings)
+def install_kubernetes():
+    assert shutil.which("micromamba"), "put micromamba on PATH; it installs Kubernetes"
+    shutil.rmtree(PROGRAMS, ignore_errors=True)
+    run("micromamba", "create", "-q", "-y", "-p", PROGRAMS, "-c", "conda-forge", *PACKAGES)
+    (PROGRAMS / "complete").touch()
 
 
 def start_cluster():
     """The arguments "kube" and "real" are for scripts in FULMAR_OPS that offer several setups; those in k8s/ have only this one."""
     HOME.mkdir(parents=True, exist_ok=True)
     script("engine-setup.sh", "kube")
-    if not (HOME / "bin" / "minidns").exists():
-        build_kubernetes()
+    if not (PROGRAMS / "complete").exists():
+        install_kubernetes()
     script("pause-image.sh")
     subprocess.run([SCRIPTS / "control-plane-down.sh"], env=environment(), capture_output=True, check=False)  # of a run that was cut off
     shutil.rmtree(HOME / "state", ignore_errors=True)  # its volumes, too

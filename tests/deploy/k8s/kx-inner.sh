@@ -185,9 +185,22 @@ END
   start kube-proxy --config "$CONFIG/proxy.yaml"
 }
 
-# minidns does not run in a pod, so we write the endpoint of its service ourselves.
+# CoreDNS does not run in a pod, so we write the endpoint of its service ourselves.
 start_dns() {
-  start minidns "$NODE_IP:53" 127.0.0.1:53
+  cat >"$CONFIG/Corefile" <<END
+cluster.local {
+  kubernetes {
+    kubeconfig $KUBECONFIG kx
+    ttl 1
+  }
+}
+. {
+  template ANY ANY {
+    rcode NXDOMAIN
+  }
+}
+END
+  start coredns -conf "$CONFIG/Corefile"
   kubectl apply -f - <<END
 apiVersion: v1
 kind: Service
