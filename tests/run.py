@@ -53,12 +53,13 @@ GATE = [
     CONSOLE,
     Part("torture", "kill -9 and power loss under load", [], [], {"release": TORTURE}, 600),
     Part("interop", "official and classic clients", [], LANGUAGES, {"release": INTEROP}, 900, [CLIENTS]),
+    Part("sanitizers", "changing leaders in the simulation, under ASan", ["fuzz"], [], {"dev": ["simulation_test"]}, 900),
 ]
 FULL = [
     CHECKS,
     Part("unit", "tests beside the code, ASan + UBSan", ["fuzz"], [], {"dev": ["fulmar_unit_tests"]}, 2400),
     Part("integration", "a running server, from outside", [], ["grpcurl", "postgresql", "s3", "java", "issuers"], {"release": INTEGRATION}, 2700,
-         [["tools/build-released", "f34cc78"]]),
+         [["tools/build-released", "f34cc78"], ["tools/build-released", PREVIOUS]]),
     dataclasses.replace(CONSOLE, wants=["issuers", "python"]),
     Part("deploy", "image, chart, alert rules", ["deploy", "node"], ["containers", "issuers"], {"release": SERVER}, 3300),
     Part("interop", "official and classic clients, upgrades", [], LANGUAGES, {"release": INTEROP}, 4800,

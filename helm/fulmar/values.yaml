@@ -194,7 +194,7 @@ extraDeploy: []
 defaults:
   replicas: 1
   image: {}                   # what differs from `image` above, for example to try a new version on one component first
-  # Set the memory request and limit to the same size. Brokers size their caches by it (docs/operations.md).
+  # Set the memory request and limit to the same size. Brokers size their caches by it (docs/deploy.md).
   resources:
     requests: {cpu: 100m, memory: 512Mi}
     limits: {memory: 512Mi}
