@@ -74,6 +74,7 @@ def _(context):
     reconnected = classic.Consumer(server, "g", {"t": "a"}, "old")
 
     same(offsets(reconnected.pull("t", 0).messages), [0])
+    reconnected.save("t", 1)  # or the next member would not know this offset
     same(offsets(new.pull("t", 1).messages), [1, 2])
 
 
