@@ -3,7 +3,7 @@ name: fulmar
 description: A message broker for the official RocketMQ 5 gRPC clients, with replicated storage
 type: application
 version: 0.2.0
-appVersion: 0.1.0
+appVersion: 0.2.0
 kubeVersion: ">=1.27.0-0"
 keywords: [messaging, queue, rocketmq, grpc]
 maintainers: [{name: The Fulmar maintainers}]
