@@ -152,13 +152,19 @@ void ShardImpl::SendBack(FailedMessage message, DoneStatus done) {
 
 void ShardImpl::SendBack(FailedCopy copy, DoneStatus done) {
   const uint64_t bytes = copy.record.size();
-  When(
-      Need::kServe,
-      [this, copy = std::move(copy), done = std::move(done)](const absl::Status& ready) mutable {
-        if (!ready.ok()) return std::move(done)(ready);
-        failed_messages_.SendBack(std::move(copy), std::move(done));
-      },
-      bytes);
+  auto find = [this, copy = std::move(copy), done = std::move(done)](const absl::Status& ready) mutable {
+    const absl::StatusOr<MessageView> view = ready.ok() ? ParseMessageRecord(copy.record) : ready;
+    if (!view.ok()) return std::move(done)(view.status());
+    FindCommand command;
+    command.message_id = std::string(view->message_id);
+    // The search serves only the balance and the trace, so the copy is stored also if it fails.
+    lookups_.Find(std::move(command), [this, copy = std::move(copy),
+                                       done = std::move(done)](const absl::StatusOr<FindOutcome>& found) mutable {
+      if (phase_ != Phase::kServing) return std::move(done)(WhyNot());
+      failed_messages_.SendBack(std::move(copy), found.value_or(FindOutcome()).messages, std::move(done));
+    });
+  };
+  When(Need::kServe, std::move(find), bytes);
 }
 
 absl::Status ShardImpl::CheckReader(std::string_view topic, std::string_view group) {

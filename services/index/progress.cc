@@ -35,7 +35,7 @@ constexpr uint8_t kAutoRenew = 1, kWaitingRetry = 2, kAcknowledged = 4, kBatch =
 constexpr std::array<uint8_t, kWithCounts + 1> kKnown = {0, kDeleted, kDeleted | kOrdered, 31, 31, 31};
 constexpr std::array<uint8_t, kWithCounts + 1> kKnownOfMessage = {0, 7, 7, 31, 31, 255};
 constexpr int kOutcomeShift = 5;  // no message waits to count as Outcome::kRetried, so three bits are enough
-constexpr uint32_t kFirstOutcomeField = 4, kLinesField = 100, kGenerationField = 101, kStartField = 102;
+constexpr uint32_t kFirstOutcomeField = 4, kLinesField = 100, kGenerationField = 101, kStartField = 102, kFailedField = 103;
 
 void WriteCounts(const QueueCounts& counts, std::string& bytes) {
   wire::Writer out(bytes);
@@ -85,12 +85,28 @@ void WriteBasis(const QueueProgress& progress, std::string& bytes) {
   if (progress.start) out.Number(kStartField, *progress.start == absl::InfinitePast() ? 0 : Sum(absl::ToUnixMicros(*progress.start), 1));
 }
 
-// False: they are damaged.
-bool ReadLinesAndBasis(std::string_view bytes, QueueProgress& progress) {
+// One bit for each message in flight, the lowest first, up to the last one that is set.
+void WriteFailed(const std::vector<InFlight>& in_flight, std::string& bytes) {
+  std::string bits;
+  for (size_t i = 0; i < in_flight.size(); ++i) {
+    if (!in_flight[i].failed) continue;
+    bits.resize(i / 8 + 1);
+    bits.back() = static_cast<char>(bits.back() | 1 << i % 8);
+  }
+  wire::Writer(bytes).BytesIfSet(kFailedField, bits);
+}
+
+void ReadFailed(std::string_view bits, std::vector<InFlight>& in_flight) {
+  for (size_t i = 0; i < std::min(in_flight.size(), 8 * bits.size()); ++i) in_flight[i].failed = (bits[i / 8] >> i % 8 & 1) != 0;
+}
+
+// Those besides the counts. False: they are damaged.
+bool ReadTaggedFields(std::string_view bytes, QueueProgress& progress) {
   for (wire::Reader in(bytes); in.Next();) {
     if (in.Is(wire::WireType::kVarint) && in.field() == kGenerationField) progress.generation = in.varint();
     if (in.Is(wire::WireType::kVarint) && in.field() == kStartField)
       progress.start = in.varint() == 0 ? absl::InfinitePast() : TimeFromMicros(static_cast<int64_t>(in.varint() - 1));
+    if (in.Is(wire::WireType::kBytes) && in.field() == kFailedField) ReadFailed(in.bytes(), progress.in_flight);
     if (!in.Is(wire::WireType::kBytes) || in.field() != kLinesField) continue;
     ByteReader reader(in.bytes());
     while (reader.ok() && !reader.rest().empty()) {
@@ -270,12 +286,13 @@ std::string Encode(const QueueProgress& progress) {
   if (progress.counts) WriteCounts(*progress.counts, bytes);
   if (progress.counts) WriteLines(progress.lines, bytes);
   if (progress.counts) WriteBasis(progress, bytes);
+  if (progress.counts) WriteFailed(progress.in_flight, bytes);
   return bytes;
 }
 
 size_t MaxEncodedBytes(const QueueProgress& progress) {
   constexpr size_t kVarint = 10;
-  size_t members = progress.counts ? (kFirstOutcomeField + kOutcomes) * (1 + kVarint) + 2 * (2 + kVarint) : 0;
+  size_t members = progress.counts ? (kFirstOutcomeField + kOutcomes) * (1 + kVarint) + 3 * (2 + kVarint) + progress.in_flight.size() / 8 + 1 : 0;
   for (const MemberWish& member : progress.members) members += 1 + 2 * kVarint + member.expression.size();
   size_t lines = 2 * kVarint;
   for (const SavedLine& line : progress.lines) lines += (3 + line.offsets.size()) * kVarint;
@@ -379,7 +396,7 @@ absl::StatusOr<QueueProgress> DecodeProgress(std::string_view bytes) {
   }
   if (format == kWithCounts && reader.ok()) {
     progress.counts = ReadCounts(reader.rest());
-    if (!progress.counts || !ReadLinesAndBasis(reader.rest(), progress)) return absl::DataLossError("progress: its counts are damaged");
+    if (!progress.counts || !ReadTaggedFields(reader.rest(), progress)) return absl::DataLossError("progress: its counts are damaged");
   } else if (absl::Status status = reader.Finish("progress"); !status.ok()) {
     return status;
   }

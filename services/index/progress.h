@@ -31,6 +31,7 @@ struct InFlight {
   bool acknowledged = false;       // counts when the messages of its message group before it are done; with waiting_retry: for good
   uint64_t batch = 0;              // names the receive that it went out with, whose repeat gets it again; 0: none
   Outcome outcome = Outcome::kAcknowledged;  // with `acknowledged`: as what it will count; stored only beside `counts`
+  bool failed = false;             // its consumer has given it back, though its handle still counts; stored only beside `counts`
   friend bool operator==(const InFlight&, const InFlight&) = default;
 };
 

@@ -83,6 +83,16 @@ TEST(ProgressTest, TheGenerationIsATaggedFieldBesideTheCounts) {
   EXPECT_EQ(DecodeProgress(Encode(progress)).value(), progress);
 }
 
+TEST(ProgressTest, WhichMessagesHaveFailedIsATaggedFieldBesideTheCounts) {
+  QueueProgress progress{.group = "g", .topic_id = 7};
+  for (int64_t offset = 0; offset < 20; ++offset) progress.in_flight.push_back({.offset = offset, .attempt = 1, .failed = offset == 1 || offset == 15});
+  EXPECT_FALSE(DecodeProgress(Encode(progress)).value().in_flight[1].failed) << "format version 1 has no place for it";
+
+  progress.counts.emplace();
+  EXPECT_TRUE(absl::BytesToHexString(Encode(progress)).ends_with("ba06" "02" "0280"));
+  EXPECT_EQ(DecodeProgress(Encode(progress)).value(), progress);
+}
+
 TEST(ProgressTest, ProgressOfAnInstanceSaysWhoseItIs) {
   const QueueProgress progress{.group = "g", .topic_id = 7, .queue = 3, .cursor = 100, .sequence = 42, .instance = "h@1", .seen = absl::FromUnixMicros(258)};
   EXPECT_EQ(absl::BytesToHexString(Encode(progress)),

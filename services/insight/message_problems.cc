@@ -19,7 +19,7 @@ constexpr size_t kMaxOfTopics = 10;  // problems in one list; one more counts th
 
 constexpr Cause kTopicFull{
     "topic_full", v1::Finding::DEGRADED,
-    "{topic} is full on {shards}: it has refused a send, and still has no room for it within {option} {limit}.",
+    "{topic} is full on {shards}: it has refused a send, and still has no room for it within its capacity ({limits}).",
     "Let its groups or its archive catch up, delete groups that nobody uses, or raise the topic's capacity."};
 constexpr Cause kSendsRefused{
     "sends_refused", v1::Finding::DEGRADED,
@@ -101,11 +101,13 @@ void AddFullTopics(const Summary& summary, Findings& problems) {
   std::vector<v1::Finding> found;
   for (const v1::TopicFigures& topic : summary.topics) {
     if (topic.full_on().empty()) continue;
-    const bool of_messages = topic.full_at_messages() > 0;
-    const uint64_t limit = of_messages ? topic.full_at_messages() : topic.full_at_bytes();
+    std::vector<std::string> limits;  // shards may have reached different ones
+    if (topic.full_at_messages() > 0) limits.push_back(absl::StrCat("max-messages ", topic.full_at_messages()));
+    if (topic.full_at_bytes() > 0) limits.push_back(absl::StrCat("max-bytes ", topic.full_at_bytes()));
+    const uint64_t limit = topic.full_at_messages() > 0 ? topic.full_at_messages() : topic.full_at_bytes();
     found.push_back(OfMessages(kTopicFull, {{"topic", topic.name()},
                                             {"shards", absl::StrJoin(topic.full_on(), ", ")},
-                                            {"option", of_messages ? "--max-messages" : "--max-bytes"},
+                                            {"limits", absl::StrJoin(limits, ", ")},
                                             {"limit", absl::StrCat(limit)}}));
   }
   AddTheWorst(std::move(found), problems);

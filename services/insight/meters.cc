@@ -4,6 +4,8 @@
 #include <numeric>
 #include <utility>
 
+#include "absl/strings/str_cat.h"
+
 namespace fulmar::insight {
 
 std::optional<History::Sample> Meters::Take(const Snapshot& snapshot, absl::Duration now) {
@@ -38,16 +40,15 @@ void Meters::AddGroup(const Inspector::GroupRow& group, History::Sample& sample)
   }
 }
 
-// The client of a broadcast group that is furthest behind may be another one each time, with a count of its own.
+// The client of a broadcast group that is furthest behind may be another one each time, usually one that has just
+// paused. So each client has a meter, and the group takes over the whole of one.
 float Meters::AdvanceDone(const std::string& group, const Inspector::Reading& reading) {
   const std::string key = KeyOf(group, reading.topic);
-  Meter& meter = meters_.try_emplace(key, Meter{.count = reading.done}).first->second;
-  if (!reading.done_by_client.empty() || !meter.done_by_client.empty()) {
-    const auto before = std::ranges::find(meter.done_by_client, reading.client, &std::pair<uint64_t, int64_t>::first);
-    meter.count = before == meter.done_by_client.end() ? reading.done : before->second;
-    meter.done_by_client = reading.done_by_client;
-  }
-  return Advance(key, reading.done, reading.done);
+  if (reading.done_by_client.empty()) return Advance(key, reading.done, reading.done);
+  for (const auto& [client, done] : reading.done_by_client) Advance(absl::StrCat(key, "\n", client), done, done);
+  const Meter of_last = meters_[absl::StrCat(key, "\n", reading.client)];
+  meters_[key] = of_last;
+  return static_cast<float>(MeanOf(key).value_or(0));
 }
 
 float Meters::Advance(const std::string& key, int64_t start, int64_t count) {

@@ -6,8 +6,6 @@
 #include <cstdint>
 #include <optional>
 #include <string>
-#include <utility>
-#include <vector>
 
 #include "absl/container/flat_hash_map.h"
 #include "absl/time/time.h"
@@ -35,7 +33,6 @@ class Meters {
     int64_t count = 0;
     uint64_t snapshot = 0;  // the last one that had it
     std::array<float, kWindow> rates = {};
-    std::vector<std::pair<uint64_t, int64_t>> done_by_client;  // of a broadcast group, in that snapshot
   };
 
   static std::string KeyOf(const std::string& group, const std::string& topic) { return group + '\n' + topic; }

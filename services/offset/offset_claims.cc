@@ -44,7 +44,7 @@ void OffsetCore::BeginLeadership() {
   leadership_ = std::max<uint64_t>(1, env_.random.Next());
   leads_since_ = env_.clock.Steady();
   leads_from_ = applied_;
-  if (has_restored_note_) Await(ShardsInUse());
+  if (FollowsRestore()) Await(ShardsInUse());
 }
 
 std::string OffsetCore::RowsOf(const ShardLog& shard) const {

@@ -11,7 +11,6 @@
 #include "services/index/keys.h"
 #include "services/index/store_copy.h"
 #include "services/index/notes/progress_notes.h"
-#include "services/log/backup/log_copy.h"
 
 // A request's way: any thread -> WhenLeading (the shard executor, leading) -> PassGate (compaction does not need the log for
 // itself) -> a record appended -> applied, index written, watchers told -> answered.
@@ -56,7 +55,7 @@ absl::Status OffsetCore::Init() ABSL_NO_THREAD_SAFETY_ANALYSIS {
   FULMAR_RETURN_IF_ERROR(Annotate(index::CheckIndexFormat(env_.kv), kIndex));
   FULMAR_RETURN_IF_ERROR(Annotate(state_.Load(), kIndex));
   format_version_ = FormatVersionOrZero();
-  FULMAR_ASSIGN_OR_RETURN(has_restored_note_, env_.files.Exists(log::RestoredNotePath(options_.log.dir)));
+  FULMAR_RETURN_IF_ERROR(ReadHeardAll());
   FULMAR_ASSIGN_OR_RETURN(log_, log::ReplicatedLog::Open(options_.log, env_, *this, index::ReadApplied(env_.kv)));
   return absl::OkStatus();
 }
@@ -130,9 +129,10 @@ void OffsetCore::SweepSoon() {
   });
 }
 
-void OffsetCore::OnLeader(Term) {
+void OffsetCore::OnLeader(Term term) {
   kShardThread.AssertHeld(env_.shard);
   if (phase_ == Phase::kStopping || phase_ == Phase::kBroken) return;
+  term_ = term;
   BeginLeadership();
   SetPhase(Phase::kLeading, absl::OkStatus());
 }

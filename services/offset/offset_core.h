@@ -241,6 +241,9 @@ class OffsetCore final : public index::ProgressStore, public index::DefinitionSt
   // What shards remind us of (offset_reminders.cc).
   struct Reminder;
   void RemindSome(std::shared_ptr<Reminder> reminder);
+  absl::Status ReadHeardAll() ABSL_EXCLUSIVE_LOCKS_REQUIRED(common::kShardThread);
+  // A restore or a recovery has made the term jump, and this replica has not heard every shard since.
+  bool FollowsRestore() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(common::kShardThread);
   // This service has lost data, so these shards may know groups that it does not.
   void Await(const std::vector<std::string>& shards) ABSL_EXCLUSIVE_LOCKS_REQUIRED(common::kShardThread);
   void EndWaitForHeardShards() ABSL_EXCLUSIVE_LOCKS_REQUIRED(common::kShardThread);
@@ -326,7 +329,8 @@ class OffsetCore final : public index::ProgressStore, public index::DefinitionSt
     size_t groups = 0;
   };
   MadeInRound made_in_round_ ABSL_GUARDED_BY(common::kShardThread);
-  bool has_restored_note_ ABSL_GUARDED_BY(common::kShardThread) = false;
+  Term heard_all_in_ ABSL_GUARDED_BY(common::kShardThread);  // the first term after the last restore in which this replica led and heard every shard
+  Term term_ ABSL_GUARDED_BY(common::kShardThread);          // of this leadership
   absl::btree_set<std::string> awaited_shards_ ABSL_GUARDED_BY(common::kShardThread);
   // Groups that this process has made because a client named them, with their first version.
   absl::btree_map<std::string, uint64_t> made_automatically_ ABSL_GUARDED_BY(common::kShardThread);

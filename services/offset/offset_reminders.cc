@@ -4,11 +4,12 @@
 #include <memory>
 #include <utility>
 
+#include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "services/common/base/status.h"
 #include "services/common/monitoring/log.h"
-#include "services/log/backup/log_copy.h"
+#include "services/log/format/histories.h"
 #include "services/offset/offset_core.h"
 
 namespace fulmar::offset {
@@ -26,6 +27,8 @@ absl::Status Conflict(const TopicDefinition& reminded, const TopicDefinition& kn
                    ": one of them was made while the service had lost the other. See \"A topic with two ids\" in "
                    "docs/repair.md"));
 }
+
+std::string HeardAllPath(const std::string& log_dir) { return log_dir + "/shards-heard"; }
 
 using Subscriptions = std::vector<index::SubscriptionDefinition>;
 
@@ -121,6 +124,15 @@ void OffsetCore::RemindSome(std::shared_ptr<Reminder> reminder) {
   });
 }
 
+absl::Status OffsetCore::ReadHeardAll() {
+  const absl::StatusOr<std::string> text = common::ReadWholeFile(env_.files, HeardAllPath(options_.log.dir));
+  if (!text.ok()) return absl::IsNotFound(text.status()) ? absl::OkStatus() : text.status();
+  if (!absl::SimpleAtoi(*text, &heard_all_in_.value)) heard_all_in_ = {};  // which only makes it wait once more
+  return absl::OkStatus();
+}
+
+bool OffsetCore::FollowsRestore() const { return log::HasJumpedPast(term_, heard_all_in_); }
+
 void OffsetCore::Await(const std::vector<std::string>& shards) {
   for (const std::string& shard : shards) {
     if (!holders_.contains(shard)) awaited_shards_.insert(shard);
@@ -132,16 +144,20 @@ void OffsetCore::EndWaitForHeardShards() {
     kShardThread.AssertHeld(env_.shard);
     return holders_.contains(shard) || IsDraining(shard);
   });
-  if (!awaited_shards_.empty() || !std::exchange(has_restored_note_, false)) return;
-  const absl::Status removed = env_.files.Remove(log::RestoredNotePath(options_.log.dir));
-  if (!removed.ok()) FULMAR_LOG(kWarn, "restored_note_not_removed", {{"error", removed}});
+  if (!awaited_shards_.empty() || !FollowsRestore()) return;
+  heard_all_in_ = term_;
+  env_.reader.Post([&files = env_.files, path = HeardAllPath(options_.log.dir), term = term_] {
+    const absl::Status noted = common::ReplaceFile(files, path, absl::StrCat(term.value));
+    if (!noted.ok()) FULMAR_LOG(kWarn, "shards_heard_not_noted", {{"error", noted}});
+  });
 }
 
 absl::Status OffsetCore::CheckNoShardIsAwaited(const std::string& group) {
+  Await(state_.UnknownHolders());
   EndWaitForHeardShards();
   if (awaited_shards_.empty()) return absl::OkStatus();
   const absl::Status refusal = absl::UnavailableError(
-      absl::StrCat("the offset service has older data than before, and shard '", absl::StrJoin(awaited_shards_, "', '"),
+      absl::StrCat("the offset service has once lost data, and shard '", absl::StrJoin(awaited_shards_, "', '"),
                    "' has not connected since. It may know group '", group,
                    "', so a client cannot create that group now. Start the shard, or create the group with `fulmarctl "
                    "group create`"));

@@ -98,6 +98,7 @@ absl::Status OffsetState::LoadOne(std::string_view key, std::string_view value) 
     case 't': {
       FULMAR_ASSIGN_OR_RETURN(TopicDefinition topic, index::DecodeTopic(stored.body));
       topic_names_[topic.topic_id] = name;
+      CountHolders(topic, 1);
       topics_[name] = {std::move(topic), stored.position};
       break;
     }
@@ -352,7 +353,23 @@ void OffsetState::ApplyTopic(TopicRecord record, LogPosition position) {
   Held<TopicDefinition>& held = topics_[topic.name];
   if (held.value != topic) events_.push_back(EventOf(topic));
   topic_names_[topic.topic_id] = topic.name;
+  CountHolders(held.value, -1);
+  CountHolders(topic, 1);
   held = {std::move(topic), position};
+}
+
+void OffsetState::CountHolders(const TopicDefinition& topic, int more) {
+  for (const std::string& shard : index::HoldersOf(topic)) {
+    if ((topics_of_shard_[shard] += more) == 0) topics_of_shard_.erase(shard);
+  }
+}
+
+std::vector<std::string> OffsetState::UnknownHolders() const {
+  std::vector<std::string> unknown;
+  for (const auto& [shard, topics] : topics_of_shard_) {
+    if (!claims_.contains(shard)) unknown.push_back(shard);
+  }
+  return unknown;
 }
 
 void OffsetState::ApplyGroup(GroupRecord record, LogPosition position) {
@@ -408,6 +425,7 @@ void OffsetState::DeleteTopic(const Deletion& deletion) {
   const auto it = topics_.find(deletion.name);
   if (it != topics_.end() && it->second.value.topic_id == deletion.topic_id) {
     batch_.Delete(index::TopicKey(deletion.name));
+    CountHolders(it->second.value, -1);
     topics_.erase(it);
   }
   topic_names_.erase(deletion.topic_id);

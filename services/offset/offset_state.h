@@ -84,6 +84,8 @@ class OffsetState {
 
   std::optional<Term> ClaimOf(std::string_view shard) const;
   std::vector<std::string> Shards() const;  // that were ever claimed
+  // Those that topics name, and that have never claimed. There are none unless this service has lost data.
+  std::vector<std::string> UnknownHolders() const;
   // The first log that had the name of a shard, if any has said which it is; whether this one ever had it (offset_claims.cc).
   std::optional<uint64_t> FirstLogOf(std::string_view shard) const;
   bool KnowsLog(const index::ShardLog& shard) const;
@@ -107,6 +109,7 @@ class OffsetState {
 
   absl::Status ApplyRecord(const log::AppliedRecord& record);
   void ApplyTopic(TopicRecord record, LogPosition position);
+  void CountHolders(const index::TopicDefinition& topic, int more);
   void ApplyGroup(GroupRecord record, LogPosition position);
   void ApplySubscription(const SubscriptionRecord& record, LogPosition position);
   absl::Status ApplyFormat(std::string_view body, LogPosition position);
@@ -143,6 +146,7 @@ class OffsetState {
   Held<DefinitionCounters> counters_;
   common::GrowingMap<std::string, Held<index::TopicDefinition>> topics_;
   absl::btree_map<uint32_t, std::string> topic_names_;
+  absl::btree_map<std::string, int64_t> topics_of_shard_;
   common::GrowingMap<std::string, Held<index::GroupDefinition>> groups_;
   absl::btree_map<uint64_t, Held<Deletion>> deletions_;  // by version
   absl::btree_map<std::string, uint64_t> last_group_deletions_;  // by name

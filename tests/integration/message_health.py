@@ -64,7 +64,7 @@ def _(context):
     check(0 < refused < 40, refused)
 
     full, _ = await_problems(api, "topic_full", "sends_refused")
-    same(full["arguments"], {"topic": "orders", "shards": "shard-0", "option": "--max-bytes", "limit": "1000"})
+    same(full["arguments"], {"topic": "orders", "shards": "shard-0", "limits": "max-bytes 1000", "limit": "1000"})
 
     server.receive("orders", "g", 40 - refused)
     await_problems(api, "sends_refused")

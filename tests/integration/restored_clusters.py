@@ -323,7 +323,21 @@ def _(context):
 
 @case("restored clusters: an empty offset service waits with groups for the shards that its topics name")
 def _(context):
-    expect_wait_for_shard_a(with_shard_that_missed_a_group(context, None))
+    shards = with_shard_that_missed_a_group(context, None)
+    shards.offset.stop()
+    shards.offset.start()
+
+    expect_wait_for_shard_a(shards)
+
+
+@case("restored clusters: the wait for shards holds at a replica that has not seen the restore")
+def _(context):
+    shards = with_shard_that_missed_a_group(context, "copy")
+    shards.offset.stop()
+    (shards.offset.data / "offset/log/restored").unlink()  # as at a replica that the restored one has filled
+    shards.offset.start()
+
+    expect_wait_for_shard_a(shards)
 
 
 @case("restored clusters: a lost group that is created again keeps its own start")

@@ -165,6 +165,20 @@ def _(context):
     same(balance(server, "%RETRY%g"), {"offered": 1, "waiting": 1})
 
 
+@case("subscriptions: a message whose copy a classic member sends itself is not acknowledged")
+def _(context):
+    server = context.server()
+    topic_with(server, 3)
+    member = Member(server, "g", ["t"], start=FIRST)
+    same(member.take("t"), 0)
+    for message, limit in zip(member.pull("t", 0).messages, (16, 0), strict=False):
+        properties = f"RETRY_TOPIC\1t\2UNIQ_KEY\1{message.properties['UNIQ_KEY']}\2DELAY\00118\2"
+        same(member.ask(310, message.body, a="p", b="%RETRY%g", e=0, f=0, i=properties, j=1, l=limit), (0, ""))
+    member.save("t", 3)
+
+    same(balance(server), {"offered": 3, "acknowledged": 1, "dead": 1, "handedBack": 1})
+
+
 @case("subscriptions: group why and doctor name members that differ", gate=True)
 def _(context):
     server = context.server()

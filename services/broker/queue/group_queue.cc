@@ -354,7 +354,8 @@ index::InFlight GroupQueue::Saved(int64_t offset, const Flight& flight, absl::Du
           .auto_renew = flight.auto_renew,
           .waiting_retry = waiting,
           .acknowledged = false,
-          .batch = waiting ? 0 : flight.batch};
+          .batch = waiting ? 0 : flight.batch,
+          .failed = flight.state == Flight::State::kOut && flight.nacked};
 }
 
 void GroupQueue::Changed(int64_t offset) {
@@ -410,7 +411,7 @@ void GroupQueue::AddRestored(const index::InFlight& saved, const RestoreTimes& t
   const int64_t left_ms = absl::ToInt64Milliseconds(saved.invisible_until - absl::UnixEpoch() - times.wall_minus_steady -
                                                     absl::Milliseconds(times.now_ms));
   flight.until_ms = saved.auto_renew ? times.renew_until_ms : times.now_ms + std::clamp<int64_t>(left_ms, 0, flight.given_ms);
-  flight.nacked = flight.until_ms <= times.now_ms;  // its time was over before: nobody has it
+  flight.nacked = saved.failed || flight.until_ms <= times.now_ms;  // if its time was over before, nobody has it either
   if (CountsAsOut(flight)) ++out_;
   times_.Add(flight.until_ms, saved.offset);
 }

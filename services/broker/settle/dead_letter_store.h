@@ -15,7 +15,7 @@ struct DeadLetter {
   std::string group;
   std::string topic;  // in which the group has failed it
   std::string record;
-  // Where it lay; unknown if a classic consumer has sent a copy.
+  // Where it lay, if that is on this shard.
   std::optional<index::QueueId> queue;
   int64_t offset = 0;
 };

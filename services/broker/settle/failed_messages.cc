@@ -110,7 +110,25 @@ void FailedMessages::SendBack(FailedMessage message, index::DoneStatus done) {
   ReadMessage(context_, found->queue, found->entry, std::move(on_read));
 }
 
-void FailedMessages::SendBack(FailedCopy copy, index::DoneStatus done) {
+std::optional<FailedMessages::Place> FailedMessages::OriginalAmong(const std::vector<FoundMessage>& namesakes,
+                                                                   const std::string& group) {
+  std::optional<Place> newest;
+  for (const FoundMessage& message : namesakes) {
+    const Topic* const topic =
+        message.stage == MessageStage::kInQueue ? context_.state.FindTopic(message.topic) : nullptr;
+    const Subscription* const own = topic == nullptr ? nullptr : consumers_.Find(group, topic->definition.topic_id);
+    if (own == nullptr || message.queue >= std::ssize(own->queues)) continue;
+    const SubscribedQueue& queue = *own->queues[static_cast<size_t>(message.queue)];
+    if (queue.progress.Done(message.offset) || (newest && newest->entry.store_time_ms > message.store_time_ms))
+      continue;
+    newest = Place{.queue = queue.queue.id, .entry = {}, .topic = message.topic};
+    newest->entry.offset = message.offset;
+    newest->entry.store_time_ms = message.store_time_ms;
+  }
+  return newest;
+}
+
+void FailedMessages::SendBack(FailedCopy copy, const std::vector<FoundMessage>& namesakes, index::DoneStatus done) {
   const absl::StatusOr<MessageView> view = ParseMessageRecord(copy.record);
   if (!view.ok()) return std::move(done)(view.status());
   if (absl::Status over = AdmitCopy(context_, copy.client, copy.record.size()); !over.ok())
@@ -129,7 +147,8 @@ void FailedMessages::SendBack(FailedCopy copy, index::DoneStatus done) {
           .failures = failures,
           .delay_level = copy.delay_level,
           .client_retries = copy.max_retries,
-          .may_be_of_other_shard = true},
+          .may_be_of_other_shard = true,
+          .place = OriginalAmong(namesakes, copy.group)},
          std::move(done));
 }
 

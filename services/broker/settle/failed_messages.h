@@ -5,9 +5,11 @@
 #include <optional>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "absl/container/btree_map.h"
 #include "absl/status/statusor.h"
+#include "services/broker/api/found_message.h"
 #include "services/broker/api/group_calls.h"
 #include "services/broker/base/auto_create.h"
 #include "services/broker/base/shard_context.h"
@@ -27,7 +29,8 @@ class FailedMessages {
       : context_(context), definitions_(definitions), consumers_(consumers) {}
 
   void SendBack(FailedMessage message, index::DoneStatus done);
-  void SendBack(FailedCopy copy, index::DoneStatus done);
+  // `namesakes`: the stored messages with the id of the copy, which does not say where its original lies.
+  void SendBack(FailedCopy copy, const std::vector<FoundMessage>& namesakes, index::DoneStatus done);
 
  private:
   struct Place {
@@ -46,13 +49,15 @@ class FailedMessages {
     int32_t delay_level = 0;
     int32_t client_retries = -1;
     bool may_be_of_other_shard = false;
-    std::optional<Place> place = std::nullopt;  // of the message that has failed, unless the client has sent a copy
+    std::optional<Place> place = std::nullopt;  // of the message that has failed, if that is known
     std::string client_id = {};
   };
 
   // The message whose record lies there, in any topic of the group that the client may read.
   absl::StatusOr<Place> Find(const FailedMessage& message);
   absl::StatusOr<Place> FindIn(const Topic* topic, LogPosition position) const;
+  // The newest of them that the group has not finished.
+  std::optional<Place> OriginalAmong(const std::vector<FoundMessage>& namesakes, const std::string& group);
   // Before the member took the queue.
   int32_t AttemptsOfReceivers(const std::string& group, const Place& place);
   // How often this member of a broadcast group has failed with it, now included; 0 in other groups.

@@ -43,7 +43,7 @@ TEST(MessageTtlTest, DamagedPropertiesAreReadNoFurtherThanTheyGo) {
     std::string damaged = user;
     damaged[at] = '\xff';
     const std::optional<std::string_view> value = FindUserProperty(damaged, "FULMAR_TTL_MS");
-    EXPECT_TRUE(!value || (value->data() >= damaged.data() && value->data() + value->size() <= damaged.data() + damaged.size())) << at;
+    EXPECT_TRUE(!value || value->empty() || (value->data() >= damaged.data() && value->data() + value->size() <= damaged.data() + damaged.size())) << at;
   }
 }
 

@@ -159,6 +159,19 @@ TEST_F(ShardRemediesTest, AWaitingMessageIsRetriedNowAsItsNextAttempt) {
   EXPECT_EQ(again[0].attempt, 2);
 }
 
+TEST_F(ShardRemediesTest, AFailedMessageStillWaitsForItsRetryAfterARestart) {
+  ASSERT_TRUE(world.Send("t", {"failed", "held"}).ok());
+  ASSERT_TRUE(world.Change("t", "g", Take("one", "t").at(0).receipt_handle, absl::Seconds(1)).ok());
+  world.scheduler.RunFor(absl::Seconds(3));
+
+  world.Kill();
+  world.Start();
+
+  EXPECT_THAT(List("", State::kHeld), SizeIs(1));
+  EXPECT_EQ(Settle(Action::kDeliverNow, List("", State::kWaiting)), 1);
+  EXPECT_EQ(Take("one", "t").at(0).attempt, 2);
+}
+
 class ShardBlockerTest : public ShardRemediesTest, public testing::WithParamInterface<Action> {
  protected:
   void ExpectOneEnded() {

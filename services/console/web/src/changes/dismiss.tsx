@@ -6,7 +6,7 @@ import { keyOfMessage } from "../messages/message";
 import { Loaded, Notice } from "../parts/states";
 import { t } from "../text";
 import { Confirm, Outcome } from "./change";
-import { inParts, MAX_AT_ONCE, MAX_NAMED, retryRequest } from "./retry";
+import { inParts, MAX_AT_ONCE, MAX_NAMED, retryRequest, useHasOneShard } from "./retry";
 
 /** Without `selected`, it is for the oldest that wait. Returns those that it has dismissed, or would. */
 async function dismiss(group: string, selected: StoredMessage[], dryRun: boolean) {
@@ -41,6 +41,7 @@ interface Props {
 
 /** Dismisses the letters of its preview, and so none that has died since. */
 export function DismissForm({ group, selected, onDismissed }: Props) {
+  const hasOneShard = useHasOneShard();
   const [dismissed, setDismissed] = useState<number>();
   const preview = useQuery({
     queryKey: ["letters to dismiss", group],
@@ -66,7 +67,7 @@ export function DismissForm({ group, selected, onDismissed }: Props) {
     <Confirm
       action={preview.data ? t.dismiss.action(letters.length) : t.dismiss.label}
       command={
-        selected.length === 0 && letters.length > 0
+        hasOneShard && selected.length === 0 && letters.length > 0
           ? ["dlq", "dismiss", group, "--max", String(letters.length)]
           : undefined
       }

@@ -2,7 +2,7 @@ import { type RetriedDeadLetter, RetryOutcome, type StoredMessage } from "@admin
 import { Checkbox, Progress } from "@mantine/core";
 import { useQuery } from "@tanstack/react-query";
 import { useEffect, useRef, useState } from "react";
-import { admin, once } from "../api";
+import { admin, once, useInsight } from "../api";
 import { keyOfMessage, systemOf } from "../messages/message";
 import { Loaded, Notice } from "../parts/states";
 import { type Column, PagedTable } from "../parts/table";
@@ -14,6 +14,9 @@ const MANY_REDRIVES = 1000;
 /** Of letters that one request may name, and that one dialog keeps in memory. */
 export const MAX_NAMED = 1000;
 export const MAX_AT_ONCE = 50_000;
+
+/** With several shards, `--max` can take newer letters from one before older ones from the next. */
+export const useHasOneShard = () => useInsight("getHealth", {}, once).data?.status?.shards.length === 1;
 
 export const inParts = (letters: StoredMessage[]) =>
   Array.from({ length: Math.ceil(letters.length / MAX_NAMED) }, (_, part) =>
@@ -103,6 +106,7 @@ export function RetryForm({ group, selected, onSent }: Props) {
     },
     [],
   );
+  const hasOneShard = useHasOneShard();
   const maxRedrives = insists ? MANY_REDRIVES : undefined;
   const preview = useQuery({
     queryKey: ["letters to send", group, maxRedrives],
@@ -140,7 +144,9 @@ export function RetryForm({ group, selected, onSent }: Props) {
   return (
     <Confirm
       action={preview.data ? t.retry.action(letters.length) : t.retry.label}
-      command={selected.length === 0 && letters.length > 0 ? ["dlq", "retry", group, ...limits] : undefined}
+      command={
+        hasOneShard && selected.length === 0 && letters.length > 0 ? ["dlq", "retry", group, ...limits] : undefined
+      }
       disabled={letters.length === 0}
       run={run}
       staysOpen

@@ -168,7 +168,8 @@ export const en = {
   noGroups: "There are no consumer groups yet.",
   noGroupsHint: "Start a consumer, or try: fulmarctl receive TOPIC --group NAME --ack",
   noReaders: "No group consumes this topic.",
-  furthestBehind: "Each topic shows the client that is furthest behind.",
+  furthestBehind:
+    "Each topic shows the client that is furthest behind. With several shards, it adds up the last client of each.",
   noReadings: "This group has not consumed any topic yet.",
   noConsumersHint: "Start an application that uses this group's name.",
   browseMessages: "Browse messages",

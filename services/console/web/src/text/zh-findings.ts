@@ -44,7 +44,7 @@ export const findings: Record<string, [string, string]> = {
   measuring: ["{topic} 有消息堆积，速率尚未测出。", "请在十秒后再查看。"],
 
   topic_full: [
-    "{topic} 在 {shards} 上已满：已拒绝一次发送，且在 {option} {limit} 的限制内仍无空间容纳它。",
+    "{topic} 在 {shards} 上已满：已拒绝一次发送，且其容量（{limits}）内仍无空间容纳它。",
     "请让消费者组或归档赶上进度、删除无人使用的组，或调高主题容量。",
   ],
   sends_refused: [

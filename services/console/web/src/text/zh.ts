@@ -145,7 +145,7 @@ export const zh: typeof en = {
   noGroups: "还没有消费者组。",
   noGroupsHint: "请启动消费者，或运行：fulmarctl receive TOPIC --group NAME --ack",
   noReaders: "没有消费者组订阅此主题。",
-  furthestBehind: "每个主题显示的是最落后的客户端。",
+  furthestBehind: "每个主题显示的是最落后的客户端。有多个分片时，为各分片上最落后的客户端之和。",
   noReadings: "此消费者组尚未消费任何主题。",
   noConsumersHint: "请启动使用此消费者组名称的应用。",
   browseMessages: "浏览消息",
