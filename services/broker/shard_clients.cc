@@ -164,7 +164,7 @@ void ShardImpl::ClientWillAsk(const ClientRef& client, std::string group, std::s
   context_.Post([this, client, group = std::move(group), topic = std::move(topic), filter = std::move(filter)] {
     const Topic* const found = phase_ == Phase::kServing ? context_.state.FindTopic(topic) : nullptr;
     Subscription* const subscription = found == nullptr ? nullptr : consumers_.Find(group, found->definition.topic_id);
-    if (subscription != nullptr) filters_.AwaitFirstReceive(*subscription, clients_.Find(client), filter);
+    filters_.Promised({group, topic, clients_.Find(client)}, filter, subscription);
   });
 }
 

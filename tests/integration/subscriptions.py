@@ -4,6 +4,7 @@ import signal
 
 from classic_consumer import FIRST, Member
 from classic_groups import fill, topic_with
+from classic_producer import Producer
 from differing_members import store_tagged, tags
 from harness import case, check, same, until
 from shards import Shards
@@ -177,6 +178,14 @@ def _(context):
     member.save("t", 3)
 
     same(balance(server), {"offered": 3, "acknowledged": 1, "dead": 1, "handedBack": 1})
+
+    for _ in range(2):  # as a producer that repeats a send
+        Producer(server).store("t", b"twice", UNIQ_KEY="AB" * 16)
+    for message in member.pull("t", 3).messages:
+        properties = f"RETRY_TOPIC\1t\2UNIQ_KEY\1{'AB' * 16}\2"
+        same(member.ask(310, message.body, a="p", b="%RETRY%g", e=0, f=0, i=properties, j=1, l=0), (0, ""))
+    member.save("t", 5)
+    same(balance(server), {"offered": 5, "acknowledged": 1, "dead": 3, "handedBack": 1})
 
 
 @case("subscriptions: group why and doctor name members that differ", gate=True)

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <iterator>
+#include <optional>
 
 #include "absl/container/btree_map.h"
 #include "absl/strings/str_cat.h"
@@ -15,7 +16,7 @@ using MemberKind = Takers::Member::Kind;
 
 constexpr int64_t kSweepMs = 1000;
 constexpr int64_t kDoubtLastsMs = 3 * kSweepMs;  // after the last sweep that has found a silent client
-constexpr int64_t kFirstReceiveWithinMs = 10'000;
+constexpr size_t kMaxPromised = 16384;
 
 Takers::Member AsClassic(const ClientRef& client) {
   return {.kind = MemberKind::kClassic, .client = ClientHash(client.client_id)};
@@ -98,7 +99,7 @@ void ForgetFinished(Subscription& subscription) {
 
 absl::StatusOr<uint64_t> GroupFilters::Ask(Subscription& subscription, const WaitingReceive& receive) {
   const ReceiveCommand& command = receive.command;
-  AddClassicMembers(subscription);
+  AddEarlierMembers(subscription);
   Takers::Member member{.client = receive.client};
   if (command.stream != 0)
     member = {MemberKind::kStream, ClientHash(command.client.client_id, command.client.nonce), command.stream};
@@ -111,7 +112,7 @@ absl::StatusOr<uint64_t> GroupFilters::Ask(Subscription& subscription, const Wai
 
 absl::Status GroupFilters::Ask(Subscription& subscription, const PullCommand& pull) {
   if (!SharesMessages(subscription)) return absl::OkStatus();
-  AddClassicMembers(subscription);
+  AddEarlierMembers(subscription);
   const std::string& client_id = pull.client.client_id;
   if (pull.filter_is == PullCommand::FilterIs::kOfMember && members_.Find(pull.group, client_id) != nullptr)
     return Add(subscription, {.filter = pull.filter, .member = AsClassic(pull.client), .client_id = client_id})
@@ -120,18 +121,30 @@ absl::Status GroupFilters::Ask(Subscription& subscription, const PullCommand& pu
   return absl::OkStatus();
 }
 
-void GroupFilters::AwaitFirstReceive(Subscription& subscription, uint64_t client, const Filter& filter) {
-  if (!SharesMessages(subscription) || !MaySkip(subscription.takers)) return;
-  const auto is_known = [&](const Takers::Taker& taker) {
-    return !taker.unheard && (taker.filter == filter || taker.members.contains({.client = client}));
-  };
-  if (std::ranges::none_of(subscription.takers.all(), is_known)) SkipNothingFor(subscription, kFirstReceiveWithinMs);
+void GroupFilters::Promised(Promise promise, const Filter& filter, Subscription* subscription) {
+  if (subscription != nullptr) {
+    AddEarlierMembers(*subscription);
+    return AddPromised(*subscription, promise, filter);
+  }
+  if (promised_.size() < kMaxPromised) promised_.insert_or_assign(std::move(promise), filter);
 }
 
-void GroupFilters::SkipNothingFor(Subscription& subscription, int64_t ms) {
-  subscription.takers.ExpectOthers(Takers::From::kOtherShard, context_.NowMs() + ms);
-  for (Takers::Taker& taker : subscription.takers.all()) taker.is_stored = false;
-  swept_.insert(subscription.id);
+bool GroupFilters::IsMember(const Promise& promise) const {
+  return std::ranges::count(clients_.GroupsOf(promise.client), promise.group) > 0;
+}
+
+// The member's receives are told of a filter that is one too many.
+void GroupFilters::AddPromised(Subscription& subscription, const Promise& promise, const Filter& filter) {
+  if (!SharesMessages(subscription) || !IsMember(promise)) return;
+  const Takers::Member member{.client = promise.client};
+  std::optional<uint64_t> max_bytes;  // which settings do not say, and which must not make it differ from its like
+  for (const Takers::Taker& taker : subscription.takers.all()) {
+    if (taker.members.contains(member)) return;
+    if (!taker.unheard && taker.filter == filter) max_bytes = taker.max_bytes;
+  }
+  const std::string client_id = clients_.IdOf(promise.client);
+  Add(subscription, {.filter = filter, .max_bytes = max_bytes.value_or(0), .member = member, .client_id = client_id})
+      .IgnoreError();
 }
 
 void GroupFilters::Announced(const GroupMember& member) {
@@ -182,14 +195,19 @@ void GroupFilters::Follow(Subscription& subscription) {
   if (has_new && !takers.alike()) LookAgain(subscription, {});  // the stored subscription tells the next leader, too
 }
 
-void GroupFilters::AddClassicMembers(Subscription& subscription) {
+void GroupFilters::AddEarlierMembers(Subscription& subscription) {
   if (!subscription.takers.follows_stored) Follow(subscription);
-  if (std::exchange(subscription.takers.has_classic_members, true) || !SharesMessages(subscription)) return;
+  if (std::exchange(subscription.takers.has_earlier_members, true) || !SharesMessages(subscription)) return;
   members_.ForEachOf(subscription.group_name(), [&](const GroupMember& member) {
     for (const GroupMember::Topic& topic : member.topics) {
       if (topic.name == subscription.topic_name()) AddAnnounced(subscription, member, topic);
     }
   });
+  const Promise first{std::string(subscription.group_name()), std::string(subscription.topic_name())};
+  for (auto it = promised_.lower_bound(first);
+       it != promised_.end() && it->first.group == first.group && it->first.topic == first.topic;
+       it = promised_.erase(it))
+    AddPromised(subscription, it->first, it->second);
 }
 
 // The member's pulls are told of a filter that is wrong or one too many.
@@ -209,7 +227,11 @@ absl::StatusOr<uint64_t> GroupFilters::Add(Subscription& subscription, const Wis
   const bool is_new = taker == nullptr;
   if (is_new) {
     if (takers.heard() >= Takers::kMaxTakers) EndUnused(subscription);
-    if (takers.heard() >= Takers::kMaxTakers) return RefuseFilter(subscription, wish.client_id);
+    const auto is_replaced = [&wish](const Takers::Taker& own) {  // it came from the member's settings
+      return own.filter == wish.filter && own.members.size() == 1 && own.members.contains(wish.member);
+    };
+    if (takers.heard() >= Takers::kMaxTakers + (std::ranges::any_of(takers.all(), is_replaced) ? 1 : 0))
+      return RefuseFilter(subscription, wish.client_id);
     taker = &takers.Add(wish.filter, wish.max_bytes);
   }
   takers.Join(*taker, wish.member);
@@ -267,6 +289,7 @@ void GroupFilters::EndInTime(Subscription& subscription) {
 }
 
 void GroupFilters::Sweep() {
+  absl::erase_if(promised_, [this](const auto& one) { return !IsMember(one.first); });
   constexpr int kEndedAtOnce = 500;
   for (int left = kEndedAtOnce; left > 0 && !ending_.empty() && ending_.begin()->first <= context_.NowMs(); --left) {
     Subscription* const subscription = consumers_.Find(ending_.begin()->second);
@@ -284,7 +307,9 @@ void GroupFilters::AwaitSilentClients() {
   consumers_.ForEachInSlices([this](Subscription& subscription) {
     if (!SharesMessages(subscription) || !MaySkip(subscription.takers)) return;
     if (index::HoldersOf(subscription.topic->definition).size() < 2 || !HasSilentClient(subscription)) return;
-    SkipNothingFor(subscription, kDoubtLastsMs);
+    subscription.takers.ExpectOthers(Takers::From::kOtherShard, context_.NowMs() + kDoubtLastsMs);
+    for (Takers::Taker& taker : subscription.takers.all()) taker.is_stored = false;
+    swept_.insert(subscription.id);
     FULMAR_LOG_EVERY(absl::Minutes(1), kWarn, "filters_in_doubt",
                      {{"topic", subscription.topic_name()},
                       {"group", subscription.group_name()},

@@ -1,12 +1,14 @@
 #ifndef FULMAR_BROKER_DELIVERY_GROUP_FILTERS_H_
 #define FULMAR_BROKER_DELIVERY_GROUP_FILTERS_H_
 
+#include <compare>
 #include <cstdint>
 #include <string>
 #include <string_view>
 #include <utility>
 #include <vector>
 
+#include "absl/container/btree_map.h"
 #include "absl/container/btree_set.h"
 #include "absl/functional/any_invocable.h"
 #include "services/broker/base/client_table.h"
@@ -23,7 +25,7 @@ namespace fulmar::broker {
 // not ask for messages, and for ShardOptions::filter_memory afterwards.
 //
 //   Member           has its filter from       until
-//   a receiver       its first receive         it asks with another one, leaves the group, or is gone (ClientTable)
+//   a receiver       its settings or receive   it asks with another one, leaves the group, or is gone (ClientTable)
 //   a stream         its first receive         it ends
 //   a classic one    its heartbeat or pull     it names another one, drops the topic, or leaves (GroupMembers)
 //
@@ -32,6 +34,12 @@ namespace fulmar::broker {
 // those that differ. Neither has their members.
 class GroupFilters {
  public:
+  struct Promise {
+    std::string group, topic;
+    uint64_t client = 0;  // ClientTable's number
+    friend auto operator<=>(const Promise&, const Promise&) = default;
+  };
+
   // `wake`: receives of the subscription may find something now. `report`: the filters of this shard have changed.
   GroupFilters(ShardContext& context, Consumers& consumers, const ClientTable& clients, const GroupMembers& members,
                QueueChanges& changes, absl::AnyInvocable<void(Subscription&)> wake,
@@ -48,9 +56,9 @@ class GroupFilters {
   absl::StatusOr<uint64_t> Ask(Subscription& subscription, const WaitingReceive& receive);
   absl::Status Ask(Subscription& subscription, const PullCommand& pull);
 
-  // A receiver has named this filter in its settings. These can be outdated, so the filter only counts from a receive
-  // on; but if it is new, the group skips nothing for some seconds.
-  void AwaitFirstReceive(Subscription& subscription, uint64_t client, const Filter& filter);
+  // A receiver has named this filter in its settings. These can be outdated, so it only counts until the first receive.
+  // `subscription`: null if there is none yet.
+  void Promised(Promise promise, const Filter& filter, Subscription* subscription);
 
   // Takes the filters of the stored subscription.
   void Follow(Subscription& subscription);
@@ -74,8 +82,10 @@ class GroupFilters {
     int64_t until_ms = 0;  // the filter counts until then, even if the member asks with another one
   };
   absl::StatusOr<uint64_t> Add(Subscription& subscription, const Wish& wish);
-  void SkipNothingFor(Subscription& subscription, int64_t ms);
-  void AddClassicMembers(Subscription& subscription);
+  // Those that were there before the subscription.
+  void AddEarlierMembers(Subscription& subscription);
+  void AddPromised(Subscription& subscription, const Promise& promise, const Filter& filter);
+  bool IsMember(const Promise& promise) const;
   void AddAnnounced(Subscription& subscription, const GroupMember& member, const GroupMember::Topic& topic);
   void EndUnused(Subscription& subscription);
   // A member has left. The stored subscription must not name its filter for ever, even if no other one comes.
@@ -94,7 +104,8 @@ class GroupFilters {
   QueueChanges& changes_;
   absl::AnyInvocable<void(Subscription&)> wake_, report_;
   FilterCache compiled_;
-  absl::btree_set<uint64_t> swept_;  // ids of subscriptions with several takers, or an inherited one
+  absl::btree_map<Promise, Filter> promised_;  // for subscriptions that do not exist yet
+  absl::btree_set<uint64_t> swept_;            // ids of subscriptions with several takers, or an inherited one
   absl::btree_set<std::pair<int64_t, uint64_t>> ending_;  // of others whose taker has no member: its end, and the id
 };
 

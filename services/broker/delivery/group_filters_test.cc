@@ -42,16 +42,55 @@ TEST_F(GroupFiltersTest, TheFilterOfAReceiveThatTheQuotaRefusesCounts) {
   EXPECT_THAT(Get(By("late", "b")), ElementsAre("b1"));
 }
 
-TEST_F(GroupFiltersTest, NothingIsSkippedBetweenTheSettingsOfANewMemberAndItsFirstReceive) {
+class SettingsFilterTest : public GroupFiltersTest {
+ protected:
+  void Connect(const std::string& client, const std::string& tags) {
+    shard->TouchClient({.client_id = client}, "g");
+    shard->ClientWillAsk({.client_id = client}, "g", "t", By(client, tags).filter);
+  }
+  void ExpectLateGetsItsMessageAfterMinutes() {
+    Put({"b1", "c1"});
+    Pass(absl::Minutes(5), [&] {
+      shard->TouchClient({.client_id = "late"}, "g");
+      Get(By("early", "a"));
+    });
+    EXPECT_EQ(Row().lag, 1);
+    EXPECT_THAT(Get(By("late", "b")), ElementsAre("b1"));
+  }
+};
+
+TEST_F(SettingsFilterTest, ItCountsUntilTheFirstReceiveHoweverLateThatComes) {
   Start();
   Pass(absl::Minutes(5), [&] { Get(By("early", "a")); });
-  shard->ClientWillAsk({.client_id = "late"}, "g", "t", By("late", "b").filter);
-  Put({"b1", "c1"});
-  Pass(absl::Seconds(5), [&] { Get(By("early", "a")); });
+  Connect("late", "b");
+  ExpectLateGetsItsMessageAfterMinutes();
+}
 
-  EXPECT_THAT(Get(By("late", "b")), ElementsAre("b1"));
+TEST_F(SettingsFilterTest, ItCountsAlsoIfTheGroupHasNotAskedForTheTopicYet) {
+  Start();
+  Connect("late", "b");
+  Get(By("early", "a"));
+  ExpectLateGetsItsMessageAfterMinutes();
+}
 
-  Pass(absl::Seconds(10), [&] { Get(By("early", "a")); });
+TEST_F(SettingsFilterTest, AnOutdatedOneEndsWithTheFirstReceiveAndDoesNotComeBack) {
+  Start();
+  Connect("one", "b");
+  Pass(absl::Minutes(5), [&] { Get(By("one", "a")); });
+  Connect("one", "b");
+  Put({"b1"});
+  Get(By("one", "a"));
+
+  EXPECT_EQ(Row().lag, 0);
+}
+
+TEST_F(SettingsFilterTest, ItEndsWhenItsMemberHasGoneWithoutAReceive) {
+  Start();
+  Get(By("early", "a"));
+  Connect("late", "b");
+  Put({"b1"});
+  Pass(absl::Minutes(10), [&] { Get(By("early", "a")); });
+
   EXPECT_EQ(Row().lag, 0);
 }
 

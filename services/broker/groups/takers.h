@@ -111,7 +111,7 @@ class Takers {
   }
   std::vector<Taker>& all() { return takers_; }
 
-  bool has_classic_members = false;  // those that were there before the subscription have been added
+  bool has_earlier_members = false;  // those that were there before the subscription have been added
   bool follows_stored = false;       // the same for the filters of the stored subscription
   bool has_ended_one = false;        // so what is stored for this shard may be outdated
   bool changed_here = false;         // WishesHere() has changed since somebody cleared this

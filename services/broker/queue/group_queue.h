@@ -165,6 +165,7 @@ class GroupQueue {
   // A member that reads by offset has finished everything below `offset`. That counts as acknowledged, except what was noted as something else.
   void Commit(int64_t offset);
   void NotePassedOver(int64_t offset, index::Outcome how) { tally().passed_over.Note(offset, offset + 1, how); }
+  bool WasPassedOver(int64_t offset) const { return tally_ != nullptr && tally_->passed_over.Has(offset); }
   void NotePulled(int64_t offset) {
     if (tally_ != nullptr) tally_->passed_over.Given(offset);
   }

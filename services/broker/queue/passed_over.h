@@ -31,6 +31,11 @@ class PassedOver {
     if (runs_.size() < kMaxRuns) runs_.emplace_hint(next, begin, Run{end, how});
   }
 
+  bool Has(int64_t offset) const {
+    const auto next = runs_.upper_bound(offset);
+    return next != runs_.begin() && std::prev(next)->second.end > offset;
+  }
+
   // A member with another filter has got the message after all.
   void Given(int64_t offset) {
     auto it = runs_.upper_bound(offset);

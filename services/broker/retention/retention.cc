@@ -270,7 +270,10 @@ void Retention::AppendSnapshots(LogPosition end) {
 void Retention::Trim(LogPosition end) {
   trimming_ = true;
   Slices::Run(context_, life_.watch(), common::Work::kRetention, [this, end, at = ShardState::TrimPlace()]() mutable {
+    const auto waiting = [&held = context_.state.held().counts()] { return held.timers + held.halves + held.parked; };
+    const int64_t before = waiting();
     const absl::StatusOr<bool> done = context_.state.Trim(end, at, kLookUpsPerSlice, [this](Queue& queue) { removals_.OnTrimmed(queue); });
+    if (waiting() < before) FULMAR_LOG(kError, "held_message_lost", {{"messages", before - waiting()}, {"begin", end.value}});
     if (done.ok() && !*done) return false;
     trimming_ = false;
     // What the index cannot tell (it is damaged) may be needed for a new one.

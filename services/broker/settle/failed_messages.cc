@@ -112,20 +112,20 @@ void FailedMessages::SendBack(FailedMessage message, index::DoneStatus done) {
 
 std::optional<FailedMessages::Place> FailedMessages::OriginalAmong(const std::vector<FoundMessage>& namesakes,
                                                                    const std::string& group) {
-  std::optional<Place> newest;
+  std::optional<Place> oldest;
   for (const FoundMessage& message : namesakes) {
     const Topic* const topic =
         message.stage == MessageStage::kInQueue ? context_.state.FindTopic(message.topic) : nullptr;
     const Subscription* const own = topic == nullptr ? nullptr : consumers_.Find(group, topic->definition.topic_id);
     if (own == nullptr || message.queue >= std::ssize(own->queues)) continue;
     const SubscribedQueue& queue = *own->queues[static_cast<size_t>(message.queue)];
-    if (queue.progress.Done(message.offset) || (newest && newest->entry.store_time_ms > message.store_time_ms))
-      continue;
-    newest = Place{.queue = queue.queue.id, .entry = {}, .topic = message.topic};
-    newest->entry.offset = message.offset;
-    newest->entry.store_time_ms = message.store_time_ms;
+    if (queue.progress.Done(message.offset) || queue.progress.WasPassedOver(message.offset)) continue;
+    if (oldest && oldest->entry.store_time_ms <= message.store_time_ms) continue;
+    oldest = Place{.queue = queue.queue.id, .entry = {}, .topic = message.topic};
+    oldest->entry.offset = message.offset;
+    oldest->entry.store_time_ms = message.store_time_ms;
   }
-  return newest;
+  return oldest;
 }
 
 void FailedMessages::SendBack(FailedCopy copy, const std::vector<FoundMessage>& namesakes, index::DoneStatus done) {

@@ -56,7 +56,7 @@ class FailedMessages {
   // The message whose record lies there, in any topic of the group that the client may read.
   absl::StatusOr<Place> Find(const FailedMessage& message);
   absl::StatusOr<Place> FindIn(const Topic* topic, LogPosition position) const;
-  // The newest of them that the group has not finished.
+  // The oldest of them that the group has neither finished nor handed back.
   std::optional<Place> OriginalAmong(const std::vector<FoundMessage>& namesakes, const std::string& group);
   // Before the member took the queue.
   int32_t AttemptsOfReceivers(const std::string& group, const Place& place);

@@ -325,7 +325,7 @@ void HeldMessages::TrimBodies(LogPosition begin, size_t max, index::KvBatch& bat
     batch.Delete(BodyKey(position));
     if (!state || (state->stage != HeldStage::kWaiting && state->end < begin)) continue;
     if (state->stage == HeldStage::kWaiting) {
-      FULMAR_LOG(kError, "held_message_lost", {{"id", id}, {"body", state->body.value}, {"begin", begin.value}});
+      // After a crash, and on a follower, the copy that retention has carried forward may not be applied yet. It brings the state back.
       Unlist(id, *state, batch);
       batch.Delete(StateKey(id));
       continue;

@@ -3,12 +3,13 @@
 import time
 
 from classic_consuming_scenarios import listen
-from context import check, ids, wait_until
+from context import check, ids, receive_until, wait_until
 from scenario import scenario
 
 LANGUAGES = {"java", "java-classic", "go", "go-classic", "cpp"}
 PATIENCE = 120  # classic clients ask for routes every 30 s, and share the queues anew every 20 s
 OLD, NEW = "created", "created || paid"
+LONG_POLL_OF_ANOTHER_TOPIC = 15
 SKIPS_NOTHING_AFTER_START = 25  # seconds
 
 
@@ -79,3 +80,8 @@ def a_new_filter_counts_as_soon_as_its_consumer_has_started(c):
     sent = [c.send(producer, topic, tag="paid") for _ in range(10)]
 
     check(new.wait(lambda seen: set(ids(sent)) <= set(ids(seen)), PATIENCE)[1], "messages never came")
+
+    idle = c.simple(group, topic, "shipped", agent=c.own_agent())
+    kept = c.send(producer, topic, tag="shipped")
+    time.sleep(LONG_POLL_OF_ANOTHER_TOPIC)
+    check(kept.message_id in ids(receive_until(idle, bool, PATIENCE)), "skipped before the first receive")
