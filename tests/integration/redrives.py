@@ -1,5 +1,6 @@
 """`dlq redrive` copies the stored message: unchanged, in order, and only with the rights that a client would need."""
 
+import signal
 import subprocess
 
 from access import ACL, NOT_ALLOWED, as_user
@@ -119,3 +120,27 @@ def _(context):
             check(done.returncode == 1 and "1 refused" in done.stdout and "pub" in done.stdout, done)
 
     check("1 redriven" in registry.ctl(*as_user(context, "sender"), "dlq", "redrive", "g"), "with both")
+
+
+@case("redrives: the command warns of a topic that drops its oldest messages, and of one that it creates")
+def _(context):
+    server = with_messages(context, b"1", b"2")
+    fail_all(server, 2, delay_level=DEAD)
+    server.ctl("topic", "update", "t", "--max-messages", 1, "--overflow", "drop-oldest")
+
+    def warnings(*options):
+        return server.run_ctl("dlq", "redrive", "g", *options).stderr
+
+    check("drops older messages" in warnings("--dry-run"), "drop-oldest")
+    check("A real run creates it" in warnings("--to", "new", "--dry-run"), "the dry run")
+    check("new did not exist, and was created" in warnings("--to", "new"), "the real run")
+
+
+@case("redrives: a shard that is away is named, and not the registry that says so")
+def _(context):
+    shards = with_dead_letters(context, a=[b"1"])
+    shards.brokers["b"].stop(signal.SIGKILL)
+
+    said = shards.registry.run_ctl("dlq", "redrive", "g").stderr
+
+    check("shard 'b'" in said and "no answer from" not in said, said)

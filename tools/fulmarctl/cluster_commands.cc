@@ -92,7 +92,7 @@ void PrintProcesses(const admin::v1::GetClusterStatusResponse& status) {
   for (const admin::v1::ServiceStatus& service : status.services()) {
     rows.push_back({service.role(), text(service.endpoint()), service.role() == "broker" ? text(service.log()) : "-",
                     service.replica() == 0 ? "-" : absl::StrCat(service.replica()), admin::StateOf(status, service), text(service.version()),
-                    service.version().empty() ? "-" : absl::StrCat(FormatVersionOf(service.newest_format_version()))});
+                    service.version().empty() || service.presence() == admin::v1::PRESENCE_SILENT ? "-" : absl::StrCat(FormatVersionOf(service.newest_format_version()))});
     if (has_zones) rows.back().push_back(text(service.zone()));
   }
   if (!rows.empty()) std::cout << Table(titles, rows);

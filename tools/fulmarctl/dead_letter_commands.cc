@@ -221,10 +221,25 @@ class SendAgain {
     request_.set_max_redrives(arguments_.max_redrives);
     if (absl::Status wrong = Select(session_, arguments_, request_); !wrong.ok() || arguments_.to.empty()) return wrong;
     request_.set_to(session_.WholeName(arguments_.to));
-    if (arguments_.dry_run || request_.to().starts_with("%RETRY%")) return absl::OkStatus();  // which the server refuses
+    if (request_.to().starts_with("%RETRY%")) return absl::OkStatus();  // which the server refuses
+    const bool is_missing = absl::IsNotFound(Describe(request_.to()).status());
+    if (arguments_.dry_run) {
+      if (!is_missing) return absl::OkStatus();
+      std::cerr << "warning: topic " << request_.to() << " does not exist, so it refuses all letters in this dry run. A real run creates it as a producer would, "
+                << "if the cluster allows that; `topic create` lets you choose its settings\n";
+      return absl::OkStatus();
+    }
     v2::Resource topic;
     topic.set_name(request_.to());
-    return BrokersOf(session_, topic).status();  // makes it, as a producer would
+    const absl::Status made = BrokersOf(session_, topic).status();
+    if (is_missing && made.ok()) std::cerr << "warning: topic " << request_.to() << " did not exist, and was created with the server's defaults\n";
+    return made;
+  }
+
+  absl::StatusOr<admin::v1::DescribeTopicResponse> Describe(const std::string& topic) {
+    admin::v1::DescribeTopicRequest request;
+    request.set_name(topic);
+    return CallAdmin(session_, &AdminService::Stub::DescribeTopic, request);
   }
 
   absl::Status NextBatch() {
@@ -245,7 +260,7 @@ class SendAgain {
     for (const admin::v1::RetriedDeadLetter& result : batch.results()) {
       if (is_redrive_ && result.outcome() == admin::v1::RETRY_OUTCOME_RETRIED && warned_of_.insert(result.topic()).second) {
         WarnOfOtherGroups(result.topic());
-        WarnOfCompaction(result.topic());
+        WarnOfLosses(result.topic());
       }
       SayResult(ToJson(result.letter().message(), result.letter().body_bytes(), Count(result.outcome())), result.error(), json_);
     }
@@ -282,11 +297,15 @@ class SendAgain {
               << arguments_.group << "` reaches that group alone\n";
   }
 
-  void WarnOfCompaction(const std::string& topic) {
-    admin::v1::DescribeTopicRequest request;
-    request.set_name(topic);
-    const auto described = CallAdmin(session_, &AdminService::Stub::DescribeTopic, request);
-    if (!described.ok() || !described->topic().retention().latest_of_key()) return;
+  void WarnOfLosses(const std::string& topic) {
+    const auto described = Describe(topic);
+    if (!described.ok()) return;
+    const admin::v1::Overflow overflow = described->topic().capacity().overflow();
+    if (overflow == admin::v1::OVERFLOW_DROP_OLDEST || overflow == admin::v1::OVERFLOW_DROP_IDLE) {
+      std::cerr << "warning: topic " << topic << " drops older messages when it is full, also those of this run, which then count as sent. Use --rate or --max; `dlq retry "
+                << arguments_.group << "` needs no room in the topic\n";
+    }
+    if (!described->topic().retention().latest_of_key()) return;
     std::cerr << "warning: topic " << topic << " is compacted: each of these messages replaces newer ones with its key, for all groups. `dlq retry "
               << arguments_.group << "` leaves the topic as it is\n";
   }

@@ -21,8 +21,9 @@ absl::Status WaitForFormat(Session& session, uint32_t version) {
     if (behind.empty()) return absl::OkStatus();
     if (absl::Now() >= end) {
       return absl::DeadlineExceededError(
-          absl::StrCat("the cluster has format version ", version, ", but ", absl::StrJoin(behind, " and "),
-                       " not yet; they follow by themselves, and you can repeat this command to wait for that"));
+          absl::StrCat("the cluster has format version ", version, ", but no confirmation has come from ",
+                       absl::StrJoin(behind, " and "),
+                       "; they follow by themselves when they run, and you can repeat this command to wait for that"));
     }
     absl::SleepFor(absl::Milliseconds(100));
   }

@@ -72,7 +72,8 @@ std::unique_ptr<grpc::ClientContext> Session::NewContext(absl::Duration extra) c
 absl::Status Session::ToStatus(const grpc::Status& status, const std::string& address) const {
   const client::Status explained = dialer_.Explain(status, address.empty() ? options_.endpoint : address, connection().request_timeout);
   const auto code = static_cast<absl::StatusCode>(status.error_code());  // same numbers
-  return absl::Status(code, client::internal::IsUnanswered(explained) ? WithFlagHint(explained.message()) : status.error_message());
+  const bool is_about_shard = status.error_message().starts_with("shard '");  // the registry has answered, and quotes what gRPC says of the shard
+  return absl::Status(code, client::internal::IsUnanswered(explained) && !is_about_shard ? WithFlagHint(explained.message()) : status.error_message());
 }
 
 v2::Resource Session::Name(const std::string& name) const {
