@@ -6,6 +6,7 @@
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_replace.h"
+#include "absl/strings/str_split.h"
 
 namespace fulmar::insight {
 namespace {
@@ -13,13 +14,18 @@ namespace {
 // These would remain if the log served again.
 constexpr std::string_view kOwnCauses[] = {"file_refused", "object_storage_fails"};
 
-std::string_view LogOf(const v1::Finding& finding) {
-  const auto log = finding.arguments().find("log");
-  return log == finding.arguments().end() ? std::string_view() : std::string_view(log->second);
+std::string_view ArgumentOf(const v1::Finding& finding, const std::string& name) {
+  const auto found = finding.arguments().find(name);
+  return found == finding.arguments().end() ? std::string_view() : std::string_view(found->second);
 }
 
+std::string_view LogOf(const v1::Finding& finding) { return ArgumentOf(finding, "log"); }
+
 bool Explains(const v1::Finding& cause, const v1::Finding& other) {
-  if (cause.code() == "topic_full") return other.code() == "sends_refused";
+  if (cause.code() == "topic_full") {
+    const std::vector<std::string_view> shards = absl::StrSplit(ArgumentOf(cause, "shards"), ", ");
+    return other.code() == "sends_refused" && absl::c_linear_search(shards, ArgumentOf(other, "shard"));
+  }
   return cause.severity() == v1::Finding::DOWN && !LogOf(cause).empty() && LogOf(cause) == LogOf(other) &&
          !absl::c_linear_search(kOwnCauses, other.code());
 }

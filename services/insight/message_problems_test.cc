@@ -70,6 +70,17 @@ TEST(MessageProblemsTest, ManyCalmLossesNeitherFloodTheListNorHideASeriousOne) {
   EXPECT_EQ(problems[10].arguments().at("problems"), "20");
 }
 
+TEST(FindingsTest, RefusalsArePartOfATopicThatIsFullOnTheirShard) {
+  Findings problems;
+  problems.Add(FindingOf({"topic_full", v1::Finding::DEGRADED, "", ""}, {{"shards", "b"}}));
+  problems.Add(FindingOf({"topic_full", v1::Finding::DEGRADED, "", ""}, {{"shards", "c, a"}}));
+  problems.Add(FindingOf({"sends_refused", v1::Finding::DEGRADED, "", ""}, {{"shard", "a"}}));
+
+  SortAndFold(problems);
+
+  EXPECT_EQ(problems[2].part_of(), 1);
+}
+
 TEST(FindingsTest, WhatFollowsFromALostMajorityIsAPartOfIt) {
   Findings problems;
   problems.Add(FindingOf(admin::MakeProblem("process_silent", {{"log", "a"}})));

@@ -75,7 +75,11 @@ function ClientActions({ client: { id, classic }, membership }: Row) {
 const groupColumn: Column<Row> = {
   title: t.group,
   cell: ({ client, membership }) =>
-    membership ? <NameLink page="groups" name={membership.group} /> : <Words of={client.producerGroups} />,
+    membership ? (
+      <NameLink page="groups" name={membership.group} />
+    ) : (
+      <Words of={client.producerGroups.map((name) => `${t.producerGroup}: ${name}`)} />
+    ),
 };
 
 const columns: Column<Row>[] = [

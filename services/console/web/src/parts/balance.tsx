@@ -34,7 +34,9 @@ export function Balances({ queues, incomplete }: { queues: GroupQueueState[]; in
         keyOf={String}
         columns={[{ title: t.topic, cell: (name) => <bdi>{name}</bdi> }, ...columns]}
       />
-      <span className="muted">{t.balance.hint}</span>
+      <span className="muted">
+        {t.balance.hint} {queues.some(({ clientId }) => clientId) && t.balance.goneClients}
+      </span>
     </Card>
   );
 }

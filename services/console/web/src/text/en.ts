@@ -467,6 +467,7 @@ export const en = {
   export: (messages: Amount) => `Export ${count(messages)}`,
   life: "What happened to it",
   producer: "Producer",
+  producerGroup: "Producer group",
   moreEvents: (events: Amount) => `Show ${some(events, "more event")}`,
   noDelivery: "No delivery recorded",
   attempt: (number: number) => `attempt ${number}`,
@@ -503,6 +504,7 @@ export const en = {
   balance: {
     title: "Balance",
     hint: "Every message that the group was offered is in exactly one of the other columns. After a reset, a message counts again.",
+    goneClients: "A client that has gone keeps its row for a while. What waits for it is not part of the lag.",
     parts: {
       offered: "Offered",
       acknowledged: "Acknowledged",

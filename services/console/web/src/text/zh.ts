@@ -436,6 +436,7 @@ export const zh: typeof en = {
   export: (messages) => `导出 ${count(messages)} 条`,
   life: "消息轨迹",
   producer: "生产者",
+  producerGroup: "生产者组",
   moreEvents: (events) => `显示其余 ${count(events)} 条记录`,
   noDelivery: "没有投递记录",
   attempt: (number) => `第 ${number} 次`,
@@ -472,6 +473,7 @@ export const zh: typeof en = {
   balance: {
     title: "消息对账",
     hint: "提供给此消费者组的每条消息都恰好计入其余各列之一。重置位点后，消息会再次计入。",
+    goneClients: "已离线的客户端的行会保留一段时间，等待它消费的消息不计入积压。",
     parts: {
       offered: "应消费",
       acknowledged: "已确认",
