@@ -149,6 +149,7 @@ TEST(GroupQueueTest, ChangesBehindAWholeCopyComeToTheSameAsAnotherWholeCopy) {
       queue.NoteChanges();
     }
     copy.sequence = ++sequence;
+    copy.counts.emplace();  // as from format version 2 on, which stores all of a flight
     absl::StatusOr<index::QueueProgress> read = index::DecodeProgress(index::Encode(copy));
     ASSERT_TRUE(read.ok()) << read.status();
     copies.push_back(*std::move(read));
