@@ -34,6 +34,7 @@ GatewayHandler::GatewayHandler(Options options, ShardsClient& shards, common::Gr
 }
 
 void GatewayHandler::Pass(common::ServerCall& call, const PassedMethod& method, std::string_view request) {
+  if (method.name == std::string_view("NotifyClientTermination")) sessions_.OnTermination(call.context(), request);
   std::shared_ptr<PassedCall> passed;
   if (method.answer != Answer::kInParts) passed = std::make_shared<PassedUnary>(call, calls_, method);
   else if (method.name == std::string_view("ReceiveMessage") && PassedReceive::IsFor(request)) passed = std::make_shared<PassedReceive>(call, calls_, method);

@@ -611,6 +611,30 @@ TEST_F(GatewayTest, EachNewLeaderGetsAStreamOfEachClient) {
   EXPECT_TRUE(stream->Finish().ok());
 }
 
+TEST_F(GatewayTest, ANewLeaderHearsNothingOfAClientThatHasGoneAndLeftItsStreamOpen) {
+  OtherBroker next;
+  grpc::ClientContext of_gone, of_staying, of_goodbye;
+  for (grpc::ClientContext* context : {&of_gone, &of_staying, &of_goodbye}) Identify(*context);
+  const auto gone = stub_->Telemetry(&of_gone), staying = stub_->Telemetry(&of_staying);
+  pb::TelemetryCommand settings, answer;
+  settings.mutable_settings()->mutable_publishing()->add_topics()->set_name("orders");
+  ASSERT_TRUE(gone->Write(settings) && gone->Read(&answer));
+  pb::NotifyClientTerminationResponse response;
+  ASSERT_TRUE(stub_->NotifyClientTermination(&of_goodbye, {}, &response).ok());
+  ASSERT_TRUE(staying->Write(settings) && staying->Read(&answer));
+
+  Announce("shard-0", next.port(), 2);
+
+  const auto streams = [](broker::FakeShard& shard) { return shard.Peek([](auto& s) { return s.streams["client-1"]; }); };
+  while (streams(next.shard) == 0) std::this_thread::yield();
+  ASSERT_TRUE(staying->Write(settings) && staying->Read(&answer));
+  EXPECT_EQ(streams(next.shard), 1);
+  for (auto* stream : {gone.get(), staying.get()}) {
+    stream->WritesDone();
+    EXPECT_TRUE(stream->Finish().ok());
+  }
+}
+
 // Rights on topics are asked for by the shard only, to which the gateway shows its own signature.
 TEST_F(GatewayTest, AUserMayDoAtTheShardWhatHeMayDoAnywhere) {
   access_.Use(*security::Acl::Parse("users: {app: {secret: a-good-secret, pub: [orders]}, fulmar: {secret: our-own-secret, service: true}}", "acl.yaml"));

@@ -23,6 +23,19 @@ void PassedSessions::OnNewLeader(const ShardsClient::Leader& leader) {
   for (PassedSession* session : open) session->Connect(leader);
 }
 
+void PassedSessions::OnTermination(const common::CallContext& call, std::string_view request) {
+  if (v2edge::CallInfoOf(call).nonce != 0) return;  // our own client, which ends its streams, and may have others with this id
+  apache::rocketmq::v2::NotifyClientTerminationRequest parsed;
+  if (!parsed.ParseFromArray(request.data(), static_cast<int>(request.size()))) return;
+  for (PassedSession* session : open) session->Forget(call, parsed.group().name());
+}
+
+void PassedSession::Forget(const common::CallContext& call, const std::string& group) {
+  if (!settings_ || call.connection_id() != context().connection_id()) return;
+  if (v2edge::CallInfoOf(call).client_id != v2edge::CallInfoOf(context()).client_id) return;
+  if (settings_->settings().subscription().group().name() == group) settings_.reset();
+}
+
 PassedSession::PassedSession(common::ServerCall& call, PassedSessions& all)
     : ServerStream(call),
       all_(all),

@@ -27,6 +27,8 @@ struct PassedSessions {
 
   // Each session gets a stream to it, and leaves the leader before it.
   void OnNewLeader(const ShardsClient::Leader& leader);
+  // A client says that it goes. Go's leaves its stream open, which must not announce it to later leaders.
+  void OnTermination(const common::CallContext& call, std::string_view request);
   // Ends them: clients connect again, here or elsewhere.
   void Stop();
 };
@@ -46,6 +48,8 @@ class PassedSession final : public common::ServerStream<apache::rocketmq::v2::Te
 
   // A stream to this leader, which begins with the settings, unless there is one.
   void Connect(const ShardsClient::Leader& leader);
+  // Forgets the settings, if they are those of this client and group.
+  void Forget(const common::CallContext& call, const std::string& group);
   // Writes what waits, then ends the stream. Of several ends the first one counts.
   void End(grpc::Status status);
 
