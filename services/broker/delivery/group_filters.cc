@@ -22,6 +22,9 @@ Takers::Member AsClassic(const ClientRef& client) {
   return {.kind = MemberKind::kClassic, .client = ClientHash(client.client_id)};
 }
 
+// A receiver that has only named its filter in its settings. It leaves with its client, as other receivers do.
+Takers::Member AsPromised(uint64_t client) { return {.client = client, .stream = UINT64_MAX}; }
+
 // Each client of a broadcast group has progress of its own, and a retry has passed its filter before.
 bool SharesMessages(const Subscription& subscription) {
   return subscription.instance == nullptr && !subscription.topic_name().starts_with(index::kRetryPrefix);
@@ -100,6 +103,7 @@ void ForgetFinished(Subscription& subscription) {
 absl::StatusOr<uint64_t> GroupFilters::Ask(Subscription& subscription, const WaitingReceive& receive) {
   const ReceiveCommand& command = receive.command;
   AddEarlierMembers(subscription);
+  subscription.takers.Leave(AsPromised(receive.client), /*until_ms=*/0);
   Takers::Member member{.client = receive.client};
   if (command.stream != 0)
     member = {MemberKind::kStream, ClientHash(command.client.client_id, command.client.nonce), command.stream};
@@ -136,10 +140,14 @@ bool GroupFilters::IsMember(const Promise& promise) const {
 // The member's receives are told of a filter that is one too many.
 void GroupFilters::AddPromised(Subscription& subscription, const Promise& promise, const Filter& filter) {
   if (!SharesMessages(subscription) || !IsMember(promise)) return;
-  const Takers::Member member{.client = promise.client};
+  const Takers::Member member = AsPromised(promise.client);
+  const auto has_asked = [&](const Takers::Member& one) {
+    if (one.kind == MemberKind::kStream) return clients_.NumberOf(one.client) == promise.client;
+    return one == Takers::Member{.client = promise.client};
+  };
   std::optional<uint64_t> max_bytes;  // which settings do not say, and which must not make it differ from its like
   for (const Takers::Taker& taker : subscription.takers.all()) {
-    if (taker.members.contains(member)) return;
+    if (std::ranges::any_of(taker.members, has_asked)) return;
     if (!taker.unheard && taker.filter == filter) max_bytes = taker.max_bytes;
   }
   const std::string client_id = clients_.IdOf(promise.client);
@@ -227,11 +235,7 @@ absl::StatusOr<uint64_t> GroupFilters::Add(Subscription& subscription, const Wis
   const bool is_new = taker == nullptr;
   if (is_new) {
     if (takers.heard() >= Takers::kMaxTakers) EndUnused(subscription);
-    const auto is_replaced = [&wish](const Takers::Taker& own) {  // it came from the member's settings
-      return own.filter == wish.filter && own.members.size() == 1 && own.members.contains(wish.member);
-    };
-    if (takers.heard() >= Takers::kMaxTakers + (std::ranges::any_of(takers.all(), is_replaced) ? 1 : 0))
-      return RefuseFilter(subscription, wish.client_id);
+    if (takers.heard() >= Takers::kMaxTakers) return RefuseFilter(subscription, wish.client_id);
     taker = &takers.Add(wish.filter, wish.max_bytes);
   }
   takers.Join(*taker, wish.member);
@@ -356,8 +360,10 @@ void GroupFilters::EndUnused(Subscription& subscription) {
 bool GroupFilters::HasSilentClient(Subscription& subscription) const {
   absl::btree_set<uint64_t> heard;  // ClientTable's numbers
   for (const Takers::Taker& taker : subscription.takers.all()) {
-    for (const Takers::Member& member : taker.members)
+    for (const Takers::Member& member : taker.members) {
+      if (member == AsPromised(member.client)) continue;
       heard.insert(member.kind == MemberKind::kReceiver ? member.client : clients_.NumberOf(member.client));
+    }
   }
   const std::vector<uint64_t> members = clients_.NumbersOf(subscription.group_name());
   common::CountVisits(members.size());

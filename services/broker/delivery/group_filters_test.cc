@@ -84,6 +84,30 @@ TEST_F(SettingsFilterTest, AnOutdatedOneEndsWithTheFirstReceiveAndDoesNotComeBac
   EXPECT_EQ(Row().lag, 0);
 }
 
+TEST_F(SettingsFilterTest, AStreamReplacesItAsAReceiveDoes) {
+  Start();
+  Connect("one", "b");
+  ReceiveCommand stream = By("one", "a");
+  stream.stream = 1;
+  Pass(absl::Minutes(5), [&] { Get(stream); });
+  Connect("one", "b");
+  Put({"b1"});
+  Get(stream);
+
+  EXPECT_EQ(Row().lag, 0);
+}
+
+TEST_F(SettingsFilterTest, AnOutdatedOneDoesNotEndTheFilterThatANewLeaderHasInherited) {
+  Start();
+  Get(By("early", "a"));
+  Get(By("late", "b"));
+  Pass(absl::Seconds(5), [] {});
+  Kill();
+  Start();
+  Connect("late", "outdated");
+  ExpectLateGetsItsMessageAfterMinutes();
+}
+
 TEST_F(SettingsFilterTest, ItEndsWhenItsMemberHasGoneWithoutAReceive) {
   Start();
   Get(By("early", "a"));
