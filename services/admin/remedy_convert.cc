@@ -63,6 +63,7 @@ broker::SettleDeliveriesCommand SettleFrom(const v1::SettleDeliveriesRequest& re
                                   .client_id = delivery.client_id(),
                                   .held_behind = delivery.held_behind(),
                                   .mark = delivery.mark()});
+    if (delivery.has_stored()) command.deliveries.back().stored = v2edge::FromProto(delivery.stored());
   }
   return command;
 }

@@ -41,6 +41,23 @@ def _(context):
         same((api.lag("shipping"), api.figures("shipping")["waitingDeadLetters"]), (64, "20"))
 
 
+@case("preview: letters that have got the places of the previewed ones are left alone")
+def _(context):
+    server, api = standalone(context)
+    with_orders(api, 2)
+    fail_all(server, api, "shipping", "orders", 2)
+    for first, action, confirm in ((5000, "Dismiss", "Dismiss 2 messages"), (6000, "Send again", "Send 2 messages again")):
+        with opened(context, api.address, "dead-letters?name=shipping") as tab:
+            tab.click(action)
+            tab.sees(confirm)
+            server.ctl("topic", "delete", "%DLQ%shipping", "--force")
+            until(lambda: api.figures("shipping")["deadLetters"] == "0", 30, "the letters are gone")
+            fail_more(server, api, first, 2)
+            tab.click(confirm)
+            tab.sees("0 messages were")
+        same(api.figures("shipping")["waitingDeadLetters"], "2", action)
+
+
 @case("preview: more dead letters than one request can name are all sent again")
 def _(context):
     server, api = standalone(context)

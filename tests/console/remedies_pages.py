@@ -50,7 +50,7 @@ def _(context):
             tab.click("Deliver again now")
             tab.sees("Only these messages come again", "--client=", within=tab.dialog)
             tab.click("Deliver 1 message now")
-            tab.sees("1 message is delivered again.")
+            tab.sees("1 message is ready for delivery again.")
             tab.confirm("Done")
             hanging.wait(lambda seen: len(seen) == 2, SECONDS)
             same(bodies(hanging), ["hangs", "hangs"])

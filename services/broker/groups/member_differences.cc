@@ -1,5 +1,6 @@
 #include "services/broker/groups/member_differences.h"
 
+#include <algorithm>
 #include <map>
 #include <set>
 
@@ -37,10 +38,11 @@ void AddDifference(std::string_view what, const Camps& camps, std::vector<std::s
 }
 
 void AddFiltersWithoutMember(Takers& takers, Camps& filters) {
+  const bool may_skip = std::ranges::any_of(takers.all(), [](const auto& taker) { return !taker.filter.takes_all(); });
   for (const Takers::Taker& taker : takers.all()) {
     if (!taker.unheard) {
       filters.try_emplace(absl::StrCat("'", taker.filter.ToString(), "'"), std::set<std::string>{WhyItCounts(taker)});
-    } else if (taker.inherited_until_ms > 0) {
+    } else if (may_skip && taker.inherited_until_ms > 0) {
       filters["perhaps others"].insert(kRestored);
     }
   }

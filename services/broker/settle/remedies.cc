@@ -282,7 +282,13 @@ SubscribedQueue* Remedies::Find(const Group& group, const OpenDelivery& delivery
                             is_broadcast ? BroadcastInstances::IdOf(delivery.client_id) : 0);
   if (subscription == nullptr || subscription->topic_name() != delivery.topic) return nullptr;
   if (delivery.queue < 0 || delivery.queue >= std::ssize(subscription->queues)) return nullptr;
-  return subscription->queues[static_cast<size_t>(delivery.queue)].get();
+  SubscribedQueue* const queue = subscription->queues[static_cast<size_t>(delivery.queue)].get();
+  if (!delivery.stored) return queue;
+  // After a restore or a recovery, another message can have this offset.
+  const auto entries = context_.state.index().Read(queue->queue.id, delivery.offset, delivery.offset + 1, 1);
+  const bool is_same =
+      entries.ok() && !entries->empty() && entries->front().store_time_ms == absl::ToUnixMillis(*delivery.stored);
+  return is_same ? queue : nullptr;
 }
 
 bool Remedies::DeliverNow(SubscribedQueue& queue, const OpenDelivery& delivery) {

@@ -159,6 +159,16 @@ TEST_F(ShardRemediesTest, AWaitingMessageIsRetriedNowAsItsNextAttempt) {
   EXPECT_EQ(again[0].attempt, 2);
 }
 
+TEST_F(ShardRemediesTest, AnotherMessageAtTheListedOffsetIsLeftAlone) {
+  ASSERT_TRUE(world.Send("t", {"new"}).ok());
+  ASSERT_THAT(Take("one", "t"), SizeIs(1));
+  auto lost_in_recovery = List("", State::kHeld);
+  *lost_in_recovery.at(0).stored -= absl::Minutes(1);
+
+  EXPECT_EQ(Settle(Action::kSkip, lost_in_recovery), 0);
+  EXPECT_EQ(Settle(Action::kSkip, List("", State::kHeld)), 1);
+}
+
 TEST_F(ShardRemediesTest, AFailedMessageStillWaitsForItsRetryAfterARestart) {
   ASSERT_TRUE(world.Send("t", {"failed", "held"}).ok());
   ASSERT_TRUE(world.Change("t", "g", Take("one", "t").at(0).receipt_handle, absl::Seconds(1)).ok());

@@ -6,7 +6,7 @@ import { keyOfMessage } from "../messages/message";
 import { Loaded, Notice } from "../parts/states";
 import { t } from "../text";
 import { Confirm, Outcome } from "./change";
-import { inParts, MAX_AT_ONCE, MAX_NAMED, retryRequest, useHasOneShard } from "./retry";
+import { inParts, isAmong, MAX_AT_ONCE, MAX_NAMED, retryRequest, useHasOneShard } from "./retry";
 
 /** Without `selected`, it is for the oldest that wait. Returns those that it has dismissed, or would. */
 async function dismiss(group: string, selected: StoredMessage[], dryRun: boolean) {
@@ -24,7 +24,7 @@ async function dismiss(group: string, selected: StoredMessage[], dryRun: boolean
       page = answer.nextPage;
     } while (page && letters.length < MAX_AT_ONCE);
   }
-  return letters;
+  return letters.filter(isAmong(selected));
 }
 
 /** Without those that were sent again or dismissed. */
@@ -52,7 +52,8 @@ export function DismissForm({ group, selected, onDismissed }: Props) {
   });
   const letters = preview.data ?? [];
   async function run() {
-    setDismissed((await dismiss(group, letters, false)).length);
+    const same = await stillWaiting(group, letters);
+    setDismissed(same.length > 0 ? (await dismiss(group, same, false)).length : 0);
     onDismissed();
   }
 

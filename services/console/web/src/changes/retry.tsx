@@ -36,6 +36,12 @@ export function retryRequest(group: string, letters: StoredMessage[]) {
   };
 }
 
+/** Requests name letters by their places, which others can have after a restore. No `selected`: any will do. */
+export function isAmong(selected: StoredMessage[]) {
+  const keys = new Set(selected.map(keyOfMessage));
+  return (letter?: StoredMessage) => keys.size === 0 || keys.has(keyOfMessage(letter));
+}
+
 /** Calls `method` batch after batch. */
 export async function* batches(
   method: typeof admin.retryDeadLetters,
@@ -71,13 +77,14 @@ const failureColumns: Column<RetriedDeadLetter>[] = [
 /** What the server would do now with each of these letters, or with the oldest that wait. */
 async function previewOf(group: string, selected: StoredMessage[], maxRedrives?: number) {
   const results: RetriedDeadLetter[] = [];
+  const isMeant = isAmong(selected);
   for (const letters of selected.length > 0 ? inParts(selected) : [[]]) {
     for await (const batch of batches(admin.previewRetryDeadLetters, {
       ...retryRequest(group, letters),
       maxRedrives,
       maxMessages: MAX_NAMED,
     })) {
-      results.push(...batch);
+      results.push(...batch.filter(({ letter }) => isMeant(letter)));
       if (results.length >= MAX_AT_ONCE) return { results, isCut: true };
     }
   }
@@ -122,7 +129,9 @@ export function RetryForm({ group, selected, onSent }: Props) {
   async function run() {
     setTally(nothingYet);
     for (const part of inParts(letters)) {
-      for await (const batch of batches(admin.retryDeadLetters, { ...retryRequest(group, part), maxRedrives })) {
+      const same = (await previewOf(group, part, maxRedrives)).results.flatMap(({ letter }) => letter ?? []);
+      if (same.length === 0) continue;
+      for await (const batch of batches(admin.retryDeadLetters, { ...retryRequest(group, same), maxRedrives })) {
         if (!isOpen.current) return;
         setTally((before) => tallied(before, batch));
       }
