@@ -44,6 +44,7 @@ PROMISES = {
         "failover for official clients": r"replicas \S+ goes_on_without_the_leader",
         "failover for classic clients": r"replicas \S+ classic_clients_go_on_without_a_leader",
     },
+    "sanitizers": {"no callback outlives its term": "asan: simulation_test:"},
 }
 
 

@@ -46,7 +46,10 @@ def _(context):
     server, api = standalone(context)
     with_orders(api, 2)
     fail_all(server, api, "shipping", "orders", 2)
-    for first, action, confirm in ((5000, "Dismiss", "Dismiss 2 messages"), (6000, "Send again", "Send 2 messages again")):
+    for first, action, confirm in (
+        (5000, "Dismiss", "Dismiss 2 messages"),
+        (6000, "Send again", "Send 2 messages again"),
+    ):
         with opened(context, api.address, "dead-letters?name=shipping") as tab:
             tab.click(action)
             tab.sees(confirm)
