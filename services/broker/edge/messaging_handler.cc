@@ -174,6 +174,8 @@ void MessagingHandler::Heartbeat(common::UnaryCall* unary, const pb::HeartbeatRe
   if (status.ok() && !group.empty()) status = call.caller.CheckGroup(group);
   if (!status.ok() || call.client_id.empty()) return reply.End(status);
   shard_.TouchClient(ClientOf(call), group);
+  // The status finds a stalled archive through its group. One that has never reached its database makes no other call that would create it.
+  if (!group.empty() && call.client_id.ends_with("@archive-stalled")) shard_.ResolveGroup(group, [](const absl::StatusOr<index::GroupDefinition>&) {});
   return reply.End(status);
 }
 
