@@ -57,10 +57,11 @@ class LogGroupTest : public ::testing::Test, protected LogGroup {
 };
 
 TEST_F(LogGroupTest, AllReplicasApplyTheSameRecordsAtTheSamePositions) {
-  network.weather.lost_per_mille = 50;
   StartAll();
   LogNode* const leader = AwaitLeader();
   ASSERT_NE(leader, nullptr);
+  // Not earlier: a replica that misses the founding counts as one without its disk, and needs the ReplicaJoiner, which is not here.
+  network.weather.lost_per_mille = 50;
   for (int i = 0; i < 200; ++i) {
     const auto outcome = leader->Append(BodyOf(i, 100), i % 2 == 0 ? Durability::kSync : Durability::kAsync);
     if (i % 5 == 0) scheduler.RunFor(absl::Milliseconds(3));
