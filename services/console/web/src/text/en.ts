@@ -304,7 +304,8 @@ export const en = {
     moreBehind: "The consumer has got more messages meanwhile, so nothing was changed. Check the new number above.",
     isDead: "The message is a dead letter.",
     isSkipped: "The message is skipped.",
-    hasEnded: "The group has finished this message meanwhile, or it waits for an earlier one. Nothing was changed.",
+    hasEnded:
+      "This message was finished or removed meanwhile, is gone after a restore or recovery, or waits for an earlier one. Nothing was changed.",
   },
   connected: {
     filter: "Filter by id, address, user, group or topic",
