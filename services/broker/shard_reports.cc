@@ -151,7 +151,7 @@ void ShardImpl::DescribeTopic(std::string name, Done<TopicState> done) {
       }
       TopicRetention::Describe(context_, topic, state);
       state.definition = topic.definition;
-      for (const Queue* queue : topic.queues) state.has_message_groups |= queue->has_groups;
+      for (const Queue* queue : topic.queues) state.has_message_groups |= queue->has_groups();
       state.messages_in = topic.messages_in;
       state.bytes_in = topic.bytes_in;
       for (const Queue* queue : topic.queues)

@@ -7,6 +7,7 @@
 
 #include "services/common/base/status.h"
 #include "services/index/definitions.h"
+#include "services/index/group_index.h"
 #include "services/index/keys.h"
 #include "services/index/progress.h"
 #include "services/index/subscription.h"
@@ -56,7 +57,10 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
         FULMAR_CHECK(EncodeQueueEntry(*entry) == bytes.substr(kQueueEntryKeyBytes));
       }
       break;
-    case 4: DecodeApplied(bytes).status().IgnoreError(); break;
+    case 4:
+      DecodeApplied(bytes).status().IgnoreError();
+      GroupIndex::DecodeRow(bytes, 0).status().IgnoreError();
+      break;
     case 5: DecodeStored(bytes).status().IgnoreError(); break;
     case 6: DecodeCounters(bytes).status().IgnoreError(); break;
     case 7:

@@ -18,7 +18,7 @@ namespace fulmar::index {
 namespace {
 
 constexpr size_t kItemBytes = 12;
-constexpr int kBuckets = 1 << KeyIndex::kBucketBits;
+constexpr int64_t kStretch = 16;  // blocks; also bounds what one stretch of nothing but hits may take in a search
 
 uint8_t BucketOf(uint32_t hash) { return static_cast<uint8_t>(hash >> (32 - KeyIndex::kBucketBits)); }
 
@@ -29,12 +29,6 @@ std::string OpenKey(int64_t position) {
 }
 std::string TimeKey(int64_t block) {
   std::string key = "mt";
-  AppendBigEndian64(key, static_cast<uint64_t>(block));
-  return key;
-}
-std::string BucketKey(uint8_t bucket, int64_t block) {
-  std::string key = "mb";
-  key.push_back(static_cast<char>(bucket));
   AppendBigEndian64(key, static_cast<uint64_t>(block));
   return key;
 }
@@ -69,6 +63,27 @@ absl::StatusOr<int64_t> FirstBlockNotBefore(KvStore::Iterator& it, int64_t low, 
 }
 
 }  // namespace
+
+std::string KeyIndex::BucketKey(uint8_t bucket, int64_t block, uint32_t format) {
+  std::string key(format < kIndexFormatWithBlocks ? kByBucket : kByStretch);
+  if (format >= kIndexFormatWithBlocks) AppendBigEndian64(key, static_cast<uint64_t>(block / kStretch));
+  key.push_back(static_cast<char>(bucket));
+  AppendBigEndian64(key, static_cast<uint64_t>(block));
+  return key;
+}
+
+// Rows of the older format are those of the older blocks.
+std::optional<int64_t> KeyIndex::SeekBucket(KvStore::Iterator& row, uint8_t bucket, int64_t block) {
+  const auto bucket_of_row = [&row] { return static_cast<uint8_t>(row.key()[row.key().size() - 9]); };
+  row.Seek(BucketKey(bucket, block, kFirstIndexFormat));
+  if (row.Valid() && row.key().starts_with(kByBucket) && bucket_of_row() == bucket) return NumberOf(row.key());
+  for (;;) {
+    row.Seek(BucketKey(bucket, block, kIndexFormatWithBlocks));
+    if (!row.Valid() || !row.key().starts_with(kByStretch)) return std::nullopt;
+    if (bucket_of_row() == bucket) return NumberOf(row.key());
+    block = (NumberOf(row.key()) / kStretch + (bucket_of_row() < bucket ? 0 : 1)) * kStretch;
+  }
+}
 
 std::string_view KeyIndex::BytesOf(std::span<const Item> items) {
   static_assert(sizeof(Item) == kItemBytes && std::endian::native == std::endian::little, "items are stored as they lie in memory");
@@ -117,12 +132,12 @@ absl::StatusOr<LogPosition> KeyIndex::FirstSince(const KvStore& kv, int64_t ms, 
   return LogPosition{kEnd};
 }
 
-void KeyIndex::EndEntry(int64_t time_ms, KvBatch& batch) {
+void KeyIndex::EndEntry(int64_t time_ms, KvBatch& batch, uint32_t format) {
   for (size_t i = 0; i < pending_.size();) {
     const int64_t first = pending_[i].record.value;
     const int64_t block = first / block_bytes_, begin = block * block_bytes_;
     if (block != open_block_) {
-      Close(batch);  // the row of the same entry that may just have been put goes with it
+      Close(batch, format);  // the row of the same entry that may just have been put goes with it
       open_block_ = block;
     }
     open_time_ms_ = time_ms;
@@ -139,7 +154,7 @@ void KeyIndex::EndEntry(int64_t time_ms, KvBatch& batch) {
   pending_.clear();
 }
 
-void KeyIndex::Close(KvBatch& batch) {
+void KeyIndex::Close(KvBatch& batch, uint32_t format) {
   if (open_.empty()) return;
   std::array<uint32_t, kBuckets> counts{};
   for (const Item& item : open_) ++counts[BucketOf(item.hash)];
@@ -149,7 +164,7 @@ void KeyIndex::Close(KvBatch& batch) {
   for (const Item& item : open_) sorted[ends[BucketOf(item.hash)]++] = item;
   for (size_t bucket = 0; bucket < kBuckets; ++bucket) {
     const auto items = std::span(sorted).first(ends[bucket]).last(counts[bucket]);
-    if (!items.empty()) batch.Put(BucketKey(static_cast<uint8_t>(bucket), open_block_), BytesOf(items));
+    if (!items.empty()) batch.Put(BucketKey(static_cast<uint8_t>(bucket), open_block_, format), BytesOf(items));
   }
   std::string time;
   ByteWriter(time).I64(open_time_ms_);
@@ -160,15 +175,26 @@ void KeyIndex::Close(KvBatch& batch) {
 
 void KeyIndex::Trim(LogPosition begin, KvBatch& batch) {
   const int64_t first_block = begin.value / block_bytes_;
+  std::vector<uint32_t> formats;  // of the rows that there are
+  if (kv_.Scan(kByBucket, PrefixEnd(kByBucket))->Valid()) formats.push_back(kFirstIndexFormat);
+  if (kv_.Scan(kByStretch, PrefixEnd(kByStretch))->Valid()) formats.push_back(kIndexFormatWithBlocks);
   if (kv_.Scan(TimeKey(0), TimeKey(first_block))->Valid()) {
     batch.DeleteRange(TimeKey(0), TimeKey(first_block));
-    for (int bucket = 0; bucket < kBuckets; ++bucket) {
-      batch.DeleteRange(BucketKey(static_cast<uint8_t>(bucket), 0), BucketKey(static_cast<uint8_t>(bucket), first_block));
+    for (const uint32_t format : formats) {
+      const int64_t from = format < kIndexFormatWithBlocks ? 0 : first_block / kStretch * kStretch;
+      batch.DeleteRange(BucketKey(0, 0, format), BucketKey(0, from, format));
+      for (int bucket = 0; bucket < kBuckets && from < first_block; ++bucket) {
+        batch.DeleteRange(BucketKey(static_cast<uint8_t>(bucket), from, format), BucketKey(static_cast<uint8_t>(bucket), first_block, format));
+      }
     }
   }
   // The block that `begin` lies in keeps the items behind it: those that the log still tells.
   const auto below = static_cast<uint32_t>(begin.value - first_block * block_bytes_);
-  if (below > 0) TrimClosed(first_block, below, batch);
+  if (below > 0 && kv_.Get(TimeKey(first_block))) {
+    bool has_rows = false;
+    for (const uint32_t format : formats) has_rows |= TrimClosed(first_block, below, format, batch);
+    if (!has_rows) batch.Delete(TimeKey(first_block));
+  }
   // Asks no scan, which would step over the deleted rows of all blocks that were closed since the last flush.
   const int64_t open_begin = open_block_ * block_bytes_;
   if (!open_.empty() && open_begin + open_.front().offset < begin.value) {
@@ -177,11 +203,10 @@ void KeyIndex::Trim(LogPosition begin, KvBatch& batch) {
   }
 }
 
-void KeyIndex::TrimClosed(int64_t block, uint32_t below, KvBatch& batch) {
-  if (!kv_.Get(TimeKey(block))) return;
+bool KeyIndex::TrimClosed(int64_t block, uint32_t below, uint32_t format, KvBatch& batch) {
   bool empty = true;
   for (int bucket = 0; bucket < kBuckets; ++bucket) {
-    const std::string key = BucketKey(static_cast<uint8_t>(bucket), block);
+    const std::string key = BucketKey(static_cast<uint8_t>(bucket), block, format);
     const std::optional<std::string> value = kv_.Get(key);
     if (!value) continue;
     std::vector<Item> items;
@@ -201,7 +226,7 @@ void KeyIndex::TrimClosed(int64_t block, uint32_t below, KvBatch& batch) {
     if (items.size() == before) continue;
     batch.Put(key, BytesOf(items));
   }
-  if (empty) batch.Delete(TimeKey(block));
+  return !empty;
 }
 
 absl::StatusOr<KeyIndex::Page> KeyIndex::Find(const KvStore& kv, const Query& query, int64_t block_bytes) {
@@ -262,7 +287,9 @@ absl::StatusOr<KeyIndex::Page> KeyIndex::Find(const KvStore& kv, const Query& qu
 
   // Closed ones, from the newest back; the store walks forward, so a stretch of blocks at a time.
   size_t looked = 0;
-  constexpr int64_t kStretch = 16;  // bounds what one stretch of nothing but hits may take
+  std::vector<uint32_t> formats = {kIndexFormatWithBlocks};
+  it->Seek(kByBucket);
+  if (it->Valid() && it->key().starts_with(kByBucket)) formats.push_back(kFirstIndexFormat);
   if (open_block < 0) {  // rare: find the end
     it->Seek(TimeKey(first));
     int64_t newest = first - 1;
@@ -271,16 +298,18 @@ absl::StatusOr<KeyIndex::Page> KeyIndex::Find(const KvStore& kv, const Query& qu
     last = std::min(last, newest + 1);
   }
   while (last > first && page.hits.size() < query.max_hits && looked < max_blocks) {
-    const int64_t from = std::max(first, last - kStretch);
+    const int64_t from = std::max(first, (last - 1) / kStretch * kStretch);
     std::vector<Item> items;
-    for (const uint8_t bucket : buckets) {
-      const std::string until = BucketKey(bucket, last);
-      for (it->Seek(BucketKey(bucket, from)); it->Valid() && it->key() < until; it->Next()) {
-        items.clear();
-        FULMAR_RETURN_IF_ERROR(Read(it->value(), items));
-        for (const Item& item : items) take(NumberOf(it->key()), item);
+    for (const uint32_t format : formats) {
+      for (const uint8_t bucket : buckets) {
+        const std::string newest = BucketKey(bucket, last - 1, format);
+        for (it->Seek(BucketKey(bucket, from, format)); it->Valid() && it->key() <= newest; it->Next()) {
+          items.clear();
+          FULMAR_RETURN_IF_ERROR(Read(it->value(), items));
+          for (const Item& item : items) take(NumberOf(it->key()), item);
+        }
+        FULMAR_RETURN_IF_ERROR(it->status());
       }
-      FULMAR_RETURN_IF_ERROR(it->status());
     }
     keep();
     looked += static_cast<size_t>(last - from);

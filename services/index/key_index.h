@@ -3,6 +3,7 @@
 
 #include <cstdint>
 #include <limits>
+#include <optional>
 #include <span>
 #include <string>
 #include <string_view>
@@ -11,6 +12,7 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "services/common/base/ids.h"
+#include "services/index/keys.h"
 #include "services/index/kv_store.h"
 
 namespace fulmar::index {
@@ -20,6 +22,7 @@ namespace fulmar::index {
 //
 //   bytes of the key                            value
 //   'm' 'b' | bucket u8 | block u64             items of a closed block whose hash begins with the bits of `bucket`, in log order
+//   'm' 'c' | block / 16 u64 | bucket u8 | block u64   the same, from format 3 on. New rows lie after all old ones, so RocksDB need not rewrite those
 //   'm' 'o' | position u64                      of the open block, one row per entry of the log (at its first item): time of the entry i64 ms | items
 //   'm' 't' | block u64                         of a closed block: time of its last entry with items i64 ms
 //   item: hash u32 | position of the record - begin of the block u32 | length u32 (bit 31: tag of the caller)
@@ -34,7 +37,8 @@ namespace fulmar::index {
 class KeyIndex {
  public:
   static constexpr int64_t kBlockBytes = 8 << 20;
-  static constexpr int kBucketBits = 7;
+  static constexpr int kBucketBits = 7, kBuckets = 1 << kBucketBits;
+  static constexpr std::string_view kByBucket = "mb", kByStretch = "mc";
 
   // `block_bytes` is part of the format; other values are for tests.
   explicit KeyIndex(const KvStore& kv, int64_t block_bytes = kBlockBytes) : kv_(kv), block_bytes_(block_bytes) {}
@@ -43,7 +47,7 @@ class KeyIndex {
   // Of the log's entry that is being applied; positions ascend.
   void Add(uint32_t hash, LogPosition record, uint32_t length, bool tagged) { pending_.push_back({hash, record, length | (tagged ? kTag : 0)}); }
   // Closes the batch that applies the entry. `time_ms` never goes back inside a log.
-  void EndEntry(int64_t time_ms, KvBatch& batch);
+  void EndEntry(int64_t time_ms, KvBatch& batch, uint32_t format = kNewestIndexFormat);
   // Forgets what lies below `begin`, where an entry begins.
   void Trim(LogPosition begin, KvBatch& batch);
 
@@ -71,6 +75,11 @@ class KeyIndex {
   // No record below the answer was laid out at or after `ms`. In a closed block it is that block's beginning. Errors: DataLoss.
   static absl::StatusOr<LogPosition> FirstSince(const KvStore& kv, int64_t ms, int64_t block_bytes = kBlockBytes);
 
+  // The key that the row of a closed block has in this format.
+  static std::string BucketKey(uint8_t bucket, int64_t block, uint32_t format);
+  // Moves `row` to the bucket's first row of any format from this block on, and returns that row's block.
+  static std::optional<int64_t> SeekBucket(KvStore::Iterator& row, uint8_t bucket, int64_t block);
+
  private:
   static constexpr uint32_t kTag = 1u << 31;
   struct Pending {
@@ -83,8 +92,9 @@ class KeyIndex {
   };
   static std::string_view BytesOf(std::span<const Item> items);
   static absl::Status Read(std::string_view bytes, std::vector<Item>& out);
-  void Close(KvBatch& batch);
-  void TrimClosed(int64_t block, uint32_t below, KvBatch& batch);
+  void Close(KvBatch& batch, uint32_t format);
+  // Returns whether rows of the block are left.
+  bool TrimClosed(int64_t block, uint32_t below, uint32_t format, KvBatch& batch);
 
   const KvStore& kv_;
   const int64_t block_bytes_;

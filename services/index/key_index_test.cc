@@ -12,6 +12,7 @@
 #include "gtest/gtest.h"
 #include "services/common/sim/test_seed.h"
 #include "services/index/mem_kv.h"
+#include "services/index/older_formats.h"
 
 namespace fulmar::index {
 namespace {
@@ -30,7 +31,7 @@ struct World {
   void Apply(const LogEntry& entry) {
     KvBatch batch;
     for (const auto& [hash, position] : entry.items) keys->Add(hash, {position}, static_cast<uint32_t>(position % 97), position % 2 == 1);
-    keys->EndEntry(entry.time_ms, batch);
+    keys->EndEntry(entry.time_ms, batch, format);
     kv.Write(batch);
   }
   void Trim(int64_t begin) {
@@ -63,6 +64,7 @@ struct World {
   std::vector<int64_t> Find(uint32_t hash) { return Find({.hashes = {hash}}); }
 
   MemKv kv;
+  uint32_t format = kNewestIndexFormat;
   std::unique_ptr<KeyIndex> keys = std::make_unique<KeyIndex>(kv, kBlock);
 };
 
@@ -122,6 +124,34 @@ TEST(KeyIndexTest, OneRowPerEntryAndOneValuePerBucketOfABlock) {
   EXPECT_EQ(world.kv.Contents().size(), 10u);
   world.Apply({99, {{7, 1000}}});
   EXPECT_EQ(world.kv.Contents().size(), 1u + 1u + 1u);  // both hashes in one bucket, the time, the new row
+}
+
+TEST(KeyIndexTest, AnIndexThatChangesItsFormatFindsTrimsAndConvertsBothKindsOfRows) {
+  SCOPED_TRACE(absl::StrCat("FULMAR_SEED=", sim::TestSeed()));
+  std::mt19937_64 random(sim::TestSeed());
+  World changed, old;
+  changed.format = old.format = kIndexFormatWithRuns;
+  StampIndexFormat(changed.kv, kNewestIndexFormat);
+  StampIndexFormat(old.kv, kIndexFormatWithRuns);
+  const auto hash_of = [](uint64_t kind) { return static_cast<uint32_t>(kind % 8) << 29; };
+
+  for (int64_t i = 0; i < 600; ++i) {
+    if (i == 300) changed.format = kNewestIndexFormat;
+    const LogEntry entry{i, {{hash_of(random()), 200 * i}, {hash_of(random()), 200 * i + 100}}};
+    const int64_t begin = random() % 20 == 0 ? 200 * (i * 2 / 3) : 0;
+    for (World* const world : {&changed, &old}) {
+      world->Apply(entry);
+      world->Trim(begin);
+    }
+    ASSERT_EQ(changed.Find(hash_of(i)), old.Find(hash_of(i))) << i;
+    if (i != 350 && i != 599) continue;
+    MemKv converted;
+    KvBatch all;
+    for (const auto& [key, value] : changed.kv.Contents()) all.Put(key, value);
+    converted.Write(all);
+    ASSERT_TRUE(ConvertToOlderFormat(converted, kIndexFormatWithRuns).ok());
+    EXPECT_TRUE(converted.Contents() == old.kv.Contents()) << i;
+  }
 }
 
 TEST(KeyIndexTest, DamageIsDataLoss) {

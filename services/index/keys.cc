@@ -51,7 +51,7 @@ std::string QueueEntryKey(QueueId queue, int64_t offset) {
 }
 
 std::string MessageGroupKey(QueueId queue, uint64_t group, int64_t offset) {
-  std::string key = Kind('o');
+  std::string key = Kind(kMessageGroupKind);
   key.reserve(kQueueEntryKeyBytes + sizeof group);
   key = WithQueue(std::move(key), queue);
   AppendBigEndian64(key, group);
@@ -61,6 +61,7 @@ std::string MessageGroupKey(QueueId queue, uint64_t group, int64_t offset) {
 
 std::string QueueCountersKey(QueueId queue) { return WithQueue(Kind('c'), queue); }
 std::string QueueCarriedKey(QueueId queue) { return WithQueue(Kind('r'), queue); }
+std::string NewestInGroupKey(QueueId queue) { return WithQueue(Kind(kNewestInGroupKind), queue); }
 std::string TopicKey(std::string_view name) { return absl::StrCat("t", name); }
 std::string GroupKey(std::string_view name) { return absl::StrCat("g", name); }
 std::string SubscriptionKey(std::string_view group, uint32_t topic_id) {
@@ -110,9 +111,11 @@ std::string PrefixEnd(std::string_view prefix) {
   return end;
 }
 
+QueueId QueueOfKey(std::string_view key) { return {ReadBigEndian32(key.substr(1)), static_cast<int32_t>(ReadBigEndian32(key.substr(5)))}; }
+
 std::optional<QueueId> ParseQueueCountersKey(std::string_view key) {
   if (key.size() != 9 || key[0] != 'c') return std::nullopt;
-  return QueueId{ReadBigEndian32(key.substr(1)), static_cast<int32_t>(ReadBigEndian32(key.substr(5)))};
+  return QueueOfKey(key);
 }
 
 std::string EncodeApplied(const log::AppliedPoint& point) {

@@ -25,9 +25,10 @@
 //                                                             | id i64, only of a message that was held: its body lies where 'w' 'i' says
 //                                                             | group u64, only with a message group; then the id (or 0) is there, too
 //                                                             | position of its copy u64, only of a carried message; then id and group (or 0) are there
-//                                                             Or, in format 2, a run of entries that ends with this offset; see index/queue_rows.h
+//                                                             Or, from format 2 on, a run of entries that ends with this offset; see index/queue_rows.h
 //   'r' topic_id u32 | queue u32                              stored: nothing; the queue has carried messages, the newest copy lies there
-//   'o' topic_id u32 | queue u32 | group u64 | offset u64     nothing; the messages of one message group in the order of the queue
+//   'o', 'b' ...                                              the messages of each message group; see index/group_index.h
+//   'e' topic_id u32 | queue u32                              stored: nothing; in format 3, the queue's newest message with a message group lies there
 //   'c' topic_id u32 | queue u32                              stored: next offset i64 | minimum offset i64
 //   't' name                                                  stored: TopicDefinition
 //   'g' name                                                  stored: GroupDefinition
@@ -56,8 +57,8 @@
 // position is removed, the value is appended again at the head of the log.
 namespace fulmar::index {
 
-// An index of format 1 is a valid one of format 2, so it only needs a new stamp. The offset service's index always has format 1.
-inline constexpr uint32_t kFirstIndexFormat = 1, kIndexFormatWithRuns = 2, kNewestIndexFormat = kIndexFormatWithRuns;
+// An index is also a valid one of each later format, so it only needs a new stamp. The offset service's index always has format 1.
+inline constexpr uint32_t kFirstIndexFormat = 1, kIndexFormatWithRuns = 2, kIndexFormatWithBlocks = 3, kNewestIndexFormat = kIndexFormatWithBlocks;
 
 // One queue of one topic; topic ids are never reused, so a queue's number space belongs to one life of its topic.
 struct QueueId {
@@ -73,7 +74,7 @@ inline constexpr std::string_view kFormatKey = "f";
 inline constexpr std::string_view kFormatVersionKey = "v";
 inline constexpr char kSubscriptionKind = 's';
 inline constexpr std::string_view kDefinitionCountersKey = "n";
-inline constexpr char kQueueEntryKind = 'q';
+inline constexpr char kQueueEntryKind = 'q', kMessageGroupKind = 'o', kNewestInGroupKind = 'e';
 inline constexpr size_t kQueueEntryPrefixBytes = 9;  // up to the offset
 inline constexpr size_t kQueueEntryKeyBytes = 17;
 inline constexpr size_t kQueueEntryBytes = 24;  // 32 with the id of a held message, 40 with a message group, 48 with a copy
@@ -82,6 +83,7 @@ std::string QueueEntryKey(QueueId queue, int64_t offset);
 std::string MessageGroupKey(QueueId queue, uint64_t group, int64_t offset);
 std::string QueueCountersKey(QueueId queue);
 std::string QueueCarriedKey(QueueId queue);
+std::string NewestInGroupKey(QueueId queue);
 std::string TopicKey(std::string_view name);
 std::string GroupKey(std::string_view name);
 std::string SubscriptionKey(std::string_view group, uint32_t topic_id);
@@ -98,6 +100,8 @@ std::string ShardTopicProgressPrefix(std::string_view shard, std::string_view gr
 // First key behind every key that begins with `prefix` ("" when there is none): Scan(prefix, PrefixEnd(prefix)).
 std::string PrefixEnd(std::string_view prefix);
 
+// Of a key that begins with its kind and a queue, and is long enough for that.
+QueueId QueueOfKey(std::string_view key);
 std::optional<QueueId> ParseQueueCountersKey(std::string_view key);
 // The name behind the kind byte of topic, group and claim keys.
 inline std::string_view NameOfKey(std::string_view key) { return key.substr(1); }

@@ -6,6 +6,7 @@
 #include "absl/strings/str_cat.h"
 #include "services/common/base/status.h"
 #include "services/index/codec.h"
+#include "services/index/group_index.h"
 #include "services/index/queue_rows.h"
 
 namespace fulmar::index {
@@ -67,19 +68,10 @@ std::vector<QueueId> QueueIndex::QueuesWithGroups() const {
   const auto it = kv_.Scan("o", "p");
   while (it->Valid()) {
     const std::string prefix(it->key().substr(0, kQueueEntryPrefixBytes));
-    queues.push_back({ReadBigEndian32(std::string_view(prefix).substr(1)), static_cast<int32_t>(ReadBigEndian32(std::string_view(prefix).substr(5)))});
+    queues.push_back(QueueOfKey(prefix));
     it->Seek(PrefixEnd(prefix));
   }
   return queues;
-}
-
-void QueueIndex::ForEachOfGroup(QueueId queue, uint64_t group, int64_t from, int64_t to,
-                                absl::FunctionRef<bool(int64_t)> visit) const {
-  if (from >= to) return;
-  const auto it = kv_.Scan(MessageGroupKey(queue, group, from), MessageGroupKey(queue, group, to));
-  for (; it->Valid(); it->Next()) {
-    if (!visit(static_cast<int64_t>(ReadBigEndian64(it->key().substr(it->key().size() - sizeof(uint64_t)))))) return;
-  }
 }
 
 void QueueIndex::PutCounters(KvBatch& batch, QueueId queue, const QueueCounters& counters, LogPosition newest_record) {
@@ -97,6 +89,8 @@ void QueueIndex::Remove(KvBatch& batch, QueueId queue) {
   batch.DeleteRange(groups, PrefixEnd(groups));
   batch.Delete(QueueCountersKey(queue));
   batch.Delete(QueueCarriedKey(queue));
+  batch.Delete(NewestInGroupKey(queue));
+  GroupIndex::RemoveBlocks(batch, queue);
 }
 
 absl::StatusOr<std::vector<QueueEntry>> QueueIndex::Read(QueueId queue, int64_t from, int64_t to, size_t max) const {

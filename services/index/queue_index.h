@@ -8,7 +8,6 @@
 #include <utility>
 #include <vector>
 
-#include "absl/functional/function_ref.h"
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
 #include "services/common/base/ids.h"
@@ -46,18 +45,16 @@ class QueueIndex {
   // Gives a new entry a row of its own. A shard writes through QueueWriter, which makes runs.
   static void Append(KvBatch& batch, QueueId queue, const QueueEntry& entry);
   static void PutCounters(KvBatch& batch, QueueId queue, const QueueCounters& counters, LogPosition newest_record);
-  // Forgets the entries of [from, to). Of entries with a message group the caller forgets the other row, too (ForgetGroup).
+  // Forgets the entries of [from, to). Of entries with a message group the caller forgets the other rows, too.
   // `from` is the first of the queue. A run that reaches `to` stays whole, until a call covers its last offset.
   static void Trim(KvBatch& batch, QueueId queue, int64_t from, int64_t to);
   // Forgets entries and counters: the topic is gone.
   static void Remove(KvBatch& batch, QueueId queue);
 
-  // Queues that have messages with message groups.
+  // These three are about the single rows of message groups (group_index.h). The first returns the queues that have any.
   std::vector<QueueId> QueuesWithGroups() const;
   static void PutGroup(KvBatch& batch, QueueId queue, const QueueEntry& entry);
   static void ForgetGroup(KvBatch& batch, QueueId queue, const QueueEntry& entry);
-  // Messages of one message group with offsets in [from, to), ascending, until `visit` says false.
-  void ForEachOfGroup(QueueId queue, uint64_t group, int64_t from, int64_t to, absl::FunctionRef<bool(int64_t offset)> visit) const;
 
   // At most `max` entries with offsets in [from, to), ascending. Empty: there are none.
   absl::StatusOr<std::vector<QueueEntry>> Read(QueueId queue, int64_t from, int64_t to, size_t max) const;

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <string>
+#include <utility>
 
 #include "services/common/base/status.h"
 #include "services/index/queue_rows.h"
@@ -14,30 +15,41 @@ void QueueWriter::Append(QueueId queue, const QueueEntry& entry) {
   }
   appended_.push_back(entry);
   ++stretches_.back().end;
-  if (entry.group != 0) group_rows_.push_back({queue, entry.group, entry.offset});
 }
 
-void QueueWriter::Replace(QueueId queue, const QueueEntry& entry) {
-  edits_[queue][entry.offset] = entry;
-  QueueIndex::PutGroup(batch_, queue, entry);
-}
+void QueueWriter::Replace(QueueId queue, const QueueEntry& entry) { edits_[queue][entry.offset] = {entry, false}; }
 
-void QueueWriter::Forget(QueueId queue, const QueueEntry& entry) {
-  edits_[queue][entry.offset] = std::nullopt;
-  PutGroupRows();
-  QueueIndex::ForgetGroup(batch_, queue, entry);
-}
+void QueueWriter::Forget(QueueId queue, const QueueEntry& entry) { edits_[queue][entry.offset] = {entry, true}; }
 
 void QueueWriter::Remove(QueueId queue) {
   std::erase_if(stretches_, [queue](const Stretch& stretch) { return stretch.queue == queue; });
   edits_.erase(queue);
   removed_.insert(queue);
-  PutGroupRows();
   QueueIndex::Remove(batch_, queue);
 }
 
+absl::Status QueueWriter::CloseBlocks(QueueId queue, int64_t old_end, int64_t new_end) {
+  const int64_t begin = groups_.BeginOfBlock(old_end), end = groups_.BeginOfBlock(new_end);
+  if (begin == end) return absl::OkStatus();
+  std::vector<GroupIndex::Member> members;
+  const auto add = [&](const QueueEntry& entry) {
+    if (entry.group != 0 && entry.copy.value == 0 && entry.offset < end && !IsEdited(queue, entry.offset))
+      members.push_back({entry.group, entry.offset});
+  };
+  if (!removed_.contains(queue)) {
+    FULMAR_ASSIGN_OR_RETURN(const auto stored, QueueIndex(kv_).Read(queue, begin, old_end, SIZE_MAX));
+    members.reserve(stored.size());
+    for (const QueueEntry& entry : stored) add(entry);
+  }
+  for (const Stretch& stretch : stretches_) {
+    for (size_t i = stretch.begin; stretch.queue == queue && i < stretch.end; ++i) add(appended_[i]);
+  }
+  groups_.PutBlocks(batch_, queue, members);
+  return absl::OkStatus();
+}
+
 absl::Status QueueWriter::Finish(uint32_t format) {
-  PutGroupRows();
+  if (format < kIndexFormatWithBlocks) PutSingleGroupRows();
   RowPacker packer(batch_, format);
   PackAppended(packer);
   absl::Status status;
@@ -45,6 +57,7 @@ absl::Status QueueWriter::Finish(uint32_t format) {
     if (format >= kIndexFormatWithRuns && !removed_.contains(queue))
       status.Update(SplitStoredRuns(queue, edits, packer));
     WriteEdits(queue, edits);
+    status.Update(EditGroupRows(queue, edits, format));
   }
   appended_.clear();
   stretches_.clear();
@@ -53,11 +66,33 @@ absl::Status QueueWriter::Finish(uint32_t format) {
   return status;
 }
 
+bool QueueWriter::IsEdited(QueueId queue, int64_t offset) const {
+  const auto edits = edits_.find(queue);
+  return edits != edits_.end() && edits->second.contains(offset);
+}
+
 // In the order of their keys, so that each insert into the memtable finds its neighbours in the processor's cache.
-void QueueWriter::PutGroupRows() {
-  std::sort(group_rows_.begin(), group_rows_.end());
-  for (const GroupRow& row : group_rows_) batch_.Put(MessageGroupKey(row.queue, row.group, row.offset), {});
-  group_rows_.clear();
+void QueueWriter::PutSingleGroupRows() {
+  std::vector<std::pair<QueueId, GroupIndex::Member>> rows;
+  for (const Stretch& stretch : stretches_) {
+    for (size_t i = stretch.begin; i < stretch.end; ++i) {
+      if (appended_[i].group != 0) rows.push_back({stretch.queue, {appended_[i].group, appended_[i].offset}});
+    }
+  }
+  std::sort(rows.begin(), rows.end());
+  for (const auto& [queue, member] : rows) batch_.Put(MessageGroupKey(queue, member.group, member.offset), {});
+}
+
+// A replaced entry gets a single row, because it may belong to a block that was closed without it.
+absl::Status QueueWriter::EditGroupRows(QueueId queue, const Edits& edits, uint32_t format) {
+  std::vector<GroupIndex::Member> members;
+  for (const auto& [offset, edit] : edits) {
+    if (edit.entry.group == 0) continue;
+    members.push_back({edit.entry.group, offset});
+    (edit.is_forgotten ? QueueIndex::ForgetGroup : QueueIndex::PutGroup)(batch_, queue, edit.entry);
+  }
+  if (format < kIndexFormatWithBlocks || removed_.contains(queue)) return absl::OkStatus();
+  return groups_.RemoveFromBlocks(batch_, queue, members);
 }
 
 void QueueWriter::PackAppended(RowPacker& packer) {
@@ -99,12 +134,12 @@ void QueueWriter::WriteEdits(QueueId queue, const Edits& edits) {
   constexpr int64_t kShortestRange = 32;
   for (auto edit = edits.begin(); edit != edits.end();) {
     const int64_t from = edit->first;
-    if (edit->second.has_value()) {
-      batch_.Put(QueueEntryKey(queue, from), EncodeQueueEntry(*edit++->second));
+    if (!edit->second.is_forgotten) {
+      batch_.Put(QueueEntryKey(queue, from), EncodeQueueEntry(edit++->second.entry));
       continue;
     }
     int64_t to = from;
-    for (; edit != edits.end() && edit->first == to && !edit->second.has_value(); ++edit) ++to;
+    for (; edit != edits.end() && edit->first == to && edit->second.is_forgotten; ++edit) ++to;
     if (to - from >= kShortestRange) {
       QueueIndex::Trim(batch_, queue, from, to);
     } else {

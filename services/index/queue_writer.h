@@ -4,11 +4,11 @@
 #include <cstddef>
 #include <cstdint>
 #include <map>
-#include <optional>
 #include <set>
 #include <vector>
 
 #include "absl/status/status.h"
+#include "services/index/group_index.h"
 #include "services/index/keys.h"
 #include "services/index/kv_store.h"
 #include "services/index/queue_index.h"
@@ -21,10 +21,10 @@ class RowPacker;
 // a queue become runs. A run is split around entries that are replaced or forgotten; as that happens only in Finish(),
 // a batch may change the same run many times.
 // Borrows: the store, and the batch, which the caller writes after each Finish(). Threads: the store's writer.
-// Cost:    an appended entry without a message group needs no row and no allocation of its own.
+// Cost:    in the newest format, an appended entry needs no row and no allocation of its own.
 class QueueWriter {
  public:
-  QueueWriter(const KvStore& kv, KvBatch& batch) : kv_(kv), batch_(batch) {}
+  QueueWriter(const KvStore& kv, const GroupIndex& groups, KvBatch& batch) : kv_(kv), groups_(groups), batch_(batch) {}
 
   // Adds an entry whose offset is above all that the queue has had.
   void Append(QueueId queue, const QueueEntry& entry);
@@ -35,6 +35,9 @@ class QueueWriter {
   // Forgets the queue's entries and counters.
   void Remove(QueueId queue);
 
+  // For format 3, right before Finish(): the batch moves the end of a queue that has message groups. This writes the
+  // blocks that it closes (group_index.h). Errors: as Finish().
+  absl::Status CloseBlocks(QueueId queue, int64_t old_end, int64_t new_end);
   // Completes the batch for a store that has this format. Errors: DataLoss (a damaged row: do not write the batch).
   absl::Status Finish(uint32_t format);
 
@@ -45,25 +48,24 @@ class QueueWriter {
     size_t begin = 0, end = 0;
     friend auto operator<=>(const Stretch&, const Stretch&) = default;
   };
-  struct GroupRow {
-    QueueId queue;
-    uint64_t group = 0;
-    int64_t offset = 0;
-    friend auto operator<=>(const GroupRow&, const GroupRow&) = default;
+  struct Edit {
+    QueueEntry entry;
+    bool is_forgotten = false;
   };
-  using Edits = std::map<int64_t, std::optional<QueueEntry>>;  // by offset; without an entry: forgotten
+  using Edits = std::map<int64_t, Edit>;  // by offset
 
-  // Must come before anything that deletes such rows.
-  void PutGroupRows();
+  bool IsEdited(QueueId queue, int64_t offset) const;
+  void PutSingleGroupRows();
+  absl::Status EditGroupRows(QueueId queue, const Edits& edits, uint32_t format);
   void PackAppended(RowPacker& packer);
   absl::Status SplitStoredRuns(QueueId queue, const Edits& edits, RowPacker& packer) const;
   void WriteEdits(QueueId queue, const Edits& edits);
 
   const KvStore& kv_;
+  const GroupIndex& groups_;
   KvBatch& batch_;
   std::vector<QueueEntry> appended_;
   std::vector<Stretch> stretches_;
-  std::vector<GroupRow> group_rows_;  // of appended entries, not yet in the batch
   std::map<QueueId, Edits> edits_;
   std::set<QueueId> removed_;  // the store still shows their rows
 };

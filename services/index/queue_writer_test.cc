@@ -12,8 +12,8 @@
 #include "gtest/gtest.h"
 #include "services/common/base/status.h"
 #include "services/common/sim/test_seed.h"
-#include "services/index/first_format.h"
 #include "services/index/mem_kv.h"
+#include "services/index/older_formats.h"
 #include "services/index/queue_rows.h"
 #include "services/index/store_copy.h"
 
@@ -146,7 +146,8 @@ class QueueRunsModelTest : public ::testing::Test {
   std::mt19937_64 random_{sim::TestSeed()};
   MemKv runs_, singles_;
   KvBatch run_batch_, single_batch_;
-  QueueWriter writer_{runs_, run_batch_};
+  GroupIndex groups_{runs_};
+  QueueWriter writer_{runs_, groups_, run_batch_};
   QueueEntry newest_;
   std::map<QueueId, std::vector<QueueEntry>> appended_;
   std::map<QueueId, int64_t> trim_to_;
@@ -181,11 +182,11 @@ TEST_F(QueueRunsModelTest, AnInterruptedConversionToTheFirstFormatCanBeRepeated)
   while (single_batch_.ops().size() < 150'000) Append(AnyQueue());
   Write(kIndexFormatWithRuns);
   runs_.SetFull(true);
-  ASSERT_FALSE(ConvertToFirstFormat(runs_).ok());
+  ASSERT_FALSE(ConvertToOlderFormat(runs_, kFirstIndexFormat).ok());
   ASSERT_EQ(ReadIndexFormat(runs_), kIndexFormatWithRuns);
   runs_.SetFull(false);
 
-  ASSERT_TRUE(ConvertToFirstFormat(runs_).ok());
+  ASSERT_TRUE(ConvertToOlderFormat(runs_, kFirstIndexFormat).ok());
 
   EXPECT_EQ(runs_.UnflushedBatches(), 0u);
   EXPECT_TRUE(runs_.Contents() == singles_.Contents());

@@ -17,7 +17,8 @@ namespace {
 void AppendEntry(KvStore& kv, int64_t messages, int64_t& next) {
   constexpr int kQueues = 64;
   KvBatch batch;
-  QueueWriter writer(kv, batch);
+  const GroupIndex groups(kv);
+  QueueWriter writer(kv, groups, batch);
   for (int64_t i = 0; i < messages; ++i, ++next) {
     writer.Append({1, static_cast<int32_t>(next % kQueues)},
                   {.offset = next / kQueues, .position = {next * 1100}, .length = 1024, .store_time_ms = next});

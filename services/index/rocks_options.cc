@@ -2,14 +2,12 @@
 
 #include <unistd.h>
 
-#include <algorithm>
 #include <limits>
 #include <utility>
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "rocksdb/cache.h"
-#include "rocksdb/convenience.h"
 #include "rocksdb/env.h"
 #include "rocksdb/listener.h"
 #include "rocksdb/slice_transform.h"
@@ -17,6 +15,7 @@
 #include "rocksdb/table.h"
 #include "services/index/keys.h"
 #include "services/index/rocks_files.h"
+#include "services/index/rocks_look_ups.h"
 
 namespace fulmar::index {
 namespace {
@@ -31,12 +30,14 @@ class QueuePrefix : public rocksdb::SliceTransform {
   bool InDomain(const rocksdb::Slice& key) const override { return PrefixBytes(key) > 0; }
 
  private:
-  // Each kind has one length, which range deletions rely on (rocks_kv.cc).
+  // No kind has two lengths that differ by one, which range deletions rely on (rocks_kv.cc).
   static size_t PrefixBytes(const rocksdb::Slice& key) {
     if (key.size() == kQueueEntryKeyBytes && key[0] == kQueueEntryKind) return kQueueEntryPrefixBytes;
     // Message groups share a hint by the first byte of their hash: a hint takes 300 bytes, and each message may have a new group.
     if (key.size() == kQueueEntryKeyBytes + sizeof(uint64_t) && key[0] == 'o') return kQueueEntryPrefixBytes + 1;
-    if (key == kAppliedKey || (key.size() == kQueueEntryPrefixBytes && key[0] == 'c')) return key.size();
+    if (key == kAppliedKey || (key.size() == kQueueEntryPrefixBytes && (key[0] == 'c' || key[0] == kNewestInGroupKind))) return key.size();
+    // Held messages mostly come, and fall due, in the order of their keys.
+    if (key.starts_with("w") && (key.size() == 2 || key.size() == 2 + sizeof(uint64_t) || key.size() == 2 + 2 * sizeof(uint64_t))) return 2;
     return key.size() == 2 + sizeof(uint64_t) && key.starts_with("mo") ? 2 : 0;
   }
 };
@@ -65,14 +66,6 @@ void SpareTheDisk(rocksdb::Options& rocks) {
   // Not through PatientFiles: a deletion must not wait for the space that it would make.
   rocks.sst_file_manager.reset(rocksdb::NewSstFileManager(rocks.env, rocks.env->GetFileSystem(), /*info_log=*/nullptr, /*trash_dir=*/"", kDeletedBytesPerSecond,
                                                           /*delete_existing_trash=*/false, /*status=*/nullptr, kMostTrash, kDeletedBytesAtOnce));
-}
-
-rocksdb::CompressionType BestCompression() {
-  const std::vector<rocksdb::CompressionType> supported = rocksdb::GetSupportedCompressions();
-  for (rocksdb::CompressionType type : {rocksdb::kLZ4Compression, rocksdb::kSnappyCompression}) {
-    if (std::find(supported.begin(), supported.end(), type) != supported.end()) return type;
-  }
-  return rocksdb::kNoCompression;
 }
 
 }  // namespace
@@ -106,12 +99,11 @@ rocksdb::Options MakeRocksOptions(const RocksKvOptions& options) {
   rocks.listeners.push_back(std::make_shared<PoliteCompactions>());
   SpareTheDisk(rocks);
   rocks.avoid_unnecessary_blocking_io = true;  // old files are deleted in the background, not by an iterator's end
-  rocks.compression = BestCompression();
-  // The few files of level 0 are soon merged or trimmed, and much in them is hashes, which do not shrink.
-  rocks.compression_per_level = {rocksdb::kNoCompression, rocks.compression};
+  rocks.compression = rocksdb::kNoCompression;  // most bytes are hashes, which do not shrink
   rocks.level_compaction_dynamic_level_bytes = true;
   // Each merges all of the next level, since every memtable holds entries of all queues: half as many take a third off their CPU.
   rocks.level0_file_num_compaction_trigger = 8;
+  KeepLookUpsApart(rocks);
 
   rocksdb::BlockBasedTableOptions table;
   table.block_cache = rocksdb::NewLRUCache(options.block_cache_bytes);

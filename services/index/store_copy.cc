@@ -1,5 +1,6 @@
 #include "services/index/store_copy.h"
 
+#include <algorithm>
 #include <cstdint>
 #include <string>
 #include <string_view>
@@ -8,42 +9,32 @@
 #include "services/common/base/status.h"
 #include "services/index/codec.h"
 #include "services/index/keys.h"
-#include "services/index/queue_rows.h"
+#include "services/index/older_formats.h"
 
 namespace fulmar::index {
 namespace {
 
 class Reader final : public log::StoreReader {
  public:
-  explicit Reader(std::unique_ptr<KvStore::Iterator> rows) : rows_(std::move(rows)) {}
+  explicit Reader(const KvStore& kv) : rows_(kv) {}
 
-  void LimitFormat(uint32_t format) override { without_runs_ = format < kIndexFormatWithRuns; }
+  void LimitFormat(uint32_t format) override { rows_.LimitFormat(std::max(format, kFirstIndexFormat)); }
 
   absl::StatusOr<Rows> Next(size_t bytes) override {
     Rows out;
     ByteWriter write(out.bytes);
-    const auto put = [&write](std::string_view key, std::string_view value) {
+    const auto put = [&write](std::string_view key, std::string_view value, bool /*is_made*/) {
       write.String(key);
       write.String(value);
     };
-    for (; rows_->Valid() && out.bytes.size() < bytes; rows_->Next()) {
-      const std::string_view key = rows_->key(), value = rows_->value();
-      if (without_runs_ && key == kFormatKey) {
-        put(key, WithIndexFormat(value, kFirstIndexFormat));
-      } else if (without_runs_ && key.starts_with(kQueueEntryKind) && IsRun(value)) {
-        FULMAR_RETURN_IF_ERROR(ExpandRow(key, value, put));
-      } else {
-        put(key, value);
-      }
-    }
-    out.last = !rows_->Valid();
-    if (out.last) FULMAR_RETURN_IF_ERROR(rows_->status());
+    while (!rows_.at_end() && out.bytes.size() < bytes) FULMAR_RETURN_IF_ERROR(rows_.Next(put));
+    out.last = rows_.at_end();
+    FULMAR_RETURN_IF_ERROR(rows_.status());
     return out;
   }
 
  private:
-  const std::unique_ptr<KvStore::Iterator> rows_;
-  bool without_runs_ = false;
+  RowsInFormat rows_;
 };
 
 class Writer final : public log::StoreWriter {
@@ -71,7 +62,7 @@ class Writer final : public log::StoreWriter {
 
 }  // namespace
 
-std::unique_ptr<log::StoreReader> ReadWholeStore(const KvStore& kv) { return std::make_unique<Reader>(kv.Scan("", "\xff")); }
+std::unique_ptr<log::StoreReader> ReadWholeStore(const KvStore& kv) { return std::make_unique<Reader>(kv); }
 
 std::unique_ptr<log::StoreWriter> WriteWholeStore(KvStore& kv) { return std::make_unique<Writer>(kv); }
 

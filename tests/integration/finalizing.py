@@ -41,7 +41,7 @@ def _(context):
     wanted = {("g-normal", "t-normal"), ("g-fifo", "t-fifo")}
     until(lambda: wanted <= subscribed(server).keys(), 20, "the subscriptions of the old progress")
     same(subscribed(server)["g-fifo", "t-fifo"], "earlier progress")
-    until(lambda: server.metric("fulmar_index_format ") == 2, 20, "the index follows by itself")
+    until(lambda: server.metric("fulmar_index_format ") == 3, 20, "the index follows by itself")
 
 
 @case("finalize: it names a replica that is away, and can be repeated", gate=True)

@@ -1,4 +1,4 @@
-"""The two formats of a broker's index, alone and beside commit f34cc78, which knows only the first."""
+"""The formats of a broker's index, alone and beside commits f34cc78 and af129d0, which know the first one and two."""
 
 import shutil
 import signal
@@ -6,6 +6,7 @@ import signal
 from harness import NOT_FINAL, SMALL_SEGMENTS, Server, case, check, same, until
 from released_programs import released_folder
 from replicas import FILL_SECONDS, Cluster
+from streams import MESSAGE_GROUP, Consumer, batch, store
 
 REBUILT = "index_damaged_and_rebuilt"
 SYNCS = 'fulmar_log_sync_duration_seconds_count{log="broker"}'
@@ -98,10 +99,41 @@ class Messages:
         same(list(got), self.sent)
 
 
-@case("index formats: a new server has format 2, and the setting changes it both ways without a rebuild", gate=True)
+class MessageGroups:
+    """One ordered queue, where each addition fills a block of its message groups and one of the look-ups."""
+
+    KEYS, EACH = 2, 1100
+
+    def __init__(self, server):
+        self.server, self.sent, self.rounds = server, {name: [] for name in "abcd"}, 0
+        server.ctl("topic", "create", "o", "--queues", 1, "--type", "fifo")
+        self.add_and_check()
+
+    def add_and_check(self):
+        """A new group gets each message group in order, and each key finds its message."""
+        self.rounds += 1
+        for name, sent in self.sent.items():
+            more = [f"{name}{len(sent) + number}" for number in range(self.EACH)]
+            padded = [body.ljust(2000) for body in more]
+            system = {MESSAGE_GROUP: name}
+            first = batch(padded[:1], "o", system=system | {self.KEYS: more[0]})
+            store(self.server, first, batch(padded[1:600], "o", system=system), batch(padded[600:], "o", system=system))
+            sent += more
+        group = f"ordered{self.rounds}"
+        self.server.ctl("group", "create", group, "--from", "earliest", "--order", "fifo")
+        consumer = Consumer(self.server, topic="o", group=group)
+        got = [body.rstrip() for body in consumer.take(sum(map(len, self.sent.values())))]
+        consumer.drop()
+        for name, sent in self.sent.items():
+            same([body for body in got if body[0] == name], sent, name)
+        for key in self.sent["a"][:: self.EACH]:
+            check(key in self.server.ctl("message", "find", "o", "--key", key), key)
+
+
+@case("index formats: a new server has format 3, and the setting changes it both ways without a rebuild", gate=True)
 def _(context):
     server = AnyVersion(context, *SMALL_SEGMENTS).start()
-    server.check_opened(2)
+    server.check_opened(3)
     messages = Messages(server)
     syncs = server.metric(SYNCS)
     messages.add_and_check()
@@ -113,9 +145,39 @@ def _(context):
     server.restart(index_format=2).await_event("index_format_raised")
     messages.add_and_check()
     server.restart().check_opened(2)
+    server.restart(index_format=3).await_event("index_format_raised")
     messages.add_and_check()
+    server.restart().check_opened(3)
     server.stop(signal.SIGKILL)
-    server.start().check_opened(2)
+    server.start().check_opened(3)
+    messages.add_and_check()
+
+
+@case("index formats: message groups and keys go from commit af129d0 to format 3 and back without a rebuild")
+def _(context):
+    old = f"{released_folder('af129d0')}/fulmar"
+    server = AnyVersion(context, *SMALL_SEGMENTS).restart(old)
+    messages = MessageGroups(server)
+
+    server.restart().check_opened(2)
+    for converted in (True, False):
+        server.restart(index_format=3).await_event("index_format_raised")
+        messages.add_and_check()
+        if converted:
+            server.restart(index_format=2).check_opened(2)
+        same(len(server.restart(old).logged(REBUILT)), 0 if converted else 1, "rebuilds")
+        messages.add_and_check()
+
+
+@case("index formats: a replica of commit af129d0 gets message groups and keys from a leader with format 3")
+def _(context):
+    cluster = AnyVersions(context)
+    messages = MessageGroups(cluster.registry)
+    cluster.lead_with(0)
+
+    broker = cluster.restart(1, program=f"{released_folder('af129d0')}/fulmar", lose="broker")
+    broker.await_event("store_taken")
+    cluster.lead_with(1)
     messages.add_and_check()
 
 
@@ -139,7 +201,7 @@ def _(context):
         messages.add_and_check()
 
 
-@case("index formats: both versions serve the restored backup of a server with format 2")
+@case("index formats: both versions serve the restored backup of a server with format 3")
 def _(context):
     old = older_program()
     server = AnyVersion(context, *SMALL_SEGMENTS).start()
@@ -152,7 +214,7 @@ def _(context):
         context.fulmar("restore", "--from", "backup", "--data", restored.data)
         messages.server, messages.sent = restored.restart(program), list(saved)
         messages.add_and_check()
-    restored.check_opened(2)
+    restored.check_opened(3)
 
 
 @case("index formats: format 2 is refused while a replica runs commit f34cc78, and comes when it is upgraded")
@@ -189,7 +251,7 @@ def _(context):
     cluster.lead_with(0)
 
     # Each begins empty, takes the index of the one before, and leads.
-    for place, program, index_format in ((1, None, 2), (2, old, None), (0, None, 1)):
+    for place, program, index_format in ((1, None, 3), (2, old, None), (0, None, 1)):
         broker = cluster.restart(place, program=program, lose="broker")
         broker.await_event("store_taken")
         check(not broker.logged("store_not_taken"), broker.text()[-2000:])

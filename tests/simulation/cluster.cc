@@ -568,12 +568,12 @@ std::string Cluster::DifferenceIn(const std::vector<uint64_t>& group) {
     const LogIndex applied = world_.Find(id)->Ask().applied.index;
     if (applied != first.index) return absl::StrCat("replica ", id, " applied entry ", applied.value, ", replica ", group.front(), " ", first.index.value);
   }
-  const std::map<std::string, std::string> index = world_.Find(group.front())->kv->Contents();
+  const std::map<std::string, std::string> rows = index::ComparableContents(*world_.Find(group.front())->kv);
   for (const uint64_t id : group) {
-    const std::map<std::string, std::string> other = world_.Find(id)->kv->Contents();
-    const auto [one, two] = std::mismatch(index.begin(), index.end(), other.begin(), other.end());
-    if (one == index.end() && two == other.end()) continue;
-    const std::string& key = one == index.end() || (two != other.end() && two->first < one->first) ? two->first : one->first;
+    const std::map<std::string, std::string> other = index::ComparableContents(*world_.Find(id)->kv);
+    const auto [one, two] = std::mismatch(rows.begin(), rows.end(), other.begin(), other.end());
+    if (one == rows.end() && two == other.end()) continue;
+    const std::string& key = one == rows.end() || (two != other.end() && two->first < one->first) ? two->first : one->first;
     return absl::StrCat("the indexes of replicas ", group.front(), " and ", id, " differ at key ", absl::CHexEscape(key));
   }
   return "";

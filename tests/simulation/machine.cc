@@ -209,6 +209,7 @@ class SimAnnounceSink final : public registry::AnnounceSink {
 BrokerMachine::BrokerMachine(World& world, uint64_t id, std::string shard, std::vector<uint64_t> voters, Others others)
     : Machine(world, id), others_(std::move(others)) {
   options.name = std::move(shard);
+  options.index_block_offsets = index::kTestBlockOffsets;
   options.log.dir = "/data/log";
   options.log.node_id = id;
   options.log.voters = std::move(voters);

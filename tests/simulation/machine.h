@@ -19,6 +19,7 @@
 #include "services/common/sim/sim_executor.h"
 #include "services/common/sim/sim_files.h"
 #include "services/common/sim/sim_network.h"
+#include "services/index/group_index_testing.h"
 #include "services/index/mem_kv.h"
 #include "services/offset/offset_core.h"
 #include "services/registry/announcer.h"

@@ -81,6 +81,7 @@ struct ShardOptions {
   absl::Duration index_flush_interval = absl::Seconds(30);
   // The format that the index is to have (index/keys.h). 0: the newest for a new index, while an existing one keeps its own.
   uint32_t index_format = 0;
+  int64_t index_block_offsets = 4096;  // index::GroupIndex::kBlockOffsets. It is part of the format; other values are for tests
 
   // What became of each message (trace.h): the newest records, so many bytes of them. 0: none.
   uint64_t trace_bytes = 0;

@@ -37,7 +37,7 @@ struct ShardContext : private Lifetime {
       : Lifetime(shard_env.shard),
         options(shard_options),
         env(shard_env),
-        state(shard_env.kv),
+        state(shard_env.kv, shard_options.index_block_offsets),
         trace(shard_options.log.dir + "/trace", shard_options.trace_bytes, {shard_env.files, shard_env.clock, shard_env.shard, shard_env.reader}) {
     if (env.shard_observer == nullptr) env.shard_observer = &no_observer;
   }
@@ -86,7 +86,7 @@ struct ShardContext : private Lifetime {
   // For a log that begins anew. Nobody holds on to anything in it: this replica does not lead.
   void ForgetState() {
     std::destroy_at(&state);
-    std::construct_at(&state, env.kv);
+    std::construct_at(&state, env.kv, options.index_block_offsets);
   }
 
   // Milliseconds of the steady clock: all times that stay inside this process.

@@ -31,21 +31,21 @@ bool FollowsRestore(Term term) {
 
 class IndexedGroups final : public MessageGroups {
  public:
-  IndexedGroups(const index::QueueIndex& index, const Queue& queue) : index_(index), queue_(queue) {}
+  IndexedGroups(ShardState& state, Queue& queue) : state_(state), queue_(queue) {}
   absl::StatusOr<uint64_t> GroupOf(int64_t offset) override {
     if (const index::QueueEntry* recent = queue_.recent.Find(offset); recent != nullptr) return recent->group;
-    FULMAR_ASSIGN_OR_RETURN(const std::vector<index::QueueEntry> read, index_.Read(queue_.id, offset, offset + 1, 1));
+    FULMAR_ASSIGN_OR_RETURN(const std::vector<index::QueueEntry> read, state_.index().Read(queue_.id, offset, offset + 1, 1));
     if (read.empty()) return absl::NotFoundError("removed by retention");
     return read.front().group;
   }
   void ForEachOf(uint64_t group, int64_t from, int64_t end, absl::FunctionRef<bool(int64_t)> visit) override {
-    index_.ForEachOfGroup(queue_.id, group, from, end, visit);
+    state_.ForEachOfGroup(queue_, group, from, end, visit);
   }
   uint64_t edits() const override { return queue_.edits; }
 
  private:
-  const index::QueueIndex& index_;
-  const Queue& queue_;
+  ShardState& state_;
+  Queue& queue_;
 };
 
 std::unique_ptr<GroupQueue> MakeProgress(int64_t cursor, MessageGroups* groups) {
@@ -383,7 +383,7 @@ void Consumers::Restore(SubscribedQueue& queue, const index::QueueProgress& prog
 
 std::unique_ptr<SubscribedQueue> Consumers::MakeQueue(Subscription& subscription, Queue& queue, int64_t cursor) {
   std::unique_ptr<MessageGroups> groups;
-  if (subscription.ordered) groups = std::make_unique<IndexedGroups>(context_.state.index(), queue);
+  if (subscription.ordered) groups = std::make_unique<IndexedGroups>(context_.state, queue);
   return std::make_unique<SubscribedQueue>(subscription, queue, cursor, std::move(groups));
 }
 

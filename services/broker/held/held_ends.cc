@@ -33,7 +33,7 @@ void HeldEnds::End(int64_t id) {
   }
   // Not from inside the one that ends: its callbacks come first.
   Task next = std::move(it->second.front());
-  it->second.pop_front();
+  it->second.erase(it->second.begin());
   context_.Post([this, id, life = life_.watch(), next = std::move(next)]() mutable {
     if (life.is_over()) return std::move(next)(errors::HaNotAvailable("the shard does not lead any more"));
     std::move(next)(Turn(*this, id));
@@ -70,7 +70,7 @@ void HeldEnds::Release(Turn turn, const HeldState& state, Done done) {
   released.id = turn.id();
   // Asked first, so that what is refused at once takes no offset.
   if (absl::Status status = context_.log->CanAppend(64, log::AppendClass::kUser); !status.ok()) return std::move(done)(ClientError(status));
-  const int32_t chosen = context_.state.held().ChoiceOf(state).queue;
+  const int32_t chosen = context_.state.held().ChoiceOf(turn.id(), state).queue;
   Queue& queue = *topic->queues[(chosen >= 0 ? static_cast<size_t>(chosen) : topic->next_queue++) % topic->queues.size()];
   released.queue = queue.id.queue;
   released.offset = queue.projected++;

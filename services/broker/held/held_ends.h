@@ -2,10 +2,10 @@
 #define FULMAR_BROKER_HELD_ENDS_H_
 
 #include <cstdint>
-#include <deque>
 #include <memory>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "absl/container/btree_map.h"
 #include "absl/functional/any_invocable.h"
@@ -63,7 +63,7 @@ class HeldEnds {
   void Append(Turn turn, log::RecordType type, std::string body, Done done);
 
   ShardContext& context_;
-  absl::btree_map<int64_t, std::deque<Task>> busy_;  // who waits behind the one whose turn it is
+  absl::btree_map<int64_t, std::vector<Task>> busy_;  // who waits behind the one whose turn it is
   Lifetime life_{context_.env.shard};
 };
 

@@ -78,7 +78,7 @@ void TransactionChecks::FireIn(HeldEnds::Turn turn, HeldDue due, HeldTimers::Fir
   };
   if (topic == nullptr || topic->deleting) return ends_.Drop(std::move(turn), state, DropReason::kTopicDeleted, changed());
   const std::string& name = topic->definition.name;
-  const uint64_t group = context_.state.held().ChoiceOf(state).producer_group;
+  const uint64_t group = context_.state.held().ChoiceOf(due.id, state).producer_group;
   const std::string circle = group == 0 ? name : ProducerGroupKey(group);
   if (state.sender != 0) producers_.AddSender(state.sender, circle);
   std::vector<std::string> clients = WhoMayKnow(due.id, state, circle);

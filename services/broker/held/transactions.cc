@@ -63,7 +63,7 @@ void Transactions::EndByNumber(const EndTransactionCommand& command, DoneStatus 
   if (absl::Status allowed = half.check_topic(topic->definition.name); !allowed.ok()) return std::move(done)(std::move(allowed));
   if (command.resolution == Resolution::kUnknown) return std::move(done)(absl::OkStatus());
   // A connection has its client's id only from its first heartbeat on. But only the sender knows the number without being asked.
-  const uint64_t group = context_.state.held().ChoiceOf(*state).producer_group;
+  const uint64_t group = context_.state.held().ChoiceOf(half.number, *state).producer_group;
   const bool is_sender = !half.was_asked && group != 0 && group == ClientHash(half.producer_group);
   auto settle = [this, number = half.number, name, client = is_sender ? 0 : ClientHash(command.client.client_id), resolution = command.resolution,
                  done = std::move(done)](const absl::Status& checked) mutable {

@@ -11,8 +11,10 @@ namespace {
 constexpr int64_t kMaxAhead = 200'000;
 // Messages above the cursor of a concurrent group that are looked up, each in the index, when it becomes an ordered one: some 0.1 s.
 constexpr int64_t kMostTakenOver = 10'000;
-// With more lines, only those that move keep upcoming offsets. So lines that are blocked from the start add at most 1,024 * 256 bytes.
-constexpr size_t kFewLines = 1024;
+// With more lines, only those that move keep many upcoming offsets. So lines that are blocked from the start add at most 1,024 * 256 bytes, and 16 each.
+constexpr size_t kFewLines = 1024, kFewUpcoming = 2;
+// A search in the index reads a row for each 4,096 offsets that it passes.
+constexpr int64_t kShortSearch = 1 << 16;
 
 }  // namespace
 
@@ -47,7 +49,8 @@ bool OrderedQueue::Pass(uint64_t group) {
   const auto [it, free] = lines_.try_emplace(id);
   Line& line = it->second;
   const bool knows_all = std::ssize(line.upcoming) + 1 == line.behind;
-  if (knows_all && line.upcoming.size() < max_upcoming_ && lines_.size() <= kFewLines) AddUpcoming(line, offset);
+  const bool has_room = line.upcoming.size() < max_upcoming_ && (lines_.size() <= kFewLines || line.upcoming.size() < kFewUpcoming);
+  if (knows_all && has_room) AddUpcoming(line, offset);
   ++line.behind;
   ++waiting_;
   if (line.waiting == kNone) line.waiting = offset;
@@ -307,12 +310,13 @@ int64_t OrderedQueue::MoveUp(int64_t to, index::Outcome how) {
     Line& line = lines_.find(id)->second;
     if (line.waiting < to) {
       int64_t gone = 1, next = kNone;
-      groups_.ForEachOf(id, line.waiting + 1, front(), [&](int64_t offset) {
+      const auto count = [&](int64_t offset) {
         if (std::binary_search(line.flights.begin(), line.flights.end(), offset)) return true;
         if (offset >= to) next = offset;
         else ++gone;
-        return offset < to;
-      });
+        return offset < to && gone < line.behind;
+      };
+      if (line.behind > 1) groups_.ForEachOf(id, line.waiting + 1, front(), count);
       gone = next == kNone ? line.behind : std::min(gone, line.behind);
       lost += gone;
       ended[how] += gone;
@@ -371,7 +375,8 @@ void OrderedQueue::Save(absl::Duration wall_minus_steady, index::QueueProgress& 
 
 void OrderedQueue::SaveLines(std::vector<index::SavedLine>& saved) const {
   saved.clear();
-  if (std::cmp_less_equal(flights() + waiting_, max_upcoming_ * max_upcoming_)) return;  // so few are soon found in the index
+  const bool are_few = std::cmp_less_equal(flights() + waiting_, max_upcoming_ * max_upcoming_);
+  if (are_few && front() - cursor() <= kShortSearch) return;  // they are soon found in the index
   saved.reserve(static_cast<size_t>(lines()));
   for (const auto& [head, id] : heads_) {
     const Line& line = lines_.find(id)->second;

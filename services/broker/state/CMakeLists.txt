@@ -17,9 +17,10 @@ fulmar_library(fulmar_broker_state HOT
     records.cc
     shard_state.cc
     shard_state_cleaning.cc
+    shard_state_groups.cc
   DEPS fulmar_common fulmar_log fulmar_index fulmar::sodium)
 
-fulmar_test(index_rows_test SRCS index_rows_test.cc DEPS fulmar_broker_state)
+fulmar_test(index_rows_test SRCS group_rows_model_test.cc index_rows_test.cc DEPS fulmar_broker_state fulmar_sim)
 
 fulmar_fuzzer(handles_fuzzer SRCS handles_fuzzer.cc DEPS fulmar_broker_state CORPUS corpus/handles)
 fulmar_fuzzer(broker_records_fuzzer SRCS records_fuzzer.cc DEPS fulmar_broker_state)

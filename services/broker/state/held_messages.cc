@@ -19,6 +19,7 @@ using index::ByteWriter;
 constexpr std::string_view kCountsKey = "wn";
 constexpr size_t kDueKeyBytes = 2 + 8 + 8;
 constexpr size_t kPositionKeyBytes = 2 + 8;
+constexpr size_t kLongestStateBytes = 43;
 
 std::string Key(char table, int64_t number) {
   std::string key = {'w', table};
@@ -55,8 +56,16 @@ std::string EncodeBodyRow(int64_t id, const MessageView& message) {
   return bytes;
 }
 
+HeldChoice ChoiceInBodyRow(std::string_view row) {
+  ByteReader reader(row);
+  reader.I64();
+  const HeldChoice choice{.queue = static_cast<int32_t>(reader.U32() - 1), .producer_group = reader.U64()};
+  return reader.ok() ? choice : HeldChoice();
+}
+
 std::string EncodeState(const HeldState& state) {
   std::string bytes;
+  bytes.reserve(kLongestStateBytes);
   ByteWriter writer(bytes);
   writer.U8(static_cast<uint8_t>(state.stage));
   writer.U8(static_cast<uint8_t>(state.kind));
@@ -121,6 +130,7 @@ HeldLine HeldMessages::LineOf(const HeldState& state) {
 }
 
 absl::Status HeldMessages::Load() {
+  recent_ = {};
   counts_ = {};
   counted_to_ = {};
   timers_of_.clear();
@@ -152,6 +162,7 @@ void HeldMessages::Finish(index::KvBatch& batch) {
 }
 
 std::optional<HeldState> HeldMessages::Find(int64_t id) const {
+  if (const Recent* const recent = recent_.Find(id); recent != nullptr) return recent->state;
   const std::optional<std::string> bytes = kv_.Get(StateKey(id));
   if (!bytes) return std::nullopt;
   absl::StatusOr<HeldState> state = DecodeState(*bytes);
@@ -162,19 +173,25 @@ std::optional<HeldState> HeldMessages::Find(int64_t id) const {
   return *state;
 }
 
-HeldChoice HeldMessages::ChoiceOf(const HeldState& waiting) const {
-  const std::string row = kv_.Get(BodyKey(waiting.body)).value_or("");
-  ByteReader reader(row);
-  reader.I64();
-  const HeldChoice choice{.queue = static_cast<int32_t>(reader.U32() - 1), .producer_group = reader.U64()};
-  return reader.ok() ? choice : HeldChoice();
+HeldChoice HeldMessages::ChoiceOf(int64_t id, const HeldState& waiting) const {
+  const Recent* const recent = recent_.Find(id);
+  if (recent != nullptr && recent->choice.has_value()) return *recent->choice;
+  return ChoiceInBodyRow(kv_.Get(BodyKey(waiting.body)).value_or(""));
 }
 
 void HeldMessages::Disprove(int64_t id, std::string_view how) {
   damage_.Update(absl::DataLossError(absl::StrCat("held message ", id, " is ", how, " behind its end")));
 }
 
-void HeldMessages::Put(int64_t id, const HeldState& state, index::KvBatch& batch) const { batch.Put(StateKey(id), EncodeState(state)); }
+void HeldMessages::Put(int64_t id, const HeldState& state, index::KvBatch& batch, std::optional<HeldChoice> choice) {
+  batch.Put(StateKey(id), EncodeState(state));
+  recent_.Put(id, {state, choice});
+}
+
+void HeldMessages::Erase(int64_t id, index::KvBatch& batch) {
+  batch.Delete(StateKey(id));
+  recent_.Erase(id);
+}
 
 void HeldMessages::List(int64_t id, const HeldState& state, index::KvBatch& batch) {
   batch.Put(DueKey(LineOf(state), {state.due_ms, id}), "");
@@ -239,8 +256,9 @@ void HeldMessages::ApplyMessage(LogPosition position, uint32_t body_bytes, const
   state.tag_hash = message.tag_hash;
   state.sender = message.sender;
   List(id, state, batch);
-  batch.Put(BodyKey(position), EncodeBodyRow(id, message));
-  Put(id, state, batch);
+  const std::string body_row = EncodeBodyRow(id, message);
+  batch.Put(BodyKey(position), body_row);
+  Put(id, state, batch, ChoiceInBodyRow(body_row));
 }
 
 void HeldMessages::ApplyReleased(LogPosition position, const HeldReleased& released, index::KvBatch& batch) {
@@ -305,7 +323,7 @@ size_t HeldMessages::TrimEnds(LogPosition begin, size_t max, index::KvBatch& bat
     const int64_t id = DecodeId(it->value());
     // TrimBodies() deletes the rows below `begin`.
     if (const std::optional<HeldState> state = Find(id); state && state->body >= begin) batch.Delete(BodyKey(state->body));
-    batch.Delete(StateKey(id));
+    Erase(id, batch);
     batch.Delete(it->key());
     if (it->key().size() == kPositionKeyBytes) ends_from_ = {static_cast<int64_t>(index::ReadBigEndian64(it->key().substr(2))) + 1};
   }
@@ -327,7 +345,7 @@ void HeldMessages::TrimBodies(LogPosition begin, size_t max, index::KvBatch& bat
     if (state->stage == HeldStage::kWaiting) {
       // After a crash, and on a follower, the copy that retention has carried forward may not be applied yet. It brings the state back.
       Unlist(id, *state, batch);
-      batch.Delete(StateKey(id));
+      Erase(id, batch);
       continue;
     }
     state->body = {};

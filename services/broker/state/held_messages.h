@@ -11,6 +11,7 @@
 #include "absl/status/status.h"
 #include "services/broker/state/held_records.h"
 #include "services/broker/state/message_record.h"
+#include "services/broker/state/recent_held.h"
 #include "services/common/base/ids.h"
 #include "services/index/kv_store.h"
 
@@ -57,7 +58,7 @@ struct HeldCounts {
   friend bool operator==(const HeldCounts&, const HeldCounts&) = default;
 };
 
-// What the log says of held messages: everything in the index, nothing but four counters in memory. Part of ShardState: changed only by
+// What the log says of held messages: everything in the index, and a bounded copy of the newest rows in memory. Part of ShardState: changed only by
 // applying records, so that equal logs give equal bytes.
 // Borrows: the store. Threads: the shard. Every record of a batch is of another message: their writers take turns (HeldEnds).
 class HeldMessages {
@@ -77,7 +78,7 @@ class HeldMessages {
   bool Trim(LogPosition begin, size_t max, index::KvBatch& batch);
 
   std::optional<HeldState> Find(int64_t id) const;
-  HeldChoice ChoiceOf(const HeldState& waiting) const;
+  HeldChoice ChoiceOf(int64_t id, const HeldState& waiting) const;
   // At most `max` of a line behind `after`, in order.
   std::vector<HeldDue> Read(HeldLine line, HeldDue after, size_t max) const;
   // Ids of at most `max` messages whose bodies lie in [from, to), with the place of the body, in the order of the log.
@@ -101,7 +102,8 @@ class HeldMessages {
 
  private:
   void Disprove(int64_t id, std::string_view how);
-  void Put(int64_t id, const HeldState& state, index::KvBatch& batch) const;
+  void Put(int64_t id, const HeldState& state, index::KvBatch& batch, std::optional<HeldChoice> choice = std::nullopt);
+  void Erase(int64_t id, index::KvBatch& batch);
   // Takes a waiting message out of its line and of the counters.
   void Unlist(int64_t id, const HeldState& state, index::KvBatch& batch);
   void List(int64_t id, const HeldState& state, index::KvBatch& batch);
@@ -111,6 +113,11 @@ class HeldMessages {
   void TrimBodies(LogPosition begin, size_t max, index::KvBatch& batch);
 
   index::KvStore& kv_;
+  struct Recent {
+    HeldState state;
+    std::optional<HeldChoice> choice;
+  };
+  RecentHeld<Recent> recent_;  // only Put() and Erase() change it
   HeldCounts counts_;
   bool counts_changed_ = false;
   // Trim() has deleted all rows below these, and does not step over them again.

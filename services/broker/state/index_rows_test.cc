@@ -84,6 +84,20 @@ TEST_F(IndexRowsTest, TwentyFiveMessagesCostLessThanOneRow) {
   EXPECT_LT(kv_.bytes, kMessages * 28) << "24 bytes for the look-up, which is written twice";
 }
 
+TEST_F(IndexRowsTest, FifteenMessagesWithMessageGroupsCostLessThanOneRowAlsoToRemove) {
+  state_.RaiseIndexFormat(index::kIndexFormatWithBlocks);
+  const size_t messages = 4 * index::GroupIndex::kBlockOffsets;
+  for (size_t i = 0; i < messages; ++i) {
+    Add(log::RecordType::kMessage, Message(static_cast<int32_t>(i % 4), static_cast<int64_t>(i / 4), 1 + i % 1000));
+    if (records_.size() == 512) EndEntry();
+  }
+  EXPECT_LT(std::exchange(kv_.rows, 0), messages / 15);
+
+  TrimTo(end_);
+
+  EXPECT_LT(kv_.rows, messages / 15);
+}
+
 TEST_F(IndexRowsTest, TheFirstFormatKeepsARowForEachMessage) {
   ApplyMessages();
 

@@ -13,7 +13,7 @@ class RecentEntries {
  public:
   void Add(const index::QueueEntry& entry) {
     if (entry.offset != end_) count_ = 0;
-    if (count_ == ring_.size() && count_ < kMax) Grow();
+    if (count_ == ring_.size() && count_ < (is_long_ ? kLong : kUsual)) Grow();
     ring_[static_cast<size_t>(entry.offset) & (ring_.size() - 1)] = entry;
     if (count_ < ring_.size()) ++count_;
     end_ = entry.offset + 1;
@@ -26,10 +26,25 @@ class RecentEntries {
   void Clear() {
     ring_ = std::vector<index::QueueEntry>();  // frees it
     count_ = 0;
+    is_long_ = false;
+  }
+
+  // Ordered groups take messages from all over their backlog, which reading ahead does not help. So the ring of a very
+  // busy queue may be longer. WantsToBeLong() is true at most once for each round of the ring.
+  bool WantsToBeLong() const {
+    if (is_long_ || count_ != kUsual || static_cast<size_t>(end_) % kUsual != 0) return false;
+    return ring_.back().store_time_ms - ring_.front().store_time_ms < kBusyMs;
+  }
+  void Lengthen() { is_long_ = true; }
+  bool is_long() const { return is_long_; }
+  bool IsIdle(int64_t now_ms) const {
+    const index::QueueEntry* const earlier = Find(end_ - static_cast<int64_t>(kUsual));
+    return earlier == nullptr || now_ms - earlier->store_time_ms > 10 * kBusyMs;
   }
 
  private:
-  static constexpr size_t kMin = 16, kMax = 1024;  // 768 B .. 48 KiB
+  static constexpr size_t kMin = 16, kUsual = 1024, kLong = 16384;  // 896 B, 56 KiB, 896 KiB
+  static constexpr int64_t kBusyMs = 500;
   void Grow() {
     std::vector<index::QueueEntry> larger(ring_.empty() ? kMin : ring_.size() * 2);
     for (const index::QueueEntry& entry : ring_) larger[static_cast<size_t>(entry.offset) & (larger.size() - 1)] = entry;
@@ -38,6 +53,7 @@ class RecentEntries {
   std::vector<index::QueueEntry> ring_;
   size_t count_ = 0;  // offsets [end_ - count_, end_) are there
   int64_t end_ = 0;
+  bool is_long_ = false;
 };
 
 }  // namespace fulmar::broker

@@ -28,8 +28,6 @@ ShardState::ProgressId IdOf(const index::QueueProgress& progress) {
   if (record.size() > kHeadBytes) common::Prefetch(record.substr(record.size() - sizeof(uint64_t)));
 }
 constexpr size_t kPrefetchedRecords = 4;
-// The rows of message groups lie all over the index, so deleting so many costs as much as a look-up.
-constexpr size_t kGroupRowsPerLookUp = kEntriesPerLookUp / 4;
 
 }  // namespace
 
@@ -64,10 +62,11 @@ absl::Status ShardState::Load(ShardState* loaded) {
   for (const auto& [id, stored] : counters) {
     Queue& queue = EnsureQueue(id);
     queue.counters = stored.counters;
+    queue.next_in_index = stored.counters.next;
     queue.newest_record = stored.newest_record;
     queue.stored = true;
   }
-  for (const index::QueueId& id : index_.QueuesWithGroups()) EnsureQueue(id).has_groups = true;
+  FULMAR_RETURN_IF_ERROR(LoadGroups());
   FULMAR_RETURN_IF_ERROR(LoadCarried());
   const auto topics = kv_.Scan("t", "u");
   for (const auto& it = topics; it->Valid(); it->Next()) {
@@ -183,10 +182,11 @@ void ShardState::Apply(const log::AppliedEntry& entry, Changes& changes) {
       break;
     }
   }
+  for (Queue* queue : touched_) ReportDamage(WriteGroups(*queue));
   ReportDamage(entries_.Finish(index_format_));
   if (!damage().ok()) return changes.Clear();
   held_.Finish(batch_);
-  keys_of_messages_.EndEntry(absl::ToUnixMillis(entry.time), batch_);
+  keys_of_messages_.EndEntry(absl::ToUnixMillis(entry.time), batch_, index_format_);
   for (Queue* queue : touched_) {
     index::QueueIndex::PutCounters(batch_, queue->id, queue->counters, queue->newest_record);
     queue->stored = true;
@@ -265,8 +265,9 @@ void ShardState::AddEntry(index::QueueId id, const index::QueueEntry& entry, Cha
   }
   entries_.Append(id, entry);
   queue.recent.Add(entry);
-  queue.has_groups |= entry.group != 0;
-  added_.entry_rows += queue.has_copies() ? 2 : entry.group != 0 ? 1 : 0;
+  if (entry.group != 0) NoteInGroup(queue, entry);
+  const bool has_single_row = queue.has_groups() && entry.offset < queue.groups->singles_below;
+  added_.entry_rows += queue.has_copies() ? 2 : has_single_row ? 1 : 0;
   ++queue.counters.next;
   queue.newest_record = entry.position;
   queue.stored = true;
@@ -578,6 +579,7 @@ absl::Status ShardState::TrimQueues(LogPosition begin, TrimPlace& at, size_t& le
     if (left == 0 || budget.spent()) return absl::OkStatus();
     FULMAR_ASSIGN_OR_RETURN(const bool done, queue.has_copies() ? TrimCarried(queue, begin, at, left, on_moved) : TrimEntries(queue, begin, left, on_moved));
     if (!done) return absl::OkStatus();
+    TrimNewestInGroup(queue, begin);
     ++it;
   }
   at.queues_done = true;
@@ -605,16 +607,13 @@ absl::StatusOr<int64_t> ShardState::IndexedFrom(Queue& queue) const {
 }
 
 absl::StatusOr<bool> ShardState::TrimEntries(Queue& queue, LogPosition begin, size_t& left, absl::FunctionRef<void(Queue&)> on_moved) {
-  const size_t max_entries = left-- * kGroupRowsPerLookUp;
+  --left;
   FULMAR_ASSIGN_OR_RETURN(const int64_t from, IndexedFrom(queue));
   FULMAR_ASSIGN_OR_RETURN(const int64_t end, index_.FindByPosition(queue.id, {queue.counters.next, from}, begin));
   if (end == from) return true;
   int64_t to = end;
-  if (queue.has_groups) {  // its entries have a second row each, which no range covers
-    FULMAR_ASSIGN_OR_RETURN(const std::vector<index::QueueEntry> entries, index_.Read(queue.id, from, end, max_entries));
-    for (const index::QueueEntry& entry : entries) index::QueueIndex::ForgetGroup(batch_, queue.id, entry);
-    if (entries.size() == max_entries) to = entries.back().offset + 1;
-    left -= std::min(left, entries.size() / kGroupRowsPerLookUp);
+  if (queue.has_groups()) {
+    FULMAR_ASSIGN_OR_RETURN(to, TrimGroups(queue, from, end, left));
   }
   if (to > queue.counters.min) {
     queue.counters.min = to;

@@ -18,6 +18,7 @@
 #include "services/broker/state/deleted_topic_rows.h"
 #include "services/broker/state/message_record.h"
 #include "services/broker/state/held_messages.h"
+#include "services/broker/state/open_block.h"
 #include "services/broker/state/receipt_handle.h"
 #include "services/broker/state/recent_entries.h"
 #include "services/common/base/ids.h"
@@ -25,6 +26,7 @@
 #include "services/index/format_record.h"
 #include "services/index/subscription_table.h"
 #include "services/index/definitions.h"
+#include "services/index/group_index.h"
 #include "services/index/key_index.h"
 #include "services/index/keys.h"
 #include "services/index/kv_store.h"
@@ -35,13 +37,21 @@
 
 namespace fulmar::broker {
 
+// What the index has of the message groups of one queue (index/group_index.h).
+struct GroupsOfQueue {
+  int64_t singles_below = 0;  // no message from this offset on has a single row
+  LogPosition newest;         // the value of its NewestInGroupKey(); 0: it has none
+  OpenBlock open_block;
+};
+
 struct Queue {
   index::QueueId id;
   index::QueueCounters counters;  // applied: everything below `next` is durable, committed and may be delivered
   int64_t projected = 0;          // leader only: next offset to be given to a new message
   LogPosition newest_record;      // of its last message or counters record
   bool stored = false;            // it has a row in the index
-  bool has_groups = false;        // some of its entries have a message group
+  std::unique_ptr<GroupsOfQueue> groups;  // null: none of its entries has a message group
+  int64_t next_in_index = 0;      // counters.next before the entry that is being applied
   bool touched = false;           // by the entry that is being applied
   RecentEntries recent;
   int64_t recent_seen = 0;        // counters.next when the ring was last looked at for idleness
@@ -52,14 +62,20 @@ struct Queue {
   uint64_t edits = 0;       // grows when entries change or go: whoever keeps some in memory reads them again
 
   bool has_copies() const { return newest_copy.value != 0; }
-  // Frees `recent` if nobody has written to the queue since the last call.
+  bool has_groups() const { return groups != nullptr; }
+  GroupsOfQueue& EnsureGroups() { return groups != nullptr ? *groups : *(groups = std::make_unique<GroupsOfQueue>()); }
+  // Frees what it keeps of its entries if nobody has written to the queue since the last call.
   void DropIdleRing() {
-    if (std::exchange(recent_seen, counters.next) == counters.next && !recent.empty()) recent.Clear();
+    if (std::exchange(recent_seen, counters.next) == counters.next) ForgetEntries();
+  }
+  void ForgetEntries() {
+    recent.Clear();
+    if (groups != nullptr) groups->open_block = {};
   }
   void Edited() {
     ++edits;
     indexed_from = -1;
-    recent.Clear();
+    ForgetEntries();
   }
 };
 
@@ -105,11 +121,13 @@ struct Changes {
 };
 
 // What the log of a shard says, as every replica holds it: definitions, queue counters, keys, and the index. Changed only by Apply()
-// (from the log) and Trim() (retention), so that equal logs give equal indexes, byte by byte if they have always had the same format.
+// (from the log) and Trim() (retention), so that equal logs give equal indexes. If they have always had the same format, they are equal byte by byte,
+// except for what the first block of a queue still says of removed messages (index/group_index.h).
 // Owns: nothing on disk. Borrows: the store. Threads: the shard.
 class ShardState {
  public:
-  explicit ShardState(index::KvStore& kv) : kv_(kv), index_(kv), dedup_(kv), held_(kv), keys_of_messages_(kv) {}
+  explicit ShardState(index::KvStore& kv, int64_t block_offsets = index::GroupIndex::kBlockOffsets)
+      : kv_(kv), index_(kv), group_index_(kv, block_offsets), dedup_(kv), held_(kv), keys_of_messages_(kv) {}
 
   // Whose progress in which queue.
   struct ProgressId {
@@ -183,6 +201,8 @@ class ShardState {
   int64_t queues() const { return static_cast<int64_t>(queues_.size()); }
   uint64_t definitions_version() const { return definitions_version_; }
   const index::QueueIndex& index() const { return index_; }
+  // The messages of one message group in [from, to), ascending, until `visit` returns false. Damage may cut it short.
+  void ForEachOfGroup(Queue& queue, uint64_t group, int64_t from, int64_t to, index::GroupIndex::Visit visit);
   const HeldMessages& held() const { return held_; }
   const DedupIndex& dedup() const { return dedup_; }
   // Removes a slice of the entries whose window is over. Not said by the log: until all are gone, equal logs may differ in them.
@@ -247,6 +267,14 @@ class ShardState {
   absl::Status ApplyHeldUpdated(const log::AppliedRecord& record, Changes& changes);
   // The next message of a queue has its place.
   void AddEntry(index::QueueId id, const index::QueueEntry& entry, Changes& changes);
+  // These five are in shard_state_groups.cc.
+  absl::Status LoadGroups();
+  void NoteInGroup(Queue& queue, const index::QueueEntry& entry);
+  // For a queue that the entry which is being applied has changed.
+  absl::Status WriteGroups(Queue& queue);
+  // Removes what names the messages from `from` on, at most up to `end`. Returns how far it has come.
+  absl::StatusOr<int64_t> TrimGroups(Queue& queue, int64_t from, int64_t end, size_t& left);
+  void TrimNewestInGroup(Queue& queue, LogPosition begin);
   absl::StatusOr<int64_t> IndexedFrom(Queue& queue) const;
   // The parts of Trim(). They take the look-ups that they make from `left`.
   absl::Status TrimQueues(LogPosition begin, TrimPlace& at, size_t& left, absl::FunctionRef<void(Queue&)> on_moved);
@@ -280,6 +308,8 @@ class ShardState {
   index::KvStore& kv_;
   DeletedTopicRows deleted_topic_rows_{kv_};
   index::QueueIndex index_;
+  index::GroupIndex group_index_;
+  std::vector<index::QueueId> with_long_rings_;  // RecentEntries::Lengthen()
   DedupIndex dedup_;
   int64_t newest_store_ms_ = 0;                                    // of the messages applied by this process
   absl::flat_hash_set<std::pair<uint32_t, DedupKey>> new_dedup_;  // of the entry that is being applied
@@ -304,7 +334,7 @@ class ShardState {
   Queue* last_queue_ = nullptr;   // of ApplyMessage: runs of one queue are common
   std::vector<Queue*> touched_;   // by the entry that is being applied; each once
   index::KvBatch batch_;
-  index::QueueWriter entries_{kv_, batch_};
+  index::QueueWriter entries_{kv_, group_index_, batch_};
   uint32_t index_format_ = index::kFirstIndexFormat;
   absl::Status damage_;
   std::optional<UnreadableRecord> unreadable_;

@@ -7,7 +7,6 @@
 #include "services/broker/state/shard_state.h"
 #include "services/broker/state/slice_bounds.h"
 #include "services/common/base/status.h"
-#include "services/index/codec.h"
 
 namespace fulmar::broker {
 
@@ -16,9 +15,7 @@ absl::Status ShardState::LoadCarried() {
   for (; it->Valid(); it->Next()) {
     if (it->key().size() != index::kQueueEntryPrefixBytes) return absl::DataLossError("carried queue: impossible key");
     FULMAR_ASSIGN_OR_RETURN(const index::Stored stored, index::DecodeStored(it->value()));
-    const index::QueueId id{index::ReadBigEndian32(it->key().substr(1)),
-                            static_cast<int32_t>(index::ReadBigEndian32(it->key().substr(5)))};
-    EnsureQueue(id).newest_copy = stored.position;
+    EnsureQueue(index::QueueOfKey(it->key())).newest_copy = stored.position;
   }
   return it->status();
 }
@@ -44,7 +41,7 @@ absl::Status ShardState::ApplyCarried(const log::AppliedRecord& record, Changes&
   if (counters.min == counters.next || entry.offset < counters.min) counters.min = entry.offset;
   counters.next = std::max(counters.next, entry.offset + 1);
   queue.newest_copy = record.position;
-  queue.has_groups |= entry.group != 0;
+  if (entry.group != 0) NoteInGroup(queue, entry);
   queue.Edited();
   Touch(queue, changes);
   return absl::OkStatus();

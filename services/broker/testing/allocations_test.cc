@@ -1,6 +1,6 @@
-// Goal: no change adds an allocation for each message unnoticed. Method: batches go through the edge and a whole shard,
-// from the bytes of the send to the answer to the acknowledgement. Everything that the server's side allocates is
-// counted, the simulated disk, index and threads included; what the client does is not.
+// Goal: no change adds an allocation or a row of the index for each message unnoticed. Method: batches go through the
+// edge and a whole shard, from the bytes of the send to the answer to the acknowledgement. Everything that the server's
+// side allocates is counted, the simulated disk, index and threads included; what the client does is not.
 #include <cstddef>
 #include <cstdint>
 #include <cstdlib>
@@ -15,12 +15,14 @@
 #include "apache/rocketmq/v2/service.pb.h"
 #include "fulmar/stream/v1/stream.pb.h"
 #include "gtest/gtest.h"
+#include "services/broker/edge/client_of.h"
 #include "services/broker/edge/data_plane.h"
 #include "services/broker/edge/wire_replies.h"
 #include "services/broker/stream/stream_edge.h"
 #include "services/broker/testing/answer_parts.h"
 #include "services/broker/testing/shard_world.h"
 #include "services/common/monitoring/metrics.h"
+#include "services/index/step_work_testing.h"
 
 namespace {
 thread_local int64_t allocations = 0;
@@ -52,12 +54,16 @@ namespace spb = ::fulmar::stream::v1;
 // Allocations for each message. What a call costs is shared by the messages of its batch.
 struct Bounds {
   double in, out;
+  double rows = 0.2;  // of the index, written or read
 };
 constexpr int kV2Batch = 32, kStreamBatch = 128;
-// About a third above the counts of a release build, so one more allocation for each message breaks any of them.
+// About a third above the counts of a release build, so one more allocation for each plain message breaks them.
 constexpr Bounds kV2Bounds{.in = 2.4, .out = 2.1};
 constexpr Bounds kStreamBounds{.in = 0.6, .out = 0.55};
 constexpr Bounds kFromDiskBounds{.in = 0.6, .out = 1.1};
+constexpr Bounds kOrderedBounds{.in = 4.2, .out = 5.7, .rows = 0.6};
+constexpr Bounds kDelayedBounds{.in = 36, .out = 56, .rows = 8};
+constexpr Bounds kTransactionBounds{.in = 180, .out = 5.7, .rows = 14};
 
 constexpr int kWarmRounds = 4, kCountedRounds = 16;
 // Too long to fit inside a std::string.
@@ -93,6 +99,8 @@ class AllocationsTest : public ::testing::Test {
     explicit TracingWorld(int64_t cache_bytes) : ShardWorld(7) {
       options.log.cache_bytes = cache_bytes;
       options.trace_bytes = 4 << 20;
+      options.index_block_offsets = index::GroupIndex::kBlockOffsets;
+      kv = std::make_unique<index::StepCountingKv>();
       options.log.segment_bytes = 8 << 20;
       Start();
     }
@@ -127,6 +135,10 @@ class AllocationsTest : public ::testing::Test {
     system.set_message_id(absl::StrFormat("%034d", ++last_id_));
     system.add_keys(absl::StrFormat("order-%016d", last_id_));
     system.set_tag("new");
+    system.set_message_type(type_);
+    if (type_ == pb::FIFO) system.set_message_group(absl::StrFormat("customer-%d", last_id_ % 10));
+    if (type_ == pb::DELAY)
+      system.mutable_delivery_timestamp()->set_seconds(absl::ToUnixSeconds(world_.clock.Now()) + 2);
   }
 
   void SendV2() {
@@ -138,6 +150,28 @@ class AllocationsTest : public ::testing::Test {
     Count(
         in_, [&] { plane_.Send(call_, bytes, CodeInto(code)); }, [&] { return code != 0; });
     EXPECT_EQ(code, pb::OK);
+  }
+
+  // A transaction has one message.
+  void SendAndCommit() {
+    pb::SendMessageRequest request;
+    Fill(*request.add_messages());
+    request.mutable_messages(0)->mutable_topic()->set_name(kTopic);
+    const std::string bytes = request.SerializeAsString();
+    std::string answer;
+    const auto keep = [&answer](absl::StatusOr<std::string> response) { answer = *std::move(response); };
+    Count(
+        in_, [&] { plane_.Send(call_, bytes, keep); }, [&] { return !answer.empty(); });
+    pb::SendMessageResponse response;
+    ASSERT_TRUE(response.ParseFromString(answer));
+    EndTransactionCommand commit{.client = ClientOf(call_),
+                                 .topic = kTopic,
+                                 .transaction_id = response.entries(0).transaction_id(),
+                                 .resolution = Resolution::kCommit};
+    bool is_committed = false;
+    const auto note = [&is_committed](const absl::Status& status) { is_committed = status.ok(); };
+    Count(
+        in_, [&] { world_.shard->EndTransaction(std::move(commit), note); }, [&] { return is_committed; });
   }
 
   ReceiveAnswer ReceiveV2() {
@@ -200,16 +234,21 @@ class AllocationsTest : public ::testing::Test {
   void ExpectWithin(const Bounds& bounds, int batch, Round round) {
     for (int i = 0; i < kWarmRounds; ++i) round();
     in_ = out_ = 0;
+    auto& counting = static_cast<index::StepCountingKv&>(*world_.kv);
+    counting.EndStep();
     for (int i = 0; i < kCountedRounds; ++i) round();
 
     const double messages = kCountedRounds * batch;
     const double in = static_cast<double>(in_) / messages, out = static_cast<double>(out_) / messages;
-    std::cout << absl::StrFormat("allocations for each message, in batches of %d: %.2f in, %.2f out and acknowledged\n",
-                                 batch, in, out);
+    const double rows = static_cast<double>(counting.EndStep().rows) / messages;
+    std::cout << absl::StrFormat(
+        "for each message, in batches of %d: %.2f allocations in, %.2f out and acknowledged; %.2f rows\n", batch, in,
+        out, rows);
     EXPECT_EQ(world_.counts.acknowledged, static_cast<uint64_t>((kWarmRounds + kCountedRounds) * batch));
     EXPECT_TRUE(in > 0 && out > 0) << "nothing was counted";
     EXPECT_LE(in, bounds.in);
     EXPECT_LE(out, bounds.out);
+    EXPECT_LE(rows, bounds.rows);
   }
 
   void ExpectStreamsWithin(const Bounds& bounds, int backlog_batches) {
@@ -243,6 +282,7 @@ class AllocationsTest : public ::testing::Test {
                    .filters = plane_.filters()};
   const v2edge::CallInfo call_{.client_id = "some-host@4711@0@abcdefgh", .name_space = "", .language = "JAVA"};
   KeptLine publisher_, consumer_;
+  pb::MessageType type_ = pb::NORMAL;
   int64_t in_ = 0, out_ = 0;
   uint64_t last_id_ = 0, last_sequence_ = 0;
 };
@@ -250,6 +290,35 @@ class AllocationsTest : public ::testing::Test {
 TEST_F(AllocationsTest, BatchesOfTheOfficialProtocolStayWithinTheirBounds) {
   ExpectWithin(kV2Bounds, kV2Batch, [&] {
     SendV2();
+    AckV2(ReceiveV2());
+  });
+}
+
+TEST_F(AllocationsTest, OrderedMessagesStayWithinTheirBounds) {
+  type_ = pb::FIFO;
+  world_.definitions.topics[kTopic] = {
+      .name = kTopic, .topic_id = 9, .version = 9, .type = index::TopicType::kFifo, .queues = 4};
+
+  ExpectWithin(kOrderedBounds, kV2Batch, [&] {
+    SendV2();
+    AckV2(ReceiveV2());
+  });
+}
+
+TEST_F(AllocationsTest, DelayedMessagesStayWithinTheirBounds) {
+  type_ = pb::DELAY;
+
+  ExpectWithin(kDelayedBounds, kV2Batch, [&] {
+    SendV2();
+    AckV2(ReceiveV2());
+  });
+}
+
+TEST_F(AllocationsTest, TransactionsStayWithinTheirBounds) {
+  type_ = pb::TRANSACTION;
+
+  ExpectWithin(kTransactionBounds, kV2Batch, [&] {
+    for (int i = 0; i < kV2Batch; ++i) SendAndCommit();
     AckV2(ReceiveV2());
   });
 }

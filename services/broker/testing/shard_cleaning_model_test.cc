@@ -222,7 +222,7 @@ class CleaningModel {
            was == before.end() ? "" : absl::BytesToHexString(was->first));
   }
   std::map<std::string, std::string> QueueRows() {
-    std::map<std::string, std::string> rows = world_.kv->Contents();
+    std::map<std::string, std::string> rows = index::ComparableContents(*world_.kv, world_.options.index_block_offsets);
     std::erase_if(
         rows, [](const auto& row) { return std::string_view("qocr").find(row.first[0]) == std::string_view::npos; });
     return rows;

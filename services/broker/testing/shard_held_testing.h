@@ -40,7 +40,7 @@ class ShardHeldTest : public testing::Test {
   }
   // Of the index, but for how far it is.
   std::map<std::string, std::string> Contents() {
-    std::map<std::string, std::string> contents = world.kv->Contents();
+    std::map<std::string, std::string> contents = index::ComparableContents(*world.kv, world.options.index_block_offsets);
     std::erase_if(contents, ChangesAtEachStart);
     return contents;
   }

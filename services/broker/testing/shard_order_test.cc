@@ -543,9 +543,9 @@ TEST_F(ShardOrderTest, RetentionTakesWaitingMessagesAndTheirRowsInTheIndex) {
   world.scheduler.RunFor(absl::Minutes(5));
 
   ASSERT_GT(world.counts.lost, 60u);
-  int rows = 0;
-  for (auto it = world.kv->Scan("o", "p"); it->Valid(); it->Next()) ++rows;
-  EXPECT_EQ(rows, 101 - static_cast<int>(world.counts.lost));
+  size_t in_blocks = 0;
+  for (auto it = world.kv->Scan("b", "c"); it->Valid(); it->Next()) in_blocks += index::GroupIndex::DecodeRow(it->value(), 0)->size();
+  EXPECT_EQ(in_blocks, 96 - world.counts.lost / index::kTestBlockOffsets * index::kTestBlockOffsets);
   std::vector<std::string> rest;
   for (auto got = Get(); !got.empty(); got = Get()) {
     for (const std::string& body : got) {

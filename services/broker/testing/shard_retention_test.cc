@@ -42,7 +42,7 @@ class ShardRetentionTest : public testing::Test {
   }
   // A start appends (an empty entry of the new term), so the applied point differs; everything else must not.
   std::map<std::string, std::string> Comparable() {
-    std::map<std::string, std::string> contents = world.kv->Contents();
+    std::map<std::string, std::string> contents = index::ComparableContents(*world.kv, world.options.index_block_offsets);
     std::erase_if(contents, ChangesAtEachStart);
     return contents;
   }

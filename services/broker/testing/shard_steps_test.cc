@@ -35,6 +35,7 @@ constexpr absl::Duration kRetention = absl::Minutes(5);
 class ShardStepsTest : public ShardHeldTest {
  protected:
   ShardStepsTest() {
+    world.options.index_block_offsets = index::GroupIndex::kBlockOffsets;
     world.options.retention_time = kRetention;
     world.options.transaction_first_check = absl::Minutes(1);
     Topic("later", index::TopicType::kDelay);
@@ -122,10 +123,10 @@ class ShardStepsTest : public ShardHeldTest {
 
 TEST_F(ShardStepsTest, APlantedLoopOverTheStoreExceedsTheBound) {
   world.Start();
-  Store("ordered", kStored);
+  Store("later", kStored, absl::Hours(1));
 
   world.shard->Status([this](const auto&) {  // runs on the shard
-    for (const auto row = world.kv->Scan("o", "p"); row->Valid();) row->Next();
+    for (const auto row = world.kv->Scan("w", "x"); row->Valid();) row->Next();
   });
 
   EXPECT_GT(Watch(absl::Seconds(1)).rows, kMostRows);
@@ -166,7 +167,7 @@ TEST_F(ShardStepsTest, RetentionRemovesMessageGroupsInBoundedStepsAndCountsTheLo
 
   ExpectRemovedInBoundedSteps();
 
-  EXPECT_EQ(Rows("o"), 0);
+  EXPECT_EQ(Rows("e") + Rows("b"), 0);
   EXPECT_EQ(world.counts.lost, uint64_t{kStored});
 }
 
@@ -267,7 +268,7 @@ TEST_F(ShardStepsTest, ACrashAfterEachSliceLosesNothingAndLeavesNothingBehind) {
 
   EXPECT_GT(crashes, 10);
   EXPECT_GE(world.Status().log.begin, end);
-  EXPECT_EQ(Rows("o") + Rows("wd"), 0);
+  EXPECT_EQ(Rows("e") + Rows("wd"), 0);
   world.options.retention_time = absl::Hours(2);
   ExpectRebuildsAlike();
   world.scheduler.RunFor(absl::Hours(1));
@@ -643,7 +644,7 @@ TEST_F(FollowerStepsTest, FollowersRemoveWhatTheLeaderRemovedInBoundedSteps) {
 
   ExpectRemovedInBoundedSteps();
 
-  for (const auto& [id, replica] : replicas_) EXPECT_EQ(RowsOf(replica.kv, "w") + RowsOf(replica.kv, "o"), 0) << id;
+  for (const auto& [id, replica] : replicas_) EXPECT_EQ(RowsOf(replica.kv, "w") + RowsOf(replica.kv, "e"), 0) << id;
 }
 
 TEST_F(FollowerStepsTest, ANewLeaderDoesNotCountTheMessagesBehindBlockedMessageGroups) {

@@ -53,7 +53,8 @@ class ShardTopicLimitsTest : public testing::Test {
     return kept;
   }
   std::map<std::string, std::string> Index() {
-    std::map<std::string, std::string> contents = world.kv->Contents();
+    std::map<std::string, std::string> contents =
+        index::ComparableContents(*world.kv, world.options.index_block_offsets);
     std::erase_if(contents, ChangesAtEachStart);
     return contents;
   }

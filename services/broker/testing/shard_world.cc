@@ -280,6 +280,7 @@ ShardWorld::ShardWorld(uint64_t seed)
       definitions(stores_executor, clock) {
   options.name = "shard-a";
   options.serials_from = UINT32_MAX - static_cast<uint32_t>(seed % 32);
+  options.index_block_offsets = index::kTestBlockOffsets;
   options.log.dir = "/data/log";
   options.log.segment_bytes = 1 << 20;
   options.error_delay = absl::Seconds(1);

@@ -19,6 +19,7 @@
 #include "services/common/sim/sim_executor.h"
 #include "services/common/sim/sim_files.h"
 #include "services/index/subscription_table.h"
+#include "services/index/group_index_testing.h"
 #include "services/index/keys.h"
 #include "services/index/mem_kv.h"
 #include "services/index/ports.h"

@@ -49,6 +49,10 @@ struct AutoNoneOrHostPort {
          "Memory that clients can make the server hold: connections, open calls, unfinished requests, and answers that they do "  \
          "not read. At this limit, the server ends calls of the clients that hold most. One request gets at most a quarter of "   \
          "it, but always 5 MiB. 0: a quarter of what the process may use (container, ulimit -v, machine).")                       \
+  OPTION(int32_t, loops, 0, Between(0, 64), kRestart,                                                                             \
+         "Threads among which gRPC connections are dealt. 0: by the cores that the process may use (container, affinity). A "     \
+         "registry then has one for each core, up to 16; a broker or standalone server one for every two cores, up to 3; the "    \
+         "offset service has one.")                                                                                               \
   OPTION(bool, internal_services, false, Any(), kRestart,                                                                         \
          "Whether a standalone server also offers the APIs that the processes of a cluster use among themselves (registry and "   \
          "offset service). The other roles always do.")                                                                           \
@@ -239,9 +243,10 @@ FULMAR_OPTIONS(RegistryOptions, "registry", "", REGISTRY_OPTIONS);
          "Disk space for the history of messages (fulmarctl message trace), about 40 bytes for a message that is sent, delivered "  \
          "and acknowledged; less in batches. The oldest entries are deleted. 0: no history.")                                       \
   OPTION(int64_t, index_memtable_bytes, 32_MiB, Between(1_MiB, 1024_MiB), kRestart, "Write buffer of the index (RocksDB).")         \
-  OPTION(std::string, index_format, "auto", OneOf("auto", "1", "2"), kRestart,                                                      \
-         "Format of the index. 2 needs less CPU, but older versions must rebuild it from the log. auto: a new index gets 2, and "   \
-         "an existing one when the upgrade is finalised. 2: as soon as all replicas take that format. 1: it is converted back.")    \
+  OPTION(std::string, index_format, "auto", OneOf("auto", "1", "2", "3"), kRestart,                                                 \
+         "Format of the index. Newer ones need less CPU, but older versions must rebuild them from the log. auto: a new index "     \
+         "gets 3, and an existing one when the upgrade is finalised. A higher number: as soon as all replicas take that format. "   \
+         "A lower one: the index is converted back.")                                                                               \
   OPTION(int64_t, index_block_cache_bytes, 32_MiB, Between(1_MiB, 65536_MiB), kRestart, "Read cache of the index.")
 FULMAR_OPTIONS(BrokerOptions, "broker", "replica log receive delay quota client progress transaction retention disk tier trace index", BROKER_OPTIONS);
 

@@ -7,7 +7,7 @@
 #include "services/common/base/status.h"
 #include "services/common/monitoring/log.h"
 #include "services/fulmar/config/client_memory.h"
-#include "services/index/first_format.h"
+#include "services/index/older_formats.h"
 #include "services/index/keys.h"
 #include "services/log/format/begin_note.h"
 #include "services/log/format/segment_names.h"
@@ -163,7 +163,7 @@ broker::ShardOptions ShardOptionsOf(const ProcessOptions& options) {
   out.retention_time = in.retention_time;
   out.retention_bytes = static_cast<uint64_t>(in.retention_bytes);
   out.retention_check_interval = in.retention_check_interval;
-  out.index_format = in.index_format == "auto" ? 0 : in.index_format == "1" ? index::kFirstIndexFormat : index::kIndexFormatWithRuns;
+  out.index_format = in.index_format == "auto" ? 0 : static_cast<uint32_t>(in.index_format.front() - '0');
   out.trace_bytes = static_cast<uint64_t>(in.trace_bytes);
   return out;
 }
@@ -251,8 +251,8 @@ absl::StatusOr<std::unique_ptr<BrokerNode>> BrokerNode::Open(const ProcessOption
   FULMAR_RETURN_IF_ERROR(Annotate(CheckCount(replicas, shard_options.log.dir, machine.files), "broker.replicas"));
   FULMAR_RETURN_IF_ERROR(CheckNotInUse(shard_options.log.dir, options.server.data, machine.files));
   FULMAR_RETURN_IF_ERROR(OpenIndex(index_options, machine, threads.background, node->kv_));
-  if (shard_options.index_format == index::kFirstIndexFormat) {
-    absl::Status converted = index::ConvertToFirstFormat(*node->kv_);
+  if (shard_options.index_format != 0) {
+    absl::Status converted = index::ConvertToOlderFormat(*node->kv_, shard_options.index_format);
     if (IsDamage(converted)) converted = OpenAnew(index_options, converted, threads.background, node->kv_);
     FULMAR_RETURN_IF_ERROR(Annotate(converted, absl::StrCat("broker.index.format: convert the index in ", index_options.dir)));
   }

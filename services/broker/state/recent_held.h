@@ -1,0 +1,46 @@
+#ifndef FULMAR_BROKER_STATE_RECENT_HELD_H_
+#define FULMAR_BROKER_STATE_RECENT_HELD_H_
+
+#include <cstddef>
+#include <cstdint>
+#include <utility>
+
+#include "absl/container/flat_hash_map.h"
+
+namespace fulmar::broker {
+
+// What was last written of held messages, by their ids, so that a message with a short delay or a quick commit never
+// makes the shard ask RocksDB. It knows the last 28,000 to 56,000, in two tables of which the older is emptied when the
+// newer is full.
+template <class Value>
+class RecentHeld {
+ public:
+  // Valid until the next change.
+  const Value* Find(int64_t id) const {
+    for (const Table* const table : {&newer_, &older_}) {
+      if (const auto found = table->find(id); found != table->end()) return &found->second;
+    }
+    return nullptr;
+  }
+  void Put(int64_t id, const Value& value) {
+    if (newer_.size() == kEach) {
+      older_.swap(newer_);
+      newer_.clear();
+      newer_.reserve(kEach);
+    }
+    newer_.insert_or_assign(id, value);
+  }
+  void Erase(int64_t id) {
+    newer_.erase(id);
+    older_.erase(id);
+  }
+
+ private:
+  using Table = absl::flat_hash_map<int64_t, Value>;
+  static constexpr size_t kEach = 28'000;  // fits into 32,768 slots
+  Table newer_, older_;
+};
+
+}  // namespace fulmar::broker
+
+#endif  // FULMAR_BROKER_STATE_RECENT_HELD_H_

@@ -1,0 +1,112 @@
+// The part of ShardState for queues whose messages have message groups.
+#include <algorithm>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "services/broker/state/shard_state.h"
+#include "services/broker/state/slice_bounds.h"
+#include "services/common/base/status.h"
+
+namespace fulmar::broker {
+namespace {
+
+constexpr size_t kMostLongRings = 16;  // of 900 KiB each
+
+// Lets the ring of a busy queue grow, in place of one that is not busy any more if there are too many.
+void LengthenRing(ShardState& state, Queue& queue, int64_t now_ms, std::vector<index::QueueId>& with_long_rings) {
+  std::erase_if(with_long_rings, [&](index::QueueId id) {
+    Queue* const other = state.FindQueue(id);
+    if (other != nullptr && other->recent.is_long() && !other->recent.IsIdle(now_ms)) return false;
+    if (other != nullptr && other->recent.is_long()) other->recent.Clear();
+    return true;
+  });
+  if (with_long_rings.size() == kMostLongRings) return;
+  with_long_rings.push_back(queue.id);
+  queue.recent.Lengthen();
+}
+
+}  // namespace
+
+absl::Status ShardState::LoadGroups() {
+  for (const index::QueueId& id : index_.QueuesWithGroups()) {
+    Queue& queue = EnsureQueue(id);
+    queue.EnsureGroups().singles_below = queue.counters.next;
+  }
+  const std::string kind = {index::kNewestInGroupKind};
+  const auto row = kv_.Scan(kind, index::PrefixEnd(kind));
+  for (; row->Valid(); row->Next()) {
+    if (row->key().size() != index::kQueueEntryPrefixBytes)
+      return absl::DataLossError("queue with message groups: impossible key");
+    FULMAR_ASSIGN_OR_RETURN(const index::Stored stored, index::DecodeStored(row->value()));
+    EnsureQueue(index::QueueOfKey(row->key())).EnsureGroups().newest = stored.position;
+  }
+  return row->status();
+}
+
+void ShardState::NoteInGroup(Queue& queue, const index::QueueEntry& entry) {
+  GroupsOfQueue& groups = queue.EnsureGroups();
+  if (index_format_ < index::kIndexFormatWithBlocks || entry.copy.value != 0) {
+    groups.singles_below = std::max(groups.singles_below, entry.offset + 1);
+  } else {
+    groups.newest = entry.position;
+  }
+  if (queue.recent.WantsToBeLong()) LengthenRing(*this, queue, entry.store_time_ms, with_long_rings_);
+}
+
+absl::Status ShardState::WriteGroups(Queue& queue) {
+  const int64_t old_end = std::exchange(queue.next_in_index, queue.counters.next);
+  if (!queue.has_groups() || index_format_ < index::kIndexFormatWithBlocks) return absl::OkStatus();
+  if (const LogPosition newest = queue.groups->newest; newest.value != 0 && newest >= applied_.position)
+    batch_.Put(index::NewestInGroupKey(queue.id), index::EncodeStored(newest, {}));
+  return entries_.CloseBlocks(queue.id, old_end, queue.counters.next);
+}
+
+absl::StatusOr<int64_t> ShardState::TrimGroups(Queue& queue, int64_t from, int64_t end, size_t& left) {
+  int64_t to = end;
+  if (from < queue.groups->singles_below) {  // no range covers these rows
+    const size_t most = (left + 1) * kGroupRowsPerLookUp;
+    FULMAR_ASSIGN_OR_RETURN(const std::vector<index::QueueEntry> entries, index_.Read(queue.id, from, end, most));
+    for (const index::QueueEntry& entry : entries) index::QueueIndex::ForgetGroup(batch_, queue.id, entry);
+    if (entries.size() == most) to = entries.back().offset + 1;
+    left -= std::min(left, entries.size() / kGroupRowsPerLookUp);
+  }
+  if (index_format_ >= index::kIndexFormatWithBlocks)
+    left -= std::min(left, group_index_.TrimBlocks(batch_, queue.id, from, to) / kEntriesPerLookUp);
+  return to;
+}
+
+void ShardState::TrimNewestInGroup(Queue& queue, LogPosition begin) {
+  if (!queue.has_groups() || queue.groups->newest.value == 0 || queue.groups->newest >= begin) return;
+  queue.groups->newest = {};
+  batch_.Delete(index::NewestInGroupKey(queue.id));
+}
+
+void ShardState::ForEachOfGroup(Queue& queue, uint64_t group, int64_t from, int64_t to,
+                                index::GroupIndex::Visit visit) {
+  if (!queue.has_groups() || from >= to) return;
+  const bool has_blocks = index_format_ >= index::kIndexFormatWithBlocks;
+  const int64_t open = has_blocks ? group_index_.BeginOfBlock(queue.counters.next) : to;
+  const absl::StatusOr<bool> goes_on =
+      group_index_.ForEach(queue.id, group, from, std::min(to, open), queue.groups->singles_below, visit);
+  ReportDamage(goes_on.status());
+  if (!goes_on.value_or(false) || to <= open) return;
+
+  OpenBlock& block = queue.groups->open_block;
+  const int64_t end = std::min(to, queue.counters.next);
+  int64_t known = block.Resume(open);
+  if (known < end && queue.recent.Find(known) == nullptr) {
+    const auto entries = index_.Read(queue.id, known, queue.counters.next, SIZE_MAX);
+    if (!entries.ok()) return ReportDamage(entries.status());
+    for (const index::QueueEntry& entry : *entries) block.Add(entry.offset, entry.group);
+    known = queue.counters.next;
+    block.KnowUpTo(known);
+  }
+  for (; known < end; ++known) {
+    const index::QueueEntry* const entry = queue.recent.Find(known);
+    block.Add(known, entry == nullptr ? 0 : entry->group);
+  }
+  block.ForEach(group, from, end, visit);
+}
+
+}  // namespace fulmar::broker
