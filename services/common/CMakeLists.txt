@@ -11,6 +11,8 @@ fulmar_library(fulmar_common HOT
     net/http_request.cc
     net/listening_socket.cc
     monitoring/log.cc
+    system/cgroups.cc
+    system/cpu_limit.cc
     system/memory_limit.cc
     monitoring/metrics.cc
     monitoring/metrics_server.cc

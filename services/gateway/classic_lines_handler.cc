@@ -18,17 +18,26 @@ absl::StatusOr<classic::Host> HostIn(const std::string& text) {
 
 }  // namespace
 
-class ClassicLinesHandler::Line final : public common::ServerStream<Passed, Passed> {
+// Owns itself until the call is over. Its reactions come on the loop of its connection, and pass to that of the calls.
+class ClassicLinesHandler::Line final : public common::ServerStream<Passed, Passed>,
+                                        public std::enable_shared_from_this<Line> {
  public:
-  Line(common::ServerCall& call, ClassicLinesHandler& all) : ServerStream(call), all_(all) {
-    all_.open_.Add(call);
+  Line(common::ServerCall& call, ClassicLinesHandler& all) : ServerStream(call), all_(all) {}
+
+  void Begin() {
+    self_ = shared_from_this();
+    all_.open_.Add(call());
     StartSendInitialMetadata();
     StartRead(&heard_);
   }
 
  private:
   void OnReadDone(bool ok) override {
-    if (!ok) return End(grpc::Status::OK);
+    common::RunOrPost(all_.loop_, [self = self_, ok] { ok ? self->TakeHeard() : self->End(grpc::Status::OK); });
+  }
+
+  void TakeHeard() {
+    if (ended_) return;
     const absl::Status taken = session_ == nullptr ? Greet() : TakeFrame();
     if (!taken.ok()) return End({grpc::StatusCode::INVALID_ARGUMENT, std::string(taken.message())});
     StartRead(&heard_);
@@ -61,7 +70,9 @@ class ClassicLinesHandler::Line final : public common::ServerStream<Passed, Pass
   // What the registry does not read waits with the call, where it counts as memory for clients.
   void Send(const classic::Frame& frame) { StartWrite(ToPassed(frame)); }
 
-  void OnCancel() override { End(grpc::Status::CANCELLED); }
+  void OnCancel() override {
+    common::RunOrPost(all_.loop_, [self = self_] { self->End(grpc::Status::CANCELLED); });
+  }
 
   void End(const grpc::Status& status) {
     if (std::exchange(ended_, true)) return;
@@ -74,10 +85,11 @@ class ClassicLinesHandler::Line final : public common::ServerStream<Passed, Pass
 
   void OnDone() override {
     all_.open_.Remove(call());
-    delete this;
+    common::RunOrPost(all_.loop_, [self = std::move(self_)] {});  // the session ends on its own loop
   }
 
   ClassicLinesHandler& all_;
+  std::shared_ptr<Line> self_;
   Passed heard_;
   std::shared_ptr<classic::Session> session_;  // null: the registry has not said who it is
   bool ended_ = false;
@@ -88,6 +100,6 @@ ClassicLinesHandler::ClassicLinesHandler(classic::CallTable& calls, common::Exec
   AddBidi("Connect", &ClassicLinesHandler::Connect);
 }
 
-void ClassicLinesHandler::Connect(common::ServerCall* call) { new Line(*call, *this); }
+void ClassicLinesHandler::Connect(common::ServerCall* call) { std::make_shared<Line>(*call, *this)->Begin(); }
 
 }  // namespace fulmar::gateway

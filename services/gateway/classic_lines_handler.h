@@ -9,8 +9,8 @@ namespace fulmar::gateway {
 
 // The broker's end of the lines by which registries pass on classic clients (ClassicLine): for the handlers in `calls`,
 // each client is one that has connected to this broker itself.
-// Borrows: the calls and their loop, which is the server's. Threads: the loop's; Stop() any. Outlives the server's
-// Shutdown().
+// Borrows: the calls and their loop, on which all lines are served, whichever loop has their connection. Threads: any.
+// Outlives the server's Shutdown().
 class ClassicLinesHandler final : public common::RpcService {
  public:
   ClassicLinesHandler(classic::CallTable& calls, common::Executor& loop);

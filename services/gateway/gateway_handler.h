@@ -16,12 +16,12 @@ namespace fulmar::gateway {
 // The MessagingService without its routes, for clients that ask a registry for it: each call is passed on to the shard that it names, as the bytes that
 // came, with the client's own metadata, and so is the answer. While a shard has no leader its calls wait for one; that none came is told in the
 // protocol's words, in time for the client's deadline: PROXY_TIMEOUT, HA_NOT_AVAILABLE.
-// Borrows: everything given; all outlive it, and it outlives the server's Shutdown(). Threads: the server's loop, unless said otherwise.
+// Borrows: everything given; all outlive it, and it outlives the server's Shutdown(). Threads: the server's loops, unless said otherwise.
 class GatewayHandler final : public v2edge::MessagingService {
  public:
   using Options = PassedCallOptions;
   // The service is added to `server` here.
-  GatewayHandler(Options options, ShardsClient& shards, common::GrpcServer& server, common::Clock& clock, v2edge::RpcMetrics& metrics);
+  GatewayHandler(Options options, const common::PerLoop<ShardsClient>& shards, common::GrpcServer& server, common::Clock& clock, v2edge::RpcMetrics& metrics);
 
   // Before the server's Shutdown(): ends the telemetry streams, answers parked receives as empty, and refuses what waits for a leader. Any thread.
   void Stop();
@@ -31,8 +31,9 @@ class GatewayHandler final : public v2edge::MessagingService {
   void PassTelemetry(common::ServerCall* call);
 
   common::GrpcServer& server_;
-  PassedCalls calls_;
-  PassedSessions sessions_;
+  PassedLoad load_;
+  common::PerLoop<PassedCalls> calls_;
+  common::PerLoop<PassedSessions> sessions_;
 };
 
 }  // namespace fulmar::gateway

@@ -105,8 +105,10 @@ class GatewayTest : public broker::MessagingServerTest {
     Announce("shard-0", server_->port());
     common::GrpcServerOptions options = OnAFreePort();
     options.access = &access_;
+    options.loops = 3;
     gateway_server_ = *common::GrpcServer::Create(options, metrics_);
-    shards_ = std::make_unique<ShardsClient>(LinkEnv{.loop = gateway_server_->data_plane(), .access = &access_}, table_);
+    shards_ = std::make_unique<common::PerLoop<ShardsClient>>(
+        gateway_server_->loops(), [this](common::EventLoop& loop) { return ShardsClient({.loop = loop, .access = &access_}, table_); });
     options_.error_delay = kErrorDelay;
     gateway_ = std::make_unique<GatewayHandler>(options_, *shards_, *gateway_server_, clock_, gateway_metrics_);
     ASSERT_TRUE(gateway_server_->Start().ok());
@@ -158,7 +160,7 @@ class GatewayTest : public broker::MessagingServerTest {
   common::Metrics gateway_registry_;
   v2edge::RpcMetrics gateway_metrics_{gateway_registry_};
   std::unique_ptr<common::GrpcServer> gateway_server_;
-  std::unique_ptr<ShardsClient> shards_;
+  std::unique_ptr<common::PerLoop<ShardsClient>> shards_;
   std::unique_ptr<GatewayHandler> gateway_;
 };
 

@@ -83,11 +83,11 @@ PassedCall::PassedCall(common::ServerCall& call, PassedCalls& all, const PassedM
 void PassedCall::Begin() {
   self_ = shared_from_this();
   all_.open.insert(this);
-  all_.request_bytes += request_.size() + kCallBytes;
-  if (is_stream() && ++all_.streams > all_.options.max_streams)
+  const size_t bytes = all_.load.request_bytes += request_.size() + kCallBytes;
+  if (is_stream() && ++all_.load.streams > all_.options.max_streams)
     return Refuse(errors::TooManyRequests(absl::StrCat(all_.options.max_streams, " receives are open, which is the limit")));
-  if (all_.request_bytes > all_.options.max_request_bytes)
-    return Refuse(errors::TooManyRequests(absl::StrCat("calls with ", all_.request_bytes, " bytes are under way, which is the limit")));
+  if (bytes > all_.options.max_request_bytes)
+    return Refuse(errors::TooManyRequests(absl::StrCat("calls with ", bytes, " bytes are under way, which is the limit")));
   if (!is_stream() && until_ == absl::InfiniteDuration()) until_ = started_ + all_.options.timeout;
   patience_ = until_;
   FindLeader();
@@ -184,8 +184,8 @@ void PassedCall::OnCancel() {
 void PassedCall::OnDone() {
   Leave();
   all_.open.erase(this);
-  all_.request_bytes -= request_.size() + kCallBytes;
-  if (is_stream()) --all_.streams;
+  all_.load.request_bytes -= request_.size() + kCallBytes;
+  if (is_stream()) --all_.load.streams;
   all_.metrics.Of(method_.name).Record(code_, all_.clock.Steady() - started_);
   self_.reset();
 }

@@ -1,6 +1,7 @@
 #ifndef FULMAR_GATEWAY_PASSED_CALL_HANDLER_H_
 #define FULMAR_GATEWAY_PASSED_CALL_HANDLER_H_
 
+#include <atomic>
 #include <cstddef>
 #include <cstdint>
 #include <memory>
@@ -36,7 +37,12 @@ absl::Status ErrorOf(const absl::Status& status, std::string_view shard);
 
 class PassedCall;
 
-// The calls that are under way. Of the server's loop.
+// What PassedCallOptions limits, of all loops together.
+struct PassedLoad {
+  std::atomic<size_t> streams = 0, request_bytes = 0;
+};
+
+// The calls that are under way on one loop.
 struct PassedCalls {
   const PassedCallOptions options;
   common::Executor& loop;
@@ -45,9 +51,8 @@ struct PassedCalls {
   v2edge::RpcMetrics& metrics;
   common::Counter& waited;    // calls that found no leader at first
   common::Counter& repeated;  // how often one was passed on again
+  PassedLoad& load;
   absl::flat_hash_set<PassedCall*> open = {};
-  size_t streams = 0;        // of them
-  size_t request_bytes = 0;
   uint64_t last_number = 0;
   bool stopping = false;     // none waits any more
 
@@ -66,7 +71,7 @@ struct PassedCalls {
 //                ▲   │ none, or out of reach   │ gone, not leading, or another one has taken over
 //                └───┴── a pause, which a new leader ends ◄┘         until the client's time is over: refused
 //
-// Owns: itself, until the call is over. Threads: the server's loop.
+// Owns: itself, until the call is over. Threads: its loop.
 class PassedCall : public common::ServerReactor, public std::enable_shared_from_this<PassedCall> {
  public:
   // Inside the method's handler, whose request it takes over.

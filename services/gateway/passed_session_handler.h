@@ -19,7 +19,7 @@ namespace fulmar::gateway {
 
 class PassedSession;
 
-// The telemetry streams of all clients of a gateway. Of the server's loop.
+// The telemetry streams of a gateway's clients on one loop.
 struct PassedSessions {
   common::Executor& loop;
   ShardsClient& shards;
@@ -37,7 +37,7 @@ struct PassedSessions {
 // to each broker: so every shard knows its settings, can ask it (about a half message), and hears when it goes. The client gets the first
 // answer to its settings, later ones that bring another retry policy, and all commands. One that may overlook the first answer gets them all: shards repeat
 // it for that reason. A stream to a shard that ends is opened again; the client's lives on.
-// Owns: itself, until the call is over. Threads: the server's loop.
+// Owns: itself, until the call is over. Threads: its loop.
 class PassedSession final : public common::ServerStream<apache::rocketmq::v2::TelemetryCommand, apache::rocketmq::v2::TelemetryCommand>,
                             public std::enable_shared_from_this<PassedSession> {
  public:

@@ -81,7 +81,7 @@ ShardsClient::Leader ShardsClient::To(const registry::BrokerView& broker, Lane l
   if (way.link == nullptr || way.endpoint != broker.endpoint) {
     const std::string endpoint = registry::ToString(broker.endpoint);
     std::unique_ptr<ShardLink>& link = links_[{endpoint, lane}];
-    if (link == nullptr) link = std::make_unique<ShardLink>(env_, resolver_, common::HostPort{broker.endpoint.host, broker.endpoint.port}, lane);
+    if (link == nullptr) link = std::make_unique<ShardLink>(env_, *resolver_, common::HostPort{broker.endpoint.host, broker.endpoint.port}, lane);
     way = {.endpoint = broker.endpoint, .name = *names_.insert(absl::StrCat("shard '", broker.shard, "' at ", endpoint)).first, .link = link.get()};
   }
   return {.shard = broker.shard, .term = broker.term, .name = way.name, .link = way.link};

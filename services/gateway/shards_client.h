@@ -20,7 +20,8 @@
 namespace fulmar::gateway {
 
 // The leaders of all shards, and the links to them, which are made when they are first used.
-// Owns: the threads "resolver". Borrows: what `env` names, and the table. Threads: the loop's; the destructor after the loop has stopped.
+// Each loop has its own. Owns: the threads "resolver", with those of the other loops. Borrows: what `env` names, and the table.
+// Threads: the loop's; the destructor after all loops have stopped.
 class ShardsClient {
  public:
   struct Leader {
@@ -30,7 +31,12 @@ class ShardsClient {
     ShardLink* link = nullptr;
   };
 
-  ShardsClient(LinkEnv env, registry::RouteTable& table) : env_(std::move(env)), table_(table) {}
+  static std::shared_ptr<common::PoolExecutor> NewResolver() { return std::make_shared<common::PoolExecutor>("resolver", 4); }
+  ShardsClient(LinkEnv env, registry::RouteTable& table, std::shared_ptr<common::PoolExecutor> resolver = NewResolver())
+      : env_(std::move(env)), table_(table), resolver_(std::move(resolver)) {}
+  ~ShardsClient() { resolver_->Stop(); }  // before the links go
+  ShardsClient(const ShardsClient&) = delete;
+  ShardsClient& operator=(const ShardsClient&) = delete;
 
   // The shard that the target names; else one that takes its topic's messages: the home of its message group, or each in turn, and `last_choice` only when no other
   // can be reached. HaNotAvailable: it has no leader now, or none that can be reached.
@@ -64,7 +70,7 @@ class ShardsClient {
   absl::node_hash_set<std::string> names_;
   absl::flat_hash_map<std::pair<std::string, Lane>, Way> ways_;
   absl::flat_hash_map<std::pair<std::string, Lane>, std::unique_ptr<ShardLink>> links_;  // by endpoint
-  common::PoolExecutor resolver_{"resolver", 4};                                         // stops before the links go
+  const std::shared_ptr<common::PoolExecutor> resolver_;
   size_t turn_ = 0;
 };
 

@@ -11,7 +11,7 @@ namespace fulmar::v2edge {
 // hears it as they expect it.
 class MessagingService : public common::RpcService {
  public:
-  MessagingService() : RpcService(kMessagingService, For::kUsers) {}
+  MessagingService() : RpcService(kMessagingService, For::kUsers) { AnswerOnEveryLoop(); }
 
   // A response that has only a status; that of AckMessage has an entry, too, which Rust reads whatever the status says. A telemetry stream gets the
   // status and a failed end: Node sees the one, Java and Go the other, and after a clean end Java would wait for six seconds.

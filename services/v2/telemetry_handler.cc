@@ -33,7 +33,7 @@ grpc::Status Stopping() { return {grpc::StatusCode::UNAVAILABLE, "the server is 
 
 }  // namespace
 
-// One stream. Commands and the end come from any thread, reactions on the data plane's, so the little that they share has a mutex.
+// One stream. Commands and the end come from any thread, reactions on its loop, so the little that they share has a mutex.
 class TelemetryHandler::Stream final : public common::ServerStream<pb::TelemetryCommand, pb::TelemetryCommand>,
                                        public std::enable_shared_from_this<Stream> {
  public:
@@ -118,7 +118,7 @@ class TelemetryHandler::Stream final : public common::ServerStream<pb::Telemetry
   void OnCancel() override { End(grpc::Status::CANCELLED); }
 
   void OnDone() override {
-    if (repeat_timer_ != 0) owner_.loop_.Cancel(repeat_timer_);
+    if (repeat_timer_ != 0) loop().Cancel(repeat_timer_);
     if (opened_) {
       owner_.host_.StreamEnded(info());
       owner_.Remove(self_);
@@ -158,7 +158,7 @@ class TelemetryHandler::Stream final : public common::ServerStream<pb::Telemetry
 
   void RepeatLater(size_t repeated) {
     if (self_ == nullptr || repeated == std::size(kRepeatAfter)) return;
-    repeat_timer_ = owner_.loop_.After(kRepeatAfter[repeated], [self = shared_from_this(), repeated] {
+    repeat_timer_ = loop().After(kRepeatAfter[repeated], [self = shared_from_this(), repeated] {
       self->repeat_timer_ = 0;
       if (self->IsIdle()) self->WriteSettings();  // else it does not read, and they would pile up
       self->RepeatLater(repeated + 1);
@@ -249,7 +249,7 @@ class TelemetryHandler::Stream final : public common::ServerStream<pb::Telemetry
   std::optional<grpc::Status> ending_ ABSL_GUARDED_BY(mutex_);
 };
 
-TelemetryHandler::TelemetryHandler(SettingsOptions options, TelemetryHost& host, common::Executor& loop) : options_(options), host_(host), loop_(loop) {}
+TelemetryHandler::TelemetryHandler(SettingsOptions options, TelemetryHost& host) : options_(options), host_(host) {}
 
 TelemetryHandler::~TelemetryHandler() {
   absl::MutexLock lock(&mutex_);
@@ -282,7 +282,7 @@ void TelemetryHandler::TellNewPolicies() {
   {
     absl::MutexLock lock(&mutex_);
     for (const std::shared_ptr<Stream>& stream : streams_) {
-      if (stream->has_policy()) consumers[stream->group()].push_back(stream);
+      if (stream->loop().IsCurrent() && stream->has_policy()) consumers[stream->group()].push_back(stream);
     }
   }
   for (auto& [group, streams] : consumers) {
@@ -309,7 +309,7 @@ void TelemetryHandler::ForEachStream(absl::FunctionRef<void(const common::CallCo
   absl::MutexLock lock(&mutex_);
   for (const auto& [id, streams] : of_client_) {
     for (const std::shared_ptr<Stream>& stream : streams) {
-      if (!stream->has_left()) visit(stream->context(), stream->settings());
+      if (stream->loop().IsCurrent() && !stream->has_left()) visit(stream->context(), stream->settings());
     }
   }
 }
@@ -318,7 +318,8 @@ void TelemetryHandler::OnTermination(std::string_view client_id, std::string_vie
   absl::MutexLock lock(&mutex_);
   const auto found = of_client_.find(client_id);
   if (found == of_client_.end()) return;
-  for (const std::shared_ptr<Stream>& stream : found->second) stream->OnTermination(group);
+  for (const std::shared_ptr<Stream>& stream : found->second)
+    common::RunOrPost(stream->loop(), [stream, group = std::string(group)] { stream->OnTermination(group); });
 }
 
 bool TelemetryHandler::Disconnect(std::string_view client_id) {

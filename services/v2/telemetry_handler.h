@@ -26,7 +26,7 @@ class TelemetryHost {
  public:
   virtual ~TelemetryHost() = default;
   virtual absl::Status CheckFilter(int32_t type, std::string_view expression) = 0;
-  // The definition of a group, made first where that is allowed. `done` exactly once, on the server's loop, not inside the call.
+  // The definition of a group, made first where that is allowed. `done` exactly once, on the loop that has called, not inside the call.
   virtual void ResolveGroup(std::string group, absl::AnyInvocable<void(absl::StatusOr<index::GroupDefinition>) &&> done) = 0;
   // The same for a consumer of `topics`: nothing that is sent to a broadcast group after the answer passes this client by.
   virtual void ResolveConsumer(const CallInfo& /*call*/, std::string group, std::vector<std::string> /*topics*/,
@@ -48,10 +48,10 @@ class TelemetryHost {
 // A client may have several streams at once (reconnects, several sessions to one address, ids that repeat after a restart). All of them are
 // served until their client ends them: cutting the older one would make two sessions of one client cut each other for ever. Commands go to the
 // newest of those that are open.
-// Borrows: the host and the server's loop, which outlive it. Threads: any.
+// Borrows: the host, which outlives it. Threads: any.
 class TelemetryHandler {
  public:
-  TelemetryHandler(SettingsOptions options, TelemetryHost& host, common::Executor& loop);
+  TelemetryHandler(SettingsOptions options, TelemetryHost& host);
   ~TelemetryHandler();  // all streams have ended
   TelemetryHandler(const TelemetryHandler&) = delete;
   TelemetryHandler& operator=(const TelemetryHandler&) = delete;
@@ -60,7 +60,7 @@ class TelemetryHandler {
   void Open(common::ServerCall& call);
 
   // Tells consumers whose group has got another retry policy since they were told the last one. Clients ask for their settings every five minutes
-  // only. On the server's loop.
+  // only. For the streams of the loop that calls it.
   void TellNewPolicies();
 
   // Sends a command on the newest stream of a client whose caller `may` have it: anybody can give himself the id of another. `make` is told who has
@@ -69,7 +69,7 @@ class TelemetryHandler {
   using Taken = absl::AnyInvocable<void(bool taken) &&>;
   void Send(std::string_view client_id, absl::FunctionRef<bool(const security::Caller& caller)> may,
             absl::FunctionRef<pb::TelemetryCommand(const CallInfo& client)> make, Taken taken);
-  // These three on the server's loop. The settings are empty until the first ones were answered.
+  // The streams of the loop that calls it. The settings are empty until the first ones were answered.
   void ForEachStream(absl::FunctionRef<void(const common::CallContext& call, const pb::Settings& settings)> visit) const;
   // The client has said that it ends, so ForEachStream() leaves it out. Go's client keeps its stream open after that.
   void OnTermination(std::string_view client_id, std::string_view group);
@@ -86,7 +86,6 @@ class TelemetryHandler {
 
   const SettingsOptions options_;
   TelemetryHost& host_;
-  common::Executor& loop_;
   mutable absl::Mutex mutex_;
   absl::flat_hash_set<std::shared_ptr<Stream>> streams_ ABSL_GUARDED_BY(mutex_);
   absl::btree_map<std::string, std::vector<std::shared_ptr<Stream>>, std::less<>> of_client_ ABSL_GUARDED_BY(mutex_);  // the newest last

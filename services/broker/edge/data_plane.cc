@@ -105,6 +105,11 @@ size_t FittingMessages(const std::vector<size_t>& bytes, absl::Duration waited, 
 }
 
 struct DataPlane::OpenReceive {
+  explicit OpenReceive(std::atomic<size_t>& open) : all_open(open), others(open++) {}
+  ~OpenReceive() { --all_open; }
+
+  std::atomic<size_t>& all_open;
+  const size_t others;                    // that were open when it came
   std::unique_ptr<ReceiveStream> stream;  // null: cancelled
   ReceiveId parked = 0;
   common::Executor::TimerId error_timer = 0;
@@ -120,14 +125,16 @@ struct DataPlane::OpenReceive {
   absl::Duration until;                   // the same: the client's deadline
 };
 
-DataPlane::DataPlane(DataPlaneOptions options, Shard& shard, common::Executor& loop, common::Clock& clock, v2edge::RpcMetrics& metrics)
+DataPlane::DataPlane(DataPlaneOptions options, Shard& shard, common::Executor& loop, common::Clock& clock, v2edge::RpcMetrics& metrics,
+                     std::shared_ptr<Shared> shared)
     : options_(std::move(options)),
       shard_(shard),
       loop_(loop),
       clock_(clock),
       send_rpc_(metrics.Of("SendMessage")),
       ack_rpc_(metrics.Of("AckMessage")),
-      receive_rpc_(metrics.Of("ReceiveMessage")) {}
+      receive_rpc_(metrics.Of("ReceiveMessage")),
+      shared_(shared != nullptr ? std::move(shared) : std::make_shared<Shared>()) {}
 
 DataPlane::~DataPlane() = default;
 
@@ -180,21 +187,21 @@ DataPlane::ReceiveCall DataPlane::Receive(const v2edge::CallInfo& call, std::str
     stream->Fail(Malformed("ReceiveMessageRequest"));
     return 0;
   }
-  auto open = std::make_unique<OpenReceive>();
+  auto open = std::make_unique<OpenReceive>(shared_->open_receives);
   open->stream = std::move(stream);
   open->started = clock_.Steady();
   open->error_at = open->started + std::min(options_.error_delay, call.remaining - kAnswerMargin);
   open->until = open->started + call.remaining;
   open->client = ClientHash(call.client_id, call.nonce);
-  if (receives_.size() >= options_.max_open_receives) {
-    Finish(std::move(open), errors::TooManyRequests(absl::StrCat(receives_.size(), " receives are open, which is the limit")));
+  if (open->others >= options_.max_open_receives) {
+    Finish(std::move(open), errors::TooManyRequests(absl::StrCat(options_.max_open_receives, " receives are open, which is the limit")));
     return 0;
   }
 
   const ReceiveCall id = ++last_receive_;
   OpenReceive& entry = *(receives_[id] = std::move(open));
   stream_ends_.ReceiveOpened(entry.client, call.connection, entry.started);
-  absl::StatusOr<ReceiveCommand> command = ToReceiveCommand(receive, call, options_, filters_);
+  absl::StatusOr<ReceiveCommand> command = ToReceiveCommand(receive, call, options_, filters());
   if (!command.ok()) {
     OnReceived(id, command.status());
     return receives_.contains(id) ? id : 0;

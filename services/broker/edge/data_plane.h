@@ -1,6 +1,7 @@
 #ifndef FULMAR_BROKER_EDGE_DATA_PLANE_H_
 #define FULMAR_BROKER_EDGE_DATA_PLANE_H_
 
+#include <atomic>
 #include <cstdint>
 #include <memory>
 #include <optional>
@@ -63,7 +64,15 @@ class DataPlane {
   // The response, or an error if the request is no such message (the transport's own INVALID_ARGUMENT).
   using UnaryReply = absl::AnyInvocable<void(absl::StatusOr<std::string>) &&>;
 
-  DataPlane(DataPlaneOptions options, Shard& shard, common::Executor& loop, common::Clock& clock, v2edge::RpcMetrics& metrics);
+  // Each loop has a data plane. This is what those of one shard have in common.
+  struct Shared {
+    FilterCache filters;
+    StreamEnds stream_ends;
+    std::atomic<size_t> open_receives = 0;
+  };
+
+  DataPlane(DataPlaneOptions options, Shard& shard, common::Executor& loop, common::Clock& clock, v2edge::RpcMetrics& metrics,
+            std::shared_ptr<Shared> shared = nullptr);
   ~DataPlane();
   DataPlane(const DataPlane&) = delete;
   DataPlane& operator=(const DataPlane&) = delete;
@@ -88,7 +97,7 @@ class DataPlane {
   size_t open_receives() const { return receives_.size(); }
 
   // The one place where this server's filters are compiled. Any thread.
-  FilterCache& filters() { return filters_; }
+  FilterCache& filters() { return shared_->filters; }
 
  private:
   struct OpenReceive;
@@ -111,13 +120,13 @@ class DataPlane {
   v2edge::RpcMetrics::Rpc& receive_rpc_;
   BodyDigester digester_;
   SendRounds sends_{shard_, loop_};
-  FilterCache filters_;
+  const std::shared_ptr<Shared> shared_;
   wire::SendRequest send_request_;  // keeps its capacity
   wire::AckRequest ack_request_;    // the same
   std::vector<size_t> record_bytes_;  // the same
   absl::btree_map<ReceiveCall, std::unique_ptr<OpenReceive>> receives_;  // until the shard has answered and that was passed on
   ReceiveCall last_receive_ = 0;
-  StreamEnds stream_ends_;
+  StreamEnds& stream_ends_ = shared_->stream_ends;
   bool stopping_ = false;
 };
 

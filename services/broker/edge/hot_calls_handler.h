@@ -9,7 +9,7 @@
 namespace fulmar::broker {
 
 // SendMessage, AckMessage and ReceiveMessage between the server and the data plane: bytes in, bytes out.
-// Borrows: the data plane, until the last call is over. Threads: the server's loop.
+// Borrows: the data plane, until the last call is over. Threads: that one's loop.
 class HotCalls {
  public:
   explicit HotCalls(DataPlane& data_plane) : data_plane_(data_plane) {}

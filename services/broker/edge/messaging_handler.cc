@@ -113,9 +113,11 @@ MessagingHandler::MessagingHandler(MessagingOptions options, Shard& shard, regis
       server_(server),
       clock_(clock),
       metrics_(metrics),
-      data_plane_(options_.data_plane, shard, server.data_plane(), clock, metrics),
-      hot_calls_(data_plane_),
-      telemetry_(options_.settings, *this, server.data_plane()) {
+      data_planes_(server.loops(),
+                   [&, shared = std::make_shared<DataPlane::Shared>()](common::EventLoop& loop) {
+                     return DataPlane(options_.data_plane, shard, loop, clock, metrics, shared);
+                   }),
+      telemetry_(options_.settings, *this) {
   AddUnary("Heartbeat", &MessagingHandler::Heartbeat);
   AddBidi("Telemetry", &MessagingHandler::Telemetry);
   AddUnary("NotifyClientTermination", &MessagingHandler::NotifyClientTermination);
@@ -128,11 +130,11 @@ MessagingHandler::MessagingHandler(MessagingOptions options, Shard& shard, regis
   AddUnary("EndTransaction", &MessagingHandler::EndTransaction);
   AddUnary("RecallMessage", &MessagingHandler::RecallMessage);
   AddUnary("SyncLiteSubscription", &MessagingHandler::SyncLiteSubscription);
-  AddRaw("SendMessage", [this](common::ServerCall& call, std::string_view request) { hot_calls_.Send(call, request); });
-  AddRaw("AckMessage", [this](common::ServerCall& call, std::string_view request) { hot_calls_.Ack(call, request); });
-  AddRaw("ReceiveMessage", [this](common::ServerCall& call, std::string_view request) { hot_calls_.Receive(call, request); });
+  AddRaw("SendMessage", [this](common::ServerCall& call, std::string_view request) { HotCalls(data_planes_.here()).Send(call, request); });
+  AddRaw("AckMessage", [this](common::ServerCall& call, std::string_view request) { HotCalls(data_planes_.here()).Ack(call, request); });
+  AddRaw("ReceiveMessage", [this](common::ServerCall& call, std::string_view request) { HotCalls(data_planes_.here()).Receive(call, request); });
   server.AddService(*this);
-  server.data_plane().Post([this] { TellNewPoliciesLater(); });
+  server.loops().PostToEach([this] { TellNewPoliciesLater(); });
   // The shard does not write to sockets.
   shard_.AskProducersBy(Asker());
 }
@@ -148,14 +150,12 @@ broker::AskProducer MessagingHandler::Asker() {
 void MessagingHandler::Stop() {
   stopping_ = true;
   telemetry_.Stop();
-  server_.data_plane().Post([this] {
-    data_plane_.Stop();
-    server_.data_plane().Cancel(policy_timer_);
-  });
+  server_.loops().PostToEach([this] { data_planes_.here().Stop(); });
 }
 
 void MessagingHandler::TellNewPoliciesLater() {
-  policy_timer_ = server_.data_plane().After(options_.policy_period, [this] {
+  loop().After(options_.policy_period, [this] {
+    if (stopping_) return;
     telemetry_.TellNewPolicies();
     TellNewPoliciesLater();
   });
@@ -233,7 +233,7 @@ void MessagingHandler::PullMessage(common::ServerCall* stream, const pb::PullMes
   const std::shared_ptr<PullReply> reply = PullReply::Make(*stream);
   v2edge::RpcMetrics::Rpc& rpc = metrics_.Of("PullMessage");
   const CallInfo call = CallInfoOf(stream->context());
-  absl::StatusOr<PullCommand> command = ToPullCommand(*request, call, options_.data_plane.max_wait, data_plane_.filters());
+  absl::StatusOr<PullCommand> command = ToPullCommand(*request, call, options_.data_plane.max_wait, filters());
   if (!command.ok()) {
     rpc.Record(V2CodeOf(command.status()), absl::ZeroDuration());
     return reply->Reply({StatusPart(command.status())});
@@ -244,7 +244,7 @@ void MessagingHandler::PullMessage(common::ServerCall* stream, const pb::PullMes
                         .store_host = options_.data_plane.store_host};
   const ReceiveId parked = shard_.Pull(*std::move(command), [this, reply, &rpc, started = clock_.Steady(), target = std::move(target)](absl::StatusOr<PullOutcome> outcome) mutable {
     rpc.Record(outcome.ok() && outcome->messages.empty() ? V2CodeOf(NothingCame()) : V2CodeOf(outcome.status()), clock_.Steady() - started);
-    server_.data_plane().Post([reply, target = std::move(target), outcome = std::move(outcome)] { reply->Reply(ToParts(outcome, target)); });
+    reply->loop().Post([reply, target = std::move(target), outcome = std::move(outcome)] { reply->Reply(ToParts(outcome, target)); });
   });
   reply->WhenCancelled([this, parked] { shard_.CancelPull(parked); });
 }
@@ -325,7 +325,7 @@ void MessagingHandler::SyncLiteSubscription(common::UnaryCall* unary, const pb::
   reply.End(errors::NotImplemented("lite topics are not implemented yet"));
 }
 
-absl::Status MessagingHandler::CheckFilter(int32_t type, std::string_view expression) { return ToFilter(data_plane_.filters(), type, expression).status(); }
+absl::Status MessagingHandler::CheckFilter(int32_t type, std::string_view expression) { return ToFilter(filters(), type, expression).status(); }
 
 void MessagingHandler::ResolveConsumer(const CallInfo& call, std::string group, std::vector<std::string> topics,
                                        absl::AnyInvocable<void(absl::StatusOr<index::GroupDefinition>) &&> done) {
@@ -334,8 +334,8 @@ void MessagingHandler::ResolveConsumer(const CallInfo& call, std::string group, 
     if (!definition.ok() || topics.empty() || definition->mode != index::ConsumeMode::kBroadcast) return std::move(done)(std::move(definition));
     // A client that has its settings may expect everything that is sent from now on.
     const std::string name = definition->name;
-    shard_.Subscribe(std::move(client), name, std::move(topics), [this, definition = *std::move(definition), done = std::move(done)](absl::Status subscribed) mutable {
-      server_.data_plane().Post([done = std::move(done), definition = std::move(definition), subscribed = std::move(subscribed)]() mutable {
+    shard_.Subscribe(std::move(client), name, std::move(topics), [&back = loop(), definition = *std::move(definition), done = std::move(done)](absl::Status subscribed) mutable {
+      back.Post([done = std::move(done), definition = std::move(definition), subscribed = std::move(subscribed)]() mutable {
         if (subscribed.ok()) std::move(done)(std::move(definition));
         else std::move(done)(std::move(subscribed));
       });
@@ -344,25 +344,31 @@ void MessagingHandler::ResolveConsumer(const CallInfo& call, std::string group, 
 }
 
 void MessagingHandler::ResolveGroup(std::string group, absl::AnyInvocable<void(absl::StatusOr<index::GroupDefinition>) &&> done) {
-  shard_.ResolveGroup(std::move(group), [this, done = std::move(done)](absl::StatusOr<index::GroupDefinition> definition) mutable {
-    server_.data_plane().Post([done = std::move(done), definition = std::move(definition)]() mutable { std::move(done)(std::move(definition)); });
+  shard_.ResolveGroup(std::move(group), [&back = loop(), done = std::move(done)](absl::StatusOr<index::GroupDefinition> definition) mutable {
+    back.Post([done = std::move(done), definition = std::move(definition)]() mutable { std::move(done)(std::move(definition)); });
+  });
+}
+
+void MessagingHandler::TellQuestionTurns(void (QuestionTurns::*event)(const CallInfo&), const CallInfo& call) {
+  common::RunOrPost(server_.data_plane(), [this, event, id = std::string(call.client_id), language = std::string(call.language)] {
+    (question_turns_.*event)({.client_id = id, .language = language});
   });
 }
 
 void MessagingHandler::StreamOpened(const CallInfo& call) {
-  data_plane_.OnStreamOpen(call);
-  question_turns_.StreamOpened(call);
+  data_planes_.here().OnStreamOpen(call);
+  TellQuestionTurns(&QuestionTurns::StreamOpened, call);
   shard_.ClientStream(ClientOf(call), +1);
 }
 void MessagingHandler::StreamEnded(const CallInfo& call) {
-  question_turns_.StreamEnded(call);
-  data_plane_.OnStreamEnd(call, [this](ClientRef client) {
+  TellQuestionTurns(&QuestionTurns::StreamEnded, call);
+  data_planes_.here().OnStreamEnd(call, [this](ClientRef client) {
     client.still_connected = client.still_connected || stopping_;  // this server ends the streams: no answer is lost with them
     shard_.ClientStream(client, -1);
   });
 }
 void MessagingHandler::FiltersBy(const CallInfo& call, const std::string& group, std::string topic, int32_t type, std::string_view expression) {
-  absl::StatusOr<Filter> filter = ToFilter(data_plane_.filters(), type, expression);
+  absl::StatusOr<Filter> filter = ToFilter(filters(), type, expression);
   if (filter.ok()) shard_.ClientWillAsk(ClientOf(call), group, std::move(topic), *std::move(filter));
 }
 

@@ -35,7 +35,7 @@ struct MessagingOptions {
 
 // The MessagingService in front of one shard.
 //   QueryRoute, QueryAssignment: RouteHandler.
-//   SendMessage, ReceiveMessage, AckMessage: raw, on the server's data-plane thread, see DataPlane.
+//   SendMessage, ReceiveMessage, AckMessage: raw, on the loop of their connection, see DataPlane.
 //   All others: generated messages on the same thread, as an RpcService.
 // Every call is answered exactly once, by the status of the protocol.
 // Borrows: everything given; all outlive it, and it outlives the server's Shutdown().
@@ -50,7 +50,7 @@ class MessagingHandler final : public v2edge::MessagingService, private v2edge::
   void Stop();
 
   v2edge::TelemetryHandler& telemetry() { return telemetry_; }
-  FilterCache& filters() { return data_plane_.filters(); }
+  FilterCache& filters() { return data_planes_.first().filters(); }
   // Asks clients by their telemetry streams. The shard has it already; for whoever puts something in front of it.
   broker::AskProducer Asker();
 
@@ -68,7 +68,10 @@ class MessagingHandler final : public v2edge::MessagingService, private v2edge::
   void SyncLiteSubscription(common::UnaryCall*, const pb::SyncLiteSubscriptionRequest*, pb::SyncLiteSubscriptionResponse*);
 
  private:
+  // The one that runs the caller.
+  common::EventLoop& loop() const { return server_.loops().here(); }
   void TellNewPoliciesLater();
+  void TellQuestionTurns(void (QuestionTurns::*event)(const v2edge::CallInfo&), const v2edge::CallInfo& call);
   absl::Status CheckFilter(int32_t type, std::string_view expression) override;
   void ResolveConsumer(const v2edge::CallInfo& call, std::string group, std::vector<std::string> topics,
                        absl::AnyInvocable<void(absl::StatusOr<index::GroupDefinition>) &&> done) override;
@@ -83,7 +86,7 @@ class MessagingHandler final : public v2edge::MessagingService, private v2edge::
 
   template <class Response>
   UnaryReply<Response> ReplyTo(common::UnaryCall* call, Response* response, const char* rpc) {
-    return {call, response, metrics_.Of(rpc), clock_, server_.data_plane()};
+    return {call, response, metrics_.Of(rpc), clock_, loop()};
   }
 
   const MessagingOptions options_;
@@ -93,11 +96,9 @@ class MessagingHandler final : public v2edge::MessagingService, private v2edge::
   common::GrpcServer& server_;
   common::Clock& clock_;
   v2edge::RpcMetrics& metrics_;
-  DataPlane data_plane_;
-  HotCalls hot_calls_;
-  QuestionTurns question_turns_{server_.data_plane()};
+  common::PerLoop<DataPlane> data_planes_;
+  QuestionTurns question_turns_{server_.data_plane()};  // of the first loop
   v2edge::TelemetryHandler telemetry_;
-  common::Executor::TimerId policy_timer_ = 0;  // of the loop
   std::atomic<bool> stopping_ = false;
 };
 

@@ -47,7 +47,7 @@ RouteHandler::RouteHandler(registry::RouteSource& routes, common::GrpcServer& se
 }
 
 void RouteHandler::QueryRoute(common::UnaryCall* unary, const pb::QueryRouteRequest* request, pb::QueryRouteResponse* response) {
-  const auto reply = UnaryReply(unary, response, metrics_.Of("QueryRoute"), clock_, server_.data_plane());
+  const auto reply = UnaryReply(unary, response, metrics_.Of("QueryRoute"), clock_, server_.loops().here());
   const CallInfo call = CallInfoOf(unary->context());
   registry::RouteQuery query{.topic = WholeName(request->topic(), call), .requested = AccessPointOf(request->endpoints(), unary->context()), .habits = HabitsOf(call)};
   absl::Status status = CheckClient(call);
@@ -62,7 +62,7 @@ void RouteHandler::QueryRoute(common::UnaryCall* unary, const pb::QueryRouteRequ
     });
   };
   if (call.language != "PYTHON") return find();
-  server_.data_plane().After(kPythonGetsReady, std::move(find));
+  server_.loops().here().After(kPythonGetsReady, std::move(find));
 }
 
 void RouteHandler::FindRoute(registry::RouteQuery query, absl::Duration until, RouteDone done) {
@@ -74,7 +74,7 @@ void RouteHandler::FindRoute(registry::RouteQuery query, absl::Duration until, R
 
 void RouteHandler::QueryAssignment(common::UnaryCall* unary, const pb::QueryAssignmentRequest* request,
                                    pb::QueryAssignmentResponse* response) {
-  const auto reply = UnaryReply(unary, response, metrics_.Of("QueryAssignment"), clock_, server_.data_plane());
+  const auto reply = UnaryReply(unary, response, metrics_.Of("QueryAssignment"), clock_, server_.loops().here());
   const CallInfo call = CallInfoOf(unary->context());
   registry::AssignmentQuery query{
       .topic = WholeName(request->topic(), call), .group = WholeName(request->group(), call), .requested = AccessPointOf(request->endpoints(), unary->context()), .habits = HabitsOf(call)};

@@ -5,6 +5,7 @@
 #include <optional>
 
 #include "absl/container/flat_hash_map.h"
+#include "absl/synchronization/mutex.h"
 #include "absl/time/time.h"
 
 namespace fulmar::broker {
@@ -20,16 +21,18 @@ namespace fulmar::broker {
 // connection for each call.
 //
 // `who` is the ClientHash() of a client's id and nonce.
-// Threads: the data plane's.
+// Threads: any, because the calls of one client can come over several connections.
 class StreamEnds {
  public:
   void StreamOpened(uint64_t who, uint64_t connection, absl::Duration now) {
+    absl::MutexLock lock(&mutex_);
     Client& client = clients_[who];
     Line& line = client.lines[connection];
     ++line.streams;
     if (client.receives > 0 && client.asks_over == connection) line.asked = now;
   }
   void ReceiveOpened(uint64_t who, uint64_t connection, absl::Duration now) {
+    absl::MutexLock lock(&mutex_);
     Client& client = clients_[who];
     ++client.receives;
     client.asks_over = connection;
@@ -37,12 +40,14 @@ class StreamEnds {
   }
   // `lost`: it ended without its client having got the answer.
   void ReceiveClosed(uint64_t who, bool lost) {
+    absl::MutexLock lock(&mutex_);
     const auto client = clients_.find(who);
     if (--client->second.receives == 0 && client->second.lines.empty()) clients_.erase(client);
-    if (lost) ReceiveLost(who);
+    if (lost) NoteLoss(who);
   }
   void ReceiveLost(uint64_t who) {
-    if (const auto watched = watched_.find(who); watched != watched_.end()) watched->second.lost = true;
+    absl::MutexLock lock(&mutex_);
+    NoteLoss(who);
   }
 
   struct Begun {
@@ -51,6 +56,7 @@ class StreamEnds {
   };
   // Once for each StreamOpened().
   Begun Begin(uint64_t who, uint64_t connection) {
+    absl::MutexLock lock(&mutex_);
     const auto found = clients_.find(who);
     Client& client = found->second;
     const auto line = client.lines.find(connection);
@@ -65,6 +71,7 @@ class StreamEnds {
   }
   // Once for each stream that is watched: whether the client's connection lives.
   bool End(uint64_t who) {
+    absl::MutexLock lock(&mutex_);
     const auto watched = watched_.find(who);
     const bool lives = !watched->second.lost;
     if (--watched->second.streams == 0) watched_.erase(watched);
@@ -85,6 +92,11 @@ class StreamEnds {
     int streams = 0;  // that have just ended
     bool lost = false;
   };
+  void NoteLoss(uint64_t who) {
+    if (const auto watched = watched_.find(who); watched != watched_.end()) watched->second.lost = true;
+  }
+
+  absl::Mutex mutex_;
   absl::flat_hash_map<uint64_t, Client> clients_;  // that have receives or streams
   absl::flat_hash_map<uint64_t, Watched> watched_;
 };

@@ -68,7 +68,7 @@ class ConsumeSession final : public StreamSession {
   absl::Status Subscribe(const stream::v1::Subscribe& request) {
     FULMAR_ASSIGN_OR_RETURN(receive_, ToStreamReceive(request, call_, edge_.filters));
     FULMAR_RETURN_IF_ERROR(edge_.CheckShard(request.shard()));
-    receive_.stream = ++edge_.last_stream;
+    receive_.stream = ++edge_.counts->last_stream;
     window_size_ = WindowOf(request);
     step_ = Step::kSubscribing;
     edge_.shard.ClientStream(receive_.client, +1);

@@ -54,7 +54,7 @@ class PublishSession final : public StreamSession {
     // The first batch goes alone. It may wait for its topic to be created, and a later one would be refused for
     // overtaking it.
     return answered_ > 0 && pending_.size() < kMostUnansweredBatches && bytes_ < kMostUnansweredBytes &&
-           edge_.unanswered_bytes < edge_.max_unanswered_bytes;
+           edge_.counts->unanswered_bytes < edge_.max_unanswered_bytes;
   }
 
   void Take(std::string_view /*request*/) override {
@@ -92,7 +92,7 @@ class PublishSession final : public StreamSession {
     const size_t bytes = request.size() + command->messages.size() * kAroundMessageBytes;
     pending_.push_back({.sequence = head.sequence, .bytes = bytes, .arrived = edge_.clock.Steady()});
     bytes_ += bytes;
-    edge_.unanswered_bytes += bytes;
+    edge_.counts->unanswered_bytes += bytes;
     command->chain = chain_;
     command->number_in_chain = number;
     auto tell = OnLoop([this, number](const SendResult& result) { OnSent(pending_[number - answered_], result); });
@@ -106,7 +106,7 @@ class PublishSession final : public StreamSession {
 
   void OnSent(Pending& batch, const SendResult& result) {
     bytes_ -= batch.bytes;
-    edge_.unanswered_bytes -= batch.bytes;
+    edge_.counts->unanswered_bytes -= batch.bytes;
     if (result.ok()) {
       batch.response.emplace(EncodePublished(batch.sequence, edge_.shard_name, *result));
       return;

@@ -1,6 +1,7 @@
 #ifndef FULMAR_BROKER_STREAM_STREAM_EDGE_H_
 #define FULMAR_BROKER_STREAM_STREAM_EDGE_H_
 
+#include <atomic>
 #include <cstddef>
 #include <cstdint>
 #include <memory>
@@ -20,7 +21,13 @@
 
 namespace fulmar::broker {
 
-// What the streams of one shard share. Borrows: all references. Threads: the loop's.
+// Of the streams of all loops.
+struct StreamCounts {
+  std::atomic<size_t> unanswered_bytes = 0;
+  std::atomic<uint64_t> last_stream = 0;
+};
+
+// What the streams of one shard on one loop share. Borrows: all references. Threads: the loop's.
 struct StreamEdge {
   Shard& shard;
   const std::string shard_name;
@@ -32,8 +39,7 @@ struct StreamEdge {
   // Of the batches of all streams. Above it, each stream sends one batch at a time.
   const size_t max_unanswered_bytes = 32 << 20;
 
-  size_t unanswered_bytes = 0;
-  uint64_t last_stream = 0;
+  const std::shared_ptr<StreamCounts> counts = std::make_shared<StreamCounts>();
   BodyDigester digester = {};
   wire::SendRequest send_request = {};  // keeps its capacity
 

@@ -30,7 +30,7 @@ class StreamHandler::Call final : public common::ServerReactor, public StreamLin
 
   void Begin(const MakeSession& make) {
     session_ = make(*this, context());
-    handler_.open_.insert(this);
+    handler_.of_loop_.here().open.insert(this);
     gauge_.Add(1);
     StartSendInitialMetadata();  // some stubs send nothing before they have it
     session_->Begin();
@@ -53,7 +53,7 @@ class StreamHandler::Call final : public common::ServerReactor, public StreamLin
   }
   // A call that breaks ends its read as well. Posted, this comes after OnCancel(), and does not pass for a clean end.
   void OnReadDone(bool ok) override {
-    if (!ok) handler_.loop_.Post([session = session_] { session->OnRequestsEnd(); });
+    if (!ok) loop().Post([session = session_] { session->OnRequestsEnd(); });
   }
   void OnWriteDone(bool ok) override {
     if (ok) session_->OnWritten();
@@ -64,7 +64,8 @@ class StreamHandler::Call final : public common::ServerReactor, public StreamLin
     Finish(grpc::Status::CANCELLED);
   }
   void OnDone() override {
-    handler_.open_.erase(this);
+    handler_.of_loop_.here().open.erase(this);
+    --handler_.open_;
     gauge_.Add(-1);
     delete this;
   }
@@ -74,10 +75,10 @@ class StreamHandler::Call final : public common::ServerReactor, public StreamLin
   std::shared_ptr<StreamSession> session_;
 };
 
-StreamHandler::Sessions StreamHandler::SessionsOf(std::shared_ptr<StreamEdge> edge) {
-  const auto by = [&edge](auto* make) {
-    return [edge, make](StreamLine& line, const common::CallContext& context) {
-      return make(*edge, line, v2edge::CallInfoOf(context));
+StreamHandler::Sessions StreamHandler::SessionsOf(std::shared_ptr<common::PerLoop<StreamEdge>> edges) {
+  const auto by = [&edges](auto* make) {
+    return [edges, make](StreamLine& line, const common::CallContext& context) {
+      return make(edges->here(), line, v2edge::CallInfoOf(context));
     };
   };
   return {.publish = by(MakePublishSession), .consume = by(MakeConsumeSession)};
@@ -86,7 +87,7 @@ StreamHandler::Sessions StreamHandler::SessionsOf(std::shared_ptr<StreamEdge> ed
 StreamHandler::StreamHandler(Sessions sessions, common::GrpcServer& server, common::Metrics& metrics)
     : RpcService(kStreamService, For::kUsers),
       sessions_(std::move(sessions)),
-      loop_(server.data_plane()),
+      loops_(server.loops()),
       publishers_(OpenStreamsGauge(metrics, "Publish")),
       consumers_(OpenStreamsGauge(metrics, "Consume")) {
   AddBidi("Publish", &StreamHandler::Publish);
@@ -102,29 +103,34 @@ void StreamHandler::Consume(common::ServerCall* call) {
 }
 
 void StreamHandler::Open(common::ServerCall& call, const MakeSession& make, common::Gauge& gauge) {
-  if (!stopped_.ok()) return Refuse(call, stopped_);
+  if (const absl::Status& stopped = of_loop_.here().stopped; !stopped.ok()) return Refuse(call, stopped);
   if (const absl::Status client = CheckClient(v2edge::CallInfoOf(call.context())); !client.ok())
     return Refuse(call, client);
-  if (open_.size() >= kMostOpenStreams) {
-    return Refuse(call, errors::TooManyRequests(absl::StrCat(open_.size(), " streams are open, which is the limit")));
+  if (++open_ > kMostOpenStreams) {
+    --open_;
+    return Refuse(call,
+                  errors::TooManyRequests(absl::StrCat(kMostOpenStreams, " streams are open, which is the limit")));
   }
   (new Call(call, *this, gauge))->Begin(make);
 }
 
 void StreamHandler::Stop() {
-  common::RunAndWait(loop_, [this] {
-    stopped_ = errors::HaNotAvailable("the server is stopping; open a new stream");
-    for (Call* const call : open_) call->Stop(stopped_);
-  });
+  for (size_t i = 0; i < loops_.size(); ++i) {
+    common::RunAndWait(loops_[i], [this] {
+      OfLoop& own = of_loop_.here();
+      own.stopped = errors::HaNotAvailable("the server is stopping; open a new stream");
+      for (Call* const call : own.open) call->Stop(own.stopped);
+    });
+  }
 }
 
 void StreamHandler::ForEachStream(absl::FunctionRef<void(const common::CallContext&, bool)> visit) const {
-  for (const Call* const call : open_) visit(call->context(), call->publishes());
+  for (const Call* const call : of_loop_.here().open) visit(call->context(), call->publishes());
 }
 
 bool StreamHandler::Disconnect(std::string_view client_id) {
   bool had_one = false;
-  for (Call* const call : open_) {
+  for (Call* const call : of_loop_.here().open) {
     if (v2edge::CallInfoOf(call->context()).client_id != client_id) continue;
     call->Stop(errors::HaNotAvailable("an operator has disconnected the client; open a new stream"));
     had_one = true;

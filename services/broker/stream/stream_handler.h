@@ -1,6 +1,7 @@
 #ifndef FULMAR_BROKER_STREAM_STREAM_HANDLER_H_
 #define FULMAR_BROKER_STREAM_STREAM_HANDLER_H_
 
+#include <atomic>
 #include <functional>
 #include <memory>
 
@@ -19,7 +20,7 @@ inline constexpr const char* kStreamService = "fulmar.stream.v1.StreamService";
 inline constexpr const char* kStreamCodeTrailer = "fulmar-v2-code";
 
 // The StreamService: connects each call with a session, of a shard or of a gateway.
-// Borrows: everything given; it outlives the server's Shutdown(). Threads: the server's loop, unless said otherwise.
+// Borrows: everything given; it outlives the server's Shutdown(). Threads: the server's loops, unless said otherwise.
 class StreamHandler final : public common::RpcService {
  public:
   // The context lasts as long as the line.
@@ -29,7 +30,7 @@ class StreamHandler final : public common::RpcService {
     MakeSession publish, consume;
   };
   // Those of a shard.
-  static Sessions SessionsOf(std::shared_ptr<StreamEdge> edge);
+  static Sessions SessionsOf(std::shared_ptr<common::PerLoop<StreamEdge>> edges);
 
   // The service is added to `server` here.
   StreamHandler(Sessions sessions, common::GrpcServer& server, common::Metrics& metrics);
@@ -38,6 +39,7 @@ class StreamHandler final : public common::RpcService {
   // until the sessions know.
   void Stop();
 
+  // These two are about the streams of the loop that calls them.
   void ForEachStream(absl::FunctionRef<void(const common::CallContext& call, bool publishes)> visit) const;
   // Ends the client's streams as Stop() does, so that nothing counts against its messages. False: it has none.
   bool Disconnect(std::string_view client_id);
@@ -51,10 +53,14 @@ class StreamHandler final : public common::RpcService {
   void Open(common::ServerCall& call, const MakeSession& make, common::Gauge& gauge);
 
   const Sessions sessions_;
-  common::Executor& loop_;
+  const common::EventLoops& loops_;
   common::Gauge &publishers_, &consumers_;
-  absl::flat_hash_set<Call*> open_;
-  absl::Status stopped_;
+  struct OfLoop {
+    absl::flat_hash_set<Call*> open;
+    absl::Status stopped;
+  };
+  common::PerLoop<OfLoop> of_loop_{loops_};
+  std::atomic<size_t> open_ = 0;  // of all loops
 };
 
 }  // namespace fulmar::broker

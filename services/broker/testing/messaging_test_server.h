@@ -30,6 +30,7 @@ class MessagingServerTest : public ::testing::Test {
     common::GrpcServerOptions server_options;
     server_options.listen = "127.0.0.1:0";
     server_options.access = &access_;
+    server_options.loops = 2;
     absl::StatusOr<std::unique_ptr<common::GrpcServer>> server = common::GrpcServer::Create(server_options, metrics_);
     ASSERT_TRUE(server.ok()) << server.status();
     server_ = *std::move(server);

@@ -57,7 +57,7 @@ class Door final : public RpcService {
 class AccessTest : public ::testing::Test {
  protected:
   AccessTest() {
-    server_ = *GrpcServer::Create({.listen = "127.0.0.1:0", .access = &access_}, metrics_);
+    server_ = *GrpcServer::Create({.listen = "127.0.0.1:0", .loops = 3, .access = &access_}, metrics_);
     for (const Door* door : {&everybodys_, &users_, &admins_, &services_}) server_->AddService(*door);
     EXPECT_TRUE(server_->Start().ok());
   }

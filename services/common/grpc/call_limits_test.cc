@@ -3,6 +3,7 @@
 
 #include <memory>
 #include <string>
+#include <thread>
 #include <vector>
 
 #include "absl/strings/match.h"
@@ -21,10 +22,11 @@ constexpr size_t kMemory = 24 << 20;
 
 class CallLimitsTest : public ::testing::Test {
  protected:
-  CallLimitsTest() {
+  explicit CallLimitsTest(int loops = 1) {
     GrpcServerOptions options;
     options.listen = "127.0.0.1:0";
     options.max_held_bytes = kMemory;
+    options.loops = loops;
     server_ = *GrpcServer::Create(options, metrics_);
     server_->AddService(echo_);
     EXPECT_TRUE(server_->Start().ok());
@@ -75,6 +77,53 @@ TEST_F(CallLimitsTest, UnfinishedRequestsStayWithinTheMemoryAndOthersAreServedOn
   EXPECT_GT(server_->connections().gave_way(), 0U);
   modest.Send(Data(1, Hello()));
   EXPECT_EQ(modest.Answer(1).data, Hello());
+}
+
+class LoopsTest : public CallLimitsTest {
+ protected:
+  static constexpr int kLoops = 4;
+  LoopsTest() : CallLimitsTest(kLoops) {}
+  // Returns when it has its loop.
+  std::unique_ptr<RawClient> Connect() {
+    auto client = std::make_unique<RawClient>(server_->port());
+    ExpectServed(*client, 1);
+    return client;
+  }
+  double ConnectionsOf(int loop) {
+    return metrics_.AddGauge("fulmar_grpc_loop_connections", "", {{"loop", std::to_string(loop)}}).value();
+  }
+};
+
+TEST_F(LoopsTest, AConnectionGoesToTheLoopThatHasTheFewest) {
+  std::vector<std::unique_ptr<RawClient>> clients(2 * kLoops);
+  for (auto& client : clients) client = Connect();
+  for (int loop = 0; loop < kLoops; ++loop) EXPECT_EQ(ConnectionsOf(loop), 2);
+
+  clients[2]->Close();
+  while (ConnectionsOf(2) == 2) std::this_thread::yield();
+  clients[2] = Connect();
+
+  EXPECT_EQ(ConnectionsOf(2), 2);
+}
+
+TEST_F(LoopsTest, AllLoopsShareTheMemoryAndOneMayUseAllOfIt) {
+  std::vector<std::unique_ptr<RawClient>> clients(kLoops);
+  for (auto& client : clients) client = Connect();
+  const std::unique_ptr<RawClient> modest = Connect();
+  uint32_t asked = 1;
+  const auto most_held_with = [&](RawClient& greedy) {
+    size_t most = 0;
+    for (uint32_t stream = 3; stream < 4 * 32; stream += 4) {
+      greedy.Send(Begin(stream, 2 << 20));
+      ExpectServed(greedy, stream + 2);
+      ExpectServed(*modest, asked += 2);
+      most = std::max(most, server_->connections().held_bytes());
+    }
+    return most;
+  };
+
+  EXPECT_GT(most_held_with(*clients[1]), kMemory * 3 / 4);
+  for (const size_t other : {0, 2, 3}) EXPECT_LT(most_held_with(*clients[other]), kMemory + kMemory / 4);
 }
 
 TEST_F(CallLimitsTest, AnswersThatNobodyReadsStayWithinTheMemoryAndOthersAreServedOn) {

@@ -23,6 +23,7 @@ struct GrpcServerOptions {
   TlsIdentity identity;                   // for all but kPlaintextOnly; with an authority for kMutual
   absl::Duration first_byte_timeout = absl::Seconds(5);  // a connection silent for so long is closed, and one whose TLS takes longer
   int max_connections = 20'000;           // further ones are closed at once
+  int loops = 1;                          // among which the connections are dealt
   int max_receive_message_bytes = 64 << 20;
   size_t max_held_bytes = SIZE_MAX;       // of memory for its clients, as Http2Server::Options says; one request has at most a quarter of it
   bool serves_processes = true;           // as in RpcDispatcher::Options

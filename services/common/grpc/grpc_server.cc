@@ -1,13 +1,16 @@
 #include "services/common/grpc/grpc_server.h"
 
 #include <algorithm>
+#include <functional>
 #include <memory>
 #include <utility>
 
-#include "absl/synchronization/notification.h"
+#include "absl/strings/str_cat.h"
+#include "absl/synchronization/blocking_counter.h"
 #include "services/common/base/status.h"
 #include "services/common/grpc/reflection_handler.h"
 #include "services/common/monitoring/log.h"
+#include "services/common/threads/run_and_wait.h"
 
 namespace fulmar::common {
 namespace {
@@ -43,19 +46,47 @@ absl::StatusOr<std::unique_ptr<GrpcServer>> GrpcServer::Create(GrpcServerOptions
   return std::unique_ptr<GrpcServer>(new GrpcServer(std::move(options), metrics, std::move(listener)));
 }
 
+GrpcServer::Part::Part(EventLoop& loop, const GrpcServerOptions& options, std::shared_ptr<RpcDispatcher::Shared> shared, Gauge& its_open)
+    : dispatcher(loop, DispatcherOptions(options), std::move(shared)),
+      connections(loop, {.accept = [this] { return dispatcher.Accept(); }, .max_held_bytes = options.max_held_bytes}),
+      open(its_open) {}
+
 GrpcServer::GrpcServer(GrpcServerOptions options, Metrics& metrics, std::unique_ptr<Listener> listener)
-    : options_(std::move(options)),
-      metrics_(metrics),
-      listener_(std::move(listener)),
-      dispatcher_(data_plane_, DispatcherOptions(options_)),
-      connections_(data_plane_, {.accept = [this] { return dispatcher_.Accept(); }, .max_held_bytes = options_.max_held_bytes}) {}
+    : options_(std::move(options)), metrics_(metrics), listener_(std::move(listener)), parts_(MakeParts()) {
+  std::vector<Http2Server*> all;
+  parts_.ForEach([&all](Part& part) { all.push_back(&part.connections); });
+  for (Http2Server* const server : all) server->JoinServers(all);
+}
+
+PerLoop<GrpcServer::Part> GrpcServer::MakeParts() {
+  const auto shared = std::make_shared<RpcDispatcher::Shared>(loops_.first(), options_.access);
+  return {loops_, [&, number = 0](EventLoop& loop) mutable {
+            Gauge& open = metrics_.AddGauge("fulmar_grpc_loop_connections", "Open gRPC connections of each loop (server.loops).",
+                                            {{"loop", absl::StrCat(number++)}});
+            return Part(loop, options_, shared, open);
+          }};
+}
 
 GrpcServer::~GrpcServer() { Shutdown(absl::ZeroDuration()); }
 
 void GrpcServer::AddService(const RpcService& service) {
   if (service.whom() == RpcService::For::kServices && !options_.serves_processes) return;
-  dispatcher_.Add(service);
+  AddToEachLoop(service);
   if (std::find(names_.begin(), names_.end(), service.name()) == names_.end()) names_.push_back(service.name());
+}
+
+void GrpcServer::AddToEachLoop(const RpcService& service) {
+  parts_.ForEach([&service](Part& part) { part.dispatcher.Add(service); });
+}
+
+void GrpcServer::Deal(std::unique_ptr<Socket> socket, std::shared_ptr<void> counted) {
+  Part* fewest = &parts_.first();
+  parts_.ForEach([&fewest](Part& part) {
+    if (part.open.value() < fewest->open.value()) fewest = &part;
+  });
+  fewest->open.Add(1);
+  const std::shared_ptr<Gauge> dealt(&fewest->open, [counted = std::move(counted)](Gauge* open) { open->Add(-1); });
+  fewest->connections.Add(std::move(socket), dealt);
 }
 
 std::vector<HostPort> GrpcServer::Addresses() const {
@@ -100,17 +131,17 @@ absl::Status GrpcServer::Start() {
   reflection_v1alpha_ = MakeReflectionV1Alpha(listed_);
   for (const RpcService* service : {static_cast<const RpcService*>(&health_), static_cast<const RpcService*>(reflection_v1_.get()),
                                     static_cast<const RpcService*>(reflection_v1alpha_.get())}) {
-    dispatcher_.Add(*service);
+    AddToEachLoop(*service);
     listed_.push_back(service->name());
   }
   SetAllServing(false);
-  data_plane_.Start();
+  for (size_t i = 0; i < loops_.size(); ++i) loops_[i].Start();
   started_ = true;
-  const auto take = [this](std::unique_ptr<Socket> socket, std::shared_ptr<void> counted) { connections_.Add(std::move(socket), std::move(counted)); };
+  const auto take = std::bind_front(&GrpcServer::Deal, this);
   listener_->Start(take, take_classic_);
   for (const std::unique_ptr<Listener>& listener : more_listeners_) listener->Start(take, take_classic_);
   FULMAR_LOG(kInfo, "grpc_listening",
-             {{"address", options_.listen}, {"port", port()}, {"plaintext", options_.tls == TlsMode::kBoth || options_.tls == TlsMode::kPlaintextOnly}, {"tls", options_.tls != TlsMode::kPlaintextOnly}});
+             {{"address", options_.listen}, {"port", port()}, {"loops", loops_.size()}, {"plaintext", options_.tls == TlsMode::kBoth || options_.tls == TlsMode::kPlaintextOnly}, {"tls", options_.tls != TlsMode::kPlaintextOnly}});
   return absl::OkStatus();
 }
 
@@ -123,12 +154,19 @@ void GrpcServer::SetAllServing(bool serving) {
 
 void GrpcServer::Drain() {
   if (!started_ || stopped_) return;
-  const auto drained = std::make_shared<absl::Notification>();
-  data_plane_.Post([this, drained] {
-    const absl::Duration time = std::min(kDrainEach * static_cast<double>(connections_.connections()), kLongestDrain);
-    connections_.DrainOver(time, [drained] { drained->Notify(); });
+  const auto drained = std::make_shared<absl::BlockingCounter>(static_cast<int>(loops_.size()));
+  loops_.PostToEach([this, drained] {
+    Http2Server& own = parts_.here().connections;
+    const absl::Duration time = std::min(kDrainEach * static_cast<double>(own.connections() * loops_.size()), kLongestDrain);
+    own.DrainOver(time, [drained] { drained->DecrementCount(); });
   });
-  drained->WaitForNotification();
+  drained->Wait();
+}
+
+void GrpcServer::WaitForCalls(absl::Duration patience) {
+  const SystemClock clock;
+  const absl::Duration end = clock.Steady() + patience;
+  parts_.ForEach([&](Part& part) { part.dispatcher.WaitUntilEmpty(end - clock.Steady()); });
 }
 
 void GrpcServer::StopListening() {
@@ -142,15 +180,15 @@ void GrpcServer::Shutdown(absl::Duration grace) {
   if (started_) {
     health_.Stop();
     StopListening();
-    data_plane_.Post([this] { connections_.Drain(); });
-    dispatcher_.WaitUntilEmpty(grace);
-    data_plane_.Post([this] { connections_.CancelStreams(); });
+    loops_.PostToEach([this] { parts_.here().connections.Drain(); });
+    WaitForCalls(grace);
+    for (size_t i = 0; i < loops_.size(); ++i) RunAndWait(loops_[i], [this] { parts_.here().connections.CancelStreams(); });
   }
   clients_.CancelAll();  // who owes an answer may be waiting for one of theirs
-  dispatcher_.WaitUntilEmpty(absl::InfiniteDuration());
+  WaitForCalls(absl::InfiniteDuration());
   clients_.WaitUntilEmpty();
-  if (started_) connections_.Stop(kPatience);
-  data_plane_.Stop();
+  if (started_) connections().Stop(kPatience);
+  for (size_t i = loops_.size(); i > 0; --i) loops_[i - 1].Stop();  // the others give work to the first
 }
 
 }  // namespace fulmar::common

@@ -16,13 +16,13 @@
 #include "services/common/grpc/rpc_service.h"
 #include "services/common/http2/http2_server.h"
 #include "services/common/monitoring/metrics.h"
-#include "services/common/threads/event_loop.h"
+#include "services/common/threads/event_loops.h"
 
 namespace fulmar::common {
 
-// A gRPC server on one port: plaintext and TLS side by side, health (grpc.health.v1), reflection, and one thread that reads, serves and answers
-// every call.
-// Owns:    listener, server, data-plane thread. Borrows: services and metrics; they outlive it.
+// A gRPC server on one port: plaintext and TLS side by side, health (grpc.health.v1), reflection, and loops that read, serve and answer
+// the calls. A new connection goes to the loop that has the fewest, and stays there.
+// Owns:    listener, server, the threads "data-plane". Borrows: services and metrics; they outlive it.
 // Threads: everything from the thread that made it, except SetServing() from any.
 class GrpcServer {
  public:
@@ -33,7 +33,7 @@ class GrpcServer {
   GrpcServer(const GrpcServer&) = delete;
   GrpcServer& operator=(const GrpcServer&) = delete;
 
-  // Before Start(): its methods run on the data-plane thread. Several may serve methods of one name's service. Without effect for a service of
+  // Before Start(): its methods run on the loops, as RpcService says. Several may serve methods of one name's service. Without effect for a service of
   // Fulmar's own processes, if the options say that they are not served.
   void AddService(const RpcService& service);
   // Before Start(): connections of RocketMQ's classic clients go to `take`, as Listener says. Without it the server speaks HTTP/2 only.
@@ -54,15 +54,17 @@ class GrpcServer {
   // For all added services and the server as a whole.
   void SetAllServing(bool serving);
 
-  // Where all calls are taken and answered. Its thread runs from Start() to Shutdown().
-  EventLoop& data_plane() { return data_plane_; }
+  // Where all calls are taken and answered. Their threads run from Start() to Shutdown().
+  const EventLoops& loops() const { return loops_; }
+  // The first of them. dispatcher() and connections() are that one's.
+  EventLoop& data_plane() { return loops_.first(); }
   // For the calls that this process makes itself: they end with Shutdown().
   RpcClients& clients() { return clients_; }
-  RpcDispatcher& dispatcher() { return dispatcher_; }
+  RpcDispatcher& dispatcher() { return parts_.first().dispatcher; }
   int port() const { return listener_->port(); }
   // Connections, open streams, requests and answers, for metrics. Any thread.
-  const Http2Server& connections() const { return connections_; }
-  Http2Server& connections() { return connections_; }
+  const Http2Server& connections() const { return parts_.first().connections; }
+  Http2Server& connections() { return parts_.first().connections; }
 
   // A new certificate, for connections from now on. As Listener::UseIdentity().
   absl::Status UseIdentity(const TlsIdentity& identity);
@@ -74,11 +76,23 @@ class GrpcServer {
   void StopListening();
 
   // Takes no new connections and calls, gives those under way `grace`, then cancels them, and the calls of the clients, and waits for their
-  // answers: whoever owes one must be able to give it until this returns. Twice is fine. Not on the data-plane thread.
+  // answers: whoever owes one must be able to give it until this returns. Twice is fine. Not on one of its loops.
   void Shutdown(absl::Duration grace);
 
  private:
+  // What each loop has of its own.
+  struct Part {
+    Part(EventLoop& loop, const GrpcServerOptions& options, std::shared_ptr<RpcDispatcher::Shared> shared, Gauge& its_open);
+    RpcDispatcher dispatcher;
+    Http2Server connections;
+    Gauge& open;  // connections, from the moment at which they are dealt
+  };
+
   GrpcServer(GrpcServerOptions options, Metrics& metrics, std::unique_ptr<Listener> listener);
+  PerLoop<Part> MakeParts();
+  void AddToEachLoop(const RpcService& service);
+  void Deal(std::unique_ptr<Socket> socket, std::shared_ptr<void> counted);
+  void WaitForCalls(absl::Duration patience);
 
   const GrpcServerOptions options_;
   Metrics& metrics_;
@@ -91,9 +105,8 @@ class GrpcServer {
   std::unique_ptr<RpcService> reflection_v1_, reflection_v1alpha_;
   HealthHandler health_;
   RpcClients clients_{options_.access};
-  EventLoop data_plane_{"data-plane"};
-  RpcDispatcher dispatcher_;
-  Http2Server connections_;
+  EventLoops loops_{"data-plane", options_.loops};
+  PerLoop<Part> parts_;
   bool started_ = false;
   bool stopped_ = false;
 };

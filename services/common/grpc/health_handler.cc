@@ -65,6 +65,7 @@ class HealthHandler::Watcher final : public ServerWriter<HealthCheckResponse>, p
 };
 
 HealthHandler::HealthHandler() : RpcService("grpc.health.v1.Health", For::kEverybody) {
+  AnswerOnEveryLoop();
   AddUnary("Check", &HealthHandler::Check);
   AddServerStream("Watch", &HealthHandler::Watch);
 }

@@ -42,6 +42,8 @@ ServerCall::ServerCall(RpcDispatcher& dispatcher)
   held().Add(kCallBytes);
 }
 
+EventLoop& ServerCall::first_loop() const { return dispatcher_.shared_->first_loop; }
+
 template <class Operation>
 void ServerCall::OnLoop(Operation operation) {
   if (loop_.IsCurrent()) return operation();
@@ -319,7 +321,7 @@ void ServerCall::CheckRights() {
   if (reactor_ == nullptr || finishing_ || status_sent_ || !context_.caller().is_limited()) return;
   const uint64_t version = dispatcher_.options().access->version();
   const absl::Duration time_left = context_.caller().time_left();
-  if (std::exchange(acl_version_, version) != version || time_left <= absl::ZeroDuration()) {
+  if (acl_version_.exchange(version) != version || time_left <= absl::ZeroDuration()) {
     if (const absl::Status kept = context_.caller().CheckKept(); !kept.ok()) return EndByRefusal(kept);
   }
   if (time_left != absl::InfiniteDuration()) dispatcher_.AwaitRenewal(*this);
@@ -339,7 +341,7 @@ void ServerCall::OnClosed(bool complete) {
   complete_ = complete;
   reader_.Drop();
   if (counted_on_ != nullptr) dispatcher_.LeaveOpenService(std::exchange(counted_on_, nullptr));
-  if (awaits_renewal_) dispatcher_.EndAwaitingRenewal(*this);
+  if (has_awaited_renewal_) dispatcher_.EndAwaitingRenewal(*this);
   if (!begun_) finishing_ = true;  // nobody has heard of it
   if (reactor_ != nullptr) {
     if (wanted_ == Wanted::kMessage && !finishing_) EndReading();

@@ -3,6 +3,7 @@
 
 #include <grpcpp/support/status.h>
 
+#include <atomic>
 #include <cstdint>
 #include <functional>
 #include <memory>
@@ -34,7 +35,7 @@ class ServerReactor;
 //   headers ─► (the one request is read) ─► handler ─► operations and their reactions ─► the end was asked for, and the stream has ended ─► OnDone
 //
 // Owns:    itself, until it is over; a reactor keeps it as well. Borrows: the dispatcher.
-// Threads: operations from any thread: those that come from elsewhere than the server's loop are posted to it, so an operation never reacts
+// Threads: operations from any thread: those that come from elsewhere than its loop are posted to it, so an operation never reacts
 //          inside its own call. What is asked for after the end was asked for is dropped.
 class ServerCall final : public Http2Stream, public std::enable_shared_from_this<ServerCall> {
  public:
@@ -50,6 +51,9 @@ class ServerCall final : public Http2Stream, public std::enable_shared_from_this
   explicit ServerCall(RpcDispatcher& dispatcher);
 
   CallContext& context() { return context_; }
+  // That of its connection, and the first one of its server.
+  EventLoop& loop() const { return loop_; }
+  EventLoop& first_loop() const;
   // While a raw handler has the request: the same bytes, to keep them beyond. As MessageReader::Own().
   SharedBytes OwnRequest() { return reader_.Own(); }
 
@@ -138,8 +142,8 @@ class ServerCall final : public Http2Stream, public std::enable_shared_from_this
   size_t unread_ = 0;          // bytes that the client gets no new room for yet
   const RpcService* service_ = nullptr;   // once it is found
   const void* counted_on_ = nullptr;      // the connection whose calls to services for everybody are counted
-  uint64_t acl_version_ = 0;   // at which the caller's rights were looked at last
-  bool awaits_renewal_ = false, knows_token_ends_ = false;
+  std::atomic<uint64_t> acl_version_ = 0;  // at which the caller's rights were looked at last; any loop may reset it
+  bool has_awaited_renewal_ = false, knows_token_ends_ = false;
   size_t parsed_ = 0;          // memory of what was parsed, about
   size_t charged_ = 0;         // the part of held() that requests have
   Wanted wanted_ = Wanted::kNothing;
@@ -205,6 +209,7 @@ class ServerReactor {
   // Ends the call as if the client had: OnCancel() follows.
   void Cancel() { call_->Cancel(); }
   CallContext& context() const { return call_->context(); }
+  EventLoop& loop() const { return call_->loop(); }
 
  protected:
   ServerCall& call() const { return *call_; }

@@ -74,9 +74,12 @@ void RpcDispatcher::Add(const RpcService& service) {
 }
 
 Http2Stream* RpcDispatcher::Accept() {
+  if (++shared_->calls > options_.max_calls) {
+    --shared_->calls;
+    return nullptr;
+  }
   {
     absl::MutexLock lock(&mutex_);
-    if (calls_ >= options_.max_calls) return nullptr;
     ++calls_;
   }
   auto call = std::make_shared<ServerCall>(*this);
@@ -143,20 +146,27 @@ void RpcDispatcher::IdentifyAndStart(ServerCall& call, const Served& served) {
     });
     return;
   }
-  if (!awaiting_renewal_.empty()) RenewStreamsBy(call.context());
-  if (guess_turns_.MayKnow(caller, call.connection_mark())) return Start(call, served);
-  guess_turns_.Wait(caller, [this, &served, waiting = call.weak_from_this()](bool in_time) {
-    const std::shared_ptr<ServerCall> open = waiting.lock();
-    if (open == nullptr || open->closed_ || open->status_sent_) return false;
-    if (!in_time) {
-      served.service->Refuse(*open, errors::TooManyRequests("too many calls with this access key had a wrong signature; try again later"));
-      return true;
-    }
-    open->connection_mark() = open->context().caller().credentials() == security::Caller::Credentials::kWrong;
-    Start(*open, served);
-    open->TakeWhatCame();
-    return true;
+  if (shared_->any_awaits_renewal) RenewStreamsBy(call.context());
+  if (shared_->guess_turns.MayKnow(caller, call.connection_mark())) return Start(call, served);
+  shared_->guess_turns.Wait(caller, [this, &served, waiting = call.weak_from_this()](bool in_time) {
+    if (loop_.IsCurrent()) return TellTurn(waiting, served, in_time);
+    const bool is_there = !waiting.expired();
+    loop_.Post([this, &served, waiting, in_time] { TellTurn(waiting, served, in_time); });
+    return is_there;
   });
+}
+
+bool RpcDispatcher::TellTurn(const std::weak_ptr<ServerCall>& waiting, const Served& served, bool in_time) {
+  const std::shared_ptr<ServerCall> open = waiting.lock();
+  if (open == nullptr || open->closed_ || open->status_sent_) return false;
+  if (!in_time) {
+    served.service->Refuse(*open, errors::TooManyRequests("too many calls with this access key had a wrong signature; try again later"));
+    return true;
+  }
+  open->connection_mark() = open->context().caller().credentials() == security::Caller::Credentials::kWrong;
+  Start(*open, served);
+  open->TakeWhatCame();
+  return true;
 }
 
 void RpcDispatcher::Start(ServerCall& call, const Served& served) {
@@ -233,31 +243,41 @@ bool RpcDispatcher::Admit(ServerCall& call, const Served& served) {
 
 void RpcDispatcher::AwaitRenewal(ServerCall& stream) {
   const std::string_view client_id = stream.context().Header("x-mq-client-id");
-  if (!client_id.empty() && !stream.closed_ && !std::exchange(stream.awaits_renewal_, true)) awaiting_renewal_.emplace(client_id, &stream);
+  if (client_id.empty() || stream.closed_) return;
+  stream.has_awaited_renewal_ = true;
+  absl::MutexLock lock(&shared_->mutex);
+  shared_->awaiting_renewal.emplace(client_id, &stream);
+  shared_->any_awaits_renewal = true;
 }
 
 void RpcDispatcher::EndAwaitingRenewal(ServerCall& stream) {
-  stream.awaits_renewal_ = false;
-  awaiting_renewal_.erase({stream.context().Header("x-mq-client-id"), &stream});
+  absl::MutexLock lock(&shared_->mutex);
+  shared_->awaiting_renewal.erase({stream.context().Header("x-mq-client-id"), &stream});
+  if (shared_->awaiting_renewal.empty()) shared_->any_awaits_renewal = false;
 }
 
 // A stream awaits renewal again from its next tick on, so a client with thousands of waiting receives does not make each of its calls slow.
 void RpcDispatcher::RenewStreamsBy(const CallContext& later) {
   constexpr int kMostOfOtherUsers = 64;
   const std::string_view client_id = later.Header("x-mq-client-id");
-  auto next = awaiting_renewal_.lower_bound({client_id, nullptr});
-  for (int others = 0; others < kMostOfOtherUsers && next != awaiting_renewal_.end() && next->first == client_id;) {
-    ServerCall& stream = *(next++)->second;
+  absl::MutexLock lock(&shared_->mutex);  // keeps the streams of other loops from ending
+  auto& awaiting = shared_->awaiting_renewal;
+  auto next = awaiting.lower_bound({client_id, nullptr});
+  for (int others = 0; others < kMostOfOtherUsers && next != awaiting.end() && next->first == client_id;) {
+    ServerCall& stream = *next->second;
     if (stream.context().caller().name() != later.caller().name()) {
       ++others;
+      ++next;
       continue;
     }
     if (stream.context().caller().RenewBy(later.caller())) stream.acl_version_ = 0;  // the new token may give fewer rights
-    EndAwaitingRenewal(stream);
+    next = awaiting.erase(next);
   }
+  if (awaiting.empty()) shared_->any_awaits_renewal = false;
 }
 
 void RpcDispatcher::OnOver() {
+  --shared_->calls;
   absl::MutexLock lock(&mutex_);
   --calls_;
 }

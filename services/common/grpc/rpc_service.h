@@ -3,6 +3,7 @@
 
 #include <google/protobuf/message.h>
 
+#include <atomic>
 #include <cstdint>
 #include <functional>
 #include <memory>
@@ -20,11 +21,13 @@
 #include "services/common/grpc/rpc_call.h"
 #include "services/common/security/guess_turns.h"
 #include "services/common/system/system_clock.h"
+#include "services/common/threads/event_loops.h"
 
 namespace fulmar::common {
 
-// A service whose methods run on the server's data-plane thread: one after the other, none may wait. They take generated messages, or bytes
-// where a message is not worth its price.
+// A service whose methods run on the server's loops, where none may wait. They take generated messages, or bytes where a message is not worth
+// its price. Streams and raw methods run on the loop of their connection, so several can run at once. Unary ones all run on the first loop,
+// unless the service calls AnswerOnEveryLoop().
 //
 //   class Greeter final : public RpcService {
 //    public:
@@ -74,6 +77,7 @@ class RpcService {
 
  protected:
   // In the constructor.
+  void AnswerOnEveryLoop() { answers_on_every_loop_ = true; }
   template <class Self, class Request, class Response>
   void AddUnary(const std::string& method, void (Self::*handler)(UnaryCall*, const Request*, Response*)) {
     methods_[method] = {.begin = [this, self = static_cast<Self*>(this), handler](ServerCall& call, std::string_view request) {
@@ -83,7 +87,7 @@ class RpcService {
       auto* const kept = typed.get();
       call.Keep(std::move(typed));
       Audit(call.context(), kept->request);
-      (self->*handler)(kept, &kept->request, &kept->response);
+      RunOrPost(answers_on_every_loop_ ? call.loop() : call.first_loop(), [self, handler, kept] { (self->*handler)(kept, &kept->request, &kept->response); });
       return true;
     }};
   }
@@ -134,6 +138,7 @@ class RpcService {
 
   const std::string name_;
   const For for_;
+  bool answers_on_every_loop_ = false;
   absl::flat_hash_map<std::string, Method> methods_;
 };
 
@@ -172,7 +177,20 @@ class RpcDispatcher {
   static constexpr int kMaxOpenCalls = 16;  // of one connection, at once
   static constexpr size_t kMaxClientIdBytes = 255;
 
-  RpcDispatcher(EventLoop& loop, Options options) : loop_(loop), options_(options) {}
+  // Each loop has a dispatcher. This is what those of one server have in common.
+  struct Shared {
+    Shared(EventLoop& loop, const security::AccessControl* access) : first_loop(loop), guess_turns(loop, clock, access) {}
+    EventLoop& first_loop;
+    SystemClock clock;
+    security::GuessTurns guess_turns;
+    std::atomic<bool> any_awaits_renewal = false;
+    absl::Mutex mutex;
+    std::set<std::pair<std::string_view, ServerCall*>> awaiting_renewal ABSL_GUARDED_BY(mutex);  // each after its client id
+    alignas(64) std::atomic<int> calls = 0;  // every call writes it, so it has a cache line of its own
+  };
+
+  RpcDispatcher(EventLoop& loop, Options options, std::shared_ptr<Shared> shared = nullptr)
+      : loop_(loop), options_(std::move(options)), shared_(shared != nullptr ? std::move(shared) : std::make_shared<Shared>(loop, options_.access)) {}
 
   void Add(const RpcService& service);
   // The stream of a call that begins. Null: too many are open.
@@ -198,6 +216,8 @@ class RpcDispatcher {
   void BeginLocally(ServerCall& call, const LocalCall& local);
   // The call may have to wait: for the key of its token, or for its turn after wrong signatures.
   void IdentifyAndStart(ServerCall& call, const Served& served);
+  // As GuessTurns::Tell.
+  bool TellTurn(const std::weak_ptr<ServerCall>& waiting, const Served& served, bool in_time);
   void Start(ServerCall& call, const Served& served);
   // Finds out who calls. False: the call has been refused already.
   bool Identify(ServerCall& call, const Served& served);
@@ -216,9 +236,7 @@ class RpcDispatcher {
   const Options options_;
   absl::flat_hash_map<std::string, Served> methods_;  // by path
   absl::flat_hash_map<const void*, int> open_calls_;  // of services for everybody, by connection
-  std::set<std::pair<std::string_view, ServerCall*>> awaiting_renewal_;  // each after its client id
-  SystemClock clock_;
-  security::GuessTurns guess_turns_{loop_, clock_, options_.access};
+  const std::shared_ptr<Shared> shared_;
 
   absl::Mutex mutex_;
   int calls_ ABSL_GUARDED_BY(mutex_) = 0;  // open, or owed an answer

@@ -1,11 +1,13 @@
 #include "services/common/http2/http2_server.h"
 
 #include <algorithm>
+#include <numeric>
 #include <utility>
 
 #include "absl/synchronization/notification.h"
 #include "services/common/base/status.h"
 #include "services/common/monitoring/log.h"
+#include "services/common/system/system_clock.h"
 #include "services/common/threads/run_and_wait.h"
 
 namespace fulmar::common {
@@ -49,9 +51,9 @@ Http2Server::~Http2Server() {
 void Http2Server::Add(std::unique_ptr<Socket> socket, std::shared_ptr<void> closed) {
   loop_.Post([this, socket = std::move(socket), closed = std::move(closed)]() mutable {
     if (stopped_) return;
-    if (held_.bytes() > options_.max_held_bytes) MakeRoom();  // whoever comes may be one who behaves
-    if (held_.bytes() > options_.max_held_bytes) {
-      FULMAR_LOG_EVERY(kLogPeriod, kWarn, "connection_refused", {{"reason", "memory"}, {"held_bytes", held_.bytes()}, {"max_bytes", options_.max_held_bytes}});
+    const bool room_is_coming = held_bytes() > options_.max_held_bytes && MakeRoom();  // whoever comes may be one who behaves
+    if (room_is_coming ? IsFull() : held_bytes() > options_.max_held_bytes) {
+      FULMAR_LOG_EVERY(kLogPeriod, kWarn, "connection_refused", {{"reason", "memory"}, {"held_bytes", held_bytes()}, {"max_bytes", options_.max_held_bytes}});
       return;
     }
     auto made = std::make_unique<Http2Connection>(*this, std::move(socket));
@@ -84,23 +86,54 @@ void Http2Server::Remove(Http2Connection& connection) {
   if (connections_.empty() && when_empty_) std::exchange(when_empty_, nullptr)();
 }
 
-void Http2Server::MakeRoom() {
+uint64_t Http2Server::gave_way() const {
+  uint64_t times = 0;
+  for (const Http2Server* const server : all_) times += server->gave_way_.load(std::memory_order_relaxed);
+  return times;
+}
+
+// The loops that hold most give way, as the connections within each loop do.
+bool Http2Server::MakeRoom() {
   making_room_ = false;
-  const size_t before = held_.bytes(), goal = options_.max_held_bytes - options_.max_held_bytes / 8;
-  if (before <= options_.max_held_bytes) return;
+  std::vector<size_t> held;
+  held.reserve(all_.size());
+  for (const Http2Server* const server : all_) held.push_back(server->held_.bytes());
+  const size_t sum = std::accumulate(held.begin(), held.end(), size_t{0}), goal = options_.max_held_bytes - options_.max_held_bytes / 8;
+  if (sum <= options_.max_held_bytes) return false;
+  std::sort(held.begin(), held.end(), std::greater());
+  const size_t share = FairShare(held, sum - goal);
+  bool has_asked = false;
+  for (Http2Server* const server : all_) {
+    if (server->held_.bytes() <= share) continue;
+    if (server == this) {
+      GiveBack(held_.bytes() - share);
+      continue;
+    }
+    has_asked = true;
+    if (server->making_room_.exchange(true)) continue;
+    server->loop_.Post([server, share] {
+      server->making_room_ = false;
+      if (server->held_.bytes() > share) server->GiveBack(server->held_.bytes() - share);
+    });
+  }
+  return has_asked;
+}
+
+void Http2Server::GiveBack(size_t excess) {
+  const size_t before = held_bytes();
   std::vector<Http2Connection*> connections = Connections();
   std::sort(connections.begin(), connections.end(), [](const Http2Connection* a, const Http2Connection* b) { return a->held_bytes() > b->held_bytes(); });
   std::vector<size_t> held;
   held.reserve(connections.size());
   for (const Http2Connection* const connection : connections) held.push_back(connection->held_bytes());
-  const size_t share = std::max(FairShare(held, before - goal), kLeastShare);
+  const size_t share = std::max(FairShare(held, excess), kLeastShare);
   for (Http2Connection* const connection : connections) {
     if (connection->held_bytes() <= share) break;
     gave_way_.fetch_add(1, std::memory_order_relaxed);
     connection->GiveBack(share);
   }
   FULMAR_LOG_EVERY(kLogPeriod, kWarn, "memory_given_back",
-                   {{"held_bytes", before}, {"max_bytes", options_.max_held_bytes}, {"now_bytes", held_.bytes()},
+                   {{"held_bytes", before}, {"max_bytes", options_.max_held_bytes}, {"now_bytes", held_bytes()},
                     {"why", "clients send or open more than they finish, or do not read their answers"}});
 }
 
@@ -130,17 +163,23 @@ void Http2Server::CancelStreams() {
 }
 
 void Http2Server::Stop(absl::Duration patience) {
-  const auto empty = std::make_shared<absl::Notification>();
-  loop_.Post([this, empty] {
-    stopped_ = true;
-    if (connections_.empty()) return empty->Notify();
-    when_empty_ = [empty] { empty->Notify(); };
-    for (Http2Connection* const connection : Connections()) connection->EndWhenEmpty();
-  });
-  if (empty->WaitForNotificationWithTimeout(patience)) return;
-  RunAndWait(loop_, [this] {
-    for (Http2Connection* const connection : Connections()) connection->Close();
-  });
+  std::vector<std::shared_ptr<absl::Notification>> are_empty;
+  for (Http2Server* const server : all_) {
+    server->loop_.Post([server, empty = are_empty.emplace_back(std::make_shared<absl::Notification>())] {
+      server->stopped_ = true;
+      if (server->connections_.empty()) return empty->Notify();
+      server->when_empty_ = [empty] { empty->Notify(); };
+      for (Http2Connection* const connection : server->Connections()) connection->EndWhenEmpty();
+    });
+  }
+  const SystemClock clock;
+  const absl::Duration end = clock.Steady() + patience;
+  for (size_t i = 0; i < all_.size(); ++i) {
+    if (are_empty[i]->WaitForNotificationWithTimeout(end - clock.Steady())) continue;
+    RunAndWait(all_[i]->loop_, [server = all_[i]] {
+      for (Http2Connection* const connection : server->Connections()) connection->Close();
+    });
+  }
 }
 
 }  // namespace fulmar::common

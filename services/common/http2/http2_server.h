@@ -45,23 +45,31 @@ class Http2Server {
   Http2Server(EventLoop& loop, Options options);
   ~Http2Server();  // after Stop(), and once the loop has stopped
 
+  // Before any of them has a connection: `all`, which includes this one, are the servers of several loops. They share max_held_bytes, and
+  // stop together. Borrows them.
+  void JoinServers(std::vector<Http2Server*> all) { all_ = std::move(all); }
+
   // Any thread. `closed` is destroyed when the connection has ended.
   void Add(std::unique_ptr<Socket> socket, std::shared_ptr<void> closed);
 
   size_t connections() const { return connections_.size(); }
-  // What is held now, and the most that it may be. Any thread.
-  size_t held_bytes() const { return held_.bytes(); }
+  // What all joined servers hold now, and the most that it may be. Any thread.
+  size_t held_bytes() const {
+    size_t bytes = 0;
+    for (const Http2Server* const server : all_) bytes += server->held_.bytes();
+    return bytes;
+  }
   size_t max_held_bytes() const { return options_.max_held_bytes; }
   // Other protocols share this memory: they count theirs as a part of it.
   HeldBytes& held() { return held_; }
   // Makes room at the end of this round if too much is held. On the loop.
   void CheckHeld() {
-    if (held_.bytes() > options_.max_held_bytes && !std::exchange(making_room_, true)) loop_.AtEndOfRound([this] { MakeRoom(); });
+    if (held_bytes() > options_.max_held_bytes && !making_room_.exchange(true)) loop_.AtEndOfRound([this] { MakeRoom(); });
   }
   // So much that it cannot wait for the end of the round.
-  bool IsFull() const { return held_.bytes() / 9 * 8 > options_.max_held_bytes; }
+  bool IsFull() const { return held_bytes() / 9 * 8 > options_.max_held_bytes; }
   // How often a connection lost streams, or was ended, because too much was held for it. Any thread.
-  uint64_t gave_way() const { return gave_way_.load(std::memory_order_relaxed); }
+  uint64_t gave_way() const;
 
   // See Http2Connection; for all of them and whatever comes later.
   void Drain();
@@ -70,7 +78,7 @@ class Http2Server {
   void DrainOver(absl::Duration time, std::function<void()> done);
   // Ends all streams as if their clients had, and refuses further ones.
   void CancelStreams();
-  // Any other thread: ends all connections once their last answers have left. Clients that do not take them are waited for so long.
+  // Any other thread: ends the connections of all joined servers once their last answers have left. Clients that do not take them are waited for so long.
   void Stop(absl::Duration patience);
 
  private:
@@ -86,13 +94,16 @@ class Http2Server {
   void Tick();
   void DrainNext(std::shared_ptr<std::vector<Http2Connection*>> left, absl::Duration pause, std::function<void()> done);
   void Remove(Http2Connection& connection);
-  void MakeRoom();
+  // Gives back this server's part of what is too much. True: others have to do that too, and have been asked.
+  bool MakeRoom();
+  void GiveBack(size_t excess);
 
   EventLoop& loop_;
   const Options options_;
   HeldBytes held_;
   std::atomic<uint64_t> gave_way_{0};
-  bool making_room_ = false;
+  std::vector<Http2Server*> all_ = {this};
+  std::atomic<bool> making_room_ = false;
   nghttp2_session_callbacks* callbacks_ = nullptr;
   nghttp2_option* session_options_ = nullptr;
   const std::unique_ptr<char[]> buffer_;  // what the connections read into, one after the other

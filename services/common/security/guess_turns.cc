@@ -16,6 +16,7 @@ bool GuessTurns::MayKnow(const Caller& caller, bool& is_doubtful) {
   if (caller.credentials() == Caller::Credentials::kNone) return true;
   const bool is_right = caller.credentials() == Caller::Credentials::kGood;
   if (!is_doubtful) {
+    absl::MutexLock lock(&mutex_);
     if (is_right && IsKnown(caller.source())) return true;
     if (TakeFree(LineOf(caller.source()))) {
       if (is_right) Know(caller.source());
@@ -28,21 +29,25 @@ bool GuessTurns::MayKnow(const Caller& caller, bool& is_doubtful) {
 }
 
 void GuessTurns::Wait(const Caller& caller, Tell tell) {
+  absl::ReleasableMutexLock lock(&mutex_);
   Line& line = LineOf(caller.source());
   line.waiting.push_back({.source = caller.source(),
                           .is_right = caller.credentials() == Caller::Credentials::kGood,
                           .until = clock_.Steady() + kLongestWait,
                           .tell = std::move(tell)});
   GiveTurnsLater();
-  if (++waiting_ > kMaxWaiting) MakeRoom(line);
+  if (++waiting_ <= kMaxWaiting) return;
+  Waiting displaced = MakeRoom(line);
+  lock.Release();
+  displaced.tell(/*in_time=*/false);
 }
 
 // Of the newest one's own line, so that a guesser displaces his own. There are fewer lines than calls that wait, so if
 // he is alone in it, another line has more.
-void GuessTurns::MakeRoom(Line& newest) {
+GuessTurns::Waiting GuessTurns::MakeRoom(Line& newest) {
   Line* line = &newest;
   for (auto other = lines_.begin(); line->waiting.size() < 2 && other != lines_.end(); ++other) line = &other->second;
-  Take(*line, /*oldest=*/true).tell(/*in_time=*/false);
+  return Take(*line, /*oldest=*/true);
 }
 
 GuessTurns::Waiting GuessTurns::Take(Line& line, bool oldest) {
@@ -94,12 +99,13 @@ void GuessTurns::GiveTurnsLater() {
 }
 
 void GuessTurns::GiveTurns() {
-  gives_turns_ = false;
+  absl::MutexLock lock(&mutex_);
   std::vector<uint64_t> lines;
   for (const auto& [line, entry] : lines_) {
     if (!entry.waiting.empty()) lines.push_back(line);
   }
   for (const uint64_t line : lines) GiveTurn(line);
+  gives_turns_ = false;
   if (!lines.empty()) GiveTurnsLater();
 }
 
@@ -111,7 +117,9 @@ void GuessTurns::GiveTurn(uint64_t line) {
     found->second.filled = now;  // no turn is given twice
     const bool in_time = found->second.waiting.front().until > now;
     Waiting next = Take(found->second, /*oldest=*/!in_time);
+    mutex_.Unlock();
     const bool is_told = next.tell(in_time);
+    mutex_.Lock();
     if (!in_time || !is_told) continue;
     if (next.is_right) Know(next.source);
     return;

@@ -8,6 +8,7 @@
 #include "absl/container/flat_hash_map.h"
 #include "absl/container/flat_hash_set.h"
 #include "absl/functional/any_invocable.h"
+#include "absl/synchronization/mutex.h"
 #include "absl/time/time.h"
 #include "services/common/security/access_control.h"
 #include "services/common/system/clock.h"
@@ -24,7 +25,7 @@ namespace fulmar::security {
 // wait is served after one turn, not after all of them.
 //
 // What is remembered has a bound, and so has the number of those who wait, some of whom may have gone.
-// Borrows: the loop and the clock. Threads: the loop's.
+// Borrows: the loop and the clock. Threads: any. Callers are told without a lock held, on the loop or inside a Wait().
 class GuessTurns {
  public:
   static constexpr absl::Duration kLongestWait = absl::Seconds(30);
@@ -66,13 +67,14 @@ class GuessTurns {
   absl::Duration turn() const { return absl::Seconds(1) / per_second_; }
   void GiveTurnsLater();
   void GiveTurns();
-  void GiveTurn(uint64_t line);
-  void MakeRoom(Line& newest);
+  void GiveTurn(uint64_t line) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  Waiting MakeRoom(Line& newest);
   Waiting Take(Line& line, bool oldest);
 
   common::Executor& loop_;
   common::Clock& clock_;
   const int per_second_;
+  absl::Mutex mutex_;                                   // of all that follows
   absl::flat_hash_set<uint64_t> known_, known_before_;  // the older half goes when the newer one is full
   absl::flat_hash_map<uint64_t, Line> lines_;
   size_t waiting_ = 0;  // in all lines

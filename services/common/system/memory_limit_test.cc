@@ -6,6 +6,7 @@
 #include <filesystem>
 #include <fstream>
 #include <limits>
+#include "services/common/system/cpu_limit.h"
 
 namespace fulmar::common {
 namespace {
@@ -49,6 +50,18 @@ TEST_F(CgroupLimitTest, TheFirstVersionHasAFolderForMemory) {
 TEST_F(CgroupLimitTest, WithoutALimitThereIsNone) {
   EXPECT_EQ(CgroupLimitBytes("0::/a/b\n", mount_), std::numeric_limits<int64_t>::max());
   EXPECT_EQ(CgroupLimitBytes("nonsense", mount_), std::numeric_limits<int64_t>::max());
+}
+
+TEST_F(CgroupLimitTest, TheLowestQuotaOfCpuCountsInWholeCores) {
+  Write("/pods/cpu.max", "250000 100000\n");
+  Write("/pods/broker/cpu.max", "max 100000\n");
+  Write("/cpu/docker/cpu.cfs_quota_us", "50000\n");
+  Write("/cpu/docker/cpu.cfs_period_us", "100000\n");
+  Write("/cpu/cpu.cfs_quota_us", "-1\n");
+
+  EXPECT_EQ(CgroupCpuLimit("0::/pods/broker\n", mount_), 3);
+  EXPECT_EQ(CgroupCpuLimit("12:cpu,cpuacct:/docker\n", mount_), 1);
+  EXPECT_EQ(CgroupCpuLimit("12:cpu,cpuacct:/\n0::/\n", mount_), std::numeric_limits<int>::max());
 }
 
 TEST(MemoryLimitTest, ThereAlwaysIsOneAndItIsNoMoreThanTheMachineHas) { EXPECT_GT(MemoryLimitBytes(), 0); }

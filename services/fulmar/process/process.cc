@@ -14,6 +14,7 @@
 #include "services/common/net/host_port.h"
 #include "services/common/security/https_get.h"
 #include "services/common/security/issuer_keys.h"
+#include "services/common/system/cpu_limit.h"
 #include "services/fulmar/config/client_memory.h"
 #include "services/fulmar/process/rpc_rights.h"
 #include "services/fulmar/process/zone.h"
@@ -22,6 +23,15 @@ namespace fulmar {
 namespace {
 
 std::string RevisionText() { return absl::StrCat(Version(), " (", Revision(), ")"); }
+
+int UsefulLoops(Role role) {
+  constexpr int kMostOfRegistry = 16;
+  // The shard needs a core of its own, and the log and the index share one. Three loops keep the shard's core busy.
+  constexpr int kMostBesideShard = 3;
+  if (role == Role::kOffset) return 1;
+  const int cores = common::CpuLimit();
+  return role == Role::kRegistry ? std::min(cores, kMostOfRegistry) : std::clamp(cores / 2, 1, kMostBesideShard);
+}
 
 }  // namespace
 
@@ -35,6 +45,7 @@ absl::Status Process::Bind() {
   common::GrpcServerOptions server;
   server.listen = options_.server.listen;
   server.max_connections = options_.server.max_connections;
+  server.loops = options_.server.loops > 0 ? options_.server.loops : UsefulLoops(role_);
   server.access = &access_;
   server.need_of = NeedOf;
   server.serves_processes = role_ != Role::kStandalone || options_.server.internal_services;

@@ -2,6 +2,7 @@
 
 #include <unistd.h>
 
+#include <algorithm>
 #include <cerrno>
 #include <csignal>
 #include <cstdlib>
@@ -20,7 +21,7 @@ constexpr absl::Duration kTimeForLastLine = absl::Milliseconds(100);
 
 }  // namespace
 
-absl::StatusOr<std::unique_ptr<Watchdog>> Watchdog::Start(common::EventLoop& watched, common::Clock& clock,
+absl::StatusOr<std::unique_ptr<Watchdog>> Watchdog::Start(const common::EventLoops& watched, common::Clock& clock,
                                                           absl::Duration limit) {
   if (limit == absl::ZeroDuration()) return nullptr;
   sigevent event{};
@@ -43,11 +44,15 @@ Watchdog::~Watchdog() {
 
 void Watchdog::Look() {
   const absl::Duration now = clock_.Steady();
-  if (const uint64_t steps = watched_.steps(); steps != steps_) {
-    steps_ = steps;
-    moved_ = now;
-    watched_.Post([] {});  // a step for a loop that has nothing else to do
-  } else if (const absl::Duration silent = now - moved_; silent >= limit_) {
+  absl::Duration silent;
+  for (size_t i = 0; i < watched_.size(); ++i) {
+    if (const uint64_t steps = watched_[i].steps(); steps != seen_[i].steps) {
+      seen_[i] = {steps, now};
+      watched_[i].Post([] {});  // a step for a loop that has nothing else to do
+    }
+    silent = std::max(silent, now - seen_[i].moved);
+  }
+  if (silent >= limit_) {
     FULMAR_LOG(kError, "process_hangs",
                {{"for", silent},
                 {"effect", "it ends, so that its clients go to another one (registry.hang_limit)"},

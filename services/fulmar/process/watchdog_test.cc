@@ -38,9 +38,10 @@ class WatchedClock final : public common::Clock {
 // One round of a loop with `steps` steps, each of which takes `each`.
 void WatchRound(int steps, absl::Duration each) {
   WatchedClock clock;
-  common::EventLoop loop("loop");
+  const common::EventLoops loops("loop", 1);
+  common::EventLoop& loop = loops.first();
   loop.Start();
-  const auto watchdog = Watchdog::Start(loop, clock, kLimit);
+  const auto watchdog = Watchdog::Start(loops, clock, kLimit);
   absl::Notification done;
   loop.Post([&] {
     for (int i = 0; i < steps; ++i) {

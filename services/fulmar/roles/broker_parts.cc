@@ -25,17 +25,22 @@ broker::MessagingOptions MessagingOptionsOf(const ProcessOptions& options, const
 
 broker::StreamHandler ServeStreams(Process& process, broker::Shard& shard, broker::MessagingHandler& messaging) {
   const ProcessOptions& options = process.options();
-  const std::shared_ptr<broker::StreamEdge> edge(new broker::StreamEdge{
-      .shard = shard,
-      .shard_name = options.broker.shard,
-      .loop = process.server().data_plane(),
-      .clock = process.machine().clock,
-      .metrics = process.rpc_metrics(),
-      .filters = messaging.filters(),
-      .limits = MessagingOptionsOf(options, process.advertised(), /*repeat_requested=*/false).data_plane.limits,
-      // Streams slow down before the log refuses anybody.
-      .max_unanswered_bytes = static_cast<size_t>(options.broker.log_max_pending_bytes) / 2});
-  return {broker::StreamHandler::SessionsOf(edge), process.server(), process.machine().metrics};
+  const auto counts = std::make_shared<broker::StreamCounts>();
+  const auto edge_of = [&](common::EventLoop& loop) {
+    return broker::StreamEdge{
+        .shard = shard,
+        .shard_name = options.broker.shard,
+        .loop = loop,
+        .clock = process.machine().clock,
+        .metrics = process.rpc_metrics(),
+        .filters = messaging.filters(),
+        .limits = MessagingOptionsOf(options, process.advertised(), /*repeat_requested=*/false).data_plane.limits,
+        // Streams slow down before the log refuses anybody.
+        .max_unanswered_bytes = static_cast<size_t>(options.broker.log_max_pending_bytes) / 2,
+        .counts = counts};
+  };
+  const auto edges = std::make_shared<common::PerLoop<broker::StreamEdge>>(process.server().loops(), edge_of);
+  return {broker::StreamHandler::SessionsOf(edges), process.server(), process.machine().metrics};
 }
 
 registry::Announcer::AskState AskShard(broker::Shard& shard) {

@@ -174,7 +174,7 @@ absl::Status RunBroker(Config& config) {
     return known;
   });
   ShardInsight insight(process, admin, stores, *broker, view,
-                       {process.server().data_plane(), messaging.telemetry(), streams, classic.clients()});
+                       {process.server().loops(), messaging.telemetry(), streams, classic.clients()});
   offset::LedgerForwarder ledger(process.server().clients(), offset_channels, process.control());
   process.server().AddService(ledger);
   FULMAR_RETURN_IF_ERROR(process.Serve());

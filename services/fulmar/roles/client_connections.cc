@@ -101,8 +101,7 @@ ClientRow RowOfSession(const classic::Session& session) {
 }  // namespace
 
 void ClientConnections::List(const std::string& group, index::Done<std::vector<ClientRow>> done) const {
-  loop.Post([all = *this, group, done = std::move(done)]() mutable {
-    std::vector<ClientRow> rows;
+  const auto add_of_loop = [all = *this, group](std::vector<ClientRow>& rows) {
     all.telemetry.ForEachStream([&](const common::CallContext& call, const Settings& settings) {
       if (group.empty() || v2edge::GroupOf(settings, v2edge::CallInfoOf(call)) == group)
         rows.push_back(RowOfTelemetry(call, settings));
@@ -110,26 +109,28 @@ void ClientConnections::List(const std::string& group, index::Done<std::vector<C
     all.streams.ForEachStream([&](const common::CallContext& call, bool publishes) {
       if (group.empty() || !publishes) rows.emplace_back(RowOfCall(call)).set_produces(publishes);
     });
+    if (!all.loops.first().IsCurrent()) return;
     all.classic.ForEach([&](const classic::Session& session) {
       const auto& groups = session.heartbeat().consumer_groups;
       if (group.empty() || std::ranges::find(groups, group, &classic::ConsumerGroup::name) != groups.end())
         rows.push_back(RowOfSession(session));
     });
-    std::move(done)(std::move(rows));
-  });
+  };
+  loops.VisitInTurn(std::vector<ClientRow>(), add_of_loop, std::move(done));
 }
 
 void ClientConnections::Close(const std::string& client_id, index::Done<bool> done) const {
-  loop.Post([all = *this, client_id, done = std::move(done)]() mutable {
-    bool had_one = all.streams.Disconnect(client_id);
+  const auto close_of_loop = [all = *this, client_id](bool& had_one) {
+    had_one |= all.streams.Disconnect(client_id);
+    if (!all.loops.first().IsCurrent()) return;
     had_one |= all.telemetry.Disconnect(client_id);
     all.classic.ForEach([&](classic::Session& session) {
       if (session.client_id() != client_id) return;
       session.Disconnect();
       had_one = true;
     });
-    std::move(done)(had_one);
-  });
+  };
+  loops.VisitInTurn(false, close_of_loop, std::move(done));
 }
 
 }  // namespace fulmar

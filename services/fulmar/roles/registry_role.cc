@@ -1,5 +1,6 @@
 #include "services/fulmar/roles/role_mains.h"
 
+#include <atomic>
 #include <memory>
 #include <string>
 #include <utility>
@@ -95,14 +96,19 @@ absl::Status RunRegistry(Config& config) {
   routes.CountIn(process.machine().metrics);
   broker::RouteHandler route_handler(routes, process.server(), process.machine().clock, process.rpc_metrics());
   const auto channel_to = [&process](const std::string& endpoint) { return process.ChannelTo(endpoint); };
-  gateway::ShardsClient shards({.loop = process.server().data_plane(),
-                                .access = &process.access(),
-                                .tls = [&process] { return process.own_tls(); }},
-                               table);
+  const common::EventLoops& loops = process.server().loops();
+  const common::PerLoop<gateway::ShardsClient> shards(
+      loops, [&, resolver = gateway::ShardsClient::NewResolver()](common::EventLoop& loop) {
+        const auto tls = [&process] { return process.own_tls(); };
+        return gateway::ShardsClient({.loop = loop, .access = &process.access(), .tls = tls}, table, resolver);
+      });
   gateway::GatewayHandler gateway({}, shards, process.server(), process.machine().clock, process.rpc_metrics());
-  gateway::StreamGateway stream_gateway{process.server().data_plane(), process.machine().clock, shards, table, routes};
-  broker::StreamHandler streams(gateway::PassedStreams(stream_gateway), process.server(), process.machine().metrics);
-  ClassicRegistry classic(process, routes, stores, shards);
+  std::atomic<size_t> stream_bytes = 0;
+  const common::PerLoop<gateway::StreamGateway> stream_gateways(loops, [&](common::EventLoop& loop) {
+    return gateway::StreamGateway{loop, process.machine().clock, shards.of(loop), table, routes, stream_bytes};
+  });
+  broker::StreamHandler streams(gateway::PassedStreams(stream_gateways), process.server(), process.machine().metrics);
+  ClassicRegistry classic(process, routes, stores, shards.first());
   admin::RemoteAdminView view(process.server().clients(), table, channel_to,
                               [&process] { return std::vector<admin::v1::ServiceStatus>{RegistryRow(process)}; });
   AdminServices admin(process, stores, view, [&options, &table] { return KnownToRegistry(options, table); });
@@ -113,7 +119,7 @@ absl::Status RunRegistry(Config& config) {
   process.server().AddService(registry);
   FULMAR_RETURN_IF_ERROR(process.Serve());
   absl::StatusOr<std::unique_ptr<Watchdog>> watchdog =
-      Watchdog::Start(process.server().data_plane(), process.machine().clock, options.registry.hang_limit);
+      Watchdog::Start(loops, process.machine().clock, options.registry.hang_limit);
   if (!watchdog.ok()) process.End(watchdog.status());
   console.Start();
   process.SetHealth(absl::OkStatus());

@@ -73,7 +73,7 @@ absl::Status RunStandalone(Config& config) {
   view.ResolveOffsetIdsBy(classic.OffsetIdResolver(offset->core()));
   AdminServices admin(process, offset->core(), view);
   ShardInsight insight(process, admin, offset->core(), *broker, view,
-                       {process.server().data_plane(), messaging.telemetry(), streams, classic.clients()});
+                       {process.server().loops(), messaging.telemetry(), streams, classic.clients()});
   registry::RegistryHandler registry(table);
   offset::OffsetHandler offset_service(offset->core());
   offset::LedgerHandler ledger_service(offset->core());

@@ -32,7 +32,7 @@ inline constexpr uint32_t kCallWindowBytes = 512 << 10;
 
 using Addresses = absl::StatusOr<std::vector<common::SocketAddress>>;
 
-// What all links of a process share.
+// What all links of a loop share.
 struct LinkEnv {
   common::EventLoop& loop;
   security::AccessControl* access = nullptr;  // signs our calls; null: they have no signature

@@ -83,7 +83,7 @@ absl::Status GatewaySession::FailureOf(const Leg& leg) const {
 absl::Status GatewaySession::Charge(size_t bytes) {
   if (gateway_.request_bytes + bytes > kMostBytesOfAllStreams) {
     return errors::TooManyRequests(
-        absl::StrCat("streams with ", gateway_.request_bytes, " bytes are under way, which is the limit"));
+        absl::StrCat("streams with ", gateway_.request_bytes.load(), " bytes are under way, which is the limit"));
   }
   request_bytes_ += bytes;
   gateway_.request_bytes += bytes;

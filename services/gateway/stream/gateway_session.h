@@ -1,6 +1,7 @@
 #ifndef FULMAR_GATEWAY_STREAM_GATEWAY_SESSION_H_
 #define FULMAR_GATEWAY_STREAM_GATEWAY_SESSION_H_
 
+#include <atomic>
 #include <cstddef>
 #include <cstdint>
 #include <map>
@@ -23,15 +24,15 @@ namespace fulmar::gateway {
 
 class GatewaySession;
 
-// What the streams of a registry share. Borrows: all references. Threads: the loop's.
+// What the streams of one loop of a registry share. Borrows: all references. Threads: the loop's.
 struct StreamGateway {
   common::Executor& loop;
   common::Clock& clock;
   ShardsClient& shards;
   registry::RouteTable& table;
   registry::ShardDirectory& directory;
+  std::atomic<size_t>& request_bytes;  // of the streams of all loops, until they are answered
 
-  size_t request_bytes = 0;  // of all streams, until they are answered
   uint64_t last_session = 0;
   std::map<uint64_t, GatewaySession*> sessions = {};  // that have not ended
 };

@@ -6,9 +6,9 @@
 
 namespace fulmar::gateway {
 
-// The sessions with which a registry serves fulmar.stream.v1. Call it before the first announcement. `gateway` outlives
+// The sessions with which a registry serves fulmar.stream.v1. Call it before the first announcement. `gateways` outlive
 // the server's Shutdown().
-broker::StreamHandler::Sessions PassedStreams(StreamGateway& gateway);
+broker::StreamHandler::Sessions PassedStreams(const common::PerLoop<StreamGateway>& gateways);
 
 }  // namespace fulmar::gateway
 

@@ -1,0 +1,65 @@
+"""Servers that deal their connections to several event loops."""
+
+import concurrent.futures
+import signal
+
+from bench_loads import end_to_end
+from classic_client import Client
+from harness import case, check, same, until
+from replicas import FAILOVER_SECONDS, Cluster
+from streams import Consumer, batch, store
+
+LOOPS = 4
+
+
+class ManyLoops(Cluster):
+    def server(self, role, address, *flags):
+        return super().server(role, address, f"--server.loops={LOOPS}", *flags)
+
+
+def connections_of_loops(server):
+    lines = server.http("/metrics")[1].splitlines()
+    return [int(line.split()[-1]) for line in lines if line.startswith("fulmar_grpc_loop_connections{")]
+
+
+def check_loads(context, server):
+    """All at once, so that each loop has connections of several kinds."""
+    loads = [[*api, f"--type={kind}"] for api in ([], ["--stream"]) for kind in ("normal", "fifo", "delay")]
+
+    def run(number):
+        names = [f"--topic=t{number}", f"--group=g{number}"]
+        return end_to_end(context, server, "--check", f"--connections={LOOPS}", *names, *loads[number])
+
+    with concurrent.futures.ThreadPoolExecutor(len(loads)) as pool:
+        for load, report in zip(loads, pool.map(run, range(len(loads))), strict=True):
+            same([report.get(key) for key in ("lost", "repeated", "refused", "failures")], [0, 0, None, None], load)
+            check(report["total_sent"] > 0, load)
+    client = Client(server)
+    client.store("t0", [b"classic"])
+    same([body for _, body in client.read("t0")][-1], b"classic")
+
+
+@case("loops: a standalone server deals its clients evenly, and lists and disconnects those of every loop", gate=True)
+def _(context):
+    server = context.server(f"--server.loops={LOOPS}")
+    store(server, batch("a"))
+    until(lambda: connections_of_loops(server) == [0] * LOOPS, 10, "no connection is left")
+    consumers = {f"c{number}": Consumer(server, [("x-mq-client-id", f"c{number}")]) for number in range(2 * LOOPS)}
+    until(lambda: connections_of_loops(server) == [2] * LOOPS, 10, "each loop has two")
+    until(lambda: {one["id"] for one in server.json("client", "list")} >= consumers.keys(), 10, "all are listed")
+
+    for name, consumer in consumers.items():
+        server.ctl("client", "disconnect", name)
+        consumer.await_end()
+    check_loads(context, server)
+
+
+@case("loops: every loop of a gateway finds the new leader", gate=True)
+def _(context):
+    cluster = ManyLoops(context)
+    check_loads(context, cluster.registry)
+    old = cluster.leader()
+    cluster.brokers[old].stop(signal.SIGKILL)
+    until(lambda: cluster.leader() != old, FAILOVER_SECONDS, "another one leads")
+
+    check_loads(context, cluster.registry)
