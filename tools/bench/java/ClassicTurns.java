@@ -97,6 +97,9 @@ public final class ClassicTurns implements Turn.Client, SendCallback {
     MessageQueue queue = queues.get(first / turn.batch % queues.size());
     room.acquire();
     if (turn.batch == 1) {
+      if (turn.number("delay_ms") > 0) {
+        messages.get(0).setDelayTimeMs(turn.number("delay_ms"));
+      }
       producer.send(messages.get(0), queue, this);
     } else {
       producer.send(messages, queue, this);

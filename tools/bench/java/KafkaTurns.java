@@ -6,15 +6,19 @@ import java.util.List;
 import java.util.Map;
 import java.util.concurrent.CountDownLatch;
 import org.apache.kafka.clients.admin.Admin;
+import org.apache.kafka.clients.admin.AlterConfigOp;
+import org.apache.kafka.clients.admin.ConfigEntry;
 import org.apache.kafka.clients.admin.NewTopic;
 import org.apache.kafka.clients.consumer.ConsumerRecord;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
+import org.apache.kafka.clients.consumer.KafkaShareConsumer;
 import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.clients.producer.ProducerRecord;
+import org.apache.kafka.common.config.ConfigResource;
 import org.apache.kafka.common.serialization.ByteArrayDeserializer;
 import org.apache.kafka.common.serialization.ByteArraySerializer;
 
-// Kafka's Java client in a Turn. A message group is a key.
+// Kafka's Java client in a Turn. A message group is a key, whose order a share group does not keep.
 public final class KafkaTurns implements Turn.Client {
   // What Kafka's format adds to a batch, and about what it adds to a record.
   private static final int BATCH_HEAD_BYTES = 61;
@@ -41,8 +45,12 @@ public final class KafkaTurns implements Turn.Client {
     }
     recordBytes = RECORD_HEAD_BYTES + body.length + (turn.groups > 0 ? keys[0].length : 0);
     admin = Admin.create(settings(Map.of()));
-    Map<String, String> durability = turn.number("synced") == 1 ? Map.of("flush.messages", "1") : Map.of();
-    admin.createTopics(List.of(new NewTopic(topic, Turn.QUEUES, (short) 1).configs(durability))).all().get();
+    if (!turn.text("replaces").isEmpty()) {
+      admin.deleteTopics(List.of(turn.text("replaces"))).all().get();
+    }
+    if (!admin.listTopics().names().get().contains(topic)) {
+      createTopic();
+    }
     // The linger is long enough to fill the batches of all partitions.
     var settings = settings(Map.of("batch.size", BATCH_HEAD_BYTES + turn.batch * recordBytes, "linger.ms", 50));
     for (int i = 0; i < turn.number("connections"); i++) {
@@ -50,6 +58,17 @@ public final class KafkaTurns implements Turn.Client {
     }
     reader.start();
     partitionsServe.await();
+  }
+
+  private void createTopic() throws Exception {
+    int kept = turn.number("retention_bytes") / Turn.QUEUES;
+    var configs = new HashMap<>(Map.of("retention.bytes", "" + kept, "segment.bytes", "" + kept / 2, "file.delete.delay.ms", "100"));
+    if (turn.number("synced") == 1) {
+      configs.put("flush.messages", "1");
+    }
+    admin.createTopics(List.of(new NewTopic(topic, Turn.QUEUES, (short) 1).configs(configs))).all().get();
+    var fromStart = new AlterConfigOp(new ConfigEntry("share.auto.offset.reset", "earliest"), AlterConfigOp.OpType.SET);
+    admin.incrementalAlterConfigs(Map.of(new ConfigResource(ConfigResource.Type.GROUP, topic), List.of(fromStart))).all().get();
   }
 
   private Map<String, Object> settings(Map<String, Object> own) {
@@ -67,6 +86,27 @@ public final class KafkaTurns implements Turn.Client {
   }
 
   private void consume() {
+    if (turn.number("shared") == 1) {
+      consumeInShareGroup();
+    } else {
+      consumePartitions();
+    }
+  }
+
+  // Each poll acknowledges the messages of the one before, which is the cheapest way that a share group has.
+  private void consumeInShareGroup() {
+    var settings = settings(Map.of("group.id", topic, "max.poll.records", 10_000, "fetch.max.wait.ms", 100));
+    try (var consumer = new KafkaShareConsumer<>(settings, new ByteArrayDeserializer(), new ByteArrayDeserializer())) {
+      consumer.subscribe(List.of(topic));
+      partitionsServe.countDown();
+      while (!closing) {
+        turn.received(consumer.poll(Duration.ofMillis(50)), ConsumerRecord::value);
+      }
+      consumer.commitSync();
+    }
+  }
+
+  private void consumePartitions() {
     // Closing waits for the last fetch, by default for half a second.
     var settings = settings(
         Map.of("group.id", topic, "auto.offset.reset", "earliest", "max.poll.records", 1024, "fetch.max.wait.ms", 100));
@@ -114,7 +154,6 @@ public final class KafkaTurns implements Turn.Client {
     closing = true;
     producers.forEach(KafkaProducer::close);
     reader.join();
-    admin.deleteTopics(List.of(topic)).all().get();
     admin.close();
   }
 

@@ -13,7 +13,7 @@ import java.util.function.Function;
 // The load of tools/bench/versus for Java clients: sends numbered messages, and notes which of them arrive.
 // One JVM serves all turns, so it stays warm. turns/peers.py describes the lines that it reads and prints.
 final class Turn {
-  // A producer and a consumer on a new topic. The consumer calls received().
+  // A producer and a consumer on one topic. The consumer calls received().
   interface Client {
     // Sends one batch, with numbers from `first` on, and does not wait for the answer.
     void send(int first) throws Exception;

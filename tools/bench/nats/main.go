@@ -96,13 +96,17 @@ func connect(s settings) jetstream.JetStream {
 	return must(jetstream.New(must(nats.Connect(s["endpoint"], options...))))
 }
 
-// consume creates the stream and its consumer, which acknowledges a whole batch with the batch's last message.
+// consume creates the stream if it is missing, and a consumer, which acknowledges a whole batch with the batch's last message.
 func consume(js jetstream.JetStream, s settings, arrived *tally) jetstream.ConsumeContext {
-	stream := must(js.CreateStream(context.Background(), jetstream.StreamConfig{
+	if s["replaces"] != "" {
+		check(js.DeleteStream(context.Background(), s["replaces"]))
+	}
+	stream := must(js.CreateOrUpdateStream(context.Background(), jetstream.StreamConfig{
 		Name: s["topic"], Subjects: []string{s["topic"] + ".*"}, AllowBatchPublish: true,
+		MaxBytes: int64(s.number("retention_bytes")),
 	}))
 	consumer := must(stream.CreateConsumer(context.Background(), jetstream.ConsumerConfig{
-		Durable: "g", AckPolicy: jetstream.AckAllPolicy, MaxAckPending: -1,
+		Durable: "g", DeliverPolicy: jetstream.DeliverNewPolicy, AckPolicy: jetstream.AckAllPolicy, MaxAckPending: -1,
 	}))
 	batch := s.number("batch")
 	return must(consumer.Consume(func(message jetstream.Msg) {
@@ -153,14 +157,16 @@ func main() {
 		begin := time.Now()
 		sent := publish(out, s, arrived)
 		lost, repeated := arrived.await(sent)
+		rate := float64(sent) / time.Since(begin).Seconds()
+		state := must(in.Stream(context.Background(), s["topic"])).CachedInfo().State
 		check(answers.Encode(map[string]any{
 			"total_sent": sent, "lost": lost, "repeated": repeated,
-			"received_per_second": float64(sent) / time.Since(begin).Seconds(),
+			"received_per_second": rate, "deleting": state.FirstSeq > 1,
 		}))
 
 		commands.Scan()
 		consuming.Stop()
-		check(in.DeleteStream(context.Background(), s["topic"]))
+		check(in.DeleteConsumer(context.Background(), s["topic"], "g"))
 		in.Conn().Close()
 		out.Conn().Close()
 		fmt.Println("{}")

@@ -8,7 +8,7 @@ import urllib.request
 from typing import Any, Self
 
 from turns.processes import PATIENCE_SECONDS, Failure, Process, Site, cpu_seconds, free_address, run, settle
-from turns.rounds import TOPICS, Figures, Load, figures_of
+from turns.rounds import RETENTION_BYTES, TOPICS, Figures, Load, figures_of
 
 CLIENTS = {"stream": ["--stream"], "official": ["--receives=8"], "library": ["--library"]}
 
@@ -19,7 +19,7 @@ class Fulmar:
     Clients call `endpoint`, and the CPU time of the processes in `metered` counts.
     """
 
-    def __init__(self, site: Site, name: str, programs: pathlib.Path, retention_bytes: int = 512 << 20) -> None:
+    def __init__(self, site: Site, name: str, programs: pathlib.Path, retention_bytes: int = RETENTION_BYTES) -> None:
         self.site, self.name, self.programs = site, name, programs
         self.endpoint = free_address()
         self.processes: dict[str, Process] = {}  # by address
@@ -52,6 +52,10 @@ class Fulmar:
         self.endpoint = self._leader()
         self.metered = [self.processes[address] for address in self.brokers]
         return self
+
+    def is_deleting(self) -> bool:
+        """Whether retention has removed the first segment of each shard's log."""
+        return not any(self.site.folder.glob(f"{self.name}-*/broker/log/segments/{0:020}.seg"))
 
     def ctl(self, *arguments: object) -> str:
         return run(self.programs / "fulmarctl", "--endpoint", self.endpoint, "--timeout=30s", *arguments)
@@ -109,6 +113,7 @@ class Bench:
         client = children_seconds() - client
         settle(list(self.server.processes.values()))
         return figures_of(report, cpu_seconds(self.server.metered) - server, client) | {
+            "deleting": self.server.is_deleting(),
             "p50_ms": report["latency"]["p50"],
             "p99_ms": report["latency"]["p99"],
             "send_p99_ms": report["send_latency"]["p99"],
@@ -120,6 +125,8 @@ class Bench:
             flags.append(f"--{name.replace('_', '-')}={getattr(load, name)}")
         if load.groups:
             flags += ["--type=fifo", f"--message-groups={load.groups}"]
+        if load.delay_ms:
+            flags += ["--type=delay", f"--delay={load.delay_ms}ms"]
         if load.tls:
             flags.append(f"--ca={self.server.site.certificate}")
         return json.loads(run(*self.command, *flags, seconds=load.seconds + PATIENCE_SECONDS))

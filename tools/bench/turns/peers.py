@@ -3,23 +3,29 @@
 Server and client run for all turns, so that JVMs stay warm. In each turn, a client reads three lines, and answers each
 with a line of JSON:
 
-    NAME=VALUE, with tabs between them   It creates the topic and connects.
+    NAME=VALUE, with tabs between them   It creates the topic if that is missing, and connects.
     run                                  It sends, waits until everything has arrived, and reports as fulmar-bench does.
-    close                                It disconnects, and deletes the topic where that frees disk space.
+    close                                It disconnects.
+
+Each log keeps RETENTION_BYTES. Kafka and NATS have a log for each topic, so all turns of a row use one topic.
 """
 
+import collections
 import contextlib
 import dataclasses
 import importlib
 import json
 import os
 import select
+import threading
 from collections.abc import Mapping
 from typing import Any
 
 from turns import install
 from turns.processes import PATIENCE_SECONDS, Failure, Process, Site, free_address, port_of, run, settle
-from turns.rounds import GIGABYTES_PER_SECOND, TOPICS, Figures, Load, figures_of
+from turns.rounds import GIGABYTES_PER_SECOND, RETENTION_BYTES, TOPICS, Figures, Load, figures_of
+
+ROCKETMQ_FILE_BYTES = 256 << 20
 
 
 def java(site: Site, class_path: str, heap: str) -> list[str]:
@@ -52,6 +58,7 @@ class Client:
             "topic": next(TOPICS),
             "duration_ms": round(load.seconds * 1000),
             "max_ahead": load.max_ahead,
+            "retention_bytes": RETENTION_BYTES,
             "drop": int(load.drop),
             "ca": self.site.certificate if load.tls else "",
         }
@@ -65,6 +72,8 @@ class Client:
         figures = figures_of(report, total[0] - compiling[0], total[1] - compiling[1])
         if "messages_per_batch" in report:
             figures["batch"] = report["messages_per_batch"]
+        if "deleting" in report:
+            figures["deleting"] = report["deleting"]
         return figures | {"compiling": sum(compiling) / sum(total)}
 
     def _ask(self, line: str, seconds: float = 0) -> Any:
@@ -82,11 +91,26 @@ def classic_client(site: Site) -> Client:
     return Client(site, "classic-client", *java(site, install.rocketmq(), "1g"), "ClassicTurns")
 
 
+class RowTopic:
+    """Names the topic of the current row, and that of the row before, which the client deletes."""
+
+    def __init__(self) -> None:
+        self.row: Load | None = None
+        self.name = ""
+
+    def settings(self, load: Load) -> dict[str, object]:
+        row, replaces = dataclasses.replace(load, seconds=0), ""
+        if row != self.row:
+            self.row, self.name, replaces = row, next(TOPICS), self.name
+        return {"topic": self.name, "replaces": replaces}
+
+
 class Kafka:
-    """Broker and controller in one process. Syncing is a setting of the topic."""
+    """Broker and controller in one process. Syncing is a setting of the topic, and share groups are a kind of consumer."""
 
     def __init__(self, site: Site) -> None:
         self.plain, self.secure, self.data = free_address(), free_address(), site.folder / "kafka"
+        self.topics: dict[tuple[bool, bool], RowTopic] = collections.defaultdict(RowTopic)
         settings = site.write("kafka.properties", lines(self._settings(site)))
         storage_tool = ["java", "-XX:TieredStopAtLevel=1", "-cp", install.kafka(), "kafka.tools.StorageTool"]
         run(*storage_tool, "format", "--cluster-id", "FulmarBenchVersusKafkA", "--config", settings)
@@ -110,28 +134,40 @@ class Kafka:
             "log.dirs": self.data,
             "auto.create.topics.enable": "false",
             "offsets.topic.replication.factor": 1,
+            "share.coordinator.state.topic.replication.factor": 1,
+            "share.coordinator.state.topic.min.isr": 1,
+            # The most that Kafka allows. By default, a partition has only 2,000 messages with its consumers.
+            "group.share.partition.max.record.locks": 10_000,
+            "group.share.max.partition.max.record.locks": 10_000,
+            "log.retention.check.interval.ms": 500,
             # The default buffers are smaller than a batch.
             "socket.send.buffer.bytes": -1,
             "socket.receive.buffer.bytes": -1,
             # These only shorten the time between turns.
             "offsets.topic.num.partitions": 1,
+            "share.coordinator.state.topic.num.partitions": 1,
+            "group.share.min.heartbeat.interval.ms": 500,
+            "group.share.heartbeat.interval.ms": 500,
             "group.initial.rebalance.delay.ms": 0,
             "log.initial.task.delay.ms": 0,
             "log.segment.delete.delay.ms": 100,
         }
 
-    def __call__(self, load: Load, synced: bool = False) -> Figures:
+    def __call__(self, load: Load, synced: bool = False, shared: bool = False) -> Figures:
         endpoint = self.secure if load.tls else self.plain
-        figures = self.client.turn(self.server, load, endpoint=endpoint, synced=int(synced))
-        self.server.wait_until(lambda: not any(self.data.glob("t[0-9]*")), "delete the topic")
+        topic = self.topics[synced, shared].settings(load)
+        figures = self.client.turn(
+            self.server, load, endpoint=endpoint, synced=int(synced), shared=int(shared), **topic
+        )
         settle([self.server, self.client.process])
-        return figures
+        return figures | {"deleting": not any(self.data.glob(f"{topic['topic']}-*/{0:020}.log"))}
 
 
 class RocketMq:
     """A synced broker and its name server. The classic client sends batches, and needs no proxy."""
 
-    def __init__(self, site: Site) -> None:
+    def __init__(self, site: Site, timers: bool = False) -> None:
+        self.timers = timers
         self.names, self.broker, self.home = free_address(), free_address(), site.folder / "rocketmq"
         site.write("rocketmq/META-INF/service/org.apache.rocketmq.store.ha.HAService", "NoReplication")
         self._start(site, "namesrv.NamesrvStartup", "128m", {"listenPort": port_of(self.names)})
@@ -169,9 +205,10 @@ class RocketMq:
             "osPageCacheBusyTimeOutMills": 20_000,
             "syncFlushTimeout": 20_000,
             # Its timers would take CPU time during the turns of the others.
-            "timerWheelEnable": "false",
+            "timerWheelEnable": str(self.timers).lower(),
+            "timerPrecisionMs": 100,  # the finest that it has
             # Delete expired files at once, at any hour, and never others.
-            "mappedFileSizeCommitLog": 256 << 20,
+            "mappedFileSizeCommitLog": ROCKETMQ_FILE_BYTES,
             "deleteWhen": ";".join(f"{hour:02}" for hour in range(24)),
             "cleanResourceInterval": 200,
             "deleteCommitLogFilesInterval": 0,
@@ -179,13 +216,21 @@ class RocketMq:
         }
 
     def __call__(self, load: Load) -> Figures:
-        figures = self.client.turn(self.server, load, endpoint=self.names, create_at=self.broker)
-        # RocketMQ deletes only by age, in hours. The last two files are the open one and the next.
-        for consumed in sorted(self.home.glob("store/commitlog/*"))[:-2]:
-            with contextlib.suppress(FileNotFoundError):
-                os.utime(consumed, (1, 1))
+        ended = threading.Event()
+        threading.Thread(target=self._age_files, args=[ended], daemon=True).start()
+        try:
+            figures = self.client.turn(self.server, load, endpoint=self.names, create_at=self.broker)
+        finally:
+            ended.set()
         settle([self.server, self.client.process])
-        return figures
+        return figures | {"deleting": not (self.home / f"store/commitlog/{0:020}").exists()}
+
+    def _age_files(self, ended: threading.Event) -> None:
+        """RocketMQ deletes only by age, in hours. The last file is the next one, which is still empty."""
+        while not ended.wait(0.5):
+            for old in sorted(self.home.glob("store/commitlog/*"))[: -RETENTION_BYTES // ROCKETMQ_FILE_BYTES - 1]:
+                with contextlib.suppress(FileNotFoundError):
+                    os.utime(old, (1, 1))
 
 
 class Nats:
@@ -200,11 +245,12 @@ class Nats:
             "allow_non_tls": True,
         }
         self.server = site.start("nats", program, "-c", site.write("nats.conf", json.dumps(settings, indent=1)))
+        self.topic = RowTopic()
         self.client = Client(site, "nats-client", install.nats() / "nats-turns")
         self.version = f"NATS {run(program, '--version').split()[-1].removeprefix('v')}"
         self.server.wait_for_log("Server is ready")
 
     def __call__(self, load: Load) -> Figures:
-        figures = self.client.turn(self.server, load, endpoint=self.endpoint)
+        figures = self.client.turn(self.server, load, endpoint=self.endpoint, **self.topic.settings(load))
         settle([self.server])
         return figures

@@ -14,7 +14,7 @@ import time
 from collections.abc import Callable, Iterable, Sequence
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
-sys.path.append(str(ROOT / "tests"))
+sys.path += [str(ROOT / "tests"), str(ROOT / "tests" / "interop" / "harness")]
 from ports import Ports
 
 LOGS = ROOT / "build" / "logs" / "bench"
@@ -104,14 +104,18 @@ class Process:
         LIBC.clock_getcpuclockid(self.child.pid, ctypes.byref(clock))
         return time.clock_gettime(clock.value)
 
-    def compiler_seconds(self) -> float:
-        """The part of cpu_seconds() that a JVM's just-in-time compilers took."""
-        nanoseconds = 0
+    def thread_seconds(self) -> dict[int, tuple[str, float]]:
+        """The name and the CPU time of each thread that runs, by its id."""
+        threads = {}
         for thread in self.proc.glob("task/*"):
             with contextlib.suppress(FileNotFoundError, ProcessLookupError):
-                if "CompilerThre" in (thread / "comm").read_text():
-                    nanoseconds += int((thread / "schedstat").read_text().split()[0])
-        return nanoseconds / 1e9
+                nanoseconds = int((thread / "schedstat").read_text().split()[0])
+                threads[int(thread.name)] = ((thread / "comm").read_text().strip(), nanoseconds / 1e9)
+        return threads
+
+    def compiler_seconds(self) -> float:
+        """The part of cpu_seconds() that a JVM's just-in-time compilers took."""
+        return sum(seconds for name, seconds in self.thread_seconds().values() if "CompilerThre" in name)
 
     def memory_mib(self, field: str) -> float:
         """VmRSS is the resident memory, and VmHWM its peak."""

@@ -13,6 +13,7 @@ from turns.processes import ROOT, Failure, say
 
 TOPICS = (f"t{number}" for number in itertools.count())
 WARM = 0.05  # the most that a warm JVM's compilers take of its CPU time
+RETENTION_BYTES = 512 << 20  # every system deletes what is older
 GIGABYTES_PER_SECOND = 1  # the free space that a turn needs
 
 
@@ -25,6 +26,7 @@ class Load:
     in_flight: int = 64  # batches
     connections: int = 1
     groups: int = 0  # message groups
+    delay_ms: int = 0
     tls: bool = False
     drop: bool = False  # keeps one message from the consumer, to test the check for losses
 
@@ -74,11 +76,11 @@ def take_turn(label: str, system: System, load: Load) -> Figures:
 
 
 def warm_up(name: str, system: System, load: Load, limit_seconds: float) -> None:
-    """Gives each system a short turn, and a JVM more of them until its compilers have little left to do."""
+    """Gives each system turns until its log is old enough to be deleting, and its JVM's compilers have little left to do."""
     seconds = 1.0
     while limit_seconds > 0:
         figures = take_turn(f"{name}, warm-up", system, dataclasses.replace(load, seconds=seconds))
-        if figures.get("compiling", 0) <= WARM:
+        if figures.get("compiling", 0) <= WARM and figures.get("deleting", 1):
             return
         limit_seconds -= seconds
         seconds = min(5, max(limit_seconds, 1))
@@ -116,7 +118,7 @@ def new_parser(description: str | None) -> argparse.ArgumentParser:
     add("--out", type=path, default=ROOT / "build/bench", help="folder for the results (default: build/bench)")
     add("--rounds", type=positive, default=3, help="turns of each system in each row (default: 3)")
     add("--seconds", type=positive, default=5, help="length of a turn (default: 5)")
-    add("--warm-up", type=int, default=60, help="most seconds of load to warm up a JVM for a row (default: 60)")
+    add("--warm-up", type=int, default=60, help="most seconds of load to warm up a system for a row (default: 60)")
     add("--rate", type=positive, default=0, help="messages a second (default: as many as each system can take)")
     return parser
 

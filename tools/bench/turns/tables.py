@@ -54,6 +54,8 @@ def remarks(results: Results) -> str:
             text += f"- **{name}: {' '.join(series.failure.split())}**\n"
         elif (share := statistics.median(one.get("compiling", 0) for one in series.rounds)) > WARM:
             text += f"- {name}: the JVM's compilers still took {share:.0%} of the CPU time, which lowers the rate.\n"
+        elif not all(one.get("deleting", 1) for one in series.rounds):
+            text += f"- {name}: its log was not old enough to be deleting.\n"
     return text
 
 
