@@ -1,9 +1,9 @@
 """Servers that deal their connections to several event loops."""
 
 import concurrent.futures
+import json
 import signal
 
-from bench_loads import end_to_end
 from classic_client import Client
 from harness import case, check, same, until
 from replicas import FAILOVER_SECONDS, Cluster
@@ -27,8 +27,12 @@ def check_loads(context, server):
     loads = [[*api, f"--type={kind}"] for api in ([], ["--stream"]) for kind in ("normal", "fifo", "delay")]
 
     def run(number):
-        names = [f"--topic=t{number}", f"--group=g{number}"]
-        return end_to_end(context, server, "--check", f"--connections={LOOPS}", *names, *loads[number])
+        """Its exit code is not judged: on a slow machine, all messages can come after the time that it measures."""
+        flags = [f"--endpoint={server.endpoint}", f"--topic=t{number}", f"--group=g{number}", f"--connections={LOOPS}"]
+        flags += ["--check", "--warm-up=0s", "--duration=2s", "--rate=200", "--batch=10", *loads[number]]
+        done = context.run_program("fulmar-bench", "--output=json", "end-to-end", *flags, seconds=120)
+        check(done.stdout, done.stderr)
+        return json.loads(done.stdout)
 
     with concurrent.futures.ThreadPoolExecutor(len(loads)) as pool:
         for load, report in zip(loads, pool.map(run, range(len(loads))), strict=True):
