@@ -195,8 +195,8 @@ defaults:
   replicas: 1
   image: {}                   # what differs from `image` above, for example to try a new version on one component first
   # Set the memory request and limit to the same size. Brokers size their caches by it (docs/deploy.md).
-  # The CPU limit, or without one the node's cores, gives the number of event loops. To fill a node of 8 cores, give a broker 6 and a registry 2;
-  # for 32 cores, run four shards and give a registry 8. These sizes are extrapolated from two cores (docs/scaling.md).
+  # The CPU limit, or without one the node's cores, gives the number of event loops. To fill a node of 8 cores, run two shards, and limit brokers to 4 and a registry to 2;
+  # for 32 cores, run eight shards and give a registry 8. These sizes are extrapolated from two cores (docs/scaling.md).
   resources:
     requests: {cpu: 100m, memory: 512Mi}
     limits: {memory: 512Mi}
