@@ -188,11 +188,14 @@ void SendRequest::Clear() {
 }
 
 // Flattened, so that the readers stay in registers.
-[[gnu::flatten]] bool ParseSendRequest(std::string_view bytes, SendRequest& request) {
+[[gnu::flatten]] bool ParseMessagesOf(std::string_view bytes, SendRequest& request, absl::FunctionRef<void(Reader)> other) {
   Reader in(bytes);
   size_t keys = 0;
   while (request.messages.size() <= kMaxMessages && in.Next()) {
-    if (in.field() != 1 || !in.Is(WireType::kBytes)) continue;
+    if (in.field() != 1 || !in.Is(WireType::kBytes)) {
+      other(in);
+      continue;
+    }
     MessageFields& message = request.messages.emplace_back();
     TakeSpare(message.properties, request.spare_properties);
     TakeSpare(message.keys, request.spare_keys);

@@ -7,6 +7,7 @@
 #include <string_view>
 #include <vector>
 
+#include "absl/functional/function_ref.h"
 #include "absl/time/time.h"
 #include "services/broker/api/ack_entries.h"
 #include "services/common/encoding/wire_reader.h"
@@ -60,7 +61,9 @@ struct SendRequest {
   std::vector<std::vector<PropertyView>> spare_properties;
   std::vector<std::vector<std::string_view>> spare_keys;
 };
-bool ParseSendRequest(std::string_view bytes, SendRequest& request);
+// `other` gets the fields beside the messages, up to where the parser stops.
+bool ParseMessagesOf(std::string_view bytes, SendRequest& request, absl::FunctionRef<void(Reader)> other);
+inline bool ParseSendRequest(std::string_view bytes, SendRequest& request) { return ParseMessagesOf(bytes, request, [](Reader) {}); }
 
 struct ReceiveRequest {
   ResourceView group, topic;

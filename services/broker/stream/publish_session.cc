@@ -65,8 +65,6 @@ class PublishSession final : public StreamSession {
 
   absl::StatusOr<SendCommand> ToCommand(const PublishHead& head, const common::SharedBytes& request) {
     wire::SendRequest& send = edge_.send_request;
-    send.Clear();
-    if (!wire::ParseSendRequest(request.view(), send)) return errors::BadRequest("the bytes are no PublishRequest");
     if (!send.messages.empty() && send.messages.front().message_group.value_or("").empty()) {
       FULMAR_RETURN_IF_ERROR(edge_.CheckShard(head.shard));
     }
@@ -83,7 +81,7 @@ class PublishSession final : public StreamSession {
   absl::Status Send(const common::SharedBytes& request) {
     // Tiny messages take more memory than their bytes: a record's header and digest, and the structs around it.
     constexpr size_t kAroundMessageBytes = 512;
-    FULMAR_ASSIGN_OR_RETURN(const PublishHead head, ReadPublishHead(request.view(), topic_));
+    FULMAR_ASSIGN_OR_RETURN(const PublishHead head, ReadPublishRequest(request.view(), topic_, edge_.send_request));
     absl::StatusOr<SendCommand> command = ToCommand(head, request);
     if (!command.ok()) return ErrorOfBatch(head.sequence, command.status());
     if (const absl::Status read = ReadFence(head.fence, *command); !read.ok()) return ErrorOfBatch(head.sequence, read);

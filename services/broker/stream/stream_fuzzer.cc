@@ -16,6 +16,10 @@ namespace {
 void FuzzPublish(std::string_view bytes) {
   std::string topic;
   const absl::StatusOr<PublishHead> head = ReadPublishHead(bytes, topic);
+  std::string same_topic;
+  wire::SendRequest messages;
+  if (const auto same = ReadPublishRequest(bytes, same_topic, messages); same.ok())
+    FULMAR_CHECK(head.ok() && same_topic == topic && same->sequence == head->sequence && same->fence == head->fence);
   stream::v1::PublishRequest parsed;
   if (!head.ok() || !parsed.ParseFromString(std::string(bytes))) return;
   FULMAR_CHECK(topic == parsed.topic() && head->shard == parsed.shard() && head->sequence == parsed.sequence());

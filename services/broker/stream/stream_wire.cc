@@ -40,24 +40,21 @@ void WriteOffsetRuns(const std::vector<SendOutcome>& outcomes, Writer& write) {
   }
 }
 
-}  // namespace
-
-absl::StatusOr<PublishHead> ReadPublishHead(std::string_view request, std::string& stream_topic) {
-  using ::fulmar::wire::IsUtf8;
-  using ::fulmar::wire::WireType;
+void ReadFieldOfHead(const wire::Reader& in, PublishHead& head) {
+  using wire::WireType;
   using Request = stream::v1::PublishRequest;
-  PublishHead head;
-  ::fulmar::wire::Reader in(request);
-  while (in.Next()) {
-    if (in.field() == Request::kTopicFieldNumber && in.Is(WireType::kBytes)) head.topic = in.bytes();
-    if (in.field() == Request::kShardFieldNumber && in.Is(WireType::kBytes)) head.shard = in.bytes();
-    if (in.field() == Request::kSequenceFieldNumber && in.Is(WireType::kVarint)) head.sequence = in.varint();
-    if (in.field() == Request::kFenceFieldNumber && in.Is(WireType::kBytes)) head.fence = in.bytes();
-    if (in.field() == Request::kTimeoutMsFieldNumber && in.Is(WireType::kVarint))
-      head.timeout_ms = static_cast<uint32_t>(in.varint());
-  }
-  if (!in.ok() || !IsUtf8(head.topic) || !IsUtf8(head.shard))
-    return errors::BadRequest("the bytes are no PublishRequest");
+  if (in.field() == Request::kTopicFieldNumber && in.Is(WireType::kBytes)) head.topic = in.bytes();
+  if (in.field() == Request::kShardFieldNumber && in.Is(WireType::kBytes)) head.shard = in.bytes();
+  if (in.field() == Request::kSequenceFieldNumber && in.Is(WireType::kVarint)) head.sequence = in.varint();
+  if (in.field() == Request::kFenceFieldNumber && in.Is(WireType::kBytes)) head.fence = in.bytes();
+  if (in.field() == Request::kTimeoutMsFieldNumber && in.Is(WireType::kVarint))
+    head.timeout_ms = static_cast<uint32_t>(in.varint());
+}
+
+absl::Status NoPublishRequest() { return errors::BadRequest("the bytes are no PublishRequest"); }
+
+absl::StatusOr<PublishHead> CheckHead(const PublishHead& head, std::string_view request, std::string& stream_topic) {
+  if (!wire::IsUtf8(head.topic) || !wire::IsUtf8(head.shard)) return NoPublishRequest();
   if (request.size() > kMaxPublishRequestBytes) {
     return ErrorOfBatch(head.sequence,
                         errors::PayloadTooLarge(absl::StrCat("it has ", request.size(), " bytes, at most ",
@@ -68,6 +65,28 @@ absl::StatusOr<PublishHead> ReadPublishHead(std::string_view request, std::strin
   if (head.topic.empty() || head.topic == stream_topic) return head;
   return ErrorOfBatch(head.sequence, errors::BadRequest(absl::StrCat("this stream is for topic '", stream_topic,
                                                                      "'; open another one for '", head.topic, "'")));
+}
+
+}  // namespace
+
+absl::StatusOr<PublishHead> ReadPublishHead(std::string_view request, std::string& stream_topic) {
+  PublishHead head;
+  wire::Reader in(request);
+  while (in.Next()) ReadFieldOfHead(in, head);
+  if (!in.ok()) return NoPublishRequest();
+  return CheckHead(head, request, stream_topic);
+}
+
+absl::StatusOr<PublishHead> ReadPublishRequest(std::string_view request, std::string& stream_topic,
+                                               wire::SendRequest& messages) {
+  PublishHead head;
+  messages.Clear();
+  const bool parsed = wire::ParseMessagesOf(request, messages, [&head](wire::Reader in) { ReadFieldOfHead(in, head); });
+  if (parsed && messages.messages.size() <= wire::kMaxMessages) return CheckHead(head, request, stream_topic);
+  // The parser has stopped early, and the error must name the batch.
+  FULMAR_ASSIGN_OR_RETURN(head, ReadPublishHead(request, stream_topic));
+  if (!parsed) return ErrorOfBatch(head.sequence, NoPublishRequest());
+  return head;
 }
 
 absl::Status ErrorOfBatch(uint64_t sequence, const absl::Status& error) {

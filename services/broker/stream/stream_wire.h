@@ -9,6 +9,7 @@
 
 #include "absl/status/statusor.h"
 #include "services/broker/api/shard.h"
+#include "services/broker/edge/wire_walk.h"
 #include "services/common/base/out_bytes.h"
 
 // The bytes of fulmar.stream.v1. What grows with the number of messages is read and written here without generated
@@ -29,6 +30,9 @@ struct PublishHead {
 // `stream_topic` is the topic that earlier requests have named; the first request sets it.
 // Errors: BadRequest, PayloadTooLarge.
 absl::StatusOr<PublishHead> ReadPublishHead(std::string_view request, std::string& stream_topic);
+// The same, and the messages in the same walk.
+absl::StatusOr<PublishHead> ReadPublishRequest(std::string_view request, std::string& stream_topic,
+                                               wire::SendRequest& messages);
 // The same error, with the number of the batch in its text.
 absl::Status ErrorOfBatch(uint64_t sequence, const absl::Status& error);
 // All outcomes are OK.
