@@ -64,6 +64,7 @@ fulmar_library(fulmar_broker HOT
     retention/retention.cc
     retention/segment_survey.cc
     retention/topic_retention.cc
+    groups/topic_changes.cc
     # Groups whose members share the queues among themselves.
     settle/failed_messages.cc
     settle/redriven_message.cc

@@ -50,7 +50,7 @@ ShardImpl::ShardImpl(const ShardOptions& options, Env env)
       remedies_(context_, {consumers_, clients_, queue_changes_, progress_, member_queues_, pulls_, dead_letters_, failed_messages_}),
       dead_letter_retries_(context_, consumers_, definitions_, progress_, queue_changes_, sender_),
       dedup_(context_),
-      removals_(context_, consumers_, queue_changes_),
+      removals_(context_, consumers_),
       capacity_(context_, consumers_, removals_),
       sender_(context_, definitions_, clients_, producers_, dedup_, capacity_),
       held_ends_(context_),

@@ -55,12 +55,13 @@ void AddHandles(const ShardContext& context, Subscription& subscription, const R
 }
 
 // Mostly the one that came first; thousands that time out together must not each search the line.
-void StopWaiting(Subscription& subscription, ReceiveId id) {
+void StopWaiting(Consumers& consumers, Subscription& subscription, ReceiveId id) {
   if (!subscription.waiting.empty() && subscription.waiting.front() == id) {
     subscription.waiting.pop_front();
   } else {
     std::erase(subscription.waiting, id);
   }
+  consumers.NoteWaiting(subscription);
 }
 
 }  // namespace
@@ -164,6 +165,7 @@ void Delivery::Start(std::unique_ptr<WaitingReceive> receive, const std::string&
   if (TakeAgain(subscription, parked)) return StartReads(parked);
   if (Subscription* const retries = RetriesFor(subscription); retries != nullptr && TakeAgain(*retries, parked)) return StartReads(parked);
   subscription.waiting.push_back(parked.id);
+  consumers_.NoteWaiting(subscription);
   // Those who wait longer were served when there was something.
   if (subscription.waiting.size() == 1) {
     Serve(subscription);
@@ -201,7 +203,7 @@ void Delivery::OnDeadline(WaitingReceive& receive) {
   // One that does not want to wait still gets to see the whole queue: the pass that ends its looking answers it.
   if (receive.scanning && receive.command.wait <= absl::ZeroDuration()) return;
   if (Subscription* subscription = consumers_.Find(receive.subscription); subscription != nullptr) {
-    StopWaiting(*subscription, receive.id);
+    StopWaiting(consumers_, *subscription, receive.id);
   }
   const std::unique_ptr<WaitingReceive> over = parked_.Remove(receive.id);
   Release(*over);
@@ -215,7 +217,7 @@ void Delivery::EndAll(const std::vector<ReceiveId>& ids, const absl::Status& why
     const std::unique_ptr<WaitingReceive> receive = parked_.Remove(id);
     if (receive == nullptr) continue;
     if (Subscription* subscription = consumers_.Find(receive->subscription); subscription != nullptr) {
-      StopWaiting(*subscription, id);
+      StopWaiting(consumers_, *subscription, id);
     }
     Release(*receive);
     if (absl::IsCancelled(why) || absl::IsNotFound(why)) {
@@ -269,7 +271,7 @@ void Delivery::WakeTopic(uint32_t topic_id) {
   if (const Topic* const topic = context_.state.FindTopic(topic_id); topic != nullptr && topic->definition.name.starts_with(kRetryPrefix)) {
     return WakeGroup(topic->definition.name.substr(kRetryPrefix.size()));
   }
-  consumers_.ForEachOfTopic(topic_id, [this](Subscription& subscription) { Wake(subscription); });
+  consumers_.ForEachWithWaiting(topic_id, [this](Subscription& subscription) { Wake(subscription); });
 }
 
 void Delivery::WakeGroup(std::string_view group) {
@@ -352,6 +354,7 @@ void Delivery::Serve(Subscription& subscription) {
       continue;
     }
     subscription.waiting.erase(subscription.waiting.begin() + static_cast<std::ptrdiff_t>(at));
+    consumers_.NoteWaiting(subscription);
     StartReads(*receive);
   }
   // A receive that does not want to wait is answered by its first pass.
@@ -551,6 +554,7 @@ void Delivery::Finish(WaitingReceive& receive) {
   if (out.empty()) {
     if (receive.deadline_ms <= now_ms && receive.command.wait > absl::ZeroDuration()) return OnDeadline(receive);
     subscription->waiting.push_front(receive.id);  // it keeps its place
+    consumers_.NoteWaiting(*subscription);
     return Wake(*subscription);
   }
   uint64_t bytes = 0, redelivered = 0;

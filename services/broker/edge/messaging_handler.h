@@ -36,7 +36,7 @@ struct MessagingOptions {
 // The MessagingService in front of one shard.
 //   QueryRoute, QueryAssignment: RouteHandler.
 //   SendMessage, ReceiveMessage, AckMessage: raw, on the loop of their connection, see DataPlane.
-//   All others: generated messages on the same thread, as an RpcService.
+//   All others: generated messages on the first loop, as an RpcService.
 // Every call is answered exactly once, by the status of the protocol.
 // Borrows: everything given; all outlive it, and it outlives the server's Shutdown().
 class MessagingHandler final : public v2edge::MessagingService, private v2edge::TelemetryHost {

@@ -5,6 +5,13 @@
 namespace fulmar::broker {
 namespace {
 
+int64_t CursorIn(const Subscription& reader, size_t queue) {
+  return queue < reader.queues.size() ? reader.queues[queue]->progress.cursor()
+                                      : reader.topic->queues[queue]->counters.min;
+}
+
+}  // namespace
+
 // A queue that was added since the group last asked is all new to it.
 int64_t UnconsumedIn(const Subscription& reader, size_t queue) {
   const index::QueueCounters& counters = reader.topic->queues[queue]->counters;
@@ -12,69 +19,65 @@ int64_t UnconsumedIn(const Subscription& reader, size_t queue) {
                                       : counters.next - counters.min;
 }
 
-}  // namespace
-
-std::vector<Subscription*> ReadersOf(Consumers& consumers, const Topic& topic, std::string_view groups) {
-  std::vector<Subscription*> readers;
-  consumers.ForEachOfTopic(topic.definition.topic_id, [&](Subscription& subscription) {
-    if (!subscription.group_name().starts_with(groups)) return;
-    if (subscription.in_use() && (subscription.instance == nullptr || subscription.instance->here))
-      readers.push_back(&subscription);
-  });
-  return readers;
-}
-
-Backlog BacklogOf(Consumers& consumers, const Topic& topic, std::string_view groups) {
-  Backlog backlog{.queues = {}, .readers = ReadersOf(consumers, topic, groups)};
-  for (const Queue* const queue : topic.queues) {
-    const index::QueueCounters& counters = queue->counters;
-    const int64_t first = backlog.readers.empty() ? counters.min : counters.next;
-    backlog.queues.push_back({.first = first, .messages = counters.next - first});
-  }
-  int64_t most = -1;
-  for (const Subscription* const reader : backlog.readers) {
-    int64_t unconsumed = 0;
-    for (size_t i = 0; i < topic.queues.size(); ++i) {
-      Backlog::OfQueue& of = backlog.queues[i];
-      const int64_t min = topic.queues[i]->counters.min, messages = UnconsumedIn(*reader, i);
-      of.first =
-          std::max(min, std::min(of.first, i < reader->queues.size() ? reader->queues[i]->progress.cursor() : min));
-      of.messages = std::max(of.messages, messages);
-      unconsumed += messages;
-    }
-    if (unconsumed <= most) continue;
-    most = unconsumed;
-    backlog.slowest = reader->group_name();
-  }
-  return backlog;
-}
-
-std::vector<const Subscription*> SlowestIn(const std::vector<Subscription*>& readers, const Queue& queue) {
-  const auto number = static_cast<size_t>(queue.id.queue);
-  const Subscription* slowest = nullptr;  // of those that have consumed nothing beyond their cursor
-  int64_t its_cursor = INT64_MAX;
-  std::vector<const Subscription*> others;
-  for (const Subscription* const reader : readers) {
-    if (number >= reader->queues.size()) return {reader};
-    const GroupQueue& progress = reader->queues[number]->progress;
-    if (progress.cursor() >= its_cursor) continue;
-    if (progress.Lag(queue.counters.next) < queue.counters.next - progress.cursor()) {
-      others.push_back(reader);
-      continue;
-    }
-    slowest = reader;
-    its_cursor = progress.cursor();
-  }
-  std::erase_if(others,
-                [&](const Subscription* other) { return other->queues[number]->progress.cursor() >= its_cursor; });
-  if (slowest != nullptr) others.push_back(slowest);
-  return others;
-}
-
 int64_t UnconsumedOf(const Subscription& reader) {
   int64_t messages = 0;
   for (size_t i = 0; i < reader.topic->queues.size(); ++i) messages += UnconsumedIn(reader, i);
   return messages;
+}
+
+void BacklogSurvey::Add(const Subscription& reader) {
+  if (!CountsInBacklog(reader) || !reader.group_name().starts_with(groups_)) return;
+  ++readers_;
+  queues_.resize(reader.topic->queues.size());
+  common::CountVisits(queues_.size());
+  int64_t unconsumed = 0;
+  for (size_t i = 0; i < queues_.size(); ++i) {
+    OfQueue& of = queues_[i];
+    const int64_t next = reader.topic->queues[i]->counters.next;
+    const int64_t cursor = CursorIn(reader, i), messages = UnconsumedIn(reader, i);
+    unconsumed += messages;
+    ++of.readers;
+    of.lowest_cursor = std::min(of.lowest_cursor, cursor);
+    if (i < reader.queues.size()) of.consumed += next - messages;
+    if (cursor >= of.slowest_without_gaps.cursor) continue;
+    if (messages < next - cursor) {
+      of.with_gaps.push_back({reader.id, cursor});
+    } else {
+      of.slowest_without_gaps = {reader.id, cursor};
+    }
+  }
+  if (unconsumed <= most_unconsumed_) return;
+  most_unconsumed_ = unconsumed;
+  slowest_ = reader.group_name();
+}
+
+Backlog BacklogSurvey::Finish(Consumers& consumers, const Topic& topic) const {
+  Backlog backlog{.queues = {}, .readers = readers_, .slowest = slowest_};
+  const OfQueue unseen;
+  for (size_t i = 0; i < topic.queues.size(); ++i) {
+    const index::QueueCounters& counters = topic.queues[i]->counters;
+    const OfQueue& seen = i < queues_.size() ? queues_[i] : unseen;
+    Backlog::OfQueue& of = backlog.queues.emplace_back();
+    of.first = readers_ == 0 ? counters.min : counters.next;
+    of.messages = counters.next - of.first;
+    of.all_have_passed = readers_ == 0 || seen.readers < readers_
+                             ? counters.min
+                             : std::clamp(seen.lowest_cursor, counters.min, counters.next);
+    of.consumed = seen.consumed;
+    const auto look_again = [&](const Reader& slow) {
+      common::CountVisits(1);
+      const Subscription* const reader = consumers.Find(slow.id);
+      if (reader == nullptr || reader->topic != &topic) return;
+      of.slowest.push_back(reader);
+      of.first = std::max(counters.min, std::min(of.first, CursorIn(*reader, i)));
+      of.messages = std::max(of.messages, UnconsumedIn(*reader, i));
+    };
+    for (const Reader& reader : seen.with_gaps) {
+      if (reader.cursor < seen.slowest_without_gaps.cursor) look_again(reader);
+    }
+    look_again(seen.slowest_without_gaps);
+  }
+  return backlog;
 }
 
 }  // namespace fulmar::broker

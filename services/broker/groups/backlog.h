@@ -2,6 +2,7 @@
 #define FULMAR_BROKER_BACKLOG_H_
 
 #include <cstdint>
+#include <string>
 #include <string_view>
 #include <vector>
 
@@ -9,27 +10,58 @@
 
 namespace fulmar::broker {
 
-// What a topic's consumer groups have not consumed yet, queue by queue. Groups that nobody uses in this mode and
-// clients of broadcast groups that are gone don't count.
-struct Backlog {
-  struct OfQueue {
-    int64_t first = 0;     // the lowest offset that some group has not consumed
-    int64_t messages = 0;  // of the group that is furthest behind
-  };
-  std::vector<OfQueue> queues;
-  std::vector<Subscription*> readers;  // none: everything in the queues is backlog
-  std::string_view slowest = {};       // the group that has most left
-};
-// `groups`: only those whose names begin so.
-std::vector<Subscription*> ReadersOf(Consumers& consumers, const Topic& topic, std::string_view groups = "");
-// It looks at each queue of each reader.
-Backlog BacklogOf(Consumers& consumers, const Topic& topic, std::string_view groups = "");
-// What the subscription has not consumed, in all queues of its topic.
+// Groups that nobody uses in this mode and clients of broadcast groups that are gone don't count.
+inline bool CountsInBacklog(const Subscription& reader) {
+  return reader.in_use() && (reader.instance == nullptr || reader.instance->here);
+}
+// What the subscription has not consumed, in one queue or in all queues of its topic.
+int64_t UnconsumedIn(const Subscription& reader, size_t queue);
 int64_t UnconsumedOf(const Subscription& reader);
 
-// Those of `readers` that no other one stands for: a reader that has consumed nothing beyond its cursor in the queue
-// stands for all that are further on. With many readers, that usually leaves one.
-std::vector<const Subscription*> SlowestIn(const std::vector<Subscription*>& readers, const Queue& queue);
+// What a topic's consumer groups have not consumed yet, queue by queue. It is good until the end of the step.
+struct Backlog {
+  struct OfQueue {
+    int64_t first = 0;     // the lowest offset that one of `slowest` has not consumed
+    int64_t messages = 0;  // of the one that is furthest behind
+    // The readers that no other one stands for: one that has consumed nothing beyond its cursor stands for all that are
+    // further on. With many readers, that usually leaves one.
+    std::vector<const Subscription*> slowest;
+    int64_t all_have_passed = 0;  // every reader had consumed what lies below when the survey came by
+    int64_t consumed = 0;         // by all readers together, then
+  };
+  std::vector<OfQueue> queues;
+  size_t readers = 0;   // none: everything in the queues is backlog
+  std::string slowest;  // the group that has most left
+};
+
+// Finds a Backlog in slices (Consumers::ForEachOfTopicInSlices). Readers go on meanwhile, so it only picks the slowest
+// ones, and looks at those again at the end. So it may find too little, but never more than there is.
+class BacklogSurvey {
+ public:
+  // `groups`: only those whose names begin so.
+  explicit BacklogSurvey(std::string_view groups = "") : groups_(groups) {}
+
+  void Add(const Subscription& reader);
+  Backlog Finish(Consumers& consumers, const Topic& topic) const;
+
+ private:
+  struct Reader {
+    uint64_t id = 0;
+    int64_t cursor = INT64_MAX;
+  };
+  struct OfQueue {
+    Reader slowest_without_gaps;
+    std::vector<Reader> with_gaps;
+    int64_t lowest_cursor = INT64_MAX, consumed = 0;
+    size_t readers = 0;  // fewer than all if the queue was added meanwhile
+  };
+
+  std::string groups_;
+  std::vector<OfQueue> queues_;
+  size_t readers_ = 0;
+  std::string slowest_;
+  int64_t most_unconsumed_ = -1;
+};
 
 }  // namespace fulmar::broker
 

@@ -266,7 +266,7 @@ void Consumers::ForEachOfInstance(const std::string& group, uint64_t instance,
   const OfGroup& all = of_group->second;
   for (auto it = all.lower_bound({instance, 0}); it != all.end() && it->first.first == instance; ++it) {
     common::CountVisits(1);
-    visit(*it->second);
+    visit(*Current(*it->second));
   }
 }
 

@@ -164,17 +164,31 @@ Subscription* Consumers::Find(std::string_view group, uint32_t topic_id, uint64_
   auto it = groups_.find(group);
   if (it == groups_.end()) return nullptr;
   auto subscription = it->second.find({instance, topic_id});
-  return subscription == it->second.end() ? nullptr : subscription->second.get();
+  return subscription == it->second.end() ? nullptr : Current(*subscription->second);
 }
 
 Subscription* Consumers::Find(uint64_t id) {
   auto it = by_id_.find(id);
-  return it == by_id_.end() ? nullptr : it->second;
+  return it == by_id_.end() ? nullptr : Current(*it->second);
 }
 
 Subscription* Consumers::After(uint64_t id) {
   const auto it = by_id_.upper_bound(id);
-  return it == by_id_.end() ? nullptr : it->second;
+  return it == by_id_.end() ? nullptr : Current(*it->second);
+}
+
+Subscription* Consumers::NextOfTopic(uint32_t topic_id, uint64_t after_id) {
+  common::CountVisits(1);
+  const auto it = of_topic_.upper_bound({topic_id, after_id});
+  return it == of_topic_.end() || it->first.first != topic_id ? nullptr : Current(*it->second);
+}
+
+void Consumers::HurryChanges(uint32_t topic_id, absl::FunctionRef<bool(const Subscription&)> is_urgent) {
+  if (!topic_changes_.IsUnderWay(topic_id)) return;
+  for (auto it = of_topic_.lower_bound({topic_id, 0}); it != of_topic_.end() && it->first.first == topic_id; ++it) {
+    common::CountVisits(1);
+    if (is_urgent(*it->second)) topic_changes_.ApplyTo(*it->second);
+  }
 }
 
 Subscription& Consumers::Ensure(Group& group, Topic& topic, BroadcastInstances::Instance* instance, Subscribes when) {
@@ -191,6 +205,7 @@ Subscription& Consumers::Ensure(Group& group, Topic& topic, BroadcastInstances::
   subscription->group = &group;
   subscription->group_key = group.definition.name;
   subscription->topic_id = topic_id;
+  subscription->last_change = topic_changes_.last_number();
   subscription->instance = instance;
   if (instance != nullptr) subscription->succession = std::make_unique<Succession>();
   subscription->ordered = index::InOrder(group.definition, topic.definition);
@@ -429,7 +444,7 @@ void Consumers::AddOut(Subscription& subscription, int64_t more) {
 void Consumers::ForEachInSlices(absl::AnyInvocable<void(Subscription&)> visit, absl::AnyInvocable<void() &&> done) {
   Slices::Walk(
       context_, life_.watch(), common::Work::kGroups, by_id_,
-      [visit = std::move(visit)](uint64_t, Subscription* subscription) mutable { visit(Counted(*subscription)); }, std::move(done));
+      [this, visit = std::move(visit)](uint64_t, Subscription* subscription) mutable { visit(Counted(*subscription)); }, std::move(done));
 }
 
 void Consumers::ForEachInSlices(std::vector<uint64_t> ids, absl::AnyInvocable<void(Subscription&)> visit) {
@@ -440,6 +455,20 @@ void Consumers::ForEachInSlices(std::vector<uint64_t> ids, absl::AnyInvocable<vo
     }
     return at == ids.size();
   });
+}
+
+void Consumers::ForEachOfTopicInSlices(uint32_t topic_id, absl::AnyInvocable<void(const Subscription&)> visit, absl::AnyInvocable<void(const Topic*) &&> done) {
+  auto slice = [this, topic_id, visit = std::move(visit), done = std::move(done), last_id = uint64_t{0}]() mutable {
+    const common::SliceBudget budget;
+    while (const Subscription* const next = NextOfTopic(topic_id, last_id)) {
+      if (last_id != 0 && budget.spent()) return false;
+      last_id = next->id;
+      visit(*next);
+    }
+    std::move(done)(context_.state.FindTopic(topic_id));
+    return true;
+  };
+  Slices::Run(context_, life_.watch(), common::Work::kGroups, std::move(slice));
 }
 
 std::vector<uint64_t> Consumers::IdsOfGroup(std::string_view group) const {
@@ -492,6 +521,7 @@ void Consumers::Drop(std::unique_ptr<Subscription> dropped, Ended& ended) {
   AddOut(subscription, -subscription.out);
   ended.subscriptions.push_back(subscription.id);
   of_topic_.erase({subscription.topic_id, subscription.id});
+  with_waiting_.erase({subscription.topic_id, subscription.id});
   by_id_.erase(subscription.id);
 }
 
@@ -598,6 +628,8 @@ void Consumers::Clear() {
   common::Discard(groups_, context_.env.reader);
   common::Discard(adopted_, context_.env.reader);
   with_out_.clear();
+  with_waiting_.erase(std::next(with_waiting_.begin()), with_waiting_.end());
+  topic_changes_.Clear();
   out_ = 0;
   unread_ = {};
   arrivals_.clear();

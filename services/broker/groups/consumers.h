@@ -25,6 +25,7 @@
 #include "services/broker/groups/place_id.h"
 #include "services/broker/groups/reset_mark.h"
 #include "services/broker/groups/takers.h"
+#include "services/broker/groups/topic_changes.h"
 #include "services/common/threads/long_work.h"
 
 namespace fulmar::broker {
@@ -91,6 +92,7 @@ struct Subscription {
   std::vector<std::unique_ptr<SubscribedQueue>> queues;
   size_t rotation = 0;           // the queue that the next receive begins with
   std::deque<uint64_t> waiting;  // ReceiveIds of parked receives, first come first served
+  uint64_t last_change = 0;      // that TopicChanges has made to it
   bool scheduled = false;        // a pass over `waiting` is posted
   bool quota_timer = false;      // and one will be when the group's quota allows
   bool ordered = false;          // the queues' progress is OrderedQueue
@@ -148,9 +150,11 @@ class Consumers {
   // `added` is told of each new subscription, before it has its queues.
   void OnAdded(absl::AnyInvocable<void(Subscription&)> added) { on_added_ = std::move(added); }
   // `changed` is told of progress that must be written anew: that of a queue which was added, or whose order has changed.
-  // kSoon: the next leader could not make the same change again.
-  enum class Write { kSoon, kInBackground };
-  void OnChanged(absl::AnyInvocable<void(SubscribedQueue&, Write)> changed) { on_changed_ = std::move(changed); }
+  using Write = ProgressWrite;
+  void OnChanged(TopicChanges::Changed changed) { on_changed_ = std::move(changed); }
+  TopicChanges& topic_changes() { return topic_changes_; }
+  // Of the changes that are under way in the topic, makes at once those to the subscriptions that `is_urgent` picks.
+  void HurryChanges(uint32_t topic_id, absl::FunctionRef<bool(const Subscription&)> is_urgent);
 
   // What an earlier leader left (index::MergeChanges), the newer of each two copies. Taken into use as soon as the shard knows group and topic.
   void Adopt(std::vector<index::QueueProgress> progress);
@@ -163,6 +167,7 @@ class Consumers {
   Subscription* Find(const PlaceId& place) { return Find(place.group, place.topic_id, place.instance.empty() ? 0 : BroadcastInstances::IdOf(place.instance)); }
   // The one with the next higher id, or null.
   Subscription* After(uint64_t id);
+  Subscription* NextOfTopic(uint32_t topic_id, uint64_t after_id);
   // What the client consumes by: its own subscription in a broadcast group, else the group's. Errors: as BroadcastInstances::Enter().
   // kBefore: it asks for messages, and may have subscribed some seconds ago.
   // kElsewhere: it has read the topic on another shard.
@@ -233,6 +238,9 @@ class Consumers {
   void ForEachInSlices(absl::AnyInvocable<void(Subscription&)> visit, absl::AnyInvocable<void() &&> done = [] {});
   // The same for those of `ids` that still exist at their turn.
   void ForEachInSlices(std::vector<uint64_t> ids, absl::AnyInvocable<void(Subscription&)> visit);
+  // The same for those of a topic, also those that come meanwhile. `visit` counts the queues that it looks at.
+  // `done` gets the topic, or null if that is gone.
+  void ForEachOfTopicInSlices(uint32_t topic_id, absl::AnyInvocable<void(const Subscription&)> visit, absl::AnyInvocable<void(const Topic*) &&> done);
   // For work in slices: to list subscriptions costs much less than to look at their queues.
   std::vector<uint64_t> IdsOfGroup(std::string_view group) const;
   std::vector<uint64_t> IdsOfTopic(uint32_t topic_id) const;
@@ -240,6 +248,19 @@ class Consumers {
   template <class F>
   void ForEachWithOut(F f) {
     for (const uint64_t id : std::vector<uint64_t>(with_out_.begin(), with_out_.end())) f(Counted(*Find(id)));
+  }
+  // To be called after each change of `subscription.waiting`.
+  void NoteWaiting(Subscription& subscription) {
+    if (subscription.waiting.empty()) with_waiting_.erase({subscription.topic_id, subscription.id});
+    if (subscription.waiting.size() == 1) with_waiting_.try_emplace({subscription.topic_id, subscription.id}, &subscription);
+  }
+  // Those of the topic that have parked receives. Their progress may lack a change (TopicChanges).
+  template <class F>
+  void ForEachWithWaiting(uint32_t topic_id, F f) {
+    for (auto it = with_waiting_.lower_bound({topic_id, 0}); it != with_waiting_.end() && it->first.first == topic_id; ++it) {
+      common::CountVisits(1);
+      f(*it->second);
+    }
   }
   bool HasPlace(std::string_view group) const {
     const auto it = groups_.find(group);
@@ -271,9 +292,13 @@ class Consumers {
 
  private:
   using OfGroup = absl::btree_map<std::pair<uint64_t, uint32_t>, std::unique_ptr<Subscription>>;  // by instance and topic
-  static Subscription& Counted(Subscription& subscription) {
+  Subscription* Current(Subscription& subscription) {
+    topic_changes_.ApplyTo(subscription);
+    return &subscription;
+  }
+  Subscription& Counted(Subscription& subscription) {
     common::CountVisits(1 + subscription.queues.size());
-    return subscription;
+    return *Current(subscription);
   }
   void AddOut(Subscription& subscription, int64_t more);
   // Those of `ids` whose group and topic the shard knows get their place.
@@ -315,7 +340,8 @@ class Consumers {
   const ClientTable& clients_;
   absl::AnyInvocable<void(SubscribedQueue&)> on_restored_;
   absl::AnyInvocable<void(Subscription&)> on_added_ = [](Subscription&) {};
-  absl::AnyInvocable<void(SubscribedQueue&, Write)> on_changed_ = [](SubscribedQueue&, Write) {};
+  TopicChanges::Changed on_changed_ = [](SubscribedQueue&, Write) {};
+  TopicChanges topic_changes_{context_, *this, on_changed_};
   BroadcastInstances instances_;
   OrphanedFilters orphaned_filters_{context_};
   common::GrowingMap<std::string, OfGroup> groups_;
@@ -324,6 +350,8 @@ class Consumers {
   absl::btree_set<uint64_t> with_out_;
   int64_t out_ = 0;
   absl::btree_map<std::pair<uint32_t, uint64_t>, Subscription*> of_topic_;
+  // Its first element belongs to no topic. It keeps the table's memory while receives come and go.
+  absl::btree_map<std::pair<uint32_t, uint64_t>, Subscription*> with_waiting_{{{0, 0}, nullptr}};
   common::GrowingMap<ShardState::ProgressId, index::QueueProgress> adopted_;  // not yet in use
   absl::btree_map<uint32_t, std::vector<int64_t>> arrivals_;  // by topic id: an offset for each queue; none: the oldest
   // Groups that an earlier leader knew: they may have members of which this one has not heard before then.

@@ -1,6 +1,7 @@
 #include "services/broker/retention/capacity.h"
 
 #include <algorithm>
+#include <memory>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
@@ -31,9 +32,12 @@ bool DropsOld(index::Overflow overflow) {
 constexpr std::string_view kArchiveGroups = "fulmar-archive";  // how their names begin
 bool Archives(const Topic& topic) { return topic.definition.capacity.overflow == index::Overflow::kArchive; }
 
+bool SlowsDown(const Topic& topic) {
+  return topic.definition.capacity.overflow == index::Overflow::kSlowDown || Archives(topic);
+}
+
 bool Refuses(const Topic& topic) {
-  const index::Overflow overflow = topic.definition.capacity.overflow;
-  return overflow == index::Overflow::kReject || overflow == index::Overflow::kSlowDown || Archives(topic);
+  return topic.definition.capacity.overflow == index::Overflow::kReject || SlowsDown(topic);
 }
 
 TopicRoom::Amount AmountOf(const SendCommand& command) {
@@ -78,7 +82,10 @@ void Capacity::OnTopics(const std::vector<std::string>& changed) {
   if (!running_) return;
   for (const std::string& name : changed) {
     const Topic* const topic = context_.state.FindTopic(name);
-    if (topic != nullptr && IsLimited(*topic)) rooms_[topic->definition.topic_id].measured_ms = INT64_MIN / 2;
+    if (topic == nullptr || !IsLimited(*topic)) continue;
+    Room& room = rooms_[topic->definition.topic_id];
+    room.measured_ms = INT64_MIN / 2;
+    room.left = {};
   }
   ArmTick();
 }
@@ -102,25 +109,17 @@ bool Capacity::Admit(const Topic& topic, SendCommand& command, Answer& done, Nee
   Room& room = rooms_[topic.definition.topic_id];
   if (Archives(topic)) ArmDrop(topic.definition.topic_id, room);
   if (room.waiting.empty() && TakeRoom(topic, room, size)) return true;
-  switch (limit.overflow) {
-    case index::Overflow::kDropOldest:
-    case index::Overflow::kDropIdle:
-      ArmDrop(topic.definition.topic_id, room);
-      return true;
-    case index::Overflow::kSlowDown:
-    case index::Overflow::kArchive:
-      Wait(topic, room, size, command, done);
-      return false;
-    case index::Overflow::kDropNewest:
-      if (needs == Needs::kPlace) {
-        DropNew(topic, room, command, done);
-        return false;
-      }
-      break;
-    case index::Overflow::kReject:
-      break;
+  if (DropsOld(limit.overflow) && !Archives(topic)) {
+    ArmDrop(topic.definition.topic_id, room);
+    return true;
   }
-  Refuse(topic, room, command, done);
+  if (SlowsDown(topic) || room.measuring || !room.waiting.empty()) {
+    Wait(topic, room, size, command, done);
+  } else if (limit.overflow == index::Overflow::kDropNewest && needs == Needs::kPlace) {
+    DropNew(topic, room, command, done);
+  } else {
+    Refuse(topic, room, command, done);
+  }
   return false;
 }
 
@@ -142,25 +141,58 @@ bool Capacity::HasRoom(const Topic& topic, Room& room, const Amount& size) {
     return (limit.messages == 0 || size.messages <= room.left.messages) &&
            (limit.bytes == 0 || size.bytes <= room.left.bytes);
   };
-  const int64_t now_ms = context_.NowMs();
-  if (now_ms - room.measured_ms >= (fits() ? kLaterMs : kSoonMs) + room.pause_ms) {
-    room.measured_ms = now_ms;
-    const Backlog backlog = BacklogOf(consumers_, topic, Archives(topic) ? kArchiveGroups : "");
-    room.slowest = backlog.slowest;
-    const absl::StatusOr<Amount> used = Measure(topic, room, backlog);
-    if (!used.ok()) {
-      context_.state.ReportDamage(used.status());
-      return true;
-    }
-    // What is still on its way through the log counts, too.
-    uint64_t coming = 0;
-    for (const Queue* queue : topic.queues)
-      coming += static_cast<uint64_t>(std::max<int64_t>(0, queue->projected - queue->counters.next));
-    const uint64_t coming_bytes = used->messages == 0 ? 0 : coming * (used->bytes / used->messages);
-    room.left = {.messages = limit.messages - std::min(limit.messages, used->messages + coming),
-                 .bytes = limit.bytes - std::min(limit.bytes, used->bytes + coming_bytes)};
-  }
+  if (!room.measuring && context_.NowMs() - room.measured_ms >= (fits() ? kLaterMs : kSoonMs) + room.pause_ms)
+    MeasureRoom(topic, room);
   return fits();
+}
+
+void Capacity::Survey(const Topic& topic, absl::AnyInvocable<void(const Topic*, Room&, const Backlogs&) &&> then) {
+  struct Surveys {
+    BacklogSurvey all, archives{kArchiveGroups};
+  };
+  const auto surveys = std::make_shared<Surveys>();
+  const auto add = [surveys](const Subscription& reader) {
+    surveys->all.Add(reader);
+    surveys->archives.Add(reader);
+  };
+  const uint32_t topic_id = topic.definition.topic_id;
+  auto finish = [this, surveys, topic_id, then = std::move(then)](const Topic* still) mutable {
+    Backlogs found;
+    if (still != nullptr) found.of_all = surveys->all.Finish(consumers_, *still);
+    if (still != nullptr && Archives(*still)) found.of_archives = surveys->archives.Finish(consumers_, *still);
+    std::move(then)(still, rooms_[topic_id], found);
+  };
+  consumers_.ForEachOfTopicInSlices(topic_id, add, life_.Bind(std::move(finish)));
+}
+
+void Capacity::MeasureRoom(const Topic& topic, Room& room) {
+  room.measuring = true;
+  const auto takes_long = std::make_shared<bool>(false);
+  Survey(topic,
+         [this, takes_long, id = topic.definition.topic_id](const Topic* still, Room& its, const Backlogs& found) {
+           its.measuring = false;
+           its.measured_ms = context_.NowMs();
+           if (still != nullptr) SetRoom(*still, its, Archives(*still) ? found.of_archives : found.of_all);
+           if (*takes_long) ServeWaiting(id, its);
+         });
+  *takes_long = true;
+}
+
+void Capacity::SetRoom(const Topic& topic, Room& room, const Backlog& backlog) {
+  const index::Capacity& limit = topic.definition.capacity;
+  room.slowest = backlog.slowest;
+  const absl::StatusOr<Amount> used = Measure(topic, room, backlog);
+  if (!used.ok()) {
+    room.left = {.messages = limit.messages, .bytes = limit.bytes};
+    return context_.state.ReportDamage(used.status());
+  }
+  // What is still on its way through the log counts, too.
+  uint64_t coming = 0;
+  for (const Queue* queue : topic.queues)
+    coming += static_cast<uint64_t>(std::max<int64_t>(0, queue->projected - queue->counters.next));
+  const uint64_t coming_bytes = used->messages == 0 ? 0 : coming * (used->bytes / used->messages);
+  room.left = {.messages = limit.messages - std::min(limit.messages, used->messages + coming),
+               .bytes = limit.bytes - std::min(limit.bytes, used->bytes + coming_bytes)};
 }
 
 bool Capacity::TakeRoom(const Topic& topic, Room& room, const Amount& size) {
@@ -174,7 +206,7 @@ bool Capacity::TakeRoom(const Topic& topic, Room& room, const Amount& size) {
 absl::StatusOr<Capacity::Amount> Capacity::Measure(const Topic& topic, Room& room, const Backlog& backlog) {
   Amount used;
   size_t budget = kCountedAtOnce;
-  room.pause_ms = static_cast<int64_t>(backlog.readers.size() * topic.queues.size() / kPlacesPerMsOfPause);
+  room.pause_ms = static_cast<int64_t>(backlog.readers * topic.queues.size() / kPlacesPerMsOfPause);
   room.bytes.resize(topic.queues.size());
   for (size_t i = 0; i < topic.queues.size(); ++i) {
     const Queue& queue = *topic.queues[i];
@@ -223,10 +255,7 @@ void Capacity::CountNeverStored(uint32_t topic_id) {
   const auto room = rooms_.find(topic_id);
   const Topic* const topic = context_.state.FindTopic(topic_id);
   if (room == rooms_.end() || topic == nullptr || room->second.never_stored == 0) return;
-  const uint64_t messages = std::exchange(room->second.never_stored, 0);
-  consumers_.ForEachOfTopic(topic_id, [&](const Subscription& reader) {  // also broadcast clients that may come back
-    if (reader.in_use()) removals_.CountNeverStored(reader, messages);
-  });
+  removals_.CountNeverStored(topic_id, std::exchange(room->second.never_stored, 0));
 }
 
 void Capacity::DropNew(const Topic& topic, Room& room, SendCommand& command, Answer& done) {
@@ -234,10 +263,12 @@ void Capacity::DropNew(const Topic& topic, Room& room, SendCommand& command, Ans
   context_.observer().OnDropped(topic.definition.name, messages);
   const uint32_t topic_id = topic.definition.topic_id;
   const bool is_first = std::exchange(room.never_stored, room.never_stored + messages) == 0;
-  if (room.pause_ms == 0) {
+  if (room.pause_ms == 0 && !consumers_.topic_changes().IsUnderWay(topic_id)) {
     CountNeverStored(topic_id);
   } else if (is_first) {  // it has many readers
-    context_.After(absl::Milliseconds(kSoonMs + room.pause_ms), [this, topic_id] { CountNeverStored(topic_id); });
+    context_.After(absl::Milliseconds(kSoonMs + room.pause_ms), [this, topic_id] {
+      consumers_.topic_changes().WhenMade(topic_id, [this, topic_id] { CountNeverStored(topic_id); });
+    });
   }
   FULMAR_LOG_EVERY(absl::Seconds(10), kWarn, "new_messages_dropped",
                    {{"shard", context_.options.name},
@@ -282,7 +313,8 @@ void Capacity::ServeWaiting(uint32_t topic_id, Room& room) {
   for (Room::Waiting& waiting : std::exchange(room.waiting, {})) {
     Topic* const topic = context_.state.FindTopic(topic_id);
     has_room = has_room && (topic == nullptr || !IsLimited(*topic) || TakeRoom(*topic, room, waiting.size));
-    if (!has_room && now_ms < waiting.until_ms) {
+    const bool waits_on = !has_room && topic != nullptr && (SlowsDown(*topic) || room.measuring);
+    if (waits_on && now_ms < waiting.until_ms) {
       stay.push_back(std::move(waiting));
       continue;
     }
@@ -290,15 +322,15 @@ void Capacity::ServeWaiting(uint32_t topic_id, Room& room) {
     waiting_bytes_ -= waiting.size.bytes;
     if (topic == nullptr || topic->deleting) {
       std::move(waiting.done)(errors::TopicNotFound(absl::StrCat("topic '", waiting.command.topic, "' was deleted")));
-    } else if (has_room) {
-      resuming_ = true;
+    } else if (waits_on) {
+      Refuse(*topic, room, waiting.command, waiting.done);
+    } else {  // without room, Admit() decides anew
+      resuming_ = has_room;
       again_(*topic, std::move(waiting.command), std::move(waiting.done));
       resuming_ = false;
-    } else {
-      Refuse(*topic, room, waiting.command, waiting.done);
     }
   }
-  room.waiting = std::move(stay);
+  room.waiting.insert(room.waiting.end(), std::make_move_iterator(stay.begin()), std::make_move_iterator(stay.end()));
 }
 
 // ---- removing what is too much
@@ -310,63 +342,73 @@ void Capacity::ArmDrop(uint32_t topic_id, Room& room) {
 }
 
 void Capacity::DropExcess(uint32_t topic_id) {
-  Room& room = rooms_[topic_id];
-  room.dropping = false;
   const Topic* const topic = context_.state.FindTopic(topic_id);
-  if (topic == nullptr || topic->deleting || !IsLimited(*topic) || !DropsOld(topic->definition.capacity.overflow))
+  if (topic == nullptr) {
+    rooms_[topic_id].dropping = false;
     return;
-  const absl::StatusOr<Removals::Cuts> cuts = FindExcess(*topic, room);
+  }
+  Survey(*topic, [this](const Topic* still, Room& room, const Backlogs& backlogs) {
+    room.dropping = false;
+    if (still != nullptr && !still->deleting && IsLimited(*still) && DropsOld(still->definition.capacity.overflow))
+      Drop(*still, room, backlogs);
+  });
+}
+
+void Capacity::Drop(const Topic& topic, Room& room, const Backlogs& backlogs) {
+  const uint32_t topic_id = topic.definition.topic_id;
+  if (topic.definition.capacity.overflow == index::Overflow::kDropIdle)
+    NoteUses(topic, room, backlogs.of_all, context_.NowMs());
+  const absl::StatusOr<Removals::Cuts> cuts = FindExcess(topic, room, backlogs);
   if (!cuts.ok()) return context_.state.ReportDamage(cuts.status());
   if (cuts->empty()) {
-    const bool coming = std::any_of(topic->queues.begin(), topic->queues.end(),
+    const bool coming = std::any_of(topic.queues.begin(), topic.queues.end(),
                                     [](const Queue* queue) { return queue->projected > queue->counters.next; });
     if (coming) ArmDrop(topic_id, room);
     return;
   }
   room.dropping = true;
-  removals_.Remove(*cuts, Removals::Why::kOverflow, life_.Bind([this, topic_id](const absl::Status& removed) {
-    Room& room = rooms_[topic_id];
+  removals_.Remove(*cuts, Removals::Why::kOverflow,
+                   life_.Bind([this, topic_id](const absl::Status& removed) { OnDropped(topic_id, removed); }));
+}
+
+void Capacity::OnDropped(uint32_t topic_id, const absl::Status& removed) {
+  const auto go_on = [this, topic_id, removed](const Topic* topic, Room& room, const Backlogs& backlogs) {
     room.dropping = false;
     room.measured_ms = INT64_MIN / 2;
-    const Topic* const topic = context_.state.FindTopic(topic_id);
     if (topic == nullptr) return;
     // What was removed was not consumed.
     for (Room::Use& use : room.uses) use.consumed = -1;
-    if (topic->definition.capacity.overflow == index::Overflow::kDropIdle)
-      NoteUses(*topic, room, BacklogOf(consumers_, *topic), context_.NowMs());
+    NoteUses(*topic, room, backlogs.of_all, context_.NowMs());
     if (removed.ok()) ArmDrop(topic_id, room);  // else with the next tick
-  }));
+  };
+  const Topic* const topic = context_.state.FindTopic(topic_id);
+  if (topic != nullptr && topic->definition.capacity.overflow == index::Overflow::kDropIdle)
+    return Survey(*topic, go_on);
+  go_on(topic, rooms_[topic_id], {});
 }
 
-absl::StatusOr<Removals::Cuts> Capacity::FindExcess(const Topic& topic, Room& room) {
+absl::StatusOr<Removals::Cuts> Capacity::FindExcess(const Topic& topic, Room& room, const Backlogs& backlogs) {
   const index::Capacity& limit = topic.definition.capacity;
-  const Backlog backlog = BacklogOf(consumers_, topic);
+  const Backlog& backlog = backlogs.of_all;
   FULMAR_ASSIGN_OR_RETURN(Amount used, Measure(topic, room, backlog));
   const auto excess = [&] {
     return (limit.messages > 0 && used.messages > limit.messages) || (limit.bytes > 0 && used.bytes > limit.bytes);
   };
   Removals::Cuts cuts;
   if (!excess()) return cuts;
-  if (limit.overflow == index::Overflow::kDropIdle) NoteUses(topic, room, backlog, context_.NowMs());
-  const Backlog unarchived = Archives(topic) ? BacklogOf(consumers_, topic, kArchiveGroups) : Backlog();
   OldestFirst oldest(context_.state.index());
-  std::vector<std::vector<const Subscription*>> readers(topic.queues.size());
-  std::vector<std::vector<int64_t>> open(topic.queues.size());  // of each of those in each queue
+  std::vector<std::vector<int64_t>> open(topic.queues.size());  // of each slowest reader in each queue
   std::vector<int64_t> expected(topic.queues.size());           // the offset that comes next, unless there is a gap
   size_t most_readers = 0;
   for (size_t i = 0; i < topic.queues.size(); ++i) {
     const Queue& queue = *topic.queues[i];
     const int64_t rank = limit.overflow == index::Overflow::kDropIdle ? room.uses[i].at_ms : 0;
-    const int64_t end = Archives(topic) ? unarchived.queues[i].first : queue.counters.next;
+    const int64_t end = Archives(topic) ? backlogs.of_archives.queues[i].all_have_passed : queue.counters.next;
     FULMAR_RETURN_IF_ERROR(oldest.Add(queue, backlog.queues[i].first, end, rank));
     expected[i] = std::max(backlog.queues[i].first, queue.counters.min);
-    readers[i] = SlowestIn(backlog.readers, queue);
-    most_readers = std::max(most_readers, readers[i].size());
-    for (const Subscription* reader : readers[i]) {
-      open[i].push_back(i < reader->queues.size() ? reader->queues[i]->progress.Lag(queue.counters.next)
-                                                  : queue.counters.next - queue.counters.min);
-    }
-    if (backlog.readers.empty()) open[i].push_back(backlog.queues[i].messages);
+    most_readers = std::max(most_readers, backlog.queues[i].slowest.size());
+    for (const Subscription* reader : backlog.queues[i].slowest) open[i].push_back(UnconsumedIn(*reader, i));
+    if (open[i].empty()) open[i].push_back(backlog.queues[i].messages);
   }
   const size_t most = std::clamp<size_t>(kMostDropsTimesReaders / (1 + most_readers), 1, kDroppedAtOnce);
   for (size_t dropped = 0; excess() && dropped < most; ++dropped) {
@@ -383,10 +425,10 @@ absl::StatusOr<Removals::Cuts> Capacity::FindExcess(const Topic& topic, Room& ro
       }
     }
     const int64_t before = *std::max_element(open[i].begin(), open[i].end());
-    bool any = backlog.readers.empty();
+    bool any = backlog.readers == 0;
     if (any) --open[i].front();
-    for (size_t r = 0; r < readers[i].size(); ++r) {
-      const Subscription& reader = *readers[i][r];
+    for (size_t r = 0; r < backlog.queues[i].slowest.size(); ++r) {
+      const Subscription& reader = *backlog.queues[i].slowest[r];
       if (i < reader.queues.size() && reader.queues[i]->progress.Done(next->entry.offset)) continue;
       --open[i][r];
       any = true;
@@ -411,15 +453,11 @@ void Capacity::Tick() {
   for (auto it = rooms_.begin(); it != rooms_.end();) {
     const Topic* const topic = context_.state.FindTopic(it->first);
     Room& room = it->second;
-    if ((topic == nullptr || !IsLimited(*topic)) && room.waiting.empty() && !room.dropping) {
+    if ((topic == nullptr || !IsLimited(*topic)) && room.waiting.empty() && !room.dropping && !room.measuring) {
       it = rooms_.erase(it);
       continue;
     }
-    if (topic != nullptr && !room.dropping && DropsOld(topic->definition.capacity.overflow)) {
-      if (topic->definition.capacity.overflow == index::Overflow::kDropIdle)
-        NoteUses(*topic, room, BacklogOf(consumers_, *topic), context_.NowMs());
-      ArmDrop(it->first, room);
-    }
+    if (topic != nullptr && DropsOld(topic->definition.capacity.overflow)) ArmDrop(it->first, room);
     ++it;
   }
   ArmTick();
@@ -427,12 +465,8 @@ void Capacity::Tick() {
 
 void Capacity::NoteUses(const Topic& topic, Room& room, const Backlog& backlog, int64_t now_ms) {
   room.uses.resize(topic.queues.size());
-  for (size_t i = 0; i < topic.queues.size(); ++i) {
-    int64_t consumed = 0;
-    for (const Subscription* reader : backlog.readers) {
-      if (i < reader->queues.size())
-        consumed += topic.queues[i]->counters.next - reader->queues[i]->progress.Lag(topic.queues[i]->counters.next);
-    }
+  for (size_t i = 0; i < backlog.queues.size(); ++i) {
+    const int64_t consumed = backlog.queues[i].consumed;
     if (room.uses[i].consumed >= 0 && consumed > room.uses[i].consumed) room.uses[i].at_ms = now_ms;
     room.uses[i].consumed = consumed;
   }

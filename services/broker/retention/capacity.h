@@ -39,6 +39,7 @@ struct TopicRoom {
   Amount left;                // when it was measured, without what was taken since
   std::string slowest;        // the group that was furthest behind then; empty: the topic has none
   Amount refused;             // the last send, if it was refused and no room has come for it since
+  bool measuring = false;     // sends that do not fit into `left` wait for that
   bool dropping = false;      // a look at the excess is on its way
   uint64_t never_stored = 0;  // new messages that were dropped, and are not yet counted for the readers
   std::deque<Waiting> waiting;
@@ -49,7 +50,8 @@ struct TopicRoom {
 // What a send meets when its topic is full (index::Capacity): when its groups have not consumed as much as the topic
 // may hold here.
 //
-//   reject, slow-down, drop-newest    decided at the send, by the room that was left when it was last measured
+//   reject, slow-down, drop-newest    decided at the send, by the room that was left when it was last measured. With
+//                                     many groups, measuring takes several steps, and a send may wait for that
 //   drop-oldest, drop-idle            the send goes on; the excess is removed right after, all sends of 10 ms together
 //   archive                           slow-down by what the archives lack, and drop-oldest of what they have
 //
@@ -85,7 +87,14 @@ class Capacity {
  private:
   using Amount = TopicRoom::Amount;
   using Room = TopicRoom;
+  struct Backlogs {
+    Backlog of_all, of_archives;
+  };
 
+  // With few groups, `then` is called at once. Its topic is null if that is gone.
+  void Survey(const Topic& topic, absl::AnyInvocable<void(const Topic*, Room&, const Backlogs&) &&> then);
+  void MeasureRoom(const Topic& topic, Room& room);
+  void SetRoom(const Topic& topic, Room& room, const Backlog& backlog);
   // What the groups have not consumed. Bytes: measured from the first such message on, less the share that was consumed
   // behind it.
   absl::StatusOr<Amount> Measure(const Topic& topic, Room& room, const Backlog& backlog);
@@ -101,8 +110,10 @@ class Capacity {
 
   void ArmDrop(uint32_t topic_id, Room& room);
   void DropExcess(uint32_t topic_id);
+  void Drop(const Topic& topic, Room& room, const Backlogs& backlogs);
+  void OnDropped(uint32_t topic_id, const absl::Status& removed);
   // The oldest messages whose removal leaves no excess; some thousand at most.
-  absl::StatusOr<Removals::Cuts> FindExcess(const Topic& topic, Room& room);
+  absl::StatusOr<Removals::Cuts> FindExcess(const Topic& topic, Room& room, const Backlogs& backlogs);
 
   void ArmTick();
   void Tick();

@@ -33,11 +33,15 @@ void Carrier::Step(const absl::Status& last) {
   common::NameStep(common::Work::kRetention);
   if (!last.ok() || (walk_.done() && queues_.empty())) return std::exchange(done_, nullptr)(last);
   if (walk_.done()) {
-    const Queue* const queue = context_.state.FindQueue(queues_.back());
+    const index::QueueId id = queues_.back();
     queues_.pop_back();
-    if (queue == nullptr) return ThenStep()(absl::OkStatus());
-    if (const absl::Status begun = BeginQueue(*queue); !begun.ok()) ThenStep()(begun);
-    return;
+    const auto begin = [this, id](const absl::StatusOr<int64_t>& kept) {
+      const Queue* const queue = context_.state.FindQueue(id);
+      if (queue == nullptr || !kept.ok()) return ThenStep()(kept.status());
+      if (const absl::Status begun = BeginQueue(*queue, *kept); !begun.ok()) ThenStep()(begun);
+    };
+    if (context_.state.FindQueue(id) == nullptr || task_.doomed.value == 0) return begin(0);
+    return topics_.FindKept(id, life_.Bind(begin));
   }
   const absl::StatusOr<QueueWalk::Step> step = walk_.NextToRead(context_.state, task_.end);
   if (!step.ok()) return ThenStep()(step.status());
@@ -46,21 +50,20 @@ void Carrier::Step(const absl::Status& last) {
   }));
 }
 
-absl::StatusOr<int64_t> Carrier::FirstToStay(const Queue& queue) {
+absl::StatusOr<int64_t> Carrier::FirstToStay(const Queue& queue, int64_t kept) {
   if (task_.doomed.value == 0) return queue.counters.min;
   const index::QueueIndex& index = context_.state.index();
   FULMAR_ASSIGN_OR_RETURN(const int64_t doomed,
                           index.FindByPosition(queue.id, queue.counters, std::min(task_.doomed, task_.end)));
-  FULMAR_ASSIGN_OR_RETURN(const int64_t kept, topics_.KeptFrom(queue.id));
   FULMAR_ASSIGN_OR_RETURN(const int64_t longer, topics_.KeptLongerFrom(queue.id));
   FULMAR_ASSIGN_OR_RETURN(const int64_t spared, index.FindByPosition(queue.id, queue.counters, task_.spared));
   return std::min({doomed, kept, std::max(longer, spared)});
 }
 
-absl::Status Carrier::BeginQueue(const Queue& queue) {
+absl::Status Carrier::BeginQueue(const Queue& queue, int64_t kept) {
   FULMAR_ASSIGN_OR_RETURN(const int64_t end,
                           context_.state.index().FindByPosition(queue.id, queue.counters, task_.end));
-  FULMAR_ASSIGN_OR_RETURN(const int64_t first, FirstToStay(queue));
+  FULMAR_ASSIGN_OR_RETURN(const int64_t first, FirstToStay(queue, kept));
   FULMAR_ASSIGN_OR_RETURN(const int64_t young, topics_.YoungFrom(queue.id));
   const int64_t early = first - young;
   walk_ = QueueWalk({{queue.id, first, end}});

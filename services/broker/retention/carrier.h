@@ -31,8 +31,9 @@ class Carrier {
  private:
   void Step(const absl::Status& last);
   DoneStatus ThenStep();
-  absl::StatusOr<int64_t> FirstToStay(const Queue& queue);
-  absl::Status BeginQueue(const Queue& queue);
+  absl::StatusOr<int64_t> FirstToStay(const Queue& queue, int64_t kept);
+  // `kept`: as TopicRetention::FindKept() has found it.
+  absl::Status BeginQueue(const Queue& queue, int64_t kept);
   void Append(index::QueueId id, std::vector<WalkedMessage> messages);
 
   ShardContext& context_;

@@ -29,6 +29,13 @@ std::vector<std::string_view> SortedKeys(const absl::StatusOr<MessageView>& mess
   return keys;
 }
 
+// Whether Compaction::IsInWork() can be true for any of its messages.
+bool HasWork(const SubscribedQueue& reader) {
+  const OrderedQueue* const order = reader.progress.ordered();
+  const int64_t reached = std::max(reader.pulled_to, order == nullptr ? 0 : order->front());
+  return reader.progress.flights() > 0 || reached > reader.progress.cursor();
+}
+
 }  // namespace
 
 absl::Status CheckKeys(const index::TopicDefinition& topic, const SendCommand& command) {
@@ -140,9 +147,9 @@ void Compaction::Step(const absl::Status& last) {
   }
   const absl::StatusOr<QueueWalk::Step> step = pass.walk.NextToRead(context_.state);
   if (!step.ok()) return ThenStep()(step.status());
-  ReadMessages(context_, *step, life_.Bind([this, queue = step->queue](const std::vector<WalkedMessage>& messages) {
+  ReadMessages(context_, *step, life_.Bind([this, queue = step->queue](std::vector<WalkedMessage> messages) {
     for (const WalkedMessage& message : messages) pass_->known.spared |= !message.record.ok();
-    return pass_->sweeps ? Sweep(queue, messages) : Learn(queue, messages);
+    return pass_->sweeps ? AskReaders(queue, std::move(messages)) : Learn(queue, messages);
   }));
 }
 
@@ -157,18 +164,38 @@ void Compaction::Learn(index::QueueId queue, const std::vector<WalkedMessage>& m
   ThenStep()(absl::OkStatus());
 }
 
-void Compaction::Sweep(index::QueueId queue, const std::vector<WalkedMessage>& messages) {
+void Compaction::AskReaders(index::QueueId queue, std::vector<WalkedMessage> messages) {
+  if (TopicOfPass() == nullptr) return NextTopic();
+  const auto at_work = std::make_shared<std::vector<uint64_t>>();
+  const auto add = [at_work, number = static_cast<size_t>(queue.queue)](const Subscription& reader) {
+    common::CountVisits(1);
+    if (number < reader.queues.size() && HasWork(*reader.queues[number])) at_work->push_back(reader.id);
+  };
+  auto sweep = [this, queue, at_work, messages = std::move(messages)](const absl::StatusOr<int64_t>& awaited) {
+    awaited.ok() ? Sweep(queue, messages, *awaited, *at_work) : ThenStep()(awaited.status());
+  };
+  auto find_awaited = [this, queue, sweep = std::move(sweep)](const Topic* /*topic*/) mutable {
+    TopicOfPass() == nullptr ? NextTopic() : retention_.FindAwaited(queue, life_.Bind(std::move(sweep)));
+  };
+  consumers_.ForEachOfTopicInSlices(queue.topic_id, add, life_.Bind(std::move(find_awaited)));
+}
+
+void Compaction::Sweep(index::QueueId queue, const std::vector<WalkedMessage>& messages, int64_t awaited,
+                       const std::vector<uint64_t>& at_work) {
   const Topic* const topic = TopicOfPass();
   if (topic == nullptr) return NextTopic();
-  const absl::StatusOr<int64_t> awaited =
-      retention_.AwaitedFrom(*topic, BacklogOf(consumers_, *topic), static_cast<size_t>(queue.queue));
-  if (!awaited.ok()) return ThenStep()(awaited.status());
+  std::vector<const SubscribedQueue*> readers;
+  for (const uint64_t id : at_work) {
+    if (const Subscription* const reader = consumers_.Find(id); reader != nullptr)
+      readers.push_back(reader->queues[static_cast<size_t>(queue.queue)].get());
+  }
   MessagesRemoved replaced{.queue = queue};
   for (const WalkedMessage& message : messages) {
     const std::optional<Key> key = KeyOf(message);
     const auto latest = key ? pass_->latest.find(*key) : pass_->latest.end();
     if (latest == pass_->latest.end() || latest->second <= message.entry.position) continue;
-    if (message.entry.offset >= *awaited || IsInWork(queue, message.entry.offset)) {
+    const auto has_it = [&](const SubscribedQueue* reader) { return IsInWork(*reader, message.entry.offset); };
+    if (message.entry.offset >= awaited || std::ranges::any_of(readers, has_it)) {
       pass_->known.spared = true;
     } else {
       replaced.messages.push_back({message.entry.offset, message.entry.group});
@@ -187,19 +214,12 @@ void Compaction::Sweep(index::QueueId queue, const std::vector<WalkedMessage>& m
   });
 }
 
-bool Compaction::IsInWork(index::QueueId queue, int64_t offset) {
-  bool in_work = false;
-  consumers_.ForEachOfTopic(queue.topic_id, [&](Subscription& subscription) {
-    if (static_cast<size_t>(queue.queue) >= subscription.queues.size()) return;
-    const SubscribedQueue& subscribed = *subscription.queues[static_cast<size_t>(queue.queue)];
-    GroupQueue& progress = subscribed.progress;
-    if (offset < progress.cursor()) return;
-    in_work |= offset < subscribed.pulled_to && subscribed.IsTaken(context_.NowMs());
-    const OrderedQueue* const order = progress.ordered();
-    in_work |=
-        progress.Find(offset) != nullptr || (order != nullptr && offset < order->front() && !order->Done(offset));
-  });
-  return in_work;
+bool Compaction::IsInWork(const SubscribedQueue& reader, int64_t offset) const {
+  GroupQueue& progress = reader.progress;
+  if (offset < progress.cursor()) return false;
+  if (offset < reader.pulled_to && reader.IsTaken(context_.NowMs())) return true;
+  const OrderedQueue* const order = progress.ordered();
+  return progress.Find(offset) != nullptr || (order != nullptr && offset < order->front() && !order->Done(offset));
 }
 
 void Compaction::End(const Topic& topic) {

@@ -61,9 +61,13 @@ class Compaction {
   void Step(const absl::Status& last);
   absl::AnyInvocable<void(const absl::Status&) &&> ThenStep();
   void Learn(index::QueueId queue, const std::vector<WalkedMessage>& messages);
-  void Sweep(index::QueueId queue, const std::vector<WalkedMessage>& messages);
+  // Finds out what the readers still need, and then sweeps.
+  void AskReaders(index::QueueId queue, std::vector<WalkedMessage> messages);
+  // `at_work`: the ids of the subscriptions that have any message of the queue in work.
+  void Sweep(index::QueueId queue, const std::vector<WalkedMessage>& messages, int64_t awaited,
+             const std::vector<uint64_t>& at_work);
   // A consumer has it, or it waits for a retry or in a line.
-  bool IsInWork(index::QueueId queue, int64_t offset);
+  bool IsInWork(const SubscribedQueue& reader, int64_t offset) const;
   // Lets the queues begin with the first message that is left.
   void End(const Topic& topic);
 

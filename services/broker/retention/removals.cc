@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <memory>
+#include <optional>
 #include <vector>
 
 #include "services/broker/groups/backlog.h"
@@ -12,9 +13,9 @@
 namespace fulmar::broker {
 namespace {
 
-// Moves the reader up to where its queue begins, and returns how many of `survivors` it has lost.
-int64_t MoveOverGaps(SubscribedQueue& reader, const std::vector<int64_t>& survivors) {
-  const int64_t min = reader.queue.counters.min;
+// Moves the reader up to `min`, and returns how many of `survivors` it has lost.
+int64_t MoveOverGaps(SubscribedQueue& reader, int64_t min, const std::vector<int64_t>& survivors) {
+  common::CountVisits(survivors.size() / 16);
   int64_t lost = 0;
   for (auto it = std::ranges::lower_bound(survivors, reader.progress.cursor()); it != survivors.end() && *it < min;
        ++it) {
@@ -24,6 +25,39 @@ int64_t MoveOverGaps(SubscribedQueue& reader, const std::vector<int64_t>& surviv
   reader.progress.MoveUp(min, index::Outcome::kCompacted);
   return lost;
 }
+
+// The messages of [from, to) in one queue that any reader had not consumed.
+class OpenMessages {
+ public:
+  OpenMessages(size_t queue, int64_t from, int64_t to) : queue_(queue), from_(from), to_(to), all_from_(to) {}
+
+  void Add(const Subscription& reader) {
+    has_readers_ = true;
+    if (queue_ >= reader.queues.size()) all_from_ = from_;
+    if (all_from_ == from_) return;
+    const GroupQueue& progress = reader.queues[queue_]->progress;
+    const int64_t first = std::max(from_, progress.cursor()), next = reader.queues[queue_]->queue.counters.next;
+    if (progress.Lag(next) == next - progress.cursor()) all_from_ = std::min(all_from_, first);
+    if (first >= all_from_) return;
+    common::CountVisits(static_cast<size_t>(all_from_ - first) / 16);
+    behind_to_.resize(std::max(behind_to_.size(), static_cast<size_t>(to_ - first)));
+    for (int64_t offset = first; offset < all_from_; ++offset) {
+      if (!progress.Done(offset)) behind_to_[static_cast<size_t>(to_ - 1 - offset)] = true;
+    }
+  }
+  uint64_t Count() const {
+    const int64_t all = to_ - (has_readers_ ? all_from_ : from_);
+    const auto others = behind_to_.begin() + std::min(all, std::ssize(behind_to_));
+    return static_cast<uint64_t>(all + std::count(others, behind_to_.end(), true));
+  }
+
+ private:
+  const size_t queue_;
+  const int64_t from_, to_;
+  bool has_readers_ = false;
+  int64_t all_from_;             // one reader has consumed nothing from here on
+  std::vector<bool> behind_to_;  // the others, from `to_` downwards
+};
 
 }  // namespace
 
@@ -56,12 +90,15 @@ void Removals::Remove(Cuts cuts, Why why, absl::AnyInvocable<void(const absl::St
   const auto round = std::make_shared<Round>(
       Round{.open = records.size(), .status = absl::OkStatus(), .rest = std::move(cuts), .done = std::move(done)});
   for (const CountersRecord& record : records) {
+    const auto moved = [this, round, why] {
+      if (--round->open > 0) return;
+      if (!round->status.ok()) return std::move(round->done)(round->status);
+      Remove(std::move(round->rest), why, std::move(round->done));
+    };
     Append(record.queue, log::RecordType::kQueueCounters, EncodeCountersRecord(record),
-           [this, round, why](const absl::Status& status) {
+           [this, round, moved, topic_id = record.queue.topic_id](const absl::Status& status) {
              round->status.Update(status);
-             if (--round->open > 0) return;
-             if (!round->status.ok()) return std::move(round->done)(round->status);
-             Remove(std::move(round->rest), why, std::move(round->done));
+             consumers_.topic_changes().WhenMade(topic_id, moved);
            });
   }
 }
@@ -100,18 +137,7 @@ void Removals::OnMoved(Queue& queue, int64_t from) {
   if (overflow == overflow_.end() || queue.counters.min > overflow->second)
     return MoveConsumers(queue, Why::kRetention);
   if (queue.counters.min == overflow->second) overflow_.erase(overflow);
-  const uint64_t dropped = UnconsumedBelow(queue, from);
-  if (const Topic* const topic = context_.state.FindTopic(queue.id.topic_id); topic != nullptr && dropped > 0) {
-    context_.observer().OnDropped(topic->definition.name, dropped);
-    FULMAR_LOG_EVERY(absl::Seconds(10), kWarn, "messages_dropped",
-                     {{"shard", context_.options.name},
-                      {"topic", topic->definition.name},
-                      {"queue", queue.id.queue},
-                      {"first_offset", from},
-                      {"last_offset", queue.counters.min - 1},
-                      {"not_consumed", dropped},
-                      {"why", "the topic was full"}});
-  }
+  CountDropped(queue, from);
   MoveConsumers(queue, Why::kOverflow);
 }
 
@@ -120,55 +146,72 @@ void Removals::OnTrimmed(Queue& queue) {
   MoveConsumers(queue, topic != nullptr && OnlyCompactionRemovesFrom(*topic) ? Why::kCompaction : Why::kRetention);
 }
 
-uint64_t Removals::UnconsumedBelow(const Queue& queue, int64_t from) {
-  const Topic* const topic = context_.state.FindTopic(queue.id.topic_id);
-  if (topic == nullptr) return 0;
-  const std::vector<const Subscription*> readers = SlowestIn(ReadersOf(consumers_, *topic), queue);
-  if (readers.empty()) return static_cast<uint64_t>(queue.counters.min - from);
-  const auto number = static_cast<size_t>(queue.id.queue);
-  int64_t lowest = queue.counters.min;  // the cut also takes all that was consumed before
-  for (const Subscription* const reader : readers)
-    lowest = std::min(lowest, number < reader->queues.size() ? reader->queues[number]->progress.cursor() : from);
-  uint64_t unconsumed = 0;
-  for (int64_t offset = std::max(from, lowest); offset < queue.counters.min; ++offset) {
-    const bool open = std::any_of(readers.begin(), readers.end(), [&](const Subscription* reader) {
-      return number >= reader->queues.size() || !reader->queues[number]->progress.Done(offset);
-    });
-    if (open) ++unconsumed;
-  }
-  return unconsumed;
+void Removals::CountDropped(const Queue& queue, int64_t from) {
+  const index::QueueId id = queue.id;
+  const int64_t to = queue.counters.min;
+  const auto open = std::make_shared<OpenMessages>(static_cast<size_t>(id.queue), from, to);
+  consumers_.topic_changes().Add(id.topic_id, ProgressWrite::kInBackground, [open](const Subscription& reader) {
+    if (CountsInBacklog(reader)) open->Add(reader);
+    return nullptr;
+  });
+  consumers_.topic_changes().WhenMade(id.topic_id, [this, open, id, from, to] {
+    const Topic* const topic = context_.state.FindTopic(id.topic_id);
+    const uint64_t dropped = open->Count();
+    if (topic == nullptr || dropped == 0) return;
+    context_.observer().OnDropped(topic->definition.name, dropped);
+    FULMAR_LOG_EVERY(absl::Seconds(10), kWarn, "messages_dropped",
+                     {{"shard", context_.options.name},
+                      {"topic", topic->definition.name},
+                      {"queue", id.queue},
+                      {"first_offset", from},
+                      {"last_offset", to - 1},
+                      {"not_consumed", dropped},
+                      {"why", "the topic was full"}});
+  });
 }
 
-void Removals::CountNeverStored(const Subscription& reader, uint64_t messages) {
-  context_.observer().OnDroppedOf(reader.topic_name(), reader.group_name(), messages);
-  if (reader.queues.empty()) return;
-  reader.queues.front()->progress.CountNeverStored(static_cast<int64_t>(messages));
-  changes_.Changed(*reader.queues.front());
+void Removals::CountNeverStored(uint32_t topic_id, uint64_t messages) {
+  const auto count = [this, messages](Subscription& reader) -> SubscribedQueue* {
+    if (!reader.in_use()) return nullptr;  // but also for broadcast clients that may come back
+    context_.observer().OnDroppedOf(reader.topic_name(), reader.group_name(), messages);
+    if (reader.queues.empty()) return nullptr;
+    reader.queues.front()->progress.CountNeverStored(static_cast<int64_t>(messages));
+    return reader.queues.front().get();
+  };
+  consumers_.topic_changes().Add(topic_id, ProgressWrite::kSoon, count);
 }
 
 void Removals::MoveConsumers(Queue& queue, Why why) {
   const index::Outcome how = why == Why::kOverflow     ? index::Outcome::kDropped
                              : why == Why::kCompaction ? index::Outcome::kCompacted
                                                        : index::Outcome::kRemoved;
-  const auto noted = survivors_.find(queue.id);
-  const bool knows_gaps =
-      noted != survivors_.end() && why == Why::kRetention && queue.counters.min <= noted->second.below;
-  consumers_.ForEachOfTopic(queue.id.topic_id, [&](Subscription& subscription) {
-    if (static_cast<size_t>(queue.id.queue) >= subscription.queues.size()) return;
-    SubscribedQueue& subscribed = *subscription.queues[static_cast<size_t>(queue.id.queue)];
-    const int64_t flights = subscribed.progress.flights();
-    const int64_t cursor = subscribed.progress.cursor();
-    const int64_t lost = knows_gaps ? MoveOverGaps(subscribed, noted->second.offsets)
-                                    : subscribed.progress.MoveUp(queue.counters.min, how);
-    if (subscribed.progress.cursor() > cursor || subscribed.progress.flights() < flights)
-      changes_.ChangedInBackground(subscribed);
-    if (lost == 0 || why == Why::kCompaction || !subscription.in_use()) return;
-    const auto messages = static_cast<uint64_t>(lost);
-    if (why == Why::kOverflow)
-      return context_.observer().OnDroppedOf(subscription.topic_name(), subscription.group_name(), messages);
-    context_.observer().OnLost(subscription.topic_name(), subscription.group_name(), messages);
+  const auto number = static_cast<size_t>(queue.id.queue);
+  const int64_t min = queue.counters.min;
+  std::optional<std::vector<int64_t>> survivors;
+  if (const auto noted = survivors_.find(queue.id); noted != survivors_.end()) {
+    if (why == Why::kRetention && min <= noted->second.below) survivors = noted->second.offsets;
+    if (min >= noted->second.below) survivors_.erase(noted);
+  }
+  auto move = [this, number, min, how, survivors = std::move(survivors)](Subscription& reader) -> SubscribedQueue* {
+    if (number >= reader.queues.size()) return nullptr;
+    SubscribedQueue& place = *reader.queues[number];
+    const int64_t flights = place.progress.flights(), cursor = place.progress.cursor();
+    const auto lost =
+        static_cast<uint64_t>(survivors ? MoveOverGaps(place, min, *survivors) : place.progress.MoveUp(min, how));
+    if (lost > 0 && how == index::Outcome::kDropped && reader.in_use())
+      context_.observer().OnDroppedOf(reader.topic_name(), reader.group_name(), lost);
+    if (lost > 0 && how == index::Outcome::kRemoved && reader.in_use())
+      context_.observer().OnLost(reader.topic_name(), reader.group_name(), lost);
+    return place.progress.cursor() > cursor || place.progress.flights() < flights ? &place : nullptr;
+  };
+  consumers_.topic_changes().Add(queue.id.topic_id, ProgressWrite::kInBackground, std::move(move));
+  if (!queue.has_groups()) return;
+  // To count the messages behind a blocked message group takes their rows in the index, which may go after this step.
+  consumers_.HurryChanges(queue.id.topic_id, [number](const Subscription& reader) {
+    const OrderedQueue* const order =
+        number < reader.queues.size() ? reader.queues[number]->progress.ordered() : nullptr;
+    return order != nullptr && order->waiting() > 0;
   });
-  if (noted != survivors_.end() && queue.counters.min >= noted->second.below) survivors_.erase(noted);
 }
 
 }  // namespace fulmar::broker

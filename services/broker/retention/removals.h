@@ -9,7 +9,6 @@
 #include "absl/functional/any_invocable.h"
 #include "absl/status/status.h"
 #include "services/broker/base/shard_context.h"
-#include "services/broker/delivery/queue_changes.h"
 #include "services/broker/groups/consumers.h"
 #include "services/broker/state/cleaning_records.h"
 
@@ -20,13 +19,13 @@ namespace fulmar::broker {
 // not consumed is counted. Leader only.
 class Removals {
  public:
-  Removals(ShardContext& context, Consumers& consumers, QueueChanges& changes)
-      : context_(context), consumers_(consumers), changes_(changes) {}
+  Removals(ShardContext& context, Consumers& consumers) : context_(context), consumers_(consumers) {}
 
   enum class Why : uint8_t { kRetention, kOverflow, kCompaction };
   using Cuts = absl::btree_map<index::QueueId, int64_t>;  // the first offset that stays
   // Each cut moves every reader of its topic, so many go through the log in several turns.
-  // `done` when the messages are gone. Errors: those of the log; then some of them may be there still.
+  // `done` when the messages are gone and the readers have moved; not at all if the leader stops serving before that.
+  // Errors: those of the log; then some of them may be there still.
   void Remove(Cuts cuts, Why why, absl::AnyInvocable<void(const absl::Status&) &&> done);
   // The same for single messages, which leave gaps. Consumers pass these when they get there.
   void Remove(const MessagesRemoved& messages, absl::AnyInvocable<void(const absl::Status&) &&> done);
@@ -37,8 +36,8 @@ class Removals {
   void OnMoved(Queue& queue, int64_t from);
   // Its counters.min has moved because segments go. That also takes it over gaps that compaction has left.
   void OnTrimmed(Queue& queue);
-  // The topic is full, and drops new messages that were for this reader.
-  void CountNeverStored(const Subscription& reader, uint64_t messages);
+  // The topic is full, and drops new messages that were for its readers.
+  void CountNeverStored(uint32_t topic_id, uint64_t messages);
 
  private:
   // Consumers leave what lies below counters.min.
@@ -48,12 +47,11 @@ class Removals {
   // In a compacted queue, a cut also passes gaps, which are no loss. Notes which messages it really removes, and
   // returns how far it may go in one turn.
   int64_t NoteSurvivors(const Queue& queue, int64_t to);
-  // Messages of [from, counters.min) that a group had not consumed.
-  uint64_t UnconsumedBelow(const Queue& queue, int64_t from);
+  // Counts the messages of [from, counters.min) that a group had not consumed. To be called before the readers move.
+  void CountDropped(const Queue& queue, int64_t from);
 
   ShardContext& context_;
   Consumers& consumers_;
-  QueueChanges& changes_;
   Cuts overflow_, compacted_;  // decided for that reason: up to here
   struct Survivors {
     int64_t below = 0;

@@ -44,6 +44,7 @@ void SegmentSurvey::Refresh(absl::AnyInvocable<void() &&> done) {
   if (found_.empty()) return std::move(done)();
   held_from_ = context_.log->Stats().begin;
   counted_ = 0;
+  kept_from_.reset();
   done_ = std::move(done);
   const auto spans = std::make_shared<std::vector<QueueSpan>>();
   const auto list = [spans](const std::string&, const std::unique_ptr<Topic>& topic) {
@@ -59,21 +60,33 @@ void SegmentSurvey::Refresh(absl::AnyInvocable<void() &&> done) {
 
 void SegmentSurvey::Step() {
   common::NameStep(common::Work::kRetention);
+  if (walk_.done()) return CountHeld() ? GoOn(absl::OkStatus()) : End();
+  absl::StatusOr<QueueWalk::Step> step = walk_.Next(context_.state);
+  if (!step.ok() || step->entries.empty()) return GoOn(step.status());
+  const index::QueueId queue = step->queue;
+  if (kept_from_ && kept_from_->first == queue) return GoOn(CountQueued(*step));
+  topics_.FindKept(queue, life_.Bind([this, step = *std::move(step)](const absl::StatusOr<int64_t>& kept) {
+    if (!kept.ok() || context_.state.FindQueue(step.queue) == nullptr) return GoOn(kept.status());
+    kept_from_ = {step.queue, *kept};
+    GoOn(CountQueued(step));
+  }));
+}
+
+void SegmentSurvey::GoOn(const absl::Status& last) {
+  context_.state.ReportDamage(last);
+  if (!context_.state.damage().ok()) return End();
+  life_.Post([this] { Step(); });
+}
+
+void SegmentSurvey::End() {
   constexpr int64_t kCountedForEachMsOfRest = 33;
-  const bool queued = !walk_.done();
-  if (queued) context_.state.ReportDamage(CountQueued());
-  if (context_.state.damage().ok() && (queued || CountHeld())) {
-    return life_.Post([this] { Step(); });
-  }
   ChooseSpared();
   rests_until_ms_ = context_.NowMs() + counted_ / kCountedForEachMsOfRest;
   std::exchange(done_, nullptr)();
 }
 
-absl::Status SegmentSurvey::CountQueued() {
-  FULMAR_ASSIGN_OR_RETURN(const QueueWalk::Step step, walk_.Next(context_.state));
-  if (step.entries.empty()) return absl::OkStatus();
-  FULMAR_ASSIGN_OR_RETURN(const int64_t kept_from, topics_.KeptFrom(step.queue));
+absl::Status SegmentSurvey::CountQueued(const QueueWalk::Step& step) {
+  const int64_t kept_from = kept_from_->second;
   FULMAR_ASSIGN_OR_RETURN(const int64_t longer_from, topics_.KeptLongerFrom(step.queue));
   for (const index::QueueEntry& entry : step.entries) {
     Count(entry.record(), entry.length, entry.offset >= kept_from);

@@ -2,6 +2,7 @@
 #define FULMAR_BROKER_SEGMENT_SURVEY_H_
 
 #include <cstdint>
+#include <optional>
 #include <utility>
 #include <vector>
 
@@ -39,7 +40,9 @@ class SegmentSurvey {
 
  private:
   void Step();
-  absl::Status CountQueued();
+  void GoOn(const absl::Status& last);
+  void End();
+  absl::Status CountQueued(const QueueWalk::Step& step);
   // False: all are counted.
   bool CountHeld();
   void Count(LogPosition position, uint64_t bytes, bool kept);
@@ -55,6 +58,7 @@ class SegmentSurvey {
   LogPosition spared_from_;
   LogPosition log_end_;  // at the last survey
   QueueWalk walk_;
+  std::optional<std::pair<index::QueueId, int64_t>> kept_from_;  // in the queue where the walk is
   LogPosition held_from_;
   int64_t counted_ = 0, rests_until_ms_ = 0;
   Lifetime life_{context_.env.shard};

@@ -29,17 +29,9 @@ bool HasCopies(const Topic& topic) {
   return std::any_of(topic.queues.begin(), topic.queues.end(), [](const Queue* queue) { return queue->has_copies(); });
 }
 
-// The lowest offset that a reader has not consumed; none if there is no reader. Clients of broadcast groups that are
-// gone are not in the backlog, but count here for as long as their progress is kept.
-std::optional<int64_t> FirstAwaited(Consumers& consumers, const Topic& topic, const Backlog& backlog, size_t queue) {
-  std::optional<int64_t> first;
-  if (!backlog.readers.empty()) first = backlog.queues[queue].first;
-  consumers.ForEachOfTopic(topic.definition.topic_id, [&](const Subscription& reader) {
-    if (reader.instance == nullptr || !reader.in_use()) return;
-    const int64_t cursor = queue < reader.queues.size() ? reader.queues[queue]->progress.cursor() : 0;
-    first = std::min(cursor, first.value_or(cursor));
-  });
-  return first;
+// Clients of broadcast groups that are gone count for as long as their progress is kept.
+int64_t AwaitedBy(const Subscription& reader, size_t queue) {
+  return queue < reader.queues.size() ? reader.queues[queue]->progress.cursor() : 0;
 }
 
 }  // namespace
@@ -91,8 +83,22 @@ void TopicRetention::CheckNext() {
   common::NameStep(common::Work::kRetention);
   if (left_.empty() || listing_) return;
   const Topic* const topic = context_.state.FindTopic(left_.back());
+  if (topic == nullptr || UnconsumedTime(context_, consumers_, *topic) == absl::ZeroDuration())
+    return CheckTopic(topic, {});
+  const auto cursors = std::make_shared<Cursors>();
+  const auto add = [cursors](const Subscription& reader) {
+    if (!reader.in_use()) return;
+    if (cursors->empty()) cursors->resize(reader.topic->queues.size(), INT64_MAX);
+    common::CountVisits(cursors->size());
+    for (size_t i = 0; i < cursors->size(); ++i) (*cursors)[i] = std::min((*cursors)[i], AwaitedBy(reader, i));
+  };
+  consumers_.ForEachOfTopicInSlices(left_.back(), add,
+                                    life_.Bind([this, cursors](const Topic* still) { CheckTopic(still, *cursors); }));
+}
+
+void TopicRetention::CheckTopic(const Topic* topic, const Cursors& cursors) {
   Removals::Cuts cuts;
-  const absl::StatusOr<bool> more = topic == nullptr || topic->deleting ? false : Find(*topic, cuts);
+  const absl::StatusOr<bool> more = topic == nullptr || topic->deleting ? false : Find(*topic, cursors, cuts);
   if (!more.ok()) context_.state.ReportDamage(more.status());
   if (!more.ok() || !*more) left_.pop_back();
   auto next = [this](const absl::Status& removed) {
@@ -102,7 +108,28 @@ void TopicRetention::CheckNext() {
   removals_.Remove(cuts, Removals::Why::kRetention, life_.Bind(std::move(next)));
 }
 
-absl::StatusOr<int64_t> TopicRetention::AwaitedFrom(const Topic& topic, const Backlog& backlog, size_t queue) const {
+void TopicRetention::FindAwaited(index::QueueId queue, Done<int64_t> done) {
+  const Topic& topic = *context_.state.FindTopic(queue.topic_id);
+  const auto number = static_cast<size_t>(queue.queue);
+  if (UnconsumedTime(context_, consumers_, topic) == absl::ZeroDuration())
+    return std::move(done)(topic.queues[number]->counters.next);
+  const auto first = std::make_shared<std::optional<int64_t>>();
+  const auto add = [first, number](const Subscription& reader) {
+    common::CountVisits(1);
+    if (reader.in_use()) *first = std::min(AwaitedBy(reader, number), first->value_or(INT64_MAX));
+  };
+  auto answer = [this, first, number, limits = topic.definition.retention,
+                 done = std::move(done)](const Topic* still) mutable {
+    // With other limits, everything may have to stay.
+    if (still == nullptr || number >= still->queues.size() || still->definition.retention != limits)
+      return std::move(done)(0);
+    std::move(done)(AwaitedFrom(*still, number, *first));
+  };
+  consumers_.ForEachOfTopicInSlices(queue.topic_id, add, life_.Bind(std::move(answer)));
+}
+
+absl::StatusOr<int64_t> TopicRetention::AwaitedFrom(const Topic& topic, size_t queue,
+                                                    std::optional<int64_t> first) const {
   const index::QueueCounters& counters = topic.queues[queue]->counters;
   const absl::Duration time = UnconsumedTime(context_, consumers_, topic);
   // Dead letters stay for the whole time. They wait before they have a reader, and one that was sent again is needed
@@ -110,24 +137,24 @@ absl::StatusOr<int64_t> TopicRetention::AwaitedFrom(const Topic& topic, const Ba
   const bool by_readers = readers_.KnowsAllOf(topic) && context_.NowMs() >= doubts_until_ms_ &&
                           !topic.definition.name.starts_with(index::kDeadLetterPrefix);
   if (time == absl::ZeroDuration()) return counters.next;
-  const std::optional<int64_t> first = FirstAwaited(consumers_, topic, backlog, queue);
   if (by_readers && !first.has_value() && InheritsFrom(topic).empty()) return counters.next;
   const absl::Time oldest = context_.env.clock.Now() - time;
   FULMAR_ASSIGN_OR_RETURN(const int64_t young,
                           context_.state.index().FindByTime(topic.queues[queue]->id, counters, oldest));
-  return by_readers ? std::max({young, counters.min, first.value_or(0)}) : young;
+  return by_readers ? std::max({young, counters.min, std::min(first.value_or(0), counters.next)}) : young;
 }
 
-absl::StatusOr<bool> TopicRetention::Find(const Topic& topic, Removals::Cuts& cuts) {
+absl::StatusOr<bool> TopicRetention::Find(const Topic& topic, const Cursors& cursors, Removals::Cuts& cuts) {
   const index::Retention& limits = topic.definition.retention;
   const index::QueueIndex& index = context_.state.index();
-  const Backlog backlog = BacklogOf(consumers_, topic);
   OldestFirst oldest(index);
   uint64_t messages = 0, bytes = 0;
   size_t budget = kSizedAtOnce;
   for (size_t i = 0; i < topic.queues.size(); ++i) {
     const Queue& queue = *topic.queues[i];
-    FULMAR_ASSIGN_OR_RETURN(const int64_t end, AwaitedFrom(topic, backlog, i));
+    std::optional<int64_t> cursor;
+    if (!cursors.empty()) cursor = i < cursors.size() ? cursors[i] : 0;
+    FULMAR_ASSIGN_OR_RETURN(const int64_t end, AwaitedFrom(topic, i, cursor));
     int64_t first = queue.counters.min;
     if (const absl::Duration age = MaxAge(topic, queue); age > absl::ZeroDuration()) {
       FULMAR_ASSIGN_OR_RETURN(first, index.FindByTime(queue.id, queue.counters, context_.env.clock.Now() - age));
@@ -169,12 +196,10 @@ absl::Duration TopicRetention::MaxAge(const Topic& topic, const Queue& queue) co
   return limits.time > absl::ZeroDuration() ? limits.time : context_.options.retention_time;
 }
 
-absl::StatusOr<int64_t> TopicRetention::KeptFrom(index::QueueId queue) {
+void TopicRetention::FindKept(index::QueueId queue, Done<int64_t> done) {
   const Topic& topic = *context_.state.FindTopic(queue.topic_id);
-  const auto number = static_cast<size_t>(queue.queue);
-  if (topic.definition.retention.latest_of_key) return topic.queues[number]->counters.min;
-  if (UnconsumedTime(context_, consumers_, topic) == absl::ZeroDuration()) return topic.queues[number]->counters.next;
-  return AwaitedFrom(topic, BacklogOf(consumers_, topic), number);
+  if (!topic.definition.retention.latest_of_key) return FindAwaited(queue, std::move(done));
+  std::move(done)(topic.queues[static_cast<size_t>(queue.queue)]->counters.min);
 }
 
 absl::StatusOr<int64_t> TopicRetention::YoungFrom(index::QueueId queue) const {

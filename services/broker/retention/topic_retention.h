@@ -9,7 +9,6 @@
 #include "absl/functional/any_invocable.h"
 #include "absl/status/statusor.h"
 #include "services/broker/base/shard_context.h"
-#include "services/broker/groups/backlog.h"
 #include "services/broker/groups/consumers.h"
 #include "services/broker/groups/topic_readers.h"
 #include "services/broker/retention/removals.h"
@@ -29,10 +28,12 @@ class TopicRetention {
 
   // Whether the topic has limits of its own, or copies from a time when one had. If none has, segments go as a whole.
   bool HasOwnRules(const Topic& topic) const;
-  // From here on a group has not consumed the messages of the queue, and they are young enough to wait for it.
-  absl::StatusOr<int64_t> AwaitedFrom(const Topic& topic, const Backlog& backlog, size_t queue) const;
-  // From here on the messages of the queue, which must exist, stay whatever the broker's limits say.
-  absl::StatusOr<int64_t> KeptFrom(index::QueueId queue);
+  // Both go through the readers of the queue's topic in slices; with few, they answer at once. The queue must exist,
+  // but may be gone by then. `done` does not come if this object ends before.
+  // Finds from where on a group has not consumed the messages, and they are young enough to wait for it.
+  void FindAwaited(index::QueueId queue, Done<int64_t> done);
+  // Finds from where on they stay whatever the broker's limits say.
+  void FindKept(index::QueueId queue, Done<int64_t> done);
   // From here on they are younger than their topic's own time; the end of the queue if the topic has none.
   absl::StatusOr<int64_t> YoungFrom(index::QueueId queue) const;
   // The same, but only for a topic whose time is longer than the broker's.
@@ -47,12 +48,18 @@ class TopicRetention {
   static void Describe(ShardContext& context, const Topic& topic, TopicState& state);
 
  private:
+  // The lowest offset in each queue that a reader has not consumed; empty if there is no reader.
+  using Cursors = std::vector<int64_t>;
+  // `first`: the cursor of this queue.
+  absl::StatusOr<int64_t> AwaitedFrom(const Topic& topic, size_t queue, std::optional<int64_t> first) const;
+
   void Check();
   // Runs `then` once it is known whether the offset service answers.
   void AskService(const std::string& topic, absl::AnyInvocable<void() &&> then);
   void CheckNext();
+  void CheckTopic(const Topic* topic, const Cursors& cursors);
   // What has to go, of some thousand messages. True: there may be more.
-  absl::StatusOr<bool> Find(const Topic& topic, Removals::Cuts& cuts);
+  absl::StatusOr<bool> Find(const Topic& topic, const Cursors& cursors, Removals::Cuts& cuts);
   // 0: any.
   absl::Duration MaxAge(const Topic& topic, const Queue& queue) const;
 

@@ -394,6 +394,21 @@ class CrowdedTopicTest : public ShardStepsTest {
   }
 };
 
+TEST_F(CrowdedTopicTest, RetentionCountsTheMessagesBehindTheBlockedMessageGroupsOfItsLastGroup) {
+  world.Start();
+  for (int i = 0; i < kGroups; ++i) ASSERT_FALSE(world.Receive("ordered", absl::StrCat("g", i)).ok());
+  Store("ordered", kStored);
+  const std::string last = absl::StrCat("g", kGroups - 1);
+  while (world.Receive("ordered", last, {.max_messages = 32, .invisible_duration = absl::Hours(1)}).ok()) {
+  }
+  const LogPosition end = Seal();
+
+  world.scheduler.RunFor(kRetention + 2 * world.options.retention_check_interval);
+
+  EXPECT_GE(world.Status().log.begin, end);
+  EXPECT_EQ(world.counts.lost, uint64_t{kStored} * kGroups);
+}
+
 TEST_F(CrowdedTopicTest, ItDropsItsOldestMessagesAsFastAsOneWithFewGroups) {
   Begin({.messages = 200, .overflow = index::Overflow::kDropOldest});
 
@@ -420,6 +435,134 @@ TEST_F(CrowdedTopicTest, ItsRowsGoInSlicesAfterItsDeletionAlsoAcrossACrash) {
   EXPECT_EQ(Rows("pg"), of_other_topic);
   EXPECT_EQ(Rows("s"), 1);
   EXPECT_EQ(Rows("u"), 0);
+}
+
+TEST_F(CrowdedTopicTest, ASendDoesNotVisitGroupsThatWaitForNothing) {
+  Begin();
+  std::optional<absl::StatusOr<std::vector<Delivered>>> answer;
+  world.shard->Receive(world.MakeReceive("crowded", "g7", {.wait = absl::Seconds(20)}),
+                       [&answer](auto result) { answer = std::move(result); });
+  world.scheduler.RunFor(absl::Seconds(1));
+
+  world.shard->Send(MakeBatch("crowded", {}, 1), [](const auto&) {});
+
+  ExpectBoundedSteps(absl::Milliseconds(100));
+  EXPECT_TRUE(answer.has_value() && answer->ok());
+}
+
+TEST_F(CrowdedTopicTest, RetentionMovesItsGroupsInBoundedSteps) {
+  Begin();
+  Store("crowded", 200);
+  Seal();
+  world.Drain("plain", "g0");
+
+  ExpectBoundedSteps(kRetention + 2 * world.options.retention_check_interval);
+
+  EXPECT_EQ(world.counts.lost, 200u * kGroups);
+}
+
+TEST_F(CrowdedTopicTest, ItsOwnLimitsWaitForItsSlowestGroupInBoundedSteps) {
+  Begin();
+  Store("crowded", 200);
+  index::TopicDefinition topic = world.definitions.topics.at("crowded");
+  topic.retention = {.messages = 10, .unconsumed = absl::Minutes(2)};
+  world.definitions.UpdateTopic(topic, [](const auto&) {});
+  world.scheduler.RunFor(absl::Seconds(1));
+
+  ExpectBoundedSteps(absl::Seconds(100));
+  EXPECT_EQ(world.counts.lost, 0u);
+  ExpectBoundedSteps(absl::Minutes(2));
+  EXPECT_EQ(world.counts.lost, 190u * kGroups);
+}
+
+TEST_F(CrowdedTopicTest, CompactionSparesWhatItsLastGroupHasInBoundedSteps) {
+  Begin();
+  const auto send = [this] { return SendWithKeys(world, ShardWorld::MakeSend("crowded", {"x"}, ""), {"key"}).ok(); };
+  ASSERT_TRUE(send());
+  const std::string last = absl::StrCat("g", kGroups - 1);
+  ASSERT_TRUE(world.Receive("crowded", last, {.invisible_duration = absl::Hours(1)}).ok());
+  for (int i = 0; i < 10; ++i) ASSERT_TRUE(send());
+  index::TopicDefinition topic = world.definitions.topics.at("crowded");
+  topic.retention.latest_of_key = true;
+  world.definitions.UpdateTopic(topic, [](const auto&) {});
+  world.scheduler.RunFor(absl::Milliseconds(100));
+
+  ExpectBoundedSteps(3 * world.options.retention_check_interval);
+
+  EXPECT_EQ(world.counts.compacted, 9u);
+}
+
+TEST_F(CrowdedTopicTest, ItDropsItsOldestMessagesInBoundedSteps) {
+  Begin({.messages = 200, .overflow = index::Overflow::kDropOldest});
+  Store("crowded", 200);
+
+  world.shard->Send(MakeBatch("crowded", {}, 150), [](const auto&) {});
+
+  ExpectBoundedSteps();
+  EXPECT_EQ(world.counts.dropped, 150u);
+  EXPECT_EQ(world.counts.dropped_of_groups, 150u * kGroups);
+}
+
+TEST_F(CrowdedTopicTest, ItCountsNewMessagesThatItDropsInBoundedSteps) {
+  Begin({.messages = 200, .overflow = index::Overflow::kDropNewest});
+  Store("crowded", 200);
+
+  for (int i = 0; i < 3; ++i) world.shard->Send(MakeBatch("crowded", {}, 1), [](const auto&) {});
+
+  ExpectBoundedSteps();
+  EXPECT_EQ(world.counts.dropped_of_groups, 3u * kGroups);
+}
+
+// Its room takes several steps to measure, and the sends that come meanwhile must not be decided by an old figure.
+TEST_F(CrowdedTopicTest, ItRefusesExactlyWhatDoesNotFit) {
+  Begin({.messages = 200, .overflow = index::Overflow::kReject});
+  Store("crowded", 200);
+  ASSERT_FALSE(world.Send("crowded", {"x"}).ok());
+  const auto skip_all = [this](int group) {
+    return world.Do([&](auto done) {
+      world.shard->ResetGroupOffset(absl::StrCat("g", group), "crowded", {.policy = OffsetPolicy::kEnd},
+                                    std::move(done));
+    });
+  };
+  for (int i = 0; i < kGroups - 1; ++i) ASSERT_TRUE(skip_all(i).ok());
+  EXPECT_FALSE(world.Send("crowded", {"x"}).ok());
+  ASSERT_TRUE(skip_all(kGroups - 1).ok());
+  world.scheduler.RunFor(absl::Seconds(5));
+
+  std::vector<bool> taken;
+  for (int i = 0; i < 3; ++i)
+    world.shard->Send(MakeBatch("crowded", {}, 100), [&taken](const auto& result) { taken.push_back(result.ok()); });
+
+  ExpectBoundedSteps();
+  EXPECT_EQ(std::ranges::count(taken, true), 2);
+  EXPECT_EQ(std::ranges::count(taken, false), 1);
+}
+
+TEST_F(CrowdedTopicTest, AGroupThatAsksBeforeTheSlicesHaveReachedItHasLostTheSameMessages) {
+  Begin({.messages = 200, .overflow = index::Overflow::kDropOldest});
+  Store("crowded", 200);
+  world.shard->Send(MakeBatch("crowded", {}, 150), [](const auto&) {});
+  ASSERT_TRUE(world.scheduler.RunUntil([this] { return world.counts.dropped_of_groups > 0; }, absl::Seconds(5)));
+  const uint64_t at_first = world.counts.dropped_of_groups;
+
+  ASSERT_TRUE(world.Receive("crowded", absl::StrCat("g", kGroups - 1), {.max_messages = 32}).ok());
+
+  ASSERT_LT(world.counts.dropped_of_groups, at_first * 10);  // the slices are far from it
+  world.scheduler.RunFor(absl::Seconds(3));
+  EXPECT_EQ(world.counts.dropped_of_groups, 150u * kGroups);
+  EXPECT_EQ(world.counts.lost, 0u);
+}
+
+TEST_F(CrowdedTopicTest, ItCanBeDeletedWhileItsGroupsMove) {
+  Begin({.messages = 200, .overflow = index::Overflow::kDropOldest});
+  Store("crowded", 400);
+  ASSERT_TRUE(world.scheduler.RunUntil([this] { return world.counts.dropped_of_groups > 0; }, absl::Seconds(5)));
+
+  world.definitions.DeleteGroup(absl::StrCat("g", kGroups - 1), [](const auto&) {});
+  world.definitions.DeleteTopic("crowded", [](const auto&) {});
+  world.scheduler.RunFor(absl::Seconds(5));
+
+  EXPECT_TRUE(world.Group("g1").value().queues.empty());
 }
 
 // The last of many broadcast clients acts long before the slices of a change have reached its place.

@@ -130,8 +130,9 @@ Series ShardMetrics::Make(common::SeriesCap& cap, const std::vector<std::string>
 
 template <class Series>
 void ShardMetrics::Remove(common::SeriesCap& cap, const std::vector<std::string>& values, Series& series) {
-  const MetricLabels labels = cap.Labels(values);
   if (!cap.Forget(values)) return;  // it was counted with others
+  MetricLabels labels{{"topic", values[0]}};
+  if (values.size() > 1) labels["group"] = values[1];
   ForEach(series, [&](common::Counter*, const char* name, const char*) { metrics_.Remove(name, labels); });
 }
 
