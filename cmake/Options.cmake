@@ -4,6 +4,7 @@ option(FULMAR_WERROR "Treat warnings as errors" OFF)
 option(FULMAR_STATIC_DEPS "Link gRPC, protobuf, Abseil and RocksDB statically" ON)
 option(FULMAR_JEMALLOC "Link executables against jemalloc" OFF)
 option(FULMAR_FUZZ "Build the libFuzzer targets (needs clang)" OFF)
+set(FULMAR_PROFILE "" CACHE STRING "`generate` a profile, or `use` it with link-time optimisation (tools/build-profiled)")
 set(FULMAR_SANITIZE "" CACHE STRING "Sanitizers for -fsanitize=, for example address,undefined")
 
 # Most of a compiler's time goes into headers and the templates in them: files of one target are compiled together, some at a time.
@@ -64,6 +65,17 @@ if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND NOT FULMAR_SANITIZE)
     add_compile_options(-mstringop-strategy=libcall)
   endif()
 endif()
+
+# Only the libraries that carry messages are profiled, so only they are compiled twice.
+# Threads share the counters without locks, so the counts need a correction. Code that the training did not reach stays fast, not small.
+set(FULMAR_PROFILED_LIBRARIES "^fulmar_(broker.*|common|gateway.*|grpc_server|http2|index|log|offset|replication.*|v2.*)$")
+set(FULMAR_PROFILE_OPTIONS "")
+if(FULMAR_PROFILE STREQUAL "generate")
+  set(FULMAR_PROFILE_OPTIONS -fprofile-generate -g0)
+elseif(FULMAR_PROFILE STREQUAL "use")
+  set(FULMAR_PROFILE_OPTIONS -fprofile-use -fprofile-correction -fprofile-partial-training -Wno-missing-profile -flto=auto)
+endif()
+add_link_options(${FULMAR_PROFILE_OPTIONS})
 
 if(FULMAR_SANITIZE)
   add_compile_options(-fsanitize=${FULMAR_SANITIZE} -fno-sanitize-recover=all -fno-omit-frame-pointer)

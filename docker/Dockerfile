@@ -21,10 +21,14 @@ ARG REVISION=unknown
 RUN test "${VERSION:-$(cat VERSION)}" = "$(cat VERSION)" || { echo "VERSION says $(cat VERSION), not $VERSION" >&2; exit 1; }
 # The compiler cache tells locales apart. With that of the machine, a mounted cache has what was compiled outside.
 ARG LANG
+# With "no", the build takes a third of the time, and the server needs more CPU (tools/build-profiled).
+ARG PROFILED=yes
 # On arm64, `char` would be unsigned. All tests run with a signed one, as on x86-64.
 RUN if [ "$(uname -m)" != x86_64 ]; then export CXXFLAGS=-fsigned-char; fi; \
-    FULMAR_REVISION="$REVISION" tools/build release fulmar fulmarctl fulmar-archive fulmar-bench
-RUN docker/make-root /root-fs /symbols build/release/bin/fulmar build/release/bin/fulmarctl build/release/bin/fulmar-archive build/release/bin/fulmar-bench
+    export FULMAR_REVISION="$REVISION"; \
+    if [ "$PROFILED" = no ]; then tools/build release fulmar fulmarctl fulmar-archive fulmar-bench && ln -s release/bin build/bin; \
+    else tools/build-profiled && ln -s profiled/bin build/bin; fi
+RUN docker/make-root /root-fs /symbols build/bin/fulmar build/bin/fulmarctl build/bin/fulmar-archive build/bin/fulmar-bench
 
 # docker build --target symbols --output symbols …
 FROM scratch AS symbols

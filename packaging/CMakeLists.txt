@@ -4,13 +4,14 @@
 
 include(Debian.cmake)
 
+set(FULMAR_PACKAGE_SERVER "$<TARGET_FILE:fulmar>" CACHE STRING "The server to install; tools/package takes that of tools/build-profiled")
 set(out ${CMAKE_CURRENT_BINARY_DIR}/files)
 add_custom_target(fulmar_package_files
   COMMAND ${CMAKE_COMMAND} -E env
-    FULMAR=$<TARGET_FILE:fulmar> FULMARCTL=$<TARGET_FILE:fulmarctl> FULMAR_BENCH=$<TARGET_FILE:fulmar-bench>
+    FULMAR=${FULMAR_PACKAGE_SERVER} FULMARCTL=$<TARGET_FILE:fulmarctl> FULMAR_BENCH=$<TARGET_FILE:fulmar-bench>
     VERSION=${FULMAR_VERSION}-${FULMAR_PACKAGE_RELEASE} "CONTACT=${FULMAR_PACKAGE_CONTACT}"
     ${CMAKE_CURRENT_SOURCE_DIR}/make-files ${out}
-  DEPENDS fulmar fulmarctl fulmar-bench
+  DEPENDS ${FULMAR_PACKAGE_SERVER} fulmarctl fulmar-bench
   VERBATIM)
 
 install(PROGRAMS ${out}/bin/fulmar ${out}/bin/fulmarctl ${out}/bin/fulmar-bench DESTINATION bin)

@@ -33,6 +33,7 @@ class Part:
     prepares: list[list[str]] = dataclasses.field(default_factory=list)  # commands that install or compile; their failure only skips something
     arguments: list[str] = dataclasses.field(default_factory=list)  # of its runner
     before_builds: list[list[str]] = dataclasses.field(default_factory=list)  # commands whose results the builds embed; their failure fails this part
+    programs: str = "release"  # the folder in build/ whose programs it tests; "profiled" has those of packages and images
 
 
 SERVER = ["fulmar", "fulmarctl", "fulmar-archive", "fulmar-bench"]
@@ -59,12 +60,12 @@ FULL = [
     CHECKS,
     Part("unit", "tests beside the code, ASan + UBSan", ["fuzz"], [], {"dev": ["fulmar_unit_tests"]}, 2400),
     Part("integration", "a running server, from outside", [], ["grpcurl", "postgresql", "s3", "java", "issuers"], {"release": INTEGRATION}, 2700,
-         [["tools/build-released", "f34cc78"], ["tools/build-released", PREVIOUS]]),
+         [["tools/build-released", "f34cc78"], ["tools/build-released", PREVIOUS]], programs="profiled"),
     dataclasses.replace(CONSOLE, wants=["issuers", "python"]),
-    Part("deploy", "image, chart, alert rules", ["deploy", "node"], ["containers", "issuers"], {"release": SERVER}, 3300),
+    Part("deploy", "image, chart, alert rules", ["deploy", "node"], ["containers", "issuers"], {"release": SERVER}, 10800),
     Part("interop", "official and classic clients, upgrades", [], LANGUAGES, {"release": INTEROP}, 4800,
-         [CLIENTS, ["tools/build-released", PREVIOUS]], ["--previous-commit", PREVIOUS]),
-    Part("torture", "kill -9 under load, simulated clusters", [], [], {"release": [*TORTURE, "simulation_test"]}, 900),
+         [CLIENTS, ["tools/build-released", PREVIOUS]], ["--previous-commit", PREVIOUS], programs="profiled"),
+    Part("torture", "kill -9 under load, simulated clusters", [], [], {"release": [*TORTURE, "simulation_test"]}, 900, programs="profiled"),
     Part("explore", "every seeded test with fresh seeds", [], [], {"release": [*SERVER, "fulmar_unit_tests"]}, 2700),
     Part("fuzz", "every fuzz target, briefly", ["fuzz"], [], {"dev": ["fulmar_fuzzers"]}, 600),
     Part("sanitizers", "thread roles by clang, core under TSan, server under ASan", ["fuzz"], ["grpcurl", "postgresql", "s3", "issuers"],
@@ -101,6 +102,8 @@ def prepare(parts):
             users = [part for part in parts if preset in part.builds]
             do(["tools/build", preset, *dict.fromkeys(target for part in users for target in part.builds[preset])], users, f"build/logs/build-{preset}.log")
         fetched.result()
+    if profiled := [part for part in parts if part.programs == "profiled"]:
+        do(["tools/build-profiled"], profiled, "build/logs/build-profiled.log")
     return problems
 
 
@@ -146,7 +149,7 @@ def run(command, log, limit):
 
 def run_part(part, options):
     level = ["--gate"] if options.gate else ["--long"] if options.long else []
-    command = [ROOT / "tests" / part.name / "run", "--bin", ROOT / "build" / "release" / "bin", *level, *part.arguments]
+    command = [ROOT / "tests" / part.name / "run", "--bin", ROOT / "build" / part.programs / "bin", *level, *part.arguments]
     records = run(command, LOGS / f"{part.name}.log", LONG_LIMIT_SECONDS if options.long else part.limit_seconds)
     if options.gate and (missing := promises.unguarded(part.name, [record.name for record in records])):
         records.append(Record("FAIL", "tests/promises.py", f"no test has run for: {'; '.join(missing)}"))
@@ -177,7 +180,7 @@ def arguments():
                                      epilog="parts: " + "; ".join(f"{part.name} ({part.what})" for part in FULL))
     parser.add_argument("parts", nargs="*", metavar="PART", help="only these parts, with all their tests unless --gate is given")
     parser.add_argument("--gate", action="store_true", help="the quick tests that every change must pass; the default without arguments")
-    parser.add_argument("--full", action="store_true", help="all parts, each with all tests of its short form")
+    parser.add_argument("--full", action="store_true", help="all parts, each with all tests of its short form; integration, interop and torture test the server of tools/build-profiled")
     parser.add_argument("--long", action="store_true", help="the long form of each part")
     parser.add_argument("--fail-fast", action="store_true", help="stop after the first part that fails")
     options = parser.parse_intermixed_args()
@@ -189,6 +192,8 @@ def arguments():
     if unknown:
         parser.error(f"no part {'of the gate ' if options.gate else ''}is called {unknown[0]!r}; there are {', '.join(known)}")
     options.parts = [part for name, part in known.items() if not options.parts or name in options.parts]
+    if not options.full:  # the profiled server is compiled twice after every change
+        options.parts = [dataclasses.replace(part, programs="release") for part in options.parts]
     return options
 
 

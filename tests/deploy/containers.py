@@ -65,4 +65,4 @@ def cache_mounts():
 
 
 def build(dockerfile, context, tag, *options):
-    run(*BUILDAH, *cache_mounts(), "-f", dockerfile, "-t", tag, *options, context, seconds=3000)
+    run(*BUILDAH, *cache_mounts(), "-f", dockerfile, "-t", tag, *options, context, seconds=7200)

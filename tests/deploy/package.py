@@ -35,7 +35,7 @@ def package():
     """Builds it, once."""
     made = sorted((ROOT / "build" / "release" / "package").glob("fulmar_*.deb"))
     if not made or package.path != made[-1]:
-        package.path = pathlib.Path(run("tools/package").splitlines()[-1])
+        package.path = pathlib.Path(run("tools/package", seconds=5400).splitlines()[-1])
     return package.path
 
 

@@ -53,6 +53,11 @@ class Fulmar:
         self.metered = [self.processes[address] for address in self.brokers]
         return self
 
+    def stop(self) -> None:
+        """Lets all servers end by themselves, the last one first."""
+        for process in reversed(self.processes.values()):
+            process.stop()
+
     def is_deleting(self) -> bool:
         """Whether retention has removed the first segment of each shard's log."""
         return not any(self.site.folder.glob(f"{self.name}-*/broker/log/segments/{0:020}.seg"))

@@ -75,6 +75,12 @@ class Process:
         self.child.kill()
         self.child.wait()
 
+    def stop(self) -> None:
+        """Asks it to end, and waits for that."""
+        self.child.terminate()
+        if self.child.wait(PATIENCE_SECONDS) != 0:
+            self.check_alive()
+
     def check_alive(self) -> None:
         if self.child.poll() is not None:
             raise Failure(f"{self.name} ended with status {self.child.returncode}; see {self.log}")
