@@ -21,7 +21,7 @@ ARG REVISION=unknown
 RUN test "${VERSION:-$(cat VERSION)}" = "$(cat VERSION)" || { echo "VERSION says $(cat VERSION), not $VERSION" >&2; exit 1; }
 # The compiler cache tells locales apart. With that of the machine, a mounted cache has what was compiled outside.
 ARG LANG
-# With "no", the build takes a third of the time, and the server needs more CPU (tools/build-profiled).
+# With "no", the build takes half the time, and the server needs more CPU (tools/build-profiled).
 ARG PROFILED=yes
 # On arm64, `char` would be unsigned. All tests run with a signed one, as on x86-64.
 RUN if [ "$(uname -m)" != x86_64 ]; then export CXXFLAGS=-fsigned-char; fi; \
