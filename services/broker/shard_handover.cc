@@ -13,11 +13,22 @@ void ShardImpl::TransferLeader(uint64_t id, DoneStatus done) {
       return std::move(done)(absl::UnavailableError("leadership is being handed over already"));
     const uint64_t handover = ++last_handover_;
     handover_ = Handover{handover, to, std::move(done)};
-    if (!progress_.has_background()) return PauseAndHandOver(handover);
+    removals_.SetHandingOver(true);
     // The shard serves on while it writes. What is left after this time is done again by the next leader.
-    progress_.WhenAllKept([this, handover](const absl::Status& /*kept*/) { PauseAndHandOver(handover); });
-    context_.After(context_.options.progress_write_timeout, [this, handover] { PauseAndHandOver(handover); });
+    if (removals_.AnyUnderWay() || progress_.has_background())
+      context_.After(context_.options.progress_write_timeout, [this, handover] { PauseAndHandOver(handover); });
+    WriteAllAndHandOver(handover);
   });
+}
+
+void ShardImpl::WriteAllAndHandOver(uint64_t handover) {
+  if (!handover_.has_value() || handover_->id != handover || handover_->pauses) return;
+  if (removals_.AnyUnderWay()) {
+    context_.After(absl::Milliseconds(5), [this, handover] { WriteAllAndHandOver(handover); });
+    return;
+  }
+  if (!progress_.has_background()) return PauseAndHandOver(handover);
+  progress_.WhenAllKept([this, handover](const absl::Status& /*kept*/) { PauseAndHandOver(handover); });
 }
 
 void ShardImpl::PauseAndHandOver(uint64_t handover) {
@@ -39,6 +50,7 @@ void ShardImpl::EndHandover(const absl::Status& result) {
   if (!handover_.has_value()) return;
   DoneStatus done = std::move(handover_->done);
   handover_.reset();
+  removals_.SetHandingOver(false);
   std::move(done)(result);
   if (phase_ == Phase::kServing && context_.MayServe()) OnLease();
 }

@@ -186,6 +186,7 @@ class ShardImpl final : public Shard, private log::StateMachine {
   void TrimBehindLeader(LogPosition begin);
   void TrimToLog();
   void LoadAnew(ShardState* loaded = nullptr);
+  void WriteAllAndHandOver(uint64_t handover);
   void PauseAndHandOver(uint64_t handover);
   bool PausesForHandover() const { return handover_.has_value() && handover_->pauses; }
   void EndHandover(const absl::Status& result);

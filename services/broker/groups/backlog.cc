@@ -38,6 +38,7 @@ void BacklogSurvey::Add(const Subscription& reader) {
     unconsumed += messages;
     ++of.readers;
     of.lowest_cursor = std::min(of.lowest_cursor, cursor);
+    of.least_done = std::min(of.least_done, next - messages);
     if (i < reader.queues.size()) of.consumed += next - messages;
     if (cursor >= of.slowest_without_gaps.cursor) continue;
     if (messages < next - cursor) {
@@ -51,19 +52,31 @@ void BacklogSurvey::Add(const Subscription& reader) {
   slowest_ = reader.group_name();
 }
 
-Backlog BacklogSurvey::Finish(Consumers& consumers, const Topic& topic) const {
+Backlog BacklogSurvey::AtMost(const Topic& topic) const {
   Backlog backlog{.queues = {}, .readers = readers_, .slowest = slowest_};
-  const OfQueue unseen;
   for (size_t i = 0; i < topic.queues.size(); ++i) {
     const index::QueueCounters& counters = topic.queues[i]->counters;
-    const OfQueue& seen = i < queues_.size() ? queues_[i] : unseen;
     Backlog::OfQueue& of = backlog.queues.emplace_back();
-    of.first = readers_ == 0 ? counters.min : counters.next;
-    of.messages = counters.next - of.first;
-    of.all_have_passed = readers_ == 0 || seen.readers < readers_
-                             ? counters.min
-                             : std::clamp(seen.lowest_cursor, counters.min, counters.next);
-    of.consumed = seen.consumed;
+    of.first = counters.min;
+    of.messages = counters.next - counters.min;
+    if (i >= queues_.size() || queues_[i].readers < readers_) continue;
+    of.first = std::clamp(queues_[i].lowest_cursor, counters.min, counters.next);
+    of.messages = std::min(of.messages, counters.next - queues_[i].least_done);
+    of.consumed = queues_[i].consumed;
+  }
+  return backlog;
+}
+
+Backlog BacklogSurvey::AtLeast(Consumers& consumers, const Topic& topic) const {
+  Backlog backlog = AtMost(topic);
+  if (readers_ == 0) return backlog;
+  for (size_t i = 0; i < topic.queues.size(); ++i) {
+    const index::QueueCounters& counters = topic.queues[i]->counters;
+    Backlog::OfQueue& of = backlog.queues[i];
+    of.first = counters.next;
+    of.messages = 0;
+    if (i >= queues_.size()) continue;
+    const OfQueue& seen = queues_[i];
     const auto look_again = [&](const Reader& slow) {
       common::CountVisits(1);
       const Subscription* const reader = consumers.Find(slow.id);

@@ -21,28 +21,30 @@ int64_t UnconsumedOf(const Subscription& reader);
 // What a topic's consumer groups have not consumed yet, queue by queue. It is good until the end of the step.
 struct Backlog {
   struct OfQueue {
-    int64_t first = 0;     // the lowest offset that one of `slowest` has not consumed
-    int64_t messages = 0;  // of the one that is furthest behind
+    int64_t first = 0;     // the lowest offset that some group has not consumed
+    int64_t messages = 0;  // of the group that is furthest behind
     // The readers that no other one stands for: one that has consumed nothing beyond its cursor stands for all that are
-    // further on. With many readers, that usually leaves one.
+    // further on. With many readers, that usually leaves one. Only BacklogSurvey::AtLeast() names them.
     std::vector<const Subscription*> slowest;
-    int64_t all_have_passed = 0;  // every reader had consumed what lies below when the survey came by
-    int64_t consumed = 0;         // by all readers together, then
+    int64_t consumed = 0;  // by all readers together, when the survey began
   };
   std::vector<OfQueue> queues;
   size_t readers = 0;   // none: everything in the queues is backlog
-  std::string slowest;  // the group that has most left
+  std::string slowest;  // the group that had most left
 };
 
-// Finds a Backlog in slices (Consumers::ForEachOfTopicInSlices). Readers go on meanwhile, so it only picks the slowest
-// ones, and looks at those again at the end. So it may find too little, but never more than there is.
+// Finds a Backlog in slices. It must see all readers as they were at one instant (TopicChanges). They go on meanwhile,
+// so there are two results, which are the same if no time has passed.
 class BacklogSurvey {
  public:
   // `groups`: only those whose names begin so.
   explicit BacklogSurvey(std::string_view groups = "") : groups_(groups) {}
 
   void Add(const Subscription& reader);
-  Backlog Finish(Consumers& consumers, const Topic& topic) const;
+  // As if nothing had been consumed since that instant: for what may come in.
+  Backlog AtMost(const Topic& topic) const;
+  // What those who were the slowest then have left now: for what has to go.
+  Backlog AtLeast(Consumers& consumers, const Topic& topic) const;
 
  private:
   struct Reader {
@@ -52,7 +54,7 @@ class BacklogSurvey {
   struct OfQueue {
     Reader slowest_without_gaps;
     std::vector<Reader> with_gaps;
-    int64_t lowest_cursor = INT64_MAX, consumed = 0;
+    int64_t lowest_cursor = INT64_MAX, least_done = INT64_MAX, consumed = 0;
     size_t readers = 0;  // fewer than all if the queue was added meanwhile
   };
 

@@ -37,6 +37,7 @@ class TopicChanges {
   // Calls `then` when all changes that were added to the topic so far are made; at once if there are none.
   void WhenMade(uint32_t topic_id, absl::AnyInvocable<void() &&> then);
   bool IsUnderWay(uint32_t topic_id) const { return topics_.contains(topic_id); }
+  bool empty() const { return topics_.empty(); }
 
   void ApplyTo(Subscription& subscription) {
     if (!topics_.empty()) ApplyMissing(subscription);

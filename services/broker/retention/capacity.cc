@@ -154,15 +154,21 @@ void Capacity::Survey(const Topic& topic, absl::AnyInvocable<void(const Topic*, 
   const auto add = [surveys](const Subscription& reader) {
     surveys->all.Add(reader);
     surveys->archives.Add(reader);
+    return nullptr;
   };
   const uint32_t topic_id = topic.definition.topic_id;
-  auto finish = [this, surveys, topic_id, then = std::move(then)](const Topic* still) mutable {
+  auto finish = [this, surveys, topic_id, then = std::move(then)]() mutable {
+    const Topic* const still = context_.state.FindTopic(topic_id);
     Backlogs found;
-    if (still != nullptr) found.of_all = surveys->all.Finish(consumers_, *still);
-    if (still != nullptr && Archives(*still)) found.of_archives = surveys->archives.Finish(consumers_, *still);
+    if (still != nullptr) {
+      found = {.at_least = surveys->all.AtLeast(consumers_, *still),
+               .at_most = (Archives(*still) ? surveys->archives : surveys->all).AtMost(*still)};
+    }
     std::move(then)(still, rooms_[topic_id], found);
   };
-  consumers_.ForEachOfTopicInSlices(topic_id, add, life_.Bind(std::move(finish)));
+  // It changes nothing, but so it sees each reader as it is now.
+  consumers_.topic_changes().Add(topic_id, ProgressWrite::kInBackground, add);
+  consumers_.topic_changes().WhenMade(topic_id, life_.Bind(std::move(finish)));
 }
 
 void Capacity::MeasureRoom(const Topic& topic, Room& room) {
@@ -172,7 +178,7 @@ void Capacity::MeasureRoom(const Topic& topic, Room& room) {
          [this, takes_long, id = topic.definition.topic_id](const Topic* still, Room& its, const Backlogs& found) {
            its.measuring = false;
            its.measured_ms = context_.NowMs();
-           if (still != nullptr) SetRoom(*still, its, Archives(*still) ? found.of_archives : found.of_all);
+           if (still != nullptr) SetRoom(*still, its, found.at_most);
            if (*takes_long) ServeWaiting(id, its);
          });
   *takes_long = true;
@@ -357,7 +363,7 @@ void Capacity::DropExcess(uint32_t topic_id) {
 void Capacity::Drop(const Topic& topic, Room& room, const Backlogs& backlogs) {
   const uint32_t topic_id = topic.definition.topic_id;
   if (topic.definition.capacity.overflow == index::Overflow::kDropIdle)
-    NoteUses(topic, room, backlogs.of_all, context_.NowMs());
+    NoteUses(topic, room, backlogs.at_least, context_.NowMs());
   const absl::StatusOr<Removals::Cuts> cuts = FindExcess(topic, room, backlogs);
   if (!cuts.ok()) return context_.state.ReportDamage(cuts.status());
   if (cuts->empty()) {
@@ -378,7 +384,7 @@ void Capacity::OnDropped(uint32_t topic_id, const absl::Status& removed) {
     if (topic == nullptr) return;
     // What was removed was not consumed.
     for (Room::Use& use : room.uses) use.consumed = -1;
-    NoteUses(*topic, room, backlogs.of_all, context_.NowMs());
+    NoteUses(*topic, room, backlogs.at_least, context_.NowMs());
     if (removed.ok()) ArmDrop(topic_id, room);  // else with the next tick
   };
   const Topic* const topic = context_.state.FindTopic(topic_id);
@@ -389,7 +395,7 @@ void Capacity::OnDropped(uint32_t topic_id, const absl::Status& removed) {
 
 absl::StatusOr<Removals::Cuts> Capacity::FindExcess(const Topic& topic, Room& room, const Backlogs& backlogs) {
   const index::Capacity& limit = topic.definition.capacity;
-  const Backlog& backlog = backlogs.of_all;
+  const Backlog& backlog = backlogs.at_least;
   FULMAR_ASSIGN_OR_RETURN(Amount used, Measure(topic, room, backlog));
   const auto excess = [&] {
     return (limit.messages > 0 && used.messages > limit.messages) || (limit.bytes > 0 && used.bytes > limit.bytes);
@@ -403,7 +409,7 @@ absl::StatusOr<Removals::Cuts> Capacity::FindExcess(const Topic& topic, Room& ro
   for (size_t i = 0; i < topic.queues.size(); ++i) {
     const Queue& queue = *topic.queues[i];
     const int64_t rank = limit.overflow == index::Overflow::kDropIdle ? room.uses[i].at_ms : 0;
-    const int64_t end = Archives(topic) ? backlogs.of_archives.queues[i].all_have_passed : queue.counters.next;
+    const int64_t end = Archives(topic) ? backlogs.at_most.queues[i].first : queue.counters.next;
     FULMAR_RETURN_IF_ERROR(oldest.Add(queue, backlog.queues[i].first, end, rank));
     expected[i] = std::max(backlog.queues[i].first, queue.counters.min);
     most_readers = std::max(most_readers, backlog.queues[i].slowest.size());

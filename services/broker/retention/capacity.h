@@ -88,7 +88,8 @@ class Capacity {
   using Amount = TopicRoom::Amount;
   using Room = TopicRoom;
   struct Backlogs {
-    Backlog of_all, of_archives;
+    Backlog at_least;  // of all groups
+    Backlog at_most;   // of those that sends wait for: with the overflow `archive`, only the archives
   };
 
   // With few groups, `then` is called at once. Its topic is null if that is gone.

@@ -63,6 +63,8 @@ class OpenMessages {
 
 void Removals::Remove(Cuts cuts, Why why, absl::AnyInvocable<void(const absl::Status&) &&> done) {
   constexpr size_t kMostPlacesMoved = 1024;
+  if (why == Why::kOverflow && is_handing_over_)
+    return std::move(done)(absl::UnavailableError("leadership is being handed over"));
   std::vector<CountersRecord> records;
   for (size_t places = 0; !cuts.empty() && places < kMostPlacesMoved;) {
     const auto [id, wanted] = *cuts.begin();

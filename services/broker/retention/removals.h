@@ -32,6 +32,11 @@ class Removals {
   // A record that removes messages of this queue is on its way through the log.
   bool UnderWay(index::QueueId queue) const { return under_way_.contains(queue); }
 
+  // Also while readers move.
+  bool AnyUnderWay() const { return !under_way_.empty() || !consumers_.topic_changes().empty(); }
+  // Only this leader knows which messages were dropped and not removed, so it drops none while it hands over.
+  void SetHandingOver(bool is) { is_handing_over_ = is; }
+
   // The log says that the queue begins at its counters.min, which was `from` before.
   void OnMoved(Queue& queue, int64_t from);
   // Its counters.min has moved because segments go. That also takes it over gaps that compaction has left.
@@ -52,6 +57,7 @@ class Removals {
 
   ShardContext& context_;
   Consumers& consumers_;
+  bool is_handing_over_ = false;
   Cuts overflow_, compacted_;  // decided for that reason: up to here
   struct Survivors {
     int64_t below = 0;

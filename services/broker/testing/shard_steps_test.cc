@@ -538,6 +538,26 @@ TEST_F(CrowdedTopicTest, ItRefusesExactlyWhatDoesNotFit) {
   EXPECT_EQ(std::ranges::count(taken, false), 1);
 }
 
+TEST_F(CrowdedTopicTest, ItStaysFullWhenItsGroupsChangePlacesWhileItIsMeasured) {
+  Begin({.messages = 200, .overflow = index::Overflow::kReject});
+  Store("crowded", 200);
+  const auto reset = [this](int group, OffsetPolicy to) {
+    world.shard->ResetGroupOffset(absl::StrCat("g", group), "crowded", {.policy = to}, [](const auto&) {});
+  };
+  for (int i = 0; i < kGroups - 1; ++i) reset(i, OffsetPolicy::kEnd);
+  world.scheduler.RunFor(absl::Seconds(5));
+  std::optional<absl::StatusOr<std::vector<SendOutcome>>> answer;
+  world.shard->Send(MakeBatch("crowded", {}, 1), [&answer](auto result) { answer = std::move(result); });
+  const int64_t before = common::Visits();
+  ASSERT_TRUE(world.scheduler.RunUntil([&] { return common::Visits() - before > 2000; }, absl::Seconds(1)));
+  ASSERT_FALSE(answer.has_value());
+
+  reset(0, OffsetPolicy::kBeginning);
+  reset(kGroups - 1, OffsetPolicy::kEnd);
+
+  EXPECT_FALSE(world.Await(answer).ok());
+}
+
 TEST_F(CrowdedTopicTest, AGroupThatAsksBeforeTheSlicesHaveReachedItHasLostTheSameMessages) {
   Begin({.messages = 200, .overflow = index::Overflow::kDropOldest});
   Store("crowded", 200);
@@ -742,7 +762,7 @@ class FollowerStepsTest : public ShardStepsTest, private log::LogTransport {
                             .writer = replica.disk,
                             .reader = replica.disk,
                             .transport = this};
-      replica.owned = Shard::Open(options, {env, replica.kv, world.progress, world.definitions}).value();
+      replica.owned = Shard::Open(options, {env, replica.kv, world.progress, world.definitions, &world.counts}).value();
       replica.shard = replica.owned.get();
       replica.shard->Start();
       replica.kv.CountOnly(replica.thread);
@@ -788,6 +808,26 @@ TEST_F(FollowerStepsTest, FollowersRemoveWhatTheLeaderRemovedInBoundedSteps) {
   ExpectRemovedInBoundedSteps();
 
   for (const auto& [id, replica] : replicas_) EXPECT_EQ(RowsOf(replica.kv, "w") + RowsOf(replica.kv, "e"), 0) << id;
+}
+
+TEST_F(FollowerStepsTest, ALeaderThatHandsOverHasWrittenWhatItsGroupsLostToAFullTopic) {
+  constexpr uint64_t kGroups = 1000;
+  Topic("full", index::TopicType::kNormal).capacity = {.messages = 200, .overflow = index::Overflow::kDropOldest};
+  for (uint64_t i = 0; i < kGroups; ++i) ASSERT_FALSE(world.Receive("full", absl::StrCat("g", i)).ok());
+  const auto in_balance = [this](index::Outcome how) {
+    int64_t messages = 0;
+    for (const auto& [id, progress] : world.progress.kept)
+      messages += progress.counts ? progress.counts->ended[how] : 0;
+    return messages;
+  };
+  Store("full", 400);
+  ASSERT_TRUE(world.scheduler.RunUntil([this] { return world.counts.dropped_of_groups > 0; }, absl::Seconds(5)));
+
+  ChangeLeader();
+  world.scheduler.RunFor(absl::Seconds(20));
+
+  EXPECT_EQ(in_balance(index::Outcome::kRemoved), 0);
+  EXPECT_EQ(in_balance(index::Outcome::kDropped), int64_t{200 * kGroups});
 }
 
 TEST_F(FollowerStepsTest, ANewLeaderDoesNotCountTheMessagesBehindBlockedMessageGroups) {
