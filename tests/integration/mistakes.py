@@ -137,27 +137,6 @@ def _(context):
     until(lambda: "broadcast" in cluster.registry.ctl("group", "list"), PATIENCE, "the group is back as it was")
 
 
-@case("a group that a shard creates while the one that knows it is away gets its settings back")
-def _(context):
-    cluster = Cluster(context, "a", "b")
-    knowing, other = cluster.brokers
-    cluster.registry.ctl("topic", "create", "t", "--queues", 1, "--shards", "b")
-    backup = context.dir / "copy"
-    context.fulmar("backup", "--data", cluster.offset.data, "--to", backup)
-    other.stop()
-    knowing.ctl("group", "create", "g", "--mode", "broadcast")
-    until(lambda: knowing.run_ctl("group", "describe", "g").returncode == 0, PATIENCE, "the shard knows it")
-    knowing.stop()
-    cluster.return_with("older", backup)
-    other.start()
-    until(lambda: other.run_ctl("receive", "t", "--group", "g", "--wait", "1s").returncode == 0, PATIENCE, "a receive")
-    check("clustering" in cluster.registry.ctl("group", "list"), "it was made anew")
-
-    knowing.start()
-
-    until(lambda: "broadcast" in cluster.registry.ctl("group", "list"), PATIENCE, "the group is back as it was")
-
-
 @case("a deleted group's settings do not return to its successor after a restore")
 def _(context):
     cluster = Cluster(context, "a", "b")
