@@ -72,8 +72,8 @@ ShardImpl::ShardImpl(const ShardOptions& options, Env env)
                           consumers_.ForEachOfGroup(group, [&](const Subscription& place) { has = has || place.settled_ms > ms; });
                           return has;
                         }});
-  consumers_.OnChanged([this](SubscribedQueue& queue, Consumers::Write write) {
-    write == Consumers::Write::kSoon ? queue_changes_.Changed(queue) : queue_changes_.ChangedInBackground(queue);
+  consumers_.OnChanged([this](SubscribedQueue& queue, ProgressWrite write) {
+    write == ProgressWrite::kSoon ? queue_changes_.Changed(queue) : queue_changes_.ChangedInBackground(queue);
   });
   consumers_.OnAdded([this](Subscription& subscription) { subscriptions_.OnAdded(subscription); });
 }

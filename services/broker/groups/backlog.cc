@@ -3,14 +3,11 @@
 #include <algorithm>
 
 namespace fulmar::broker {
-namespace {
 
 int64_t CursorIn(const Subscription& reader, size_t queue) {
   return queue < reader.queues.size() ? reader.queues[queue]->progress.cursor()
                                       : reader.topic->queues[queue]->counters.min;
 }
-
-}  // namespace
 
 // A queue that was added since the group last asked is all new to it.
 int64_t UnconsumedIn(const Subscription& reader, size_t queue) {

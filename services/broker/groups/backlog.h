@@ -14,6 +14,8 @@ namespace fulmar::broker {
 inline bool CountsInBacklog(const Subscription& reader) {
   return reader.in_use() && (reader.instance == nullptr || reader.instance->here);
 }
+// The lowest offset that the subscription has not consumed.
+int64_t CursorIn(const Subscription& reader, size_t queue);
 // What the subscription has not consumed, in one queue or in all queues of its topic.
 int64_t UnconsumedIn(const Subscription& reader, size_t queue);
 int64_t UnconsumedOf(const Subscription& reader);

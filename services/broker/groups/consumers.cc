@@ -273,7 +273,7 @@ void Consumers::CatchUp(Subscription& subscription, Subscribes when) {
   if (before >= subscription.topic->queues.size()) return;
   AddQueues(subscription, when);
   common::CountVisits(2 * (subscription.queues.size() - before));
-  for (size_t i = before; i < subscription.queues.size(); ++i) on_changed_(*subscription.queues[i], Write::kInBackground);
+  for (size_t i = before; i < subscription.queues.size(); ++i) on_changed_(*subscription.queues[i], ProgressWrite::kInBackground);
 }
 
 void Consumers::AddQueues(Subscription& subscription, Subscribes when) {
@@ -310,7 +310,7 @@ void Consumers::AddQueues(Subscription& subscription, Subscribes when) {
     made.kept = latest;
     made.basis = basis;
     made.sequence = first_sequence_;
-    if (was_not_written) on_changed_(made, Write::kSoon);
+    if (was_not_written) on_changed_(made, ProgressWrite::kSoon);
     if (adopted == adopted_.end()) continue;
     index::CutAt(queue.counters.next, adopted->second);
     Restore(made, adopted->second);
@@ -403,6 +403,7 @@ std::unique_ptr<SubscribedQueue> Consumers::MakeQueue(Subscription& subscription
 }
 
 std::unique_ptr<SubscribedQueue> Consumers::Renew(std::unique_ptr<SubscribedQueue>& queue, int64_t cursor) {
+  if (cursor < queue->progress.cursor()) ++queue->queue.rewinds;
   std::unique_ptr<SubscribedQueue> anew = MakeQueue(queue->subscription, queue->queue, cursor);
   anew->own_start = queue->own_start;
   anew->basis = queue->basis;
@@ -429,7 +430,7 @@ void Consumers::Reorder(Subscription& subscription) {
     if (OrderedQueue* const order = queue->progress.ordered(); order != nullptr) order->TakeOver(old->progress);
     if (!subscription.ordered) queue->reset_mark = ResetMark(context_.term, context_.serials);  // what was out is void, also for later leaders
     queue->progress.ContinueCounts(old->progress.counts(), GapsIn(*subscription.topic));
-    if (queue->kept) on_changed_(*queue, Write::kInBackground);  // else the next leader would restore what was out in the other order
+    if (queue->kept) on_changed_(*queue, ProgressWrite::kInBackground);  // else the next leader would restore what was out in the other order
     on_restored_(*queue);
   }
 }

@@ -44,6 +44,7 @@ struct SubscribedQueue {
   ResetMark reset_mark;
   // Moves the group, and voids all handles that were made so far, also for later leaders.
   void ResetTo(const ShardContext& context, int64_t offset, index::Outcome of_passed = index::Outcome::kSkipped) {
+    if (offset < progress.cursor()) ++queue.rewinds;
     progress.MoveTo(offset, of_passed);
     own_start = offset;
     reset_mark = ResetMark(context.term, context.serials);
@@ -150,7 +151,6 @@ class Consumers {
   // `added` is told of each new subscription, before it has its queues.
   void OnAdded(absl::AnyInvocable<void(Subscription&)> added) { on_added_ = std::move(added); }
   // `changed` is told of progress that must be written anew: that of a queue which was added, or whose order has changed.
-  using Write = ProgressWrite;
   void OnChanged(TopicChanges::Changed changed) { on_changed_ = std::move(changed); }
   TopicChanges& topic_changes() { return topic_changes_; }
   // Of the changes that are under way in the topic, makes at once those to the subscriptions that `is_urgent` picks.
@@ -340,7 +340,7 @@ class Consumers {
   const ClientTable& clients_;
   absl::AnyInvocable<void(SubscribedQueue&)> on_restored_;
   absl::AnyInvocable<void(Subscription&)> on_added_ = [](Subscription&) {};
-  TopicChanges::Changed on_changed_ = [](SubscribedQueue&, Write) {};
+  TopicChanges::Changed on_changed_ = [](SubscribedQueue&, ProgressWrite) {};
   TopicChanges topic_changes_{context_, *this, on_changed_};
   BroadcastInstances instances_;
   OrphanedFilters orphaned_filters_{context_};

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "services/broker/base/slices.h"
+#include "services/broker/groups/backlog.h"
 #include "services/broker/retention/inherited_times.h"
 #include "services/broker/retention/oldest_first.h"
 #include "services/common/base/status.h"
@@ -27,11 +28,6 @@ bool HasLimits(const index::Retention& retention) {
 
 bool HasCopies(const Topic& topic) {
   return std::any_of(topic.queues.begin(), topic.queues.end(), [](const Queue* queue) { return queue->has_copies(); });
-}
-
-// Clients of broadcast groups that are gone count for as long as their progress is kept.
-int64_t AwaitedBy(const Subscription& reader, size_t queue) {
-  return queue < reader.queues.size() ? reader.queues[queue]->progress.cursor() : 0;
 }
 
 }  // namespace
@@ -85,15 +81,29 @@ void TopicRetention::CheckNext() {
   const Topic* const topic = context_.state.FindTopic(left_.back());
   if (topic == nullptr || UnconsumedTime(context_, consumers_, *topic) == absl::ZeroDuration())
     return CheckTopic(topic, {});
+  FindCursors(*topic, 0, topic->queues.size(),
+              [this](const Topic* still, const Cursors& cursors) { CheckTopic(still, cursors); });
+}
+
+void TopicRetention::FindCursors(const Topic& topic, size_t from, size_t to,
+                                 absl::AnyInvocable<void(const Topic*, const Cursors&) &&> then) {
+  std::vector<uint64_t> rewinds;
+  for (size_t i = from; i < to; ++i) rewinds.push_back(topic.queues[i]->rewinds);
   const auto cursors = std::make_shared<Cursors>();
-  const auto add = [cursors](const Subscription& reader) {
+  // Clients of broadcast groups that are gone count for as long as their progress is kept.
+  const auto add = [cursors, from, to](const Subscription& reader) {
     if (!reader.in_use()) return;
-    if (cursors->empty()) cursors->resize(reader.topic->queues.size(), INT64_MAX);
-    common::CountVisits(cursors->size());
-    for (size_t i = 0; i < cursors->size(); ++i) (*cursors)[i] = std::min((*cursors)[i], AwaitedBy(reader, i));
+    cursors->resize(to - from, INT64_MAX);
+    common::CountVisits(to - from);
+    for (size_t i = from; i < to; ++i) (*cursors)[i - from] = std::min((*cursors)[i - from], CursorIn(reader, i));
   };
-  consumers_.ForEachOfTopicInSlices(left_.back(), add,
-                                    life_.Bind([this, cursors](const Topic* still) { CheckTopic(still, *cursors); }));
+  auto finish = [cursors, from, rewinds = std::move(rewinds), then = std::move(then)](const Topic* still) mutable {
+    for (size_t i = 0; still != nullptr && i < cursors->size(); ++i) {
+      if (still->queues[from + i]->rewinds != rewinds[i]) (*cursors)[i] = 0;  // the next check knows more
+    }
+    std::move(then)(still, *cursors);
+  };
+  consumers_.ForEachOfTopicInSlices(topic.definition.topic_id, add, life_.Bind(std::move(finish)));
 }
 
 void TopicRetention::CheckTopic(const Topic* topic, const Cursors& cursors) {
@@ -113,19 +123,13 @@ void TopicRetention::FindAwaited(index::QueueId queue, Done<int64_t> done) {
   const auto number = static_cast<size_t>(queue.queue);
   if (UnconsumedTime(context_, consumers_, topic) == absl::ZeroDuration())
     return std::move(done)(topic.queues[number]->counters.next);
-  const auto first = std::make_shared<std::optional<int64_t>>();
-  const auto add = [first, number](const Subscription& reader) {
-    common::CountVisits(1);
-    if (reader.in_use()) *first = std::min(AwaitedBy(reader, number), first->value_or(INT64_MAX));
-  };
-  auto answer = [this, first, number, limits = topic.definition.retention,
-                 done = std::move(done)](const Topic* still) mutable {
+  auto answer = [this, number, limits = topic.definition.retention, done = std::move(done)](
+                    const Topic* still, const Cursors& cursors) mutable {
     // With other limits, everything may have to stay.
-    if (still == nullptr || number >= still->queues.size() || still->definition.retention != limits)
-      return std::move(done)(0);
-    std::move(done)(AwaitedFrom(*still, number, *first));
+    if (still == nullptr || still->definition.retention != limits) return std::move(done)(0);
+    std::move(done)(AwaitedFrom(*still, number, cursors.empty() ? std::nullopt : std::optional(cursors.front())));
   };
-  consumers_.ForEachOfTopicInSlices(queue.topic_id, add, life_.Bind(std::move(answer)));
+  FindCursors(topic, number, number + 1, std::move(answer));
 }
 
 absl::StatusOr<int64_t> TopicRetention::AwaitedFrom(const Topic& topic, size_t queue,

@@ -50,6 +50,9 @@ class TopicRetention {
  private:
   // The lowest offset in each queue that a reader has not consumed; empty if there is no reader.
   using Cursors = std::vector<int64_t>;
+  // Those of the queues [from, to), in slices. The topic is null if it is gone by then.
+  void FindCursors(const Topic& topic, size_t from, size_t to,
+                   absl::AnyInvocable<void(const Topic*, const Cursors&) &&> then);
   // `first`: the cursor of this queue.
   absl::StatusOr<int64_t> AwaitedFrom(const Topic& topic, size_t queue, std::optional<int64_t> first) const;
 

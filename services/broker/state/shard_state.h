@@ -60,6 +60,7 @@ struct Queue {
   int64_t indexed_from = -1;
   LogPosition newest_copy;  // of the messages that were carried to the head of the log; 0: the log has none
   uint64_t edits = 0;       // grows when entries change or go: whoever keeps some in memory reads them again
+  uint64_t rewinds = 0;     // grows when a reader is put back: who looks at the readers in slices may have missed that
 
   bool has_copies() const { return newest_copy.value != 0; }
   bool has_groups() const { return groups != nullptr; }

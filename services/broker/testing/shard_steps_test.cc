@@ -7,6 +7,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <random>
 #include <string>
 #include <utility>
 #include <vector>
@@ -473,6 +474,40 @@ TEST_F(CrowdedTopicTest, ItsOwnLimitsWaitForItsSlowestGroupInBoundedSteps) {
   EXPECT_EQ(world.counts.lost, 0u);
   ExpectBoundedSteps(absl::Minutes(2));
   EXPECT_EQ(world.counts.lost, 190u * kGroups);
+}
+
+// At every instant, either its first or its last group has consumed nothing.
+TEST_F(CrowdedTopicTest, ItsOwnLimitsWaitWhenItsGroupsChangePlacesWhileTheyAreLookedAt) {
+  world.options.retention_time = absl::Hours(1);
+  Topic("kept", index::TopicType::kNormal).retention = {.messages = 10, .unconsumed = absl::Hours(1)};
+  world.Start();
+  for (int i = 0; i < kGroups; ++i) ASSERT_FALSE(world.Receive("kept", absl::StrCat("g", i)).ok());
+  Store("kept", 200);
+  const auto reset = [this](int group, OffsetPolicy to) {
+    world.shard->ResetGroupOffset(absl::StrCat("g", group), "kept", {.policy = to}, [](const auto&) {});
+  };
+  for (int i = 1; i < kGroups; ++i) reset(i, OffsetPolicy::kEnd);
+  world.scheduler.RunFor(absl::Seconds(1));
+  std::mt19937 random(1);  // NOLINT(cert-msc32-c,cert-msc51-cpp): the same in every run
+  int behind = 0;
+  int64_t visits = common::Visits();
+  const auto after_each_task = [&] {
+    const bool was_slice = common::Visits() - std::exchange(visits, common::Visits()) > 500;
+    if (was_slice && random() % 2 == 0) {
+      reset(kGroups - 1 - behind, OffsetPolicy::kBeginning);
+      reset(std::exchange(behind, kGroups - 1 - behind), OffsetPolicy::kEnd);
+    }
+    return false;
+  };
+
+  world.scheduler.RunUntil(after_each_task, 20 * world.options.retention_check_interval);
+
+  EXPECT_EQ(world.counts.lost, 0u);
+  EXPECT_EQ(world.Drain("kept", absl::StrCat("g", behind)).size(), 200u);
+  world.scheduler.RunFor(2 * world.options.retention_check_interval);
+  reset(0, OffsetPolicy::kBeginning);
+  world.scheduler.RunFor(absl::Seconds(1));
+  EXPECT_EQ(world.Drain("kept", "g0").size(), 10u);
 }
 
 TEST_F(CrowdedTopicTest, CompactionSparesWhatItsLastGroupHasInBoundedSteps) {
