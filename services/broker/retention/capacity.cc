@@ -32,6 +32,11 @@ bool DropsOld(index::Overflow overflow) {
 constexpr std::string_view kArchiveGroups = "fulmar-archive";  // how their names begin
 bool Archives(const Topic& topic) { return topic.definition.capacity.overflow == index::Overflow::kArchive; }
 
+bool DropsOld(const Topic* topic) {
+  return topic != nullptr && !topic->deleting && Capacity::IsLimited(*topic) &&
+         DropsOld(topic->definition.capacity.overflow);
+}
+
 bool SlowsDown(const Topic& topic) {
   return topic.definition.capacity.overflow == index::Overflow::kSlowDown || Archives(topic);
 }
@@ -146,10 +151,13 @@ bool Capacity::HasRoom(const Topic& topic, Room& room, const Amount& size) {
   return fits();
 }
 
-void Capacity::Survey(const Topic& topic, absl::AnyInvocable<void(const Topic*, Room&, const Backlogs&) &&> then) {
-  struct Surveys {
-    BacklogSurvey all, archives{kArchiveGroups};
-  };
+Capacity::Surveys::Surveys() : archives(kArchiveGroups) {}
+
+Backlog Capacity::Surveys::Awaited(const Topic& topic) const {
+  return (Archives(topic) ? archives : all).AtMost(topic);
+}
+
+void Capacity::Survey(const Topic& topic, absl::AnyInvocable<void(const Topic*, Room&, const Surveys&) &&> then) {
   const auto surveys = std::make_shared<Surveys>();
   const auto add = [surveys](const Subscription& reader) {
     surveys->all.Add(reader);
@@ -158,13 +166,7 @@ void Capacity::Survey(const Topic& topic, absl::AnyInvocable<void(const Topic*, 
   };
   const uint32_t topic_id = topic.definition.topic_id;
   auto finish = [this, surveys, topic_id, then = std::move(then)]() mutable {
-    const Topic* const still = context_.state.FindTopic(topic_id);
-    Backlogs found;
-    if (still != nullptr) {
-      found = {.at_least = surveys->all.AtLeast(consumers_, *still),
-               .at_most = (Archives(*still) ? surveys->archives : surveys->all).AtMost(*still)};
-    }
-    std::move(then)(still, rooms_[topic_id], found);
+    std::move(then)(context_.state.FindTopic(topic_id), rooms_[topic_id], *surveys);
   };
   // It changes nothing, but so it sees each reader as it is now.
   consumers_.topic_changes().Add(topic_id, ProgressWrite::kInBackground, add);
@@ -173,15 +175,14 @@ void Capacity::Survey(const Topic& topic, absl::AnyInvocable<void(const Topic*, 
 
 void Capacity::MeasureRoom(const Topic& topic, Room& room) {
   room.measuring = true;
-  const auto takes_long = std::make_shared<bool>(false);
-  Survey(topic,
-         [this, takes_long, id = topic.definition.topic_id](const Topic* still, Room& its, const Backlogs& found) {
-           its.measuring = false;
-           its.measured_ms = context_.NowMs();
-           if (still != nullptr) SetRoom(*still, its, found.at_most);
-           if (*takes_long) ServeWaiting(id, its);
-         });
-  *takes_long = true;
+  Survey(topic, [this](const Topic* still, Room& its, const Surveys& surveys) {
+    its.measuring = false;
+    its.measured_ms = context_.NowMs();
+    if (still != nullptr) SetRoom(*still, its, surveys.Awaited(*still));
+  });
+  if (!room.measuring) return;
+  const uint32_t id = topic.definition.topic_id;
+  consumers_.topic_changes().WhenMade(id, life_.Bind([this, id] { ServeWaiting(id, rooms_[id]); }));
 }
 
 void Capacity::SetRoom(const Topic& topic, Room& room, const Backlog& backlog) {
@@ -349,22 +350,21 @@ void Capacity::ArmDrop(uint32_t topic_id, Room& room) {
 
 void Capacity::DropExcess(uint32_t topic_id) {
   const Topic* const topic = context_.state.FindTopic(topic_id);
-  if (topic == nullptr) {
+  if (!DropsOld(topic)) {
     rooms_[topic_id].dropping = false;
     return;
   }
-  Survey(*topic, [this](const Topic* still, Room& room, const Backlogs& backlogs) {
+  Survey(*topic, [this](const Topic* still, Room& room, const Surveys& surveys) {
     room.dropping = false;
-    if (still != nullptr && !still->deleting && IsLimited(*still) && DropsOld(still->definition.capacity.overflow))
-      Drop(*still, room, backlogs);
+    if (DropsOld(still)) Drop(*still, room, surveys);
   });
 }
 
-void Capacity::Drop(const Topic& topic, Room& room, const Backlogs& backlogs) {
+void Capacity::Drop(const Topic& topic, Room& room, const Surveys& surveys) {
   const uint32_t topic_id = topic.definition.topic_id;
   if (topic.definition.capacity.overflow == index::Overflow::kDropIdle)
-    NoteUses(topic, room, backlogs.at_least, context_.NowMs());
-  const absl::StatusOr<Removals::Cuts> cuts = FindExcess(topic, room, backlogs);
+    NoteUses(topic, room, surveys.all.AtMost(topic), context_.NowMs());
+  const absl::StatusOr<Removals::Cuts> cuts = FindExcess(topic, room, surveys);
   if (!cuts.ok()) return context_.state.ReportDamage(cuts.status());
   if (cuts->empty()) {
     const bool coming = std::any_of(topic.queues.begin(), topic.queues.end(),
@@ -378,24 +378,25 @@ void Capacity::Drop(const Topic& topic, Room& room, const Backlogs& backlogs) {
 }
 
 void Capacity::OnDropped(uint32_t topic_id, const absl::Status& removed) {
-  const auto go_on = [this, topic_id, removed](const Topic* topic, Room& room, const Backlogs& backlogs) {
+  const auto go_on = [this, topic_id, removed](const Topic* topic, Room& room, const Surveys* surveys) {
     room.dropping = false;
     room.measured_ms = INT64_MIN / 2;
     if (topic == nullptr) return;
     // What was removed was not consumed.
     for (Room::Use& use : room.uses) use.consumed = -1;
-    NoteUses(*topic, room, backlogs.at_least, context_.NowMs());
+    NoteUses(*topic, room, surveys == nullptr ? Backlog() : surveys->all.AtMost(*topic), context_.NowMs());
     if (removed.ok()) ArmDrop(topic_id, room);  // else with the next tick
   };
   const Topic* const topic = context_.state.FindTopic(topic_id);
   if (topic != nullptr && topic->definition.capacity.overflow == index::Overflow::kDropIdle)
-    return Survey(*topic, go_on);
-  go_on(topic, rooms_[topic_id], {});
+    return Survey(*topic,
+                  [go_on](const Topic* still, Room& room, const Surveys& found) { go_on(still, room, &found); });
+  go_on(topic, rooms_[topic_id], nullptr);
 }
 
-absl::StatusOr<Removals::Cuts> Capacity::FindExcess(const Topic& topic, Room& room, const Backlogs& backlogs) {
+absl::StatusOr<Removals::Cuts> Capacity::FindExcess(const Topic& topic, Room& room, const Surveys& surveys) {
   const index::Capacity& limit = topic.definition.capacity;
-  const Backlog& backlog = backlogs.at_least;
+  const Backlog backlog = surveys.all.AtLeast(consumers_, topic), awaited = surveys.Awaited(topic);
   FULMAR_ASSIGN_OR_RETURN(Amount used, Measure(topic, room, backlog));
   const auto excess = [&] {
     return (limit.messages > 0 && used.messages > limit.messages) || (limit.bytes > 0 && used.bytes > limit.bytes);
@@ -409,7 +410,7 @@ absl::StatusOr<Removals::Cuts> Capacity::FindExcess(const Topic& topic, Room& ro
   for (size_t i = 0; i < topic.queues.size(); ++i) {
     const Queue& queue = *topic.queues[i];
     const int64_t rank = limit.overflow == index::Overflow::kDropIdle ? room.uses[i].at_ms : 0;
-    const int64_t end = Archives(topic) ? backlogs.at_most.queues[i].first : queue.counters.next;
+    const int64_t end = Archives(topic) ? awaited.queues[i].first : queue.counters.next;
     FULMAR_RETURN_IF_ERROR(oldest.Add(queue, backlog.queues[i].first, end, rank));
     expected[i] = std::max(backlog.queues[i].first, queue.counters.min);
     most_readers = std::max(most_readers, backlog.queues[i].slowest.size());

@@ -87,13 +87,15 @@ class Capacity {
  private:
   using Amount = TopicRoom::Amount;
   using Room = TopicRoom;
-  struct Backlogs {
-    Backlog at_least;  // of all groups
-    Backlog at_most;   // of those that sends wait for: with the overflow `archive`, only the archives
+  struct Surveys {
+    Surveys();
+    // Of the groups that sends wait for: with the overflow `archive`, only the archives.
+    Backlog Awaited(const Topic& topic) const;
+    BacklogSurvey all, archives;
   };
 
   // With few groups, `then` is called at once. Its topic is null if that is gone.
-  void Survey(const Topic& topic, absl::AnyInvocable<void(const Topic*, Room&, const Backlogs&) &&> then);
+  void Survey(const Topic& topic, absl::AnyInvocable<void(const Topic*, Room&, const Surveys&) &&> then);
   void MeasureRoom(const Topic& topic, Room& room);
   void SetRoom(const Topic& topic, Room& room, const Backlog& backlog);
   // What the groups have not consumed. Bytes: measured from the first such message on, less the share that was consumed
@@ -111,10 +113,10 @@ class Capacity {
 
   void ArmDrop(uint32_t topic_id, Room& room);
   void DropExcess(uint32_t topic_id);
-  void Drop(const Topic& topic, Room& room, const Backlogs& backlogs);
+  void Drop(const Topic& topic, Room& room, const Surveys& surveys);
   void OnDropped(uint32_t topic_id, const absl::Status& removed);
   // The oldest messages whose removal leaves no excess; some thousand at most.
-  absl::StatusOr<Removals::Cuts> FindExcess(const Topic& topic, Room& room, const Backlogs& backlogs);
+  absl::StatusOr<Removals::Cuts> FindExcess(const Topic& topic, Room& room, const Surveys& surveys);
 
   void ArmTick();
   void Tick();
