@@ -118,3 +118,37 @@ def _(context: Context) -> None:
         newest = [number for number in sent[producer] if number >= of_producer[0]]
         missing = set(newest) - set(of_producer)
         same(missing, set(), f"missing of producer {producer}, though newer than {of_producer[0]}")
+
+
+@case("limits and capacity of a topic with 2,000 groups count exactly for each, also after kill -9")
+def _(context: Context) -> None:
+    groups = 2000
+    first, last = "t-group-0", f"t-group-{groups - 1}"
+    server = context.server("--broker.retention.check_interval=100ms")
+    fill = ["fill", "--topic", "t", "--topics", 1, "--groups", groups, "--messages", 1, "--in-flight", 128]
+    filled = context.run_program("fulmar-bench", *fill, "--endpoint", server.endpoint, seconds=300)
+    same(filled.returncode, 0, filled.stderr)
+
+    def stored() -> int:
+        return sum(queue["messages"] for queue in server.json("topic", "describe", "t-0")["queueStates"])
+
+    def balance(group: str) -> dict[str, int]:
+        (parts,) = server.json("group", "describe", group)["balances"]
+        return {part: messages for part, messages in parts.items() if messages and part != "topic"}
+
+    server.ctl("topic", "update", "t-0", "--retention-messages", 10, "--keep-unconsumed", "1h")
+    server.ctl("send", "t-0", "--lines", stdin="".join(f"{i}\n" for i in range(99)))
+    server.receive("t-0", first, 100)
+    server.ctl("topic", "update", "t-0", "--max-messages", 30, "--overflow", "drop-oldest")
+    until(lambda: stored() == 30, 30, "the oldest messages are dropped")
+    same(balance(last), {"offered": 100, "dropped": 70, "waiting": 30}, "the last group")
+    same(balance(first), {"offered": 100, "acknowledged": 100}, "the group that has consumed")
+
+    server.ctl("group", "reset-offset", "t-group-1", "--topic", "t-0", "--to", "latest")  # waits for all progress
+    server.stop(signal.SIGKILL)
+    server.start()
+    same(balance(last), {"offered": 100, "dropped": 70, "waiting": 30}, "the last group after the restart")
+    same(len(set(bodies(server.receive("t-0", last, 30)))), 30, "what was kept for it")
+
+    server.ctl("topic", "delete", "t-0", "--force")
+    until(lambda: not server.json("group", "describe", last)["balances"], 30, "its subscriptions end")
