@@ -343,6 +343,43 @@ def _(context):
         same(rows(server, "cursor", group), [first + 2], "the saved offset")
 
 
+@case("classic groups: a member that connects again goes on where it was, before and after its heartbeat", gate=True)
+def _(context):
+    server = context.server()
+    topic_with(server, 10)
+    for group, goes_on_at in (("answered", 4), ("answer-lost", 2)):
+        first = Member(server, group, ["t"], start=classic.FIRST, language="GO")
+        same(first.take("t"), 0, "where it begins")
+        for offset in (0, 2):
+            first.pull("t", offset, most=2)
+        first.socket.close()
+
+        again = Consumer(server, group, ["t"], start=classic.FIRST, language="GO")
+        until(lambda again=again: again.members() is None, 30, "the server has seen the end")
+        same(offsets(again.pull("t", goes_on_at, most=2).messages), [goes_on_at, goes_on_at + 1], group)
+        again.heartbeat()
+        same(offsets(again.pull("t", goes_on_at + 2, most=1).messages), [goes_on_at + 2], group)
+        again.save("t", goes_on_at + 1)
+        same(rows(server, "cursor", group), [goes_on_at + 1], "the saved offset")
+
+
+@case("classic groups: a connection without a heartbeat skips nothing that another member has fetched", gate=True)
+def _(context):
+    server = context.server()
+    topic_with(server, 10)
+    for group, is_there, offset in (("there", True, 6), ("gone", False, 5)):
+        other = Member(server, group, ["t"], start=classic.FIRST, language="GO")
+        other.pull("t", other.take("t"), most=6)
+        stale = Consumer(server, group, ["t"], "stale", language="GO")
+        if not is_there:
+            other.socket.close()
+            until(lambda stale=stale: stale.members() is None, 30, "the server has seen the end")
+        stale.save("t", offset)
+        told = stale.pull("t", offset, save=offset)
+        same((told.code, told.next), (classic.MOVED, 0), group)
+        same(rows(server, "cursor", group), [0], group)
+
+
 @case("classic groups: another member's look at an empty queue lets no offset from elsewhere count", gate=True)
 def _(context):
     server = context.server()

@@ -5,6 +5,7 @@
 
 #include "absl/container/btree_set.h"
 #include "absl/strings/str_cat.h"
+#include "services/broker/api/unnamed_client.h"
 #include "services/broker/groups/group_start.h"
 #include "services/common/base/errors.h"
 #include "services/common/base/status.h"
@@ -25,7 +26,7 @@ absl::Status NoOffset(const std::string& group, const QueueName& name) {
       absl::StrCat("group '", group, "' has no offset in queue ", name.queue, " of topic '", name.topic, "'"));
 }
 
-// Before its first heartbeat a connection has no client id, and so no progress of its own.
+// Before its first heartbeat a connection has no name, and so no progress of its own.
 absl::Status NotAnnounced(const std::string& group) {
   return errors::TooManyRequests(
       absl::StrCat("the broadcast group '", group, "' knows this client after its next heartbeat"));
@@ -79,10 +80,14 @@ absl::StatusOr<SubscribedQueue*> MemberQueues::Enter(Group& group, const QueueNa
   return queue;
 }
 
-// Before its first heartbeat, a connection may be that of any member.
-bool MemberQueues::WasGiven(const Loan& loan, const ClientRef& client, int64_t offset) {
+// A member that connects again has no name until its heartbeat, and its old one from then on. Both times, it is known
+// by going on exactly where a client that is no longer here has stopped.
+bool MemberQueues::WasGiven(const Loan& loan, const std::string& group, const ClientRef& client, int64_t offset) const {
   return offset <= loan.given_to || std::ranges::any_of(loan.given_to_member, [&](const auto& given) {
-           return offset <= given.second && (client.client_id.empty() || client.client_id == given.first);
+           const auto& [to, last] = given;
+           if (to == client.client_id && offset <= last.next) return true;
+           return (IsUnnamed(to) || IsUnnamed(client.client_id)) && (offset == last.asked || offset == last.next) &&
+                  members_.Find(group, to) == nullptr;
          });
 }
 
@@ -91,8 +96,8 @@ bool MemberQueues::WasGiven(const Loan& loan, const ClientRef& client, int64_t o
 bool MemberQueues::IsFromElsewhere(const SubscribedQueue& queue, const ClientRef& client, int64_t offset) const {
   if (!client.remembers_offset || offset <= std::max(queue.progress.cursor(), queue.queue.counters.min)) return false;
   if (queue.subscription.instance != nullptr) return false;
-  if (const auto loan = loans_.find(KeyOf(queue)); loan != loans_.end() && WasGiven(loan->second, client, offset))
-    return false;
+  const auto loan = loans_.find(KeyOf(queue));
+  if (loan != loans_.end() && WasGiven(loan->second, queue.subscription.group_name(), client, offset)) return false;
   const auto early = given_without_place_.find({queue.subscription.group->number, queue.queue.id});
   return early == given_without_place_.end() || offset > early->second.to;
 }
@@ -264,10 +269,13 @@ void MemberQueues::Answered(SubscribedQueue& queue, const PullCommand& pull, con
   // The place may have been made while the pull waited.
   if (pull.lacks_place || !IsFromElsewhere(queue, client, pull.offset)) {
     loan.given_to = std::max(loan.given_to, queue.progress.cursor());
-    absl::erase_if(loan.given_to_member, [&loan](const auto& given) { return given.second <= loan.given_to; });
-    const bool is_known = client.remembers_offset && !client.client_id.empty();
-    int64_t& given = is_known ? loan.given_to_member[client.client_id] : loan.given_to;
-    given = std::max(given, outcome.next_offset);
+    absl::erase_if(loan.given_to_member, [&loan](const auto& given) { return given.second.next <= loan.given_to; });
+    if (client.remembers_offset) {
+      LastAnswer& last = loan.given_to_member[client.client_id];
+      if (outcome.next_offset >= last.next) last = {.asked = pull.offset, .next = outcome.next_offset};
+    } else {
+      loan.given_to = std::max(loan.given_to, outcome.next_offset);
+    }
   }
   if (loan.fence && outcome.outside) loan.fence->Inform(client.client_id, outcome.next_offset);
   if (loan.fence && !outcome.outside) loan.fence->Served(client.client_id, outcome.next_offset);

@@ -99,6 +99,9 @@ class MemberQueues {
 
  private:
   // Times are milliseconds of the steady clock.
+  struct LastAnswer {
+    int64_t asked = -1, next = -1;  // offsets; a member goes on with the first if the answer was lost
+  };
   struct Loan {
     LentQueue name;  // known once there is a note
     std::optional<LoanNote> note;
@@ -106,7 +109,7 @@ class MemberQueues {
     int64_t given_to = -1;  // the highest offset that any member may have got in this loan
     // Higher ones, by the client id that alone has got them. Another member's old offset must not pass what it works
     // on.
-    absl::btree_map<std::string, int64_t> given_to_member;
+    absl::btree_map<std::string, LastAnswer> given_to_member;
     std::string client_id;           // who asked for the queue last
     int64_t until_ms = 0;            // it has the queue until then, even without a lock
     bool waits = false;              // for receivers to finish
@@ -119,7 +122,7 @@ class MemberQueues {
     int64_t fence_until_ms = 0;
     int64_t tell_at_ms = INT64_MAX;  // of the reset, if it has not pulled by then
   };
-  static bool WasGiven(const Loan& loan, const ClientRef& client, int64_t offset);
+  bool WasGiven(const Loan& loan, const std::string& group, const ClientRef& client, int64_t offset) const;
   using Key = std::pair<uint64_t, int32_t>;  // subscription, queue
 
   static Key KeyOf(const SubscribedQueue& queue) { return {queue.subscription.id, queue.queue.id.queue}; }

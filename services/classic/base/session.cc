@@ -4,12 +4,13 @@
 
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
+#include "services/broker/api/unnamed_client.h"
 
 namespace fulmar::classic {
 
 Session::Session(Host peer, Host local, common::Executor& loop, Write write)
     : peer_(peer), local_(local), loop_(loop), write_(std::move(write)) {
-  heartbeat_.client_id = absl::StrCat("unnamed@", absl::BytesToHexString(peer.bytes()), ":", peer.port);
+  heartbeat_.client_id = absl::StrCat(broker::kUnnamedClient, absl::BytesToHexString(peer.bytes()), ":", peer.port);
 }
 
 void Session::Leave(std::string_view producer_group, std::string_view consumer_group) {
