@@ -40,6 +40,17 @@ tests:
       - {eval_time: 60m, alertname: FulmarFewDescriptors}
       - {eval_time: 60m, alertname: FulmarCertificateExpires}
 
+  - name: a pod that is gone does not look stuck
+    interval: 1m
+    input_series:
+      - {series: 'fulmar_log_committed_index{job="shard-0",instance="leader",log="broker"}', values: '0+100x10'}
+      - {series: 'fulmar_log_committed_index{job="shard-0",instance="gone",log="broker"}', values: '0 0 stale'}
+      - {series: 'fulmar_log_committed_index{job="shard-0",instance="stuck",log="broker"}', values: '0x10'}
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="FulmarReplicaStuck"})
+        eval_time: 3m
+        exp_samples: [{labels: '{instance="stuck"}', value: 1}]
+
   - name: everything is wrong
     interval: 1m
     input_series:

@@ -63,7 +63,7 @@ groups:
           impact: "One more failure would affect clients"
       - alert: FulmarReplicaStuck
         expr: |
-          delta(fulmar_log_committed_index[5m]) == 0
+          delta(fulmar_log_committed_index[5m]) == 0 and fulmar_log_committed_index
           and on (namespace, job, log) max by (namespace, job, log) (delta(fulmar_log_committed_index[5m])) > 0
         for: 5m
         labels: {severity: warning}
