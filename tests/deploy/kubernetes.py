@@ -264,8 +264,14 @@ def evict(name, expect):
 
 def evict_all(component):
     """The budget lets one go at a time."""
-    evict(f"{RELEASE}-fulmar-{component}-0", "Success")
+    def uid():
+        return kubectl("get", "pod", pod(component), "--ignore-not-found", "-o", "jsonpath={.metadata.uid}")
+    evicted = uid()
+    evict(pod(component), "Success")
     evict(f"{RELEASE}-fulmar-{component}-1", "disruption budget")
+    # Its stateful set counts it as ready for as long as it takes to stop.
+    wait_until(lambda: uid() not in ("", evicted), READY_SECONDS, f"{pod(component)} is replaced")
+    kubectl("wait", "--for=condition=Ready", f"pod/{pod(component)}", f"--timeout={READY_SECONDS}s")
     ready()
 
 
