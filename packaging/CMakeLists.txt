@@ -15,12 +15,13 @@ add_custom_target(fulmar_package_files
   VERBATIM)
 
 install(PROGRAMS ${out}/bin/fulmar ${out}/bin/fulmarctl ${out}/bin/fulmar-bench DESTINATION bin)
+install(DIRECTORY ${out}/lib/ DESTINATION lib/fulmar)
 install(DIRECTORY ${out}/man1/ DESTINATION share/man/man1)
 install(FILES ${out}/completion/fulmarctl DESTINATION share/bash-completion/completions)
 install(FILES ${out}/completion/_fulmarctl DESTINATION share/zsh/vendor-completions)
 install(FILES ${out}/completion/fulmarctl.fish DESTINATION share/fish/vendor_completions.d)
 install(FILES ${out}/fulmar.yaml DESTINATION share/fulmar)
-install(FILES ${out}/changelog.Debian.gz debian/copyright debian/README.Debian DESTINATION share/doc/fulmar)
+install(FILES ${out}/changelog.Debian.gz ${out}/copyright-of-libraries.gz debian/copyright debian/README.Debian DESTINATION share/doc/fulmar)
 install(FILES debian/lintian-overrides DESTINATION share/lintian/overrides RENAME fulmar)
 install(FILES fulmar.service fulmar@.service DESTINATION lib/systemd/system)
 

@@ -8,6 +8,7 @@ HERE = pathlib.Path(__file__).resolve().parent
 ROOT = HERE.parents[1]
 SUITE = "bookworm"
 BASE = f"localhost/debian:{SUITE}-slim"  # what a Dockerfile means by debian:bookworm-slim, where that is here
+NEWER_SUITE = "trixie"
 PODMAN = ["podman", "--runtime", HERE / "oci-runtime", "--cgroup-manager", "cgroupfs", "--events-backend", "file"]
 BUILDAH = ["buildah", "build", "--isolation", "chroot", "--pull-never", "--format", "docker", "--layers"]
 
@@ -32,17 +33,21 @@ def podman(*words, **options):
     return run(*PODMAN, *words, **options)
 
 
-def make_base():
-    """Debian's smallest system, out of its packages; with the package sources and the certificates of this machine, which a build may need."""
-    if subprocess.run([*PODMAN, "image", "exists", BASE], check=False).returncode == 0:
-        return
+def make_base(suite=SUITE):
+    """Debian's smallest system, out of its packages; with the package sources and the certificates of this machine, which a build may need. Returns
+    the name of the image."""
+    base = BASE.replace(SUITE, suite)
+    if subprocess.run([*PODMAN, "image", "exists", base], check=False).returncode == 0:
+        return base
     mirror = run("apt-get", "indextargets", "--format", "$(REPO_URI)", f"Codename: {SUITE}", "Created-By: Packages").splitlines()[0]
     with tempfile.TemporaryDirectory() as folder:
         system = pathlib.Path(folder) / "root"
-        run("debootstrap", "--variant=minbase", "--include=ca-certificates", SUITE, system, mirror)
+        run("debootstrap", "--variant=minbase", "--include=ca-certificates", suite, system, mirror)
         run("sh", "-c", f"cp -rL /etc/apt/sources.list* /etc/apt/apt.conf.d {system}/etc/apt/ && cp -L /etc/ssl/certs/ca-certificates.crt {system}/etc/ssl/certs/ && "
                         f"rm -rf {system}/var/cache/apt/archives/*.deb {system}/var/lib/apt/lists/*")
-        run("sh", "-c", f"tar -C {system} -c . | podman import - {BASE}")
+        run("find", system / "etc" / "apt", "-type", "f", "-path", "*/sources.list*", "-exec", "sed", "-i", f"s/{SUITE}/{suite}/g", "{}", "+")
+        run("sh", "-c", f"tar -C {system} -c . | podman import - {base}")
+    return base
 
 
 def problem():

@@ -1,4 +1,4 @@
-"""The Debian package: what is in it, and what it does on a fresh Debian 12."""
+"""The Debian package: what is in it, and what it does on a fresh Debian 12 and 13."""
 
 import pathlib
 import re
@@ -6,7 +6,7 @@ import subprocess
 import tempfile
 import time
 
-from containers import BASE, PODMAN, ROOT, podman, run, wait_until
+from containers import BASE, NEWER_SUITE, PODMAN, ROOT, make_base, podman, run, wait_until
 
 START_SECONDS = 60
 PROGRAMS = ["fulmar", "fulmarctl", "fulmar-bench"]
@@ -17,6 +17,7 @@ WANTED = [
     "/usr/share/zsh/vendor-completions/_fulmarctl",
     "/usr/share/fish/vendor_completions.d/fulmarctl.fish",
     "/usr/share/fulmar/fulmar.yaml",
+    "/usr/share/doc/fulmar/copyright-of-libraries.gz",
     "/usr/lib/systemd/system/fulmar.service",
     "/usr/lib/systemd/system/fulmar@.service",
 ]
@@ -94,9 +95,9 @@ def install_test(function):
 
 
 class Debian:
-    """A fresh Debian 12 with the packages in /packages. Servers run as fulmar.service starts them."""
+    """A fresh Debian with the packages in /packages. Servers run as fulmar.service starts them."""
 
-    def __init__(self, folder, endpoint):
+    def __init__(self, folder, endpoint, base=BASE):
         self.name, self.endpoint = f"fulmar-package-{time.monotonic_ns()}", endpoint
         podman(
             "run",
@@ -108,7 +109,7 @@ class Debian:
             "host",
             "-v",
             f"{folder}:/packages:ro",
-            BASE,
+            base,
             "sleep",
             "3600",
         )
@@ -183,5 +184,27 @@ def the_package_installs_upgrades_under_load_and_goes(_):
             debian.sh("test -d /var/lib/fulmar/broker && test -e /etc/fulmar/fulmar.yaml && ! command -v fulmar")
             debian.sh("apt-get purge -y -q fulmar")
             debian.sh("! test -e /var/lib/fulmar && ! test -e /etc/fulmar")
+        finally:
+            subprocess.run([*PODMAN, "rm", "-f", "-t", "1", debian.name], capture_output=True, check=False)
+
+
+@install_test
+def the_package_leads_to_the_first_message_on_debian_13(_):
+    from ports import Ports
+
+    with tempfile.TemporaryDirectory() as folder:
+        run("cp", package(), f"{folder}/fulmar.deb")
+        run("chmod", "-R", "a+rX", folder)
+        debian = Debian(folder, f"127.0.0.1:{Ports().free()}", make_base(NEWER_SUITE))
+        try:
+            assert debian.sh("cat /etc/debian_version").startswith("13.")
+            debian.sh("apt-get update -q")
+            debian.sh(
+                "DEBIAN_FRONTEND=noninteractive apt-get install -y -q --no-install-recommends /packages/fulmar.deb"
+            )
+            debian.start()
+            debian.ctl("send", "orders", "two pairs of boots")
+            assert "two pairs of boots" in debian.ctl("receive", "orders", "--group", "billing", "--ack")
+            debian.sh("fulmar-bench --version")
         finally:
             subprocess.run([*PODMAN, "rm", "-f", "-t", "1", debian.name], capture_output=True, check=False)
