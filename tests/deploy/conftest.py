@@ -19,6 +19,7 @@ import kubernetes
 import kubernetes_classic  # noqa: F401  (its tests join those of kubernetes)
 import package
 import pytest
+import release
 from report import ROOT, Case, Skip, command_line
 
 WITHOUT_CONTAINERS = [
@@ -41,6 +42,6 @@ def run(test: Callable[[pathlib.Path], object], binaries: pathlib.Path) -> None:
 def pytest_cases(options: argparse.Namespace) -> Iterator[Case]:
     flags = ["--long"] * options.long + ["--cluster"] * options.cluster
     optional = compose.TESTS * options.long + kubernetes.TESTS * options.cluster
-    for test in WITHOUT_CONTAINERS + image.TESTS + package.INSTALL_TESTS + optional:
+    for test in WITHOUT_CONTAINERS + image.TESTS + package.INSTALL_TESTS + release.TESTS + optional:
         again = command_line("tests/deploy/run", *flags, "--bin", options.bin, "--only", test.__name__)
         yield Case(test.__name__, functools.partial(run, test, options.bin), again)

@@ -1,0 +1,60 @@
+"""What tools/release makes. Its image replaces that of image.py, so the tests with a cluster run on the released one."""
+
+import json
+import pathlib
+import re
+import tempfile
+
+import image
+from containers import ROOT, podman, run
+from image import IMAGE, VERSION
+from report import Skip
+
+NAME = f"fulmar_{VERSION}_amd64"
+PACKAGE = f"fulmar_{VERSION}-1_amd64.deb"
+FILES = {
+    PACKAGE,
+    f"libfulmar-dev_{VERSION}-1_amd64.deb",
+    f"{NAME}.image.tar",
+    f"{NAME}.symbols.tar.zst",
+    f"{NAME}.cdx.json",
+    f"fulmar-{VERSION}.tgz",
+}
+# Some of each kind: static, headers, shared, Rust, and the console's page.
+COMPONENTS = {"librocksdb-dev", "libgrpc-dev", "nlohmann-json3-dev", "libssl3", "raft", "rust-std", "react"}
+
+
+def build_id(program):
+    return re.search(r"Build ID: (\w+)", run("readelf", "-n", program))[1]
+
+
+def a_release_is_complete_and_its_image_serves(binaries):
+    if run("git", "status", "--short"):
+        raise Skip("a release is made of a commit, and the checkout has changes")
+    with tempfile.TemporaryDirectory() as folder:
+        out, unpacked = pathlib.Path(folder) / "out", pathlib.Path(folder) / "package"
+        run("tools/release", "--out", out, seconds=7200)
+
+        assert {path.name for path in out.iterdir()} == {*FILES, "SHA256SUMS"}
+        checked = run("env", "-C", out, "sha256sum", "--check", "SHA256SUMS")
+        assert set(checked.splitlines()) == {f"{name}: OK" for name in FILES}, checked
+        bill = (out / f"{NAME}.cdx.json").read_text()
+        missing = COMPONENTS - {one["name"] for one in json.loads(bill)["components"]}
+        assert not missing, f"the bill of materials lacks {missing}"
+        assert tempfile.gettempdir() + "/" not in bill, "the bill of materials names folders of the build"
+        assert f"image: fulmar:{VERSION}" in run("helm", "template", out / f"fulmar-{VERSION}.tgz").replace('"', "")
+
+        run("dpkg-deb", "-x", out / PACKAGE, unpacked)
+        run("tar", "-C", folder, "-xf", out / f"{NAME}.symbols.tar.zst")
+        servers = [unpacked / "usr/bin/fulmar", f"{folder}/symbols/fulmar.debug", ROOT / "build/profiled/bin/fulmar"]
+        assert len({build_id(server) for server in servers}) == 1, "all have the server that is tested"
+
+        podman("rmi", "-f", IMAGE)
+        loaded = podman("load", "-q", "-i", out / f"{NAME}.image.tar").split()[-1]
+        podman("tag", loaded, IMAGE)
+    said = podman("run", "--rm", "--network", "host", "--no-healthcheck", IMAGE, "--version")
+    assert said == f"{VERSION} ({run('git', 'rev-parse', '--short=12', 'HEAD')})", f"--version says {said}"
+    image.the_image_serves_as_it_is_deployed_and_ends_in_time(binaries)
+
+
+TESTS = [a_release_is_complete_and_its_image_serves]
