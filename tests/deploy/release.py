@@ -42,7 +42,8 @@ def a_release_is_complete_and_its_image_serves(binaries):
         missing = COMPONENTS - {one["name"] for one in json.loads(bill)["components"]}
         assert not missing, f"the bill of materials lacks {missing}"
         assert tempfile.gettempdir() + "/" not in bill, "the bill of materials names folders of the build"
-        assert f"image: fulmar:{VERSION}" in run("helm", "template", out / f"fulmar-{VERSION}.tgz").replace('"', "")
+        objects = run("helm", "template", "--kube-version", "1.34.0", out / f"fulmar-{VERSION}.tgz")
+        assert f"image: fulmar:{VERSION}" in objects.replace('"', ""), "the chart names the image of the release"
 
         run("dpkg-deb", "-x", out / PACKAGE, unpacked)
         run("tar", "-C", folder, "-xf", out / f"{NAME}.symbols.tar.zst")
