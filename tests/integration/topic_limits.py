@@ -5,6 +5,7 @@ import threading
 from typing import Any
 
 from harness import Context, Server, case, check, same, until
+from subscriptions import balance
 
 FAILED, USAGE = 1, 2
 
@@ -132,22 +133,20 @@ def _(context: Context) -> None:
     def stored() -> int:
         return sum(queue["messages"] for queue in server.json("topic", "describe", "t-0")["queueStates"])
 
-    def balance(group: str) -> dict[str, int]:
-        (parts,) = server.json("group", "describe", group)["balances"]
-        return {part: messages for part, messages in parts.items() if messages and part != "topic"}
-
     server.ctl("topic", "update", "t-0", "--retention-messages", 10, "--keep-unconsumed", "1h")
     server.ctl("send", "t-0", "--lines", stdin="".join(f"{i}\n" for i in range(99)))
     server.receive("t-0", first, 100)
     server.ctl("topic", "update", "t-0", "--max-messages", 30, "--overflow", "drop-oldest")
     until(lambda: stored() == 30, 30, "the oldest messages are dropped")
-    same(balance(last), {"offered": 100, "dropped": 70, "waiting": 30}, "the last group")
-    same(balance(first), {"offered": 100, "acknowledged": 100}, "the group that has consumed")
+    same(balance(server, "t-0", last), {"offered": 100, "dropped": 70, "waiting": 30}, "the last group")
+    same(balance(server, "t-0", first), {"offered": 100, "acknowledged": 100}, "the group that has consumed")
 
     server.ctl("group", "reset-offset", "t-group-1", "--topic", "t-0", "--to", "latest")  # waits for all progress
     server.stop(signal.SIGKILL)
     server.start()
-    same(balance(last), {"offered": 100, "dropped": 70, "waiting": 30}, "the last group after the restart")
+    same(
+        balance(server, "t-0", last), {"offered": 100, "dropped": 70, "waiting": 30}, "the last group after the restart"
+    )
     same(len(set(bodies(server.receive("t-0", last, 30)))), 30, "what was kept for it")
 
     server.ctl("topic", "delete", "t-0", "--force")
