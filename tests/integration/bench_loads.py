@@ -5,7 +5,9 @@ import subprocess
 
 from archive import load_program
 from harness import SLOWNESS, case, check, same
+from replicas import Cluster
 from streams import Consumer, batch, store
+from subscriptions import balance
 
 
 def end_to_end(context, server, *flags, status=0):
@@ -48,3 +50,17 @@ def _(context):
     end_to_end(context, server, "--stream", "--no-send", "--topic=t", "--group=g")
 
     same([server.metric(f"fulmar_broker_{name}_total") for name in ("messages_in", "acknowledged")], [3, 3])
+
+
+@case("bench: a run over streams has settled all its messages when it ends")
+def _(context):
+    """Otherwise they stay invisible for a minute, and the next run waits behind them for its ordered messages."""
+    cluster = Cluster(context)
+    command = [load_program(context), "--output=json", "end-to-end", "--endpoint", cluster.registry.endpoint]
+    command += ["--stream", "--type=fifo", "--topic=t", "--group=g", "--check", "--warm-up=0s", "--duration=50ms"]
+    sent = 0
+    for _ in range(40):
+        done = subprocess.run([*command, "--batch=10"], capture_output=True, text=True, timeout=120, check=False)
+        sent += json.loads(done.stdout)["total_sent"]
+
+        same(balance(cluster.registry), {"offered": sent, "acknowledged": sent})

@@ -50,6 +50,7 @@ class Call : private common::Http2Call {
   // Instead of Begin(), for a call with many requests. On the engine's thread.
   void Open(Engine& engine, int connection, const char* path, absl::Duration timeout);
   void Write(common::OutBytes request);
+  void WritesDone() { SendEnd(); }
   // The call ends soon with CANCELLED. Any thread, but not before Begin() has returned.
   void Cancel();
   // The next calls come from this client. Empty: from the engine's own.

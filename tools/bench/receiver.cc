@@ -136,7 +136,7 @@ class Receiver::Consume final : public ConsumeStream {
     if (code != v2::OK) ++receiver_.counts_.failures[absl::StrCat("Settle: ", v2::Code_Name(code))];
     else if (receiver_.measuring_) receiver_.counts_.acknowledged += messages;
   }
-  void OnStatus(const absl::Status& status) override {
+  void OnEnded(const absl::Status& status) override {
     if (receiver_.stopping_) return receiver_.Ended();
     ++receiver_.counts_.failures[absl::StrCat("Consume: gRPC ", status.raw_code(), " ", status.message())];
     SleepUntil(Now() + kPauseAfterFailure);
@@ -199,11 +199,14 @@ void Receiver::Stop() {
   if (!stopping_.exchange(true)) {
     engine_.Post([this] {
       for (const auto& stream : streams_) stream->CancelIfOpen();
-      for (const auto& consume : consumes_) consume->Cancel();
+      for (const auto& consume : consumes_) consume->Close();
     });
   }
+  const absl::Condition is_idle(+[](int* busy) { return *busy == 0; }, &busy_);
   absl::MutexLock lock(&mutex_);
-  mutex_.Await(absl::Condition(+[](int* busy) { return *busy == 0; }, &busy_));
+  if (mutex_.AwaitWithTimeout(is_idle, kAckTimeout)) return;
+  for (const auto& consume : consumes_) consume->Cancel();
+  mutex_.Await(is_idle);
 }
 
 }  // namespace fulmar::bench

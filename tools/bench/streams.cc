@@ -51,14 +51,24 @@ void ConsumeStream::Subscribe(Engine& engine, int connection, const std::string&
   subscribe.set_max_bytes(UINT32_MAX);
   subscribe.mutable_invisible_duration()->set_seconds(absl::ToInt64Seconds(invisible));
   Open(engine, connection, "/fulmar.stream.v1.StreamService/Consume", absl::InfiniteDuration());
+  can_write_ = true;
   Write({.head = request.SerializeAsString(), .body = {}});
+}
+
+void ConsumeStream::Close() {
+  if (std::exchange(can_write_, false)) WritesDone();
+}
+
+void ConsumeStream::OnStatus(const absl::Status& status) {
+  can_write_ = false;
+  OnEnded(status);
 }
 
 void ConsumeStream::OnMessage(std::string_view message) {
   using Response = stream::v1::ConsumeResponse;
   wire::Reader in(message);
   if (!in.Next()) return;
-  if (in.field() == Response::kBatchFieldNumber) return TakeBatch(in.bytes());
+  if (in.field() == Response::kBatchFieldNumber && can_write_) return TakeBatch(in.bytes());
   stream::v1::Settled settled;
   if (in.field() == Response::kSettledFieldNumber && Parse(in.bytes(), settled))
     OnSettled(settled.status().code(), settled.sequence());

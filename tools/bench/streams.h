@@ -40,6 +40,9 @@ class PublishStream final : private Call {
 class ConsumeStream : private Call {
  public:
   using Call::Cancel;
+  // The server answers all settlements and ends the stream, whereas Cancel() can drop them on their way. Batches that
+  // still come are ignored.
+  void Close();
 
  protected:
   struct Message {
@@ -52,11 +55,14 @@ class ConsumeStream : private Call {
   virtual void OnBatch(const std::vector<Message>& messages) = 0;
   // `code` is the protocol's.
   virtual void OnSettled(int code, uint64_t messages) = 0;
+  virtual void OnEnded(const absl::Status& status) = 0;
 
  private:
   void OnMessage(std::string_view message) final;
+  void OnStatus(const absl::Status& status) final;
   void TakeBatch(std::string_view batch);
 
+  bool can_write_ = false;
   std::vector<Message> messages_;
 };
 
