@@ -1,6 +1,7 @@
 """Groups with classic members: where they start, resets, locks and lag."""
 
 import json
+import select
 import time
 
 import classic_consumer as classic
@@ -8,6 +9,7 @@ from classic_client import Client
 from classic_consumer import Consumer, Member
 from classic_port import NO_PERMISSION, SUCCESS
 from harness import case, check, same, until
+from replicas import Cluster
 from shards import Shards
 
 QUICK_RETENTION = "--broker.retention.check_interval=100ms"
@@ -343,6 +345,11 @@ def _(context):
         same(rows(server, "cursor", group), [first + 2], "the saved offset")
 
 
+def await_no_members(server, group):
+    onlooker = Consumer(server, group)
+    until(lambda: onlooker.members() is None, 30, "the server has seen the end")
+
+
 @case("classic groups: a member that connects again goes on where it was, before and after its heartbeat", gate=True)
 def _(context):
     server = context.server()
@@ -355,12 +362,44 @@ def _(context):
         first.socket.close()
 
         again = Consumer(server, group, ["t"], start=classic.FIRST, language="GO")
-        until(lambda again=again: again.members() is None, 30, "the server has seen the end")
+        await_no_members(server, group)
         same(offsets(again.pull("t", goes_on_at, most=2).messages), [goes_on_at, goes_on_at + 1], group)
         again.heartbeat()
         same(offsets(again.pull("t", goes_on_at + 2, most=1).messages), [goes_on_at + 2], group)
         again.save("t", goes_on_at + 1)
         same(rows(server, "cursor", group), [goes_on_at + 1], "the saved offset")
+
+
+@case("classic groups: a Go member that forgets its saved offset goes on while its name changes", gate=True)
+def _(context):
+    """Go forgets the offsets of all other queues when it gives one up, and then pulls as if it had guessed."""
+    server = context.server()
+    topic_with(server, 10)
+    first = Member(server, "g", ["t"], start=classic.FIRST, language="GO")
+    first.pull("t", first.take("t"), most=2)
+    first.socket.close()
+    await_no_members(server, "g")
+
+    again = Consumer(server, "g", ["t"], start=classic.FIRST, language="GO")
+    same(offsets(again.pull("t", 2, most=2, save=-1).messages), [2, 3], "before its heartbeat")
+    again.heartbeat()
+    same(offsets(again.pull("t", 4, most=2, save=-1).messages), [4, 5], "after it")
+
+    told = Consumer(server, "g", ["t"], "guesser").heartbeat().pull("t", 6, save=-1)
+    same((told.code, told.next), (classic.MOVED, 0), "another member")
+
+
+@case("classic groups: Go gets no answer instead of no list of members, for which it gives up its queues", gate=True)
+def _(context):
+    for server in (context.server(), Cluster(context, brokers=1).registry):
+        server.ctl("group", "create", "g")
+        until(lambda server=server: Client(server).try_send("t", b"m")[0] == SUCCESS, 30, "the shard serves")
+        go = Consumer(server, "g", ["t"], language="GO")
+        go.send(classic.LIST_MEMBERS, consumerGroup="g")
+
+        same(Consumer(server, "g").members(), None, "Java is told")
+        same(select.select([go.socket], [], [], 1)[0], [], "Go is not")
+        same(go.heartbeat().members(), [go.client])
 
 
 @case("classic groups: a connection without a heartbeat skips nothing that another member has fetched", gate=True)
@@ -373,7 +412,7 @@ def _(context):
         stale = Consumer(server, group, ["t"], "stale", language="GO")
         if not is_there:
             other.socket.close()
-            until(lambda stale=stale: stale.members() is None, 30, "the server has seen the end")
+            await_no_members(server, group)
         stale.save("t", offset)
         told = stale.pull("t", offset, save=offset)
         same((told.code, told.next), (classic.MOVED, 0), group)

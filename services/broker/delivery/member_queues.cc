@@ -246,8 +246,11 @@ absl::StatusOr<std::optional<int64_t>> MemberQueues::Admit(const PullCommand& pu
   if (IsUndecided(*own)) own->progress.StartAt(std::min(pull.offset, queue.counters.next));
   Decide(*own);
   const int64_t cursor = own->progress.cursor();
-  const bool has_guessed =
-      pull.lacks_place && loan.reader != client && std::max(pull.offset, queue.counters.min) != cursor;
+  // Go also pulls without a place when it has forgotten its saved offsets. Its name may have changed since its last
+  // pull.
+  const bool is_renamed = !loan.reader.empty() && (IsUnnamed(loan.reader) || IsUnnamed(client));
+  const bool goes_on = loan.reader == client || (is_renamed && pull.offset == own->pulled_to);
+  const bool has_guessed = pull.lacks_place && !goes_on && std::max(pull.offset, queue.counters.min) != cursor;
   if (is_beyond || has_guessed || (loan.fence && !loan.fence->AdmitPull(client, pull.offset, cursor)))
     return Elsewhere(cursor);
   loan.reader = client;

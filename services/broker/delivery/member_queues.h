@@ -98,10 +98,10 @@ class MemberQueues {
   void Sweep();
 
  private:
-  // Times are milliseconds of the steady clock.
   struct LastAnswer {
     int64_t asked = -1, next = -1;  // offsets; a member goes on with the first if the answer was lost
   };
+  // Times are milliseconds of the steady clock.
   struct Loan {
     LentQueue name;  // known once there is a note
     std::optional<LoanNote> note;

@@ -31,14 +31,18 @@ std::string Authorization(const Fields& fields) {
                       ", Signature=", absl::BytesToHexString(signature));
 }
 
-// The Go client (2.1.2) takes any answer to a send-back for a success, and forgets the message. Without an answer, it
-// gives the message to its listener again. A registry in between needs the refusal, and withholds it itself.
+// The Go client (2.1.2) does not look at the code of two answers, but does the right thing if it gets none. A registry
+// in between needs the refusal, and withholds it itself.
 bool OverlooksRefusals(const Session& session, const Frame& request) {
-  return request.code == kConsumerSendMessageBack && request.language == kGo && !session.is_passed_on();
+  return (request.code == kConsumerSendMessageBack || request.code == kGetConsumerListByGroup) &&
+         request.language == kGo && !session.is_passed_on();
 }
 
-// A message that its topic no longer has could never be taken back, and would block its queue for good.
-bool WithholdRefusal(const Answer& answer) {
+bool WithholdRefusal(int32_t request, const Answer& answer) {
+  // It takes a refusal for an empty list of members, and gives up its queues. Without a right, it should.
+  if (request == kGetConsumerListByGroup) return answer.code != kSuccess && answer.code != kNoPermission;
+  // It takes a refusal of a send-back for a success, and forgets the message. But one that its topic no longer has
+  // could never be taken back, and would block its queue for good.
   if (answer.code == kSuccess || answer.code == kQueryNotFound) return false;
   FULMAR_LOG_EVERY(absl::Seconds(10), kWarn, "failed_message_not_taken_back",
                    {{"error", answer.remark}, {"effect", "the Go client gets no answer, and retries by itself"}});
@@ -96,8 +100,8 @@ void CallTable::Serve(Call call, std::function<void(Frame)> write) {
   const Frame& request = call.request;
   Reply reply = [this, form = request.form, opaque = request.opaque, is_one_way = request.is_one_way,
                  penalty = call.caller.penalty(), overlooks = OverlooksRefusals(*call.session, request),
-                 write = std::move(write)](Answer answer) {
-    if (is_one_way || (overlooks && WithholdRefusal(answer))) return;
+                 code = request.code, write = std::move(write)](Answer answer) {
+    if (is_one_way || (overlooks && WithholdRefusal(code, answer))) return;
     Frame frame = AnswerFrame(form, opaque, std::move(answer));
     if (penalty == absl::ZeroDuration()) return write(std::move(frame));
     loop_.After(penalty, [write, frame = std::move(frame)]() mutable { write(std::move(frame)); });

@@ -163,8 +163,7 @@ void ConsumeMembers::List(Call call, Reply reply) {
             if (members.ok()) {
               answer.body = ListText(*members);
             } else {
-              // Java and C++ keep the queues that they have. Go saves its offsets and gives them up until it has a
-              // list.
+              // Clients keep the queues that they have: Go only because CallTable withholds this answer.
               answer.code = kSystemError;
               answer.remark = std::string(members.status().message());
             }
