@@ -539,7 +539,9 @@ static void TraceSkipped(ShardContext& context, SubscribedQueue& queue, int64_t 
 absl::Status Pulls::ResetQueue(SubscribedQueue& queue, const std::string& topic, const ResetOffset& reset) {
   if (reset.queue && *reset.queue != queue.queue.id.queue) return absl::OkStatus();
   common::CountVisits(reset.policy == OffsetPolicy::kTime ? 4 * common::kVisitsPerLookUp : 4);  // a search takes several look-ups
-  const absl::StatusOr<int64_t> target = ResetTarget(context_, queue.queue, reset);
+  absl::StatusOr<int64_t> target = ResetTarget(context_, queue.queue, reset);
+  // Going back to messages that are about to be removed would count as their loss.
+  if (target.ok()) target = std::max(*target, std::min(queue.queue.doomed_below, queue.progress.cursor()));
   if (target.ok() && !ResetLeavesAlone(topic, queue.subscription.topic_name(), queue.progress.cursor(), *target)) {
     TraceSkipped(context_, queue, *target);
     MoveTo(queue, *target);

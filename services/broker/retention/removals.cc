@@ -62,6 +62,21 @@ class OpenMessages {
 }  // namespace
 
 void Removals::Remove(Cuts cuts, Why why, absl::AnyInvocable<void(const absl::Status&) &&> done) {
+  if (why != Why::kRetention) return RemoveInTurns(std::move(cuts), why, std::move(done));
+  for (const auto& [id, to] : cuts) {
+    Queue* const queue = context_.state.FindQueue(id);
+    if (queue != nullptr) queue->doomed_below = std::max(queue->doomed_below, to);
+  }
+  RemoveInTurns(cuts, why, [this, cuts, done = std::move(done)](const absl::Status& removed) mutable {
+    for (const auto& [id, to] : cuts) {
+      Queue* const queue = context_.state.FindQueue(id);
+      if (queue != nullptr && queue->doomed_below == to) queue->doomed_below = 0;
+    }
+    std::move(done)(removed);
+  });
+}
+
+void Removals::RemoveInTurns(Cuts cuts, Why why, absl::AnyInvocable<void(const absl::Status&) &&> done) {
   constexpr size_t kMostPlacesMoved = 1024;
   if (why == Why::kOverflow && is_handing_over_)
     return std::move(done)(absl::UnavailableError("leadership is being handed over"));
@@ -95,7 +110,7 @@ void Removals::Remove(Cuts cuts, Why why, absl::AnyInvocable<void(const absl::St
     const auto moved = [this, round, why] {
       if (--round->open > 0) return;
       if (!round->status.ok()) return std::move(round->done)(round->status);
-      Remove(std::move(round->rest), why, std::move(round->done));
+      RemoveInTurns(std::move(round->rest), why, std::move(round->done));
     };
     Append(record.queue, log::RecordType::kQueueCounters, EncodeCountersRecord(record),
            [this, round, moved, topic_id = record.queue.topic_id](const absl::Status& status) {

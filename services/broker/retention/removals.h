@@ -45,6 +45,7 @@ class Removals {
   void CountNeverStored(uint32_t topic_id, uint64_t messages);
 
  private:
+  void RemoveInTurns(Cuts cuts, Why why, absl::AnyInvocable<void(const absl::Status&) &&> done);
   // Consumers leave what lies below counters.min.
   void MoveConsumers(Queue& queue, Why why);
   void Append(index::QueueId queue, log::RecordType type, std::string body,

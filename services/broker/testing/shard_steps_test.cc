@@ -476,6 +476,44 @@ TEST_F(CrowdedTopicTest, ItsOwnLimitsWaitForItsSlowestGroupInBoundedSteps) {
   EXPECT_EQ(world.counts.lost, 190u * kGroups);
 }
 
+// In each round, the reset comes one task later after the begin of a check.
+TEST_F(ShardStepsTest, AResetBeginsBehindMessagesWhoseRemovalIsUnderWay) {
+  constexpr absl::Duration kInterval = absl::Seconds(20);
+  world.options.retention_time = absl::Hours(1);
+  world.options.retention_check_interval = kInterval;
+  Topic("kept", index::TopicType::kNormal).retention = {.messages = 10, .unconsumed = absl::Hours(1)};
+  world.Start();
+  ASSERT_FALSE(world.Receive("kept", "g").ok());
+  const auto reset = [this](OffsetPolicy to) {
+    world.shard->ResetGroupOffset("g", "kept", {.policy = to}, [](const auto&) {});
+  };
+  const auto fill = [&] {
+    Store("kept", 200);
+    reset(OffsetPolicy::kEnd);
+    world.scheduler.RunFor(kInterval / 2);
+  };
+  fill();
+  bool is_written = false;
+  world.files.SetLatencyHook(
+      [&is_written](sim::FileOp op, const std::string&, uint64_t) { is_written |= op == sim::FileOp::kWrite; });
+  ASSERT_TRUE(world.scheduler.RunUntil([&is_written] { return is_written; }, kInterval));
+  world.files.SetLatencyHook(nullptr);
+  absl::Duration check = world.clock.Steady();
+
+  for (int tasks = 0; tasks < 40; ++tasks) {
+    fill();
+    check += kInterval;
+    int left = tasks;
+    world.scheduler.RunUntil([&] { return world.clock.Steady() >= check && left-- == 0; },
+                             check + absl::Milliseconds(100) - world.clock.Steady());
+    reset(OffsetPolicy::kBeginning);
+    world.scheduler.RunFor(absl::Seconds(1));
+    EXPECT_GE(world.Drain("kept", "g").size(), 10u);
+  }
+
+  EXPECT_EQ(world.counts.lost, 0u);
+}
+
 // At every instant, either its first or its last group has consumed nothing.
 TEST_F(CrowdedTopicTest, ItsOwnLimitsWaitWhenItsGroupsChangePlacesWhileTheyAreLookedAt) {
   world.options.retention_time = absl::Hours(1);
