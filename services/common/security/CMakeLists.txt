@@ -13,9 +13,10 @@ fulmar_library(fulmar_security
     guess_turns.cc
     issuer_keys.cc
     jwt.cc
+    public_key.cc
     signature.cc
     tokens.cc
-  DEPS fulmar_common fulmar_signing fulmar::cjose fulmar::json fulmar::openssl fulmar::yaml)
+  DEPS fulmar_common fulmar_signing fulmar::json fulmar::openssl fulmar::yaml)
 
 # Apart from the rest, because only servers fetch keys.
 fulmar_library(fulmar_https_get SRCS https_get.cc DEPS fulmar_common fulmar::curl)
@@ -27,6 +28,7 @@ fulmar_test(security_test
     address_test.cc
     file_watch_test.cc
     guess_turns_test.cc
+    jwt_test.cc
     signature_test.cc
     tokens_test.cc
   DEPS fulmar_security fulmar_sim

@@ -1,29 +1,26 @@
 #include "services/common/security/jwt.h"
 
-#include <cjose/cjose.h>
-#include <openssl/err.h>
-
 #include <algorithm>
-#include <cstdint>
 #include <nlohmann/json.hpp>
 #include <utility>
 
-#include "absl/cleanup/cleanup.h"
 #include "absl/strings/ascii.h"
+#include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
 #include "services/common/base/cut_text.h"
+#include "services/common/security/public_key.h"
 
 namespace fulmar::security {
 
 struct KeySet::Key {
   std::string id, algorithm;  // either may be empty
   std::string public_part;    // as JSON
-  std::shared_ptr<cjose_jwk_t> key;
+  PublicKey key;
 };
 
 struct Jwt::Parts {
-  std::shared_ptr<cjose_jws_t> signed_text;
+  std::string signed_text, signature;
   nlohmann::json claims;
 };
 
@@ -31,14 +28,10 @@ namespace {
 
 using nlohmann::json;
 
-constexpr size_t kShortestRsaBits = 2048;
-// Those with a public key. With a shared secret (HS256), whoever can check a token could also make one.
-constexpr std::string_view kAlgorithms[] = {"RS256", "RS384", "RS512", "PS256", "PS384",
-                                            "PS512", "ES256", "ES384", "ES512"};
-
-// What a failed check leaves in OpenSSL's list of errors would pass for an error of this thread's next TLS call.
-auto ClearErrorsAtEnd() {
-  return absl::Cleanup([] { ERR_clear_error(); });
+// Empty: it is no base64url.
+std::string FromBase64Url(std::string_view text) {
+  std::string bytes;
+  return absl::WebSafeBase64Unescape(text, &bytes) ? bytes : "";
 }
 
 std::string TextIn(const json& object, const char* name) {
@@ -55,27 +48,12 @@ std::shared_ptr<const KeySet::Key> ReadKey(const json& given) {
     if (TextIn(given, name).empty()) return nullptr;
     public_part[name] = TextIn(given, name);
   }
-  KeySet::Key key{TextIn(given, "kid"), TextIn(given, "alg"), public_part.dump(), nullptr};
-  cjose_err error;
-  cjose_jwk_t* const imported = cjose_jwk_import(key.public_part.data(), key.public_part.size(), &error);
-  if (imported == nullptr) return nullptr;
-  key.key.reset(imported, cjose_jwk_release);
-  if (type == "RSA" && cjose_jwk_get_keysize(imported, &error) < kShortestRsaBits) return nullptr;
-  return std::make_shared<const KeySet::Key>(std::move(key));
-}
-
-std::string InHeader(cjose_jws_t* signed_text, const char* name) {
-  cjose_err error;
-  const char* const value = cjose_header_get(cjose_jws_get_protected(signed_text), name, &error);
-  return value == nullptr ? "" : value;
-}
-
-bool HasCriticalExtensions(cjose_jws_t* signed_text) {
-  cjose_err error;
-  char* const list = cjose_header_get_raw(cjose_jws_get_protected(signed_text), "crit", &error);
-  if (list == nullptr) return false;
-  cjose_get_dealloc()(list);
-  return true;
+  const auto number = [&given](const char* name) { return FromBase64Url(TextIn(given, name)); };
+  std::optional<PublicKey> key = type == "RSA" ? PublicKey::Rsa(number("n"), number("e"))
+                                               : PublicKey::Elliptic(TextIn(given, "crv"), number("x"), number("y"));
+  if (!key) return nullptr;
+  return std::make_shared<const KeySet::Key>(
+      KeySet::Key{TextIn(given, "kid"), TextIn(given, "alg"), public_part.dump(), *std::move(key)});
 }
 
 // The longest name that exists is taken first, since names have dots, too.
@@ -111,7 +89,6 @@ bool LooksLikeJwt(std::string_view text) {
 }
 
 absl::StatusOr<std::shared_ptr<const KeySet>> KeySet::Parse(std::string_view text) {
-  const auto clear = ClearErrorsAtEnd();
   const json all = json::parse(text, nullptr, /*allow_exceptions=*/false);
   const auto keys = all.find("keys");
   if (keys == all.end() || !keys->is_array()) return absl::InvalidArgumentError("this is no JSON key set");
@@ -148,34 +125,27 @@ absl::StatusOr<Jwt> Jwt::Parse(std::string_view token) {
     return absl::InvalidArgumentError("is no JSON Web Token, which has three parts in base64url with dots between");
   if (token.ends_with('.')) return absl::InvalidArgumentError("has no signature");
 
-  const auto clear = ClearErrorsAtEnd();
-  cjose_err error;
-  cjose_jws_t* const imported = cjose_jws_import(token.data(), token.size(), &error);
-  if (imported == nullptr) return absl::InvalidArgumentError("is malformed, or signed in a way that is not known");
+  const std::vector<std::string_view> parts = absl::StrSplit(token, '.');
+  const json header = json::parse(FromBase64Url(parts[0]), nullptr, /*allow_exceptions=*/false);
   Jwt jwt;
-  jwt.parts_ = std::make_shared<Parts>(Parts{{imported, cjose_jws_release}, {}});
-  jwt.algorithm_ = InHeader(imported, "alg");
-  jwt.key_id_ = InHeader(imported, "kid");
-  if (std::ranges::find(kAlgorithms, jwt.algorithm_) == std::end(kAlgorithms)) {
+  jwt.parts_ = std::make_shared<Parts>(Parts{absl::StrCat(parts[0], ".", parts[1]), FromBase64Url(parts[2]), {}});
+  jwt.algorithm_ = TextIn(header, "alg");
+  jwt.key_id_ = TextIn(header, "kid");
+  if (jwt.algorithm_.empty() || jwt.parts_->signature.empty())
+    return absl::InvalidArgumentError("is malformed, or signed in a way that is not known");
+  if (!IsPublicKeyAlgorithm(jwt.algorithm_)) {
     return absl::InvalidArgumentError(absl::StrCat("is signed with '", common::CutText(jwt.algorithm_, 16),
                                                    "', expected a signature with a public key, such as RS256"));
   }
-  if (HasCriticalExtensions(imported)) return absl::InvalidArgumentError("needs an extension (crit) that is not known");
-  uint8_t* claims = nullptr;
-  size_t size = 0;
-  if (cjose_jws_get_plaintext(imported, &claims, &size, &error))
-    jwt.parts_->claims = json::parse(claims, claims + size, nullptr, /*allow_exceptions=*/false);
+  if (header.contains("crit")) return absl::InvalidArgumentError("needs an extension (crit) that is not known");
+  jwt.parts_->claims = json::parse(FromBase64Url(parts[1]), nullptr, /*allow_exceptions=*/false);
   if (!jwt.parts_->claims.is_object()) return absl::InvalidArgumentError("has claims that are no JSON object");
   return jwt;
 }
 
 bool Jwt::IsSignedBy(const KeySet::Key& key) const {
   if (!key.algorithm.empty() && key.algorithm != algorithm_) return false;
-  const auto clear = ClearErrorsAtEnd();
-  cjose_err error;
-  const bool is_elliptic = cjose_jwk_get_kty(key.key.get(), &error) == CJOSE_JWK_KTY_EC;
-  return is_elliptic == algorithm_.starts_with("ES") &&
-         cjose_jws_verify(parts_->signed_text.get(), key.key.get(), &error);
+  return key.key.HasSigned(parts_->signed_text, algorithm_, parts_->signature);
 }
 
 std::vector<std::string> Jwt::Values(std::string_view claim) const {

@@ -12,8 +12,7 @@
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
 
-// JSON Web Tokens (RFC 7519) and the key sets (RFC 7517) that they are checked with. The library cjose takes both
-// apart and checks the signatures. No error quotes a token.
+// JSON Web Tokens (RFC 7519) and the key sets (RFC 7517) that they are checked with. No error quotes a token.
 namespace fulmar::security {
 
 inline constexpr size_t kMaxTokenBytes = 8 << 10;
