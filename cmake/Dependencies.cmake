@@ -1,81 +1,103 @@
 # Every library from outside, as one target fulmar::<name> each. Why each of them is here: docs/dependencies.md.
-# All are Debian packages; tools/install-deps installs them.
+# They are found through their CMake packages, or through pkg-config where they have none. tools/install-deps installs them.
 
 find_package(Threads REQUIRED)
 find_package(PkgConfig REQUIRED)
 
-# fulmar::<name> from archives (or shared objects, without FULMAR_STATIC_DEPS) found by name, plus what those need.
+find_package(absl CONFIG REQUIRED)
+find_package(Protobuf CONFIG QUIET)  # newer versions need it, and Debian lacks it
+if(NOT Protobuf_FOUND)
+  find_package(Protobuf MODULE REQUIRED)
+endif()
+foreach(package IN ITEMS OpenSSL ZLIB CURL)
+  find_package(${package} MODULE REQUIRED)
+endforeach()
+foreach(package IN ITEMS gRPC RocksDB zstd yaml-cpp hwy prometheus-cpp spdlog pugixml nlohmann_json simdjson CLI11 GTest benchmark)
+  find_package(${package} CONFIG REQUIRED)
+endforeach()
+foreach(package IN ITEMS libnghttp2 liblz4 libisal libsodium libpq)
+  pkg_check_modules(${package} REQUIRED QUIET IMPORTED_TARGET ${package})
+endforeach()
+find_program(FULMAR_PROTOC protoc REQUIRED)
+find_program(FULMAR_GRPC_PLUGIN grpc_cpp_plugin REQUIRED)
+
+# A program must not have one library twice, so archives are only used where gRPC has one. Debian's has, conda-forge's has not.
+get_target_property(grpc_library gRPC::grpc++ LOCATION)
+cmake_path(GET grpc_library PARENT_PATH FULMAR_ARCHIVE_FOLDER)
+if(NOT EXISTS ${FULMAR_ARCHIVE_FOLDER}/libgrpc++.a)
+  set(FULMAR_STATIC_DEPS OFF)
+endif()
+
+# fulmar::<name> from the TARGETS of a package. With FULMAR_STATIC_DEPS, the ARCHIVES and what they need (DEPS) are linked in their place:
+# Debian ships archives, but its packages describe only the shared libraries.
 function(fulmar_imported name)
-  cmake_parse_arguments(A "" "" "LIBS;SHARED_LIBS;DEPS" ${ARGN})
-  add_library(fulmar_dep_${name} INTERFACE)
-  add_library(fulmar::${name} ALIAS fulmar_dep_${name})
-  foreach(lib IN LISTS A_LIBS)
-    if(FULMAR_STATIC_DEPS)
-      find_library(FULMAR_LIB_${lib} NAMES lib${lib}.a REQUIRED)
-    else()
-      find_library(FULMAR_LIB_${lib} NAMES lib${lib}.so lib${lib}.a REQUIRED)
-    endif()
-    mark_as_advanced(FULMAR_LIB_${lib})
-    list(APPEND found ${FULMAR_LIB_${lib}})
+  cmake_parse_arguments(A "" "" "TARGETS;ARCHIVES;DEPS" ${ARGN})
+  set(own fulmar_dep_${name})
+  add_library(${own} INTERFACE)
+  add_library(fulmar::${name} ALIAS ${own})
+  if(NOT A_ARCHIVES OR NOT FULMAR_STATIC_DEPS)
+    target_link_libraries(${own} INTERFACE ${A_TARGETS} ${A_DEPS})
+    return()
+  endif()
+  foreach(target IN LISTS A_TARGETS)
+    target_include_directories(${own} SYSTEM INTERFACE $<TARGET_PROPERTY:${target},INTERFACE_INCLUDE_DIRECTORIES>)
+    target_compile_definitions(${own} INTERFACE $<TARGET_PROPERTY:${target},INTERFACE_COMPILE_DEFINITIONS>)
   endforeach()
-  foreach(lib IN LISTS A_SHARED_LIBS)
-    find_library(FULMAR_LIB_${lib} NAMES lib${lib}.so REQUIRED)
-    mark_as_advanced(FULMAR_LIB_${lib})
-    list(APPEND found ${FULMAR_LIB_${lib}})
+  foreach(archive IN LISTS A_ARCHIVES)
+    find_library(FULMAR_ARCHIVE_${archive} NAMES lib${archive}.a HINTS ${FULMAR_ARCHIVE_FOLDER} REQUIRED)
+    mark_as_advanced(FULMAR_ARCHIVE_${archive})
+    list(APPEND found ${FULMAR_ARCHIVE_${archive}})
   endforeach()
   # Archives refer to each other in circles; a group lets any linker resolve them whatever their order.
-  target_link_libraries(fulmar_dep_${name} INTERFACE -Wl,--start-group ${found} -Wl,--end-group ${A_DEPS})
+  target_link_libraries(${own} INTERFACE -Wl,--start-group ${found} -Wl,--end-group ${A_DEPS})
 endfunction()
 
-# Abseil: all its libraries; the linker takes what is used.
-find_library(FULMAR_ABSL_PROBE NAMES libabsl_base.a REQUIRED)
-get_filename_component(absl_dir ${FULMAR_ABSL_PROBE} DIRECTORY)
-file(GLOB absl_archives RELATIVE ${absl_dir} ${absl_dir}/libabsl_*.a)
-set(absl_names "")
-foreach(archive IN LISTS absl_archives)
-  string(REGEX REPLACE "^lib(.*)\\.a$" "\\1" archive_name ${archive})
-  # The flag libraries register flags of their own when linked whole; the shared form would pull them in for nothing.
-  if(NOT archive_name MATCHES "flags|test_util|mock")
-    list(APPEND absl_names ${archive_name})
-  endif()
-endforeach()
-fulmar_imported(absl LIBS ${absl_names} DEPS Threads::Threads -Wl,--as-needed)
+# All archives of Abseil; the linker takes what is used. The flag libraries would register flags of their own.
+file(GLOB absl_archives RELATIVE ${FULMAR_ARCHIVE_FOLDER} ${FULMAR_ARCHIVE_FOLDER}/libabsl_*.a)
+list(FILTER absl_archives EXCLUDE REGEX "flags|test_util|mock")
+list(TRANSFORM absl_archives REPLACE "^lib(.*)\\.a$" "\\1")
+fulmar_imported(absl
+  TARGETS absl::btree absl::cord absl::flat_hash_map absl::flat_hash_set absl::hash absl::inlined_vector absl::node_hash_set absl::random_random
+    absl::statusor absl::str_format absl::strings absl::synchronization absl::time
+  ARCHIVES ${absl_archives}
+  DEPS Threads::Threads -Wl,--as-needed)
 include(AbslStringView)
 
-fulmar_imported(protobuf LIBS protobuf z DEPS Threads::Threads)
-fulmar_imported(openssl SHARED_LIBS ssl crypto)
-fulmar_imported(nghttp2 LIBS nghttp2)
-fulmar_imported(grpc LIBS grpc++ grpc gpr upb address_sorting re2 cares z
+fulmar_imported(protobuf TARGETS protobuf::libprotobuf ARCHIVES protobuf z DEPS Threads::Threads)
+fulmar_imported(openssl TARGETS OpenSSL::SSL OpenSSL::Crypto)
+fulmar_imported(nghttp2 TARGETS PkgConfig::libnghttp2 ARCHIVES nghttp2)
+fulmar_imported(grpc TARGETS gRPC::grpc++ ZLIB::ZLIB ARCHIVES grpc++ grpc gpr upb address_sorting re2 cares z
   DEPS fulmar::protobuf fulmar::openssl fulmar::absl dl rt)
 
 # LZ4 either contains xxHash or needs its library, as on Debian 13.
-pkg_check_modules(LZ4 REQUIRED QUIET liblz4)
-fulmar_imported(rocksdb LIBS rocksdb snappy ${LZ4_STATIC_LIBRARIES} zstd bz2 z DEPS Threads::Threads dl)
-fulmar_imported(zstd LIBS zstd)
-fulmar_imported(lz4 LIBS ${LZ4_STATIC_LIBRARIES})
-fulmar_imported(yaml LIBS yaml-cpp)
-fulmar_imported(isal SHARED_LIBS isal)
-fulmar_imported(hwy SHARED_LIBS hwy)
-fulmar_imported(sodium SHARED_LIBS sodium)
-fulmar_imported(prometheus SHARED_LIBS prometheus-cpp-core)
-fulmar_imported(spdlog SHARED_LIBS spdlog fmt)
-target_compile_definitions(fulmar_dep_spdlog INTERFACE SPDLOG_COMPILED_LIB SPDLOG_SHARED_LIB SPDLOG_FMT_EXTERNAL)
-fulmar_imported(httplib SHARED_LIBS cpp-httplib)
-# As the library itself was built: its classes have members for them.
-target_compile_definitions(fulmar_dep_httplib INTERFACE
-  CPPHTTPLIB_OPENSSL_SUPPORT CPPHTTPLIB_ZLIB_SUPPORT CPPHTTPLIB_BROTLI_SUPPORT)
-fulmar_imported(curl SHARED_LIBS curl)
-fulmar_imported(cjose SHARED_LIBS cjose)
-fulmar_imported(pugixml LIBS pugixml)
-fulmar_imported(pq SHARED_LIBS pq)
-fulmar_imported(json)   # nlohmann-json, headers only
-fulmar_imported(simdjson SHARED_LIBS simdjson)
-fulmar_imported(cli11)  # headers only
-if(FULMAR_JEMALLOC)
-  fulmar_imported(jemalloc SHARED_LIBS jemalloc)
+fulmar_imported(rocksdb TARGETS RocksDB::rocksdb-shared ARCHIVES rocksdb snappy ${liblz4_STATIC_LIBRARIES} zstd bz2 z DEPS Threads::Threads dl)
+fulmar_imported(lz4 TARGETS PkgConfig::liblz4 ARCHIVES ${liblz4_STATIC_LIBRARIES})
+fulmar_imported(zstd TARGETS zstd::libzstd_shared ARCHIVES zstd)
+if(TARGET yaml-cpp::yaml-cpp)  # since version 0.8
+  fulmar_imported(yaml TARGETS yaml-cpp::yaml-cpp ARCHIVES yaml-cpp)
+else()
+  fulmar_imported(yaml TARGETS yaml-cpp ARCHIVES yaml-cpp)
 endif()
+fulmar_imported(isal TARGETS PkgConfig::libisal)
+fulmar_imported(hwy TARGETS hwy::hwy)
+fulmar_imported(sodium TARGETS PkgConfig::libsodium)
+fulmar_imported(prometheus TARGETS prometheus-cpp::core)
+fulmar_imported(spdlog TARGETS spdlog::spdlog)
+fulmar_imported(curl TARGETS CURL::libcurl)
+fulmar_imported(pugixml TARGETS pugixml::pugixml ARCHIVES pugixml)
+fulmar_imported(pq TARGETS PkgConfig::libpq)
+fulmar_imported(json TARGETS nlohmann_json::nlohmann_json)
+fulmar_imported(simdjson TARGETS simdjson::simdjson)
+fulmar_imported(cli11 TARGETS CLI11::CLI11)
 
-find_package(GTest REQUIRED)
-find_package(benchmark REQUIRED)
-find_program(FULMAR_PROTOC protoc REQUIRED)
-find_program(FULMAR_GRPC_PLUGIN grpc_cpp_plugin REQUIRED)
+pkg_check_modules(cpp-httplib QUIET IMPORTED_TARGET cpp-httplib)  # Debian builds it without CMake
+if(cpp-httplib_FOUND)
+  fulmar_imported(httplib TARGETS PkgConfig::cpp-httplib)
+else()
+  find_package(httplib CONFIG REQUIRED)
+  fulmar_imported(httplib TARGETS httplib::httplib)
+endif()
+if(FULMAR_JEMALLOC)
+  pkg_check_modules(jemalloc REQUIRED QUIET IMPORTED_TARGET jemalloc)
+  fulmar_imported(jemalloc TARGETS PkgConfig::jemalloc)
+endif()

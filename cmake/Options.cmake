@@ -57,6 +57,11 @@ if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
 endif()
 list(PREPEND CMAKE_CXX_COMPILER_LAUNCHER env GLIBC_TUNABLES=glibc.malloc.hugetlb=1)
 
+# On arm64, `char` would be unsigned. All tests run with a signed one, as on x86-64.
+if(NOT CMAKE_SYSTEM_PROCESSOR STREQUAL "x86_64")
+  add_compile_options(-fsigned-char)
+endif()
+
 # With -fPIC alone, gcc inlines no function that a shared library could replace, which is every one that is not inline or local.
 if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND NOT FULMAR_SANITIZE)
   add_compile_options(-fno-semantic-interposition)
@@ -90,10 +95,10 @@ if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
   list(APPEND FULMAR_WARNINGS -Wno-restrict)
   if(FULMAR_WERROR)
     list(APPEND FULMAR_WARNINGS -Werror)
-    # Newer systems deprecate functions whose successors Debian 12 lacks, such as Abseil's HexStringToBytes.
-    if(CMAKE_CXX_COMPILER_VERSION VERSION_GREATER_EQUAL 13)
-      list(APPEND FULMAR_WARNINGS -Wno-error=deprecated-declarations)
-    endif()
+  endif()
+  # Newer systems deprecate functions whose successors Debian 12 lacks, such as Abseil's HexStringToBytes.
+  if(CMAKE_CXX_COMPILER_VERSION VERSION_GREATER_EQUAL 13)
+    list(APPEND FULMAR_WARNINGS -Wno-deprecated-declarations)
   endif()
 else()
   list(APPEND FULMAR_WARNINGS -Wthread-safety -Werror=thread-safety)

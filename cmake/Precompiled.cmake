@@ -11,7 +11,24 @@ set(FULMAR_HEADERS_libraries
   absl/strings/str_join.h absl/strings/str_split.h absl/synchronization/mutex.h absl/time/time.h
   google/protobuf/extension_set.h google/protobuf/map_entry.h google/protobuf/map_field_inl.h google/protobuf/message.h google/protobuf/wire_format.h
   grpcpp/generic/generic_stub.h grpcpp/grpcpp.h grpcpp/impl/codegen/proto_utils.h)
+if(Protobuf_VERSION VERSION_GREATER_EQUAL 4.22)
+  list(TRANSFORM FULMAR_HEADERS_libraries REPLACE "map_field_inl" "map_field")
+endif()
 set(FULMAR_HEADERS_tests ${FULMAR_HEADERS_libraries} gmock/gmock.h gtest/gtest.h)
+
+# Sets `out` to the macros and options that a library gives its users. A header only serves files that are compiled with the same.
+function(fulmar_options_of out library)
+  get_property(macros TARGET ${library} PROPERTY INTERFACE_COMPILE_DEFINITIONS)
+  get_property(options TARGET ${library} PROPERTY INTERFACE_COMPILE_OPTIONS)
+  list(TRANSFORM macros PREPEND -D)
+  set(${out} ${macros} ${options} PARENT_SCOPE)
+endfunction()
+
+fulmar_options_of(protobuf_options protobuf::libprotobuf)
+add_compile_options(${protobuf_options})
+if(THREADS_HAVE_PTHREAD_ARG)  # before glibc 2.34
+  add_compile_options(-pthread)
+endif()
 
 # A header is made in the folder that first asks for it, which may have options of its own.
 get_directory_property(FULMAR_ROOT_OPTIONS COMPILE_OPTIONS)
@@ -48,7 +65,7 @@ function(fulmar_precompiled target)
   set(options "")
   if(P_TESTS)
     set(kind tests)
-    set(options $<TARGET_PROPERTY:GTest::gtest,INTERFACE_COMPILE_OPTIONS>)
+    fulmar_options_of(options GTest::gtest)
   endif()
   set(name fulmar_precompiled_${kind})
   set(folder ${CMAKE_BINARY_DIR}/precompiled)

@@ -23,9 +23,7 @@ RUN test "${VERSION:-$(cat VERSION)}" = "$(cat VERSION)" || { echo "VERSION says
 ARG LANG
 # With "no", the build takes half the time, and the server needs more CPU (tools/build-profiled).
 ARG PROFILED=yes
-# On arm64, `char` would be unsigned. All tests run with a signed one, as on x86-64.
-RUN if [ "$(uname -m)" != x86_64 ]; then export CXXFLAGS=-fsigned-char; fi; \
-    export FULMAR_REVISION="$REVISION"; \
+RUN export FULMAR_REVISION="$REVISION"; \
     if [ "$PROFILED" = no ]; then tools/build release fulmar fulmarctl fulmar-archive fulmar-bench && ln -s release/bin build/bin; \
     else tools/build-profiled && ln -s profiled/bin build/bin; fi
 RUN docker/make-root /root-fs /symbols build/bin/fulmar build/bin/fulmarctl build/bin/fulmar-archive build/bin/fulmar-bench

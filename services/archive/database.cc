@@ -1,7 +1,7 @@
 #include "services/archive/database.h"
 
+#include <libpq-fe.h>
 #include <poll.h>
-#include <postgresql/libpq-fe.h>
 
 #include <algorithm>
 #include <initializer_list>

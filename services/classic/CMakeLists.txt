@@ -14,7 +14,7 @@ fulmar_library(fulmar_classic_protocol
     wire/route_json.cc
     wire/signed_text.cc
     wire/stored_message.cc
-  DEPS fulmar_common fulmar_security fulmar::json fulmar::simdjson z)
+  DEPS fulmar_common fulmar_security fulmar::json fulmar::simdjson ZLIB::ZLIB)
 
 fulmar_library(fulmar_classic
   SRCS
@@ -81,6 +81,6 @@ fulmar_library(fulmar_classic_consume
     consume/consume_offsets.cc
     consume/consume_pull.cc
     consume/pop_calls.cc
-  DEPS fulmar_classic z)
+  DEPS fulmar_classic ZLIB::ZLIB)
 
 fulmar_test(classic_consume_test SRCS admin/admin_calls_test.cc consume/consume_test.cc DEPS fulmar_classic_consume fulmar_shard_world)

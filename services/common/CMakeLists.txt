@@ -31,7 +31,7 @@ fulmar_library(fulmar_common HOT
     encoding/wire_reader.cc
     options/yaml_text.cc
     options/command_line.cc
-  DEPS fulmar::isal fulmar::spdlog fulmar::prometheus fulmar::yaml z)
+  DEPS fulmar::isal fulmar::spdlog fulmar::prometheus fulmar::yaml ZLIB::ZLIB)
 add_subdirectory(sim)
 
 fulmar_test(common_test

@@ -16,6 +16,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_replace.h"
 #include "services/common/base/status.h"
+#include "services/common/grpc/json_options.h"
 #include "services/common/grpc/message_weight.h"
 
 namespace fulmar::console {
@@ -74,10 +75,8 @@ absl::StatusOr<std::string> FromJson(const pb::Descriptor& type, const std::stri
 }
 
 absl::StatusOr<std::string> ToJson(const pb::Descriptor& type, const std::string& bytes) {
-  pb::util::JsonPrintOptions options;
-  options.always_print_primitive_fields = true;  // a lag of 0 is an answer too
   std::string json;
-  const auto status = pb::util::BinaryToJsonString(Types(), UrlOf(type), bytes, &json, options);
+  const auto status = pb::util::BinaryToJsonString(Types(), UrlOf(type), bytes, &json, common::JsonWithAllFields());
   if (!status.ok())
     return absl::InternalError(absl::StrCat("the answer has no form in JSON: ", std::string(status.message())));
   json += '\n';

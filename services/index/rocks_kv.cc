@@ -222,12 +222,16 @@ absl::Status RocksKv::State::Open(const RocksKvOptions& options) {
   for (rocksdb::Env::Priority priority : {rocksdb::Env::HIGH, rocksdb::Env::LOW}) env_->IncBackgroundThreadsIfNeeded(2, priority);
   RocksReserve reserve(*import_options_.env, options.dir);
   if (absl::Status status = reserve.Release(); !status.ok()) return status;
-  rocksdb::DB* db = nullptr;
   files_->BeginOpening();
+#if ROCKSDB_MAJOR >= 10
+  const rocksdb::Status status = rocksdb::DB::Open(rocks, options.dir, &db_);
+#else
+  rocksdb::DB* db = nullptr;
   const rocksdb::Status status = rocksdb::DB::Open(rocks, options.dir, &db);
+  db_.reset(db);
+#endif
   files_->EndOpening();
   if (!status.ok()) return FromRocks(status, absl::StrCat("index: open ", options.dir));
-  db_.reset(db);
   RocksImport::RemoveLeftOver(*rocks.env, options.dir);
   reserve.Keep();
   return absl::OkStatus();

@@ -1,10 +1,10 @@
 // The hand-written bytes against the generated code, in both directions.
-#include <google/protobuf/stubs/logging.h>
 
 #include <string>
 
 #include "fulmar/replication/v1/replication.pb.h"
 #include "gtest/gtest.h"
+#include "services/common/grpc/quiet_protobuf.h"
 #include "services/common/sim/seeded_random.h"
 #include "services/common/sim/test_seed.h"
 #include "services/replication/replica_wire.h"
@@ -64,7 +64,7 @@ class ReplicaWireTest : public ::testing::Test {
 
   const uint64_t seed_ = sim::TestSeed();
   sim::SeededRandom random_{seed_};
-  const google::protobuf::LogSilencer quiet_;  // damaged bytes are what some tests want
+  const common::QuietProtobuf quiet_;  // damaged bytes are what some tests want
 };
 
 v1::ReplicaMessage ToProto(const Sender& from, const log::ReplicaMessage& in) {

@@ -15,6 +15,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
+#include "services/common/grpc/json_options.h"
 #include "tools/fulmarctl/commands.h"
 #include "tools/fulmarctl/output.h"
 
@@ -185,10 +186,8 @@ std::string Text(const v1::GetAccessResponse& answer) {
 template <class Response>
 absl::Status Show(const absl::StatusOr<Response>& answer, bool json) {
   if (!answer.ok()) return answer.status();
-  google::protobuf::util::JsonPrintOptions options;
-  options.always_print_primitive_fields = true;
   std::string text;
-  if (json && !google::protobuf::util::MessageToJsonString(*answer, &text, options).ok())
+  if (json && !google::protobuf::util::MessageToJsonString(*answer, &text, common::JsonWithAllFields()).ok())
     return absl::InternalError("the answer has no form in JSON");
   std::cout << (json ? text + "\n" : Text(*answer));
   return absl::OkStatus();

@@ -12,6 +12,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "fulmar/version.h"
+#include "services/common/grpc/json_options.h"
 #include "tools/fulmarctl/cluster_report.h"
 #include "tools/fulmarctl/commands.h"
 #include "tools/fulmarctl/output.h"
@@ -34,9 +35,7 @@ ordered_json Answer(Session& session, absl::Status& failed,
   if (!said.ok()) return ordered_json::object({{"error", std::string(said.status().message())}});
   if (answer != nullptr) *answer = *said;
   std::string text;
-  google::protobuf::util::JsonPrintOptions options;
-  options.always_print_primitive_fields = true;
-  if (!google::protobuf::util::MessageToJsonString(*said, &text, options).ok())
+  if (!google::protobuf::util::MessageToJsonString(*said, &text, common::JsonWithAllFields()).ok())
     return ordered_json::object({{"error", "the answer cannot be written as JSON"}});
   return ordered_json::parse(text, nullptr, /*allow_exceptions=*/false);
 }

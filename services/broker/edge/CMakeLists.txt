@@ -21,7 +21,7 @@ fulmar_library(fulmar_broker_bytes
     shard_routes.cc
     wire_replies.cc
     wire_walk.cc
-  DEPS fulmar_broker fulmar_registry fulmar_index fulmar_md5_lanes fulmar_v2 fulmar::lz4 fulmar::openssl fulmar::zstd z)
+  DEPS fulmar_broker fulmar_registry fulmar_index fulmar_md5_lanes fulmar_v2 fulmar::lz4 fulmar::openssl fulmar::zstd ZLIB::ZLIB)
 
 fulmar_library(fulmar_broker_edge
   SRCS

@@ -1,5 +1,4 @@
 // The hand-written walk against the generated parser: whatever protobuf accepts, the walk accepts and sees alike.
-#include <google/protobuf/stubs/logging.h>
 #include <google/protobuf/util/message_differencer.h>
 
 #include <functional>
@@ -9,6 +8,7 @@
 #include "apache/rocketmq/v2/service.pb.h"
 #include "gtest/gtest.h"
 #include "services/broker/edge/wire_walk.h"
+#include "services/common/grpc/quiet_protobuf.h"
 #include "services/common/sim/test_seed.h"
 
 namespace fulmar::broker::wire {
@@ -197,7 +197,7 @@ template <class Proto, class View>
 void CompareAtRandom(bool (*parse)(std::string_view, View&)) {
   const uint64_t seed = sim::TestSeed();
   SCOPED_TRACE("FULMAR_SEED=" + std::to_string(seed));
-  const google::protobuf::LogSilencer quiet;  // damaged bytes are what we want
+  const common::QuietProtobuf quiet;  // damaged bytes are what we want
   std::mt19937_64 random(seed);
   Filler filler(random);
   std::string before;

@@ -9,6 +9,7 @@
 #include "services/broker/stream/consume_commands.h"
 #include "services/broker/stream/stream_wire.h"
 #include "services/common/base/status.h"
+#include "services/common/grpc/quiet_protobuf.h"
 
 namespace fulmar::broker {
 namespace {
@@ -62,7 +63,7 @@ void FuzzConsume(std::string_view bytes) {
 }  // namespace fulmar::broker
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
-  const google::protobuf::LogSilencer silencer;
+  const fulmar::common::QuietProtobuf silencer;
   const std::string_view bytes(reinterpret_cast<const char*>(data), size);
   fulmar::broker::FuzzPublish(bytes);
   fulmar::broker::FuzzConsume(bytes);
