@@ -297,7 +297,7 @@ void Consumers::AddQueues(Subscription& subscription, Subscribes when) {
     Queue& queue = *subscription.topic->queues[i];
     id.queue = queue.id;
     const auto adopted = adopted_.find(id);
-    int64_t begin = queue.counters.min;
+    int64_t begin = std::max(queue.counters.min, queue.doomed_below);
     if (latest && subscription.instance != nullptr) begin = BeginOf(*subscription.instance, queue, when);
     if (latest && subscription.instance == nullptr && adopted == adopted_.end()) begin = BeginOf(*subscription.group, queue);
     const bool was_not_written = was_there.has_value() && adopted == adopted_.end();

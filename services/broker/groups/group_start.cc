@@ -42,7 +42,8 @@ int64_t StartOf(const ShardContext& context, const Group& group, const Queue& qu
 }
 
 int64_t StartOf(const ShardContext& context, absl::Time start, const Queue& queue) {
-  return start == absl::InfinitePast() ? queue.counters.min : FirstStoredSince(context, start, queue);
+  const int64_t first = start == absl::InfinitePast() ? queue.counters.min : FirstStoredSince(context, start, queue);
+  return std::max(first, queue.doomed_below);
 }
 
 bool ClientMayChooseStart(const ShardContext& context, const Group& group, const Topic& topic, const Queue& queue) {

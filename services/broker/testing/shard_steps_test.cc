@@ -476,8 +476,8 @@ TEST_F(CrowdedTopicTest, ItsOwnLimitsWaitForItsSlowestGroupInBoundedSteps) {
   EXPECT_EQ(world.counts.lost, 190u * kGroups);
 }
 
-// In each round, the reset comes one task later after the begin of a check.
-TEST_F(ShardStepsTest, AResetBeginsBehindMessagesWhoseRemovalIsUnderWay) {
+// In each round, a reset or a new group comes one task later after the begin of a check.
+TEST_F(ShardStepsTest, AResetAndANewGroupBeginBehindMessagesWhoseRemovalIsUnderWay) {
   constexpr absl::Duration kInterval = absl::Seconds(20);
   world.options.retention_time = absl::Hours(1);
   world.options.retention_check_interval = kInterval;
@@ -500,15 +500,19 @@ TEST_F(ShardStepsTest, AResetBeginsBehindMessagesWhoseRemovalIsUnderWay) {
   world.files.SetLatencyHook(nullptr);
   absl::Duration check = world.clock.Steady();
 
-  for (int tasks = 0; tasks < 40; ++tasks) {
+  for (int round = 0; round < 80; ++round) {
     fill();
     check += kInterval;
-    int left = tasks;
+    int left = round / 2;
     world.scheduler.RunUntil([&] { return world.clock.Steady() >= check && left-- == 0; },
                              check + absl::Milliseconds(100) - world.clock.Steady());
-    reset(OffsetPolicy::kBeginning);
-    world.scheduler.RunFor(absl::Seconds(1));
-    EXPECT_GE(world.Drain("kept", "g").size(), 10u);
+    const std::string group = round % 2 == 0 ? "g" : absl::StrCat("new", round);
+    if (group == "g") {
+      reset(OffsetPolicy::kBeginning);
+      world.scheduler.RunFor(absl::Seconds(1));
+    }
+    EXPECT_GE(world.Drain("kept", group).size(), 10u);
+    if (group != "g") world.definitions.DeleteGroup(group, [](const auto&) {});
   }
 
   EXPECT_EQ(world.counts.lost, 0u);
