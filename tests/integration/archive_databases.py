@@ -190,6 +190,7 @@ def _(context):
             send_all(server, "t", [body])
             archive.await_health(503, "answer")
             archive.await_health(200)
+            until(lambda body=body: body in database.bodies(), 60, "its row")  # it is healthy before it has written
         same(database.bodies(), ["between statements", "within COPY"], "rows")
 
         archive.stop()
