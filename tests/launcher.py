@@ -106,11 +106,13 @@ def standalone(program: Sequence[Any], folder: pathlib.Path, *flags: str) -> Ite
         yield f"127.0.0.1:{port}", server.pid
 
 
-def run_ctl(binaries: pathlib.Path, endpoint: str, *arguments: object, stdin: str | bytes = "") -> Any:
+def run_ctl(
+    binaries: pathlib.Path, endpoint: str, *arguments: object, stdin: str | bytes = "", seconds: int = 60
+) -> Any:
     """Runs fulmarctl, and returns the finished process."""
     command = [str(binaries / "fulmarctl"), "--endpoint", endpoint, *map(str, arguments)]
     text = not isinstance(stdin, bytes)
-    return subprocess.run(command, input=stdin, text=text, capture_output=True, timeout=60, check=False)
+    return subprocess.run(command, input=stdin, text=text, capture_output=True, timeout=seconds, check=False)
 
 
 def control(binaries: pathlib.Path, endpoint: str, *arguments: object) -> str:

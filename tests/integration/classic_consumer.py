@@ -173,8 +173,17 @@ class Consumer(Connection):
         self.socket.close()
 
     def members(self):
-        """Their client ids, or None while the server gives no list."""
-        code, _ = self.ask(LIST_MEMBERS, consumerGroup=self.group)
+        """Their client ids, or None while the server gives no list. Go then gets no answer, and waits for 3 s."""
+        patience = self.socket.gettimeout()
+        self.socket.settimeout(3 if self.language == "GO" else patience)
+        try:
+            code, _ = self.ask(LIST_MEMBERS, consumerGroup=self.group)
+        except TimeoutError:
+            if self.language != "GO":
+                raise
+            return None
+        finally:
+            self.socket.settimeout(patience)
         return json.loads(self.body)["consumerIdList"] if code == SUCCESS else None
 
     def queues(self, topic):

@@ -309,7 +309,9 @@ def _(context):
         sending.result()
 
         consumer = PushConsumer(agent, cluster.registry.endpoint, "g", {"t": "*"})
-        delivered(consumer, len(sent))
+        # Five groups take one message at a time, so a slow machine needs more than a minute for all.
+        for count in (*range(1000, len(sent), 1000), len(sent)):
+            delivered(consumer, count)
         seen, _ = consumer.wait(lambda seen: len({got.body for got in seen}) == len(sent), SECONDS)
     firsts = list(dict.fromkeys(int(got.body) for got in seen))
     for group in range(groups):

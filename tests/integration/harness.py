@@ -147,7 +147,7 @@ class Server(Process):
         return [json.loads(line) for line in self.ctl("--output", "json", *arguments).splitlines()]
 
     def run_ctl(self, *arguments, stdin=""):
-        return run_ctl(self.context.bin, self.endpoint, *arguments, stdin=stdin)
+        return run_ctl(self.context.bin, self.endpoint, *arguments, stdin=stdin, seconds=60 * SLOWNESS)
 
     def http(self, path):
         """Status and text of a page of the metrics port."""
