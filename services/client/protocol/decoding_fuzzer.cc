@@ -9,7 +9,6 @@
 #include "services/client/protocol/decoding.h"
 #include "services/client/protocol/v2_convert.h"
 #include "services/client/testing/same_message.h"
-#include "services/common/grpc/quiet_protobuf.h"
 
 namespace fulmar::client::internal {
 namespace {
@@ -46,7 +45,7 @@ bool ReadsAlike(std::string_view bytes) {
 }  // namespace fulmar::client::internal
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
-  const fulmar::common::QuietProtobuf silencer;
+  const google::protobuf::LogSilencer silencer;
   if (!fulmar::client::internal::ReadsAlike({reinterpret_cast<const char*>(data), size})) std::abort();
   return 0;
 }
