@@ -5,13 +5,15 @@
 find_path(FULMAR_ABSL_INCLUDE NAMES absl/strings/string_view.h REQUIRED)
 mark_as_advanced(FULMAR_ABSL_INCLUDE)
 
-# Copies `header` with `addition` put before the first `anchor`.
-function(fulmar_absl_overlay header anchor addition)
+# Copies `header` with `addition` put before a public `member` of the class, which is a regular expression for its declaration. A comment and a
+# heading that stand above the member stay with it.
+function(fulmar_absl_overlay header member addition)
   file(READ ${FULMAR_ABSL_INCLUDE}/${header} text)
-  string(FIND "${text}" "${anchor}" position)
-  if(position EQUAL -1)
+  set(comment " *//[^\n]*\n")
+  if(NOT text MATCHES "\n((${comment}\n)?(${comment})* *${member})")
     message(FATAL_ERROR "cmake/AbslStringView.cmake does not know this version of ${FULMAR_ABSL_INCLUDE}/${header}")
   endif()
+  string(FIND "${text}" "${CMAKE_MATCH_1}" position)
   string(SUBSTRING "${text}" 0 ${position} head)
   string(SUBSTRING "${text}" ${position} -1 tail)
   file(CONFIGURE OUTPUT ${CMAKE_BINARY_DIR}/absl_overlay/${header} @ONLY
@@ -21,16 +23,16 @@ endfunction()
 file(READ ${FULMAR_ABSL_INCLUDE}/absl/base/options.h absl_options)
 if(absl_options MATCHES "define ABSL_OPTION_USE_STD_STRING_VIEW 0")
   # Templates that take exactly std::string_view, so that braces and literals find the same constructor as before.
-  fulmar_absl_overlay(absl/strings/string_view.h "  // Iterators\n\n  // string_view::begin()" [[
+  fulmar_absl_overlay(absl/strings/string_view.h "constexpr const_iterator begin[(][)]" [[
   template <typename T, typename std::enable_if<std::is_same<T, std::string_view>::value>::type* = nullptr>
   constexpr string_view(T view) noexcept : ptr_(view.data()), length_(view.size()) {}
   constexpr operator std::string_view() const noexcept { return {ptr_, length_}; }
 ]])
-  fulmar_absl_overlay(absl/strings/str_cat.h "  // Use string literals \":\" instead of character literals" [[
+  fulmar_absl_overlay(absl/strings/str_cat.h "AlphaNum[(]char[ a-z]*[)] = delete" [[
   template <typename T, typename std::enable_if<std::is_same<T, std::string_view>::value>::type* = nullptr>
   AlphaNum(T view) : piece_(view) {}
 ]])
-  fulmar_absl_overlay(absl/strings/internal/str_split_internal.h "  // Disable conversion from rvalue strings." [[
+  fulmar_absl_overlay(absl/strings/internal/str_split_internal.h "ConvertibleToStringView[(]std::string&&[ a-z]*[)] = delete" [[
   template <typename T, typename std::enable_if<std::is_same<T, std::string_view>::value>::type* = nullptr>
   ConvertibleToStringView(T view) : value_(view) {}
 ]])
