@@ -1,5 +1,6 @@
 #include "services/common/files/aio_writes.h"
 
+#include <malloc.h>
 #include <sys/resource.h>
 
 #include <algorithm>
@@ -43,7 +44,7 @@ class AioWritesTest : public ::testing::Test {
     return file;
   }
   char* Blocks(size_t count, char fill) {
-    auto* const blocks = static_cast<char*>(std::aligned_alloc(kBlockBytes, count * kBlockBytes));
+    auto* const blocks = static_cast<char*>(memalign(kBlockBytes, count * kBlockBytes));
     std::fill(blocks, blocks + count * kBlockBytes, fill);
     blocks_.emplace_back(blocks);
     return blocks;

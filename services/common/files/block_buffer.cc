@@ -1,5 +1,6 @@
 #include "services/common/files/block_buffer.h"
 
+#include <malloc.h>
 #include <sys/mman.h>
 
 #include <algorithm>
@@ -8,7 +9,8 @@
 
 namespace fulmar::common {
 
-BlockBuffer::BlockBuffer(size_t size) : size_(size), memory_(static_cast<char*>(std::aligned_alloc(size < kHugePageBytes ? kBlockBytes : kHugePageBytes, size))) {
+// Not aligned_alloc(): the jemalloc of conda-forge lacks it, so its free() would get memory of the C library.
+BlockBuffer::BlockBuffer(size_t size) : size_(size), memory_(static_cast<char*>(memalign(size < kHugePageBytes ? kBlockBytes : kHugePageBytes, size))) {
   if (size >= kHugePageBytes) (void)madvise(memory_.get(), size, MADV_HUGEPAGE);  // a hint only
   std::fill_n(memory_.get(), size, '\0');
 }
