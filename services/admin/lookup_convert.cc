@@ -93,10 +93,10 @@ StoredMessage ToProto(const std::string& shard, const broker::FoundMessage& foun
   const absl::StatusOr<broker::MessageView> view = broker::ParseMessageRecord(found.record.view());
   if (!view.ok()) return out;  // a look-up gives none of these
   v2::Message& message = *out.mutable_message();
-  message.ParseFromArray(view->user.data(), static_cast<int>(view->user.size()));  // stored as a Message's user properties
+  (void)message.ParseFromArray(view->user.data(), static_cast<int>(view->user.size()));  // stored as a Message's user properties
   message.mutable_topic()->set_name(found.topic);
   v2::SystemProperties& system = *message.mutable_system_properties();
-  system.ParseFromArray(view->system.data(), static_cast<int>(view->system.size()));
+  (void)system.ParseFromArray(view->system.data(), static_cast<int>(view->system.size()));
   *system.mutable_store_timestamp() = v2edge::ToProto(absl::FromUnixMillis(found.store_time_ms));
   if (found.stage == broker::MessageStage::kInQueue) {
     system.set_queue_id(found.queue);

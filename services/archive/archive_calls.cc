@@ -42,7 +42,7 @@ void ReadAdditions(const pb::PullMessageResponse& part, Pulled& pulled) {
       pulled.gone = static_cast<int64_t>(field.varint());
     if (field.type() != Field::TYPE_LENGTH_DELIMITED) continue;
     if (field.number() == kTopicKey) pulled.topic_key = field.length_delimited();
-    if (field.number() == kShard) pulled.shards.push_back(field.length_delimited());
+    if (field.number() == kShard) pulled.shards.emplace_back(field.length_delimited());
   }
 }
 

@@ -184,7 +184,7 @@ bool SplitResponse(Input input, EncodedBatch& batch, stream::v1::ConsumeResponse
   using Response = stream::v1::ConsumeResponse;
   batch.input = std::move(input);
   CodedInputStream in(batch.input.stream.get());
-  in.PushLimit(batch.input.bytes);
+  (void)in.PushLimit(batch.input.bytes);
   return ForDelimited(in, [&](uint32_t tag, int bytes) {
     if (tag == TextTag(Response::kBatchFieldNumber)) return SplitBatch(in, bytes, batch);
     if (tag == TextTag(Response::kSubscribedFieldNumber)) rest.mutable_subscribed();

@@ -132,9 +132,9 @@ stream::v1::Fence ToProto(Fence fence) {
 
 std::string AsAddition(Fence fence) {
   google::protobuf::UnknownFieldSet fields;
-  *fields.AddLengthDelimited(kAdditionField) = ToProto(fence).SerializeAsString();
+  fields.AddLengthDelimited(kAdditionField, ToProto(fence).SerializeAsString());
   std::string bytes;
-  fields.SerializeToString(&bytes);
+  (void)fields.SerializeToString(&bytes);
   return bytes;
 }
 
