@@ -2,11 +2,13 @@
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
-#include <malloc.h>
 
 #include <vector>
 
 #include "services/broker/queue/queue_model.h"
+
+// Null without jemalloc.
+extern "C" [[gnu::weak]] int mallctl(const char*, void*, size_t*, void*, size_t);
 
 namespace fulmar::broker {
 namespace {
@@ -141,6 +143,16 @@ TEST_F(OrderedQueueTest, ARemovedMessageDoesNotBecomeAFlightBehindOthers) {
   EXPECT_EQ(queue.Find(1), nullptr);
 }
 
+// What this thread has allocated and not freed. Only jemalloc tells that, so it is 0 in other builds.
+size_t BytesInUse() {
+  if (mallctl == nullptr) return 0;
+  uint64_t allocated = 0, freed = 0;
+  size_t size = sizeof allocated;
+  EXPECT_EQ(mallctl("thread.allocated", &allocated, &size, nullptr, 0), 0);
+  EXPECT_EQ(mallctl("thread.deallocated", &freed, &size, nullptr, 0), 0);
+  return allocated - freed;
+}
+
 // Goal: memory follows the message groups in flight, not the messages that wait behind them, and other groups flow on past all of these.
 // Method: 10,000 blocked groups, 1,000,000 messages behind them, one free group after every hundredth.
 TEST(OrderedQueueMemoryTest, AMillionMessagesBehindTenThousandBlockedGroupsCostNoMemory) {
@@ -156,7 +168,7 @@ TEST(OrderedQueueMemoryTest, AMillionMessagesBehindTenThousandBlockedGroupsCostN
     }
   } groups;
   OrderedQueue queue(0, groups);
-  const size_t before = mallinfo2().uordblks;
+  const size_t before = BytesInUse();
   int64_t flowed = 0, blocked = 0;
   size_t when_blocked = 0;
   for (int64_t offset = 0; offset < kBlocked * 2 + kBehind; ++offset) {
@@ -168,15 +180,16 @@ TEST(OrderedQueueMemoryTest, AMillionMessagesBehindTenThousandBlockedGroupsCostN
       EXPECT_TRUE(queue.MarkDone(offset));
       ++flowed;
     } else if (++blocked == kBlocked) {
-      when_blocked = mallinfo2().uordblks - before;
+      when_blocked = BytesInUse() - before;
     }
   }
-  const size_t at_the_end = mallinfo2().uordblks - before;
+  const size_t at_the_end = BytesInUse() - before;
 
   EXPECT_EQ(blocked, kBlocked);
   EXPECT_EQ(flowed, (kBlocked * 2 + kBehind) / 101);
   EXPECT_GT(queue.waiting(), kBehind - 10'000);
   EXPECT_EQ(queue.lines(), kBlocked);
+  EXPECT_EQ(when_blocked > 0, mallctl != nullptr) << "the allocator counts";
   EXPECT_LT(at_the_end, when_blocked + 64 * 1024) << "bytes before: " << when_blocked;
   EXPECT_LT(at_the_end / kBlocked, 400u) << "bytes per blocked group";
   index::QueueProgress saved;
