@@ -77,7 +77,8 @@ class ReleasedWireTest : public ::testing::Test {
                        ->value(static_cast<int>(Below(static_cast<uint64_t>(field.enum_type()->value_count()))))
                        ->number());
       case FieldDescriptor::CPPTYPE_STRING:
-        return put(&Reflection::AddString, &Reflection::SetString, AnyText());
+        return field.is_repeated() ? reflection.AddString(&message, &field, AnyText())
+                                   : reflection.SetString(&message, &field, AnyText());
       case FieldDescriptor::CPPTYPE_MESSAGE:
         return Fill(field.is_repeated() ? *reflection.AddMessage(&message, &field)
                                         : *reflection.MutableMessage(&message, &field),

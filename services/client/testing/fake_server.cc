@@ -12,7 +12,7 @@ namespace {
 template <class Request>
 Request Parsed(const std::string& bytes) {
   Request request;
-  request.ParseFromString(bytes);
+  (void)request.ParseFromString(bytes);
   return request;
 }
 
