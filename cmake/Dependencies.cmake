@@ -22,9 +22,10 @@ find_program(FULMAR_PROTOC protoc REQUIRED)
 find_program(FULMAR_GRPC_PLUGIN grpc_cpp_plugin REQUIRED)
 
 # A program must not have one library twice, so archives are only used where gRPC has one. Debian's has, conda-forge's has not.
+# They refer to each other in circles, which mold resolves in any order, and GNU ld does not.
 get_target_property(grpc_library gRPC::grpc++ LOCATION)
 cmake_path(GET grpc_library PARENT_PATH FULMAR_ARCHIVE_FOLDER)
-if(NOT EXISTS ${FULMAR_ARCHIVE_FOLDER}/libgrpc++.a)
+if(NOT EXISTS ${FULMAR_ARCHIVE_FOLDER}/libgrpc++.a OR NOT FULMAR_MOLD)
   set(FULMAR_STATIC_DEPS OFF)
 endif()
 
@@ -48,8 +49,7 @@ function(fulmar_imported name)
     mark_as_advanced(FULMAR_ARCHIVE_${archive})
     list(APPEND found ${FULMAR_ARCHIVE_${archive}})
   endforeach()
-  # Archives refer to each other in circles; a group lets any linker resolve them whatever their order.
-  target_link_libraries(${own} INTERFACE -Wl,--start-group ${found} -Wl,--end-group ${A_DEPS})
+  target_link_libraries(${own} INTERFACE ${found} ${A_DEPS})
 endfunction()
 
 # All archives of Abseil; the linker takes what is used. The flag libraries would register flags of their own.
@@ -95,7 +95,7 @@ if(cpp-httplib_FOUND)
   fulmar_imported(httplib TARGETS PkgConfig::cpp-httplib)
 else()
   find_package(httplib CONFIG REQUIRED)
-  fulmar_imported(httplib TARGETS httplib::httplib)
+  fulmar_imported(httplib TARGETS httplib::httplib DEPS anl)  # its package forgets that glibc before 2.34 needs this
 endif()
 if(FULMAR_JEMALLOC)
   pkg_check_modules(jemalloc REQUIRED QUIET IMPORTED_TARGET jemalloc)

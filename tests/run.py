@@ -20,6 +20,7 @@ LAST_LINE = re.compile(r"(\d+) passed, (\d+) failed(?:, (\d+) skipped)?")
 LONG_LIMIT_SECONDS = 6 * 3600
 STOP_SECONDS = 5  # for a runner to end what it has started
 SLOWEST = 10
+NOT_ON_THIS_SYSTEM = 3  # an exit status of tools/install-deps
 
 
 @dataclasses.dataclass
@@ -75,7 +76,7 @@ FULL = [
 
 def prepare(parts):
     """Installs and builds everything before the first test, because tests that judge pauses fail beside compilers. Returns, by the name of a part, the
-    failure that keeps it from running."""
+    record of what keeps it from running."""
     problems = {}
 
     def do(command, needed_by=(), log=""):
@@ -83,6 +84,8 @@ def prepare(parts):
         if status == -signal.SIGINT:
             raise KeyboardInterrupt
         for part in needed_by if status != 0 else ():
+            if command[0] == "tools/install-deps" and status == NOT_ON_THIS_SYSTEM:
+                problems.setdefault(part.name, Record("SKIP", "all tests", f"this system lacks what `{' '.join(command)}` installs on Debian"))
             problems.setdefault(part.name, Record("FAIL", "what it needs", f"{' '.join(command[:2])} failed", again=" ".join(command), log=log))
 
     def fetch():
@@ -93,6 +96,7 @@ def prepare(parts):
 
     for need in dict.fromkeys(need for part in parts for need in part.needs):
         do(["tools/install-deps", need], [part for part in parts if need in part.needs])
+    parts = [part for part in parts if part.name not in problems]
     for part in parts:
         for command in part.before_builds:
             do(command, [part])

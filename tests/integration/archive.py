@@ -16,7 +16,7 @@ PLACES = [
     place
     for top in (pathlib.Path("/"), ROOT / "build/tools/postgresql")
     for place in sorted(top.glob("usr/lib/postgresql/*/bin"))
-]
+] + [ROOT / "build/conda/bin"]
 
 
 class Database:
