@@ -35,7 +35,9 @@ set(CMAKE_C_FLAGS_RELWITHDEBINFO "-O2 -g1" CACHE STRING "" FORCE)
 set(CMAKE_C_FLAGS_DEBUG "${debug_level} -g1" CACHE STRING "" FORCE)
 
 find_program(FULMAR_MOLD mold)
-if(FULMAR_MOLD)
+if(FULMAR_MOLD AND CMAKE_CROSSCOMPILING)  # a cross compiler does not find it by its name
+  add_link_options(-B/usr/libexec/mold)
+elseif(FULMAR_MOLD)
   add_link_options(-fuse-ld=mold)
 endif()
 

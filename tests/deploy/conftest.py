@@ -7,6 +7,7 @@ import pathlib
 from collections.abc import Callable, Iterator
 
 import alerts
+import arm64
 import chart
 import client_package
 import compose
@@ -23,7 +24,9 @@ import release
 from report import ROOT, Case, Skip, command_line
 
 WITHOUT_CONTAINERS = [
-    test for module in (alerts, chart, growth, control_plane, package, client_package, files) for test in module.TESTS
+    test
+    for module in (alerts, chart, growth, control_plane, package, client_package, files, arm64)
+    for test in module.TESTS
 ]
 containers_problem = functools.cache(containers.problem)
 os.environ["PATH"] = f"{ROOT}/build/tools/deploy/bin:{os.environ['PATH']}"

@@ -5,19 +5,20 @@ import pathlib
 import re
 import tempfile
 
+import arm64
 import image
 from containers import ROOT, podman, run
 from image import IMAGE, VERSION
 from report import Skip
 
-NAME = f"fulmar_{VERSION}_amd64"
-PACKAGE = f"fulmar_{VERSION}-1_amd64.deb"
+ARCHITECTURES = ["amd64", "arm64"]
+NAME, ARM_NAME = (f"fulmar_{VERSION}_{one}" for one in ARCHITECTURES)
+PACKAGE, ARM_PACKAGE = (f"fulmar_{VERSION}-1_{one}.deb" for one in ARCHITECTURES)
 FILES = {
     PACKAGE,
+    ARM_PACKAGE,
     f"libfulmar-dev_{VERSION}-1_amd64.deb",
-    f"{NAME}.image.tar",
-    f"{NAME}.symbols.tar.zst",
-    f"{NAME}.cdx.json",
+    *(f"{name}.{kind}" for name in (NAME, ARM_NAME) for kind in ("image.tar", "symbols.tar.zst", "cdx.json")),
     f"fulmar-{VERSION}.tgz",
 }
 # Some of each kind: static, headers, shared, Rust, and the console's page.
@@ -26,6 +27,18 @@ COMPONENTS = {"librocksdb-dev", "libgrpc-dev", "nlohmann-json3-dev", "libssl3", 
 
 def build_id(program):
     return re.search(r"Build ID: (\w+)", run("readelf", "-n", program))[1]
+
+
+def check_bill_of_materials(bill):
+    missing = COMPONENTS - {one["name"] for one in json.loads(bill)["components"]}
+    assert not missing, f"the bill of materials lacks {missing}"
+    for folder in (tempfile.gettempdir(), ROOT):
+        assert f"{folder}/" not in bill, "the bill of materials names folders of the build"
+
+
+def load(archive):
+    """Returns the image's name."""
+    return podman("load", "-q", "-i", archive).split()[-1]
 
 
 def a_release_is_complete_and_its_image_serves(binaries):
@@ -38,10 +51,8 @@ def a_release_is_complete_and_its_image_serves(binaries):
         assert {path.name for path in out.iterdir()} == {*FILES, "SHA256SUMS"}
         checked = run("env", "-C", out, "sha256sum", "--check", "SHA256SUMS")
         assert set(checked.splitlines()) == {f"{name}: OK" for name in FILES}, checked
-        bill = (out / f"{NAME}.cdx.json").read_text()
-        missing = COMPONENTS - {one["name"] for one in json.loads(bill)["components"]}
-        assert not missing, f"the bill of materials lacks {missing}"
-        assert tempfile.gettempdir() + "/" not in bill, "the bill of materials names folders of the build"
+        for name in (NAME, ARM_NAME):
+            check_bill_of_materials((out / f"{name}.cdx.json").read_text())
         objects = run("helm", "template", "--kube-version", "1.34.0", out / f"fulmar-{VERSION}.tgz")
         assert f"image: fulmar:{VERSION}" in objects.replace('"', ""), "the chart names the image of the release"
 
@@ -50,9 +61,11 @@ def a_release_is_complete_and_its_image_serves(binaries):
         servers = [unpacked / "usr/bin/fulmar", f"{folder}/symbols/fulmar.debug", ROOT / "build/profiled/bin/fulmar"]
         assert len({build_id(server) for server in servers}) == 1, "all have the server that is tested"
 
+        arm64.check_package(out / ARM_PACKAGE)
+        arm64.check_image(load(out / f"{ARM_NAME}.image.tar"), binaries)
+
         podman("rmi", "-f", IMAGE)
-        loaded = podman("load", "-q", "-i", out / f"{NAME}.image.tar").split()[-1]
-        podman("tag", loaded, IMAGE)
+        podman("tag", load(out / f"{NAME}.image.tar"), IMAGE)
     said = podman("run", "--rm", "--network", "host", "--no-healthcheck", IMAGE, "--version")
     assert said == f"{VERSION} ({run('git', 'rev-parse', '--short=12', 'HEAD')})", f"--version says {said}"
     image.the_image_serves_as_it_is_deployed_and_ends_in_time(binaries)

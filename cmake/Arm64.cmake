@@ -1,0 +1,25 @@
+# The toolchain of the preset `arm64`, which compiles on an x86-64 machine. `tools/install-deps arm64` installs what it names.
+cmake_path(SET arm64_tools NORMALIZE ${CMAKE_CURRENT_LIST_DIR}/../build/tools/arm64)
+if(NOT EXISTS ${arm64_tools}/installed)
+  message(FATAL_ERROR "The libraries for arm64 were not found. Run tools/install-deps arm64.")
+endif()
+
+set(CMAKE_SYSTEM_NAME Linux)
+set(CMAKE_SYSTEM_PROCESSOR aarch64)
+set(CMAKE_C_COMPILER aarch64-linux-gnu-gcc)
+set(CMAKE_CXX_COMPILER aarch64-linux-gnu-g++)
+set(CMAKE_SYSROOT ${arm64_tools}/root)
+set(CMAKE_CROSSCOMPILING_EMULATOR qemu-aarch64 -L ${CMAKE_SYSROOT})
+
+# Programs come from this machine, and everything else from the root.
+set(CMAKE_FIND_ROOT_PATH_MODE_PROGRAM NEVER)
+set(CMAKE_FIND_ROOT_PATH_MODE_LIBRARY ONLY)
+set(CMAKE_FIND_ROOT_PATH_MODE_INCLUDE ONLY)
+set(CMAKE_FIND_ROOT_PATH_MODE_PACKAGE ONLY)
+set(ENV{PKG_CONFIG_SYSROOT_DIR} ${CMAKE_SYSROOT})
+set(ENV{PKG_CONFIG_LIBDIR} ${CMAKE_SYSROOT}/usr/lib/aarch64-linux-gnu/pkgconfig:${CMAKE_SYSROOT}/usr/lib/pkgconfig:${CMAKE_SYSROOT}/usr/share/pkgconfig)
+
+set(FULMAR_CARGO ${arm64_tools}/rust/bin/cargo CACHE FILEPATH "")
+set(FULMAR_RUSTC ${arm64_tools}/rust/bin/rustc CACHE FILEPATH "")
+set(FULMAR_CARGO_TARGET_DIR ${CMAKE_BINARY_DIR}/cargo CACHE PATH "")
+set(FULMAR_RUST_TARGET aarch64-unknown-linux-gnu)
