@@ -3,8 +3,10 @@
 #include <algorithm>
 #include <vector>
 
+#include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "google/protobuf/text_format.h"
 #include "services/common/base/errors.h"
 #include "services/common/base/status.h"
 #include "services/common/security/audit_trail.h"
@@ -38,7 +40,13 @@ std::string AuditText(const google::protobuf::Message& request) {
   const std::unique_ptr<google::protobuf::Message> shown(request.New());
   shown->CopyFrom(request);
   DropContents(*shown);
-  return shown->ShortDebugString();
+  // Not ShortDebugString(), to which newer versions of protobuf add a marker.
+  google::protobuf::TextFormat::Printer printer;
+  printer.SetSingleLineMode(true);
+  std::string text;
+  (void)printer.PrintToString(*shown, &text);
+  absl::StripTrailingAsciiWhitespace(&text);
+  return text;
 }
 
 void RpcService::Audit(const CallContext& context, const google::protobuf::Message& request) const {
