@@ -40,6 +40,9 @@ Http2Server::Http2Server(EventLoop& loop, Options options)
   nghttp2_option_set_no_closed_streams(session_options_, 1);
   nghttp2_option_set_no_rfc9113_leading_and_trailing_ws_validation(session_options_, 1);  // clients send such metadata
   nghttp2_option_set_stream_reset_rate_limit(session_options_, options_.reset_burst, options_.resets_per_second);
+#if NGHTTP2_VERSION_NUM >= 0x014300  // since 1.67, it also counts other faults, and by default bears only 33 a second
+  nghttp2_option_set_glitch_rate_limit(session_options_, options_.reset_burst, options_.resets_per_second);
+#endif
 }
 
 Http2Server::~Http2Server() {

@@ -253,7 +253,9 @@ TEST_F(Http2ServerTest, WhoMakesTheServerGoThroughItsStreamsWithoutEndIsCutOff) 
   const auto priority = [](uint32_t i) { return BigEndian(kExclusive | (i == 0 ? 0 : 2 * i - 1), 4) + '\x0f'; };
   const std::function<std::string(uint32_t)> kinds[] = {
       [](uint32_t i) { return Settings({{NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, i}}); },
+#if NGHTTP2_VERSION_NUM < 0x014100  // since 1.65, it skips these frames
       [&](uint32_t i) { return Frame(NGHTTP2_PRIORITY, 0, 2 * i + 1, priority(i)); },
+#endif
       [&](uint32_t i) {
         return Frame(NGHTTP2_HEADERS, NGHTTP2_FLAG_END_HEADERS | NGHTTP2_FLAG_PRIORITY, 2 * i + 12'801, priority(i) + HeaderBlock(GrpcRequest("/")));
       },
