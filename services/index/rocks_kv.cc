@@ -3,8 +3,10 @@
 #include <algorithm>
 #include <atomic>
 #include <utility>
+#include <vector>
 
 #include "absl/base/thread_annotations.h"
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/synchronization/mutex.h"
 #include "rocksdb/db.h"
@@ -488,9 +490,17 @@ absl::StatusOr<std::unique_ptr<RocksKv>> RocksKv::Open(const RocksKvOptions& opt
 }
 
 absl::Status RocksKv::Remove(const std::string& dir) {
-  RocksImport::RemoveLeftOver(*rocksdb::Env::Default(), dir);
-  if (rocksdb::Env::Default()->FileExists(dir).IsNotFound()) return absl::OkStatus();
-  return FromRocks(rocksdb::DestroyDB(dir, rocksdb::Options()), absl::StrCat("index: remove ", dir));
+  rocksdb::Env& env = *rocksdb::Env::Default();
+  RocksImport::RemoveLeftOver(env, dir);
+  if (env.FileExists(dir).IsNotFound()) return absl::OkStatus();
+  FULMAR_RETURN_IF_ERROR(FromRocks(rocksdb::DestroyDB(dir, rocksdb::Options()), absl::StrCat("index: remove ", dir)));
+  // Newer versions of RocksDB leave the tables that waited for their deletion. What stays here goes at the next opening.
+  std::vector<std::string> names;
+  env.GetChildren(dir, &names).PermitUncheckedError();
+  for (const std::string& name : names) {
+    if (absl::EndsWith(name, ".trash")) env.DeleteFile(absl::StrCat(dir, "/", name)).PermitUncheckedError();
+  }
+  return absl::OkStatus();
 }
 
 RocksKv::RocksKv(std::shared_ptr<State> state) : state_(std::move(state)) {}
