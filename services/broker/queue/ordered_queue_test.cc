@@ -172,6 +172,7 @@ TEST(OrderedQueueMemoryTest, AMillionMessagesBehindTenThousandBlockedGroupsCostN
   int64_t flowed = 0, blocked = 0;
   size_t when_blocked = 0;
   for (int64_t offset = 0; offset < kBlocked * 2 + kBehind; ++offset) {
+    if (offset == kBlocked * 4) when_blocked = BytesInUse() - before;  // a message waits in each group by now
     const uint64_t group = *groups.GroupOf(offset);
     if (!queue.Pass(group)) continue;
     queue.Hold(offset);
@@ -179,8 +180,8 @@ TEST(OrderedQueueMemoryTest, AMillionMessagesBehindTenThousandBlockedGroupsCostN
     if (group >= 1'000'000) {
       EXPECT_TRUE(queue.MarkDone(offset));
       ++flowed;
-    } else if (++blocked == kBlocked) {
-      when_blocked = BytesInUse() - before;
+    } else {
+      ++blocked;
     }
   }
   const size_t at_the_end = BytesInUse() - before;
