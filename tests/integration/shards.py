@@ -181,3 +181,23 @@ def _(context):
     shards.registry.stop()
     same(assigned("narrow"), ("OK", ["a"]), "it knows that it is alone")
     same(assigned("wide"), ("HA_NOT_AVAILABLE", []), "there are others")
+
+
+@case("a standalone server becomes a cluster on its data folder, and gets a second shard")
+def _(context):
+    alone = context.server(endpoint=free_address())
+    alone.ctl("topic", "create", "t", "--type", "normal", "--queues", 1)
+    alone.ctl("group", "create", "g", "--from", "earliest")
+    alone.ctl("send", "t", "read")
+    alone.receive("t", "g", 1)
+    alone.ctl("send", "t", "unread")
+    alone.stop()
+
+    offset = context.server(role="offset", data=alone.data)
+    registry = context.server(f"--registry.offset_endpoints={offset.endpoint}", role="registry", endpoint=alone.endpoint)
+    others = [f"--broker.offset_endpoints={offset.endpoint}", f"--broker.registries={registry.endpoint}"]
+    context.server(*others, role="broker", data=alone.data)
+    context.server(*others, "--broker.shard=shard-1", role="broker")
+    until(lambda: registry.run_ctl("topic", "update", "t", "--shards", "shard-0,shard-1").returncode == 0, MOVE_SECONDS, "both shards are known")
+    registry.ctl("send", "t", "later")
+    same(sorted(message["body"] for message in registry.receive("t", "g", 2)), ["later", "unread"])
