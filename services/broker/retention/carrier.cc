@@ -68,8 +68,12 @@ absl::Status Carrier::BeginQueue(const Queue& queue, int64_t kept) {
   const int64_t early = first - young;
   walk_ = QueueWalk({{queue.id, first, end}});
   // Without copies, the log's begin says as much. With them, a new index would bring the messages back.
+  // Where groups hold messages back, none may go back to these between now and the removal of their segment.
+  const bool waits_for_groups =
+      context_.state.FindTopic(queue.id.topic_id)->definition.retention.unconsumed > absl::ZeroDuration();
   Removals::Cuts cuts;
-  if (first > queue.counters.min && (queue.has_copies() || first < end || early > 0)) cuts[queue.id] = first;
+  if (first > queue.counters.min && (queue.has_copies() || first < end || early > 0 || waits_for_groups))
+    cuts[queue.id] = first;
   removals_.Remove(cuts, Removals::Why::kRetention,
                    life_.Bind([this, id = queue.id, early, next = ThenStep()](const absl::Status& removed) mutable {
                      if (removed.ok() && early > 0) topics_.OnRemovedEarly(id.topic_id, early);

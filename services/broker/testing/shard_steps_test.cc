@@ -518,6 +518,28 @@ TEST_F(ShardStepsTest, AResetAndANewGroupBeginBehindMessagesWhoseRemovalIsUnderW
   EXPECT_EQ(world.counts.lost, 0u);
 }
 
+// Queues are looked at from the last name to the first, so "kept" has been decided on when the carrying of "busy"
+// begins.
+TEST_F(ShardStepsTest, AResetAndANewGroupBeginBehindMessagesWhoseSegmentIsAboutToGo) {
+  for (const char* name : {"busy", "kept", "unread"})
+    Topic(name, index::TopicType::kNormal).retention = {.unconsumed = absl::Hours(1)};
+  world.Start();
+  ASSERT_FALSE(world.Receive("busy", "slow").ok());
+  Store("busy", 20, absl::ZeroDuration(), 20);
+  for (const char* name : {"kept", "unread"}) Store(name, 200);
+  ASSERT_EQ(world.Drain("kept", "g").size(), 200u);
+  const LogPosition end = Seal();
+  ASSERT_TRUE(world.scheduler.RunUntil([this] { return world.counts.carried_bytes > 0; }, 2 * kRetention));
+
+  world.shard->ResetGroupOffset("g", "kept", {.policy = OffsetPolicy::kBeginning}, [](const auto&) {});
+  for (const char* name : {"kept", "unread"}) (void)world.Receive(name, "new");
+  world.scheduler.RunFor(kRetention);
+
+  EXPECT_GE(world.Status().log.begin, end);
+  EXPECT_EQ(world.counts.lost, 0u);
+  EXPECT_EQ(world.Drain("busy", "slow").size(), 20u);
+}
+
 // At every instant, either its first or its last group has consumed nothing.
 TEST_F(CrowdedTopicTest, ItsOwnLimitsWaitWhenItsGroupsChangePlacesWhileTheyAreLookedAt) {
   world.options.retention_time = absl::Hours(1);
