@@ -149,6 +149,7 @@ void ShardImpl::OnChanges() {
     if (!changes_.topics.empty() || !changes_.groups.empty()) {
       duties_->readers.OnTopics(changes_.topics);
       duties_->progress_copies.OnTopics(changes_.topics);
+      duties_->retention.OnTopics(changes_.topics);
       moves_.OnTopics(changes_.topics);
       capacity_.OnTopics(changes_.topics);
     }

@@ -25,6 +25,14 @@ constexpr int64_t kCarriedBytesAtOnce = 8 << 20;
 
 void Retention::Start() { Arm(context_.options.retention_check_interval); }
 
+void Retention::OnTopics(const std::vector<std::string>& names) {
+  for (const std::string& name : names) {
+    const Topic* const topic = context_.state.FindTopic(name);
+    if (topic == nullptr || topic->definition.retention == index::Retention()) continue;
+    outdated_ |= std::ranges::any_of(topic->queues, [](const Queue* queue) { return queue->counters.next > 0; });
+  }
+}
+
 void Retention::Arm(absl::Duration delay) {
   if (timer_ != 0) return;
   timer_ = life_.After(delay, [this] {
@@ -71,7 +79,9 @@ void Retention::Check() {
     *have_limits = *have_limits || topics_.HasOwnRules(*topic);
   };
   // What the carrier does while the walk goes on, the walk may miss.
-  const auto decide = [this, have_limits, was_busy = appending_ > 0 || trimming_ || cleaning_] {
+  const bool was_busy = appending_ > 0 || trimming_ || cleaning_;
+  if (!was_busy && std::exchange(outdated_, false)) plan_ = {};
+  const auto decide = [this, have_limits, was_busy] {
     checking_ = false;
     if (!was_busy) Decide(*have_limits);
   };
@@ -270,6 +280,10 @@ void Retention::AppendSnapshots(LogPosition end) {
 void Retention::Trim(LogPosition end) {
   trimming_ = true;
   Slices::Run(context_, life_.watch(), common::Work::kRetention, [this, end, at = ShardState::TrimPlace()]() mutable {
+    if (outdated_) {  // the next check decides again, and does what is left
+      trimming_ = false;
+      return true;
+    }
     const auto waiting = [&held = context_.state.held().counts()] { return held.timers + held.halves + held.parked; };
     const int64_t before = waiting();
     const absl::StatusOr<bool> done = context_.state.Trim(end, at, kLookUpsPerSlice, [this](Queue& queue) { removals_.OnTrimmed(queue); });

@@ -31,6 +31,8 @@ class Retention {
       : context_(context), consumers_(consumers), removals_(removals), topics_(topics), held_(held), survey_(context, topics), carrier_(context, removals, topics) {}
 
   void Start();
+  // These topics were made or changed. If one of them may keep more than before, no segment goes by what was decided until now.
+  void OnTopics(const std::vector<std::string>& names);
 
  private:
   void Arm(absl::Duration delay);
@@ -84,6 +86,7 @@ class Retention {
   Plan plan_;
   bool checking_ = false;      // Check() looks at the topics
   bool cleaning_ = false;      // the survey or the carrier is at work
+  bool outdated_ = false;      // see OnTopics()
   bool carry_failed_ = false;  // so the broker's limits come first in the next plan
   common::Executor::TimerId timer_ = 0;
   Lifetime life_{context_.env.shard};

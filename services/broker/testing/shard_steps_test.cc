@@ -540,6 +540,35 @@ TEST_F(ShardStepsTest, AResetAndANewGroupBeginBehindMessagesWhoseSegmentIsAboutT
   EXPECT_EQ(world.Drain("busy", "slow").size(), 20u);
 }
 
+// A topic without rules of its own has been passed over when the carrying of "busy" begins.
+TEST_F(ShardStepsTest, ATopicThatIsToldToKeepItsMessagesKeepsThoseWhoseSegmentIsAboutToGo) {
+  Topic("busy", index::TopicType::kNormal).retention = {.unconsumed = absl::Hours(1)};
+  world.definitions.topics.at("busy").queues = 20;
+  const std::vector<index::Retention> rules = {{.time = absl::Hours(1)}, {.unconsumed = absl::Hours(1)}};
+  for (size_t i = 0; i < rules.size(); ++i) Topic(absl::StrCat("told", i), index::TopicType::kNormal).version = 0;
+  world.Start();
+  ASSERT_FALSE(world.Receive("busy", "slow").ok());
+  for (size_t i = 0; i < rules.size(); ++i) {
+    const std::string name = absl::StrCat("told", i);
+    ASSERT_FALSE(world.Receive(name, "g").ok());
+    Store("busy", 20, absl::ZeroDuration(), 1);
+    Store(name, 20, absl::ZeroDuration(), 20);
+    const LogPosition end = Seal();
+    world.scheduler.RunFor(kRetention - absl::Seconds(5));
+    ASSERT_LT(world.Status().log.begin, end);
+    const uint64_t carried = world.counts.carried_bytes;
+    ASSERT_TRUE(world.scheduler.RunUntil([&] { return world.counts.carried_bytes > carried; }, kRetention));
+
+    index::TopicDefinition topic = world.definitions.topics.at(name);
+    topic.retention = rules[i];
+    world.definitions.UpdateTopic(topic, [](const auto&) {});
+    world.scheduler.RunFor(kRetention);
+
+    EXPECT_GE(world.Status().log.begin, end);
+    EXPECT_EQ(world.Drain(name, "g").size(), 20u) << name;
+  }
+}
+
 // At every instant, either its first or its last group has consumed nothing.
 TEST_F(CrowdedTopicTest, ItsOwnLimitsWaitWhenItsGroupsChangePlacesWhileTheyAreLookedAt) {
   world.options.retention_time = absl::Hours(1);
