@@ -324,3 +324,15 @@ def _(context):
     check(not is_ready(registry), "it knows nobody again")
     until(lambda: is_ready(registry), 12, "the broker has announced itself")
     same(registry.cluster()["shards"][0]["endpoint"], broker.endpoint, "whom it knows")
+
+
+@case("index rebuild on one of three replicas, without their list, ends and names the setting")
+def _(context):
+    cluster = Cluster(context)
+    cluster.ctl("topic", "create", "t", "--queues", 1)
+    sent = cluster.send(5, "before")
+    cluster.brokers[0].stop()
+    said = context.fulmar("index", "rebuild", "--data", cluster.brokers[0].data, status=1, seconds=60)
+    check("broker.replicas" in said, said)
+    cluster.brokers[0].start()
+    cluster.check_filled(0, sent)

@@ -54,8 +54,9 @@ class AbsentStores : public index::ProgressStore, public index::DefinitionStore 
 // Calls `ask` for the log's figures until everything that is in the log is applied; prints how far it is.
 template <class Ask>
 absl::Status WaitUntilApplied(const char* what, Ask ask) {
+  constexpr absl::Duration kLeadsWithin = absl::Seconds(10);  // a single replica does so at once
   log::LogStats last;
-  for (;;) {
+  for (absl::Duration idle;;) {
     absl::Notification answered;
     absl::StatusOr<log::LogStats> stats;
     ask([&](absl::StatusOr<log::LogStats> answer) {
@@ -69,6 +70,10 @@ absl::Status WaitUntilApplied(const char* what, Ask ask) {
       std::cerr << what << ": applied " << stats->applied.value << " of " << stats->last_index.value << " entries\n";
     }
     if (stats->leader && stats->applied == stats->last_index) return absl::OkStatus();
+    idle = stats->leader || stats->applied < stats->committed ? absl::ZeroDuration() : idle + kRebuildPoll;
+    if (idle > kLeadsWithin) {
+      return absl::FailedPreconditionError("this log has other replicas, so give the command the server's configuration, with broker.replicas or offset.replicas");
+    }
     last = *stats;
     absl::Notification().WaitForNotificationWithTimeout(kRebuildPoll);
   }
