@@ -28,8 +28,9 @@ void Retention::Start() { Arm(context_.options.retention_check_interval); }
 void Retention::OnTopics(const std::vector<std::string>& names) {
   for (const std::string& name : names) {
     const Topic* const topic = context_.state.FindTopic(name);
-    if (topic == nullptr || topic->definition.retention == index::Retention()) continue;
-    outdated_ |= std::ranges::any_of(topic->queues, [](const Queue* queue) { return queue->counters.next > 0; });
+    if (topic == nullptr || std::ranges::all_of(topic->queues, [](const Queue* queue) { return queue->counters.next == 0; })) continue;
+    const index::Retention& rules = topic->definition.retention;
+    outdated_ |= std::exchange(known_rules_[topic->definition.topic_id], rules) != rules && rules != index::Retention();
   }
 }
 
@@ -293,6 +294,7 @@ void Retention::Trim(LogPosition end) {
     // What the index cannot tell (it is damaged) may be needed for a new one.
     if (!done.ok() || context_.env.kv.GetStats().damaged) return true;
     context_.log->RemoveSegmentsBelow(end);
+    known_rules_.clear();
     if (context_.log->Stats().begin >= end) FollowPlan();
     return true;
   });

@@ -2,6 +2,7 @@
 #define FULMAR_BROKER_RETENTION_H_
 
 #include <cstdint>
+#include <map>
 #include <string>
 #include <utility>
 
@@ -84,6 +85,8 @@ class Retention {
   SegmentSurvey survey_;
   Carrier carrier_;
   Plan plan_;
+  // Of the topics that were changed since segments last went, by id. Other changes than those of these rules must not hold up retention.
+  std::map<uint32_t, index::Retention> known_rules_;
   bool checking_ = false;      // Check() looks at the topics
   bool cleaning_ = false;      // the survey or the carrier is at work
   bool outdated_ = false;      // see OnTopics()

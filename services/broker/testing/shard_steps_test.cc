@@ -569,6 +569,28 @@ TEST_F(ShardStepsTest, ATopicThatIsToldToKeepItsMessagesKeepsThoseWhoseSegmentIs
   }
 }
 
+TEST_F(ShardStepsTest, OtherChangesOfATopicDoNotHoldUpSegmentsThatAreAboutToGo) {
+  index::TopicDefinition& busy = Topic("busy", index::TopicType::kNormal);
+  busy.retention = {.unconsumed = absl::Hours(1)};
+  busy.queues = 20;
+  busy.version = 0;
+  world.Start();
+  ASSERT_FALSE(world.Receive("busy", "slow").ok());
+  Store("busy", 20, absl::ZeroDuration(), 1);
+  const LogPosition end = Seal();
+  world.scheduler.RunFor(kRetention - absl::Seconds(5));
+  const auto change = [this] {
+    world.definitions.UpdateTopic(world.definitions.topics.at("busy"), [](const auto&) {});
+  };
+  change();
+  ASSERT_TRUE(world.scheduler.RunUntil([this] { return world.counts.carried_bytes > 0; }, kRetention));
+
+  change();
+  world.scheduler.RunFor(absl::Milliseconds(500));
+
+  EXPECT_GE(world.Status().log.begin, end);
+}
+
 // At every instant, either its first or its last group has consumed nothing.
 TEST_F(CrowdedTopicTest, ItsOwnLimitsWaitWhenItsGroupsChangePlacesWhileTheyAreLookedAt) {
   world.options.retention_time = absl::Hours(1);
