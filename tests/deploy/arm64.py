@@ -14,6 +14,8 @@ from package import Debian
 EMULATOR = "qemu-aarch64"
 # The tests of what logs, indexes and backups hold, with their stored samples.
 FORMAT_TESTS = ["common_test", "log_test", "raft_state_test", "index_test"]
+# A program under the emulator cannot start itself again, and /proc does not describe it.
+WITHOUT = "-*DeathTest.*:ProcessMetricsTest.*"
 SLOW_SECONDS = 3600
 
 
@@ -88,7 +90,8 @@ def the_tests_of_stored_formats_pass_on_arm64(_):
     run("tools/install-deps", "arm64")
     run("tools/build", "arm64", *FORMAT_TESTS, seconds=SLOW_SECONDS)
     names = f"^({'|'.join(FORMAT_TESTS)})$"
-    said = run("ctest", "--test-dir", ROOT / "build/arm64", "--output-on-failure", "-R", names, seconds=SLOW_SECONDS)
+    ctest = ["ctest", "--test-dir", ROOT / "build/arm64", "--output-on-failure", "-R", names]
+    said = run(*ctest, env={**os.environ, "GTEST_FILTER": WITHOUT}, seconds=SLOW_SECONDS)
     assert f"0 tests failed out of {len(FORMAT_TESTS)}" in said, said
 
 
