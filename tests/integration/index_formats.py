@@ -68,13 +68,6 @@ class AnyVersions(Cluster):
         until(lambda: self.leader() == place or self.follows(place), FILL_SECONDS, "it takes part")
         return broker
 
-    def lead_with(self, place):
-        def leads():
-            self.registry.run_ctl("shard", "transfer", "shard-0", place + 1)
-            return self.leader() == place
-
-        until(leads, FILL_SECONDS, "it leads")
-
 
 class Messages:
     """One queue, which gets batches."""

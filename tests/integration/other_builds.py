@@ -38,13 +38,6 @@ class BothBuilds(Cluster):
     def server(self, role, address, *flags):
         return EitherBuild(self.context, *SMALL_SEGMENTS, *flags, role=role, endpoint=address)
 
-    def lead_with(self, place):
-        def leads():
-            self.registry.run_ctl("shard", "transfer", "shard-0", place + 1)
-            return self.leader() == place
-
-        until(leads, FILL_SECONDS, "it leads")
-
 
 def each_goes_on_with_the_data_of_the_other(first_is_other, context):
     server = EitherBuild(context, *SMALL_SEGMENTS).restart(first_is_other)

@@ -53,6 +53,13 @@ class Cluster:
         endpoint = until(find, FAILOVER_SECONDS, "the shard has a leader")["endpoint"]
         return next(place for place, broker in enumerate(self.brokers) if broker.listen == endpoint)
 
+    def lead_with(self, place):
+        def leads():
+            self.registry.run_ctl("shard", "transfer", "shard-0", place + 1)
+            return self.leader() == place
+
+        until(leads, FILL_SECONDS, "it leads")
+
     def follows(self, place):
         """Whether this broker has everything, and a vote."""
         own = self.replicas().get(place + 1)
