@@ -225,6 +225,14 @@ def _(context):
     server.ctl("receive", "t", "--group", "a b", status=USAGE)
 
 
+@case("receive --invisible keeps parts of a second")
+def _(context):
+    server = context.server("--broker.receive.min_invisible_duration=500ms")
+    server.ctl("send", "t", "x")
+    same(len(server.json("receive", "t", "--group", "g", "--invisible", "600ms")), 1, "messages")
+    same([one["attempt"] for one in server.json("receive", "t", "--group", "g", "--wait", "20s")], [2], "it comes again")
+
+
 @case("receive --follow prints each message at once, one JSON object per line, until it is interrupted")
 def _(context):
     server = context.server()

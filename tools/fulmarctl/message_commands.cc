@@ -10,6 +10,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/time/clock.h"
+#include "services/client/protocol/v2_convert.h"
 #include "services/common/base/status.h"
 #include "tools/fulmarctl/commands.h"
 #include "tools/fulmarctl/message_output.h"
@@ -161,8 +162,7 @@ absl::StatusOr<std::vector<v2::Message>> Poll(Session& session, const ReceiveArg
   request.mutable_filter_expression()->set_type(arguments.sql.empty() ? v2::TAG : v2::SQL);
   request.mutable_filter_expression()->set_expression(arguments.sql.empty() ? arguments.tag : arguments.sql);
   request.set_batch_size(want);
-  const absl::Duration invisible = DurationOfText(arguments.invisible);
-  request.mutable_invisible_duration()->set_seconds(absl::ToInt64Seconds(invisible));
+  *request.mutable_invisible_duration() = client::internal::ToProto(ToClient(DurationOfText(arguments.invisible)));
   return ReceiveFrom(session, std::move(request), queue, wait);
 }
 
