@@ -69,6 +69,9 @@ class RemoteAnnounceSink::Stream final : public common::ClientStream<v1::Announc
     absl::MutexLock lock(&mutex_);
     ended_ = true;
     if (!status.ok()) problem_ = status.error_message();
+    if (status.error_code() == grpc::StatusCode::UNIMPLEMENTED) {
+      problem_ = "this server takes no brokers; broker.registries must name processes that were started as `fulmar registry`";
+    }
   }
 
   const decltype(Reactions::on_replicas) on_replicas_;

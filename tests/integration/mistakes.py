@@ -185,6 +185,14 @@ def _(context):
     same(cluster.receive("t", "g"), ["last"], "the position is where it was")
 
 
+@case("a broker that is given a standalone server as its registry says which setting is wrong")
+def _(context):
+    offset, standalone = context.server(role="offset"), context.server()
+    flags = [f"--broker.offset_endpoints={offset.endpoint}", f"--broker.registries={standalone.endpoint}"]
+    broker = Server(context, *flags, role="broker").launch()
+    until(lambda: told(broker, "registry_problem", standalone.endpoint, "broker.registries"), PATIENCE, "it says so")
+
+
 @case("a broker with an empty folder serves at once, and the old one has its positions when the mistake is corrected")
 def _(context):
     cluster = Cluster(context)
