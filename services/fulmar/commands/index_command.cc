@@ -51,12 +51,21 @@ class AbsentStores : public index::ProgressStore, public index::DefinitionStore 
   common::Executor& executor_;
 };
 
+// Only a replica that is the one voter of its log can lead by itself.
+absl::StatusOr<log::LogStats> StatsIfAlone(const log::ReplicaGroup& group, log::LogStats stats) {
+  std::vector<uint64_t> voters;
+  for (const log::ReplicaState& replica : group.replicas) {
+    if (replica.voter) voters.push_back(replica.id);
+  }
+  if (voters == std::vector{group.own}) return stats;
+  return absl::FailedPreconditionError("this log has other replicas, so give the command the server's configuration, with broker.replicas or offset.replicas");
+}
+
 // Calls `ask` for the log's figures until everything that is in the log is applied; prints how far it is.
 template <class Ask>
 absl::Status WaitUntilApplied(const char* what, Ask ask) {
-  constexpr absl::Duration kLeadsWithin = absl::Seconds(10);  // a single replica does so at once
   log::LogStats last;
-  for (absl::Duration idle;;) {
+  for (;;) {
     absl::Notification answered;
     absl::StatusOr<log::LogStats> stats;
     ask([&](absl::StatusOr<log::LogStats> answer) {
@@ -70,10 +79,6 @@ absl::Status WaitUntilApplied(const char* what, Ask ask) {
       std::cerr << what << ": applied " << stats->applied.value << " of " << stats->last_index.value << " entries\n";
     }
     if (stats->leader && stats->applied == stats->last_index) return absl::OkStatus();
-    idle = stats->leader || stats->applied < stats->committed ? absl::ZeroDuration() : idle + kRebuildPoll;
-    if (idle > kLeadsWithin) {
-      return absl::FailedPreconditionError("this log has other replicas, so give the command the server's configuration, with broker.replicas or offset.replicas");
-    }
     last = *stats;
     absl::Notification().WaitForNotificationWithTimeout(kRebuildPoll);
   }
@@ -92,7 +97,7 @@ absl::Status RebuildOffset(const ProcessOptions& options, Machine& machine) {
   FULMAR_ASSIGN_OR_RETURN(std::unique_ptr<OffsetNode> node, OffsetNode::Open(options, machine));
   node->Start();
   const absl::Status applied = WaitUntilApplied("offset service", [&](auto answer) {
-    node->core().GetStatus([answer = std::move(answer)](offset::OffsetStatus status) mutable { answer(std::move(status.log)); });
+    node->core().GetStatus([answer = std::move(answer)](offset::OffsetStatus status) mutable { answer(StatsIfAlone(status.replicas, std::move(status.log))); });
   });
   node->Stop();
   return applied;
@@ -109,7 +114,7 @@ absl::Status RebuildBroker(const ProcessOptions& options, Machine& machine) {
     node->shard().Status([answer = std::move(answer)](absl::StatusOr<broker::ShardStatus> status) mutable {
       if (!status.ok()) return answer(status.status());
       if (absl::IsDataLoss(status->health)) return answer(status->health);
-      answer(std::move(status->log));
+      answer(StatsIfAlone(status->replicas, std::move(status->log)));
     });
   });
   node->Stop();
