@@ -1,6 +1,6 @@
 apiVersion: v2
 name: fulmar
-description: A message broker for the official RocketMQ 5 gRPC clients, with replicated storage
+description: A message broker for RocketMQ's gRPC and classic clients, with replicated storage
 type: application
 version: 0.2.0
 appVersion: 0.2.0

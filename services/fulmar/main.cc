@@ -195,7 +195,7 @@ void AddRestoreCommand(CLI::App& app, int& exit_code) {
 }
 
 int Main(int argc, char** argv) {
-  CLI::App app{"Fulmar is a message broker for the official RocketMQ 5 gRPC clients.", "fulmar"};
+  CLI::App app{"Fulmar is a message broker for RocketMQ's gRPC and classic clients.", "fulmar"};
   app.set_version_flag("--version", std::string(Version()) + " (" + Revision() + ")");
   app.set_help_all_flag("--help-all", "Print the help of every command");
   app.require_subcommand(1);
