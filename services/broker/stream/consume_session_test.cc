@@ -78,7 +78,7 @@ TEST_F(ConsumeSessionTest, RangesOfOneBatchGoDifferentWays) {
   EXPECT_EQ(Settle(stream, batch), v2pb::INVALID_RECEIPT_HANDLE);
 
   ASSERT_EQ(settled.refused_size(), 1);
-  EXPECT_THAT(settled.refused(0).ShortDebugString(), ::testing::EndsWith("first: 1 count: 2"));
+  EXPECT_EQ(TextOf(settled.refused(0)), "first: 1 count: 2");
   EXPECT_EQ(world.counts.acknowledged, 2U);
   world.Pass(9);
   EXPECT_EQ(Seen(stream), "a1b1c1d1|");

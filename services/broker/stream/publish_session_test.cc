@@ -33,8 +33,7 @@ TEST_F(PublishSessionTest, AnswersInOrderWithRunsOfOffsets) {
   const TestPublisher& stream = Publish({{"a"}, {"b", "c", "d"}, {"e"}});
 
   ASSERT_EQ(stream.responses.size(), 3U);
-  EXPECT_THAT(stream.responses[1].ShortDebugString(),
-              ::testing::EndsWith(R"(sequence: 2 shard: "shard-a" runs { first_offset: 1 count: 3 })"));
+  EXPECT_EQ(TextOf(stream.responses[1]), R"(sequence: 2 shard: "shard-a" runs { first_offset: 1 count: 3 })");
   EXPECT_EQ(stream.end, absl::OkStatus());
   world.Restart(&ShardWorld::LosePower);
   EXPECT_THAT(world.Drain("t", "g"), ElementsAre("a", "b", "c", "d", "e"));
@@ -117,7 +116,7 @@ TEST_F(PublishSessionTest, GoesOnAfterBatchesThatAFullTopicHasDropped) {
   const TestPublisher& stream = Publish({{"a", "b"}, {"c", "d"}, {"e"}});
 
   ASSERT_EQ(stream.responses.size(), 3U);
-  EXPECT_THAT(stream.responses[1].runs(0).ShortDebugString(), ::testing::EndsWith("first_offset: -1 count: 2"));
+  EXPECT_EQ(TextOf(stream.responses[1].runs(0)), "first_offset: -1 count: 2");
   EXPECT_THAT(world.Drain("t", "g"), ElementsAre("a", "b", "e"));
 }
 

@@ -93,6 +93,16 @@ inline void MergeText(const std::string& text, google::protobuf::Message* messag
   FULMAR_CHECK(google::protobuf::TextFormat::MergeFromString(text, message), text);
 }
 
+// In one line. ShortDebugString() of newer libraries begins with a marker.
+inline std::string TextOf(const google::protobuf::Message& message) {
+  google::protobuf::TextFormat::Printer printer;
+  printer.SetSingleLineMode(true);
+  std::string text;
+  FULMAR_CHECK(printer.PrintToString(message, &text));
+  if (text.ends_with(' ')) text.pop_back();
+  return text;
+}
+
 // For the topic "t". What stands before a '-' in a body is its message group.
 inline spb::PublishRequest BatchOf(uint64_t sequence, const std::vector<std::string>& bodies) {
   spb::PublishRequest request;
