@@ -1,15 +1,13 @@
 """The programs for arm64, under QEMU. release.py brings the image and the package."""
 
-import contextlib
 import os
 import pathlib
-import subprocess
 import tempfile
 
 import image
-from containers import NEWER_SUITE, PODMAN, ROOT, SUITE, make_base, podman, run, wait_until
-from launcher import free_address, standalone
-from package import Debian
+from containers import NEWER_SUITE, ROOT, SUITE, podman, run, wait_until
+from launcher import standalone
+from package import debian_with
 
 EMULATOR = "qemu-aarch64"
 # The tests of what logs, indexes and backups hold, with their stored samples.
@@ -54,25 +52,12 @@ def check_image(name, binaries):
         run("tests/integration/run", "--bin", binaries, "--only", "^other builds", env=both, seconds=SLOW_SECONDS)
 
 
-@contextlib.contextmanager
-def debian_with(package, suite):
-    with tempfile.TemporaryDirectory() as folder:
-        run("cp", package, f"{folder}/fulmar.deb")
-        run("chmod", "-R", "a+rX", folder)
-        debian = Debian(folder, free_address(), make_base(suite))
-        try:
-            debian.sh("dpkg --add-architecture arm64; apt-get update -q")
-            install = "DEBIAN_FRONTEND=noninteractive apt-get install -y -q --no-install-recommends"
-            debian.sh(f"{install} /packages/fulmar.deb qemu-user")
-            yield debian
-        finally:
-            subprocess.run([*PODMAN, "rm", "-f", "-t", "1", debian.name], capture_output=True, check=False)
-
-
 def check_package(package):
     run("lintian", "--fail-on", "error", "--no-tag-display-limit", package)
     for suite in (SUITE, NEWER_SUITE):
         with debian_with(package, suite) as debian:
+            debian.sh("dpkg --add-architecture arm64; apt-get update -q")
+            debian.install("/packages/fulmar.deb qemu-user")
             first_message(debian)
 
 

@@ -1,12 +1,14 @@
 """The Debian package: what is in it, and what it does on a fresh Debian 12 and 13."""
 
+import contextlib
 import pathlib
 import re
 import subprocess
 import tempfile
 import time
 
-from containers import BASE, NEWER_SUITE, PODMAN, ROOT, make_base, podman, run, wait_until
+from containers import NEWER_SUITE, PODMAN, ROOT, SUITE, make_base, podman, run, wait_until
+from launcher import free_address
 
 START_SECONDS = 60
 PROGRAMS = ["fulmar", "fulmarctl", "fulmar-bench"]
@@ -97,8 +99,8 @@ def install_test(function):
 class Debian:
     """A fresh Debian with the packages in /packages. Servers run as fulmar.service starts them."""
 
-    def __init__(self, folder, endpoint, base=BASE):
-        self.name, self.endpoint = f"fulmar-package-{time.monotonic_ns()}", endpoint
+    def __init__(self, folder, endpoint, base):
+        self.name, self.folder, self.endpoint = f"fulmar-package-{time.monotonic_ns()}", folder, endpoint
         podman(
             "run",
             "-d",
@@ -116,6 +118,9 @@ class Debian:
 
     def sh(self, command, **options):
         return podman("exec", self.name, "sh", "-ec", command, **options)
+
+    def install(self, packages):
+        self.sh(f"DEBIAN_FRONTEND=noninteractive apt-get install -y -q --no-install-recommends {packages}")
 
     def ctl(self, *words):
         return podman("exec", self.name, "fulmarctl", "--endpoint", self.endpoint, *words)
@@ -142,69 +147,62 @@ class Debian:
             return False
 
 
-@install_test
-def the_package_installs_upgrades_under_load_and_goes(_):
-    from ports import Ports
-
+@contextlib.contextmanager
+def debian_with(path, suite=SUITE):
+    """The package is in /packages/fulmar.deb, and not installed yet."""
     with tempfile.TemporaryDirectory() as folder:
-        run("cp", package(), f"{folder}/fulmar.deb")
-        next_release(package(), folder)
+        run("cp", path, f"{folder}/fulmar.deb")
         run("chmod", "-R", "a+rX", folder)
-        debian = Debian(folder, f"127.0.0.1:{Ports().free()}")
+        debian = Debian(folder, free_address(), make_base(suite))
         try:
-            install = "DEBIAN_FRONTEND=noninteractive apt-get install -y -q --no-install-recommends"
             debian.sh("apt-get update -q")
-            started = time.monotonic()
-            debian.sh(f"{install} /packages/fulmar.deb")
-            debian.start()
-            debian.ctl("send", "orders", "first")
-            print(f"package: the first message after {time.monotonic() - started:.0f} s", flush=True)
-            debian.sh("echo 'definitions.auto_create_queues: 7' >>/etc/fulmar/fulmar.yaml")
-
-            send = f"n=0; while fulmarctl --endpoint {debian.endpoint} send orders m-$n; do n=$((n+1)); echo $n >/tmp/sent; done >/dev/null 2>&1"
-            debian.sh(f"({send}) & sleep 0.1")
-            wait_until(lambda: debian.runs("test -s /tmp/sent"), START_SECONDS, "messages are sent")
-            debian.sh(f"{install} /packages/next.deb")
-            assert "-99" in debian.sh("dpkg-query -W fulmar"), "upgraded"
-            debian.stop()  # as the package does where systemd runs
-            debian.start()
-            sent = int(debian.sh("cat /tmp/sent"))
-            messages = set()
-            while more := debian.ctl(
-                "-o", "json", "receive", "orders", "--group", "g", "--max", "32", "--ack", "--wait", "2s"
-            ):
-                messages |= set(re.findall(r'"body":"([^"]+)"', more))
-            assert {"first", *(f"m-{number}" for number in range(sent))} <= messages, (
-                f"{sent} were sent, {len(messages)} came"
-            )
-            assert "auto_create_queues: 7" in debian.sh("cat /etc/fulmar/fulmar.yaml"), "the configuration is kept"
-
-            debian.stop()
-            debian.sh("apt-get remove -y -q fulmar")
-            debian.sh("test -d /var/lib/fulmar/broker && test -e /etc/fulmar/fulmar.yaml && ! command -v fulmar")
-            debian.sh("apt-get purge -y -q fulmar")
-            debian.sh("! test -e /var/lib/fulmar && ! test -e /etc/fulmar")
+            yield debian
         finally:
             subprocess.run([*PODMAN, "rm", "-f", "-t", "1", debian.name], capture_output=True, check=False)
+
+
+@install_test
+def the_package_installs_upgrades_under_load_and_goes(_):
+    with debian_with(package()) as debian:
+        next_release(package(), debian.folder)
+        started = time.monotonic()
+        debian.install("/packages/fulmar.deb")
+        debian.start()
+        debian.ctl("send", "orders", "first")
+        print(f"package: the first message after {time.monotonic() - started:.0f} s", flush=True)
+        debian.sh("echo 'definitions.auto_create_queues: 7' >>/etc/fulmar/fulmar.yaml")
+
+        send = f"n=0; while fulmarctl --endpoint {debian.endpoint} send orders m-$n; do n=$((n+1)); echo $n >/tmp/sent; done >/dev/null 2>&1"
+        debian.sh(f"({send}) & sleep 0.1")
+        wait_until(lambda: debian.runs("test -s /tmp/sent"), START_SECONDS, "messages are sent")
+        debian.install("/packages/next.deb")
+        assert "-99" in debian.sh("dpkg-query -W fulmar"), "upgraded"
+        debian.stop()  # as the package does where systemd runs
+        debian.start()
+        sent = int(debian.sh("cat /tmp/sent"))
+        messages = set()
+        while more := debian.ctl(
+            "-o", "json", "receive", "orders", "--group", "g", "--max", "32", "--ack", "--wait", "2s"
+        ):
+            messages |= set(re.findall(r'"body":"([^"]+)"', more))
+        assert {"first", *(f"m-{number}" for number in range(sent))} <= messages, (
+            f"{sent} were sent, {len(messages)} came"
+        )
+        assert "auto_create_queues: 7" in debian.sh("cat /etc/fulmar/fulmar.yaml"), "the configuration is kept"
+
+        debian.stop()
+        debian.sh("apt-get remove -y -q fulmar")
+        debian.sh("test -d /var/lib/fulmar/broker && test -e /etc/fulmar/fulmar.yaml && ! command -v fulmar")
+        debian.sh("apt-get purge -y -q fulmar")
+        debian.sh("! test -e /var/lib/fulmar && ! test -e /etc/fulmar")
 
 
 @install_test
 def the_package_leads_to_the_first_message_on_debian_13(_):
-    from ports import Ports
-
-    with tempfile.TemporaryDirectory() as folder:
-        run("cp", package(), f"{folder}/fulmar.deb")
-        run("chmod", "-R", "a+rX", folder)
-        debian = Debian(folder, f"127.0.0.1:{Ports().free()}", make_base(NEWER_SUITE))
-        try:
-            assert debian.sh("cat /etc/debian_version").startswith("13.")
-            debian.sh("apt-get update -q")
-            debian.sh(
-                "DEBIAN_FRONTEND=noninteractive apt-get install -y -q --no-install-recommends /packages/fulmar.deb"
-            )
-            debian.start()
-            debian.ctl("send", "orders", "two pairs of boots")
-            assert "two pairs of boots" in debian.ctl("receive", "orders", "--group", "billing", "--ack")
-            debian.sh("fulmar-bench --version")
-        finally:
-            subprocess.run([*PODMAN, "rm", "-f", "-t", "1", debian.name], capture_output=True, check=False)
+    with debian_with(package(), NEWER_SUITE) as debian:
+        assert debian.sh("cat /etc/debian_version").startswith("13.")
+        debian.install("/packages/fulmar.deb")
+        debian.start()
+        debian.ctl("send", "orders", "two pairs of boots")
+        assert "two pairs of boots" in debian.ctl("receive", "orders", "--group", "billing", "--ack")
+        debian.sh("fulmar-bench --version")
