@@ -59,6 +59,11 @@ if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
 endif()
 list(PREPEND CMAKE_CXX_COMPILER_LAUNCHER env GLIBC_TUNABLES=glibc.malloc.hugetlb=1)
 
+# From version 18 on, clang names some templates otherwise than gcc, which has built the system's libraries. Abseil's Cord(std::string&&) is one.
+if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang" AND CMAKE_CXX_COMPILER_VERSION VERSION_GREATER_EQUAL 18)
+  add_compile_options(-fclang-abi-compat=17)
+endif()
+
 # On arm64, `char` would be unsigned. All tests run with a signed one, as on x86-64.
 if(NOT CMAKE_SYSTEM_PROCESSOR STREQUAL "x86_64")
   add_compile_options(-fsigned-char)
