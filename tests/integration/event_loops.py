@@ -61,6 +61,7 @@ def _(context):
 @case("loops: every loop of a gateway finds the new leader", gate=True)
 def _(context):
     cluster = ManyLoops(context)
+    cluster.await_ready()
     check_loads(context, cluster.registry)
     old = cluster.leader()
     cluster.brokers[old].stop(signal.SIGKILL)

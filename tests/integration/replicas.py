@@ -53,6 +53,11 @@ class Cluster:
         endpoint = until(find, FAILOVER_SECONDS, "the shard has a leader")["endpoint"]
         return next(place for place, broker in enumerate(self.brokers) if broker.listen == endpoint)
 
+    def await_ready(self):
+        """Until then the registry refuses classic clients."""
+        ask = ["health", "--listen", self.registry.listen, "--service", "ready"]
+        until(lambda: self.context.run_fulmar(*ask).returncode == 0, FAILOVER_SECONDS, "the registry is ready")
+
     def lead_with(self, place):
         def leads():
             self.registry.run_ctl("shard", "transfer", "shard-0", place + 1)
