@@ -172,7 +172,8 @@ class ServerOn(Server):
         self.disk = disk
 
     def command(self):
-        return ["nsenter", f"--mount=/proc/{self.disk.process.pid}/ns/mnt", *super().command()]
+        # Without --root it would leave a chroot.
+        return ["nsenter", f"--target={self.disk.process.pid}", "--mount", "--root", "--wd", *super().command()]
 
 
 @case("a server that starts on a full disk delivers what it has", gate=True)
