@@ -26,6 +26,11 @@ set_source_files_properties(${FULMAR_CLIENT_RULES} PROPERTIES UNITY_GROUP rules)
 set_target_properties(fulmar_client PROPERTIES EXPORT_NAME client POSITION_INDEPENDENT_CODE ON UNITY_BUILD ON UNITY_BUILD_MODE GROUP)
 target_compile_features(fulmar_client PUBLIC cxx_std_20)
 target_compile_definitions(fulmar_client PRIVATE FULMAR_CLIENT_VERSION="${FULMAR_VERSION}")
+# Without NDEBUG, the headers of newer Abseils call a function that only their debug builds have.
+get_target_property(installed gRPC::grpc++ IMPORTED_CONFIGURATIONS)
+if(installed AND NOT "DEBUG" IN_LIST installed)
+  target_compile_definitions(fulmar_client PRIVATE NDEBUG)
+endif()
 # The warnings of an including project are not meant for this code.
 target_compile_options(fulmar_client PRIVATE $<$<CXX_COMPILER_ID:GNU>:-fno-semantic-interposition> $<$<NOT:$<BOOL:${PROJECT_IS_TOP_LEVEL}>>:-w>)
 target_include_directories(fulmar_client
