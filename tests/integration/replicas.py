@@ -338,13 +338,17 @@ def _(context):
     same(registry.cluster()["shards"][0]["endpoint"], broker.endpoint, "whom it knows")
 
 
-@case("index rebuild on one of three replicas, without their list, ends and names the setting")
+@case("index rebuild on one of three replicas, without their list, changes nothing and names the setting")
 def _(context):
     cluster = Cluster(context)
     cluster.ctl("topic", "create", "t", "--queues", 1)
     sent = cluster.send(5, "before")
-    cluster.brokers[0].stop()
-    said = context.fulmar("index", "rebuild", "--data", cluster.brokers[0].data, status=1, seconds=60)
-    check("broker.replicas" in said, said)
-    cluster.brokers[0].start()
+    for broker in cluster.brokers[:2]:
+        broker.stop()
+        files = sorted(broker.data.rglob("*"))
+        said = context.fulmar("index", "rebuild", "--data", broker.data, status=1)
+        check("broker.replicas" in said, said)
+        same(sorted(broker.data.rglob("*")), files, "its files")
+        broker.start()
+    cluster.lead_with(2)
     cluster.check_filled(0, sent)

@@ -2,6 +2,7 @@
 
 #include <iostream>
 #include <memory>
+#include <string>
 #include <utility>
 #include <vector>
 
@@ -10,6 +11,8 @@
 #include "services/common/base/status.h"
 #include "services/fulmar/nodes/nodes.h"
 #include "services/index/ports.h"
+#include "services/log/format/raft_state.h"
+#include "services/log/format/segment_names.h"
 
 namespace fulmar {
 namespace {
@@ -51,14 +54,24 @@ class AbsentStores : public index::ProgressStore, public index::DefinitionStore 
   common::Executor& executor_;
 };
 
-// Only a replica that is the one voter of its log can lead by itself.
+absl::Status NeedsReplicas() {
+  return absl::FailedPreconditionError("this log has or had other replicas, so give the command the server's configuration, with broker.replicas or offset.replicas");
+}
+
+// Without a list of replicas, a server is replica 1 and alone. What is wrong with the file itself is said when the log is opened.
+absl::Status CheckReplicasAreNamed(const std::string& log_dir, const std::vector<std::string>& replicas, common::Files& files) {
+  if (!replicas.empty()) return absl::OkStatus();
+  const auto file = log::RaftStateFile::Open(files, log::RaftStatePath(log_dir));
+  if (!file.ok() || ((*file)->state().node_id == 1 && (*file)->state().voters == std::vector<uint64_t>{1})) return absl::OkStatus();
+  return NeedsReplicas();
+}
+
+// The log's last entries may add a voter, without which it would never be applied to its end.
 absl::StatusOr<log::LogStats> StatsIfAlone(const log::ReplicaGroup& group, log::LogStats stats) {
-  std::vector<uint64_t> voters;
   for (const log::ReplicaState& replica : group.replicas) {
-    if (replica.voter) voters.push_back(replica.id);
+    if (replica.voter && replica.id != group.own) return NeedsReplicas();
   }
-  if (voters == std::vector{group.own}) return stats;
-  return absl::FailedPreconditionError("this log has other replicas, so give the command the server's configuration, with broker.replicas or offset.replicas");
+  return stats;
 }
 
 // Calls `ask` for the log's figures until everything that is in the log is applied; prints how far it is.
@@ -134,6 +147,8 @@ absl::Status RebuildIndexes(const ProcessOptions& options) {
   }
   for (const std::string& log_dir : {has_offset ? dirs.offset_log : "", has_broker ? dirs.broker_log : ""})
     if (!log_dir.empty()) FULMAR_RETURN_IF_ERROR(CheckNotInUse(log_dir, options.server.data, machine.files));
+  if (has_offset) FULMAR_RETURN_IF_ERROR(CheckReplicasAreNamed(dirs.offset_log, options.offset.replicas, machine.files));
+  if (has_broker) FULMAR_RETURN_IF_ERROR(CheckReplicasAreNamed(dirs.broker_log, options.broker.replicas, machine.files));
   if (has_offset) FULMAR_RETURN_IF_ERROR(Annotate(RebuildOffset(options, machine), "offset service"));
   if (has_broker) FULMAR_RETURN_IF_ERROR(Annotate(RebuildBroker(options, machine), "broker"));
   std::cerr << "done\n";
