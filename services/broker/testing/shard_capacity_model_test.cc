@@ -56,10 +56,11 @@ class CapacityModel {
     while (Open() > limit_) {
       const auto victim = std::min_element(messages_.begin(), messages_.end(),
                                            [this](const Message& a, const Message& b) { return Rank(a) < Rank(b); });
-      const Message last = *victim;
-      begin_[static_cast<size_t>(last.queue)] = last.offset + 1;
+      const auto queue = victim->queue;
+      const auto last = victim->offset;
+      begin_[static_cast<size_t>(queue)] = last + 1;
       std::erase_if(messages_, [&](const Message& message) {
-        if (message.queue != last.queue || message.offset > last.offset) return false;
+        if (message.queue != queue || message.offset > last) return false;
         dropped_ += IsOpen(message) ? 1 : 0;
         dropped_of_groups_ += groups_.size() - message.done.size();
         return true;
