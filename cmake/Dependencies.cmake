@@ -5,6 +5,10 @@ find_package(Threads REQUIRED)
 find_package(PkgConfig REQUIRED)
 
 find_package(absl CONFIG REQUIRED)
+# Under a sanitizer, newer headers give hash tables another layout than the one that the library was built with.
+if(FULMAR_SANITIZE AND absl_VERSION VERSION_GREATER_EQUAL 20230125)
+  add_compile_options(-DNDEBUG_SANITIZER)
+endif()
 find_package(Protobuf CONFIG QUIET)  # newer versions need it, and Debian lacks it
 if(NOT Protobuf_FOUND)
   find_package(Protobuf MODULE REQUIRED)
