@@ -5,9 +5,8 @@ find_package(Threads REQUIRED)
 find_package(PkgConfig REQUIRED)
 
 find_package(absl CONFIG REQUIRED)
-# Under a sanitizer, newer headers give hash tables another layout than the one that the library was built with.
-if(FULMAR_SANITIZE AND absl_VERSION VERSION_GREATER_EQUAL 20230125)
-  add_compile_options(-DNDEBUG_SANITIZER)
+if(FULMAR_SANITIZE MATCHES "address" AND absl_VERSION VERSION_GREATER_EQUAL 20230125)  # the header in that folder says why
+  add_compile_options(-isystem${CMAKE_CURRENT_LIST_DIR}/absl_without_asan)
 endif()
 find_package(Protobuf CONFIG QUIET)  # newer versions need it, and Debian lacks it
 if(NOT Protobuf_FOUND)
