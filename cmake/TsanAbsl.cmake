@@ -2,6 +2,10 @@
 if(NOT FULMAR_SANITIZE MATCHES "thread")
   return()
 endif()
+if(absl_VERSION VERSION_GREATER_EQUAL 20230125)
+  message(FATAL_ERROR "The thread sanitizer needs Debian 12, because cmake/tsan_absl.cc names the symbols of its Abseil. "
+                      "This system has Abseil ${absl_VERSION}. Use the development container in .devcontainer.")
+endif()
 
 file(STRINGS ${CMAKE_SOURCE_DIR}/cmake/tsan_absl.cc wraps REGEX "^WRAP\\(")
 add_library(fulmar_tsan_absl OBJECT ${CMAKE_SOURCE_DIR}/cmake/tsan_absl.cc)
