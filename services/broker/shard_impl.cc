@@ -75,7 +75,10 @@ ShardImpl::ShardImpl(const ShardOptions& options, Env env)
   consumers_.OnChanged([this](SubscribedQueue& queue, ProgressWrite write) {
     write == ProgressWrite::kSoon ? queue_changes_.Changed(queue) : queue_changes_.ChangedInBackground(queue);
   });
-  consumers_.OnAdded([this](Subscription& subscription) { subscriptions_.OnAdded(subscription); });
+  consumers_.OnAdded([this](Subscription& subscription) {
+    subscriptions_.OnAdded(subscription);
+    if (duties_ != nullptr) duties_->retention.OnSubscribed(subscription);
+  });
 }
 
 ShardImpl::~ShardImpl() = default;
@@ -149,7 +152,7 @@ void ShardImpl::OnChanges() {
     if (!changes_.topics.empty() || !changes_.groups.empty()) {
       duties_->readers.OnTopics(changes_.topics);
       duties_->progress_copies.OnTopics(changes_.topics);
-      duties_->retention.OnTopics(changes_.topics);
+      duties_->retention.OnRulesChanged(changes_.retention);
       moves_.OnTopics(changes_.topics);
       capacity_.OnTopics(changes_.topics);
     }

@@ -11,9 +11,9 @@ from storage import segments
 QUICK = ["--broker.log.segment_bytes=8MiB", "--broker.retention.check_interval=500ms", "--broker.retention.time=2s"]
 MESSAGES = 20
 KEEP = ["--keep-unconsumed", "1h"]
-# Retention goes from the last name to the first, one queue at a time. So it has passed the other topics while it
-# carries these, which takes long enough for some commands.
-BALLAST, BALLAST_QUEUES = ["a1", "a2", "a3"], 1024
+# Retention goes from the last name to the first, one queue at a time. So it has passed the other topics, also those of
+# dead letters, while it carries these, which takes long enough for some commands.
+BALLAST, BALLAST_QUEUES = ["%A1", "%A2", "%A3"], 1024
 COMMANDS = {
     "reset": ["group", "reset-offset", "reset", "--topic", "reset", "--to", "earliest"],
     "late": ["subscription", "create", "late", "late", "--from", "earliest"],
@@ -35,17 +35,15 @@ def create(front, name, *limits, queues=1, messages=MESSAGES, subscribed=True):
     send(front, name, messages)
 
 
-def fill_a_segment(front):
-    """Nobody waits for the messages of the topics in COMMANDS."""
+def fill_a_segment(front, leader):
+    """Returns the segment's file as soon as retention has begun to empty it."""
+    first = segments(leader)[0]
     for name in BALLAST:
         create(front, name, *KEEP, queues=BALLAST_QUEUES, messages=BALLAST_QUEUES)
-    create(front, "reset", *KEEP)
-    front.receive("reset", "reset", MESSAGES)
-    create(front, "late", *KEEP, subscribed=False)
-    create(front, "awaited")
-    create(front, "longer")
     front.ctl("topic", "create", "noise", "--queues", 1)
     send(front, "noise", 90, "x" * 100_000)
+    until(lambda: leader.metric("fulmar_broker_carried_bytes_total"), SECONDS, "carrying begins")
+    return first
 
 
 def race(front, leader, interrupt):
@@ -53,9 +51,13 @@ def race(front, leader, interrupt):
         front.ctl(*COMMANDS[group])
         return front.json("group", "describe", group)["lag"]
 
-    first = segments(leader)[0]
-    fill_a_segment(front)
-    until(lambda: leader.metric("fulmar_broker_carried_bytes_total"), SECONDS, "carrying begins")
+    # Nobody waits for these messages.
+    create(front, "reset", *KEEP)
+    front.receive("reset", "reset", MESSAGES)
+    create(front, "late", *KEEP, subscribed=False)
+    create(front, "awaited")
+    create(front, "longer")
+    first = fill_a_segment(front, leader)
     with concurrent.futures.ThreadPoolExecutor(len(COMMANDS)) as pool:
         shown = dict(zip(COMMANDS, pool.map(lag_after_command, COMMANDS), strict=True))
     interrupt()
@@ -83,3 +85,20 @@ def _(context):
         cluster.leader()
 
     race(cluster.registry, leader, kill)
+
+
+@case("retention races: a subscription that lengthens the time of dead letters keeps those that are listed")
+def _(context):
+    server = context.server(*QUICK)
+    create(server, "failing", messages=1)
+    server.ctl("group", "update", "failing", "--max-attempts", 1)
+    server.ctl("receive", "failing", "--group", "failing", "--invisible", "10s")
+    server.receive("%DLQ%failing", "undertaker", 1, wait="20s")
+    first = fill_a_segment(server, server)
+
+    server.ctl("topic", "create", "long", "--queues", 1, *KEEP)
+    server.ctl("subscription", "create", "failing", "long")
+    shown = server.json("dlq", "list", "failing")
+    until(lambda: not first.exists(), SECONDS, "the first segment goes")
+
+    same(server.json("dlq", "list", "failing"), shown, "its dead letters")

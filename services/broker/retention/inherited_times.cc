@@ -7,6 +7,7 @@
 #include <utility>
 #include <vector>
 
+#include "absl/strings/str_cat.h"
 #include "services/broker/state/records.h"
 #include "services/index/notes/log_notes.h"
 
@@ -23,9 +24,9 @@ absl::Duration TimeInheritedFrom(const ShardContext& context, const Topic& sourc
   return std::max(limits.unconsumed, limits.time > context.options.retention_time ? limits.time : absl::ZeroDuration());
 }
 
-bool HoldsInheritingDeadLetters(const Topic& topic) {
-  return topic.definition.name.starts_with(index::kDeadLetterPrefix) && !InheritsFrom(topic).empty() &&
-         std::any_of(topic.queues.begin(), topic.queues.end(),
+bool HoldsInheritingMessages(const Topic* topic) {
+  return topic != nullptr && !InheritsFrom(*topic).empty() &&
+         std::any_of(topic->queues.begin(), topic->queues.end(),
                      [](const Queue* queue) { return queue->counters.min < queue->counters.next; });
 }
 
@@ -54,8 +55,21 @@ absl::Duration UnconsumedTime(const ShardContext& context, Consumers& consumers,
   return time;
 }
 
+bool LengthensInheritedTime(ShardContext& context, Consumers& consumers, const Subscription& added) {
+  const absl::Duration time = TimeInheritedFrom(context, *added.topic);
+  const auto holds = [&](std::string_view prefix) {
+    return HoldsInheritingMessages(context.state.FindTopic(absl::StrCat(prefix, added.group_name())));
+  };
+  if (time == absl::ZeroDuration() || !(holds(index::kDeadLetterPrefix) || holds(index::kRetryPrefix))) return false;
+  absl::Duration before;
+  consumers.ForEachOfGroup(added.group_name(), [&](const Subscription& other) {
+    if (&other != &added) before = std::max(before, TimeInheritedFrom(context, *other.topic));
+  });
+  return time > before;
+}
+
 void NoteInheritedTimes(ShardContext& context, Consumers& consumers, const Topic& topic) {
-  if (!HoldsInheritingDeadLetters(topic)) return;
+  if (!topic.definition.name.starts_with(index::kDeadLetterPrefix) || !HoldsInheritingMessages(&topic)) return;
   const auto& rows = context.state.logged_progress();
   std::vector<std::string> notes;
   consumers.ForEachOfGroup(InheritsFrom(topic), [&](const Subscription& subscription) {

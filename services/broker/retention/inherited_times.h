@@ -24,6 +24,9 @@ std::string_view InheritsFrom(const Topic& topic);
 // How long the topic's unconsumed messages wait, by its own limits or by inherited ones.
 absl::Duration UnconsumedTime(const ShardContext& context, Consumers& consumers, const Topic& topic);
 
+// Whether the group has retries or dead letters, and this subscription keeps them longer than its others do.
+bool LengthensInheritedTime(ShardContext& context, Consumers& consumers, const Subscription& added);
+
 // Appends the notes that are missing, if `topic` holds dead letters. The next call repeats what the log refuses.
 void NoteInheritedTimes(ShardContext& context, Consumers& consumers, const Topic& topic);
 // The same for all dead letters that these changes concern.

@@ -25,14 +25,17 @@ constexpr int64_t kCarriedBytesAtOnce = 8 << 20;
 
 void Retention::Start() { Arm(context_.options.retention_check_interval); }
 
-void Retention::OnTopics(const std::vector<std::string>& names) {
-  for (const std::string& name : names) {
-    const Topic* const topic = context_.state.FindTopic(name);
-    if (topic == nullptr || std::ranges::all_of(topic->queues, [](const Queue* queue) { return queue->counters.next == 0; })) continue;
-    const index::Retention& rules = topic->definition.retention;
-    outdated_ |= std::exchange(known_rules_[topic->definition.topic_id], rules) != rules && rules != index::Retention();
+void Retention::OnRulesChanged(const std::vector<uint32_t>& topic_ids) {
+  for (const uint32_t id : topic_ids) {
+    const Topic* const topic = context_.state.FindTopic(id);
+    if (topic == nullptr) continue;
+    // New topics must not hold up retention. But even an empty one passes its time on to the dead letters of its readers.
+    const bool was_used = std::ranges::any_of(topic->queues, [](const Queue* queue) { return queue->counters.next > 0; });
+    outdated_ = outdated_ || was_used || !consumers_.IdsOfTopic(id).empty();
   }
 }
+
+void Retention::OnSubscribed(const Subscription& added) { outdated_ = outdated_ || LengthensInheritedTime(context_, consumers_, added); }
 
 void Retention::Arm(absl::Duration delay) {
   if (timer_ != 0) return;
@@ -294,7 +297,6 @@ void Retention::Trim(LogPosition end) {
     // What the index cannot tell (it is damaged) may be needed for a new one.
     if (!done.ok() || context_.env.kv.GetStats().damaged) return true;
     context_.log->RemoveSegmentsBelow(end);
-    known_rules_.clear();
     if (context_.log->Stats().begin >= end) FollowPlan();
     return true;
   });

@@ -2,9 +2,9 @@
 #define FULMAR_BROKER_RETENTION_H_
 
 #include <cstdint>
-#include <map>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "services/broker/retention/carrier.h"
 #include "services/broker/groups/consumers.h"
@@ -32,8 +32,9 @@ class Retention {
       : context_(context), consumers_(consumers), removals_(removals), topics_(topics), held_(held), survey_(context, topics), carrier_(context, removals, topics) {}
 
   void Start();
-  // These topics were made or changed. If one of them may keep more than before, no segment goes by what was decided until now.
-  void OnTopics(const std::vector<std::string>& names);
+  // After either of these, messages may have to stay longer than before. Then no segment goes by what was decided until now.
+  void OnRulesChanged(const std::vector<uint32_t>& topic_ids);
+  void OnSubscribed(const Subscription& added);
 
  private:
   void Arm(absl::Duration delay);
@@ -85,11 +86,9 @@ class Retention {
   SegmentSurvey survey_;
   Carrier carrier_;
   Plan plan_;
-  // Of the topics that were changed since segments last went, by id. Other changes than those of these rules must not hold up retention.
-  std::map<uint32_t, index::Retention> known_rules_;
   bool checking_ = false;      // Check() looks at the topics
   bool cleaning_ = false;      // the survey or the carrier is at work
-  bool outdated_ = false;      // see OnTopics()
+  bool outdated_ = false;      // see OnRulesChanged()
   bool carry_failed_ = false;  // so the broker's limits come first in the next plan
   common::Executor::TimerId timer_ = 0;
   Lifetime life_{context_.env.shard};

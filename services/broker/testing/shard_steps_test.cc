@@ -579,16 +579,80 @@ TEST_F(ShardStepsTest, OtherChangesOfATopicDoNotHoldUpSegmentsThatAreAboutToGo) 
   Store("busy", 20, absl::ZeroDuration(), 1);
   const LogPosition end = Seal();
   world.scheduler.RunFor(kRetention - absl::Seconds(5));
-  const auto change = [this] {
-    world.definitions.UpdateTopic(world.definitions.topics.at("busy"), [](const auto&) {});
-  };
-  change();
   ASSERT_TRUE(world.scheduler.RunUntil([this] { return world.counts.carried_bytes > 0; }, kRetention));
 
-  change();
+  world.definitions.UpdateTopic(world.definitions.topics.at("busy"), [](const auto&) {});
   world.scheduler.RunFor(absl::Milliseconds(500));
 
   EXPECT_GE(world.Status().log.begin, end);
+}
+
+// The dead letter of "g" has been passed over when the carrying of "%A" begins, whose name comes before "%DLQ%g".
+class DeadLetterAboutToGoTest : public ShardStepsTest {
+ protected:
+  void SetUp() override {
+    for (const char* name : {"%A", "long"})
+      Topic(name, index::TopicType::kNormal).retention = {.unconsumed = absl::Hours(1)};
+    world.definitions.topics.at("%A").queues = 20;
+    Topic("empty", index::TopicType::kNormal).version = 0;
+    world.Start();
+    ASSERT_FALSE(world.Receive("%A", "slow").ok());
+    ASSERT_FALSE(world.Receive("empty", "g").ok());
+    Store("%A", 20, absl::ZeroDuration(), 1);
+    ASSERT_TRUE(world.Send("once", {"dead"}).ok());
+    ASSERT_TRUE(world.Forward("once", "g", world.Receive("once", "g").value().at(0).receipt_handle).ok());
+  }
+  void RunUntilCarrying() {
+    end_ = Seal();
+    ASSERT_TRUE(world.scheduler.RunUntil([this] { return world.counts.carried_bytes > 0; }, 2 * kRetention));
+  }
+  void SetRetention(const std::string& name, const index::Retention& rules) {
+    index::TopicDefinition topic = world.definitions.topics.at(name);
+    topic.retention = rules;
+    world.definitions.UpdateTopic(topic, [](const auto&) {});
+  }
+  size_t DeadLettersAfter(absl::Duration time) {
+    world.scheduler.RunFor(time);
+    EXPECT_GE(world.Status().log.begin, end_);
+    return world.Drain("%DLQ%g", "undertaker").size();
+  }
+
+  LogPosition end_;
+};
+
+TEST_F(DeadLetterAboutToGoTest, ItStaysIfItsGroupSubscribesToATopicWithALongerTime) {
+  RunUntilCarrying();
+
+  (void)world.Receive("long", "g");
+
+  EXPECT_EQ(DeadLettersAfter(kRetention), 1u);
+}
+
+TEST_F(DeadLetterAboutToGoTest, ItStaysIfAnEmptyTopicOfItsGroupGetsALongerTime) {
+  RunUntilCarrying();
+
+  SetRetention("empty", {.time = absl::Hours(1)});
+
+  EXPECT_EQ(DeadLettersAfter(kRetention), 1u);
+}
+
+TEST_F(DeadLetterAboutToGoTest, ItStaysIfItsTopicLosesItsLimitsAndSoInheritsALongerTime) {
+  SetRetention("%DLQ%g", {.messages = 100});
+  ASSERT_FALSE(world.Receive("long", "g").ok());
+  RunUntilCarrying();
+
+  SetRetention("%DLQ%g", {});
+
+  EXPECT_EQ(DeadLettersAfter(kRetention), 1u);
+}
+
+TEST_F(DeadLetterAboutToGoTest, OtherSubscriptionsDoNotHoldItUp) {
+  RunUntilCarrying();
+
+  (void)world.Receive("ordered", "g");
+  (void)world.Receive("%A", "another");
+
+  EXPECT_EQ(DeadLettersAfter(absl::Milliseconds(500)), 0u);
 }
 
 // At every instant, either its first or its last group has consumed nothing.
