@@ -98,7 +98,7 @@ def _(context):
 
     server.ctl("topic", "create", "long", "--queues", 1, *KEEP)
     server.ctl("subscription", "create", "failing", "long")
-    shown = server.json("dlq", "list", "failing")
+    shown = server.lines("dlq", "list", "failing")
     until(lambda: not first.exists(), SECONDS, "the first segment goes")
 
-    same(server.json("dlq", "list", "failing"), shown, "its dead letters")
+    same(server.lines("dlq", "list", "failing"), shown, "its dead letters")
