@@ -31,8 +31,9 @@ def run(result, preset, label, prefix=""):
         result.line("FAIL", f"{prefix}{label}", f"no test in build/{preset} carries this label")
         return
     sanitizers = {} if preset == "release" else SANITIZER_OPTIONS
+    at_once = os.cpu_count() + (0 if sanitizers else 1)  # without sanitizers, the programs wait for a third of their time
     done = subprocess.run(
-        ["ctest", "--test-dir", build, "-L", f"^{label}$", "--output-on-failure", "--parallel", str(os.cpu_count()),
+        ["ctest", "--test-dir", build, "-L", f"^{label}$", "--output-on-failure", "--parallel", str(at_once),
          "--test-output-size-failed", str(1 << 26), "--output-junit", junit], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, errors="replace",
         env={**sanitizers, **os.environ, "GTEST_OUTPUT": f"json:{reports}/"})
     if done.returncode != 0:
