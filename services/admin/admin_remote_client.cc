@@ -84,6 +84,8 @@ absl::StatusOr<v1::SettleDeliveriesResponse> SumOfSettled(const ShardAnswers<v1:
 // `known` has what the replicas have announced.
 void TakeLeadersView(const v1::ListReplicasResponse& answer, v1::ShardReplicas& known) {
   for (admin::v1::ShardReplicas shard : answer.shards()) {
+    // One that has just stepped down takes all others for silent, and may name a leader to which calls cannot be passed yet.
+    if (std::ranges::none_of(shard.replicas(), [](const auto& one) { return one.role() == admin::v1::REPLICA_ROLE_LEADER && one.active(); })) continue;
     for (admin::v1::Replica& replica : *shard.mutable_replicas()) {
       const auto announced = std::find_if(known.replicas().begin(), known.replicas().end(), [&](const auto& other) { return other.id() == replica.id(); });
       if (announced != known.replicas().end()) replica.set_endpoint(announced->endpoint());

@@ -352,3 +352,16 @@ def _(context):
         broker.start()
     cluster.lead_with(2)
     cluster.check_filled(0, sent)
+
+
+@case("when shard transfer has succeeded, shard list at the same registry shows the new leader")
+def _(context):
+    cluster = Cluster(context)
+    transfers = 0
+    for _ in range(20):
+        wanted = (cluster.leader() + 1) % 3 + 1
+        if cluster.registry.run_ctl("shard", "transfer", "shard-0", wanted).returncode == 0:  # another may win
+            shown = cluster.replicas()[wanted]
+            check(shown["role"] == "leader" and shown["active"], shown)
+            transfers += 1
+    check(transfers, "no transfer succeeded")
