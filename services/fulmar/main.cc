@@ -264,7 +264,7 @@ int Main(int argc, char** argv) {
   });
 
   CLI::App* index_command = app.add_subcommand("index", "Work on the index of a stopped server")->require_subcommand(1);
-  CLI::App* rebuild = index_command->add_subcommand("rebuild", "Delete the index and build it again from the log; give it the server's configuration");
+  CLI::App* rebuild = index_command->add_subcommand("rebuild", "Delete the index and build it again from the log, on a replica at its next start; give it the server's configuration");
   auto rebuild_arguments = std::make_shared<RoleArguments>();
   AddRoleOptions(*rebuild, rebuild_arguments);
   rebuild->callback([&exit_code, rebuild, rebuild_arguments] {

@@ -83,6 +83,20 @@ def _(context):
     same(len(receive_all(server, "%DLQ%g", "undertaker")), 1, "dead letters")
 
 
+@case("index rebuild without the shard's name changes nothing and names the setting; with it, it does not miss the offset service")
+def _(context):
+    server = context.server("--broker.shard=other")
+    server.ctl("send", "t", "kept")
+    server.stop()
+    files = sorted(server.data.rglob("*"))
+    said = context.fulmar("index", "rebuild", "--data", server.data, status=1)
+    check("broker.shard" in said and "'other'" in said, said)
+    same(sorted(server.data.rglob("*")), files, "its files")
+    done = context.run_fulmar("index", "rebuild", "--data", server.data, *server.flags)
+    check(done.returncode == 0 and "progress_not_claimed" not in done.stdout + done.stderr, done)
+    same(len(server.start().receive("t", "g", 1)), 1, "messages")
+
+
 @case("the index is also rebuilt after retention removed the segment in which the topic was made")
 def _(context):
     server = context.server("--broker.log.segment_bytes=1MiB", "--broker.retention.bytes=3MiB", "--broker.retention.check_interval=100ms")

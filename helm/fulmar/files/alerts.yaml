@@ -171,7 +171,7 @@ groups:
           summary: "The index of {{ $labels.instance }} cannot be written"
           description: >-
             RocksDB, which stores the index, refuses writes, usually because the disk is full. The log still has everything, and the index recovers by
-            itself. If it does not, stop the server and run `fulmar index rebuild`.
+            itself. If it does not, stop the server and run `fulmar index rebuild` with its configuration.
       - alert: FulmarUnreadableMessages
         expr: increase(fulmar_broker_unreadable_messages_total[10m]) > 0
         labels: {severity: critical}

@@ -24,7 +24,8 @@ class AbsentStores : public index::ProgressStore, public index::DefinitionStore 
  public:
   explicit AbsentStores(common::Executor& executor) : executor_(executor) {}
 
-  void Claim(index::ShardLog, Term, index::Done<std::vector<index::QueueProgress>> done) override { Refuse(std::move(done)); }
+  // Never answered, because the shard would warn of a refusal and ask again.
+  void Claim(index::ShardLog, Term, index::Done<std::vector<index::QueueProgress>>) override {}
   void Write(index::ShardLog, Term, std::vector<index::QueueProgress>, index::DoneStatus done) override { Refuse(std::move(done)); }
   void HasCaughtUp(std::string, uint32_t, std::string, std::string, index::Done<bool> done) override { Refuse(std::move(done)); }
   void EnsureTopic(index::TopicDefinition, index::Done<index::TopicDefinition> done) override { Refuse(std::move(done)); }
@@ -58,12 +59,17 @@ absl::Status NeedsReplicas() {
   return absl::FailedPreconditionError("this log has or had other replicas, so give the command the server's configuration, with broker.replicas or offset.replicas");
 }
 
-// Without a list of replicas, a server is replica 1 and alone. What is wrong with the file itself is said when the log is opened.
-absl::Status CheckReplicasAreNamed(const std::string& log_dir, const std::vector<std::string>& replicas, common::Files& files) {
+// Whether the configuration lets this command open the log. Without a list of replicas, a server is replica 1 and alone; with one, the log stays closed.
+// What is wrong with the file itself is said when the log is opened.
+absl::Status CheckFitsLog(const std::string& log_dir, const std::string& shard, const std::vector<std::string>& replicas, common::Files& files) {
   if (!replicas.empty()) return absl::OkStatus();
   const auto file = log::RaftStateFile::Open(files, log::RaftStatePath(log_dir));
-  if (!file.ok() || ((*file)->state().node_id == 1 && (*file)->state().voters == std::vector<uint64_t>{1})) return absl::OkStatus();
-  return NeedsReplicas();
+  if (!file.ok()) return absl::OkStatus();
+  const log::RaftState& state = (*file)->state();
+  if (state.node_id != 1 || state.voters != std::vector<uint64_t>{1}) return NeedsReplicas();
+  if (state.shard_name == shard) return absl::OkStatus();
+  return absl::FailedPreconditionError(absl::StrCat(log_dir, " belongs to shard '", state.shard_name, "', not to '", shard,
+                                                    "', so give the command the server's configuration, with broker.shard"));
 }
 
 // The log's last entries may add a voter, without which it would never be applied to its end.
@@ -147,8 +153,8 @@ absl::Status RebuildIndexes(const ProcessOptions& options) {
   }
   for (const std::string& log_dir : {has_offset ? dirs.offset_log : "", has_broker ? dirs.broker_log : ""})
     if (!log_dir.empty()) FULMAR_RETURN_IF_ERROR(CheckNotInUse(log_dir, options.server.data, machine.files));
-  if (has_offset) FULMAR_RETURN_IF_ERROR(CheckReplicasAreNamed(dirs.offset_log, options.offset.replicas, machine.files));
-  if (has_broker) FULMAR_RETURN_IF_ERROR(CheckReplicasAreNamed(dirs.broker_log, options.broker.replicas, machine.files));
+  if (has_offset) FULMAR_RETURN_IF_ERROR(CheckFitsLog(dirs.offset_log, "offset", options.offset.replicas, machine.files));
+  if (has_broker) FULMAR_RETURN_IF_ERROR(CheckFitsLog(dirs.broker_log, options.broker.shard, options.broker.replicas, machine.files));
   if (has_offset) FULMAR_RETURN_IF_ERROR(Annotate(RebuildOffset(options, machine), "offset service"));
   if (has_broker) FULMAR_RETURN_IF_ERROR(Annotate(RebuildBroker(options, machine), "broker"));
   std::cerr << "done\n";
