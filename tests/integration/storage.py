@@ -83,7 +83,7 @@ def _(context):
     same(len(receive_all(server, "%DLQ%g", "undertaker")), 1, "dead letters")
 
 
-@case("index rebuild without the shard's name changes nothing and names the setting; with it, it does not miss the offset service")
+@case("index rebuild without the shard's name changes nothing and names the setting; with it, it does not miss the offset service", gate=True)
 def _(context):
     server = context.server("--broker.shard=other")
     server.ctl("send", "t", "kept")

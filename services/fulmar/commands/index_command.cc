@@ -22,10 +22,20 @@ constexpr absl::Duration kRebuildPoll = absl::Milliseconds(200);
 // Stands where the offset service would: a shard applies its log without it.
 class AbsentStores : public index::ProgressStore, public index::DefinitionStore {
  public:
+  using ClaimDone = index::Done<std::vector<index::QueueProgress>>;
+
   explicit AbsentStores(common::Executor& executor) : executor_(executor) {}
 
-  // Never answered, because the shard would warn of a refusal and ask again.
-  void Claim(index::ShardLog, Term, index::Done<std::vector<index::QueueProgress>>) override {}
+  // Claims wait until the shard has stopped, because a running one would warn of a refusal and ask again.
+  void RefuseClaims() {
+    executor_.Post([this] {
+      for (ClaimDone& done : std::exchange(claims_, {})) std::move(done)(Absent());
+    });
+  }
+
+  void Claim(index::ShardLog, Term, ClaimDone done) override {
+    executor_.Post([this, done = std::move(done)]() mutable { claims_.push_back(std::move(done)); });
+  }
   void Write(index::ShardLog, Term, std::vector<index::QueueProgress>, index::DoneStatus done) override { Refuse(std::move(done)); }
   void HasCaughtUp(std::string, uint32_t, std::string, std::string, index::Done<bool> done) override { Refuse(std::move(done)); }
   void EnsureTopic(index::TopicDefinition, index::Done<index::TopicDefinition> done) override { Refuse(std::move(done)); }
@@ -48,11 +58,13 @@ class AbsentStores : public index::ProgressStore, public index::DefinitionStore 
   }
 
  private:
+  static absl::Status Absent() { return absl::UnavailableError("there is no offset service here"); }
   template <class Callback>
   void Refuse(Callback done) {
-    executor_.Post([done = std::move(done)]() mutable { std::move(done)(absl::UnavailableError("there is no offset service here")); });
+    executor_.Post([done = std::move(done)]() mutable { std::move(done)(Absent()); });
   }
   common::Executor& executor_;
+  std::vector<ClaimDone> claims_;  // only used on the executor
 };
 
 absl::Status NeedsReplicas() {
@@ -137,6 +149,7 @@ absl::Status RebuildBroker(const ProcessOptions& options, Machine& machine) {
     });
   });
   node->Stop();
+  absent.RefuseClaims();
   control.Stop();
   return applied;
 }
@@ -153,7 +166,7 @@ absl::Status RebuildIndexes(const ProcessOptions& options) {
   }
   for (const std::string& log_dir : {has_offset ? dirs.offset_log : "", has_broker ? dirs.broker_log : ""})
     if (!log_dir.empty()) FULMAR_RETURN_IF_ERROR(CheckNotInUse(log_dir, options.server.data, machine.files));
-  if (has_offset) FULMAR_RETURN_IF_ERROR(CheckFitsLog(dirs.offset_log, "offset", options.offset.replicas, machine.files));
+  if (has_offset) FULMAR_RETURN_IF_ERROR(CheckFitsLog(dirs.offset_log, OffsetCoreOptionsOf(options).log.shard_name, options.offset.replicas, machine.files));
   if (has_broker) FULMAR_RETURN_IF_ERROR(CheckFitsLog(dirs.broker_log, options.broker.shard, options.broker.replicas, machine.files));
   if (has_offset) FULMAR_RETURN_IF_ERROR(Annotate(RebuildOffset(options, machine), "offset service"));
   if (has_broker) FULMAR_RETURN_IF_ERROR(Annotate(RebuildBroker(options, machine), "broker"));
