@@ -97,11 +97,11 @@ def prepare(parts):
     for need in dict.fromkeys(need for part in parts for need in part.needs):
         do(["tools/install-deps", need], [part for part in parts if need in part.needs])
     parts = [part for part in parts if part.name not in problems]
-    for part in parts:
-        for command in part.before_builds:
-            do(command, [part])
     with concurrent.futures.ThreadPoolExecutor(1) as pool:
         fetched = pool.submit(fetch)  # much of it waits for downloads
+        for part in parts:
+            for command in part.before_builds:
+                do(command, [part])
         for preset in dict.fromkeys(preset for part in parts for preset in part.builds):
             users = [part for part in parts if preset in part.builds]
             do(["tools/build", preset, *dict.fromkeys(target for part in users for target in part.builds[preset])], users, f"build/logs/build-{preset}.log")

@@ -12,4 +12,5 @@ fulmar_test(client_test
   SRCS consumer/consumer_test.cc consumer/expiry_test.cc producer/balancers_test.cc producer/producer_test.cc protocol/coding_test.cc protocol/errors_test.cc testing/fake_server.cc
   DEPS fulmar_client fulmar_sim
   LABELS core)
+set_tests_properties(client_test PROPERTIES COST 40)  # long tests start first
 fulmar_fuzzer(client_decoding_fuzzer SRCS protocol/decoding_fuzzer.cc DEPS fulmar_client_protocol CORPUS protocol/corpus)

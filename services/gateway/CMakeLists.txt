@@ -15,5 +15,6 @@ add_subdirectory(stream)
 fulmar_test(gateway_test
   SRCS call_target_convert_test.cc classic_client_test.cc gateway_handler_test.cc
   DEPS fulmar_gateway_edge fulmar_broker_edge fulmar_sim fulmar_stubs)
+set_tests_properties(gateway_test PROPERTIES COST 20)  # long tests start first
 
 fulmar_fuzzer(call_target_fuzzer SRCS call_target_fuzzer.cc DEPS fulmar_gateway CORPUS ../broker/edge/corpus/wire_walk)

@@ -1,4 +1,4 @@
-"""One Chromium for all cases, and a tab that judges what happens in it."""
+"""One Chromium for all cases of a worker, and a tab that judges what happens in it."""
 
 import contextlib
 import functools

@@ -8,8 +8,11 @@ from report import LOGS, ROOT, Case
 
 sys.path += [str(ROOT / "tests/integration"), *map(str, ROOT.glob("build/tools/browser/lib/*/site-packages"))]
 import browser
+import collector
 import harness
+import pytest
 
+WORKERS = 2  # each has a Chromium of its own
 MODULES = [
     "sources",
     "jobs",
@@ -30,6 +33,11 @@ harness.LOGS = LOGS / "console"
 harness.LOGS.mkdir(parents=True, exist_ok=True)
 for module in MODULES:
     importlib.import_module(module)
+
+
+def pytest_xdist_auto_num_workers(config: pytest.Config) -> int:
+    """With 0, the cases run in the main process."""
+    return 0 if config.option.list or len(collector.chosen(config)) <= 1 else WORKERS
 
 
 def pytest_cases(options: argparse.Namespace) -> list[Case]:

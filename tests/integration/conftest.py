@@ -8,6 +8,7 @@ import pathlib
 import shutil
 import subprocess
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 
 import collector
 import ctest
@@ -23,7 +24,7 @@ for module in sorted((ROOT / "tests/integration").glob("*.py")):  # importing a 
 
 SHARDS = 3  # of the Google Test program, side by side: mostly they wait
 WORKERS = 4
-GATE_WORKERS = 5  # its cases are light, and xdist hands them out in batches, so some workers are idle at the end
+GATE_WORKERS = 7  # its cases wait for three quarters of their time
 CONFIGURATION_HEAD = """# Configuration
 
 All settings of the servers. You can set each of them in four ways; later rows of this table override earlier ones:
@@ -86,12 +87,15 @@ def run_gtest(binaries: pathlib.Path, shard: int) -> list[Record]:
     return ctest.run_program(f"integration_test, part {shard}", program, log, again, 400, prefix="", env=environment)
 
 
+def run_gtest_shards(binaries: pathlib.Path) -> list[Record]:
+    """In threads of one case, because xdist would give neighbouring cases to the same worker."""
+    with ThreadPoolExecutor(SHARDS) as pool:
+        shards = pool.map(functools.partial(run_gtest, binaries), range(SHARDS))
+        return [record for records in shards for record in records]
+
+
 def pytest_cases(options: argparse.Namespace) -> Iterator[Case]:
-    for shard in range(SHARDS):
-        run, again = (
-            functools.partial(run_gtest, options.bin, shard),
-            harness.again("integration", options.bin, "gtest"),
-        )
-        yield Case(f"integration_test, part {shard}", run, again, step="gtest")
+    again = harness.again("integration", options.bin, "gtest")
+    yield Case("integration_test", functools.partial(run_gtest_shards, options.bin), again, step="gtest")
     for one in harness.CASES:
         yield harness.for_pytest(one, "integration", options.bin)

@@ -23,6 +23,7 @@ HERE = pathlib.Path(__file__).resolve().parent
 STEPS = ["checker", "simulation", "rounds", "planted", "disk"]
 GATE_STEPS = ["checker", "rounds", "planted"]  # its unit tests have the simulation, and its integration tests a full disk
 GATE_ROUNDS, SHORT_ROUNDS, LONG_ROUNDS = 8, 20, 280
+GATE_WORKERS = 2  # its short series mostly wait for the last deliveries
 ROUNDS_OF_A_LONG_SERIES = 10
 # (power loss, progress.flush_interval in ms, cluster), in turn
 KINDS = [(True, 100, False), (True, 0, False), (False, 100, False), (True, 100, True)]
@@ -36,14 +37,24 @@ def pytest_addoption(parser):
     add("--series", type=int, help="of the step rounds, only the series with this number")
 
 
+def pytest_xdist_auto_num_workers(config):
+    """With 0, the cases run in the main process."""
+    return GATE_WORKERS if config.option.gate and not config.option.list else 0
+
+
 def pytest_sessionstart(session):
     options = session.config.option
     if unknown := set(options.only) - set(STEPS):
         raise pytest.UsageError(f"--only {', '.join(unknown)}: the steps are {', '.join(STEPS)}")
     options.only = options.only or (GATE_STEPS if options.gate else STEPS)
     options.rounds = options.rounds or (LONG_ROUNDS if options.long else GATE_ROUNDS if options.gate else SHORT_ROUNDS)
-    options.logs = logs_of_run("torture", options)
+    from_main = getattr(session.config, "workerinput", None)
+    options.logs = pathlib.Path(from_main["logs"]) if from_main else logs_of_run("torture", options)
     options.started, options.outcomes, options.planted = time.monotonic(), [], ""  # for write_results()
+
+
+def pytest_configure_node(node):
+    node.workerinput["logs"] = str(node.config.option.logs)
 
 
 def pytest_cases(options):

@@ -24,6 +24,8 @@ GO_WANTED = (1, 24)
 GO_TOOLCHAIN = "go1.24.9"
 MAVEN_COPY = "org.apache.maven.plugins:maven-dependency-plugin:3.6.1:copy-dependencies"
 MAVEN = threading.Lock()  # two of them would write the same files of its repository
+# Maven and javac end within seconds, before the JVM's second compiler has paid for itself.
+SHORT_LIVED_JVM = "-XX:TieredStopAtLevel=1"
 STEP_SECONDS = 1800  # some compile a lot, beside tests that go first
 
 
@@ -73,14 +75,23 @@ def version_of(command):
     return subprocess.run(command, capture_output=True, text=True, timeout=60, check=False).stdout
 
 
+def copy_jars(log, source, folder, *options):
+    with MAVEN:
+        step(log, [need("mvn"), "-B", "-q", "-f", source / "pom.xml", *options, MAVEN_COPY, f"-DoutputDirectory={folder}"],
+             env={"MAVEN_OPTS": f"{SHORT_LIVED_JVM} {os.environ.get('MAVEN_OPTS', '')}"})
+
+
+def compile_java(log, jars, classes, *arguments):
+    classes.mkdir(exist_ok=True)
+    step(log, [need("javac"), "-d", classes, f"-J{SHORT_LIVED_JVM}", "-cp", f"{jars}/*", *arguments])
+
+
 def install_java(source, target, log, is_fresh):
-    java, javac, mvn = need("java"), need("javac"), need("mvn")
+    java = need("java")
     jars, classes = target / "lib", target / "classes"
     if not is_fresh:
-        with MAVEN:
-            step(log, [mvn, "-B", "-q", "-f", source / "pom.xml", MAVEN_COPY, f"-DoutputDirectory={jars}"])
-        classes.mkdir(exist_ok=True)
-        step(log, [javac, "-d", classes, "-cp", f"{jars}/*", source / "src" / "Agent.java"])
+        copy_jars(log, source, jars)
+        compile_java(log, jars, classes, source / "src" / "Agent.java")
     jar = next(jars.glob(JAVA_CLIENT + "*.jar")).stem
     # C1 only and a small heap: four agents share the machine with the servers, and none of them computes.
     return Language("java", [java, "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Xmx512m", "-Duser.home={home}",
@@ -91,16 +102,14 @@ def install_java(source, target, log, is_fresh):
 
 def install_java_classic(source, target, log, is_fresh, version="5.5.0", server="5.5.0", main="ClassicAgent"):
     """RocketMQ's classic client; one agent for all its versions. A RocketMQ of the version `server` comes into the folder of that name."""
-    java, javac, mvn = need("java"), need("javac"), need("mvn")
+    java = need("java")
     jars, classes = target / "lib", target / "classes"
     if not is_fresh:
         wanted = [(jars, version, ["-Pversion4"] if version.startswith("4") else [])] + ([(target / "server", server, ["-Pserver"])] if server else [])
         for folder, its_version, profile in wanted:
             shutil.rmtree(folder, ignore_errors=True)
-            with MAVEN:
-                step(log, [mvn, "-B", "-q", "-f", source / "pom.xml", *profile, f"-Dclassic.version={its_version}", MAVEN_COPY, f"-DoutputDirectory={folder}"])
-        classes.mkdir(exist_ok=True)
-        step(log, [javac, "-d", classes, "-cp", f"{jars}/*", "-sourcepath", AGENTS / "java-classic" / "src", source / "src" / f"{main}.java"])
+            copy_jars(log, source, folder, *profile, f"-Dclassic.version={its_version}")
+        compile_java(log, jars, classes, "-sourcepath", AGENTS / "java-classic" / "src", source / "src" / f"{main}.java")
     return Language(target.name, [java, "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Xmx512m", "-Duser.home={home}",
                                   f"-Dinterop.language={target.name}", f"-Dinterop.client_version={version}",
                                   "-cp", f"{classes}:{jars}/*", main], {}, "", [], target)
