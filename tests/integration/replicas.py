@@ -365,3 +365,27 @@ def _(context):
             check(shown["role"] == "leader" and shown["active"], shown)
             transfers += 1
     check(transfers, "no transfer succeeded")
+
+
+@case("shard transfer to a replica that does not answer is refused, and the leader stays")
+def _(context):
+    cluster = Cluster(context)
+    gone = (cluster.leader() + 1) % 3
+    until(lambda: cluster.follows(gone), FILL_SECONDS, "it has everything")
+    cluster.brokers[gone].stop(signal.SIGKILL)
+    until(lambda: not cluster.replicas()[gone + 1]["active"], FAILOVER_SECONDS, "it is silent")
+    term = cluster.registry.json("shard", "list", "shard-0")[0]["term"]
+    done = cluster.registry.run_ctl("shard", "transfer", "shard-0", gone + 1)
+    check(done.returncode == 5 and f"replica {gone + 1} of shard-0 does not answer" in str(done.stderr), done)
+    same(cluster.registry.json("shard", "list", "shard-0")[0]["term"], term, "the term")
+
+
+@case("shard list at a follower does not call the others silent, and says whom to ask")
+def _(context):
+    cluster = Cluster(context)
+    leader = cluster.leader()
+    until(lambda: cluster.follows((leader + 1) % 3), FILL_SECONDS, "it follows")
+    follower = cluster.brokers[(leader + 1) % 3]
+    done = follower.run_ctl("shard", "list")
+    check(str(done.stdout).count("unknown") == 2 and "silent" not in str(done.stdout) and "Ask its leader" in str(done.stderr), done)
+    same([one["lag"] for one in follower.json("shard", "list")[0]["replicas"]], [None] * 3, "lags")

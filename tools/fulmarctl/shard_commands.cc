@@ -27,6 +27,7 @@ using nlohmann::ordered_json;
 
 constexpr absl::Duration kLookPeriod = absl::Milliseconds(500), kTellPeriod = absl::Seconds(2);
 constexpr absl::Duration kSilence = absl::Minutes(1);  // of a replica that never comes
+constexpr absl::Duration kFirstContact = absl::Seconds(3);  // with a leader, after a start or an election
 constexpr uint64_t kSmallLag = 1000;  // entries; the leader refuses a voter that lacks more
 
 const char* RoleText(const Replica& replica) {
@@ -51,6 +52,19 @@ absl::StatusOr<std::vector<ShardReplicas>> ListOf(Session& session, const std::s
   return std::vector<ShardReplicas>(answer->shards().begin(), answer->shards().end());
 }
 
+// Only the leader knows how the replicas are. Any other one calls all but itself inactive.
+bool IsFollowersView(const ShardReplicas& shard) {
+  return shard.problem().empty() &&
+         std::ranges::any_of(shard.replicas(), [](const Replica& one) { return one.role() == admin::v1::REPLICA_ROLE_LEADER && !one.active(); });
+}
+
+bool IsLagKnown(const ShardReplicas& shard, const Replica& replica) { return !replica.lag_unknown() && !IsFollowersView(shard); }
+
+const char* StateText(const ShardReplicas& shard, const Replica& replica) {
+  if (replica.active()) return "active";
+  return IsFollowersView(shard) ? "unknown" : "silent";
+}
+
 absl::Status List(Session& session, const std::string& shard, bool json) {
   const absl::StatusOr<std::vector<ShardReplicas>> shards = ListOf(session, shard);
   if (!shards.ok()) return shards.status();
@@ -64,7 +78,7 @@ absl::Status List(Session& session, const std::string& shard, bool json) {
                             {"endpoint", replica.endpoint()},
                             {"active", replica.active()},
                             {"matched", replica.matched()},
-                            {"lag", replica.lag_unknown() ? ordered_json() : ordered_json(replica.lag())},
+                            {"lag", IsLagKnown(one, replica) ? ordered_json(replica.lag()) : ordered_json()},
                             {"diskFull", replica.disk_full()}});
         if (replica.has_free_disk_bytes()) replicas.back()["freeDiskBytes"] = replica.free_disk_bytes();
       }
@@ -76,11 +90,13 @@ absl::Status List(Session& session, const std::string& shard, bool json) {
   std::vector<std::vector<std::string>> rows;
   for (const ShardReplicas& one : *shards) {
     for (const Replica& replica : one.replicas()) {
-      rows.push_back({one.shard(), absl::StrCat(replica.id()), RoleText(replica), replica.active() ? "active" : "silent", replica.lag_unknown() ? "?" : absl::StrCat(replica.lag()), DiskText(replica),
+      rows.push_back({one.shard(), absl::StrCat(replica.id()), RoleText(replica), StateText(one, replica), IsLagKnown(one, replica) ? absl::StrCat(replica.lag()) : "?", DiskText(replica),
                       absl::StrCat(one.term()), replica.endpoint().empty() ? "-" : replica.endpoint(), one.problem().empty() ? "-" : one.problem()});
     }
   }
   std::cout << Table({"SHARD", "REPLICA", "ROLE", "STATE", "LAG", "DISK", "TERM", "ENDPOINT", "PROBLEM"}, rows);
+  if (std::ranges::any_of(*shards, IsFollowersView))
+    std::cerr << "This server does not lead, so it does not know how the others are. Ask its leader; `fulmarctl cluster status` shows the address\n";
   return absl::OkStatus();
 }
 
@@ -241,11 +257,26 @@ absl::Status Replace(Session& session, const Arguments& arguments, bool json) {
   return status;
 }
 
+bool HasSilentVoter(const ShardReplicas& shard, uint64_t id) {
+  return shard.problem().empty() && !IsFollowersView(shard) &&
+         std::ranges::any_of(shard.replicas(), [id](const Replica& one) { return one.id() == id && HasVote(one) && !one.active(); });
+}
+
+// A handover to a replica that is gone pauses the shard, and can cause an election. Returns the list that it saw last.
+absl::StatusOr<std::vector<ShardReplicas>> AwaitNotSilent(Session& session, const std::string& shard, uint64_t id) {
+  for (const absl::Time end = absl::Now() + kFirstContact; absl::Now() < end;) {
+    absl::StatusOr<std::vector<ShardReplicas>> shards = ListOf(session, shard);
+    if (!shards.ok() || std::ranges::none_of(*shards, [id](const ShardReplicas& one) { return HasSilentVoter(one, id); })) return shards;
+    std::this_thread::sleep_for(absl::ToChronoMilliseconds(kLookPeriod / 10));
+  }
+  return absl::UnavailableError(absl::StrCat("replica ", id, " of ", shard, " does not answer, so the leader stays; see `fulmarctl shard list`"));
+}
+
 absl::Status Transfer(Session& session, const Arguments& arguments, bool json) {
   admin::v1::TransferLeaderRequest request;
   request.set_shard(arguments.shard);
   request.set_to(arguments.id);
-  const absl::StatusOr<std::vector<ShardReplicas>> before = ListOf(session, arguments.shard);
+  const absl::StatusOr<std::vector<ShardReplicas>> before = AwaitNotSilent(session, arguments.shard, arguments.id);
   if (!before.ok()) return before.status();
   uint64_t term = 0, old = 0;
   for (const ShardReplicas& one : *before) {
@@ -447,7 +478,7 @@ void AddShardCommands(CLI::App& app, Invocation& invocation) {
     });
     return std::pair(command, arguments);
   };
-  const auto with_shard = [](const auto& made) { made.first->add_option("SHARD", made.second->shard, "The name of the shard. For the offset service: \"offset\", with --endpoint naming one of its servers")->required(); };
+  const auto with_shard = [](const auto& made) { made.first->add_option("SHARD", made.second->shard, "The name of the shard. For the offset service: \"offset\", with --endpoint naming its leader")->required(); };
 
   const auto list = add("list", "List all replicas with their roles, and how many log entries they are behind",
                         [](Session& session, const Arguments& arguments, bool json) { return List(session, arguments.shard, json); });
