@@ -267,12 +267,14 @@ int Main(int argc, char** argv) {
   CLI::App* rebuild = index_command->add_subcommand("rebuild", "Delete the index and build it again from the log, on a replica at its next start; give it the server's configuration");
   auto rebuild_arguments = std::make_shared<RoleArguments>();
   AddRoleOptions(*rebuild, rebuild_arguments);
-  rebuild->callback([&exit_code, rebuild, rebuild_arguments] {
+  auto rebuild_log = std::make_shared<std::string>();
+  rebuild->add_option("--log", *rebuild_log, "Rebuild only the index of this log, in a data folder that has both")->check(CLI::IsMember({"broker", "offset"}));
+  rebuild->callback([&exit_code, rebuild, rebuild_arguments, rebuild_log] {
     const Interruption interruption("nothing is lost; run the command again");
     const std::unique_ptr<Config> config = ConfigOf(*rebuild_arguments, rebuild->remaining());
     if (const absl::Status loaded = config->Load(); !loaded.ok()) {
       exit_code = Fail(loaded, kUsage);
-    } else if (const absl::Status rebuilt = RebuildIndexes(config->options()); !rebuilt.ok()) {
+    } else if (const absl::Status rebuilt = RebuildIndexes(config->options(), *rebuild_log); !rebuilt.ok()) {
       exit_code = Fail(rebuilt, kFailed);
     }
   });

@@ -84,6 +84,16 @@ absl::Status CheckFitsLog(const std::string& log_dir, const std::string& shard, 
                                                     "', so give the command the server's configuration, with broker.shard"));
 }
 
+absl::Status CheckMayRebuild(const ProcessOptions& options, const log::LogOptions& log, const std::vector<std::string>& replicas, common::Files& files) {
+  FULMAR_RETURN_IF_ERROR(CheckNotInUse(log.dir, options.server.data, files));
+  return CheckFitsLog(log.dir, log.shard_name, replicas, files);
+}
+
+// For a data folder that two servers share.
+absl::Status OfferOnly(std::string_view other_log, const absl::Status& refusal) {
+  return {refusal.code(), absl::StrCat(refusal.message(), ". To rebuild only the other index in this folder, add --log ", other_log)};
+}
+
 // The log's last entries may add a voter, without which it would never be applied to its end.
 absl::StatusOr<log::LogStats> StatsIfAlone(const log::ReplicaGroup& group, log::LogStats stats) {
   for (const log::ReplicaState& replica : group.replicas) {
@@ -156,18 +166,19 @@ absl::Status RebuildBroker(const ProcessOptions& options, Machine& machine) {
 
 }  // namespace
 
-absl::Status RebuildIndexes(const ProcessOptions& options) {
+absl::Status RebuildIndexes(const ProcessOptions& options, std::string_view only_log) {
   Machine machine;
   const DataDirs dirs(options.server.data);
-  FULMAR_ASSIGN_OR_RETURN(const bool has_offset, machine.files.Exists(dirs.offset_log));
-  FULMAR_ASSIGN_OR_RETURN(const bool has_broker, machine.files.Exists(dirs.broker_log));
+  FULMAR_ASSIGN_OR_RETURN(const bool offset_exists, machine.files.Exists(dirs.offset_log));
+  FULMAR_ASSIGN_OR_RETURN(const bool broker_exists, machine.files.Exists(dirs.broker_log));
+  const bool has_offset = offset_exists && only_log != "broker", has_broker = broker_exists && only_log != "offset";
   if (!has_offset && !has_broker) {
-    return absl::NotFoundError(absl::StrCat("no log below ", options.server.data, "; name the data folder with --data"));
+    return absl::NotFoundError(absl::StrCat("no log below ", options.server.data, only_log.empty() ? "" : "/", only_log, "; name the data folder with --data"));
   }
-  for (const std::string& log_dir : {has_offset ? dirs.offset_log : "", has_broker ? dirs.broker_log : ""})
-    if (!log_dir.empty()) FULMAR_RETURN_IF_ERROR(CheckNotInUse(log_dir, options.server.data, machine.files));
-  if (has_offset) FULMAR_RETURN_IF_ERROR(CheckFitsLog(dirs.offset_log, OffsetCoreOptionsOf(options).log.shard_name, options.offset.replicas, machine.files));
-  if (has_broker) FULMAR_RETURN_IF_ERROR(CheckFitsLog(dirs.broker_log, options.broker.shard, options.broker.replicas, machine.files));
+  const absl::Status offset_fits = has_offset ? CheckMayRebuild(options, OffsetCoreOptionsOf(options).log, options.offset.replicas, machine.files) : absl::OkStatus();
+  const absl::Status broker_fits = has_broker ? CheckMayRebuild(options, ShardOptionsOf(options).log, options.broker.replicas, machine.files) : absl::OkStatus();
+  if (!offset_fits.ok()) return has_broker && broker_fits.ok() ? OfferOnly("broker", Annotate(offset_fits, "offset service")) : offset_fits;
+  if (!broker_fits.ok()) return has_offset ? OfferOnly("offset", Annotate(broker_fits, "broker")) : broker_fits;
   if (has_offset) FULMAR_RETURN_IF_ERROR(Annotate(RebuildOffset(options, machine), "offset service"));
   if (has_broker) FULMAR_RETURN_IF_ERROR(Annotate(RebuildBroker(options, machine), "broker"));
   std::cerr << "done\n";

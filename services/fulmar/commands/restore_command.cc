@@ -37,7 +37,11 @@ absl::StatusOr<std::vector<std::unique_ptr<common::File>>> PrepareRestore(common
   for (const DataPart& part : parts) {
     FULMAR_ASSIGN_OR_RETURN(const bool has_log, files.Exists(log::RaftStatePath(dirs.*part.log)));
     FULMAR_ASSIGN_OR_RETURN(const bool unfinished, files.Exists(RestoreMark(dirs.*part.log)));
-    if (has_log && !unfinished) return absl::AlreadyExistsError(absl::StrCat(dirs.*part.log, " holds a log already"));
+    if (!has_log || unfinished) continue;
+    return absl::AlreadyExistsError(
+        absl::StrCat(dirs.*part.log, " holds a log already. To replace it, stop its server and move ",
+                     std::filesystem::path(dirs.*part.log).parent_path().string(), " away",
+                     parts.size() > 1 ? ". To keep it, name the other one with --log" : ""));
   }
   std::vector<std::unique_ptr<common::File>> locks;
   for (const DataPart& part : parts) {
