@@ -54,11 +54,9 @@ class ExecWorker {
       std::cerr << absl::StrCat("fulmarctl: message ", CellText(message.id), ", attempt ", message.attempt, ": ",
                                 ran.message(), "\n");
     }
-    const absl::MutexLock lock(&mutex_);
-    ++(ran.ok() ? succeeded_ : failed_);
-    changed_.SignalAll();
-    // Otherwise this thread would take the next message. No pause comes if the consumer's creation fails meanwhile.
-    if (is_stopped_) mutex_.AwaitWithTimeout(absl::Condition(&is_paused_), absl::Seconds(10));
+    CountEnd(ran);
+    // Without the pause, this thread would take the next message. It fails only for a consumer that is closing.
+    if (IsStopped()) (void)client::PushConsumer::PauseFromListener();
     return ran.ok() ? client::Outcome::kAck : client::Outcome::kRetry;
   }
 
@@ -66,12 +64,6 @@ class ExecWorker {
     const absl::MutexLock lock(&mutex_);
     is_stopped_ = true;
     changed_.SignalAll();
-  }
-
-  // The consumer calls Process() for no further message.
-  void NotePaused() {
-    const absl::MutexLock lock(&mutex_);
-    is_paused_ = true;
   }
 
   // Returns after Stop(), or when no program has run for the time `idle`.
@@ -106,6 +98,17 @@ class ExecWorker {
                                            WouldFailAll(*exit_code) ? ", which stops this worker" : ""));
   }
 
+  void CountEnd(const absl::Status& ran) {
+    const absl::MutexLock lock(&mutex_);
+    ++(ran.ok() ? succeeded_ : failed_);
+    changed_.SignalAll();
+  }
+
+  bool IsStopped() {
+    const absl::MutexLock lock(&mutex_);
+    return is_stopped_;
+  }
+
   bool IsBusyLocked() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) { return started_ > succeeded_ + failed_; }
 
   const std::string command_;
@@ -115,7 +118,6 @@ class ExecWorker {
   uint64_t succeeded_ ABSL_GUARDED_BY(mutex_) = 0;
   uint64_t failed_ ABSL_GUARDED_BY(mutex_) = 0;
   bool is_stopped_ ABSL_GUARDED_BY(mutex_) = false;
-  bool is_paused_ ABSL_GUARDED_BY(mutex_) = false;
 };
 
 }  // namespace
@@ -143,7 +145,6 @@ absl::Status ReceiveAndExec(Session& session, const ExecOptions& options) {
   // Silence means that nothing is left only if the consumer could have received something.
   const absl::Status receiving = ToAbsl(consumer.status());
   (void)consumer.Pause();  // It fails only for a consumer that is closed.
-  worker.NotePaused();
   consumer.Close(client::Duration::zero());
   FULMAR_RETURN_IF_ERROR(receiving);
   return worker.Result();

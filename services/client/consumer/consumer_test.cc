@@ -483,6 +483,24 @@ TEST_P(PushConsumerTest, APausedConsumerBeginsNothingAndClosesWithoutWaiting) {
   EXPECT_EQ(consumer.Resume().code(), Code::kClosed);
 }
 
+TEST_P(PushConsumerTest, AListenerThatPausesItsConsumerGetsNoFurtherMessage) {
+  Server server = Serving({.messages = Numbered(5)});
+  Texts seen;
+  const auto listen = [&seen](const ReceivedMessage& message) {
+    seen.push_back(message.id);
+    EXPECT_TRUE(PushConsumer::PauseFromListener().ok());
+    return Outcome::kAck;
+  };
+  PushConsumer consumer = Pushing(server, listen, {.threads = 1});
+
+  EXPECT_TRUE(WaitForAcks(server, 1));
+  consumer.Close(1h);
+
+  EXPECT_EQ(seen, Texts{"0"});
+  EXPECT_TRUE(server.state().retried.empty());
+  EXPECT_EQ(PushConsumer::PauseFromListener().code(), Code::kInvalidArgument);
+}
+
 TEST(PushCallsTest, WhatIsPrefetchedWaitsThroughAPause) {
   Server server({.messages = Numbered(5)});
   StuckAtFirst listener;

@@ -17,9 +17,12 @@ constexpr Duration kBetweenTurnLooks(50);
 
 // One worker's part of a delivery.
 struct Listening::Job {
-  Job(Feed& from, const DeliveryPtr& of) : feed(from), delivery(of) { current_job_ = this; }
+  Job(const Listening& by, Feed& from, const DeliveryPtr& of) : listening(by), feed(from), delivery(of) {
+    current_job_ = this;
+  }
   ~Job() { current_job_ = nullptr; }
 
+  const Listening& listening;
   Feed& feed;
   const DeliveryPtr& delivery;
   // While the listener runs: what it has got, and where that is in the delivery.
@@ -29,8 +32,13 @@ struct Listening::Job {
 
 thread_local const Listening::Job* Listening::current_job_ = nullptr;
 
-Listening::Listening(Session& session, const PushConsumerOptions& options, Event& giving_up, Listeners listeners)
-    : session_(session), options_(options), giving_up_(giving_up), listeners_(std::move(listeners)) {}
+Listening::Listening(Session& session, const PushConsumerOptions& options, Event& giving_up, Listeners listeners,
+                     std::function<Status()> pause)
+    : session_(session),
+      options_(options),
+      giving_up_(giving_up),
+      listeners_(std::move(listeners)),
+      pause_(std::move(pause)) {}
 
 std::vector<Task> Listening::TasksFor(Feed& feed, const DeliveryPtr& delivery) {
   const Settings& settings = session_.presence().settings();
@@ -42,14 +50,14 @@ std::vector<Task> Listening::TasksFor(Feed& feed, const DeliveryPtr& delivery) {
     for (size_t i = 0; i < delivery->size(); ++i) groups[(*delivery)[i].message_group].push_back(i);
     for (const auto& group : groups) {
       tasks.emplace_back([this, &feed, delivery, settings, line = group.second] {
-        Job job(feed, delivery);
+        Job job(*this, feed, delivery);
         ProcessInOrder(job, line, settings);
       });
     }
     return tasks;
   }
   tasks.assign(std::min(options_.threads, delivery->size()), [this, &feed, delivery] {
-    Job job(feed, delivery);
+    Job job(*this, feed, delivery);
     listeners_.batch && !options_.ledger ? ProcessBatches(job) : ProcessAll(job);
   });
   return tasks;
@@ -63,6 +71,11 @@ Status Listening::CheckHeld(const ReceivedMessage& message) {
       return job->feed.AwaitSure(job->delivery, job->indexes[i]);
   }
   return Invalid("CheckHeld() is for the thread of a running listener, and for a message of that call");
+}
+
+Status Listening::PauseFromListener() {
+  if (current_job_ == nullptr) return Invalid("PauseFromListener() is for the thread of a running listener");
+  return current_job_->listening.pause_();
 }
 
 // Together with the other workers.

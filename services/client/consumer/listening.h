@@ -3,6 +3,7 @@
 
 #include <atomic>
 #include <cstddef>
+#include <functional>
 #include <optional>
 #include <span>
 #include <vector>
@@ -22,14 +23,17 @@ struct Listeners {
 // that it has lost or no longer wants. Borrows: the references. Threads: the workers, except for TasksFor().
 class Listening {
  public:
-  Listening(Session& session, const PushConsumerOptions& options, Event& giving_up, Listeners listeners);
+  // `pause` pauses the whole consumer.
+  Listening(Session& session, const PushConsumerOptions& options, Event& giving_up, Listeners listeners,
+            std::function<Status()> pause);
 
   // On the loop: for the messages of `delivery` that no worker has claimed.
   std::vector<Task> TasksFor(Feed& feed, const DeliveryPtr& delivery);
   Workers::Pace pace() const { return pace_; }
 
-  // See PushConsumer::CheckHeld().
+  // See the methods of PushConsumer.
   static Status CheckHeld(const ReceivedMessage& message);
+  static Status PauseFromListener();
 
  private:
   struct Job;
@@ -53,6 +57,7 @@ class Listening {
   const PushConsumerOptions& options_;
   Event& giving_up_;
   const Listeners listeners_;
+  const std::function<Status()> pause_;
   std::atomic<Workers::Pace> pace_ = Workers::Pace::kAllThreads;
   std::atomic<LedgerGuard::Scope> ledger_scope_ = LedgerGuard::Scope::kGroup;
   std::atomic<int> max_attempts_ = 0;

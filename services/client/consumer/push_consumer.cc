@@ -34,7 +34,8 @@ class PushConsumer::Impl {
   Impl(std::unique_ptr<Session> session, PushConsumerOptions options, Listeners listeners)
       : session_(std::move(session)),
         options_(std::move(options)),
-        listening_(*session_, options_, giving_up_, std::move(listeners)) {}
+        listening_(*session_, options_, giving_up_, std::move(listeners),
+                   [this] { return SetPaused(std::nullopt, true); }) {}
 
   ~Impl() {
     Close(std::chrono::seconds(10));
@@ -237,6 +238,7 @@ Status PushConsumer::Pause() { return impl_->SetPaused(std::nullopt, true); }
 Status PushConsumer::Pause(const std::string& topic) { return impl_->SetPaused(topic, true); }
 Status PushConsumer::Resume() { return impl_->SetPaused(std::nullopt, false); }
 Status PushConsumer::Resume(const std::string& topic) { return impl_->SetPaused(topic, false); }
+Status PushConsumer::PauseFromListener() { return Listening::PauseFromListener(); }
 Status PushConsumer::status() const { return impl_->ReadStatus(); }
 Statistics PushConsumer::statistics() const { return impl_->session().ReadStatistics(); }
 void PushConsumer::Close(Duration grace) { impl_->Close(grace); }

@@ -109,6 +109,9 @@ class PushConsumer {
   Status Pause(const std::string& topic);
   Status Resume();
   Status Resume(const std::string& topic);
+  // Pause() for the consumer whose listener runs on this thread. It also works before Create() has returned.
+  // Errors: kInvalidArgument (no listener runs on this thread).
+  static Status PauseFromListener();
 
   // For readiness probes: OK while it can receive from every shard of every topic that is not paused, and otherwise
   // why not. It waits for no server.
