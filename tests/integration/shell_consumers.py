@@ -221,7 +221,8 @@ def _(context):
         later = shards.json("give-back", "jobs", one["receiptHandle"], "--group", "g", "--after", "2h")
         shards.ctl("ack", "jobs", later["receiptHandle"], "--group", "g")
     same(lag(shards), 0)
-    check("handle" in shards.ctl("ack", "jobs", "nonsense", "--group", "g", status=USAGE).lower(), "it says why")
+    said = shards.ctl("ack", "jobs", "nonsense", "--group", "g", status=USAGE)
+    check(said.startswith("fulmarctl: message not acknowledged: ") and "handle" in said.lower(), said)
 
 
 @case("fulmarctl send --message-id: a dedup window stores a repeated command once, and other ids each", gate=True)

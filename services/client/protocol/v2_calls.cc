@@ -142,8 +142,8 @@ void AckV2(Rpc& rpc, const std::string& address, const pb::AckMessageRequest& re
     for (const pb::AckMessageResultEntry& entry : response->entries()) {
       const Status one = StatusOf(entry.status(), address);
       if (one.ok() || (!status.ok() && !IsTransient(one))) continue;
-      status = {one.code(), "message " + entry.message_id() + " not acknowledged: " + one.message(),
-                one.protocol_code()};
+      const std::string which = entry.message_id().empty() ? "message" : "message " + entry.message_id();
+      status = {one.code(), which + " not acknowledged: " + one.message(), one.protocol_code()};
     }
     done(status.ok() ? StatusOf(response->status(), address) : status);
   });
