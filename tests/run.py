@@ -36,6 +36,7 @@ class Part:
     before_builds: list[list[str]] = dataclasses.field(default_factory=list)  # commands whose results the builds embed; their failure fails this part
     programs: str = "release"  # the folder in build/ whose programs it tests; "profiled" has those of packages and images
     folder: str = ""  # of its runner in tests/, if that is not its name
+    only: str = ""  # an expression for its cases, if it does not leave the choice to --gate and --long
 
 
 SERVER = ["fulmar", "fulmarctl", "fulmar-archive", "fulmar-bench"]
@@ -50,7 +51,7 @@ CONSOLE = Part("console", "the web console in Chromium", ["browser"], [], {"rele
 
 # The first part needs only the programs of tools/quickstart, so a newcomer has its result at once.
 TUTORIAL = Part("tutorial", "the tutorial's commands on a running server", [], [], {"release": ["fulmar", "fulmarctl"]}, 300,
-                arguments=["--only", "^docs/tutorial.md"], folder="integration")
+                folder="integration", only="^docs/tutorial.md: .* with shorter waits")
 
 # What the README's command runs, in this order. None of it needs a linter or a second compiler.
 USUAL = [
@@ -159,8 +160,8 @@ def run(command, log, limit):
 
 
 def run_part(part, options):
-    level = ["--gate"] if options.gate else ["--long"] if options.long else []
-    command = [ROOT / "tests" / (part.folder or part.name) / "run", "--bin", ROOT / "build" / part.programs / "bin", *level, *part.arguments]
+    choice = ["--only", part.only] if part.only else ["--gate"] if options.gate else ["--long"] if options.long else []
+    command = [ROOT / "tests" / (part.folder or part.name) / "run", "--bin", ROOT / "build" / part.programs / "bin", *choice, *part.arguments]
     records = run(command, LOGS / f"{part.name}.log", LONG_LIMIT_SECONDS if options.long else part.limit_seconds)
     if options.gate and (missing := promises.unguarded(part.name, [record.name for record in records])):
         records.append(Record("FAIL", "tests/promises.py", f"no test has run for: {'; '.join(missing)}"))
@@ -221,25 +222,24 @@ def stages(parts, options):
     return [stage for stage in ([part for part in parts if part == TUTORIAL], [part for part in parts if part != TUTORIAL]) if stage]
 
 
-def run_parts(parts, options):
-    """Yields the name of each part with its records and its time. An empty name stands for installing and building."""
+def run_parts(parts, options, table):
+    """Yields the name of each part with its records. Adds a row to the table for each part, and for each time that it installs and builds."""
     for stage in stages(parts, options):
         print(f"== installing and building for: {', '.join(part.name for part in stage)}; FULMAR_SEED={report.seed()}", flush=True)
         took = stopwatch()
         problems = prepare(stage)
-        yield "", [], took()
+        table.append(f"{'install and build':52}{took()}")
         for part in stage:
             print(f"== {part.name} ({parts.index(part) + 1} of {len(parts)}): {part.what}", flush=True)
             took = stopwatch()
             records = [problems[part.name]] if part.name in problems else run_part(part, options)
-            yield part.name, records, took()
+            table.append(row(part.name, records, took()))
+            yield part.name, records
             if options.fail_fast and any(record.word == "FAIL" for record in records):
                 return
 
 
 def row(name, records, took):
-    if not name:
-        return f"{'install and build':52}{took}"
     counts = collections.Counter(record.word for record in records)
     return f"{name:12} {counts['PASS']:6} passed {counts['FAIL']:4} failed {counts['SKIP']:4} skipped {took}"
 
@@ -251,11 +251,9 @@ def main():
     repeats = options.named and not options.status
     results = {part.name: records for part in options.parts if kept and not repeats and (records := kept.of(part.name)) is not None}
     table = [row(name, records, "in an earlier run") for name, records in results.items()]
-    for name, records, took in run_parts([] if options.status else [part for part in options.parts if part.name not in results], options):
-        table.append(row(name, records, took))
-        if name:
-            results[name] = records
-        if name and kept:
+    for name, records in run_parts([] if options.status else [part for part in options.parts if part.name not in results], options, table):
+        results[name] = records
+        if kept:
             kept.keep(name, records)
     table.append(f"{'together':52}{whole()}")
     if kept:

@@ -38,7 +38,8 @@ def follow(context, server, page):
         )
 
 
-@case("docs/tutorial.md: every command prints what the page says, with shorter waits", gate=True)
+# The gate runs this case as a part of its own, before all others.
+@case("docs/tutorial.md: every command prints what the page says, with shorter waits")
 def _(context):
     page = (DOCS / "tutorial.md").read_text().replace("--invisible 10s", "--invisible 1s")
     follow(context, context.server("--broker.receive.min_invisible_duration=1s"), page)
