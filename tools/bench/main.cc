@@ -17,7 +17,7 @@ constexpr char kFooter[] = R"(Examples:
   fulmar-bench timers --waiting 1000000 --due-rate 1000
   fulmar-bench blocked --groups 10000 --behind 1000000 --duration 1h
 
-All figures of docs/performance.md: tools/bench/first_slice.
+tools/bench/README.md names the scripts that make the figures of docs/performance.md.
 Exit codes: 0 measured, 1 failed, 2 wrong usage.)";
 
 int Main(int argc, char** argv) {
