@@ -9,6 +9,7 @@
 #include <string>
 #include <vector>
 
+#include "absl/functional/function_ref.h"
 #include "absl/synchronization/mutex.h"
 #include "fulmar/version.h"
 #include "services/common/monitoring/log.h"
@@ -30,6 +31,8 @@
 #include "services/fulmar/process/library_log.h"
 #include "services/fulmar/process/roles.h"
 #include "services/fulmar/process/rpc_rights.h"
+#include "services/fulmar/process/temporary_folder.h"
+#include "services/fulmar/roles/throwaway.h"
 #include "services/mirror/commands.h"
 
 namespace fulmar {
@@ -87,6 +90,16 @@ void ForbidCoreFiles() {
   setrlimit(RLIMIT_CORE, &limit);
 }
 
+int RunServer(const ProcessOptions& options, absl::FunctionRef<absl::Status()> run) {
+  common::StartLogging({.json = options.logging.format == "json", .level = *common::ParseLogLevel(options.logging.level)});
+  TakeLibraryLogs();
+  if (!options.server.core_files) ForbidCoreFiles();
+  TuneAllocator();
+  const absl::Status ended = run();
+  common::StopLogging();
+  return ended.ok() ? 0 : Fail(ended, kFailed);
+}
+
 int RunRoleOf(Role role, const RoleArguments& arguments, std::vector<std::string> flags) {
   const std::unique_ptr<Config> config = ConfigOf(arguments, std::move(flags));
   if (const absl::Status loaded = config->Load(); !loaded.ok()) return Fail(loaded, kUsage);
@@ -95,14 +108,26 @@ int RunRoleOf(Role role, const RoleArguments& arguments, std::vector<std::string
   if (role == Role::kStandalone || role == Role::kBroker) restored.Update(CheckRestoreHasEnded(dirs.broker_log));
   if (role == Role::kStandalone || role == Role::kOffset) restored.Update(CheckRestoreHasEnded(dirs.offset_log));
   if (!restored.ok()) return Fail(restored, kFailed);
-  const LoggingOptions& logging = config->options().logging;
-  common::StartLogging({.json = logging.format == "json", .level = *common::ParseLogLevel(logging.level)});
-  TakeLibraryLogs();
-  if (!config->options().server.core_files) ForbidCoreFiles();
-  TuneAllocator();
-  const absl::Status ended = RunRole(role, *config);
-  common::StopLogging();
-  return ended.ok() ? 0 : Fail(ended, kFailed);
+  return RunServer(config->options(), [&] { return RunRole(role, *config); });
+}
+
+int RunThrowawayOf(const std::string& definitions, const std::vector<std::string>& flags) {
+  const absl::StatusOr<std::unique_ptr<Config>> config = ThrowawayConfig(flags);
+  if (!config.ok()) return Fail(config.status(), kUsage);
+  const absl::StatusOr<std::unique_ptr<TemporaryFolder>> folder = TemporaryFolder::Make();
+  if (!folder.ok()) return Fail(folder.status(), kFailed);
+  (*config)->options().server.data = (*folder)->path();
+  return RunServer((*config)->options(), [&] { return RunThrowaway(**config, definitions); });
+}
+
+void AddThrowawayCommand(CLI::App& app, int& exit_code) {
+  const auto definitions = std::make_shared<std::string>();
+  CLI::App* command = app.add_subcommand("throwaway", "A standalone server for tests, on free ports and in a temporary folder. It ends with the process that started it, and leaves nothing behind");
+  command->add_option("--definitions", *definitions, "Topics, groups and subscriptions to create, in the format of `fulmarctl apply`")->check(CLI::ExistingFile);
+  command->allow_extras();
+  command->footer("When it is ready, it prints one line: the endpoint for clients, a blank, and the URL for HTTP.\n"
+                  "You can set keys of the configuration as flags, such as --logging.level=info. It does not read them from the environment.");
+  command->callback([&exit_code, command, definitions] { exit_code = RunThrowawayOf(*definitions, command->remaining()); });
 }
 
 void AddMirrorCommand(CLI::App& app, int& exit_code) {
@@ -230,6 +255,8 @@ int Main(int argc, char** argv) {
       exit_code = RunRoleOf(role, *arguments, command->remaining());
     });
   }
+
+  AddThrowawayCommand(app, exit_code);
 
   CLI::App* config_command = app.add_subcommand("config", "Describe or check the configuration");
   auto config_arguments = std::make_shared<RoleArguments>();

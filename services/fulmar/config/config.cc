@@ -16,13 +16,13 @@ absl::Status Config::Load() {
     sources.yaml = *std::move(text);
     sources.yaml_name = file_;
   }
-  sources.environment = common::SystemEnvironment();
+  if (environment_ == Environment::kRead) sources.environment = common::SystemEnvironment();
   sources.flags = flags_;
   return set_.Load(sources);
 }
 
 absl::Status Config::Reload() {
-  Config fresh(file_, flags_);
+  Config fresh(file_, flags_, environment_);
   FULMAR_RETURN_IF_ERROR(fresh.Load());
   options_.logging.level = fresh.options_.logging.level;
   const absl::StatusOr<common::LogLevel> level = common::ParseLogLevel(options_.logging.level);

@@ -12,8 +12,13 @@ namespace fulmar {
 // The configuration of this process: defaults < file < environment < flags. Keeps where it came from, to read it again.
 class Config {
  public:
-  // `file` may be empty; `flags` are "--key=value" or "--key", "value".
-  Config(std::string file, std::vector<std::string> flags) : file_(std::move(file)), flags_(std::move(flags)) { options_.Join(set_); }
+  enum class Environment { kRead, kIgnored };
+
+  // `file` may be empty; `flags` are "--key=value" or "--key", "value". Of two flags for one key, the later one counts.
+  Config(std::string file, std::vector<std::string> flags, Environment environment = Environment::kRead)
+      : file_(std::move(file)), flags_(std::move(flags)), environment_(environment) {
+    options_.Join(set_);
+  }
   Config(const Config&) = delete;
   Config& operator=(const Config&) = delete;
 
@@ -30,6 +35,7 @@ class Config {
  private:
   const std::string file_;
   const std::vector<std::string> flags_;
+  const Environment environment_;
   ProcessOptions options_;
   common::OptionSet set_;
 };

@@ -31,8 +31,8 @@ absl::Status ConsolePort::Open(Process& process, Role role) {
 
   FULMAR_ASSIGN_OR_RETURN(common::HostPort bound, common::ParseHostPort(address));
   bound.port = (*listener)->port();
-  FULMAR_LOG(kInfo, "console_listening",
-             {{"address", common::FormatHostPort(bound)}, {"read_only", options.read_only}});
+  address_ = common::FormatHostPort(bound);
+  FULMAR_LOG(kInfo, "console_listening", {{"address", address_}, {"read_only", options.read_only}});
   if (!process.access().is_on() && !common::IsLoopback(address)) {
     FULMAR_LOG(kWarn, "console_open_to_everybody",
                {{"address", address}, {"remedy", "set security.acl, or keep others away from this port"}});

@@ -2,6 +2,7 @@
 #define FULMAR_FULMAR_CONSOLE_PORT_H_
 
 #include <memory>
+#include <string>
 
 #include "absl/status/status.h"
 #include "services/console/console.h"
@@ -19,8 +20,11 @@ class ConsolePort {
   void Start();
   // Before process.Shutdown(), which waits for the calls under way.
   void Stop();
+  // HOST:PORT; empty if there is no console.
+  const std::string& address() const { return address_; }
 
  private:
+  std::string address_;
   std::unique_ptr<console::Console> console_;
 };
 

@@ -1,13 +1,21 @@
 #ifndef FULMAR_FULMAR_ROLE_MAINS_H_
 #define FULMAR_FULMAR_ROLE_MAINS_H_
 
+#include <functional>
+#include <string>
+
 #include "absl/status/status.h"
 #include "services/fulmar/config/config.h"
 
 namespace fulmar {
 
+class Process;
+
 // What each role consists of, start to end; see RunRole().
-absl::Status RunStandalone(Config& config);
+
+// `on_started` runs when all ports are open, with the address of the console's, which is empty if there is none.
+absl::Status RunStandalone(Config& config,
+                           const std::function<void(Process&, const std::string&)>& on_started = nullptr);
 absl::Status RunRegistry(Config& config);
 absl::Status RunBroker(Config& config);
 absl::Status RunOffset(Config& config);

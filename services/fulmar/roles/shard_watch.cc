@@ -1,5 +1,6 @@
 #include "services/fulmar/roles/shard_watch.h"
 
+#include <algorithm>
 #include <string>
 #include <utility>
 #include <vector>
@@ -10,6 +11,8 @@ namespace fulmar {
 namespace {
 
 constexpr absl::Duration kStatusPeriod = absl::Milliseconds(200);
+// The first looks come sooner, so that a short start is not followed by a long wait for the health.
+constexpr double kPeriodGrowth = 1.25;
 constexpr int kStatusesPerMetrics = 5;  // gauges are renewed once a second
 // With many groups, the shard rests after it has collected their lags: for five seconds with 100,000.
 constexpr absl::Duration kRestForEachLag = absl::Microseconds(50);
@@ -44,7 +47,8 @@ void ShardWatch::Seen(absl::StatusOr<broker::ShardStatus> status) {
     process_.SetStorageProblem(node_.storage_problem());
     if (++looks_ % kStatusesPerMetrics == 1) ShowMetrics(*std::move(status));
   }
-  process_.control().After(kStatusPeriod, [self = shared_from_this()] {
+  period_ = std::min(period_ * kPeriodGrowth, kStatusPeriod);
+  process_.control().After(period_, [self = shared_from_this()] {
     if (!self->stopped_) self->Look();
   });
 }

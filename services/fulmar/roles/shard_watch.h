@@ -32,7 +32,8 @@ class ShardWatch : public std::enable_shared_from_this<ShardWatch> {
   bool serving_ = false;  // the following on the control thread
   bool claiming_ = false;
   int looks_ = 0;
-  bool collects_lag_ = false;  // or rests after that
+  absl::Duration period_ = absl::Milliseconds(4);  // between two looks; it grows
+  bool collects_lag_ = false;                      // or rests after that
   bool stopped_ = false;
 };
 

@@ -30,7 +30,7 @@
 
 namespace fulmar {
 
-absl::Status RunStandalone(Config& config) {
+absl::Status RunStandalone(Config& config, const std::function<void(Process&, const std::string&)>& on_started) {
   Process process(Role::kStandalone, config);
   const ProcessOptions& options = process.options();
   FULMAR_RETURN_IF_ERROR(process.machine().files.MakeDirs(options.server.data));
@@ -93,6 +93,7 @@ absl::Status RunStandalone(Config& config) {
   watch->Start();
   offset->log_care().Scrub(options.offset.log_scrub_interval, nullptr);
   broker->log_care().Scrub(options.broker.log_scrub_interval, nullptr);
+  if (on_started) on_started(process, console.address());
 
   process.WaitForEnd();
   console.Stop();
@@ -108,7 +109,7 @@ absl::Status RunStandalone(Config& config) {
   classic.Stop();
   process.Shutdown();
   offset->Stop();
-  return absl::OkStatus();
+  return process.end();
 }
 
 }  // namespace fulmar
