@@ -9,6 +9,7 @@ import time
 import urllib.request
 
 import containers
+import testcontainers_example
 from containers import PODMAN, ROOT, podman, run, wait_until
 from report import Skip
 
@@ -90,3 +91,8 @@ def the_image_serves_as_it_is_deployed_and_ends_in_time(_):
     finally:
         subprocess.run([*PODMAN, "rm", "-f", "-v", name], capture_output=True, check=False)
         subprocess.run([*PODMAN, "volume", "rm", "-f", name], capture_output=True, check=False)
+
+
+@test
+def the_image_runs_in_testcontainers_as_the_manual_shows(_):
+    testcontainers_example.check(IMAGE)
