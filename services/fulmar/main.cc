@@ -125,7 +125,7 @@ void AddThrowawayCommand(CLI::App& app, int& exit_code) {
   CLI::App* command = app.add_subcommand("throwaway", "A standalone server for tests, on free ports and in a temporary folder. It ends with the process that started it, and leaves nothing behind");
   command->add_option("--definitions", *definitions, "Topics, groups and subscriptions to create, in the format of `fulmarctl apply`")->check(CLI::ExistingFile);
   command->allow_extras();
-  command->footer("When it is ready, it prints one line: the endpoint for clients, a blank, and the URL for HTTP.\n"
+  command->footer("When it is ready, it prints one line: the endpoint for clients, and then the URLs of its HTTP ports.\n"
                   "You can set keys of the configuration as flags, such as --logging.level=info. It does not read them from the environment.");
   command->callback([&exit_code, command, definitions] { exit_code = RunThrowawayOf(*definitions, command->remaining()); });
 }

@@ -109,6 +109,14 @@ def _(context):
     await_nothing_left(context)
 
 
+@case("throwaway: SIGKILL while it waits for its definitions leaves no fulmarctl", gate=True)
+def _(context):
+    with Throwaway(context, "--definitions", "/dev/stdin", stdin=subprocess.PIPE) as server:
+        until(lambda: len(processes(context)) == 3, 60, "the server, the folder's keeper and fulmarctl")
+        server.kill()
+        await_nothing_left(context)
+
+
 @case("throwaway: it outlives the thread that started it", gate=True)
 def _(context):
     with concurrent.futures.ThreadPoolExecutor(1) as thread:

@@ -1,7 +1,7 @@
 #include "services/fulmar/roles/throwaway.h"
 
 #include <fcntl.h>
-#include <spawn.h>
+#include <sys/prctl.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -47,7 +47,7 @@ class Parent {
   const bool was_gone_ = getsid(0) != getpid() && getsid(pid_) != getsid(0);
 };
 
-// `fulmarctl apply`, as a child process.
+// `fulmarctl apply`, as a child process that dies with the thread that has started it.
 class ApplyRun {
  public:
   ~ApplyRun() {
@@ -65,13 +65,12 @@ class ApplyRun {
       if (!name.starts_with("FULMAR_") || (names_user && needs_user)) environment.push_back(name + "=" + value);
     }
     std::signal(SIGCHLD, SIG_DFL);  // Our parent may have set it to be ignored, which would discard the exit code.
-    posix_spawn_file_actions_t files;
-    posix_spawn_file_actions_init(&files);
-    posix_spawn_file_actions_addopen(&files, STDOUT_FILENO, "/dev/null", O_WRONLY, 0);
-    const int error =
-        posix_spawn(&pid_, program.c_str(), &files, nullptr, Pointers(arguments).data(), Pointers(environment).data());
-    posix_spawn_file_actions_destroy(&files);
-    return error == 0 ? absl::OkStatus() : absl::ErrnoToStatus(error, "cannot start " + program);
+    const std::vector<char*> argv = Pointers(arguments), envp = Pointers(environment);
+    const pid_t parent = getpid(), child = fork();
+    if (child < 0) return absl::ErrnoToStatus(errno, "cannot start " + program);
+    if (child == 0) Become(parent, argv.data(), envp.data());
+    pid_ = child;
+    return absl::OkStatus();
   }
 
   // Whether it has succeeded; false while it runs. It has printed why it failed.
@@ -86,6 +85,14 @@ class ApplyRun {
   bool is_running() const { return pid_ != 0; }
 
  private:
+  // The other threads do not exist in the child, and may have held locks. So this only makes system calls.
+  [[noreturn]] static void Become(pid_t parent, char* const* argv, char* const* envp) {
+    const int nowhere = open("/dev/null", O_WRONLY | O_CLOEXEC);
+    if (prctl(PR_SET_PDEATHSIG, SIGKILL) == 0 && getppid() == parent && dup2(nowhere, STDOUT_FILENO) >= 0)
+      execve(argv[0], argv, envp);
+    _exit(1);
+  }
+
   static std::vector<char*> Pointers(std::vector<std::string>& texts) {
     std::vector<char*> pointers;
     for (std::string& text : texts) pointers.push_back(text.data());
