@@ -1,11 +1,13 @@
 # C++ code of everything under protos/. Includes: "apache/rocketmq/v2/service.pb.h".
 #
 #   fulmar_protos   the messages
+#   fulmar_messages_proto  those of services/messages, which nobody else needs
 #   fulmar_stubs    the gRPC library's clients and servers, for tools and tests: our servers speak gRPC without them
 set(proto_root ${CMAKE_SOURCE_DIR}/protos)
 set(proto_gen ${CMAKE_BINARY_DIR}/gen/protos)
 file(MAKE_DIRECTORY ${proto_gen})
 file(GLOB_RECURSE proto_files RELATIVE ${proto_root} CONFIGURE_DEPENDS ${proto_root}/*.proto)
+list(FILTER proto_files EXCLUDE REGEX "^fulmar/messages/")
 
 set(proto_sources "")
 set(stub_sources "")
@@ -29,8 +31,19 @@ foreach(proto IN LISTS proto_files)
     DEPENDS ${proto_root}/${proto} COMMENT "protoc ${proto}" VERBATIM)
 endforeach()
 
+# Generated code has no comments, so the OpenAPI description is made from a second copy of the descriptors.
+set(messages fulmar/messages/v1/messages)
+set(messages_sources ${proto_gen}/${messages}.pb.cc ${proto_gen}/${messages}.pb.h ${proto_gen}/${messages}.descriptors.inc)
+add_custom_command(OUTPUT ${messages_sources}
+  COMMAND ${FULMAR_PROTOC} -I ${proto_root} --cpp_out=${proto_gen} --include_source_info --descriptor_set_out=${proto_gen}/messages.descriptors ${messages}.proto
+  COMMAND ${CMAKE_COMMAND} -DFROM=${proto_gen}/messages.descriptors -DTO=${proto_gen}/${messages}.descriptors.inc -P ${CMAKE_SOURCE_DIR}/cmake/AsLiteral.cmake
+  WORKING_DIRECTORY ${proto_root}
+  DEPENDS ${proto_root}/${messages}.proto COMMENT "protoc ${messages}.proto" VERBATIM)
+add_library(fulmar_messages_proto STATIC ${messages_sources})
+target_link_libraries(fulmar_messages_proto PUBLIC fulmar_protos)
+
 # For tools that read our files without compiling them all.
-add_custom_target(fulmar_generated DEPENDS ${proto_sources} ${stub_sources})
+add_custom_target(fulmar_generated DEPENDS ${proto_sources} ${stub_sources} ${messages_sources})
 
 add_library(fulmar_protos STATIC ${proto_sources})
 target_include_directories(fulmar_protos SYSTEM PUBLIC ${proto_gen})
@@ -46,7 +59,7 @@ add_library(fulmar_stubs STATIC ${CMAKE_BINARY_DIR}/batches/stubs.cc)
 target_link_libraries(fulmar_stubs PUBLIC fulmar_protos)
 
 # The calls that count are read and written by hand (services/broker/edge/wire_walk.h), so generated code need not be fast.
-foreach(generated IN ITEMS fulmar_protos fulmar_stubs)
+foreach(generated IN ITEMS fulmar_protos fulmar_messages_proto fulmar_stubs)
   target_compile_options(${generated} PRIVATE -w -g0 -fno-exceptions $<IF:$<CONFIG:RelWithDebInfo>,-O1,-O0>)
   if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")  # clang refuses a header that was compiled with other options
     fulmar_precompiled(${generated})

@@ -70,11 +70,11 @@ GATE = [
 FULL = [
     CHECKS,
     Part("unit", "tests beside the code, ASan + UBSan", ["fuzz"], [], {"dev": ["fulmar_unit_tests"]}, 2400),
-    Part("integration", "a running server, from outside", [], ["grpcurl", "postgresql", "s3", "java", "issuers"], {"release": INTEGRATION}, 2700,
+    Part("integration", "a running server, from outside", [], ["grpcurl", "postgresql", "s3", "java", "issuers", "http"], {"release": INTEGRATION}, 2700,
          [["tools/build-released", "f34cc78"], ["tools/build-released", PREVIOUS]], programs="profiled"),
     dataclasses.replace(CONSOLE, wants=["issuers", "python"]),
     Part("deploy", "image, package, release, chart, alert rules", ["deploy", "node"], ["containers", "issuers", "release"], {"release": SERVER}, 10800),
-    Part("interop", "official and classic clients, upgrades", [], LANGUAGES, {"release": INTEROP}, 4800,
+    Part("interop", "official and classic clients, upgrades", [], [*LANGUAGES, "http"], {"release": INTEROP}, 4800,
          [CLIENTS, ["tools/build-released", PREVIOUS]], ["--previous-commit", PREVIOUS], programs="profiled"),
     Part("torture", "kill -9 under load, simulated clusters", [], [], {"release": [*TORTURE, "simulation_test"]}, 900, programs="profiled"),
     Part("explore", "every seeded test with fresh seeds", [], [], {"release": [*SERVER, "fulmar_unit_tests"]}, 2700),

@@ -12,11 +12,14 @@ if(page_files)
 endif()
 set_target_properties(fulmar_console_page PROPERTIES CXX_COMPILER_LAUNCHER "")  # a cache would not notice that the files have changed
 
-fulmar_library(fulmar_console_http COLD EXCEPTIONS SRCS http_message.cc http_server.cc request_reader.cc DEPS fulmar_http2 fulmar::json)
+# The port for messages (services/messages) uses this part, too.
+fulmar_library(fulmar_console_http EXCEPTIONS
+  SRCS admission.cc guards.cc http_message.cc http_server.cc logins.cc request_reader.cc
+  DEPS fulmar_http2 fulmar_security fulmar::json)
 target_include_directories(fulmar_console_http SYSTEM PRIVATE ${FULMAR_BEAST_INCLUDE})
 
 fulmar_library(fulmar_console COLD
-  SRCS bridge.cc console.cc guards.cc logins.cc page.cc token_relay.cc
+  SRCS bridge.cc console.cc page.cc token_relay.cc
   DEPS fulmar_console_http fulmar_console_page fulmar_grpc_server fulmar_https_get fulmar::json)
 
-fulmar_fuzzer(console_request_fuzzer SRCS request_fuzzer.cc DEPS fulmar_console fulmar_console_http CORPUS corpus)
+fulmar_fuzzer(console_request_fuzzer SRCS request_fuzzer.cc DEPS fulmar_console_http CORPUS corpus)

@@ -4,18 +4,12 @@
 #include <string>
 
 #include "services/common/grpc/rpc_service.h"
-#include "services/common/security/access_control.h"
 #include "services/common/security/audit_trail.h"
 #include "services/common/threads/executor.h"
+#include "services/console/admission.h"
 #include "services/console/http_server.h"
 
 namespace fulmar::console {
-
-// A caller who has proved who they are.
-struct Visitor {
-  security::Caller caller;
-  std::string address;
-};
 
 // Offers gRPC methods as unary calls of the Connect protocol: POST /package.Service/Method, with JSON or protobuf. It
 // knows methods only by their descriptors, so a new method of the admin API needs no code here. Borrows: Env. Threads:

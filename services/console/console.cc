@@ -20,9 +20,12 @@ Response JsonResponse(const nlohmann::json& body) {
           .body = body.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace) + "\n"};
 }
 
-Response NeedsTls() {
-  return ErrorResponse(
-      absl::PermissionDeniedError("logins from other machines need https://, or console.allow_plaintext"));
+HttpServer::Options ConsoleServerOptions() {
+  return {.name = "the web console",
+          .error_response = ErrorResponse,
+          .idle_time = absl::Seconds(10),
+          .max_held_bytes = 64 << 20,
+          .small_bytes = 96 << 10};
 }
 
 // The issuers through which people can sign in. The endpoints are empty until the issuer has answered.
@@ -59,10 +62,9 @@ std::vector<std::string> OriginsOfSignIns(const security::AccessControl& access)
 Console::Console(Options options, Env env)
     : options_(std::move(options)),
       env_(env),
-      logins_(env.access, env.clock),
-      guess_turns_(loop_, env.clock, &env.access),
+      admission_({"console.allow_plaintext", options_.allow_plaintext}, {loop_, env.access, env.clock}),
       bridge_(options_.read_only, {loop_, env.dispatcher, env.access.audit_trail()}),
-      server_(loop_, [this](const ExchangePtr& exchange) { OnRequest(exchange); }) {}
+      server_(loop_, ConsoleServerOptions(), [this](const ExchangePtr& exchange) { OnRequest(exchange); }) {}
 
 Console::~Console() {
   env_.listener.Stop();
@@ -90,69 +92,39 @@ void Console::OnRequest(const ExchangePtr& exchange) {
   if (!ours.ok()) return exchange->Answer(ErrorResponse(ours));
   if (is_page) return exchange->Answer(ServePage(head, OriginsOfSignIns(env_.access), env_.random));
   if (head.method == "POST" && head.path == TokenRelay::kPath) {
-    if (!AcceptsSecretsOf(options_.guards.SenderOf(head))) return exchange->Answer(NeedsTls());
-    return token_relay_.Serve(exchange);
+    const absl::Status is_private = admission_.CheckPrivate(options_.guards.SenderOf(head));
+    return is_private.ok() ? token_relay_.Serve(exchange) : exchange->Refuse(is_private);
   }
-  if (is_call) return Authenticate(exchange, options_.guards.SenderOf(head));
+  if (is_call) return OnCall(exchange, options_.guards.SenderOf(head));
   Response refusal = ErrorResponse(absl::UnimplementedError("pages take GET, and methods of the API take POST"), 405);
   refusal.headers.emplace_back("Allow", "GET, HEAD, POST");
   exchange->Answer(std::move(refusal));
 }
 
-void Console::Authenticate(const ExchangePtr& exchange, const Sender& sender,
-                           std::optional<absl::Duration> awaits_keys_since) {
-  const std::string authorization = exchange->head().Header("authorization");
-  if (env_.access.is_on() && !authorization.empty() && !AcceptsSecretsOf(sender)) return exchange->Answer(NeedsTls());
+void Console::OnCall(const ExchangePtr& exchange, const Sender& sender) {
+  const bool is_session = exchange->head().path == kSessionPath;
   // The page asks this before it shows the login form, which is no failed login.
-  if (env_.access.is_on() && authorization.empty() && exchange->head().path == kSessionPath &&
+  if (env_.access.is_on() && is_session && exchange->head().Header("authorization").empty() &&
       env_.access.acl()->Find("") == nullptr) {
-    return exchange->Answer(JsonResponse(
-        {{"hasUsers", true}, {"needsTls", !AcceptsSecretsOf(sender)}, {"issuers", SignInsOf(env_.access)}}));
+    return exchange->Answer(JsonResponse({{"hasUsers", true},
+                                          {"needsTls", !admission_.CheckPrivate(sender).ok()},
+                                          {"issuers", SignInsOf(env_.access)}}));
   }
-  const absl::StatusOr<security::Caller> caller = logins_.Identify(authorization, sender.address, awaits_keys_since);
-  if (!caller.ok()) return exchange->Answer(ErrorResponse(caller.status()));
-  if (const std::optional<absl::Duration> since = caller->awaits_keys_since()) {
-    loop_.After(security::Caller::kKeysPause, [this, exchange, sender, since] {
-      if (exchange->is_open()) Authenticate(exchange, sender, since);
-    });
-    return;
-  }
-
-  const Visitor visitor{*caller, sender.address};
-  // A connection carries one request at a time, so it need not remember a doubt.
-  if (bool is_doubtful = false; guess_turns_.MayKnow(*caller, is_doubtful)) return OnJudged(exchange, visitor);
-  guess_turns_.Wait(*caller, [this, exchange, visitor](bool in_time) {
-    if (!exchange->is_open()) return false;
-    if (in_time) {
-      OnJudged(exchange, visitor);
-    } else {
-      exchange->Answer(ErrorResponse(
-          absl::ResourceExhaustedError("too many logins with this access key were wrong; try again later")));
-    }
-    return true;
-  });
-}
-
-void Console::OnJudged(const ExchangePtr& exchange, const Visitor& visitor) {
-  if (const absl::Status known = visitor.caller.CheckKnown(); !known.ok()) {
-    // Without a challenge: the browser would ask for the secret itself, and then add it to the requests of other sites.
-    loop_.After(visitor.caller.penalty(), [exchange, known] { exchange->Answer(ErrorResponse(known)); });
-  } else if (exchange->head().path == kSessionPath) {
-    exchange->Answer(SessionOf(exchange->head(), visitor));
-  } else {
+  admission_.Admit(exchange, sender, [this, exchange, is_session](const Visitor& visitor) {
+    if (is_session) return exchange->Answer(SessionOf(exchange->head(), visitor));
     bridge_.Serve(exchange, visitor);
-  }
+  });
 }
 
 Response Console::SessionOf(const RequestHead& head, const Visitor& visitor) {
   const security::Caller& caller = visitor.caller;
   const security::Rights rights =
       caller.is_limited() ? *caller.rights() : security::Rights{.pub = {"*"}, .admin = true};
-  const std::string token = logins_.TokenFor(head.Header("authorization"));
+  const std::string token = admission_.logins().TokenFor(head.Header("authorization"));
   const bool signs_in = caller.token() != nullptr && !head.Parameter("login").empty();
   if (!token.empty() || signs_in) env_.access.audit_trail().LogAndKeep({caller.name(), visitor.address, "Login", ""});
   return JsonResponse({{"hasUsers", caller.is_limited()},
-                       {"needsTls", !AcceptsSecretsOf(options_.guards.SenderOf(head))},
+                       {"needsTls", !admission_.CheckPrivate(options_.guards.SenderOf(head)).ok()},
                        {"issuers", SignInsOf(env_.access)},
                        {"user", caller.is_limited() ? caller.user()->access_key : ""},
                        {"token", token},

@@ -1,18 +1,16 @@
 #ifndef FULMAR_CONSOLE_CONSOLE_H_
 #define FULMAR_CONSOLE_CONSOLE_H_
 
-#include <optional>
 #include <string>
 
 #include "services/common/grpc/listener.h"
-#include "services/common/security/guess_turns.h"
 #include "services/common/system/clock.h"
 #include "services/common/system/random.h"
 #include "services/common/threads/event_loop.h"
+#include "services/console/admission.h"
 #include "services/console/bridge.h"
 #include "services/console/guards.h"
 #include "services/console/http_server.h"
-#include "services/console/logins.h"
 #include "services/console/token_relay.h"
 
 namespace fulmar::console {
@@ -52,17 +50,13 @@ class Console {
 
  private:
   void OnRequest(const ExchangePtr& exchange);
-  void Authenticate(const ExchangePtr& exchange, const Sender& sender,
-                    std::optional<absl::Duration> awaits_keys_since = std::nullopt);
-  void OnJudged(const ExchangePtr& exchange, const Visitor& visitor);
+  void OnCall(const ExchangePtr& exchange, const Sender& sender);
   Response SessionOf(const RequestHead& head, const Visitor& visitor);
-  bool AcceptsSecretsOf(const Sender& sender) const { return sender.is_private || options_.allow_plaintext; }
 
   const Options options_;
   const Env env_;
   common::EventLoop loop_{"console"};
-  Logins logins_;
-  security::GuessTurns guess_turns_;
+  Admission admission_;
   Bridge bridge_;
   HttpServer server_;
   TokenRelay token_relay_{loop_, env_.access};

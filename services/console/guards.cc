@@ -24,11 +24,12 @@ bool IsThisMachine(std::string_view address) {
 
 }  // namespace
 
-absl::StatusOr<Guards> Guards::Create(std::string_view url, const std::vector<std::string>& proxies) {
+absl::StatusOr<Guards> Guards::Create(std::string_view url, const std::vector<std::string>& proxies,
+                                      std::string_view section) {
   Guards guards;
   for (const std::string& text : proxies) {
     const absl::StatusOr<security::Network> network = security::Network::Parse(text);
-    if (!network.ok()) return Annotate(network.status(), "console.proxies");
+    if (!network.ok()) return Annotate(network.status(), absl::StrCat(section, ".proxies"));
     guards.proxies_.push_back(*network);
   }
   if (url.empty()) return guards;

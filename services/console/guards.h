@@ -21,8 +21,10 @@ struct Sender {
 // Keeps other web sites from using the console through an operator's browser.
 class Guards {
  public:
-  // From console.url and console.proxies. Errors: InvalidArgument, which names the option.
-  static absl::StatusOr<Guards> Create(std::string_view url, const std::vector<std::string>& proxies);
+  // From console.url, and the key `proxies` of a section of the configuration. Errors: InvalidArgument, which names the
+  // option.
+  static absl::StatusOr<Guards> Create(std::string_view url, const std::vector<std::string>& proxies,
+                                       std::string_view section = "console");
 
   // PermissionDenied if `Host` is a name that another site could point at this address (DNS rebinding).
   absl::Status CheckHost(const RequestHead& head) const;

@@ -13,20 +13,6 @@ namespace {
 
 constexpr size_t kMaxErrorText = 2048;
 
-int HttpStatusOf(const absl::Status& error) {
-  if (absl::IsInvalidArgument(error) || absl::IsFailedPrecondition(error) || absl::IsOutOfRange(error)) return 400;
-  if (absl::IsUnauthenticated(error)) return 401;
-  if (absl::IsPermissionDenied(error)) return 403;
-  if (absl::IsNotFound(error)) return 404;
-  if (absl::IsAlreadyExists(error) || absl::IsAborted(error)) return 409;
-  if (absl::IsResourceExhausted(error)) return 429;
-  if (absl::IsCancelled(error)) return 499;
-  if (absl::IsUnimplemented(error)) return 501;
-  if (absl::IsUnavailable(error)) return 503;
-  if (absl::IsDeadlineExceeded(error)) return 504;
-  return 500;
-}
-
 std::string PercentDecoded(std::string_view text) {
   std::string plain;
   for (size_t at = 0; at < text.size(); ++at) {
@@ -57,6 +43,20 @@ std::string RequestHead::Header(std::string_view name) const {
     if (key == name) absl::StrAppend(&joined, joined.empty() ? "" : ",", value);
   }
   return joined;
+}
+
+int HttpStatusOf(const absl::Status& error) {
+  if (absl::IsInvalidArgument(error) || absl::IsFailedPrecondition(error) || absl::IsOutOfRange(error)) return 400;
+  if (absl::IsUnauthenticated(error)) return 401;
+  if (absl::IsPermissionDenied(error)) return 403;
+  if (absl::IsNotFound(error)) return 404;
+  if (absl::IsAlreadyExists(error) || absl::IsAborted(error)) return 409;
+  if (absl::IsResourceExhausted(error)) return 429;
+  if (absl::IsCancelled(error)) return 499;
+  if (absl::IsUnimplemented(error)) return 501;
+  if (absl::IsUnavailable(error)) return 503;
+  if (absl::IsDeadlineExceeded(error)) return 504;
+  return 500;
 }
 
 Response ErrorResponse(const absl::Status& error, std::optional<int> http_status) {

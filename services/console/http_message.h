@@ -37,6 +37,9 @@ struct Response {
   std::string body;
 };
 
+// The HTTP status that stands for the error's code.
+int HttpStatusOf(const absl::Status& error);
+
 // An error in the form of the Connect protocol: {"code": "not_found", "message": "…"}. The HTTP status follows from the
 // code, unless it is given.
 Response ErrorResponse(const absl::Status& error, std::optional<int> http_status = std::nullopt);

@@ -5,6 +5,7 @@
 #include <array>
 #include <cstdint>
 #include <optional>
+#include <vector>
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
@@ -13,18 +14,28 @@
 namespace fulmar::console {
 namespace {
 
-constexpr absl::Duration kHeadTime = absl::Seconds(10);  // also how long an idle connection stays open
+constexpr absl::Duration kHeadTime = absl::Seconds(10);
 constexpr absl::Duration kBodyTime = absl::Seconds(30);  // in either direction
 constexpr absl::Duration kHandlerTime = absl::Minutes(2);
 constexpr absl::Duration kLingerTime = absl::Seconds(2);
-constexpr size_t kMaxHeldBytes = 64 << 20;
-constexpr size_t kSmallBody = 64 << 10;  // always has room, so that large ones cannot lock the page out
+constexpr size_t kMaxHeaders = 100;
+constexpr uint32_t kInputEvents = EPOLLIN | EPOLLRDHUP;
+
+// The parser has a copy of its own.
+size_t MemoryOf(const RequestHead& head) {
+  size_t bytes = head.path.size() + head.query.size();
+  for (const auto& [name, value] : head.headers) bytes += sizeof name + name.size() + sizeof value + value.size();
+  return 2 * bytes;
+}
 
 }  // namespace
 
-//   kHead ─► kHandling ─► kWriting ─► kHead, for the next request
-//              ▼   ▲          └─────► kLingering: discards input, since closing at once could destroy the answer on its
-//              way kBody
+//   kIdle ─► kHead ─► kHandling ─► kWriting ─► kIdle
+//                       ▼   ▲          └─────► kLingering
+//                       kBody
+//
+// A lingering connection discards its input, since closing at once could destroy the answer on its way. The socket
+// stays watched for input until that is in the way, so an ordinary request changes nothing in epoll.
 class HttpServer::Connection final : public Exchange,
                                      public common::Watcher,
                                      public std::enable_shared_from_this<Connection> {
@@ -34,15 +45,25 @@ class HttpServer::Connection final : public Exchange,
         all_held_(server.held_),
         held_(*all_held_),
         socket_(std::move(socket)),
+        peer_(common::PeerOf(socket_->fd())),
         counted_(std::move(counted)) {}
 
   void Start() {
-    if (!server_.loop_.Watch(socket_->fd(), 0, *this)) return Close();
-    AwaitRequest();
+    if (!server_.loop_.Watch(socket_->fd(), watched_, *this)) return Close();
+    AwaitRequest(State::kHead, kHeadTime);
   }
 
-  // The callback may own this connection.
-  void DropCallback() { on_body_ = nullptr; }
+  void Stop() {
+    may_continue_ = false;
+    if (state_ == State::kIdle) return Close();
+    if (state_ == State::kWriting) Enter(State::kWriting, kLingerTime);
+  }
+
+  // The callbacks may own this connection.
+  void DropCallbacks() {
+    on_body_ = nullptr;
+    End(/*has_left=*/false);
+  }
 
   const RequestHead& head() const override { return head_; }
   bool is_open() const override { return state_ == State::kHandling; }
@@ -52,53 +73,70 @@ class HttpServer::Connection final : public Exchange,
     max_body_bytes_ = max_bytes;
     const size_t expected = head_.body_bytes.value_or(max_bytes);
     if (expected > max_bytes) return RefuseBody();
-    if (!Hold(expected)) return Send(NoRoom());
+    if (!Hold(expected)) return RefuseForMemory();
     on_body_ = std::move(then);
     if (absl::EqualsIgnoreCase(head_.Header("expect"), "100-continue")) {
       output_.Copy("HTTP/1.1 100 Continue\r\n\r\n");
       if (!socket_->Write(output_)) return Close();
     }
-    Enter(State::kBody, EPOLLIN, kBodyTime);
+    Enter(State::kBody, kBodyTime);
+    WatchFor(kInputEvents);
     ReadSoon();
   }
 
   void Answer(Response response) override {
     if (!is_open()) return;
-    may_continue_ = head_.keep_alive && reader_->is_done();
-    const bool has_room = Hold(response.body.size());
-    Send(has_room ? std::move(response) : NoRoom());
+    // The client may have gone since the loop last looked.
+    if (at_end_ != nullptr && socket_->PeekByte() == common::Socket::kEnded) return Close();
+    may_continue_ = head_.keep_alive && reader_->is_done() && !server_.is_stopping_;
+    if (!Hold(response.body.size())) return RefuseForMemory();
+    Send(std::move(response));
+  }
+
+  void Refuse(const absl::Status& why, std::optional<int> http_status) override {
+    Answer(server_.options_.error_response(why, http_status));
+  }
+
+  void AtEnd(absl::AnyInvocable<void(bool) &&> then) override {
+    at_end_ = std::move(then);
+    WatchFor(watched_ | EPOLLRDHUP);
   }
 
  private:
-  enum class State : uint8_t { kHead, kHandling, kBody, kWriting, kLingering, kClosed };
+  enum class State : uint8_t { kIdle, kHead, kHandling, kBody, kWriting, kLingering, kClosed };
 
   void OnReady(uint32_t events) override {
     if (state_ == State::kWriting) return Write();
-    if (state_ == State::kHandling && (events & (EPOLLHUP | EPOLLERR)) != 0) return Close();
-    Read();
+    if (state_ != State::kHandling) return Read();
+    const uint32_t gone = EPOLLHUP | EPOLLERR | (at_end_ != nullptr ? uint32_t{EPOLLRDHUP} : 0);
+    if ((events & gone) != 0) return Close();
+    WatchFor(gone);
   }
 
-  void Enter(State state, uint32_t events, absl::Duration limit) {
+  void WatchFor(uint32_t events) {
+    if (std::exchange(watched_, events) != events) server_.loop_.Change(socket_->fd(), events, *this);
+  }
+
+  void Enter(State state, absl::Duration limit) {
     state_ = state;
-    server_.loop_.Change(socket_->fd(), events, *this);
     server_.loop_.Cancel(timer_);
     timer_ = server_.loop_.After(limit, [this] { OnTimeout(); });
   }
 
   void OnTimeout() {
     if (state_ == State::kHandling)
-      return Send(
-          ErrorResponse(absl::DeadlineExceededError("the call has not ended in time, and may still take effect")));
+      return Fail(absl::DeadlineExceededError("the call has not ended in time, and may still take effect"), 504);
     const bool has_begun = state_ == State::kBody || (state_ == State::kHead && !input_.empty());
     if (!has_begun) return Close();
-    Send(ErrorResponse(absl::DeadlineExceededError("the request did not arrive in time"), 408));
+    Fail(absl::DeadlineExceededError("the request did not arrive in time"), 408);
   }
 
-  void AwaitRequest() {
+  void AwaitRequest(State state, absl::Duration limit) {
     reader_.emplace();
     may_continue_ = omits_body_ = false;
-    Enter(State::kHead, EPOLLIN, kHeadTime);
-    ReadSoon();
+    Enter(state, limit);
+    WatchFor(kInputEvents);
+    if (!input_.empty() || socket_->HasMore()) ReadSoon();
   }
 
   // For bytes that wait in `input_` or inside TLS, of which epoll knows nothing.
@@ -108,32 +146,36 @@ class HttpServer::Connection final : public Exchange,
 
   void Read() {
     Parse();
-    if (state_ != State::kHead && state_ != State::kBody && state_ != State::kLingering) return;
+    if (state_ == State::kHandling || state_ == State::kWriting || state_ == State::kClosed) return;
+    if (state_ == State::kIdle && !input_.empty()) return;  // requests that have come already are first
     std::array<char, RequestReader::kMaxHeadBytes> buffer;
     const ssize_t got = socket_->Read(buffer.data(), buffer.size());
     if (got < 0) return Close();
     if (got == 0 || state_ == State::kLingering) return;
     input_.append(buffer.data(), static_cast<size_t>(got));
     Parse();
+    if (input_.empty()) input_.shrink_to_fit();
     if (state_ != State::kClosed && socket_->HasMore()) ReadSoon();
   }
 
   void Parse() {
+    if (state_ == State::kIdle && !input_.empty()) Enter(State::kHead, kHeadTime);
     if (state_ == State::kHead) ParseHead();
     if (state_ == State::kBody) ParseBody();
   }
 
   void ParseHead() {
     const RequestReader::Result result = reader_->ReadHead(input_);
-    if (result == RequestReader::Result::kNeedsMore) return;
     if (result == RequestReader::Result::kMalformed) return RefuseMalformed();
-    if (result == RequestReader::Result::kTooLarge)
-      return Send(ErrorResponse(absl::ResourceExhaustedError("the headers may have at most 16 KiB"), 431));
-    head_ = reader_->Head();
-    head_.peer = common::PeerOf(socket_->fd());
+    if (result == RequestReader::Result::kDone) head_ = reader_->Head();
+    if (result == RequestReader::Result::kTooLarge || head_.headers.size() > kMaxHeaders)
+      return Fail(absl::ResourceExhaustedError("a request may have at most 100 headers, with 32 KiB together"), 431);
+    if (!Hold(0)) return RefuseForMemory();
+    if (result == RequestReader::Result::kNeedsMore) return;
+    head_.peer = peer_;
     head_.is_tls = socket_->is_tls();
     omits_body_ = head_.method == "HEAD";
-    Enter(State::kHandling, 0, kHandlerTime);
+    Enter(State::kHandling, kHandlerTime);
     server_.handler_(shared_from_this());
   }
 
@@ -142,26 +184,41 @@ class HttpServer::Connection final : public Exchange,
     if (result == RequestReader::Result::kNeedsMore) return;
     if (result == RequestReader::Result::kMalformed) return RefuseMalformed();
     if (result == RequestReader::Result::kTooLarge) return RefuseBody();
-    Enter(State::kHandling, 0, kHandlerTime);
-    std::exchange(on_body_, nullptr)(reader_->TakeBody());
+    std::string body = reader_->TakeBody();
+    if (!head_.body_bytes.has_value() && !Hold(body.size())) return RefuseForMemory();  // only now is its size known
+    Enter(State::kHandling, kHandlerTime);
+    std::exchange(on_body_, nullptr)(std::move(body));
   }
 
   void RefuseMalformed() {
-    Send(ErrorResponse(absl::InvalidArgumentError("this is the port of the web console, which expects HTTP/1.1")));
+    Fail(absl::InvalidArgumentError(
+             absl::StrCat("this is the port of ", server_.options_.name, ", which expects HTTP/1.1")),
+         400);
   }
   void RefuseBody() {
-    Send(ErrorResponse(
-        absl::ResourceExhaustedError(absl::StrCat("this request may have at most ", max_body_bytes_, " bytes")), 413));
+    Fail(absl::ResourceExhaustedError(absl::StrCat("this request may have at most ", max_body_bytes_, " bytes")), 413);
   }
-  static Response NoRoom() {
-    return ErrorResponse(
-        absl::ResourceExhaustedError("the console has no memory for so much now; ask for less, or try again later"));
+  void RefuseForMemory() {
+    Fail(absl::ResourceExhaustedError(
+             absl::StrCat(server_.options_.name, " has no memory for so much now; ask for less, or try again later")),
+         429);
+  }
+  // The server answers in the handler's place.
+  void Fail(const absl::Status& why, int http_status) {
+    End(/*has_left=*/false);
+    Send(server_.options_.error_response(why, http_status));
   }
 
-  // Replaces what this connection holds. Returns false if there is no room.
-  bool Hold(size_t bytes) {
+  void End(bool has_left) {
+    if (at_end_ != nullptr) std::exchange(at_end_, nullptr)(has_left);
+  }
+
+  // Replaces what this connection holds by its head, its input and a body. Returns false if there is no room.
+  bool Hold(size_t body_bytes) {
+    const Options& options = server_.options_;
+    const size_t bytes = MemoryOf(head_) + input_.size() + body_bytes;
     held_.Drop(held_.bytes());
-    if (bytes > kSmallBody && all_held_->bytes() + bytes > kMaxHeldBytes) return false;
+    if (bytes > options.small_bytes && all_held_->bytes() + bytes > options.max_held_bytes) return false;
     held_.Add(bytes);
     return true;
   }
@@ -174,17 +231,19 @@ class HttpServer::Connection final : public Exchange,
     output_.Add(absl::StrCat(head, may_continue_ ? "" : "Connection: close\r\n", "\r\n"));
     if (!omits_body_) output_.Add(std::move(response.body));
     reader_.reset();
-    Enter(State::kWriting, EPOLLOUT, kBodyTime);
+    Enter(State::kWriting, server_.is_stopping_ ? kLingerTime : kBodyTime);
     Write();
   }
 
   void Write() {
     if (!socket_->Write(output_)) return Close();
-    if (!output_.empty() || socket_->HasUnsent()) return;
-    Hold(0);
-    if (may_continue_) return AwaitRequest();
+    if (!output_.empty() || socket_->HasUnsent()) return WatchFor(EPOLLOUT);
+    End(/*has_left=*/true);
+    if (Hold(0) && may_continue_) return AwaitRequest(State::kIdle, server_.options_.idle_time);
+    std::string().swap(input_);
     socket_->EndWriting();
-    Enter(State::kLingering, EPOLLIN, kLingerTime);
+    Enter(State::kLingering, kLingerTime);
+    WatchFor(kInputEvents);
   }
 
   // A handler may still have the exchange. It counts against the limits until the handler lets go.
@@ -194,14 +253,16 @@ class HttpServer::Connection final : public Exchange,
     socket_->Close();
     server_.loop_.AtEndOfRound([self = shared_from_this()] {});  // further events of this round may name it
     server_.connections_.erase(shared_from_this());
-    DropCallback();
+    DropCallbacks();
   }
 
   HttpServer& server_;
   const std::shared_ptr<common::HeldBytes> all_held_;
   common::HeldBytes held_;
   const std::unique_ptr<common::Socket> socket_;
+  const std::string peer_;
   const std::shared_ptr<void> counted_;
+  uint32_t watched_ = kInputEvents;
   State state_ = State::kHead;
   common::Executor::TimerId timer_ = 0;
   std::string input_;
@@ -212,11 +273,18 @@ class HttpServer::Connection final : public Exchange,
   RequestHead head_;
   size_t max_body_bytes_ = 0;
   absl::AnyInvocable<void(std::string) &&> on_body_;
+  absl::AnyInvocable<void(bool) &&> at_end_;
   bool may_continue_ = false, omits_body_ = false;
 };
 
 HttpServer::~HttpServer() {
-  for (const std::shared_ptr<Connection>& connection : connections_) connection->DropCallback();
+  for (const std::shared_ptr<Connection>& connection : connections_) connection->DropCallbacks();
+}
+
+void HttpServer::Stop() {
+  is_stopping_ = true;
+  for (const std::shared_ptr<Connection>& connection : std::vector(connections_.begin(), connections_.end()))
+    connection->Stop();
 }
 
 void HttpServer::Add(std::unique_ptr<common::Socket> socket, std::shared_ptr<void> counted) {

@@ -4,6 +4,7 @@
 #include <cstddef>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <set>
 #include <string>
 #include <utility>
@@ -26,6 +27,11 @@ class Exchange {
   // If the body is too large, too slow or malformed, the server answers by itself and `then` does not run.
   virtual void ReadBody(size_t max_bytes, absl::AnyInvocable<void(std::string) &&> then) = 0;
   virtual void Answer(Response response) = 0;
+  // Answers with the error, in the form of this server. The HTTP status follows from the code, unless it is given.
+  virtual void Refuse(const absl::Status& why, std::optional<int> http_status = std::nullopt) = 0;
+  // For an open exchange whose answer must not get lost unnoticed. From now on, a client that closes its side counts as
+  // gone. `then` runs once, perhaps inside Answer(), and learns whether the system has taken the whole answer.
+  virtual void AtEnd(absl::AnyInvocable<void(bool has_left) &&> then) = 0;
 };
 using ExchangePtr = std::shared_ptr<Exchange>;
 
@@ -34,19 +40,31 @@ using ExchangePtr = std::shared_ptr<Exchange>;
 class HttpServer {
  public:
   using Handler = std::function<void(const ExchangePtr&)>;
-  HttpServer(common::EventLoop& loop, Handler handler) : loop_(loop), handler_(std::move(handler)) {}
+  struct Options {
+    std::string name;  // of the port, in errors
+    Response (*error_response)(const absl::Status& why, std::optional<int> http_status);
+    absl::Duration idle_time;  // between two requests of a connection
+    size_t max_held_bytes;     // of all requests and answers
+    size_t small_bytes;        // a connection that holds no more always has room, so that large ones lock nobody out
+  };
+  HttpServer(common::EventLoop& loop, Options options, Handler handler)
+      : loop_(loop), options_(std::move(options)), handler_(std::move(handler)) {}
   ~HttpServer();
 
   // As Listener::OnConnection. Any thread.
   void Add(std::unique_ptr<common::Socket> socket, std::shared_ptr<void> counted);
+  // Closes idle connections, and gives the others only a moment to take their answers. On the loop.
+  void Stop();
+  bool is_stopping() const { return is_stopping_; }
 
  private:
   class Connection;
 
   common::EventLoop& loop_;
+  const Options options_;
   const Handler handler_;
-  const std::shared_ptr<common::HeldBytes> held_ =
-      std::make_shared<common::HeldBytes>();  // bodies of requests and answers
+  bool is_stopping_ = false;
+  const std::shared_ptr<common::HeldBytes> held_ = std::make_shared<common::HeldBytes>();
   std::set<std::shared_ptr<Connection>> connections_;
 };
 

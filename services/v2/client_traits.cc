@@ -22,6 +22,8 @@ constexpr Row kRows[] = {
       .unpacks = Unpacks::kGzip,
       .fails_answer_for_one_body = true}},
     {"DOTNET", {.may_lack_stream = true, .pauses_after_errors = true, .max_message_bytes = kDefaultMaxMessageBytes}},
+    // The calls of services/messages.
+    {"JSON", {.unpacks = Unpacks::kNothing}},
     {"RUST", {.slow_heartbeat = true, .max_message_bytes = kDefaultMaxMessageBytes, .unpacks = Unpacks::kNothing}},
 };
 

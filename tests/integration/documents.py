@@ -10,8 +10,10 @@ BLOCK = re.compile(r"```bash\n(.*?)```\n(?:<!-- expect: (.*?) -->\n)?", re.S)
 MARK = "----- end of block -----"
 
 
-def run_page(context, server, name, path, console=""):
+def run_page(context, server, name, path, console="", addresses=None):
     page = (ROOT / "docs" / name).read_text().replace("127.0.0.1:8081", server.endpoint).replace("127.0.0.1:9480", console)
+    for on_page, real in (addresses or {}).items():
+        page = page.replace(on_page, real)
     blocks = BLOCK.findall(page)
     check(blocks, name)
     script = "set -e -o pipefail\n" + f"\necho '{MARK}'\n".join(block for block, _ in blocks) + f"\necho '{MARK}'\n"

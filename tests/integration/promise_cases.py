@@ -2,23 +2,24 @@
 
 from classic_producer import Producer
 from harness import SLOWNESS, case, check, free_address, same, until
+from message_client import HTTP, http_of
 from promise_table import cell, page, wire_consumers
 from replicas import Cluster
 
 
 def stage_of(context, server):
-    return cell.Stage(context.bin, server.endpoint, wire_consumers.consumer, patience=30 * SLOWNESS)
+    return cell.Stage(context.bin, server.endpoint, http_of(server), wire_consumers.consumer, patience=30 * SLOWNESS)
 
 
 @case("promises: every cell of a standalone server holds", gate=True)
 def _(context):
-    stage = stage_of(context, context.server(*cell.SERVER_FLAGS))
+    stage = stage_of(context, context.server(HTTP, *cell.SERVER_FLAGS))
     cell.check_none(cell.run_rows(stage, [row for row in page.ROWS if not row.shards]))
 
 
 @case("promises: every cell of a cluster holds", gate=True)
 def _(context):
-    cluster = Cluster(context)
+    cluster = Cluster(context, registry_flags=[HTTP])
     stage = stage_of(context, cluster.registry)
 
     def add_shard(name):

@@ -14,13 +14,13 @@ FILL_SECONDS = 60  # the same, of an empty replica, which waits some seconds for
 class Cluster:
     """An offset service, a registry through which everything goes, and a shard, of three replicas unless said otherwise."""
 
-    def __init__(self, context, *flags, offsets=1, brokers=3, routes="gateway"):
+    def __init__(self, context, *flags, offsets=1, brokers=3, routes="gateway", registry_flags=()):
         """`flags`: of the brokers."""
         self.context, self.flags = context, flags
         addresses = [free_address() for _ in range(offsets)]
         self.offsets = [self.server("offset", address, "--offset.replicas=" + replicas(addresses)) for address in addresses]
         self.offset_flag = ",".join(addresses)
-        self.registry = self.server("registry", free_address(), f"--registry.route_mode={routes}", "--registry.offset_endpoints=" + self.offset_flag)
+        self.registry = self.server("registry", free_address(), f"--registry.route_mode={routes}", "--registry.offset_endpoints=" + self.offset_flag, *registry_flags)
         self.addresses = [free_address() for _ in range(brokers)]
         self.brokers = [self.broker(address, "--broker.replicas=" + replicas(self.addresses)) for address in self.addresses]
         everybody = [*self.offsets, self.registry, *self.brokers]

@@ -35,6 +35,7 @@ class Stage:
 
     binaries: pathlib.Path
     endpoint: str
+    http: str  # the address of the port for messages
     consumer: Callable  # of the stage, a column and a Wish
     patience: float  # seconds
     shards: int = 1

@@ -6,7 +6,7 @@ import time
 from harness import check, same
 
 from promise_table.cell import numbered
-from promise_table.table import LITE, NO_FAILURES, ORDERED, PUSH, SIMPLE, Section, limit
+from promise_table.table import HTTP, LITE, NO_FAILURES, ORDERED, PUSH, SIMPLE, Section, limit
 
 ROWS = Section("Settings of groups")
 CONCURRENT = {"order": "concurrent"}
@@ -43,7 +43,7 @@ IN_PLACE = limit(
     "An orderly listener repeats a message by itself, and its queue waits. Its own `suspendCurrentQueueTimeMillis` and `maxReconsumeTimes` apply.",
     repeats,
 )
-OWN_DELAY = limit([SIMPLE], "A simple consumer chooses the delay itself, as its invisible time.", repeats)
+OWN_DELAY = limit([SIMPLE, HTTP], "The consumer chooses the delay itself, as its invisible time.", repeats)
 NO_RETRIES = "A lite pull consumer does not read `%RETRY%GROUP`. The message counts in the lag until another kind of member gets it."
 
 

@@ -5,11 +5,12 @@ from collections.abc import Callable
 
 PUSH, SIMPLE = "gRPC push", "gRPC simple"
 JAVA, GO, ORDERED, LITE = "Java push", "Go push", "ordered", "lite pull"
-STREAM, MIXED = "stream", "mixed"
+STREAM, HTTP, MIXED = "stream", "HTTP", "mixed"
 COLUMNS = {
     PUSH: "`PushConsumer` of the gRPC clients",
     SIMPLE: "`SimpleConsumer` of the gRPC clients",
     STREAM: "`Consume` of the [stream API](stream.md)",
+    HTTP: "`/v1/receive` of the [calls over HTTP](http-messages.md)",
     JAVA: "`DefaultMQPushConsumer` of the classic Java client, with a concurrent listener",
     GO: "The push consumer of the classic Go client",
     ORDERED: "`DefaultMQPushConsumer` with an orderly listener",

@@ -11,10 +11,11 @@ import zlib
 
 from classic_consumer import MEMBERS_CHANGED, MOVED, ROUTE, Member
 from classic_port import SUCCESS
+from message_client import Caller
 
 from promise_table.grpc_wire import Channel, decode, encode
 from promise_table.stream_wire import DONE, RETRY, Stream
-from promise_table.table import GO, JAVA, LITE, ORDERED, PUSH, SIMPLE, STREAM
+from promise_table.table import GO, HTTP, JAVA, LITE, ORDERED, PUSH, SIMPLE, STREAM
 
 PAUSE, REBALANCE_SECONDS = 0.25, 1
 
@@ -136,6 +137,32 @@ class Streamer(Loop):
         self.stream.finish()
 
 
+class HttpWorker(Loop):
+    def __init__(self, server, wish):
+        self.call = Caller(server.http, headers={"x-mq-client-id": uuid.uuid4().hex})
+        self.names = {"topic": wish.topic, "group": wish.group}
+        super().__init__(wish)
+
+    def step(self):
+        wanted = {"sql" if self.wish.sql else "tag": self.wish.filter, "wait": "500ms", "invisibleTime": "60s"}
+        messages = self.call.ask("receive", **self.names, **wanted).json.get("messages", [])
+        for message in messages:
+            about = {**self.names, "receiptHandles": [message["receiptHandle"]]}
+            if self.listen(self._delivery(message)):
+                self.call.ask("acknowledge", **about)
+            else:
+                self.call.ask("change-invisible-time", **about, invisibleTime="1s")
+        if not messages:
+            self.stopping.wait(PAUSE)
+
+    def _delivery(self, message):
+        fields = {name: message[name] for name in ("keys", "properties", "attempt")}
+        return Delivery(self.wish.topic, message["body"].encode(), message.get("tag"), **fields, at=time.monotonic())
+
+    def leave(self):
+        pass  # there is no call for that
+
+
 class ShardMember(Member):
     """Names its shard in each request."""
 
@@ -242,4 +269,6 @@ def shards_in_route(connection, topic):
 def consumer(server, column, wish):
     if column == STREAM:
         return Streamer(server, wish)
+    if column == HTTP:
+        return HttpWorker(server, wish)
     return (Receiver if column in (PUSH, SIMPLE) else Puller)(server, column, wish)

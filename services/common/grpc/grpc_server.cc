@@ -114,12 +114,12 @@ absl::StatusOr<Listener*> GrpcServer::ListenForHttp1(const std::string& address,
   options.listen = address;
   options.max_connections = max_connections;
   options.http_version = HttpVersion::k1;
-  FULMAR_ASSIGN_OR_RETURN(http1_listener_, Listener::Bind(options, metrics_));
-  return http1_listener_.get();
+  FULMAR_ASSIGN_OR_RETURN(std::unique_ptr<Listener> listener, Listener::Bind(options, metrics_));
+  return http1_listeners_.emplace_back(std::move(listener)).get();
 }
 
 absl::Status GrpcServer::UseIdentity(const TlsIdentity& identity) {
-  if (http1_listener_ != nullptr) FULMAR_RETURN_IF_ERROR(http1_listener_->UseIdentity(identity));
+  for (const std::unique_ptr<Listener>& listener : http1_listeners_) FULMAR_RETURN_IF_ERROR(listener->UseIdentity(identity));
   FULMAR_RETURN_IF_ERROR(listener_->UseIdentity(identity));
   for (const std::unique_ptr<Listener>& listener : more_listeners_) FULMAR_RETURN_IF_ERROR(listener->UseIdentity(identity));
   return absl::OkStatus();

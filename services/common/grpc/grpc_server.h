@@ -44,7 +44,7 @@ class GrpcServer {
   absl::Status BorrowPort(const std::string& address);
   // Before Start(): everything is served on this address, too. Errors as Listener::Bind().
   absl::Status AlsoListenOn(const std::string& address);
-  // Before Start(), once: a port for HTTP/1.1 with the TLS settings and certificates of this server. The server owns it, and the caller starts
+  // Before Start(): a port for HTTP/1.1 with the TLS settings and certificates of this server. The server owns it, and the caller starts
   // and stops it. Errors as Listener::Bind().
   absl::StatusOr<Listener*> ListenForHttp1(const std::string& address, int max_connections);
   // Health says NOT_SERVING for everything until told otherwise.
@@ -61,6 +61,7 @@ class GrpcServer {
   // For the calls that this process makes itself: they end with Shutdown().
   RpcClients& clients() { return clients_; }
   RpcDispatcher& dispatcher() { return parts_.first().dispatcher; }
+  RpcDispatcher& dispatcher_of(const EventLoop& loop) { return parts_.of(loop).dispatcher; }
   int port() const { return listener_->port(); }
   // Connections, open streams, requests and answers, for metrics. Any thread.
   const Http2Server& connections() const { return parts_.first().connections; }
@@ -98,7 +99,7 @@ class GrpcServer {
   Metrics& metrics_;
   const std::unique_ptr<Listener> listener_;
   std::vector<std::unique_ptr<Listener>> more_listeners_;
-  std::unique_ptr<Listener> http1_listener_;
+  std::vector<std::unique_ptr<Listener>> http1_listeners_;
   Listener::OnConnection take_classic_;
   std::vector<std::string> names_;   // of the services added here
   std::vector<std::string> listed_;  // the same and our own, for reflection

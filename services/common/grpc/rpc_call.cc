@@ -179,6 +179,7 @@ void ServerCall::SendHeadersOnce() {
 }
 
 bool ServerCall::PrepareToSend(size_t bytes) {
+  if (local_ != nullptr) return true;
   if (gave_way_ && begun_) return false;  // it is being reset
   if (bytes > kSmallBytes && IsTooMuchHeld()) {
     gave_way_ = true;
@@ -190,14 +191,11 @@ bool ServerCall::PrepareToSend(size_t bytes) {
 }
 
 void ServerCall::SendMessage(OutBytes message) {
-  if (local_ != nullptr) {
-    local_->response = message.Flat();
-    return;
-  }
   if (!PrepareToSend(message.size())) return;
   const auto size = static_cast<uint32_t>(message.size());
   const std::array<char, 5> head = {0, static_cast<char>(size >> 24), static_cast<char>(size >> 16), static_cast<char>(size >> 8), static_cast<char>(size)};
-  SendBody({head.data(), head.size()}, std::move(message));
+  if (local_ == nullptr) return SendBody({head.data(), head.size()}, std::move(message));
+  local_->response.append(head.data(), head.size()).append(message.head).append(message.body.view());
 }
 
 void ServerCall::SendStatus(grpc::Status status) {
@@ -247,7 +245,10 @@ void ServerCall::WriteFramed(SharedBytes messages) {
   if (finishing_) return;
   writing_ = true;
   if (closed_) return React(&ServerCall::EndWriting);
-  if (!status_sent_ && PrepareToSend(messages.size())) SendBody({}, {.head = {}, .body = std::move(messages)});
+  if (status_sent_ || !PrepareToSend(messages.size())) return;
+  if (local_ == nullptr) return SendBody({}, {.head = {}, .body = std::move(messages)});
+  local_->response.append(messages.view());
+  React(&ServerCall::OnBodySent);
 }
 
 void ServerCall::OnBodySent() {
@@ -292,9 +293,16 @@ void ServerCall::Answer(std::vector<OutBytes> parts) {
 // --- The end.
 
 void ServerCall::EndLocally() {
-  if (status_.ok()) std::move(local_->done)(std::move(local_->response));
-  else std::move(local_->done)(absl::Status(static_cast<absl::StatusCode>(status_.error_code()), status_.error_message()));
-  OnClosed(/*complete=*/true);
+  if (closed_) return;
+  LocalDone done = std::exchange(local_->done, nullptr);
+  if (status_.ok()) std::move(done)(std::move(local_->response));
+  else std::move(done)(absl::Status(static_cast<absl::StatusCode>(status_.error_code()), status_.error_message()));
+}
+
+void ServerCall::CloseLocally(bool complete) {
+  if (closed_) return;
+  local_->done = nullptr;
+  OnClosed(complete);
 }
 
 void ServerCall::Cancel() {

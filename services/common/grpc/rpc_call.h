@@ -45,7 +45,7 @@ class ServerCall final : public Http2Stream, public std::enable_shared_from_this
     virtual ~Kept() = default;
   };
 
-  // Gets the serialized response of a call that has no connection.
+  // Gets the answer of a call that has no connection.
   using LocalDone = absl::AnyInvocable<void(absl::StatusOr<std::string>) &&>;
 
   explicit ServerCall(RpcDispatcher& dispatcher);
@@ -54,6 +54,7 @@ class ServerCall final : public Http2Stream, public std::enable_shared_from_this
   // That of its connection, and the first one of its server.
   EventLoop& loop() const { return loop_; }
   EventLoop& first_loop() const;
+  RpcDispatcher& dispatcher() const { return dispatcher_; }
   // While a raw handler has the request: the same bytes, to keep them beyond. As MessageReader::Own().
   SharedBytes OwnRequest() { return reader_.Own(); }
 
@@ -61,7 +62,7 @@ class ServerCall final : public Http2Stream, public std::enable_shared_from_this
   void SendInitialMetadata();
   void Read();
   void Write(OutBytes message);
-  void WriteFramed(SharedBytes messages);  // whole messages, each after its prefix of 5 bytes. On the loop; not for local calls
+  void WriteFramed(SharedBytes messages);  // whole messages, each after its prefix of 5 bytes. On the loop
   void Finish(grpc::Status status);
   // The end of a unary call. `answer` runs on the loop, just before its bytes leave.
   void FinishWith(std::function<OutBytes()> answer);
@@ -72,6 +73,8 @@ class ServerCall final : public Http2Stream, public std::enable_shared_from_this
   void Cancel();
   // The same for all calls of its connection, which is closed.
   void Disconnect();
+  // Of a call from RpcDispatcher::OpenLocally(): nobody waits for it any more. `complete`: its answer has left this process. On the loop; twice is fine.
+  void CloseLocally(bool complete);
 
   void Keep(std::unique_ptr<Kept> kept) { kept_ = std::move(kept); }
   // From OnDone(): whether all of the answer has left.
@@ -86,7 +89,7 @@ class ServerCall final : public Http2Stream, public std::enable_shared_from_this
   // Takes the place of the connection.
   struct Local {
     LocalDone done;
-    std::string response;
+    std::string response;  // each message after its prefix
   };
 
   // Http2Stream.

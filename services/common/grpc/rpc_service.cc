@@ -30,6 +30,8 @@ void DropContents(google::protobuf::Message& request) {
   }
 }
 
+absl::Status TooManyOpenCalls() { return errors::TooManyRequests("the server has too many open calls, try again later"); }
+
 }  // namespace
 
 void RpcService::Refuse(ServerCall& call, const absl::Status& why) const {
@@ -97,12 +99,26 @@ Http2Stream* RpcDispatcher::Accept() {
 
 void RpcDispatcher::CallLocally(LocalCall local, ServerCall::LocalDone done) {
   auto* const call = static_cast<ServerCall*>(Accept());
-  if (call == nullptr) return std::move(done)(errors::TooManyRequests("the server has too many open calls, try again later"));
-  call->local_ = std::make_unique<ServerCall::Local>(ServerCall::Local{std::move(done), {}});
-  loop_.Post([this, call, local = std::move(local)] { BeginLocally(*call, local); });
+  if (call == nullptr) return std::move(done)(TooManyOpenCalls());
+  loop_.Post([this, call, local = std::move(local), done = std::move(done)]() mutable {
+    BeginLocally(*call, local, [call, done = std::move(done)](absl::StatusOr<std::string> response) mutable {
+      constexpr size_t kPrefixBytes = 5;
+      if (response.ok()) response->erase(0, kPrefixBytes);
+      std::move(done)(std::move(response));
+      call->CloseLocally(/*complete=*/true);
+    });
+  });
 }
 
-void RpcDispatcher::BeginLocally(ServerCall& call, const LocalCall& local) {
+absl::StatusOr<std::shared_ptr<ServerCall>> RpcDispatcher::OpenLocally(const LocalCall& local, ServerCall::LocalDone done) {
+  auto* const call = static_cast<ServerCall*>(Accept());
+  if (call == nullptr) return TooManyOpenCalls();
+  BeginLocally(*call, local, std::move(done));
+  return call->shared_from_this();
+}
+
+void RpcDispatcher::BeginLocally(ServerCall& call, const LocalCall& local, ServerCall::LocalDone done) {
+  call.local_ = std::make_unique<ServerCall::Local>(ServerCall::Local{std::move(done), {}});
   CallContext& context = call.context();
   context.AddHeader(":path", local.path);
   for (const auto& [name, value] : local.headers) context.AddHeader(name, value);

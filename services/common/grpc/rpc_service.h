@@ -145,7 +145,7 @@ class RpcService {
 // A request for the audit log, on one line, without bodies, properties and keys.
 std::string AuditText(const google::protobuf::Message& request);
 
-// A unary call that has reached this process by another protocol.
+// A call with one request that has reached this process by another protocol.
 struct LocalCall {
   std::string path;  // "/package.Service/Method"
   std::vector<CallContext::Field> headers;
@@ -196,8 +196,11 @@ class RpcDispatcher {
   // The stream of a call that begins. Null: too many are open.
   Http2Stream* Accept();
   // Runs the call as if it had come over HTTP/2, with the same check of rights. Finding out who calls, and the audit log, are left to the other
-  // protocol. Any thread; `done` runs on the loop, or inside this call if too many are open.
+  // protocol. Any thread; `done` gets the serialized response, on the loop, or inside this call if too many are open.
   void CallLocally(LocalCall local, ServerCall::LocalDone done);
+  // The same on the loop, also for a stream of responses: `done` gets each after its prefix of 5 bytes, never inside this call. The call stays open
+  // until ServerCall::CloseLocally(), which cancels it if it comes before `done`. Errors: TooManyRequests.
+  absl::StatusOr<std::shared_ptr<ServerCall>> OpenLocally(const LocalCall& local, ServerCall::LocalDone done);
   // Any other thread: until every call has been answered by whoever owes it and is gone, but no longer than `patience`.
   void WaitUntilEmpty(absl::Duration patience);
 
@@ -213,7 +216,7 @@ class RpcDispatcher {
   };
 
   void Begin(ServerCall& call);
-  void BeginLocally(ServerCall& call, const LocalCall& local);
+  void BeginLocally(ServerCall& call, const LocalCall& local, ServerCall::LocalDone done);
   // The call may have to wait: for the key of its token, or for its turn after wrong signatures.
   void IdentifyAndStart(ServerCall& call, const Served& served);
   // As GuessTurns::Tell.

@@ -283,6 +283,14 @@ FULMAR_OPTIONS(OffsetOptions, "offset", "replica log index", OFFSET_OPTIONS);
   OPTION(bool, allow_plaintext, false, Any(), kRestart, "Whether users on other machines may log in without TLS.")
 FULMAR_OPTIONS(ConsoleOptions, "console", "", CONSOLE_OPTIONS);
 
+#define HTTP_OPTIONS(OPTION)                                                                                                  \
+  OPTION(std::string, listen, "", HostPortOrEmpty(), kRestart,                                                                \
+         "Address of the port for sending and receiving over HTTP and JSON, on a standalone server or a registry. Empty: none.") \
+  OPTION(std::vector<std::string>, proxies, {}, Any(), kRestart,                                                              \
+         "Addresses or networks of proxies whose headers X-Forwarded-For and X-Forwarded-Proto this port believes.")          \
+  OPTION(bool, allow_plaintext, false, Any(), kRestart, "Whether users on other machines may log in without TLS.")
+FULMAR_OPTIONS(HttpOptions, "http", "", HTTP_OPTIONS);
+
 // All sections together.
 struct ProcessOptions {
   ServerOptions server;
@@ -291,6 +299,7 @@ struct ProcessOptions {
   LoggingOptions logging;
   MetricsOptions metrics;
   ConsoleOptions console;
+  HttpOptions http;
   DefinitionsOptions definitions;
   RegistryOptions registry;
   BrokerOptions broker;
@@ -305,6 +314,7 @@ struct ProcessOptions {
     logging.Join(set);
     metrics.Join(set);
     console.Join(set);
+    http.Join(set);
     definitions.Join(set);
     registry.Join(set);
     broker.Join(set);

@@ -29,6 +29,7 @@ constexpr Row kRows[] = {
      "Telemetry Heartbeat NotifyClientTermination SyncLiteSubscription"},
     {"fulmar.stream.v1.StreamService", Need::kPub, "Publish"},
     {"fulmar.stream.v1.StreamService", Need::kConsume, "Consume"},
+    {"fulmar.messages.v1.MessageService", Need::kKnown, "Send Receive Acknowledge ChangeInvisibleTime EndTransaction"},
     {"fulmar.ledger.v1.LedgerService", Need::kGroup, "Begin Complete Abandon Get"},
     {"fulmar.admin.v1.AdminService", Need::kView,
      "ListTopics DescribeTopic ListGroups DescribeGroup ListTransactions FindMessages TraceMessage GetClusterStatus "

@@ -17,6 +17,7 @@
 #include "services/fulmar/roles/classic_registry.h"
 #include "services/fulmar/roles/console_port.h"
 #include "services/fulmar/roles/insight_services.h"
+#include "services/fulmar/roles/message_calls.h"
 #include "services/fulmar/roles/registry_parts.h"
 #include "services/gateway/gateway_handler.h"
 #include "services/gateway/shards_client.h"
@@ -88,6 +89,8 @@ absl::Status RunRegistry(Config& config) {
   FULMAR_RETURN_IF_ERROR(process.Bind());
   ConsolePort console;
   FULMAR_RETURN_IF_ERROR(console.Open(process, Role::kRegistry));
+  MessageCalls message_calls;
+  FULMAR_RETURN_IF_ERROR(message_calls.Open(process));
   const offset::OffsetClient::Channels offset_channels = process.ChannelsTo(options.registry.offset_endpoints);
   offset::OffsetClient stores(process.server().clients(), offset_channels, process.control());
   registry::RouteTable table(process.machine().clock);
@@ -122,6 +125,7 @@ absl::Status RunRegistry(Config& config) {
       Watchdog::Start(loops, process.machine().clock, options.registry.hang_limit);
   if (!watchdog.ok()) process.End(watchdog.status());
   console.Start();
+  message_calls.Start();
   process.SetHealth(absl::OkStatus());
   process.SetReady(false);
   process.control().Post([watch = std::make_shared<ReadinessWatch>(process, table, classic)] { watch->Look(); });
@@ -130,6 +134,7 @@ absl::Status RunRegistry(Config& config) {
   // A client that is sent away must not get in here again: each time would cost it one of its attempts.
   process.server().StopListening();
   console.Stop();
+  message_calls.Stop();
   process.StopServing();
   streams.Stop();
   gateway.Stop();

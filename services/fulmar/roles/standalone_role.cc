@@ -17,6 +17,7 @@
 #include "services/fulmar/roles/classic_edge.h"
 #include "services/fulmar/roles/console_port.h"
 #include "services/fulmar/roles/insight_services.h"
+#include "services/fulmar/roles/message_calls.h"
 #include "services/fulmar/roles/offset_watch.h"
 #include "services/fulmar/roles/registry_parts.h"
 #include "services/fulmar/roles/shard_watch.h"
@@ -38,6 +39,8 @@ absl::Status RunStandalone(Config& config, const std::function<void(Process&, co
   FULMAR_RETURN_IF_ERROR(ListenOnClassicPort(process));
   ConsolePort console;
   FULMAR_RETURN_IF_ERROR(console.Open(process, Role::kStandalone));
+  MessageCalls message_calls;
+  FULMAR_RETURN_IF_ERROR(message_calls.Open(process));
   FULMAR_ASSIGN_OR_RETURN(std::unique_ptr<OffsetNode> offset, OffsetNode::Open(options, process.machine()));
   common::AioWrites async_writes(process.server().data_plane());
   FULMAR_ASSIGN_OR_RETURN(std::unique_ptr<BrokerNode> broker,
@@ -89,6 +92,7 @@ absl::Status RunStandalone(Config& config, const std::function<void(Process&, co
   announcer.Start();
   insight.Start();
   console.Start();
+  message_calls.Start();
   auto watch = std::make_shared<ShardWatch>(process, *broker, [&announcer] { announcer.Changed(); });
   watch->Start();
   offset->log_care().Scrub(options.offset.log_scrub_interval, nullptr);
@@ -97,6 +101,7 @@ absl::Status RunStandalone(Config& config, const std::function<void(Process&, co
 
   process.WaitForEnd();
   console.Stop();
+  message_calls.Stop();
   process.StopServing();
   watch->Stop();
   offset_watch->Stop();

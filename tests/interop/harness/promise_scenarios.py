@@ -6,8 +6,8 @@ import functools
 from agent import AgentError
 from context import wait_until
 from promise_table import cell, page
-from promise_table.table import GO, LITE, ORDERED, PUSH, SIMPLE, STREAM
-from promise_table.wire_consumers import PAUSE, Loop, Streamer
+from promise_table.table import GO, HTTP, LITE, ORDERED, PUSH, SIMPLE, STREAM
+from promise_table.wire_consumers import PAUSE, Loop, consumer
 from scenario import scenario
 
 LANGUAGES = {"java", "java-classic", "go-classic"}
@@ -39,8 +39,8 @@ class Polling(Loop):
 
 
 def real_consumer(c, agents, stage, column, wish):
-    if column == STREAM:  # it needs no client library
-        return Streamer(stage, wish)
+    if column in (STREAM, HTTP):  # they need no client library
+        return consumer(stage, column, wish)
     agent = agents[{PUSH: "java", SIMPLE: "java", GO: "go-classic"}.get(column, "java-classic")]
     names = (wish.group, wish.topic, wish.filter, agent)
     if column in (SIMPLE, LITE):
@@ -49,6 +49,7 @@ def real_consumer(c, agents, stage, column, wish):
 
 
 def stage_of(c):
+    http = c.cluster.open_http()[0]
     agents = {language: c.own_agent(language) for language in sorted(LANGUAGES)}
     # Dozens of clients that start while Java loads their classes would miss their own time limits.
     topic = c.topic()
@@ -56,7 +57,9 @@ def stage_of(c):
         c.producer(topic, agent=agent).send(topic, b"first")
     # On a shard where a group has no place, topics that nobody reads count as its lag (broker/groups/first_lags.h).
     c.cluster.control("topic", "delete", topic, "--force")
-    return cell.Stage(c.cluster.binaries, c.cluster.endpoint, functools.partial(real_consumer, c, agents), PATIENCE)
+    return cell.Stage(
+        c.cluster.binaries, c.cluster.endpoint, http, functools.partial(real_consumer, c, agents), PATIENCE
+    )
 
 
 @scenario(LANGUAGES, own_server=True, together=True, standalone=True, alone=True)

@@ -136,6 +136,17 @@ class Cluster:
         self.processes.append(process)
         self.start([process])
 
+    def open_http(self):
+        """Starts the standalone server or the registries again, each with a port for messages over HTTP. Returns these addresses."""
+        servers = [process for process in self.processes if process.role in ("standalone", "registry")]
+        addresses = [self.address(free_port()) for _ in servers]
+        self.kill(servers)
+        for process, address in zip(servers, addresses):
+            process.command.append(f"--http.listen={address}")
+        self.start(servers)
+        self.await_registries()
+        return addresses
+
     def await_registries(self):
         """Until they know the brokers. Those who were just started send clients of the classic protocol away, and some of these do not come again."""
         for process in self.processes:

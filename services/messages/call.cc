@@ -1,0 +1,83 @@
+#include "services/messages/call.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "absl/algorithm/container.h"
+#include "absl/strings/ascii.h"
+#include "absl/strings/str_cat.h"
+#include "services/common/base/errors.h"
+#include "services/v2/call_info.h"
+
+namespace fulmar::messages {
+namespace {
+
+bool IsHeaderName(std::string_view text) {
+  return text.size() <= common::RpcDispatcher::kMaxClientIdBytes && absl::c_all_of(text, absl::ascii_isprint);
+}
+
+// A dedup window knows a repeat by its client id, too. So all callers who name their messages share one.
+std::string ClientIdOf(const Call::Origin& origin, const Translation& translation) {
+  if (!origin.client_id.empty()) return origin.client_id;
+  return translation.has_own_ids ? "http" : absl::StrCat(origin.address, "@http");
+}
+
+common::LocalCall LocalCallFor(const Call::Origin& origin, const Translation& translation) {
+  const int64_t timeout_ms = absl::ToInt64Milliseconds(std::min(origin.remaining, translation.timeout));
+  return {.path = absl::StrCat("/", v2edge::kMessagingService, "/", translation.method),
+          .headers = {{kClientIdHeader, ClientIdOf(origin, translation)},
+                      {kNamespaceHeader, origin.name_space},
+                      {"x-mq-language", "JSON"},
+                      {"grpc-timeout", absl::StrCat(std::max<int64_t>(timeout_ms, 1), "m")}},
+          .address = origin.address,
+          .caller = origin.caller,
+          .request = {}};
+}
+
+}  // namespace
+
+Call::~Call() {
+  for (const std::shared_ptr<common::ServerCall>& call : calls_) call->CloseLocally(has_left_);
+}
+
+void Call::Begin(pb::Message& request, const Origin& origin, absl::Time now) {
+  caller_ = origin.caller;
+  if (!IsHeaderName(origin.client_id) || !IsHeaderName(origin.name_space)) {
+    return Finish(FailureOf(errors::BadRequest(absl::StrCat("the headers ", kClientIdHeader, " and ", kNamespaceHeader,
+                                                            " may have up to 255 printable ASCII characters"))));
+  }
+  absl::StatusOr<Translation> translation = Translate(request, origin.address, now);
+  if (!translation.ok()) return Finish(FailureOf(translation.status()));
+
+  conclude_ = std::move(translation->conclude);
+  answers_.resize(translation->requests.size());
+  missing_ = answers_.size() + 1;  // the last one stands for this loop
+  common::LocalCall local = LocalCallFor(origin, *translation);
+  for (size_t i = 0; i < answers_.size(); ++i) {
+    local.request = std::move(translation->requests[i]);
+    auto call = dispatcher_.OpenLocally(local, [this, i](Translation::Answer answer) { Take(i, std::move(answer)); });
+    if (call.ok()) {
+      calls_.push_back(*std::move(call));
+    } else {
+      Take(i, call.status());
+    }
+  }
+  CountAnswer();
+}
+
+void Call::Take(size_t index, Translation::Answer answer) {
+  answers_[index] = std::move(answer);
+  CountAnswer();
+}
+
+void Call::CountAnswer() {
+  if (--missing_ == 0) Finish(conclude_(std::exchange(answers_, {})));
+}
+
+void Call::Finish(Outcome outcome) {
+  // The official protocol has one code for a wrong secret and for a missing right.
+  if (outcome.status.code() == v2::UNAUTHORIZED && caller_.CheckKnown().ok()) outcome.status.set_code(v2::FORBIDDEN);
+  std::exchange(done_, nullptr)(std::move(outcome));
+}
+
+}  // namespace fulmar::messages

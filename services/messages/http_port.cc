@@ -1,0 +1,177 @@
+#include "services/messages/http_port.h"
+
+#include <algorithm>
+#include <memory>
+#include <optional>
+#include <utility>
+
+#include "absl/container/flat_hash_map.h"
+#include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
+#include "fulmar/messages/v1/messages.pb.h"
+#include "services/common/base/cut_text.h"
+#include "services/common/base/errors.h"
+#include "services/common/threads/run_and_wait.h"
+#include "services/console/admission.h"
+#include "services/console/http_server.h"
+#include "services/messages/call.h"
+#include "services/messages/json.h"
+#include "services/messages/openapi.h"
+
+namespace fulmar::messages {
+namespace {
+
+using console::ExchangePtr;
+
+constexpr char kDescriptionPath[] = "/openapi.json", kJsonType[] = "application/json";
+constexpr size_t kMaxSendBytes = 8 << 20;  // a body of 4 MiB has 5.4 MiB in Base64
+constexpr size_t kMaxOtherBytes = 256 << 10;
+
+console::Response JsonResponse(int status, std::string body) {
+  console::Response response{.status = status, .headers = {{"Content-Type", kJsonType}}, .body = std::move(body)};
+  if (status == 429 || status == 503 || status == 504) response.headers.emplace_back("Retry-After", "1");
+  return response;
+}
+
+console::Response ErrorResponse(int status, v2::Code reason, std::string_view text) {
+  constexpr size_t kMaxErrorText = 2048;
+  v1::Error error;
+  error.set_reason(v2::Code_Name(reason));
+  error.set_message(common::CutText(text, kMaxErrorText));
+  return JsonResponse(status, WriteJson(error));
+}
+
+console::Response ResponseTo(const Outcome& outcome) {
+  const int status = HttpStatusOf(outcome.status.code());
+  if (outcome.response == nullptr) return ErrorResponse(status, outcome.status.code(), outcome.status.message());
+  return JsonResponse(status, WriteJson(*outcome.response));
+}
+
+// For a request that has not become a call. The protocol has a general code for most HTTP statuses.
+console::Response RefusalResponse(const absl::Status& why, std::optional<int> http_status) {
+  const int status = http_status.value_or(console::HttpStatusOf(why));
+  const int code = status == 503 ? int{v2::HA_NOT_AVAILABLE} : status * 100;
+  return ErrorResponse(status, v2::Code_IsValid(code) ? static_cast<v2::Code>(code) : v2::BAD_REQUEST, why.message());
+}
+
+void RefuseMethod(console::Exchange& exchange, const std::string& allowed) {
+  console::Response response = RefusalResponse(absl::InvalidArgumentError("this path takes " + allowed), 405);
+  response.headers.emplace_back("Allow", allowed);
+  exchange.Answer(std::move(response));
+}
+
+// A browser adds the header Origin to every POST, also where a site has pointed its own name at this address. No page
+// comes from this port, so no origin is ours, and any host name will do.
+bool IsFromWebPage(const console::RequestHead& head) {
+  return !head.Header("origin").empty() || !head.Header("sec-fetch-site").empty();
+}
+
+// A form cannot send this type either.
+bool HasPlainJson(const console::RequestHead& head) {
+  const std::string type = head.Header("content-type"), encoding = head.Header("content-encoding");
+  return absl::EqualsIgnoreCase(type.substr(0, type.find_first_of("; ")), kJsonType) &&
+         (encoding.empty() || absl::EqualsIgnoreCase(encoding, "identity"));
+}
+
+}  // namespace
+
+class HttpPort::OnLoop {
+ public:
+  OnLoop(const HttpPort& port, common::EventLoop& loop)
+      : port_(port),
+        dispatcher_(port.env_.server.dispatcher_of(loop)),
+        admission_({"http.allow_plaintext", port.options_.allow_plaintext}, {loop, port.env_.access, port.env_.clock}),
+        server_(loop,
+                {.name = "the HTTP API for messages",
+                 .error_response = RefusalResponse,
+                 .idle_time = absl::Minutes(2),  // longer than proxies keep theirs
+                 .max_held_bytes =
+                     std::max(port.options_.max_held_bytes / port.env_.server.loops().size(), 2 * kMaxSendBytes),
+                 .small_bytes = 4 << 10},
+                [this](const ExchangePtr& exchange) { OnRequest(exchange); }) {
+    for (int i = 0; i < Service().method_count(); ++i) methods_[PathOf(*Service().method(i))] = Service().method(i);
+  }
+
+  console::HttpServer& server() { return server_; }
+
+ private:
+  void OnRequest(const ExchangePtr& exchange) {
+    const console::RequestHead& head = exchange->head();
+    if (head.path == kDescriptionPath) {
+      if (head.method != "GET" && head.method != "HEAD") return RefuseMethod(*exchange, "GET, HEAD");
+      return exchange->Answer(JsonResponse(200, port_.description_));
+    }
+    const auto found = methods_.find(head.path);
+    if (found == methods_.end()) {
+      return exchange->Refuse(
+          absl::NotFoundError(absl::StrCat("there is no call ", head.path, "; ", kDescriptionPath, " lists them")));
+    }
+    if (head.method != "POST") return RefuseMethod(*exchange, "POST");
+    if (IsFromWebPage(head))
+      return exchange->Refuse(
+          absl::PermissionDeniedError("web pages may not call this port; this request names an origin"));
+    if (!HasPlainJson(head)) {
+      return exchange->Refuse(absl::InvalidArgumentError("expected Content-Type: application/json, and no compression"),
+                              415);
+    }
+    const pb::MethodDescriptor* const method = found->second;
+    admission_.Admit(
+        exchange, port_.options_.guards.SenderOf(head), [this, exchange, method](const console::Visitor& visitor) {
+          const bool is_send = method->input_type() == v1::SendRequest::descriptor();
+          exchange->ReadBody(
+              is_send ? kMaxSendBytes : kMaxOtherBytes,
+              [this, exchange, method, visitor](const std::string& body) { Serve(*exchange, *method, visitor, body); });
+        });
+  }
+
+  void Serve(console::Exchange& exchange, const pb::MethodDescriptor& method, const console::Visitor& visitor,
+             const std::string& body) {
+    if (server_.is_stopping()) return exchange.Refuse(absl::UnavailableError("the server is stopping"));
+    const std::unique_ptr<pb::Message> request = NewRequest(method);
+    if (const absl::Status read = ReadJson(body, *request); !read.ok())
+      return exchange.Answer(ResponseTo(FailureOf(read)));
+
+    // The exchange owns the call.
+    auto owned =
+        std::make_unique<Call>(dispatcher_, [&exchange](Outcome outcome) { exchange.Answer(ResponseTo(outcome)); });
+    Call& call = *owned;
+    exchange.AtEnd([owned = std::move(owned)](bool has_left) {
+      if (has_left) owned->NoteAnswerHasLeft();
+    });
+    const Call::Origin origin{.caller = visitor.caller,
+                              .address = visitor.address,
+                              .client_id = exchange.head().Header(kClientIdHeader),
+                              .name_space = exchange.head().Header(kNamespaceHeader)};
+    call.Begin(*request, origin, port_.env_.clock.Now());
+  }
+
+  const HttpPort& port_;
+  common::RpcDispatcher& dispatcher_;
+  absl::flat_hash_map<std::string, const pb::MethodDescriptor*> methods_;  // by path
+  console::Admission admission_;
+  console::HttpServer server_;
+};
+
+HttpPort::HttpPort(Options options, Env env)
+    : options_(std::move(options)),
+      env_(env),
+      description_(OpenApiJson(options_.version)),
+      parts_(env.server.loops(), [this](common::EventLoop& loop) { return OnLoop(*this, loop); }) {}
+
+HttpPort::~HttpPort() { env_.listener.Stop(); }
+
+void HttpPort::Start() {
+  env_.listener.Start(
+      [this, turn = size_t{0}](std::unique_ptr<common::Socket> socket, std::shared_ptr<void> counted) mutable {
+        const common::EventLoops& loops = env_.server.loops();
+        parts_.of(loops[turn++ % loops.size()]).server().Add(std::move(socket), std::move(counted));
+      });
+}
+
+void HttpPort::Stop() {
+  env_.listener.Stop();
+  const common::EventLoops& loops = env_.server.loops();
+  for (size_t i = 0; i < loops.size(); ++i) common::RunAndWait(loops[i], [this] { parts_.here().server().Stop(); });
+}
+
+}  // namespace fulmar::messages
