@@ -7,7 +7,6 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_replace.h"
-#include "absl/strings/strip.h"
 #include "fulmar/messages/v1/messages.pb.h"
 #include "services/common/base/status.h"
 
@@ -73,10 +72,9 @@ Json MessageSchema(const pb::Descriptor& type) {
   Json schema = {{"type", "object"}, {"description", CommentOf(type)}, {"properties", Json::object()}};
   for (int i = 0; i < type.field_count(); ++i) {
     const std::string name(type.field(i)->json_name()), comment = CommentOf(*type.field(i));
-    std::string_view description = comment;
-    if (absl::ConsumePrefix(&description, "Required.")) schema["required"].push_back(name);
+    if (comment.starts_with("Required.")) schema["required"].push_back(name);
     schema["properties"][name] = FieldSchema(*type.field(i));
-    if (!description.empty()) schema["properties"][name]["description"] = absl::StripAsciiWhitespace(description);
+    if (!comment.empty()) schema["properties"][name]["description"] = comment;
   }
   return schema;
 }

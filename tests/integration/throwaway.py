@@ -54,7 +54,7 @@ class Throwaway(subprocess.Popen):
 
     def ready(self):
         check(select.select([self.stdout], [], [], 120)[0], "it prints nothing")
-        self.endpoint, self.url = self.stdout.readline().split()
+        self.endpoint, self.url, self.console = self.stdout.readline().split()
         return self
 
     def ctl(self, *arguments):

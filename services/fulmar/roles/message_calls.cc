@@ -24,7 +24,8 @@ absl::Status MessageCalls::Open(Process& process) {
   port_ = std::make_unique<messages::HttpPort>(
       messages::HttpPort::Options{std::move(guards), options.allow_plaintext, ClientMemoryBytes(server), Version()},
       messages::HttpPort::Env{**listener, process.server(), process.access(), process.machine().clock});
-  FULMAR_LOG(kInfo, "http_listening", {{"address", common::FormatHostPort((*listener)->address())}});
+  address_ = common::FormatHostPort((*listener)->address());
+  FULMAR_LOG(kInfo, "http_listening", {{"address", address_}});
   return absl::OkStatus();
 }
 

@@ -2,6 +2,7 @@
 #define FULMAR_FULMAR_MESSAGE_CALLS_H_
 
 #include <memory>
+#include <string>
 
 #include "absl/status/status.h"
 #include "services/fulmar/process/process.h"
@@ -20,8 +21,11 @@ class MessageCalls {
   void Start();
   // Before process.Shutdown(), which waits for the calls under way.
   void Stop();
+  // HOST:PORT; empty if there is no port for HTTP.
+  const std::string& address() const { return address_; }
 
  private:
+  std::string address_;
   std::unique_ptr<messages::GrpcService> service_;
   std::unique_ptr<messages::HttpPort> port_;
 };

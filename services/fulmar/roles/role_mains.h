@@ -13,9 +13,13 @@ class Process;
 
 // What each role consists of, start to end; see RunRole().
 
-// `on_started` runs when all ports are open, with the address of the console's, which is empty if there is none.
+// Each is empty if there is no such port.
+struct HttpAddresses {
+  std::string messages, console;
+};
+// `on_started` runs when all ports are open.
 absl::Status RunStandalone(Config& config,
-                           const std::function<void(Process&, const std::string&)>& on_started = nullptr);
+                           const std::function<void(Process&, const HttpAddresses&)>& on_started = nullptr);
 absl::Status RunRegistry(Config& config);
 absl::Status RunBroker(Config& config);
 absl::Status RunOffset(Config& config);

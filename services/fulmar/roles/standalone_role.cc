@@ -31,7 +31,7 @@
 
 namespace fulmar {
 
-absl::Status RunStandalone(Config& config, const std::function<void(Process&, const std::string&)>& on_started) {
+absl::Status RunStandalone(Config& config, const std::function<void(Process&, const HttpAddresses&)>& on_started) {
   Process process(Role::kStandalone, config);
   const ProcessOptions& options = process.options();
   FULMAR_RETURN_IF_ERROR(process.machine().files.MakeDirs(options.server.data));
@@ -97,7 +97,7 @@ absl::Status RunStandalone(Config& config, const std::function<void(Process&, co
   watch->Start();
   offset->log_care().Scrub(options.offset.log_scrub_interval, nullptr);
   broker->log_care().Scrub(options.broker.log_scrub_interval, nullptr);
-  if (on_started) on_started(process, console.address());
+  if (on_started) on_started(process, {message_calls.address(), console.address()});
 
   process.WaitForEnd();
   console.Stop();

@@ -22,6 +22,7 @@ namespace {
 
 constexpr const char* kThrowawayDefaults[] = {
     "--server.listen=127.0.0.1:0",
+    "--http.listen=127.0.0.1:0",
     "--console.listen=127.0.0.1:0",
     "--server.classic_listen=none",
     "--server.metrics=",
@@ -108,9 +109,11 @@ class ThrowawayAttendant {
  public:
   explicit ThrowawayAttendant(std::string definitions) : definitions_(std::move(definitions)) {}
 
-  void Start(Process& process, const std::string& console) {
+  void Start(Process& process, const HttpAddresses& http) {
     endpoint_ = common::FormatHostPort(process.server().Addresses().front());
-    url_ = console.empty() ? "" : "http://" + console;
+    for (const std::string& address : {http.messages, http.console}) {
+      if (!address.empty()) absl::StrAppend(&urls_, " http://", address);
+    }
     process.control().Post([this, &process] { Look(process); });
   }
 
@@ -134,13 +137,13 @@ class ThrowawayAttendant {
       if (!is_applied) return absl::OkStatus();
     }
     is_ready_ = true;
-    std::cout << absl::StrCat(endpoint_, url_.empty() ? "" : " ", url_, "\n") << std::flush;
+    std::cout << absl::StrCat(endpoint_, urls_, "\n") << std::flush;
     return std::cout ? absl::OkStatus() : absl::UnavailableError("cannot write the addresses to the standard output");
   }
 
   const Parent parent_;
   const std::string definitions_;
-  std::string endpoint_, url_;
+  std::string endpoint_, urls_;
   ApplyRun apply_;
   bool is_ready_ = false;
 };
