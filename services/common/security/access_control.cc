@@ -276,7 +276,9 @@ absl::Status Caller::CheckGroup(std::string_view group) const {
 }
 
 absl::Status Caller::CheckRoute(std::string_view topic) const {
-  return Check("pub or sub", "topic", topic, [&](const Rights& rights) { return rights.MayPub(topic) || rights.MaySub(topic); });
+  // A classic consumer that starts by time asks where its group's retries end.
+  const auto has_group = [&](const Rights& rights) { return topic.starts_with("%RETRY%") && rights.MayUse(topic.substr(topic.find('%', 1) + 1)); };
+  return Check("pub or sub", "topic", topic, [&](const Rights& rights) { return rights.MayPub(topic) || rights.MaySub(topic) || has_group(rights); });
 }
 
 absl::Status Caller::CheckConsume(std::string_view group, std::string_view topic) const {

@@ -48,7 +48,8 @@ TEST_F(AccessControlTest, EachRightIsAskedForByItself) {
   const Caller app = Signed("app"), boss = Signed("boss");
 
   EXPECT_TRUE(app.CheckPub("out").ok() && app.CheckConsume("g", "in").ok() && app.CheckConsume("", "in").ok() && app.CheckKnown().ok());
-  EXPECT_TRUE(app.CheckRoute("out").ok() && app.CheckRoute("in").ok());
+  EXPECT_TRUE(app.CheckRoute("out").ok() && app.CheckRoute("in").ok() && app.CheckRoute("%RETRY%g").ok());
+  EXPECT_EQ(Code(app.CheckRoute("%RETRY%h")), kUnauthorized);
   for (const absl::Status& refused : {app.CheckPub("in"), app.CheckConsume("g", "out"), app.CheckConsume("h", "in"), app.CheckRoute("else"),
                                       app.CheckAdmin("DeleteTopic"), app.CheckService("Announce"), boss.CheckPub("out"), boss.CheckService("Announce")})
     EXPECT_EQ(Code(refused), kUnauthorized) << refused;

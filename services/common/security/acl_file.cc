@@ -17,7 +17,7 @@ namespace fulmar::security {
 namespace {
 
 constexpr size_t kMaxAccessKeyBytes = 128;
-constexpr size_t kMinSecretBytes = 8;
+constexpr size_t kMinSecretBytes = 7;  // as in RocketMQ's plain_acl.yml, so that its users keep their secrets
 constexpr char kNameRule[] = "names have only ASCII letters, digits, '%', '|', '_' and '-', and '*' stands for any text";
 // Topic and group of `fulmarctl cluster check`, and of the chart's test: operators send a message through each shard.
 const std::vector<std::string> kCheckNames = {"fulmar-check", "*%fulmar-check"};

@@ -58,7 +58,7 @@ TEST(AclTest, EverythingThatIsWrongIsNamedWithItsLineAndNoSecret) {
   const std::string problem = ProblemOf(R"(roles:
   a: {pubs: [x]}
 users:
-  u1: {secret: tooshrt, roles: [b]}
+  u1: {secret: 2short, roles: [b]}
   u2: {secret: hush-hush-hush, from: [10.0.0.1/8], admin: perhaps}
   "a/b": {secret: hush-hush-hush}
   u1: {secret: hush-hush-hush}
@@ -66,11 +66,11 @@ anonymous: {secret: hush-hush-hush}
 )");
 
   EXPECT_THAT(problem, AllOf(HasSubstr("acl.yaml:2: this role has an unknown key; did you mean 'pub'?"),
-                             HasSubstr("acl.yaml:4: this user needs a secret of at least 8"), HasSubstr("has a role that is not listed"),
+                             HasSubstr("acl.yaml:4: this user needs a secret of at least 7"), HasSubstr("has a role that is not listed"),
                              HasSubstr("acl.yaml:5: this user: from takes addresses"), HasSubstr("admin must be true or false"),
                              HasSubstr("acl.yaml:6: this user: an access key has"), HasSubstr("acl.yaml:7: this user is there twice"),
                              HasSubstr("acl.yaml:8: anonymous has an unknown key")));
-  EXPECT_THAT(problem, AllOf(Not(HasSubstr("hush")), Not(HasSubstr("tooshrt"))));
+  EXPECT_THAT(problem, AllOf(Not(HasSubstr("hush")), Not(HasSubstr("2short"))));
 }
 
 // YAML ends a text without quotes at a comma, and makes a key, or a user, of the rest.
