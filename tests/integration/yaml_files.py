@@ -52,6 +52,10 @@ def _(context):
     ):
         error = server.ctl("apply", context.write("f.yaml", "topics:\n  a: {}\n" + rest), status=USAGE)
         check(f"f.yaml{said}" in error, rest, error)
+    for empty in ("", "\ufeff# 主题\r\n\r\n", "---\n", "topics:\n", "{}"):
+        error = server.ctl("apply", context.write("f.yaml", empty), status=USAGE)
+        check("f.yaml:1: the file is empty" in error, empty, error)
+    server.ctl("apply", context.write("f.yaml", server.ctl("export")))
     same(server.json("topic", "list"), [], "topics")
 
     server.ctl("apply", context.write("f.yaml", "topics:\n  a:\n  b: {message-ttl: 7d, max-bytes: 60Gi}\ngroups:\n"))

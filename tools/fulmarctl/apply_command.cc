@@ -98,6 +98,9 @@ absl::StatusOr<std::vector<Definition>> ReadDefinitions(const std::string& path)
     if (name != "topics" && name != "groups" && name != "subscriptions")
       return common::YamlError(path, section.first, absl::StrCat("there are subscriptions, topics and groups, but no ", name));
   }
+  // An export that failed leaves such a file.
+  if (std::all_of(root.begin(), root.end(), [](const auto& section) { return section.second.IsNull(); }))
+    return absl::InvalidArgumentError(absl::StrCat(path, ":1: the file is empty; to apply nothing, write topics: {}"));
   std::vector<Definition> all;
   FULMAR_RETURN_IF_ERROR(ReadSection(path, "topic", root["topics"], all));
   FULMAR_RETURN_IF_ERROR(ReadSection(path, "group", root["groups"], all));
