@@ -25,6 +25,7 @@
 #include "services/fulmar/commands/restore_command.h"
 #include "services/fulmar/commands/self_test_command.h"
 #include "services/fulmar/config/config.h"
+#include "services/fulmar/config/rocketmq_settings.h"
 #include "services/fulmar/config/exec_beside.h"
 #include "services/fulmar/nodes/nodes.h"
 #include "services/fulmar/process/allocator.h"
@@ -33,6 +34,7 @@
 #include "services/fulmar/process/rpc_rights.h"
 #include "services/fulmar/process/temporary_folder.h"
 #include "services/fulmar/roles/throwaway.h"
+#include "services/mirror/check/check_command.h"
 #include "services/mirror/commands.h"
 
 namespace fulmar {
@@ -135,21 +137,28 @@ void AddMirrorCommand(CLI::App& app, int& exit_code) {
     std::string config, output = "text";
     double wait_seconds = 0;
     mirror::StatusOptions how;
+    mirror::CheckOptions check;
   };
   const auto arguments = std::make_shared<Arguments>();
   CLI::App* command = app.add_subcommand("mirror", "Copy a running RocketMQ cluster to Fulmar: topics, groups, messages, and how far each group is")->require_subcommand(0, 1);
+  CLI::App* check = command->add_subcommand("check", "Say whether a RocketMQ cluster can move, and convert its settings and users. Exits with 0 only if nothing is left to decide");
+  check->add_option("--broker-conf", arguments->check.broker_confs, "A broker.conf of RocketMQ, to compare with the running brokers")->check(CLI::ExistingFile);
+  check->add_option("--plain-acl", arguments->check.plain_acls, "A plain_acl.yml of RocketMQ, whose users are converted")->check(CLI::ExistingFile);
+  check->add_option("--write", arguments->check.folder, "Folder for fulmar.yaml, definitions.yaml and users.yaml");
+  check->add_option("--accept", arguments->check.accepted, "A difference that you have decided on, by the name in its brackets; * stands for any text");
+  check->add_option("--output", arguments->output, "text or json")->check(CLI::IsMember({"text", "json"}));
   CLI::App* status = command->add_subcommand("status", "Show how far the mirror is. Use the same mirror.data as for the mirror");
   status->add_option("--wait", arguments->wait_seconds, "Wait up to so many seconds until Fulmar has all that RocketMQ has now")->transform(AsSeconds)->check(CLI::PositiveNumber);
   CLI::Option* const final = status->add_flag("--final", arguments->how.final, "Succeed only if RocketMQ may be turned off");
   status->add_option("--group", arguments->how.group, "Count only the messages that this consumer group would lack")->excludes(final);
   status->add_option("--accept-loss", arguments->how.accepted_loss, "Succeed although up to so many messages will not be copied")->check(CLI::NonNegativeNumber);
   status->add_option("--output", arguments->output, "text or json")->check(CLI::IsMember({"text", "json"}));
-  for (CLI::App* const each : {command, status}) {
+  for (CLI::App* const each : {command, check, status}) {
     each->add_option("--config", arguments->config, "Configuration file (YAML); see fulmar config --describe")->check(CLI::ExistingFile);
     each->allow_extras();
     each->footer("Each key of the configuration is a flag too: --mirror.source.endpoints=HOST:9876 --mirror.target.endpoints=HOST:8081 --mirror.data=FOLDER");
   }
-  command->callback([&exit_code, command, status, arguments] {
+  command->callback([&exit_code, command, check, status, arguments] {
     Config config(arguments->config, command->remaining(/*recurse=*/true));
     if (const absl::Status loaded = config.Load(); !loaded.ok()) {
       exit_code = Fail(loaded, kUsage);
@@ -158,10 +167,11 @@ void AddMirrorCommand(CLI::App& app, int& exit_code) {
     const ProcessOptions& options = config.options();
     common::StartLogging({.json = options.logging.format == "json", .level = *common::ParseLogLevel(options.logging.level)});
     if (!options.server.core_files) ForbidCoreFiles();
-    arguments->how.json = arguments->output == "json";
+    arguments->how.json = arguments->check.json = arguments->output == "json";
     arguments->how.wait = absl::Seconds(arguments->wait_seconds);
-    const absl::Status ended = status->parsed() ? mirror::ShowStatus(options.mirror, arguments->how)
-                                                : mirror::Run(options.mirror);
+    const absl::Status ended = check->parsed()    ? mirror::RunCheck(options.mirror, arguments->check, AsRocketMqSettings(ProcessOptions()))
+                               : status->parsed() ? mirror::ShowStatus(options.mirror, arguments->how)
+                                                  : mirror::Run(options.mirror);
     common::StopLogging();
     if (!ended.ok()) exit_code = Fail(ended, absl::IsInvalidArgument(ended) ? kUsage : kFailed);
   });

@@ -56,7 +56,7 @@ absl::StatusOr<Mirror::Options> OptionsOf(const MirrorOptions& given, common::Fi
     return absl::InvalidArgumentError(
         absl::StrCat("mirror.from is '", given.from, "', expected a time in the past such as 2020-01-31T08:00:00Z"));
   Mirror::Options options{
-      .source = {given.source_endpoints, given.source_tls == "on", given.authority, given.source_access_key, ""},
+      .source = {},
       .target = {given.target_endpoints, given.target_tls == "on", given.authority, given.target_access_key, ""},
       .topics = given.topics,
       .from_ms = absl::ToUnixMillis(from),
@@ -71,7 +71,7 @@ absl::StatusOr<Mirror::Options> OptionsOf(const MirrorOptions& given, common::Fi
                        "', expected TOPIC/BROKER/QUEUE/OFFSET/STORE-TIME, as the status names a message"));
     options.skip.push_back(*origin);
   }
-  FULMAR_RETURN_IF_ERROR(CompleteSide("mirror.source", given.source_secret_file, files, options.source));
+  FULMAR_ASSIGN_OR_RETURN(options.source, SourceOf(given));
   FULMAR_RETURN_IF_ERROR(CompleteSide("mirror.target", given.target_secret_file, files, options.target));
   return options;
 }
@@ -131,6 +131,14 @@ absl::Status AwaitVerdict(const MirrorOptions& options, const StatusOptions& how
 }
 
 }  // namespace
+
+absl::StatusOr<Caller::Options> SourceOf(const MirrorOptions& options) {
+  common::PosixFiles files;
+  Caller::Options source{options.source_endpoints, options.source_tls == "on", options.authority,
+                         options.source_access_key, ""};
+  FULMAR_RETURN_IF_ERROR(CompleteSide("mirror.source", options.source_secret_file, files, source));
+  return source;
+}
 
 absl::Status Run(const MirrorOptions& options) {
   common::PosixFiles files;

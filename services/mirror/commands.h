@@ -6,6 +6,7 @@
 
 #include "absl/status/status.h"
 #include "absl/time/time.h"
+#include "services/mirror/caller.h"
 #include "services/mirror/mirror_options.h"
 
 // The caller has blocked SIGTERM and SIGINT in all threads.
@@ -13,6 +14,9 @@ namespace fulmar::mirror {
 
 // `fulmar mirror`: copies until one of these signals comes. Errors: InvalidArgument (options), and why it cannot start.
 absl::Status Run(const MirrorOptions& options);
+
+// How RocketMQ is called. Errors: InvalidArgument (options), and why the secret cannot be read.
+absl::StatusOr<Caller::Options> SourceOf(const MirrorOptions& options);
 
 struct StatusOptions {
   bool json = false;

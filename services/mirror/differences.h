@@ -2,21 +2,20 @@
 #define FULMAR_MIRROR_DIFFERENCES_H_
 
 #include <map>
-#include <set>
 #include <string>
-#include <string_view>
+#include <vector>
+
+#include "services/mirror/broker_facts.h"
+#include "services/mirror/finding.h"
+#include "services/mirror/plan.h"
 
 namespace fulmar::mirror {
 
-// The settings of a broker under the names of RocketMQ's broker.conf, which Fulmar's shards also use in their answer.
-using BrokerSettings = std::map<std::string, std::string>;
-
-// Reads lines of NAME=VALUE.
-BrokerSettings ParseBrokerSettings(std::string_view text);
-
-// Returns a sentence, with the remedy, for each setting with which Fulmar would deliver at another time than RocketMQ,
-// delete earlier, or refuse more. Brokers that agree lead to the same sentence.
-std::set<std::string> DifferencesOf(const BrokerSettings& rocketmq, const BrokerSettings& fulmar);
+// Finds all that would be different for programs after the move of `plan`: in the settings of the brokers, in those of
+// topics and groups, and for the clients that are connected. `fulmar mirror check` compares with Fulmar's defaults, and
+// the mirror with the shards that it copies to.
+Findings DifferencesOf(const Plan& plan, const std::map<std::string, BrokerFacts>& brokers,
+                       const std::vector<BrokerSettings>& fulmar);
 
 }  // namespace fulmar::mirror
 

@@ -25,13 +25,13 @@ absl::StatusOr<classic::Frame> FulmarTarget::CallAnyShard(const Request& request
   return said;
 }
 
-absl::StatusOr<std::map<std::string, BrokerSettings>> FulmarTarget::SettingsOfShards() {
+absl::StatusOr<std::vector<BrokerSettings>> FulmarTarget::SettingsOfShards() {
   FULMAR_ASSIGN_OR_RETURN(const auto shards, FindShards());
-  std::map<std::string, BrokerSettings> settings;
+  std::vector<BrokerSettings> settings;
   for (const auto& [shard, address] : shards) {
     FULMAR_ASSIGN_OR_RETURN(const classic::Frame answer,
                             caller_.Call(address, {classic::kGetBrokerConfig, {{"bname", shard}}}));
-    settings[shard] = ParseBrokerSettings(answer.body.view());
+    settings.push_back(ParseBrokerSettings(answer.body.view()));
   }
   return settings;
 }
@@ -50,12 +50,12 @@ absl::Status FulmarTarget::EnsureGroup(const std::string& group, const std::stri
 
 absl::StatusOr<std::vector<TargetQueue>> FulmarTarget::Open(const std::string& topic, const TopicPlan& plan) {
   if (!IsOfGroup(topic)) {  // those come with their groups
-    const std::string number = absl::StrCat(plan.priorities > 0 ? plan.priorities : std::ssize(plan.queues));
-    Request make{classic::kUpdateAndCreateTopic,
-                 {{"topic", topic}, {"readQueueNums", number}, {"writeQueueNums", number}}};
-    if (plan.priorities > 0) make.fields.push_back({"attributes", "+message.type=PRIORITY"});
-    // Where a broker has it with another type, gRPC producers may send what a fifo topic would refuse.
-    if (plan.is_fifo && !plan.has_other_type) make.fields.push_back({"attributes", "+message.type=FIFO"});
+    const std::string number = absl::StrCat(plan.queue_count());
+    const Request make{classic::kUpdateAndCreateTopic,
+                       {{"topic", topic},
+                        {"readQueueNums", number},
+                        {"writeQueueNums", number},
+                        {"attributes", absl::StrCat("+message.type=", plan.type())}}};
     FULMAR_RETURN_IF_ERROR(Ensure(
         {.code = classic::kGetTopicConfig, .fields = {{"topic", topic}}, .expected = {classic::kTopicNotExist}}, make));
   }

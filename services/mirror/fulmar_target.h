@@ -4,9 +4,10 @@
 #include <map>
 #include <string>
 #include <utility>
+#include <vector>
 
+#include "services/mirror/broker_settings.h"
 #include "services/mirror/caller.h"
-#include "services/mirror/differences.h"
 #include "services/mirror/sides.h"
 
 namespace fulmar::mirror {
@@ -18,7 +19,7 @@ class FulmarTarget final : public Target {
 
   // Makes the group with RocketMQ's settings. One that is there stays as it is.
   absl::Status EnsureGroup(const std::string& group, const std::string& settings);
-  absl::StatusOr<std::map<std::string, BrokerSettings>> SettingsOfShards();
+  absl::StatusOr<std::vector<BrokerSettings>> SettingsOfShards();
 
   absl::StatusOr<std::vector<TargetQueue>> Open(const std::string& topic, const TopicPlan& plan) override;
   absl::StatusOr<std::vector<TargetQueue>> Find(const std::string& topic) override;

@@ -19,7 +19,7 @@ namespace fulmar::mirror {
 namespace {
 
 // Requests that Fulmar's own brokers need not know.
-constexpr classic::RequestCode kAskDelayOffsets{45}, kAskTimerMetrics{61}, kAskProducers{328};
+constexpr classic::RequestCode kAskDelayOffsets{45}, kAskTimerMetrics{61};
 constexpr std::string_view kRevivePrefix = "rmq_sys_REVIVE_LOG_";
 constexpr int64_t kMostScanned = 1024;  // records of one queue; beyond that, counts are rougher but never 0
 
@@ -67,6 +67,7 @@ struct LeftoverCount {
   RocketMqSource& source;
   const std::string& broker;
   const BrokerContents& contents;
+  const BrokerFacts& facts;
   const Plan& plan;
   int64_t now_ms;
   Leftovers& sum;
@@ -74,13 +75,6 @@ struct LeftoverCount {
 
   void Add(const char* kind, int64_t count) {
     if (count > 0) sum[kind] += count;
-  }
-
-  absl::StatusOr<nlohmann::json> Ask(const Request& request) {
-    FULMAR_ASSIGN_OR_RETURN(const classic::Frame answer, source.Call(broker, request));
-    if (answer.code != classic::kSuccess) return nlohmann::json::object();
-    return ParseLooseJson(answer.body.view(),
-                          absl::StrCat("the answer of broker '", broker, "' to request ", request.code));
   }
 
   // -1: none.
@@ -115,7 +109,7 @@ struct LeftoverCount {
   }
 
   absl::Status Delayed(int64_t levels) {
-    FULMAR_ASSIGN_OR_RETURN(const nlohmann::json offsets, Ask({kAskDelayOffsets}));
+    FULMAR_ASSIGN_OR_RETURN(const nlohmann::json offsets, source.Ask(broker, {kAskDelayOffsets}));
     for (int32_t level = 1; level <= levels; ++level)
       FULMAR_RETURN_IF_ERROR(Rest("delayed", {"SCHEDULE_TOPIC_XXXX", broker, level - 1},
                                   NumberIn(ObjectIn(offsets, "offsetTable"), absl::StrCat(level).c_str())));
@@ -124,12 +118,12 @@ struct LeftoverCount {
 
   // The counts by topic can be wrong after a crash, so they only divide the wheel's own count.
   absl::Status Timers() {
-    FULMAR_ASSIGN_OR_RETURN(const nlohmann::json info, Ask({classic::kGetBrokerRuntimeInfo}));
+    FULMAR_ASSIGN_OR_RETURN(const nlohmann::json info, source.Ask(broker, {classic::kGetBrokerRuntimeInfo}));
     int64_t waiting = 0, of_pops = 0;
     for (const char* name : {"timerCongestNum", "timerOffsetBehind"})
       waiting += std::max<int64_t>(ToNumber(TextIn(ObjectIn(info, "table"), name)), 0);
     if (waiting == 0) return absl::OkStatus();
-    FULMAR_ASSIGN_OR_RETURN(const nlohmann::json metrics, Ask({kAskTimerMetrics}));
+    FULMAR_ASSIGN_OR_RETURN(const nlohmann::json metrics, source.Ask(broker, {kAskTimerMetrics}));
     for (const auto& topic : ObjectIn(metrics, "timingCount").items()) {
       if (topic.key().starts_with(kRevivePrefix))
         of_pops = std::clamp<int64_t>(NumberIn(topic.value(), "count"), 0, waiting);
@@ -181,33 +175,17 @@ struct LeftoverCount {
     return Rest("givenUp", {"TRANS_CHECK_MAX_TIME_TOPIC", broker, 0}, 0);
   }
 
-  absl::Status Clients() {
-    FULMAR_ASSIGN_OR_RETURN(const nlohmann::json producers,
-                            Ask({.code = kAskProducers, .expected = {classic::kRequestCodeNotSupported}}));
-    for (const auto& group : ObjectIn(producers, "data").items())
-      Add("producerGroups", group.key() != "CLIENT_INNER_PRODUCER" && !group.value().empty());
-    for (const auto& [group, settings] : contents.groups) {
-      if (IsSystemGroup(group)) continue;
-      FULMAR_ASSIGN_OR_RETURN(const classic::Frame answer,
-                              source.Call(broker, {.code = classic::kGetConsumerConnectionList,
-                                                   .fields = {{"consumerGroup", group}},
-                                                   .expected = {classic::kConsumerNotOnline}}));
-      Add("consumerGroups", answer.code == classic::kSuccess);
-    }
-    return absl::OkStatus();
-  }
-
   // In the order in which messages move on, so that none slips through between two requests.
   absl::Status All() {
-    FULMAR_RETURN_IF_ERROR(Clients());
+    Add("producerGroups", std::ssize(facts.producers));
+    Add("consumerGroups", std::ssize(facts.consumers));
     FULMAR_RETURN_IF_ERROR(Undecided());
-    FULMAR_ASSIGN_OR_RETURN(BrokerSettings config, source.SettingsOf(broker));
     for (const char* store : {"popConsumerKVServiceEnable", "timerRocksDBEnable", "transRocksDBEnable"})
-      Add("uncounted", config[store] == "true");
-    const auto levels = classic::DelayLevels::Parse(config["messageDelayLevel"]);
+      Add("uncounted", IsOn(facts.settings, store));
+    const auto levels = classic::DelayLevels::Parse(SettingIn(facts.settings, "messageDelayLevel"));
     // Messages may still wait at a level that was removed.
     FULMAR_RETURN_IF_ERROR(Delayed(std::max(classic::DelayLevels::Default().last(), levels ? levels->last() : 0)));
-    if (config["timerWheelEnable"] == "true") FULMAR_RETURN_IF_ERROR(Timers());
+    if (IsOn(facts.settings, "timerWheelEnable")) FULMAR_RETURN_IF_ERROR(Timers());
     FULMAR_RETURN_IF_ERROR(Revived());
     for (const SourceQueue& queue : plan.not_copied) {
       if (queue.broker == broker) FULMAR_RETURN_IF_ERROR(Rest("notCopied", queue, 0));
@@ -219,8 +197,8 @@ struct LeftoverCount {
 }  // namespace
 
 absl::Status CountLeftovers(RocketMqSource& source, const std::string& broker, const BrokerContents& contents,
-                            const Plan& plan, int64_t now_ms, Leftovers& sum) {
-  return LeftoverCount{source, broker, contents, plan, now_ms, sum}.All();
+                            const BrokerFacts& facts, const Plan& plan, int64_t now_ms, Leftovers& sum) {
+  return LeftoverCount{source, broker, contents, facts, plan, now_ms, sum}.All();
 }
 
 }  // namespace fulmar::mirror

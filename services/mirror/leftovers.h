@@ -7,6 +7,7 @@
 #include <string_view>
 
 #include "absl/status/status.h"
+#include "services/mirror/broker_facts.h"
 #include "services/mirror/plan.h"
 
 namespace fulmar::mirror {
@@ -33,9 +34,9 @@ inline constexpr LeftoverKind kLeftoverKinds[] = {
     {"uncounted", "RocksDB stores of timers, transactions or POP deliveries cannot be counted", true},
 };
 
-// Adds those of one broker.
+// Adds those of one broker, whose `facts` were read just before.
 absl::Status CountLeftovers(RocketMqSource& source, const std::string& broker, const BrokerContents& contents,
-                            const Plan& plan, int64_t now_ms, Leftovers& sum);
+                            const BrokerFacts& facts, const Plan& plan, int64_t now_ms, Leftovers& sum);
 
 }  // namespace fulmar::mirror
 

@@ -5,9 +5,9 @@
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
-#include "absl/strings/str_join.h"
 #include "services/common/base/status.h"
 #include "services/common/encoding/crc32c.h"
+#include "services/mirror/differences.h"
 
 namespace fulmar::mirror {
 namespace {
@@ -85,55 +85,47 @@ absl::Status Mirror::LookAtSource() {
     if (contents.topics.empty()) FULMAR_RETURN_IF_ERROR(problem);
   }
   Plan plan = MakePlan(brokers_, clusters_, options_.topics);
-  for (const std::string& topic : options_.topics) {
-    if (!plan.topics.contains(topic))
-      problem.Update(
-          absl::NotFoundError(absl::StrCat("mirror.topics names '", topic, "', which RocketMQ does not have")));
-  }
+  problem.Update(CheckHasChosen(plan, options_.topics));
   problem.Update(EnsureGroups(plan));
   if (problem.ok()) all_answered_ = began;
-  if (problem.ok() && clock_.Steady() >= next_count_) {
-    NoteDifferences(plan);
-    CountWhatIsLeft(plan, began);
-  }
+  if (problem.ok() && clock_.Steady() >= next_count_) CountAndCompare(plan, began);
   Publish({all_answered_, std::move(found.masters), std::move(plan)});
   return problem;
 }
 
 // It takes many requests, so in a large cluster not every survey does it.
-void Mirror::CountWhatIsLeft(const Plan& plan, absl::Time began) {
+void Mirror::CountAndCompare(const Plan& plan, absl::Time began) {
   const absl::Duration start = clock_.Steady();
+  std::map<std::string, BrokerFacts> facts;
   Leftovers leftovers;
   absl::Status problem;
-  for (const auto& [name, contents] : brokers_)
-    problem.Update(CountLeftovers(source_, name, contents, plan, absl::ToUnixMillis(began), leftovers));
+  for (const auto& [name, contents] : brokers_) {
+    absl::StatusOr<BrokerFacts> said = source_.FactsOf(name, contents);
+    problem.Update(said.status());
+    if (!said.ok()) continue;
+    problem.Update(CountLeftovers(source_, name, contents, *said, plan, absl::ToUnixMillis(began), leftovers));
+    facts[name] = *std::move(said);
+  }
+  std::set<std::string> differences = FindDifferences(plan, facts);
   next_count_ = start + std::min(10 * (clock_.Steady() - start), kLongestBetweenCounts);
   const absl::MutexLock lock(&mutex_);
   report_.count_problem = problem.ok() ? problem : Annotate(problem, "what only RocketMQ has cannot be counted");
   report_.leftovers = std::move(leftovers);
   report_.counted = began;
-}
-
-absl::Status Mirror::CompareSettings(std::set<std::string>& differences) {
-  FULMAR_ASSIGN_OR_RETURN(const auto shards, target_.SettingsOfShards());
-  for (const auto& [name, contents] : brokers_) {
-    FULMAR_ASSIGN_OR_RETURN(const BrokerSettings theirs, source_.SettingsOf(name));
-    for (const auto& [shard, ours] : shards) differences.merge(DifferencesOf(theirs, ours));
-  }
-  return absl::OkStatus();
-}
-
-void Mirror::NoteDifferences(const Plan& plan) {
-  std::set<std::string> differences;
-  if (const absl::Status compared = CompareSettings(differences); !compared.ok())
-    differences.insert(absl::StrCat("the settings of the two clusters cannot be compared: ", compared.message()));
-  for (const auto& [name, group] : plan.groups) {
-    if (!group.not_kept.empty())
-      differences.insert(
-          absl::StrCat("group '", name, "': settings that are not taken over: ", absl::StrJoin(group.not_kept, ", ")));
-  }
-  const absl::MutexLock lock(&mutex_);
   report_.differences = std::move(differences);
+}
+
+std::set<std::string> Mirror::FindDifferences(const Plan& plan, const std::map<std::string, BrokerFacts>& facts) {
+  std::set<std::string> differences;
+  for (const auto& [name, contents] : brokers_) {
+    if (!facts.contains(name))
+      differences.insert(absl::StrCat("the settings of RocketMQ's broker '", name, "' cannot be read"));
+  }
+  const absl::StatusOr<std::vector<BrokerSettings>> shards = target_.SettingsOfShards();
+  if (!shards.ok()) differences.insert(absl::StrCat("Fulmar's settings cannot be read: ", shards.status().message()));
+  for (const Finding& finding : DifferencesOf(plan, facts, shards.value_or(std::vector<BrokerSettings>())))
+    differences.insert(finding.text);
+  return differences;
 }
 
 // A group that cannot be made now is taken out of the plan: its first position would make it without its settings.

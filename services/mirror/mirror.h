@@ -46,9 +46,8 @@ class Mirror {
   };
   absl::Status LookAtSource();
   absl::Status EnsureGroups(Plan& plan);
-  void CountWhatIsLeft(const Plan& plan, absl::Time began);
-  absl::Status CompareSettings(std::set<std::string>& differences);
-  void NoteDifferences(const Plan& plan);
+  void CountAndCompare(const Plan& plan, absl::Time began);
+  std::set<std::string> FindDifferences(const Plan& plan, const std::map<std::string, BrokerFacts>& facts);
   void Publish(Survey survey);
   void CopyTopics(size_t thread);
   void Note(const std::string& topic, const TopicProgress& progress, absl::Time surveyed);

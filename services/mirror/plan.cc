@@ -23,9 +23,11 @@ constexpr std::string_view kSystemTopics[] = {
 constexpr std::string_view kSystemGroups[] = {"TOOLS_CONSUMER",     "SCHEDULE_CONSUMER",
                                               "FILTERSRV_CONSUMER", "SELF_TEST_C_GROUP",
                                               "CID_ONS-HTTP-PROXY", "CID_DefaultHeartBeatSyncerTopic"};
-constexpr std::string_view kKeptSettings[] = {"message.type=PRIORITY", "message.type=FIFO",
-                                              "message.type=MIXED",    "message.type=UNSPECIFIED",
-                                              "queue.type=SimpleCQ",   "cleanup.policy=DELETE"};
+// A mixed topic takes the messages of all these types.
+constexpr std::string_view kKeptSettings[] = {
+    "message.type=PRIORITY", "message.type=FIFO",  "message.type=MIXED",       "message.type=UNSPECIFIED",
+    "message.type=NORMAL",   "message.type=DELAY", "message.type=TRANSACTION", "queue.type=SimpleCQ",
+    "cleanup.policy=DELETE", "reserve.time=-1"};
 
 bool IsSystemTopic(std::string_view name, const std::set<std::string>& clusters) {
   return name.starts_with("rmq_sys_") || name.starts_with("RMQ_SYS_") || absl::c_linear_search(kSystemTopics, name) ||
@@ -46,7 +48,7 @@ absl::StatusOr<SourceTopic> TopicOf(const std::string& name, const nlohmann::jso
     topic.not_kept.push_back(absl::StrCat("perm=", permission));
   if (const int64_t writable = NumberIn(config, "writeQueueNums"); writable < queues)
     topic.not_kept.push_back(absl::StrCat("writeQueueNums=", writable));
-  if (config.contains("order") && config["order"] == true) topic.not_kept.push_back("order=true");
+  if (readable < queues) topic.not_kept.push_back(absl::StrCat("readQueueNums=", readable));
   for (const auto& attribute : attributes.items()) {
     const std::string setting = absl::StrCat(attribute.key(), "=", TextIn(attributes, attribute.key().c_str()));
     if (!absl::c_linear_search(kKeptSettings, setting)) topic.not_kept.push_back(setting);
@@ -56,8 +58,9 @@ absl::StatusOr<SourceTopic> TopicOf(const std::string& name, const nlohmann::jso
 
 SourceGroup GroupOf(nlohmann::json config) {
   SourceGroup group;
-  group.not_kept = classic::TakeLackingGroupSettings(config);
+  for (std::string& setting : classic::TakeLackingGroupSettings(config)) group.not_kept.insert(std::move(setting));
   group.is_ordered = config.contains("consumeMessageOrderly") && config["consumeMessageOrderly"] == true;
+  group.bans_broadcast = config.contains("consumeBroadcastEnable") && config["consumeBroadcastEnable"] == false;
   group.settings = config.dump();
   return group;
 }
@@ -80,7 +83,10 @@ void AddGroups(const BrokerContents& broker, bool all, Plan& plan) {
         positions != broker.positions.end() && absl::c_any_of(positions->second, [&](const auto& position) {
           return plan.topics.contains(position.first.topic);
         });
-    if ((all || consumes) && !IsSystemGroup(group)) plan.groups.emplace(group, settings);
+    if ((!all && !consumes) || IsSystemGroup(group)) continue;
+    SourceGroup& planned = plan.groups.emplace(group, settings).first->second;
+    planned.not_kept.insert(settings.not_kept.begin(), settings.not_kept.end());
+    planned.settings_of_brokers.insert(settings.settings);
   }
 }
 
@@ -100,6 +106,14 @@ std::string TargetOfGroupTopic(const std::string& topic, const BrokerContents& b
 
 }  // namespace
 
+absl::Status CheckHasChosen(const Plan& plan, const std::vector<std::string>& chosen) {
+  for (const std::string& topic : chosen) {
+    if (!plan.topics.contains(topic))
+      return absl::NotFoundError(absl::StrCat("mirror.topics names '", topic, "', which RocketMQ does not have"));
+  }
+  return absl::OkStatus();
+}
+
 bool IsSystemGroup(std::string_view name) {
   return name.starts_with("CID_RMQ_SYS_") || name.starts_with("CID_SYS_RMQ_") || name.starts_with("CID_ONSAPI_") ||
          absl::c_linear_search(kSystemGroups, name);
@@ -113,6 +127,8 @@ absl::StatusOr<BrokerContents> BrokerContents::Parse(const std::string& broker, 
   for (const auto& topic : ObjectIn(topics, "topicConfigTable").items()) {
     FULMAR_ASSIGN_OR_RETURN(contents.topics[topic.key()], TopicOf(topic.key(), topic.value()));
   }
+  for (const auto& topic : ObjectIn(topics, "topicQueueMappingDetailMap").items())
+    contents.topics[topic.key()].not_kept.push_back("static=true");
   for (const auto& group : ObjectIn(groups, "subscriptionGroupTable").items())
     contents.groups[group.key()] = GroupOf(group.value());
   for (const auto& row : ObjectIn(positions, "offsetTable").items()) {

@@ -26,7 +26,9 @@ struct SourceTopic {
 struct SourceGroup {
   std::string settings;  // as JSON, without those of `not_kept`
   bool is_ordered = false;
-  std::vector<std::string> not_kept = {};
+  bool bans_broadcast = false;
+  std::set<std::string> not_kept = {};
+  std::set<std::string> settings_of_brokers = {};  // in a plan: the settings of each broker
 };
 
 // What one broker of RocketMQ has.
@@ -52,6 +54,11 @@ struct TopicPlan {
   bool is_fifo = false;                        // on some broker
   bool has_other_type = false;                 // on some broker
   std::set<std::string> ordered_groups;        // that consume it
+
+  // What the topic gets in Fulmar. Where a broker has it with another type, gRPC producers may send what a fifo topic
+  // would refuse.
+  std::string_view type() const { return priorities > 0 ? "PRIORITY" : is_fifo && !has_other_type ? "FIFO" : "MIXED"; }
+  int64_t queue_count() const { return priorities > 0 ? priorities : std::ssize(queues); }
 };
 
 // What is to be copied.
@@ -65,6 +72,9 @@ struct Plan {
 // of those; empty: all.
 Plan MakePlan(const std::map<std::string, BrokerContents>& brokers, const std::set<std::string>& clusters,
               const std::vector<std::string>& chosen);
+
+// Errors: NotFound names the first of the chosen topics that RocketMQ lacks.
+absl::Status CheckHasChosen(const Plan& plan, const std::vector<std::string>& chosen);
 
 bool IsSystemGroup(std::string_view name);
 

@@ -7,6 +7,30 @@
 #include "services/mirror/loose_json.h"
 
 namespace fulmar::mirror {
+namespace {
+
+// Requests that Fulmar's own brokers need not know.
+constexpr classic::RequestCode kAskProducers{328}, kAskRequestModes{402};
+constexpr int32_t kVersionWithProducers = 401, kVersionWithPop = 413;  // 4.9.4 and 5.0.0
+
+ConnectedGroup GroupOfClients(const nlohmann::json& clients) {
+  ConnectedGroup group;
+  for (const nlohmann::json& client : clients)
+    group.clients.emplace(TextIn(client, "language"), NumberIn(client, "version"));
+  return group;
+}
+
+ConnectedGroup GroupOfConsumers(const nlohmann::json& answer) {
+  ConnectedGroup group = GroupOfClients(ListIn(answer, "connectionSet"));
+  group.broadcasts = TextIn(answer, "messageModel") == "BROADCASTING";
+  for (const nlohmann::json& subscription : ObjectIn(answer, "subscriptionTable")) {
+    group.topics.insert(TextIn(subscription, "topic"));
+    group.has_filter_class |= subscription.contains("classFilterMode") && subscription["classFilterMode"] == true;
+  }
+  return group;
+}
+
+}  // namespace
 
 absl::StatusOr<classic::Frame> RocketMqSource::Call(const std::string& broker, const Request& request) {
   const std::string& address = masters_[broker];
@@ -38,9 +62,40 @@ absl::StatusOr<BrokerContents> RocketMqSource::ContentsOf(const std::string& bro
   return contents;
 }
 
-absl::StatusOr<BrokerSettings> RocketMqSource::SettingsOf(const std::string& broker) {
-  FULMAR_ASSIGN_OR_RETURN(const classic::Frame answer, Call(broker, {classic::kGetBrokerConfig}));
-  return ParseBrokerSettings(answer.body.view());
+absl::StatusOr<nlohmann::json> RocketMqSource::Ask(const std::string& broker, const Request& request) {
+  FULMAR_ASSIGN_OR_RETURN(const classic::Frame answer, Call(broker, request));
+  if (answer.code != classic::kSuccess) return nlohmann::json::object();
+  return ParseLooseJson(answer.body.view(),
+                        absl::StrCat("the answer of broker '", broker, "' to request ", request.code));
+}
+
+absl::StatusOr<BrokerFacts> RocketMqSource::FactsOf(const std::string& broker, const BrokerContents& contents) {
+  FULMAR_ASSIGN_OR_RETURN(const classic::Frame config, Call(broker, {classic::kGetBrokerConfig}));
+  BrokerFacts facts{.settings = ParseBrokerSettings(config.body.view())};
+  // Early versions of 4.9 do not answer a request that they do not know.
+  const auto ask_since = [&](int32_t version, classic::RequestCode code) -> absl::StatusOr<nlohmann::json> {
+    if (config.version < version) return nlohmann::json::object();
+    return Ask(broker, {.code = code, .expected = {classic::kRequestCodeNotSupported}});
+  };
+  FULMAR_ASSIGN_OR_RETURN(const nlohmann::json producers, ask_since(kVersionWithProducers, kAskProducers));
+  for (const auto& group : ObjectIn(producers, "data").items()) {
+    if (group.key() != "CLIENT_INNER_PRODUCER" && !group.value().empty())
+      facts.producers[group.key()] = GroupOfClients(group.value());
+  }
+  for (const auto& [group, settings] : contents.groups) {
+    if (IsSystemGroup(group)) continue;
+    FULMAR_ASSIGN_OR_RETURN(const nlohmann::json consumers, Ask(broker, {.code = classic::kGetConsumerConnectionList,
+                                                                         .fields = {{"consumerGroup", group}},
+                                                                         .expected = {classic::kConsumerNotOnline}}));
+    if (!consumers.empty()) facts.consumers[group] = GroupOfConsumers(consumers);
+  }
+  FULMAR_ASSIGN_OR_RETURN(const nlohmann::json modes, ask_since(kVersionWithPop, kAskRequestModes));
+  for (const nlohmann::json& of_topic : ObjectIn(modes, "messageRequestModeMap")) {
+    for (const nlohmann::json& mode : of_topic) {
+      if (TextIn(mode, "mode") == "POP") facts.popped.emplace(TextIn(mode, "consumerGroup"), TextIn(mode, "topic"));
+    }
+  }
+  return facts;
 }
 
 absl::StatusOr<Source::Pulled> RocketMqSource::Pull(const SourceQueue& queue, int64_t offset) {

@@ -6,8 +6,9 @@
 #include <string>
 #include <utility>
 
+#include "nlohmann/json.hpp"
+#include "services/mirror/broker_facts.h"
 #include "services/mirror/caller.h"
-#include "services/mirror/differences.h"
 #include "services/mirror/plan.h"
 #include "services/mirror/sides.h"
 
@@ -28,11 +29,13 @@ class RocketMqSource final : public Source {
   void Use(std::map<std::string, std::string> masters) { masters_ = std::move(masters); }
 
   absl::StatusOr<BrokerContents> ContentsOf(const std::string& broker);
-  absl::StatusOr<BrokerSettings> SettingsOf(const std::string& broker);
+  absl::StatusOr<BrokerFacts> FactsOf(const std::string& broker, const BrokerContents& contents);
   absl::StatusOr<Pulled> Pull(const SourceQueue& queue, int64_t offset) override;
   absl::StatusOr<int64_t> OffsetNear(const SourceQueue& queue, int64_t time_ms) override;
   absl::StatusOr<Range> RangeFrom(const SourceQueue& queue, int64_t offset) override;
   absl::StatusOr<classic::Frame> Call(const std::string& broker, const Request& request);
+  // The JSON object in the answer, which is empty after one of the request's expected codes.
+  absl::StatusOr<nlohmann::json> Ask(const std::string& broker, const Request& request);
 
  private:
   Caller caller_;

@@ -5,6 +5,7 @@
 
 #include "services/common/base/status.h"
 #include "services/mirror/checkpoint.h"
+#include "services/mirror/differences.h"
 #include "services/mirror/plan.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
@@ -14,6 +15,6 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   if (const auto read = mirror::Checkpoint::Parse(text); read.ok())
     FULMAR_CHECK(mirror::Checkpoint::Parse(read->ToText()).ok());
   if (const auto contents = mirror::BrokerContents::Parse("a", {text, text, text}); contents.ok())
-    mirror::MakePlan({{"a", *contents}}, {}, {});
+    mirror::DifferencesOf(mirror::MakePlan({{"a", *contents}}, {}, {}), {}, {});
   return 0;
 }

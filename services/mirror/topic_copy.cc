@@ -347,11 +347,9 @@ void TopicCopy::NoteLostOrder(const TopicPlan& plan) {
 }
 
 void TopicCopy::Count(const TopicPlan& plan) {
-  std::set<std::string> not_kept = plan.not_kept;
-  if (plan.priorities > 0 && !queues_.empty() && !queues_.front().is_level) not_kept.insert("message.type=PRIORITY");
   progress_.notes.clear();
-  if (!not_kept.empty())
-    progress_.notes.push_back(absl::StrCat("settings that are not taken over: ", absl::StrJoin(not_kept, ", ")));
+  if (plan.priorities > 0 && !queues_.empty() && !queues_.front().is_level)
+    progress_.notes.push_back("it is a priority topic in RocketMQ, but Fulmar already had it with another type");
   NoteLostOrder(plan);
   for (const Origin& origin : options_.skip) {
     if (plan.queues.contains(origin.queue))

@@ -18,13 +18,14 @@ from shards import Shards
 
 
 class StandIn(socketserver.ThreadingTCPServer):
-    """A name server and its one broker, as far as the mirror asks them."""
+    """A name server and a broker, as far as the mirror asks them. `bodies` has further answers by their codes."""
 
     def __init__(self):
         super().__init__(("127.0.0.1", 0), None)
         self.endpoint = f"127.0.0.1:{self.server_address[1]}"
         self.topics, self.positions, self.delay_offsets = {}, {}, {}
         self.groups, self.settings = {"g": {"groupName": "g"}}, {}
+        self.brokers, self.producers, self.consumers, self.bodies = {"a": self}, {}, {}, {}
         self.queues = collections.defaultdict(list)
         threading.Thread(target=self.serve_forever).start()
 
@@ -52,13 +53,17 @@ class StandIn(socketserver.ThreadingTCPServer):
             return (0 if queue[offset:] else 19), ends, b"".join(queue[offset:])
         if code == 26:
             return 0, {}, "".join(f"{name}={value}\n" for name, value in self.settings.items()).encode()
+        if code == 203 and fields["consumerGroup"] in self.consumers:
+            return 0, {}, json.dumps(self.consumers[fields["consumerGroup"]]).encode()
+        brokers = {name: {"brokerName": name, "brokerAddrs": {0: one.endpoint}} for name, one in self.brokers.items()}
         bodies = {
-            106: {"brokerAddrTable": {"a": {"brokerName": "a", "brokerAddrs": {0: self.endpoint}}}},
+            106: {"brokerAddrTable": brokers},
+            328: {"data": self.producers},
             21: {"topicConfigTable": self.topics},
             201: {"subscriptionGroupTable": self.groups},
             43: {"offsetTable": self.positions},
             45: {"offsetTable": self.delay_offsets},
-        }
+        } | self.bodies
         return (
             (206 if code == 203 else 0),
             {"offset": len(queue) if code == 30 else 0},

@@ -36,33 +36,7 @@ bool Flag(const json& object, const char* name, bool absent) {
   return found != object.end() && found->is_boolean() ? found->get<bool>() : absent;
 }
 
-// What a group of RocketMQ 5 says about the delays of its retries; none: its defaults.
-std::vector<absl::Duration> RetryDelaysOf(const json& config) {
-  const auto at = [&config](const std::string& path) {
-    const json::json_pointer pointer("/groupRetryPolicy/" + path);
-    return config.contains(pointer) ? &config[pointer] : nullptr;
-  };
-  const auto number = [&at](const std::string& path, int64_t absent) {
-    const json* const found = at(path);
-    return found != nullptr && found->is_number_integer() ? found->get<int64_t>() : absent;
-  };
-  std::vector<absl::Duration> delays;
-  if (at("type") != nullptr && *at("type") == "EXPONENTIAL") {
-    const absl::Duration last = absl::Milliseconds(number("exponentialRetryPolicy/max", 7'200'000));
-    delays.push_back(std::min(last, absl::Milliseconds(number("exponentialRetryPolicy/initial", 5000))));
-    while (delays.back() < last && delays.size() < index::kMaxRetryDelays)
-      delays.push_back(std::min(last, delays.back() * number("exponentialRetryPolicy/multiplier", 2)));
-    return delays;
-  }
-  // Its list counts as delay levels do, of which the first retry has the third.
-  while (delays.size() < index::kMaxRetryDelays + 2) {
-    const int64_t ms = number(absl::StrCat("customizedRetryPolicy/next/", delays.size()), -1);
-    if (ms < 0) break;
-    delays.push_back(absl::Milliseconds(ms));
-  }
-  if (!delays.empty()) delays.erase(delays.begin(), delays.begin() + std::min<int64_t>(2, std::ssize(delays) - 1));
-  return delays;
-}
+static_assert(kMostRetryDelays == index::kMaxRetryDelays);
 
 // Settings that Fulmar has. The others of this request say how RocketMQ's brokers do their work.
 absl::StatusOr<GroupDefinition> WantedGroup(const json& config, GroupDefinition group) {

@@ -1,5 +1,8 @@
 #include "services/classic/wire/group_settings.h"
 
+#include <algorithm>
+#include <cstdint>
+
 #include "absl/strings/str_cat.h"
 
 namespace fulmar::classic {
@@ -20,6 +23,33 @@ std::vector<std::string> TakeLackingGroupSettings(nlohmann::json& config) {
     config.erase(attributes);
   }
   return lacking;
+}
+
+std::vector<absl::Duration> RetryDelaysOf(const nlohmann::json& config) {
+  const auto at = [&config](const std::string& path) {
+    const nlohmann::json::json_pointer pointer("/groupRetryPolicy/" + path);
+    return config.contains(pointer) ? &config[pointer] : nullptr;
+  };
+  const auto number = [&at](const std::string& path, int64_t absent) {
+    const nlohmann::json* const found = at(path);
+    return found != nullptr && found->is_number_integer() ? found->get<int64_t>() : absent;
+  };
+  std::vector<absl::Duration> delays;
+  if (at("type") != nullptr && *at("type") == "EXPONENTIAL") {
+    const absl::Duration last = absl::Milliseconds(number("exponentialRetryPolicy/max", 7'200'000));
+    delays.push_back(std::min(last, absl::Milliseconds(number("exponentialRetryPolicy/initial", 5000))));
+    while (delays.back() < last && delays.size() < kMostRetryDelays)
+      delays.push_back(std::min(last, delays.back() * number("exponentialRetryPolicy/multiplier", 2)));
+    return delays;
+  }
+  // Its list counts as delay levels do, of which the first retry has the third.
+  while (delays.size() < kMostRetryDelays + 2) {
+    const int64_t ms = number(absl::StrCat("customizedRetryPolicy/next/", delays.size()), -1);
+    if (ms < 0) break;
+    delays.push_back(absl::Milliseconds(ms));
+  }
+  if (!delays.empty()) delays.erase(delays.begin(), delays.begin() + std::min<int64_t>(2, std::ssize(delays) - 1));
+  return delays;
 }
 
 }  // namespace fulmar::classic

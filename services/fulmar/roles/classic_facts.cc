@@ -10,7 +10,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "fulmar/version.h"
-#include "services/classic/base/record_convert.h"
+#include "services/fulmar/config/rocketmq_settings.h"
 
 namespace fulmar {
 namespace {
@@ -43,33 +43,12 @@ class FactSampler : public std::enable_shared_from_this<FactSampler> {
   std::atomic<uint64_t> total_bytes_ = 0, free_bytes_ = 0;
 };
 
-// Those of RocketMQ's settings that have a counterpart here. Flushing and replication are the defaults of topics.
 std::map<std::string, std::string> ClassicSettingsOf(Process& process, const classic::Core& core) {
-  const ProcessOptions& options = process.options();
-  const auto flag = [](bool is_on) { return is_on ? "true" : "false"; };
-  const auto ms = [](absl::Duration time) { return absl::StrCat(absl::ToInt64Milliseconds(time)); };
-  return {{"brokerClusterName", core.cluster},
-          {"brokerName", core.shard_name},
-          {"brokerId", "0"},
-          {"brokerRole", "SYNC_MASTER"},
-          {"flushDiskType", "SYNC_FLUSH"},
-          {"listenPort", absl::StrCat(process.server().port())},
-          {"aclEnable", flag(!options.security.acl.empty())},
-          {"autoCreateTopicEnable", flag(options.definitions.auto_create_topics)},
-          {"autoCreateSubscriptionGroup", flag(options.definitions.auto_create_groups)},
-          {"defaultTopicQueueNums", absl::StrCat(options.definitions.auto_create_queues)},
-          {"fileReservedTime", absl::StrCat(absl::ToInt64Hours(options.broker.retention_time))},
-          {"mappedFileSizeCommitLog", absl::StrCat(options.broker.log_segment_bytes)},
-          {"maxMessageSize", absl::StrCat(classic::SendLimits().max_body_bytes)},
-          {"messageDelayLevel", classic::DelayLevels::Parse(options.broker.delay_levels)->text()},
-          {"timerMaxDelaySec", absl::StrCat(absl::ToInt64Seconds(options.broker.delay_horizon))},
-          {"transactionTimeOut", ms(options.broker.transaction_first_check)},
-          {"transactionCheckInterval", ms(options.broker.transaction_check_interval)},
-          {"transactionCheckMax", absl::StrCat(options.broker.transaction_max_checks)},
-          {"enablePropertyFilter", "true"},
-          {"slaveReadEnable", "false"},
-          {"traceOn", "true"},
-          {"msgTraceTopicName", "RMQ_SYS_TRACE_TOPIC"}};
+  std::map<std::string, std::string> settings = AsRocketMqSettings(process.options());
+  settings.insert({{"brokerClusterName", core.cluster},
+                   {"brokerName", core.shard_name},
+                   {"listenPort", absl::StrCat(process.server().port())}});
+  return settings;
 }
 
 }  // namespace

@@ -1,5 +1,7 @@
 """A real RocketMQ, of the generation of the scenario's client, and `fulmar mirror` beside it."""
 
+import base64
+import hmac
 import json
 import pathlib
 import re
@@ -23,8 +25,12 @@ def broker_line(process):
     return socket.create_connection(("127.0.0.1", process.health_port), START_SECONDS)
 
 
-def ask(process, code, body=b"", open_line=None, **fields):
-    """The fields and the body of the answer to one request."""
+def ask(process, code, body=b"", open_line=None, user=None, **fields):
+    """The fields and the body of the answer to one request, which is signed if there is a user."""
+    if user:
+        fields["AccessKey"] = user["access_key"]
+        signed = "".join(str(fields[name]) for name in sorted(fields)).encode() + body
+        fields["Signature"] = base64.b64encode(hmac.digest(user["secret"].encode(), signed, "sha1")).decode()
     request = {"code": code, "flag": 0, "language": "JAVA", "opaque": 1, "version": 0}
     header = json.dumps(request | {"extFields": {name: str(value) for name, value in fields.items()}}).encode()
     with open_line.dup() if open_line else broker_line(process) as line:
@@ -42,15 +48,23 @@ class RocketMq:
     """A name server and its brokers. They end with the scenario's cluster."""
 
     def __init__(
-        self, c, identity=None, administrator=None, brokers=("broker-a", "broker-b"), timers=False, **settings
+        self,
+        c,
+        identity=None,
+        administrator=None,
+        brokers=("broker-a", "broker-b"),
+        timers=False,
+        plain_acl=None,
+        **settings,
     ):
-        """`identity`: files of certificate and key. With an `administrator`, brokers serve nobody else. `settings` go to broker.conf."""
+        """`identity`: files of certificate and key. With an `administrator`, brokers serve nobody else, unless version 4 gets the text of a `plain_acl`. `settings` go to broker.conf."""
         self._cluster, self._home = c.cluster, c.cluster.directory / "rocketmq"
         self._java = c.pool.languages[c.lang].command[0]
         self._jars = pathlib.Path(c.pool.languages[c.lang].directory) / "server" / "*"
         (self._home / "conf").mkdir(parents=True)
         for name in ("namesrv", "broker", "tools"):  # version 4 does not start without
             (self._home / "conf" / f"logback_{name}.xml").write_text("<configuration/>")
+        self.plain_acl = self._home / "conf" / "plain_acl.yml"
         self._tls = []
         if identity:
             self._tls = [
@@ -58,6 +72,8 @@ class RocketMq:
             ]
             self._tls.append("-Dtls.test.mode.enable=false")
         self._access = self._admit_only(administrator, c.lang) if administrator else {}
+        if plain_acl:
+            self.plain_acl.write_bytes(plain_acl.encode())
         port = c.cluster.free_port()
         self.endpoint = c.cluster.address(port)
         self.name_server = self._process("namesrv", "namesrv.NamesrvStartup", listenPort=port)
@@ -69,7 +85,7 @@ class RocketMq:
         """Returns the brokers' settings for it."""
         if lang == "java-classic-4":
             account = {"accessKey": user["access_key"], "secretKey": user["secret"], "admin": True}
-            (self._home / "conf" / "plain_acl.yml").write_text(json.dumps({"accounts": [account]}))
+            self.plain_acl.write_text(json.dumps({"accounts": [account]}))
             return {"aclEnable": "true"}
         settings = {"initAuthenticationUser": json.dumps({"username": user["access_key"], "password": user["secret"]})}
         for what in ("authentication", "authorization"):
@@ -102,8 +118,11 @@ class RocketMq:
             **settings,
         )
 
+    def conf_of(self, name):
+        return self._home / f"{name}.properties"
+
     def _process(self, name, main, **settings):
-        config = self._home / f"{name}.properties"
+        config = self.conf_of(name)
         config.write_text(
             "".join(f"{key}={value}\n" for key, value in {"bindAddress": "127.0.0.1", **settings}.items())
         )
