@@ -210,6 +210,9 @@ def the_mirror_says_when_rocketmq_may_be_turned_off(c):
     with broker_line(broker) as line:
         ask(broker, HEARTBEAT, json.dumps(clients).encode(), line)
         await_counts(mirror, delayed=2, undecided=1, producerGroups=1, consumerGroups=1)
+        said = mirror.status().stdout  # These requests have the version 0.
+        for group in ("producer group 'p'", "consumer group 'idle'"):
+            check(f"{group} has a Java client from before 4.3" in said, f"the status is {said}")
     said = mirror.status("--final")
     check(said.returncode == 1 and "must keep running" in said.stderr, f"the status is {said}")
 
