@@ -78,6 +78,26 @@ bool SameSettings(const index::GroupDefinition& a, const index::GroupDefinition&
          a.quota == b.quota;
 }
 
+// The base of an update that replaces all settings. A topic cannot simply go back to the default type, queues and shards.
+index::TopicDefinition WithDefaultSettings(const index::TopicDefinition& topic) {
+  index::TopicDefinition plain;
+  plain.topic_id = topic.topic_id;
+  plain.version = topic.version;
+  plain.created = topic.created;
+  plain.type = topic.type;
+  plain.queues = topic.queues;
+  plain.shards = topic.shards;
+  plain.closed = topic.closed;
+  return plain;
+}
+
+index::GroupDefinition WithDefaultSettings(const index::GroupDefinition& group) {
+  index::GroupDefinition plain;
+  plain.version = group.version;
+  plain.created = group.created;
+  return plain;
+}
+
 }  // namespace
 
 AdminHandler::AdminHandler(index::DefinitionStore& definitions, AdminView& view, const common::Clock& clock, SetLogLevelFn set_log_level, DrainFn drain, StatusFn status)
@@ -146,7 +166,8 @@ void AdminHandler::CreateTopic(common::UnaryCall* reply, const admin::v1::Create
 void AdminHandler::UpdateTopic(common::UnaryCall* reply, const admin::v1::UpdateTopicRequest* request, admin::v1::UpdateTopicResponse* response) {
   definitions_.GetTopic(request->topic().name(), [this, reply, request, response](absl::StatusOr<index::TopicDefinition> found) {
     if (!found.ok()) return reply->Finish(ToGrpc(found.status()));
-    absl::StatusOr<index::TopicDefinition> wanted = TopicFrom(request->topic(), *found);
+    response->set_replaced(request->replace());
+    absl::StatusOr<index::TopicDefinition> wanted = TopicFrom(request->topic(), request->replace() ? WithDefaultSettings(*found) : *found);
     if (!wanted.ok()) return reply->Finish(ToGrpc(wanted.status()));
     if (wanted->type != found->type || (wanted->queues != found->queues && index::HasMessageGroups(found->type))) {
       // On as many shards as a topic of the new type has.
@@ -241,7 +262,8 @@ void AdminHandler::CreateGroup(common::UnaryCall* reply, const admin::v1::Create
 void AdminHandler::UpdateGroup(common::UnaryCall* reply, const admin::v1::UpdateGroupRequest* request, admin::v1::UpdateGroupResponse* response) {
   definitions_.GetGroup(request->group().name(), [this, reply, request, response](absl::StatusOr<index::GroupDefinition> found) {
     if (!found.ok()) return reply->Finish(ToGrpc(found.status()));
-    absl::StatusOr<index::GroupDefinition> wanted = GroupFrom(request->group(), *found);
+    response->set_replaced(request->replace());
+    absl::StatusOr<index::GroupDefinition> wanted = GroupFrom(request->group(), request->replace() ? WithDefaultSettings(*found) : *found);
     if (!wanted.ok()) return reply->Finish(ToGrpc(wanted.status()));
     definitions_.UpdateGroup(*std::move(wanted), [this, reply, response](const absl::StatusOr<index::GroupDefinition>& group) {
       if (!group.ok()) return Fail(reply, group.status());

@@ -1,16 +1,24 @@
 #include "services/admin/admin_local_handler.h"
 
+#include <algorithm>
 #include <memory>
 #include <utility>
 #include <vector>
 
 #include "services/admin/admin_convert.h"
+#include "services/admin/dead_letter_convert.h"
 #include "services/admin/remedy_convert.h"
 #include "services/admin/transaction_convert.h"
 #include "services/admin/lookup_convert.h"
 
 namespace fulmar::admin {
 namespace {
+
+// Whether it is of the group whose progress says which dead letters were handled, in any namespace.
+bool IsOfMarks(const broker::StateInGroup& state) {
+  const size_t end = state.group.find('%');
+  return state.group == RedriveGroup(state.group.substr(0, end == std::string::npos ? 0 : end)).name;
+}
 
 // The traces of some messages, one after the other.
 struct Traces {
@@ -32,10 +40,39 @@ void ReadNext(std::shared_ptr<Traces> traces) {
     for (const broker::TraceEvent& event : *events) *trace.add_events() = ToProto(event);
     traces->shard.StatesOf(message, [traces, &trace, events = *std::move(events)](const absl::StatusOr<std::vector<broker::StateInGroup>>& states) mutable {
       if (!states.ok()) return std::move(traces->done)(states.status());
-      for (const broker::StateInGroup& state : *states) *trace.add_groups() = ToProto(state, events);
+      for (const broker::StateInGroup& state : *states) {
+        if (!IsOfMarks(state)) *trace.add_groups() = ToProto(state, events);
+      }
       ReadNext(std::move(traces));
     });
   });
+}
+
+// Answers with `found`, once each of its dead letters says whether it still waits.
+void AddLetterStates(broker::Shard& shard, admin::v1::FindMessagesResponse found, index::Done<admin::v1::FindMessagesResponse> done) {
+  // The last owner answers. Each callback writes only its own letter.
+  struct Answer {
+    admin::v1::FindMessagesResponse found;
+    index::Done<admin::v1::FindMessagesResponse> done;
+    ~Answer() { std::move(done)(std::move(found)); }
+  };
+  const auto answer = std::make_shared<Answer>();
+  answer->found = std::move(found);
+  answer->done = std::move(done);
+  for (admin::v1::StoredMessage& letter : *answer->found.mutable_messages()) {
+    if (!letter.message().topic().name().starts_with(index::kDeadLetterPrefix) || letter.stage() != admin::v1::MESSAGE_STAGE_IN_QUEUE) continue;
+    broker::FoundMessage place;
+    place.topic = letter.message().topic().name();
+    place.stage = broker::MessageStage::kInQueue;
+    place.queue = letter.message().system_properties().queue_id();
+    place.offset = letter.message().system_properties().queue_offset();
+    shard.StatesOf(std::move(place), [answer, &letter](const absl::StatusOr<std::vector<broker::StateInGroup>>& states) {
+      if (!states.ok()) return;
+      const bool is_handled = std::ranges::any_of(
+          *states, [](const broker::StateInGroup& state) { return IsOfMarks(state) && state.is == broker::StateInGroup::Is::kDone; });
+      letter.set_dead_letter_state(is_handled ? admin::v1::DEAD_LETTER_STATE_HANDLED : admin::v1::DEAD_LETTER_STATE_WAITING);
+    });
+  }
 }
 
 void AddDropped(const broker::DropCounts::OfTopic& dropped, admin::v1::DescribeTopicResponse& response) {
@@ -119,10 +156,10 @@ void LocalAdminView::FindMessages(admin::v1::FindMessagesRequest request, index:
 
 void LocalAdminView::Search(admin::v1::FindMessagesRequest request, broker::FindCommand command, index::Done<admin::v1::FindMessagesResponse> done) {
   const bool by_key = !command.key.empty() && !command.delayed;
-  auto answer = [name = shard_name_, by_key, request = std::move(request), done = std::move(done)](absl::StatusOr<broker::FindOutcome> outcome) mutable {
+  auto answer = [&shard = shard_, name = shard_name_, by_key, request = std::move(request), done = std::move(done)](absl::StatusOr<broker::FindOutcome> outcome) mutable {
     if (!outcome.ok()) return std::move(done)(outcome.status());
     admin::v1::FindMessagesResponse found = ToProto(name, *outcome, BodyBytesOf(request));
-    std::move(done)(by_key ? PageOfKey(request, std::move(found)) : std::move(found));
+    AddLetterStates(shard, by_key ? PageOfKey(request, std::move(found)) : std::move(found), std::move(done));
   };
   if (!command.message_id.empty()) return FindByEitherId(std::move(command), std::move(answer));
   shard_.FindMessages(by_key ? WindowOfKey(std::move(command)) : std::move(command), std::move(answer));

@@ -97,8 +97,12 @@ std::string SectionOf(std::string_view title, const Definitions& definitions) {
 
 }  // namespace
 
-std::string DefinitionsFile(const v1::ListTopicsResponse& topics, const v1::ListGroupsResponse& groups) {
-  return SectionOf("topics", topics.topics()) + SectionOf("groups", groups.groups());
+std::string DefinitionsFile(v1::ListTopicsResponse topics, const v1::ListGroupsResponse& groups, bool without_shards) {
+  if (without_shards) {
+    for (v1::Topic& topic : *topics.mutable_topics()) topic.clear_shards();
+  }
+  return absl::StrCat("exact: true  # apply gives settings that are not listed their defaults\n",
+                      SectionOf("topics", topics.topics()), SectionOf("groups", groups.groups()));
 }
 
 std::string SubscriptionsSection(const v1::ListSubscriptionsResponse& subscriptions) {

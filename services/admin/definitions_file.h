@@ -8,9 +8,10 @@
 namespace fulmar::admin {
 
 // YAML for `fulmarctl apply`, sorted by name, which gives an empty cluster these definitions. Its keys are the options
-// of `topic create` and `group create`. Limits that are off and choices that nobody made are left out.
-std::string DefinitionsFile(const v1::ListTopicsResponse& topics, const v1::ListGroupsResponse& groups);
-// The rest of that file. Empty if there are none, so that earlier programs can apply it.
+// of `topic create` and `group create`. Limits that are off and choices that nobody made are left out, and
+// `exact: true` tells `apply` to undo them.
+std::string DefinitionsFile(v1::ListTopicsResponse topics, const v1::ListGroupsResponse& groups, bool without_shards);
+// The rest of that file. Empty if there are none.
 std::string SubscriptionsSection(const v1::ListSubscriptionsResponse& subscriptions);
 
 }  // namespace fulmar::admin

@@ -29,7 +29,6 @@ inline absl::Status CheckSeesMessages(const security::Caller& caller, const v1::
 }
 
 inline const std::string& TopicOfRow(const v1::StoredMessage& row) { return row.message().topic().name(); }
-inline const std::string& TopicOfRow(const v1::MessageTrace& row) { return TopicOfRow(row.message()); }
 inline const std::string& TopicOfRow(const v1::Transaction& row) { return row.topic(); }
 
 template <class Row>
@@ -38,6 +37,10 @@ void HideForbidden(const security::Caller& caller, google::protobuf::RepeatedPtr
   const auto is_forbidden = [&caller](const Row& row) { return !caller.rights()->MaySub(TopicOfRow(row)); };
   rows->erase(std::remove_if(rows->begin(), rows->end(), is_forbidden), rows->end());
 }
+
+// What became of a message includes the events of its retries and dead letters, so the right on its original topic
+// shows these too. The copies' contents still need the right on their own topics.
+void HideForbidden(const security::Caller& caller, google::protobuf::RepeatedPtrField<v1::MessageTrace>* traces);
 
 // The next page of a search in all topics would tell when and where a hidden message with that key was stored.
 inline void HideForbidden(const security::Caller& caller, const v1::FindMessagesRequest& request,

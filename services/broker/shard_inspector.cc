@@ -110,9 +110,13 @@ class ShardInspector final : public Inspector {
       if (subscription.in_use() && (topic == nullptr || subscription.topic == topic))
         status.Update(AddMoves(*group, *subscription.topic, &subscription, reset, targets, moves));
     });
-    if (moves.empty() && topic != nullptr && group->definition.mode != index::ConsumeMode::kBroadcast)
-      status.Update(AddMoves(*group, *topic, nullptr, reset, targets, moves));
     FULMAR_RETURN_IF_ERROR(status);
+    if (moves.empty() && group->definition.mode == index::ConsumeMode::kBroadcast) {
+      return errors::BadRequest(absl::StrCat("the broadcast group '", group_name,
+                                             "' has no client there; new ones start at the latest message"));
+    }
+    if (moves.empty() && topic != nullptr)
+      FULMAR_RETURN_IF_ERROR(AddMoves(*group, *topic, nullptr, reset, targets, moves));
     std::erase_if(moves,
                   [&](const QueueMove& move) { return ResetLeavesAlone(topic_name, move.topic, move.from, move.to); });
     return moves;

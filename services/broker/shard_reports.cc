@@ -200,7 +200,6 @@ void ShardImpl::StatesOf(FoundMessage message, Done<std::vector<StateInGroup>> d
     const absl::Time complete_since = log_->Replicas().replicas.size() > 1 ? context_.leads_since : absl::UnixEpoch();
     consumers_.ForEachOfTopic(topic->definition.topic_id, [&](const Subscription& of) {
       if (states.size() == kMaxStates || !of.in_use() || message.queue >= std::ssize(of.queues())) return;
-      if (IsRedriveGroup(of.group_name())) return;
       const absl::Time made =
           index::TimeOfVersion(context_.state.subscriptions().GenerationOf(of.group->definition, of.topic_id));
       states.push_back({.group = of.group_name(),

@@ -312,19 +312,19 @@ void InsightHandler::SearchTransactions(Call* call, const v1::ListTransactionsRe
   });
 }
 
-void InsightHandler::GetDefinitionsFile(Call* call, const v1::GetDefinitionsFileRequest*,
+void InsightHandler::GetDefinitionsFile(Call* call, const v1::GetDefinitionsFileRequest* request,
                                         v1::GetDefinitionsFileResponse* response) {
   using Topics = std::vector<index::TopicDefinition>;
   using Groups = std::vector<index::GroupDefinition>;
-  env_.definitions.ListTopics([this, call, response](absl::StatusOr<Topics> topics) {
+  env_.definitions.ListTopics([this, call, request, response](absl::StatusOr<Topics> topics) {
     if (Refused(call, topics.status())) return;
-    auto write = [this, call, response, topics = *std::move(topics)](const absl::StatusOr<Groups>& groups) {
+    auto write = [this, call, request, response, topics = *std::move(topics)](const absl::StatusOr<Groups>& groups) {
       if (Refused(call, groups.status())) return;
       v1::ListTopicsResponse all_topics;
       v1::ListGroupsResponse all_groups;
       for (const index::TopicDefinition& topic : topics) *all_topics.add_topics() = admin::ToProto(topic);
       for (const index::GroupDefinition& group : *groups) *all_groups.add_groups() = admin::ToProto(group);
-      response->set_yaml(admin::DefinitionsFile(all_topics, all_groups));
+      response->set_yaml(admin::DefinitionsFile(std::move(all_topics), all_groups, request->without_shards()));
       admin::ListAllSubscriptions(env_.definitions, [call, response](const auto& subscriptions) {
         if (Refused(call, subscriptions.status())) return;
         response->mutable_yaml()->append(admin::SubscriptionsSection(*subscriptions));

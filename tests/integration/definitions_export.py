@@ -1,7 +1,7 @@
 """`fulmarctl export` writes a file from which `apply` makes the same definitions."""
 
 from console_client import settings_of
-from harness import case, same
+from harness import case, check, same
 from insight import ShardsWithConsole, standalone
 
 TOPICS = [
@@ -74,5 +74,65 @@ def _(context):
     same(old.api("GetDefinitionsFile")["yaml"], text, "the console's file")
     alone, _ = standalone(context)
     anywhere = old.ctl("export", "--without-shards")
+    same(old.api("GetDefinitionsFile", withoutShards=True)["yaml"], anywhere, "the console's file without shards")
     alone.ctl("apply", context.write("anywhere.yaml", anywhere))
     same(alone.ctl("export", "--without-shards"), anywhere, "on other shards")
+
+
+def with_plain_and_changed(context):
+    """Returns a server and two exports: of defaults, and of the same objects with every setting changed."""
+    server, api = standalone(context)
+    api.topic("shop%orders", "FIFO", queues=3)
+    api.topic("null", queues=4)
+    for group in GROUPS:
+        api("CreateGroup", group={"name": group["name"]})
+    plain = server.ctl("export")
+    for topic in TOPICS[:2]:
+        api("UpdateTopic", topic={key: topic[key] for key in topic.keys() - {"shards"}})
+    for group in GROUPS:
+        api("UpdateGroup", group=group)
+    return server, plain, server.ctl("export")
+
+
+@case("export: applying it undoes every later setting, and a file without `exact` undoes none", gate=True)
+def _(context):
+    server, plain, changed = with_plain_and_changed(context)
+
+    for text in (plain, changed, plain):
+        server.ctl("apply", context.write("definitions.yaml", text))
+        same(server.ctl("export"), text)
+    check("updated" not in server.ctl("apply", context.write("again.yaml", plain)), "a repeat changes nothing")
+
+    server.ctl("apply", context.write("changed.yaml", changed))
+    released = context.write("released.yaml", plain[plain.index("topics:") :])
+    server.ctl("apply", released)
+    check(server.json("group", "describe", "billing")["suspended"], "the suspension has ended")
+    same(server.json("topic", "describe", "shop%orders")["messageTtlSeconds"], 1.5)
+    check("exact: true" in server.ctl("apply", released, "--prune", status=2), "it says what is missing")
+    check("true or false" in server.ctl("apply", context.write("wrong.yaml", "exact: very"), status=2), "it says why")
+
+
+@case("export: apply names what was created since, deletes it only with --prune, and keeps dead letters")
+def _(context):
+    server, api = standalone(context)
+    api.topic("orders")
+    api("CreateGroup", group={"name": "billing"})
+    path = context.write("definitions.yaml", server.ctl("export"))
+    for name in ("-later", "%DLQ%billing"):
+        api.topic(name)
+    api("CreateGroup", group={"name": "audit"})
+    for group in ("audit", "billing"):
+        api("CreateSubscription", group=group, topic="orders")
+    before = server.ctl("export")
+
+    said = server.run_ctl("apply", path).stderr
+    for extra in ("topic -later", "group audit", "subscription billing orders"):
+        check(f"{extra} is not in the file" in said, said)
+    same(server.ctl("export"), before)
+
+    server.ctl("apply", path, "--prune")
+    server.ctl("topic", "delete", "%DLQ%billing")
+    same(server.ctl("export"), path.read_text())
+
+    server.ctl("topic", "update", "orders", "--queues", 2)
+    check("topic orders: " in server.ctl("apply", path, status=2), "queues that have grown are no success")

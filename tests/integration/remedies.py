@@ -10,7 +10,7 @@ from classic_pop import Popper, set_mode
 from classic_port import SUCCESS
 from grpc_calls import MESSAGING, call, start
 from harness import case, check, same, until
-from insight import ShardsWithConsole, standalone
+from insight import ShardsWithConsole, consuming, standalone
 from shards import Shards
 from streams import Consumer
 from subscriptions import NOT_FOUND, USAGE, balance
@@ -45,7 +45,7 @@ def _(context):
     holder.finish()
 
     same(server.json("group", "deliver-now", "g", "--held", "--dry-run")["messages"], 6)
-    same(server.json("group", "deliver-now", "g", "--client", "somebody else")["messages"], 0)
+    server.ctl("group", "deliver-now", "g", "--client", "somebody else", status=NOT_FOUND)
     server.ctl("group", "skip", "g", *place_of(listed[0]))
     server.ctl("group", "skip", "g", *place_of(listed[1]), "--dead-letter")
     same(server.run_ctl("group", "skip", "g", *place_of(listed[1])).returncode, NOT_FOUND)
@@ -169,3 +169,27 @@ def _(context):
         (listed,) = server.json("group", "deliveries", group)
         server.ctl("group", "skip", group, *place_of(listed), "--dead-letter")
         same([json.loads(line)["body"] for line in server.ctl("dlq", "export", group).splitlines()], ["late"], group)
+
+
+@case("remedies: a dry run is refused where the command is, and a misspelled name is no success", gate=True)
+def _(context):
+    server, api = standalone(context)
+    api.topic("t")
+    server.ctl("group", "create", "g", "--mode", "broadcast")
+
+    def are_both_refused(words, status, *command):
+        for dry_run in (["--dry-run"], []):
+            said = server.ctl("group", *command, *dry_run, status=status)
+            check(words in said, command, said)
+
+    are_both_refused("has no client", USAGE, "reset-offset", "g", "--topic", "t", "--to", "earliest")
+    with consuming(server, "t", "g", "--invisible=1h"):
+        until(lambda: api.send("t", "x") or deliveries(server), 20, "the client holds a message")
+        held = deliveries(server)[0]
+        are_both_refused("has no dead letters", 4, "skip", "g", *place_of(held), "--dead-letter")
+        for option in ("--topic", "--client"):
+            are_both_refused("misspelled", NOT_FOUND, "deliver-now", "g", "--held", option, "misspelled")
+            are_both_refused("must not be empty", USAGE, "deliver-now", "g", "--held", option, "")
+            server.ctl("group", "deliveries", "g", option, "misspelled", status=NOT_FOUND)
+        right = ["--topic", "t", "--client", held["clientId"]]
+        same(server.json("group", "deliver-now", "g", "--waiting", *right)["messages"], 0, "with the right names")

@@ -125,6 +125,7 @@ def _(context):
             check(words in refusal, refusal)
             last = [event for event in server.events() if event["event"] == "authentication_failed"][-1]
             check(last["reason"] == reason and words in last["why"], last)
+            check(not any(part and part in refusal + server.text() for part in token.split(".")[1:]), "it is shown")
         same(stranger.asked, [], "calls of an address that is not in the file")
 
         app, method = Holder(server, issuer, issuer.token()), "fulmar.admin.v1.InsightService/GetCaller"

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 #include <iostream>
-#include <memory>
+#include <map>
 #include <string>
 #include <vector>
 
@@ -35,10 +35,16 @@ absl::Status RunWords(Session& session, bool json, std::vector<std::string> word
   return inner.run(session);
 }
 
-// A topic or group of the file, as the words of the command that creates it.
+// A topic, group or subscription of the file, as the words of the command that creates it.
 struct Definition {
   YAML::Node name;
+  std::vector<std::string> id;     // "topic", NAME; or "subscription", GROUP, TOPIC
   std::vector<std::string> words;  // "topic", "create", NAME, options
+};
+
+struct DefinitionList {
+  std::vector<Definition> all;  // topics, then groups, then subscriptions
+  bool is_exact = false;        // what a definition leaves out has its default
 };
 
 // "a", or "a,b" of a list.
@@ -64,7 +70,7 @@ absl::Status ReadSection(const std::string& path, const std::string& kind, const
       words.insert(words.end(), {"--" + setting.first.Scalar(), value});
     }
     if (name.starts_with('-')) words.insert(words.end(), {"--", name});
-    all.push_back({entry.first, std::move(words)});
+    all.push_back({entry.first, {kind, name}, std::move(words)});
   }
   return absl::OkStatus();
 }
@@ -83,29 +89,53 @@ absl::Status ReadSubscriptions(const std::string& path, const YAML::Node& sectio
         words.insert(words.end(), {"--from", value});
       }
       words.insert(words.end(), {"--", group.first.Scalar(), topic.first.Scalar()});
-      all.push_back({topic.first, std::move(words)});
+      all.push_back({topic.first, {"subscription", group.first.Scalar(), topic.first.Scalar()}, std::move(words)});
     }
   }
   return absl::OkStatus();
 }
 
-// The whole file is read before anything is changed.
-absl::StatusOr<std::vector<Definition>> ReadDefinitions(const std::string& path) {
-  FULMAR_ASSIGN_OR_RETURN(const YAML::Node root, ReadYamlFile(path));
+absl::StatusOr<DefinitionList> ReadDefinitions(const std::string& path, const YAML::Node& root) {
   FULMAR_RETURN_IF_ERROR(common::CheckYamlMap(path, root, "{topics: {orders: {type: fifo}}}"));
+  DefinitionList list;
   for (const auto& section : root) {
     const std::string& name = section.first.Scalar();
-    if (name != "topics" && name != "groups" && name != "subscriptions")
-      return common::YamlError(path, section.first, absl::StrCat("there are subscriptions, topics and groups, but no ", name));
+    if (name == "exact") {
+      if (!YAML::convert<bool>::decode(section.second, list.is_exact)) return common::YamlError(path, section.first, "'exact' must be true or false");
+    } else if (name != "topics" && name != "groups" && name != "subscriptions") {
+      return common::YamlError(path, section.first, absl::StrCat("there are exact, subscriptions, topics and groups, but no ", name));
+    }
   }
   // An export that failed leaves such a file.
-  if (std::all_of(root.begin(), root.end(), [](const auto& section) { return section.second.IsNull(); }))
+  if (std::all_of(root.begin(), root.end(), [](const auto& section) { return section.second.IsNull() || section.first.Scalar() == "exact"; }))
     return absl::InvalidArgumentError(absl::StrCat(path, ":1: the file is empty; to apply nothing, write topics: {}"));
-  std::vector<Definition> all;
-  FULMAR_RETURN_IF_ERROR(ReadSection(path, "topic", root["topics"], all));
-  FULMAR_RETURN_IF_ERROR(ReadSection(path, "group", root["groups"], all));
-  FULMAR_RETURN_IF_ERROR(ReadSubscriptions(path, root["subscriptions"], all));
-  return all;
+  FULMAR_RETURN_IF_ERROR(ReadSection(path, "topic", root["topics"], list.all));
+  FULMAR_RETURN_IF_ERROR(ReadSection(path, "group", root["groups"], list.all));
+  FULMAR_RETURN_IF_ERROR(ReadSubscriptions(path, root["subscriptions"], list.all));
+  return list;
+}
+
+absl::StatusOr<std::string> ExportedText(Session& session, bool without_shards) {
+  using Stub = admin::v1::AdminService::Stub;
+  FULMAR_ASSIGN_OR_RETURN(auto topics, CallAdmin(session, &Stub::ListTopics, admin::v1::ListTopicsRequest()));
+  FULMAR_ASSIGN_OR_RETURN(const auto groups, CallAdmin(session, &Stub::ListGroups, admin::v1::ListGroupsRequest()));
+  const auto subscriptions = SubscriptionsOf(session, "", "");
+  if (!absl::IsFailedPrecondition(subscriptions.status())) FULMAR_RETURN_IF_ERROR(subscriptions.status());
+  return admin::DefinitionsFile(std::move(topics), groups, without_shards) + (subscriptions.ok() ? admin::SubscriptionsSection(*subscriptions) : "");
+}
+
+// The words of definitions, by their ids.
+using WordsById = std::map<std::vector<std::string>, std::vector<std::string>>;
+
+// What the cluster has now, in the form of `file`.
+absl::StatusOr<WordsById> DefinitionsNow(Session& session, const DefinitionList& file) {
+  const bool names_shards = std::ranges::any_of(file.all, [](const Definition& one) { return std::ranges::count(one.words, "--shards") > 0; });
+  FULMAR_ASSIGN_OR_RETURN(const std::string text, ExportedText(session, !names_shards));
+  FULMAR_ASSIGN_OR_RETURN(const YAML::Node root, common::ParseYaml(text, "the export"));
+  FULMAR_ASSIGN_OR_RETURN(const DefinitionList now, ReadDefinitions("the export", root));
+  WordsById words;
+  for (const Definition& one : now.all) words[one.id] = one.words;
+  return words;
 }
 
 // Makes one; one that exists with other settings gets those of the file.
@@ -114,6 +144,22 @@ absl::Status ApplyOne(Session& session, bool json, std::vector<std::string> word
   if (!absl::IsAlreadyExists(created)) return created;
   words[1] = "update";
   return RunWords(session, json, words);
+}
+
+// For one that exists, and whose settings an exact file gives differently.
+absl::Status Restore(Session& session, bool json, std::vector<std::string> words) {
+  if (words[0] == "subscription") {
+    std::cerr << "warning: the subscription of " << words[words.size() - 2] << " to " << words.back() << " keeps its start and its progress\n";
+  } else {
+    words[1] = "update";
+    words.insert(words.begin() + 2, "--replace");
+  }
+  return RunWords(session, json, words);
+}
+
+// Retries, dead letters and the marks of those that were handled are data, which the servers define by themselves.
+bool IsFulmarsOwn(const std::vector<std::string>& id) {
+  return id[1].starts_with('%') || id[1].ends_with("FULMAR_REDRIVE");
 }
 
 // What became of the definitions of a file. One that fails does not keep the others from being applied.
@@ -129,50 +175,69 @@ struct Applied {
   }
 };
 
-absl::Status Apply(Session& session, bool json, const std::string& path) {
-  FULMAR_ASSIGN_OR_RETURN(const std::vector<Definition> definitions, ReadDefinitions(path));
+struct ApplyArguments {
+  std::string path;
+  bool prune = false;
+};
+
+// Names or deletes what the cluster has beyond an exact file. Subscriptions go first, while their groups and topics exist.
+absl::Status HandleExtras(Session& session, bool json, bool prune, const WordsById& extras) {
+  absl::Status first;
+  for (const char* const kind : {"subscription", "group", "topic"}) {
+    for (const auto& [id, unused] : extras) {
+      if (id[0] != kind || IsFulmarsOwn(id)) continue;
+      if (!prune) {
+        std::cerr << "warning: " << absl::StrJoin(id, " ") << " is not in the file; --prune deletes it\n";
+        continue;
+      }
+      std::vector<std::string> words = id;
+      words.insert(words.begin() + 1, {"delete", "--"});
+      const absl::Status deleted = RunWords(session, json, words);
+      if (!deleted.ok()) std::cerr << absl::StrJoin(id, " ") << ": " << deleted.message() << "\n";
+      first.Update(deleted);
+    }
+  }
+  return first.ok() ? first : absl::Status(first.code(), "not everything that the file lacks was deleted");
+}
+
+// The whole file is read before anything is changed.
+absl::Status Apply(Session& session, const ApplyArguments& arguments, bool json) {
+  FULMAR_ASSIGN_OR_RETURN(const YAML::Node root, ReadYamlFile(arguments.path));
+  FULMAR_ASSIGN_OR_RETURN(const DefinitionList file, ReadDefinitions(arguments.path, root));
+  if (arguments.prune && (!file.is_exact || !root["topics"] || !root["groups"]))
+    return absl::InvalidArgumentError(absl::StrCat("--prune needs a whole export, with 'exact: true', topics and groups; ", arguments.path, " is none"));
+  FULMAR_ASSIGN_OR_RETURN(WordsById extras, file.is_exact ? DefinitionsNow(session, file) : WordsById());
   Applied applied;
-  for (const auto& [name, words] : definitions) {
+  for (const auto& [name, id, words] : file.all) {
     ++applied.all;
-    const absl::Status done = ApplyOne(session, json, words);
+    const auto now = extras.extract(id);
+    const absl::Status done = now && now.mapped() != words ? Restore(session, json, words) : ApplyOne(session, json, words);
     if (done.ok()) continue;
     if (applied.failed++ == 0) applied.first = done;
     std::cerr << words[0] << " " << name.Scalar() << ": " << done.message() << " (line " << name.Mark().line + 1 << ")\n";
   }
-  return applied.End(path);
+  FULMAR_RETURN_IF_ERROR(applied.End(arguments.path));
+  return HandleExtras(session, json, arguments.prune, extras);
 }
 
-absl::Status Export(Session& session, bool without_shards) {
-  using Stub = admin::v1::AdminService::Stub;
-  FULMAR_ASSIGN_OR_RETURN(auto topics, CallAdmin(session, &Stub::ListTopics, admin::v1::ListTopicsRequest()));
-  FULMAR_ASSIGN_OR_RETURN(const auto groups, CallAdmin(session, &Stub::ListGroups, admin::v1::ListGroupsRequest()));
-  if (without_shards) {
-    for (admin::v1::Topic& topic : *topics.mutable_topics()) topic.clear_shards();
-  }
-  const auto subscriptions = SubscriptionsOf(session, "", "");
-  if (!absl::IsFailedPrecondition(subscriptions.status())) FULMAR_RETURN_IF_ERROR(subscriptions.status());
-  std::cout << admin::DefinitionsFile(topics, groups) << (subscriptions.ok() ? admin::SubscriptionsSection(*subscriptions) : "");
+absl::Status Export(Session& session, const bool& without_shards, bool /*json*/) {
+  FULMAR_ASSIGN_OR_RETURN(const std::string text, ExportedText(session, without_shards));
+  std::cout << text;
   return absl::OkStatus();
 }
 
 }  // namespace
 
 void AddApplyCommand(CLI::App& app, Invocation& invocation) {
-  CLI::App* apply = app.add_subcommand("apply", "Create or change topics and groups, and create subscriptions, as listed in a file. Everything else stays as it is");
-  auto path = std::make_shared<std::string>();
-  apply->add_option("FILE", *path, "YAML: {topics: {orders: {type: normal, queues: 8}}, groups: {billing: {max-attempts: 5}}, subscriptions: {billing: {orders: {}}}}; the keys are the options of create")
+  CLI::App* apply = app.add_subcommand("apply", "Create or change topics and groups, and create subscriptions, as listed in a file. With `exact: true`, as in an export, their other settings get the defaults");
+  ApplyArguments& arguments = Runs(*apply, invocation, Apply);
+  apply->add_option("FILE", arguments.path, "YAML: {topics: {orders: {type: normal, queues: 8}}, groups: {billing: {max-attempts: 5}}, subscriptions: {billing: {orders: {}}}}; the keys are the options of create")
       ->required()
       ->check(CLI::ExistingFile);
-  apply->callback([&invocation, path] {
-    invocation.run = [&invocation, path](Session& session) { return Apply(session, invocation.json, *path); };
-  });
+  apply->add_flag("--prune", arguments.prune, "With an export: also delete the topics, groups and subscriptions that it lacks, with their messages and progress");
 
   CLI::App* write = app.add_subcommand("export", "Print all topics, groups and subscriptions as a file for apply");
-  auto without_shards = std::make_shared<bool>(false);
-  write->add_flag("--without-shards", *without_shards, "Leave out the shards of the topics, for a cluster whose shards have other names");
-  write->callback([&invocation, without_shards] {
-    invocation.run = [without_shards](Session& session) { return Export(session, *without_shards); };
-  });
+  write->add_flag("--without-shards", Runs(*write, invocation, Export), "Leave out the shards of the topics, for a cluster whose shards have other names");
 }
 
 }  // namespace fulmar::ctl

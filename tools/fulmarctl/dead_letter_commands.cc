@@ -11,6 +11,7 @@
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
 #include "tools/fulmarctl/commands.h"
+#include "tools/fulmarctl/lookup_commands.h"
 #include "tools/fulmarctl/message_output.h"
 #include "tools/fulmarctl/output.h"
 #include "tools/fulmarctl/readers.h"
@@ -125,14 +126,16 @@ void SayResult(ordered_json letter, std::string_view why, bool json) {
 enum class Listing { kTable, kJson, kWhole };
 absl::Status List(Session& session, const Selection& selection, Listing how) {
   if (absl::Status wrong = CheckSelection(selection); !wrong.ok()) return wrong;
-  admin::v1::FindMessagesRequest request;
+  admin::v1::SearchMessagesRequest search;
+  admin::v1::FindMessagesRequest& request = *search.mutable_find();
   request.set_topic(absl::StrCat("%DLQ%", session.WholeName(selection.group)));
   request.set_max_messages(kPage);
   if (how != Listing::kWhole) request.set_body_bytes(0);
   std::vector<std::vector<std::string>> rows;
   int listed = 0;
+  MessagePages pages(session);
   do {
-    const auto page = CallAdmin(session, &AdminService::Stub::FindMessages, request);
+    const auto page = pages.Read(search);
     if (absl::IsNotFound(page.status())) {  // No message has ever died, or the group's name is misspelled.
       admin::v1::DescribeGroupRequest group;
       group.set_name(session.WholeName(selection.group));
@@ -146,23 +149,24 @@ absl::Status List(Session& session, const Selection& selection, Listing how) {
       ++listed;
       if (how != Listing::kTable) {
         ordered_json out = ToJson(message, letter.body_bytes(), "");
+        out["state"] = LetterStateText(letter);
         if (how == Listing::kWhole) out.update(MessageJson(message));
         std::cout << out.dump() << "\n";
         continue;
       }
       const v2::SystemProperties& system = message.system_properties();
       rows.push_back({system.message_id(), OriginOf(message), system.has_tag() ? system.tag() : "-", absl::StrCat(RedrivesOf(message)),
-                      absl::StrCat(system.queue_offset()), TimeText(TimeOf(system.store_timestamp())), BytesText(static_cast<uint64_t>(letter.body_bytes()))});
+                      absl::StrCat(system.queue_offset()), TimeText(TimeOf(system.store_timestamp())), BytesText(static_cast<uint64_t>(letter.body_bytes())),
+                      LetterStateText(letter)});
     }
     request.set_page(page->next_page());
   } while (!request.page().empty() && listed < selection.max);
-  if (how != Listing::kTable) return absl::OkStatus();
-  if (rows.empty()) {
+  if (!rows.empty()) {
+    std::cout << Table({"MESSAGE", "ORIGIN TOPIC", "TAG", "REDRIVEN BEFORE", "OFFSET", "STORED", "BODY", "STATE"}, rows);
+  } else if (how == Listing::kTable && pages.CheckComplete().ok()) {
     std::cout << "group " << selection.group << " has no such dead letters\n";
-  } else {
-    std::cout << Table({"MESSAGE", "ORIGIN TOPIC", "TAG", "REDRIVEN BEFORE", "OFFSET", "STORED", "BODY"}, rows);
   }
-  return absl::OkStatus();
+  return pages.CheckComplete();
 }
 
 // For the calls in which the server selects.
@@ -343,7 +347,7 @@ void AddDeadLetterCommands(CLI::App& app, Invocation& invocation) {
   CLI::App* dlq = app.add_subcommand("dlq", "List the dead letters of a consumer group, send them again, or dismiss them")->require_subcommand(1);
 
   auto selection = std::make_shared<Selection>();
-  CLI::App* list = dlq->add_subcommand("list", "List the dead letters of a group, including those that were sent again or dismissed");
+  CLI::App* list = dlq->add_subcommand("list", "List the dead letters of a group. Each is waiting, or handled: sent again or dismissed");
   AddSelection(*list, *selection);
   list->callback([&invocation, selection] {
     invocation.run = [&invocation, selection](Session& session) { return List(session, *selection, invocation.json ? Listing::kJson : Listing::kTable); };
@@ -365,7 +369,7 @@ void AddDeadLetterCommands(CLI::App& app, Invocation& invocation) {
 
   CLI::App* redrive = dlq->add_subcommand("redrive", "Send dead letters to their original topics again, for all groups, each of them once");
   AddSelection(*redrive, *arguments);
-  redrive->add_option("--to", arguments->to, "Send them to this topic instead");
+  redrive->add_option("--to", arguments->to, "Send them to this topic instead")->check(NotBlank());
   AddPace(*redrive, *arguments);
   redrive->callback([&invocation, arguments] {
     invocation.run = [&invocation, arguments](Session& session) { return SendAgain(session, SendAgain::To::kTopic, *arguments, invocation.json).Run(); };

@@ -9,6 +9,7 @@
 #include "tools/fulmarctl/commands.h"
 #include "tools/fulmarctl/insight_commands.h"
 #include "tools/fulmarctl/output.h"
+#include "tools/fulmarctl/readers.h"
 
 namespace fulmar::ctl {
 namespace {
@@ -64,6 +65,21 @@ std::vector<std::string> DeliveryRow(const Delivery& delivery) {
           CellText(delivery.client_id())};
 }
 
+// An empty list would look as if a misspelled name were right.
+absl::Status CheckTopicAndClient(Session& session, const DeliveryArguments& arguments) {
+  if (!arguments.topic.empty()) FULMAR_RETURN_IF_ERROR(CheckTopicExists(session, arguments.topic));
+  if (arguments.client.empty()) return absl::OkStatus();
+  admin::v1::DescribeGroupRequest request;
+  request.set_name(arguments.group);
+  FULMAR_ASSIGN_OR_RETURN(const auto group, CallAdmin(session, &admin::v1::AdminService::Stub::DescribeGroup, request));
+  const auto is_it = [&](const admin::v1::BroadcastClient& one) { return one.client_id() == arguments.client; };
+  if (std::ranges::count(group.client_ids(), arguments.client) > 0 ||
+      std::ranges::any_of(group.broadcast_clients(), is_it))
+    return absl::OkStatus();
+  return absl::NotFoundError(absl::StrCat("group '", arguments.group, "' has no client '", arguments.client,
+                                          "'; `fulmarctl client list` shows its clients"));
+}
+
 absl::StatusOr<admin::v1::ListDeliveriesResponse> DeliveriesOf(Session& session, const DeliveryArguments& arguments,
                                                                Delivery::State state, uint32_t max) {
   admin::v1::ListDeliveriesRequest request;
@@ -72,7 +88,9 @@ absl::StatusOr<admin::v1::ListDeliveriesResponse> DeliveriesOf(Session& session,
   request.set_client_id(arguments.client);
   request.set_state(state);
   request.set_max(max);
-  return CallInsight(session, &InsightStub::ListDeliveries, request);
+  FULMAR_ASSIGN_OR_RETURN(auto list, CallInsight(session, &InsightStub::ListDeliveries, request));
+  if (list.total() == 0 && list.missing().empty()) FULMAR_RETURN_IF_ERROR(CheckTopicAndClient(session, arguments));
+  return list;
 }
 
 absl::Status ListDeliveries(Session& session, const DeliveryArguments& arguments, bool json) {
@@ -151,8 +169,17 @@ absl::StatusOr<Delivery> FindDelivery(Session& session, const DeliveryArguments&
   return found.front();
 }
 
+// A dry run must refuse what the server would.
+absl::Status CheckHasDeadLetters(Session& session, const std::string& group) {
+  FULMAR_ASSIGN_OR_RETURN(const Reader reader, ReaderOf(session, group));
+  if (!reader.is_broadcast) return absl::OkStatus();
+  return absl::FailedPreconditionError(
+      absl::StrCat("the broadcast group '", group, "' has no dead letters; skip the message instead"));
+}
+
 absl::Status SkipDelivery(Session& session, const DeliveryArguments& arguments, bool json) {
   FULMAR_ASSIGN_OR_RETURN(const Delivery delivery, FindDelivery(session, arguments));
+  if (arguments.dry_run && arguments.dead_letter) FULMAR_RETURN_IF_ERROR(CheckHasDeadLetters(session, arguments.group));
   if (!arguments.dry_run) {
     SettleRequest request;
     request.set_group(arguments.group);
@@ -189,8 +216,8 @@ void AddDeliveryCommands(CLI::App& app, Invocation& invocation) {
     return std::pair<CLI::App&, DeliveryArguments&>(command, arguments);
   };
   const auto add_selection = [](CLI::App& command, DeliveryArguments& which) {
-    command.add_option("--topic", which.topic, "Only those of this topic");
-    command.add_option("--client", which.client, "Only those of the client with this id");
+    command.add_option("--topic", which.topic, "Only those of this topic")->check(NotBlank());
+    command.add_option("--client", which.client, "Only those of the client with this id")->check(NotBlank());
     command.add_flag("--held", which.held, "Those that consumers hold");
     command.add_flag("--waiting", which.waiting, "Those that wait for their retry")->excludes("--held");
   };

@@ -48,6 +48,7 @@ ordered_json ToJson(const admin::v1::Group& group) {
 struct GroupArguments {
   std::string name, order, from, mode, suspended;
   int max_attempts = 0;
+  bool replace = false;
   QuotaArguments quota;
   std::vector<std::string> retry_delays, retry_exponential;
 };
@@ -329,16 +330,18 @@ void AddGroupCommands(CLI::App& app, Invocation& invocation) {
   auto update_arguments = std::make_shared<GroupArguments>();
   CLI::App* update = group->add_subcommand("update", "Change settings of a consumer group");
   AddSettings(*update, update_arguments);
+  AddReplaceFlag(*update, update_arguments->replace, "");
   update->callback([&invocation, update_arguments] {
     invocation.run = [&invocation, update_arguments](Session& session) -> absl::Status {
       const auto group = ToProto(*update_arguments);
       if (!group.ok()) return group.status();
       admin::v1::UpdateGroupRequest request;
       *request.mutable_group() = *group;
+      request.set_replace(update_arguments->replace);
       const auto answer = CallAdmin(session, &AdminService::Stub::UpdateGroup, request);
       if (!answer.ok()) return answer.status();
       PrintGroup(answer->group(), invocation.json, "updated");
-      return absl::OkStatus();
+      return CheckReplaced(request.replace(), answer->replaced());
     };
   });
 

@@ -267,7 +267,9 @@ void AddHistory(CLI::App& cluster, Invocation& invocation) {
 }  // namespace insight
 
 absl::Status PrintResetPreview(Session& session, const admin::v1::ResetGroupOffsetRequest& request, bool json) {
-  return insight::Show(CallInsight(session, &InsightStub::PreviewReset, request), json);
+  const auto preview = CallInsight(session, &InsightStub::PreviewReset, request);
+  if (absl::Status shown = insight::Show(preview, json); !shown.ok() || preview->missing().empty()) return shown;
+  return absl::UnavailableError(absl::StrCat("the queues on shard '", preview->missing(0).shard(), "' were left out"));
 }
 
 void AddInsightCommands(CLI::App& app, Invocation& invocation) {

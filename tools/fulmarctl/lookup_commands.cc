@@ -1,4 +1,6 @@
 // Stored messages, looked at: nothing is received, and nothing changes.
+#include "tools/fulmarctl/lookup_commands.h"
+
 #include <algorithm>
 #include <iostream>
 #include <memory>
@@ -70,6 +72,7 @@ ordered_json ToJson(const StoredMessage& stored) {
   out["shard"] = stored.shard();
   out["stage"] = StageName(stored.stage());
   if (stored.has_due()) out["due"] = TimeText(TimeOf(stored.due()));
+  if (stored.dead_letter_state() != admin::v1::DEAD_LETTER_STATE_UNSPECIFIED) out["state"] = LetterStateText(stored);
   return out;
 }
 
@@ -132,17 +135,13 @@ absl::StatusOr<FindMessagesRequest> RequestOf(const Session& session, const Find
   return request;
 }
 
-// Older servers know only FindMessages, so that is used where it is enough.
-absl::StatusOr<admin::v1::FindMessagesResponse> FindPage(Session& session, const FindArguments& arguments, const FindMessagesRequest& find) {
-  if (arguments.contains.empty() && !arguments.newest_first && !arguments.delayed) return CallAdmin(session, &AdminService::Stub::FindMessages, find);
+admin::v1::SearchMessagesRequest SearchOf(const FindArguments& arguments, const FindMessagesRequest& find) {
   admin::v1::SearchMessagesRequest request;
   *request.mutable_find() = find;
   request.set_body_contains(arguments.contains);
   request.set_newest_first(arguments.newest_first);
   request.set_delayed(arguments.delayed);
-  const auto answer = CallInsight(session, &InsightStub::SearchMessages, request);
-  if (!answer.ok()) return answer.status();
-  return answer->found();
+  return request;
 }
 
 absl::Status Find(Session& session, const FindArguments& arguments, bool json) {
@@ -151,9 +150,10 @@ absl::Status Find(Session& session, const FindArguments& arguments, bool json) {
   if (!json) request->set_body_bytes(4 * kPreviewColumns);
   std::vector<std::vector<std::string>> rows;
   std::string go_on;  // which option shows what is missing here
+  MessagePages pages(session);
   for (int left = arguments.max;;) {
     request->set_max_messages(std::min(left, kPageMessages));
-    const auto found = FindPage(session, arguments, *request);
+    const auto found = pages.Read(SearchOf(arguments, *request));
     if (!found.ok()) return found.status();
     absl::Time last;
     for (const StoredMessage& stored : found->messages()) {
@@ -174,7 +174,7 @@ absl::Status Find(Session& session, const FindArguments& arguments, bool json) {
   if (!rows.empty()) std::cout << Table({"STORED", "MESSAGE", "TAG", "KEYS", "WHERE", "BODY", ""}, rows);
   if (!json && rows.empty()) std::cerr << "nothing found\n";
   if (!go_on.empty()) std::cerr << "there may be more: " << go_on << "\n";
-  return absl::OkStatus();
+  return pages.CheckComplete();
 }
 
 // ---- trace
@@ -228,7 +228,30 @@ ordered_json ToJson(const admin::v1::MessageTrace& trace) {
   return out;
 }
 
-void Print(const admin::v1::MessageTrace& trace) {
+absl::Time StoreTimeOf(const admin::v1::MessageTrace& trace) { return TimeOf(trace.message().message().system_properties().store_timestamp()); }
+
+// Messages of other topics may have the same id.
+const std::string& OriginOfCopy(const v2::Message& message) {
+  return message.system_properties().has_dead_letter_queue() ? message.system_properties().dead_letter_queue().topic() : message.topic().name();
+}
+
+// "dead" is not the end of a message if the group has got it again since.
+std::string LaterStateText(const admin::v1::MessageTrace& trace, const admin::v1::MessageInGroup& in, const admin::v1::TraceMessageResponse& all) {
+  if (in.state() != admin::v1::MessageInGroup::DEAD && in.state() != admin::v1::MessageInGroup::HANDED_BACK) return "";
+  std::string text;
+  absl::Time latest = StoreTimeOf(trace);
+  for (const admin::v1::MessageTrace& copy : all.traces()) {
+    const v2::Message& retry = copy.message().message();
+    if (retry.topic().name() != absl::StrCat("%RETRY%", in.group()) || OriginOfCopy(retry) != OriginOfCopy(trace.message().message())) continue;
+    if (StoreTimeOf(copy) <= latest) continue;
+    latest = StoreTimeOf(copy);
+    const auto state = std::ranges::find(copy.groups(), in.group(), &admin::v1::MessageInGroup::group);
+    text = absl::StrCat(", then retried", state == copy.groups().end() ? "" : ": " + StateName(state->state()));
+  }
+  return text;
+}
+
+void Print(const admin::v1::MessageTrace& trace, const admin::v1::TraceMessageResponse& all) {
   std::cout << HeadLine(trace.message());
   std::vector<std::vector<std::string>> rows;
   const auto text = [](const std::string& value) { return value.empty() ? std::string("-") : value; };
@@ -243,8 +266,15 @@ void Print(const admin::v1::MessageTrace& trace) {
   }
   for (const admin::v1::MessageInGroup& in : trace.groups()) {
     std::cout << "for " << in.group() << (in.client_id().empty() ? "" : " at ") << in.client_id() << ": " << StateName(in.state())
-              << (in.state() == admin::v1::MessageInGroup::UNKNOWN ? " (the group is past it: it began later, was reset, or the events are deleted)" : "") << "\n";
+              << (in.state() == admin::v1::MessageInGroup::UNKNOWN ? " (the group is past it: it began later, was reset, or the events are deleted)" : "")
+              << LaterStateText(trace, in, all) << "\n";
   }
+}
+
+bool HasFailed(const admin::v1::MessageTrace& trace) {
+  return std::ranges::any_of(trace.groups(), [](const admin::v1::MessageInGroup& in) {
+    return in.state() == admin::v1::MessageInGroup::DEAD || in.state() == admin::v1::MessageInGroup::HANDED_BACK;
+  });
 }
 
 absl::Status Trace(Session& session, const GetArguments& arguments, bool json) {
@@ -254,10 +284,17 @@ absl::Status Trace(Session& session, const GetArguments& arguments, bool json) {
   const auto traced = CallAdmin(session, &AdminService::Stub::TraceMessage, request);
   if (!traced.ok()) return traced.status();
   if (traced->traces().empty()) return NoMessage(session, arguments);
-  WarnOfMissing(traced->missing_shards());
+  auto all = traced;
+  if (!json && !request.topic().empty() && std::ranges::any_of(traced->traces(), HasFailed)) {  // its retries are in other topics
+    request.clear_topic();
+    request.set_message_id(traced->traces(0).message().message().system_properties().message_id());
+    all = CallAdmin(session, &AdminService::Stub::TraceMessage, request);
+    if (!all.ok()) return all.status();
+  }
+  WarnOfMissing(all->missing_shards());
   for (const admin::v1::MessageTrace& trace : traced->traces()) {
     if (json) std::cout << ToJson(trace).dump() << "\n";
-    else Print(trace);
+    else Print(trace, *all);
   }
   return absl::OkStatus();
 }
@@ -268,6 +305,25 @@ void AddIdOptions(CLI::App& command, GetArguments& arguments) {
 }
 
 }  // namespace
+
+absl::StatusOr<admin::v1::FindMessagesResponse> MessagePages::Read(const admin::v1::SearchMessagesRequest& request) {
+  // Older servers know only FindMessages, so that is used where it is enough. It needs all shards of the topic.
+  absl::Status unavailable;
+  if (request.body_contains().empty() && !request.newest_first() && !request.delayed() && missing_.empty()) {
+    auto found = CallAdmin(session_, &AdminService::Stub::FindMessages, request.find());
+    if (!absl::IsUnavailable(found.status())) return found;
+    unavailable = found.status();
+  }
+  const auto answer = CallInsight(session_, &InsightStub::SearchMessages, request);
+  if (!answer.ok()) return unavailable.ok() ? answer.status() : unavailable;
+  for (const admin::v1::MissingShard& missing : answer->missing()) missing_.insert(missing.shard());
+  return answer->found();
+}
+
+absl::Status MessagePages::CheckComplete() const {
+  if (missing_.empty()) return absl::OkStatus();
+  return absl::UnavailableError(absl::StrCat("the messages on shard '", absl::StrJoin(missing_, "', '"), "' were left out"));
+}
 
 void AddLookupCommands(CLI::App& app, Invocation& invocation) {
   CLI::App* message = app.add_subcommand("message", "Find stored messages and what happened to them, without receiving them")->require_subcommand(1);

@@ -9,15 +9,15 @@
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
 #include "services/common/base/status.h"
-#include "services/common/encoding/gunzip.h"
+#include "tools/fulmarctl/message_output.h"
 
 namespace fulmar::ctl {
 namespace {
 
 // What `receive` and `dlq export` say about a message's past. A new message has none of it.
-constexpr std::string_view kFieldsOfThePast[] = {"topic",    "originTopic", "deadLetterOf", "queue",
-                                                 "offset",   "bornAt",      "storedAt",     "bodyBytes",
-                                                 "redrives", "attempt",     "receiptHandle"};
+constexpr std::string_view kFieldsOfThePast[] = {"topic",    "originTopic", "deadLetterOf",  "queue",
+                                                 "offset",   "bornAt",      "storedAt",      "bodyBytes",
+                                                 "redrives", "attempt",     "receiptHandle", "state"};
 
 struct JsonMessage {
   client::Message message;
@@ -60,19 +60,17 @@ absl::Status ReadJsonField(const std::string& name, const nlohmann::json& value,
 
 absl::StatusOr<std::string> BodyOfJson(JsonMessage& read) {
   if (!read.base64) {
-    if (!read.text || read.compressed) return WrongField(read.compressed ? "bodyBase64" : "body", "the message's body");
+    if (!read.text) return WrongField(read.compressed ? "bodyBase64" : "body", "the message's body");
     return *std::move(read.text);
   }
-  std::string body;
-  if (!absl::Base64Unescape(*read.base64, &body)) return WrongField("bodyBase64", "Base64");
+  std::optional<std::string> body(std::in_place);
+  if (!absl::Base64Unescape(*read.base64, &*body)) return WrongField("bodyBase64", "Base64");
+  if (read.compressed) body = Unpacked(*body);
+  if (!body) return WrongField("bodyBase64", "gzip or zlib of at most 4 MiB, because the message is compressed");
   // Somebody has edited one of the two, and to send the other would lose that.
-  if (read.text && *read.text != body)
+  if (read.text && *read.text != *body)
     return absl::InvalidArgumentError("the fields 'body' and 'bodyBase64' differ; remove the one that is wrong");
-  if (!read.compressed) return body;
-  std::optional<std::string> unpacked = common::Gunzip(body, kMaxBodyBytes);
-  if (!unpacked) unpacked = common::Inflate(body, kMaxBodyBytes);
-  if (unpacked) return *std::move(unpacked);
-  return WrongField("bodyBase64", "gzip or zlib of at most 4 MiB, because the message is compressed");
+  return *std::move(body);
 }
 
 }  // namespace

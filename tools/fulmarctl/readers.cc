@@ -62,6 +62,12 @@ absl::StatusOr<std::vector<Reader>> AllReaders(Session& session) {
   return readers;
 }
 
+absl::Status CheckTopicExists(Session& session, const std::string& topic) {
+  admin::v1::DescribeTopicRequest request;
+  request.set_name(topic);
+  return CallAdmin(session, &AdminService::Stub::DescribeTopic, request).status();
+}
+
 absl::Status CheckGroupUnused(Session& session, const std::string& group) {
   const absl::StatusOr<Reader> reader = ReaderOf(session, group);
   if (absl::IsNotFound(reader.status())) return reader.status();

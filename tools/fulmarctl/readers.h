@@ -25,6 +25,9 @@ absl::StatusOr<Reader> ReaderOf(Session& session, const std::string& group);
 // Asks for one group after the other.
 absl::StatusOr<std::vector<Reader>> AllReaders(Session& session);
 
+// Errors: NotFound, Unavailable.
+absl::Status CheckTopicExists(Session& session, const std::string& topic);
+
 // All pages. `group` and `topic` may be "": all. FailedPrecondition: the cluster stores no subscriptions yet.
 absl::StatusOr<admin::v1::ListSubscriptionsResponse> SubscriptionsOf(Session& session, const std::string& group,
                                                                      const std::string& topic);

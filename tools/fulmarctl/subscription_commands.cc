@@ -121,10 +121,7 @@ absl::Status ListUnread(Session& session, const admin::v1::ListSubscriptionsResp
 // An empty list would look as if a misspelt name were right.
 absl::Status CheckNamesExist(Session& session, const SubscriptionArguments& arguments) {
   if (!arguments.group.empty()) FULMAR_RETURN_IF_ERROR(ReaderOf(session, arguments.group).status());
-  if (arguments.topic.empty()) return absl::OkStatus();
-  admin::v1::DescribeTopicRequest request;
-  request.set_name(arguments.topic);
-  return CallAdmin(session, &AdminService::Stub::DescribeTopic, request).status();
+  return arguments.topic.empty() ? absl::OkStatus() : CheckTopicExists(session, arguments.topic);
 }
 
 absl::Status ListSubscriptions(Session& session, const SubscriptionArguments& arguments, bool json) {

@@ -93,7 +93,7 @@ struct TopicArguments {
   QuotaArguments quota;
   std::string retention_time, keep_unconsumed, compact, overflow;
   std::optional<uint64_t> retention_messages, retention_bytes, max_messages, max_bytes;
-  bool force = false;
+  bool force = false, replace = false;
 };
 
 void AddLimits(CLI::App& command, TopicArguments& arguments) {
@@ -184,15 +184,16 @@ void WarnAboutLimits(const admin::v1::Topic& topic) {
 }
 
 // Without compaction and without a time of its own, a topic loses the keys that are older than the server's retention.
-absl::Status CheckEndOfCompaction(Session& session, const admin::v1::Topic& wanted) {
+absl::Status CheckEndOfCompaction(Session& session, const admin::v1::UpdateTopicRequest& update) {
+  const admin::v1::Topic& wanted = update.topic();
   const admin::v1::Retention& change = wanted.retention();
-  if (!change.has_latest_of_key() || change.latest_of_key()) return absl::OkStatus();
+  if (!(change.has_latest_of_key() || update.replace()) || change.latest_of_key()) return absl::OkStatus();
   admin::v1::DescribeTopicRequest request;
   request.set_name(wanted.name());
   const auto now = CallAdmin(session, &AdminService::Stub::DescribeTopic, request);
   if (!now.ok()) return now.status();
   const admin::v1::Retention& retention = now->topic().retention();
-  if (!retention.latest_of_key() || SecondsOf(change.has_time() ? change.time() : retention.time()) > 0) return absl::OkStatus();
+  if (!retention.latest_of_key() || SecondsOf(change.has_time() || update.replace() ? change.time() : retention.time()) > 0) return absl::OkStatus();
   for (const admin::v1::ShardRetention& shard : now->shard_retentions()) {
     if (!shard.has_old_keys()) continue;
     return absl::FailedPreconditionError(absl::StrCat("topic '", wanted.name(), "' has keys that are older than the server's retention (", DurationOrNone(shard.server_time()),
@@ -302,16 +303,18 @@ void AddTopicCommands(CLI::App& app, Invocation& invocation) {
   auto update_arguments = std::make_shared<TopicArguments>();
   CLI::App* update = topic->add_subcommand("update", "Change settings of a topic. The number of queues can only grow. The type can change while it is mixed, or before the first message");
   AddSettings(*update, update_arguments);
+  AddReplaceFlag(*update, update_arguments->replace, ", except for the type, the queues and the shards");
   update->add_flag("--force", update_arguments->force, "With --compact off: go ahead even if the server's retention then removes keys at once");
   update->callback([&invocation, update_arguments] {
     invocation.run = [&invocation, update_arguments](Session& session) -> absl::Status {
       admin::v1::UpdateTopicRequest request;
       *request.mutable_topic() = ToProto(*update_arguments);
-      if (absl::Status safe = update_arguments->force ? absl::OkStatus() : CheckEndOfCompaction(session, request.topic()); !safe.ok()) return safe;
+      request.set_replace(update_arguments->replace);
+      if (absl::Status safe = update_arguments->force ? absl::OkStatus() : CheckEndOfCompaction(session, request); !safe.ok()) return safe;
       const auto answer = CallAdmin(session, &AdminService::Stub::UpdateTopic, request);
       if (!answer.ok()) return answer.status();
       PrintTopic(answer->topic(), invocation.json, "updated");
-      return absl::OkStatus();
+      return CheckReplaced(request.replace(), answer->replaced());
     };
   });
 

@@ -311,7 +311,7 @@ absl::Status Caller::CheckNeed(Need need, std::string_view method) const {
     case Need::kConsume:
       FULMAR_RETURN_IF_ERROR(CheckNeed(Need::kGroup, method));
       return Check("sub", "topic", kAny, [](const Rights& rights) { return !rights.sub.empty(); });
-    case Need::kView: return Check("admin", "method", method, [](const Rights& rights) { return rights.view || rights.admin; });
+    case Need::kView: return Check("view", "method", method, [](const Rights& rights) { return rights.view || rights.admin; });
     case Need::kAdmin: return CheckAdmin(method);
     case Need::kService: break;
   }
