@@ -23,6 +23,8 @@ MODULES = [
     "settings_pages",
     "actions",
     "contents",
+    "exports",
+    "daily_work",
     "clusters",
     "sign_in",
     "looks",

@@ -58,4 +58,6 @@ def _(context):
             same(orders[field], twin[field], field)
         same((orders["retention"]["time"], orders["retention"]["bytes"]), ("1209600s", str(10 << 30)))
         tab.go("topics")
-        same(tab.download("Export definitions").decode(), server.ctl("export"))
+        for choice, flags in (("For this cluster", []), ("Without shards, for another cluster", ["--without-shards"])):
+            tab.click("Export definitions")
+            same(tab.download(choice, "menuitem").decode(), server.ctl("export", *flags))

@@ -1,5 +1,7 @@
 import { createContext, useContext } from "react";
+import { jsonOf } from "./answers";
 import { finishSignIn, forgetSignIn, type Issuer, tokenOfSignIn } from "./sign-in";
+import { t } from "./text";
 
 /** The answer to POST /session. Before a login, it has only the first three fields. */
 export interface Session {
@@ -13,7 +15,7 @@ export interface Session {
   maySend?: boolean;
   readOnly?: boolean;
   version?: string;
-  /** Not from the server: why signing in through an issuer has just failed. */
+  /** Not from the server: why a sign-in or a stored login has just failed. */
   failure?: string;
 }
 
@@ -22,6 +24,9 @@ export const useSession = () => useContext(SessionContext);
 
 // One proxy may serve the consoles of several clusters under different paths.
 const TOKEN = `fulmar.token:${location.pathname}`;
+
+/** Many proxies refuse longer headers. */
+const USUAL_HEADER_BYTES = 8000;
 
 export async function authorization() {
   const token = localStorage.getItem(TOKEN) || (await tokenOfSignIn());
@@ -37,7 +42,7 @@ function forgetLogin() {
 }
 
 async function sessionIn(response: Response): Promise<Session> {
-  const body = await response.json();
+  const body = await jsonOf(response);
   if (!response.ok) throw new Error(body.message);
   return body;
 }
@@ -51,10 +56,23 @@ export async function loadSession(): Promise<Session> {
   const signsIn = await finishSignIn().catch((error: Error) => error);
   if (signsIn instanceof Error) return sessionWithoutLogin(signsIn.message);
   if (signsIn) localStorage.removeItem(TOKEN);
-  const response = await post(await authorization(), signsIn ? "?login=1" : "");
-  if (response.status !== 401) return sessionIn(response);
-  forgetLogin();
-  return sessionWithoutLogin(signsIn ? (await response.json()).message : undefined);
+  const header = await authorization();
+  const response = post(header, signsIn ? "?login=1" : "");
+  const session = await response.then(sessionIn).catch((error: Error) => error);
+  if (!(session instanceof Error)) return session;
+  const status = (await response.catch(() => undefined))?.status ?? 0;
+  if (status === 401) {
+    forgetLogin();
+    return sessionWithoutLogin(signsIn ? session.message : undefined);
+  }
+  if (!header) throw session;
+  // If the same call works without the token, the token is at fault, or somebody cannot check it just now.
+  const isLarge = header.length > USUAL_HEADER_BYTES;
+  const anonymous = await sessionWithoutLogin(
+    isLarge ? `${session.message} ${t.login.largeToken(header.length)}` : session.message,
+  );
+  if (status >= 400 && status < 500 && status !== 429) forgetLogin();
+  return anonymous;
 }
 
 export async function logIn(accessKey: string, secret: string) {

@@ -1,6 +1,7 @@
 // Signing in through an OpenID Connect issuer: the code flow with PKCE. The ID token then goes with each call, and
 // the server checks it as it does any other token.
 import * as oauth from "oauth4webapi";
+import { jsonOf } from "./answers";
 
 /** As POST /session lists it. The endpoints are empty while the server has not reached the issuer. */
 export interface Issuer {
@@ -49,7 +50,7 @@ const store = (signedIn: SignedIn) => localStorage.setItem(SIGNED_IN, JSON.strin
 
 async function throughServer(issuer: Issuer, request: RequestInit) {
   const response = await fetch(`session/token?issuer=${issuer.name}`, request);
-  const { message } = await response.clone().json();
+  const { message } = await jsonOf(response.clone());
   if (message) throw new Error(message); // of the server; the issuer's refusals have other fields
   return response;
 }

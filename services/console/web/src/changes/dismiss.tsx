@@ -28,7 +28,7 @@ async function dismiss(group: string, selected: StoredMessage[], dryRun: boolean
 }
 
 /** Without those that were sent again or dismissed. */
-export async function stillWaiting(group: string, letters: StoredMessage[]) {
+async function stillWaiting(group: string, letters: StoredMessage[]) {
   const waiting = new Set((await dismiss(group, letters, true)).map(keyOfMessage));
   return letters.filter((letter) => waiting.has(keyOfMessage(letter)));
 }

@@ -1,4 +1,4 @@
-import { type StoredMessage, StoredMessageSchema } from "@admin";
+import { DeadLetterState, type StoredMessage, StoredMessageSchema } from "@admin";
 import { toJsonString } from "@bufbuild/protobuf";
 import { base64Encode } from "@bufbuild/protobuf/wire";
 import { timestampDate } from "@bufbuild/protobuf/wkt";
@@ -7,7 +7,8 @@ import { useMutation } from "@tanstack/react-query";
 import { Download } from "lucide-react";
 import { Failure } from "../parts/states";
 import { t } from "../text";
-import { asText, bodyOf, loadMessage, placeOf, systemOf, topicOf } from "./message";
+import { csvLine } from "./csv";
+import { asText, bodyOf, isPacked, loadMessage, originOf, placeOf, systemOf, topicOf, unpack } from "./message";
 
 export function download(name: string, parts: BlobPart[]) {
   const href = URL.createObjectURL(new Blob(parts, { type: "application/octet-stream" }));
@@ -15,33 +16,42 @@ export function download(name: string, parts: BlobPart[]) {
   setTimeout(() => URL.revokeObjectURL(href), 60_000);
 }
 
-/** A leading apostrophe keeps a spreadsheet from running the text as a formula, and from rounding a long number. */
-function csvCell(text: string) {
-  const guard = /^(\s*[=+\-@＝＋－＠]|[\t\r\n']|\d{16,}$)/.test(text) ? "'" : "";
-  return `"${guard}${text.replaceAll('"', '""')}"`;
+const letterStates = {
+  [DeadLetterState.UNSPECIFIED]: "",
+  [DeadLetterState.WAITING]: "waiting",
+  [DeadLetterState.HANDLED]: "handled",
+};
+
+/** The cells `encoding` and `body`, for the body as its consumer gets it. */
+async function bodyCells(stored: StoredMessage) {
+  const bytes = isPacked(stored) ? await unpack(bodyOf(stored)) : bodyOf(stored);
+  if (!bytes) return ["compressed+base64", base64Encode(bodyOf(stored))];
+  const text = asText(bytes);
+  return text === undefined ? ["base64", base64Encode(bytes)] : ["text", text];
 }
 
-function csvLine(stored: StoredMessage) {
-  const { messageId, storeTimestamp, tag = "", keys } = systemOf(stored);
-  const text = asText(bodyOf(stored));
-  const time = storeTimestamp ? timestampDate(storeTimestamp).toISOString() : "";
-  const properties = JSON.stringify(stored.message?.userProperties);
-  const cells = [
+async function csvRow(stored: StoredMessage) {
+  const { messageId, storeTimestamp, tag = "", keys, messageGroup = "" } = systemOf(stored);
+  return csvLine([
     messageId,
     topicOf(stored),
-    time,
+    storeTimestamp ? timestampDate(storeTimestamp).toISOString() : "",
     tag,
     keys.join(" "),
-    properties,
-    text === undefined ? "base64" : "text",
-    text ?? base64Encode(bodyOf(stored)),
-  ];
-  return `${cells.map(csvCell).join(",")}\r\n`;
+    JSON.stringify(stored.message?.userProperties),
+    ...(await bodyCells(stored)),
+    messageGroup,
+    originOf(stored),
+    letterStates[stored.deadLetterState] ?? "",
+  ]);
 }
 
 const formats = {
   // Without the byte order mark, Excel does not read UTF-8.
-  csv: { head: "\ufeffid,topic,stored,tag,keys,properties,encoding,body\r\n", line: csvLine },
+  csv: {
+    head: "\ufeffid,topic,stored,tag,keys,properties,encoding,body,message_group,original_topic,state\r\n",
+    line: csvRow,
+  },
   jsonl: { head: "", line: (stored: StoredMessage) => `${toJsonString(StoredMessageSchema, stored)}\n` },
 };
 
@@ -52,7 +62,7 @@ async function exportAs(format: keyof typeof formats, messages: StoredMessage[])
       bodyOf(listed).length < listed.bodyBytes
         ? await loadMessage(systemOf(listed).messageId, placeOf(listed))
         : listed;
-    parts.push(new Blob([formats[format].line(whole)]));
+    parts.push(new Blob([await formats[format].line(whole)]));
   }
   download(`messages.${format}`, parts);
 }

@@ -15,6 +15,9 @@ export type Bytes = Uint8Array<ArrayBuffer>;
 
 export const systemOf = (stored?: StoredMessage) => stored?.message?.systemProperties ?? create(SystemPropertiesSchema);
 export const topicOf = (stored?: StoredMessage) => stored?.message?.topic?.name ?? "";
+/** The topic that a retry or a dead letter came from. The archive names it in a property. */
+export const originOf = (stored: StoredMessage) =>
+  systemOf(stored).deadLetterQueue?.topic || (stored.message?.userProperties.ARCHIVE_TOPIC ?? "");
 export const bodyOf = (stored: StoredMessage) => (stored.message?.body ?? new Uint8Array()) as Bytes;
 export const isPacked = (stored: StoredMessage) => systemOf(stored).bodyEncoding === Encoding.GZIP;
 

@@ -4,14 +4,17 @@ import type {
   GetAccessResponse_User as User,
 } from "@insight";
 import { useInsight } from "../api";
-import { Card, Page, Time } from "../parts/layout";
+import { Card, Page, Phrase, Time } from "../parts/layout";
+import { callOf, Request } from "../parts/requests";
 import { Empty, Loaded, Notice, State } from "../parts/states";
 import { type Column, PagedTable } from "../parts/table";
 import { useSession } from "../session";
 import { t } from "../text";
 
 const list = (field: "roles" | "rights" | "pub" | "sub" | "groups") => (user: User) => (
-  <span className="mono">{user[field].join(", ") || "–"}</span>
+  <span className="mono">
+    <Phrase text={user[field].join(", ") || "–"} />
+  </span>
 );
 
 const userColumns: Column<User>[] = [
@@ -38,20 +41,12 @@ const issuerColumns: Column<Issuer>[] = [
   { title: t.address, cell: ({ url }) => <span className="mono">{url}</span> },
 ];
 
-const unbroken = (text?: string) => <span style={{ whiteSpace: "nowrap" }}>{text}</span>;
 const eventColumns: Column<AuditEvent>[] = [
   { title: t.time, cell: ({ time }) => <Time of={time} /> },
-  { title: t.user, cell: ({ user }) => unbroken(user) },
-  { title: t.address, cell: ({ address }) => unbroken(address) },
-  { title: t.call, cell: ({ method }) => unbroken(method.split("/").at(-1)) },
-  {
-    title: t.request,
-    cell: ({ request }) => (
-      <bdi className="excerpt mono" title={request}>
-        {request}
-      </bdi>
-    ),
-  },
+  { title: t.user, cell: ({ user }) => user },
+  { title: t.address, cell: ({ address }) => address },
+  { title: t.call, cell: ({ method }) => callOf(method) },
+  { title: t.request, cell: ({ method, request }) => <Request method={method} request={request} /> },
 ];
 
 function UsersAndEvents() {

@@ -8,7 +8,7 @@ import type { ReactNode } from "react";
 import { admin, useInsight } from "../api";
 import { Change, Confirm } from "../changes/change";
 import { DeliverNow } from "../changes/deliveries";
-import { Card, Figure, NameLink, Page } from "../parts/layout";
+import { Card, Figure, NameLink, Page, Phrase } from "../parts/layout";
 import { Empty, Loaded, Missing, Notice } from "../parts/states";
 import { type Column, PagedTable } from "../parts/table";
 import { setParams, useRoute } from "../route";
@@ -28,7 +28,7 @@ const rowsOf = (client: Client, group: string): Row[] => [
   ...client.memberships.filter((one) => !group || one.group === group).map((membership) => ({ client, membership })),
 ];
 
-const Words = ({ of }: { of: string[] }) => <bdi className="wrap">{of.join(", ") || "–"}</bdi>;
+const listOf = (words: string[]) => words.join(", ") || "–";
 
 function roleOf({ client, membership }: Row) {
   const kinds: Partial<Record<string, string>> = t.connected.kinds;
@@ -36,20 +36,14 @@ function roleOf({ client, membership }: Row) {
   return client.produces ? t.producer : "–";
 }
 
-const topicsOf = ({ client, membership }: Row) =>
-  membership?.topics.map(({ name, filter }) => (filter && filter !== "*" ? `${name} (${filter})` : name)) ??
-  client.sendsTo;
-
-function Queues({ client, membership }: Row) {
-  if (!membership) return "–";
-  if (!client.classic) return t.connected.anyQueue;
-  return (
-    <Words
-      of={membership.queues
-        .map(({ topic, shard, queue }) => `${topic}/${shard}/${queue}`)
-        .filter((name) => !name.startsWith("%RETRY%"))}
-    />
-  );
+/** Each with its filter, and with the number of queues that a classic member has to itself. */
+function topicsOf({ client, membership }: Row) {
+  if (!membership) return client.sendsTo;
+  return membership.topics.map(({ name, filter }) => {
+    const topic = filter && filter !== "*" ? `${name} (${filter})` : name;
+    const queues = membership.queues.filter((queue) => queue.topic === name).length;
+    return queues > 0 ? t.connected.withQueues(topic, queues) : topic;
+  });
 }
 
 function ClientActions({ client: { id, classic }, membership }: Row) {
@@ -78,24 +72,36 @@ const groupColumn: Column<Row> = {
     membership ? (
       <NameLink page="groups" name={membership.group} />
     ) : (
-      <Words of={client.producerGroups.map((name) => `${t.producerGroup}: ${name}`)} />
+      listOf(client.producerGroups.map((name) => `${t.producerGroup}: ${name}`))
     ),
 };
 
+/** Two facts in one cell, so that the table fits without breaking words. */
+const Pair = ({ first, second }: { first: ReactNode; second: string[] }) => (
+  <div>
+    {first}
+    <Text size="xs" c="dimmed">
+      <Phrase text={second.filter(Boolean).join(", ")} />
+    </Text>
+  </div>
+);
+
+const libraryOf = ({ language, version, classic }: Client) => [
+  `${language} ${version}`.trim(),
+  classic ? t.connected.classic : "",
+];
+
 const columns: Column<Row>[] = [
-  { title: t.clientId, cell: ({ client }) => <bdi className="mono wrap">{client.id}</bdi> },
-  { title: t.address, cell: ({ client }) => client.addresses.join(", ") || "–" },
-  { title: t.user, cell: ({ client }) => <Words of={client.users} /> },
   {
-    title: t.connected.library,
-    cell: ({ client: { language, version, classic } }) => (
-      <Words of={[`${language} ${version}`.trim(), classic ? t.connected.classic : ""].filter(Boolean)} />
+    title: t.clientId,
+    cell: ({ client }) => (
+      <Pair first={<bdi className="mono wrap client-id">{client.id}</bdi>} second={client.addresses} />
     ),
   },
-  { title: t.role, cell: roleOf },
+  { title: t.user, cell: ({ client }) => listOf(client.users) },
+  { title: t.role, cell: (row) => <Pair first={<Phrase text={roleOf(row)} />} second={libraryOf(row.client)} /> },
   groupColumn,
-  { title: t.pages.topics, cell: (row) => <Words of={topicsOf(row)} /> },
-  { title: t.queues, cell: (row) => <Queues {...row} /> },
+  { title: t.pages.topics, cell: (row) => listOf(topicsOf(row)) },
   {
     title: t.connected.holds,
     number: true,

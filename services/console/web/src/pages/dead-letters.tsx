@@ -1,28 +1,26 @@
-import { RetryOutcome, type StoredMessage } from "@admin";
+import { DeadLetterState, type StoredMessage } from "@admin";
 import { type GroupFigures, RankRequest_Order } from "@insight";
 import { Button, Checkbox, Group, SimpleGrid, TextInput } from "@mantine/core";
 import { useDebouncedValue, useMap } from "@mantine/hooks";
-import { keepPreviousData, useMutation, useQuery } from "@tanstack/react-query";
+import { keepPreviousData, useMutation } from "@tanstack/react-query";
 import { FilterType } from "@v2/definition";
 import { RotateCcw } from "lucide-react";
 import { useEffect } from "react";
-import { admin, once, useInsight } from "../api";
+import { useInsight } from "../api";
 import { Change } from "../changes/change";
-import { DismissForm, stillWaiting } from "../changes/dismiss";
-import { batches, MAX_AT_ONCE, RetryForm, retryRequest } from "../changes/retry";
+import { DismissForm } from "../changes/dismiss";
+import { MAX_AT_ONCE, RetryForm } from "../changes/retry";
 import { Export } from "../messages/export";
 import { allMatching, MessageList, messageColumns, type Search, useMessages } from "../messages/list";
-import { keyOfMessage, systemOf } from "../messages/message";
+import { keyOfMessage, originOf, systemOf } from "../messages/message";
 import { GroupState } from "../parts/findings";
 import { Card, Figure, NameLink, Page, Tile } from "../parts/layout";
 import { RankedTable, useRanking } from "../parts/ranking";
 import { Empty, Failure, Loaded, Notice, State } from "../parts/states";
 import type { Column } from "../parts/table";
 import { linkTo, setParams, useRoute } from "../route";
-import { useSession } from "../session";
 import { t } from "../text";
 
-const MAX_PREVIEWED = 1000;
 const none = <Empty title={t.noDeadLetters}>{t.noDeadLettersHint}</Empty>;
 
 const groupColumns: Column<GroupFigures>[] = [
@@ -54,29 +52,11 @@ export function DeadLetters() {
   );
 }
 
-/** What sending each of these letters again would do, by its key. Only administrators may ask. */
-function useOutcomes(group: string, letters: StoredMessage[], exists: boolean) {
-  const request = retryRequest(group, letters.slice(0, MAX_PREVIEWED));
-  async function preview() {
-    const outcomes = new Map<string, RetryOutcome>();
-    for await (const results of batches(admin.previewRetryDeadLetters, request)) {
-      for (const { letter, outcome } of results) outcomes.set(keyOfMessage(letter), outcome);
-    }
-    return outcomes;
-  }
-  const enabled = useSession().mayAdminister === true && exists && letters.length > 0;
-  return useQuery({
-    queryKey: ["outcomes", request],
-    queryFn: preview,
-    enabled,
-    placeholderData: keepPreviousData,
-    ...once,
-  }).data;
-}
+const isHandled = (letter: StoredMessage) => letter.deadLetterState === DeadLetterState.HANDLED;
 
-function LetterState({ outcome }: { outcome?: RetryOutcome }) {
-  if (outcome === undefined) return <Figure />;
-  return outcome === RetryOutcome.SENT_BEFORE ? (
+function LetterState(letter: StoredMessage) {
+  if (!letter.deadLetterState) return <Figure />;
+  return isHandled(letter) ? (
     <State tone="good">{t.retry.sentBefore}</State>
   ) : (
     <State tone="warning">{t.retry.waiting}</State>
@@ -145,29 +125,23 @@ export function DeadLettersOfGroup({ name }: { name: string }) {
   const figures = useFigures(name);
   const { search, isFiltered } = useSearch(name);
   const list = useMessages(search);
-  // New dead letters appear without polling the list itself.
-  const stored = figures?.deadLetters;
+  // New dead letters and new states appear without polling the list itself.
+  const counts = figures?.deadLetters ? `${figures.waitingDeadLetters}/${figures.deadLetters}` : undefined;
   useEffect(() => {
-    if (stored) void list.query.refetch({ cancelRefetch: false });
-  }, [stored, list.query.refetch]);
-  const outcomes = useOutcomes(name, list.messages, figures?.deleted === false);
+    if (counts) void list.query.refetch({ cancelRefetch: false });
+  }, [counts, list.query.refetch]);
   // A ticked letter stays selected when newer ones push it out of the list.
   const ticked = useMap<string, StoredMessage>();
   // No action may take letters that the filter hides.
   const { tag, sql, text } = useRoute().params;
   // biome-ignore lint/correctness/useExhaustiveDependencies: it runs because the filter has changed
   useEffect(() => ticked.clear(), [tag, sql, text]);
-  const mayAdminister = useSession().mayAdminister;
-  const isSent = (letter: StoredMessage) => outcomes?.get(keyOfMessage(letter)) === RetryOutcome.SENT_BEFORE;
   const selected = [...ticked.values()];
   const waiting = Number(figures?.waitingDeadLetters ?? 0);
   // With a filter, an action on all letters would surprise.
   const mayAct = waiting > 0 && (selected.length > 0 || !isFiltered);
   const selectAll = useMutation({
-    mutationFn: async () => {
-      const letters = await allLetters(search);
-      return mayAdminister && letters.length > 0 ? stillWaiting(name, letters) : letters;
-    },
+    mutationFn: async () => (await allLetters(search)).filter((letter) => !isHandled(letter)),
     onSuccess: (letters) => {
       for (const letter of letters) ticked.set(keyOfMessage(letter), letter);
     },
@@ -177,7 +151,7 @@ export function DeadLettersOfGroup({ name }: { name: string }) {
     <Checkbox
       size="xs"
       aria-label={`${t.select} ${systemOf(letter).messageId}`}
-      disabled={isSent(letter)}
+      disabled={isHandled(letter)}
       checked={ticked.has(keyOfMessage(letter))}
       onChange={({ target }) =>
         target.checked ? ticked.set(keyOfMessage(letter), letter) : ticked.delete(keyOfMessage(letter))
@@ -189,9 +163,9 @@ export function DeadLettersOfGroup({ name }: { name: string }) {
     ...messageColumns,
     {
       title: t.originalTopic,
-      cell: (letter) => <NameLink page="topics" name={systemOf(letter).deadLetterQueue?.topic ?? ""} />,
+      cell: (letter) => originOf(letter) && <NameLink page="topics" name={originOf(letter)} />,
     },
-    { title: t.state, cell: (letter) => <LetterState outcome={outcomes?.get(keyOfMessage(letter))} /> },
+    { title: t.state, cell: LetterState },
   ];
   const sendAgain = (
     <Change

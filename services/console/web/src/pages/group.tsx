@@ -8,11 +8,12 @@ import { DeliverNow, MessageLink, Skip } from "../changes/deliveries";
 import { isRetryTopic, MoveForm } from "../changes/move";
 import { Remove } from "../changes/remove";
 import { EditSettings, SettingsCard } from "../changes/settings";
+import { Subscribe } from "../changes/subscriptions";
 import { age, count } from "../format";
 import { Balances } from "../parts/balance";
 import { HistoryCard } from "../parts/charts";
 import { Deliveries } from "../parts/deliveries";
-import { FindingNotice, keyOfFinding } from "../parts/findings";
+import { FindingNotice, keyOfFinding, toneOf } from "../parts/findings";
 import { Age, Card, Figure, Page, Tile } from "../parts/layout";
 import { Losses } from "../parts/losses";
 import { Readings } from "../parts/readings";
@@ -130,6 +131,9 @@ function DeadLetterNotice({ figures: { name, waitingDeadLetters } }: { figures: 
   );
 }
 
+/** Then its unfinished messages come first. Those of a healthy group change all the time, and would make the page jump. */
+const isInTrouble = ({ causes }: GroupFigures) => causes.some((cause) => toneOf(cause) !== "note");
+
 function Diagnosis({ group, figures }: Props) {
   const { backlog, causes, incomplete, waitingDeadLetters } = figures;
   const isPartial = hasUnknownProgress(figures);
@@ -145,6 +149,7 @@ function Diagnosis({ group, figures }: Props) {
           actions={<Remedy cause={cause} group={group} figures={figures} />}
         />
       ))}
+      {isInTrouble(figures) && <Deliveries group={group.name} isBroadcast={isBroadcast(group)} backlog={backlog} />}
       {waitingDeadLetters > 0 && <DeadLetterNotice figures={figures} />}
       <div className="tiles">
         <Tile label={t.lag}>
@@ -173,11 +178,11 @@ function Diagnosis({ group, figures }: Props) {
           topic={topicsOf(figures).find((topic) => !isRetryTopic(topic))}
         />
       )}
-      <Card title={t.pages.topics}>
+      <Card title={t.pages.topics} actions={<Subscribe group={group.name} />}>
         <Readings
+          of={{ group: group.name }}
           readings={figures.readings}
           untracked={figures.untrackedTopics}
-          by="topic"
           incomplete={incomplete}
           empty={<Empty title={t.noReadings}>{t.noConsumersHint}</Empty>}
         />
@@ -206,7 +211,9 @@ function Details({ answer: { description, defaultQuotas, figures, missing } }: {
       <Card title={t.consumers}>
         <ClientTable group={group.name} empty={<Empty title={t.causes.no_consumers}>{t.noConsumersHint}</Empty>} />
       </Card>
-      <Deliveries group={group.name} isBroadcast={isBroadcast(group)} backlog={figures?.backlog} />
+      {figures && !isInTrouble(figures) && (
+        <Deliveries group={group.name} isBroadcast={isBroadcast(group)} backlog={figures.backlog} />
+      )}
       <SettingsCard of={group} server={{ quotas: defaultQuotas, retentions: [] }} />
       {queues.length > 0 && (
         <Card title={t.queues}>

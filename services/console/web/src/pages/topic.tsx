@@ -3,9 +3,11 @@ import type { TopicFigures } from "@insight";
 import { Button } from "@mantine/core";
 import { Mail } from "lucide-react";
 import { useInsight } from "../api";
+import { isRetryTopic } from "../changes/move";
 import { Remove } from "../changes/remove";
 import { Send } from "../changes/send";
 import { EditSettings, SettingsCard } from "../changes/settings";
+import { Subscribe } from "../changes/subscriptions";
 import { count } from "../format";
 import { HistoryCard } from "../parts/charts";
 import { FindingNotice } from "../parts/findings";
@@ -81,11 +83,11 @@ export function TopicPage({ name }: { name: string }) {
             </div>
             <Losses losses={figures?.losses ?? []} by="group" />
             <HistoryCard of={{ case: "topic", value: name }} topic={name} />
-            <Card title={t.pages.groups}>
+            <Card title={t.pages.groups} actions={!isRetryTopic(name) && <Subscribe topic={name} />}>
               <Readings
+                of={{ topic: name }}
                 readings={readings}
                 untracked={untrackedGroups}
-                by="group"
                 incomplete={missing.length > 0}
                 empty={<Empty title={t.noReaders}>{t.noGroupsHint}</Empty>}
               />

@@ -35,7 +35,10 @@ export function Deliveries({
     { title: t.stored, cell: ({ stored }) => <Time of={stored} /> },
     { title: t.state, cell: stateOf },
     { title: t.deliveries.attempt, number: true, cell: ({ attempt }) => (attempt ? count(attempt) : "–") },
-    { title: t.clientId, cell: ({ clientId }) => <bdi className="mono wrap">{clientId}</bdi> },
+    {
+      title: t.clientId,
+      cell: ({ clientId }) => (clientId ? <bdi className="mono wrap client-id">{clientId}</bdi> : "–"),
+    },
     {
       title: t.actions,
       cell: (delivery) =>
@@ -50,6 +53,7 @@ export function Deliveries({
         ),
     },
   ];
+  const hasHeld = data.deliveries.some(({ state }) => state === Delivery_State.HELD);
   const hasWaiting =
     data.deliveries.some(({ state }) => state === Delivery_State.WAITING) ||
     (data.total > SHOWN && Boolean(backlog?.waitingRetry));
@@ -59,9 +63,7 @@ export function Deliveries({
       actions={
         <Group gap="xs">
           {data.missing.length === 0 && <Text c="dimmed">{t.inAll(data.total)}</Text>}
-          {data.deliveries.some(({ state }) => state === Delivery_State.HELD) && (
-            <DeliverNow size="xs" group={group} state={Delivery_State.HELD} />
-          )}
+          {hasHeld && <DeliverNow size="xs" group={group} state={Delivery_State.HELD} />}
           {hasWaiting && <DeliverNow size="xs" group={group} state={Delivery_State.WAITING} />}
         </Group>
       }
@@ -71,6 +73,11 @@ export function Deliveries({
         columns={columns}
         keyOf={(delivery) => `${keyOfPlace(delivery)}/${delivery.clientId}`}
       />
+      {hasHeld && (
+        <Text size="xs" c="dimmed">
+          {t.deliveries.heldHint}
+        </Text>
+      )}
     </Card>
   );
 }

@@ -101,8 +101,15 @@ export function Time({ of }: { of?: Timestamp }) {
   return of && <time title={exactMoment(timestampMs(of))}>{moment(timestampMs(of))}</time>;
 }
 
+const LONGEST_WORD = 24;
+
+/** Text in a narrow place. It wraps between its words, and inside of one only if that is very long. */
+export const Phrase = ({ text }: { text: string }) => (
+  <bdi className={text.split(" ").some((word) => word.length > LONGEST_WORD) ? "wrap" : "whole-words"}>{text}</bdi>
+);
+
 export const NameLink = ({ page, name }: { page: PageName; name: string }) => (
-  <a href={linkTo(page, { name })} style={name.length <= 24 ? { whiteSpace: "nowrap" } : undefined}>
+  <a href={linkTo(page, { name })} style={name.length <= LONGEST_WORD ? { whiteSpace: "nowrap" } : undefined}>
     {name}
   </a>
 );

@@ -1,29 +1,39 @@
 import { create } from "@bufbuild/protobuf";
 import { type Reading, ReadingSchema } from "@insight";
 import type { ReactNode } from "react";
+import { isRetryTopic } from "../changes/move";
+import { Unsubscribe, useSubscriptions } from "../changes/subscriptions";
 import { t } from "../text";
 import { Age, Figure, NameLink } from "./layout";
 import { PagedTable } from "./table";
 
 /** The groups of a topic, or the topics of a group. */
 export function Readings({
+  of,
   readings,
   untracked,
-  by,
   incomplete,
   empty,
 }: {
+  of: { topic: string } | { group: string };
   readings: Reading[];
   /** The names of those whose progress the server does not know. */
   untracked: string[];
-  by: "topic" | "group";
   incomplete: boolean;
   empty: ReactNode;
 }) {
-  const unknown = untracked.filter((name) => !readings.some((reading) => reading[by] === name));
+  const by = "group" in of ? "topic" : "group";
+  // A broadcast group has no progress before its first client. Fulmar's own group is left out, as in the readings.
+  const subscribed = useSubscriptions(of)
+    .filter(({ group }) => !group.endsWith("FULMAR_REDRIVE"))
+    .map((subscription) => subscription[by]);
+  const tracked = new Set(readings.map((reading) => reading[by]));
+  const unknown = [...new Set([...untracked, ...subscribed])].filter((name) => !tracked.has(name));
+  const hasSubscription = (reading: Reading) =>
+    !isRetryTopic(reading.topic) && (tracked.has(reading[by]) || subscribed.includes(reading[by]));
   return (
     <PagedTable
-      rows={[...readings, ...unknown.map((name) => create(ReadingSchema, { [by]: name }))]}
+      rows={[...readings, ...unknown.map((name) => create(ReadingSchema, { ...of, [by]: name }))]}
       keyOf={(reading) => reading[by]}
       empty={incomplete ? t.unknown : empty}
       columns={[
@@ -45,6 +55,10 @@ export function Readings({
           title: t.doneRate,
           number: true,
           cell: ({ backlog }) => <Figure value={backlog?.doneRate} incomplete={incomplete} short />,
+        },
+        {
+          title: t.actions,
+          cell: (reading) => hasSubscription(reading) && <Unsubscribe group={reading.group} topic={reading.topic} />,
         },
       ]}
     />

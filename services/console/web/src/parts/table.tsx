@@ -2,6 +2,7 @@ import { Group, Pagination, Table, UnstyledButton } from "@mantine/core";
 import { ArrowDown, ChevronsUpDown } from "lucide-react";
 import { type ReactNode, useState } from "react";
 import { t } from "../text";
+import { Phrase } from "./layout";
 
 export const PAGE_ROWS = 50;
 
@@ -40,6 +41,8 @@ function Heading<Row>({ column: { title, number, order }, sorting }: { column: C
   );
 }
 
+const contentOf = (cell: ReactNode) => (cell && typeof cell === "string" ? <Phrase text={cell} /> : cell);
+
 export function DataTable<Row>({ rows, columns, keyOf, empty, sorting }: Props<Row>) {
   // While the pointer is over the rows, they keep their places, so that a refresh cannot redirect a click.
   const [places, setPlaces] = useState<Map<string, number>>();
@@ -71,7 +74,7 @@ export function DataTable<Row>({ rows, columns, keyOf, empty, sorting }: Props<R
             <Table.Tr key={keyOf(row)}>
               {columns.map(({ title, number, cell }) => (
                 <Table.Td key={title} data-label={title} data-number={number}>
-                  {cell(row)}
+                  {contentOf(cell(row))}
                 </Table.Td>
               ))}
             </Table.Tr>
