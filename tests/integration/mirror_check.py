@@ -130,6 +130,20 @@ def _(context):
     same(users.read_text(), edited, "the edited file")
 
 
+@case("mirror check: users that the brokers store are converted, and those on which brokers differ are left to decide")
+def _(context):
+    users = {name: {"username": name, "password": "hush-hush"} for name in ("same", "changed", "partial")}
+    with StandIn() as source, StandIn() as other:
+        source.brokers["b"] = other
+        source.settings = other.settings = {"authenticationEnabled": "true"}
+        source.bodies[3005] = list(users.values())
+        other.bodies[3005] = [users["same"], users["changed"] | {"password": "hush-hush-2"}]
+
+        said = checked(context, source)
+
+    same((said["users"], ids(said["decisions"])), (3, ["user:changed:twice", "user:partial:brokers"]), "the result")
+
+
 @case("mirror check: what it could not read or understand is no success", gate=True)
 def _(context):
     for option in ("--broker-conf", "--plain-acl"):

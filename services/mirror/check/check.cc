@@ -42,6 +42,18 @@ absl::Status ReadStoredUsers(RocketMqSource& source, const std::string& broker, 
   return absl::OkStatus();
 }
 
+// Each broker stores its own users, but all shards of Fulmar have the same.
+void DecideOnPartialUsers(SourceCluster& cluster) {
+  const auto storing = std::ranges::count_if(
+      cluster.brokers, [](const auto& broker) { return IsOn(broker.second.settings, "authenticationEnabled"); });
+  std::map<std::string, int> brokers_of;
+  for (const Account& account : cluster.accounts) ++brokers_of[account.name];
+  for (Account& account : cluster.accounts) {
+    if (brokers_of[account.name] < storing)
+      account.Decide("brokers", "is missing on another broker, but in Fulmar their rights also hold for its topics");
+  }
+}
+
 absl::StatusOr<SourceCluster> ReadCluster(const CheckInput& input, const common::Clock& clock) {
   RocketMqSource source(*input.source, clock);
   FULMAR_ASSIGN_OR_RETURN(const RocketMqSource::Brokers found, source.FindBrokers());
@@ -53,6 +65,7 @@ absl::StatusOr<SourceCluster> ReadCluster(const CheckInput& input, const common:
     FULMAR_ASSIGN_OR_RETURN(cluster.brokers[name], source.FactsOf(name, contents[name]));
     FULMAR_RETURN_IF_ERROR(ReadStoredUsers(source, name, cluster));
   }
+  DecideOnPartialUsers(cluster);
   cluster.plan = MakePlan(contents, found.clusters, input.topics);
   FULMAR_RETURN_IF_ERROR(CheckHasChosen(cluster.plan, input.topics));
   return cluster;
