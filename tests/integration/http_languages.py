@@ -26,13 +26,19 @@ http {{
 }}
 """
 
-# Hundreds of receives would each wait for 20 s.
+# With random names, few requests would get past the first check, and receives would wait for long.
 HOOKS = """
+import re
 import schemathesis
 
 @schemathesis.hook
 def before_call(context, case, kwargs):
-    if case.path == "/v1/receive" and isinstance(case.body, dict) and case.body.get("wait") in (None, "30s"):
+    if not isinstance(case.body, dict):
+        return
+    for name in ("topic", "group"):
+        if isinstance(case.body.get(name), str) and len(case.body[name]) < 20:
+            case.body[name] = "known"
+    if case.path == "/v1/receive" and re.fullmatch("None|[0-9.hms]+", str(case.body.get("wait"))):
         case.body["wait"] = "0s"
 """
 
@@ -108,11 +114,19 @@ def _(context):
 @case("http: Schemathesis finds no server error, and no answer that differs from the OpenAPI description")
 def _(context):
     program = installed("schemathesis")
-    _, call = started(context)
+    _, call = started(context, "--broker.receive.min_invisible_duration=1ms")
     environment = os.environ | {"SCHEMATHESIS_HOOKS": str(context.write("hooks.py", HOOKS))}
     checks = "not_a_server_error,status_code_conformance,content_type_conformance,response_schema_conformance"
     command = [program, "run", f"http://{call.address}/openapi.json", "--checks", checks, "--max-examples", "100"]
-    command += ["--seed", str(context.random.randrange(1 << 32)), "--request-timeout", "75", "--no-color"]
+    command += [
+        "--seed",
+        str(context.random.randrange(1 << 32)),
+        "--request-timeout",
+        "75",
+        "--workers",
+        "2",
+        "--no-color",
+    ]
     done = subprocess.run(
         command, capture_output=True, text=True, cwd=context.dir, env=environment, timeout=900, check=False
     )

@@ -153,7 +153,7 @@ def _(context):
     server, call = started(context)
     check_closed_receives_cost_nothing(call, lambda: server.metric(WAITING))
 
-    call("send", topic="t", messages=[{"body": "\x01" * (1 << 20) + "x" * (3 << 20 - 1)}])
+    call("send", topic="t", messages=[{"body": "\x01" * (1 << 20)}])
     with call.connect(whole_request("receive", topic="t", group="g")) as connection:
         same(connection.recv(12), b"HTTP/1.1 200", "the answer begins, and is too large for the system's buffers")
     same([one["attempt"] for one in call.receive("t", "g", wait="10s")], [1])
@@ -178,6 +178,21 @@ def _(context):
         until(lambda: cluster.brokers["a"].metric(WAITING), 10, "the receive waits")
         same(cluster.registry.stop(), 0)
         same(answer_on(connection).json, {"messages": []})
+
+
+@case("http: a server stops in time although a receive waits and another does not read its answer", gate=True)
+def _(context):
+    server, call = started(context)
+    call.send("t", "\x01" * (1 << 20))
+    with (
+        call.connect(whole_request("receive", topic="t", group="g")) as unread,
+        call.connect(whole_request("receive", topic="other", group="g", wait="60s")) as waiting,
+    ):
+        same(unread.recv(12), b"HTTP/1.1 200")
+        until(lambda: server.metric(WAITING), 10, "the receive waits")
+        server.process.terminate()
+        same(server.wait_end(15), 0)
+        check(answer_on(waiting).status in (200, 503), "the waiting receive gets no proper answer")
 
 
 @case("http: the port is closed by default, and no web page can call it", gate=True)

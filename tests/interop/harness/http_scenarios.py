@@ -102,7 +102,7 @@ def send_classic(producer, topic, kind, body):
         "normal": {},
         "fifo": {"message_group": "classic"},
         "delay": {"delay_level": 1},
-        "priority": {"properties": {"_SYS_MSG_PRIORITY_": "1"}},
+        "priority": {},  # the topic gives it one
     }
     producer.submit(topic, body, **options.get(kind, {"half": kind})).result(PATIENCE)
 
@@ -114,18 +114,22 @@ class Ledger:
         self.tried, self.confirmed, self.rounds = {}, [], collections.Counter()
         self.is_done = threading.Event()
 
+    def send(self, sender, send, topics, kind, number):
+        """Whether it was confirmed."""
+        body = f"{sender} {kind} {number} é".encode() + b"\xff" * (number % 2)
+        self.tried[body] = (sender, kind, number)
+        try:
+            send(topics[kind == "priority"], kind, body)
+        except AgentError as error:  # only of client libraries, which give up sooner
+            print(f"{sender}, {kind}: {error}")
+            return False
+        self.confirmed.append(body)
+        return True
+
     def keep_sending(self, sender, send, topics):
         for number in itertools.takewhile(lambda _: not self.is_done.wait(PAUSE), itertools.count()):
-            failures = 0
-            for kind in KINDS:
-                body = f"{sender} {kind} {number} é".encode() + b"\xff" * (number % 2)
-                self.tried[body] = (sender, kind, number)
-                try:
-                    send(topics[kind == "priority"], kind, body)
-                    self.confirmed.append(body)
-                except AgentError:  # only of client libraries, which give up sooner
-                    failures += 1
-            self.rounds[sender] += not failures
+            confirmed = [self.send(sender, send, topics, kind, number) for kind in KINDS]
+            self.rounds[sender] += all(confirmed)
 
     def await_rounds(self, senders):
         wanted = {sender: self.rounds[sender] + 5 for sender in senders}
@@ -156,6 +160,9 @@ def php_and_ruby_exchange_every_type_through_a_failover(c):
     topics, ledger = [c.topic(kind="mixed"), c.topic(kind="priority")], Ledger()
     agents = {language: c.own_agent(language) for language in (OFFICIAL, CLASSIC)}
     groups = {name: [c.group(ordered=name != CLASSIC) for _ in topics] for name in (*LANGUAGES, *agents)}
+    # A consumer that starts while Java loads its classes would miss its own time limits.
+    producers = {name: c.producer(*topics, agent=agent, checker=["unknown"]) for name, agent in agents.items()}
+    ledger.send(CLASSIC, lambda *what: send_classic(producers[CLASSIC], *what), topics, "normal", -1)
 
     with contextlib.ExitStack() as stack:
 
@@ -174,7 +181,6 @@ def php_and_ruby_exchange_every_type_through_a_failover(c):
                     stack.callback(loop.stop)
                 readers[name] = lambda loops=loops: [body for one in loops for body in one.deliveries() + one.bodies]
 
-        producers = {name: c.producer(*topics, agent=agent, checker=["unknown"]) for name, agent in agents.items()}
         sends = {language: script(language).send for language in LANGUAGES}
         sends[OFFICIAL] = lambda *what: send_official(producers[OFFICIAL], *what)
         sends[CLASSIC] = lambda *what: send_classic(producers[CLASSIC], *what)
