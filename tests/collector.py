@@ -23,6 +23,12 @@ def chosen(config: pytest.Config) -> list[Case]:
     return [case for case in cases if (is_named(case) or not only) and (case.gate or not gate)]
 
 
+def workers(config: pytest.Config, most: int) -> int:
+    """How many processes run the chosen cases. With 0, they run in the main process."""
+    count = len(chosen(config))
+    return 0 if config.option.list or count <= 1 else min(count, most)
+
+
 def describe(error: BaseException) -> str:
     """Says what went wrong, and at which lines of the tests."""
     frames = traceback.extract_tb(error.__traceback__)

@@ -61,7 +61,11 @@ def run_program(name, program, log, again, seconds, prefix=None, env=None):
     report = log.with_suffix(".json")
     report.unlink(missing_ok=True)
     with open(log, "wb") as output:
-        status = subprocess.run([program, f"--gtest_output=json:{report}"], stdout=output, stderr=output, env=env, timeout=seconds, check=False).returncode
+        try:
+            status = subprocess.run([program, f"--gtest_output=json:{report}"], stdout=output, stderr=output, env=env, timeout=seconds, check=False).returncode
+        except subprocess.TimeoutExpired:  # a failure of this program only, so that those beside it are still listed
+            output.write(f"\nit was ended after {seconds} s\n".encode())
+            status = 1
     if status != 0:
         print(log.read_text(errors="replace")[-5000:], flush=True)
     return list(records_of(name, report, status != 0 or not report.exists(), again, log, prefix))

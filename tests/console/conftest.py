@@ -38,8 +38,7 @@ for module in MODULES:
 
 
 def pytest_xdist_auto_num_workers(config: pytest.Config) -> int:
-    """With 0, the cases run in the main process."""
-    return 0 if config.option.list or len(collector.chosen(config)) <= 1 else WORKERS
+    return collector.workers(config, WORKERS)
 
 
 def pytest_cases(options: argparse.Namespace) -> list[Case]:

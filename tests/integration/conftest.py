@@ -63,9 +63,7 @@ def pytest_cmdline_main(config: pytest.Config) -> int | None:
 
 
 def pytest_xdist_auto_num_workers(config: pytest.Config) -> int:
-    """With 0, the cases run in the main process."""
-    count = len(collector.chosen(config))
-    return 0 if config.option.list or count == 1 else min(count, GATE_WORKERS if config.option.gate else WORKERS)
+    return collector.workers(config, GATE_WORKERS if config.option.gate else WORKERS)
 
 
 def pytest_sessionstart(session: pytest.Session) -> None:

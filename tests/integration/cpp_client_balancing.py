@@ -6,7 +6,7 @@ import signal
 import time
 
 from cpp_client import SECONDS, Producer, PushConsumer, message, on_both_protocols, stored
-from harness import check, free_address, same, until
+from harness import check, free_address, port_of, same, until
 
 # isort: split
 from slow_line import SlowLine
@@ -16,10 +16,6 @@ WEIGHTS = {"a": 1, "b": 3, "c": 2}
 COUNT = 600
 CHANCE = 70  # more than five standard deviations of any share of COUNT
 DELAY_SECONDS = 0.5
-
-
-def port_of(address):
-    return int(address.rsplit(":", 1)[1])
 
 
 class LateLine(SlowLine):

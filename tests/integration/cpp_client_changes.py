@@ -18,10 +18,9 @@ from cpp_client import (
     on_both_protocols,
     stored,
 )
-from cpp_client_balancing import port_of
 from cpp_client_order import StallingLine
 from cpp_client_streams import total
-from harness import case, check, free_address, same, until
+from harness import case, check, free_address, port_of, same, until
 from replicas import Cluster
 from shards import Shards
 

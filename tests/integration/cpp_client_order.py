@@ -8,31 +8,17 @@ import signal
 import time
 
 from cpp_client import SECONDS, Producer, PushConsumer, agent_of, call, delivered, message, requests, send_all, stored
-from cpp_client_balancing import port_of
 from cpp_client_streams import total
-from harness import case, check, free_address, same, until
+from harness import case, check, free_address, port_of, same, until
 from replicas import Cluster
 
 # isort: split
-from slow_line import SlowLine
+from slow_line import CuttableLine, SlowLine
 
 SECRET = "a-secret-of-the-tests"
 MEMBERS, STEPS = 3, 3  # each message group has so many messages
 WORK_MS, BACKLOG = 400, 30  # a victim has work for 12 s
 FAULT_SECONDS = 8  # a shard gives a stream's messages to others after 5 s
-
-
-class CuttableLine(SlowLine):
-    is_cut = False
-
-    def _pass(self, source, sink, rate):
-        if self.is_cut:
-            self._end([source, sink])
-        super()._pass(source, sink, rate)
-
-    def cut(self):
-        self.is_cut = True
-        self._end([one for one in self._sockets if one is not self._listener])
 
 
 class StallingLine(SlowLine):

@@ -16,8 +16,7 @@ from cpp_client import (
     requests,
     stored,
 )
-from cpp_client_balancing import port_of
-from harness import case, check, free_address, same, until
+from harness import case, check, free_address, port_of, same, until
 from streams import MESSAGE_GROUP, batch, store
 from streams_of_versions import WITHOUT_STREAMS, MixedCluster
 

@@ -4,14 +4,10 @@ import contextlib
 import runpy
 import signal
 
-from harness import ROOT, case, check, free_address, same, until
+from harness import ROOT, case, check, free_address, port_of, same, until
 
 SlowLine = runpy.run_path(str(ROOT / "tests" / "interop" / "harness" / "slow_line.py"))["SlowLine"]
 LATE_SECONDS = 1
-
-
-def port_of(address):
-    return int(address.rpartition(":")[2])
 
 
 @contextlib.contextmanager

@@ -48,6 +48,10 @@ def case(name, gate=False):
     return register
 
 
+def port_of(address):
+    return int(address.rpartition(":")[2])
+
+
 def check(holds, *what):
     if not holds:
         raise AssertionError(" ".join(str(part) for part in what))

@@ -4,13 +4,14 @@ import json
 
 from confirmed_drains import expect, send
 from cpp_client import PushConsumer, agent_of, delivered
-from cpp_client_balancing import port_of
-from cpp_client_order import CuttableLine
-from harness import case, check, free_address, same, until
+from harness import case, check, free_address, port_of, same, until
 from lost_drains import lose_offset_data
 from released import KEEP, unpack
 from restored_clusters import await_lag, restore
 from shards import MOVE_SECONDS, Shards
+
+# isort: split
+from slow_line import CuttableLine
 
 
 class CutOff(Shards):

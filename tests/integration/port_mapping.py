@@ -7,8 +7,7 @@ from classic_consumer import ROUTE
 from classic_port import SUCCESS
 from classic_producer import Producer
 from cpp_client import SimpleConsumer, agent_of
-from cpp_client_balancing import port_of
-from harness import ROOT, case, free_address, same
+from harness import ROOT, case, free_address, port_of, same
 
 # isort: split
 from slow_line import SlowLine

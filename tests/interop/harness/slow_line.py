@@ -72,3 +72,16 @@ class SlowLine:
     def close(self):
         for one in self._sockets:
             one.close()
+
+
+class CuttableLine(SlowLine):
+    is_cut = False
+
+    def _pass(self, source, sink, rate):
+        if self.is_cut:
+            self._end([source, sink])
+        super()._pass(source, sink, rate)
+
+    def cut(self):
+        self.is_cut = True
+        self._end([one for one in self._sockets if one is not self._listener])
