@@ -38,7 +38,7 @@ void AddDifference(std::string_view what, const Camps& camps, std::vector<std::s
 }
 
 void AddFiltersWithoutMember(Takers& takers, Camps& filters) {
-  const bool may_skip = std::ranges::any_of(takers.all(), [](const auto& taker) { return !taker.filter.takes_all(); });
+  const bool may_skip = takers.MaySkip();
   for (const Takers::Taker& taker : takers.all()) {
     if (!taker.unheard) {
       filters.try_emplace(absl::StrCat("'", taker.filter.ToString(), "'"), std::set<std::string>{WhyItCounts(taker)});

@@ -30,6 +30,10 @@ Takers::Taker& Takers::Add(const Filter& filter, uint64_t max_bytes) {
   return takers_.emplace_back(Taker{.id = ++last_id_, .filter = filter, .max_bytes = max_bytes});
 }
 
+bool Takers::MaySkip() const {
+  return std::ranges::any_of(takers_, [](const Taker& taker) { return !taker.filter.takes_all(); });
+}
+
 void Takers::Join(Taker& taker, const Member& member) {
   if (!taker.members.insert(member).second) return;
   if (!std::exchange(taker.here, true)) changed_here = true;

@@ -36,6 +36,7 @@ class Takers {
     Kind kind = Kind::kReceiver;
     uint64_t client = 0;  // ClientTable's number of a receiver, else ClientHash()
     uint64_t stream = 0;
+    bool is_promised = false;  // a receiver that has only named its filter in its settings
     friend auto operator<=>(const Member&, const Member&) = default;
   };
   using Place = std::pair<int32_t, int64_t>;  // queue, offset
@@ -69,6 +70,8 @@ class Takers {
   Taker* Find(uint64_t id);
   Taker* Find(const Filter& filter, uint64_t max_bytes);
   Taker& Add(const Filter& filter, uint64_t max_bytes);
+  // Whether some taker has a filter that does not take every message.
+  bool MaySkip() const;
   // The member belongs to this taker from now on, and to no other.
   void Join(Taker& taker, const Member& member);
   // The takers of those who have left count until `until_ms` at least.

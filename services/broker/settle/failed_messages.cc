@@ -84,12 +84,12 @@ int32_t FailedMessages::AttemptsOfReceivers(const std::string& group, const Plac
   return flight == nullptr ? 0 : flight->attempt;
 }
 
-void FailedMessages::SendBack(FailedMessage message, index::DoneStatus done) {
+void FailedMessages::SendBack(FailedMessage message, index::DoneStatus done, IfExpired if_expired) {
   const absl::StatusOr<Place> found = Find(message);
   if (!found.ok()) return std::move(done)(found.status());
   if (absl::Status over = AdmitCopy(context_, message.client, found->entry.length); !over.ok())
     return std::move(done)(std::move(over));
-  auto on_read = [this, message = std::move(message), place = *found,
+  auto on_read = [this, if_expired, message = std::move(message), place = *found,
                   done = std::move(done)](const absl::StatusOr<common::SharedBytes>& record) mutable {
     const absl::StatusOr<MessageView> view = record.ok() ? ParseMessageRecord(record->view()) : record.status();
     if (!view.ok()) return std::move(done)(view.status());
@@ -105,7 +105,8 @@ void FailedMessages::SendBack(FailedMessage message, index::DoneStatus done) {
             .delay_level = message.delay_level,
             .client_retries = message.max_retries,
             .place = place,
-            .client_id = message.client.client_id},
+            .client_id = message.client.client_id,
+            .if_expired = if_expired},
            std::move(done));
   };
   ReadMessage(context_, found->queue, found->entry, std::move(on_read));
@@ -178,7 +179,7 @@ void FailedMessages::Decide(const index::GroupDefinition& group, const Failure& 
                        .failures = failure.failures,
                        .topic_id = failure.topic_id,
                        .queue = failure.queue};
-  if (failure.delay_level != kDeadByOperator && HasExpired(context_, message, source)) {
+  if (failure.if_expired == IfExpired::kEnd && HasExpired(context_, message, source)) {
     context_.observer().OnExpired(CountedTopic(context_, failure.topic), group.name, 1);
     return ThenNote(failure, index::Outcome::kExpired, std::move(done))(absl::OkStatus());
   }
@@ -221,11 +222,15 @@ absl::Status FailedMessages::EndInBroadcast(const Failure& failure, bool is_last
   return absl::OkStatus();
 }
 
+bool FailedMessages::HoldsTopicOf(const Failure& failure) const {
+  const Topic* const topic = context_.state.FindTopic(failure.topic);
+  return topic != nullptr && !topic->left;
+}
+
 // Receivers ask only the shards of their topics. Clients send a refused copy to the next shard.
 absl::Status FailedMessages::CheckShard(const Failure& failure) const {
   if (!failure.may_be_of_other_shard || failure.topic.empty()) return absl::OkStatus();
-  const Topic* const topic = context_.state.FindTopic(failure.topic);
-  if (topic != nullptr && !topic->left) return absl::OkStatus();
+  if (HoldsTopicOf(failure)) return absl::OkStatus();
   return errors::TopicNotFound(absl::StrCat("shard '", context_.options.name, "' does not have topic '", failure.topic,
                                             "', and takes none of its retries"));
 }
@@ -233,8 +238,7 @@ absl::Status FailedMessages::CheckShard(const Failure& failure) const {
 // A shard that is drained stores only what comes from the topics that it still has.
 absl::Status FailedMessages::CheckIsOpen(const Failure& failure, const absl::StatusOr<Topic*>& store) const {
   if (!store.ok() || !failure.may_be_of_other_shard) return store.status();
-  const Topic* const origin = context_.state.FindTopic(failure.topic);
-  const bool is_from_here = origin != nullptr && !origin->left && !failure.topic.starts_with(kRetryPrefix);
+  const bool is_from_here = HoldsTopicOf(failure) && !failure.topic.starts_with(kRetryPrefix);
   if (is_from_here || index::FindClosed((*store)->definition, context_.options.name) == nullptr)
     return absl::OkStatus();
   return errors::TopicNotFound(absl::StrCat("topic '", (*store)->definition.name, "' is leaving shard '",

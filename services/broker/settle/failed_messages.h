@@ -14,6 +14,7 @@
 #include "services/broker/base/auto_create.h"
 #include "services/broker/base/shard_context.h"
 #include "services/broker/groups/consumers.h"
+#include "services/broker/settle/dead_letters.h"
 
 namespace fulmar::broker {
 
@@ -22,13 +23,12 @@ namespace fulmar::broker {
 // offset behind it. So a crash between the two leaves a second copy, never none. Leader only.
 class FailedMessages {
  public:
-  // As a delay level: the message becomes a dead letter, even if it has expired.
-  static constexpr int32_t kDeadByOperator = INT32_MIN;
+  using IfExpired = DeadLetters::IfExpired;
 
   FailedMessages(ShardContext& context, AutoCreate& definitions, Consumers& consumers)
       : context_(context), definitions_(definitions), consumers_(consumers) {}
 
-  void SendBack(FailedMessage message, index::DoneStatus done);
+  void SendBack(FailedMessage message, index::DoneStatus done, IfExpired if_expired = IfExpired::kEnd);
   // `namesakes`: the stored messages with the id of the copy, which does not say where its original lies.
   void SendBack(FailedCopy copy, const std::vector<FoundMessage>& namesakes, index::DoneStatus done);
 
@@ -51,6 +51,7 @@ class FailedMessages {
     bool may_be_of_other_shard = false;
     std::optional<Place> place = std::nullopt;  // of the message that has failed, if that is known
     std::string client_id = {};
+    IfExpired if_expired = IfExpired::kEnd;
   };
 
   // The message whose record lies there, in any topic of the group that the client may read.
@@ -67,6 +68,7 @@ class FailedMessages {
   // Once `done` is told OK, the message will count as `how` when the member saves its offset.
   index::DoneStatus ThenNote(const Failure& failure, index::Outcome how, index::DoneStatus done);
   absl::Status EndInBroadcast(const Failure& failure, bool is_last);
+  bool HoldsTopicOf(const Failure& failure) const;
   absl::Status CheckShard(const Failure& failure) const;
   absl::Status CheckIsOpen(const Failure& failure, const absl::StatusOr<Topic*>& store) const;
   void GiveUp(const Failure& failure, std::string record, index::DoneStatus done);

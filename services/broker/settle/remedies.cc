@@ -37,6 +37,13 @@ std::vector<std::pair<int64_t, uint32_t>> HeldBehind(SubscribedQueue& queue, int
   return behind;
 }
 
+// Nothing if the index does not have the message, or cannot be read.
+std::optional<absl::Time> StoreTimeOfOffset(ShardContext& context, const SubscribedQueue& queue, int64_t offset) {
+  const auto entries = context.state.index().Read(queue.queue.id, offset, offset + 1, 1);
+  if (!entries.ok() || entries->empty()) return std::nullopt;
+  return absl::FromUnixMillis(entries->front().store_time_ms);
+}
+
 absl::Status NoSuchGroup(const std::string& group) {
   return errors::ConsumerGroupNotFound(absl::StrCat("group '", group, "' does not exist"));
 }
@@ -111,10 +118,7 @@ OpenDelivery Remedies::Describe(const Listed& listed, bool with_store_time) {
                    .client_id = std::string(queue.subscription.client_id()),
                    .held_behind = listed.held_behind,
                    .mark = MarkOf(queue, 0)};
-  if (with_store_time) {
-    const auto entries = context_.state.index().Read(queue.queue.id, listed.offset, listed.offset + 1, 1);
-    if (entries.ok() && !entries->empty()) out.stored = absl::FromUnixMillis(entries->front().store_time_ms);
-  }
+  if (with_store_time) out.stored = StoreTimeOfOffset(context_, queue, listed.offset);
   if (listed.state == DeliveryState::kFetched) {
     out.client_id = rules_.member_queues.BorrowerOf(queue).value_or(MemberQueues::Borrower()).client_id;
     return out;
@@ -206,12 +210,19 @@ void Remedies::Settle(const SettleDeliveriesCommand& command, index::Done<int32_
     return std::move(done)(errors::PreconditionFailed(
         absl::StrCat("the broadcast group '", command.group, "' has no dead letters; skip the message instead")));
   }
-  if (absl::Status outdated = CheckRepeats(*group, command); !outdated.ok()) return std::move(done)(outdated);
-  const auto round = std::make_shared<Round>(rules_.progress, std::move(done));
-  absl::btree_map<std::pair<uint64_t, int32_t>, SubscribedQueue*> changed;
+  std::vector<std::pair<SubscribedQueue*, const OpenDelivery*>> found;
   for (const OpenDelivery& delivery : command.deliveries) {
     SubscribedQueue* const queue = Find(*group, delivery);
     if (queue == nullptr) continue;
+    const absl::Status outdated =
+        command.action == Action::kDeliverNow ? absl::OkStatus() : CheckRepeats(*queue, delivery);
+    if (!outdated.ok()) return std::move(done)(outdated);
+    found.emplace_back(queue, &delivery);
+  }
+  const auto round = std::make_shared<Round>(rules_.progress, std::move(done));
+  absl::btree_map<std::pair<uint64_t, int32_t>, SubscribedQueue*> changed;
+  for (const auto& [queue, asked] : found) {
+    const OpenDelivery& delivery = *asked;
     const bool has_acted = command.action == Action::kDeliverNow ? DeliverNow(*queue, delivery)
                            : delivery.state == DeliveryState::kFetched
                                ? EndFetched(*queue, delivery.offset, command.action, round)
@@ -224,25 +235,19 @@ void Remedies::Settle(const SettleDeliveriesCommand& command, index::Done<int32_
   round->End(absl::OkStatus());
 }
 
-absl::Status Remedies::CheckRepeats(const Group& group, const SettleDeliveriesCommand& command) {
-  if (command.action == Action::kDeliverNow) return absl::OkStatus();
-  for (const OpenDelivery& delivery : command.deliveries) {
-    SubscribedQueue* const queue = Find(group, delivery);
-    if (queue == nullptr) continue;
-    int64_t again = 0;
-    if (delivery.state == DeliveryState::kFetched) {
-      const auto borrower = rules_.member_queues.BorrowerOf(*queue);
-      if (borrower && queue->progress.cursor() == delivery.offset) again = borrower->fetched_to - delivery.offset - 1;
-    } else if (queue->progress.Find(delivery.offset) != nullptr && queue->progress.IsNext(delivery.offset)) {
-      again = std::ssize(HeldBehind(*queue, delivery.offset));
-    }
-    if (again <= delivery.held_behind) continue;
-    return errors::PreconditionFailed(
-        absl::StrCat("ending the message at offset ", delivery.offset, " of queue ", delivery.queue, " in topic '",
-                     delivery.topic, "' would now repeat ", again, " later messages, not ", delivery.held_behind,
-                     "; nothing was changed on its shard. Try again, or suspend the group first"));
+absl::Status Remedies::CheckRepeats(SubscribedQueue& queue, const OpenDelivery& delivery) {
+  int64_t again = 0;
+  if (delivery.state == DeliveryState::kFetched) {
+    const auto borrower = rules_.member_queues.BorrowerOf(queue);
+    if (borrower && queue.progress.cursor() == delivery.offset) again = borrower->fetched_to - delivery.offset - 1;
+  } else if (queue.progress.Find(delivery.offset) != nullptr && queue.progress.IsNext(delivery.offset)) {
+    again = std::ssize(HeldBehind(queue, delivery.offset));
   }
-  return absl::OkStatus();
+  if (again <= delivery.held_behind) return absl::OkStatus();
+  return errors::PreconditionFailed(
+      absl::StrCat("ending the message at offset ", delivery.offset, " of queue ", delivery.queue, " in topic '",
+                   delivery.topic, "' would now repeat ", again, " later messages, not ", delivery.held_behind,
+                   "; nothing was changed on its shard. Try again, or suspend the group first"));
 }
 
 // Unlike the end of a client, this voids the handles: a stream's client would else keep the messages on its next
@@ -285,10 +290,8 @@ SubscribedQueue* Remedies::Find(const Group& group, const OpenDelivery& delivery
   SubscribedQueue* const queue = subscription->queues()[static_cast<size_t>(delivery.queue)].get();
   if (!delivery.stored) return queue;
   // After a restore or a recovery, another message can have this offset.
-  const auto entries = context_.state.index().Read(queue->queue.id, delivery.offset, delivery.offset + 1, 1);
-  const bool is_same =
-      entries.ok() && !entries->empty() && entries->front().store_time_ms == absl::ToUnixMillis(*delivery.stored);
-  return is_same ? queue : nullptr;
+  const std::optional<absl::Time> stored = StoreTimeOfOffset(context_, *queue, delivery.offset);
+  return stored && absl::ToUnixMillis(*stored) == absl::ToUnixMillis(*delivery.stored) ? queue : nullptr;
 }
 
 bool Remedies::DeliverNow(SubscribedQueue& queue, const OpenDelivery& delivery) {
@@ -343,8 +346,8 @@ bool Remedies::EndFetched(SubscribedQueue& queue, int64_t offset, Action action,
                                                 .group = of.group_name(),
                                                 .topic = of.topic_name(),
                                                 .position = (*entry)->position,
-                                                .delay_level = FailedMessages::kDeadByOperator},
-                                  std::move(pass));
+                                                .delay_level = -1},
+                                  std::move(pass), DeadLetters::IfExpired::kKeep);
   return true;
 }
 

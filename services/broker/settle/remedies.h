@@ -54,7 +54,7 @@ class Remedies {
   // Null: its topic, or its client's place in a broadcast group, is gone.
   SubscribedQueue* Find(const Group& group, const OpenDelivery& delivery);
   // Fails if more messages would come again than the list has said.
-  absl::Status CheckRepeats(const Group& group, const SettleDeliveriesCommand& command);
+  absl::Status CheckRepeats(SubscribedQueue& queue, const OpenDelivery& delivery);
   // These three return false if the message has ended or changed since it was listed.
   bool DeliverNow(SubscribedQueue& queue, const OpenDelivery& delivery);
   bool EndFlight(SubscribedQueue& queue, int64_t offset, Action action, const std::shared_ptr<Round>& round);

@@ -150,9 +150,17 @@ std::string EncodeSettled(uint64_t sequence, const absl::StatusOr<std::vector<Ba
   return out;
 }
 
+namespace {
+
+void WriteShardTime(auto&& write, absl::Time now) {
+  write.TimeMs(ConsumeResponse::kTimeFieldNumber, absl::ToUnixMillis(now));
+}
+
+}  // namespace
+
 std::string EncodeTime(absl::Time now) {
   std::string out;
-  Writer(out).TimeMs(ConsumeResponse::kTimeFieldNumber, absl::ToUnixMillis(now));
+  WriteShardTime(Writer(out), now);
   return out;
 }
 
@@ -165,7 +173,7 @@ common::OutBytes EncodeBatch(const BatchHead& head, std::span<const Delivered> m
   WriteBatchMessages(stream::v1::Batch::kMessagesFieldNumber, messages, head.name_space, batch);
   common::OutBytes out;
   Writer(out.head).Head(ConsumeResponse::kBatchFieldNumber, batch.size());
-  batch.TimeMs(ConsumeResponse::kTimeFieldNumber, absl::ToUnixMillis(head.now));
+  WriteShardTime(batch, head.now);
   out.body = std::move(batch).Share();
   return out;
 }
