@@ -1,7 +1,7 @@
 # The administration API, over a shard of the own process or over all shards.
 fulmar_library(fulmar_admin_edge COLD
   SRCS admin_convert.cc admin_handler.cc admin_local_handler.cc admin_remote_client.cc cluster_survey.cc lookup_convert.cc message_rights.cc protocol_admin_handler.cc
-       remedy_convert.cc replica_admin_convert.cc subscription_handler.cc survey_merge.cc transaction_convert.cc
+       leader_transfer.cc remedy_convert.cc replica_admin_convert.cc subscription_handler.cc survey_merge.cc transaction_convert.cc
        dead_letter_client.cc dead_letter_convert.cc dead_letter_handler.cc dead_letter_run_convert.cc
   DEPS fulmar_problems fulmar_registry fulmar_broker fulmar_v2_edge fulmar_grpc_server fulmar_protos)
 

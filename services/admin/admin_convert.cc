@@ -4,6 +4,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "services/common/base/status.h"
+#include "services/common/base/status_fields.h"
 
 namespace fulmar::admin {
 namespace {
@@ -205,6 +206,7 @@ admin::v1::ShardStatus ToProto(const broker::ShardStatus& status) {
   proto.set_name(status.name);
   proto.set_serving(status.serving);
   if (!status.health.ok()) proto.set_problem(std::string(status.health.message()));
+  proto.set_problem_reason(EncodeErrorFields(FieldsOf(status.health)));
   proto.set_term(static_cast<uint64_t>(status.term.value));
   admin::v1::LogStatus* log = proto.mutable_log();
   log->set_first_index(static_cast<uint64_t>(status.log.first_index.value));

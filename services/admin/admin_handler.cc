@@ -7,18 +7,17 @@
 #include "absl/strings/str_join.h"
 #include "services/admin/admin_convert.h"
 #include "services/admin/finalizing.h"
+#include "services/admin/leader_transfer.h"
 #include "services/admin/message_rights.h"
 #include "services/admin/remedy_convert.h"
 #include "services/admin/transaction_convert.h"
 #include "services/common/base/status.h"
+#include "services/common/grpc/grpc_status.h"
 
 namespace fulmar::admin {
 namespace {
 
-grpc::Status ToGrpc(const absl::Status& status) {
-  // The numbers of absl codes are those of gRPC.
-  return grpc::Status(static_cast<grpc::StatusCode>(status.code()), std::string(status.message()));
-}
+using common::ToGrpc;
 
 void Fail(common::UnaryCall* reply, const absl::Status& status) { reply->Finish(ToGrpc(status)); }
 
@@ -100,11 +99,13 @@ index::GroupDefinition WithDefaultSettings(const index::GroupDefinition& group) 
 
 }  // namespace
 
-AdminHandler::AdminHandler(index::DefinitionStore& definitions, AdminView& view, const common::Clock& clock, SetLogLevelFn set_log_level, DrainFn drain, StatusFn status)
+AdminHandler::AdminHandler(index::DefinitionStore& definitions, AdminView& view, const common::Clock& clock, common::Executor& timers,
+                           SetLogLevelFn set_log_level, DrainFn drain, StatusFn status)
     : RpcService("fulmar.admin.v1.AdminService", For::kAdmins),
       definitions_(definitions),
       view_(view),
       clock_(clock),
+      timers_(timers),
       set_log_level_(std::move(set_log_level)),
       drain_(std::move(drain)),
       status_(std::move(status)) {
@@ -363,8 +364,9 @@ void AdminHandler::ChangeReplicas(common::UnaryCall* reply, const admin::v1::Cha
   view_.ChangeReplicas(*request, AnswerStatus(reply));
 }
 
-void AdminHandler::TransferLeader(common::UnaryCall* reply, const admin::v1::TransferLeaderRequest* request, admin::v1::TransferLeaderResponse* /*response*/) {
-  view_.TransferLeader(*request, AnswerStatus(reply));
+void AdminHandler::TransferLeader(common::UnaryCall* reply, const admin::v1::TransferLeaderRequest* request, admin::v1::TransferLeaderResponse* response) {
+  TransferAndAwaitLeader({view_, timers_, clock_}, *request, reply->context().Remaining(),
+                         Answer(reply, response, [](uint64_t leader, admin::v1::TransferLeaderResponse* out) { out->set_leader(leader); }));
 }
 
 void AdminHandler::DrainShard(common::UnaryCall* reply, const admin::v1::DrainShardRequest* request, admin::v1::DrainShardResponse*) {

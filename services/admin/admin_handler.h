@@ -8,6 +8,7 @@
 #include "fulmar/admin/v1/admin.pb.h"
 #include "services/common/grpc/rpc_service.h"
 #include "services/common/system/clock.h"
+#include "services/common/threads/executor.h"
 #include "services/index/ports.h"
 
 namespace fulmar::admin {
@@ -60,7 +61,7 @@ class AdminHandler final : public common::RpcService {
   using DrainFn = absl::AnyInvocable<void(std::string node, index::DoneStatus done)>;
   // How the whole cluster is, or (`only_itself`) this process.
   using StatusFn = absl::AnyInvocable<void(bool only_itself, index::Done<admin::v1::GetClusterStatusResponse> done)>;
-  AdminHandler(index::DefinitionStore& definitions, AdminView& view, const common::Clock& clock, SetLogLevelFn set_log_level, DrainFn drain, StatusFn status);
+  AdminHandler(index::DefinitionStore& definitions, AdminView& view, const common::Clock& clock, common::Executor& timers, SetLogLevelFn set_log_level, DrainFn drain, StatusFn status);
   // Instead of DefinitionStore::DrainShard(). Before the server serves.
   using DrainShardFn = absl::AnyInvocable<void(std::string shard, bool drain, index::DoneStatus done)>;
   void DrainShardsBy(DrainShardFn drain_shard) { drain_shard_ = std::move(drain_shard); }
@@ -114,6 +115,7 @@ class AdminHandler final : public common::RpcService {
   index::DefinitionStore& definitions_;
   AdminView& view_;
   const common::Clock& clock_;
+  common::Executor& timers_;
   SetLogLevelFn set_log_level_;
   DrainFn drain_;
   DrainShardFn drain_shard_;

@@ -9,6 +9,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
+#include "services/admin/leader_views.h"
 #include "services/common/base/status.h"
 #include "services/admin/transaction_convert.h"
 #include "services/admin/lookup_convert.h"
@@ -85,7 +86,7 @@ absl::StatusOr<v1::SettleDeliveriesResponse> SumOfSettled(const ShardAnswers<v1:
 void TakeLeadersView(const v1::ListReplicasResponse& answer, v1::ShardReplicas& known) {
   for (admin::v1::ShardReplicas shard : answer.shards()) {
     // One that has just stepped down takes all others for silent, and may name a leader to which calls cannot be passed yet.
-    if (std::ranges::none_of(shard.replicas(), [](const auto& one) { return one.role() == admin::v1::REPLICA_ROLE_LEADER && one.active(); })) continue;
+    if (!IsLeadersView(shard)) continue;
     for (admin::v1::Replica& replica : *shard.mutable_replicas()) {
       const auto announced = std::find_if(known.replicas().begin(), known.replicas().end(), [&](const auto& other) { return other.id() == replica.id(); });
       if (announced != known.replicas().end()) replica.set_endpoint(announced->endpoint());
@@ -250,8 +251,8 @@ void RemoteAdminView::ListTransactions(admin::v1::ListTransactionsRequest reques
 void RemoteAdminView::ResolveTransaction(admin::v1::ResolveTransactionRequest request, index::DoneStatus done) {
   using Response = admin::v1::ResolveTransactionResponse;
   auto merge = [id = request.id()](ShardAnswers<Response>& answers) {
-    // Its own shard may say NotFound too, so only the text of Transactions::Resolve tells the others from it.
-    std::erase_if(answers, [](const auto& answer) { return absl::StrContains(answer.response.status().message(), "is not of shard"); });
+    // Its own shard may say NotFound too.
+    std::erase_if(answers, [](const auto& answer) { return ReasonOf(answer.response.status()) == Reason::kTransactionOfOtherShard; });
     if (answers.empty()) return absl::NotFoundError(absl::StrCat("transaction '", id, "' belongs to no shard that serves now; check the id, and `cluster status`"));
     return std::ranges::any_of(answers, [](const auto& answer) { return answer.response.ok(); }) ? absl::OkStatus() : ErrorOf(answers);
   };

@@ -10,6 +10,8 @@
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
 #include "services/admin/finalizing.h"
+#include "services/admin/problem_causes.h"
+#include "services/common/base/client_roles.h"
 
 namespace fulmar::admin {
 namespace {
@@ -28,14 +30,6 @@ constexpr absl::Duration kArchiveIsBehind = absl::Minutes(10);
 bool Answers(const ServiceStatus& process) {
   // An earlier server says only how it is.
   return process.presence() == v1::PRESENCE_ANSWERS || process.presence() == v1::PRESENCE_UNSPECIFIED;
-}
-
-// By the words of the log, which earlier versions have, too.
-bool IsContradicted(const ServiceStatus& process) {
-  return absl::StrContains(process.problem(), "acknowledged entries are lost");
-}
-bool IsSetBack(const ServiceStatus& process) {
-  return absl::StrContains(process.problem(), "durable entries are gone");
 }
 
 std::string NameOfLog(const std::string& log) { return log == kOffsetLog ? "the offset service" : log; }
@@ -75,10 +69,10 @@ struct Voters {
       if (process == status.services().end()) continue;
       (Answers(*process) ? there : missing).push_back(&*process);
       if (!Answers(*process)) continue;
-      if (process->problem().starts_with(kEmptyLog)) ++empty;
+      if (HasCause(*process, Reason::kLogEmpty)) ++empty;
       if (replica.disk_full()) ++full;
-      if (IsContradicted(*process)) ++contradicted;
-      if (IsSetBack(*process)) ++set_back;
+      if (HasCause(*process, Reason::kLogContradicted)) ++contradicted;
+      if (HasCause(*process, Reason::kLogSetBack)) ++set_back;
       if (replica.role() == v1::REPLICA_ROLE_LEADER) has_leader = true;
     }
   }
@@ -141,8 +135,7 @@ void LookAtLogs(const GetClusterStatusResponse& status, std::vector<Problem>& pr
 
 // Empty: nothing is wrong, or its replicas tell more.
 std::string_view CodeOfShard(const GetClusterStatusResponse& status, const v1::ShardStatus& shard) {
-  if (shard.log().space_exhausted() || absl::StrContains(shard.problem(), "broker.disk.refuse_bytes"))
-    return "leader_full";
+  if (shard.log().space_exhausted() || ReasonOfProblem(shard) == Reason::kDiskBelowLimit) return "leader_full";
   if (shard.serving()) return shard.problem().empty() ? "" : "shard_unhealthy";
   if (!shard.endpoint().empty()) return "shard_not_serving";
   return ReplicasOf(status, shard.name()) == nullptr ? "shard_away" : "";
@@ -190,34 +183,27 @@ std::string_view CodeOfSilent(const GetClusterStatusResponse& status, const Serv
 }
 
 std::string_view CodeOfNotServing(const ServiceStatus& process) {
-  if (IsContradicted(process)) return "replica_contradicted";
-  return IsSetBack(process) ? "replica_set_back" : "process_not_serving";
+  if (HasCause(process, Reason::kLogContradicted)) return "replica_contradicted";
+  return HasCause(process, Reason::kLogSetBack) ? "replica_set_back" : "process_not_serving";
 }
 
 void LookAtServing(const ServiceStatus& process, std::vector<Problem>& problems) {
-  std::string_view rest = process.problem();
-  if (rest.starts_with(kStorageFails)) {
-    const std::string_view line = rest.substr(0, rest.find('\n'));
-    problems.push_back(OfProcess("object_storage_fails", process, line.substr(kStorageFails.size())));
-    rest.remove_prefix(std::min(line.size() + 1, rest.size()));
+  for (const v1::ProblemCause& cause : CausesOf(process)) {
+    const Reason reason = ReasonOfCause(cause);
+    if (reason == Reason::kStorageFails) {
+      problems.push_back(OfProcess("object_storage_fails", process, cause.detail()));
+    } else if (reason == Reason::kIssuerAway) {
+      Arguments arguments = OfProcess("issuer_away", process, cause.detail()).arguments;
+      arguments["issuer"] = cause.issuer();
+      problems.push_back(MakeProblem("issuer_away", std::move(arguments)));
+    } else if (reason == Reason::kRightsDoubtful) {
+      Problem doubt = MakeProblem("rights_doubtful", {{"detail", cause.detail()}});
+      // All processes have the same file.
+      if (std::ranges::count(problems, doubt.text, &Problem::text) == 0) problems.push_back(std::move(doubt));
+    } else {
+      problems.push_back(OfProcess("file_refused", process, cause.detail()));
+    }
   }
-  while (rest.starts_with(kIssuerAway)) {
-    const std::string_view line = rest.substr(0, rest.find('\n'));
-    const std::pair<std::string, std::string> parts =
-        absl::StrSplit(std::string(line.substr(kIssuerAway.size())), absl::MaxSplits(": ", 1));
-    Arguments arguments = OfProcess("issuer_away", process, parts.second).arguments;
-    arguments["issuer"] = parts.first;
-    problems.push_back(MakeProblem("issuer_away", std::move(arguments)));
-    rest.remove_prefix(std::min(line.size() + 1, rest.size()));
-  }
-  if (rest.starts_with(kDoubtfulRights)) {
-    const std::string_view line = rest.substr(0, rest.find('\n'));
-    Problem doubt = MakeProblem("rights_doubtful", {{"detail", std::string(line.substr(kDoubtfulRights.size()))}});
-    // All processes have the same file.
-    if (std::ranges::find(problems, doubt.text, &Problem::text) == problems.end()) problems.push_back(std::move(doubt));
-    rest.remove_prefix(std::min(line.size() + 1, rest.size()));
-  }
-  if (!rest.empty()) problems.push_back(OfProcess("file_refused", process, rest));
 }
 
 void LookAtProcesses(const GetClusterStatusResponse& status, std::vector<Problem>& problems) {
@@ -343,9 +329,9 @@ bool IsArchiveGroup(std::string_view name) { return name.starts_with("fulmar-arc
 
 std::vector<Problem> ProblemsOfArchive(const v1::DescribeGroupResponse& group, absl::Time now) {
   const std::string& name = group.group().name();
-  std::set<std::string> hosts;  // an archive without progress joins its group as HOST@PID@archive-stalled
+  std::set<std::string> hosts;
   for (const std::string& client : group.client_ids())
-    if (client.ends_with("@archive-stalled")) hosts.insert(client.substr(0, client.find('@')));
+    if (RoleOfClient(client) == ClientRole::kStalledArchive) hosts.emplace(HostOfClient(client));
   if (!hosts.empty()) return {MakeProblem("archive_stalled", {{"group", name}, {"host", absl::StrJoin(hosts, ", ")}})};
   int64_t lag = 0;
   absl::Duration age;

@@ -3,8 +3,10 @@
 #include <string>
 #include <vector>
 
+#include "absl/strings/str_cat.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
+#include "services/admin/problem_causes.h"
 
 namespace fulmar::admin {
 namespace {
@@ -123,6 +125,27 @@ TEST_F(ClusterProblemsTest, EachIssuerThatIsAwayIsAProblemOfItsOwn) {
       "wrong");
   ASSERT_THAT(Codes(), ElementsAre("issuer_away", "issuer_away", "file_refused"));
   EXPECT_THAT(ProblemsOf(status)[1].text, HasSubstr("the issuer b: https://b: refused"));
+}
+
+TEST_F(ClusterProblemsTest, TheCausesOfAProcessCountAndNotItsWords) {
+  status.mutable_services(0)->set_problem("object storage fails: in other words");
+  *status.mutable_services(0)->add_causes() = MakeCause(Reason::kIssuerAway, "refused", "b");
+
+  ASSERT_THAT(Codes(), ElementsAre("issuer_away"));
+  EXPECT_THAT(ProblemsOf(status)[0].text, HasSubstr("the issuer b: refused"));
+}
+
+TEST(ProblemCausesTest, ReleasedProgramsCanReadTheBeginningsThatServersWrite) {
+  v1::ServiceStatus process;
+  process.set_problem(std::string(kEmptyLog) + "it waits");
+  EXPECT_TRUE(HasCause(process, Reason::kLogEmpty));
+
+  process.set_serving(true);
+  process.set_problem(absl::StrCat(kStorageFails, "a\n", kIssuerAway, "b: c\n", kDoubtfulRights, "d\ne\nf"));
+  std::vector<std::string> causes;
+  for (const v1::ProblemCause& one : CausesOf(process))
+    causes.push_back(absl::StrCat(one.reason(), " ", one.issuer(), " ", one.detail()));
+  EXPECT_THAT(causes, ElementsAre("storage_fails  a", "issuer_away b c", "rights_doubtful  d", "file_refused  e\nf"));
 }
 
 TEST_F(ClusterProblemsTest, TwoVotersAreWorthANote) {

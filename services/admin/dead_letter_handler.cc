@@ -11,13 +11,12 @@
 #include "services/admin/admin_local_handler.h"
 #include "services/admin/dead_letter_convert.h"
 #include "services/admin/lookup_convert.h"
+#include "services/common/grpc/grpc_status.h"
 
 namespace fulmar::admin {
 namespace {
 
-void EndRetryCall(common::UnaryCall* reply, const absl::Status& status) {
-  reply->Finish({static_cast<grpc::StatusCode>(status.code()), std::string(status.message())});
-}
+void EndRetryCall(common::UnaryCall* reply, const absl::Status& status) { reply->Finish(common::ToGrpc(status)); }
 
 auto AnswerWithBatch(common::UnaryCall* reply, admin::v1::RetryDeadLettersResponse* response) {
   return [reply, response](absl::StatusOr<admin::v1::RetryDeadLettersResponse> batch) {

@@ -16,6 +16,7 @@
 #include "absl/status/statusor.h"
 #include "absl/strings/str_cat.h"
 #include "absl/synchronization/mutex.h"
+#include "services/common/grpc/grpc_status.h"
 #include "services/common/grpc/rpc_client.h"
 #include "services/index/ports.h"
 #include "services/registry/route_table.h"
@@ -32,8 +33,10 @@ struct ShardAnswer {
   absl::Status NamedStatus() const {
     if (response.ok()) return absl::OkStatus();
     if (endpoint.empty()) return absl::UnavailableError(absl::StrCat("shard '", shard, "' is not there now"));
-    return {response.status().code(),
-            absl::StrCat("shard '", shard, "' at ", endpoint, ": ", response.status().message())};
+    const absl::Status named(response.status().code(),
+                             absl::StrCat("shard '", shard, "' at ", endpoint, ": ", response.status().message()));
+    const ErrorFields own = FieldsOf(response.status());
+    return own.reason == Reason::kNone ? WithReason(named, Reason::kFromShard) : WithFields(named, own);
   }
 };
 // Ordered by the shards' names.
@@ -83,12 +86,12 @@ class ShardLeaders {
       const std::optional<registry::BrokerView> leader = table_.LeaderOf(shard);
       if (!leader) continue;
       answer.endpoint = ToString(leader->endpoint);
-      auto take = [round = round, &answer](const grpc::Status& status, const grpc::ClientContext&,
+      auto take = [round = round, &answer](const grpc::Status& status, const grpc::ClientContext& call,
                                            Response& response) mutable {
         if (status.ok())
           answer.response = std::move(response);
         else
-          answer.response = absl::Status(static_cast<absl::StatusCode>(status.error_code()), status.error_message());
+          answer.response = common::FromGrpc(status, call);
         round.reset();
       };
       ClientOf(answer.endpoint).template Unary<Response>(method, request_for(shard), timeout, std::move(take));

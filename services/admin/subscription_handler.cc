@@ -8,6 +8,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
 #include "services/admin/admin_handler.h"
+#include "services/common/grpc/grpc_status.h"
 #include "services/v2/status_convert.h"
 
 namespace fulmar::admin {
@@ -19,7 +20,7 @@ using SubscriptionRows = absl::StatusOr<std::vector<SubscriptionDefinition>>;
 // Ends the call if `status` is an error.
 bool EndsWithError(common::UnaryCall* reply, const absl::Status& status) {
   if (status.ok()) return false;
-  reply->Finish(grpc::Status(static_cast<grpc::StatusCode>(status.code()), std::string(status.message())));
+  reply->Finish(common::ToGrpc(status));
   return true;
 }
 

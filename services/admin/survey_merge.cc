@@ -10,6 +10,7 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "services/admin/problem_causes.h"
 #include "services/admin/problem_kinds.h"
 
 namespace fulmar::admin {
@@ -27,6 +28,13 @@ using admin::v1::GetClusterStatusResponse;
 using admin::v1::ServiceStatus;
 using admin::v1::ShardReplicas;
 using admin::v1::ShardStatus;
+
+void AddEmptyLog(ServiceStatus& row) {
+  const std::vector<admin::v1::ProblemCause> own = CausesOf(row);
+  row.mutable_causes()->Assign(own.begin(), own.end());
+  *row.add_causes() = MakeCause(Reason::kLogEmpty, "");
+  row.set_problem(absl::StrCat(kEmptyLog, row.problem()));
+}
 
 // An address to listen on, which everybody's may be.
 bool IsNoAddress(const std::string& endpoint) {
@@ -111,8 +119,7 @@ class MergedSurvey {
       row.set_presence(admin::v1::PRESENCE_ANSWERS);
       if (IsNoAddress(row.endpoint())) row.set_endpoint(asked.endpoint());
       if (row.replica() != 0) named_[row.log()].insert(row.replica());
-      if (!row.serving() && said.replicas_size() == 1 && HasNoEntry(said.replicas(0), row.replica()))
-        row.set_problem(absl::StrCat(kEmptyLog, row.problem()));
+      if (!row.serving() && said.replicas_size() == 1 && HasNoEntry(said.replicas(0), row.replica())) AddEmptyLog(row);
     }
     if (said.process() != 0 || asked.role() != "broker") return;
     // A broker of an earlier version says only how its shard is.

@@ -5,15 +5,13 @@
 
 #include "services/client/base/chance.h"
 #include "services/client/protocol/v2_calls.h"
+#include "services/common/base/client_roles.h"
 
 namespace fulmar::archive {
 namespace {
 
 namespace library = client::internal;
 using library::AddressOf;
-
-// Brokers give expired messages, and the last three fields of Pulled, to clients whose id ends with the usual role.
-constexpr char kUsualRole[] = "fulmar-archive", kStalledRole[] = "archive-stalled";
 
 absl::Status StatusOf(const client::Status& error) {
   switch (error.code()) {
@@ -61,7 +59,7 @@ pb::PullMessageRequest PullOf(const pb::MessageQueue& queue, const pb::FilterExp
 
 absl::StatusOr<ArchiveCalls::Options> ArchiveCalls::OptionsFor(client::ConnectionOptions connection,
                                                                std::string group) {
-  connection.client_id = library::ClientId(kUsualRole);
+  connection.client_id = library::ClientId(kArchiveRole);
   connection.request_timeout = std::chrono::seconds(10);
   client::Result<library::Dialer> dialer = library::Dialer::Create(std::move(connection));
   if (!dialer.ok()) return StatusOf(dialer.status());
@@ -121,14 +119,15 @@ void ArchiveCalls::ExistingQueues(const std::string& topic, Done<std::vector<pb:
 }
 
 void ArchiveCalls::StartPull(pb::PullMessageRequest request, absl::Duration wait, Done<Pulled> done) {
-  const auto unpack = [](library::PulledV2 answer, Done<Pulled> end) {
+  const auto unpack = [](library::FetchedV2 answer, Done<Pulled> end) {
     Pulled pulled{.messages = std::move(answer.messages), .next = answer.end.next_offset()};
     ReadAdditions(answer.end, pulled);
     std::move(end)(std::move(pulled));
   };
-  Ask(Then<library::PulledV2>(std::move(done), unpack), [this, request = std::move(request), wait](const auto& answer) {
-    library::PullV2(rpc_, request, absl::ToChronoMilliseconds(wait), answer);
-  });
+  Ask(Then<library::FetchedV2>(std::move(done), unpack),
+      [this, request = std::move(request), wait](const auto& answer) {
+        library::PullV2(rpc_, request, absl::ToChronoMilliseconds(wait), answer);
+      });
 }
 
 void ArchiveCalls::Pull(const pb::MessageQueue& queue, const pb::FilterExpression& filter, int64_t offset, int32_t max,
@@ -199,14 +198,14 @@ void ArchiveCalls::SayStalled() {
   pb::HeartbeatRequest request;
   request.mutable_group()->set_name(group_);
   Call<pb::HeartbeatResponse>(
-      endpoint(), "Heartbeat", request, [](const auto&) {}, library::ClientId(kStalledRole));
+      endpoint(), "Heartbeat", request, [](const auto&) {}, library::ClientId(kStalledArchiveRole));
 }
 
 void ArchiveCalls::SayRecovered() {
   pb::NotifyClientTerminationRequest request;
   request.mutable_group()->set_name(group_);
   Call<pb::NotifyClientTerminationResponse>(
-      endpoint(), "NotifyClientTermination", request, [](const auto&) {}, library::ClientId(kStalledRole));
+      endpoint(), "NotifyClientTermination", request, [](const auto&) {}, library::ClientId(kStalledArchiveRole));
 }
 
 }  // namespace fulmar::archive

@@ -7,6 +7,7 @@
 #include "absl/strings/str_cat.h"
 #include "services/backup/catalog.h"
 #include "services/common/base/status.h"
+#include "services/common/base/status_fields.h"
 
 namespace fulmar::backup {
 namespace {
@@ -94,8 +95,7 @@ std::string BucketTarget::NameOf(std::string_view path) const { return absl::Str
 
 absl::StatusOr<std::string> BucketTarget::Read(std::string_view path, uint64_t most) {
   absl::StatusOr<std::string> bytes = objects_.Read(NameOf(path), 0, most);
-  const bool empty = absl::IsInternal(bytes.status()) && absl::StrContains(bytes.status().message(), "InvalidRange");
-  if (empty) return std::string();
+  if (ReasonOf(bytes.status()) == Reason::kRangeBeyondObject) return std::string();  // the object is empty
   return bytes;
 }
 

@@ -9,6 +9,7 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "fulmar/admin/v1/insight.pb.h"
+#include "services/common/grpc/grpc_status.h"
 #include "services/index/ports.h"
 
 namespace fulmar::insight {
@@ -16,9 +17,7 @@ namespace fulmar::insight {
 namespace v1 = ::fulmar::admin::v1;
 using MissingShards = google::protobuf::RepeatedPtrField<v1::MissingShard>;
 
-inline grpc::Status ToGrpc(const absl::Status& status) {
-  return {static_cast<grpc::StatusCode>(status.code()), std::string(status.message())};
-}
+using common::ToGrpc;
 
 // What the shards have answered to one question.
 struct Reports {

@@ -11,6 +11,7 @@
 #include "absl/strings/str_cat.h"
 #include "services/common/base/errors.h"
 #include "services/common/base/status.h"
+#include "services/common/base/status_fields.h"
 #include "services/common/monitoring/log.h"
 #include "services/log/format/coding.h"
 #include "services/log/format/histories.h"
@@ -122,8 +123,9 @@ void LogImpl::Step(ReplicaMessage message) {
   }
   const absl::Status stepped = core_->Step(message.raft, refs);
   if (absl::IsDataLoss(stepped)) {
-    Fault(absl::DataLossError(std::string(stepped.message()) +
-                              ". Its folder is probably an older copy, such as a volume snapshot. See \"A replica that has forgotten entries\" in docs/lost-majority.md"));
+    const std::string text = std::string(stepped.message()) +
+                             ". Its folder is probably an older copy, such as a volume snapshot. See \"A replica that has forgotten entries\" in docs/lost-majority.md";
+    Fault(WithReason(absl::DataLossError(text), Reason::kLogSetBack));
   }
   if (stepped.ok()) {
     if (message.disk.replica != 0 && role_ == RaftRole::kLeader) disks_.Hear(message.disk);

@@ -10,6 +10,7 @@
 #include "absl/strings/str_cat.h"
 #include "services/classic/wire/signed_text.h"
 #include "services/common/base/status.h"
+#include "services/common/base/status_fields.h"
 #include "services/common/net/host_port.h"
 #include "services/common/security/signature.h"
 
@@ -133,8 +134,9 @@ absl::StatusOr<classic::Frame> Caller::Call(const std::string& address, const Re
   if (answer->code == classic::kSuccess ||
       std::count(request.expected.begin(), request.expected.end(), answer->code) > 0)
     return answer;
-  return absl::FailedPreconditionError(
+  const absl::Status refusal = absl::FailedPreconditionError(
       absl::StrCat(address, " refuses request ", request.code, " with code ", answer->code, ": ", answer->remark));
+  return WithFields(refusal, DecodeErrorFields(answer->fields.Text(kReasonFieldOfClassic)));
 }
 
 absl::StatusOr<classic::Frame> Caller::CallNameServer(const Request& request) {

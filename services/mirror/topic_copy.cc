@@ -12,7 +12,9 @@
 #include "services/classic/wire/batch.h"
 #include "services/classic/wire/properties.h"
 #include "services/classic/wire/stored_message.h"
+#include "services/common/base/released_errors.h"
 #include "services/common/base/status.h"
+#include "services/common/base/status_fields.h"
 #include "services/mirror/positions.h"
 
 namespace fulmar::mirror {
@@ -284,11 +286,12 @@ absl::Status TopicCopy::Store(std::vector<Routed>& copies) {
   return absl::OkStatus();
 }
 
-// Fulmar names a message that it can never take by its origin.
+// Fulmar says which message it can never take.
 absl::Status TopicCopy::WithRemedy(const absl::Status& refusal, std::span<const Routed> batch) {
-  for (const Routed& one : batch) {
-    const std::string origin = one.copy->origin.ToText();
-    if (absl::StrContains(refusal.message(), origin))
+  const ErrorFields fields = FieldsOf(refusal);
+  for (size_t at = 0; at < batch.size(); ++at) {
+    const std::string origin = batch[at].copy->origin.ToText();
+    if (fields.reason == Reason::kCopyRefused ? fields.number == at : released::RefusesCopy(refusal.message(), origin))
       return {refusal.code(), absl::StrCat(refusal.message(), "; to go on without it, add --mirror.skip=", origin)};
   }
   return refusal;

@@ -7,6 +7,7 @@
 #include "absl/strings/str_cat.h"
 #include "services/common/base/errors.h"
 #include "services/common/base/status.h"
+#include "services/common/grpc/grpc_status.h"
 
 namespace fulmar::offset {
 namespace {
@@ -14,17 +15,6 @@ namespace {
 using index::DefinitionEvent;
 
 constexpr char kV2CodeKey[] = "fulmar-v2-code";
-
-// The error of the table that has this number; no such: a plain one.
-absl::Status MakeError(absl::StatusCode code, int v2_code, const std::string& message) {
-  switch (v2_code) {
-#define FULMAR_MAKE_ERROR(name, absl_code, v2_name, v2_number, retry) \
-  case v2_number: return errors::name(message);
-    FULMAR_ERRORS(FULMAR_MAKE_ERROR)
-#undef FULMAR_MAKE_ERROR
-    default: return absl::Status(code, message);
-  }
-}
 
 }  // namespace
 
@@ -91,7 +81,7 @@ grpc::Status ToGrpc(const absl::Status& status, common::CallContext& call) {
   // Only a code that says more than the status itself.
   const int v2_code = V2CodeOf(status);
   if (v2_code != V2CodeOf(absl::Status(status.code(), ""))) call.AddTrailingMetadata(kV2CodeKey, absl::StrCat(v2_code));
-  return grpc::Status(static_cast<grpc::StatusCode>(status.code()), std::string(status.message()));
+  return common::ToGrpc(status);
 }
 
 absl::Status FromGrpc(const grpc::Status& status, const grpc::ClientContext& call) {
@@ -103,8 +93,8 @@ absl::Status FromGrpc(const grpc::Status& status, const grpc::ClientContext& cal
       !absl::SimpleAtoi(std::string_view(found->second.data(), found->second.size()), &v2_code)) {
     v2_code = 0;
   }
-  return MakeError(static_cast<absl::StatusCode>(status.error_code()), v2_code,
-                   absl::StrCat("offset service: ", status.error_message()));
+  const absl::Status said = common::FromGrpc(status, call);
+  return WithFields(ErrorWithV2Code(v2_code, said.code(), absl::StrCat("offset service: ", said.message())), FieldsOf(said));
 }
 
 }  // namespace fulmar::offset

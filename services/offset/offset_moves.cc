@@ -7,6 +7,7 @@
 #include "absl/strings/str_join.h"
 #include "services/common/base/errors.h"
 #include "services/common/base/status.h"
+#include "services/common/base/status_fields.h"
 #include "services/offset/offset_core.h"
 
 namespace fulmar::offset {
@@ -106,7 +107,8 @@ absl::Status OffsetCore::CheckShards(const TopicDefinition& topic, const std::ve
     if (Has(now, shard)) continue;
     if (!Has(known, shard))
       return errors::BadRequest(absl::StrCat("topic '", topic.name, "': there is no shard '", shard, "'; there are: ", absl::StrJoin(known, ", ")));
-    if (IsDraining(shard)) return errors::BadRequest(absl::StrCat("topic '", topic.name, "': shard '", shard, "' is being drained"));
+    if (IsDraining(shard))
+      return WithReason(errors::BadRequest(absl::StrCat("topic '", topic.name, "': shard '", shard, "' is being drained")), Reason::kShardIsDrained);
   }
   if (topic.retention.latest_of_key && topic.shards.size() > 1 && now.empty()) {
     return errors::BadRequest(absl::StrCat("topic '", topic.name, "' is compacted, so it can be on only one shard, not on ", absl::StrJoin(topic.shards, ", ")));

@@ -21,6 +21,7 @@
 #include "absl/time/time.h"
 #include "fulmar/version.h"
 #include "services/common/base/status.h"
+#include "services/common/base/status_fields.h"
 #include "services/tier/credentials.h"
 
 namespace fulmar::tier {
@@ -232,6 +233,7 @@ absl::Status S3Client::Judge(const Request& request, const Answer& answer) {
     options_.credentials->Doubt();
     return expired ? absl::UnavailableError(text) : absl::PermissionDeniedError(text);
   }
+  if (error.starts_with("InvalidRange:")) return WithReason(absl::InternalError(text), Reason::kRangeBeyondObject);
   const bool later =
       answer.status / 100 != 4 || answer.status == 429 || answer.status == 408 || error.starts_with("RequestTimeout:");
   return later ? absl::UnavailableError(text) : absl::InternalError(text);

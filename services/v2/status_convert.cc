@@ -3,12 +3,15 @@
 #include <string>
 
 #include "services/common/base/errors.h"
+#include "services/common/base/status_fields.h"
 
 namespace fulmar::v2edge {
 
 void SetStatus(const absl::Status& status, pb::Status* out) {
   out->set_code(static_cast<pb::Code>(V2CodeOf(status)));
   out->set_message(status.ok() ? "OK" : std::string(status.message()));
+  if (const std::string fields = EncodeErrorFields(FieldsOf(status)); !fields.empty())
+    pb::Status::GetReflection()->MutableUnknownFields(out)->AddLengthDelimited(kReasonFieldOfV2Status, fields);
 }
 
 absl::Duration FromProto(const google::protobuf::Duration& duration) { return absl::Seconds(duration.seconds()) + absl::Nanoseconds(duration.nanos()); }

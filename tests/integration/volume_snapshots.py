@@ -3,6 +3,7 @@
 import shutil
 import signal
 
+from grpc_calls import call
 from harness import case, check, same, until
 from replicas import FILL_SECONDS, Cluster
 
@@ -68,12 +69,21 @@ def await_trouble(cluster, code):
     return until(find, FILL_SECONDS, code)
 
 
+def check_cause(cluster, reason, words):
+    """Released registries and fulmarctl look for `words` instead."""
+    answers, error = call(cluster.registry, "fulmar.admin.v1.AdminService/GetClusterStatus", {}, {})
+    check(answers, error)
+    causes = [one["causes"][0].get("reason") for one in answers[0]["services"] if words in one.get("problem", "")]
+    same(set(causes), {reason}, "the cause")
+
+
 def lose_and_recover(context, end):
     cluster, intact, sent = lose(context, end)
 
     until(lambda: "acknowledged entries are lost" in cluster.registry.run_ctl("cluster", "status").stdout, 60, "status")
     status = cluster.registry.run_ctl("cluster", "status")
     check(status.returncode == 7 and "with an empty folder" not in status.stdout, status)
+    check_cause(cluster, "log_contradicted", "acknowledged entries are lost")
     intact._serving()  # finds its ports
     health = intact.http("/healthz")
     check(health[0] == 503 and "do not empty its folder" in health[1], health)
@@ -135,6 +145,7 @@ def _(context):
 
     trouble = await_trouble(cluster, "replica_set_back")
     check("docs/lost-majority.md" in trouble["what"] and "with an empty one" in trouble["remedy"], trouble)
+    check_cause(cluster, "log_set_back", "durable entries are gone")
     forgetful.stop()
     forgetful.data.rename(context.dir / "set-aside")
     forgetful.launch()

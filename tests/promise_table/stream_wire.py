@@ -54,12 +54,13 @@ class Stream:
         self._socket = socket.create_connection((host, int(port)), timeout=60)
         self._socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self._input, self._data, self._blocks, self.end = bytearray(), bytearray(), [], None
+        self.trailers = {}
         self._room = [FIRST_WINDOW, FIRST_WINDOW]  # to send: on the connection, and on the stream
         headers = {
             ":method": "POST",
             ":scheme": "http",
             ":authority": endpoint,
-            ":path": "/fulmar.stream.v1.StreamService/" + method,
+            ":path": method if method.startswith("/") else "/fulmar.stream.v1.StreamService/" + method,
             "content-type": "application/grpc",
             "x-mq-client-id": uuid.uuid4().hex,
             **dict(metadata),
@@ -147,6 +148,6 @@ class Stream:
         elif kind == HEADERS:
             self._blocks.append(payload)
             if flags & END_STREAM:
-                fields = _decode_headers(self._blocks)
+                fields = self.trailers = _decode_headers(self._blocks)
                 said = urllib.parse.unquote(fields.get("grpc-message", ""))
                 self.end = End(int(fields["grpc-status"]), int(fields.get("fulmar-v2-code", 0)), said)

@@ -6,6 +6,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "services/common/base/status.h"
+#include "services/common/base/status_fields.h"
 #include "tools/fulmarctl/commands.h"
 #include "tools/fulmarctl/messaging.h"
 
@@ -44,7 +45,7 @@ absl::StatusOr<std::vector<std::string>> SpreadCheckTopic(Session& session) {
     update.mutable_topic()->mutable_shards()->Add(shards.begin(), shards.end());
     update.mutable_topic()->add_shards(shard.name());
     const absl::Status updated = CallAdmin(session, &Stub::UpdateTopic, update).status();
-    if (absl::StrContains(updated.message(), "is being drained")) continue;
+    if (ReasonOf(updated) == Reason::kShardIsDrained) continue;
     FULMAR_RETURN_IF_ERROR(updated);
     shards.push_back(shard.name());
   }

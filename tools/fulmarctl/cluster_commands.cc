@@ -129,7 +129,7 @@ absl::Status Drain(Session& session, const std::string& node, bool json) {
   request.set_node(node);
   admin::v1::DrainNodeResponse response;
   const auto context = session.NewContext(kDrainTime);
-  if (const grpc::Status status = stub->DrainNode(context.get(), request, &response); !status.ok()) return session.ToStatus(status, node);
+  if (const grpc::Status status = stub->DrainNode(context.get(), request, &response); !status.ok()) return session.ToStatus(status, *context, node);
   if (json) std::cout << ordered_json({{"node", node}, {"drained", true}}).dump() << "\n";
   else std::cout << node << " has handed over its work, and is stopping\n";
   return absl::OkStatus();

@@ -192,18 +192,18 @@ absl::Status Dismiss(Session& session, const RedriveArguments& arguments, bool j
   request.set_dry_run(arguments.dry_run);
   const std::string result = arguments.dry_run ? "would be dismissed" : "dismissed";
   int dismissed = 0;
-  grpc::Status status;
+  absl::Status status;
   do {
     request.set_max_messages(std::min(kServerBatch, arguments.max - dismissed));
     admin::v1::DismissDeadLettersResponse batch;
     const auto context = session.NewContext(session.options().timeout_given ? absl::ZeroDuration() : kColdReads);
-    status = session.admin().DismissDeadLetters(context.get(), request, &batch);
+    status = session.ToStatus(session.admin().DismissDeadLetters(context.get(), request, &batch), *context);
     for (const admin::v1::StoredMessage& letter : batch.letters()) SayResult(ToJson(letter.message(), letter.body_bytes(), result), "", json);
     dismissed += batch.letters_size();
     request.set_page(batch.next_page());
   } while (status.ok() && !request.page().empty() && dismissed < arguments.max);
   if (!json && (status.ok() || dismissed > 0)) std::cout << dismissed << " " << result << "\n";
-  return status.ok() ? absl::OkStatus() : session.ToStatus(status);
+  return status;
 }
 
 // ---- retry and redrive
@@ -264,7 +264,7 @@ class SendAgain {
     const grpc::Status status = (session_.admin().*(is_redrive_ ? redrive : retry))(context.get(), request_, &batch);
     if (is_redrive_ && status.error_code() == grpc::StatusCode::UNIMPLEMENTED)
       return absl::FailedPreconditionError("a server is too old for this `dlq redrive`; finish the upgrade, or use the fulmarctl of that version");
-    if (!status.ok()) return session_.ToStatus(status);
+    if (!status.ok()) return session_.ToStatus(status, *context);
     const int before = sent_;
     for (const admin::v1::RetriedDeadLetter& result : batch.results()) {
       if (is_redrive_ && result.outcome() == admin::v1::RETRY_OUTCOME_RETRIED && warned_of_.insert(result.topic()).second) {

@@ -19,12 +19,13 @@ absl::StatusOr<Response> CallInsight(Session& session,
                                      const Request& request) {
   Response response;
   InsightStub stub(session.channel());
-  const grpc::Status status = (stub.*method)(session.NewContext().get(), request, &response);
+  const auto context = session.NewContext();
+  const grpc::Status status = (stub.*method)(context.get(), request, &response);
   if (status.error_code() == grpc::StatusCode::UNIMPLEMENTED) {
     return absl::UnimplementedError(
         "this needs a registry, broker or standalone server of the same version as fulmarctl");
   }
-  if (!status.ok()) return session.ToStatus(status);
+  if (!status.ok()) return session.ToStatus(status, *context);
   if constexpr (requires { response.missing(); }) {
     for (const auto& missing : response.missing())
       std::cerr << "warning: shard " << missing.shard() << " is missing: " << missing.why() << "\n";

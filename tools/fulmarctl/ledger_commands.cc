@@ -52,7 +52,7 @@ absl::Status Get(Session& session, const std::string& group, const std::string& 
   ledger::v1::GetResponse response;
   const auto context = session.NewContext();
   const grpc::Status status = LedgerService::NewStub(session.channel())->Get(context.get(), request, &response);
-  if (!status.ok()) return session.ToStatus(status);
+  if (!status.ok()) return session.ToStatus(status, *context);
   if (json) std::cout << ToJson(response.entry()).dump() << "\n";
   else Print(response.entry());
   return absl::OkStatus();

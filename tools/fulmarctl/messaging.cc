@@ -45,7 +45,7 @@ absl::StatusOr<T> Await(Session& session, Start start) {
 
 }  // namespace
 
-absl::Status ToAbsl(const client::Status& status) { return {AbslCodeOf(status), WithFlagHint(status.message())}; }
+absl::Status ToAbsl(const client::Status& status) { return {AbslCodeOf(status), WithFlagHint(status)}; }
 
 client::ConnectionOptions ConnectionOf(const Session& session) {
   client::ConnectionOptions connection = session.connection();
@@ -73,7 +73,7 @@ absl::StatusOr<std::vector<v2::MessageQueue>> BrokersOf(Session& session, const 
 absl::StatusOr<std::vector<v2::Message>> ReceiveFrom(Session& session, v2::ReceiveMessageRequest request,
                                                      const v2::MessageQueue& queue, absl::Duration wait) {
   *request.mutable_message_queue() = queue;
-  absl::StatusOr<library::PulledV2> answer = Await<library::PulledV2>(
+  absl::StatusOr<library::FetchedV2> answer = Await<library::FetchedV2>(
       session, [&](const auto& done) { library::ReceiveV2(session.rpc(), std::move(request), ToClient(wait), done); });
   if (!answer.ok()) return answer.status();
   return std::move(answer->messages);

@@ -7,6 +7,8 @@
 #include "absl/strings/str_split.h"
 #include "grpc/health/v1/health.grpc.pb.h"
 #include "services/client/base/chance.h"
+#include "services/client/base/status_fields.h"
+#include "services/common/grpc/grpc_status.h"
 
 namespace fulmar::ctl {
 namespace {
@@ -30,7 +32,9 @@ client::internal::Dialer DialerOf(const SessionOptions& options) {
 
 client::Duration ToClient(absl::Duration time) { return std::min(absl::ToChronoMilliseconds(absl::Ceil(time, absl::Milliseconds(1))), client::internal::kForever); }
 
-std::string WithFlagHint(const std::string& error) { return error.ends_with("accepts plaintext") ? error + " (else use --tls)" : error; }
+std::string WithFlagHint(const client::Status& error) {
+  return error.message() + (client::internal::StatusFields::Of(error).reason == Reason::kPlaintextUnanswered ? " (else use --tls)" : "");
+}
 
 std::string FirstThatAnswers(const SessionOptions& options) {
   const std::vector<std::string> endpoints = absl::StrSplit(options.endpoint, ',', absl::SkipWhitespace());
@@ -70,11 +74,13 @@ std::unique_ptr<grpc::ClientContext> Session::NewContext(absl::Duration extra) c
   return context;
 }
 
-absl::Status Session::ToStatus(const grpc::Status& status, const std::string& address) const {
+absl::Status Session::ToStatus(const grpc::Status& status, const grpc::ClientContext& call, const std::string& address) const {
   const client::Status explained = dialer_.Explain(status, address.empty() ? options_.endpoint : address, connection().request_timeout);
-  const auto code = static_cast<absl::StatusCode>(status.error_code());  // same numbers
-  const bool is_about_shard = status.error_message().starts_with("shard '");  // the registry has answered, and quotes what gRPC says of the shard
-  return absl::Status(code, client::internal::IsUnanswered(explained) && !is_about_shard ? WithFlagHint(explained.message()) : status.error_message());
+  absl::Status said = common::FromGrpc(status, call);
+  // The registry has answered then, though it may quote what gRPC says of the shard.
+  const bool is_of_server = ReasonOf(said) != Reason::kNone || released::IsFromShard(said.message());
+  if (is_of_server || !client::internal::IsUnanswered(explained)) return said;
+  return {said.code(), WithFlagHint(explained)};
 }
 
 v2::Resource Session::Name(const std::string& name) const {

@@ -39,7 +39,7 @@ std::string FirstThatAnswers(const SessionOptions& options);
 // Rounds up.
 client::Duration ToClient(absl::Duration time);
 // Adds the flag of fulmarctl to a remedy that the client library names.
-std::string WithFlagHint(const std::string& error);
+std::string WithFlagHint(const client::Status& error);
 
 // Connections to the endpoint and to the brokers that routes name. Single-threaded use.
 class Session {
@@ -61,7 +61,7 @@ class Session {
   std::unique_ptr<grpc::ClientContext> NewContext(absl::Duration extra = absl::ZeroDuration()) const;
 
   // `address` and what went wrong; when nobody answered also what to check.
-  absl::Status ToStatus(const grpc::Status& status, const std::string& address = "") const;
+  absl::Status ToStatus(const grpc::Status& status, const grpc::ClientContext& call, const std::string& address = "") const;
 
   v2::Resource Name(const std::string& name) const;
   // The same for APIs that take whole names: "namespace%name". "" stays "".
@@ -85,7 +85,7 @@ absl::StatusOr<Response> CallAdmin(Session& session,
   Response response;
   std::unique_ptr<grpc::ClientContext> context = session.NewContext();
   const grpc::Status status = (session.admin().*method)(context.get(), request, &response);
-  if (!status.ok()) return session.ToStatus(status);
+  if (!status.ok()) return session.ToStatus(status, *context);
   return response;
 }
 

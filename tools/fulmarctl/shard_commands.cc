@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "services/admin/leader_views.h"
 #include "services/common/base/status.h"
 #include "tools/fulmarctl/commands.h"
 #include "tools/fulmarctl/output.h"
@@ -27,7 +28,6 @@ using nlohmann::ordered_json;
 
 constexpr absl::Duration kLookPeriod = absl::Milliseconds(500), kTellPeriod = absl::Seconds(2);
 constexpr absl::Duration kSilence = absl::Minutes(1);  // of a replica that never comes
-constexpr absl::Duration kFirstContact = absl::Seconds(3);  // with a leader, after a start or an election
 constexpr uint64_t kSmallLag = 1000;  // entries; the leader refuses a voter that lacks more
 
 const char* RoleText(const Replica& replica) {
@@ -52,11 +52,7 @@ absl::StatusOr<std::vector<ShardReplicas>> ListOf(Session& session, const std::s
   return std::vector<ShardReplicas>(answer->shards().begin(), answer->shards().end());
 }
 
-// Only the leader knows how the replicas are. Any other one calls all but itself inactive.
-bool IsFollowersView(const ShardReplicas& shard) {
-  return shard.problem().empty() &&
-         std::ranges::any_of(shard.replicas(), [](const Replica& one) { return one.role() == admin::v1::REPLICA_ROLE_LEADER && !one.active(); });
-}
+bool IsFollowersView(const ShardReplicas& shard) { return shard.problem().empty() && admin::LeaderIn(shard) != nullptr && !admin::IsLeadersView(shard); }
 
 bool IsLagKnown(const ShardReplicas& shard, const Replica& replica) { return !replica.lag_unknown() && !IsFollowersView(shard); }
 
@@ -195,18 +191,16 @@ absl::Status Fill(Session& session, const std::string& shard, uint64_t id) {
   return status.ok() ? AwaitCaughtUp(session, shard, id) : status;
 }
 
-// The old leader answers as soon as it has stepped down, whoever wins the election. Returns who did.
-absl::StatusOr<uint64_t> AwaitLeaderAfter(Session& session, const std::string& shard, uint64_t term) {
+// An earlier server answers as soon as the old leader has stepped down, whoever wins the election.
+absl::Status AwaitElection(Session& session, const ShardReplicas& before, uint64_t to) {
   const absl::Time end = absl::Now() + (session.options().timeout_given ? session.options().timeout : kSilence);
   while (absl::Now() < end) {
-    for (const ShardReplicas& one : ListOf(session, shard).value_or(std::vector<ShardReplicas>())) {
-      for (const Replica& replica : one.replicas()) {
-        if (one.term() > term && replica.role() == admin::v1::REPLICA_ROLE_LEADER) return replica.id();
-      }
+    for (const ShardReplicas& now : ListOf(session, before.shard()).value_or(std::vector<ShardReplicas>())) {
+      if (const auto outcome = admin::OutcomeOfTransfer(before, now, to)) return outcome->status();
     }
     std::this_thread::sleep_for(absl::ToChronoMilliseconds(kLookPeriod / 10));
   }
-  return absl::DeadlineExceededError(absl::StrCat("the leader of ", shard, " has stepped down, but no new one is known; see `fulmarctl cluster status`"));
+  return admin::NoLeaderAfterTransfer(before.shard());
 }
 
 struct Arguments {
@@ -257,39 +251,17 @@ absl::Status Replace(Session& session, const Arguments& arguments, bool json) {
   return status;
 }
 
-bool HasSilentVoter(const ShardReplicas& shard, uint64_t id) {
-  return shard.problem().empty() && !IsFollowersView(shard) &&
-         std::ranges::any_of(shard.replicas(), [id](const Replica& one) { return one.id() == id && HasVote(one) && !one.active(); });
-}
-
-// A handover to a replica that is gone pauses the shard, and can cause an election. Returns the list that it saw last.
-absl::StatusOr<std::vector<ShardReplicas>> AwaitNotSilent(Session& session, const std::string& shard, uint64_t id) {
-  for (const absl::Time end = absl::Now() + kFirstContact; absl::Now() < end;) {
-    absl::StatusOr<std::vector<ShardReplicas>> shards = ListOf(session, shard);
-    if (!shards.ok() || std::ranges::none_of(*shards, [id](const ShardReplicas& one) { return HasSilentVoter(one, id); })) return shards;
-    std::this_thread::sleep_for(absl::ToChronoMilliseconds(kLookPeriod / 10));
-  }
-  return absl::UnavailableError(absl::StrCat("replica ", id, " of ", shard, " does not answer, so the leader stays; see `fulmarctl shard list`"));
-}
-
 absl::Status Transfer(Session& session, const Arguments& arguments, bool json) {
   admin::v1::TransferLeaderRequest request;
   request.set_shard(arguments.shard);
   request.set_to(arguments.id);
-  const absl::StatusOr<std::vector<ShardReplicas>> before = AwaitNotSilent(session, arguments.shard, arguments.id);
+  const absl::StatusOr<std::vector<ShardReplicas>> before = ListOf(session, arguments.shard);
   if (!before.ok()) return before.status();
-  uint64_t term = 0, old = 0;
-  for (const ShardReplicas& one : *before) {
-    term = one.term();
-    for (const Replica& replica : one.replicas()) {
-      if (replica.role() == admin::v1::REPLICA_ROLE_LEADER) old = replica.id();
-    }
-  }
-  if (absl::Status asked = CallAdmin(session, &AdminService::Stub::TransferLeader, request).status(); !asked.ok()) return asked;
-  const absl::StatusOr<uint64_t> leader = AwaitLeaderAfter(session, arguments.shard, old == arguments.id ? 0 : term);
-  if (!leader.ok()) return leader.status();
-  if (arguments.id == 0 ? *leader == old : *leader != arguments.id) {
-    return absl::UnavailableError(absl::StrCat("replica ", *leader, " has won the election in ", arguments.shard, " instead; try again"));
+  admin::v1::TransferLeaderResponse response;
+  const auto context = session.NewContext(session.options().timeout_given ? absl::ZeroDuration() : kSilence);
+  if (const grpc::Status asked = session.admin().TransferLeader(context.get(), request, &response); !asked.ok()) return session.ToStatus(asked, *context);
+  if (response.leader() == 0 && !before->empty()) {
+    if (absl::Status elected = AwaitElection(session, before->front(), arguments.id); !elected.ok()) return elected;
   }
   Told(json, arguments, arguments.id == 0 ? "another replica leads" : absl::StrCat("replica ", arguments.id, " leads"));
   return absl::OkStatus();

@@ -8,6 +8,7 @@
 #include "services/broker/base/outdated_deletion.h"
 #include "services/broker/state/records.h"
 #include "services/common/base/errors.h"
+#include "services/common/base/status_fields.h"
 #include "services/common/monitoring/log.h"
 
 namespace fulmar::broker {
@@ -167,9 +168,10 @@ void AutoCreate::OnTopic(const std::string& name, Creation creation, bool made, 
   if (!topic.ok()) return AnswerTopic(name, StoreError("topic", name, topic.status()));
   // A dead-letter topic may be older than this shard.
   if (!HeldHere(*topic) && creation == Creation::kAlways && !joined) return JoinTopic(name, *topic);
-  if (!HeldHere(*topic)) {  // gateways know this case by its words
-    return AnswerTopic(name, errors::TopicNotFound(absl::StrCat("topic '", name, "' is not on shard '", context_.options.name,
-                                                                "', but on '", absl::StrJoin(topic->shards, "', '"), "'")));
+  if (!HeldHere(*topic)) {
+    const absl::Status elsewhere = errors::TopicNotFound(absl::StrCat("topic '", name, "' is not on shard '", context_.options.name,
+                                                                      "', but on '", absl::StrJoin(topic->shards, "', '"), "'"));
+    return AnswerTopic(name, WithReason(elsewhere, Reason::kTopicOnOtherShards));
   }
   if (made) FULMAR_LOG(kInfo, "topic_created", {{"topic", name}, {"queues", topic->queues}});
   Copy(*topic, [this, name](const absl::Status& status) { AnswerTopic(name, status); });

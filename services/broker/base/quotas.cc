@@ -5,6 +5,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "services/common/base/errors.h"
+#include "services/common/base/status_fields.h"
 
 namespace fulmar::broker {
 namespace {
@@ -19,8 +20,9 @@ index::RateQuota RateOf(const common::UserQuota& quota) { return {.messages = qu
 
 absl::Status Over(std::string_view who, std::string_view name, const index::RateQuota& quota, int64_t wait_ms) {
   const auto text = [](uint64_t rate) { return rate == 0 ? std::string("any number of") : absl::StrCat(rate); };
-  return errors::TooManyRequests(absl::StrCat(who, " '", name, "' is over its quota of ", text(quota.messages), " messages and ", text(quota.bytes),
-                                              " bytes a second; try again in ", wait_ms, " ms"));
+  const std::string over = absl::StrCat(who, " '", name, "' is over its quota of ", text(quota.messages), " messages and ", text(quota.bytes),
+                                        " bytes a second; try again in ", wait_ms, " ms");
+  return WithReason(errors::TooManyRequests(over), Reason::kOverQuota, static_cast<uint64_t>(wait_ms));
 }
 
 }  // namespace

@@ -7,6 +7,7 @@
 #include "absl/container/btree_map.h"
 #include "absl/strings/str_cat.h"
 #include "services/common/base/errors.h"
+#include "services/common/base/status_fields.h"
 #include "services/common/monitoring/log.h"
 
 namespace fulmar::broker {
@@ -23,15 +24,11 @@ Takers::Member AsClassic(const ClientRef& client) {
 }
 
 // A receiver that has only named its filter in its settings. It leaves with its client, as other receivers do.
-Takers::Member AsPromised(uint64_t client) { return {.client = client, .stream = UINT64_MAX}; }
+Takers::Member AsPromised(uint64_t client) { return {.client = client, .is_promised = true}; }
 
 // Each client of a broadcast group has progress of its own, and a retry has passed its filter before.
 bool SharesMessages(const Subscription& subscription) {
   return subscription.instance == nullptr && !subscription.topic_name().starts_with(index::kRetryPrefix);
-}
-
-bool MaySkip(Takers& takers) {
-  return std::ranges::any_of(takers.all(), [](const Takers::Taker& taker) { return !taker.filter.takes_all(); });
 }
 
 void WarnOfOtherFilter(Subscription& subscription, const Filter& filter, std::string_view client_id) {
@@ -60,7 +57,7 @@ absl::Status RefuseFilter(const Subscription& subscription, std::string_view cli
                    " different filters in topic '", subscription.topic_name(),
                    "', which is the limit; give each filter a group of its own"));
   FULMAR_LOG_EVERY(absl::Seconds(10), kWarn, "filter_refused", {{"client", std::string(client_id)}, {"error", why}});
-  return why;
+  return WithReason(why, Reason::kTooManyFilters);
 }
 
 // Who has entered a filter into the stored subscription.
@@ -309,7 +306,7 @@ void GroupFilters::Sweep() {
 
 void GroupFilters::AwaitSilentClients() {
   consumers_.ForEachInSlices([this](Subscription& subscription) {
-    if (!SharesMessages(subscription) || !MaySkip(subscription.takers)) return;
+    if (!SharesMessages(subscription) || !subscription.takers.MaySkip()) return;
     if (index::HoldersOf(subscription.topic->definition).size() < 2 || !HasSilentClient(subscription)) return;
     subscription.takers.ExpectOthers(Takers::From::kOtherShard, context_.NowMs() + kDoubtLastsMs);
     for (Takers::Taker& taker : subscription.takers.all()) taker.is_stored = false;
@@ -361,7 +358,7 @@ bool GroupFilters::HasSilentClient(Subscription& subscription) const {
   absl::btree_set<uint64_t> heard;  // ClientTable's numbers
   for (const Takers::Taker& taker : subscription.takers.all()) {
     for (const Takers::Member& member : taker.members) {
-      if (member == AsPromised(member.client)) continue;
+      if (member.is_promised) continue;
       heard.insert(member.kind == MemberKind::kReceiver ? member.client : clients_.NumberOf(member.client));
     }
   }

@@ -14,6 +14,7 @@
 #include "services/broker/edge/message_rules.h"
 #include "services/broker/edge/pull_reply_handler.h"
 #include "services/broker/filter/filter_cache.h"
+#include "services/common/base/client_roles.h"
 #include "services/common/base/errors.h"
 #include "services/common/base/status.h"
 #include "services/common/monitoring/log.h"
@@ -49,7 +50,7 @@ absl::StatusOr<PullCommand> ToPullCommand(const pb::PullMessageRequest& request,
   FULMAR_ASSIGN_OR_RETURN(command.filter, ToFilter(filters, request.filter_expression().type(), request.filter_expression().expression()));
   command.queue = request.message_queue().id();
   command.offset = request.offset();
-  command.archives = command.client.client_id.ends_with("@fulmar-archive");
+  command.archives = RoleOfClient(command.client.client_id) == ClientRole::kArchive;
   command.max_messages = std::max(1, request.batch_size());
   std::optional<absl::Duration> asked;
   if (request.has_long_polling_timeout()) asked = v2edge::FromProto(request.long_polling_timeout());
@@ -188,7 +189,8 @@ void MessagingHandler::Heartbeat(common::UnaryCall* unary, const pb::HeartbeatRe
   if (!status.ok() || call.client_id.empty()) return reply.End(status);
   shard_.TouchClient(ClientOf(call), group);
   // The status finds a stalled archive through its group. One that has never reached its database makes no other call that would create it.
-  if (!group.empty() && call.client_id.ends_with("@archive-stalled")) shard_.ResolveGroup(group, [](const absl::StatusOr<index::GroupDefinition>&) {});
+  if (!group.empty() && RoleOfClient(call.client_id) == ClientRole::kStalledArchive)
+    shard_.ResolveGroup(group, [](const absl::StatusOr<index::GroupDefinition>&) {});
   return reply.End(status);
 }
 

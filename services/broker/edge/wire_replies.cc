@@ -1,6 +1,7 @@
 #include "services/broker/edge/wire_replies.h"
 
 #include "services/common/base/errors.h"
+#include "services/common/base/status_fields.h"
 #include "services/common/encoding/wire_builder.h"
 #include "services/common/encoding/wire_reader.h"
 #include "services/common/encoding/wire_writer.h"
@@ -10,15 +11,16 @@ namespace fulmar::broker::wire {
 using namespace fulmar::wire;  // fields, from which messages are made here
 namespace {
 
-void WriteStatus(auto& write, uint32_t field, int code, std::string_view text) {
+void WriteStatus(auto& write, uint32_t field, int code, std::string_view text, std::string_view error_fields = {}) {
   write.Message(field, [&] {
     write.Number(1, code);
     write.BytesIfSet(2, text);
+    write.BytesIfSet(kReasonFieldOfV2Status, error_fields);
   });
 }
 void WriteStatus(auto& write, uint32_t field, const absl::Status& status) {
   if (status.ok()) WriteStatus(write, field, kV2Ok, "OK");
-  else WriteStatus(write, field, V2CodeOf(status), std::string_view(status.message()));
+  else WriteStatus(write, field, V2CodeOf(status), std::string_view(status.message()), EncodeErrorFields(FieldsOf(status)));
 }
 void WriteCommon(auto& write, const std::vector<absl::Status>& statuses) {
   const int code = CommonCode(statuses);

@@ -10,6 +10,7 @@
 #include "services/broker/state/message_record.h"
 #include "services/common/base/errors.h"
 #include "services/common/base/status.h"
+#include "services/common/base/status_fields.h"
 
 namespace fulmar::broker {
 namespace {
@@ -92,7 +93,10 @@ void Transactions::EndIn(const Topic& topic, const EndTransactionCommand& comman
 
 void Transactions::Resolve(const std::string& id, Resolution resolution, DoneStatus done) {
   const std::optional<int64_t> number = NumberOf(id, context_.options.name);
-  if (!number) return std::move(done)(errors::NotFound(absl::StrCat("transaction '", id, "' is not of shard '", context_.options.name, "'")));
+  if (!number) {
+    const absl::Status unknown = errors::NotFound(absl::StrCat("transaction '", id, "' is not of shard '", context_.options.name, "'"));
+    return std::move(done)(WithReason(unknown, Reason::kTransactionOfOtherShard));
+  }
   Settle(*number, absl::StrCat("transaction '", id, "'"), /*client=*/0, resolution, std::move(done));
 }
 

@@ -12,6 +12,7 @@
 #include "services/broker/api/shard.h"
 #include "services/broker/state/message_record.h"
 #include "services/common/base/errors.h"
+#include "services/common/base/status_fields.h"
 
 namespace fulmar::broker {
 
@@ -40,8 +41,8 @@ class SendFences {
     if (is_new || newest.number == 0) newest = {fence.producer, ++producers_};
     const uint64_t epoch = place + newest.number * kOddWithManyBits;
     if (*fence.epoch == epoch) return absl::OkStatus();
-    // Clients read the number from this text.
-    return errors::PreconditionFailed(absl::StrCat("repeat this send to topic '", send.topic, "' with epoch ", epoch));
+    const std::string advice = absl::StrCat("repeat this send to topic '", send.topic, "' with epoch ", epoch);
+    return WithReason(errors::PreconditionFailed(advice), Reason::kOtherEpoch, epoch);
   }
 
  private:

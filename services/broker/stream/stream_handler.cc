@@ -8,6 +8,7 @@
 #include "services/broker/edge/call_names_convert.h"
 #include "services/broker/stream/stream_edge.h"
 #include "services/common/base/errors.h"
+#include "services/common/base/status_fields.h"
 #include "services/common/threads/run_and_wait.h"
 #include "services/v2/call_info_convert.h"
 
@@ -140,8 +141,7 @@ bool StreamHandler::Disconnect(std::string_view client_id) {
 
 void StreamHandler::Refuse(common::ServerCall& call, const absl::Status& why) const {
   // Errors of the protocol carry their code. Those of the transport, which a gateway passes on, have none.
-  if (why != absl::Status(why.code(), why.message()))
-    call.context().AddTrailingMetadata(kStreamCodeTrailer, absl::StrCat(V2CodeOf(why)));
+  if (HasV2Code(why)) call.context().AddTrailingMetadata(kStreamCodeTrailer, absl::StrCat(V2CodeOf(why)));
   RpcService::Refuse(call, why);
 }
 

@@ -13,6 +13,7 @@
 #include "services/classic/wire/stored_message.h"
 #include "services/common/base/errors.h"
 #include "services/common/base/status.h"
+#include "services/common/base/status_fields.h"
 
 namespace fulmar::classic {
 namespace {
@@ -89,9 +90,11 @@ class Copies {
         return errors::BadRequest(absl::StrCat("more than ", kMaxBatchEntries, " copies in one request"));
       const absl::StatusOr<StoredMessage> message = TakeStoredMessage(bytes);
       if (!message.ok()) return errors::MessageCorrupted(message.status().message());
-      if (const absl::Status added = Add(*message, command); !added.ok())
-        return Annotate(
-            added, absl::StrCat("message ", FindProperty(ParseProperties(message->properties), property::kMirrored)));
+      const size_t position = command.messages.size();
+      if (const absl::Status added = Add(*message, command); !added.ok()) {
+        const std::string origin(FindProperty(ParseProperties(message->properties), property::kMirrored));
+        return WithReason(Annotate(added, "message " + origin), Reason::kCopyRefused, position);
+      }
     }
     return command;
   }

@@ -1,6 +1,7 @@
 #include "services/classic/base/answer.h"
 
 #include "services/common/base/errors.h"
+#include "services/common/base/status_fields.h"
 
 namespace fulmar::classic {
 namespace {
@@ -55,7 +56,10 @@ AnswerCode CodeOf(const absl::Status& status) {
 }  // namespace
 
 Answer ErrorAnswer(const absl::Status& status) {
-  return {.code = CodeOf(status), .remark = std::string(status.message()), .fields = {}, .body = {}};
+  Answer answer{.code = CodeOf(status), .remark = std::string(status.message()), .fields = {}, .body = {}};
+  if (std::string fields = EncodeErrorFields(FieldsOf(status)); !fields.empty())
+    answer.fields.Add(kReasonFieldOfClassic, std::move(fields));
+  return answer;
 }
 
 }  // namespace fulmar::classic

@@ -4,6 +4,8 @@
 #include <iterator>
 #include <memory>
 
+#include "services/client/base/status_fields.h"
+
 namespace fulmar::client::internal {
 namespace {
 
@@ -124,8 +126,8 @@ Status Feed::status() const {
   Status why = is_away_ ? ShardIsAway() : failure_;
   if (why.ok()) why = env_.session.presence().StatusAt(from_.address);
   if (why.ok()) return {};
-  return {why.code(), "cannot receive topic '" + from_.topic + "' from shard '" + from_.shard + "': " + why.message(),
-          why.protocol_code()};
+  return Reworded(why, why.code(),
+                  "cannot receive topic '" + from_.topic + "' from shard '" + from_.shard + "': " + why.message());
 }
 
 size_t Feed::held() const {

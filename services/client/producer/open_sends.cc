@@ -4,6 +4,7 @@
 #include <functional>
 
 #include "services/client/base/pages.h"
+#include "services/client/base/status_fields.h"
 
 namespace fulmar::client::internal {
 namespace {
@@ -175,7 +176,7 @@ void OpenSends::Expire() {
     }
     const Status cause = SenderOf(*send).Obstacle(*send);
     const std::string text = "the send to topic '" + *send->topic + "' has timed out: " + cause.message();
-    Finish(send, Verdict::Of({Status(Code::kTimeout, text, cause.protocol_code())}));
+    Finish(send, Verdict::Of({Reworded(cause, Code::kTimeout, text)}));
   }
 }
 

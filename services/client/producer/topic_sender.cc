@@ -1,36 +1,26 @@
 #include "services/client/producer/topic_sender.h"
 
 #include <algorithm>
-#include <charconv>
 #include <utility>
 
 #include "services/client/base/chance.h"
 #include "services/client/base/pages.h"
+#include "services/client/base/status_fields.h"
 #include "services/client/producer/balancers.h"
 #include "services/client/protocol/decoding.h"
 
 namespace fulmar::client::internal {
 namespace {
 
-// The official protocol has no fields for the details of a refusal, so they are in its text. 0: none is there.
-template <class Number>
-Number NumberAfter(std::string_view words, const Status& refusal) {
-  const std::string& text = refusal.message();
-  const size_t at = text.rfind(words);
-  Number number = 0;
-  if (at != std::string::npos) std::from_chars(text.data() + at + words.size(), text.data() + text.size(), number);
-  return number;
-}
-
 std::optional<Duration> AdvisedPause(const Status& refusal) {
-  const auto ms = NumberAfter<uint32_t>("try again in ", refusal);
+  const auto ms = static_cast<uint32_t>(StatusFields::Of(refusal).NumberOf(Reason::kOverQuota));
   return ms > 0 ? std::optional(Duration(ms)) : std::nullopt;
 }
 
 // The silence of a gateway may be that of the shard behind it.
 Status NamingShard(const Status& why, const std::string& shard) {
   if (shard.empty() || why.code() != Code::kTimeout) return why;
-  return {why.code(), why.message() + "; the send was for shard '" + shard + "'", why.protocol_code()};
+  return Reworded(why, why.code(), why.message() + "; the send was for shard '" + shard + "'");
 }
 
 // After a send has waited in a full topic. Another attempt would outlast its timeout, and leave all of its batch in
@@ -237,7 +227,7 @@ bool TopicSender::KnowsShardOf(const Flight& flight) const {
 bool TopicSender::TakeRefusalOfFence(const Flight& flight, const Status& why) const {
   constexpr int kPreconditionFailed = 42800, kManyEpochs = 3;
   if (why.protocol_code() != kPreconditionFailed) return false;
-  const auto epoch = NumberAfter<uint64_t>("' with epoch ", why);
+  const uint64_t epoch = StatusFields::Of(why).NumberOf(Reason::kOtherEpoch);
   if (epoch != 0 && std::exchange(flight.lane.epoch, epoch) != epoch && ++flight.lane.new_epochs >= kManyEpochs) {
     const Status overtaken(Code::kUnavailable,
                            "new producers with this client id keep beginning to send to topic '" + topic_ +

@@ -168,7 +168,7 @@ CallId Control::Pull(const Fetch& fetch, int queue, int64_t offset, Done<Pulled>
   *request.mutable_filter_expression() = ToProto(fetch.filter);
   request.set_offset(offset);
   request.set_batch_size(static_cast<int32_t>(std::min(fetch.max_messages, kMaxBatch)));
-  return PullV2(rpc_, std::move(request), fetch.wait, [done](Result<PulledV2> answer) {
+  return PullV2(rpc_, std::move(request), fetch.wait, [done](Result<FetchedV2> answer) {
     if (!answer.ok()) return done(answer.status());
     done(Pulled{Take(answer->messages), answer->end.next_offset(), TopicKeyOf(answer->end)});
   });

@@ -14,6 +14,7 @@
 
 #include "services/client/base/chance.h"
 #include "services/client/base/results.h"
+#include "services/client/base/status_fields.h"
 #include "services/client/base/timing.h"
 #include "services/common/grpc/direct_channel.h"
 #include "services/common/security/signing.h"
@@ -209,7 +210,9 @@ Status Dialer::Explain(const grpc::Status& status, const std::string& address, D
   if (code != Code::kTimeout && (code != Code::kUnavailable || !IsFromGrpc(text)))
     return {code, address + " says: " + text};
   const std::string within = code == Code::kTimeout ? " within " + TextOf(timeout) : "";
-  return {code, "no answer from " + address + within + " (" + text + "); " + RemedyFor(address)};
+  const Status silence(code, "no answer from " + address + within + " (" + text + "); " + RemedyFor(address));
+  const bool may_need_tls = !options_.tls && std::ranges::count(options_.endpoints, address) > 0;
+  return StatusFields::With(silence, {.reason = may_need_tls ? Reason::kPlaintextUnanswered : Reason::kNone});
 }
 
 std::string Dialer::RemedyFor(const std::string& address) const {

@@ -11,6 +11,9 @@
 #include <memory>
 #include <utility>
 
+#include "services/client/base/status_fields.h"
+#include "services/common/base/released_errors.h"
+
 namespace fulmar::client::internal {
 namespace {
 
@@ -72,6 +75,7 @@ class Rpc::Call : public Loop::Operation {
   grpc::ClientContext context;
   grpc::ByteBuffer answer;
   grpc::Status status;
+  std::string error_fields;
   int protocol_code = 0;
   Status cancelled;  // why
   bool unreadable = false;
@@ -162,6 +166,8 @@ class Rpc::StreamCall final : public Call {
     const auto& trailers = context.GetServerTrailingMetadata();
     if (const auto code = trailers.find("fulmar-v2-code"); code != trailers.end() && !status.ok())
       std::from_chars(code->second.begin(), code->second.end(), protocol_code);
+    if (const auto reason = trailers.find(kReasonTrailer); reason != trailers.end())
+      error_fields.assign(reason->second.begin(), reason->second.end());
     is_writing_ ? context.TryCancel() : rpc->End(id);
   }
 
@@ -239,7 +245,11 @@ CallId Rpc::Start(std::unique_ptr<Call> call, const CallOptions& options, const 
 void Rpc::End(CallId id) {
   const std::unique_ptr<Call> call = std::move(calls_.extract(id).mapped());
   Status status = dialer_.Explain(call->status, call->address, call->timeout);
-  if (call->protocol_code > 0) status = {status.code(), call->status.error_message(), call->protocol_code};
+  if (call->protocol_code > 0) {
+    const std::string text = call->status.error_message();
+    status = StatusFields::With({status.code(), text, call->protocol_code},
+                                released::FieldsOfAnswer(call->error_fields, text));
+  }
   if (!call->cancelled.ok() && !status.ok()) status = call->cancelled;
   if (call->unreadable) status = {Code::kInternal, "the answer of " + call->address + " cannot be read"};
   call->done(status);

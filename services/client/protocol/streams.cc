@@ -5,7 +5,9 @@
 #include <utility>
 
 #include "fulmar/stream/v1/stream.pb.h"
+#include "services/client/base/status_fields.h"
 #include "services/client/protocol/v2_convert.h"
+#include "services/common/base/released_errors.h"
 
 namespace fulmar::client::internal {
 namespace {
@@ -22,12 +24,11 @@ std::string StreamMethod(const char* name) { return std::string("/fulmar.stream.
 // Makes the end of a stream read like the error of an official call.
 DoneStatus Explaining(const std::string& address, DoneStatus done) {
   return [address, done = std::move(done)](const Status& end) {
-    constexpr std::string_view kUnnumbered = "batch 0: ";
     if (!end.ok() && end.protocol_code() == 0) return done(end);
     pb::Status said;
     said.set_code(end.ok() ? pb::OK : static_cast<pb::Code>(end.protocol_code()));
-    said.set_message(end.message().substr(end.message().starts_with(kUnnumbered) ? kUnnumbered.size() : 0));
-    const Status error = StatusOf(said, address);
+    said.set_message(std::string(released::WithoutBatchZero(end.message())));
+    const Status error = StatusFields::With(StatusOf(said, address), StatusFields::Of(end));
     done(error.ok() ? Status(Code::kUnavailable, address + " has ended the stream") : error);
   };
 }

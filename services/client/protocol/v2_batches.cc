@@ -46,7 +46,7 @@ CallId Batches::Receive(const Fetch& fetch, std::optional<Duration> invisible, c
   request.set_attempt_id(attempt_id);
   request.set_auto_renew(!invisible);
   if (invisible) *request.mutable_invisible_duration() = ToProto(*invisible);
-  const auto answered = [=, this](Result<PulledV2> answer) {
+  const auto answered = [=, this](Result<FetchedV2> answer) {
     if (answer.status().protocol_code() == pb::ILLEGAL_POLLING_TIME && fetch.wait < kRocketMqLeastWait) {
       // PushConsumer::Create() waits for this answer.
       if (!invisible && fetch.wait == Duration(0)) return done(std::vector<ReceivedMessage>());

@@ -3,7 +3,9 @@
 #include <cstdlib>
 #include <type_traits>
 
+#include "services/client/base/status_fields.h"
 #include "services/client/protocol/v2_convert.h"
+#include "services/common/base/released_errors.h"
 
 namespace fulmar::client::internal {
 namespace {
@@ -33,13 +35,24 @@ Code CodeOf(pb::Code code) {
   }
 }
 
+std::string_view EncodedFieldsOf(const pb::Status& status) {
+  using Field = google::protobuf::UnknownField;
+  const google::protobuf::UnknownFieldSet& additions = pb::Status::GetReflection()->GetUnknownFields(status);
+  for (int i = 0; i < additions.field_count(); ++i) {
+    const Field& field = additions.field(i);
+    if (field.number() == kReasonFieldOfV2Status && field.type() == Field::TYPE_LENGTH_DELIMITED)
+      return field.length_delimited();
+  }
+  return {};
+}
+
 // Collects the parts of a receive or a pull.
 template <class Part, class Request>
-CallId Collect(Rpc& rpc, const char* method, Request& request, Duration wait, Done<PulledV2> done) {
+CallId Collect(Rpc& rpc, const char* method, Request& request, Duration wait, Done<FetchedV2> done) {
   struct State {
     Part part;
     pb::Status status;
-    PulledV2 answer;
+    FetchedV2 answer;
   };
   const auto state = std::make_shared<State>();
   const auto take = [state] {
@@ -68,8 +81,9 @@ Status StatusOf(const pb::Status& status, const std::string& address) {
   const pb::Code code = status.code();
   if (code == pb::OK || code == pb::MULTIPLE_RESULTS) return {};
   const std::string name = std::string(pb::Code_Name(code)) + ": ";
-  return {CodeOf(code), (status.message().starts_with(name) ? "" : name) + status.message() + " (from " + address + ")",
-          code};
+  const std::string text = (status.message().starts_with(name) ? "" : name) + status.message();
+  return StatusFields::With({CodeOf(code), text + " (from " + address + ")", code},
+                            released::FieldsOfAnswer(EncodedFieldsOf(status), status.message()));
 }
 
 std::string AddressOf(const pb::MessageQueue& queue) {
@@ -143,18 +157,18 @@ void AckV2(Rpc& rpc, const std::string& address, const pb::AckMessageRequest& re
       const Status one = StatusOf(entry.status(), address);
       if (one.ok() || (!status.ok() && !IsTransient(one))) continue;
       const std::string which = entry.message_id().empty() ? "message" : "message " + entry.message_id();
-      status = {one.code(), which + " not acknowledged: " + one.message(), one.protocol_code()};
+      status = Reworded(one, one.code(), which + " not acknowledged: " + one.message());
     }
     done(status.ok() ? StatusOf(response->status(), address) : status);
   });
 }
 
-CallId ReceiveV2(Rpc& rpc, pb::ReceiveMessageRequest request, Duration wait, Done<PulledV2> done) {
+CallId ReceiveV2(Rpc& rpc, pb::ReceiveMessageRequest request, Duration wait, Done<FetchedV2> done) {
   return Collect<pb::ReceiveMessageResponse>(rpc, "ReceiveMessage", request, wait, std::move(done));
 }
 
-CallId PullV2(Rpc& rpc, pb::PullMessageRequest request, Duration wait, Done<PulledV2> done) {
-  return Collect<pb::PullMessageResponse>(rpc, "PullMessage", request, wait, [done](Result<PulledV2> answer) {
+CallId PullV2(Rpc& rpc, pb::PullMessageRequest request, Duration wait, Done<FetchedV2> done) {
+  return Collect<pb::PullMessageResponse>(rpc, "PullMessage", request, wait, [done](Result<FetchedV2> answer) {
     if (answer.ok() && !answer->end.has_next_offset()) answer = Status(Code::kUnavailable, "the answer ended early");
     done(std::move(answer));
   });

@@ -49,13 +49,13 @@ void StoreV2(Rpc& rpc, const CallOptions& options, pb::Message message, Done<pb:
 void AckV2(Rpc& rpc, const std::string& address, const pb::AckMessageRequest& request, DoneStatus done);
 
 // These two call the broker of the request's queue. No messages: none came within `wait`.
-struct PulledV2 {
+struct FetchedV2 {
   std::vector<pb::Message> messages;
   pb::PullMessageResponse end;  // of a pull: the part with next_offset
   std::optional<Time> sent;     // of a receive: by the server's clock
 };
-CallId ReceiveV2(Rpc& rpc, pb::ReceiveMessageRequest request, Duration wait, Done<PulledV2> done);
-CallId PullV2(Rpc& rpc, pb::PullMessageRequest request, Duration wait, Done<PulledV2> done);
+CallId ReceiveV2(Rpc& rpc, pb::ReceiveMessageRequest request, Duration wait, Done<FetchedV2> done);
+CallId PullV2(Rpc& rpc, pb::PullMessageRequest request, Duration wait, Done<FetchedV2> done);
 
 }  // namespace fulmar::client::internal
 

@@ -3,6 +3,8 @@
 #include <cstdio>
 #include <utility>
 
+#include "services/client/base/status_fields.h"
+
 namespace fulmar::client::internal {
 
 void Logger::Write(LogLevel level, std::string text) {
@@ -21,7 +23,7 @@ void Logger::Report(const char* what, const Status& why) {
   if (Now() < quiet_until) return;
   quiet_until = After(std::chrono::seconds(5));
   const bool passes = IsTransient(why) || why.code() == Code::kStale;
-  const Status error(why.code(), what + (": " + why.message()), why.protocol_code());
+  const Status error = Reworded(why, why.code(), what + (": " + why.message()));
   Write(passes ? LogLevel::kWarning : LogLevel::kError, error.message());
   if (!options_.on_error) return;
   const Status told = Guarded("on_error", [&] { options_.on_error(error); });

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "services/client/base/chance.h"
+#include "services/client/base/status_fields.h"
 
 namespace fulmar::client::internal {
 namespace {
@@ -76,16 +77,15 @@ Status ShardIsAway() { return {Code::kUnavailable, "it has no leader; see `fulma
 
 // It has the code of a busy server.
 bool IsOneFilterTooMany(const Status& refusal) {
-  return refusal.code() == Code::kThrottled && refusal.message().find(" different filters in ") != std::string::npos;
+  return refusal.code() == Code::kThrottled && StatusFields::Of(refusal).reason == Reason::kTooManyFilters;
 }
 
 Status FilterNotConfirmed(const Place& at, const Status& why) {
   if (IsOneFilterTooMany(why)) return why;
-  return {Code::kTimeout,
-          "the subscription is changed, but shard '" + at.shard + "' has not confirmed the filter of topic '" +
-              at.topic + "', and may still skip its messages; call Subscribe again" +
-              (why.ok() ? "" : ". The cause: " + why.message()),
-          why.protocol_code()};
+  return Reworded(why, Code::kTimeout,
+                  "the subscription is changed, but shard '" + at.shard + "' has not confirmed the filter of topic '" +
+                      at.topic + "', and may still skip its messages; call Subscribe again" +
+                      (why.ok() ? "" : ". The cause: " + why.message()));
 }
 
 Session::Session(Dialer dialer, Profile profile)
@@ -117,8 +117,8 @@ Status Session::Subscribe(const Subscription& subscription, const std::function<
     (void)Change(before);
   }
   if (!IsTransient(status)) return status;
-  return {status.code() == Code::kTimeout ? Code::kUnavailable : status.code(),
-          "the subscription is not changed: " + status.message(), status.protocol_code()};
+  return Reworded(status, status.code() == Code::kTimeout ? Code::kUnavailable : status.code(),
+                  "the subscription is not changed: " + status.message());
 }
 
 Status Session::Propose(const Subscription& subscription) {

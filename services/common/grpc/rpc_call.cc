@@ -9,6 +9,7 @@
 #include "absl/strings/str_cat.h"
 #include "services/common/base/cut_text.h"
 #include "services/common/base/errors.h"
+#include "services/common/grpc/grpc_status.h"
 #include "services/common/grpc/message_weight.h"
 #include "services/common/grpc/rpc_service.h"
 
@@ -202,6 +203,7 @@ void ServerCall::SendStatus(grpc::Status status) {
   if (std::exchange(status_sent_, true)) return;
   status_ = std::move(status);
   if (local_ != nullptr) return React(&ServerCall::EndLocally);
+  if (std::string fields = status_.error_details(); !fields.empty()) context_.AddTrailingMetadata(kReasonTrailer, std::move(fields));
   if (headers_sent_) return SendEnd();
   Http2Fields fields = {kOk, kGrpc};
   if (status_.error_code() == grpc::StatusCode::UNIMPLEMENTED) fields.push_back({"grpc-accept-encoding", "identity"});
@@ -296,7 +298,7 @@ void ServerCall::EndLocally() {
   if (closed_) return;
   LocalDone done = std::exchange(local_->done, nullptr);
   if (status_.ok()) std::move(done)(std::move(local_->response));
-  else std::move(done)(absl::Status(static_cast<absl::StatusCode>(status_.error_code()), status_.error_message()));
+  else std::move(done)(FromGrpc(status_.error_code(), status_.error_message(), status_.error_details()));
 }
 
 void ServerCall::CloseLocally(bool complete) {

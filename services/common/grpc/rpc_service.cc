@@ -9,6 +9,7 @@
 #include "google/protobuf/text_format.h"
 #include "services/common/base/errors.h"
 #include "services/common/base/status.h"
+#include "services/common/grpc/grpc_status.h"
 #include "services/common/security/audit_trail.h"
 
 namespace fulmar::common {
@@ -35,7 +36,7 @@ absl::Status TooManyOpenCalls() { return errors::TooManyRequests("the server has
 }  // namespace
 
 void RpcService::Refuse(ServerCall& call, const absl::Status& why) const {
-  call.Finish({static_cast<grpc::StatusCode>(why.code()), std::string(why.message())});
+  call.Finish(ToGrpc(why));
 }
 
 std::string AuditText(const google::protobuf::Message& request) {

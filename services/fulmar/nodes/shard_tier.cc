@@ -9,7 +9,6 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_replace.h"
 #include "absl/synchronization/notification.h"
-#include "services/admin/problem_kinds.h"
 #include "services/common/base/status.h"
 #include "services/common/encoding/crc32c.h"
 #include "services/common/monitoring/log.h"
@@ -104,7 +103,7 @@ void ShardTier::ShowProblem(const absl::Status& moved) {
   if (moved.ok() && files_.clock.Steady() < reads_fail_until_)
     why = "old messages could not be read in the last minute";
   const absl::MutexLock lock(&mutex_);
-  problem_ = why.empty() ? "" : absl::StrCat(admin::kStorageFails, why);
+  problem_ = std::move(why);
 }
 
 void ShardTier::Round(broker::Shard& shard, index::KvStore& index) {

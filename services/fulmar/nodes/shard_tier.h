@@ -36,7 +36,7 @@ class ShardTier {
   static absl::Status Check(const BrokerOptions& options);
   ShardTier(const ProcessOptions& options, std::string log_dir, LogFiles& files, common::Metrics& metrics);
 
-  // Why the storage fails, in one line that begins with admin::kStorageFails; empty: it works. Any thread.
+  // Why the storage fails, in one line; empty: it works. Any thread.
   std::string problem() const;
 
   log::FarReader& reader() { return far_; }

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_split.h"
 #include "fulmar/version.h"
 #include "services/admin/problem_kinds.h"
 #include "services/common/monitoring/log.h"
@@ -326,18 +327,36 @@ absl::Status Process::TakeAcl(const std::string& text) {
   return absl::OkStatus();
 }
 
-std::string Process::Warnings() const {
-  std::string rest;
-  for (const std::string& problem : access_.issuer_keys().Problems())
-    rest = Lines(rest, absl::StrCat(admin::kIssuerAway, problem));
+std::vector<Process::Warning> Process::Warnings() const {
+  std::vector<Warning> warnings;
+  {
+    absl::MutexLock lock(&mutex_);
+    if (!storage_problem_.empty()) warnings.push_back({Reason::kStorageFails, storage_problem_});
+  }
+  for (const std::string& problem : access_.issuer_keys().Problems()) {
+    const std::pair<std::string, std::string> name_and_why = absl::StrSplit(problem, absl::MaxSplits(": ", 1));
+    warnings.push_back({Reason::kIssuerAway, name_and_why.second, name_and_why.first});
+  }
   if (const auto acl = access_.acl(); acl != nullptr && !acl->warnings().empty()) {
     const size_t more = acl->warnings().size() - 1;
-    rest = Lines(rest, absl::StrCat(admin::kDoubtfulRights, acl->warnings().front(),
-                                    more == 0 ? "" : absl::StrCat(" (and ", more, " more)")));
+    const std::string others = more == 0 ? "" : absl::StrCat(" (and ", more, " more)");
+    warnings.push_back({Reason::kRightsDoubtful, acl->warnings().front() + others});
   }
-  rest = Lines(rest, std::string(files_.problem().message()));
-  absl::MutexLock lock(&mutex_);
-  return Lines(storage_problem_, rest);
+  if (const absl::Status refused = files_.problem(); !refused.ok())
+    warnings.push_back({Reason::kFileRefused, std::string(refused.message())});
+  return warnings;
+}
+
+std::string Process::TextOf(const std::vector<Warning>& warnings) {
+  std::string text;
+  for (const Warning& warning : warnings) {
+    std::string beginning;
+    if (warning.reason == Reason::kStorageFails) beginning = admin::kStorageFails;
+    if (warning.reason == Reason::kIssuerAway) beginning = absl::StrCat(admin::kIssuerAway, warning.issuer, ": ");
+    if (warning.reason == Reason::kRightsDoubtful) beginning = admin::kDoubtfulRights;
+    text = Lines(text, beginning + warning.detail);
+  }
+  return text;
 }
 
 common::Executor& Process::Fetchers() {

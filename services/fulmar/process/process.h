@@ -13,6 +13,7 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/synchronization/mutex.h"
+#include "services/common/base/error_fields.h"
 #include "services/common/base/status.h"
 #include "services/common/grpc/grpc_server.h"
 #include "services/common/grpc/tls_certificate.h"
@@ -109,9 +110,16 @@ class Process {
     absl::MutexLock lock(&mutex_);
     storage_problem_ = std::move(problem);
   }
+  struct Warning {
+    Reason reason = Reason::kNone;
+    std::string detail;
+    std::string issuer = {};
+  };
   // That problem, the issuers of tokens that are away, and why a changed certificate or file of users is not in force.
   // Any thread.
-  std::string Warnings() const;
+  std::vector<Warning> Warnings() const;
+  // One line for each.
+  static std::string TextOf(const std::vector<Warning>& warnings);
 
   // Ends the process in good order, as SIGTERM would, but with an error. Any thread.
   void End(absl::Status why);
@@ -143,7 +151,7 @@ class Process {
   }
   // The lines of /healthz after the first.
   std::string Note() const {
-    const std::string warnings = Warnings();
+    const std::string warnings = TextOf(Warnings());
     absl::MutexLock lock(&mutex_);
     return Lines(warnings, note_);
   }

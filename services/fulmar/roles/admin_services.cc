@@ -5,7 +5,9 @@
 
 #include "absl/status/statusor.h"
 #include "fulmar/version.h"
+#include "services/admin/problem_causes.h"
 #include "services/common/base/status.h"
+#include "services/common/base/status_fields.h"
 #include "services/common/monitoring/log.h"
 
 namespace fulmar {
@@ -21,7 +23,10 @@ absl::StatusOr<std::string> SetLevelByName(std::string_view name) {
 
 admin::v1::ServiceStatus OwnRow(const char* role, const Process& process, const absl::Status& health) {
   admin::v1::ServiceStatus row = ServiceRow(role, process, health);
-  if (health.ok()) row.set_problem(process.Warnings());
+  if (!health.ok()) return row;
+  const std::vector<Process::Warning> warnings = process.Warnings();
+  row.set_problem(Process::TextOf(warnings));
+  for (const Process::Warning& one : warnings) *row.add_causes() = admin::MakeCause(one.reason, one.detail, one.issuer);
   return row;
 }
 
@@ -33,7 +38,10 @@ admin::v1::ServiceStatus ServiceRow(const char* role, const Process& process, co
   row.set_endpoint(process.advertised());
   row.set_zone(process.zone());
   row.set_serving(health.ok());
-  if (!health.ok()) row.set_problem(std::string(health.message()));
+  if (!health.ok()) {
+    row.set_problem(std::string(health.message()));
+    *row.add_causes() = admin::MakeCause(ReasonOf(health), health.message());
+  }
   row.set_version(Version());
   row.set_newest_format_version(kNewestFormatVersion);
   return row;
@@ -78,7 +86,7 @@ AdminServices::AdminServices(Process& process, index::DefinitionStore& definitio
                .keeps_log = process.keeps_log(),
                .known = known ? std::move(known) : [] { return std::vector<admin::v1::ServiceStatus>(); }}),
       own_(
-          definitions, view, process.machine().clock, SetLevelByName,
+          definitions, view, process.machine().clock, process.server().data_plane(), SetLevelByName,
           [&process](const std::string& node, index::DoneStatus drained) { process.Drain(node, std::move(drained)); },
           [this](bool only_itself, index::Done<admin::v1::GetClusterStatusResponse> done) {
             if (only_itself)

@@ -7,6 +7,7 @@
 
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
+#include "services/common/grpc/grpc_status.h"
 #include "services/v2/call_info_convert.h"
 
 namespace fulmar::gateway {
@@ -114,6 +115,7 @@ void ShardCall::OnHeader(std::string_view name, std::string_view value) {
   if (name == ":status") WakeLater();
   if (name == "grpc-status" && !absl::SimpleAtoi(value, &grpc_code_)) grpc_code_ = -1;
   if (name == "grpc-message") grpc_message_ = common::DecodeGrpcMessage(value);
+  if (name == kReasonTrailer) error_fields_ = value;
   if (name == "fulmar-v2-code" && !absl::SimpleAtoi(value, &v2_code_)) v2_code_ = 0;
 }
 
@@ -128,7 +130,7 @@ absl::Status ShardCall::StatusOfAnswer() const {
   // A proxy answers so when the broker behind it is away.
   if (grpc_code_ < 0) return absl::UnavailableError("its answer has no gRPC status");
   if (grpc_code_ == 0 && messages_.is_inside_message()) return absl::UnavailableError("its answer is cut off");
-  return {static_cast<absl::StatusCode>(grpc_code_), grpc_message_};
+  return common::FromGrpc(grpc_code_, grpc_message_, error_fields_);
 }
 
 void ShardCall::OnEnd(const absl::Status& status) {

@@ -77,7 +77,7 @@ class ShardCall final : private common::Http2Call, public std::enable_shared_fro
   bool has_window_;
   bool is_held_ = false, is_ignored_ = false, wakes_ = false;
   int grpc_code_ = -1, v2_code_ = 0;
-  std::string grpc_message_;
+  std::string grpc_message_, error_fields_;
   std::optional<absl::Status> end_;
   std::shared_ptr<ShardCall> self_;
 };

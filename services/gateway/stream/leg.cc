@@ -5,20 +5,18 @@
 
 #include "absl/strings/str_cat.h"
 #include "services/broker/stream/stream_handler.h"
-#include "services/common/base/errors.h"
+#include "services/common/base/status_fields.h"
 #include "services/gateway/passed_call_handler.h"
 
 namespace fulmar::gateway {
 namespace {
 
-// The error as the shard has made it, with its code.
+// The error as the shard has made it, with its code and its fields.
 absl::Status EndOfLeg(const absl::Status& status, int v2_code, std::string_view leader) {
   if (status.ok()) return status;
-#define FULMAR_REMAKE_ERROR(name, absl_code, v2_name, v2_number, retry) \
-  if (v2_code == (v2_number)) return errors::name(status.message());
-  FULMAR_ERRORS(FULMAR_REMAKE_ERROR)
-#undef FULMAR_REMAKE_ERROR
-  if (!absl::IsUnimplemented(status)) return ErrorOf(status, leader);
+  const absl::Status made = ErrorWithV2Code(v2_code, status.code(), status.message());
+  if (HasV2Code(made)) return WithFields(made, FieldsOf(status));
+  if (!absl::IsUnimplemented(status)) return WithFields(ErrorOf(status, leader), FieldsOf(status));
   return absl::UnimplementedError(absl::StrCat(leader, " is too old for streams; upgrade it"));
 }
 

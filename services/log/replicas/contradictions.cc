@@ -6,6 +6,7 @@
 #include "absl/container/inlined_vector.h"
 #include "absl/strings/str_cat.h"
 #include "absl/time/time.h"
+#include "services/common/base/status_fields.h"
 #include "services/common/encoding/wire_reader.h"
 #include "services/log/format/coding.h"
 
@@ -128,7 +129,7 @@ bool Contradicts(const ReplicaPayload& payload, const LogCursor& applied) {
 }
 
 absl::Status NameTheLoss(const LeaderClaim& leader, int64_t index, const EntryMeta& committed) {
-  return absl::DataLossError(absl::StrCat(
+  const absl::Status loss = absl::DataLossError(absl::StrCat(
       "acknowledged entries are lost: this replica has committed entries up to ", committed.index.value, " (term ",
       committed.term.value, ", ",
       absl::FormatTime(absl::RFC3339_sec, absl::FromUnixMillis(committed.time_ms), absl::UTCTimeZone()),
@@ -136,6 +137,7 @@ absl::Status NameTheLoss(const LeaderClaim& leader, int64_t index, const EntryMe
       " on, or earlier. A replica was probably started from an older copy of its folder, such as a volume snapshot. "
       "This one has stopped and keeps its data, which may be the only copy of those entries: do not empty its folder. "
       "See \"When a replica has what the others lost\" in docs/lost-majority.md"));
+  return WithReason(loss, Reason::kLogContradicted);
 }
 
 }  // namespace

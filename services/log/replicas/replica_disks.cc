@@ -7,6 +7,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "services/common/base/errors.h"
+#include "services/common/base/status_fields.h"
 #include "services/common/monitoring/log.h"
 
 namespace fulmar::log {
@@ -42,11 +43,11 @@ void ReplicaDisks::HoldAgainstWatermarks(uint64_t free) {
                 {"effect", refuses ? "this replica counts as full" : "none yet"}});
   }
   low_ = low;
-  watermark_ =
-      refuses
-          ? errors::TooManyRequests(absl::StrCat("the disk of shard '", options_.shard_name, "' has less than ",
-                                                 options_.watermarks.refuse, " bytes free (broker.disk.refuse_bytes)"))
-          : absl::OkStatus();
+  watermark_ = absl::OkStatus();
+  if (!refuses) return;
+  const std::string text = absl::StrCat("the disk of shard '", options_.shard_name, "' has less than ",
+                                        options_.watermarks.refuse, " bytes free (broker.disk.refuse_bytes)");
+  watermark_ = WithReason(errors::TooManyRequests(text), Reason::kDiskBelowLimit);
 }
 
 DiskReport ReplicaDisks::Of(uint64_t id) const {

@@ -1,6 +1,7 @@
 #ifndef FULMAR_CLIENT_STATUS_H_
 #define FULMAR_CLIENT_STATUS_H_
 
+#include <cstdint>
 #include <iosfwd>
 #include <optional>
 #include <stdexcept>
@@ -8,6 +9,10 @@
 #include <utility>
 
 namespace fulmar::client {
+
+namespace internal {
+struct StatusFields;
+}  // namespace internal
 
 // Later versions may add codes.
 enum class Code {
@@ -44,8 +49,12 @@ class [[nodiscard]] Status {
   void ThrowIfError() const;
 
  private:
+  friend struct internal::StatusFields;
+
   Code code_ = Code::kOk;
   int protocol_code_ = 0;
+  int reason_ = 0;
+  uint64_t number_ = 0;
   std::string message_;
 };
 

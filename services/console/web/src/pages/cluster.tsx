@@ -17,8 +17,6 @@ import { Loaded, Notice, State } from "../parts/states";
 import { type Column, DataTable } from "../parts/table";
 import { t } from "../text";
 
-const ELECTION_MS = 10_000;
-
 const Size = ({ of }: { of?: bigint }) => (of === undefined ? <Figure /> : bytes(of));
 
 function Serving({ serving, problem }: { serving: boolean; problem: string }) {
@@ -61,32 +59,13 @@ export function Shards({ status }: { status: GetClusterStatusResponse }) {
   );
 }
 
-async function leaderOf(shard: string) {
-  const [log] = (await admin.listReplicas({ shard })).shards;
-  return { term: log?.term ?? 0n, id: log?.replicas.find(({ role }) => role === ReplicaRole.LEADER)?.id };
-}
-
-/** The old leader answers when it steps down, and another replica may win the election. */
-async function transfer(shard: string, to: bigint) {
-  const before = await leaderOf(shard);
-  if (before.id === to) return;
-  await admin.transferLeader({ shard, to });
-  for (const end = Date.now() + ELECTION_MS; Date.now() < end; ) {
-    const now = await leaderOf(shard).catch(() => undefined);
-    if (now?.id === to) return;
-    if (now?.id !== undefined && now.term > before.term) break;
-    await new Promise((wake) => setTimeout(wake, 250));
-  }
-  throw new Error(t.lead.failed);
-}
-
 function MakeLeader({ shard, id }: { shard: string; id: bigint }) {
   return (
     <Change label={t.lead.label} subject={`${shard} / ${id}`} size="compact-xs">
       <Confirm
         action={t.lead.action}
         command={["shard", "transfer", shard, String(id)]}
-        run={() => transfer(shard, id)}
+        run={() => admin.transferLeader({ shard, to: id })}
       >
         {t.lead.effect}
       </Confirm>

@@ -677,7 +677,6 @@ export const en = {
     label: "Make leader",
     action: "Change the leader",
     effect: "This replica takes over the shard. Clients pause briefly, no message is lost, and the charts begin anew.",
-    failed: "This replica has not taken over. The table shows which one leads.",
   },
 
   // Access

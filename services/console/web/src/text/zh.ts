@@ -635,7 +635,6 @@ export const zh: typeof en = {
     label: "设为 Leader",
     action: "切换 Leader",
     effect: "此副本将接管分片。客户端会短暂停顿，消息不会丢失，图表将重新开始记录。",
-    failed: "此副本未能接管。当前的 Leader 请见表格。",
   },
 
   // Access
