@@ -9,9 +9,9 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
-#include "fulmar/version.h"
 #include "nlohmann/json.hpp"
 #include "services/common/base/status.h"
+#include "services/common/net/curl_setup.h"
 
 namespace fulmar::tier {
 namespace {
@@ -47,8 +47,7 @@ absl::StatusOr<std::string> AskService(const CredentialService& service, const Q
   if (!question.form.empty()) curl_easy_setopt(curl.get(), CURLOPT_POSTFIELDS, question.form.c_str());
   curl_easy_setopt(curl.get(), CURLOPT_CUSTOMREQUEST, question.method);
   curl_easy_setopt(curl.get(), CURLOPT_HTTPHEADER, headers.get());
-  curl_easy_setopt(curl.get(), CURLOPT_NOSIGNAL, 1L);
-  curl_easy_setopt(curl.get(), CURLOPT_USERAGENT, absl::StrCat("fulmar/", Version()).c_str());
+  common::SetUpCurl(curl.get());
   curl_easy_setopt(curl.get(), CURLOPT_TIMEOUT, 5L);
   curl_easy_setopt(curl.get(), CURLOPT_WRITEFUNCTION, &TakeShortText);
   curl_easy_setopt(curl.get(), CURLOPT_WRITEDATA, &text);

@@ -19,9 +19,9 @@
 #include "absl/strings/strip.h"
 #include "absl/time/clock.h"
 #include "absl/time/time.h"
-#include "fulmar/version.h"
 #include "services/common/base/status.h"
 #include "services/common/base/status_fields.h"
+#include "services/common/net/curl_setup.h"
 #include "services/tier/credentials.h"
 
 namespace fulmar::tier {
@@ -174,8 +174,7 @@ absl::StatusOr<S3Client::Answer> S3Client::CallOnce(const Request& request) {
   answer.body.reserve(std::min<size_t>(request.answer_bytes, 2 * kPartBytes));
   curl_easy_setopt(curl, CURLOPT_URL, UrlOf(request).c_str());
   curl_easy_setopt(curl, CURLOPT_PROTOCOLS_STR, "http,https");
-  curl_easy_setopt(curl, CURLOPT_NOSIGNAL, 1L);
-  curl_easy_setopt(curl, CURLOPT_USERAGENT, absl::StrCat("fulmar/", Version()).c_str());
+  common::SetUpCurl(curl);
   curl_easy_setopt(curl, CURLOPT_BUFFERSIZE, kReceiveBytes);
   curl_easy_setopt(curl, CURLOPT_CONNECTTIMEOUT, kConnectSeconds);
   curl_easy_setopt(curl, CURLOPT_AWS_SIGV4, absl::StrCat("aws:amz:", options_.region, ":s3").c_str());

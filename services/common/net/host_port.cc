@@ -6,6 +6,7 @@
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
+#include "services/common/net/loopback.h"
 
 namespace fulmar::common {
 
@@ -41,7 +42,7 @@ std::string FormatHostPort(const HostPort& host_port) {
 
 bool IsLoopback(std::string_view address) {
   const absl::StatusOr<HostPort> parsed = ParseHostPort(address);
-  return parsed.ok() && (parsed->host == "localhost" || parsed->host == "::1" || parsed->host.starts_with("127."));
+  return parsed.ok() && IsLoopbackHost(parsed->host);
 }
 
 }  // namespace fulmar::common

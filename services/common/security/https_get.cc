@@ -7,8 +7,8 @@
 #include <memory>
 
 #include "absl/strings/str_cat.h"
-#include "fulmar/version.h"
 #include "services/common/base/status.h"
+#include "services/common/net/curl_setup.h"
 
 namespace fulmar::security {
 namespace {
@@ -53,11 +53,9 @@ absl::StatusOr<HttpsAnswer> CallHttps(const HttpsRequest& request, const std::st
   if (form != nullptr) curl_easy_setopt(curl, CURLOPT_POSTFIELDS, form->c_str());
   HttpsAnswer answer;
   curl_easy_setopt(curl, CURLOPT_ERRORBUFFER, detail.data());
-  // Firewalls refuse requests without it.
-  curl_easy_setopt(curl, CURLOPT_USERAGENT, absl::StrCat("fulmar/", Version()).c_str());
+  common::SetUpCurl(curl);
   curl_easy_setopt(curl, CURLOPT_URL, request.url.c_str());
   curl_easy_setopt(curl, CURLOPT_PROTOCOLS_STR, "https");
-  curl_easy_setopt(curl, CURLOPT_NOSIGNAL, 1L);
   curl_easy_setopt(curl, CURLOPT_TIMEOUT, kTimeoutSeconds);
   curl_easy_setopt(curl, CURLOPT_WRITEFUNCTION, &AppendToDocument);
   curl_easy_setopt(curl, CURLOPT_WRITEDATA, &answer.body);
