@@ -169,7 +169,7 @@ void LocalAdminView::FindByEitherId(broker::FindCommand command, index::Done<bro
   shard_.FindMessages(command, [this, command, done = std::move(done)](absl::StatusOr<broker::FindOutcome> found) mutable {
     if (!found.ok() || !found->messages.empty() || resolve_id_ == nullptr) return std::move(done)(std::move(found));
     resolve_id_(command.topic, command.message_id, [this, command, done = std::move(done)](absl::StatusOr<std::string> id) mutable {
-      if (absl::IsNotFound(id.status())) return std::move(done)(broker::FindOutcome());
+      if (absl::IsNotFound(id.status())) return std::move(done)(absl::StatusOr<broker::FindOutcome>(absl::in_place));
       if (!id.ok()) return std::move(done)(id.status());
       command.message_id = *std::move(id);
       shard_.FindMessages(std::move(command), std::move(done));

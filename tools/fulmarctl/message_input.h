@@ -6,10 +6,11 @@
 
 #include "absl/status/statusor.h"
 #include "fulmar/client/message.h"
+#include "services/client/producer/packer.h"
 
 namespace fulmar::ctl {
 
-inline constexpr size_t kMaxBodyBytes = 4 << 20;
+using client::internal::kMaxBodyBytes;
 // A line has the body twice: as text, which escapes can double, and in Base64, which adds a third.
 inline constexpr size_t kMaxJsonLineBytes = 4 * kMaxBodyBytes;
 

@@ -19,9 +19,20 @@ struct AutoNoneOrHostPort {
   std::string Describe(common::OptionFormat) const { return "auto, none or HOST:PORT"; }
 };
 
-struct AreDelayLevels {
-  bool Holds(const std::string& value) const { return classic::DelayLevels::Parse(value).has_value(); }
-  std::string Describe(common::OptionFormat) const { return "whole numbers with s, m, h or d, separated by spaces, each at most 100 years"; }
+template <>
+struct common::OptionValue<classic::DelayLevels> {
+  static constexpr char kNotation[] = "whole numbers with s, m, h or d, separated by spaces, each at most 100 years";
+  static std::string TypeName(OptionFormat format) { return OptionValue<std::string>::TypeName(format); }
+  static absl::StatusOr<classic::DelayLevels> Parse(const std::string& text, OptionFormat) {
+    if (std::optional<classic::DelayLevels> levels = classic::DelayLevels::Parse(text)) return *std::move(levels);
+    return absl::InvalidArgumentError(std::string("must be ") + kNotation);
+  }
+  static std::string ToText(const classic::DelayLevels& levels, OptionFormat) { return levels.text(); }
+};
+
+// Levels that could be read are valid, so this only describes them.
+struct AreDelayLevels : common::option_checks::Any {
+  std::string Describe(common::OptionFormat) const { return common::OptionValue<classic::DelayLevels>::kNotation; }
 };
 
 #define SERVER_OPTIONS(OPTION)                                                                                                    \
@@ -191,7 +202,7 @@ FULMAR_OPTIONS(RegistryOptions, "registry", "", REGISTRY_OPTIONS);
          "priorities may wait forever.")                                                                                            \
   OPTION(absl::Duration, delay_horizon, absl::Hours(24 * 3653), Between(absl::Seconds(1), absl::Hours(24 * 36525)), kRestart,       \
          "How far ahead the delivery time of a delayed message can be. Later ones are refused with ILLEGAL_DELIVERY_TIME.")         \
-  OPTION(std::string, delay_levels, classic::DelayLevels::kDefault, AreDelayLevels(), kRestart,                                     \
+  OPTION(classic::DelayLevels, delay_levels, classic::DelayLevels::Default(), AreDelayLevels(), kRestart,                           \
          "The delays of the levels that classic producers choose, as in RocketMQ's messageDelayLevel. A level beyond the last "     \
          "counts as the last. All brokers need the same value.")                                                                    \
   OPTION(int64_t, quota_topic_messages, 0, Between(int64_t{0}, int64_t{1} << 53), kRestart,                                         \

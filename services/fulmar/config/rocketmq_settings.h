@@ -24,7 +24,7 @@ inline std::map<std::string, std::string> AsRocketMqSettings(const ProcessOption
           {"fileReservedTime", absl::StrCat(absl::ToInt64Hours(options.broker.retention_time))},
           {"mappedFileSizeCommitLog", absl::StrCat(options.broker.log_segment_bytes)},
           {"maxMessageSize", absl::StrCat(classic::SendLimits().max_body_bytes)},
-          {"messageDelayLevel", classic::DelayLevels::Parse(options.broker.delay_levels)->text()},
+          {"messageDelayLevel", options.broker.delay_levels.text()},
           {"timerMaxDelaySec", absl::StrCat(absl::ToInt64Seconds(options.broker.delay_horizon))},
           {"transactionTimeOut", ms(options.broker.transaction_first_check)},
           {"transactionCheckInterval", ms(options.broker.transaction_check_interval)},

@@ -140,7 +140,7 @@ broker::ShardOptions ShardOptionsOf(const ProcessOptions& options) {
   out.min_retry_delay = in.receive_min_retry_delay;
   out.max_parked_receives = in.receive_max_parked;
   out.max_in_flight_per_group = in.receive_max_in_flight_per_group;
-  out.delay_levels = classic::DelayLevels::Parse(in.delay_levels)->delays();
+  out.delay_levels = in.delay_levels.delays();
   out.priority_age_step = in.receive_priority_age_step;
   const auto quota = [](int64_t messages, int64_t bytes) {
     return index::RateQuota{.messages = static_cast<uint64_t>(messages), .bytes = static_cast<uint64_t>(bytes)};
