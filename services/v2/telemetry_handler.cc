@@ -43,6 +43,7 @@ class TelemetryHandler::Stream final : public common::ServerStream<pb::Telemetry
         owner_(owner),
         client_id_(CallInfoOf(call.context()).client_id),
         nonce_(CallInfoOf(call.context()).nonce),
+        is_of_our_library_(nonce_ != 0 || call.context().Header("x-mq-client-version").starts_with("fulmar-")),
         opened_at_(owner.host_.Now()),
         may_overlook_(TraitsOf(CallInfoOf(call.context()).language).overlooks_early_settings) {}
 
@@ -85,7 +86,7 @@ class TelemetryHandler::Stream final : public common::ServerStream<pb::Telemetry
 
   OpenStream Describe() {
     absl::MutexLock lock(&mutex_);
-    return {info(), opened_at_, role_, produced_, has_had_twin_,
+    return {info(), opened_at_, role_, produced_, has_had_twin_, is_of_our_library_,
             [self = shared_from_this()](pb::TelemetryCommand command, Taken taken) { self->Write(std::move(command), std::move(taken)); }};
   }
 
@@ -245,6 +246,7 @@ class TelemetryHandler::Stream final : public common::ServerStream<pb::Telemetry
   TelemetryHandler& owner_;
   const std::string client_id_;
   const uint64_t nonce_;
+  const bool is_of_our_library_;
   const absl::Time opened_at_;
   std::atomic<bool> has_had_twin_ = false;
   bool may_overlook_;              // the first answer to its settings, which is still to come

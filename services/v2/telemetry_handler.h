@@ -73,6 +73,7 @@ class TelemetryHandler {
     Role role = Role::kNotSaid;
     std::vector<std::string> topics;  // that a producer has named
     bool has_had_twin = false;        // another stream with its id and nonce was open at the same time
+    bool is_of_our_library = false;
     std::function<void(pb::TelemetryCommand, Taken)> write;
   };
   // The newest comes last. They may be of different clients and users, because anybody can choose any id.

@@ -89,19 +89,54 @@ def _(context):
         await_committed(server, "orders")
 
 
-@case("C++ namesakes: after the sender has gone, the rollback of a producer with its id is only noted")
+@case("C++ namesakes: after the sender has gone, the rollback of a producer that ran beside it is only noted")
 def _(context):
     server = context.server(*QUICK_CHECKS)
     with agent_of(context, client_id="program") as agent:
         sender = Producer(agent, server.endpoint, "orders", checker=["unknown"])
+        other = Producer(agent, server.endpoint, "orders", checker=["rollback"])
         prepare(sender, "orders")
         sender.stop()
-        other = Producer(agent, server.endpoint, "orders", checker=["rollback"])
         delivered(other, HALVES)
         other.stop()
     with agent_of(context) as agent:
         Producer(agent, server.endpoint, "orders", checker=["commit"])
         await_committed(server, "orders")
+
+
+@case("C++ namesakes: a producer that starts again with its id rolls its earlier transactions back at once", gate=True)
+def _(context):
+    server = context.server(*QUICK_CHECKS)
+
+    def await_rolled_back(what):
+        until(lambda: not server.json("transaction", "list"), 30, f"the rollback of {what} counts")
+
+    with agent_of(context, client_id="program") as agent:
+        prepare(Producer(agent, server.endpoint, "orders", checker=["unknown"]), "orders")
+    with agent_of(context, client_id="program") as agent:
+        Producer(agent, server.endpoint, "orders")
+        PushConsumer(agent, server.endpoint, "g", {"other": "*"})
+        restarted = Producer(agent, server.endpoint, "orders", checker=["rollback"])
+        await_rolled_back("the restarted program")
+        restarted.stop()
+
+        replaced = Producer(agent, server.endpoint, "orders", checker=["unknown"])
+        prepare(replaced, "orders")
+        replaced.stop()
+        Producer(agent, server.endpoint, "orders", checker=["rollback"])
+        await_rolled_back("the producer that replaces it")
+
+
+@case("C++ namesakes: a producer of another topic is not asked, although it starts in the place of the sender")
+def _(context):
+    server = context.server(*QUICK_CHECKS)
+    with agent_of(context, client_id="host@17@program") as agent:
+        prepare(Producer(agent, server.endpoint, "orders", checker=["unknown"]), "orders")
+    with agent_of(context, client_id="host@17@program") as agent:
+        other = Producer(agent, server.endpoint, "other", checker=["rollback"])
+        Producer(agent, server.endpoint, "orders", checker=["unknown", "unknown", "commit"])
+        await_committed(server, "orders")
+        same(other.deliveries(), [], "questions to the producer of another topic")
 
 
 @case("C++ client: ordered sends stay pipelined when other topics have used up a connection")

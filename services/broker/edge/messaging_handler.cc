@@ -17,7 +17,6 @@
 #include "services/common/base/client_roles.h"
 #include "services/common/base/errors.h"
 #include "services/common/base/status.h"
-#include "services/common/monitoring/log.h"
 #include "services/v2/call_info_convert.h"
 #include "services/v2/client_traits.h"
 #include "services/v2/status_convert.h"
@@ -94,18 +93,6 @@ std::vector<common::OutBytes> ToParts(const absl::StatusOr<PullOutcome>& outcome
   if (outcome->for_archive) AddForArchive(*outcome->for_archive, next);
   parts.push_back(common::ToOutBytes(next));
   return parts;
-}
-
-// RocketMQ gives an ordered group each queue in order. Here the order is that of message groups, so say when there are none.
-void WarnIfUnordered(Shard& shard, const std::string& group, const std::string& topic) {
-  shard.DescribeTopic(topic, [group](const absl::StatusOr<TopicState>& state) {
-    if (!state.ok() || state->has_message_groups || state->definition.type == index::TopicType::kFifo) return;
-    if (std::none_of(state->queues.begin(), state->queues.end(), [](const QueueState& queue) { return queue.next_offset > queue.min_offset; })) return;
-    FULMAR_LOG_EVERY(absl::Seconds(10), kWarn, "ordered_group_without_message_groups",
-                     {{"group", group},
-                      {"topic", state->definition.name},
-                      {"remedy", "send with a message group or sharding key, or to a topic of type fifo, which keeps the order of each queue"}});
-  });
 }
 
 // Our C++ client adds a field to the official protocol, by which it says that nobody has seen the message.
@@ -348,9 +335,6 @@ void MessagingHandler::ResolveConsumer(const CallInfo& call, std::string group, 
                                        absl::AnyInvocable<void(absl::StatusOr<index::GroupDefinition>) &&> done) {
   ResolveGroup(std::move(group), [this, client = ClientOf(call), topics = std::move(topics),
                                   done = std::move(done)](absl::StatusOr<index::GroupDefinition> definition) mutable {
-    if (definition.ok() && definition->order == index::DeliveryOrder::kFifo) {
-      for (const std::string& topic : topics) WarnIfUnordered(shard_, definition->name, topic);
-    }
     if (!definition.ok() || topics.empty() || definition->mode != index::ConsumeMode::kBroadcast) return std::move(done)(std::move(definition));
     // A client that has its settings may expect everything that is sent from now on.
     const std::string name = definition->name;
@@ -418,7 +402,7 @@ void MessagingHandler::AskProducer(const std::string& client_id, const OrphanedT
     if (max_bytes > 0 && command.ByteSizeLong() > max_bytes) LeaveOutBody(*check.mutable_message());
     return command;
   };
-  const std::vector<Namesakes::Stream> streams = namesakes_.Choose(telemetry_.StreamsOf(client_id), question);
+  const std::vector<Namesakes::Stream> streams = namesakes_.Choose(telemetry_.StreamsOf(client_id), question, Now());
   if (streams.empty()) return std::move(done)(false);
   for (size_t i = 0; i + 1 < streams.size(); ++i) streams[i].write(make(streams[i].call), [](bool) {});
   streams.back().write(make(streams.back().call), std::move(done));

@@ -1,7 +1,6 @@
 #include "services/broker/edge/namesakes_handler.h"
 
 #include <algorithm>
-#include <string_view>
 #include <utility>
 
 #include "absl/algorithm/container.h"
@@ -10,43 +9,37 @@
 namespace fulmar::broker {
 namespace {
 
-// Only our C++ client lets applications choose the id. The ids that C++ clients make begin with "HOST@PID@" or, in
-// Apache's, with "HOST@PID#".
-bool HasChosenId(const v2edge::CallInfo& call) {
-  if (call.nonce != 0) return true;
-  if (call.language != "CPP") return false;
-  const size_t at = call.client_id.find('@');
-  const size_t after_pid = at == std::string_view::npos ? at : call.client_id.find_first_not_of("0123456789", at + 1);
-  if (after_pid == std::string_view::npos || after_pid == at + 1) return true;
-  return call.client_id[after_pid] != '@' && call.client_id[after_pid] != '#';
-}
+// The clients of one program connect again within a second or two of each other.
+constexpr absl::Duration kTwinsHaveMetAfter = absl::Seconds(5);
 
-// Producers without a nonce name a further topic only when they connect again. So one that was connected before the
-// message was sent, and has had its id to itself, is the sender.
-bool ProducesTo(const Namesakes::Stream& stream, const std::string& topic, const MessageView& half) {
-  if (stream.role != Namesakes::Stream::Role::kProducer) return false;
-  if (absl::c_linear_search(stream.topics, topic)) return true;
-  return stream.call.nonce == 0 && !stream.has_had_twin && absl::ToUnixMillis(stream.opened) <= half.store_time_ms;
+// Version 0.2.0 gives producers no nonce, and names a further topic only when it connects again. So such a producer may
+// be of any topic, unless it shares its id with others and has said which topics are its own.
+bool MayHaveUnnamedTopics(const Namesakes::Stream& stream, absl::Time connected_by) {
+  return stream.role == Namesakes::Stream::Role::kProducer && stream.call.nonce == 0 && stream.opened <= connected_by &&
+         (stream.topics.empty() || !stream.has_had_twin);
 }
 
 }  // namespace
 
-std::vector<Namesakes::Stream> Namesakes::Choose(std::vector<Stream> streams, const OrphanedTransaction& question) {
+std::vector<Namesakes::Stream> Namesakes::Choose(std::vector<Stream> streams, const OrphanedTransaction& question,
+                                                 absl::Time now) {
   const absl::StatusOr<MessageView> half = ParseMessageRecord(question.record.view());
   std::erase_if(streams, [&](const Stream& stream) {
     return stream.role == Stream::Role::kConsumer || !stream.call.caller.CheckPub(question.topic).ok();
   });
   if (!half.ok() || streams.empty()) return {};
-  if (!HasChosenId(streams.back().call)) return {std::move(streams.back())};
+  if (!streams.back().is_of_our_library) return {std::move(streams.back())};  // other clients make their own ids
 
-  const auto sender = std::find_if(streams.rbegin(), streams.rend(), [&](const Stream& stream) {
-    return stream.call.nonce != 0 && ClientHash(stream.call.client_id, stream.call.nonce) == half->sender;
+  const auto names_topic = [&](const Stream& stream) { return absl::c_linear_search(stream.topics, question.topic); };
+  const bool any_names_topic = absl::c_any_of(streams, names_topic);
+  const absl::Time connected_by = std::max(absl::FromUnixMillis(half->store_time_ms), now - kTwinsHaveMetAfter);
+  std::erase_if(streams, [&](const Stream& stream) {
+    return !(any_names_topic ? names_topic(stream) : MayHaveUnnamedTopics(stream, connected_by));
   });
-  if (sender != streams.rend()) {
-    streams = {*sender};
-  } else {
-    std::erase_if(streams, [&](const Stream& stream) { return !ProducesTo(stream, question.topic, *half); });
-  }
+  const auto is_other = [&](const Stream& stream) {
+    return ClientHash(stream.call.client_id, stream.call.nonce) != half->sender;
+  };
+  if (!absl::c_all_of(streams, is_other)) std::erase_if(streams, is_other);
   if (!streams.empty()) AwaitAnswers({question.transaction_id, std::string(streams.front().call.client_id)}, streams);
   return streams;
 }

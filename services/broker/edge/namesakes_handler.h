@@ -23,8 +23,8 @@ class Namesakes {
  public:
   using Stream = v2edge::TelemetryHandler::OpenStream;
 
-  // Returns those of an id's streams that are to be asked: the sender's, or else those of all producers of the topic.
-  std::vector<Stream> Choose(std::vector<Stream> streams, const OrphanedTransaction& question);
+  // Returns those of an id's streams that are to be asked: the producers of the topic, or only the sender among them.
+  std::vector<Stream> Choose(std::vector<Stream> streams, const OrphanedTransaction& question, absl::Time now);
   // A checker has said "roll back". Returns whether all that were asked with it have said so too.
   bool AllRollBack(const std::string& transaction_id, const v2edge::CallInfo& checker);
 

@@ -11,7 +11,8 @@ namespace {
 using testing::ElementsAre;
 using testing::IsEmpty;
 
-// Streams go by the numbers of their connections. The message was sent to "orders" at second 100.
+// Streams go by the numbers of their connections. The message was sent to "orders" at second 100, and now is second
+// 202.
 class NamesakesTest : public testing::Test {
  protected:
   using Role = Namesakes::Stream::Role;
@@ -21,7 +22,8 @@ class NamesakesTest : public testing::Test {
     stream.call = {.client_id = "app", .language = "CPP", .connection = connection, .nonce = nonce};
     stream.opened = absl::FromUnixSeconds(200);
     stream.role = Role::kProducer;
-    stream.topics = {std::move(topic)};
+    if (!topic.empty()) stream.topics = {std::move(topic)};
+    stream.is_of_our_library = true;
     return stream;
   }
 
@@ -32,7 +34,7 @@ class NamesakesTest : public testing::Test {
     AddSender(record, ClientHash("app", nonce_of_sender));
     const OrphanedTransaction question{"orders", common::SharedBytes(std::move(record)), "id"};
     std::vector<uint64_t> asked;
-    for (const Namesakes::Stream& one : namesakes_.Choose(std::move(streams), question))
+    for (const Namesakes::Stream& one : namesakes_.Choose(std::move(streams), question, absl::FromUnixSeconds(202)))
       asked.push_back(one.call.connection);
     return asked;
   }
@@ -45,6 +47,7 @@ class NamesakesTest : public testing::Test {
 TEST_F(NamesakesTest, ConsumersAndProducersOfOtherTopicsAreNotAsked) {
   Namesakes::Stream consumer = Producing(3, "orders"), silent = Producing(4, "orders");
   consumer.role = Role::kConsumer;
+  silent.topics.clear();
   silent.role = Role::kNotSaid;
 
   EXPECT_THAT(Asked({Producing(1, "orders"), Producing(2, "other"), consumer, silent}), ElementsAre(1));
@@ -52,8 +55,9 @@ TEST_F(NamesakesTest, ConsumersAndProducersOfOtherTopicsAreNotAsked) {
   EXPECT_THAT(Asked({Producing(2, "other"), consumer, silent}), IsEmpty());
 }
 
-TEST_F(NamesakesTest, ASenderWithANonceIsAskedAloneWhateverItHasNamed) {
-  EXPECT_THAT(Asked({Producing(1, "other", 7), Producing(2, "orders", 8)}, 7), ElementsAre(1));
+TEST_F(NamesakesTest, TheSenderIsAskedAloneButOnlyIfItProducesToTheTopic) {
+  EXPECT_THAT(Asked({Producing(1, "orders", 7), Producing(2, "orders", 8)}, 7), ElementsAre(1));
+  EXPECT_THAT(Asked({Producing(1, "other", 7), Producing(2, "orders", 8)}, 7), ElementsAre(2));
   EXPECT_THAT(Asked({Producing(2, "orders", 8), Producing(3, "other", 9)}, 7), ElementsAre(2));
 }
 
@@ -65,24 +69,32 @@ TEST_F(NamesakesTest, ProducersThatCannotBeToldApartMustAllRollBack) {
   EXPECT_TRUE(RollbackCounts(1));
 }
 
-TEST_F(NamesakesTest, AProducerThatHasHadItsIdToItselfNeedNotNameTheTopic) {
-  Namesakes::Stream early = Producing(1, "other");
-  early.opened = absl::FromUnixSeconds(50);
-  EXPECT_THAT(Asked({early}), ElementsAre(1));
+TEST_F(NamesakesTest, AProducerWithoutANonceNeedNotNameTheTopicOnceItsTwinsHaveHadTimeToConnect) {
+  Namesakes::Stream stream = Producing(1, "other");
+  EXPECT_THAT(Asked({stream}), IsEmpty());
 
-  early.has_had_twin = true;
-  EXPECT_THAT(Asked({early}), IsEmpty());
+  stream.opened = absl::FromUnixSeconds(190);
+  EXPECT_THAT(Asked({stream}), ElementsAre(1));
+
+  stream.has_had_twin = true;
+  EXPECT_THAT(Asked({stream}), IsEmpty());
+
+  stream.topics.clear();
+  EXPECT_THAT(Asked({stream}), ElementsAre(1)) << "one client with two streams, which lists no topics";
+
+  stream.call.nonce = 7;
+  EXPECT_THAT(Asked({stream}, 7), IsEmpty());
 }
 
-TEST_F(NamesakesTest, OfAClientThatHasMadeItsOwnIdTheNewestStreamIsAsked) {
-  for (const auto& [id, language] : {std::pair("host@17@0A1B", "CPP"), {"host@17#0_x", "CPP"}, {"any", "JAVA"}}) {
+TEST_F(NamesakesTest, TheFormOfAnIdSaysNothing) {
+  for (const bool is_of_our_library : {true, false}) {
     std::vector streams = {Producing(1, "orders"), Producing(2, "other")};
     for (Namesakes::Stream& stream : streams) {
-      stream.call.client_id = id;
-      stream.call.language = language;
+      stream.call.client_id = "host@17@0A1B";
+      stream.is_of_our_library = is_of_our_library;
     }
 
-    EXPECT_THAT(Asked(streams), ElementsAre(2)) << id;
+    EXPECT_THAT(Asked(streams), ElementsAre(is_of_our_library ? 1 : 2)) << "of other clients, the newest is asked";
   }
 }
 

@@ -9,7 +9,6 @@
 #include <algorithm>
 #include <ctime>
 #include <fstream>
-#include <functional>
 #include <sstream>
 
 #include "services/client/base/chance.h"
@@ -17,6 +16,7 @@
 #include "services/client/base/status_fields.h"
 #include "services/client/base/timing.h"
 #include "services/common/grpc/direct_channel.h"
+#include "services/common/net/loopback.h"
 #include "services/common/security/signing.h"
 
 namespace fulmar::client::internal {
@@ -158,8 +158,6 @@ Result<Dialer> Dialer::Create(ConnectionOptions options) {
   return Dialer(std::move(options), *credentials);
 }
 
-void Dialer::AddNonce() { nonce_ = std::to_string(std::hash<std::string>()(NewClientId())); }
-
 std::shared_ptr<grpc::Channel> Dialer::Dial(const std::string& address) const {
   grpc::ChannelArguments arguments;
   arguments.SetMaxReceiveMessageSize(-1);
@@ -170,8 +168,7 @@ std::shared_ptr<grpc::Channel> Dialer::Dial(const std::string& address) const {
   arguments.SetInt(GRPC_ARG_DNS_MIN_TIME_BETWEEN_RESOLUTIONS_MS, 1000);
   arguments.SetInt(GRPC_ARG_KEEPALIVE_TIME_MS, 30'000);
   // An application may need its proxy to reach a cluster, but no proxy can reach this machine's loopback.
-  const bool is_local =
-      address.starts_with("127.") || address.starts_with("localhost:") || address.starts_with("[::1]:");
+  const bool is_local = common::IsLoopbackHost(address.substr(0, address.rfind(':')));
   return is_local ? common::DirectChannel(address, credentials_, arguments)
                   : grpc::CreateCustomChannel(address, credentials_, arguments);
 }

@@ -1,6 +1,7 @@
 #ifndef FULMAR_CLIENT_PROTOCOL_DIALER_H_
 #define FULMAR_CLIENT_PROTOCOL_DIALER_H_
 
+#include <cstdint>
 #include <memory>
 #include <string>
 #include <utility>
@@ -24,8 +25,8 @@ class Dialer {
   static Result<Dialer> Create(ConnectionOptions options);
 
   const ConnectionOptions& options() const { return options_; }
-  // From now on, calls carry a random number by which shards tell this client from others with its id.
-  void AddNonce();
+  // From now on, calls carry this number, by which shards tell this client from others with its id.
+  void SetNonce(uint64_t nonce) { nonce_ = std::to_string(nonce); }
   std::shared_ptr<grpc::Channel> Dial(const std::string& address) const;
   // Sets the deadline, and the headers with the signature. An empty `client_id` is that of the options.
   void Prepare(grpc::ClientContext& context, Duration timeout, const std::string& client_id = "") const;

@@ -1,8 +1,11 @@
 #include "services/client/session/namesakes.h"
 
 #include <mutex>
+#include <set>
 #include <utility>
 #include <vector>
+
+#include "services/client/base/chance.h"
 
 namespace fulmar::client::internal {
 namespace {
@@ -10,6 +13,7 @@ namespace {
 struct AllClients {
   std::mutex mutex;
   std::vector<const Namesake*> clients;
+  std::set<uint64_t> sender_nonces;
 };
 
 // Never destroyed, because a client may be a static object too.
@@ -35,6 +39,19 @@ void Namesake::TellOthersOfGoodbye() const {
   const std::lock_guard lock(OfProcess().mutex);
   for (const Namesake* other : OfProcess().clients)
     if (other != this && other->client_id_ == client_id_) other->on_goodbye_();
+}
+
+std::shared_ptr<const uint64_t> TakeSenderNonce(const std::string& client_id) {
+  const auto give_back = [](const uint64_t* nonce) {
+    const std::lock_guard lock(OfProcess().mutex);
+    OfProcess().sender_nonces.erase(uint64_t{*nonce});
+  };
+  const std::lock_guard lock(OfProcess().mutex);
+  for (size_t number = 0;; ++number) {
+    // Half messages store the nonce, and Score() is the same in all versions.
+    const auto [nonce, was_free] = OfProcess().sender_nonces.insert(Score(client_id, std::to_string(number)));
+    if (was_free) return {&*nonce, give_back};
+  }
 }
 
 }  // namespace fulmar::client::internal

@@ -65,8 +65,12 @@ Result<std::unique_ptr<Session>> Session::Create(ConnectionOptions options, Prof
   const bool may_have_namesake = !options.client_id.empty();
   Result<Dialer> dialer = Dialer::Create(std::move(options));
   if (!dialer.ok()) return dialer.status();
-  if (may_have_namesake) dialer->AddNonce();
-  return std::make_unique<Session>(*std::move(dialer), std::move(profile));
+  const bool is_sender = may_have_namesake && profile.role == Role::kProducer && profile.is_present;
+  auto sender_nonce = is_sender ? TakeSenderNonce(dialer->options().client_id) : nullptr;
+  if (may_have_namesake) dialer->SetNonce(is_sender ? *sender_nonce : std::hash<std::string>()(NewClientId()));
+  auto session = std::make_unique<Session>(*std::move(dialer), std::move(profile));
+  session->sender_nonce_ = std::move(sender_nonce);
+  return session;
 }
 
 Status NoSubscription(const std::string& topic) {
@@ -297,6 +301,7 @@ void Session::Close(const Task& done) {
   if (std::exchange(is_closed_, true)) return;
   presence_.Leave([this, done] {
     if (profile_.is_present) namesake_.TellOthersOfGoodbye();
+    sender_nonce_.reset();
     rpc_.Close();
     closed_.Set();
     done();

@@ -105,6 +105,7 @@ class Session {
   bool is_started_ = false, is_closed_ = false;
   Event closed_;
   Namesake namesake_;
+  std::shared_ptr<const uint64_t> sender_nonce_;
 };
 
 // How long a client waits for servers to accept it, or a change of it.
