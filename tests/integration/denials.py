@@ -48,6 +48,32 @@ def _(context):
     check("rights_doubtful" not in server.text(), "a warning about a good file")
 
 
+@case("denials: a failed message cannot be sent back as one of a topic that the user may not read", gate=True)
+def _(context):
+    users = {
+        "app": "roles: [all], deny: {sub: [eu%salaries, eu%elsewhere]}",
+        "plain": 'groups: ["*"], sub: [salaries, stock]',
+        "spaced": 'groups: ["*"], sub: ["eu%*"]',
+    }
+    lines = "".join(f"  {name}: {{secret: {SECRET}, {rights}}}\n" for name, rights in users.items())
+    server = context.server(f"--security.acl={context.write('users.yaml', ROLES + lines)}")
+    operator = as_user(context, "operator")
+    for topic in ("eu%salaries", "eu%orders", "stock"):
+        server.ctl("topic", "create", topic, *operator)
+
+    def send_back(user, topic):
+        header = {"producerGroup": "p", "topic": "%RETRY%eu%billing", "reconsumeTimes": "1", "maxReconsumeTimes": "0"}
+        return Connection(server).ask(10, b"x", user=user, properties=f"RETRY_TOPIC\1{topic}\2", **header)
+
+    for user, topic in (("app", "salaries"), ("app", "eu%salaries"), ("app", "elsewhere"), ("plain", "salaries")):
+        check("lacks the right 'sub'" in send_back(user, topic)[1], user, topic)
+    for user, topic in (("app", "orders"), ("spaced", "eu%orders"), ("plain", "stock"), ("spaced", "stock")):
+        same(send_back(user, topic), (0, ""), f"{user} in {topic}")
+    letters = server.json("receive", "%DLQ%eu%billing", "--group", "reader", "--max", 9, *operator)
+    origins = [letter["deadLetterOf"]["topic"] for letter in letters]
+    same(origins, ["eu%orders", "eu%orders", "stock", "eu%stock"], "the topics of the copies")
+
+
 @case("denials: what looks like one denies; acl show, doctor and the log report it and patterns in vain", gate=True)
 def _(context):
     acl = write_users(context, 'pub: ["*", "!salaries", "wages=DENY", "orders=PUB|SUB"]')

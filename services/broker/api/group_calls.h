@@ -78,6 +78,7 @@ struct FailedCopy {
   int32_t delay_level = 0;
   int32_t retries = 0;  // this one included
   int32_t max_retries = -1;
+  std::function<absl::Status(const std::string& topic)> check_topic = nullptr;  // as that of a FailedMessage
 };
 
 // What a shard does for groups whose members share the queues among themselves and keep their own place in each, as

@@ -44,6 +44,21 @@ absl::Status AdmitCopy(ShardContext& context, const ClientRef& client, uint64_t 
   return context.quotas.AdmitSend({}, {.client_id = {}, .quota = client.quota}, 1, bytes, context.NowMs());
 }
 
+// Returns the topic as whose message the copy will reach the group, if the client may read that. Ordered Java listeners
+// name it without the namespace, which the group has too. But a group may also just have a '%' in its name.
+absl::StatusOr<std::string> TopicOfCopy(ShardContext& context, const FailedCopy& copy, const MessageView& message) {
+  const auto check = [&copy](const std::string& name) {
+    return copy.check_topic == nullptr ? absl::OkStatus() : copy.check_topic(name);
+  };
+  std::string topic = message.origin_topic.empty() ? copy.topic : std::string(message.origin_topic);
+  if (topic.empty()) return topic;
+  const std::string name_space = copy.group.substr(0, copy.group.find('%') + 1);
+  if (!topic.starts_with(name_space) && (context.state.FindTopic(name_space + topic) != nullptr || !check(topic).ok()))
+    topic.insert(0, name_space);
+  FULMAR_RETURN_IF_ERROR(check(topic));
+  return topic;
+}
+
 }  // namespace
 
 absl::StatusOr<FailedMessages::Place> FailedMessages::FindIn(const Topic* topic, LogPosition position) const {
@@ -133,18 +148,14 @@ std::optional<FailedMessages::Place> FailedMessages::OriginalAmong(const std::ve
 void FailedMessages::SendBack(FailedCopy copy, const std::vector<FoundMessage>& namesakes, index::DoneStatus done) {
   const absl::StatusOr<MessageView> view = ParseMessageRecord(copy.record);
   if (!view.ok()) return std::move(done)(view.status());
+  absl::StatusOr<std::string> topic = TopicOfCopy(context_, copy, *view);
+  if (!topic.ok()) return std::move(done)(topic.status());
   if (absl::Status over = AdmitCopy(context_, copy.client, copy.record.size()); !over.ok())
     return std::move(done)(std::move(over));
-  std::string topic = view->origin_topic.empty() ? copy.topic : std::string(view->origin_topic);
-  // Ordered Java listeners name it without the namespace, which the group has too.
-  if (const size_t end = copy.group.find('%'); end != std::string::npos) {
-    std::string whole = absl::StrCat(copy.group.substr(0, end + 1), topic);
-    if (context_.state.FindTopic(whole) != nullptr) topic = std::move(whole);
-  }
   const int32_t failures = FailuresOf(copy);
   Settle({.group = copy.group,
           .record = common::SharedBytes(std::move(copy.record)),
-          .topic = std::move(topic),
+          .topic = *std::move(topic),
           .since_ms = absl::ToUnixMillis(context_.env.clock.Now()),
           .failures = failures,
           .delay_level = copy.delay_level,

@@ -70,12 +70,15 @@ void WarnOfMissingLevel(const std::vector<Property>& properties, const DelayLeve
                     {"remedy", "set broker.delay.levels to the messageDelayLevel that the producer expects"}});
 }
 
-// A message that is sent back reaches the group as one of `topic`. Ordered Java listeners name that without the
-// namespace, which the group has too.
+// A message that is sent back reaches the group as one of `topic`, to which the shard may add the group's namespace.
+// The shard checks the name that it chooses, but it knows only its own topics. So a denial of the whole name counts
+// here.
 absl::Status CheckSendsBack(const security::Caller& caller, std::string_view group, std::string_view topic) {
   if (topic.empty() || caller.rights() == nullptr) return caller.CheckGroup(group);
   const std::string whole = absl::StrCat(group.substr(0, group.find('%') + 1), topic);
-  return caller.CheckConsume(group, caller.rights()->MaySub(whole) ? whole : topic);
+  security::Rights all_but_denied = *caller.rights();
+  all_but_denied.sub = {"*"};
+  return all_but_denied.MaySub(whole) ? caller.CheckGroup(group) : caller.CheckConsume(group, whole);
 }
 
 class Sender {
@@ -157,7 +160,9 @@ class Sender {
                            .record = record->message.record.Flat(),
                            .delay_level = level,
                            .retries = header.reconsume_times,
-                           .max_retries = header.max_reconsume_times},
+                           .max_retries = header.max_reconsume_times,
+                           .check_topic = [caller = call.caller, group](
+                                              const std::string& topic) { return caller.CheckConsume(group, topic); }},
         OnLoop<absl::Status>(core_.loop, [this, outcome = std::move(outcome), topic = header.topic,
                                           here = call.session->local(),
                                           reply = std::move(reply)](const absl::Status& stored) mutable {
