@@ -193,7 +193,8 @@ class ShardInspector final : public Inspector {
       reading.in_flight += progress.out();
       reading.waiting_retry += queue->WaitingForRetry();
       if (const OrderedQueue* ordered = progress.ordered())
-        reading.waiting_in_order += ordered->waiting() + ordered->flights() - ordered->lines();
+        reading.waiting_in_order += ordered->waiting() + ordered->flights() - ordered->lines() +
+                                    ordered->WaitingFromFront(queue->queue.counters.next);
       if (lag > 0 && detail == Detail::kAll) LookAtOldest(queue->queue, progress, reading);
     }
     if (detail == Detail::kCounters) return reading;

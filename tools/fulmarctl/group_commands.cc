@@ -55,7 +55,7 @@ struct GroupArguments {
 
 void AddSettings(CLI::App& command, const std::shared_ptr<GroupArguments>& arguments) {
   command.add_option("NAME", arguments->name, "The consumer group's name")->required();
-  command.add_option("--order", arguments->order, "fifo: deliver each message group in order; concurrent: deliver everything at once. Without it, topics of type fifo and mixed are delivered in order")
+  command.add_option("--order", arguments->order, "fifo: deliver each message group in order, and other messages in the order of their queue; concurrent: deliver everything at once. Without it, the message groups of fifo and mixed topics are delivered in order")
       ->check(CLI::IsMember({"concurrent", "fifo"}, CLI::ignore_case));
   command.add_option("--mode", arguments->mode, "clustering: the clients share the messages; broadcast: each client gets all messages that are sent after its start")
       ->check(CLI::IsMember({"clustering", "broadcast"}, CLI::ignore_case));

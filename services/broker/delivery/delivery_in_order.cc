@@ -17,9 +17,11 @@ constexpr int32_t kLookAhead = 256;
 
 // One message of each message group. Push consumers get no more: each of them works through an answer in its own way, so the next message of a
 // group leaves when the one before it is done. A simple consumer's code sees the order of the answer, and gets more of the same groups behind.
+// A group that has asked for order also gets the messages without a message group in the order of their queue, one at a time.
 Delivery::Pass Delivery::FillInOrder(Subscription& subscription, WaitingReceive& receive, int64_t room, int32_t& budget) {
   const size_t queues = subscription.queues().size();
   if (queues == 0) return Pass::kNothing;
+  const bool by_queue = subscription.group->definition.order == index::DeliveryOrder::kFifo;
   uint64_t bytes = 0;
   const auto full = [&] { return IsFull(receive, bytes); };
   TakeLeft(subscription, receive, room, bytes, budget);
@@ -33,11 +35,12 @@ Delivery::Pass Delivery::FillInOrder(Subscription& subscription, WaitingReceive&
       readable = taken != Taken::kQueueWaits;
       if (taken == Taken::kHeld) --room;
     };
+    const auto has_its_turn = [&](std::optional<int64_t> head) { return head && !(by_queue && order.MustWaitInQueue(*head)); };
     // One that has expired sets free the next of its group, whether that was delivered before or not.
     while (readable && !full() && budget > 0) {
-      if (const std::optional<int64_t> due = order.NextReady()) {
+      if (const std::optional<int64_t> due = order.NextReady(); has_its_turn(due)) {
         take(*due);
-      } else if (const std::optional<int64_t> open = room > 0 ? order.NextWaiting() : std::nullopt) {
+      } else if (const std::optional<int64_t> open = room > 0 ? order.NextWaiting() : std::nullopt; has_its_turn(open)) {
         take(*open);
       } else {
         break;
@@ -54,6 +57,8 @@ Delivery::Pass Delivery::FillInOrder(Subscription& subscription, WaitingReceive&
       } else if (!entry.ok()) {
         NoteUnreadable(subscription);
         readable = false;
+      } else if (by_queue && order.StopFrontAt((*entry)->group)) {
+        break;
       } else if (order.Offer((*entry)->group)) {
         take(offset);
       } else {

@@ -95,6 +95,17 @@ bool OrderedQueue::Follows(int64_t earlier, int64_t offset) const {
   });
 }
 
+bool OrderedQueue::MustWaitInQueue(int64_t head) const {
+  const bool is_lineless = IsLineless(head);
+  if (!is_lineless && !lone_heads_.contains(head)) return false;
+  if (!lone_heads_.empty() && *lone_heads_.begin() < head) return true;
+  if (lineless_ == (is_lineless ? 1 : 0)) return false;
+  for (auto flight = flights_.FirstFrom(0); flight && *flight < head; flight = flights_.FirstFrom(*flight + 1)) {
+    if (IsLineless(*flight)) return true;
+  }
+  return false;
+}
+
 uint32_t OrderedQueue::Hold(int64_t offset) {
   if (IsOffered(offset)) {
     cursor_.MoveUp(offset + 1);
@@ -268,6 +279,7 @@ void OrderedQueue::Settle(uint64_t id) {
     heads_.erase(line.head);
     ready_heads_.erase(line.head);
     waiting_heads_.erase(line.head);
+    lone_heads_.erase(line.head);
   }
   if (head == kNone) {
     lines_.erase(it);
@@ -277,6 +289,7 @@ void OrderedQueue::Settle(uint64_t id) {
   const bool changed = line.head != head;
   line.head = head;
   if (changed) heads_.insert_or_assign(heads_.end(), head, id);
+  if (changed && id == LineOf(0, head)) lone_heads_.insert(head);
   const Flight* flight = Find(head);
   if (flight == nullptr) {
     waiting_heads_.insert(head);
@@ -296,6 +309,8 @@ void OrderedQueue::ResetTo(int64_t cursor) {
   heads_.clear();
   ready_heads_.clear();
   waiting_heads_.clear();
+  lone_heads_.clear();
+  front_is_stopped_ = false;
   new_heads_.clear();
   waiting_ = lineless_ = 0;
   offered_ = kNone;

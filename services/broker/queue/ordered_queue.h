@@ -66,9 +66,16 @@ class OrderedQueue final : public GroupQueue {
   // As Pass(), for a caller that will take the message now. If it has no group, the front moves only with its Hold(), which is much cheaper.
   // Until then, MarkDone() and Reschedule() do nothing to such a message.
   bool Offer(uint64_t group) {
+    front_is_stopped_ = false;
     if (group == 0) offered_ = front();
     return group == 0 || Pass(group);
   }
+  // For a group that takes the messages without a message group one after the other. Nothing of that is stored, so it can change at any time.
+  // Whether this head has no message group, and an earlier message without one is open.
+  bool MustWaitInQueue(int64_t head) const;
+  // The same for the message at the front, which is of `group`. True: the front stays, and has_ready() says when it can go on.
+  bool StopFrontAt(uint64_t group) { return front_is_stopped_ = group == 0 && HasUngrouped(); }
+  int64_t WaitingFromFront(int64_t end) const { return front_is_stopped_ && HasUngrouped() ? end - front() : 0; }
   int64_t front() const { return cursor_.cursor(); }
   uint32_t Hold(int64_t offset) override;
   // Heads that came to be since the last call and whose time had already come: their attempts are to be looked at.
@@ -94,7 +101,7 @@ class OrderedQueue final : public GroupQueue {
   bool Done(int64_t offset) const override;
   int64_t cursor() const override;
   int64_t Lag(int64_t end) const override { return end - front() + flights() + waiting_; }
-  bool has_ready() const override { return !ready_heads_.empty() || !waiting_heads_.empty(); }
+  bool has_ready() const override { return !ready_heads_.empty() || !waiting_heads_.empty() || (front_is_stopped_ && !HasUngrouped()); }
 
   int64_t waiting() const { return waiting_; }
   int64_t lines() const { return static_cast<int64_t>(lines_.size()) + lineless_; }
@@ -122,6 +129,7 @@ class OrderedQueue final : public GroupQueue {
     const Flight* const flight = Find(offset);
     return flight != nullptr && flight->group == 0;
   }
+  bool HasUngrouped() const { return lineless_ > 0 || !lone_heads_.empty(); }
   void OnReady(int64_t offset, bool ready) override;
   // The front goes over messages that an earlier leader delivered. False: too far, or the index cannot be read.
   bool PassUpTo(int64_t end);
@@ -143,6 +151,8 @@ class OrderedQueue final : public GroupQueue {
   std::optional<uint64_t> followed_;  // the line of the last NextBehind(), which saves Hold() a look-up in the index
   absl::btree_map<int64_t, uint64_t> heads_;
   absl::btree_set<int64_t> ready_heads_, waiting_heads_;
+  absl::btree_set<int64_t> lone_heads_;  // messages without a group that have a line of their own
+  bool front_is_stopped_ = false;
   std::vector<int64_t> new_heads_;
   int64_t waiting_ = 0;
   int64_t lineless_ = 0;     // flights that stand in no line

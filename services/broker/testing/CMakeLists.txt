@@ -11,6 +11,7 @@ fulmar_test(shard_test HOT
     shard_mistakes_test.cc
     shard_order_test.cc
     shard_priority_test.cc
+    shard_queue_order_test.cc
     shard_races_test.cc
     shard_reset_test.cc
     shard_retention_test.cc

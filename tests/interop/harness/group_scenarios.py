@@ -110,6 +110,20 @@ def group_that_becomes_ordered_keeps_the_order_over_failures(c):
 
 
 @scenario(standalone=True)
+def ordered_group_keeps_the_order_of_a_queue(c):
+    """Messages without a message group wait for one that fails until it is a dead letter."""
+    topic, group = c.topic(queues=1), c.group(max_attempts=2, retry_delays="1s")
+    c.cluster.control("group", "update", group, "--order", "fifo")
+    producer = c.producer(topic)
+    sent = [c.send(producer, topic, tag=tag) for tag in ["good"] * 5 + ["poison"] + ["good"] * 5]
+
+    consumer = c.push(group, topic, fail_tag="poison")
+
+    seen, _ = consumer.wait(lambda seen: len(seen) > len(sent), SECONDS)
+    check(ids(seen) == ids(sent[:6] + sent[5:]), f"came as {[(m.tag, m.attempt) for m in seen]}")
+
+
+@scenario(standalone=True)
 def failing_normal_message_holds_up_nothing_beside_a_fifo_topic(c):
     """A consumer of both kinds of topics goes on with what came in the same answer."""
     ordered, topic, group = c.topic(kind="fifo"), c.topic(queues=1), c.group(ordered=True, retry_delays="1h")
