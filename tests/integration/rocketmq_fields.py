@@ -10,14 +10,15 @@ import zlib
 
 import grpc_calls
 from classic_consumer import MAX_OFFSET, NOT_FOUND, NOTHING_NEW, PULL, QUERY_OFFSET, Consumer, messages_of
+from classic_groups import QUICK_RETENTION, await_oldest
 from classic_pop import POP
-from classic_port import SUCCESS
+from classic_port import NO_PERMISSION, SUCCESS
 from classic_producer import ROLLBACK, SEND, Producer, batch_of, text_of
 from classic_sends import COMPRESSED, in_ms
-from cpp_client import SimpleConsumer, agent_of
 from harness import ROOT, case, check, same, until
 
 UPDATE_TOPIC, SEARCH_OFFSET, UPDATE_GROUP, RESET, SEND_REPLY, PUSHED_REPLY = 17, 29, 200, 222, 325, 326
+GET_ALL_GROUPS, GET_GROUP = 201, 352
 LEVELS = "1s 90s 1d"
 HOUR_MS = 3_600_000
 PROBES = {}  # by the first three cells of a row, of whose names only the first counts
@@ -344,11 +345,32 @@ def _(trial, names):
 
 
 @probe("pop", "no effect", "queueId")
-@probe("pop", "differs", "initMode")
 def _(trial, names):
     for body in (b"a", b"b"):
         trial.store(body)
     same((trial.pop(**dict.fromkeys(names, 1)), trial.answered()), ((SUCCESS, ""), [b"a", b"b"]))
+
+
+@probe("pop", "honoured", "initMode")
+def _(trial, names):
+    trial.create("--retention-messages", 3)
+    for number in range(5):
+        trial.store(b"%d" % number)
+    await_oldest(trial.server, 2, trial.topic)
+    trial.server.ctl("group", "create", "told", "--from", "earliest")
+    trial.server.ctl("group", "create", "declared")
+    trial.server.ctl("subscription", "create", "declared", trial.topic, "--from", "earliest")
+    kept = [b"2", b"3", b"4"]
+    for trial.group, mode, bodies in (("min", 0, kept), ("told", 1, kept), ("declared", 1, kept), ("max", 1, [b"4"])):
+        same((trial.pop(initMode=mode), trial.answered()), ((SUCCESS, ""), bodies), trial.group)
+    for body in (b"a", b"b"):
+        trial.store(body)
+    same((trial.pop(initMode=1), trial.answered()), ((SUCCESS, ""), [b"a", b"b"]), "once the group has begun")
+
+    young = Trial(trial.server)
+    for body in (b"a", b"b"):
+        young.store(body)
+    same((young.pop(initMode=1), young.answered()), ((SUCCESS, ""), [b"a", b"b"]), "a queue with its first message")
 
 
 @probe("topic", "honoured", "readQueueNums")
@@ -391,18 +413,15 @@ def _(trial, names):
     trial.await_message(topic=f"%DLQ%{trial.group}")
 
 
-@probe("group", "differs", "consumeMessageOrderly")
+@probe("group", "honoured", "consumeMessageOrderly")
 def _(trial, names):
-    for topic_type, keeps_order in (("fifo", True), ("mixed", False)):
+    for topic_type, is_ordered in (("normal", True), ("mixed", True), ("mixed", False)):
         one = Trial(trial.server)
         one.create("--type", topic_type)
-        same(one.update_group(consumeMessageOrderly=True), (SUCCESS, ""))
         one.store()
         one.store()
-        same(one.is_held_back(), keeps_order, f"whether a {topic_type} topic keeps the order of a queue")
-    with agent_of(trial.server.context) as agent:
-        SimpleConsumer(agent, trial.server.endpoint, one.group, {one.topic: "*"})
-    until(lambda: "ordered_group_without_message_groups" in trial.server.log.read_text(), 10, "the log warns")
+        same(one.update_group(consumeMessageOrderly=is_ordered), (SUCCESS, ""))
+        same(one.is_held_back(), is_ordered, f"whether a {topic_type} topic keeps the order of a queue")
 
 
 @probe("group", "refused", "retryQueueNums")
@@ -412,7 +431,29 @@ def _(trial, names):
     same(trial.update_group(retryQueueNums=2, attributes={}), (SUCCESS, ""))
 
 
-@probe("group", "differs", "consumeBroadcastEnable")
+@probe("group", "honoured", "consumeBroadcastEnable")
+def _(trial, names):
+    def is_shown_enabled():
+        same(trial.client.ask(GET_GROUP, group=trial.group), (SUCCESS, ""))
+        alone = json.loads(trial.client.body)
+        same(trial.client.ask(GET_ALL_GROUPS), (SUCCESS, ""))
+        same(json.loads(trial.client.body)["subscriptionGroupTable"][trial.group], alone, "the group in the list")
+        return alone["consumeBroadcastEnable"]
+
+    trial.store()
+    same((trial.update_group(consumeBroadcastEnable=False), is_shown_enabled()), ((SUCCESS, ""), False))
+    member = Consumer(trial.server, trial.group, [trial.topic], broadcast=True).heartbeat()
+    member.start_pull(trial.topic, 0)
+    code, remark = member.answer()
+    check(code == NO_PERMISSION and "consumeBroadcastEnable=false" in remark, code, remark)
+    for kind in ({"client": "clustering"}, {"client": "lite", "broadcast": True, "lite": True}):
+        other = Consumer(trial.server, trial.group, [trial.topic], **kind).heartbeat()
+        same(len(other.pull(trial.topic, 0).messages), 1, kind)
+
+    same((trial.update_group(consumeBroadcastEnable=True), is_shown_enabled()), ((SUCCESS, ""), True))
+    until(lambda: member.pull(trial.topic, 0).messages, 30, "the running consumer may broadcast")
+
+
 @probe("group", "no effect", "consumeFromMinEnable")
 def _(trial, names):
     trial.store()
@@ -468,7 +509,8 @@ def _(trial, names):
 
 def try_rows(context, is_chosen):
     same(sorted((of, names[0], verdict) for of, names, verdict in rows()), sorted(PROBES), "rows and probes")
-    server = context.server(f"--broker.delay.levels={LEVELS}", "--broker.transaction.first_check=1h")
+    flags = ["--broker.transaction.first_check=1h", QUICK_RETENTION]
+    server = context.server(f"--broker.delay.levels={LEVELS}", *flags)
     failures = []
     for of, names, verdict in rows():
         try:

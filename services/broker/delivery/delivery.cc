@@ -110,6 +110,7 @@ void Delivery::Start(std::unique_ptr<WaitingReceive> receive, const std::string&
   if (group == nullptr || group->deleting) {
     return Refuse(std::move(receive->done), errors::ConsumerGroupNotFound(absl::StrCat("group '", group_name, "' was deleted")));
   }
+  if (receive->command.starts_at_end) StartAtEnd(*group, topic, receive->command.client);
   const absl::StatusOr<Subscription*> entered = Enter(*group, topic, receive->command.client, Consumers::Subscribes::kBefore);
   if (!entered.ok()) return Refuse(std::move(receive->done), entered.status());
   Subscription& subscription = **entered;
@@ -147,6 +148,22 @@ void Delivery::Start(std::unique_ptr<WaitingReceive> receive, const std::string&
     Serve(subscription);
   } else {
     Wake(subscription);
+  }
+}
+
+// It has the same choice as a member that reads by offset (MemberQueues), but makes it for all queues at once.
+void Delivery::StartAtEnd(Group& group, Topic& topic, const ClientRef& client) {
+  if (group.definition.mode == index::ConsumeMode::kBroadcast || group.definition.earliest_was_chosen) return;
+  const bool is_new = consumers_.Find(group.definition.name, topic.definition.topic_id) == nullptr;
+  Subscription* const place = Enter(group, topic, client).value_or(nullptr);
+  if (place == nullptr) return;
+  if (is_new) place->start_choice.NoteAskedByOffset();
+  for (const auto& queue : place->queues()) {
+    const bool may_choose = is_new ? !queue->writes.is_worth_keeping() && ClientMayChooseStart(context_, group, topic, queue->queue)
+                                   : place->start_choice.IsOpen(queue->queue.id.queue, context_.NowMs());
+    if (!may_choose) continue;
+    queue->progress.StartAt(queue->queue.counters.next - 1);
+    changes_.Changed(*queue);
   }
 }
 

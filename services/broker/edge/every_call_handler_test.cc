@@ -70,8 +70,9 @@ TEST_F(EveryCallTest, EveryFieldOfACommandReachesTheShard) {
     }
     {
       const auto& [client, topic, group, filter, max_messages, auto_renew, invisible_duration, wait, attempt_id,
-                   max_bytes, stream, makes_handles, reports_failures] = s.receives.at(0);
+                   max_bytes, stream, makes_handles, reports_failures, starts_at_end] = s.receives.at(0);
       EXPECT_FALSE(reports_failures);
+      EXPECT_FALSE(starts_at_end);
       EXPECT_EQ(stream, 0u);
       EXPECT_TRUE(makes_handles);
       EXPECT_EQ(client, rust);

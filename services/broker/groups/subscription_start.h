@@ -68,6 +68,7 @@ class StartWait {
 
 // The queues in which a member that reads by offset may still choose where its group starts. MemberQueues offers the
 // choice and takes it; StoredSubscriptions offers it for a member that has begun on another shard.
+// A member that pops chooses with its first receive, in Delivery.
 //
 // The time for all choices is limited once one is made. The first receive ends them all.
 class StartChoice {
@@ -80,6 +81,7 @@ class StartChoice {
   void CloseAll() { open_.clear(); }
 
  private:
+  friend class Delivery;
   friend class MemberQueues;
   friend class StoredSubscriptions;
 

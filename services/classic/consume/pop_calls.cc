@@ -31,6 +31,9 @@ constexpr size_t kTopicWord = 8, kHandleWord = 9;
 // that it hands the message back, and the group's attempts decide when it becomes a dead letter.
 constexpr int32_t kMostRetriesShown = 15;
 
+// The initMode of CONSUME_FROM_FIRST_OFFSET. Clients send another one for all other starting points.
+constexpr int64_t kInitAtOldest = 0;
+
 Answer PopTimes(int64_t now_ms, absl::Duration invisible) {
   Answer answer;
   answer.fields.Add("popTime", now_ms);
@@ -182,6 +185,8 @@ absl::StatusOr<broker::ReceiveCommand> PopCalls::ToCommand(const Call& call) {
   FULMAR_ASSIGN_OR_RETURN(const int64_t wait_ms, fields.NumberOr("pollTime", 0));
   command.wait = std::min(absl::Milliseconds(wait_ms), call.caller.time_left() - kAnswersBeforeTokenEnds);
   command.reports_failures = true;
+  FULMAR_ASSIGN_OR_RETURN(const int64_t init_mode, fields.NumberOr("initMode", kInitAtOldest));
+  command.starts_at_end = init_mode != kInitAtOldest;
   const auto kind = fields.Text("expType") == "SQL92" ? broker::FilterKind::kSql : broker::FilterKind::kClassicTag;
   FULMAR_ASSIGN_OR_RETURN(command.filter, filters_.Get(kind, std::string(fields.Text("exp"))));
   return command;

@@ -73,8 +73,8 @@ ClassicEdge::ClassicEdge(Process& process, broker::Shard& shard, registry::Route
       server_(process.server().data_plane(), calls_, process.server().connections(), process.machine().metrics) {
   calls_.AddWatcher(clients_);
   classic::AddClientCalls(calls_);
-  classic::AddSendCalls(calls_, {.max_delay = process.options().broker.delay_horizon,
-                                 .levels = *classic::DelayLevels::Parse(process.options().broker.delay_levels)});
+  classic::AddSendCalls(
+      calls_, {.max_delay = process.options().broker.delay_horizon, .levels = process.options().broker.delay_levels});
   classic::AddCopyCalls(calls_, {});
   classic::AddHeldCalls(calls_, std::move(pass));
   classic::AddReplyCalls(calls_, clients_);
@@ -118,6 +118,7 @@ void ClassicEdge::Administer(index::DefinitionStore& definitions, const ShardMet
   classic::AddLookupCalls(calls_, definitions);
   classic::AddAdminMemberCalls(calls_, definitions, clients_);
   classic::AddAssignmentCalls(calls_, definitions);
+  consume_.ObeyBansIn(definitions);
   classic::AddAdminBrokerCalls(calls_, *metrics.traffic(), WatchBrokerFacts(process_, core, metrics.traffic()));
 }
 
