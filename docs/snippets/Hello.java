@@ -1,4 +1,4 @@
-// Needs org.apache.rocketmq:rocketmq-client-java:5.2.0 and its dependencies on the class path. To try it in this repository:
+// Needs org.apache.rocketmq:rocketmq-client-java:5.2.2 and its dependencies on the class path. To try it in this repository:
 //   tests/interop/run --install-only --lang java; java -cp 'build/interop/java/lib/*' docs/snippets/Hello.java
 import java.nio.charset.StandardCharsets;
 import java.time.Duration;

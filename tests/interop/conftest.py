@@ -33,6 +33,7 @@ import definition_scenarios, fixture_scenarios, migration_scenarios, mirror_scen
 LANGUAGES = ["java", "go", "node", "python", "cpp"]
 CLASSIC_LANGUAGES = ["java-classic", "java-classic-4", "go-classic", "spring"]  # clients of RocketMQ's older protocol, in scenarios of their own
 LONG_LANGUAGES = ["rust"]
+OLDER_JAVA = "java-older"  # runs what the gate runs with Java, but not in the gate
 MODES = ["standalone", "split", "gateway", "replicas", "replicas-direct"]
 TOGETHER = "all"  # in the place of a language
 PARALLEL = 12  # most scenarios wait most of the time
@@ -55,6 +56,10 @@ def released_binaries(commit):
     """None if that commit cannot be built; the output says why."""
     built = subprocess.run([ROOT / "tools" / "build-released", commit], stdout=subprocess.PIPE, text=True, check=False)
     return pathlib.Path(built.stdout.strip()) if built.returncode == 0 else None
+
+
+def languages_of(s):
+    return s.languages | {OLDER_JAVA} if "java" in s.languages and s.gate else s.languages
 
 
 class Run:
@@ -141,7 +146,7 @@ class Run:
         for s in SCENARIOS:
             if s.name not in only if only else not self.has_place_for(s):
                 continue
-            wanted = [lang for lang in self.options.languages if lang in s.languages]
+            wanted = [lang for lang in self.options.languages if lang in languages_of(s)]
             if s.together:
                 wanted = [TOGETHER] if len(wanted) > 1 else []
             if self.options.gate:
@@ -189,13 +194,13 @@ def pytest_cmdline_main(config):
     options = config.option
     if options.help:
         return None
+    every = LANGUAGES + CLASSIC_LANGUAGES + [OLDER_JAVA] + LONG_LANGUAGES
     if options.list:
         for s in SCENARIOS:
-            print(f"{s.name:45} {'together' if s.together else ' '.join(l for l in LANGUAGES + CLASSIC_LANGUAGES + LONG_LANGUAGES if l in s.languages):25} {s.run.__doc__}")
+            print(f"{s.name:45} {'together' if s.together else ' '.join(l for l in every if l in languages_of(s)):25} {s.run.__doc__}")
         print(f"{'main_job':45} {'pairs of languages':25} {main_job.__doc__.splitlines()[0]} ...")
         return 0
-    every = LANGUAGES + CLASSIC_LANGUAGES + LONG_LANGUAGES
-    named = options.lang.split(",") if options.lang else every if options.long else LANGUAGES + CLASSIC_LANGUAGES
+    named = options.lang.split(",") if options.lang else every if options.long else LANGUAGES + CLASSIC_LANGUAGES + [OLDER_JAVA] * (not options.gate)
     options.languages = [lang for lang in every if lang in named]
     known = {s.name for s in SCENARIOS} | {"main_job"}
     unknown = (set(named) - set(every)) | (set(options.scenario or []) - known)

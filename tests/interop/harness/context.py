@@ -76,7 +76,7 @@ class Context:
         if agent.language in CLASSIC | {"spring"}:
             self.cluster.await_registries()
             return ";".join(self.cluster.endpoints)
-        return self.cluster.endpoints[sorted(WITH_RUST).index(agent.language) % len(self.cluster.endpoints)]
+        return self.cluster.endpoints[sorted(WITH_RUST).index(agent.language.removesuffix("-older")) % len(self.cluster.endpoints)]
 
     @property
     def agent(self):

@@ -86,18 +86,23 @@ def compile_java(log, jars, classes, *arguments):
     step(log, [need("javac"), "-d", classes, f"-J{SHORT_LIVED_JVM}", "-cp", f"{jars}/*", *arguments])
 
 
-def install_java(source, target, log, is_fresh):
+def install_java(source, target, log, is_fresh, *maven_options):
     java = need("java")
     jars, classes = target / "lib", target / "classes"
     if not is_fresh:
-        copy_jars(log, source, jars)
+        shutil.rmtree(jars, ignore_errors=True)
+        copy_jars(log, source, jars, *maven_options)
         compile_java(log, jars, classes, source / "src" / "Agent.java")
     jar = next(jars.glob(JAVA_CLIENT + "*.jar")).stem
     # C1 only and a small heap: four agents share the machine with the servers, and none of them computes.
-    return Language("java", [java, "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Xmx512m", "-Duser.home={home}",
+    return Language(target.name, [java, "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Xmx512m", "-Duser.home={home}",
                              f"-Dinterop.client_version={jar.removeprefix(JAVA_CLIENT)}",
                              "-cp", f"{classes}:{jars}/*", "Agent"], {},
                     "Hello.java", [java, "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Duser.home={home}", "-cp", f"{jars}/*"])
+
+
+def install_java_older(source, target, log, is_fresh):
+    return install_java(source, target, log, is_fresh, "-Dclient.version=5.2.0")
 
 
 def install_java_classic(source, target, log, is_fresh, version="5.5.0", server="5.5.0", main="ClassicAgent"):
@@ -195,12 +200,12 @@ def install_rust(source, target, log, is_fresh):
 
 
 # What an installation is made of: the agents of Node.js and Python run as they stand.
-INSTALLED = {"java": ["*"], "go": ["*"], "node": ["*.json"], "python": ["*.txt"], "rust": ["Cargo.*", "src/*"],
+INSTALLED = {"java": ["*"], "java-older": ["*"], "go": ["*"], "node": ["*.json"], "python": ["*.txt"], "rust": ["Cargo.*", "src/*"],
              "java-classic": ["*"], "java-classic-4": ["*"], "go-classic": ["*"], "spring": ["spring/pom.xml", "*Agent.java"]}
 INSTALLERS: dict[str, Callable] = {
-    "java": install_java, "go": install_go, "node": install_node, "python": install_python, "rust": install_rust,
+    "java": install_java, "java-older": install_java_older, "go": install_go, "node": install_node, "python": install_python, "rust": install_rust,
     "java-classic": install_java_classic, "java-classic-4": install_java_classic_4, "go-classic": install_go, "spring": install_spring}
-SOURCES = {"java-classic-4": "java-classic", "spring": "."}  # where it is not the folder of the same name
+SOURCES = {"java-older": "java", "java-classic-4": "java-classic", "spring": "."}  # where it is not the folder of the same name
 
 
 def install(name, build, logs):

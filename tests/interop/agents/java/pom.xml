@@ -5,11 +5,14 @@
   <groupId>fulmar</groupId>
   <artifactId>interop-agent</artifactId>
   <version>0</version>
+  <properties>
+    <client.version>5.2.2</client.version>
+  </properties>
   <dependencies>
     <dependency>
       <groupId>org.apache.rocketmq</groupId>
       <artifactId>rocketmq-client-java</artifactId>
-      <version>5.2.0</version>
+      <version>${client.version}</version>
     </dependency>
     <dependency>
       <groupId>com.google.code.gson</groupId>
