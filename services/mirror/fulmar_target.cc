@@ -78,8 +78,8 @@ absl::StatusOr<std::vector<TargetQueue>> FulmarTarget::Find(const std::string& t
     const int64_t permission = NumberIn(shard, "perm");
     if ((permission & classic::kReadable) == 0) continue;  // a detour
     for (int32_t id = 0; id < NumberIn(shard, "readQueueNums"); ++id)
-      found.push_back({topic, TextIn(shard, "brokerName"), id, (permission & classic::kWritable) != 0,
-                       type == "PRIORITY", type == "FIFO"});
+      found.push_back(
+          {topic, TextIn(shard, "brokerName"), id, (permission & classic::kWritable) != 0, type == "PRIORITY"});
   }
   if (std::none_of(found.begin(), found.end(), [](const TargetQueue& queue) { return queue.writable; }))
     return absl::UnavailableError("no shard of Fulmar takes its messages now");

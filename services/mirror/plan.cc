@@ -59,7 +59,6 @@ absl::StatusOr<SourceTopic> TopicOf(const std::string& name, const nlohmann::jso
 SourceGroup GroupOf(nlohmann::json config) {
   SourceGroup group;
   for (std::string& setting : classic::TakeLackingGroupSettings(config)) group.not_kept.insert(std::move(setting));
-  group.is_ordered = config.contains("consumeMessageOrderly") && config["consumeMessageOrderly"] == true;
   group.bans_broadcast = config.contains("consumeBroadcastEnable") && config["consumeBroadcastEnable"] == false;
   group.settings = config.dump();
   return group;
@@ -177,7 +176,6 @@ Plan MakePlan(const std::map<std::string, BrokerContents>& brokers, const std::s
         of_source[queue.topic]->positions[group][queue] = offset;
         if (IsOfGroup(queue.topic)) continue;
         if (retries != plan.topics.end()) retries->second.retried.insert(queue.topic);
-        if (plan.groups.at(group).is_ordered) of_source[queue.topic]->ordered_groups.insert(group);
       }
     }
   }

@@ -25,7 +25,6 @@ struct SourceTopic {
 
 struct SourceGroup {
   std::string settings;  // as JSON, without those of `not_kept`
-  bool is_ordered = false;
   bool bans_broadcast = false;
   std::set<std::string> not_kept = {};
   std::set<std::string> settings_of_brokers = {};  // in a plan: the settings of each broker
@@ -53,7 +52,6 @@ struct TopicPlan {
   std::map<std::string, Positions> positions;  // by group
   bool is_fifo = false;                        // on some broker
   bool has_other_type = false;                 // on some broker
-  std::set<std::string> ordered_groups;        // that consume it
 
   // What the topic gets in Fulmar. Where a broker has it with another type, gRPC producers may send what a fifo topic
   // would refuse.

@@ -40,7 +40,6 @@ struct TargetQueue {
   int32_t id = 0;
   bool writable = true;
   bool is_level = false;  // of a priority topic
-  bool is_fifo = false;   // its topic is, so gRPC consumers keep its order too
 
   std::string name() const { return shard + "/" + std::to_string(id); }
 };

@@ -8,7 +8,6 @@
 #include "absl/algorithm/container.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
-#include "absl/strings/str_join.h"
 #include "services/classic/wire/batch.h"
 #include "services/classic/wire/properties.h"
 #include "services/classic/wire/stored_message.h"
@@ -338,22 +337,10 @@ absl::Status TopicCopy::CopyPositions(const std::map<std::string, Positions>& po
   return checkpoint_.moved == saved_.moved ? absl::OkStatus() : Save();
 }
 
-void TopicCopy::NoteLostOrder(const TopicPlan& plan) {
-  if (queues_.empty() || queues_.front().is_fifo || (!plan.is_fifo && plan.ordered_groups.empty())) return;
-  const std::string why =
-      plan.is_fifo ? "it is a FIFO topic in RocketMQ"
-                   : absl::StrCat("ordered groups consume it (", absl::StrJoin(plan.ordered_groups, ", "), ")");
-  progress_.notes.push_back(absl::StrCat(
-      why,
-      ", but its type in Fulmar is not fifo, so gRPC consumers keep the order only of messages with a sharding key; "
-      "to keep that of each queue, the topic must be created with --type fifo before it is copied"));
-}
-
 void TopicCopy::Count(const TopicPlan& plan) {
   progress_.notes.clear();
   if (plan.priorities > 0 && !queues_.empty() && !queues_.front().is_level)
     progress_.notes.push_back("it is a priority topic in RocketMQ, but Fulmar already had it with another type");
-  NoteLostOrder(plan);
   for (const Origin& origin : options_.skip) {
     if (plan.queues.contains(origin.queue))
       progress_.notes.push_back(absl::StrCat("mirror.skip leaves out message ", origin.ToText()));

@@ -84,7 +84,6 @@ class TopicCopy {
   absl::StatusOr<int64_t> EndOf(const TargetQueue& queue);
   absl::Status Save();
   void Count(const TopicPlan& plan);
-  void NoteLostOrder(const TopicPlan& plan);
 
   const Options options_;
   const Env env_;

@@ -242,26 +242,23 @@ def _(context):
     same(b"".join(body for _, body in Client(server).read("t")), b"abcde", "copies")
 
 
-@case("mirror: a FIFO topic keeps the order of its queues, and the status names the topics that do not", gate=True)
+@case("mirror: ordered groups keep the order of each queue, in FIFO topics and in others", gate=True)
 def _(context):
     server = context.server()
-    server.ctl("topic", "create", "early", "--type", "mixed")
     with StandIn() as source:
         source.groups["g"]["consumeMessageOrderly"] = True
-        for name in ("ordered", "early"):
-            source.topic(name, 2, attributes={"message.type": "FIFO"})
-        source.topic("plain")
-        source.send("ordered", "abc", queue=1)
-        source.positions |= {"ordered@g": {1: 0}, "plain@g": {0: 0}}
+        source.topic("ordered", 2, attributes={"message.type": "FIFO"})
+        source.topic("plain", 2)
+        for name in source.topics:
+            source.send(name, "abc", queue=1)
+            source.positions[f"{name}@g"] = {1: 0}
         with mirroring(context, source, server):
-            topics = json.loads(succeeds(context, "--output", "json"))["topics"]
+            succeeds(context)
 
-    same(topics["ordered"]["notes"], [], "notes of the topic that keeps its order")
-    check("FIFO topic in RocketMQ" in topics["early"]["notes"][0], topics["early"])
-    check("ordered groups consume it (g)" in topics["plain"]["notes"][0], topics["plain"])
-    receive = ["receive", "ordered", "--group", "g", "--wait", "1s"]
-    same([one["body"] for one in server.json(*receive)], ["a"], "the first message")
-    same(server.json(*receive), [], "what comes before that is acknowledged")
+    for name in source.topics:
+        receive = ["receive", name, "--group", "g", "--wait", "1s"]
+        same([one["body"] for one in server.json(*receive)], ["a"], f"the first message of {name}")
+        same(server.json(*receive), [], "what comes before that is acknowledged")
 
 
 @case("mirror: the status names other delay levels, a longer retention, and settings of groups that are left out")
