@@ -53,7 +53,7 @@ def _(context):
         command = shlex.split(tab.dialog.locator("pre").inner_text())
         tab.confirm("Change 6 settings")
         server.ctl(*("twin" if word == "orders" else word for word in command[1:]))
-        orders, twin = api("ListTopics")["topics"]
+        orders, twin = (api("DescribeTopic", name=name)["topic"] for name in ("orders", "twin"))
         for field in ("retention", "messageTtl", "dedupWindow", "capacity", "quota"):
             same(orders[field], twin[field], field)
         same((orders["retention"]["time"], orders["retention"]["bytes"]), ("1209600s", str(10 << 30)))

@@ -18,7 +18,7 @@ anonymous: {{admin: true, pub: ["*"], sub: ["*"], groups: ["*"]}}
 users:
   support: {{secret: {SECRET}, view: true, sub: [orders]}}
   stranger: {{secret: {SECRET}, view: true, sub: [other]}}
-  app: {{secret: {SECRET}, pub: [orders]}}
+  app: {{secret: {SECRET}, pub: ["*"], sub: ["*"], groups: ["*"]}}
 """
 
 
