@@ -91,6 +91,7 @@ def opened(context, address, route="", *, width=1280, locale="en-US", theme="lig
     """`expected`: a pattern for the errors that the case provokes in the browser's log. `issuer`: another origin that the
     page may call, whatever its certificate is."""
     url, errors = f"http://{address}/", []
+    context.neighbours.await_traffic()
     with chromium().new_context(
         viewport={"width": width, "height": 800},
         locale=locale,

@@ -21,6 +21,7 @@ def _(context):
         cluster.api.topic(f"in-{shard}", shards=[shard])
         cluster.api.send(f"in-{shard}", f"from the {shard}", keys=["4711"])
         cluster.api.group("billing", f"in-{shard}")
+    context.neighbours.await_traffic()
     cluster.brokers["west"].process.send_signal(signal.SIGSTOP)
     with opened(context, cluster.api.address) as tab:
         tab.sees("A part of the cluster does not serve.", "No answer from west.")
@@ -47,7 +48,7 @@ def _(context):
     api = Api(cluster.registry.start())
     old = cluster.leader()
     new = (old + 1) % 3
-    with opened(context, api.address, "cluster", expected="400|503") as tab:
+    with opened(context, api.address, "cluster", expected="400|503|504") as tab:
         tab.sees("Every process serves.")
         tab.click("Make leader", within=tab.row(cluster.brokers[new].listen))
         tab.confirm("Change the leader")

@@ -1,6 +1,7 @@
 """The web console in Chromium, against real servers. See README.md; the contract is in tests/README.md."""
 
 import argparse
+import dataclasses
 import importlib
 import sys
 
@@ -10,6 +11,7 @@ sys.path += [str(ROOT / "tests/integration"), *map(str, ROOT.glob("build/tools/b
 import browser
 import collector
 import harness
+import neighbours
 import pytest
 
 WORKERS = 2  # each has a Chromium of its own
@@ -43,7 +45,8 @@ def pytest_xdist_auto_num_workers(config: pytest.Config) -> int:
 
 def pytest_cases(options: argparse.Namespace) -> list[Case]:
     own = [one for one in harness.CASES if one.function.__module__ in MODULES]
-    return [harness.for_pytest(one, "console", options.bin) for one in own]
+    busy = [dataclasses.replace(one, function=neighbours.beside_neighbours(one.function)) for one in own]
+    return [harness.for_pytest(one, "console", options.bin) for one in busy]
 
 
 def pytest_sessionfinish() -> None:

@@ -5,10 +5,12 @@ import re
 from browser import opened
 from harness import case, same
 from insight import standalone
+from neighbours import alone
 from shop import fail_all, with_orders
 
 
 @case("job 1: the start page says whether all is well, without a click", gate=True)
+@alone
 def _(context):
     _, api = standalone(context)
     with opened(context, api.address) as tab:
