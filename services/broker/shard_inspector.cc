@@ -38,11 +38,12 @@ int64_t DoneBy(const Subscription& subscription) {
 class ShardInspector final : public Inspector {
  public:
   ShardInspector(ShardContext& context, Consumers& consumers, const ClientTable& clients, const GroupMembers& members,
-                 Capacity& capacity, const HoldBacks& hold_backs)
+                 const MemberQueues& member_queues, Capacity& capacity, const HoldBacks& hold_backs)
       : context_(context),
         consumers_(consumers),
         clients_(clients),
         members_(members),
+        member_queues_(member_queues),
         capacity_(capacity),
         hold_backs_(hold_backs) {}
 
@@ -197,6 +198,7 @@ class ShardInspector final : public Inspector {
                                     ordered->WaitingFromFront(queue->queue.counters.next);
       if (lag > 0 && detail == Detail::kAll) LookAtOldest(queue->queue, progress, reading);
     }
+    if (reading.lag > 0 && !subscription.group->definition.suspended) AddFronts(subscription, detail, reading);
     if (detail == Detail::kCounters) return reading;
     reading.has_expired =
         reading.oldest && ExpiredByTopic(subscription.topic->definition, absl::ToUnixMillis(*reading.oldest),
@@ -207,6 +209,66 @@ class ShardInspector final : public Inspector {
         reading.filters.push_back(taker.filter.ToString());
     }
     return reading;
+  }
+
+  void AddFronts(const Subscription& subscription, Detail detail, Reading& reading) {
+    constexpr int64_t kReceiverPausesMs = 5000;
+    const bool has_receivers = !subscription.waiting.empty() ||
+                               subscription.activity.HasReceivedAfter(context_.NowMs() - kReceiverPausesMs) ||
+                               reading.in_flight > 0;
+    const bool should_be_read = subscription.activity.HasEverReceived() || members_.Has(subscription.group_name());
+    bool looks_for_unread = should_be_read && !has_receivers;
+    for (const auto& queue : subscription.queues()) {
+      const int64_t lag = queue->progress.Lag(queue->queue.counters.next), cursor = queue->progress.cursor();
+      if (lag == 0) continue;
+      Front front{.message = {.queue = queue->queue.id.queue, .offset = cursor}, .messages = lag};
+      if (const auto borrower = member_queues_.BorrowerOf(*queue)) {
+        if (borrower->fetched_to <= cursor) continue;
+        front.kind = Front::Kind::kFetched;
+        front.message.client_id = borrower->client_id;
+        reading.fronts.push_back(std::move(front));
+      } else if (queue->progress.flights() == 0 && std::exchange(looks_for_unread, false)) {
+        front.kind = Front::Kind::kUnread;
+        reading.fronts.push_back(std::move(front));
+      }
+    }
+    AddHeldFronts(subscription, reading);
+    if (detail == Detail::kCounters) return;
+    for (Front& front : reading.fronts) {
+      const Queue& queue = subscription.queues()[static_cast<size_t>(front.message.queue)]->queue;
+      front.message.stored = StoreTimeAt(queue, front.message.offset).value_or(context_.env.clock.Now());
+    }
+  }
+
+  // All clients that are gone count as one, which has no id.
+  void AddHeldFronts(const Subscription& subscription, Reading& reading) {
+    struct Longest {
+      const Flight* flight = nullptr;
+      int32_t queue = 0;
+      int64_t offset = 0, messages = 0;
+    };
+    absl::btree_map<uint64_t, Longest> by_client;
+    for (const auto& queue : subscription.queues()) {
+      if (queue->progress.out() == 0) continue;
+      common::CountVisits(1 + static_cast<size_t>(queue->progress.flights()) / 64);
+      queue->progress.ForEachFlight([&](int64_t offset, const Flight& flight) {
+        if (!GroupQueue::CountsAsOut(flight) || flight.acked) return;
+        Longest& longest = by_client[clients_.Alive(flight.client) ? flight.client : 0];
+        if (longest.messages++ == 0 || flight.since_ms < longest.flight->since_ms)
+          longest = {&flight, queue->queue.id.queue, offset, longest.messages};
+      });
+    }
+    const absl::Time zero = absl::UnixEpoch() + context_.WallMinusSteady();
+    for (const auto& [client, longest] : by_client) {
+      const Flight& flight = *longest.flight;
+      reading.fronts.push_back({.message = {.queue = longest.queue,
+                                            .offset = longest.offset,
+                                            .attempt = flight.attempt,
+                                            .out_since = zero + absl::Milliseconds(flight.since_ms),
+                                            .client_id = clients_.IdOf(client)},
+                                .messages = longest.messages});
+      if (!flight.auto_renew) reading.fronts.back().expires = zero + absl::Milliseconds(flight.until_ms);
+    }
   }
 
   void LookAtOldest(const Queue& queue, const GroupQueue& progress, Reading& reading) {
@@ -318,6 +380,7 @@ class ShardInspector final : public Inspector {
   Consumers& consumers_;
   const ClientTable& clients_;
   const GroupMembers& members_;
+  const MemberQueues& member_queues_;
   Capacity& capacity_;
   const HoldBacks& hold_backs_;
   absl::btree_map<std::string, absl::btree_set<std::string>> consumers_of_;  // ids of receivers, by group
@@ -332,7 +395,7 @@ class ShardInspector final : public Inspector {
 void ShardImpl::CheckAndReset(const std::string& group, const std::string& topic, const ResetOffset& reset,
                               DoneStatus done) {
   if (reset.check != nullptr) {
-    const auto moves = ShardInspector(context_, consumers_, clients_, members_, capacity_, hold_backs_)
+    const auto moves = ShardInspector(context_, consumers_, clients_, members_, member_queues_, capacity_, hold_backs_)
                            .PreviewReset(group, topic, reset);
     if (!moves.ok()) return std::move(done)(moves.status());
     int64_t again = 0, skipped = 0;
@@ -349,7 +412,7 @@ void ShardImpl::Inspect(Done<Inspector*> look) {
   When(Need::kServe, [this, look = std::move(look)](const absl::Status& ready) mutable {
     if (!ready.ok()) return std::move(look)(ready);
     common::NameStep(common::Work::kReports);
-    ShardInspector inspector(context_, consumers_, clients_, members_, capacity_, hold_backs_);
+    ShardInspector inspector(context_, consumers_, clients_, members_, member_queues_, capacity_, hold_backs_);
     std::move(look)(&inspector);
   });
 }

@@ -28,6 +28,7 @@ fulmar_library(fulmar_classic
     base/clients.cc
     connection.cc
     base/consume_message.cc
+    base/counted_refusal.cc
     admin/copy_calls.cc
     send/held_calls.cc
     base/kept_ends.cc

@@ -5,6 +5,7 @@
 #include <string>
 #include <string_view>
 
+#include "services/classic/base/answer.h"
 #include "services/classic/wire/codes.h"
 
 namespace fulmar::classic {
@@ -84,28 +85,6 @@ constexpr CodeName kRequests[] = {
     {kListOrigins, "LIST_ORIGINS"},
 };
 
-constexpr CodeName kAnswers[] = {
-    {kOneWay, "ONE_WAY"},
-    {kSuccess, "SUCCESS"},
-    {kSystemError, "SYSTEM_ERROR"},
-    {kSystemBusy, "SYSTEM_BUSY"},
-    {kRequestCodeNotSupported, "REQUEST_CODE_NOT_SUPPORTED"},
-    {kMessageIllegal, "MESSAGE_ILLEGAL"},
-    {kServiceNotAvailable, "SERVICE_NOT_AVAILABLE"},
-    {kNoPermission, "NO_PERMISSION"},
-    {kTopicNotExist, "TOPIC_NOT_EXIST"},
-    {kPullNotFound, "PULL_NOT_FOUND"},
-    {kPullRetryImmediately, "PULL_RETRY_IMMEDIATELY"},
-    {kPullOffsetMoved, "PULL_OFFSET_MOVED"},
-    {kQueryNotFound, "QUERY_NOT_FOUND"},
-    {kSubscriptionParseFailed, "SUBSCRIPTION_PARSE_FAILED"},
-    {kSubscriptionNotExist, "SUBSCRIPTION_NOT_EXIST"},
-    {kInvalidParameter, "INVALID_PARAMETER"},
-    {kConsumerNotOnline, "CONSUMER_NOT_ONLINE"},
-    {kPollingTimeout, "POLLING_TIMEOUT"},
-    {kIllegalOperation, "ILLEGAL_OPERATION"},
-};
-
 template <size_t kSize>
 const CodeName* Find(const CodeName (&names)[kSize], int32_t code) {
   const auto* const found =
@@ -138,7 +117,8 @@ RequestMetrics::Series& RequestMetrics::SeriesOf(int32_t request, int32_t answer
   if (series.requests == nullptr) {
     series.requests = &metrics_.AddCounter(
         "fulmar_classic_requests_total", "Requests of classic clients, by the protocol's names of request and answer",
-        {{"request", NameOf(kRequests, request)}, {"code", NameOf(kAnswers, answer)}});
+        {{"request", NameOf(kRequests, request)},
+         {"code", std::string(answer == kOneWay ? "ONE_WAY" : NameOfAnswer(answer))}});
   }
   return series;
 }

@@ -5,6 +5,7 @@
 
 #include "absl/container/btree_map.h"
 #include "absl/strings/str_cat.h"
+#include "services/broker/api/unnamed_client.h"
 #include "services/common/base/errors.h"
 #include "services/common/grpc/rpc_call.h"
 #include "services/gateway/classic_passed.h"
@@ -48,6 +49,17 @@ classic::Answer AskAgain(const classic::Frame& pull) {
   answer.fields.Add("maxOffset", offset);
   answer.fields.Add("suggestWhichBrokerId", "0");
   return answer;
+}
+
+// The shards keep the rest of a heartbeat. The registry needs the id only to name a client that is refused.
+void LearnClientId(const classic::Call& call) {
+  if (call.request.code != classic::kHeartBeat || !call.session->client_id().starts_with(broker::kUnnamedClient))
+    return;
+  const absl::StatusOr<classic::Heartbeat> said = classic::ParseHeartbeat(call.request.body.view());
+  if (!said.ok()) return;
+  classic::Heartbeat named;
+  named.client_id = said->client_id;
+  call.session->Take(std::move(named));
 }
 
 }  // namespace
@@ -275,6 +287,7 @@ std::shared_ptr<ClassicLine> ClassicClients::LineTo(const std::string& shard,
 void ClassicClients::Pass(const std::string& shard, classic::Call call, classic::Reply reply) {
   if (call.session->has_ended()) return;
   if (stopped_) return std::move(reply)(classic::ErrorAnswer(errors::HaNotAvailable("this registry is stopping")));
+  LearnClientId(call);
   const std::shared_ptr<ClassicLine> line = LineTo(shard, call.session);
   const size_t before = line->kept_bytes();
   line->Ask(std::move(call.request), std::move(reply));

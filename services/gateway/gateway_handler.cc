@@ -12,7 +12,8 @@ namespace fulmar::gateway {
 
 GatewayHandler::GatewayHandler(Options options, const common::PerLoop<ShardsClient>& shards, common::GrpcServer& server, common::Clock& clock,
                                v2edge::RpcMetrics& metrics)
-    : server_(server),
+    : MessagingService(&metrics),
+      server_(server),
       calls_(server.loops(),
              [&](common::EventLoop& loop) {
                return PassedCalls{

@@ -9,6 +9,7 @@
 #include "services/common/base/errors.h"
 #include "services/gateway/refusal.h"
 #include "services/v2/call_info_convert.h"
+#include "services/v2/messaging_service_handler.h"
 
 namespace fulmar::gateway {
 namespace {
@@ -150,6 +151,12 @@ void PassedCall::Reply(common::SharedBytes answer) {
 void PassedCall::BeginReply(std::string_view first) {
   step_ = Step::kAnswered;
   code_ = broker::wire::CodeIn(first);
+  const std::optional<v2edge::CallKind> kind = code_ == kV2Ok ? std::nullopt : v2edge::KindOfMethod(method_.name);
+  if (!kind) return;
+  const v2edge::CallInfo client = v2edge::CallInfoOf(context());
+  const std::string_view group = *kind == v2edge::CallKind::kReceive ? FieldAt(request_.view(), {1}) : std::string_view();
+  const std::string whole = v2edge::WholeName(v2edge::EffectiveNamespace(FieldAt(group, {1}), client.name_space), FieldAt(group, {2}));
+  all_.metrics.NoteAnswer(client, {*kind, target_.topic, whole}, code_, broker::wire::TextIn(first));
 }
 
 void PassedCall::Refuse(const absl::Status& why) {

@@ -6,7 +6,6 @@
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_replace.h"
-#include "absl/strings/str_split.h"
 
 namespace fulmar::insight {
 namespace {
@@ -23,8 +22,9 @@ std::string_view LogOf(const v1::Finding& finding) { return ArgumentOf(finding, 
 
 bool Explains(const v1::Finding& cause, const v1::Finding& other) {
   if (cause.code() == "topic_full") {
-    const std::vector<std::string_view> shards = absl::StrSplit(ArgumentOf(cause, "shards"), ", ");
-    return other.code() == "sends_refused" && absl::c_linear_search(shards, ArgumentOf(other, "shard"));
+    const std::string_view reason = ArgumentOf(other, "reason");
+    return other.code() == "sends_refused" && ArgumentOf(other, "topic") == ArgumentOf(cause, "topic") &&
+           (reason == "TOO_MANY_REQUESTS" || reason == "SYSTEM_BUSY");
   }
   return cause.severity() == v1::Finding::DOWN && !LogOf(cause).empty() && LogOf(cause) == LogOf(other) &&
          !absl::c_linear_search(kOwnCauses, other.code());

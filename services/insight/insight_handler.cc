@@ -83,6 +83,10 @@ std::vector<Part> TakeParts(Reports& reports, Part* (v1::ShardReport::*field)())
   return parts;
 }
 
+absl::Time StoreTimeOfFirst(const v1::ListDeliveriesResponse& list) {
+  return list.deliveries().empty() ? absl::InfiniteFuture() : v2edge::FromProto(list.deliveries(0).stored());
+}
+
 // Returns true if it has finished the call.
 bool Refused(common::UnaryCall* call, const absl::Status& allowed) {
   if (!allowed.ok()) call->Finish(ToGrpc(allowed));
@@ -145,6 +149,7 @@ void InsightHandler::LookAtMessages(Call* call, const absl::StatusOr<Summary>& s
     response->set_troubled_groups(summary->totals.troubled_groups());
     response->set_all_is_well(response->troubled_groups() == 0);  // unless FinishHealth() finds a problem
   }
+  AddRefusals(response->status(), env_.clock.Now(), *response->mutable_problems());  // after the causes of some
   if (GaveUpOnArchives(call, summary, *response)) return;
   std::vector<std::string> groups;
   for (const v1::GroupFigures& group : summary->groups) {
@@ -251,6 +256,7 @@ void InsightHandler::ListDeliveries(Call* call, const v1::ListDeliveriesRequest*
     std::vector<v1::ListDeliveriesResponse> lists = TakeParts(reports, &v1::ShardReport::mutable_deliveries);
     for (const v1::ListDeliveriesResponse& list : lists) response->set_total(response->total() + list.total());
     // The shards take turns, so each has its longest begun ones on the page.
+    std::ranges::stable_sort(lists, std::less<>(), StoreTimeOfFirst);
     for (int row = 0; std::cmp_less(row, max); ++row) {
       for (v1::ListDeliveriesResponse& list : lists) {
         if (row < list.deliveries_size() && std::cmp_less(response->deliveries_size(), max))

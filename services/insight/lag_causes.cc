@@ -12,13 +12,11 @@
 #include "services/index/definitions.h"
 #include "services/insight/findings.h"
 #include "services/insight/message_problems.h"
+#include "services/insight/stuck_causes.h"
 #include "services/v2/status_convert.h"
 
 namespace fulmar::insight {
 namespace {
-
-// Younger messages are merely on their way. Classic consumers report their progress only every five seconds.
-constexpr absl::Duration kUsualWait = absl::Seconds(15);
 
 constexpr Cause kSuspended{"suspended", v1::Finding::DEGRADED, "The group is suspended, so it receives nothing.",
                            "Resume it: `fulmarctl group resume {group}`."};
@@ -27,13 +25,11 @@ constexpr Cause kNoConsumers{
     "Start the application, and check its endpoint and group name. If nobody needs the group, delete it."};
 constexpr Cause kBlocked{
     "blocked", v1::Finding::DEGRADED,
-    "A message in {topic} fails (attempt {attempt}), and later messages of its message group must wait for it.",
-    "Fix the consumer, or end the message with `fulmarctl group skip`. "
-    "`fulmarctl group deliveries {group}` says where it is."};
-constexpr Cause kUnacknowledged{"unacknowledged", v1::Finding::DEGRADED,
-                                "A consumer has had a message of {topic} for {seconds} s without acknowledging it.",
-                                "Check whether the client {client} hangs. The message comes again when its invisible "
-                                "time ends, or at once with `fulmarctl group deliver-now {group} --client ID`."};
+    "The message at offset {offset} in queue {queue} of {topic} on {shard} fails (attempt {attempt}), and later "
+    "messages of its message group must wait for it.",
+    "Fix the consumer, or end the message with "
+    "`fulmarctl group skip {group} --topic {topic} --shard {shard} --queue {queue} --offset {offset}`. "
+    "With `--dead-letter`, it is kept."};
 constexpr Cause kQuota{"quota", v1::Finding::DEGRADED, "The group's quota slows down the deliveries from {topic}.",
                        "Raise or remove the quota in the group's settings."};
 constexpr Cause kRetries{"retries", v1::Finding::DEGRADED,
@@ -66,8 +62,7 @@ constexpr Cause kUntracked{
     "untracked", v1::Finding::NOTE,
     "Consumers read {topic} in the mode BROADCASTING, so only they know what waits for them.",
     "To see their lag, give the group `--mode broadcast`, and let the consumers use the mode CLUSTERING."};
-constexpr Cause kMeasuring{"measuring", v1::Finding::NOTE,
-                           "Messages wait in {topic}, and the rates are not measured yet.",
+constexpr Cause kMeasuring{"measuring", v1::Finding::NOTE, "Messages wait in {topic}, and it is too early to say why.",
                            "Look again in ten seconds."};
 
 // What the shards hold back. Most of it is as it should be, and ends by itself.
@@ -142,42 +137,34 @@ const Cause* CauseOfHoldBack(v1::Reading::HoldBack reason) {
 
 std::string Rounded(double value) { return absl::StrFormat("%.*f", value < 10 ? 1 : 0, value); }
 
-// Push consumers fetch ahead, so slow ones also hold messages for long. Unlike a hanging one, they finish what they
-// hold at a pace that explains the wait, or they finish far more than arrives, which must be older messages.
-bool WorksThrough(const v1::Backlog& backlog, absl::Duration out) {
-  if (backlog.done_rate() <= 0) return false;
-  const absl::Duration expected = absl::Seconds(static_cast<double>(backlog.in_flight()) / backlog.done_rate());
-  return out <= kUsualWait + 2 * expected ||
-         (backlog.waiting_in_order() == 0 && backlog.done_rate() > 2 * backlog.in_rate());
-}
-
-// A single message explains the lag only if others must wait for it, or if the consumers have taken most of the rest.
-std::optional<v1::Finding> CauseInDeliveries(const v1::Reading& reading, absl::Time now) {
+// A failing message explains the lag only if others must wait for it, or if the consumers keep up with the rest.
+std::optional<v1::Finding> CauseInFailures(const v1::Reading& reading) {
   const v1::Backlog& backlog = reading.backlog();
   const v1::Obstacle& obstacle = reading.obstacle();
-  if (!reading.has_obstacle()) return std::nullopt;
+  if (!reading.has_obstacle() || (obstacle.has_out_since() && obstacle.attempt() == 1)) return std::nullopt;
   const int64_t begun = backlog.in_flight() + backlog.waiting_retry();
-  if (backlog.waiting_in_order() == 0 && 2 * begun < backlog.lag() && backlog.done_rate() > 0) return std::nullopt;
-
-  if (obstacle.has_out_since()) {
-    const absl::Duration out = now - v2edge::FromProto(obstacle.out_since());
-    if (out > kUsualWait && !WorksThrough(backlog, out)) {
-      return FindingOf(kUnacknowledged, {{"topic", reading.topic()},
-                                         {"group", reading.group()},
-                                         {"seconds", Rounded(absl::ToDoubleSeconds(out))},
-                                         {"client", obstacle.client_id()}});
-    }
-    if (obstacle.attempt() == 1) return std::nullopt;
-  }
-  return FindingOf(
-      backlog.waiting_in_order() > 0 ? kBlocked : kRetries,
-      {{"topic", reading.topic()}, {"group", reading.group()}, {"attempt", absl::StrCat(obstacle.attempt())}});
+  const double on_their_way = backlog.done_rate() * absl::ToDoubleSeconds(kUsualWait);
+  const bool is_behind_anyway =
+      2 * begun < backlog.lag() && on_their_way > 0 && static_cast<double>(backlog.lag() - begun) > on_their_way;
+  if (backlog.waiting_in_order() == 0 && is_behind_anyway) return std::nullopt;
+  v1::Finding finding =
+      FindingOf(backlog.waiting_in_order() > 0 ? kBlocked : kRetries, {{"topic", reading.topic()},
+                                                                       {"group", reading.group()},
+                                                                       {"shard", obstacle.shard()},
+                                                                       {"queue", absl::StrCat(obstacle.queue())},
+                                                                       {"offset", absl::StrCat(obstacle.offset())},
+                                                                       {"attempt", absl::StrCat(obstacle.attempt())}});
+  *finding.mutable_obstacle() = obstacle;
+  return finding;
 }
 
-v1::Finding CauseInRates(const v1::Reading& reading) {
+v1::Finding CauseInRates(const v1::Reading& reading, absl::Time now) {
   const v1::Backlog& backlog = reading.backlog();
   const std::string& topic = reading.topic();
   if (!backlog.has_done_rate()) return FindingOf(kMeasuring, {{"topic", topic}});
+  if (std::optional<v1::Finding> unread = UnreadQueue(reading, now))
+    return backlog.done_rate() == 0 ? FindingOf(kStalled, {{"topic", topic}}) : *std::move(unread);
+  if (MayBeStuck(reading)) return FindingOf(kMeasuring, {{"topic", topic}});
   if (backlog.done_rate() == 0) return FindingOf(kStalled, {{"topic", topic}});
   const double gain = backlog.done_rate() - backlog.in_rate();
   if (gain <= 0)
@@ -190,13 +177,13 @@ v1::Finding CauseInRates(const v1::Reading& reading) {
 std::optional<v1::Finding> CauseIn(const v1::Reading& reading, absl::Time now) {
   const v1::Backlog& backlog = reading.backlog();
   if (backlog.lag() == 0) return std::nullopt;
-  if (std::optional<v1::Finding> cause = CauseInDeliveries(reading, now)) return cause;
+  if (std::optional<v1::Finding> cause = CauseInFailures(reading)) return cause;
   // What classic consumers have handed back waits in the group's retry topic.
   if (backlog.waiting_retry() > 0 && reading.topic().starts_with(index::kRetryPrefix))
     return FindingOf(kRetries, {{"topic", reading.topic()}});
   if (reading.throttled()) return FindingOf(kQuota, {{"topic", reading.topic()}});
   if (!backlog.has_oldest() || now - v2edge::FromProto(backlog.oldest()) <= kUsualWait) return std::nullopt;
-  return CauseInRates(reading);
+  return CauseInRates(reading, now);
 }
 
 bool DiffersInFilters(const v1::GroupFigures& group, const std::string& topic) {
@@ -226,13 +213,16 @@ std::vector<v1::Finding> CausesOfWaiting(const v1::GroupFigures& group, absl::Ti
   }
   std::vector<v1::Finding> causes;
   for (const v1::Reading& reading : group.readings()) {
-    std::optional<v1::Finding> cause = CauseIn(reading, now);
-    const bool blames_consumers = cause && (cause->code() == kStalled.code || cause->code() == kTooSlow.code);
+    const std::vector<v1::Finding> stuck = StuckMembers(group, reading, now);
+    causes.insert(causes.end(), stuck.begin(), stuck.end());
+    std::optional<v1::Finding> cause = stuck.empty() ? CauseIn(reading, now) : std::nullopt;
+    const bool gets_nothing = cause && (cause->code() == kStalled.code || cause->code() == "queue_unread");
+    const bool blames_consumers = gets_nothing || (cause && cause->code() == kTooSlow.code);
     if (blames_consumers && DiffersInFilters(group, reading.topic()))
       cause = FindingOf(kWaitsForMember, {{"topic", reading.topic()}});
     std::vector<v1::Finding> held_back = CausesInShards(group, reading);
     // Consumers that finish nothing are not to blame if they get nothing.
-    if (cause && cause->code() == kStalled.code && !held_back.empty()) {
+    if (gets_nothing && cause->code() != kWaitsForMember.code && !held_back.empty()) {
       held_back.front().set_severity(cause->severity());
       cause.reset();
     }

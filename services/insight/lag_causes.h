@@ -9,7 +9,7 @@
 
 namespace fulmar::insight {
 
-// Why the group is behind: one cause for the whole group, or for each of its topics at most one in its consumers and
+// Why the group is behind: one cause for the whole group, or for each of its topics those in its consumers and
 // all for which the shards hold messages back. Then one for each way in which it loses messages. The worst comes first.
 // None: it keeps up.
 std::vector<v1::Finding> CausesOfLag(const v1::GroupFigures& group, absl::Time now);

@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "absl/strings/str_format.h"
 #include "services/broker/api/hold_back.h"
 
 namespace fulmar::insight {
@@ -16,6 +17,7 @@ std::string CauseOf(const std::string& reading) {
   v1::GroupFigures group;
   group.set_consumers(1);
   EXPECT_TRUE(google::protobuf::TextFormat::ParseFromString(reading, group.add_readings()));
+  *group.mutable_backlog() = group.readings(0).backlog();
   const std::vector<v1::Finding> causes = CausesOfLag(group, absl::FromUnixSeconds(100));
   if (causes.empty()) return "none";
   EXPECT_EQ((causes[0].text() + causes[0].remedy()).find('{'), std::string::npos) << "an argument is missing";
@@ -93,18 +95,44 @@ TEST(LagCausesTest, EveryReasonOfTheShardHasWords) {
 TEST(LagCausesTest, TheOldestDeliveryExplainsWhatWaitsForIt) {
   EXPECT_EQ(CauseOf("backlog {lag: 9 waiting_retry: 1 waiting_in_order: 8} obstacle {attempt: 3}"), "blocked");
   EXPECT_EQ(CauseOf("backlog {lag: 9 waiting_retry: 9} obstacle {attempt: 1}"), "retries");
-  EXPECT_EQ(CauseOf("backlog {lag: 1 in_flight: 1} obstacle {attempt: 1 out_since {seconds: 1}}"), "unacknowledged");
 }
 
-TEST(LagCausesTest, ASlowConsumerThatFetchesAheadIsSlowAndOnlyOneThatLeavesAMessageBehindHangs) {
-  const auto cause = [](const std::string& backlog) {
-    return CauseOf("backlog {" + backlog + " oldest {seconds: 40}} obstacle {attempt: 1 out_since {seconds: 40}}");
-  };
-  EXPECT_EQ(cause("lag: 120 in_flight: 120 in_rate: 2 done_rate: 0.5"), "too_slow");
-  EXPECT_EQ(cause("lag: 3 in_flight: 3 in_rate: 0 done_rate: 0.5"), "catching_up");
-  EXPECT_EQ(cause("lag: 120 in_flight: 120 in_rate: 2 done_rate: 0"), "unacknowledged");
-  EXPECT_EQ(cause("lag: 2 in_flight: 2 in_rate: 50 done_rate: 50"), "unacknowledged");
-  EXPECT_EQ(cause("lag: 900 in_flight: 2 waiting_in_order: 800 in_rate: 10 done_rate: 5"), "unacknowledged");
+constexpr char kFallsBehind[] = "backlog {lag: 120 oldest {seconds: 40} in_rate: 2 done_rate: 1.5} ";
+
+std::string FrontText(const char* kind, const char* client, int stored, int since) {
+  return absl::StrFormat(
+      "fronts {kind: %s message {client_id: '%s' stored {seconds: %d}} messages: 30 since {seconds: %d} has_queued: "
+      "%s} ",
+      kind, client, stored, since, since - stored > 7 ? "true" : "false");
+}
+
+TEST(LagCausesTest, AFrontThatStandsIsNamedHoweverWellTheOthersMove) {
+  const std::string others = kFallsBehind + FrontText("HELD", "busy", 60, 99);
+
+  EXPECT_EQ(CauseOf(others), "too_slow");
+  EXPECT_EQ(CauseOf(others + FrontText("HELD", "a", 40, 40)), "unacknowledged");
+  EXPECT_EQ(CauseOf(others + FrontText("HELD", "", 40, 40)), "left_behind");
+  EXPECT_EQ(CauseOf(others + FrontText("FETCHED", "a", 40, 40)), "queue_stuck");
+  EXPECT_EQ(CauseOf(others + FrontText("UNREAD", "", 40, 40)), "queue_unread");
+}
+
+TEST(LagCausesTest, AMemberThatTakesItsQueuesInTurnIsSlowUntilItLeavesOneOut) {
+  const std::string moving = kFallsBehind + FrontText("FETCHED", "a", 45, 99);
+
+  EXPECT_EQ(CauseOf(moving + FrontText("FETCHED", "a", 40, 60)), "too_slow");
+  EXPECT_EQ(CauseOf(moving + FrontText("FETCHED", "a", 40, 40)), "queue_stuck");
+}
+
+TEST(LagCausesTest, NobodyIsCalledSlowBeforeTheirFrontWasSeenToMove) {
+  EXPECT_EQ(
+      CauseOf(std::string(kFallsBehind) + "fronts {kind: FETCHED message {stored {seconds: 40}} since {seconds: 92}}"),
+      "measuring");
+}
+
+TEST(LagCausesTest, ConsumersThatKeepUpBesideAFailingMessageAreNotSlow) {
+  EXPECT_EQ(
+      CauseOf("backlog {lag: 20 waiting_retry: 1 oldest {seconds: 1} in_rate: 5 done_rate: 5} obstacle {attempt: 3}"),
+      "retries");
 }
 
 TEST(LagCausesTest, OneFailingMessageDoesNotHideThatConsumersAreTooSlow) {

@@ -18,6 +18,8 @@ namespace {
 
 // Consumers that are refused pause before they ask again, so a throttled group stays somewhat below its quota.
 constexpr double kNearQuota = 0.7;
+// Where no message waits, a new one is at the front within this time. Classic members report every five seconds.
+constexpr absl::Duration kArrivalAtFront = absl::Seconds(7);
 
 // A callback that puts its result into one field of a report.
 template <class Part>
@@ -57,12 +59,11 @@ v1::QueueMove MoveProto(const std::string& shard, const Inspector::QueueMove& mo
   return out;
 }
 
-v1::Loss LossProto(const std::string& shard, const LossCounts::Row& row) {
+v1::Loss LossProto(const LossCounts::Row& row) {
   v1::Loss out;
   out.set_kind(static_cast<v1::Loss::Kind>(row.kind));  // same numbers
   out.set_topic(row.topic);
   out.set_group(row.group);
-  if (row.topic.empty()) out.set_shard(shard);
   out.set_messages(static_cast<int64_t>(row.messages));
   *out.mutable_last() = v2edge::ToProto(row.last);
   return out;
@@ -111,12 +112,22 @@ void LocalReports::Sample() {
         const absl::Time now = env_.clock.Now();
         if (!snapshot.ok()) {
           meters_ = Meters();  // this replica does not lead
-        } else if (const std::optional<History::Sample> sample = meters_.Take(*snapshot, env_.clock.Steady())) {
-          history_.Add(now, *sample);
+          fronts_ = FrontWatch();
+          transactions_.Take({}, now);
+        } else {
+          if (const auto sample = meters_.Take(*snapshot, env_.clock.Steady())) history_.Add(now, *sample);
+          fronts_.Take(*snapshot, now);
+          LookAtTransactions();
         }
         // A little after the next step has begun, so that each step gets one sample on every shard.
         env_.executor.After(kSamplePeriod * 1.1 - (now - absl::UnixEpoch()) % kSamplePeriod, [this] { Sample(); });
       });
+}
+
+void LocalReports::LookAtTransactions() {
+  env_.shard.ListTransactions(TransactionWatch::Question(), [this](absl::StatusOr<broker::TransactionList> list) {
+    if (list.ok()) env_.executor.Post([this, list = *std::move(list)] { transactions_.Take(list, env_.clock.Now()); });
+  });
 }
 
 void LocalReports::Ask(const v1::ShardQuestion& question, index::Done<Reports> done) {
@@ -170,6 +181,7 @@ void LocalReports::AboutEverything(Done done) {
                  v1::ShardReport report;
                  AddRows(*snapshot, report);
                  AddDeletedGroups(*snapshot, report);
+                 if (transactions_.overdue()) *report.mutable_overdue() = *transactions_.overdue();
                  std::move(done)(std::move(report));
                });
 }
@@ -275,7 +287,7 @@ LocalReports::Done LocalReports::WithLosses(const v1::ShardQuestion& question, D
   return [this, question, done = std::move(done)](absl::StatusOr<v1::ShardReport> report) mutable {
     if (!report.ok()) return std::move(done)(report.status());
     for (const LossCounts::Row& row : env_.losses.Rows(question.topic(), question.group())) {
-      if (!broker::IsRedriveGroup(row.group)) *report->add_losses() = LossProto(options_.shard, row);
+      if (!broker::IsRedriveGroup(row.group)) *report->add_losses() = LossProto(row);
     }
     const index::RateQuota& quota = question.has_group() ? options_.group_quota : options_.topic_quota;
     report->mutable_default_quota()->set_messages(quota.messages);
@@ -331,7 +343,23 @@ v1::Reading LocalReports::ToProto(const Inspector::GroupRow& group, const Inspec
       (group.quota_messages > 0 && backlog.done_rate() >= kNearQuota * static_cast<double>(group.quota_messages)));
   out.set_has_expired(reading.has_expired);
   out.mutable_filters()->Add(reading.filters.begin(), reading.filters.end());
+  AddFronts(group.name, reading, out);
   return out;
+}
+
+void LocalReports::AddFronts(const std::string& group, const Inspector::Reading& reading, v1::Reading& out) const {
+  const absl::Time now = env_.clock.Now();
+  for (const Inspector::Front& front : reading.fronts) {
+    const Inspector::Obstacle& message = front.message;
+    if (now - message.stored < kArrivalAtFront) continue;
+    const FrontWatch::Stand stand = fronts_.StandOf(group, reading.topic, front, now);
+    v1::Front& shown = *out.add_fronts();
+    shown.set_kind(static_cast<v1::Front::Kind>(front.kind));  // same numbers
+    *shown.mutable_message() = ObstacleProto(options_.shard, message);
+    shown.set_messages(front.messages);
+    *shown.mutable_since() = v2edge::ToProto(std::max(stand.since, message.out_since.value_or(message.stored)));
+    shown.set_has_queued(stand.was_seen_to_come && stand.since - message.stored > kArrivalAtFront);
+  }
 }
 
 }  // namespace fulmar::insight

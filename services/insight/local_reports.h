@@ -10,11 +10,13 @@
 #include "services/common/system/clock.h"
 #include "services/common/threads/executor.h"
 #include "services/insight/client_list.h"
+#include "services/insight/front_watch.h"
 #include "services/insight/history.h"
 #include "services/insight/loss_counts.h"
 #include "services/insight/meters.h"
 #include "services/insight/reports.h"
 #include "services/insight/snapshot.h"
+#include "services/insight/transaction_watch.h"
 
 namespace fulmar::insight {
 
@@ -29,6 +31,7 @@ class LocalReports final : public ReportSource, public common::RpcService {
     const LossCounts& losses;
     common::Executor& executor;
     common::Clock& clock;
+    common::Metrics& metrics;
     ListConnections connections;
   };
   struct Options {
@@ -45,6 +48,7 @@ class LocalReports final : public ReportSource, public common::RpcService {
   using Done = index::Done<v1::ShardReport>;
 
   void Sample();
+  void LookAtTransactions();
   void Report(common::UnaryCall* call, const v1::ShardQuestion* question, v1::ShardReport* report);
   void Answer(const v1::ShardQuestion& question, Done done);
   void AboutEverything(Done done);
@@ -61,10 +65,13 @@ class LocalReports final : public ReportSource, public common::RpcService {
   Done WithLosses(const v1::ShardQuestion& question, Done done);
   void AddRows(const Snapshot& snapshot, v1::ShardReport& report) const;
   v1::Reading ToProto(const Inspector::GroupRow& group, const Inspector::Reading& reading) const;
+  void AddFronts(const std::string& group, const Inspector::Reading& reading, v1::Reading& out) const;
 
   const Options options_;
   const Env env_;
   Meters meters_;
+  FrontWatch fronts_;
+  TransactionWatch transactions_{env_.metrics};
   History history_;
 };
 

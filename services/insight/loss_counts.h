@@ -17,14 +17,14 @@
 
 namespace fulmar::insight {
 
-// What a shard has refused and lost since the process began, and when it last happened. It stands between the shard and
+// What a shard has lost since the process began, and when it last happened. It stands between the shard and
 // its metrics, which know no times and put all topics beyond metrics.max_series into one series.
 // Memory: one row for each kind of loss that an existing group has had in an existing topic.
 // Borrows: the clock and `next`, which gets every call. Threads: those of ShardObserver; Rows() on any.
 class LossCounts final : public broker::ShardObserver {
  public:
   // Numbers and meanings are those of fulmar.admin.v1.Loss.
-  enum class Kind : uint8_t { kDropped = 1, kExpired = 2, kRemoved = 3, kGivenUp = 4, kRefused = 5, kOverQuota = 6 };
+  enum class Kind : uint8_t { kDropped = 1, kExpired = 2, kRemoved = 3, kGivenUp = 4 };
   struct Row {
     std::string topic, group;
     Kind kind{};
@@ -67,15 +67,6 @@ class LossCounts final : public broker::ShardObserver {
     Add(topic, group, Kind::kGivenUp, 1);
     next_.OnGivenUp(topic, group);
   }
-  // A send over a quota is reported twice: as throttled, and then as refused.
-  void OnThrottled(Throttled what) override {
-    if (what == Throttled::kSend) next_refusal_ = Kind::kOverQuota;
-    next_.OnThrottled(what);
-  }
-  void OnSendRefused(uint64_t messages) override {
-    Add("", "", std::exchange(next_refusal_, Kind::kRefused), messages);
-    next_.OnSendRefused(messages);
-  }
   void OnTopicDeleted(Name topic) override {
     Forget<0>(topic);
     next_.OnTopicDeleted(topic);
@@ -100,6 +91,8 @@ class LossCounts final : public broker::ShardObserver {
   void OnFiltered(Name topic, Name group, uint64_t messages) override { next_.OnFiltered(topic, group, messages); }
   void OnDeduplicated(Name topic, uint64_t messages) override { next_.OnDeduplicated(topic, messages); }
   void OnUnexplained(Name topic, Name group, int64_t messages) override { next_.OnUnexplained(topic, group, messages); }
+  void OnThrottled(Throttled what) override { next_.OnThrottled(what); }
+  void OnSendRefused(uint64_t messages) override { next_.OnSendRefused(messages); }
   void OnUnreadable() override { next_.OnUnreadable(); }
   void OnTransactionCheck(TransactionCheck check) override { next_.OnTransactionCheck(check); }
   void OnTransactionEnd(TransactionEnd end) override { next_.OnTransactionEnd(end); }
@@ -135,7 +128,6 @@ class LossCounts final : public broker::ShardObserver {
 
   const common::Clock& clock_;
   broker::ShardObserver& next_;
-  Kind next_refusal_ = Kind::kRefused;
   mutable absl::Mutex mutex_;
   std::map<Key, Tally, KeyOrder> tallies_ ABSL_GUARDED_BY(mutex_);
 };

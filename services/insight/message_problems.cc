@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cstdint>
 #include <map>
+#include <tuple>
 #include <utility>
 #include <vector>
 
@@ -13,8 +14,8 @@
 namespace fulmar::insight {
 namespace {
 
-// Producers that are refused try again soon. Retention removes messages only now and then.
-constexpr absl::Duration kRefusalIsOver = absl::Minutes(1), kLossIsOver = absl::Minutes(10);
+// Retention removes messages only now and then.
+constexpr absl::Duration kLossIsOver = absl::Minutes(10);
 constexpr size_t kMaxOfTopics = 10;  // problems in one list; one more counts the rest
 
 constexpr Cause kTopicFull{
@@ -23,12 +24,20 @@ constexpr Cause kTopicFull{
     "Let its groups or its archive catch up, delete groups that nobody uses, or raise the topic's capacity."};
 constexpr Cause kSendsRefused{
     "sends_refused", v1::Finding::DEGRADED,
-    "{shard} refuses sends: {messages} since its broker started, the last one {seconds} s ago.",
-    "The producers get the reason with each refusal. The usual one is a full topic."};
-constexpr Cause kSendsOverQuota{
-    "sends_over_quota", v1::Finding::DEGRADED,
-    "{shard} refuses sends that exceed a quota: {messages} since its broker started, the last one {seconds} s ago.",
-    "The producers get the name of the topic or client with each refusal. Raise its quota, or send less."};
+    "Sends to {topic} are refused with {reason}: {calls} in the last {seconds} s, for example from {client}.",
+    "The client is told: {error}"};
+constexpr Cause kReceivesRefused{"receives_refused", v1::Finding::DEGRADED,
+                                 "Receives of {group} from {topic} are refused with {reason}: {calls} in the last "
+                                 "{seconds} s, for example from {client}.",
+                                 "The client is told: {error}"};
+constexpr Cause kClientsRefused{"clients_refused", v1::Finding::DEGRADED,
+                                "Clients cannot begin to use {name}, because they are refused with {reason}: {calls} "
+                                "times in the last {seconds} s, for example {client}.",
+                                "The client is told: {error}"};
+constexpr Cause kCallersRefused{"callers_refused", v1::Finding::DEGRADED,
+                                "Clients are refused with {reason} before they can send or receive: {calls} times in "
+                                "the last {seconds} s, for example {client}.",
+                                "The client is told: {error}"};
 constexpr Cause kDropping{
     "dropping", v1::Finding::DEGRADED,
     "{topic} drops unconsumed messages when it is full: {messages} so far, the last one {seconds} s ago.",
@@ -50,6 +59,10 @@ constexpr Cause kMoreTopics{"more_topics", v1::Finding::NOTE, "Further problems 
 constexpr Cause kParked{"parked_transactions", v1::Finding::DEGRADED,
                         "Transactions that no producer has decided wait for you: {transactions}.",
                         "Commit them or roll them back: `fulmarctl transaction list --parked`."};
+constexpr Cause kOverdue{"overdue_transactions", v1::Finding::DEGRADED,
+                         "Transactions stay open on {shard}, because no producer is there to ask. The oldest is the "
+                         "message {message} of {topic}, which {client} sent {seconds} s ago.",
+                         "Start that producer again, or commit them or roll them back: `fulmarctl transaction list`."};
 constexpr Cause kDeadLetters{"dead_letters", v1::Finding::NOTE, "Dead letters wait for your decision: {letters}.",
                              "Fix the cause, and then send them again: `fulmarctl dlq retry GROUP`. Or dismiss them."};
 
@@ -63,10 +76,6 @@ const Cause* CauseOfLoss(v1::Loss::Kind kind) {
       return &kRemoving;
     case v1::Loss::GIVEN_UP:
       return &kGivingUp;
-    case v1::Loss::REFUSED:
-      return &kSendsRefused;
-    case v1::Loss::OVER_QUOTA:
-      return &kSendsOverQuota;
     default:
       return nullptr;
   }
@@ -113,15 +122,24 @@ void AddFullTopics(const Summary& summary, Findings& problems) {
   AddTheWorst(std::move(found), problems);
 }
 
+std::string SecondsSince(const google::protobuf::Timestamp& time, absl::Time now) {
+  return absl::StrCat(std::max<int64_t>(1, absl::ToInt64Seconds(now - v2edge::FromProto(time))));
+}
+
+const Cause& CauseOfRefusal(const v1::Refusal& refusal) {
+  if (refusal.topic().empty() && refusal.group().empty()) return kCallersRefused;
+  if (refusal.call() == v1::Refusal::SEND) return kSendsRefused;
+  return refusal.call() == v1::Refusal::RECEIVE ? kReceivesRefused : kClientsRefused;
+}
+
 }  // namespace
 
 std::optional<v1::Finding> FindingOfLoss(const v1::Loss& loss, absl::Time now) {
   const Cause* const cause = CauseOfLoss(loss.kind());
   const absl::Duration age = std::max(absl::ZeroDuration(), now - v2edge::FromProto(loss.last()));
-  if (cause == nullptr || age > (loss.topic().empty() ? kRefusalIsOver : kLossIsOver)) return std::nullopt;
+  if (cause == nullptr || age > kLossIsOver) return std::nullopt;
   return OfMessages(*cause, {{"topic", loss.topic()},
                              {"group", loss.group()},
-                             {"shard", loss.shard()},
                              {"messages", absl::StrCat(loss.messages())},
                              {"seconds", absl::StrCat(absl::ToInt64Seconds(age))}});
 }
@@ -132,10 +150,39 @@ void AddParkedTransactions(const v1::GetClusterStatusResponse& status, Findings&
   if (parked > 0) problems.Add(OfMessages(kParked, {{"transactions", absl::StrCat(parked)}}));
 }
 
+void AddRefusals(const v1::GetClusterStatusResponse& status, absl::Time now, Findings& problems) {
+  std::map<std::tuple<int, std::string, std::string, std::string>, v1::Refusal> sums;
+  for (const v1::ServiceStatus& process : status.services()) {
+    for (const v1::Refusal& one : process.refusals()) {
+      const auto [found, is_new] = sums.try_emplace({one.call(), one.topic(), one.group(), one.reason()}, one);
+      if (is_new) continue;
+      v1::Refusal& sum = found->second;
+      sum.set_calls(sum.calls() + one.calls());
+      if (one.first().seconds() < sum.first().seconds()) *sum.mutable_first() = one.first();
+    }
+  }
+  std::vector<v1::Finding> found;
+  for (const auto& [key, sum] : sums) {
+    found.push_back(OfMessages(CauseOfRefusal(sum), {{"topic", sum.topic()},
+                                                     {"group", sum.group()},
+                                                     {"name", sum.topic().empty() ? sum.group() : sum.topic()},
+                                                     {"reason", sum.reason()},
+                                                     {"calls", absl::StrCat(sum.calls())},
+                                                     {"seconds", SecondsSince(sum.first(), now)},
+                                                     {"client", sum.client()},
+                                                     {"error", sum.error()}}));
+  }
+  AddTheWorst(std::move(found), problems);
+}
+
 void AddMessageProblems(const Summary& summary, absl::Time now, Findings& problems) {
   AddFullTopics(summary, problems);
-  for (const v1::Loss& refusal : summary.refusals) {
-    if (std::optional<v1::Finding> finding = FindingOfLoss(refusal, now)) problems.Add(*std::move(finding));
+  for (const v1::OverdueTransaction& overdue : summary.overdue) {
+    problems.Add(OfMessages(kOverdue, {{"shard", overdue.shard()},
+                                       {"topic", overdue.topic()},
+                                       {"message", overdue.message_id()},
+                                       {"client", overdue.client()},
+                                       {"seconds", SecondsSince(overdue.sent(), now)}}));
   }
   std::vector<v1::Finding> losses;
   for (const v1::TopicFigures& topic : summary.topics) FindLossesOf(topic, now, losses);

@@ -10,11 +10,13 @@
 // What keeps a cluster with healthy servers from being well: messages are refused, are lost, or wait for a person.
 namespace fulmar::insight {
 
-// Nothing if it is over: a refusal after a minute, a loss after ten.
+// Nothing if it is over: after ten minutes.
 std::optional<v1::Finding> FindingOfLoss(const v1::Loss& loss, absl::Time now);
 
 void AddParkedTransactions(const v1::GetClusterStatusResponse& status, Findings& problems);
-// Full topics, refusals, waiting dead letters, and one problem for each kind of loss in each topic.
+// One problem for each kind of lasting refusal, however many processes have it.
+void AddRefusals(const v1::GetClusterStatusResponse& status, absl::Time now, Findings& problems);
+// Full topics, overdue transactions, waiting dead letters, and one problem for each kind of loss in each topic.
 void AddMessageProblems(const Summary& summary, absl::Time now, Findings& problems);
 
 }  // namespace fulmar::insight

@@ -49,11 +49,18 @@ TEST(MessageProblemsTest, ALossThatIsOverIsNoProblemButStaysInTheFiguresOfItsGro
   EXPECT_EQ(later.losses(0).messages(), 2);
 }
 
-TEST(MessageProblemsTest, ARefusalIsOverAfterAMinute) {
-  const std::string shard = R"(losses {kind: REFUSED shard: "a" messages: 3 last {seconds: 100}})";
+TEST(MessageProblemsTest, WhatSeveralProcessesRefuseAlikeIsOneProblem) {
+  v1::GetClusterStatusResponse status;
+  ASSERT_TRUE(google::protobuf::TextFormat::ParseFromString(R"(
+    services {refusals {call: SEND topic: "t" reason: "FORBIDDEN" calls: 3 first {seconds: 90} client: "a"}}
+    services {refusals {call: SEND topic: "t" reason: "FORBIDDEN" calls: 4 first {seconds: 80} client: "b"}})",
+                                                            &status));
+  Findings problems;
 
-  EXPECT_EQ(ProblemsAt(160, {shard}).size(), 1);
-  EXPECT_EQ(ProblemsAt(161, {shard}).size(), 0);
+  AddRefusals(status, absl::FromUnixSeconds(100), problems);
+
+  ASSERT_EQ(problems.size(), 1);
+  EXPECT_EQ(problems[0].text(), "Sends to t are refused with FORBIDDEN: 7 in the last 20 s, for example from a.");
 }
 
 TEST(MessageProblemsTest, ManyCalmLossesNeitherFloodTheListNorHideASeriousOne) {
@@ -70,11 +77,12 @@ TEST(MessageProblemsTest, ManyCalmLossesNeitherFloodTheListNorHideASeriousOne) {
   EXPECT_EQ(problems[10].arguments().at("problems"), "20");
 }
 
-TEST(FindingsTest, RefusalsArePartOfATopicThatIsFullOnTheirShard) {
+TEST(FindingsTest, RefusalsArePartOfATopicThatIsFull) {
   Findings problems;
-  problems.Add(FindingOf({"topic_full", v1::Finding::DEGRADED, "", ""}, {{"shards", "b"}}));
-  problems.Add(FindingOf({"topic_full", v1::Finding::DEGRADED, "", ""}, {{"shards", "c, a"}}));
-  problems.Add(FindingOf({"sends_refused", v1::Finding::DEGRADED, "", ""}, {{"shard", "a"}}));
+  problems.Add(FindingOf({"topic_full", v1::Finding::DEGRADED, "", ""}, {{"topic", "b"}}));
+  problems.Add(FindingOf({"topic_full", v1::Finding::DEGRADED, "", ""}, {{"topic", "a"}}));
+  problems.Add(
+      FindingOf({"sends_refused", v1::Finding::DEGRADED, "", ""}, {{"topic", "a"}, {"reason", "TOO_MANY_REQUESTS"}}));
 
   SortAndFold(problems);
 

@@ -80,6 +80,7 @@ void AddReading(const v1::Reading& one, v1::Reading& sum) {
   AddBacklog(one.backlog(), *sum.mutable_backlog());
   if (one.has_obstacle() && (!sum.has_obstacle() || IsBefore(one.obstacle().stored(), sum.obstacle().stored())))
     *sum.mutable_obstacle() = one.obstacle();
+  sum.mutable_fronts()->MergeFrom(one.fronts());
   sum.set_throttled(sum.throttled() || one.throttled());
   for (const int reason : one.held_back()) {
     if (!absl::c_linear_search(sum.held_back(), reason)) sum.mutable_held_back()->Add(reason);
@@ -153,17 +154,16 @@ void CountUnconsumed(v1::ShardReport& report) {
 }
 
 void AddLosses(const Reports& reports, Summary& summary) {
-  std::map<std::tuple<std::string, std::string, std::string, int>, v1::Loss> sums;
+  std::map<std::tuple<std::string, std::string, int>, v1::Loss> sums;
   for (const v1::ShardReport& report : reports.answers) {
     for (const v1::Loss& loss : report.losses()) {
-      const auto [sum, is_new] = sums.try_emplace({loss.topic(), loss.group(), loss.shard(), loss.kind()}, loss);
+      const auto [sum, is_new] = sums.try_emplace({loss.topic(), loss.group(), loss.kind()}, loss);
       if (is_new) continue;
       sum->second.set_messages(sum->second.messages() + loss.messages());
       if (IsBefore(sum->second.last(), loss.last())) *sum->second.mutable_last() = loss.last();
     }
   }
   for (const auto& [key, loss] : sums) {
-    if (loss.topic().empty()) summary.refusals.push_back(loss);
     if (v1::TopicFigures* const topic = FindRow(summary.topics, loss.topic())) *topic->add_losses() = loss;
     if (v1::GroupFigures* const group = FindRow(summary.groups, loss.group())) *group->add_losses() = loss;
   }
@@ -209,6 +209,7 @@ Summary Summarize(Reports& reports, absl::Time now, const std::vector<index::Top
   summary.missing = reports.missing;
   for (v1::ShardReport& report : reports.answers) {
     CountUnconsumed(report);
+    if (report.has_overdue()) summary.overdue.push_back(report.overdue());
     MergeRows(*report.mutable_topics(), summary.topics, AddTopic);
     MergeRows(*report.mutable_groups(), summary.groups, AddGroup);
     summary.totals.set_delayed(summary.totals.delayed() + report.delayed());

@@ -13,7 +13,7 @@ namespace fulmar::insight {
 struct Summary {
   google::protobuf::RepeatedPtrField<v1::TopicFigures> topics;
   google::protobuf::RepeatedPtrField<v1::GroupFigures> groups;
-  std::vector<v1::Loss> refusals;  // of each shard, also those that are over
+  std::vector<v1::OverdueTransaction> overdue;  // at most one of each shard
   v1::Totals totals;
   MissingShards missing;
 };

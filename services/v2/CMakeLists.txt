@@ -3,6 +3,7 @@ fulmar_library(fulmar_v2
   SRCS
     call_info.cc
     client_traits.cc
+    refusals.cc
     rpc_metrics.cc
   DEPS fulmar_common fulmar_security)
 
@@ -15,3 +16,5 @@ fulmar_library(fulmar_v2_edge
     status_convert.cc
     telemetry_handler.cc
   DEPS fulmar_v2 fulmar_index fulmar_grpc_server fulmar_protos)
+
+fulmar_test(v2_test SRCS refusals_test.cc DEPS fulmar_v2 fulmar_sim)

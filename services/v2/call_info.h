@@ -18,7 +18,7 @@ inline constexpr const char* kAddressHeader = "x-fulmar-client-address";
 // From our C++ client: a random number that tells it from other clients with its id.
 inline constexpr const char* kNonceHeader = "x-fulmar-client-nonce";
 
-// Who makes a call of the v2 protocol, from its metadata. Views live as long as the call is being handled in place.
+// Who makes a call of the v2 protocol, from its metadata. Views live until the call is answered.
 struct CallInfo {
   std::string_view client_id;   // x-mq-client-id, trimmed; empty: missing
   std::string_view name_space;  // x-mq-namespace
@@ -27,6 +27,8 @@ struct CallInfo {
   security::Caller caller = {};  // what he may do
   uint64_t connection = 0;       // over which the client makes it: to this server, or to a gateway before it
   uint64_t nonce = 0;            // kNonceHeader; 0: missing
+  std::string_view address = {};  // where the call comes from
+  bool is_passed_on = false;     // by a gateway
 };
 
 // The namespace that holds for a resource: its own, else the one of the call's metadata (Node sends it only there).

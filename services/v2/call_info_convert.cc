@@ -27,7 +27,9 @@ CallInfo CallInfoOf(const common::CallContext& context) {
           .remaining = context.Remaining(),
           .caller = context.caller(),
           .connection = ConnectionOf(context),
-          .nonce = NonceOf(context)};
+          .nonce = NonceOf(context),
+          .address = context.peer(),
+          .is_passed_on = !context.Header(kConnectionHeader).empty()};
 }
 
 }  // namespace fulmar::v2edge

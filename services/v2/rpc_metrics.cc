@@ -31,6 +31,22 @@ common::Counter& RpcMetrics::Rpc::CounterOf(int v2_code) {
   return *counter;
 }
 
+void RpcMetrics::NoteAnswer(const CallInfo& caller, const Wish& wish, int v2_code, std::string_view text) {
+  constexpr int kNoMessageCame = 40401;
+  if (v2_code == kV2Ok || v2_code == kNoMessageCame || v2_code == 0 || caller.is_passed_on || refusals_ == nullptr) return;
+  refusals_->Count({.wish = wish,
+                    .reason = V2CodeName(v2_code),
+                    .error = text,
+                    .client_id = caller.client_id,
+                    .user = caller.caller.name(),
+                    .address = caller.address,
+                    .is_outage = v2_code / 10'000 == 5});
+}
+
+void RpcMetrics::NoteAnswer(const CallInfo& caller, const Wish& wish, const absl::Status& answer) {
+  if (!answer.ok() && !absl::IsCancelled(answer)) NoteAnswer(caller, wish, V2CodeOf(answer), answer.message());
+}
+
 RpcMetrics::Rpc& RpcMetrics::Of(std::string_view name) {
   absl::MutexLock lock(&mutex_);
   std::unique_ptr<Rpc>& rpc = rpcs_[name];

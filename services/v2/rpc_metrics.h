@@ -10,6 +10,8 @@
 #include "absl/synchronization/mutex.h"
 #include "absl/time/time.h"
 #include "services/common/monitoring/metrics.h"
+#include "services/v2/call_info.h"
+#include "services/v2/refusals.h"
 
 namespace fulmar::v2edge {
 
@@ -36,14 +38,20 @@ class RpcMetrics {
     absl::flat_hash_map<int, common::Counter*> by_code_ ABSL_GUARDED_BY(mutex_);
   };
 
-  explicit RpcMetrics(common::Metrics& metrics) : metrics_(metrics) {}
+  // `refusals` null: they are not counted.
+  explicit RpcMetrics(common::Metrics& metrics, Refusals* refusals = nullptr) : metrics_(metrics), refusals_(refusals) {}
   // `name`: of the RPC without its service ("SendMessage"). The same name gives the same object, which lives as long as this one.
   Rpc& Of(std::string_view name);
+  // Gets the answer to a send, a receive or what prepares them, and counts it if it is a refusal. `v2_code` is as for Record(). What a gateway has
+  // passed on is counted there, since the gateway may yet get a better answer.
+  void NoteAnswer(const CallInfo& caller, const Wish& wish, int v2_code, std::string_view text);
+  void NoteAnswer(const CallInfo& caller, const Wish& wish, const absl::Status& answer);
   // For what else is counted of calls.
   common::Metrics& all() { return metrics_; }
 
  private:
   common::Metrics& metrics_;
+  Refusals* const refusals_;
   absl::Mutex mutex_;
   absl::flat_hash_map<std::string, std::unique_ptr<Rpc>> rpcs_ ABSL_GUARDED_BY(mutex_);
 };

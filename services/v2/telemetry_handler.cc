@@ -199,6 +199,7 @@ class TelemetryHandler::Stream final : public common::ServerStream<pb::Telemetry
 
   void Reject(const absl::Status& status) {
     FULMAR_LOG_EVERY(kLogPeriod, kWarn, "telemetry_refused", {{"client", client_id_}, {"group", group_}, {"reason", status}});
+    owner_.host_.RefusedSettings(info(), group_.empty() ? GroupOf(request_.settings(), info()) : group_, status);
     pb::TelemetryCommand answer;
     SetStatus(status, answer.mutable_status());
     Write(std::move(answer));

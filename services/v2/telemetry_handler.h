@@ -39,6 +39,8 @@ class TelemetryHost {
   virtual void StreamEnded(const CallInfo& call) = 0;
   // The client said something; `group` is empty for producers.
   virtual void ClientSeen(const CallInfo& call, const std::string& group) = 0;
+  // The client's settings were refused, so it will neither send nor receive. `group` is empty for producers.
+  virtual void RefusedSettings(const CallInfo& /*call*/, const std::string& /*group*/, const absl::Status& /*why*/) {}
   // A consumer named its filter in a topic.
   virtual void FiltersBy(const CallInfo& /*call*/, const std::string& /*group*/, std::string /*topic*/, int32_t /*type*/, std::string_view /*expression*/) {}
   // A producer named the topics that it sends to; clients that find them out by sending may name none.

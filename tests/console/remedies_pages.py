@@ -150,6 +150,7 @@ def _(context):
     same(len(member.pull("orders", 0).messages), 1)
     with opened(context, api.address, "groups?name=billing", expected="400") as tab:
         tab.click("Skip the message", within=tab.main.locator(".notice"))
+        tab.dialog.get_by_role("checkbox").uncheck()
         tab.sees("No other message is skipped or repeated.", within=tab.dialog)
         api.send("orders", "comes meanwhile")
         same(len(member.pull("orders", 1).messages), 1)

@@ -10,7 +10,12 @@ from harness import ROOT, case, check, same
 def _(context):
     tables = "".join(
         (ROOT / "services" / name).read_text()
-        for name in ("admin/problem_kinds.cc", "insight/lag_causes.cc", "insight/message_problems.cc")
+        for name in (
+            "admin/problem_kinds.cc",
+            "insight/lag_causes.cc",
+            "insight/stuck_causes.cc",
+            "insight/message_problems.cc",
+        )
     )
     codes = set(re.findall(r'"(\w+)",\s+(?:Severity|v1::Finding)::', tables))
     translated = set(

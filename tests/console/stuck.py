@@ -1,24 +1,15 @@
 """What the console says when something is stuck, and the way out that it offers."""
 
-import datetime
 import re
-import time
 
-import grpc_calls
 from browser import opened
+from classic_consumer import FIRST, Member
+from classic_pop import Popper
 from harness import case, check, same, until
 from insight import consuming, standalone
 from playwright.sync_api import expect
-from shop import fail_all, order, with_orders
-
-
-def acknowledge(server, topic, group, received):
-    entry = {"messageId": received["messageId"], "receiptHandle": received["receiptHandle"]}
-    request = {"topic": {"name": topic}, "group": {"name": group}, "entries": [entry]}
-    answers, error = grpc_calls.call(
-        server, "apache.rocketmq.v2.MessagingService/AckMessage", request, {"x-mq-client-id": "slow"}
-    )
-    check(answers and answers[0]["status"]["code"] == "OK", answers, error)
+from shop import fail_all, with_orders
+from stuck_members import QUEUES, HangingMember, SlowMember, repeating, sending, verdicts, working
 
 
 @case("stuck: what a consumer held before it ended is delivered again, and no acknowledged message with it")
@@ -40,23 +31,89 @@ def _(context):
     same(server.json("group", "describe", "billing")["balances"][0]["offered"], 25)
 
 
-@case("stuck: a slow consumer that fetches ahead is called slow")
+@case("stuck: of two consumers, the one that hangs is named, and its messages go to the other")
 def _(context):
     server, api = standalone(context)
-    with_orders(api, 1)
-    held = []
+    api.topic("orders", queues=QUEUES)
+    api.group("billing", "orders")
+    with (
+        consuming(server, "orders", "billing", "--ack"),
+        sending(server, "orders"),
+        opened(context, api.address, "groups?name=billing") as tab,
+    ):
+        with consuming(server, "orders", "billing", "--invisible=1h"):
+            cause = verdicts(api, {"billing": "unacknowledged"})["billing"]
+            notice = tab.main.locator(".notice")
+            tab.sees(f"The client {cause['arguments']['client']} has had a message", within=notice)
+            tab.screenshot("one-of-two-hangs")
+            tab.click("Deliver again now", within=notice)
+            tab.sees(f"--client={cause['arguments']['client']}", within=tab.dialog)
+            tab.click(re.compile(r"Deliver \d+ messages now"))
+            tab.confirm("Done")
+        until(lambda: api.lag("billing") < 10, 60, "the other consumer finishes them")
 
-    def is_slow_for_long():
-        api.store([order(number) for number in range(4)])
-        held.extend(server.json("receive", "orders", "--group=billing", "--max=32", "--invisible=2h"))
-        acknowledge(server, "orders", "billing", held.pop(0))
-        time.sleep(0.5)  # sets the rate
-        out_since = api.figures("billing")["readings"][-1].get("obstacle", {}).get("outSince")
-        return out_since and time.time() - datetime.datetime.fromisoformat(out_since).timestamp() > 17
 
-    with consuming(server, "idle", "billing"), opened(context, api.address, "groups?name=billing") as tab:
-        until(is_slow_for_long, 120, "a message has been held for long")
-        same(api.causes("billing"), ["too_slow"])
+@case("stuck: a classic member that hangs on a message is named, and the skip works while it keeps fetching")
+def _(context):
+    server, api = standalone(context)
+    api.topic("orders", queues=QUEUES)
+    api.group("billing", "orders")
+    healthy = Member(server, "billing", ["orders"], "10.0.3.17@billing", start=FIRST)
+    hanging = HangingMember(server, "billing", ["orders"], "10.0.3.18@billing", start=FIRST)
+    with (
+        working(healthy, hanging),
+        sending(server, "orders"),
+        opened(context, api.address, "groups?name=billing") as tab,
+    ):
+        verdicts(api, {"billing": "queue_stuck"})
+        notice = tab.main.locator(".notice")
+        tab.sees("10.0.3.18@billing has not got past offset 0 in queue 2 of orders", within=notice)
+        tab.screenshot("classic-member-hangs")
+        tab.click("Skip the message", within=notice)
+        tab.sees("already finished", within=tab.dialog)
+        tab.screenshot("classic-skip")
+        shown = api.lag("billing")
+        until(lambda: api.lag("billing") > shown + 2, 60, "the member has fetched more")
+        tab.click("Make 1 dead letter")
+        tab.sees("The message is a dead letter.")
+        tab.confirm("Done")
+        expect(tab.main).not_to_contain_text("has not got past")
+
+
+@case("stuck: classic members with different topics leave a queue without a reader")
+def _(context):
+    server, api = standalone(context)
+    api.topic("orders", queues=QUEUES)
+    api.topic("refunds")
+    api.group("billing", "orders")
+    members = [Member(server, "billing", [topic], f"reads-{topic}", start=FIRST) for topic in ("orders", "refunds")]
+    with working(*members), sending(server, "orders"), opened(context, api.address, "groups?name=billing") as tab:
+        verdicts(api, {"billing": "queue_unread"})
+        tab.sees("No member has read queue 2 of orders", "differ in their topics")
+        tab.screenshot("queue-without-reader")
+
+
+@case("stuck: slow consumers that fetch ahead are called slow, whether they receive or read by offset")
+def _(context):
+    server, api = standalone(context)
+    api.topic("orders", queues=QUEUES)
+    for group in ("billing", "classic"):
+        api.group(group, "orders")
+    popper, held = Popper(server, "billing", ["orders"]), []
+
+    def finish_one():
+        held.extend(popper.heartbeat().pop("orders", wait_ms=0, invisible_ms=3_600_000))
+        if held:
+            popper.settle(held.pop(0))
+
+    classic = SlowMember(server, "classic", ["orders"], start=FIRST)
+    with (
+        repeating(finish_one, 1),
+        repeating(classic.finish_one, 1),
+        sending(server, "orders"),
+        opened(context, api.address, "groups?name=billing") as tab,
+    ):
+        verdicts(api, {"billing": "too_slow", "classic": "too_slow"})
         tab.sees("the consumers finish only")
 
 

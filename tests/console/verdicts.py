@@ -6,6 +6,8 @@ from harness import case, same, until
 from insight import consuming, standalone
 from message_health import PARKS_SOON, losses, overfill, park_transaction
 from playwright.sync_api import expect
+from refused_calls import send_without_group
+from stuck_members import repeating
 
 
 def is_not_well(tab, notices):
@@ -51,6 +53,33 @@ def _(context):
     with opened(context, Api(server).address) as tab:
         tab.sees("Transactions that no producer has decided wait for you: 1.")
         is_not_well(tab, 1)
+        tab.click("Show the transactions", "link")
+        tab.click("Commit")
+        tab.confirm("Deliver the message")
+        tab.sees("All is well")
+
+
+@case("verdict: sends that are all refused are named with their client, and one stray send is not")
+def _(context):
+    _, api = standalone(context)
+    api.topic("ordered", "FIFO")
+    send_without_group(api, 1)
+    with opened(context, api.address) as tab:
+        tab.sees("All is well")
+        with repeating(lambda: send_without_group(api, 1)):
+            tab.sees("Sends to ordered are refused with MESSAGE_PROPERTY_CONFLICT_WITH_TYPE", "The client is told")
+            is_not_well(tab, 1)
+            tab.screenshot("refused-sends")
+
+
+@case("verdict: a transaction whose producer has gone is named, and all is well after a decision")
+def _(context):
+    server = context.server(LISTEN, WRITABLE, *PARKS_SOON)
+    server.ctl("send", "payments", "x", "--half")
+    with opened(context, Api(server).address) as tab:
+        tab.sees("Transactions stay open on shard-0")
+        is_not_well(tab, 1)
+        tab.screenshot("open-transaction")
         tab.click("Show the transactions", "link")
         tab.click("Commit")
         tab.confirm("Deliver the message")

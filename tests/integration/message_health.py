@@ -48,10 +48,10 @@ def _(context):
     api.topic("orders", capacity={"messages": 5})
     check("All is well" in server.ctl("cluster", "health"), "before the sends")
 
-    same(overfill(api, "orders", 8), 3, "refused")
+    same(overfill(api, "orders", 25), 20, "refused")
 
     full, refused = await_problems(api, "topic_full", "sends_refused")
-    same((full["arguments"]["topic"], refused["arguments"]["messages"], refused["partOf"]), ("orders", "3", 0))
+    same((full["arguments"]["topic"], refused["arguments"]["calls"], refused["partOf"]), ("orders", "20", 0))
     done = server.run_ctl("cluster", "health")
     check(done.returncode == 7 and "orders is full" in done.stdout and "All is well" not in done.stdout, done)
 
@@ -61,7 +61,7 @@ def _(context):
     server, api = standalone(context)
     api.topic("orders", capacity={"bytes": 1000})
     refused = overfill(api, "orders", 40)
-    check(0 < refused < 40, refused)
+    check(20 <= refused < 40, refused)
 
     full, _ = await_problems(api, "topic_full", "sends_refused")
     same(full["arguments"], {"topic": "orders", "shards": "shard-0", "limits": "max-bytes 1000", "limit": "1000"})
@@ -76,11 +76,11 @@ def _(context):
     api.topic("orders", capacity={"bytes": 1000})
     api.send("orders", "x" * 300)
     check(api("SendMessage", messages=[message("orders", "x" * 700)])["status"]["code"] != "OK", "it is refused")
-    await_problems(api, "topic_full", "sends_refused")
+    await_problems(api, "topic_full")
 
     api.send("orders", "x")
 
-    await_problems(api, "sends_refused")
+    await_problems(api)
 
 
 @case("health: what a full topic drops does not count as done")
@@ -104,8 +104,8 @@ def _(context):
 def _(context):
     _, api = standalone(context)
     api.topic("orders", quota={"bytes": 1})
-    check(overfill(api, "orders", 3), "none was refused")
-    await_problems(api, "sends_over_quota")
+    check(overfill(api, "orders", 25), "none was refused")
+    check("over its quota" in await_problems(api, "sends_refused")[0]["remedy"], "the client's error is shown")
 
 
 @case("health: what a full topic drops on two shards is one problem, and its group counts it", gate=True)

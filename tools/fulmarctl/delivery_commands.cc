@@ -185,6 +185,7 @@ absl::Status SkipDelivery(Session& session, const DeliveryArguments& arguments, 
     request.set_group(arguments.group);
     request.set_action(arguments.dead_letter ? SettleRequest::DEAD_LETTER : SettleRequest::SKIP);
     *request.add_deliveries() = delivery;
+    request.mutable_deliveries(0)->set_held_behind(INT64_MAX);  // nobody has seen the number, and traffic raises it
     FULMAR_ASSIGN_OR_RETURN(const auto answer,
                             CallAdmin(session, &admin::v1::AdminService::Stub::SettleDeliveries, request));
     if (answer.settled() == 0)

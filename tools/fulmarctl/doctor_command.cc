@@ -216,6 +216,15 @@ void LookAtCluster(Session& session, Findings& findings) {
   }
 }
 
+// The refusals and transactions of other clients. They need not keep this one from working.
+void LookAtMessages(Session& session, Findings& findings) {
+  const auto health = CallInsight(session, &InsightStub::GetHealth, admin::v1::GetHealthRequest());
+  if (!health.ok()) return;
+  for (const admin::v1::Finding& problem : health->problems()) {
+    if (problem.of_messages() && problem.severity() != admin::v1::Finding::NOTE) findings.Add({Verdict::kDoubtful, problem.text(), problem.remedy()});
+  }
+}
+
 // Operators need not be anybody's client, and only a topic's clients get its route. So this takes the leaders of the topic's shards from the administration.
 void LookAsOperator(Session& session, const std::string& topic, Findings& findings) {
   admin::v1::DescribeTopicRequest request;
@@ -243,6 +252,7 @@ absl::Status Examine(Session& session, std::string topic, bool json) {
   Findings findings(json);
   if (!Reached(session, session.options().endpoint, "the endpoint", findings)) return findings.End();
   LookAtCluster(session, findings);
+  LookAtMessages(session, findings);
   const bool chosen = !topic.empty();
   if (!chosen) {
     const absl::StatusOr<std::string> any = AnyTopic(session);

@@ -61,13 +61,13 @@ std::string Text(const v1::ExplainGroupResponse& answer) {
     text = answer.missing().empty() ? "The group keeps up.\n" : "The shards that answer show no cause.\n";
   if (group.causes().empty() && answer.missing().empty() && group.readings().empty() && group.consumers() == 0)
     text = "The group has no consumer, and its place in no topic, so it has no lag.\n";
-  for (const v1::Finding& cause : group.causes()) absl::StrAppend(&text, cause.text(), "\n  ", cause.remedy(), "\n");
-  for (const v1::Reading& reading : group.readings()) {
-    if (group.causes().empty() || !reading.has_obstacle()) continue;
-    const v1::Obstacle& oldest = reading.obstacle();
-    absl::StrAppend(&text, "The oldest unfinished delivery has offset ", oldest.offset(), " in queue ", oldest.queue(),
-                    " of ", oldest.shard(), ":\n  fulmarctl message find ", reading.topic(), " --from ",
-                    TimeText(TimeOf(oldest.stored())), "\n");
+  for (const v1::Finding& cause : group.causes()) {
+    absl::StrAppend(&text, cause.text(), "\n  ", cause.remedy(), "\n");
+    if (!cause.has_obstacle() || !cause.arguments().contains("topic")) continue;
+    const v1::Obstacle& message = cause.obstacle();
+    absl::StrAppend(&text, "  The message has offset ", message.offset(), " in queue ", message.queue(), " of ",
+                    message.shard(), ": `fulmarctl message find ", cause.arguments().at("topic"), " --from ",
+                    TimeText(TimeOf(message.stored())), "`.\n");
   }
   return absl::StrCat(text, "\n", ReadingsTable(group.readings(), group.incomplete()), LossesTable(group.losses()));
 }

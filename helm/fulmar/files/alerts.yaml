@@ -285,6 +285,13 @@ groups:
           description: >-
             Producers send more than the disk can take, and the broker refuses what exceeds `broker.log.max_pending_bytes`. Clients try again, so
             users first notice a delay. Look at the time of a write on the dashboard "Fulmar / Node".
+      - alert: FulmarClientsRefused
+        expr: time() - fulmar_refused_lasting_timestamp_seconds < 120 and on (instance, call, topic, group, reason) (fulmar_refused_lasting_timestamp_seconds offset 5m > time() - 420)
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.client }} keeps being refused with {{ $labels.reason }}: {{ $labels.call }} {{ $labels.topic }} {{ $labels.group }}"
+          description: >-
+            Their messages do not get through. `fulmarctl cluster health` shows the error that they get. See docs/on-call.md#clients-are-refused.
       - alert: FulmarGroupFallsBehind
         expr: fulmar_broker_group_lag_messages > 10000 and deriv(fulmar_broker_group_lag_messages[15m]) > 0 unless fulmar_broker_group_lag_is_guess
         for: 15m
@@ -328,6 +335,15 @@ groups:
           summary: "{{ $value }} transactions on {{ $labels.instance }} wait for your decision"
           description: >-
             Their producers could not say whether to commit them. `fulmarctl transaction list --parked` shows them. See docs/transactions.md#parked.
+      - alert: FulmarTransactionsStayOpen
+        expr: fulmar_broker_overdue_transaction_age_seconds > 300
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "A transaction of {{ $labels.client }} in {{ $labels.topic }} has been open for {{ $value | humanizeDuration }}"
+          description: >-
+            No producer is there that could be asked about it. Start that producer again, or decide yourself: `fulmarctl transaction list` shows all
+            open transactions. See docs/on-call.md#transactions-stay-open.
       - alert: FulmarFewDescriptors
         expr: process_open_fds / process_max_fds > 0.8 and on (instance) fulmar_grpc_connections
         for: 5m

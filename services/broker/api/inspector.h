@@ -42,6 +42,13 @@ class Inspector {
     std::optional<absl::Time> out_since;
     std::string client_id;
   };
+  struct Front {
+    enum class Kind : uint8_t { kHeld = 1, kFetched = 2, kUnread = 3 };
+    Kind kind = Kind::kHeld;
+    Obstacle message;  // `stored` only with Detail::kAll
+    int64_t messages = 0;
+    std::optional<absl::Time> expires = std::nullopt;  // then it is taken from its consumer, finished or not
+  };
   // One group in one topic.
   struct Reading {
     std::string topic;
@@ -50,6 +57,7 @@ class Inspector {
     // Of a broadcast group: that count of each client, by an id of its own, and the id of the one that is shown.
     std::vector<std::pair<uint64_t, int64_t>> done_by_client;
     uint64_t client = 0;
+    std::vector<Front> fronts = {};  // none while the group is suspended
     // With Detail::kAll:
     std::optional<absl::Time> oldest;
     std::optional<Obstacle> obstacle;

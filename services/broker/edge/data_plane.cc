@@ -11,6 +11,7 @@
 #include "services/broker/edge/wire_replies.h"
 #include "services/broker/state/message_record.h"
 #include "services/common/base/errors.h"
+#include "services/common/base/short_text.h"
 #include "services/common/base/status.h"
 #include "services/v2/client_traits.h"
 
@@ -116,7 +117,7 @@ struct DataPlane::OpenReceive {
   absl::Status error;                     // what the timer will answer
   uint64_t client = 0;                    // ClientHash()
   std::string group;
-  security::Caller caller;
+  v2edge::CallInfo call;                  // its views last as long as `stream`
   DeliveryTarget target;
   v2edge::ClientTraits traits;
   uint64_t max_bytes = 0;                 // as ReceiveCommand's
@@ -131,6 +132,7 @@ DataPlane::DataPlane(DataPlaneOptions options, Shard& shard, common::Executor& l
       shard_(shard),
       loop_(loop),
       clock_(clock),
+      metrics_(metrics),
       send_rpc_(metrics.Of("SendMessage")),
       ack_rpc_(metrics.Of("AckMessage")),
       receive_rpc_(metrics.Of("ReceiveMessage")),
@@ -145,10 +147,25 @@ DataPlane::UnaryReply DataPlane::Measured(v2edge::RpcMetrics::Rpc& rpc, UnaryRep
   };
 }
 
+DataPlane::UnaryReply DataPlane::MeasuredSend(const v2edge::CallInfo& call, const wire::ResourceView& topic, UnaryReply reply) {
+  return [this, call, name_space = common::ShortText(topic.name_space), name = common::ShortText(topic.name), started = clock_.Steady(),
+          reply = std::move(reply)](absl::StatusOr<std::string> response) mutable {
+    const int code = response.ok() ? wire::CodeIn(*response) : 0;
+    send_rpc_.Record(code, clock_.Steady() - started);
+    if (code != kV2Ok) {
+      const std::string whole = WholeName(wire::ResourceView{name_space, name}, call);
+      if (response.ok()) metrics_.NoteAnswer(call, {v2edge::CallKind::kSend, whole}, code, wire::TextIn(*response));
+      else metrics_.NoteAnswer(call, {v2edge::CallKind::kSend, whole}, response.status());
+    }
+    std::move(reply)(std::move(response));
+  };
+}
+
 void DataPlane::Send(const v2edge::CallInfo& call, common::SharedBytes request, UnaryReply reply) {
-  reply = Measured(send_rpc_, std::move(reply));
   send_request_.Clear();
-  if (!wire::ParseSendRequest(request.view(), send_request_)) return std::move(reply)(Malformed("SendMessageRequest"));
+  const bool is_parsed = wire::ParseSendRequest(request.view(), send_request_);
+  reply = MeasuredSend(call, send_request_.messages.empty() ? wire::ResourceView() : send_request_.messages.front().topic, std::move(reply));
+  if (!is_parsed) return std::move(reply)(Malformed("SendMessageRequest"));
   if (const absl::Status client = CheckClient(call); !client.ok()) return std::move(reply)(wire::EncodeStatus(client));
   const SendSource source{.bytes = std::move(request), .digests_later = true};
   absl::StatusOr<SendCommand> command = ToSendCommand(send_request_, call, options_.limits, digester_, clock_.Now(), source);
@@ -184,7 +201,9 @@ DataPlane::ReceiveCall DataPlane::Receive(const v2edge::CallInfo& call, std::str
   wire::ReceiveRequest receive;
   if (!wire::ParseReceiveRequest(request, receive)) {
     receive_rpc_.Record(0, absl::ZeroDuration());
-    stream->Fail(Malformed("ReceiveMessageRequest"));
+    const absl::Status malformed = Malformed("ReceiveMessageRequest");
+    metrics_.NoteAnswer(call, {v2edge::CallKind::kReceive}, malformed);
+    stream->Fail(malformed);
     return 0;
   }
   auto open = std::make_unique<OpenReceive>(shared_->open_receives);
@@ -193,6 +212,11 @@ DataPlane::ReceiveCall DataPlane::Receive(const v2edge::CallInfo& call, std::str
   open->error_at = open->started + std::min(options_.error_delay, call.remaining - kAnswerMargin);
   open->until = open->started + call.remaining;
   open->client = ClientHash(call.client_id, call.nonce);
+  open->call = call;
+  open->group = WholeName(receive.group, call);
+  open->target = {.name_space = std::string(v2edge::EffectiveNamespace(receive.topic.name_space, call.name_space)),
+                  .topic = std::string(receive.topic.name),
+                  .store_host = options_.store_host};
   if (open->others >= options_.max_open_receives) {
     Finish(std::move(open), errors::TooManyRequests(absl::StrCat(options_.max_open_receives, " receives are open, which is the limit")));
     return 0;
@@ -206,13 +230,8 @@ DataPlane::ReceiveCall DataPlane::Receive(const v2edge::CallInfo& call, std::str
     OnReceived(id, command.status());
     return receives_.contains(id) ? id : 0;
   }
-  entry.group = command->group;
-  entry.caller = call.caller;
   entry.traits = v2edge::TraitsOf(call.language);
   entry.max_bytes = command->max_bytes;
-  entry.target = {.name_space = std::string(v2edge::EffectiveNamespace(receive.topic.name_space, call.name_space)),
-                  .topic = std::string(receive.topic.name),
-                  .store_host = options_.store_host};
   entry.parked = shard_.Receive(*std::move(command), [this, id](absl::StatusOr<std::vector<Delivered>> messages) mutable {
     loop_.Post([this, id, messages = std::move(messages)]() mutable { OnReceived(id, std::move(messages)); });
   });
@@ -243,8 +262,8 @@ void DataPlane::OnReceived(ReceiveCall call, absl::StatusOr<std::vector<Delivere
     receives_.erase(found);
     return;
   }
-  if (open.caller.is_limited() && messages.ok() && !messages->empty()) {  // his rights may have gone while he waited
-    const absl::Status allowed = open.caller.CheckConsume(open.group, v2edge::WholeName(open.target.name_space, open.target.topic));
+  if (open.call.caller.is_limited() && messages.ok() && !messages->empty()) {  // his rights may have gone while he waited
+    const absl::Status allowed = open.call.caller.CheckConsume(open.group, v2edge::WholeName(open.target.name_space, open.target.topic));
     if (!allowed.ok()) {
       Return(open.group, *messages, 0);
       messages = allowed;
@@ -299,6 +318,10 @@ void DataPlane::KeepWhatFits(const OpenReceive& receive, std::vector<Delivered>&
 }
 
 void DataPlane::Finish(std::unique_ptr<OpenReceive> receive, absl::StatusOr<std::vector<Delivered>> messages) {
+  if (!messages.ok() && V2CodeOf(messages.status()) != kMessageNotFound) {
+    const std::string topic = v2edge::WholeName(receive->target.name_space, receive->target.topic);
+    metrics_.NoteAnswer(receive->call, {v2edge::CallKind::kReceive, topic, receive->group}, messages.status());
+  }
   if (messages.ok() && !messages->empty()) KeepWhatFits(*receive, *messages);
   if (messages.ok() && messages->empty()) messages = errors::MessageNotFound("no message came in time");
   receive_rpc_.Record(V2CodeOf(messages.status()), clock_.Steady() - receive->started);

@@ -77,7 +77,7 @@ class DataPlane {
   DataPlane(const DataPlane&) = delete;
   DataPlane& operator=(const DataPlane&) = delete;
 
-  // Views, also those in `call`, are used before the return only. Every reply comes exactly once, maybe inside the call.
+  // `request` is used before the return only, and the views in `call` until the reply. Every reply comes exactly once, maybe inside the call.
   void Send(const v2edge::CallInfo& call, std::string_view request, UnaryReply reply) { Send(call, common::SharedBytes(std::string(request)), std::move(reply)); }
   void Send(const v2edge::CallInfo& call, common::SharedBytes request, UnaryReply reply);
   void Ack(const v2edge::CallInfo& call, std::string_view request, UnaryReply reply);
@@ -110,11 +110,14 @@ class DataPlane {
   void ReplyStatus(ReceiveStream& stream, const absl::Status& status);
   void Return(std::string group, const std::vector<Delivered>& messages, size_t first);
   UnaryReply Measured(v2edge::RpcMetrics::Rpc& rpc, UnaryReply reply);
+  // The same for a send, whose refusal is counted as well.
+  UnaryReply MeasuredSend(const v2edge::CallInfo& call, const wire::ResourceView& topic, UnaryReply reply);
 
   const DataPlaneOptions options_;
   Shard& shard_;
   common::Executor& loop_;
   common::Clock& clock_;
+  v2edge::RpcMetrics& metrics_;
   v2edge::RpcMetrics::Rpc& send_rpc_;
   v2edge::RpcMetrics::Rpc& ack_rpc_;
   v2edge::RpcMetrics::Rpc& receive_rpc_;

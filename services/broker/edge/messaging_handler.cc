@@ -106,7 +106,8 @@ bool IsUnseen(const pb::ChangeInvisibleDurationRequest& request) {
 
 MessagingHandler::MessagingHandler(MessagingOptions options, Shard& shard, registry::RouteSource* routes, common::GrpcServer& server, common::Clock& clock,
                                    v2edge::RpcMetrics& metrics)
-    : options_(std::move(options)),
+    : MessagingService(&metrics),
+      options_(std::move(options)),
       shard_(shard),
       shard_routes_(options_.routes, shard),
       routes_(routes != nullptr ? *routes : shard_routes_, server, clock, metrics,
@@ -181,6 +182,13 @@ void MessagingHandler::Heartbeat(common::UnaryCall* unary, const pb::HeartbeatRe
   return reply.End(status);
 }
 
+// A gateway does not read the answers to settings, so the shards count them.
+void MessagingHandler::RefusedSettings(const CallInfo& call, const std::string& group, const absl::Status& why) {
+  CallInfo client = call;
+  if (std::exchange(client.is_passed_on, false)) client.address = {};
+  metrics_.NoteAnswer(client, {.group = group}, why);
+}
+
 void MessagingHandler::Telemetry(common::ServerCall* call) { telemetry_.Open(*call); }
 
 // Never an error: clients wait for it while they shut down.
@@ -236,15 +244,20 @@ void MessagingHandler::PullMessage(common::ServerCall* stream, const pb::PullMes
   v2edge::RpcMetrics::Rpc& rpc = metrics_.Of("PullMessage");
   const CallInfo call = CallInfoOf(stream->context());
   absl::StatusOr<PullCommand> command = ToPullCommand(*request, call, options_.data_plane.max_wait, filters());
+  const pb::Resource& topic = request->message_queue().topic();
+  auto note = [this, call, name = WholeName(topic, call), group = WholeName(request->group(), call)](const absl::Status& answer) {
+    metrics_.NoteAnswer(call, {v2edge::CallKind::kReceive, name, group}, answer);
+  };
   if (!command.ok()) {
+    note(command.status());
     rpc.Record(V2CodeOf(command.status()), absl::ZeroDuration());
     return reply->Reply({StatusPart(command.status())});
   }
-  const pb::Resource& topic = request->message_queue().topic();
   DeliveryTarget target{.name_space = std::string(v2edge::EffectiveNamespace(topic.resource_namespace(), call.name_space)),
                         .topic = topic.name(),
                         .store_host = options_.data_plane.store_host};
-  const ReceiveId parked = shard_.Pull(*std::move(command), [this, reply, &rpc, started = clock_.Steady(), target = std::move(target)](absl::StatusOr<PullOutcome> outcome) mutable {
+  const ReceiveId parked = shard_.Pull(*std::move(command), [this, reply, &rpc, note = std::move(note), started = clock_.Steady(), target = std::move(target)](absl::StatusOr<PullOutcome> outcome) mutable {
+    note(outcome.status());
     rpc.Record(outcome.ok() && outcome->messages.empty() ? V2CodeOf(NothingCame()) : V2CodeOf(outcome.status()), clock_.Steady() - started);
     reply->loop().Post([reply, target = std::move(target), outcome = std::move(outcome)] { reply->Reply(ToParts(outcome, target)); });
   });

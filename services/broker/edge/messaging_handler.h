@@ -78,6 +78,7 @@ class MessagingHandler final : public v2edge::MessagingService, private v2edge::
   void ResolveConsumer(const v2edge::CallInfo& call, std::string group, std::vector<std::string> topics,
                        absl::AnyInvocable<void(absl::StatusOr<index::GroupDefinition>) &&> done) override;
   void ResolveGroup(std::string group, absl::AnyInvocable<void(absl::StatusOr<index::GroupDefinition>) &&> done) override;
+  void RefusedSettings(const v2edge::CallInfo& call, const std::string& group, const absl::Status& why) override;
   void StreamOpened(const v2edge::CallInfo& call) override;
   void StreamEnded(const v2edge::CallInfo& call) override;
   void FiltersBy(const v2edge::CallInfo& call, const std::string& group, std::string topic, int32_t type, std::string_view expression) override;

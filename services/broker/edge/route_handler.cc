@@ -40,19 +40,20 @@ using v2edge::CallInfo;
 using v2edge::CallInfoOf;
 
 RouteHandler::RouteHandler(registry::RouteSource& routes, common::GrpcServer& server, common::Clock& clock, v2edge::RpcMetrics& metrics, OnQuery on_query)
-    : routes_(routes), server_(server), clock_(clock), metrics_(metrics), on_query_(std::move(on_query)) {
+    : MessagingService(&metrics), routes_(routes), server_(server), clock_(clock), metrics_(metrics), on_query_(std::move(on_query)) {
   AddUnary("QueryRoute", &RouteHandler::QueryRoute);
   AddUnary("QueryAssignment", &RouteHandler::QueryAssignment);
   server.AddService(*this);
 }
 
 void RouteHandler::QueryRoute(common::UnaryCall* unary, const pb::QueryRouteRequest* request, pb::QueryRouteResponse* response) {
-  const auto reply = UnaryReply(unary, response, metrics_.Of("QueryRoute"), clock_, server_.loops().here());
+  auto reply = UnaryReply(unary, response, metrics_.Of("QueryRoute"), clock_, server_.loops().here());
   const CallInfo call = CallInfoOf(unary->context());
   registry::RouteQuery query{.topic = WholeName(request->topic(), call), .requested = AccessPointOf(request->endpoints(), unary->context()), .habits = HabitsOf(call)};
   absl::Status status = CheckClient(call);
   if (status.ok()) status = index::CheckTopicName(query.topic);
   if (status.ok()) status = call.caller.CheckRoute(query.topic);
+  reply.CountRefusalIn(metrics_, query.topic, "");
   if (!status.ok()) return reply.End(status);
   if (on_query_) on_query_(call, query.topic);
   auto find = [this, query = std::move(query), until = clock_.Steady() + std::min(kPatience, call.remaining - kMargin), reply, topic = request->topic()]() mutable {
@@ -74,10 +75,11 @@ void RouteHandler::FindRoute(registry::RouteQuery query, absl::Duration until, R
 
 void RouteHandler::QueryAssignment(common::UnaryCall* unary, const pb::QueryAssignmentRequest* request,
                                    pb::QueryAssignmentResponse* response) {
-  const auto reply = UnaryReply(unary, response, metrics_.Of("QueryAssignment"), clock_, server_.loops().here());
+  auto reply = UnaryReply(unary, response, metrics_.Of("QueryAssignment"), clock_, server_.loops().here());
   const CallInfo call = CallInfoOf(unary->context());
   registry::AssignmentQuery query{
       .topic = WholeName(request->topic(), call), .group = WholeName(request->group(), call), .requested = AccessPointOf(request->endpoints(), unary->context()), .habits = HabitsOf(call)};
+  reply.CountRefusalIn(metrics_, query.topic, query.group);
   if (const absl::Status status = CheckConsumer(call, query.topic, query.group); !status.ok()) return reply.End(status);
   routes_.QueryAssignment(std::move(query), [reply, topic = request->topic()](absl::StatusOr<registry::Assignment> assignment) {
     if (assignment.ok()) FillAssignment(*assignment, topic, &*reply);

@@ -2,6 +2,7 @@
 #define FULMAR_BROKER_EDGE_UNARY_REPLY_HANDLER_H_
 
 #include <memory>
+#include <string>
 #include <utility>
 
 #include "absl/status/status.h"
@@ -9,6 +10,7 @@
 #include "services/common/grpc/rpc_service.h"
 #include "services/common/system/clock.h"
 #include "services/common/threads/executor.h"
+#include "services/v2/call_info_convert.h"
 #include "services/v2/rpc_metrics.h"
 #include "services/v2/status_convert.h"
 
@@ -25,10 +27,17 @@ class UnaryReply {
   Response* operator->() const { return response_; }
   Response& operator*() const { return *response_; }
 
+  // For a call that prepares sends or receives.
+  void CountRefusalIn(v2edge::RpcMetrics& metrics, std::string topic, std::string group) {
+    prepares_ = std::make_shared<Prepares>(Prepares{metrics, std::move(topic), std::move(group)});
+  }
+
   // Puts `status` into the response and sends it. What comes from the shard is sent by the loop: the shard does not write to sockets.
   void End(const absl::Status& status) const {
     v2edge::SetStatus(status, response_->mutable_status());
     rpc_->Record(V2CodeOf(status), clock_->Steady() - started_);
+    if (prepares_ != nullptr && !status.ok())
+      prepares_->metrics.NoteAnswer(v2edge::CallInfoOf(call_->context()), {.topic = prepares_->topic, .group = prepares_->group}, status);
     call_->Finish(grpc::Status::OK);
   }
   void EndOnLoop(absl::Status status) const {
@@ -36,12 +45,18 @@ class UnaryReply {
   }
 
  private:
+  struct Prepares {
+    v2edge::RpcMetrics& metrics;
+    std::string topic, group;
+  };
+
   common::UnaryCall* call_;
   Response* response_;
   v2edge::RpcMetrics::Rpc* rpc_;
   common::Clock* clock_;
   common::Executor* loop_;
   absl::Duration started_;
+  std::shared_ptr<const Prepares> prepares_;
 };
 
 }  // namespace fulmar::broker

@@ -52,6 +52,15 @@ int CodeIn(std::string_view response) {
   return inner.Next() ? static_cast<int>(inner.varint()) : 0;
 }
 
+std::string_view TextIn(std::string_view response) {
+  Reader outer(response);
+  if (!outer.Next() || !outer.Is(WireType::kBytes)) return {};
+  for (Reader inner(outer.bytes()); inner.Next();) {
+    if (inner.field() == 2 && inner.Is(WireType::kBytes)) return inner.bytes();
+  }
+  return {};
+}
+
 std::string EncodeSendResponse(const absl::StatusOr<std::vector<SendOutcome>>& outcome) {
   if (!outcome.ok()) return EncodeStatus(outcome.status());
   constexpr size_t kUsualEntryBytes = 64;  // an id of 34 bytes, the status OK, an offset

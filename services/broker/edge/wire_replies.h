@@ -22,6 +22,8 @@ std::string EncodeStatus(const absl::Status& status, uint32_t field = 1);
 
 // The v2 code in a response, or in the first part of a stream, that this system wrote; 0 when there is none.
 int CodeIn(std::string_view response);
+// The text beside that code.
+std::string_view TextIn(std::string_view response);
 
 std::string EncodeSendResponse(const absl::StatusOr<std::vector<SendOutcome>>& outcome);
 std::string EncodeAckResponse(const AckEntries& entries, const absl::StatusOr<std::vector<absl::Status>>& outcome);

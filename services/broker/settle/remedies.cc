@@ -102,10 +102,13 @@ void Remedies::AddFetched(SubscribedQueue& queue, std::vector<Listed>& listed) {
   const auto borrower = rules_.member_queues.BorrowerOf(queue);
   const int64_t cursor = queue.progress.cursor();
   if (!borrower || borrower->fetched_to <= cursor) return;
+  // Nobody knows when the member began it. The message that it is stuck at is the oldest, and so comes first.
+  const auto entries = context_.state.index().Read(queue.queue.id, cursor, cursor + 1, 1);
+  const int64_t stored_ms = entries.ok() && !entries->empty() ? entries->front().store_time_ms : 0;
   listed.push_back({.queue = &queue,
                     .offset = cursor,
                     .state = DeliveryState::kFetched,
-                    .since_ms = INT64_MIN,
+                    .since_ms = stored_ms - absl::ToInt64Milliseconds(context_.WallMinusSteady()),
                     .held_behind = borrower->fetched_to - cursor - 1});
 }
 

@@ -9,6 +9,7 @@
 #include "services/broker/stream/stream_edge.h"
 #include "services/common/base/errors.h"
 #include "services/common/base/status_fields.h"
+#include "services/common/encoding/wire_reader.h"
 #include "services/common/threads/run_and_wait.h"
 #include "services/v2/call_info_convert.h"
 
@@ -19,6 +20,23 @@ constexpr size_t kMostOpenStreams = 10'000;
 
 common::Gauge& OpenStreamsGauge(common::Metrics& metrics, const char* rpc) {
   return metrics.AddGauge("fulmar_stream_open_streams", "Open calls of the stream API", {{"rpc", rpc}});
+}
+
+void EndStreamWith(const common::RpcService& service, common::ServerCall& call, const absl::Status& why) {
+  // Errors of the protocol carry their code. Those of the transport, which a gateway passes on, have none.
+  if (HasV2Code(why)) call.context().AddTrailingMetadata(kStreamCodeTrailer, absl::StrCat(V2CodeOf(why)));
+  service.RpcService::Refuse(call, why);
+}
+
+v2edge::CallKind KindOfStream(const common::CallContext& context) {
+  return context.Header(":path").ends_with("/Publish") ? v2edge::CallKind::kSend : v2edge::CallKind::kReceive;
+}
+
+std::string_view TextAt(std::string_view message, uint32_t field) {
+  for (::fulmar::wire::Reader in(message); in.Next();) {
+    if (in.field() == field && in.Is(::fulmar::wire::WireType::kBytes)) return in.bytes();
+  }
+  return {};
 }
 
 }  // namespace
@@ -36,7 +54,10 @@ class StreamHandler::Call final : public common::ServerReactor, public StreamLin
     StartSendInitialMetadata();  // some stubs send nothing before they have it
     session_->Begin();
   }
-  void Stop(const absl::Status& why) { session_->Stop(why); }
+  void Stop(const absl::Status& why) {
+    was_stopped_ = true;
+    session_->Stop(why);
+  }
   bool publishes() const { return &gauge_ == &handler_.publishers_; }
 
  private:
@@ -45,10 +66,20 @@ class StreamHandler::Call final : public common::ServerReactor, public StreamLin
   void Write(common::OutBytes response) override { call().Write(std::move(response)); }
   void Close(const absl::Status& status) override {
     if (status.ok()) return Finish(grpc::Status::OK);
-    handler_.Refuse(call(), status);
+    if (!was_stopped_)
+      handler_.metrics_.NoteAnswer(v2edge::CallInfoOf(context()), {KindOfStream(context()), topic_, group_}, status);
+    EndStreamWith(handler_, call(), status);
+  }
+
+  void ReadNames(std::string_view first_request) {
+    const std::string_view name_space = v2edge::CallInfoOf(context()).name_space;
+    const std::string_view subscribe = publishes() ? std::string_view() : TextAt(first_request, 1);
+    topic_ = v2edge::WholeName(name_space, publishes() ? TextAt(first_request, 2) : TextAt(subscribe, 1));
+    group_ = v2edge::WholeName(name_space, TextAt(subscribe, 2));
   }
 
   bool Take(std::string_view request) override {
+    if (!std::exchange(has_names_, true)) ReadNames(request);
     session_->OnRequest(request);
     return true;
   }
@@ -59,7 +90,7 @@ class StreamHandler::Call final : public common::ServerReactor, public StreamLin
   void OnWriteDone(bool ok) override {
     if (ok) session_->OnWritten();
   }
-  void OnTokenEnds(const absl::Status& why) override { session_->Stop(why); }
+  void OnTokenEnds(const absl::Status& why) override { Stop(why); }
   void OnCancel() override {
     session_->OnBroken();
     Finish(grpc::Status::CANCELLED);
@@ -74,6 +105,9 @@ class StreamHandler::Call final : public common::ServerReactor, public StreamLin
   StreamHandler& handler_;
   common::Gauge& gauge_;
   std::shared_ptr<StreamSession> session_;
+  std::string topic_, group_;
+  bool has_names_ = false;
+  bool was_stopped_ = false;  // the client is to open a new stream, which is no refusal
 };
 
 StreamHandler::Sessions StreamHandler::SessionsOf(std::shared_ptr<common::PerLoop<StreamEdge>> edges) {
@@ -85,12 +119,13 @@ StreamHandler::Sessions StreamHandler::SessionsOf(std::shared_ptr<common::PerLoo
   return {.publish = by(MakePublishSession), .consume = by(MakeConsumeSession)};
 }
 
-StreamHandler::StreamHandler(Sessions sessions, common::GrpcServer& server, common::Metrics& metrics)
+StreamHandler::StreamHandler(Sessions sessions, common::GrpcServer& server, v2edge::RpcMetrics& metrics)
     : RpcService(kStreamService, For::kUsers),
       sessions_(std::move(sessions)),
+      metrics_(metrics),
       loops_(server.loops()),
-      publishers_(OpenStreamsGauge(metrics, "Publish")),
-      consumers_(OpenStreamsGauge(metrics, "Consume")) {
+      publishers_(OpenStreamsGauge(metrics.all(), "Publish")),
+      consumers_(OpenStreamsGauge(metrics.all(), "Consume")) {
   AddBidi("Publish", &StreamHandler::Publish);
   AddBidi("Consume", &StreamHandler::Consume);
   server.AddService(*this);
@@ -140,9 +175,8 @@ bool StreamHandler::Disconnect(std::string_view client_id) {
 }
 
 void StreamHandler::Refuse(common::ServerCall& call, const absl::Status& why) const {
-  // Errors of the protocol carry their code. Those of the transport, which a gateway passes on, have none.
-  if (HasV2Code(why)) call.context().AddTrailingMetadata(kStreamCodeTrailer, absl::StrCat(V2CodeOf(why)));
-  RpcService::Refuse(call, why);
+  metrics_.NoteAnswer(v2edge::CallInfoOf(call.context()), {KindOfStream(call.context())}, why);
+  EndStreamWith(*this, call, why);
 }
 
 }  // namespace fulmar::broker

@@ -11,6 +11,7 @@
 #include "services/common/grpc/grpc_server.h"
 #include "services/common/grpc/rpc_service.h"
 #include "services/common/monitoring/metrics.h"
+#include "services/v2/rpc_metrics.h"
 
 namespace fulmar::broker {
 
@@ -33,7 +34,7 @@ class StreamHandler final : public common::RpcService {
   static Sessions SessionsOf(std::shared_ptr<common::PerLoop<StreamEdge>> edges);
 
   // The service is added to `server` here.
-  StreamHandler(Sessions sessions, common::GrpcServer& server, common::Metrics& metrics);
+  StreamHandler(Sessions sessions, common::GrpcServer& server, v2edge::RpcMetrics& metrics);
 
   // Ends all streams with UNAVAILABLE, and refuses new ones. Before the shard stops; from another thread, which waits
   // until the sessions know.
@@ -53,6 +54,7 @@ class StreamHandler final : public common::RpcService {
   void Open(common::ServerCall& call, const MakeSession& make, common::Gauge& gauge);
 
   const Sessions sessions_;
+  v2edge::RpcMetrics& metrics_;
   const common::EventLoops& loops_;
   common::Gauge &publishers_, &consumers_;
   struct OfLoop {

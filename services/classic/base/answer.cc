@@ -55,6 +55,49 @@ AnswerCode CodeOf(const absl::Status& status) {
 
 }  // namespace
 
+std::string_view NameOfAnswer(int32_t code) {
+  switch (code) {
+    case kSuccess:
+      return "SUCCESS";
+    case kSystemError:
+      return "SYSTEM_ERROR";
+    case kSystemBusy:
+      return "SYSTEM_BUSY";
+    case kRequestCodeNotSupported:
+      return "REQUEST_CODE_NOT_SUPPORTED";
+    case kMessageIllegal:
+      return "MESSAGE_ILLEGAL";
+    case kServiceNotAvailable:
+      return "SERVICE_NOT_AVAILABLE";
+    case kNoPermission:
+      return "NO_PERMISSION";
+    case kTopicNotExist:
+      return "TOPIC_NOT_EXIST";
+    case kPullNotFound:
+      return "PULL_NOT_FOUND";
+    case kPullRetryImmediately:
+      return "PULL_RETRY_IMMEDIATELY";
+    case kPullOffsetMoved:
+      return "PULL_OFFSET_MOVED";
+    case kQueryNotFound:
+      return "QUERY_NOT_FOUND";
+    case kSubscriptionParseFailed:
+      return "SUBSCRIPTION_PARSE_FAILED";
+    case kSubscriptionNotExist:
+      return "SUBSCRIPTION_NOT_EXIST";
+    case kInvalidParameter:
+      return "INVALID_PARAMETER";
+    case kConsumerNotOnline:
+      return "CONSUMER_NOT_ONLINE";
+    case kPollingTimeout:
+      return "POLLING_TIMEOUT";
+    case kIllegalOperation:
+      return "ILLEGAL_OPERATION";
+    default:
+      return "OTHER";
+  }
+}
+
 Answer ErrorAnswer(const absl::Status& status) {
   Answer answer{.code = CodeOf(status), .remark = std::string(status.message()), .fields = {}, .body = {}};
   if (std::string fields = EncodeErrorFields(FieldsOf(status)); !fields.empty())

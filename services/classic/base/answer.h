@@ -3,6 +3,7 @@
 
 #include <cstdint>
 #include <string>
+#include <string_view>
 #include <utility>
 
 #include "absl/functional/any_invocable.h"
@@ -27,6 +28,9 @@ using Reply = absl::AnyInvocable<void(Answer) &&>;
 // application of others, so what may work a moment later is kServiceNotAvailable or kSystemBusy, and what cannot work
 // is kMessageIllegal or kInvalidParameter.
 Answer ErrorAnswer(const absl::Status& status);
+
+// The protocol's name of an AnswerCode, or "OTHER".
+std::string_view NameOfAnswer(int32_t code);
 
 }  // namespace fulmar::classic
 

@@ -2,6 +2,7 @@
 
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
+#include "services/classic/base/counted_refusal.h"
 #include "services/classic/base/offset_refusal.h"
 #include "services/classic/wire/signed_text.h"
 #include "services/common/base/errors.h"
@@ -107,6 +108,7 @@ void CallTable::Serve(Call call, std::function<void(Frame)> write) {
     loop_.After(penalty, [write, frame = std::move(frame)]() mutable { write(std::move(frame)); });
   };
   if (call.request.code == kQueryConsumerOffset) reply = RefuseWithoutSkip(call, std::move(reply));
+  if (refusals_ != nullptr) reply = CountingRefusal(call, *refusals_, std::move(reply));
   if (guess_turns_.MayKnow(call.caller, call.session->is_doubtful())) return Run(std::move(call), std::move(reply));
   // Its memory must go with the connection, which may be long before its turn.
   const std::shared_ptr<WaitingCall> waiting(new WaitingCall{std::move(call), std::move(reply)});

@@ -20,6 +20,7 @@
 #include "services/common/system/random.h"
 #include "services/common/threads/executor.h"
 #include "services/registry/route_source.h"
+#include "services/v2/refusals.h"
 
 namespace fulmar::classic {
 
@@ -81,6 +82,7 @@ class CallTable {
   void Add(RequestCode code, Handler handler);
   void AddWatcher(ConsumerWatcher& watcher) { watchers_.push_back(&watcher); }
   const std::vector<ConsumerWatcher*>& watchers() const { return watchers_; }
+  void CountRefusalsIn(v2edge::Refusals& refusals) { refusals_ = &refusals; }
   // For every code that has none. Without it, they are answered with kRequestCodeNotSupported.
   void AddForOthers(Handler handler) { others_ = std::move(handler); }
 
@@ -102,6 +104,7 @@ class CallTable {
   absl::flat_hash_map<int32_t, Handler> handlers_;
   std::vector<ConsumerWatcher*> watchers_;
   Handler others_;
+  v2edge::Refusals* refusals_ = nullptr;
 };
 
 // The same in front of a shard.

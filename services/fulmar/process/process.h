@@ -55,6 +55,8 @@ class Process {
   common::ThreadExecutor& control() { return control_; }
   common::GrpcServer& server() { return *server_; }
   v2edge::RpcMetrics& rpc_metrics() { return rpc_metrics_; }
+  v2edge::Refusals& refusals() { return refusals_; }
+  const v2edge::Refusals& refusals() const { return refusals_; }
   const std::string& advertised() const { return advertised_; }
   security::AccessControl& access() { return access_; }
   // Empty: not known. Any thread.
@@ -175,7 +177,8 @@ class Process {
   Config& config_;
   const ProcessOptions& options_;
   Machine machine_;
-  v2edge::RpcMetrics rpc_metrics_{machine_.metrics};
+  v2edge::Refusals refusals_{machine_.metrics, machine_.clock};
+  v2edge::RpcMetrics rpc_metrics_{machine_.metrics, &refusals_};
   security::AccessControl access_{machine_.clock, machine_.metrics, options_.security.guesses_per_second};
   security::FileWatch files_{machine_.files, control_, machine_.metrics};  // goes after the thread that it is used on
   common::ThreadExecutor control_;

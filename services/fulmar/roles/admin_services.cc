@@ -9,6 +9,7 @@
 #include "services/common/base/status.h"
 #include "services/common/base/status_fields.h"
 #include "services/common/monitoring/log.h"
+#include "services/v2/status_convert.h"
 
 namespace fulmar {
 namespace {
@@ -21,8 +22,23 @@ absl::StatusOr<std::string> SetLevelByName(std::string_view name) {
   return previous;
 }
 
+admin::v1::Refusal RefusalProto(const v2edge::Refusals::Run& run) {
+  admin::v1::Refusal out;
+  out.set_call(static_cast<admin::v1::Refusal::Call>(run.call));  // same numbers
+  out.set_topic(run.topic);
+  out.set_group(run.group);
+  out.set_reason(run.reason);
+  out.set_calls(run.calls);
+  *out.mutable_first() = v2edge::ToProto(run.first);
+  *out.mutable_last() = v2edge::ToProto(run.last);
+  out.set_client(run.client);
+  out.set_error(run.error);
+  return out;
+}
+
 admin::v1::ServiceStatus OwnRow(const char* role, const Process& process, const absl::Status& health) {
   admin::v1::ServiceStatus row = ServiceRow(role, process, health);
+  for (const v2edge::Refusals::Run& run : process.refusals().Lasting()) *row.add_refusals() = RefusalProto(run);
   if (!health.ok()) return row;
   const std::vector<Process::Warning> warnings = process.Warnings();
   row.set_problem(Process::TextOf(warnings));

@@ -40,7 +40,7 @@ broker::StreamHandler ServeStreams(Process& process, broker::Shard& shard, broke
         .counts = counts};
   };
   const auto edges = std::make_shared<common::PerLoop<broker::StreamEdge>>(process.server().loops(), edge_of);
-  return {broker::StreamHandler::SessionsOf(edges), process.server(), process.machine().metrics};
+  return {broker::StreamHandler::SessionsOf(edges), process.server(), process.rpc_metrics()};
 }
 
 registry::Announcer::AskState AskShard(broker::Shard& shard) {

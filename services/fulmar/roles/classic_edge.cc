@@ -71,6 +71,7 @@ ClassicEdge::ClassicEdge(Process& process, broker::Shard& shard, registry::Route
       consume_(calls_),
       pops_(calls_, process.options().broker.receive_min_invisible_duration),
       server_(process.server().data_plane(), calls_, process.server().connections(), process.machine().metrics) {
+  calls_.CountRefusalsIn(process.refusals());
   calls_.AddWatcher(clients_);
   classic::AddClientCalls(calls_);
   classic::AddSendCalls(

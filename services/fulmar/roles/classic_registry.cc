@@ -75,6 +75,7 @@ ClassicRegistry::ClassicRegistry(Process& process, registry::ShardDirectory& dir
                           .advertised = ToldAddress(options)});
   classic::AddNameServerCalls(calls_, process.server().data_plane(), definitions, "DefaultCluster",
                               [this](const classic::Session& session) { return BrokersFor(session); });
+  calls_.CountRefusalsIn(process.refusals());
   calls_.AddForOthers([this, is_gateway](classic::Call call, classic::Reply reply) {
     is_gateway ? shards_.Pass(std::move(call), std::move(reply)) : StandIn(std::move(call), std::move(reply));
   });

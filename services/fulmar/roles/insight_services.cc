@@ -21,7 +21,7 @@ ShardInsight::ShardInsight(Process& process, AdminServices& admin, index::Defini
                            BrokerNode& broker, admin::LocalAdminView& view, const ClientConnections& connections)
     : reports_(ReportOptionsOf(process.options()),
                {broker.shard(), view, broker.losses(), process.control(), process.machine().clock,
-                std::bind_front(&ClientConnections::List, connections)}),
+                process.machine().metrics, std::bind_front(&ClientConnections::List, connections)}),
       handler_({reports_, admin.survey(), definitions, process.access(), process.control(), process.machine().clock}) {
   view.DisconnectBy(std::bind_front(&ClientConnections::Close, connections));
   process.server().AddService(reports_);

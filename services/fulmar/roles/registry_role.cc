@@ -110,7 +110,7 @@ absl::Status RunRegistry(Config& config) {
   const common::PerLoop<gateway::StreamGateway> stream_gateways(loops, [&](common::EventLoop& loop) {
     return gateway::StreamGateway{loop, process.machine().clock, shards.of(loop), table, routes, stream_bytes};
   });
-  broker::StreamHandler streams(gateway::PassedStreams(stream_gateways), process.server(), process.machine().metrics);
+  broker::StreamHandler streams(gateway::PassedStreams(stream_gateways), process.server(), process.rpc_metrics());
   ClassicRegistry classic(process, routes, stores, shards.first());
   admin::RemoteAdminView view(process.server().clients(), table, channel_to,
                               [&process] { return std::vector<admin::v1::ServiceStatus>{RegistryRow(process)}; });

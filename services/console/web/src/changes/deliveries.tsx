@@ -2,7 +2,7 @@
 import { SettleDeliveriesRequest_Action as Action, type Delivery, Delivery_State } from "@admin";
 import { type Timestamp, timestampFromMs, timestampMs } from "@bufbuild/protobuf/wkt";
 import { Code, ConnectError } from "@connectrpc/connect";
-import { Button, type ButtonProps, Radio, Stack } from "@mantine/core";
+import { Button, type ButtonProps, Checkbox, Radio, Stack } from "@mantine/core";
 import { useState } from "react";
 import { admin, insight, once, useInsight } from "../api";
 import { EXCERPT_BYTES, excerptOf, linkToMessage, placeOf, systemOf } from "../messages/message";
@@ -12,6 +12,7 @@ import { t } from "../text";
 import { Change, Confirm, Outcome } from "./change";
 
 const MOST_DELIVERIES = 10_000;
+const ANY_NUMBER = 2n ** 63n - 1n;
 const fresh = { ...once, gcTime: 0 };
 
 export interface Place {
@@ -134,20 +135,24 @@ const requestFor = ({ group, isBroadcast, place, clientId }: SkipProps) => ({
 function SkipChoice({ group, isBroadcast, listed }: { group: string; isBroadcast: boolean; listed: Delivery }) {
   const [delivery, setDelivery] = useState(listed);
   const [keeps, setKeeps] = useState(!isBroadcast);
+  // A classic member keeps fetching while it is stuck, so under traffic no number would hold.
+  const isFetched = listed.state === Delivery_State.FETCHED;
+  const [takesLater, setTakesLater] = useState(isFetched);
   const [settled, setSettled] = useState<number>();
   const message = useMessageAt(delivery);
   const { topic, shard, queue, offset, clientId, heldBehind } = delivery;
   async function run() {
     const action = keeps ? Action.DEAD_LETTER : Action.SKIP;
+    const deliveries = [takesLater ? { ...delivery, heldBehind: ANY_NUMBER } : delivery];
     try {
-      setSettled((await admin.settleDeliveries({ group, action, deliveries: [delivery] })).settled);
+      setSettled((await admin.settleDeliveries({ group, action, deliveries })).settled);
     } catch (error) {
       if (ConnectError.from(error).code !== Code.FailedPrecondition) throw error;
       const { deliveries } = await insight.listDeliveries(
         requestFor({ group, isBroadcast, place: delivery, clientId }),
       );
       const now = deliveries.find((one) => keyOfPlace(one) === keyOfPlace(delivery));
-      if (!now) throw error;
+      if (!now || now.heldBehind <= heldBehind) throw error;
       setDelivery({ ...delivery, heldBehind: now.heldBehind });
       throw new Error(t.deliveries.moreBehind);
     }
@@ -201,11 +206,19 @@ function SkipChoice({ group, isBroadcast, listed }: { group: string; isBroadcast
       )}
       <Notice
         tone={heldBehind ? "warning" : "note"}
-        title={heldBehind ? t.deliveries.behind(heldBehind) : t.deliveries.onlyThis}
+        title={heldBehind ? t.deliveries.behind(heldBehind) : takesLater ? t.deliveries.noneYet : t.deliveries.onlyThis}
       >
+        {heldBehind > 0 && isFetched && `${t.deliveries.evenFinished} `}
         {heldBehind > 0 && `${t.deliveries.behindHint} ${t.deliveries.unlessExpired}`}{" "}
-        {delivery.state === Delivery_State.FETCHED && t.deliveries.orderedHint}
+        {isFetched && t.deliveries.orderedHint}
       </Notice>
+      {(isFetched || heldBehind > 0) && (
+        <Checkbox
+          label={t.deliveries.takeLater}
+          checked={takesLater}
+          onChange={(event) => setTakesLater(event.target.checked)}
+        />
+      )}
     </Confirm>
   );
 }

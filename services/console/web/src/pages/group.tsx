@@ -75,39 +75,28 @@ function Actions({ group, figures }: Props) {
 
 const isBroadcast = (group: Group) => group.mode === ConsumeMode.BROADCAST;
 
-/** The oldest message that the group has begun in a topic, and the ways past it. */
-function ObstacleActions({ group, topic, obstacle }: { group: Group; topic: string; obstacle: Obstacle }) {
+/** The message that a cause names, and the ways past it. A classic member can only be moved on. */
+function ObstacleActions({ group, cause, obstacle }: { group: Group; cause: Finding; obstacle: Obstacle }) {
+  const { topic = "" } = cause.arguments;
   const place = { ...obstacle, topic };
-  const { clientId, outSince } = obstacle;
+  const { clientId, outSince, attempt } = obstacle;
   return (
     <>
       <MessageLink place={place} />
-      {outSince ? (
-        <DeliverNow group={group.name} topic={topic} state={Delivery_State.HELD} clientId={clientId} />
-      ) : (
-        <DeliverNow group={group.name} topic={topic} state={Delivery_State.WAITING} />
+      {outSince && <DeliverNow group={group.name} topic={topic} state={Delivery_State.HELD} clientId={clientId} />}
+      {!outSince && attempt > 0 && <DeliverNow group={group.name} topic={topic} state={Delivery_State.WAITING} />}
+      {cause.code !== "queue_unread" && (
+        <Skip group={group.name} isBroadcast={isBroadcast(group)} place={place} clientId={clientId} />
       )}
-      <Skip group={group.name} isBroadcast={isBroadcast(group)} place={place} clientId={clientId} />
     </>
   );
 }
 
-/** The way past the message at which a classic member stands. */
-function StalledActions({ group, topic }: { group: Group; topic: string }) {
-  const request = { group: group.name, topic, state: Delivery_State.FETCHED, max: 1 };
-  const place = useInsight("listDeliveries", request).data?.deliveries[0];
-  return place && <Skip group={group.name} isBroadcast={isBroadcast(group)} place={place} clientId={place.clientId} />;
-}
-
-function Remedy({ cause, group, figures }: Props & { cause: Finding }) {
-  const reading = figures.readings.find(({ topic }) => topic === cause.arguments.topic);
+function Remedy({ cause, group }: { cause: Finding; group: Group }) {
   return (
     <>
       {cause.code === "suspended" && <SuspendOrResume group={group} />}
-      {["blocked", "retries", "unacknowledged"].includes(cause.code) && reading?.obstacle && (
-        <ObstacleActions group={group} topic={reading.topic} obstacle={reading.obstacle} />
-      )}
-      {cause.code === "stalled" && reading && <StalledActions group={group} topic={reading.topic} />}
+      {cause.obstacle && <ObstacleActions group={group} cause={cause} obstacle={cause.obstacle} />}
       {cause.ofMessages && (
         <Button component="a" variant="default" href={linkTo("topics", { name: cause.arguments.topic })}>
           {t.showTopic}
@@ -143,11 +132,7 @@ function Diagnosis({ group, figures }: Props) {
         <Notice tone="good" title={backlog?.lag ? t.groupKeepsUp : t.nothingWaits} />
       )}
       {causes.map((cause) => (
-        <FindingNotice
-          key={keyOfFinding(cause)}
-          finding={cause}
-          actions={<Remedy cause={cause} group={group} figures={figures} />}
-        />
+        <FindingNotice key={keyOfFinding(cause)} finding={cause} actions={<Remedy cause={cause} group={group} />} />
       ))}
       {isInTrouble(figures) && <Deliveries group={group.name} isBroadcast={isBroadcast(group)} backlog={backlog} />}
       {waitingDeadLetters > 0 && <DeadLetterNotice figures={figures} />}

@@ -27,7 +27,17 @@ const withCode = (text = "") =>
   text.split("`").map((part, index) => (index % 2 ? <Code key={part}>{part}</Code> : part));
 
 export const keyOfFinding = ({ code, arguments: named }: Finding) =>
-  [code, named.topic, named.shard, named.log, named.endpoint, named.replica, named.group].join();
+  [
+    code,
+    named.topic,
+    named.shard,
+    named.log,
+    named.endpoint,
+    named.replica,
+    named.group,
+    named.client,
+    named.reason,
+  ].join();
 
 interface Props {
   finding: Finding;
@@ -46,11 +56,14 @@ export function FindingNotice({ finding, actions, children }: Props) {
 }
 
 /** The pages where a problem with messages is solved. */
-function placesOf({ code, ofMessages, arguments: { topic, group } }: Finding): [string, string][] {
+function placesOf({ code, ofMessages, arguments: { topic, group, reason } }: Finding): [string, string][] {
   if (!ofMessages) return [];
-  if (code === "parked_transactions") return [[t.showTransactions, linkTo("waiting")]];
+  if (code.endsWith("_transactions")) return [[t.showTransactions, linkTo("waiting")]];
   if (code === "dead_letters") return [[t.showDeadLetters, linkTo("dead-letters")]];
   if (code === "more_topics") return [[t.allGroups, linkTo("groups")]];
+  // A refused call may name what does not exist.
+  if (/NOT_FOUND|NOT_EXIST|ILLEGAL_TOPIC|ILLEGAL_CONSUMER_GROUP/.test(reason ?? "") || code === "clients_refused")
+    return [];
   const places: [string, string][] = topic ? [[t.showTopic, linkTo("topics", { name: topic })]] : [];
   return group ? [...places, [t.showGroup, linkTo("groups", { name: group })]] : places;
 }

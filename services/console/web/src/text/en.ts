@@ -8,12 +8,24 @@ const some = (amount: Amount, one: string, many = `${one}s`) => `${count(amount)
 const findings: Partial<Record<string, [string, string]>> = {
   suspended: ["The group is suspended, so it receives nothing.", "Resume it when its consumers are ready."],
   blocked: [
-    "A message in {topic} fails (attempt {attempt}), and later messages of its message group must wait for it.",
+    "The message at offset {offset} in queue {queue} of {topic} on {shard} fails (attempt {attempt}), and later messages of its message group must wait for it.",
     "Fix the consumer, or skip the message or make it a dead letter.",
   ],
   unacknowledged: [
-    "A consumer has had a message of {topic} for {duration} without acknowledging it.",
-    "Check whether the client {client} hangs or has ended. The message comes again when its invisible time ends.",
+    "The client {client} has had a message of {topic} for {duration} without acknowledging it, and holds {messages} in all.",
+    "Check whether it hangs; a push consumer can keep a message for three hours. Take its messages back, and restart it if it keeps hanging.",
+  ],
+  left_behind: [
+    "A consumer has had a message of {topic} for {duration} without acknowledging it. It has ended, or got the message from an earlier leader.",
+    "The message comes again when its invisible time ends, unless you deliver it again now.",
+  ],
+  queue_stuck: [
+    "The client {client} has not got past offset {offset} in queue {queue} of {topic} on {shard} for {duration}. Unfinished messages in that queue: {messages}.",
+    "Its listener hangs on that message, or keeps failing it. Fix or restart the client, or skip the message.",
+  ],
+  overdue_transactions: [
+    "Transactions stay open on {shard}, because no producer is there to ask. The oldest is the message {message} of {topic}, which {client} sent {duration} ago.",
+    "Start that producer again, or commit them or roll them back.",
   ],
   parked_transactions: [
     "Transactions that no producer has decided wait for you: {transactions}.",
@@ -236,6 +248,9 @@ export const en = {
     no_consumers: "No consumers",
     blocked: "Blocked by a message",
     unacknowledged: "Not acknowledging",
+    left_behind: "Not acknowledged",
+    queue_stuck: "A queue is stuck",
+    queue_unread: "A queue has no reader",
     quota: "Held by its quota",
     retries: "Retrying",
     stalled: "Stalled",
@@ -254,13 +269,16 @@ export const en = {
     catching_up: "Catching up",
     topic_full: "A topic is full",
     sends_refused: "Sends are refused",
-    sends_over_quota: "Sends are refused",
+    receives_refused: "Receives are refused",
+    clients_refused: "Clients are refused",
+    callers_refused: "Clients are refused",
     dropping: "Messages are dropped",
     expiring: "Messages expire",
     removing: "Messages are removed",
     giving_up: "Messages are given up",
     more_topics: "Messages need attention",
     parked_transactions: "Transactions wait",
+    overdue_transactions: "Transactions stay open",
     dead_letters: "Dead letters wait",
     members_differ: "Members differ",
     has_expired: "Messages have expired",
@@ -344,7 +362,11 @@ export const en = {
       `Up to ${some(messages, "later message")} that the consumer has will be delivered again.`,
     behindHint: "It may also process the copies that it has, later and out of order. Restart it to prevent that.",
     orderedHint: "If an ordered listener hangs, you may also have to restart that consumer.",
-    moreBehind: "The consumer has got more messages meanwhile, so nothing was changed. Check the new number above.",
+    noneYet: "The consumer has no later message of this queue yet.",
+    evenFinished: "They include those that a concurrent listener has already finished.",
+    takeLater: "Also repeat the messages that the consumer gets until I confirm",
+    moreBehind:
+      "The consumer has got more messages meanwhile, so nothing was changed. Check the new number above. If it keeps growing, tick the box or suspend the group.",
     isDead: "The message is a dead letter.",
     isSkipped: "The message is skipped.",
     hasEnded:

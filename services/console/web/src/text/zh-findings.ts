@@ -1,9 +1,10 @@
 const election = "副本会在几秒内完成选举；否则请查看各副本的日志。";
 const startMissing = "请启动副本 {missing}。仅当它们连同磁盘永久丢失时，才使用 `fulmar recover --help`。";
+const told = "客户端收到的错误：{error}";
 const makeRoom = "请清理或扩容磁盘，之后会自动恢复。";
 const withoutOffsets = "无法创建或修改主题和消费者组，分片也无法切换 Leader。";
 
-/** Text and remedy for each code of lag_causes.cc and message_problems.cc in services/insight, and of services/admin/problem_kinds.cc. */
+/** Text and remedy for each code of the rules in services/insight, and of services/admin/problem_kinds.cc. */
 export const findings: Record<string, [string, string]> = {
   suspended: ["此消费者组已暂停，不会收到任何消息。", "请在消费者就绪后恢复投递。"],
   no_consumers: [
@@ -11,12 +12,24 @@ export const findings: Record<string, [string, string]> = {
     "请启动应用，并检查其接入点和消费者组名称。如果不再需要此组，请将其删除。",
   ],
   blocked: [
-    "{topic} 中有一条消息消费失败（第 {attempt} 次），同一消息组的后续消息都在等待。",
+    "{topic} 在 {shard} 上队列 {queue} 中位点为 {offset} 的消息消费失败（第 {attempt} 次），同一消息组的后续消息都在等待。",
     "请修复消费者，或跳过这条消息。",
   ],
   unacknowledged: [
-    "有消费者收到 {topic} 的消息已有 {duration}，仍未确认。",
-    "请检查客户端 {client} 是否卡住或已退出。不可见时间结束后，消息会重新投递。",
+    "客户端 {client} 收到 {topic} 的一条消息已有 {duration}，仍未确认；它共持有 {messages} 条。",
+    "请检查它是否卡住；Push 消费者可以持有消息长达三小时。请收回它的消息；如果它持续卡住，请将其重启。",
+  ],
+  left_behind: [
+    "有消费者收到 {topic} 的消息已有 {duration}，仍未确认。它已退出，或是从之前的 Leader 收到该消息的。",
+    "不可见时间结束后，消息会重新投递；也可以立即重新投递。",
+  ],
+  queue_stuck: [
+    "客户端 {client} 已有 {duration}停在 {topic} 在 {shard} 上队列 {queue} 的位点 {offset}。该队列有 {messages} 条消息未完成。",
+    "它的监听器卡在这条消息上，或一直消费失败。请修复或重启该客户端，或跳过这条消息。",
+  ],
+  queue_unread: [
+    "已有 {duration}没有成员读取 {topic} 在 {shard} 上的队列 {queue}，其中有 {messages} 条消息在等待。",
+    "经典客户端会把所有队列分给所有成员，因此每个成员必须订阅相同的主题。另请检查消费者能否连接该分片。",
   ],
   quota: ["消费者组的配额限制了 {topic} 的投递速度。", "请在消费者组的设置中调高或取消配额。"],
   retries: [
@@ -81,19 +94,25 @@ export const findings: Record<string, [string, string]> = {
     "请增加消费者或消费线程，或加快处理速度。",
   ],
   catching_up: ["此消费者组正在追赶 {topic} 的进度，预计还需 {duration}。", "请等待，或增加消费者。"],
-  measuring: ["{topic} 有消息堆积，速率尚未测出。", "请在十秒后再查看。"],
+  measuring: ["{topic} 有消息堆积，暂时还无法判断原因。", "请在十秒后再查看。"],
 
   topic_full: [
     "{topic} 在 {shards} 上已满：已拒绝一次发送，且其容量（{limits}）内仍无空间容纳它。",
     "请让消费者组或归档赶上进度、删除无人使用的组，或调高主题容量。",
   ],
-  sends_refused: [
-    "{shard} 正在拒绝发送：Broker 启动以来共 {messages} 条，最近一次在 {duration}前。",
-    "生产者每次被拒绝时都会收到原因，最常见的是主题已满。",
+  sends_refused: ["发往 {topic} 的消息被拒绝（{reason}）：最近 {duration}内共 {calls} 次，例如来自 {client}。", told],
+  receives_refused: [
+    "{group} 从 {topic} 接收消息被拒绝（{reason}）：最近 {duration}内共 {calls} 次，例如来自 {client}。",
+    told,
   ],
-  sends_over_quota: [
-    "{shard} 正在拒绝超出配额的发送：Broker 启动以来共 {messages} 条，最近一次在 {duration}前。",
-    "生产者每次被拒绝时都会收到主题或客户端的名称。请调高其配额，或减少发送。",
+  clients_refused: [
+    "客户端被拒绝（{reason}），无法开始使用 {name}：最近 {duration}内共 {calls} 次，例如 {client}。",
+    told,
+  ],
+  callers_refused: ["客户端在收发消息之前即被拒绝（{reason}）：最近 {duration}内共 {calls} 次，例如 {client}。", told],
+  overdue_transactions: [
+    "{shard} 上有事务因没有可回查的生产者而一直未结束。最早的是 {topic} 的消息 {message}，由 {client} 在 {duration}前发送。",
+    "请重新启动该生产者，或提交、回滚这些事务。",
   ],
   dropping: [
     "{topic} 已满时会丢弃未消费的消息：目前共 {messages} 条，最近一次在 {duration}前。",

@@ -1,0 +1,68 @@
+#include "services/classic/base/counted_refusal.h"
+
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+
+#include "services/broker/api/unnamed_client.h"
+#include "services/common/base/short_text.h"
+
+namespace fulmar::classic {
+namespace {
+
+std::optional<v2edge::Wish> WishOf(const Call& call) {
+  using v2edge::CallKind;
+  const Fields& fields = call.fields();
+  switch (call.request.code) {
+    case kSendMessage:
+      return v2edge::Wish{CallKind::kSend, fields.Text("topic")};
+    case kSendMessageV2:
+    case kSendBatchMessage:
+      return v2edge::Wish{CallKind::kSend, fields.Text(fields.Has("b") ? "b" : "topic")};
+    case kPullMessage:
+    case kLitePullMessage:
+    case kPopMessage:
+      return v2edge::Wish{CallKind::kReceive, fields.Text("topic"), fields.Text("consumerGroup")};
+    case kGetRouteInfoByTopic:
+      // Every producer keeps asking for the template of new topics, also where there is none.
+      if (fields.Text("topic") == "TBW102" || call.session->is_tool()) return std::nullopt;
+      [[fallthrough]];
+    case kHeartBeat:
+    case kQueryAssignment:
+    case kQueryConsumerOffset:
+      return v2edge::Wish{CallKind::kPrepare, fields.Text("topic"), fields.Text("consumerGroup")};
+    default:
+      return std::nullopt;
+  }
+}
+
+bool IsRefusal(int32_t answer) {
+  return answer != kSuccess && answer != kPullNotFound && answer != kPullRetryImmediately &&
+         answer != kPullOffsetMoved && answer != kPollingTimeout && answer != kQueryNotFound;
+}
+
+}  // namespace
+
+Reply CountingRefusal(const Call& call, v2edge::Refusals& refusals, Reply reply) {
+  // A registry counts what it has passed on, if it gets an answer.
+  if (call.session->is_passed_on() && !(call.request.is_one_way && call.request.code != kHeartBeat)) return reply;
+  const std::optional<v2edge::Wish> wish = WishOf(call);
+  if (!wish) return reply;
+  return [&refusals, kind = wish->call, topic = common::ShortText(wish->topic), group = common::ShortText(wish->group),
+          session = call.session, caller = call.caller, reply = std::move(reply)](Answer answer) mutable {
+    if (IsRefusal(answer.code)) {
+      const std::string_view id = session->client_id();
+      refusals.Count({.wish = {kind, topic, group},
+                      .reason = NameOfAnswer(answer.code),
+                      .error = answer.remark,
+                      .client_id = id.starts_with(broker::kUnnamedClient) ? std::string_view() : id,
+                      .user = caller.name(),
+                      .address = session->peer().ToText(),
+                      .is_outage = answer.code == kServiceNotAvailable});
+    }
+    std::move(reply)(std::move(answer));
+  };
+}
+
+}  // namespace fulmar::classic

@@ -1,0 +1,131 @@
+#include "services/insight/stuck_causes.h"
+
+#include <algorithm>
+#include <cstdint>
+#include <map>
+#include <set>
+#include <string_view>
+
+#include "absl/strings/str_cat.h"
+#include "services/insight/findings.h"
+#include "services/v2/status_convert.h"
+
+namespace fulmar::insight {
+namespace {
+
+constexpr size_t kMostStuckMembers = 3;
+
+constexpr Cause kUnacknowledged{
+    "unacknowledged", v1::Finding::DEGRADED,
+    "The client {client} has had a message of {topic} for {seconds} s without acknowledging it, and holds {messages} "
+    "in all.",
+    "Check whether it hangs; a push consumer can keep a message for three hours. Take its messages back with "
+    "`fulmarctl group deliver-now {group} --client={client}`, and restart it if it keeps hanging."};
+constexpr Cause kLeftBehind{"left_behind", v1::Finding::DEGRADED,
+                            "A consumer has had a message of {topic} for {seconds} s without acknowledging it. It has "
+                            "ended, or got the message from an earlier leader.",
+                            "The message comes again when its invisible time ends, or at once with "
+                            "`fulmarctl group deliver-now {group} --topic {topic} --held`."};
+constexpr Cause kQueueStuck{
+    "queue_stuck", v1::Finding::DEGRADED,
+    "The client {client} has not got past offset {offset} in queue {queue} of {topic} on {shard} for {seconds} s. "
+    "Unfinished messages in that queue: {messages}.",
+    "Its listener hangs on that message, or keeps failing it. Fix or restart the client, or end the message with "
+    "`fulmarctl group skip {group} --topic {topic} --shard {shard} --queue {queue} --offset {offset}`. "
+    "With `--dead-letter`, it is kept."};
+constexpr Cause kQueueUnread{
+    "queue_unread", v1::Finding::DEGRADED,
+    "No member has read queue {queue} of {topic} on {shard} for {seconds} s. Messages that wait there: {messages}.",
+    "Classic members divide all queues among all members, so each must subscribe to the same topics. Also check that "
+    "the consumers can reach that shard."};
+
+absl::Duration StandingOf(const v1::Front& front, absl::Time now) { return now - v2edge::FromProto(front.since()); }
+
+// The longest standing first.
+std::vector<const v1::Front*> StandingFronts(const v1::Reading& reading, absl::Time now) {
+  std::vector<const v1::Front*> fronts;
+  for (const v1::Front& front : reading.fronts()) {
+    if (StandingOf(front, now) > kUsualWait) fronts.push_back(&front);
+  }
+  std::ranges::stable_sort(fronts, std::greater<>(), [now](const v1::Front* one) { return StandingOf(*one, now); });
+  return fronts;
+}
+
+int64_t BatchAt(const v1::Front& front) {
+  constexpr int64_t kUsualBatch = 32;
+  return front.has_queued() ? std::min(front.messages(), kUsualBatch) : 0;
+}
+
+// A member that is behind takes its queues, shards and topics in turn, a batch of each. So one of its fronts may stand
+// for as long as it needs for the others. Fronts at which nothing has queued excuse nothing.
+class Turns {
+ public:
+  explicit Turns(const v1::GroupFigures& group) : pace_(group.backlog().done_rate() / std::max(1, group.consumers())) {
+    for (const v1::Reading& reading : group.readings()) {
+      for (const v1::Front& front : reading.fronts()) batches_[front.message().client_id()] += BatchAt(front);
+    }
+  }
+
+  absl::Duration WaitOf(const v1::Front& front) const {
+    const int64_t others = batches_.at(front.message().client_id()) - BatchAt(front);
+    const absl::Duration own = front.has_queued() ? kUsualWait : absl::ZeroDuration();  // its messages may take long
+    return pace_ > 0 ? own + absl::Seconds(2 * static_cast<double>(others) / pace_) : own;
+  }
+
+ private:
+  const double pace_;
+  std::map<std::string_view, int64_t> batches_;  // by client
+};
+
+v1::Finding FindingAt(const Cause& cause, const v1::Reading& reading, const v1::Front& front, absl::Time now) {
+  const v1::Obstacle& message = front.message();
+  const absl::Duration time =
+      message.has_out_since() ? now - v2edge::FromProto(message.out_since()) : StandingOf(front, now);
+  v1::Finding finding = FindingOf(cause, {{"group", reading.group()},
+                                          {"topic", reading.topic()},
+                                          {"shard", message.shard()},
+                                          {"queue", absl::StrCat(message.queue())},
+                                          {"offset", absl::StrCat(message.offset())},
+                                          {"client", message.client_id()},
+                                          {"messages", absl::StrCat(front.messages())},
+                                          {"seconds", absl::StrCat(absl::ToInt64Seconds(time))}});
+  *finding.mutable_obstacle() = message;
+  return finding;
+}
+
+}  // namespace
+
+std::vector<v1::Finding> StuckMembers(const v1::GroupFigures& group, const v1::Reading& reading, absl::Time now) {
+  const std::vector<const v1::Front*> standing = StandingFronts(reading, now);
+  if (standing.empty()) return {};
+  const Turns turns(group);
+  std::vector<v1::Finding> causes;
+  std::set<std::string_view> named;
+  for (const v1::Front* const front : standing) {
+    if (front->kind() != v1::Front::HELD && front->kind() != v1::Front::FETCHED) continue;
+    const std::string& client = front->message().client_id();
+    if (StandingOf(*front, now) <= kUsualWait + turns.WaitOf(*front) || !named.insert(client).second) continue;
+    const Cause& held = client.empty() ? kLeftBehind : kUnacknowledged;
+    causes.push_back(FindingAt(front->kind() == v1::Front::FETCHED ? kQueueStuck : held, reading, *front, now));
+    if (causes.size() == kMostStuckMembers) break;
+  }
+  return causes;
+}
+
+std::optional<v1::Finding> UnreadQueue(const v1::Reading& reading, absl::Time now) {
+  for (const v1::Front* const front : StandingFronts(reading, now)) {
+    if (front->kind() == v1::Front::UNREAD) return FindingAt(kQueueUnread, reading, *front, now);
+  }
+  return std::nullopt;
+}
+
+bool MayBeStuck(const v1::Reading& reading) {
+  const absl::Time oldest = v2edge::FromProto(reading.backlog().oldest());
+  const auto has_oldest = [oldest](const v1::Front& front) {
+    return v2edge::FromProto(front.message().stored()) <= oldest + absl::Seconds(1);
+  };
+  return std::ranges::none_of(reading.fronts(), &v1::Front::has_queued) &&
+         std::ranges::any_of(reading.fronts(), has_oldest);
+}
+
+}  // namespace fulmar::insight
