@@ -39,15 +39,21 @@ constexpr Cause kQueueUnread{
     "Classic members divide all queues among all members, so each must subscribe to the same topics. Also check that "
     "the consumers can reach that shard."};
 
-absl::Duration StandingOf(const v1::Front& front, absl::Time now) { return now - v2edge::FromProto(front.since()); }
+// Where nothing is finished, a front has changed only because its message was skipped or taken away.
+absl::Duration StandingOf(const v1::Reading& reading, const v1::Front& front, absl::Time now) {
+  const bool finishes_nothing = reading.backlog().has_done_rate() && reading.backlog().done_rate() == 0;
+  const v1::Obstacle& message = front.message();
+  return now - v2edge::FromProto(finishes_nothing && message.has_out_since() ? message.out_since() : front.since());
+}
 
 // The longest standing first.
 std::vector<const v1::Front*> StandingFronts(const v1::Reading& reading, absl::Time now) {
   std::vector<const v1::Front*> fronts;
   for (const v1::Front& front : reading.fronts()) {
-    if (StandingOf(front, now) > kUsualWait) fronts.push_back(&front);
+    if (StandingOf(reading, front, now) > kUsualWait) fronts.push_back(&front);
   }
-  std::ranges::stable_sort(fronts, std::greater<>(), [now](const v1::Front* one) { return StandingOf(*one, now); });
+  std::ranges::stable_sort(fronts, std::greater<>(),
+                           [&](const v1::Front* one) { return StandingOf(reading, *one, now); });
   return fronts;
 }
 
@@ -69,7 +75,7 @@ class Turns {
   absl::Duration WaitOf(const v1::Front& front) const {
     const int64_t others = batches_.at(front.message().client_id()) - BatchAt(front);
     const absl::Duration own = front.has_queued() ? kUsualWait : absl::ZeroDuration();  // its messages may take long
-    return pace_ > 0 ? own + absl::Seconds(2 * static_cast<double>(others) / pace_) : own;
+    return pace_ > 0 ? own + absl::Seconds(2 * static_cast<double>(others) / pace_) : absl::ZeroDuration();
   }
 
  private:
@@ -80,7 +86,7 @@ class Turns {
 v1::Finding FindingAt(const Cause& cause, const v1::Reading& reading, const v1::Front& front, absl::Time now) {
   const v1::Obstacle& message = front.message();
   const absl::Duration time =
-      message.has_out_since() ? now - v2edge::FromProto(message.out_since()) : StandingOf(front, now);
+      message.has_out_since() ? now - v2edge::FromProto(message.out_since()) : StandingOf(reading, front, now);
   v1::Finding finding = FindingOf(cause, {{"group", reading.group()},
                                           {"topic", reading.topic()},
                                           {"shard", message.shard()},
@@ -104,7 +110,7 @@ std::vector<v1::Finding> StuckMembers(const v1::GroupFigures& group, const v1::R
   for (const v1::Front* const front : standing) {
     if (front->kind() != v1::Front::HELD && front->kind() != v1::Front::FETCHED) continue;
     const std::string& client = front->message().client_id();
-    if (StandingOf(*front, now) <= kUsualWait + turns.WaitOf(*front) || !named.insert(client).second) continue;
+    if (StandingOf(reading, *front, now) <= kUsualWait + turns.WaitOf(*front) || !named.insert(client).second) continue;
     const Cause& held = client.empty() ? kLeftBehind : kUnacknowledged;
     causes.push_back(FindingAt(front->kind() == v1::Front::FETCHED ? kQueueStuck : held, reading, *front, now));
     if (causes.size() == kMostStuckMembers) break;

@@ -103,7 +103,7 @@ def _(context):
     with_orders(api, 25)
     server.ctl("receive", "orders", "--group=billing", "--max=2", "--invisible=2h")
     with consuming(server, "orders", "billing", "--ack"):
-        until(lambda: "unacknowledged" in api.causes("billing"), 60, "the group is stuck")
+        until(lambda: {"unacknowledged", "left_behind"} & set(api.causes("billing")), 60, "the group is stuck")
         for locale, width in LOOKS:
             with opened(context, api.address, "groups?name=billing", locale=locale, width=width) as tab:
                 card = tab.main.get_by_role("region").filter(has_text="auto_renew_limit")

@@ -48,8 +48,11 @@ def _(context):
             tab.screenshot("one-of-two-hangs")
             tab.click("Deliver again now", within=notice)
             tab.sees(f"--client={cause['arguments']['client']}", within=tab.dialog)
-            tab.click(re.compile(r"Deliver \d+ messages now"))
-            tab.confirm("Done")
+            tab.click("Cancel")
+        # As the notice advises, it is stopped first. Otherwise it would take new messages again.
+        tab.click("Deliver again now", within=tab.main.get_by_role("region", name="Begun and not finished"))
+        tab.click(re.compile(r"Deliver \d+ messages now"))
+        tab.confirm("Done")
         until(lambda: api.lag("billing") < 10, 60, "the other consumer finishes them")
 
 
