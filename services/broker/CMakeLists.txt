@@ -13,6 +13,7 @@ fulmar_library(fulmar_broker HOT
     groups/claim_keeper.cc
     base/client_table.cc
     groups/consumers.cc
+    groups/ending_places.cc
     groups/read_ahead.cc
     groups/subscription.cc
     groups/waiting_line.cc

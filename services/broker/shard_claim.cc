@@ -127,15 +127,51 @@ void ShardImpl::OnClaimed(Term term, absl::StatusOr<std::vector<index::QueueProg
     return ClaimLater(term);
   }
   context_.claim_mark = context_.serials.mark();
-  auto slice = [this, term, places = ClaimedPlaces(*std::move(progress))]() mutable {
-    if (!Claims(term)) return true;
-    if (!places.Next(context_, own_progress_, std::bind_front(&ShardImpl::Adopt, this))) return false;
-    consumers_.Adopt({});  // from now on, members have their time to come
-    claims_again_ = false;
-    Serve(places.for_readers());
-    return true;
-  };
-  Slices::Run(context_, common::Work::kGroups, std::move(slice));
+  members_.Start();
+  member_queues_.Start();
+  next_reader_ = 0;
+  Slices::Run(context_, consumers_.life(), common::Work::kGroups,
+              [this, term, places = ClaimedPlaces(*std::move(progress))]() mutable {
+                return !Claims(term) || AdoptSome(places);
+              });
+}
+
+bool ShardImpl::AdoptSome(ClaimedPlaces& places) {
+  const common::SliceBudget budget;
+  if (!places.Sort(context_, own_progress_, budget)) return false;
+  ServeWaitingReaders(places, budget);
+  // This has a budget of its own, so that busy consumers cannot keep the other groups waiting for ever.
+  if (!places.AdoptAll(context_, std::bind_front(&ShardImpl::Adopt, this), common::SliceBudget())) return false;
+  consumers_.Adopt({});  // from now on, members have their time to come
+  claims_again_ = false;
+  Serve(places.for_readers());
+  return true;
+}
+
+void ShardImpl::ServeWaitingReaders(ClaimedPlaces& places, const common::SliceBudget& budget) {
+  // Where the log has lost messages, members that read by offset must first be fenced in all queues.
+  if (phase_ != Phase::kClaiming || history_.HasShortened() || !context_.MayServe()) return;
+  while (!budget.spent()) {
+    const auto call = std::ranges::lower_bound(waiting_, next_reader_, {}, &WaitingTask::id);
+    if (call == waiting_.end()) return;
+    common::CountVisits(4);
+    const Group* const group = context_.state.FindGroup(call->reader.group);
+    const Topic* const topic = context_.state.FindTopic(call->reader.topic);
+    // Where a new place begins, and so any new client of a broadcast group, depends on rules that need all progress.
+    const bool may_have_place =
+        group != nullptr && topic != nullptr && group->definition.mode == index::ConsumeMode::kClustering;
+    const std::string& name = call->reader.group;
+    if (may_have_place && !places.AdoptGroup(name, std::bind_front(&ShardImpl::Adopt, this), budget)) return;
+    next_reader_ = call->id + 1;
+    if (!may_have_place || consumers_.Find(name, topic->definition.topic_id) == nullptr) continue;
+    if (!std::exchange(serves_adopted_, true)) {
+      FULMAR_LOG(kInfo, "shard_serves_first_group",
+                 {{"shard", context_.options.name},
+                  {"leads_for_ms", absl::ToInt64Milliseconds(context_.env.clock.Now() - context_.leads_since)}});
+    }
+    member_queues_.RestoreGroup(name);
+    EndWait(call, absl::OkStatus());
+  }
 }
 
 void ShardImpl::Adopt(const PlaceId& place, std::vector<index::QueueProgress> claimed) {

@@ -127,8 +127,9 @@ void ShardImpl::ClientsGone(const std::vector<uint64_t>& numbers, RetryTimes::Go
 }
 
 void ShardImpl::Subscribe(ClientRef client, std::string group, std::vector<std::string> topics, DoneStatus done) {
-  When(Need::kServe, [this, client = std::move(client), group = std::move(group), topics = std::move(topics),
-                      done = std::move(done)](const absl::Status& ready) mutable {
+  Reader reader{group, topics.size() == 1 ? topics.front() : ""};
+  WhenServed(std::move(reader), [this, client = std::move(client), group = std::move(group), topics = std::move(topics),
+                                 done = std::move(done)](const absl::Status& ready, const Reader&) mutable {
     if (!ready.ok()) return std::move(done)(ready);
     definitions_.WithGroup(group, [this, client = std::move(client), group, topics = std::move(topics),
                                    done = std::move(done)](const absl::StatusOr<Group*>& found) mutable {
@@ -139,7 +140,7 @@ void ShardImpl::Subscribe(ClientRef client, std::string group, std::vector<std::
 }
 
 void ShardImpl::SubscribeNext(ClientRef client, std::string group, std::vector<std::string> topics, DoneStatus done) {
-  if (phase_ != Phase::kServing) return std::move(done)(WhyNot());
+  if (!ServesGroups()) return std::move(done)(WhyNot());
   // Kept before the client hears of it: from then on no message may pass it by.
   if (topics.empty()) return progress_.WhenKept(std::move(done));
   const std::string topic = std::move(topics.back());
@@ -162,7 +163,7 @@ void ShardImpl::SubscribeNext(ClientRef client, std::string group, std::vector<s
 
 void ShardImpl::ClientWillAsk(const ClientRef& client, std::string group, std::string topic, Filter filter) {
   context_.Post([this, client, group = std::move(group), topic = std::move(topic), filter = std::move(filter)] {
-    const Topic* const found = phase_ == Phase::kServing ? context_.state.FindTopic(topic) : nullptr;
+    const Topic* const found = ServesGroups() ? context_.state.FindTopic(topic) : nullptr;
     Subscription* const subscription = found == nullptr ? nullptr : consumers_.Find(group, found->definition.topic_id);
     filters_.Promised({group, topic, clients_.Find(client)}, filter, subscription);
   });

@@ -26,7 +26,7 @@ void ShardImpl::Join(GroupMember member) {
       });
     }
     const std::string group = member.group;
-    if (phase_ == Phase::kServing) filters_.Announced(member);
+    if (ServesGroups()) filters_.Announced(member);
     members_.Join(std::move(member));
     member_queues_.AwaitMembers(group);
   });
@@ -68,27 +68,28 @@ void ShardImpl::DescribeMembers(std::string group, Done<std::vector<GroupMember>
 
 // The group first: its retry topic is made only for one that exists.
 void ShardImpl::WhenGroupKnown(const std::string& group, const std::string& topic, AutoCreate::UseGroup task) {
-  When(Need::kServe, [this, group, topic, task = std::move(task)](const absl::Status& ready) mutable {
-    if (!ready.ok()) return std::move(task)(ready);
-    if (const absl::Status own = CheckReader(topic, group); !own.ok()) return std::move(task)(own);
-    definitions_.WithGroup(group,
-                           [this, group, topic, task = std::move(task)](const absl::StatusOr<Group*>& found) mutable {
-                             if (!found.ok()) return std::move(task)(found.status());
-                             WhenKnown(topic, [this, group, task = std::move(task)](const absl::Status& known) mutable {
-                               if (!known.ok() || phase_ != Phase::kServing)
-                                 return std::move(task)(known.ok() ? WhyNot() : known);
-                               definitions_.WithGroup(group, std::move(task));  // it may have been deleted meanwhile
-                             });
-                           });
-  });
+  WhenServed(Reader{group, topic},
+             [this, group, topic, task = std::move(task)](const absl::Status& ready, const Reader&) mutable {
+               if (!ready.ok()) return std::move(task)(ready);
+               if (const absl::Status own = CheckReader(topic, group); !own.ok()) return std::move(task)(own);
+               definitions_.WithGroup(
+                   group, [this, group, topic, task = std::move(task)](const absl::StatusOr<Group*>& found) mutable {
+                     if (!found.ok()) return std::move(task)(found.status());
+                     WhenKnown(topic, group, [this, group, task = std::move(task)](const absl::Status& known) mutable {
+                       if (!known.ok() || !ServesGroups()) return std::move(task)(known.ok() ? WhyNot() : known);
+                       definitions_.WithGroup(group, std::move(task));  // it may have been deleted meanwhile
+                     });
+                   });
+             });
 }
 
 void ShardImpl::TakeQueue(TakeQueueCommand command, Done<int64_t> done) {
   if (command.only_asks) {
-    return WhenKnown(command.queue.topic, [this, command, done = std::move(done)](const absl::Status& ready) mutable {
-      if (!ready.ok() || phase_ != Phase::kServing) return std::move(done)(ready.ok() ? WhyNot() : ready);
-      std::move(done)(member_queues_.Peek(command.group, command.queue, command.client));
-    });
+    return WhenKnown(command.queue.topic, command.group,
+                     [this, command, done = std::move(done)](const absl::Status& ready) mutable {
+                       if (!ready.ok() || !ServesGroups()) return std::move(done)(ready.ok() ? WhyNot() : ready);
+                       std::move(done)(member_queues_.Peek(command.group, command.queue, command.client));
+                     });
   }
   WhenGroupKnown(command.group, command.queue.topic,
                  [this, command, done = std::move(done)](const absl::StatusOr<Group*>& group) mutable {

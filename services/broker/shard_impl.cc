@@ -76,6 +76,11 @@ ShardImpl::ShardImpl(const ShardOptions& options, Env env)
   consumers_.OnChanged([this](SubscribedQueue& queue, ProgressWrite write) {
     write == ProgressWrite::kSoon ? queue_changes_.Changed(queue) : queue_changes_.ChangedInBackground(queue);
   });
+  consumers_.OnEnded([this](Consumers::Ended ended) {
+    delivery_.Forget(ended.subscriptions);
+    if (ServesGroups()) progress_.Forget(std::move(ended.forget));
+    for (const auto& [group, flights] : ended.freed) delivery_.WakeGroup(group);
+  });
   consumers_.OnAdded([this](Subscription& subscription) {
     subscriptions_.OnAdded(subscription);
     if (duties_ != nullptr) duties_->retention.OnSubscribed(subscription);
@@ -118,13 +123,16 @@ void ShardImpl::Apply(const log::AppliedEntry& entry) {
 
 void ShardImpl::OnChanges() {
   for (const auto& [name, topic_id] : changes_.deleted_topics) {
-    Consumers::Ended ended = consumers_.RemoveTopic(topic_id, name);
-    member_queues_.OnDeleted(ended.subscriptions, MemberQueues::Deleted::kTopicOrSubscription);
-    delivery_.EndOf(ended.subscriptions, context_.state.FindTopic(name) != nullptr
-                                             ? errors::MessageNotFound("another topic has the name now")
-                                             : errors::TopicNotFound(absl::StrCat("topic '", name, "' was deleted")));
-    if (phase_ == Phase::kServing) progress_.Forget(std::move(ended.forget));
-    for (const auto& [group, flights] : ended.freed) delivery_.WakeGroup(group);
+    consumers_.RemoveTopic(topic_id, name);
+    // Its subscriptions are dropped in slices, but what is under way in them ends now.
+    const auto of_the_topic = [this](std::vector<uint64_t> ids) {
+      std::erase_if(ids, [this](uint64_t id) { return consumers_.Find(id) != nullptr; });
+      return ids;
+    };
+    member_queues_.OnDeleted(of_the_topic(member_queues_.Subscriptions()), MemberQueues::Deleted::kTopicOrSubscription);
+    delivery_.EndOf(of_the_topic(delivery_.Subscriptions()), context_.state.FindTopic(name) != nullptr
+                                                                 ? errors::MessageNotFound("another topic has the name now")
+                                                                 : errors::TopicNotFound(absl::StrCat("topic '", name, "' was deleted")));
     context_.observer().OnTopicDeleted(name);
   }
   for (const std::string& name : changes_.deleted_groups) {
@@ -132,17 +140,16 @@ void ShardImpl::OnChanges() {
     Consumers::Ended ended = consumers_.RemoveGroup(name);
     member_queues_.OnDeleted(ended.subscriptions, MemberQueues::Deleted::kGroup);
     delivery_.EndOf(ended.subscriptions, errors::ConsumerGroupNotFound(absl::StrCat("group '", name, "' was deleted")));
-    if (phase_ == Phase::kServing) progress_.Forget(std::move(ended.forget));
+    if (ServesGroups()) progress_.Forget(std::move(ended.forget));
     context_.observer().OnGroupDeleted(name);
   }
   for (const index::SubscriptionId& id : changes_.removed_subscriptions) EndSubscription(id);
   if (changes_.format && context_.options.index_format == 0) context_.state.RaiseIndexFormat(NewestStoreFormat());
   // Also while the progress is being adopted, which takes many steps.
   if (phase_ == Phase::kServing || Claims(context_.term)) {
-    consumers_.Follow(changes_, [this](const std::vector<uint64_t>& outdated) {
-      delivery_.EndOf(outdated, errors::MessageNotFound("the order or the mode of the group was changed"));
-    });
-    consumers_.AdoptWaiting(changes_);
+    const auto with_receives = [this] { return delivery_.Subscriptions(); };
+    const auto end = [this](const std::vector<uint64_t>& outdated) { delivery_.EndOf(outdated, errors::MessageNotFound("the order or the mode of the group was changed")); };
+    consumers_.Follow(changes_, {.subscriptions = with_receives, .end = end});
   }
   if (phase_ == Phase::kServing) {
     for (const auto& [queue, from] : changes_.moved) removals_.OnMoved(*queue, from);
@@ -157,6 +164,8 @@ void ShardImpl::OnChanges() {
       moves_.OnTopics(changes_.topics);
       capacity_.OnTopics(changes_.topics);
     }
+  }
+  if (ServesGroups()) {
     for (const std::string& name : changes_.groups) {  // it may have been resumed
       delivery_.WakeGroup(name);
       pulls_.WakeGroup(name);
@@ -179,7 +188,7 @@ void ShardImpl::EndSubscription(const index::SubscriptionId& id) {
   Consumers::Ended ended = consumers_.RemoveSubscription(id);
   member_queues_.OnDeleted(ended.subscriptions, MemberQueues::Deleted::kTopicOrSubscription);
   delivery_.EndOf(ended.subscriptions, errors::MessageNotFound("the subscription was deleted"));
-  if (phase_ == Phase::kServing) progress_.Forget(std::move(ended.forget));
+  if (ServesGroups()) progress_.Forget(std::move(ended.forget));
   if (!ended.freed.empty()) delivery_.WakeGroup(id.group);
 }
 
@@ -222,12 +231,12 @@ void ShardImpl::Serve(const TopicReaders::Claimed& claimed) {
   FULMAR_LOG(kInfo, "shard_serves", {{"shard", context_.options.name}, {"term", context_.term.value}, {"groups", context_.state.groups().size()},
                                      {"leads_for_ms", absl::ToInt64Milliseconds(context_.env.clock.Now() - context_.leads_since)}});
   definitions_.Start();
-  members_.Start();
-  member_queues_.Start();
+  members_.Start();  // again, for the groups that have waited until now
+  member_queues_.RestoreAll();
   // Members that read by offset are ahead of what they saved, so they may be in the lost part of any queue.
   if (history_.TakeShortened()) {
     consumers_.ForEach([this](Subscription& subscription) {
-      for (auto& queue : subscription.queues()) member_queues_.Moved(*queue);
+      for (auto& queue : consumers_.AllQueuesOf(subscription)) member_queues_.Moved(*queue);
     });
   }
   subscriptions_.Start();
@@ -260,10 +269,9 @@ void ShardImpl::OnSpace(bool exhausted) {
 }
 
 void ShardImpl::OnLease() {
-  if (phase_ == Phase::kClaiming) RunWaiting();
-  if (phase_ != Phase::kServing || PausesForHandover()) return;
+  if ((phase_ != Phase::kClaiming && phase_ != Phase::kServing) || PausesForHandover()) return;
   RunWaiting();
-  delivery_.WakeAll();
+  if (ServesGroups()) delivery_.WakeAll();
 }
 
 void ShardImpl::StepDown(Phase phase, const absl::Status& why) {
@@ -279,6 +287,7 @@ void ShardImpl::StepDown(Phase phase, const absl::Status& why) {
 
 void ShardImpl::EndWork(const absl::Status& why, const absl::Status& to_polls) {
   duties_.reset();
+  serves_adopted_ = false;
   producers_.answers().Clear();
   history_.Stop();
   subscriptions_.Stop();
@@ -345,7 +354,7 @@ void ShardImpl::ResolveTransaction(std::string id, Resolution resolution, DoneSt
 
 ReceiveId ShardImpl::Receive(ReceiveCommand command, Done<std::vector<Delivered>> done) {
   const ReceiveId id = ++last_receive_;
-  When(Need::kServe, [this, id, command = std::move(command), done = std::move(done)](const absl::Status& ready) mutable {
+  WhenServed(std::move(command), [this, id, done = std::move(done)](const absl::Status& ready, ReceiveCommand& command) mutable {
     if (!ready.ok()) return delivery_.Refuse(std::move(done), ready);
     if (absl::Status own = CheckReader(command.topic, command.group); !own.ok()) return delivery_.Refuse(std::move(done), std::move(own));
     delivery_.Receive(id, std::move(command), std::move(done));
@@ -359,26 +368,26 @@ void ShardImpl::CancelReceive(ReceiveId id) {
 
 void ShardImpl::ReturnUndelivered(std::string group, std::vector<std::string> receipt_handles) {
   context_.Post([this, group = std::move(group), handles = std::move(receipt_handles)] {
-    if (phase_ == Phase::kServing) acknowledgements_.ReturnUndelivered(group, handles);
+    if (ServesGroups()) acknowledgements_.ReturnUndelivered(group, handles);
   });
 }
 
 void ShardImpl::Ack(AckCommand command, Done<std::vector<absl::Status>> done) {
-  When(Need::kServe, [this, command = std::move(command), done = std::move(done)](const absl::Status& ready) mutable {
+  WhenServed(std::move(command), [this, done = std::move(done)](const absl::Status& ready, const AckCommand& command) mutable {
     if (!ready.ok()) return std::move(done)(ready);
     acknowledgements_.Ack(command, std::move(done));
   });
 }
 
 void ShardImpl::ChangeInvisible(ChangeInvisibleCommand command, Done<std::string> done) {
-  When(Need::kServe, [this, command = std::move(command), done = std::move(done)](const absl::Status& ready) mutable {
+  WhenServed(std::move(command), [this, done = std::move(done)](const absl::Status& ready, const ChangeInvisibleCommand& command) mutable {
     if (!ready.ok()) return std::move(done)(ready);
     acknowledgements_.ChangeInvisible(command, std::move(done));
   });
 }
 
 void ShardImpl::ForwardToDeadLetter(DeadLetterCommand command, DoneStatus done) {
-  When(Need::kServe, [this, command = std::move(command), done = std::move(done)](const absl::Status& ready) mutable {
+  WhenServed(std::move(command), [this, done = std::move(done)](const absl::Status& ready, const DeadLetterCommand& command) mutable {
     if (!ready.ok()) return std::move(done)(ready);
     acknowledgements_.ForwardToDeadLetter(command, std::move(done));
   });
@@ -386,8 +395,8 @@ void ShardImpl::ForwardToDeadLetter(DeadLetterCommand command, DoneStatus done) 
 
 ReceiveId ShardImpl::Pull(PullCommand command, Done<PullOutcome> done) {
   const ReceiveId id = ++last_receive_;
-  const std::string topic = command.topic;
-  WhenKnown(topic, [this, id, command = std::move(command), done = std::move(done)](const absl::Status& ready) mutable {
+  const std::string topic = command.topic, group = command.group;
+  WhenKnown(topic, group, [this, id, command = std::move(command), done = std::move(done)](const absl::Status& ready) mutable {
     if (!ready.ok()) return std::move(done)(ready);
     if (absl::Status own = CheckReader(command.topic, command.group); !own.ok() && !command.only_looks) return std::move(done)(std::move(own));
     pulls_.Pull(id, std::move(command), std::move(done));
@@ -400,21 +409,21 @@ void ShardImpl::CancelPull(ReceiveId id) {
 }
 
 void ShardImpl::UpdateOffset(ClientRef client, std::string topic, std::string group, int32_t queue, int64_t offset, DoneStatus done) {
-  WhenKnown(topic, [this, client = std::move(client), topic, group = std::move(group), queue, offset, done = std::move(done)](const absl::Status& ready) mutable {
+  WhenKnown(topic, group, [this, client = std::move(client), topic, group, queue, offset, done = std::move(done)](const absl::Status& ready) mutable {
     if (!ready.ok()) return std::move(done)(ready);
     pulls_.UpdateOffset(client, topic, group, queue, offset, std::move(done));
   });
 }
 
 void ShardImpl::GetOffset(ClientRef client, std::string topic, std::string group, int32_t queue, Done<int64_t> done) {
-  WhenKnown(topic, [this, client = std::move(client), topic, group = std::move(group), queue, done = std::move(done)](const absl::Status& ready) mutable {
+  WhenKnown(topic, group, [this, client = std::move(client), topic, group, queue, done = std::move(done)](const absl::Status& ready) mutable {
     if (!ready.ok()) return std::move(done)(ready);
     pulls_.GetOffset(client, topic, group, queue, std::move(done));
   });
 }
 
 void ShardImpl::QueryOffset(std::string topic, int32_t queue, OffsetPolicy policy, absl::Time time, Done<int64_t> done) {
-  WhenKnown(topic, [this, topic, queue, policy, time, done = std::move(done)](const absl::Status& ready) mutable {
+  WhenKnown(topic, /*group=*/"", [this, topic, queue, policy, time, done = std::move(done)](const absl::Status& ready) mutable {
     if (!ready.ok()) return std::move(done)(ready);
     pulls_.QueryOffset(topic, queue, policy, time, std::move(done));
   });
@@ -468,7 +477,7 @@ void ShardImpl::FindMessages(FindCommand command, Done<FindOutcome> done) {
     lookups_.Find(std::move(command), std::move(done));
   };
   if (topic.empty()) return When(Need::kServe, std::move(find));
-  WhenKnown(topic, std::move(find));
+  WhenKnown(topic, /*group=*/"", std::move(find));
 }
 
 void ShardImpl::TraceMessage(FoundMessage message, Done<std::vector<TraceEvent>> done) {
@@ -503,7 +512,7 @@ void ShardImpl::Stop(absl::AnyInvocable<void() &&> done) {
     if (phase_ == Phase::kStopped) return std::move(done)();
     on_stopped_.push_back(std::move(done));
     if (phase_ == Phase::kStopping) return;
-    const bool was_serving = phase_ == Phase::kServing;
+    const bool was_serving = ServesGroups();
     phase_ = Phase::kStopping;
     EndHandover(WhyNot());
     if (was_serving) NoteReceived();

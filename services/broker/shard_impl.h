@@ -15,6 +15,7 @@
 #include "services/broker/base/auto_create.h"
 #include "services/broker/retention/capacity.h"
 #include "services/broker/base/client_table.h"
+#include "services/broker/groups/claimed_places.h"
 #include "services/broker/groups/consumers.h"
 #include "services/broker/settle/dead_letter_retries.h"
 #include "services/broker/settle/dead_letters.h"
@@ -48,12 +49,14 @@ namespace fulmar::broker {
 
 // Wires the rule classes to the log and decides which commands are taken when.
 //
-//   kStarting ─► (log leads) ─► kClaiming: sends ─► (progress claimed) ─► kServing: everything
+//   kStarting ─► (log leads) ─► kClaiming: sends ─► (progress adopted) ─► kServing: everything
 //       ▲                            │                                        │
 //       └──── kFollowing ◄───────────┴────────────────────────────────────────┤ (lost the lead)
 //             kFenced    ◄──────────────────────────────────────────────────── (a higher term, or another log of this name, has claimed the progress)
 //                        ───────────────────────────────────────────────────►  (it is gone: this one has asked again and again)
 //             kDamaged   ◄── (the index cannot be: nothing is served until it was rebuilt)
+//
+// While it adopts the claimed progress, it takes first the groups whose consumers wait, and serves these at once.
 class ShardImpl final : public Shard, private log::StateMachine {
  public:
   ShardImpl(const ShardOptions& options, Env env);
@@ -142,6 +145,16 @@ class ShardImpl final : public Shard, private log::StateMachine {
   enum class Need { kLead, kStore, kKnow, kServe };
   using Gated = absl::AnyInvocable<void(const absl::Status&) &&>;
 
+  // Whose progress a call needs.
+  struct Reader { std::string group, topic; };
+  struct WaitingTask {
+    uint64_t id = 0;
+    Need need;
+    Gated task;
+    uint64_t bytes = 0;
+    Reader reader = {};  // empty: the call needs the progress of all
+  };
+
   void AnswerWithState(const Group& group, Done<GroupState> done);
   // Resets in this step, unless ResetOffset::check refuses. In shard_inspector.cc.
   void CheckAndReset(const std::string& group, const std::string& topic, const ResetOffset& reset, DoneStatus done);
@@ -172,6 +185,10 @@ class ShardImpl final : public Shard, private log::StateMachine {
   // Stops serving, but remembers the progress for the next claim of this term.
   void PauseUntilClaimed(Phase phase, const absl::Status& why);
   void OnClaimed(Term term, absl::StatusOr<std::vector<index::QueueProgress>> progress);
+  // One slice of ClaimedPlaces. True: the shard serves, or has stopped claiming.
+  bool AdoptSome(ClaimedPlaces& places);
+  // Adopts first the groups of the calls that wait, and answers these.
+  void ServeWaitingReaders(ClaimedPlaces& places, const common::SliceBudget& budget);
   // Takes the progress of each of the place's queues into use: own_progress_, or else the newer of the claimed and the logged one.
   void Adopt(const PlaceId& place, std::vector<index::QueueProgress> claimed);
   void Serve(const TopicReaders::Claimed& claimed);
@@ -199,8 +216,25 @@ class ShardImpl final : public Shard, private log::StateMachine {
   // Runs `task` on the shard executor as soon as the need is met, or with an error when options.start_grace is over.
   // `bytes`: what the task keeps in memory while it waits; what waits is bounded by count and bytes.
   void When(Need need, Gated task, uint64_t bytes = 0);
-  // When it serves, and with the news of a topic that was just made fetched first.
-  void WhenKnown(const std::string& topic, Gated task);
+  // The same for a call of a consumer, which need not wait for the progress of other groups. It calls `task(ready, command)`.
+  template <class Command, class Task>
+  void WhenServed(Command command, Task task) {
+    context_.Post([this, command = std::move(command), task = std::move(task)]() mutable {
+      if (Ready(Need::kServe)) return task(absl::OkStatus(), command);
+      Reader reader = ReaderOf(command);
+      Gated later = [command = std::move(command), task = std::move(task)](const absl::Status& ready) mutable { task(ready, command); };
+      Wait({.need = Need::kServe, .task = std::move(later), .reader = std::move(reader)});
+    });
+  }
+  template <class Command>
+  static Reader ReaderOf(const Command& command) { return {command.group, command.topic}; }
+  static Reader ReaderOf(const SettleCommand& command) { return ReaderOf(command.stream); }
+  // The same with the news of a topic that was just made fetched first. `group` may be empty.
+  void WhenKnown(const std::string& topic, const std::string& group, Gated task);
+  void Wait(WaitingTask call);
+  void EndWait(const std::deque<WaitingTask>::iterator& call, const absl::Status& result);
+  // Whether any consumer may have been answered in this phase.
+  bool ServesGroups() const { return phase_ == Phase::kServing || serves_adopted_; }
   void WhenGroupKnown(const std::string& group, const std::string& topic, AutoCreate::UseGroup task);
   // Whether the group may read the topic: not the retries of another group.
   static absl::Status CheckReader(std::string_view topic, std::string_view group);
@@ -259,16 +293,12 @@ class ShardImpl final : public Shard, private log::StateMachine {
   Phase phase_ = Phase::kStarting;
   absl::Status health_;
   Changes changes_;
-  struct WaitingTask {
-    uint64_t id;
-    Need need;
-    Gated task;
-    uint64_t bytes;
-  };
   std::deque<WaitingTask> waiting_;
   uint64_t waiting_bytes_ = 0;
   uint64_t last_waiting_ = 0;
   absl::Duration claim_backoff_;
+  bool serves_adopted_ = false;  // it is still claiming, but serves the groups whose progress it has adopted
+  uint64_t next_reader_ = 0;     // the waiting calls with lower ids need all progress
   bool claims_again_ = false;  // since the offset service has lost something
   ProgressFlusher::Copies own_progress_;  // as it was when this leader had to stop serving
   struct Handover {

@@ -207,11 +207,10 @@ void ShardImpl::ExpireDedup() {
 }
 
 void ShardImpl::RemoveRowsOfDeletedTopics() {
-  if (context_.state.deleted_topic_rows().empty() || std::exchange(removes_rows_, true)) return;
+  if (!context_.state.HasRowsOfDeletedTopics() || std::exchange(removes_rows_, true)) return;
   Slices::Run(context_, common::Work::kGroups, [this] {
-    DeletedTopicRows& rows = context_.state.deleted_topic_rows();
-    removes_rows_ = !rows.empty() && MayTidyIndex() && context_.state.damage().ok();
-    if (removes_rows_) context_.state.ReportDamage(rows.RemoveSome());
+    removes_rows_ = context_.state.HasRowsOfDeletedTopics() && MayTidyIndex() && context_.state.damage().ok();
+    if (removes_rows_) context_.state.ReportDamage(context_.state.RemoveSomeRowsOfDeletedTopics());
     return !removes_rows_;
   });
 }

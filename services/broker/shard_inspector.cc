@@ -341,9 +341,9 @@ class ShardInspector final : public Inspector {
         FULMAR_ASSIGN_OR_RETURN(targets[queue.id], ResetTarget(context_, queue, reset));
       }
       const int64_t to = targets[queue.id];
-      QueueMove move = subscription != nullptr && i < subscription->queues().size()
-                           ? MoveOf(queue, subscription->queues()[i]->progress, to)
-                           : MoveOf(queue, GroupQueue(consumers_.BeginOf(group, queue)), to);
+      const SubscribedQueue* const own = QueueIn(subscription, queue.id.queue);
+      QueueMove move = own != nullptr ? MoveOf(queue, own->progress, to)
+                                      : MoveOf(queue, GroupQueue(consumers_.BeginOf(group, queue)), to);
       move.topic = topic.definition.name;
       if (topic.definition.retention.latest_of_key) move.approximate = true;
       if (subscription != nullptr && subscription->instance != nullptr)

@@ -30,7 +30,6 @@ class LagsOfGroup {
       if (at_ == subscriptions_.size()) break;
       Subscription* const subscription = consumers.Find(subscriptions_[at_++]);
       if (subscription == nullptr) continue;
-      consumers.CatchUp(*subscription);
       Add(context, *subscription);
     } while (!budget.spent());
     return at_ == subscriptions_.size();
@@ -199,12 +198,12 @@ void ShardImpl::StatesOf(FoundMessage message, Done<std::vector<StateInGroup>> d
     // Each replica has only the events of its own times as leader. Another one may have ended the message anew.
     const absl::Time complete_since = log_->Replicas().replicas.size() > 1 ? context_.leads_since : absl::UnixEpoch();
     consumers_.ForEachOfTopic(topic->definition.topic_id, [&](const Subscription& of) {
-      if (states.size() == kMaxStates || !of.in_use() || message.queue >= std::ssize(of.queues())) return;
+      if (states.size() == kMaxStates || !of.in_use() || QueueIn(&of, message.queue) == nullptr) return;
       const absl::Time made =
           index::TimeOfVersion(context_.state.subscriptions().GenerationOf(of.group->definition, of.topic_id));
       states.push_back({.group = of.group_name(),
                         .client_id = std::string(of.client_id()),
-                        .is = StateAt(of.queues()[static_cast<size_t>(message.queue)]->progress, message.offset),
+                        .is = StateAt(of.queues().At(message.queue).progress, message.offset),
                         .since_ms = absl::ToUnixMillis(std::max(made, complete_since))});
     });
     std::move(done)(std::move(states));
@@ -233,7 +232,7 @@ void ShardImpl::AnswerWithState(const Group& group, Done<GroupState> done) {
   size_t queues = 0;
   for (const Subscription* const place : DescribedPlaces(consumers_, name)) {
     ids.push_back(place->id);
-    queues += place->queues().size();
+    queues += place->topic->queues.size();
   }
   state.queues.reserve(queues);  // so that no slice has to move them all
   auto slice = [this, life = consumers_.life(), state = std::move(state), ids = std::move(ids), at = size_t{0},
@@ -246,8 +245,12 @@ void ShardImpl::AnswerWithState(const Group& group, Done<GroupState> done) {
       if (budget.spent()) return false;
       Subscription* const place = consumers_.Find(ids[at]);
       if (!IsDescribed(place)) continue;
-      consumers_.CatchUp(*place);
-      for (const auto& queue : place->queues()) state.queues.push_back(StateOf(context_, consumers_, *queue, times));
+      for (Queue* const queue : place->topic->queues) {
+        SubscribedQueue* const own = place->queues().Find(queue->id.queue);
+        std::optional<SubscribedQueue> unused;
+        if (own == nullptr) unused.emplace(*place, *queue, /*cursor=*/0, /*in_order=*/nullptr);
+        state.queues.push_back(StateOf(context_, consumers_, own != nullptr ? *own : *unused, times));
+      }
     }
     std::move(done)(std::move(state));
     return true;

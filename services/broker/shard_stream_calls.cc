@@ -7,16 +7,17 @@
 namespace fulmar::broker {
 
 void ShardImpl::Settle(SettleCommand command, Done<std::vector<BatchRange>> done) {
-  When(Need::kServe, [this, command = std::move(command), done = std::move(done)](const absl::Status& ready) mutable {
-    if (!ready.ok()) return std::move(done)(ready);
-    clients_.Heard(command.stream.client, context_.NowMs());
-    acknowledgements_.Settle(command, std::move(done));
-  });
+  WhenServed(std::move(command),
+             [this, done = std::move(done)](const absl::Status& ready, const SettleCommand& command) mutable {
+               if (!ready.ok()) return std::move(done)(ready);
+               clients_.Heard(command.stream.client, context_.NowMs());
+               acknowledgements_.Settle(command, std::move(done));
+             });
 }
 
 void ShardImpl::EndStream(StreamRef stream, StreamEnd how) {
   context_.Post([this, stream = std::move(stream), how] {
-    if (phase_ == Phase::kServing && stream.auto_renew) retry_.StreamEnded(stream, how);
+    if (ServesGroups() && stream.auto_renew) retry_.StreamEnded(stream, how);
     filters_.StreamEnded(stream);
     if (how != StreamEnd::kClosed || clients_.Reachable(clients_.Find(stream.client))) return;
     if (const uint64_t gone = clients_.Remove(stream.client); gone != 0) ClientsGone({gone}, RetryTimes::Gone::kSaidSo);

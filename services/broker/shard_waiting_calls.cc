@@ -40,42 +40,48 @@ uint64_t ShardImpl::LeaderElsewhere() const {
 void ShardImpl::When(Need need, Gated task, uint64_t bytes) {
   context_.Post([this, need, task = std::move(task), bytes]() mutable {
     if (Ready(need)) return std::move(task)(absl::OkStatus());
-    const bool may_come = phase_ == Phase::kStarting || phase_ == Phase::kFollowing || phase_ == Phase::kClaiming ||
-                          phase_ == Phase::kServing;
-    if (!may_come || LeaderElsewhere() != 0) {
-      return std::move(task)(WhyNot());
-    }
-    if (static_cast<int64_t>(waiting_.size()) >= context_.options.max_parked_receives ||
-        waiting_bytes_ + bytes > static_cast<uint64_t>(context_.options.log.max_pending_bytes)) {
-      return std::move(task)(errors::TooManyRequests(
-          absl::StrCat(waiting_.size(), " calls wait for shard '", context_.options.name, "' to lead")));
-    }
-    const uint64_t id = ++last_waiting_;
-    waiting_.push_back({id, need, std::move(task), bytes});
-    waiting_bytes_ += bytes;
-    context_.After(context_.options.start_grace, [this, id] {
-      const auto it =
-          std::find_if(waiting_.begin(), waiting_.end(), [id](const WaitingTask& waiting) { return waiting.id == id; });
-      if (it == waiting_.end()) return;
-      Gated late = std::move(it->task);
-      waiting_bytes_ -= it->bytes;
-      waiting_.erase(it);
-      std::move(late)(WhyNot());
-    });
+    Wait({.need = need, .task = std::move(task), .bytes = bytes});
   });
 }
 
-void ShardImpl::WhenKnown(const std::string& topic, Gated task) {
-  When(Need::kServe, [this, topic, task = std::move(task)](const absl::Status& ready) mutable {
-    if (!ready.ok() || context_.state.FindTopic(topic) != nullptr) return std::move(task)(ready);
-    AutoCreate::UseTopic use = [task = std::move(task)](const absl::StatusOr<Topic*>&) mutable {
-      std::move(task)(absl::OkStatus());
-    };
-    if (topic.starts_with(kRetryPrefix) && context_.state.FindGroup(topic.substr(kRetryPrefix.size())) != nullptr) {
-      return definitions_.WithRetryTopic(topic.substr(kRetryPrefix.size()), std::move(use));
-    }
-    definitions_.WithCurrentTopic(topic, std::move(use));
+void ShardImpl::Wait(WaitingTask call) {
+  const bool may_come = phase_ == Phase::kStarting || phase_ == Phase::kFollowing || phase_ == Phase::kClaiming ||
+                        phase_ == Phase::kServing;
+  if (!may_come || LeaderElsewhere() != 0) return std::move(call.task)(WhyNot());
+  if (static_cast<int64_t>(waiting_.size()) >= context_.options.max_parked_receives ||
+      waiting_bytes_ + call.bytes > static_cast<uint64_t>(context_.options.log.max_pending_bytes)) {
+    return std::move(call.task)(errors::TooManyRequests(
+        absl::StrCat(waiting_.size(), " calls wait for shard '", context_.options.name, "' to lead")));
+  }
+  const uint64_t id = call.id = ++last_waiting_;
+  waiting_bytes_ += call.bytes;
+  waiting_.push_back(std::move(call));
+  context_.After(context_.options.start_grace, [this, id] {
+    const auto late = std::ranges::lower_bound(waiting_, id, {}, &WaitingTask::id);
+    if (late != waiting_.end() && late->id == id) EndWait(late, WhyNot());
   });
+}
+
+void ShardImpl::EndWait(const std::deque<WaitingTask>::iterator& call, const absl::Status& result) {
+  Gated task = std::move(call->task);
+  waiting_bytes_ -= call->bytes;
+  waiting_.erase(call);
+  std::move(task)(result);
+}
+
+void ShardImpl::WhenKnown(const std::string& topic, const std::string& group, Gated task) {
+  WhenServed(
+      Reader{group, topic}, [this, task = std::move(task)](const absl::Status& ready, const Reader& reader) mutable {
+        const std::string& topic = reader.topic;
+        if (!ready.ok() || context_.state.FindTopic(topic) != nullptr) return std::move(task)(ready);
+        AutoCreate::UseTopic use = [task = std::move(task)](const absl::StatusOr<Topic*>&) mutable {
+          std::move(task)(absl::OkStatus());
+        };
+        if (topic.starts_with(kRetryPrefix) && context_.state.FindGroup(topic.substr(kRetryPrefix.size())) != nullptr) {
+          return definitions_.WithRetryTopic(topic.substr(kRetryPrefix.size()), std::move(use));
+        }
+        definitions_.WithCurrentTopic(topic, std::move(use));
+      });
 }
 
 void ShardImpl::RunWaiting() {

@@ -34,6 +34,7 @@ absl::Status SubscriptionTable::LoadRow(const Stored& stored) {
 SubscriptionTable::Put SubscriptionTable::Apply(const SubscriptionDefinition& subscription, LogPosition position,
                                                 KvBatch& batch) {
   Row& row = rows_[subscription.id()];
+  if (IsVoid(row)) row = {};
   if (row.definition.version > subscription.version) return Put::kOlder;
   const Put put = row.definition == subscription ? Put::kRepeated : Put::kNew;
   row = {subscription, position};
@@ -53,6 +54,49 @@ void SubscriptionTable::Remove(const std::vector<SubscriptionId>& ids, KvBatch& 
   }
 }
 
+bool SubscriptionTable::IsCrowded(uint32_t topic_id) const {
+  size_t rows = 0;
+  for (auto it = by_topic_.lower_bound({topic_id, ""}); it != by_topic_.end() && it->first == topic_id; ++it) {
+    if (++rows > kMostRemovedAtOnce) return true;
+  }
+  return false;
+}
+
+void SubscriptionTable::VoidTopic(uint32_t topic_id, LogPosition deleted) {
+  const auto any = by_topic_.lower_bound({topic_id, ""});
+  if (any != by_topic_.end() && any->first == topic_id) void_[topic_id] = {.below = deleted, .next_group = ""};
+}
+
+bool SubscriptionTable::IsVoid(const Row& row) const {
+  if (void_.empty()) return false;
+  const auto topic = void_.find(row.definition.topic_id);
+  return topic != void_.end() && row.position < topic->second.below;
+}
+
+std::vector<SubscriptionId> SubscriptionTable::ForgetSomeVoid() {
+  constexpr int kRowsAtOnce = 256;
+  std::vector<SubscriptionId> ids;
+  if (void_.empty()) return ids;
+  auto& [topic_id, voided] = *void_.begin();
+  auto it = by_topic_.lower_bound({topic_id, voided.next_group});
+  for (int rows = 0; it != by_topic_.end() && it->first == topic_id && rows < kRowsAtOnce; ++rows) {
+    const auto row = rows_.find({it->second, topic_id});
+    if (!IsVoid(row->second)) {
+      ++it;
+      continue;
+    }
+    ids.push_back(row->first);
+    rows_.erase(row);
+    it = by_topic_.erase(it);
+  }
+  if (it != by_topic_.end() && it->first == topic_id) {
+    voided.next_group = it->second;
+  } else {
+    void_.erase(void_.begin());
+  }
+  return ids;
+}
+
 void SubscriptionTable::Forget(const SubscriptionId& id) {
   by_topic_.erase({id.topic_id, id.group});
   rows_.erase(id);
@@ -60,7 +104,7 @@ void SubscriptionTable::Forget(const SubscriptionId& id) {
 
 const SubscriptionDefinition* SubscriptionTable::Find(const SubscriptionId& id) const {
   const auto row = rows_.find(id);
-  return row == rows_.end() ? nullptr : &row->second.definition;
+  return row == rows_.end() || IsVoid(row->second) ? nullptr : &row->second.definition;
 }
 
 const SubscriptionDefinition* SubscriptionTable::FindLive(const GroupDefinition& group, uint32_t topic_id) const {
@@ -77,22 +121,24 @@ uint64_t SubscriptionTable::GenerationOf(const GroupDefinition& group, uint32_t 
 
 bool SubscriptionTable::HasLive(const GroupDefinition& group) const {
   for (auto it = rows_.lower_bound({group.name, 0}); it != rows_.end() && it->first.group == group.name; ++it) {
-    if (IsLiveIn(group, it->second.definition)) return true;
+    if (IsLiveIn(group, it->second.definition) && !IsVoid(it->second)) return true;
   }
   return false;
 }
 
 std::vector<SubscriptionId> SubscriptionTable::OfGroup(const std::string& group) const {
   std::vector<SubscriptionId> ids;
-  for (auto it = rows_.lower_bound({group, 0}); it != rows_.end() && it->first.group == group; ++it)
-    ids.push_back(it->first);
+  for (auto it = rows_.lower_bound({group, 0}); it != rows_.end() && it->first.group == group; ++it) {
+    if (!IsVoid(it->second)) ids.push_back(it->first);
+  }
   return ids;
 }
 
 std::vector<SubscriptionId> SubscriptionTable::OfTopic(uint32_t topic_id) const {
   std::vector<SubscriptionId> ids;
-  for (auto it = by_topic_.lower_bound({topic_id, ""}); it != by_topic_.end() && it->first == topic_id; ++it)
-    ids.push_back({it->second, topic_id});
+  for (auto it = by_topic_.lower_bound({topic_id, ""}); it != by_topic_.end() && it->first == topic_id; ++it) {
+    if (!void_.contains(topic_id) || Find({it->second, topic_id}) != nullptr) ids.push_back({it->second, topic_id});
+  }
   return ids;
 }
 
@@ -102,6 +148,7 @@ std::vector<SubscriptionDefinition> SubscriptionTable::Page(const SubscriptionPa
   for (auto it = rows_.upper_bound(page.after); it != rows_.end(); ++it) {
     if (found.size() == SubscriptionPage::kSize || bytes >= kMaxSubscriptionBytes) break;
     if (page.only_its_group && it->first.group != page.after.group) break;
+    if (IsVoid(it->second)) continue;
     for (const SubscribedFilter& filter : found.emplace_back(it->second.definition).filters)
       bytes += filter.wish.expression.size();
   }

@@ -26,6 +26,7 @@ class SubscriptionTable {
     SubscriptionDefinition definition;
     LogPosition position;  // of the newest record that says it
   };
+  static constexpr size_t kMostRemovedAtOnce = 64;
   using Rows = absl::btree_map<SubscriptionId, Row>;
 
   // Errors: DataLoss.
@@ -37,6 +38,16 @@ class SubscriptionTable {
   Put Apply(const SubscriptionDefinition& subscription, LogPosition position, KvBatch& batch);
   void RemoveGroup(const std::string& group, KvBatch& batch);
   void RemoveTopic(uint32_t topic_id, KvBatch& batch);
+  // Whether a topic has too many subscriptions to remove them in one step.
+  bool IsCrowded(uint32_t topic_id) const;
+  // For such a topic: no look-up finds its rows from before that position any more. They stay in rows() and in the
+  // index until ForgetSomeVoid() has returned them.
+  void VoidTopic(uint32_t topic_id, LogPosition deleted);
+  // For a table that was loaded from the index of `other`.
+  void VoidLike(const SubscriptionTable& other) { void_ = other.void_; }
+  bool IsVoid(const Row& row) const;
+  bool has_void_rows() const { return !void_.empty(); }
+  std::vector<SubscriptionId> ForgetSomeVoid();
   // Only from memory: the caller removes its row from the index.
   void Forget(const SubscriptionId& id);
 
@@ -56,6 +67,11 @@ class SubscriptionTable {
 
   Rows rows_;
   absl::btree_set<std::pair<uint32_t, std::string>> by_topic_;
+  struct Voided {
+    LogPosition below;
+    std::string next_group;  // to be forgotten
+  };
+  absl::btree_map<uint32_t, Voided> void_;  // by topic id
 };
 
 }  // namespace fulmar::index

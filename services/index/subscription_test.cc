@@ -56,6 +56,23 @@ TEST(SubscriptionTest, ATableKeepsTheNewestAndLosesWhatIsDeleted) {
   EXPECT_FALSE(loaded.HasLive({.name = "g", .created = absl::FromUnixMicros(9)})) << "a later group of that name";
 }
 
+TEST(SubscriptionTest, VoidRowsAreHiddenAtOnceAndForgottenInPortionsButLaterOnesStay) {
+  SubscriptionTable table;
+  KvBatch batch;
+  for (int i = 0; i < 1000; ++i) table.Apply({.group = std::to_string(i), .topic_id = 7, .version = 9}, {10}, batch);
+  ASSERT_TRUE(table.IsCrowded(7));
+
+  table.VoidTopic(7, {20});
+  table.Apply({.group = "5", .topic_id = 7, .version = 1}, {30}, batch);
+
+  EXPECT_EQ(table.Find({"4", 7}), nullptr);
+  EXPECT_EQ(table.OfTopic(7).size(), 1u);
+  EXPECT_EQ(table.Page({}).size(), 1u);
+  while (table.has_void_rows()) EXPECT_LT(table.ForgetSomeVoid().size(), 500u);
+  EXPECT_EQ(table.rows().size(), 1u);
+  EXPECT_NE(table.Find({"5", 7}), nullptr);
+}
+
 TEST(SubscriptionTest, ProgressWithCountsIsReadBack) {
   QueueProgress progress{.group = "g", .topic_id = 7, .cursor = 100, .sequence = 1};
   progress.counts = {.began = 10, .also_offered = 3};

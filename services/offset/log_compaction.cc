@@ -87,6 +87,7 @@ absl::Status LogCompaction::Add(std::string_view key, std::string_view value, Ch
     }
     case index::kSubscriptionKind: {
       FULMAR_ASSIGN_OR_RETURN(index::SubscriptionDefinition subscription, index::DecodeSubscription(stored.body));
+      if (state_.subscriptions().Find(subscription.id()) == nullptr) return absl::OkStatus();  // its topic was deleted
       chunk.records.push_back({RecordType::kSubscription, Encode(SubscriptionRecord{state_.counters(), std::move(subscription)})});
       break;
     }

@@ -70,9 +70,11 @@ uint64_t VersionOf(const DefinitionEvent& event) {
 absl::Status OffsetState::Load() {
   // One range per kind: progress, which may be large, is not touched.
   for (const char kind : kAllKinds) FULMAR_RETURN_IF_ERROR(LoadRows(*RowsOfKind(kv_, kind)));
-  // The process may have ended before their progress was gone.
+  // The process may have ended before their progress and subscriptions were gone.
   for (const auto& [version, deletion] : deletions_) {
-    if (deletion.value.kind == Deletion::Kind::kTopic) SweepLater(deletion.value.topic_id);
+    if (deletion.value.kind != Deletion::Kind::kTopic) continue;
+    SweepLater(deletion.value.topic_id);
+    if (!HasTopicId(deletion.value.topic_id)) subscriptions_.VoidTopic(deletion.value.topic_id, deletion.position);
   }
   return ledger_.Load();
 }
@@ -80,7 +82,9 @@ absl::Status OffsetState::Load() {
 OffsetState::Copy OffsetState::CopyOf(std::string_view kinds) const {
   std::vector<std::unique_ptr<index::KvStore::Iterator>> views;
   for (const char kind : kinds) views.push_back(RowsOfKind(kv_, kind));
-  return [copy = std::make_unique<OffsetState>(kv_, max_deletions_), views = std::move(views)]() mutable -> absl::StatusOr<std::unique_ptr<const OffsetState>> {
+  auto empty = std::make_unique<OffsetState>(kv_, max_deletions_);
+  empty->subscriptions_.VoidLike(subscriptions_);
+  return [copy = std::move(empty), views = std::move(views)]() mutable -> absl::StatusOr<std::unique_ptr<const OffsetState>> {
     for (const auto& rows : std::exchange(views, {})) FULMAR_RETURN_IF_ERROR(copy->LoadRows(*rows));
     return std::move(copy);
   };
@@ -228,7 +232,9 @@ std::vector<DefinitionEvent> OffsetState::Events(uint64_t since_version) const {
   std::sort(events.begin(), events.end(),
             [](const DefinitionEvent& a, const DefinitionEvent& b) { return VersionOf(a) < VersionOf(b); });
   if (format_version() > kFirstFormatVersion) events.insert(events.begin(), {.kind = DefinitionEvent::kFormat, .format_version = format_version()});
-  for (const auto& [id, row] : subscriptions_.rows()) events.push_back({.kind = DefinitionEvent::kSubscription, .subscription = row.definition});
+  for (const auto& [id, row] : subscriptions_.rows()) {
+    if (!subscriptions_.IsVoid(row)) events.push_back({.kind = DefinitionEvent::kSubscription, .subscription = row.definition});
+  }
   return events;
 }
 
@@ -348,7 +354,7 @@ void OffsetState::ApplyTopic(TopicRecord record, LogPosition position) {
   TopicDefinition& topic = record.topic;
   // Shards hear of no deletion, so they keep the messages of the topic that is replaced.
   if (const TopicDefinition* const earlier = FindTopic(topic.name); earlier != nullptr && earlier->topic_id != topic.topic_id)
-    DeleteTopic({.kind = Deletion::Kind::kTopic, .name = topic.name, .topic_id = earlier->topic_id});
+    DeleteTopic({.kind = Deletion::Kind::kTopic, .name = topic.name, .topic_id = earlier->topic_id}, /*recorded=*/std::nullopt);
   batch_.Put(index::TopicKey(topic.name), EncodeStored(position, index::Encode(topic)));
   Held<TopicDefinition>& held = topics_[topic.name];
   if (held.value != topic) events_.push_back(EventOf(topic));
@@ -411,7 +417,7 @@ void OffsetState::ApplyDeletion(DeletionRecord record, LogPosition position) {
   if (!record.again) {
     events_.push_back(EventOf(deletion));
     if (deletion.kind == Deletion::Kind::kTopic) {
-      DeleteTopic(deletion);
+      DeleteTopic(deletion, position);
     } else {
       DeleteGroup(deletion);
     }
@@ -421,7 +427,7 @@ void OffsetState::ApplyDeletion(DeletionRecord record, LogPosition position) {
   ForgetOldDeletions();
 }
 
-void OffsetState::DeleteTopic(const Deletion& deletion) {
+void OffsetState::DeleteTopic(const Deletion& deletion, std::optional<LogPosition> recorded) {
   const auto it = topics_.find(deletion.name);
   if (it != topics_.end() && it->second.value.topic_id == deletion.topic_id) {
     batch_.Delete(index::TopicKey(deletion.name));
@@ -429,7 +435,11 @@ void OffsetState::DeleteTopic(const Deletion& deletion) {
     topics_.erase(it);
   }
   topic_names_.erase(deletion.topic_id);
-  subscriptions_.RemoveTopic(deletion.topic_id, batch_);
+  if (recorded && subscriptions_.IsCrowded(deletion.topic_id)) {
+    subscriptions_.VoidTopic(deletion.topic_id, *recorded);
+  } else {
+    subscriptions_.RemoveTopic(deletion.topic_id, batch_);
+  }
   SweepLater(deletion.topic_id);
 }
 
@@ -532,6 +542,10 @@ void OffsetState::RemoveProgressOfGroup(std::string_view group) {
 
 void OffsetState::SweepSome() {
   constexpr int kRowsAtOnce = 512;
+  if (subscriptions_.has_void_rows()) {
+    for (const index::SubscriptionId& id : subscriptions_.ForgetSomeVoid()) batch_.Delete(index::SubscriptionKey(id.group, id.topic_id));
+    return WriteBatch();
+  }
   const auto it = kv_.Scan(sweep_from_.empty() ? "P" : sweep_from_, "Q");
   for (int rows = 0; it->Valid() && rows < kRowsAtOnce; it->Next(), ++rows) {
     const uint32_t topic_id = TopicOfProgressKey(it->key());

@@ -59,8 +59,8 @@ class OffsetState {
   // A record that cannot be read is our bug or damage that every checksum missed: DataLoss, and nothing more may be applied.
   absl::Status Apply(const log::AppliedEntry& entry, const std::function<void(const index::DefinitionEvent&)>& publish);
 
-  // The progress of deleted topics goes in slices, because it lies between that of all others. Apply() does the first one. Nothing reads or carries what is left.
-  bool sweeps() const { return !swept_topics_.empty(); }
+  // The progress of deleted topics goes in slices, because it lies between that of all others, and so do the subscriptions of a crowded one. Apply() does the first one. Nothing reads or carries what is left.
+  bool sweeps() const { return !swept_topics_.empty() || subscriptions_.has_void_rows(); }
   void SweepSome();
   bool IsOfDeletedTopic(const index::QueueProgress& progress) const { return progress.topic_id != 0 && !HasTopicId(progress.topic_id); }
 
@@ -114,7 +114,8 @@ class OffsetState {
   void ApplySubscription(const SubscriptionRecord& record, LogPosition position);
   absl::Status ApplyFormat(std::string_view body, LogPosition position);
   void ApplyDeletion(DeletionRecord record, LogPosition position);
-  void DeleteTopic(const Deletion& deletion);
+  // `recorded`: where the log has the deletion, by which Load() finds what is left to sweep.
+  void DeleteTopic(const Deletion& deletion, std::optional<LogPosition> recorded);
   void DeleteGroup(const Deletion& deletion);
   void ApplyClaim(const ClaimRecord& record, LogPosition position);
   void ApplyProgress(const ProgressRecord& record, LogPosition position);

@@ -101,6 +101,31 @@ TEST_F(OffsetSubscriptionsTest, TheyEndWithTheirGroupOrTopic) {
   EXPECT_THAT(List(), ::testing::ElementsAre(kept));
 }
 
+TEST_F(OffsetSubscriptionsTest, ThoseOfACrowdedTopicAreGoneAtOnceAndStaySoAcrossACrash) {
+  ASSERT_TRUE(Claim(1, 2, /*is_empty=*/true).ok());
+  const SubscriptionDefinition kept = Put(New("h", "u")).value();
+  for (int i = 0; i < 2000; ++i) ASSERT_TRUE(Put(New(std::to_string(i), "t")).ok());
+  std::vector<SubscriptionDefinition> watched;
+  std::unique_ptr<index::DefinitionStore::Watch> watch;
+
+  ASSERT_TRUE(Ask<absl::Status>([&](auto done) {
+                node_.core().DeleteTopic("t", [&, done](const absl::Status& deleted) mutable {
+                  watch = node_.core().WatchDefinitions(0, [&](const index::DefinitionEvent& event) {
+                    if (event.kind == index::DefinitionEvent::kSubscription) watched.push_back(event.subscription);
+                  });
+                  done(deleted);
+                });
+              }).ok());
+  EXPECT_THAT(List(), ::testing::ElementsAre(kept));
+  ASSERT_TRUE(node_.scheduler().RunUntil([&] { return !watched.empty(); }, absl::Seconds(1)));
+  watch.reset();
+  node_.Kill();
+  ASSERT_TRUE(node_.Start().ok());
+
+  EXPECT_THAT(watched, ::testing::ElementsAre(kept));
+  EXPECT_THAT(List(), ::testing::ElementsAre(kept));
+}
+
 TEST_F(OffsetSubscriptionsTest, AWatchBeginsWithTheVersionAndHasEverySubscriptionAlsoOfALargeCluster) {
   ASSERT_TRUE(Claim(1, 2, /*is_empty=*/true).ok());
   for (const int groups : {1, 600}) {

@@ -378,7 +378,7 @@ Delivery::Pass Delivery::Fill(Subscription& subscription, WaitingReceive& receiv
   const auto full = [&] { return IsFull(receive, bytes); };
   TakeLeft(subscription, receive, room, bytes, budget);
   for (size_t i = 0; i < queues && !full(); ++i) {
-    SubscribedQueue& queue = *subscription.queues()[(first + i) % queues];
+    SubscribedQueue& queue = subscription.queues().InTurn(first + i);
     bool readable = true;  // else the next poll tries again; the other queues go on
     for (std::optional<int64_t> due; readable && !full() && budget > 0 && (due = queue.progress.NextReady());) {
       const Taken taken = Take(queue, *due, receive, bytes, budget);

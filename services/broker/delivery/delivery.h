@@ -52,15 +52,23 @@ class Delivery {
   // These wait for nothing any more.
   void EndAll(const std::vector<ReceiveId>& ids, const absl::Status& why);
   void EndOf(const std::vector<uint64_t>& subscriptions, const absl::Status& why) {
-    for (const uint64_t id : subscriptions) {
-      without_room_.erase(id);
-      retry_finder_.Forget(id);
-    }
+    Forget(subscriptions);
+    for (const uint64_t id : subscriptions) retry_finder_.Forget(id);
     EndAll(parked_.Of(subscriptions), why);
+  }
+  // They are gone, and have nothing under way.
+  void Forget(const std::vector<uint64_t>& subscriptions) {
+    for (const uint64_t id : subscriptions) without_room_.erase(id);
   }
   void EndAll(const absl::Status& why) {
     retry_finder_.Clear();
     EndAll(parked_.All(), why);
+  }
+  // Those for which it has something under way; some more than once.
+  std::vector<uint64_t> Subscriptions() const {
+    std::vector<uint64_t> ids = parked_.Subscriptions();
+    retry_finder_.AddSubscriptions(ids);
+    return ids;
   }
   int64_t parked() const { return parked_.size(); }
 

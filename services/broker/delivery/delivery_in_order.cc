@@ -27,7 +27,7 @@ Delivery::Pass Delivery::FillInOrder(Subscription& subscription, WaitingReceive&
   TakeLeft(subscription, receive, room, bytes, budget);
   const size_t first = subscription.waiting.NextFirstQueue(queues);
   for (size_t i = 0; i < queues && !full() && budget > 0; ++i) {
-    SubscribedQueue& queue = *subscription.queues()[(first + i) % queues];
+    SubscribedQueue& queue = subscription.queues().InTurn(first + i);
     OrderedQueue& order = *queue.progress.ordered();
     bool readable = !queue.loan.IsLent(context_);  // else the next poll tries again; the other queues go on
     const auto take = [&](int64_t offset) {

@@ -58,7 +58,7 @@ bool Delivery::TakeRetries(RetryFinder::Search& search, Subscription& reader, Wa
   for (auto it = search.open.begin(); it != search.open.end();) {
     const RetryFinder::Place place = it->first;
     const uint64_t message_group = it->second.message_group;
-    SubscribedQueue& queue = *retries.queues()[static_cast<size_t>(place.first)];
+    SubscribedQueue& queue = retries.queues().At(place.first);
     const Flight* const flight = queue.progress.Find(place.second);
     const bool is_free = flight == nullptr ? room > 0 && !queue.progress.Done(place.second) : flight->ready;
     const bool is_next = is_free && !begun.contains(message_group);

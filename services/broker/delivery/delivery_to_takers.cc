@@ -16,7 +16,7 @@ void Delivery::TakeLeft(Subscription& subscription, WaitingReceive& receive, int
   if (taker == nullptr) return;
   for (auto it = taker->left.begin(); it != taker->left.end() && !IsFull(receive, bytes) && budget > 0;) {
     const auto [place, hold] = *it;
-    SubscribedQueue& queue = *subscription.queues()[static_cast<size_t>(place.first)];
+    SubscribedQueue& queue = subscription.queues().At(place.first);
     if (queue.loan.IsLent(context_)) {
       it = taker->left.lower_bound({place.first + 1, 0});
       continue;

@@ -76,9 +76,9 @@ Holders WhoEntered(const index::SubscribedFilter& filter, const std::string& own
 // The next leader must know who wants what, from a whole copy of the first queue's progress. Null: writing a first one
 // would settle where the group starts.
 SubscribedQueue* KeeperOfFilters(Subscription& subscription) {
-  if (subscription.queues().empty() || !subscription.queues().front()->writes.is_worth_keeping()) return nullptr;
-  subscription.queues().front()->writes.MakeNextCopyWhole();
-  return subscription.queues().front().get();
+  if (subscription.queues().empty() || !subscription.queues().first().writes.is_worth_keeping()) return nullptr;
+  subscription.queues().first().writes.MakeNextCopyWhole();
+  return &subscription.queues().first();
 }
 
 // A member that reads by offset never looks at what was left for it.
@@ -86,7 +86,7 @@ void ForgetFinished(Subscription& subscription) {
   for (Takers::Taker& taker : subscription.takers.all()) {
     for (auto first = taker.left.begin(); first != taker.left.end();) {
       const int32_t queue = first->first.first;
-      const int64_t cursor = subscription.queues()[static_cast<size_t>(queue)]->progress.cursor();
+      const int64_t cursor = subscription.queues().At(queue).progress.cursor();
       taker.left.erase(first, taker.left.lower_bound({queue, cursor}));
       first = taker.left.lower_bound({queue + 1, 0});
     }
@@ -379,7 +379,7 @@ void GroupFilters::LookAgain(Subscription& subscription, std::vector<Takers::Tak
 void GroupFilters::Reopen(Subscription& subscription, Takers::Taker& taker) {
   const int64_t now_ms = context_.NowMs();
   for (const auto& [place, hold] : std::exchange(taker.left, {})) {
-    SubscribedQueue& queue = *subscription.queues()[static_cast<size_t>(place.first)];
+    SubscribedQueue& queue = subscription.queues().At(place.first);
     if (!queue.progress.IsWaiting(place.second, hold)) continue;
     queue.progress.Hold(place.second);
     queue.progress.Release(place.second, now_ms, now_ms, GroupQueue::OldHandle::kKeep);

@@ -14,9 +14,8 @@ bool Delivery::TakeAgain(Subscription& subscription, WaitingReceive& receive) {
   // A push consumer has several of a group out only if the group was not ordered then: they come when it is their turn.
   absl::btree_map<std::pair<int32_t, uint64_t>, int64_t> last;
   for (const DeliveredBatches::Message& message : batch) {
-    if (static_cast<size_t>(message.queue) >= subscription.queues().size()) continue;
-    SubscribedQueue& queue = *subscription.queues()[static_cast<size_t>(message.queue)];
     if (!IsOut(subscription, receive.batch, message)) continue;
+    SubscribedQueue& queue = subscription.queues().At(message.queue);
     const Flight& flight = *queue.progress.Find(message.offset);
     if (flight.acked && !flight.ready) continue;  // a note whose time is over is void
     const std::pair<int32_t, uint64_t> group(message.queue, flight.group);
@@ -38,8 +37,7 @@ bool Delivery::TakeAgain(Subscription& subscription, WaitingReceive& receive) {
 }
 
 bool Delivery::IsOut(const Subscription& subscription, uint64_t batch, const DeliveredBatches::Message& message) {
-  if (static_cast<size_t>(message.queue) >= subscription.queues().size()) return false;
-  const Flight* flight = subscription.queues()[static_cast<size_t>(message.queue)]->progress.Find(message.offset);
+  const Flight* flight = subscription.queues().At(message.queue).progress.Find(message.offset);
   return flight != nullptr && flight->batch == batch && flight->state == Flight::State::kOut;
 }
 

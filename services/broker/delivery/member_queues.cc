@@ -57,9 +57,7 @@ absl::StatusOr<Queue*> FindQueue(ShardContext& context, const std::string& topic
 SubscribedQueue* MemberQueues::Find(const Group& group, const Queue& queue, const ClientRef& client) {
   const uint64_t instance = EachGetsAll(group) ? BroadcastInstances::IdOf(client.client_id) : 0;
   Subscription* const subscription = consumers_.Find(group.definition.name, queue.id.topic_id, instance);
-  const auto number = static_cast<size_t>(queue.id.queue);
-  return subscription == nullptr || number >= subscription->queues().size() ? nullptr
-                                                                            : subscription->queues()[number].get();
+  return subscription == nullptr ? nullptr : &consumers_.QueueOf(*subscription, queue.id.queue);
 }
 
 absl::StatusOr<SubscribedQueue*> MemberQueues::Enter(Group& group, const QueueName& name, const ClientRef& client) {
@@ -115,7 +113,7 @@ absl::StatusOr<SubscribedQueue*> MemberQueues::FindOrSubscribe(Group& group, con
     if (!each->writes.is_worth_keeping() && ClientMayChooseStart(context_, group, topic, each->queue))
       subscription->start_choice.Offer(each->queue.id.queue);
   }
-  return subscription->queues()[static_cast<size_t>(name.queue)].get();
+  return &consumers_.QueueOf(*subscription, name.queue);
 }
 
 bool MemberQueues::HasChosenStart(const SubscribedQueue& queue) const {
@@ -388,7 +386,7 @@ void MemberQueues::AwaitMembers(const std::string& group) {
   if (!members_.Has(group) || !members_.Gathers(group)) return;
   consumers_.ForEachOfGroup(group, [this](Subscription& subscription) {
     if (subscription.instance != nullptr) return;
-    for (const auto& queue : subscription.queues()) {
+    for (const auto& queue : consumers_.AllQueuesOf(subscription)) {
       Loan& loan = loans_[KeyOf(*queue)];
       if (loan.client_id.empty()) loan.until_ms = std::max(loan.until_ms, In(GroupMembers::kGathering));
       Publish(*queue, loan);
@@ -405,7 +403,7 @@ void MemberQueues::Left(const GroupMember& member, bool said_so) {
       if (loan.client_id != member.client.client_id) continue;
       loan.client_id.clear();  // so that the offsets which still come do not keep the queue
       loan.waits = false;
-      SubscribedQueue& queue = *subscription.queues()[static_cast<size_t>(it->first.second)];
+      SubscribedQueue& queue = subscription.queues().At(it->first.second);
       loan.until_ms = std::min(queue.loan.until_ms(), In(kLastOffsets));
       if (said_so) loan.is_read = false;
       Note(queue, loan);
@@ -430,7 +428,7 @@ void MemberQueues::Sweep() {
   absl::btree_set<std::string> may_take;
   for (auto it = loans_.begin(); it != loans_.end();) {
     Loan& loan = it->second;
-    SubscribedQueue& queue = *consumers_.Find(it->first.first)->queues()[static_cast<size_t>(it->first.second)];
+    SubscribedQueue& queue = consumers_.Find(it->first.first)->queues().At(it->first.second);
     if (std::exchange(loan.may_retake, false) || (loan.waits && !ReceiversWork(queue))) {
       loan.waits = false;
       loan.until_ms = std::max(loan.until_ms, In(kWaitForReceivers));  // for the member, which is told now
@@ -472,7 +470,18 @@ void MemberQueues::Start() {
   loans_.clear();
   outdated_.clear();
   given_without_place_.clear();
-  for (const auto& [name, note] : notes_.Start()) Restore(name, note);
+  unrestored_ = notes_.Start();
+}
+
+void MemberQueues::RestoreGroup(const std::string& group) {
+  for (auto it = unrestored_.lower_bound({.group = group}); it != unrestored_.end() && it->first.group == group;
+       it = unrestored_.erase(it))
+    Restore(it->first, it->second);
+  AwaitMembers(group);
+}
+
+void MemberQueues::RestoreAll() {
+  for (const auto& [name, note] : std::exchange(unrestored_, {})) Restore(name, note);
   members_.ForEachGroup([this](const std::string& group) { AwaitMembers(group); });
 }
 
@@ -484,10 +493,10 @@ void MemberQueues::Restore(const LentQueue& name, const LoanNote& note) {
   // The note may have been written before the group's first progress.
   if (Group* const group = context_.state.FindGroup(name.group); group != nullptr && name.instance == 0)
     FindOrSubscribe(*group, {name.topic, name.queue}, {}).IgnoreError();
-  const Subscription* const subscription = consumers_.Find(name.group, note.topic_id, name.instance);
-  if (subscription == nullptr || name.queue >= std::ssize(subscription->queues()))
+  Subscription* const subscription = consumers_.Find(name.group, note.topic_id, name.instance);
+  if (subscription == nullptr || name.queue < 0 || name.queue >= std::ssize(subscription->topic->queues))
     return notes_.Set(name, std::nullopt);
-  SubscribedQueue& queue = *subscription->queues()[static_cast<size_t>(name.queue)];
+  SubscribedQueue& queue = consumers_.QueueOf(*subscription, name.queue);
   Loan& loan = loans_[KeyOf(queue)] = {
       .name = name, .note = note, .is_read = true, .given_to = queue.queue.counters.next, .until_ms = context_.NowMs()};
   if (!note.lock_owner.empty()) locks_.Lock(name.group, queue.queue.id, note.lock_owner, context_.NowMs());
@@ -517,6 +526,14 @@ void MemberQueues::OnDeleted(const std::vector<uint64_t>& subscriptions, Deleted
       outdated_[loan.name] = {.until_ms = In(GroupMembers::kSilence), .topic_id = are_true ? loan.note->topic_id : 0};
     }
   }
+}
+
+std::vector<uint64_t> MemberQueues::Subscriptions() const {
+  std::vector<uint64_t> ids;
+  for (const auto& [key, loan] : loans_) {
+    if (ids.empty() || ids.back() != key.first) ids.push_back(key.first);
+  }
+  return ids;
 }
 
 void MemberQueues::OnGroupsChanged() {
@@ -562,7 +579,7 @@ void MemberQueues::TellResets() {
     NewPlaces& places = news[{key.first, loan.client_id}];
     places.group = subscription.group_name();
     places.topic = subscription.topic_name();
-    places.offsets.emplace_back(key.second, subscription.queues()[static_cast<size_t>(key.second)]->progress.cursor());
+    places.offsets.emplace_back(key.second, subscription.queues().At(key.second).progress.cursor());
   }
   for (const auto& [to, places] : news) members_.Tell(to.second, places);
 }

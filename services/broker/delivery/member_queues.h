@@ -49,8 +49,11 @@ class MemberQueues {
         locks_(locks),
         notes_(context) {}
 
-  // This replica serves from now on.
+  // This replica has claimed the progress. It restores what earlier leaders have noted of a group once it has adopted
+  // that group's progress, and before it serves it.
   void Start();
+  void RestoreGroup(const std::string& group);
+  void RestoreAll();
   // `done` runs when the next leader would know of all locks and resets so far.
   void WhenKept(DoneStatus done) { notes_.WhenKept(std::move(done)); }
 
@@ -90,6 +93,8 @@ class MemberQueues {
   // have to follow, as after Moved(). Only a new group that has the same topic and no chosen start goes on with them.
   enum class Deleted { kTopicOrSubscription, kGroup };
   void OnDeleted(const std::vector<uint64_t>& subscriptions, Deleted what);
+  // Those that have loans.
+  std::vector<uint64_t> Subscriptions() const;
   // A group that is made again gets the notes of its members' old offsets at once.
   void OnGroupsChanged();
   // Its queues are free in a moment, when its last offsets have come; locked ones only if it `said_so`.
@@ -161,6 +166,7 @@ class MemberQueues {
     uint64_t noted_in = 0;  // the Group::number that has its note
   };
   absl::btree_map<LentQueue, Outdated> outdated_;
+  absl::btree_map<LentQueue, LoanNote> unrestored_;
   // How far clients have lately read where their group had no place. That makes none, since before its heartbeat a
   // client may be one that keeps its progress itself.
   struct Given {

@@ -33,6 +33,15 @@ std::vector<ReceiveId> ParkedReceives::All() const {
   return ids;
 }
 
+std::vector<uint64_t> ParkedReceives::Subscriptions() const {
+  std::vector<uint64_t> ids;
+  for (const auto& [id, receive] : receives_) {
+    ids.push_back(receive->subscription);
+    if (!receive->taken.empty() && receive->taken_from != receive->subscription) ids.push_back(receive->taken_from);
+  }
+  return ids;
+}
+
 std::vector<ReceiveId> ParkedReceives::Of(const std::vector<uint64_t>& subscriptions) const {
   if (subscriptions.empty()) return {};
   std::vector<uint64_t> sorted = subscriptions;

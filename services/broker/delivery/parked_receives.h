@@ -58,6 +58,8 @@ class ParkedReceives {
   std::unique_ptr<WaitingReceive> Remove(ReceiveId id);
   std::vector<ReceiveId> All() const;
   // Of these subscriptions, also while their bodies are being read.
+  // Those that they wait in, or have taken messages from; some more than once.
+  std::vector<uint64_t> Subscriptions() const;
   std::vector<ReceiveId> Of(const std::vector<uint64_t>& subscriptions) const;
   int64_t size() const { return static_cast<int64_t>(receives_.size()); }
 

@@ -418,7 +418,7 @@ void Pulls::UpdateOffset(const ClientRef& client, const std::string& topic, cons
     }
     const absl::StatusOr<Subscription*> subscription = consumers_.Enter(**found, *context_.state.FindTopic(topic), client);
     if (!subscription.ok()) return std::move(done)(subscription.status());
-    SubscribedQueue& its = *(*subscription)->queues()[static_cast<size_t>(queue)];
+    SubscribedQueue& its = consumers_.QueueOf(**subscription, queue);
     its.ResetTo(context_, std::max(offset, counters.min), index::Outcome::kAcknowledged);
     changes_.Changed(its);
     delivery_.Wake(**subscription);
@@ -433,11 +433,10 @@ void Pulls::GetOffset(const ClientRef& client, const std::string& topic, const s
   const Group* const its_group = context_.state.FindGroup(group);
   const bool broadcast = its_group != nullptr && its_group->definition.mode == index::ConsumeMode::kBroadcast;
   Subscription* subscription = consumers_.Find(group, (*its_queue)->id.topic_id, broadcast ? BroadcastInstances::IdOf(client.client_id) : 0);
-  if (subscription == nullptr || static_cast<size_t>(queue) >= subscription->queues().size() ||
-      !subscription->queues()[static_cast<size_t>(queue)]->writes.is_worth_keeping()) {
+  if (subscription == nullptr || !consumers_.QueueOf(*subscription, queue).writes.is_worth_keeping()) {
     return std::move(done)(errors::OffsetNotFound(absl::StrCat("group '", group, "' has no offset in queue ", queue, " of topic '", topic, "'")));
   }
-  std::move(done)(subscription->queues()[static_cast<size_t>(queue)]->progress.cursor());
+  std::move(done)(subscription->queues().At(queue).progress.cursor());
 }
 
 void Pulls::QueryOffset(const std::string& topic, int32_t queue, OffsetPolicy policy, absl::Time time, Done<int64_t> done) {
@@ -486,15 +485,17 @@ void Pulls::ResetGroupOffset(const std::string& group, const std::string& topic,
   if (subscriptions.empty() && its_group->definition.mode == index::ConsumeMode::kBroadcast) {
     return std::move(done)(errors::BadRequest(absl::StrCat("the broadcast group '", group, "' has no client there; new ones start at the latest message")));
   }
-  auto slice = [this, topic, reset, subscriptions = std::move(subscriptions), at = size_t{0}, number = size_t{0}, life = consumers_.life(),
+  auto slice = [this, topic, reset, subscriptions = std::move(subscriptions), at = size_t{0}, number = int64_t{0}, life = consumers_.life(),
                 done = std::move(done)]() mutable {
     absl::Status status = !life.is_over() ? absl::OkStatus() : errors::HaNotAvailable("the shard has stopped serving during the reset; repeat it");
     for (const common::SliceBudget budget; status.ok() && at < subscriptions.size();) {
       if (budget.spent()) return false;
       Subscription* const subscription = consumers_.Find(subscriptions[at]);
-      if (subscription != nullptr) consumers_.CatchUp(*subscription);
-      if (subscription != nullptr && number < subscription->queues().size()) {
-        status = ResetQueue(*subscription->queues()[number++], topic, reset);
+      if (subscription != nullptr && number < std::ssize(subscription->topic->queues)) {
+        // A queue without progress has never had a message, so there is nowhere to go.
+        SubscribedQueue* const queue = reset.queue == number ? &consumers_.QueueOf(*subscription, number) : subscription->queues().Find(number);
+        if (queue != nullptr) status = ResetQueue(*queue, topic, reset);
+        ++number;
         continue;
       }
       if (subscription != nullptr) delivery_.Wake(*subscription);

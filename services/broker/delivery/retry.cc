@@ -200,7 +200,7 @@ void RetryTimes::OnTimer() {
     schedule_.erase(schedule_.begin());
     Subscription* subscription = consumers_.Find(subscription_id);
     if (subscription == nullptr) continue;
-    SubscribedQueue& queue = *subscription->queues()[static_cast<size_t>(queue_id)];
+    SubscribedQueue& queue = subscription->queues().At(queue_id);
     if (!queue.retry_alarm.Ring(at_ms)) continue;  // a nearer time was set meanwhile, and has its own look
     if (const std::optional<int64_t> next = queue.progress.next_time_ms(); !next || *next > now_ms) {  // what was due is done
       Arm(queue);

@@ -48,7 +48,7 @@ RetryFinder::Search& RetryFinder::SearchOf(const Subscription& reader, const Sub
     search->resets = resets;
     search->takers = reader.takers.version();
   }
-  search->next.resize(retries.queues().size());
+  search->next.resize(retries.topic->queues.size());
   return *search;
 }
 
@@ -115,6 +115,10 @@ void RetryFinder::OnChange(uint64_t subscription) {
     it->second->has_news = true;
     if (Subscription* const reader = consumers_.Find(it->second->reader); reader != nullptr) wake_(*reader);
   }
+}
+
+void RetryFinder::AddSubscriptions(std::vector<uint64_t>& ids) const {
+  for (const auto& [of, search] : searches_) ids.insert(ids.end(), {of.first, of.second});
 }
 
 void RetryFinder::Forget(uint64_t subscription) {

@@ -53,6 +53,8 @@ class RetryFinder {
   // Something has happened in this subscription, which may be one of a retry topic.
   void OnChange(uint64_t subscription);
   void Forget(uint64_t subscription);
+  // Adds those that it searches in, or for.
+  void AddSubscriptions(std::vector<uint64_t>& ids) const;
   void Clear() { searches_.clear(); }
 
  private:

@@ -123,8 +123,8 @@ void StoredSubscriptions::StopWaiting(Subscription& place) {
 
 void StoredSubscriptions::Report(const Subscription& place) {
   if (work_ == nullptr) {  // only the progress of the first queue can keep the filters
-    if (serving_ && !place.queues().empty() && place.queues().front()->writes.is_worth_keeping())
-      changes_.Changed(*place.queues().front());
+    if (serving_ && !place.queues().empty() && place.queues().first().writes.is_worth_keeping())
+      changes_.Changed(place.queues().first());
     return;
   }
   work_->to_report.insert({place.group_name(), place.topic->definition.topic_id});

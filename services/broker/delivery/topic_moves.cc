@@ -236,7 +236,7 @@ void TopicMoves::KeepProgress(const Topic& topic, Leaving& leaving) {
   consumers_.ForEachOfTopic(topic.definition.topic_id, [&](Subscription& subscription) {
     const bool done = std::all_of(subscription.queues().begin(), subscription.queues().end(), [](const auto& queue) { return queue->progress.Lag(queue->queue.counters.next) == 0; });
     if (!done || !leaving.told.insert(subscription.id).second) return;
-    for (const auto& queue : subscription.queues()) changes_.ChangedInBackground(*queue);
+    for (const auto& queue : consumers_.AllQueuesOf(subscription)) changes_.ChangedInBackground(*queue);
   });
 }
 

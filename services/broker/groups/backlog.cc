@@ -5,20 +5,18 @@
 namespace fulmar::broker {
 
 int64_t CursorIn(const Subscription& reader, size_t queue) {
-  return queue < reader.queues().size() ? reader.queues()[queue]->progress.cursor()
-                                        : reader.topic->queues[queue]->counters.min;
+  const SubscribedQueue* const own = reader.queues().Find(static_cast<int64_t>(queue));
+  return own == nullptr ? 0 : own->progress.cursor();
 }
 
-// A queue that was added since the group last asked is all new to it.
 int64_t UnconsumedIn(const Subscription& reader, size_t queue) {
-  const index::QueueCounters& counters = reader.topic->queues[queue]->counters;
-  return queue < reader.queues().size() ? reader.queues()[queue]->progress.Lag(counters.next)
-                                        : counters.next - counters.min;
+  const SubscribedQueue* const own = reader.queues().Find(static_cast<int64_t>(queue));
+  return own == nullptr ? 0 : own->progress.Lag(own->queue.counters.next);
 }
 
 int64_t UnconsumedOf(const Subscription& reader) {
   int64_t messages = 0;
-  for (size_t i = 0; i < reader.topic->queues.size(); ++i) messages += UnconsumedIn(reader, i);
+  for (const auto& own : reader.queues()) messages += own->progress.Lag(own->queue.counters.next);
   return messages;
 }
 
@@ -36,7 +34,7 @@ void BacklogSurvey::Add(const Subscription& reader) {
     ++of.readers;
     of.lowest_cursor = std::min(of.lowest_cursor, cursor);
     of.least_done = std::min(of.least_done, next - messages);
-    if (i < reader.queues().size()) of.consumed += next - messages;
+    of.consumed += next - messages;
     if (cursor >= of.slowest_without_gaps.cursor) continue;
     if (messages < next - cursor) {
       of.with_gaps.push_back({reader.id, cursor});

@@ -149,7 +149,6 @@ std::vector<Subscription*> Consumers::OtherPlaces(const Subscription& own) {
     if (!BroadcastInstances::IsSameHost(other.client_id, own.instance->client_id)) return;
     Subscription* const place = Find(own.group_key, own.topic->definition.topic_id, other.id);
     if (place == nullptr || place == &own) return;
-    CatchUp(*place);
     places.push_back(place);
   });
   return places;
@@ -193,13 +192,14 @@ void Consumers::ChoosePredecessors(Subscription& own) {
 }
 
 void Consumers::BeginAgain(Subscription& own) {
-  for (size_t i = 0; i < own.queues().size(); ++i) {
-    Renew(own.queues_[i], own.queues()[i]->own_start_);
-    SubscribedQueue& queue = *own.queues()[i];
+  for (std::unique_ptr<SubscribedQueue>& renewed : own.queues_.all_) {
+    Renew(renewed, renewed->own_start_);
+    SubscribedQueue& queue = *renewed;
     std::vector<GroupQueue*> places;
     for (const uint64_t predecessor : own.succession->predecessors()) {
       const Subscription* const before = Find(predecessor);
-      if (before != nullptr && i < before->queues().size()) places.push_back(&before->queues()[i]->progress);
+      SubscribedQueue* const theirs = before == nullptr ? nullptr : before->queues().Find(queue.number);
+      if (theirs != nullptr) places.push_back(&theirs->progress);
     }
     if (!places.empty()) {
       index::QueueProgress inherited = InheritedFrom(places, context_.WallMinusSteady());
@@ -253,7 +253,7 @@ void Consumers::ForEachOfInstance(const std::string& group, uint64_t instance,
   const OfGroup& all = of_group->second;
   for (auto it = all.lower_bound({instance, 0}); it != all.end() && it->first.first == instance; ++it) {
     common::CountVisits(1);
-    visit(*Current(*it->second));
+    if (Current(*it->second) != nullptr) visit(*it->second);
   }
 }
 

@@ -2,6 +2,7 @@
 #define FULMAR_BROKER_GROUPS_CLAIMED_PLACES_H_
 
 #include <cstddef>
+#include <string>
 #include <tuple>
 #include <utility>
 #include <vector>
@@ -23,11 +24,9 @@ class ClaimedPlaces {
   using ByPlace = absl::btree_map<PlaceId, Copies>;
   explicit ClaimedPlaces(Copies claimed) : claimed_(std::move(claimed)) {}
 
-  // One slice, which calls `adopt(place, copies)` for some places; also for all that `own` has. True: all have had
-  // their turn.
-  template <class Adopt>
-  bool Next(ShardContext& context, const ByPlace& own, Adopt adopt) {
-    const common::SliceBudget budget;
+  // Each of the three works until `budget` is spent, and returns whether it is done. This one comes first. It finds the
+  // places, also all that `own` has.
+  bool Sort(ShardContext& context, const ByPlace& own, const common::SliceBudget& budget) {
     for (; sorted_ < claimed_.size(); ++sorted_) {
       if (budget.spent()) return false;
       common::CountVisits(2);
@@ -49,22 +48,40 @@ class ClaimedPlaces {
     const auto add_own = [this](const PlaceId& id, const auto&) { places_.try_emplace(id); };
     has_logged_ = has_logged_ || logged_.Next(context.state.logged_progress(), add_logged, budget);
     has_all_ = has_all_ || (has_logged_ && own_.Next(own, add_own, budget));
-    while (has_all_ && !places_.empty() && !budget.spent()) {
-      const auto place = places_.extract(places_.begin());
-      common::CountVisits(1 + 2 * place.mapped().size());
-      Copies copies;
-      copies.reserve(place.mapped().size());
-      for (const size_t at : place.mapped()) copies.push_back(std::move(claimed_[at]));
-      adopt(place.key(), std::move(copies));
+    return has_all_;
+  }
+  // Calls `adopt(place, copies)` for the places of one group that have not had their turn.
+  template <class Adopt>
+  bool AdoptGroup(const std::string& group, Adopt adopt, const common::SliceBudget& budget) {
+    for (auto place = places_.lower_bound({group, 0, ""}); place != places_.end() && place->first.group == group;) {
+      if (budget.spent()) return false;
+      place = HandOut(place, adopt);
     }
-    if (!has_all_ || !places_.empty()) return false;
-    common::Discard(claimed_, context.env.reader);
     return true;
+  }
+  // The same for those of all groups.
+  template <class Adopt>
+  bool AdoptAll(ShardContext& context, Adopt adopt, const common::SliceBudget& budget) {
+    while (!places_.empty() && !budget.spent()) HandOut(places_.begin(), adopt);
+    if (places_.empty()) common::Discard(claimed_, context.env.reader);
+    return places_.empty();
   }
   // For TopicReaders::Start().
   const Copies& for_readers() const { return for_readers_; }
 
  private:
+  using Places = absl::btree_map<PlaceId, std::vector<size_t>>;  // each with where its copies are in `claimed_`
+
+  // Returns the next one.
+  template <class Adopt>
+  Places::iterator HandOut(Places::iterator place, Adopt& adopt) {
+    common::CountVisits(1 + 2 * place->second.size());
+    Copies copies;
+    copies.reserve(place->second.size());
+    for (const size_t at : place->second) copies.push_back(std::move(claimed_[at]));
+    adopt(place->first, std::move(copies));
+    return places_.erase(place);
+  }
   static bool IsOfSamePlace(const index::QueueProgress& one, const index::QueueProgress& other) {
     return one.topic_id == other.topic_id && one.group == other.group && one.instance == other.instance &&
            one.deleted == other.deleted;
@@ -76,9 +93,9 @@ class ClaimedPlaces {
   PlaceId last_logged_;
   common::MapWalk<ShardState::ProgressId> logged_;
   common::MapWalk<PlaceId> own_;
-  bool has_logged_ = false;                               // `places_` names those in the log
-  bool has_all_ = false;                                  // and the own ones
-  absl::btree_map<PlaceId, std::vector<size_t>> places_;  // each with where its copies are in `claimed_`
+  bool has_logged_ = false;  // `places_` names those in the log
+  bool has_all_ = false;     // and the own ones
+  Places places_;
 };
 
 }  // namespace fulmar::broker

@@ -1,8 +1,10 @@
 #include "services/broker/groups/consumers.h"
 
 #include <algorithm>
+#include <iterator>
 
 #include "absl/strings/str_cat.h"
+#include "services/broker/api/audits.h"
 #include "services/broker/base/slices.h"
 #include "services/broker/groups/group_start.h"
 #include "services/broker/groups/removed_messages.h"
@@ -83,11 +85,6 @@ void Consumers::Adopt(std::vector<index::QueueProgress> progress) {
   GivePlaces(ids);
 }
 
-void Consumers::AdoptWaiting(const Changes& changes) {
-  if (!changes.topics.empty()) return AdoptWaiting("");
-  for (const std::string& group : changes.groups) AdoptWaiting(group);
-}
-
 void Consumers::AdoptWaiting(const std::string& only) {
   std::vector<ShardState::ProgressId> ids;
   for (auto it = adopted_.lower_bound({only, {}, "", 0}); it != adopted_.end() && (only.empty() || it->first.group == only); ++it) ids.push_back(it->first);
@@ -113,7 +110,14 @@ void Consumers::GivePlaces(const std::vector<ShardState::ProgressId>& ids) {
     BroadcastInstances::Instance* const instance = id.instance.empty() ? nullptr : RestoreInstance(adopted_.at(id));
     known.push_back({group, topic, instance});
   }
-  for (const Known& one : known) Ensure(*one.group, *one.topic, one.instance);
+  for (const Known& one : known) {
+    const uint64_t before = last_id_;
+    Subscription& subscription = Ensure(*one.group, *one.topic, one.instance);
+    if (subscription.id > before) continue;
+    for (Queue* const queue : one.topic->queues) {  // the shard has heard only now that the topic has more of them
+      if (subscription.queues().Find(queue->id.queue) == nullptr) ContinueAdopted(subscription, *queue, /*own_start=*/0, BasisOf(subscription));
+    }
+  }
 }
 
 BroadcastInstances::Instance* Consumers::RestoreInstance(const index::QueueProgress& progress) {
@@ -130,10 +134,11 @@ absl::StatusOr<Subscription*> Consumers::Enter(Group& group, Topic& topic, const
   }
   if (group.definition.mode != index::ConsumeMode::kBroadcast) {
     Subscription& subscription = Ensure(group, topic);
+    if (audits_are_on) subscription.Audit();
     if (when == Subscribes::kBefore && !subscription.queues().empty()) {
       subscription.activity.NoteReceive(context_.NowMs());
       subscription.start_choice.CloseAll();
-      subscription.queues().front()->writes.Keep();  // a group that has only waited so far counts after a restart, too
+      subscription.queues().first().writes.Keep();  // a group that has only waited so far counts after a restart, too
     }
     return &subscription;
   }
@@ -153,19 +158,21 @@ Subscription* Consumers::Find(uint64_t id) {
 }
 
 Subscription* Consumers::After(uint64_t id) {
-  const auto it = by_id_.upper_bound(id);
-  return it == by_id_.end() ? nullptr : Current(*it->second);
+  for (auto it = by_id_.upper_bound(id); it != by_id_.end(); ++it) {
+    if (Current(*it->second) != nullptr) return it->second;
+  }
+  return nullptr;
 }
 
 Subscription* Consumers::NextOfTopic(uint32_t topic_id, uint64_t after_id) {
   common::CountVisits(1);
-  const auto it = of_topic_.upper_bound({topic_id, after_id});
+  const auto it = of_topic_.lower_bound({topic_id, std::max(after_id + 1, FirstIdOfTopic(topic_id))});
   return it == of_topic_.end() || it->first.first != topic_id ? nullptr : Current(*it->second);
 }
 
 void Consumers::HurryChanges(uint32_t topic_id, absl::FunctionRef<bool(const Subscription&)> is_urgent) {
   if (!topic_changes_.IsUnderWay(topic_id)) return;
-  for (auto it = of_topic_.lower_bound({topic_id, 0}); it != of_topic_.end() && it->first.first == topic_id; ++it) {
+  for (auto it = of_topic_.lower_bound({topic_id, FirstIdOfTopic(topic_id)}); it != of_topic_.end() && it->first.first == topic_id; ++it) {
     common::CountVisits(1);
     if (is_urgent(*it->second)) topic_changes_.ApplyTo(*it->second);
   }
@@ -174,17 +181,15 @@ void Consumers::HurryChanges(uint32_t topic_id, absl::FunctionRef<bool(const Sub
 Subscription& Consumers::Ensure(Group& group, Topic& topic, BroadcastInstances::Instance* instance, Subscribes when) {
   const uint32_t topic_id = topic.definition.topic_id;
   const uint64_t instance_id = instance == nullptr ? 0 : instance->id;
-  if (Subscription* known = Find(group.definition.name, topic_id, instance_id); known != nullptr) {
-    CatchUp(*known, when);
-    return *known;
-  }
+  if (Subscription* known = Find(group.definition.name, topic_id, instance_id); known != nullptr) return *known;
+  DropOfDeletedTopics(group.definition.name);
   std::unique_ptr<Subscription>& subscription = groups_[group.definition.name][{instance_id, topic_id}];
   subscription = std::make_unique<Subscription>(++last_id_, group, topic, instance, topic_changes_, with_waiting_);
   by_id_[subscription->id] = subscription.get();
   of_topic_[{topic_id, subscription->id}] = subscription.get();
   if (instance == nullptr) orphaned_filters_.GiveTo(group.definition.name, topic.definition.name, subscription->takers);
   on_added_(*subscription);
-  AddQueues(*subscription, when);
+  Begin(*subscription, when);
   return *subscription;
 }
 
@@ -209,25 +214,17 @@ bool Consumers::MayInheritBacklog(const Group& group, const Topic& topic, std::s
     if (!BroadcastInstances::IsSameHost(other.client_id, client_id) || clients_.Connected(other.client_id)) return;
     const Subscription* const its = Find(group.definition.name, topic.definition.topic_id, other.id);
     if (its == nullptr || its->succession->is_succeeded()) return;
-    for (size_t i = 0; i < std::min(its->queues().size(), arrival.size()); ++i) may = may || its->queues()[i]->progress.cursor() < arrival[i];
+    for (const auto& queue : its->queues()) {
+      const auto number = static_cast<size_t>(queue->queue.id.queue);
+      may = may || (number < arrival.size() && queue->progress.cursor() < arrival[number]);
+    }
   });
   return may;
 }
 
-void Consumers::Follow(const Changes& changes, absl::FunctionRef<void(const std::vector<uint64_t>&)> end) {
-  if (changes.groups.empty() && changes.topics.empty()) return;
-  std::vector<uint64_t> reordered, outdated;
-  const auto look_at = [&](const Subscription& subscription) {
-    if (HasOldOrder(subscription)) reordered.push_back(subscription.id);
-    if (HasOldOrder(subscription) || (!subscription.in_use() && !subscription.waiting.empty())) outdated.push_back(subscription.id);
-  };
-  for (const std::string& group : changes.groups) {
-    EnterConnectedClients(group);
-    for (const uint64_t id : IdsOfGroup(group)) look_at(*Find(id));
-  }
-  for (const uint32_t topic_id : changes.retyped) {
-    for (const uint64_t id : IdsOfTopic(topic_id)) look_at(*Find(id));
-  }
+void Consumers::Follow(const Changes& changes, Receives receives) {
+  for (const std::string& group : changes.groups) EnterConnectedClients(group);
+  FollowOrders(changes, receives);
   for (const std::string& name : changes.topics) {
     const Topic* const topic = context_.state.FindTopic(name);
     if (topic == nullptr || !context_.members_come_until_ms.contains(topic->definition.topic_id)) continue;
@@ -237,67 +234,109 @@ void Consumers::Follow(const Changes& changes, absl::FunctionRef<void(const std:
       return nullptr;
     });
   }
-  if (!outdated.empty()) end(outdated);
-  const auto catch_up = [this](Subscription& subscription) { CatchUp(subscription); };
-  ForEachInSlices(std::move(reordered), catch_up);
-  ForEachOfTopicsInSlices(changes.topics, catch_up);
-}
-
-void Consumers::CatchUp(Subscription& subscription, Subscribes when) {
-  if (HasOldOrder(subscription)) Reorder(subscription);
-  const size_t before = subscription.queues().size();
-  if (before >= subscription.topic->queues.size()) return;
-  AddQueues(subscription, when);
-  common::CountVisits(2 * (subscription.queues().size() - before));
-  for (size_t i = before; i < subscription.queues().size(); ++i) on_changed_(*subscription.queues()[i], ProgressWrite::kInBackground);
-}
-
-void Consumers::AddQueues(Subscription& subscription, Subscribes when) {
-  const bool first = subscription.queues().empty();
-  std::optional<Basis> basis;
-  if (subscription.instance == nullptr) {
-    ExpectMembers(subscription);
-    basis = BasisOfNewPlace(context_, *subscription.group, *subscription.topic);
+  // Adopted progress may find its place.
+  if (!changes.topics.empty()) AdoptWaiting("");
+  for (const std::string& group : changes.groups) AdoptWaiting(group);
+  // All messages of these queues were sent after the groups came, so none of them is skipped.
+  for (const index::QueueId queue : changes.first_used) {
+    topic_changes_.Add(queue.topic_id, ProgressWrite::kInBackground, [this, number = queue.queue](Subscription& subscription) -> SubscribedQueue* {
+      if (SubscribedQueue* const known = subscription.queues().Find(number); known != nullptr) return known->writes.LacksFirstCopy() ? known : nullptr;
+      return number < std::ssize(subscription.topic->queues) ? &QueueOf(subscription, number) : nullptr;
+    });
   }
-  // The last leader may have ended before it wrote a broadcast client's place in a queue that was just added.
+}
+
+void Consumers::FollowOrders(const Changes& changes, Receives receives) {
+  if (changes.groups.empty() && changes.retyped.empty()) return;
+  std::vector<uint64_t> ids = changes.retyped.empty() ? std::vector<uint64_t>() : receives.subscriptions();
+  const size_t with_receives = ids.size();
+  for (const std::string& group : changes.groups) std::ranges::copy(IdsOfGroup(group), std::back_inserter(ids));
+  std::vector<uint64_t> outdated;
+  for (const uint64_t id : ids) {
+    const Subscription* const subscription = Find(id);
+    if (subscription != nullptr && (HasOldOrder(*subscription) || (!subscription->in_use() && !subscription->waiting.empty()))) outdated.push_back(id);
+  }
+  if (!outdated.empty()) receives.end(outdated);
+  for (const uint64_t id : outdated) by_id_.at(id)->reorder_is_due_ = true;
+  for (const uint32_t topic_id : changes.retyped) {
+    topic_changes_.Add(topic_id, ProgressWrite::kInBackground, [](Subscription& subscription) {
+      subscription.reorder_is_due_ = true;
+      return nullptr;
+    });
+  }
+  // Later, a look-up could meet the next change of order before their receives have ended.
+  for (size_t i = 0; i < with_receives; ++i) Find(ids[i]);
+  if (!outdated.empty()) ForEachInSlices(std::move(outdated), [](Subscription&) {});
+}
+
+std::optional<Basis> Consumers::BasisOf(const Subscription& subscription) const {
+  return subscription.instance != nullptr ? std::nullopt : BasisOfNewPlace(context_, *subscription.group, *subscription.topic);
+}
+
+void Consumers::Begin(Subscription& subscription, Subscribes when) {
+  const BroadcastInstances::Instance* const instance = subscription.instance;
+  if (instance == nullptr) ExpectMembers(subscription);
+  const std::optional<Basis> basis = BasisOf(subscription);
+  // The last leader may have ended before it wrote a broadcast client's place in a queue that had just got its first message.
   std::optional<absl::Time> was_there;
-  if (first && subscription.instance != nullptr) {
-    const auto adopted = adopted_.find({subscription.group_name(), {subscription.topic_id, 0}, subscription.instance->client_id, 0});
+  if (instance != nullptr) {
+    const auto adopted = adopted_.find({subscription.group_name(), {subscription.topic_id, 0}, instance->client_id, 0});
     if (adopted != adopted_.end()) was_there = adopted->second.seen - kQueuesAreAddedWithin;
   }
-  // Messages of a queue that was added later were all sent after the group came, so none of them is skipped.
-  const bool latest = first && (subscription.instance != nullptr || (basis ? basis->start : StartTimeOf(context_, *subscription.group, subscription.topic_id)) != absl::InfinitePast());
-  ShardState::ProgressId id{subscription.group_name(), {}, subscription.instance == nullptr ? "" : subscription.instance->client_id, 0};
-  subscription.queues_.reserve(subscription.topic->queues.size());
-  for (size_t i = subscription.queues().size(); i < subscription.topic->queues.size(); ++i) {
-    Queue& queue = *subscription.topic->queues[i];
-    id.queue = queue.id;
-    const auto adopted = adopted_.find(id);
-    int64_t begin = std::max(queue.counters.min, queue.doomed_below);
-    if (latest && subscription.instance != nullptr) begin = BeginOf(*subscription.instance, queue, when);
-    if (latest && subscription.instance == nullptr && adopted == adopted_.end()) begin = BeginOf(*subscription.group, queue);
-    const bool was_not_written = was_there.has_value() && adopted == adopted_.end();
-    if (was_not_written) {
+  const bool latest = instance != nullptr || (basis ? basis->start : StartTimeOf(context_, *subscription.group, subscription.topic_id)) != absl::InfinitePast();
+  for (Queue* const queue : subscription.topic->queues) {
+    const bool is_unused = queue->counters.next == 0;
+    int64_t begin = std::max(queue->counters.min, queue->doomed_below);
+    if (instance != nullptr && !is_unused) begin = BeginOf(*instance, *queue, when);
+    if (ContinueAdopted(subscription, *queue, begin, basis) || (is_unused && queue->id.queue > 0)) continue;
+    if (latest && instance == nullptr) begin = BeginOf(*subscription.group, *queue);
+    if (was_there) {
       common::CountVisits(common::kVisitsPerLookUp);
-      begin = std::min(begin, FirstSince(*was_there, queue));
+      begin = std::min(begin, FirstSince(*was_there, *queue));
     }
-    subscription.queues_.push_back(MakeQueue(subscription, queue, begin));
-    SubscribedQueue& made = *subscription.queues().back();
+    SubscribedQueue& made = AddQueue(subscription, *queue, begin, basis);
     if (latest) made.writes.Keep();
-    made.writes.BeginAfter(first_sequence_);
-    made.basis = QueueBasis(basis);
-    if (was_not_written) on_changed_(made, ProgressWrite::kSoon);
-    if (adopted == adopted_.end()) continue;
-    index::CutAt(queue.counters.next, adopted->second);
-    Restore(made, adopted->second);
-    made.basis = QueueBasis(BasisOfAdopted(adopted->second, basis));
-    made.writes.ContinueFrom(adopted->second);
-    adopted_.erase(adopted);
-    if (const uint64_t lost = PassRemovedMessages(made); lost > 0 && subscription.in_use()) {
-      context_.observer().OnLost(subscription.topic_name(), subscription.group_name(), lost);
-    }
-    on_restored_(made);
+    if (was_there) on_changed_(made, ProgressWrite::kSoon);
   }
+}
+
+SubscribedQueue& Consumers::AddQueue(Subscription& subscription, Queue& queue, int64_t cursor, const std::optional<Basis>& basis) {
+  SubscribedQueue& made = subscription.queues_.Add(MakeQueue(subscription, queue, cursor));
+  made.writes.BeginAfter(first_sequence_);
+  made.basis = QueueBasis(basis);
+  return made;
+}
+
+bool Consumers::ContinueAdopted(Subscription& subscription, Queue& queue, int64_t own_start, const std::optional<Basis>& basis) {
+  if (adopted_.empty()) return false;
+  const auto adopted = adopted_.find({subscription.group_name(), queue.id, std::string(subscription.client_id()), 0});
+  if (adopted == adopted_.end()) return false;
+  SubscribedQueue& made = AddQueue(subscription, queue, own_start, BasisOfAdopted(adopted->second, basis));
+  index::CutAt(queue.counters.next, adopted->second);
+  Restore(made, adopted->second);
+  made.writes.ContinueFrom(adopted->second);
+  adopted_.erase(adopted);
+  if (const uint64_t lost = PassRemovedMessages(made); lost > 0 && subscription.in_use()) {
+    context_.observer().OnLost(subscription.topic_name(), subscription.group_name(), lost);
+  }
+  on_restored_(made);
+  return true;
+}
+
+SubscribedQueue& Consumers::QueueOf(Subscription& subscription, int64_t number) {
+  if (SubscribedQueue* const known = subscription.queues().Find(number); known != nullptr) return *known;
+  FULMAR_CHECK(number >= 0 && number < std::ssize(subscription.topic->queues), "progress is wanted in a queue that does not exist");
+  common::CountVisits(2);
+  SubscribedQueue& made = AddQueue(subscription, *subscription.topic->queues[static_cast<size_t>(number)], /*cursor=*/0, BasisOf(subscription));
+  if (subscription.queues().first().writes.is_worth_keeping()) made.writes.Keep();  // the group's start is settled
+  return made;
+}
+
+const SubscribedQueues& Consumers::AllQueuesOf(Subscription& subscription) {
+  if (subscription.queues().size() < subscription.topic->queues.size()) {
+    for (const Queue* const queue : subscription.topic->queues) QueueOf(subscription, queue->id.queue);
+  }
+  return subscription.queues();
 }
 
 // Clients find their way to a new shard one after the other, and nobody here knows what those want that start again meanwhile.
@@ -389,17 +428,18 @@ std::unique_ptr<SubscribedQueue> Consumers::Renew(std::unique_ptr<SubscribedQueu
 }
 
 void Consumers::Reorder(Subscription& subscription) {
+  subscription.reorder_is_due_ = false;
+  if (!subscription.HasDefinitionsIn(context_.state) || !HasOldOrder(subscription)) return;
   subscription.ordered_ = !subscription.ordered_;
   if (!subscription.ordered()) subscription.batches = {};
   common::CountVisits(2 * subscription.queues().size());
-  for (auto& queue : subscription.queues_) {
+  for (auto& queue : subscription.queues_.all_) {
     const std::unique_ptr<SubscribedQueue> old = Renew(queue, queue->progress.cursor());
     queue->fallbacks = old->fallbacks;
     if (OrderedQueue* const order = queue->progress.ordered(); order != nullptr) order->TakeOver(old->progress);
     if (!subscription.ordered()) queue->reset_mark = ResetMark(context_.term, context_.serials);  // what was out is void, also for later leaders
     queue->progress.ContinueCounts(old->progress.counts(), GapsIn(*subscription.topic));
-    if (queue->writes.is_worth_keeping()) on_changed_(*queue, ProgressWrite::kInBackground);  // else the next leader would restore what was out in the other order
-    on_restored_(*queue);
+    if (queue->writes.is_worth_keeping()) topic_changes_.TellLater(*queue, ProgressWrite::kInBackground);  // else the next leader would restore what was out in the other order
   }
 }
 
@@ -414,14 +454,14 @@ void Consumers::AddOut(Subscription& subscription, int64_t more) {
 void Consumers::ForEachInSlices(absl::AnyInvocable<void(Subscription&)> visit, absl::AnyInvocable<void() &&> done) {
   Slices::Walk(
       context_, life_.watch(), common::Work::kGroups, by_id_,
-      [this, visit = std::move(visit)](uint64_t, Subscription* subscription) mutable { visit(Counted(*subscription)); }, std::move(done));
+      [this, visit = std::move(visit)](uint64_t, Subscription* subscription) mutable { Visit(*subscription, visit); }, std::move(done));
 }
 
 void Consumers::ForEachInSlices(std::vector<uint64_t> ids, absl::AnyInvocable<void(Subscription&)> visit) {
   Slices::Run(context_, common::Work::kGroups, [this, ids = std::move(ids), visit = std::move(visit), at = size_t{0}]() mutable {
     for (const common::SliceBudget budget; at < ids.size() && !budget.spent(); ++at) {
       common::CountVisits(1);
-      if (Subscription* const subscription = Find(ids[at]); subscription != nullptr) visit(Counted(*subscription));
+      if (Subscription* const subscription = Find(ids[at]); subscription != nullptr) Visit(*subscription, visit);
     }
     return at == ids.size();
   });
@@ -461,20 +501,20 @@ std::vector<uint64_t> Consumers::IdsOfGroup(std::string_view group) const {
   std::vector<uint64_t> ids;
   const auto it = groups_.find(group);
   if (it == groups_.end()) return ids;
-  for (const auto& [key, subscription] : it->second) ids.push_back(subscription->id);
+  for (const auto& [key, subscription] : it->second) {
+    if (!IsOfDeletedTopic(*subscription)) ids.push_back(subscription->id);
+  }
   common::CountVisits(ids.size());
   return ids;
 }
 
-std::vector<uint64_t> Consumers::IdsOfTopic(uint32_t topic_id) const {
-  std::vector<uint64_t> ids;
-  for (auto it = of_topic_.lower_bound({topic_id, 0}); it != of_topic_.end() && it->first.first == topic_id; ++it) ids.push_back(it->first.second);
-  common::CountVisits(ids.size());
-  return ids;
+bool Consumers::HasPlace(std::string_view group) const {
+  const auto it = groups_.find(group);
+  return it != groups_.end() && std::any_of(it->second.begin(), it->second.end(), [this](const auto& each) { return !IsOfDeletedTopic(*each.second); });
 }
 
 bool Consumers::IsRead(uint32_t topic_id, absl::FunctionRef<bool(const Subscription&)> counts) const {
-  for (auto it = of_topic_.lower_bound({topic_id, 0}); it != of_topic_.end() && it->first.first == topic_id; ++it) {
+  for (auto it = of_topic_.lower_bound({topic_id, FirstIdOfTopic(topic_id)}); it != of_topic_.end() && it->first.first == topic_id; ++it) {
     if (counts(*it->second)) return true;
   }
   return false;
@@ -485,130 +525,10 @@ int64_t Consumers::BusyOf(const Subscription& of) const {
   const OfGroup& subscriptions = groups_.find(of.group_name())->second;
   const uint64_t instance = of.instance_id();
   for (auto it = subscriptions.lower_bound({instance, 0}); it != subscriptions.end() && it->first.first == instance; ++it) {
+    if (IsOfDeletedTopic(*it->second)) continue;
     for (const auto& queue : it->second->queues()) busy += queue->progress.busy();
   }
   return busy;
-}
-
-void Consumers::Drop(std::unique_ptr<Subscription> dropped, Ended& ended) {
-  PlaceId place = dropped->place();
-  Drop(std::move(dropped), std::move(place), ended);
-}
-
-// Topic, group and queues of the subscription may be gone already: only ids are used here.
-void Consumers::Drop(std::unique_ptr<Subscription> dropped, PlaceId id, Ended& ended) {
-  Subscription& subscription = *dropped_.emplace_back(std::move(dropped));
-  int64_t flights = 0;
-  EndedPlace place{std::move(id), {}};
-  for (size_t i = 0; i < subscription.queues().size(); ++i) {
-    const SubscribedQueue& queue = *subscription.queues()[i];
-    flights += queue.progress.flights();
-    if (!queue.writes.is_worth_keeping()) continue;
-    place.queues.push_back(queue.writes.DeletionOf(static_cast<int32_t>(i)));
-    first_sequence_ = std::max(first_sequence_, place.queues.back().sequence);
-  }
-  if (flights > 0) ended.freed.emplace_back(subscription.group_key, flights);
-  if (!place.queues.empty()) ended.forget.push_back(std::move(place));
-  AddOut(subscription, -subscription.out_);
-  ended.subscriptions.push_back(subscription.id);
-  of_topic_.erase({subscription.topic_id, subscription.id});
-  with_waiting_.erase({subscription.topic_id, subscription.id});
-  by_id_.erase(subscription.id);
-}
-
-void Consumers::FreeDropped() {
-  size_t queues = 0;
-  for (const auto& subscription : dropped_) queues += subscription->queues().size();
-  if (std::cmp_less(queues, common::kVisitsPerSlice)) return dropped_.clear();
-  context_.env.reader.Post([gone = std::exchange(dropped_, {})] {});
-}
-
-Consumers::Ended Consumers::RemoveTopic(uint32_t topic_id, const std::string& name) {
-  constexpr size_t kMostDeletedTopics = 256;
-  Arrived(topic_id);
-  Ended ended;
-  std::vector<Subscription*> readers;
-  ForEachOfTopic(topic_id, [&readers](Subscription& reader) { readers.push_back(&reader); });
-  for (Subscription* const reader : readers) {
-    if (reader->instance != nullptr && !reader->succession->is_succeeded()) {
-      absl::btree_set<std::string>& deleted = reader->instance->deleted_topics;
-      if (deleted.size() == kMostDeletedTopics) deleted.erase(deleted.begin());
-      deleted.insert(name);
-    }
-    if (reader->instance == nullptr) orphaned_filters_.Keep(reader->group_key, name, reader->takers);
-    const auto group = groups_.find(reader->group_key);
-    Drop(std::move(group->second.extract({reader->instance_id(), topic_id}).mapped()), ended);
-    if (group->second.empty()) groups_.erase(group);
-  }
-  FreeDropped();
-  for (auto it = adopted_.begin(); it != adopted_.end();) {
-    it = it->first.queue.topic_id == topic_id ? adopted_.erase(it) : std::next(it);
-  }
-  return ended;
-}
-
-Consumers::Ended Consumers::RemoveGroup(std::string_view group) {
-  Ended ended;
-  auto it = groups_.find(group);
-  if (it != groups_.end()) {
-    for (auto& [key, subscription] : it->second) {
-      if (subscription->instance == nullptr) orphaned_filters_.Keep(subscription->group_key, subscription->topic_name(), subscription->takers);
-      Drop(std::move(subscription), ended);
-    }
-    FreeDropped();
-    groups_.erase(it);
-  }
-  for (auto adopted = adopted_.lower_bound({std::string(group), {}, "", 0}); adopted != adopted_.end() && adopted->first.group == group;)
-    adopted = adopted_.erase(adopted);
-  instances_.RemoveGroup(group);
-  groups_elsewhere_.erase(group);
-  return ended;
-}
-
-Consumers::Ended Consumers::RemoveSubscription(const index::SubscriptionId& id) {
-  Ended ended;
-  if (const auto of_group = groups_.find(id.group); of_group != groups_.end()) {
-    for (auto& [key, subscription] : of_group->second) {
-      if (key.second != id.topic_id) continue;
-      if (subscription->instance == nullptr) orphaned_filters_.Keep(id.group, subscription->topic_name(), subscription->takers);
-      Drop(std::move(subscription), ended);
-    }
-    absl::erase_if(of_group->second, [](const auto& each) { return each.second == nullptr; });
-    FreeDropped();
-  }
-  adopted_.erase(adopted_.lower_bound({id.group, {id.topic_id, 0}, "", 0}), adopted_.lower_bound({id.group, {id.topic_id, INT32_MAX}, "", 0}));
-  return ended;
-}
-
-Consumers::Ended Consumers::SweepInstances(absl::FunctionRef<void(SubscribedQueue&)> save) {
-  const int64_t now_ms = context_.NowMs();
-  const auto here = [this](std::string_view group, std::string_view client_id) {
-    const Group* its_group = context_.state.FindGroup(group);
-    return its_group != nullptr && its_group->definition.mode == index::ConsumeMode::kBroadcast && clients_.Alive(client_id);
-  };
-  Ended ended;
-  DropSucceeded(ended);
-  BroadcastInstances::Gone gone = instances_.TakeGone(now_ms, here);
-  for (auto& [group, instance] : gone) {
-    const auto of_group = groups_.find(group);
-    if (of_group == groups_.end()) continue;
-    for (auto it = of_group->second.lower_bound({instance.id, 0}); it != of_group->second.end() && it->first.first == instance.id;) {
-      Drop(std::move(it->second), {group, it->first.second, instance.client_id}, ended);
-      it = of_group->second.erase(it);
-    }
-  }
-  FreeDropped();
-  // By this time, the next leader tells which clients of a host have ended together.
-  const int64_t period_ms = absl::ToInt64Milliseconds(std::min(context_.options.broadcast_retention / 24, absl::Minutes(1)));
-  instances_.ForEach([&](const std::string& group, BroadcastInstances::Instance& instance) {
-    if (instance.seen_ms - instance.saved_ms < period_ms) return;
-    const auto of_group = groups_.find(group);
-    if (of_group == groups_.end()) return;
-    const auto any = of_group->second.lower_bound({instance.id, 0});
-    if (any == of_group->second.end() || any->first.first != instance.id || any->second->queues().empty()) return;
-    save(*any->second->queues().front());
-  });
-  return ended;
 }
 
 void Consumers::Clear() {
@@ -617,6 +537,7 @@ void Consumers::Clear() {
   common::Discard(by_id_, context_.env.reader);
   common::Discard(groups_, context_.env.reader);
   common::Discard(adopted_, context_.env.reader);
+  deleted_topics_.clear();
   with_out_.clear();
   with_waiting_.erase(std::next(with_waiting_.begin()), with_waiting_.end());
   topic_changes_.Clear();

@@ -3,6 +3,7 @@
 
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -22,6 +23,8 @@
 namespace fulmar::broker {
 
 // Every group's progress in every topic of this shard: what the claim returned, and what came since. Leader only.
+//
+// Whatever it gives out is up to date. A change to a topic, or its deletion, reaches the subscriptions in slices, but one that is looked up gets it first.
 class Consumers {
  public:
   // `on_restored`: what an earlier leader left has its place now; its times are to be watched.
@@ -33,7 +36,7 @@ class Consumers {
 
   // `added` is told of each new subscription, before it has its queues.
   void OnAdded(absl::AnyInvocable<void(Subscription&)> added) { on_added_ = std::move(added); }
-  // `changed` is told of progress that must be written anew: that of a queue which was added, or whose order has changed.
+  // `changed` is told of progress that must be written anew: that of a queue which has got its first message, or whose order has changed.
   void OnChanged(TopicChanges::Changed changed) { on_changed_ = std::move(changed); }
   TopicChanges& topic_changes() { return topic_changes_; }
   // Of the changes that are under way in the topic, makes at once those to the subscriptions that `is_urgent` picks.
@@ -41,8 +44,6 @@ class Consumers {
 
   // What an earlier leader left (index::MergeChanges), the newer of each two copies. Taken into use as soon as the shard knows group and topic.
   void Adopt(std::vector<index::QueueProgress> progress);
-  // A definition came: adopted progress may find its place.
-  void AdoptWaiting(const Changes& changes);
 
   // `instance`: of a broadcast group, BroadcastInstances::IdOf().
   Subscription* Find(std::string_view group, uint32_t topic_id, uint64_t instance = 0);
@@ -57,8 +58,13 @@ class Consumers {
   enum class Subscribes { kNow, kBefore, kElsewhere };
   absl::StatusOr<Subscription*> Enter(Group& group, Topic& topic, const ClientRef& client, Subscribes when = Subscribes::kNow);
   // Made at the group's first contact with the topic, at the start that the group's definition names; an instance starts
-  // at the latest. One that exists catches up (CatchUp()).
+  // at the latest.
   Subscription& Ensure(Group& group, Topic& topic, BroadcastInstances::Instance* instance = nullptr, Subscribes when = Subscribes::kNow);
+
+  // The progress in a queue that the topic has. It is made here if the queue has never had a message, so this must not be called in a loop over queues().
+  SubscribedQueue& QueueOf(Subscription& subscription, int64_t number);
+  // For rules that also concern queues without messages.
+  const SubscribedQueues& AllQueuesOf(Subscription& subscription);
 
   // A topic that is on several shards has come or changed. Until Arrived(), the shard does not know who reads it elsewhere, and remembers
   // where these readers begin.
@@ -76,19 +82,22 @@ class Consumers {
   int64_t BeginOf(const Group& group, const Queue& queue) const;
   // Messages of this group (this instance) that clients have, or will have in a moment, in all topics: the measure of its bound.
   int64_t BusyOf(const Subscription& subscription) const;
-  // Definitions changed: their subscriptions catch up, in slices. Before that, `end` must end the receives of those whose order changes, and
-  // of those where nothing will come any more since the group's mode is another one. New receives come through Ensure(), and so need not wait.
-  void Follow(const Changes& changes, absl::FunctionRef<void(const std::vector<uint64_t>&)> end);
-  // Gives a subscription the order that the definitions ask for, and its place in queues that were added. One that is ordered from now on keeps
-  // what is out; one that is not any more begins again at its lowest open message. In both cases it gets new SubscribedQueues.
-  void CatchUp(Subscription& subscription, Subscribes when = Subscribes::kNow);
+  // A receive points to the progress of the messages that it has taken, so it must end before its group's order changes.
+  struct Receives {
+    absl::FunctionRef<std::vector<uint64_t>()> subscriptions;  // that have any
+    absl::FunctionRef<void(const std::vector<uint64_t>&)> end;
+  };
+  // An entry of the log was applied. Receives also end where nothing will come any more, since the group's mode is another one.
+  void Follow(const Changes& changes, Receives receives);
   // The topic (group) is gone.
   struct Ended {
     std::vector<uint64_t> subscriptions;
     std::vector<EndedPlace> forget;  // what the offset service need not keep any more
     std::vector<std::pair<std::string, int64_t>> freed;  // groups that had flights there, and how many
   };
-  Ended RemoveTopic(uint32_t topic_id, const std::string& name);
+  // No look-up finds its subscriptions from now on. They are dropped in slices, of which OnEnded() tells.
+  void RemoveTopic(uint32_t topic_id, const std::string& name);
+  void OnEnded(absl::AnyInvocable<void(Ended)> ended) { on_ended_ = std::move(ended); }
   Ended RemoveGroup(std::string_view group);
   Ended RemoveSubscription(const index::SubscriptionId& id);
   // Looks which instances of broadcast groups are here, and removes those whose time is over. `save` is called where what is kept of one says
@@ -130,38 +139,33 @@ class Consumers {
   // Those that have messages out.
   template <class F>
   void ForEachWithOut(F f) {
-    for (const uint64_t id : std::vector<uint64_t>(with_out_.begin(), with_out_.end())) f(Counted(*Find(id)));
+    for (const uint64_t id : std::vector<uint64_t>(with_out_.begin(), with_out_.end())) Visit(*by_id_.at(id), f);
   }
   // Those of the topic that have parked receives. Their progress may lack a change (TopicChanges).
   template <class F>
   void ForEachWithWaiting(uint32_t topic_id, F f) {
     for (auto it = with_waiting_.lower_bound({topic_id, 0}); it != with_waiting_.end() && it->first.first == topic_id; ++it) {
       common::CountVisits(1);
-      f(*it->second);
+      if (!IsOfDeletedTopic(*it->second)) f(*it->second);
     }
   }
-  bool HasPlace(std::string_view group) const {
-    const auto it = groups_.find(group);
-    return it != groups_.end() && !it->second.empty();
-  }
-  size_t CountOfTopic(uint32_t topic_id) const {
-    return static_cast<size_t>(std::distance(of_topic_.lower_bound({topic_id, 0}), of_topic_.upper_bound({topic_id, UINT64_MAX})));
-  }
+  bool HasPlace(std::string_view group) const;
+  size_t CountOfTopic(uint32_t topic_id) const { return static_cast<size_t>(std::distance(of_topic_.lower_bound({topic_id, FirstIdOfTopic(topic_id)}), of_topic_.upper_bound({topic_id, UINT64_MAX}))); }
   bool IsRead(uint32_t topic_id, absl::FunctionRef<bool(const Subscription&)> counts) const;
   // In one step, however many there are.
   template <class F>
   void ForEach(F f) {
-    for (auto& [id, subscription] : by_id_) f(Counted(*subscription));
+    for (auto& [id, subscription] : by_id_) Visit(*subscription, f);
   }
   template <class F>
   void ForEachOfTopic(uint32_t topic_id, F f) {
-    for (auto it = of_topic_.lower_bound({topic_id, 0}); it != of_topic_.end() && it->first.first == topic_id; ++it) f(Counted(*it->second));
+    for (auto it = of_topic_.lower_bound({topic_id, FirstIdOfTopic(topic_id)}); it != of_topic_.end() && it->first.first == topic_id; ++it) Visit(*it->second, f);
   }
   template <class F>
   void ForEachOfGroup(std::string_view group, F f) {
     auto it = groups_.find(group);
     if (it == groups_.end()) return;
-    for (auto& [key, subscription] : it->second) f(Counted(*subscription));
+    for (auto& [key, subscription] : it->second) Visit(*subscription, f);
   }
 
   // The index entry of `offset`, from memory if it can be; null when there is none (any more). Good until the next call.
@@ -170,22 +174,32 @@ class Consumers {
 
  private:
   using OfGroup = absl::btree_map<std::pair<uint64_t, uint32_t>, std::unique_ptr<Subscription>>;  // by instance and topic
+  // Every subscription that is given out passes here. Null: its topic was deleted.
   Subscription* Current(Subscription& subscription) {
+    if (IsOfDeletedTopic(subscription)) return nullptr;
     topic_changes_.ApplyTo(subscription);
+    if (subscription.reorder_is_due_) Reorder(subscription);
     return &subscription;
   }
-  Subscription& Counted(Subscription& subscription) {
+  template <class F>
+  void Visit(Subscription& subscription, F& f) {
     common::CountVisits(1 + subscription.queues().size());
-    return *Current(subscription);
+    if (Current(subscription) != nullptr) f(subscription);
   }
-  std::vector<uint64_t> IdsOfTopic(uint32_t topic_id) const;
   void AddOut(Subscription& subscription, int64_t more);
   // Those of `ids` whose group and topic the shard knows get their place.
   void GivePlaces(const std::vector<ShardState::ProgressId>& ids);
   // Of all groups, if `only` is empty.
   void AdoptWaiting(const std::string& only);
+  // One that is ordered from now on keeps what is out; one that is not any more begins again at its lowest open message. Both get new SubscribedQueues.
   void Reorder(Subscription& subscription);
-  void AddQueues(Subscription& subscription, Subscribes when);
+  // Gives a new subscription its progress.
+  void Begin(Subscription& subscription, Subscribes when);
+  SubscribedQueue& AddQueue(Subscription& subscription, Queue& queue, int64_t cursor, const std::optional<Basis>& basis);
+  // False: no earlier leader has left any in that queue.
+  bool ContinueAdopted(Subscription& subscription, Queue& queue, int64_t own_start, const std::optional<Basis>& basis);
+  std::optional<Basis> BasisOf(const Subscription& subscription) const;
+  void FollowOrders(const Changes& changes, Receives receives);
   std::unique_ptr<SubscribedQueue> MakeQueue(Subscription& subscription, Queue& queue, int64_t cursor);
   int64_t BeginOf(const BroadcastInstances::Instance& instance, const Queue& queue, Subscribes when) const;
   // Lets the subscription wait for members that the leader may not know of.
@@ -211,6 +225,17 @@ class Consumers {
   void ForEachOfInstance(const std::string& group, uint64_t instance, absl::FunctionRef<void(Subscription&)> visit);
   // A gone client of the same host has unread messages from before the topic's arrival. This one may be its successor.
   bool MayInheritBacklog(const Group& group, const Topic& topic, std::string_view client_id);
+  // ending_places.cc
+  using DeletedTopics = absl::btree_map<std::pair<uint32_t, uint64_t>, std::string>;  // names, by topic id and the last Subscription::id before the deletion
+  DeletedTopics::const_iterator DeletedTopicOf(const Subscription& subscription) const;
+  bool IsOfDeletedTopic(const Subscription& subscription) const { return !deleted_topics_.empty() && DeletedTopicOf(subscription) != deleted_topics_.end(); }
+  // Subscriptions with lower ids are of an earlier topic with this id.
+  uint64_t FirstIdOfTopic(uint32_t topic_id) const;
+  // One slice. True: none is left.
+  bool DropSomeOfDeletedTopics();
+  // What they leave behind must be known before the group gets another place or goes.
+  void DropOfDeletedTopics(std::string_view group);
+  void DropOfDeletedTopic(Subscription& reader, Ended& ended);
   // Its memory goes with the next FreeDropped().
   void Drop(std::unique_ptr<Subscription> subscription, Ended& ended);
   // The same if its instance is gone already.
@@ -222,6 +247,7 @@ class Consumers {
   absl::AnyInvocable<void(SubscribedQueue&)> on_restored_;
   absl::AnyInvocable<void(Subscription&)> on_added_ = [](Subscription&) {};
   TopicChanges::Changed on_changed_ = [](SubscribedQueue&, ProgressWrite) {};
+  absl::AnyInvocable<void(Ended)> on_ended_ = [](const Ended&) {};
   TopicChanges topic_changes_{context_, *this, on_changed_};
   BroadcastInstances instances_;
   OrphanedFilters orphaned_filters_{context_};
@@ -231,6 +257,7 @@ class Consumers {
   absl::btree_set<uint64_t> with_out_;
   int64_t out_ = 0;
   absl::btree_map<std::pair<uint32_t, uint64_t>, Subscription*> of_topic_;
+  DeletedTopics deleted_topics_;  // whose subscriptions are not all dropped yet
   // Its first element belongs to no topic. It keeps the table's memory while receives come and go.
   WaitingLine::Index with_waiting_{{{0, 0}, nullptr}};
   common::GrowingMap<ShardState::ProgressId, index::QueueProgress> adopted_;  // not yet in use

@@ -52,6 +52,7 @@ class HistoryCheck {
   // Errors: those of the offset service and of the log; claim again.
   void Check(Progress claimed, Done<Progress> done);
   // Whether some progress had to be cut since the last call.
+  bool HasShortened() const { return shortened_; }
   bool TakeShortened() { return std::exchange(shortened_, false); }
 
   // The mark has the form of logged progress, which earlier versions pass over.

@@ -15,8 +15,8 @@ PriorityOrder::PriorityOrder(ShardContext& context, Consumers& consumers, Subscr
       consumers_(consumers),
       step_ms_(absl::ToInt64Milliseconds(context.options.priority_age_step)),
       wall_ms_(absl::ToUnixMillis(context.env.clock.Now())) {
-  heads_.reserve(subscription.queues().size());
-  for (auto queue = subscription.queues().rbegin(); queue != subscription.queues().rend(); ++queue) heads_.emplace_back().queue = queue->get();
+  heads_.resize(subscription.topic->queues.size(), {.usable = false});
+  for (const auto& queue : subscription.queues()) heads_[heads_.size() - 1 - static_cast<size_t>(queue->number)] = {.queue = queue.get()};
 }
 
 void PriorityOrder::Look(Head& head, bool only_retries) {

@@ -99,8 +99,11 @@ void ProgressCopies::CopyNext() {
        left_.erase(left_.begin())) {
     const auto [id, number] = *left_.begin();
     const Subscription* const subscription = consumers_.Find(id);
-    if (subscription == nullptr || !LogLacks(*subscription->queues()[number])) continue;
-    bytes += copies.emplace_back(index::Encode(flusher_.WholeCopyOf(*subscription->queues()[number]))).size();
+    if (subscription == nullptr || !LogLacks(subscription->queues().At(static_cast<int64_t>(number)))) continue;
+    bytes +=
+        copies
+            .emplace_back(index::Encode(flusher_.WholeCopyOf(subscription->queues().At(static_cast<int64_t>(number)))))
+            .size();
     taken.emplace_back(id, number);
   }
   copying_ = !copies.empty();

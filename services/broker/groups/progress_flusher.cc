@@ -128,7 +128,7 @@ void ProgressFlusher::TakeFromBackground() {
     common::CountVisits(1);
     Subscription* const subscription = consumers_.Find(key.first);
     if (subscription == nullptr) continue;
-    subscription->queues()[static_cast<size_t>(key.second)]->writes.LeaveBackground();
+    subscription->queues().At(key.second).writes.LeaveBackground();
     changed_.insert(key);
   }
   if (away_ || !background_.has_deletions()) background_.TakeWaiting(waiting_);
@@ -182,7 +182,7 @@ void ProgressFlusher::Name(const SubscribedQueue& queue, index::QueueProgress& e
   entry.queue = queue.queue.id.queue;
   if (const BroadcastInstances::Instance* const instance = queue.subscription.instance; instance != nullptr) {
     entry.instance = instance->client_id;
-    // In added queues that were not written, the next leader begins a minute before this time (Consumers::AddQueues).
+    // In queues whose progress was not written yet, the next leader begins a minute before this time (Consumers::Begin).
     const int64_t seen_ms = std::min(instance->seen_ms - kSeenAheadOfWritesMs, background_.since_ms()) + kSeenAheadOfWritesMs;
     entry.seen = absl::UnixEpoch() + context_.WallMinusSteady() + absl::Milliseconds(seen_ms);
   }
@@ -520,8 +520,7 @@ void ProgressFlusher::AppendToLog(const std::vector<index::QueueProgress>& entri
 
 SubscribedQueue* ProgressFlusher::Find(const QueueKey& key) {
   Subscription* subscription = consumers_.Find(key.first);
-  if (subscription == nullptr || subscription->group->deleting || key.second >= static_cast<int32_t>(subscription->queues().size())) return nullptr;
-  return subscription->queues()[static_cast<size_t>(key.second)].get();
+  return subscription == nullptr || subscription->group->deleting ? nullptr : &subscription->queues().At(key.second);
 }
 
 }  // namespace fulmar::broker

@@ -1,5 +1,6 @@
 #include "services/broker/groups/subscription.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "services/broker/state/batch_handle.h"
@@ -14,6 +15,8 @@ std::unique_ptr<GroupQueue> MakeProgress(int64_t cursor, MessageGroups* groups) 
   return std::make_unique<GroupQueue>(cursor);
 }
 
+int64_t NumberOf(const std::unique_ptr<SubscribedQueue>& queue) { return queue->number; }
+
 }  // namespace
 
 SubscribedQueue::SubscribedQueue(Subscription& of, Queue& its_queue, int64_t cursor,
@@ -22,6 +25,7 @@ SubscribedQueue::SubscribedQueue(Subscription& of, Queue& its_queue, int64_t cur
       progress_(MakeProgress(cursor, message_groups_.get())),
       subscription(of),
       queue(its_queue),
+      number(its_queue.id.queue),
       progress(*progress_) {}
 
 void SubscribedQueue::ResetTo(const ShardContext& context, int64_t offset, index::Outcome of_passed) {
@@ -41,6 +45,30 @@ int64_t SubscribedQueue::WaitingForRetry() const {
 void SubscribedQueue::Audit() const {
   FULMAR_CHECK((progress.ordered() != nullptr) == subscription.ordered(), "a queue has another order than its group");
   progress.Audit(queue.counters.next);
+}
+
+SubscribedQueue& SubscribedQueues::At(int64_t number) const {
+  SubscribedQueue* const queue = Find(number);
+  FULMAR_CHECK(queue != nullptr, "a subscription has lost its progress in a queue");
+  return *queue;
+}
+
+SubscribedQueue* SubscribedQueues::Search(int64_t number) const {
+  const auto found = std::ranges::lower_bound(all_, number, {}, NumberOf);
+  return found != all_.end() && NumberOf(*found) == number ? found->get() : nullptr;
+}
+
+SubscribedQueue& SubscribedQueues::Add(std::unique_ptr<SubscribedQueue> queue) {
+  const auto after = std::ranges::lower_bound(all_, NumberOf(queue), {}, NumberOf);
+  FULMAR_CHECK(after == all_.end() || NumberOf(*after) != NumberOf(queue), "a queue gets a second progress");
+  return **all_.insert(after, std::move(queue));
+}
+
+void Subscription::Audit() const {
+  for (const Queue* const queue : topic->queues) {
+    FULMAR_CHECK(queue->counters.next == 0 || queues_.Find(queue->id.queue) != nullptr,
+                 "a subscription has no progress in a queue with messages");
+  }
 }
 
 Subscription::Subscription(uint64_t its_id, Group& its_group, Topic& its_topic,

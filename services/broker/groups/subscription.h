@@ -47,6 +47,7 @@ class SubscribedQueue {
 
   Subscription& subscription;
   Queue& queue;
+  const int32_t number;  // of the queue, which stays valid when that is gone
   // Any rule may change the progress, and then calls QueueChanges::Changed().
   GroupQueue& progress;
 
@@ -72,13 +73,42 @@ class SubscribedQueue {
   int64_t counted_out_ = 0;                // its share of Subscription::out_
 };
 
+// The queues in which a subscription has progress, in the order of their numbers.
+//
+// These are the topic's first queue, every queue that has ever had a message, and those that Consumers::QueueOf() was
+// asked for. In all others, the group stands at offset 0 and has nothing to do, which takes no memory.
+class SubscribedQueues {
+ public:
+  auto begin() const { return all_.begin(); }
+  auto end() const { return all_.end(); }
+  size_t size() const { return all_.size(); }
+  bool empty() const { return all_.empty(); }
+  SubscribedQueue& first() const { return *all_.front(); }
+  // For going round: the turn after the last queue's is that of the first.
+  SubscribedQueue& InTurn(size_t turn) const { return *all_[turn % all_.size()]; }
+
+  // Returns null if there is no progress in the queue with this number, or no such queue.
+  SubscribedQueue* Find(int64_t number) const {
+    const auto guess = static_cast<size_t>(number);
+    return guess < all_.size() && all_[guess]->number == number ? all_[guess].get() : Search(number);
+  }
+  // The same for a queue that is known to have progress. It keeps that for as long as the subscription exists.
+  SubscribedQueue& At(int64_t number) const;
+
+ private:
+  friend class Consumers;
+
+  SubscribedQueue* Search(int64_t number) const;
+  SubscribedQueue& Add(std::unique_ptr<SubscribedQueue> queue);
+
+  std::vector<std::unique_ptr<SubscribedQueue>> all_;
+};
+
 // The place of a group in a topic. In a broadcast group, each client has one of its own.
 //
-// Its queues are those of the topic, in their order. After the topic has got more queues, or the group another order,
-// it lags behind until Consumers has brought it up to date.
+// Consumers brings it up to date whenever it gives it out. So a rule that keeps one beyond its step keeps its id.
 class Subscription {
  public:
-  using Queues = std::vector<std::unique_ptr<SubscribedQueue>>;
   Subscription(uint64_t its_id, Group& its_group, Topic& its_topic, BroadcastInstances::Instance* its_instance,
                const TopicChanges& changes, WaitingLine::Index& lines);
 
@@ -102,7 +132,7 @@ class Subscription {
   RecentHoldBacks hold_backs;
   TopicChanges::Mark change_mark;
 
-  const Queues& queues() const { return queues_; }
+  const SubscribedQueues& queues() const { return queues_; }
   // Whether the progress of its queues is an OrderedQueue.
   bool ordered() const { return ordered_; }
   const std::string& topic_name() const { return topic->definition.name; }
@@ -115,17 +145,29 @@ class Subscription {
   // A group that changes its mode keeps the progress of the other one, in case it is changed back.
   bool in_use() const { return (instance != nullptr) == (group->definition.mode == index::ConsumeMode::kBroadcast); }
 
+  // While an entry of the log is applied, the topic or the group can go before the subscription does.
+  bool HasDefinitionsIn(ShardState& state) const {
+    return state.FindTopic(topic_id) == topic && state.FindGroup(group_key) == group;
+  }
   // Returns what the handles of an answer are made of. Answers share it while the term and the key stay the same.
   const std::shared_ptr<const HandleSource>& HandleSourceIn(const ShardContext& context);
+  // Ends the process if a queue has messages and no progress. It looks at every queue (api/audits.h).
+  void Audit() const;
 
  private:
   friend class Consumers;
 
-  Queues queues_;
+  SubscribedQueues queues_;
   bool ordered_;
-  int64_t out_ = 0;  // messages that are out, as Consumers::CountOut() last saw them
+  bool reorder_is_due_ = false;  // at its next look-up; it has no receives until then
+  int64_t out_ = 0;              // messages that are out, as Consumers::CountOut() last saw them
   std::shared_ptr<const HandleSource> handle_source_;
 };
+
+// Returns null if there is no such subscription, or if it has no progress in that queue.
+inline SubscribedQueue* QueueIn(const Subscription* subscription, int64_t number) {
+  return subscription == nullptr ? nullptr : subscription->queues().Find(number);
+}
 
 }  // namespace fulmar::broker
 

@@ -51,7 +51,7 @@ int64_t Suspects::WorksForMs(uint64_t client, int64_t now_ms) const {
   const auto suspect = working_.find(client);
   if (suspect == working_.end()) return 0;
   const auto [queue, offset] = suspect->second;
-  const Flight* const flight = of_.queues()[static_cast<size_t>(queue)]->progress.Find(offset);
+  const Flight* const flight = of_.queues().At(queue).progress.Find(offset);
   if (flight == nullptr || flight->client != client || !GroupQueue::CountsAsOut(*flight)) return 0;
   return std::max<int64_t>(0, flight->since_ms + kAloneMs - now_ms);
 }

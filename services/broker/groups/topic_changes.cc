@@ -26,7 +26,19 @@ void TopicChanges::WhenMade(uint32_t topic_id, absl::AnyInvocable<void() &&> the
   topic->second.pending.back().waiting.push_back(std::move(then));
 }
 
+void TopicChanges::TellLater(const SubscribedQueue& queue, ProgressWrite write) {
+  untold_.push_back({queue.subscription.id, queue.queue.id.queue, write});
+  if (std::exchange(will_tell_, true)) return;
+  life_.Post([this] {
+    Slices::Run(context_, life_.watch(), common::Work::kGroups, [this] {
+      will_tell_ = !TellChanged(common::SliceBudget());
+      return !will_tell_;
+    });
+  });
+}
+
 void TopicChanges::Clear() {
+  will_tell_ = false;
   life_.Renew();
   topics_.clear();
   untold_.clear();
@@ -36,10 +48,7 @@ void TopicChanges::ApplyMissing(Subscription& subscription) {
   const uint64_t had = std::exchange(subscription.change_mark.last_, last_number_);
   const auto topic = topics_.find(subscription.topic_id);
   if (topic == topics_.end() || topic->second.pending.back().number <= had) return;
-  // While an entry of the log is applied, its topic or group can go before the subscription does.
-  if (context_.state.FindTopic(subscription.topic_id) != subscription.topic ||
-      context_.state.FindGroup(subscription.group_key) != subscription.group)
-    return;
+  if (!subscription.HasDefinitionsIn(context_.state)) return;
   for (Pending& pending : topic->second.pending) {
     if (pending.number <= had) continue;
     common::CountVisits(kVisitsPerChange);
@@ -75,7 +84,7 @@ bool TopicChanges::TellChanged(const common::SliceBudget& budget) {
     untold_.pop_front();
     common::CountVisits(1);
     if (Subscription* const subscription = consumers_.Find(untold.subscription); subscription != nullptr)
-      changed_(*subscription->queues()[static_cast<size_t>(untold.queue)], untold.write);
+      changed_(subscription->queues().At(untold.queue), untold.write);
   }
   return !budget.spent();
 }

@@ -46,6 +46,8 @@ class TopicChanges {
   void Add(uint32_t topic_id, ProgressWrite write, Change change);
   // Calls `then` when all changes that were added to the topic so far are made; at once if there are none.
   void WhenMade(uint32_t topic_id, absl::AnyInvocable<void() &&> then);
+  // For progress that has changed inside a look-up in another way than by Add().
+  void TellLater(const SubscribedQueue& queue, ProgressWrite write);
   bool IsUnderWay(uint32_t topic_id) const { return topics_.contains(topic_id); }
   bool empty() const { return topics_.empty(); }
 
@@ -84,6 +86,7 @@ class TopicChanges {
   Changed& changed_;
   std::map<uint32_t, OfTopic> topics_;  // its elements do not move when callbacks add others
   std::deque<Untold> untold_;
+  bool will_tell_ = false;
   uint64_t last_number_ = 0;
   Lifetime life_{context_.env.shard};
 };

@@ -436,7 +436,7 @@ absl::StatusOr<Removals::Cuts> Capacity::FindExcess(const Topic& topic, Room& ro
     if (any) --open[i].front();
     for (size_t r = 0; r < backlog.queues[i].slowest.size(); ++r) {
       const Subscription& reader = *backlog.queues[i].slowest[r];
-      if (i < reader.queues().size() && reader.queues()[i]->progress.Done(next->entry.offset)) continue;
+      if (reader.queues().At(static_cast<int64_t>(i)).progress.Done(next->entry.offset)) continue;
       --open[i][r];
       any = true;
     }

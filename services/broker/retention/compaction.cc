@@ -167,9 +167,10 @@ void Compaction::Learn(index::QueueId queue, const std::vector<WalkedMessage>& m
 void Compaction::AskReaders(index::QueueId queue, std::vector<WalkedMessage> messages) {
   if (TopicOfPass() == nullptr) return NextTopic();
   const auto at_work = std::make_shared<std::vector<uint64_t>>();
-  const auto add = [at_work, number = static_cast<size_t>(queue.queue)](const Subscription& reader) {
+  const auto add = [at_work, number = queue.queue](const Subscription& reader) {
     common::CountVisits(1);
-    if (number < reader.queues().size() && HasWork(*reader.queues()[number])) at_work->push_back(reader.id);
+    const SubscribedQueue* const own = reader.queues().Find(number);
+    if (own != nullptr && HasWork(*own)) at_work->push_back(reader.id);
   };
   auto sweep = [this, queue, at_work, messages = std::move(messages)](const absl::StatusOr<int64_t>& awaited) {
     awaited.ok() ? Sweep(queue, messages, *awaited, *at_work) : ThenStep()(awaited.status());
@@ -187,7 +188,7 @@ void Compaction::Sweep(index::QueueId queue, const std::vector<WalkedMessage>& m
   std::vector<const SubscribedQueue*> readers;
   for (const uint64_t id : at_work) {
     if (const Subscription* const reader = consumers_.Find(id); reader != nullptr)
-      readers.push_back(reader->queues()[static_cast<size_t>(queue.queue)].get());
+      readers.push_back(&reader->queues().At(queue.queue));
   }
   MessagesRemoved replaced{.queue = queue};
   for (const WalkedMessage& message : messages) {

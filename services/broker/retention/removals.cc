@@ -29,14 +29,14 @@ int64_t MoveOverGaps(SubscribedQueue& reader, int64_t min, const std::vector<int
 // The messages of [from, to) in one queue that any reader had not consumed.
 class OpenMessages {
  public:
-  OpenMessages(size_t queue, int64_t from, int64_t to) : queue_(queue), from_(from), to_(to), all_from_(to) {}
+  OpenMessages(int32_t queue, int64_t from, int64_t to) : queue_(queue), from_(from), to_(to), all_from_(to) {}
 
   void Add(const Subscription& reader) {
     has_readers_ = true;
-    if (queue_ >= reader.queues().size()) all_from_ = from_;
     if (all_from_ == from_) return;
-    const GroupQueue& progress = reader.queues()[queue_]->progress;
-    const int64_t first = std::max(from_, progress.cursor()), next = reader.queues()[queue_]->queue.counters.next;
+    const SubscribedQueue& place = reader.queues().At(queue_);
+    const GroupQueue& progress = place.progress;
+    const int64_t first = std::max(from_, progress.cursor()), next = place.queue.counters.next;
     if (progress.Lag(next) == next - progress.cursor()) all_from_ = std::min(all_from_, first);
     if (first >= all_from_) return;
     common::CountVisits(static_cast<size_t>(all_from_ - first) / 16);
@@ -52,7 +52,7 @@ class OpenMessages {
   }
 
  private:
-  const size_t queue_;
+  const int32_t queue_;
   const int64_t from_, to_;
   bool has_readers_ = false;
   int64_t all_from_;             // one reader has consumed nothing from here on
@@ -166,7 +166,7 @@ void Removals::OnTrimmed(Queue& queue) {
 void Removals::CountDropped(const Queue& queue, int64_t from) {
   const index::QueueId id = queue.id;
   const int64_t to = queue.counters.min;
-  const auto open = std::make_shared<OpenMessages>(static_cast<size_t>(id.queue), from, to);
+  const auto open = std::make_shared<OpenMessages>(id.queue, from, to);
   consumers_.topic_changes().Add(id.topic_id, ProgressWrite::kInBackground, [open](const Subscription& reader) {
     if (CountsInBacklog(reader)) open->Add(reader);
     return nullptr;
@@ -192,8 +192,8 @@ void Removals::CountNeverStored(uint32_t topic_id, uint64_t messages) {
     if (!reader.in_use()) return nullptr;  // but also for broadcast clients that may come back
     context_.observer().OnDroppedOf(reader.topic_name(), reader.group_name(), messages);
     if (reader.queues().empty()) return nullptr;
-    reader.queues().front()->progress.CountNeverStored(static_cast<int64_t>(messages));
-    return reader.queues().front().get();
+    reader.queues().first().progress.CountNeverStored(static_cast<int64_t>(messages));
+    return &reader.queues().first();
   };
   consumers_.topic_changes().Add(topic_id, ProgressWrite::kSoon, count);
 }
@@ -202,7 +202,7 @@ void Removals::MoveConsumers(Queue& queue, Why why) {
   const index::Outcome how = why == Why::kOverflow     ? index::Outcome::kDropped
                              : why == Why::kCompaction ? index::Outcome::kCompacted
                                                        : index::Outcome::kRemoved;
-  const auto number = static_cast<size_t>(queue.id.queue);
+  const int32_t number = queue.id.queue;
   const int64_t min = queue.counters.min;
   std::optional<std::vector<int64_t>> survivors;
   if (const auto noted = survivors_.find(queue.id); noted != survivors_.end()) {
@@ -210,8 +210,8 @@ void Removals::MoveConsumers(Queue& queue, Why why) {
     if (min >= noted->second.below) survivors_.erase(noted);
   }
   auto move = [this, number, min, how, survivors = std::move(survivors)](Subscription& reader) -> SubscribedQueue* {
-    if (number >= reader.queues().size()) return nullptr;
-    SubscribedQueue& place = *reader.queues()[number];
+    if (reader.queues().Find(number) == nullptr) return nullptr;
+    SubscribedQueue& place = reader.queues().At(number);
     const int64_t flights = place.progress.flights(), cursor = place.progress.cursor();
     const auto lost =
         static_cast<uint64_t>(survivors ? MoveOverGaps(place, min, *survivors) : place.progress.MoveUp(min, how));
@@ -225,8 +225,8 @@ void Removals::MoveConsumers(Queue& queue, Why why) {
   if (!queue.has_groups()) return;
   // To count the messages behind a blocked message group takes their rows in the index, which may go after this step.
   consumers_.HurryChanges(queue.id.topic_id, [number](const Subscription& reader) {
-    const OrderedQueue* const order =
-        number < reader.queues().size() ? reader.queues()[number]->progress.ordered() : nullptr;
+    const SubscribedQueue* const place = reader.queues().Find(number);
+    const OrderedQueue* const order = place == nullptr ? nullptr : place->progress.ordered();
     return order != nullptr && order->waiting() > 0;
   });
 }

@@ -265,13 +265,13 @@ void Retention::AppendSnapshots(LogPosition end) {
     if (HistoryCheck::IsMark(id)) return true;  // it was removed before this leader served
     if (IsObsoleteTimeNote(context_.state, id)) return true;
     Subscription* subscription = consumers_.Find(id.group, id.queue.topic_id, BroadcastInstances::IdOf(id.instance));
-    if (subscription == nullptr || static_cast<size_t>(id.queue.queue) >= subscription->queues().size()) {
+    if (QueueIn(subscription, id.queue.queue) == nullptr) {
       return LoanNotes::IsRemoved(context_.state, id) || ProgressCopies::IsOfForgottenClient(context_.state, id);
     }
     // A copy behind the record of a deletion would belong to the next group of that name.
     const bool is_ending = subscription->group->deleting || subscription->topic->deleting;
     if (ProgressCopies::StaysInLog(context_, *subscription) && !is_ending) return false;
-    return subscription->queues()[static_cast<size_t>(id.queue.queue)]->writes.ServiceHas(sequence);
+    return subscription->queues().At(id.queue.queue).writes.ServiceHas(sequence);
   });
   if (records.empty() && snapshots_from_.done()) {
     FULMAR_LOG(kInfo, "retention_removes_segments", {{"shard", context_.options.name}, {"below", end.value}});

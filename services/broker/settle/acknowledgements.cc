@@ -89,10 +89,10 @@ absl::StatusOr<Subscription*> Acknowledgements::SubscriptionOf(const ReceiptHand
 }
 
 absl::StatusOr<Acknowledgements::Target> Acknowledgements::TargetIn(Subscription& subscription, const ReceiptHandle& handle) {
-  if (handle.queue < 0 || static_cast<size_t>(handle.queue) >= subscription.queues().size()) return Refuse("its queue does not exist");
+  if (handle.queue < 0 || handle.queue >= std::ssize(subscription.topic->queues)) return Refuse("its queue does not exist");
   Target target;
-  target.queue = subscription.queues()[static_cast<size_t>(handle.queue)].get();
-  if (handle.offset < 0 || handle.offset >= target.queue->queue.counters.next) return Refuse("its message does not exist");
+  target.queue = subscription.queues().Find(handle.queue);
+  if (target.queue == nullptr || handle.offset < 0 || handle.offset >= target.queue->queue.counters.next) return Refuse("its message does not exist");
   if (IsOfLostHistory(context_, handle)) return Refuse("the shard was restored since");
   const bool is_own = context_.IsOwn(handle);
   target.state = target.queue->progress.Check(handle.offset, handle.attempt, handle.serial, is_own);
@@ -113,11 +113,11 @@ void Acknowledgements::EndWaitAtExpiry(SubscribedQueue& queue, int64_t offset) {
   const uint32_t serial = failed->serial;
   const absl::StatusOr<const index::QueueEntry*> entry = consumers_.Entry(queue, offset);
   if (!entry.ok()) return;
-  auto shorten = [this, id = queue.subscription.id, number = static_cast<size_t>(queue.queue.id.queue), offset, serial,
+  auto shorten = [this, id = queue.subscription.id, number = queue.number, offset, serial,
                   entered = absl::FromUnixMillis((*entry)->store_time_ms)](const absl::StatusOr<common::SharedBytes>& record) {
     Subscription* const subscription = consumers_.Find(id);
     if (subscription == nullptr || !record.ok()) return;
-    SubscribedQueue& its_queue = *subscription->queues()[number];
+    SubscribedQueue& its_queue = subscription->queues().At(number);
     const Flight* const flight = its_queue.progress.Find(offset);
     if (flight == nullptr || flight->serial != serial || flight->state != Flight::State::kOut || flight->ready) return;
     const int64_t now_ms = context_.NowMs();

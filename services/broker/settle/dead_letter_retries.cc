@@ -41,8 +41,7 @@ SubscribedQueue* DeadLetterRetries::MarksOf(const LettersOf& letters, int32_t qu
   const Topic* const topic = context_.state.FindTopic(index::DeadLetterTopicOf(letters.group));
   if (topic == nullptr) return nullptr;
   Subscription* const marks = consumers_.Find(letters.progress_group, topic->definition.topic_id);
-  if (marks == nullptr || marks->ordered() || static_cast<size_t>(queue) >= marks->queues().size()) return nullptr;
-  return marks->queues()[static_cast<size_t>(queue)].get();
+  return marks == nullptr || marks->ordered() ? nullptr : marks->queues().Find(queue);
 }
 
 void DeadLetterRetries::WithMarks(const LettersOf& letters, DoneStatus then) {

@@ -25,7 +25,7 @@ DeadLetters::Key DeadLetters::KeyOf(const SubscribedQueue& queue, int64_t offset
 SubscribedQueue* DeadLetters::Find(const Key& key) {
   Subscription* subscription = consumers_.Find(std::get<0>(key));
   if (subscription == nullptr) return nullptr;
-  return subscription->queues()[static_cast<size_t>(std::get<1>(key))].get();
+  return &subscription->queues().At(std::get<1>(key));
 }
 
 void DeadLetters::Move(SubscribedQueue& queue, int64_t offset, DoneStatus done, IfExpired if_expired) {

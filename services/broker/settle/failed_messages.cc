@@ -93,9 +93,8 @@ absl::StatusOr<FailedMessages::Place> FailedMessages::Find(const FailedMessage& 
 
 int32_t FailedMessages::AttemptsOfReceivers(const std::string& group, const Place& place) {
   const Subscription* const subscription = consumers_.Find(group, place.queue.topic_id);
-  const auto queue = static_cast<size_t>(place.queue.queue);
-  if (subscription == nullptr || queue >= subscription->queues().size()) return 0;
-  const Flight* const flight = subscription->queues()[queue]->progress.Find(place.entry.offset);
+  const SubscribedQueue* const queue = QueueIn(subscription, place.queue.queue);
+  const Flight* const flight = queue == nullptr ? nullptr : queue->progress.Find(place.entry.offset);
   return flight == nullptr ? 0 : flight->attempt;
 }
 
@@ -134,8 +133,8 @@ std::optional<FailedMessages::Place> FailedMessages::OriginalAmong(const std::ve
     const Topic* const topic =
         message.stage == MessageStage::kInQueue ? context_.state.FindTopic(message.topic) : nullptr;
     const Subscription* const own = topic == nullptr ? nullptr : consumers_.Find(group, topic->definition.topic_id);
-    if (own == nullptr || message.queue >= std::ssize(own->queues())) continue;
-    const SubscribedQueue& queue = *own->queues()[static_cast<size_t>(message.queue)];
+    if (QueueIn(own, message.queue) == nullptr) continue;
+    const SubscribedQueue& queue = own->queues().At(message.queue);
     if (queue.progress.Done(message.offset) || queue.progress.WasPassedOver(message.offset)) continue;
     if (oldest && oldest->entry.store_time_ms <= message.store_time_ms) continue;
     oldest = Place{.queue = queue.queue.id, .entry = {}, .topic = message.topic};
@@ -215,8 +214,8 @@ index::DoneStatus FailedMessages::ThenNote(const Failure& failure, index::Outcom
           offset = failure.place->entry.offset, how, done = std::move(done)](const absl::Status& status) mutable {
     const Subscription* own = consumers_.Find(group, id.topic_id, BroadcastInstances::IdOf(client_id));
     if (own == nullptr || !own->in_use()) own = consumers_.Find(group, id.topic_id);
-    if (status.ok() && own != nullptr && id.queue < std::ssize(own->queues())) {
-      own->queues()[static_cast<size_t>(id.queue)]->progress.NotePassedOver(offset, how);
+    if (SubscribedQueue* const queue = QueueIn(own, id.queue); status.ok() && queue != nullptr) {
+      queue->progress.NotePassedOver(offset, how);
       if (how == index::Outcome::kRetried) context_.trace.Add(TraceKind::kHandedBack, id, offset, 0, group, client_id);
     }
     std::move(done)(status);

@@ -258,16 +258,16 @@ absl::Status Remedies::CheckRepeats(SubscribedQueue& queue, const OpenDelivery& 
 void Remedies::TakeBackFrom(const std::vector<uint64_t>& clients) {
   struct Held {
     uint64_t subscription;
-    size_t queue;
+    int32_t queue;
     int64_t offset;
     uint32_t serial;
   };
   std::vector<Held> all;
   rules_.consumers.ForEachWithOut([&](Subscription& subscription) {
-    for (size_t queue = 0; queue < subscription.queues().size(); ++queue) {
-      subscription.queues()[queue]->progress.ForEachFlight([&](int64_t offset, const Flight& flight) {
+    for (const auto& queue : subscription.queues()) {
+      queue->progress.ForEachFlight([&](int64_t offset, const Flight& flight) {
         if (flight.auto_renew && std::ranges::binary_search(clients, flight.client))
-          all.push_back({subscription.id, queue, offset, flight.serial});
+          all.push_back({subscription.id, queue->number, offset, flight.serial});
       });
     }
   });
@@ -275,7 +275,7 @@ void Remedies::TakeBackFrom(const std::vector<uint64_t>& clients) {
     for (const Held& held : all) {
       Subscription* const subscription = rules_.consumers.Find(held.subscription);
       if (subscription == nullptr) continue;
-      SubscribedQueue& queue = *subscription->queues()[held.queue];
+      SubscribedQueue& queue = subscription->queues().At(held.queue);
       const Flight* const flight = queue.progress.Find(held.offset);
       if (flight == nullptr || StateOfFlight(*flight) != DeliveryState::kHeld) continue;
       if (queue.progress.Return(held.offset, held.serial, context_.NowMs())) rules_.changes.Changed(queue);
@@ -289,9 +289,8 @@ SubscribedQueue* Remedies::Find(const Group& group, const OpenDelivery& delivery
       rules_.consumers.Find(group.definition.name, static_cast<uint32_t>(delivery.mark >> 32),
                             is_broadcast ? BroadcastInstances::IdOf(delivery.client_id) : 0);
   if (subscription == nullptr || subscription->topic_name() != delivery.topic) return nullptr;
-  if (delivery.queue < 0 || delivery.queue >= std::ssize(subscription->queues())) return nullptr;
-  SubscribedQueue* const queue = subscription->queues()[static_cast<size_t>(delivery.queue)].get();
-  if (!delivery.stored) return queue;
+  SubscribedQueue* const queue = subscription->queues().Find(delivery.queue);
+  if (queue == nullptr || !delivery.stored) return queue;
   // After a restore or a recovery, another message can have this offset.
   const std::optional<absl::Time> stored = StoreTimeOfOffset(context_, *queue, delivery.offset);
   return stored && absl::ToUnixMillis(*stored) == absl::ToUnixMillis(*delivery.stored) ? queue : nullptr;
@@ -338,11 +337,10 @@ bool Remedies::EndFetched(SubscribedQueue& queue, int64_t offset, Action action,
   }
   round->Begin();
   const Subscription& of = queue.subscription;
-  auto pass = [this, round, id = of.id, number = static_cast<size_t>(queue.queue.id.queue),
-               offset](const absl::Status& stored) {
+  auto pass = [this, round, id = of.id, number = queue.number, offset](const absl::Status& stored) {
     Subscription* const subscription = rules_.consumers.Find(id);
-    if (stored.ok() && subscription != nullptr && subscription->queues()[number]->progress.cursor() == offset)
-      Pass(*subscription->queues()[number], offset, index::Outcome::kDead);
+    if (stored.ok() && subscription != nullptr && subscription->queues().At(number).progress.cursor() == offset)
+      Pass(subscription->queues().At(number), offset, index::Outcome::kDead);
     round->End(stored);
   };
   rules_.failed_messages.SendBack(FailedMessage{.client = {},

@@ -277,6 +277,7 @@ void ShardState::AddEntry(index::QueueId id, const index::QueueEntry& entry, Cha
 void ShardState::Touch(Queue& queue, Changes& changes) {
   if (std::exchange(queue.touched, true)) return;
   touched_.push_back(&queue);
+  if (queue.next_in_index == 0) changes.first_used.push_back(queue.id);
   changes.grown.push_back(&queue);  // perhaps: messages may follow in this entry
 }
 
@@ -369,6 +370,7 @@ absl::Status ShardState::ApplyTopic(const log::AppliedRecord& record, Changes& c
     it = topics_.end();
   }
   if (it == topics_.end()) {
+    ForgetVoidLogged(definition.topic_id, SIZE_MAX);
     it = topics_.emplace(definition.name, std::make_unique<Topic>()).first;
     topics_by_id_[definition.topic_id] = it->second.get();
   }
@@ -417,26 +419,40 @@ void ShardState::RemoveQueues(uint32_t topic_id, LogPosition record, Changes& ch
 }
 
 void ShardState::RemoveRowsOfGroups(uint32_t topic_id, LogPosition record) {
-  constexpr size_t kMostGroupsAtOnce = 64;
-  const auto first = logged_groups_.lower_bound({topic_id, ""});
-  auto last = first;
+  constexpr size_t kMostGroupsAtOnce = index::SubscriptionTable::kMostRemovedAtOnce;
   std::vector<std::string> groups;
-  for (; last != logged_groups_.end() && last->first == topic_id; ++last) groups.push_back(last->second);
-  const std::vector<index::SubscriptionId> subscribed = subscriptions_.OfTopic(topic_id);
-  if (std::max(groups.size(), subscribed.size()) <= kMostGroupsAtOnce) {
+  for (auto it = logged_groups_.lower_bound({topic_id, ""}); it != logged_groups_.end() && it->first == topic_id && groups.size() <= kMostGroupsAtOnce; ++it) groups.push_back(it->second);
+  if (groups.size() <= kMostGroupsAtOnce && !subscriptions_.IsCrowded(topic_id)) {
     subscriptions_.RemoveTopic(topic_id, batch_);
     for (const std::string& group : groups) EraseLoggedOf(group, topic_id);
     return;
   }
   deleted_topic_rows_.Mark(topic_id, record, batch_);
-  for (const index::SubscriptionId& id : subscribed) subscriptions_.Forget(id);
-  logged_groups_.erase(first, last);
-  for (const std::string& group : groups) {
-    const auto begin = logged_progress_.lower_bound({group, {topic_id, 0}, "", 0});
-    auto end = begin;
-    while (end != logged_progress_.end() && end->first.queue.topic_id == topic_id && end->first.group == group) ++end;
-    logged_progress_.erase(begin, end);
+  subscriptions_.VoidTopic(topic_id, record);
+  void_logged_.insert(topic_id);
+}
+
+void ShardState::ForgetVoidLogged(uint32_t topic_id, size_t most_rows) {
+  if (!void_logged_.contains(topic_id)) return;
+  auto group = logged_groups_.lower_bound({topic_id, ""});
+  for (size_t rows = 0; group != logged_groups_.end() && group->first == topic_id; group = logged_groups_.erase(group)) {
+    if (rows >= most_rows) return;
+    auto row = logged_progress_.lower_bound({group->second, {topic_id, 0}, "", 0});
+    for (; row != logged_progress_.end() && row->first.queue.topic_id == topic_id && row->first.group == group->second; ++rows) row = logged_progress_.erase(row);
   }
+  void_logged_.erase(topic_id);
+}
+
+absl::Status ShardState::RemoveSomeRowsOfDeletedTopics() {
+  constexpr size_t kRowsAtOnce = 256;
+  if (subscriptions_.has_void_rows()) {
+    subscriptions_.ForgetSomeVoid();
+  } else if (!void_logged_.empty()) {
+    ForgetVoidLogged(*void_logged_.begin(), kRowsAtOnce);
+  } else {
+    return deleted_topic_rows_.RemoveSome();
+  }
+  return absl::OkStatus();
 }
 
 void ShardState::RemoveTopic(absl::btree_map<std::string, std::unique_ptr<Topic>>::iterator topic, LogPosition record, Changes& changes) {
@@ -538,6 +554,7 @@ absl::Status ShardState::ApplyProgress(const log::AppliedRecord& record) {
   for (const std::string_view bytes : entries) {
     FULMAR_ASSIGN_OR_RETURN(const index::QueueProgress progress, index::DecodeProgress(bytes));
     const ProgressId id = IdOf(progress);
+    ForgetVoidLogged(progress.topic_id, SIZE_MAX);
     if (progress.replaces_changes) {
       const auto first = logged_progress_.lower_bound({id.group, id.queue, id.instance, 1});
       const auto last = logged_progress_.lower_bound({id.group, id.queue, id.instance, progress.sequence});
@@ -658,7 +675,7 @@ uint64_t ShardState::log_identity() const { return keys_.empty() ? 0 : IdentityO
 absl::StatusOr<index::QueueProgress> ShardState::ReadLoggedProgress(const ProgressId& id) const {
   common::CountVisits(common::kVisitsPerLookUp);
   const std::optional<std::string> value = kv_.Get(KeyOf(id));
-  if (!value) return absl::NotFoundError(absl::StrCat("no logged progress of group '", id.group, "'"));
+  if (!value || void_logged_.contains(id.queue.topic_id)) return absl::NotFoundError(absl::StrCat("no logged progress of group '", id.group, "'"));
   FULMAR_ASSIGN_OR_RETURN(const index::Stored stored, index::DecodeStored(*value));
   return index::DecodeProgress(stored.body);
 }
@@ -677,7 +694,7 @@ std::vector<std::pair<log::RecordType, std::string>> ShardState::SnapshotsBelow(
     if (topic->copy < position && !topic->deleting) add(log::RecordType::kTopicCopy, EncodeTopicCopy(topic->definition));
   };
   const auto add_subscription = [&](const index::SubscriptionId& id, const index::SubscriptionTable::Row& row) {
-    if (row.position < position && !IsEnding(id)) add(log::RecordType::kSubscriptionCopy, index::Encode(row.definition));
+    if (row.position < position && !IsEnding(id) && !subscriptions_.IsVoid(row)) add(log::RecordType::kSubscriptionCopy, index::Encode(row.definition));
   };
   const auto add_queue = [&](index::QueueId id, const std::unique_ptr<Queue>& queue) {
     if (!queue->stored || queue->newest_record >= position) return;
@@ -686,7 +703,7 @@ std::vector<std::pair<log::RecordType, std::string>> ShardState::SnapshotsBelow(
     if (topic == topics_by_id_.end() || !topic->second->deleting) add(log::RecordType::kQueueCounters, EncodeCountersRecord({id, queue->counters}));
   };
   const auto add_progress = [&](const ProgressId& id, const LoggedProgress& logged) {
-    if (logged.position >= position || is_stored(id, logged.sequence)) return;
+    if (logged.position >= position || void_logged_.contains(id.queue.topic_id) || is_stored(id, logged.sequence)) return;
     common::CountVisits(common::kVisitsPerLookUp);
     const std::optional<std::string> value = kv_.Get(KeyOf(id));
     if (!value) return;

@@ -111,6 +111,7 @@ struct Group {
 // What one Apply() changed, for those who wait.
 struct Changes {
   std::vector<Queue*> grown;                                       // more can be delivered
+  std::vector<index::QueueId> first_used;                          // they have got their first message
   std::vector<std::pair<Queue*, int64_t>> moved;                   // their first messages are gone, beginning with this offset
   std::vector<std::string> topics, groups;                         // copies made or changed
   std::vector<uint32_t> retention;                                 // ids of the topics whose rules of retention have changed
@@ -241,7 +242,10 @@ class ShardState {
   std::vector<std::pair<log::RecordType, std::string>> SnapshotsBelow(
       LogPosition position, SnapshotPlace& at, absl::FunctionRef<bool(const ProgressId&, uint64_t sequence)> is_stored) const;
 
-  DeletedTopicRows& deleted_topic_rows() { return deleted_topic_rows_; }
+  // What the groups of a crowded topic have here is void when that is deleted, and is removed in slices: from memory, and then from the index.
+  bool HasRowsOfDeletedTopics() const { return !deleted_topic_rows_.empty(); }
+  // Errors: DataLoss.
+  absl::Status RemoveSomeRowsOfDeletedTopics();
 
   // The leader starts to give offsets.
   void ResetProjections();
@@ -289,6 +293,8 @@ class ShardState {
   bool HasOtherName(const index::TopicDefinition& topic) const;
   void RemoveQueues(uint32_t topic_id, LogPosition record, Changes& changes);
   void RemoveTopic(absl::btree_map<std::string, std::unique_ptr<Topic>>::iterator topic, LogPosition record, Changes& changes);
+  // All must be forgotten before anything new comes under that id.
+  void ForgetVoidLogged(uint32_t topic_id, size_t most_rows);
   absl::Status ApplyTopicDeleted(const log::AppliedRecord& record, Changes& changes);
   absl::Status ApplyGroup(const log::AppliedRecord& record, Changes& changes);
   absl::Status ApplyGroupDeleted(const log::AppliedRecord& record, Changes& changes);
@@ -329,6 +335,7 @@ class ShardState {
   absl::btree_map<uint8_t, KeyCopy> keys_;
   common::GrowingMap<ProgressId, LoggedProgress> logged_progress_;
   absl::btree_set<std::pair<uint32_t, std::string>> logged_groups_;  // topic id and group of those rows
+  absl::btree_set<uint32_t> void_logged_;                            // deleted topics that still have some of them
   uint64_t definitions_version_ = 0;
   uint64_t groups_added_ = 0;
   absl::btree_set<std::string> deleting_groups_;

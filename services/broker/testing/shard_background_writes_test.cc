@@ -25,6 +25,8 @@ class BackgroundWritesTest : public ShardHeldTest {
     world.definitions.topics.at("news").version = 0;  // below those of updates
     world.definitions.groups["all"] = Broadcast();
     world.Start();
+    UseQueues(0, kQueues);
+    world.scheduler.RunFor(absl::Minutes(2));
     for (int64_t i = 0; i < kClients; ++i) ASSERT_TRUE(Receive(i).empty());
     world.scheduler.RunFor(absl::Seconds(5));
     ASSERT_EQ(Kept(), kClients * kQueues);
@@ -52,10 +54,22 @@ class BackgroundWritesTest : public ShardHeldTest {
       ASSERT_TRUE(world.Await(answer).ok());
     }
   }
+  // A group has progress only in queues that have had a message.
+  void UseQueues(int32_t from, int32_t end) {
+    for (int32_t queue = from; queue < end; ++queue) {
+      SendCommand command = ShardWorld::MakeSend("news", {"x"}, "");
+      command.is_classic = true;
+      command.queue = queue;
+      world.shard->Send(std::move(command), [](const auto& sent) { EXPECT_TRUE(sent.ok()) << sent.status(); });
+    }
+    world.scheduler.RunFor(absl::Milliseconds(10));
+  }
   void Widen() {
     index::TopicDefinition wider = world.definitions.topics.at("news");
     wider.queues = 2 * kQueues;
     world.definitions.UpdateTopic(wider, [](const auto&) {});
+    world.scheduler.RunFor(absl::Milliseconds(10));
+    UseQueues(kQueues, 2 * kQueues);
   }
   void SkipAll(std::optional<absl::Status>& answer) {
     world.shard->ResetGroupOffset("all", "news", {.policy = OffsetPolicy::kEnd},
@@ -94,8 +108,10 @@ TEST_F(BackgroundWritesTest, AcknowledgementsPassAddedQueues) {
 }
 
 TEST_F(BackgroundWritesTest, AcknowledgementsPassAddedQueuesAlsoIfAllTheirClientsAskForMessages) {
+  index::GroupDefinition suspended = Broadcast();
+  suspended.suspended = true;  // so that nothing but their places has to be written
+  world.definitions.UpdateGroup(suspended, [](const auto&) {});
   Widen();
-  world.scheduler.RunFor(absl::Milliseconds(10));
 
   for (int64_t i = 0; i < kClients; ++i) {
     world.shard->Receive(world.MakeReceive("news", "all", {.client = {.client_id = absl::StrCat("host-", i, "@1")}}),

@@ -71,6 +71,14 @@ class ShardStepsTest : public ShardHeldTest {
       ASSERT_TRUE(world.Await(answer).ok()) << answer->status();
     }
   }
+  // A group has progress only in queues that have had a message.
+  void UseQueues(const std::string& topic, int32_t from, int32_t end) {
+    for (int32_t queue = from; queue < end; ++queue) {
+      SendCommand command = MakeBatch(topic, {}, 1);
+      command.queue = queue;
+      world.shard->Send(std::move(command), [](const auto& sent) { EXPECT_TRUE(sent.ok()) << sent.status(); });
+    }
+  }
   // Lets what is due happen, and seals the segments. Returns a position after all that was stored before.
   LogPosition Seal() {
     world.scheduler.RunFor(absl::Seconds(1));
@@ -438,6 +446,72 @@ TEST_F(CrowdedTopicTest, ItsRowsGoInSlicesAfterItsDeletionAlsoAcrossACrash) {
   EXPECT_EQ(Rows("u"), 0);
 }
 
+TEST_F(CrowdedTopicTest, ItsDeletionTakesBoundedStepsAndEndsItsReceivesAtOnce) {
+  Begin();
+  std::optional<absl::Status> answer;
+  world.shard->Receive(world.MakeReceive("crowded", absl::StrCat("g", kGroups - 1), {.wait = absl::Seconds(20)}),
+                       [&answer](const auto& result) { answer = result.status(); });
+  world.scheduler.RunFor(absl::Seconds(1));
+
+  world.definitions.DeleteTopic("crowded", [](const auto&) {});
+  ExpectBoundedSteps(absl::Seconds(5));
+
+  EXPECT_TRUE(answer.has_value() && absl::IsNotFound(*answer));
+  EXPECT_EQ(world.progress.kept.size(), 1u);  // of the other topic
+  EXPECT_EQ(Rows("s"), 1);
+}
+
+TEST_F(CrowdedTopicTest, ItsLastGroupKeepsTheFilterOfAnAbsentMemberIfItComesBackBeforeTheSlicesHaveReachedIt) {
+  Begin();
+  const std::string last = absl::StrCat("g", kGroups - 1);
+  const auto member = [](const char* tag) {
+    return ReceiveCommand{.client = {.client_id = tag}, .filter = Filter::Parse(FilterKind::kTag, tag).value()};
+  };
+  ASSERT_FALSE(world.Receive("crowded", last, member("red")).ok());
+
+  world.definitions.DeleteTopic("crowded", [](const auto&) {});
+  ASSERT_TRUE(world.scheduler.RunUntil([this] { return Rows("u") > 0; }, absl::Seconds(5)));
+  world.shard->Receive(world.MakeReceive("crowded", last, member("blue")), [](const auto&) {});
+  ASSERT_TRUE(world.Send("crowded", {"for red"}, "red").ok());
+  ASSERT_FALSE(world.Receive("crowded", last, member("blue")).ok());
+
+  EXPECT_TRUE(world.Receive("crowded", last, member("red")).ok());
+}
+
+TEST_F(CrowdedTopicTest, AChangeOfItsTypeTakesBoundedStepsAndHoldsForAReceiveThatComesAtOnce) {
+  Begin();
+  index::TopicDefinition changed = world.definitions.topics.at("crowded");
+  changed.type = index::TopicType::kFifo;
+
+  world.definitions.UpdateTopic(changed, [](const auto&) {});
+  EXPECT_LE(Watch(absl::Seconds(1)).visits, 2 * kMostVisits);
+  world.shard->Send(ShardWorld::MakeFifo("crowded", {"a-1", "a-2"}), [](const auto&) {});
+
+  const auto got = world.Receive("crowded", absl::StrCat("g", kGroups - 1),
+                                 {.max_messages = 2, .auto_renew = true, .wait = absl::Seconds(5)});
+  EXPECT_EQ(got.value().size(), 1u);
+}
+
+TEST_F(ShardStepsTest, AGroupHasProgressOnlyInQueuesThatHaveHadAMessage) {
+  Topic("wide", index::TopicType::kNormal).queues = 1024;
+  world.definitions.groups["g"] = {.name = "g", .from = index::StartFrom::kLatest, .created = world.clock.Now()};
+  world.Start();
+  ASSERT_FALSE(world.Receive("wide", "g").ok());
+  world.scheduler.RunFor(absl::Seconds(1));
+  EXPECT_EQ(world.progress.kept.size(), 1u);
+  EXPECT_EQ(world.Group("g").value().queues.size(), 1024u);
+
+  UseQueues("wide", 700, 702);
+  world.scheduler.RunFor(absl::Seconds(1));
+  EXPECT_EQ(world.progress.kept.size(), 3u);
+  world.Kill();
+  world.Start();
+  UseQueues("wide", 5, 6);
+  world.scheduler.RunFor(absl::Seconds(1));
+
+  EXPECT_EQ(world.Drain("wide", "g").size(), 3u);
+}
+
 TEST_F(CrowdedTopicTest, ASendDoesNotVisitGroupsThatWaitForNothing) {
   Begin();
   std::optional<absl::StatusOr<std::vector<Delivered>>> answer;
@@ -460,6 +534,8 @@ TEST_F(CrowdedTopicTest, AChangeReachesAllItsGroupsInBoundedSteps) {
   world.definitions.UpdateTopic(changed, [](const auto&) {});
 
   EXPECT_LE(Watch(absl::Seconds(5)).visits, 2 * kMostVisits);  // five walks begin, whatever the number of groups is
+  UseQueues("crowded", changed.queues - 1, changed.queues);
+  ExpectBoundedSteps(absl::Seconds(5));
   const auto is_added = [&changed](const auto& one) { return one.second.queue == changed.queues - 1; };
   EXPECT_EQ(std::ranges::count_if(world.progress.kept, is_added), kGroups);
 }
@@ -1200,6 +1276,29 @@ TEST_F(GroupStepsTest, ANewLeaderAdoptsAllProgressInBoundedSteps) {
   EXPECT_EQ(Lag(), kGroups);
 }
 
+TEST_F(GroupStepsTest, ANewLeaderServesAGroupThatWaitsBeforeItHasAdoptedTheOthers) {
+  const std::string group = "g999", topic = "t49";  // the last in the order of names
+  world.progress.away = true;
+  ChangeLeader();
+  ASSERT_TRUE(world.scheduler.RunUntil([this] { return world.shard->HoldsLease(); }, absl::Seconds(5)));
+  std::optional<bool> had_all;
+  const auto on_ack = [&](const absl::StatusOr<std::vector<absl::Status>>& acked) {
+    EXPECT_TRUE(acked.value().at(0).ok());
+    world.shard->Status([&had_all](const auto& status) { had_all = status.value().serving; });
+  };
+
+  world.shard->Receive(world.MakeReceive(topic, group, {.wait = absl::Seconds(20)}), [&](const auto& got) {
+    AckCommand ack{.client = {}, .topic = topic, .group = group, .entries = {}};
+    ack.entries.push_back({got.value().at(0).receipt_handle, ""});
+    world.shard->Ack(std::move(ack), on_ack);
+  });
+  world.progress.away = false;
+  ExpectBoundedSteps();
+
+  EXPECT_EQ(had_all, false);
+  EXPECT_EQ(Lag(), kGroups - 1);
+}
+
 TEST_F(GroupStepsTest, ANewLeaderWritesOnlyWhatChangesAlsoIfThatBeginsAtOnce) {
   world.definitions.misses_reminders = true;  // so that the answer to one comes after the first write
   ChangeLeader();
@@ -1401,6 +1500,8 @@ TEST_F(BroadcastStepsTest, AllClientsGetAddedQueuesInBoundedSteps) {
 
   world.definitions.UpdateTopic(wider, [](const auto&) {});
   ExpectBoundedSteps();
+  UseQueues("news", 0, 2 * kQueues);
+  ExpectBoundedSteps();
 
   EXPECT_GE(world.progress.kept.size(), 2 * kClients * kQueues);
 }
@@ -1410,6 +1511,8 @@ TEST_F(BroadcastStepsTest, ALeaderThatIsToHandOverServesOnWhileItWritesAddedQueu
   index::TopicDefinition wider = world.definitions.topics.at("news");
   wider.queues = 2 * kQueues;
   world.definitions.UpdateTopic(wider, [](const auto&) {});
+  world.scheduler.RunFor(absl::Milliseconds(100));
+  UseQueues("news", kQueues, 2 * kQueues);
   world.scheduler.RunFor(absl::Milliseconds(100));
   Shard& before = *world.shard;
   bool has_served = false;
