@@ -78,7 +78,6 @@ fulmar_library(fulmar_classic_consume
     admin/admin_member_calls.cc
     admin/admin_reset_calls.cc
     consume/assignment_calls.cc
-    consume/broadcast_bans.cc
     consume/consume_failures.cc
     consume/consume_locks.cc
     consume/consume_members.cc

@@ -12,13 +12,12 @@ import grpc_calls
 from classic_consumer import MAX_OFFSET, NOT_FOUND, NOTHING_NEW, PULL, QUERY_OFFSET, Consumer, messages_of
 from classic_groups import QUICK_RETENTION, await_oldest
 from classic_pop import POP
-from classic_port import NO_PERMISSION, SUCCESS
+from classic_port import SUCCESS
 from classic_producer import ROLLBACK, SEND, Producer, batch_of, text_of
 from classic_sends import COMPRESSED, in_ms
 from harness import ROOT, case, check, same, until
 
 UPDATE_TOPIC, SEARCH_OFFSET, UPDATE_GROUP, RESET, SEND_REPLY, PUSHED_REPLY = 17, 29, 200, 222, 325, 326
-GET_ALL_GROUPS, GET_GROUP = 201, 352
 LEVELS = "1s 90s 1d"
 HOUR_MS = 3_600_000
 PROBES = {}  # by the first three cells of a row, of whose names only the first counts
@@ -431,29 +430,7 @@ def _(trial, names):
     same(trial.update_group(retryQueueNums=2, attributes={}), (SUCCESS, ""))
 
 
-@probe("group", "honoured", "consumeBroadcastEnable")
-def _(trial, names):
-    def is_shown_enabled():
-        same(trial.client.ask(GET_GROUP, group=trial.group), (SUCCESS, ""))
-        alone = json.loads(trial.client.body)
-        same(trial.client.ask(GET_ALL_GROUPS), (SUCCESS, ""))
-        same(json.loads(trial.client.body)["subscriptionGroupTable"][trial.group], alone, "the group in the list")
-        return alone["consumeBroadcastEnable"]
-
-    trial.store()
-    same((trial.update_group(consumeBroadcastEnable=False), is_shown_enabled()), ((SUCCESS, ""), False))
-    member = Consumer(trial.server, trial.group, [trial.topic], broadcast=True).heartbeat()
-    member.start_pull(trial.topic, 0)
-    code, remark = member.answer()
-    check(code == NO_PERMISSION and "consumeBroadcastEnable=false" in remark, code, remark)
-    for kind in ({"client": "clustering"}, {"client": "lite", "broadcast": True, "lite": True}):
-        other = Consumer(trial.server, trial.group, [trial.topic], **kind).heartbeat()
-        same(len(other.pull(trial.topic, 0).messages), 1, kind)
-
-    same((trial.update_group(consumeBroadcastEnable=True), is_shown_enabled()), ((SUCCESS, ""), True))
-    until(lambda: member.pull(trial.topic, 0).messages, 30, "the running consumer may broadcast")
-
-
+@probe("group", "no effect", "consumeBroadcastEnable")
 @probe("group", "no effect", "consumeFromMinEnable")
 def _(trial, names):
     trial.store()

@@ -60,21 +60,6 @@ void ForEachListed(const Call& call, const char* name, std::function<void(nlohma
       std::move(reply));
 }
 
-void SetMark(const Core& core, index::DefinitionStore& definitions, std::string name, bool shall_exist,
-             index::DoneStatus done) {
-  auto stored = OnLoop<absl::Status>(core.loop, [done = std::move(done)](const absl::Status& status) mutable {
-    std::move(done)(absl::IsNotFound(status) ? absl::OkStatus() : status);
-  });
-  if (!shall_exist) return definitions.DeleteTopic(std::move(name), std::move(stored));
-  index::TopicDefinition mark;
-  mark.name = std::move(name);
-  mark.queues = 1;
-  definitions.EnsureTopic(std::move(mark),
-                          [stored = std::move(stored)](const absl::StatusOr<index::TopicDefinition>& made) mutable {
-                            stored(made.status());
-                          });
-}
-
 Answer ToolError(std::string remark) {
   return {.code = kSystemError, .remark = std::move(remark), .fields = {}, .body = {}};
 }

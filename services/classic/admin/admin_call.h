@@ -26,10 +26,6 @@ void OneAfterTheOther(size_t count, std::function<void(size_t, Reply)> step, Rep
 // The same for each entry of the list `name` in the request's body.
 void ForEachListed(const Call& call, const char* name, std::function<void(nlohmann::json, Reply)> step, Reply reply);
 
-// Makes or deletes a mark of index/notes/pop_marks.h. `done` runs on the loop.
-void SetMark(const Core& core, index::DefinitionStore& definitions, std::string name, bool shall_exist,
-             index::DoneStatus done);
-
 Answer JsonAnswer(const nlohmann::json& body);
 // With SYSTEM_ERROR, which tools take for "there is none", and which a registry does not repeat.
 Answer ToolError(std::string remark);

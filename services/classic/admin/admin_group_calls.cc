@@ -1,7 +1,6 @@
 #include "services/classic/admin/admin_group_calls.h"
 
 #include <algorithm>
-#include <functional>
 #include <memory>
 #include <string>
 #include <string_view>
@@ -20,7 +19,6 @@
 #include "services/common/base/errors.h"
 #include "services/common/base/status.h"
 #include "services/common/net/host_port.h"
-#include "services/index/notes/pop_marks.h"
 
 namespace fulmar::classic {
 namespace {
@@ -69,38 +67,30 @@ absl::Status CheckNameIn(const json& config) {
   return name.empty() ? errors::BadRequest("the group's configuration has no groupName") : index::CheckGroupName(name);
 }
 
-// Once the definition is stored, this stores what has no place in it, and answers.
-index::Done<GroupDefinition> FinishUpdate(const Core& core, index::DefinitionStore& definitions, const json& config,
-                                          Reply reply) {
-  const bool bans_broadcast = !Flag(config, "consumeBroadcastEnable", true);
-  return OnLoop<FoundGroup>(
-      core.loop, [&core, &definitions, bans_broadcast, reply = std::move(reply)](const FoundGroup& group) mutable {
-        if (!group.ok()) return std::move(reply)(ErrorAnswer(group.status()));
-        SetMark(core, definitions, index::BroadcastBanOf(group->name), bans_broadcast,
-                [&core, name = group->name, reply = std::move(reply)](const absl::Status& stored) mutable {
-                  if (!stored.ok()) return std::move(reply)(ErrorAnswer(stored));
-                  AnswerOnceGroupIsCurrent(core, name, std::move(reply));
-                });
-      });
+auto AnswerDefinition(const Core& core, Reply reply) {
+  return OnLoop<FoundGroup>(core.loop, [&core, reply = std::move(reply)](const FoundGroup& group) mutable {
+    if (!group.ok()) return std::move(reply)(ErrorAnswer(group.status()));
+    AnswerOnceGroupIsCurrent(core, group->name, std::move(reply));
+  });
 }
 
 void UpdateGroup(const Core& core, index::DefinitionStore& definitions, absl::StatusOr<json> config, Reply reply) {
   if (const absl::Status named = config.ok() ? CheckNameIn(*config) : config.status(); !named.ok())
     return std::move(reply)(ErrorAnswer(named));
   const std::string name = TextIn(*config, "groupName");
-  auto update = [&core, &definitions, name, config = *std::move(config),
-                 reply = std::move(reply)](const FoundGroup& known) mutable {
-    if (!known.ok() && !absl::IsNotFound(known.status())) return std::move(reply)(ErrorAnswer(known.status()));
-    GroupDefinition base = known.ok() ? *known : GroupDefinition();
-    base.name = name;
-    absl::StatusOr<GroupDefinition> wanted = WantedGroup(config, std::move(base));
-    if (!wanted.ok()) return std::move(reply)(ErrorAnswer(wanted.status()));
-    index::Done<GroupDefinition> finish = FinishUpdate(core, definitions, config, std::move(reply));
-    if (!known.ok()) return definitions.EnsureGroup(*std::move(wanted), std::move(finish));
-    if (*wanted == *known) return std::move(finish)(known);
-    definitions.UpdateGroup(*std::move(wanted), std::move(finish));
-  };
-  definitions.GetGroup(name, OnLoop<FoundGroup>(core.loop, std::move(update)));
+  definitions.GetGroup(name, OnLoop<FoundGroup>(core.loop, [&core, &definitions, name, config = *std::move(config),
+                                                            reply = std::move(reply)](const FoundGroup& known) mutable {
+                         if (!known.ok() && !absl::IsNotFound(known.status()))
+                           return std::move(reply)(ErrorAnswer(known.status()));
+                         GroupDefinition base = known.ok() ? *known : GroupDefinition();
+                         base.name = name;
+                         absl::StatusOr<GroupDefinition> wanted = WantedGroup(config, std::move(base));
+                         if (!wanted.ok()) return std::move(reply)(ErrorAnswer(wanted.status()));
+                         if (!known.ok())
+                           return definitions.EnsureGroup(*std::move(wanted), AnswerDefinition(core, std::move(reply)));
+                         if (*wanted == *known) return AnswerOnceGroupIsCurrent(core, known->name, std::move(reply));
+                         definitions.UpdateGroup(*std::move(wanted), AnswerDefinition(core, std::move(reply)));
+                       }));
 }
 
 void UpdateGroups(const Core& core, index::DefinitionStore& definitions, const Call& call, Reply reply) {
@@ -124,10 +114,10 @@ Answer NoSuchGroup(std::string_view group) {
   return ErrorAnswer(errors::ConsumerGroupNotFound(absl::StrCat("group '", group, "' does not exist")));
 }
 
-json ConfigOf(const GroupDefinition& group, bool may_broadcast) {
+json ConfigOf(const GroupDefinition& group) {
   json config = {{"groupName", group.name},
                  {"consumeEnable", !group.suspended},
-                 {"consumeBroadcastEnable", may_broadcast},
+                 {"consumeBroadcastEnable", true},
                  {"consumeMessageOrderly", group.order == index::DeliveryOrder::kFifo},
                  {"retryQueueNums", 1},
                  {"retryMaxTimes", group.retry.max_attempts - 1}};
@@ -138,67 +128,25 @@ json ConfigOf(const GroupDefinition& group, bool may_broadcast) {
   return config;
 }
 
-// Gets the configurations of some groups, by their names. Each takes a look-up of its ban, of which some run at once.
-class ReadingConfigs : public std::enable_shared_from_this<ReadingConfigs> {
- public:
-  using ToAnswer = std::function<Answer(const json& configs)>;
-
-  ReadingConfigs(const Core& core, index::DefinitionStore& definitions, std::vector<GroupDefinition> groups,
-                 ToAnswer to_answer, Reply reply)
-      : core_(core),
-        definitions_(definitions),
-        groups_(std::move(groups)),
-        to_answer_(std::move(to_answer)),
-        reply_(std::move(reply)) {}
-
-  void GoOn() {
-    constexpr size_t kAtOnce = 32;
-    for (; failure_.ok() && next_ < groups_.size() && open_ < kAtOnce; ++next_, ++open_) {
-      auto take = [self = shared_from_this(), number = next_](const Ban& ban) { self->Take(number, ban); };
-      definitions_.GetTopic(index::BroadcastBanOf(groups_[next_].name), OnLoop<Ban>(core_.loop, std::move(take)));
-    }
-    if (open_ == 0) std::move(reply_)(failure_.ok() ? to_answer_(configs_) : ErrorAnswer(failure_));
-  }
-
- private:
-  using Ban = absl::StatusOr<index::TopicDefinition>;
-
-  void Take(size_t number, const Ban& ban) {
-    if (!absl::IsNotFound(ban.status())) failure_.Update(ban.status());
-    configs_[groups_[number].name] = ConfigOf(groups_[number], /*may_broadcast=*/!ban.ok());
-    --open_;
-    GoOn();
-  }
-
-  const Core& core_;
-  index::DefinitionStore& definitions_;
-  const std::vector<GroupDefinition> groups_;
-  const ToAnswer to_answer_;
-  Reply reply_;
-  size_t next_ = 0, open_ = 0;
-  json configs_ = json::object();
-  absl::Status failure_;
-};
-
 void GetAllGroupConfigs(const Core& core, index::DefinitionStore& definitions, Reply reply) {
   using All = absl::StatusOr<std::vector<GroupDefinition>>;
-  definitions.ListGroups(OnLoop<All>(core.loop, [&core, &definitions, reply = std::move(reply)](All groups) mutable {
+  definitions.ListGroups(OnLoop<All>(core.loop, [reply = std::move(reply)](const All& groups) mutable {
     if (!groups.ok()) return std::move(reply)(ErrorAnswer(groups.status()));
-    const auto to_answer = [](const json& configs) { return JsonAnswer({{"subscriptionGroupTable", configs}}); };
-    std::make_shared<ReadingConfigs>(core, definitions, *std::move(groups), to_answer, std::move(reply))->GoOn();
+    json table = json::object();
+    for (const GroupDefinition& group : *groups) table[group.name] = ConfigOf(group);
+    std::move(reply)(JsonAnswer({{"subscriptionGroupTable", std::move(table)}}));
   }));
 }
 
 void GetGroupConfig(const Core& core, index::DefinitionStore& definitions, const Call& call, Reply reply) {
   absl::StatusOr<std::string> name = call.fields().Required("group");
   if (!name.ok()) return std::move(reply)(ErrorAnswer(name.status()));
-  auto read = [&core, &definitions, name = *name, reply = std::move(reply)](const FoundGroup& group) mutable {
-    if (absl::IsNotFound(group.status())) return std::move(reply)(NoSuchGroup(name));
-    if (!group.ok()) return std::move(reply)(ErrorAnswer(group.status()));
-    const auto to_answer = [](const json& configs) { return JsonAnswer(configs.front()); };
-    std::make_shared<ReadingConfigs>(core, definitions, std::vector{*group}, to_answer, std::move(reply))->GoOn();
-  };
-  definitions.GetGroup(*name, OnLoop<FoundGroup>(core.loop, std::move(read)));
+  definitions.GetGroup(
+      *name, OnLoop<FoundGroup>(core.loop, [name = *name, reply = std::move(reply)](const FoundGroup& group) mutable {
+        if (absl::IsNotFound(group.status())) return std::move(reply)(NoSuchGroup(name));
+        if (!group.ok()) return std::move(reply)(ErrorAnswer(group.status()));
+        std::move(reply)(JsonAnswer(ConfigOf(*group)));
+      }));
 }
 
 // ---- progress

@@ -84,11 +84,19 @@ void SetMode(const Core& core, index::DefinitionStore& definitions, const Client
              Reply reply) {
   const absl::StatusOr<WantedMode> wanted = ModeIn(call);
   if (!wanted.ok()) return std::move(reply)(ErrorAnswer(wanted.status()));
-  SetMark(core, definitions, index::PopMarkOf(wanted->group, wanted->topic), wanted->pops,
-          [&clients, group = wanted->group, reply = std::move(reply)](const absl::Status& status) mutable {
-            if (status.ok()) MakeMembersAsk(clients, group);
-            std::move(reply)(ErrorAnswer(status));
-          });
+  auto stored = OnLoop<absl::Status>(
+      core.loop, [&clients, group = wanted->group, reply = std::move(reply)](const absl::Status& status) mutable {
+        if (status.ok()) MakeMembersAsk(clients, group);
+        std::move(reply)(absl::IsNotFound(status) ? Answer() : ErrorAnswer(status));
+      });
+  index::TopicDefinition mark;
+  mark.name = index::PopMarkOf(wanted->group, wanted->topic);
+  mark.queues = 1;
+  if (!wanted->pops) return definitions.DeleteTopic(mark.name, std::move(stored));
+  definitions.EnsureTopic(std::move(mark),
+                          [stored = std::move(stored)](const absl::StatusOr<index::TopicDefinition>& made) mutable {
+                            stored(made.status());
+                          });
 }
 
 }  // namespace

@@ -19,8 +19,6 @@ class ConsumeCalls {
     AddFailureHandler(calls);
   }
 
-  void ObeyBansIn(index::DefinitionStore& definitions) { pull_.ObeyBansIn(definitions); }
-
  private:
   ConsumeMembers members_;
   ConsumePull pull_;

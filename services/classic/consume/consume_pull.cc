@@ -75,7 +75,7 @@ const Subscription* AnnouncedBy(const ConsumerGroup* member, std::string_view to
 ConsumePull::ConsumePull(Calls& calls) : core_(calls.core()) {
   calls.AddWatcher(*this);
   for (const RequestCode code : {kPullMessage, kLitePullMessage}) {
-    calls.Add(code, [this](Call call, Reply reply) { PullUnlessBanned(std::move(call), std::move(reply)); });
+    calls.Add(code, [this](Call call, Reply reply) { Pull(std::move(call), std::move(reply)); });
   }
 }
 
@@ -177,18 +177,6 @@ absl::StatusOr<broker::PullCommand> ConsumePull::ToCommand(const Call& call, con
   command.refuse_outside = true;
   if (command.offset < 0) return errors::IllegalOffset(absl::StrCat("queueOffset ", command.offset, " is negative"));
   return command;
-}
-
-// As in RocketMQ, the ban is only for pulls that rely on the heartbeat for their filter, which push consumers do.
-void ConsumePull::PullUnlessBanned(Call call, Reply reply) {
-  const ConsumerGroup* const member = FindGroup(*call.session, call.fields().Text("consumerGroup"));
-  const bool may_be_banned = bans_ && member != nullptr && member->is_broadcast &&
-                             (call.fields().NumberOr("sysFlag", 0).value_or(0) & kHasFilter) == 0;
-  if (!may_be_banned) return Pull(std::move(call), std::move(reply));
-  bans_->Check(member->name, [this, call = std::move(call), reply = std::move(reply)](const absl::Status& may) mutable {
-    if (!may.ok()) return std::move(reply)(ErrorAnswer(may));
-    Pull(std::move(call), std::move(reply));
-  });
 }
 
 void ConsumePull::Pull(Call call, Reply reply) {

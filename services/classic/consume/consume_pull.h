@@ -8,7 +8,6 @@
 #include "absl/container/flat_hash_map.h"
 #include "services/broker/filter/filter_cache.h"
 #include "services/classic/base/calls.h"
-#include "services/classic/consume/broadcast_bans.h"
 
 namespace fulmar::classic {
 
@@ -17,9 +16,6 @@ namespace fulmar::classic {
 class ConsumePull final : public ConsumerWatcher {
  public:
   explicit ConsumePull(Calls& calls);
-
-  // From now on, members of a group that forbids broadcast are refused. Borrows: the definitions.
-  void ObeyBansIn(index::DefinitionStore& definitions) { bans_.emplace(core_, definitions); }
 
   // Pulls that wait with a filter which the client has changed are answered, and the client repeats them.
   void OnHeartbeat(Session& session) override;
@@ -40,7 +36,6 @@ class ConsumePull final : public ConsumerWatcher {
 
   // Returns whether its filter was changed meanwhile.
   bool Close(const Session* session, broker::ReceiveId id);
-  void PullUnlessBanned(Call call, Reply reply);
   void Pull(Call call, Reply reply);
   // `member` and `announced`: what the last heartbeat says of the pull's group and topic; null: nothing.
   absl::StatusOr<broker::PullCommand> ToCommand(const Call& call, const ConsumerGroup* member,
@@ -50,7 +45,6 @@ class ConsumePull final : public ConsumerWatcher {
                                                          const Subscription* known, bool is_in_request);
 
   const Core& core_;
-  std::optional<BroadcastBans> bans_;
   broker::FilterCache filters_;
   absl::flat_hash_map<const Session*, OpenPulls> open_;
   std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);

@@ -119,7 +119,6 @@ void ClassicEdge::Administer(index::DefinitionStore& definitions, const ShardMet
   classic::AddLookupCalls(calls_, definitions);
   classic::AddAdminMemberCalls(calls_, definitions, clients_);
   classic::AddAssignmentCalls(calls_, definitions);
-  consume_.ObeyBansIn(definitions);
   classic::AddAdminBrokerCalls(calls_, *metrics.traffic(), WatchBrokerFacts(process_, core, metrics.traffic()));
 }
 

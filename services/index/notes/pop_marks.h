@@ -27,10 +27,6 @@ inline std::string PopMarkOf(std::string_view group, std::string_view topic) {
   return absl::StrCat(kPopMarkPrefix, GroupInPopMark(group), TopicInPopMark(topic));
 }
 
-// While this one exists, the group's classic consumers must not broadcast. It is the mark for a topic without a name,
-// so that every version hides it, and deletes it with the group.
-inline std::string BroadcastBanOf(std::string_view group) { return PopMarkOf(group, ""); }
-
 }  // namespace fulmar::index
 
 #endif  // FULMAR_INDEX_POP_MARKS_H_
