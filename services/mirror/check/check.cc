@@ -85,8 +85,7 @@ void Describe(const SourceCluster& cluster, CheckResult& result) {
   if (std::ranges::any_of(cluster.plan.groups, bans_broadcast))
     result.findings.insert(
         GoodToKnow("consumeBroadcastEnable",
-                   "some groups forbid broadcast, as mqadmin does by default; definitions cannot say "
-                   "that, so it holds only for groups that the mirror or mqadmin creates"));
+                   "some groups forbid broadcast, as mqadmin does by default; Fulmar lets every group broadcast"));
   // The mirror copies no traces, but clients go on sending them.
   Plan defined = cluster.plan;
   if (cluster.AnyHas("traceTopicEnable")) defined.topics["RMQ_SYS_TRACE_TOPIC"].queues.insert(SourceQueue());
