@@ -235,7 +235,7 @@ class ShardInspector final : public Inspector {
     AddHeldFronts(subscription, reading);
     if (detail == Detail::kCounters) return;
     for (Front& front : reading.fronts) {
-      const Queue& queue = subscription.queues()[static_cast<size_t>(front.message.queue)]->queue;
+      const Queue& queue = subscription.queues().At(front.message.queue).queue;
       front.message.stored = StoreTimeAt(queue, front.message.offset).value_or(context_.env.clock.Now());
     }
   }

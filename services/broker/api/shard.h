@@ -92,7 +92,7 @@ struct EndTransactionCommand {
   ClientRef client;
   std::string topic, transaction_id;
   Resolution resolution = Resolution::kUnknown;
-  std::optional<HalfByNumber> by_number;  // instead of topic and transaction id
+  std::optional<HalfByNumber> by_number;  // instead of the topic; `transaction_id` then holds the id of the message
 };
 
 struct ReceiveCommand {

@@ -20,7 +20,7 @@ std::optional<LentQueue> LentQueueOf(const ShardState::ProgressId& id) {
 absl::btree_map<LentQueue, LoanNote> LoanNotes::Start() {
   unwritten_.clear();
   absl::btree_map<LentQueue, LoanNote> notes;
-  for (const ShardState::ProgressId& id : context_.state.LoggedProgressOf(/*topic_id=*/0)) {
+  for (const ShardState::ProgressId& id : context_.state.LoggedNotes()) {
     const std::optional<LentQueue> queue = LentQueueOf(id);
     if (!queue) continue;
     sequence_ = std::max(sequence_, context_.state.logged_progress().at(id).sequence);

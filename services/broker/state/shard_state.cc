@@ -147,7 +147,8 @@ void ShardState::EraseLoggedOf(const std::string& group, uint32_t topic_id) {
   logged_groups_.erase({topic_id, from.group});
 }
 
-std::vector<ShardState::ProgressId> ShardState::LoggedProgressOf(uint32_t topic_id) const {
+std::vector<ShardState::ProgressId> ShardState::LoggedNotes() const {
+  constexpr uint32_t topic_id = 0;
   std::vector<ProgressId> ids;
   for (auto group = logged_groups_.lower_bound({topic_id, ""}); group != logged_groups_.end() && group->first == topic_id; ++group) {
     for (auto row = logged_progress_.lower_bound({group->second, {topic_id, 0}, "", 0});

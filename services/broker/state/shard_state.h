@@ -225,7 +225,7 @@ class ShardState {
   };
   const common::GrowingMap<ProgressId, LoggedProgress>& logged_progress() const { return logged_progress_; }
   // Those rows that have this topic id.
-  std::vector<ProgressId> LoggedProgressOf(uint32_t topic_id) const;
+  std::vector<ProgressId> LoggedNotes() const;  // the rows that belong to no topic
   absl::StatusOr<index::QueueProgress> ReadLoggedProgress(const ProgressId& id) const;
 
   // Records that say again everything whose newest record lies below `position`; in the order in which they must be appended.

@@ -53,15 +53,15 @@ void IssuerKeys::AskAgain(const std::string& issuer) {
   FetchAtLocked(std::max(clock_.Steady(), found->second->began + kLeastPause), found->second);
 }
 
-std::vector<std::string> IssuerKeys::Problems() const {
+std::vector<std::pair<std::string, std::string>> IssuerKeys::Problems() const {
   absl::MutexLock lock(&mutex_);
-  std::vector<std::string> problems;
+  std::vector<std::pair<std::string, std::string>> problems;
   for (const auto& [name, state] : states_) {
     const Known& known = state->known;
     if (!known.problem.ok()) {
-      problems.push_back(absl::StrCat(name, ": ", known.problem.message()));
+      problems.emplace_back(name, known.problem.message());
     } else if (known.keys != nullptr && known.keys->empty()) {
-      problems.push_back(absl::StrCat(name, ": it publishes none"));
+      problems.emplace_back(name, "it publishes none");
     }
   }
   return problems;

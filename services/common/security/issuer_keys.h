@@ -58,8 +58,8 @@ class IssuerKeys {
   void AskAgain(const std::string& issuer);
   // Grows whenever the keys of an issuer have changed.
   uint64_t version() const { return version_.load(std::memory_order_acquire); }
-  // "NAME: why" for each issuer whose last fetch has failed.
-  std::vector<std::string> Problems() const;
+  // The name and the reason for each issuer whose last fetch has failed.
+  std::vector<std::pair<std::string, std::string>> Problems() const;
 
  private:
   struct State {

@@ -238,7 +238,7 @@ TEST_F(TokensTest, KnownKeysCountWhileTheIssuerIsAwayAndThatIsSaid) {
 
   EXPECT_TRUE(With(json::object()).CheckKnown().ok());
   EXPECT_TRUE(absl::IsUnavailable(Bearer(SigningKey::Elliptic("next").Sign(Claims())).CheckKnown()));
-  EXPECT_THAT(control_.issuer_keys().Problems(), ElementsAre("company: no answer"));
+  EXPECT_THAT(control_.issuer_keys().Problems(), ElementsAre(::testing::Pair("company", "no answer")));
   EXPECT_THAT(metrics_.Render(), HasSubstr("fulmar_security_issuer_away{issuer=\"company\"} 1"));
 
   is_away_ = false;
@@ -250,7 +250,7 @@ TEST_F(TokensTest, AnIssuerThatPublishesNoKeyIsAProblem) {
   documents_[kKeysUrl] = R"({"keys": []})";
   scheduler_.RunFor(IssuerKeys::kRefreshPeriod);
 
-  EXPECT_THAT(control_.issuer_keys().Problems(), ElementsAre("company: it publishes none"));
+  EXPECT_THAT(control_.issuer_keys().Problems(), ElementsAre(::testing::Pair("company", "it publishes none")));
 }
 
 TEST_F(TokensTest, AnAnswerWithoutUsableKeysChangesNothing) {
@@ -260,7 +260,7 @@ TEST_F(TokensTest, AnAnswerWithoutUsableKeysChangesNothing) {
     scheduler_.RunFor(IssuerKeys::kRefreshPeriod);
 
     EXPECT_TRUE(With(json::object()).CheckKnown().ok());
-    EXPECT_THAT(control_.issuer_keys().Problems(), ElementsAre(HasSubstr(kKeysUrl)));
+    EXPECT_THAT(control_.issuer_keys().Problems(), ElementsAre(::testing::Pair("company", HasSubstr(kKeysUrl))));
   }
 }
 
@@ -313,7 +313,8 @@ TEST_F(TokensTest, ADiscoveryDocumentOfAnotherIssuerOrWithoutTlsGivesNoKeys) {
     Use(kFileWithIssuer);
 
     EXPECT_FALSE(With(json::object()).CheckKnown().ok());
-    EXPECT_THAT(control_.issuer_keys().Problems(), ElementsAre(HasSubstr(kDiscoveryUrl)));
+    EXPECT_THAT(control_.issuer_keys().Problems(),
+                ElementsAre(::testing::Pair(::testing::_, HasSubstr(kDiscoveryUrl))));
   }
 }
 

@@ -333,10 +333,8 @@ std::vector<Process::Warning> Process::Warnings() const {
     absl::MutexLock lock(&mutex_);
     if (!storage_problem_.empty()) warnings.push_back({Reason::kStorageFails, storage_problem_});
   }
-  for (const std::string& problem : access_.issuer_keys().Problems()) {
-    const std::pair<std::string, std::string> name_and_why = absl::StrSplit(problem, absl::MaxSplits(": ", 1));
-    warnings.push_back({Reason::kIssuerAway, name_and_why.second, name_and_why.first});
-  }
+  for (const auto& [issuer, why] : access_.issuer_keys().Problems())
+    warnings.push_back({Reason::kIssuerAway, why, issuer});
   if (const auto acl = access_.acl(); acl != nullptr && !acl->warnings().empty()) {
     const size_t more = acl->warnings().size() - 1;
     const std::string others = more == 0 ? "" : absl::StrCat(" (and ", more, " more)");
