@@ -126,7 +126,7 @@ def _(context):
         tab.page.route("**/ResetGroupOffset", consume_one_more)
         tab.click("Replay 20 messages")
         tab.sees("The group has moved.")
-        until(lambda: server.metric("fulmar_broker_acknowledged_total") == 42, 30, "all of them twice")
+        until(lambda: server.metric('fulmar_broker_acknowledged_total{group="billing"') == 42, 30, "all of them twice")
 
 
 @case("preview: skipping everything also skips the retries")
