@@ -94,7 +94,7 @@ class HttpServer::Connection final : public Exchange,
   }
 
   void Refuse(const absl::Status& why, std::optional<int> http_status) override {
-    Answer(server_.options_.error_response(why, http_status));
+    Answer(ErrorResponse(why, http_status));
   }
 
   void AtEnd(absl::AnyInvocable<void(bool) &&> then) override {
@@ -203,10 +203,16 @@ class HttpServer::Connection final : public Exchange,
              absl::StrCat(server_.options_.name, " has no memory for so much now; ask for less, or try again later")),
          429);
   }
+  Response ErrorResponse(const absl::Status& why, std::optional<int> http_status) {
+    Response response = server_.options_.error_response(why, http_status);
+    if (server_.options_.on_refusal != nullptr) server_.options_.on_refusal(head_, why, response.status);
+    return response;
+  }
+
   // The server answers in the handler's place.
   void Fail(const absl::Status& why, int http_status) {
     End(/*has_left=*/false);
-    Send(server_.options_.error_response(why, http_status));
+    Send(ErrorResponse(why, http_status));
   }
 
   void End(bool has_left) {

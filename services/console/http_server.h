@@ -46,6 +46,8 @@ class HttpServer {
     absl::Duration idle_time;  // between two requests of a connection
     size_t max_held_bytes;     // of all requests and answers
     size_t small_bytes;        // a connection that holds no more always has room, so that large ones lock nobody out
+    // Is told of each error that a request is answered with through `error_response`.
+    std::function<void(const RequestHead&, const absl::Status& why, int http_status)> on_refusal = nullptr;
   };
   HttpServer(common::EventLoop& loop, Options options, Handler handler)
       : loop_(loop), options_(std::move(options)), handler_(std::move(handler)) {}

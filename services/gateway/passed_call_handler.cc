@@ -156,7 +156,7 @@ void PassedCall::BeginReply(std::string_view first) {
   const v2edge::CallInfo client = v2edge::CallInfoOf(context());
   const std::string_view group = *kind == v2edge::CallKind::kReceive ? FieldAt(request_.view(), {1}) : std::string_view();
   const std::string whole = v2edge::WholeName(v2edge::EffectiveNamespace(FieldAt(group, {1}), client.name_space), FieldAt(group, {2}));
-  all_.metrics.NoteAnswer(client, {*kind, target_.topic, whole}, code_, broker::wire::TextIn(first));
+  all_.metrics.NoteAnswer(client, {*kind, target_.topic, whole}, code_, broker::wire::TextIn(first), broker::wire::ReasonIn(first));
 }
 
 void PassedCall::Refuse(const absl::Status& why) {

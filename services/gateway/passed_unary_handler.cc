@@ -5,25 +5,15 @@
 #include "apache/rocketmq/v2/definition.pb.h"
 #include "services/broker/edge/wire_replies.h"
 #include "services/common/base/errors.h"
-#include "services/common/base/released_errors.h"
-#include "services/common/encoding/wire_reader.h"
 
 namespace fulmar::gateway {
 namespace {
 
-// Of a v2 Status.
-std::string_view EncodedFieldsIn(std::string_view status) {
-  for (wire::Reader in(status); in.Next();)
-    if (in.field() == kReasonFieldOfV2Status && in.Is(wire::WireType::kBytes)) return in.bytes();
-  return {};
-}
-
 // A topic that the gateway does not know yet, perhaps because this very call creates it, may lie on other shards.
 absl::Status WrongShardIn(std::string_view answer) {
   if (broker::wire::CodeIn(answer) != apache::rocketmq::v2::TOPIC_NOT_FOUND) return absl::OkStatus();
-  const std::string_view text = FieldAt(answer, {1, 2});
-  const Reason reason = released::FieldsOfAnswer(EncodedFieldsIn(FieldAt(answer, {1})), text).reason;
-  return reason == Reason::kTopicOnOtherShards ? errors::HaNotAvailable(text) : absl::OkStatus();
+  if (broker::wire::ReasonIn(answer) != Reason::kTopicOnOtherShards) return absl::OkStatus();
+  return errors::HaNotAvailable(broker::wire::TextIn(answer));
 }
 
 }  // namespace

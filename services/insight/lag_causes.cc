@@ -26,7 +26,7 @@ constexpr Cause kNoConsumers{
 constexpr Cause kBlocked{
     "blocked", v1::Finding::DEGRADED,
     "The message at offset {offset} in queue {queue} of {topic} on {shard} fails (attempt {attempt}), and later "
-    "messages of its message group must wait for it.",
+    "messages must wait for it to keep their order.",
     "Fix the consumer, or end the message with "
     "`fulmarctl group skip {group} --topic {topic} --shard {shard} --queue {queue} --offset {offset}`. "
     "With `--dead-letter`, it is kept."};

@@ -9,6 +9,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
+#include "services/v2/refusals.h"
 #include "services/v2/status_convert.h"
 
 namespace fulmar::insight {
@@ -25,6 +26,10 @@ constexpr Cause kTopicFull{
 constexpr Cause kSendsRefused{
     "sends_refused", v1::Finding::DEGRADED,
     "Sends to {topic} are refused with {reason}: {calls} in the last {seconds} s, for example from {client}.",
+    "The client is told: {error}"};
+constexpr Cause kSendsOverQuota{
+    "sends_over_quota", v1::Finding::DEGRADED,
+    "Sends to {topic} exceed a quota and are refused: {calls} in the last {seconds} s, for example from {client}.",
     "The client is told: {error}"};
 constexpr Cause kReceivesRefused{"receives_refused", v1::Finding::DEGRADED,
                                  "Receives of {group} from {topic} are refused with {reason}: {calls} in the last "
@@ -128,7 +133,8 @@ std::string SecondsSince(const google::protobuf::Timestamp& time, absl::Time now
 
 const Cause& CauseOfRefusal(const v1::Refusal& refusal) {
   if (refusal.topic().empty() && refusal.group().empty()) return kCallersRefused;
-  if (refusal.call() == v1::Refusal::SEND) return kSendsRefused;
+  if (refusal.call() == v1::Refusal::SEND)
+    return refusal.reason() == v2edge::kOverQuota ? kSendsOverQuota : kSendsRefused;
   return refusal.call() == v1::Refusal::RECEIVE ? kReceivesRefused : kClientsRefused;
 }
 

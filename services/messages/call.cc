@@ -6,6 +6,7 @@
 #include "absl/algorithm/container.h"
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
+#include "fulmar/messages/v1/messages.pb.h"
 #include "services/common/base/errors.h"
 #include "services/v2/call_info.h"
 
@@ -36,6 +37,26 @@ common::LocalCall LocalCallFor(const Call::Origin& origin, const Translation& tr
 
 }  // namespace
 
+void CountRefusal(v2edge::Refusals& refusals, const pb::Message& request, const Call::Origin& origin,
+                  const v2::Status& why) {
+  v2edge::Wish wish;
+  if (request.GetDescriptor() == v1::SendRequest::descriptor()) {
+    wish = {v2edge::CallKind::kSend, static_cast<const v1::SendRequest&>(request).topic()};
+  } else if (request.GetDescriptor() == v1::ReceiveRequest::descriptor()) {
+    const auto& receive = static_cast<const v1::ReceiveRequest&>(request);
+    wish = {v2edge::CallKind::kReceive, receive.topic(), receive.group()};
+  } else {
+    return;
+  }
+  refusals.Count({.wish = wish,
+                  .reason = v2::Code_Name(why.code()),
+                  .error = why.message(),
+                  .client_id = origin.client_id,
+                  .user = origin.caller.name(),
+                  .address = origin.address,
+                  .is_outage = HttpStatusOf(why.code()) >= 500});
+}
+
 Call::~Call() {
   for (const std::shared_ptr<common::ServerCall>& call : calls_) call->CloseLocally(has_left_);
 }
@@ -43,11 +64,12 @@ Call::~Call() {
 void Call::Begin(pb::Message& request, const Origin& origin, absl::Time now) {
   caller_ = origin.caller;
   if (!IsHeaderName(origin.client_id) || !IsHeaderName(origin.name_space)) {
-    return Finish(FailureOf(errors::BadRequest(absl::StrCat("the headers ", kClientIdHeader, " and ", kNamespaceHeader,
-                                                            " may have up to 255 printable ASCII characters"))));
+    return Refuse(request, origin,
+                  errors::BadRequest(absl::StrCat("the headers ", kClientIdHeader, " and ", kNamespaceHeader,
+                                                  " may have up to 255 printable ASCII characters")));
   }
   absl::StatusOr<Translation> translation = Translate(request, origin.address, now);
-  if (!translation.ok()) return Finish(FailureOf(translation.status()));
+  if (!translation.ok()) return Refuse(request, origin, translation.status());
 
   conclude_ = std::move(translation->conclude);
   answers_.resize(translation->requests.size());
@@ -72,6 +94,12 @@ void Call::Take(size_t index, Translation::Answer answer) {
 
 void Call::CountAnswer() {
   if (--missing_ == 0) Finish(conclude_(std::exchange(answers_, {})));
+}
+
+void Call::Refuse(const pb::Message& request, const Origin& origin, const absl::Status& why) {
+  Outcome outcome = FailureOf(why);
+  CountRefusal(refusals_, request, origin, outcome.status);
+  Finish(std::move(outcome));
 }
 
 void Call::Finish(Outcome outcome) {

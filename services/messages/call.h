@@ -7,6 +7,7 @@
 
 #include "services/common/grpc/rpc_service.h"
 #include "services/messages/translation.h"
+#include "services/v2/refusals.h"
 
 namespace fulmar::messages {
 
@@ -17,7 +18,7 @@ inline constexpr char kClientIdHeader[] = "x-mq-client-id", kNamespaceHeader[] =
 //
 // Destroying it cancels what is under way. Received messages then go back without using up an attempt, unless their
 // answer has left.
-// Borrows: the dispatcher. Threads: the dispatcher's loop.
+// Borrows: the dispatcher and the refusals. Threads: the dispatcher's loop.
 class Call {
  public:
   struct Origin {
@@ -28,7 +29,8 @@ class Call {
   };
   using Done = absl::AnyInvocable<void(Outcome) &&>;
 
-  Call(common::RpcDispatcher& dispatcher, Done done) : dispatcher_(dispatcher), done_(std::move(done)) {}
+  Call(common::RpcDispatcher& dispatcher, v2edge::Refusals& refusals, Done done)
+      : dispatcher_(dispatcher), refusals_(refusals), done_(std::move(done)) {}
   ~Call();
   Call(const Call&) = delete;
   Call& operator=(const Call&) = delete;
@@ -40,9 +42,11 @@ class Call {
  private:
   void Take(size_t index, Translation::Answer answer);
   void CountAnswer();
+  void Refuse(const pb::Message& request, const Origin& origin, const absl::Status& why);
   void Finish(Outcome outcome);
 
   common::RpcDispatcher& dispatcher_;
+  v2edge::Refusals& refusals_;
   Done done_;
   security::Caller caller_;
   absl::AnyInvocable<Outcome(const std::vector<Translation::Answer>&)> conclude_;
@@ -51,6 +55,10 @@ class Call {
   size_t missing_ = 0;
   bool has_left_ = false;
 };
+
+// For a request that ends before it has reached the edge, which counts all others. Only sends and receives count.
+void CountRefusal(v2edge::Refusals& refusals, const pb::Message& request, const Call::Origin& origin,
+                  const v2::Status& why);
 
 }  // namespace fulmar::messages
 

@@ -28,20 +28,22 @@ void AnswerOverGrpc(common::ServerCall& call, const Outcome& outcome) {
   call.Finish({GrpcCodeOf(outcome.status.code()), outcome.status.message()});
 }
 
+Call::Origin OriginOf(common::CallContext& context) {
+  return {.caller = context.caller(),
+          .address = context.peer(),
+          .client_id = std::string(context.Header(kClientIdHeader)),
+          .name_space = std::string(context.Header(kNamespaceHeader)),
+          .remaining = context.Remaining()};
+}
+
 // Owns itself, until the answer has left or the client is gone.
 class GrpcCall final : public common::ServerReactor {
  public:
-  explicit GrpcCall(common::ServerCall& outer)
-      : ServerReactor(outer), inner_(outer.dispatcher(), [&outer](Outcome done) { AnswerOverGrpc(outer, done); }) {}
+  GrpcCall(common::ServerCall& outer, v2edge::Refusals& refusals)
+      : ServerReactor(outer),
+        inner_(outer.dispatcher(), refusals, [&outer](Outcome done) { AnswerOverGrpc(outer, done); }) {}
 
-  void Begin(pb::Message& request, absl::Time now) {
-    const Call::Origin origin{.caller = context().caller(),
-                              .address = context().peer(),
-                              .client_id = std::string(context().Header(kClientIdHeader)),
-                              .name_space = std::string(context().Header(kNamespaceHeader)),
-                              .remaining = context().Remaining()};
-    inner_.Begin(request, origin, now);
-  }
+  void Begin(pb::Message& request, absl::Time now) { inner_.Begin(request, OriginOf(context()), now); }
 
   void OnCancel() override { Finish(grpc::Status::CANCELLED); }
   void OnDone() override {
@@ -55,7 +57,8 @@ class GrpcCall final : public common::ServerReactor {
 
 }  // namespace
 
-GrpcService::GrpcService(common::Clock& clock) : RpcService(std::string(Service().full_name()), For::kUsers) {
+GrpcService::GrpcService(common::Clock& clock, v2edge::Refusals& refusals)
+    : RpcService(std::string(Service().full_name()), For::kUsers), refusals_(refusals) {
   for (int i = 0; i < Service().method_count(); ++i) {
     const pb::MethodDescriptor& method = *Service().method(i);
     AddRaw(std::string(method.name()), [this, &clock, &method](common::ServerCall& call, std::string_view bytes) {
@@ -63,13 +66,17 @@ GrpcService::GrpcService(common::Clock& clock) : RpcService(std::string(Service(
       if (!call.MayParse(*method.input_type(), bytes) ||
           !request->ParseFromArray(bytes.data(), static_cast<int>(bytes.size())))
         return Refuse(call, absl::InvalidArgumentError(absl::StrCat("this is not a ", request->GetTypeName())));
-      (new GrpcCall(call))->Begin(*request, clock.Now());
+      (new GrpcCall(call, refusals_))->Begin(*request, clock.Now());
     });
   }
 }
 
 void GrpcService::Refuse(common::ServerCall& call, const absl::Status& why) const {
-  AnswerOverGrpc(call, FailureOf(why));
+  const Outcome outcome = FailureOf(why);
+  const std::string_view path = call.context().Header(":path");
+  if (const auto* const method = Service().FindMethodByName(std::string(path.substr(path.rfind('/') + 1))))
+    CountRefusal(refusals_, *NewRequest(*method), OriginOf(call.context()), outcome.status);
+  AnswerOverGrpc(call, outcome);
 }
 
 }  // namespace fulmar::messages

@@ -3,16 +3,20 @@
 
 #include "services/common/grpc/rpc_service.h"
 #include "services/common/system/clock.h"
+#include "services/v2/refusals.h"
 
 namespace fulmar::messages {
 
 // Serves fulmar.messages.v1 over gRPC, in a process that serves the official protocol.
-// Borrows: the clock. Threads: each call stays on the loop of its connection.
+// Borrows: the clock and the refusals. Threads: each call stays on the loop of its connection.
 class GrpcService final : public common::RpcService {
  public:
-  explicit GrpcService(common::Clock& clock);
+  GrpcService(common::Clock& clock, v2edge::Refusals& refusals);
 
   void Refuse(common::ServerCall& call, const absl::Status& why) const override;
+
+ private:
+  v2edge::Refusals& refusals_;
 };
 
 }  // namespace fulmar::messages

@@ -1,6 +1,7 @@
 #include "services/messages/http_port.h"
 
 #include <algorithm>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <utility>
@@ -47,11 +48,16 @@ console::Response ResponseTo(const Outcome& outcome) {
   return JsonResponse(status, WriteJson(*outcome.response));
 }
 
-// For a request that has not become a call. The protocol has a general code for most HTTP statuses.
+// The protocol has a general code for most HTTP statuses.
+v2::Code CodeOfHttp(int status) {
+  const int code = status == 503 ? int{v2::HA_NOT_AVAILABLE} : status * 100;
+  return v2::Code_IsValid(code) ? static_cast<v2::Code>(code) : v2::BAD_REQUEST;
+}
+
+// For a request that has not become a call.
 console::Response RefusalResponse(const absl::Status& why, std::optional<int> http_status) {
   const int status = http_status.value_or(console::HttpStatusOf(why));
-  const int code = status == 503 ? int{v2::HA_NOT_AVAILABLE} : status * 100;
-  return ErrorResponse(status, v2::Code_IsValid(code) ? static_cast<v2::Code>(code) : v2::BAD_REQUEST, why.message());
+  return ErrorResponse(status, CodeOfHttp(status), why.message());
 }
 
 void RefuseMethod(console::Exchange& exchange, const std::string& allowed) {
@@ -87,7 +93,8 @@ class HttpPort::OnLoop {
                  .idle_time = absl::Minutes(2),  // longer than proxies keep theirs
                  .max_held_bytes =
                      std::max(port.options_.max_held_bytes / port.env_.server.loops().size(), 2 * kMaxSendBytes),
-                 .small_bytes = 4 << 10},
+                 .small_bytes = 4 << 10,
+                 .on_refusal = std::bind_front(&OnLoop::OnRefusal, this)},
                 [this](const ExchangePtr& exchange) { OnRequest(exchange); }) {
     for (int i = 0; i < Service().method_count(); ++i) methods_[PathOf(*Service().method(i))] = Service().method(i);
   }
@@ -124,24 +131,38 @@ class HttpPort::OnLoop {
         });
   }
 
+  void OnRefusal(const console::RequestHead& head, const absl::Status& why, int http_status) {
+    const auto method = methods_.find(head.path);
+    if (method == methods_.end()) return;
+    v2::Status status;
+    status.set_code(CodeOfHttp(http_status));
+    status.set_message(std::string(why.message()));
+    const Call::Origin origin{.address = port_.options_.guards.SenderOf(head).address,
+                              .client_id = head.Header(kClientIdHeader)};
+    CountRefusal(port_.env_.refusals, *NewRequest(*method->second), origin, status);
+  }
+
   void Serve(console::Exchange& exchange, const pb::MethodDescriptor& method, const console::Visitor& visitor,
              const std::string& body) {
     if (server_.is_stopping()) return exchange.Refuse(absl::UnavailableError("the server is stopping"));
     const std::unique_ptr<pb::Message> request = NewRequest(method);
-    if (const absl::Status read = ReadJson(body, *request); !read.ok())
-      return exchange.Answer(ResponseTo(FailureOf(read)));
-
-    // The exchange owns the call.
-    auto owned =
-        std::make_unique<Call>(dispatcher_, [&exchange](Outcome outcome) { exchange.Answer(ResponseTo(outcome)); });
-    Call& call = *owned;
-    exchange.AtEnd([owned = std::move(owned)](bool has_left) {
-      if (has_left) owned->NoteAnswerHasLeft();
-    });
     const Call::Origin origin{.caller = visitor.caller,
                               .address = visitor.address,
                               .client_id = exchange.head().Header(kClientIdHeader),
                               .name_space = exchange.head().Header(kNamespaceHeader)};
+    if (const absl::Status read = ReadJson(body, *request); !read.ok()) {
+      const Outcome outcome = FailureOf(read);
+      CountRefusal(port_.env_.refusals, *request, origin, outcome.status);
+      return exchange.Answer(ResponseTo(outcome));
+    }
+
+    // The exchange owns the call.
+    auto owned = std::make_unique<Call>(dispatcher_, port_.env_.refusals,
+                                        [&exchange](Outcome outcome) { exchange.Answer(ResponseTo(outcome)); });
+    Call& call = *owned;
+    exchange.AtEnd([owned = std::move(owned)](bool has_left) {
+      if (has_left) owned->NoteAnswerHasLeft();
+    });
     call.Begin(*request, origin, port_.env_.clock.Now());
   }
 

@@ -7,6 +7,7 @@
 #include "services/common/grpc/grpc_server.h"
 #include "services/common/system/clock.h"
 #include "services/console/guards.h"
+#include "services/v2/refusals.h"
 
 namespace fulmar::messages {
 
@@ -29,6 +30,7 @@ class HttpPort {
     common::GrpcServer& server;
     security::AccessControl& access;
     common::Clock& clock;
+    v2edge::Refusals& refusals;
   };
   HttpPort(Options options, Env env);
   ~HttpPort();

@@ -20,6 +20,9 @@ namespace fulmar::v2edge {
 // The numbers are those of fulmar.admin.v1.Refusal.Call.
 enum class CallKind : uint8_t { kSend = 1, kReceive = 2, kPrepare = 3 };
 
+// This reason stands in place of the protocol's code, which is the same as for a full topic or a busy server.
+inline constexpr std::string_view kOverQuota = "OVER_QUOTA";
+
 // What a call wants. The names are whole ones, and empty where the call has none.
 struct Wish {
   CallKind call = CallKind::kPrepare;

@@ -1,6 +1,7 @@
 #include "services/v2/rpc_metrics.h"
 
 #include "services/common/base/errors.h"
+#include "services/common/base/status_fields.h"
 
 namespace fulmar::v2edge {
 namespace {
@@ -31,11 +32,11 @@ common::Counter& RpcMetrics::Rpc::CounterOf(int v2_code) {
   return *counter;
 }
 
-void RpcMetrics::NoteAnswer(const CallInfo& caller, const Wish& wish, int v2_code, std::string_view text) {
+void RpcMetrics::NoteAnswer(const CallInfo& caller, const Wish& wish, int v2_code, std::string_view text, Reason reason) {
   constexpr int kNoMessageCame = 40401;
   if (v2_code == kV2Ok || v2_code == kNoMessageCame || v2_code == 0 || caller.is_passed_on || refusals_ == nullptr) return;
   refusals_->Count({.wish = wish,
-                    .reason = V2CodeName(v2_code),
+                    .reason = reason == Reason::kOverQuota ? kOverQuota : V2CodeName(v2_code),
                     .error = text,
                     .client_id = caller.client_id,
                     .user = caller.caller.name(),
@@ -44,7 +45,7 @@ void RpcMetrics::NoteAnswer(const CallInfo& caller, const Wish& wish, int v2_cod
 }
 
 void RpcMetrics::NoteAnswer(const CallInfo& caller, const Wish& wish, const absl::Status& answer) {
-  if (!answer.ok() && !absl::IsCancelled(answer)) NoteAnswer(caller, wish, V2CodeOf(answer), answer.message());
+  if (!answer.ok() && !absl::IsCancelled(answer)) NoteAnswer(caller, wish, V2CodeOf(answer), answer.message(), ReasonOf(answer));
 }
 
 RpcMetrics::Rpc& RpcMetrics::Of(std::string_view name) {

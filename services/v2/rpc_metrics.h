@@ -9,6 +9,7 @@
 #include "absl/container/flat_hash_map.h"
 #include "absl/synchronization/mutex.h"
 #include "absl/time/time.h"
+#include "services/common/base/error_fields.h"
 #include "services/common/monitoring/metrics.h"
 #include "services/v2/call_info.h"
 #include "services/v2/refusals.h"
@@ -44,7 +45,7 @@ class RpcMetrics {
   Rpc& Of(std::string_view name);
   // Gets the answer to a send, a receive or what prepares them, and counts it if it is a refusal. `v2_code` is as for Record(). What a gateway has
   // passed on is counted there, since the gateway may yet get a better answer.
-  void NoteAnswer(const CallInfo& caller, const Wish& wish, int v2_code, std::string_view text);
+  void NoteAnswer(const CallInfo& caller, const Wish& wish, int v2_code, std::string_view text, Reason reason = Reason::kNone);
   void NoteAnswer(const CallInfo& caller, const Wish& wish, const absl::Status& answer);
   // For what else is counted of calls.
   common::Metrics& all() { return metrics_; }

@@ -149,7 +149,7 @@ def _(context):
         consuming(server, "payments", "ledger", "--invisible=3s"),
         opened(context, api.address, "groups?name=ledger") as tab,
     ):
-        tab.sees("later messages of its message group must wait")
+        tab.sees("later messages must wait")
         tab.click("Show the message", "link")
         tab.sees("the poison", "alice", within=tab.dialog)
         tab.confirm("Close")

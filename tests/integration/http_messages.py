@@ -22,6 +22,7 @@ from shards import Shards
 from tokens import SHOP, flags_for
 
 SERVICE = "fulmar.messages.v1.MessageService/"
+REFUSED = "fulmar_refused_calls_total"
 WAITING = "fulmar_broker_parked_receives"
 
 
@@ -146,6 +147,19 @@ def check_closed_receives_cost_nothing(call, waiting):
     until(lambda: not waiting(), 5, "the receive has ended with its connection")
     call.send("t", "a")
     same([(one["body"], one["attempt"]) for one in call.take("t", "g", 1)], [("a", 1)])
+
+
+@case("http: refusals are counted, also those that never reach the shard", gate=True)
+def _(context):
+    server, call = started(context)
+
+    call.ask("send", topic="t", messages="no list")
+    call.ask("send", topic="t", messages=[])
+    call.request("/v1/receive", "{}", headers={"Content-Type": "text/plain"})
+
+    lines = [line for line in server.http("/metrics")[1].splitlines() if line.startswith(REFUSED)]
+    counts = {kind: sum(float(line.split()[-1]) for line in lines if kind in line) for kind in ('"send"', '"receive"')}
+    same(counts, {'"send"': 2, '"receive"': 1}, lines)
 
 
 @case("http: a receive whose connection closes before the answer uses up no attempt", gate=True)

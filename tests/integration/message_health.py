@@ -105,7 +105,7 @@ def _(context):
     _, api = standalone(context)
     api.topic("orders", quota={"bytes": 1})
     check(overfill(api, "orders", 25), "none was refused")
-    check("over its quota" in await_problems(api, "sends_refused")[0]["remedy"], "the client's error is shown")
+    check("over its quota" in await_problems(api, "sends_over_quota")[0]["remedy"], "the client's error is shown")
 
 
 @case("health: what a full topic drops on two shards is one problem, and its group counts it", gate=True)

@@ -154,7 +154,7 @@ DataPlane::UnaryReply DataPlane::MeasuredSend(const v2edge::CallInfo& call, cons
     send_rpc_.Record(code, clock_.Steady() - started);
     if (code != kV2Ok) {
       const std::string whole = WholeName(wire::ResourceView{name_space, name}, call);
-      if (response.ok()) metrics_.NoteAnswer(call, {v2edge::CallKind::kSend, whole}, code, wire::TextIn(*response));
+      if (response.ok()) metrics_.NoteAnswer(call, {v2edge::CallKind::kSend, whole}, code, wire::TextIn(*response), wire::ReasonIn(*response));
       else metrics_.NoteAnswer(call, {v2edge::CallKind::kSend, whole}, response.status());
     }
     std::move(reply)(std::move(response));

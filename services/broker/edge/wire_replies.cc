@@ -1,6 +1,7 @@
 #include "services/broker/edge/wire_replies.h"
 
 #include "services/common/base/errors.h"
+#include "services/common/base/released_errors.h"
 #include "services/common/base/status_fields.h"
 #include "services/common/encoding/wire_builder.h"
 #include "services/common/encoding/wire_reader.h"
@@ -52,14 +53,22 @@ int CodeIn(std::string_view response) {
   return inner.Next() ? static_cast<int>(inner.varint()) : 0;
 }
 
-std::string_view TextIn(std::string_view response) {
+namespace {
+
+std::string_view FieldOfStatusIn(std::string_view response, uint32_t field) {
   Reader outer(response);
   if (!outer.Next() || !outer.Is(WireType::kBytes)) return {};
   for (Reader inner(outer.bytes()); inner.Next();) {
-    if (inner.field() == 2 && inner.Is(WireType::kBytes)) return inner.bytes();
+    if (inner.field() == field && inner.Is(WireType::kBytes)) return inner.bytes();
   }
   return {};
 }
+
+}  // namespace
+
+std::string_view TextIn(std::string_view response) { return FieldOfStatusIn(response, 2); }
+
+Reason ReasonIn(std::string_view response) { return released::FieldsOfAnswer(FieldOfStatusIn(response, kReasonFieldOfV2Status), TextIn(response)).reason; }
 
 std::string EncodeSendResponse(const absl::StatusOr<std::vector<SendOutcome>>& outcome) {
   if (!outcome.ok()) return EncodeStatus(outcome.status());

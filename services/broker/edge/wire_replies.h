@@ -11,7 +11,8 @@
 #include "absl/time/time.h"
 #include "services/broker/api/shard.h"
 
-// The answers of the hot methods, written straight as protobuf bytes.
+// The answers of the hot methods, written straight as protobuf bytes.#include "services/common/base/error_fields.h"
+
 namespace fulmar::broker::wire {
 
 // One code for all: the common one, or MULTIPLE_RESULTS where they differ.
@@ -24,6 +25,7 @@ std::string EncodeStatus(const absl::Status& status, uint32_t field = 1);
 int CodeIn(std::string_view response);
 // The text beside that code.
 std::string_view TextIn(std::string_view response);
+Reason ReasonIn(std::string_view response);
 
 std::string EncodeSendResponse(const absl::StatusOr<std::vector<SendOutcome>>& outcome);
 std::string EncodeAckResponse(const AckEntries& entries, const absl::StatusOr<std::vector<absl::Status>>& outcome);

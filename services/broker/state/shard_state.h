@@ -224,8 +224,8 @@ class ShardState {
     LogPosition position;
   };
   const common::GrowingMap<ProgressId, LoggedProgress>& logged_progress() const { return logged_progress_; }
-  // Those rows that have this topic id.
-  std::vector<ProgressId> LoggedNotes() const;  // the rows that belong to no topic
+  // Those rows that belong to no topic.
+  std::vector<ProgressId> LoggedNotes() const;
   absl::StatusOr<index::QueueProgress> ReadLoggedProgress(const ProgressId& id) const;
 
   // Records that say again everything whose newest record lies below `position`; in the order in which they must be appended.

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "services/broker/api/unnamed_client.h"
+#include "services/common/base/released_errors.h"
 #include "services/common/base/short_text.h"
 
 namespace fulmar::classic {
@@ -42,6 +43,11 @@ bool IsRefusal(int32_t answer) {
          answer != kPullOffsetMoved && answer != kPollingTimeout && answer != kQueryNotFound;
 }
 
+bool IsOverQuota(const Answer& answer) {
+  return released::FieldsOfAnswer(answer.fields.Text(kReasonFieldOfClassic), answer.remark).reason ==
+         Reason::kOverQuota;
+}
+
 }  // namespace
 
 Reply CountingRefusal(const Call& call, v2edge::Refusals& refusals, Reply reply) {
@@ -54,7 +60,7 @@ Reply CountingRefusal(const Call& call, v2edge::Refusals& refusals, Reply reply)
     if (IsRefusal(answer.code)) {
       const std::string_view id = session->client_id();
       refusals.Count({.wish = {kind, topic, group},
-                      .reason = NameOfAnswer(answer.code),
+                      .reason = IsOverQuota(answer) ? v2edge::kOverQuota : NameOfAnswer(answer.code),
                       .error = answer.remark,
                       .client_id = id.starts_with(broker::kUnnamedClient) ? std::string_view() : id,
                       .user = caller.name(),

@@ -11,7 +11,7 @@
 namespace fulmar {
 
 absl::Status MessageCalls::Open(Process& process) {
-  service_ = std::make_unique<messages::GrpcService>(process.machine().clock);
+  service_ = std::make_unique<messages::GrpcService>(process.machine().clock, process.refusals());
   process.server().AddService(*service_);
 
   const HttpOptions& options = process.options().http;
@@ -23,7 +23,8 @@ absl::Status MessageCalls::Open(Process& process) {
   if (!listener.ok()) return Annotate(listener.status(), "http.listen");
   port_ = std::make_unique<messages::HttpPort>(
       messages::HttpPort::Options{std::move(guards), options.allow_plaintext, ClientMemoryBytes(server), Version()},
-      messages::HttpPort::Env{**listener, process.server(), process.access(), process.machine().clock});
+      messages::HttpPort::Env{**listener, process.server(), process.access(), process.machine().clock,
+                              process.refusals()});
   address_ = common::FormatHostPort((*listener)->address());
   FULMAR_LOG(kInfo, "http_listening", {{"address", address_}});
   return absl::OkStatus();

@@ -8,7 +8,7 @@ const some = (amount: Amount, one: string, many = `${one}s`) => `${count(amount)
 const findings: Partial<Record<string, [string, string]>> = {
   suspended: ["The group is suspended, so it receives nothing.", "Resume it when its consumers are ready."],
   blocked: [
-    "The message at offset {offset} in queue {queue} of {topic} on {shard} fails (attempt {attempt}), and later messages of its message group must wait for it.",
+    "The message at offset {offset} in queue {queue} of {topic} on {shard} fails (attempt {attempt}), and later messages must wait for it to keep their order.",
     "Fix the consumer, or skip the message or make it a dead letter.",
   ],
   unacknowledged: [
@@ -269,6 +269,7 @@ export const en = {
     catching_up: "Catching up",
     topic_full: "A topic is full",
     sends_refused: "Sends are refused",
+    sends_over_quota: "Sends are refused",
     receives_refused: "Receives are refused",
     clients_refused: "Clients are refused",
     callers_refused: "Clients are refused",

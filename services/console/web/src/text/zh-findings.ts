@@ -12,7 +12,7 @@ export const findings: Record<string, [string, string]> = {
     "请启动应用，并检查其接入点和消费者组名称。如果不再需要此组，请将其删除。",
   ],
   blocked: [
-    "{topic} 在 {shard} 上队列 {queue} 中位点为 {offset} 的消息消费失败（第 {attempt} 次），同一消息组的后续消息都在等待。",
+    "{topic} 在 {shard} 上队列 {queue} 中位点为 {offset} 的消息消费失败（第 {attempt} 次），为保持顺序，后续消息都在等待。",
     "请修复消费者，或跳过这条消息。",
   ],
   unacknowledged: [
@@ -100,6 +100,7 @@ export const findings: Record<string, [string, string]> = {
     "{topic} 在 {shards} 上已满：已拒绝一次发送，且其容量（{limits}）内仍无空间容纳它。",
     "请让消费者组或归档赶上进度、删除无人使用的组，或调高主题容量。",
   ],
+  sends_over_quota: ["发往 {topic} 的消息超出配额，被拒绝：最近 {duration}内共 {calls} 次，例如来自 {client}。", told],
   sends_refused: ["发往 {topic} 的消息被拒绝（{reason}）：最近 {duration}内共 {calls} 次，例如来自 {client}。", told],
   receives_refused: [
     "{group} 从 {topic} 接收消息被拒绝（{reason}）：最近 {duration}内共 {calls} 次，例如来自 {client}。",

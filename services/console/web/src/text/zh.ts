@@ -225,6 +225,7 @@ export const zh: typeof en = {
     catching_up: "正在追赶",
     topic_full: "主题已满",
     sends_refused: "发送被拒绝",
+    sends_over_quota: "发送被拒绝",
     receives_refused: "接收被拒绝",
     clients_refused: "客户端被拒绝",
     callers_refused: "客户端被拒绝",
