@@ -224,6 +224,7 @@ void ShardImpl::PauseUntilClaimed(Phase phase, const absl::Status& why) {
 }
 
 void ShardImpl::OnRefused(const absl::Status& why) {
+  next_reader_ = UINT64_MAX;  // no further call is served during this claim
   if (phase_ != Phase::kServing) return;
   if (!absl::IsAborted(why)) return PauseUntilClaimed(Phase::kFenced, why);
   if (std::exchange(claims_again_, true)) return;

@@ -367,8 +367,13 @@ void ShardImpl::CancelReceive(ReceiveId id) {
 }
 
 void ShardImpl::ReturnUndelivered(std::string group, std::vector<std::string> receipt_handles) {
-  context_.Post([this, group = std::move(group), handles = std::move(receipt_handles)] {
-    if (ServesGroups()) acknowledgements_.ReturnUndelivered(group, handles);
+  Gated give_back = [this, group = std::move(group), handles = std::move(receipt_handles)](const absl::Status& ready) {
+    if (ready.ok()) acknowledgements_.ReturnUndelivered(group, handles);
+  };
+  context_.Post([this, give_back = std::move(give_back)]() mutable {
+    if (phase_ == Phase::kServing) return std::move(give_back)(absl::OkStatus());
+    // The handles may be of a group that is not adopted yet, which would get a new place in front of its progress.
+    if (serves_adopted_) Wait({.need = Need::kServe, .task = std::move(give_back)});
   });
 }
 

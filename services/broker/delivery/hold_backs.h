@@ -22,7 +22,7 @@ class HoldBacks {
  public:
   struct Verdict {
     HoldBack reason = HoldBack::kNone;
-    // The caller asks again after this time. With 0, the rule that ends the wait wakes the caller.
+    // When to ask again: at most 200 ms, as all waits share one timer. With 0, the rule that ends the wait wakes it.
     int64_t look_again_ms = 0;
     // How many new messages a receive may take.
     int64_t room = 0;

@@ -57,10 +57,10 @@ class ParkedReceives {
   // Out of the books; the caller answers it.
   std::unique_ptr<WaitingReceive> Remove(ReceiveId id);
   std::vector<ReceiveId> All() const;
-  // Of these subscriptions, also while their bodies are being read.
-  // Those that they wait in, or have taken messages from; some more than once.
+
+  // The subscriptions that they wait in, or have taken messages from; some more than once.
   std::vector<uint64_t> Subscriptions() const;
-  std::vector<ReceiveId> Of(const std::vector<uint64_t>& subscriptions) const;
+  std::vector<ReceiveId> Of(const std::vector<uint64_t>& subscriptions) const;  // also while their bodies are being read
   int64_t size() const { return static_cast<int64_t>(receives_.size()); }
 
  private:

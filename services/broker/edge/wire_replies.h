@@ -12,6 +12,7 @@
 #include "services/broker/api/shard.h"
 
 // The answers of the hot methods, written straight as protobuf bytes.#include "services/common/base/error_fields.h"
+#include "services/common/base/error_fields.h"
 
 namespace fulmar::broker::wire {
 

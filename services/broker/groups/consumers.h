@@ -24,7 +24,7 @@ namespace fulmar::broker {
 
 // Every group's progress in every topic of this shard: what the claim returned, and what came since. Leader only.
 //
-// Whatever it gives out is up to date. A change to a topic, or its deletion, reaches the subscriptions in slices, but one that is looked up gets it first.
+// Whatever it gives out is up to date. A change to a topic, or its deletion, reaches the subscriptions in slices, but one that is looked up gets it first. Only ForEachWithWaiting() and predicates see it before.
 class Consumers {
  public:
   // `on_restored`: what an earlier leader left has its place now; its times are to be watched.
@@ -61,7 +61,7 @@ class Consumers {
   // at the latest.
   Subscription& Ensure(Group& group, Topic& topic, BroadcastInstances::Instance* instance = nullptr, Subscribes when = Subscribes::kNow);
 
-  // The progress in a queue that the topic has. It is made here if the queue has never had a message, so this must not be called in a loop over queues().
+  // The progress in a queue that the topic has. It is added to queues() if it was missing, so no loop over those may call this. A wrong number ends the process.
   SubscribedQueue& QueueOf(Subscription& subscription, int64_t number);
   // For rules that also concern queues without messages.
   const SubscribedQueues& AllQueuesOf(Subscription& subscription);
@@ -110,7 +110,7 @@ class Consumers {
   void Clear();
 
   size_t size() const { return by_id_.size(); }
-  // Grows with each Clear().
+  // Is over with the next Clear().
   Lifetime::Watch life() const { return life_.watch(); }
   // To be called after each change of `queue.progress`.
   void CountOut(SubscribedQueue& queue) {

@@ -7,7 +7,7 @@ namespace fulmar::broker {
 
 // When RetryTimes, which alone uses this, looks next at the invisible times of one queue.
 //
-// The alarm is only ever moved forward, and it is set again after it has rung. So the schedule of RetryTimes may have
+// The alarm is only moved to earlier times, and is set again after it has rung. So the schedule of RetryTimes may have
 // several times for a queue, of which only one counts.
 class RetryAlarm {
  private:

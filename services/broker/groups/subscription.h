@@ -92,7 +92,7 @@ class SubscribedQueues {
     const auto guess = static_cast<size_t>(number);
     return guess < all_.size() && all_[guess]->number == number ? all_[guess].get() : Search(number);
   }
-  // The same for a queue that is known to have progress. It keeps that for as long as the subscription exists.
+  // The same, but it ends the process without progress. A number that was found once is found in all later steps.
   SubscribedQueue& At(int64_t number) const;
 
  private:
@@ -116,7 +116,7 @@ class Subscription {
   Topic* const topic;
   Group* const group;
   BroadcastInstances::Instance* const instance;  // null unless it is of a broadcast group
-  // These two stay valid while a deleted topic or group is gone, and the subscription is not yet.
+  // `topic` and `group` dangle between a deletion and the end of the subscription. These two stay valid.
   const std::string group_key;
   const uint32_t topic_id;
 

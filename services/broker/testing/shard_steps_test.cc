@@ -1299,6 +1299,22 @@ TEST_F(GroupStepsTest, ANewLeaderServesAGroupThatWaitsBeforeItHasAdoptedTheOther
   EXPECT_EQ(Lag(), kGroups - 1);
 }
 
+TEST_F(GroupStepsTest, AnAnswerThatComesBackWhileOthersAreServedEarlyLeavesItsGroupsProgressAlone) {
+  const std::string handle = world.Receive("t48", "g998").value().at(0).receipt_handle;
+  ASSERT_TRUE(world.Ack("t48", "g998", handle).ok());
+  world.scheduler.RunFor(absl::Seconds(1));
+  world.progress.away = true;
+  ChangeLeader();
+  ASSERT_TRUE(world.scheduler.RunUntil([this] { return world.shard->HoldsLease(); }, absl::Seconds(5)));
+
+  world.shard->Receive(world.MakeReceive("t49", "g999", {.wait = absl::Seconds(20)}),
+                       [&](const auto&) { world.shard->ReturnUndelivered("g998", {handle}); });
+  world.progress.away = false;
+  ExpectBoundedSteps();
+
+  EXPECT_EQ(Lag(), kGroups - 1);
+}
+
 TEST_F(GroupStepsTest, ANewLeaderWritesOnlyWhatChangesAlsoIfThatBeginsAtOnce) {
   world.definitions.misses_reminders = true;  // so that the answer to one comes after the first write
   ChangeLeader();
