@@ -10,10 +10,9 @@
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
 #include "services/broker/api/shard.h"
-
-// The answers of the hot methods, written straight as protobuf bytes.#include "services/common/base/error_fields.h"
 #include "services/common/base/error_fields.h"
 
+// The answers of the hot methods, written straight as protobuf bytes.
 namespace fulmar::broker::wire {
 
 // One code for all: the common one, or MULTIPLE_RESULTS where they differ.
