@@ -14,7 +14,14 @@ ONE_ATTEMPT = {**CONCURRENT, "max-attempts": 1}
 
 # What needs no row, and why.
 WITHOUT_CONSUMERS = {
-    "They make the settings above": ["topic create", "group create", "topic --force", "topic --replace", "group --replace", "apply"],
+    "They make the settings above": [
+        "topic create",
+        "group create",
+        "topic --force",
+        "topic --replace",
+        "group --replace",
+        "apply",
+    ],
     "They are for groups whose consumers do not read the topic": ["subscription create", "subscription delete"],
     "It changes what is stored, not what is delivered": ["cluster finalize"],
     "They only read": [
