@@ -283,12 +283,15 @@ void Consumers::Begin(Subscription& subscription, Subscribes when) {
     const auto adopted = adopted_.find({subscription.group_name(), {subscription.topic_id, 0}, instance->client_id, 0});
     if (adopted != adopted_.end()) was_there = adopted->second.seen - kQueuesAreAddedWithin;
   }
-  const bool latest = instance != nullptr || (basis ? basis->start : StartTimeOf(context_, *subscription.group, subscription.topic_id)) != absl::InfinitePast();
+  const absl::Time start = instance != nullptr ? absl::InfinitePast() : basis ? basis->start : StartTimeOf(context_, *subscription.group, subscription.topic_id);
+  const bool latest = instance != nullptr || start != absl::InfinitePast();
+  // Without stored progress, the next leader finds a queue's first messages by the start. That fails if this is unknown, or lies ahead of the shard's clock.
+  const bool start_is_found_again = start == absl::InfinitePast() || (start > absl::UnixEpoch() && start <= context_.env.clock.Now());
   for (Queue* const queue : subscription.topic->queues) {
     const bool is_unused = queue->counters.next == 0;
     int64_t begin = std::max(queue->counters.min, queue->doomed_below);
     if (instance != nullptr && !is_unused) begin = BeginOf(*instance, *queue, when);
-    if (ContinueAdopted(subscription, *queue, begin, basis) || (is_unused && queue->id.queue > 0)) continue;
+    if (ContinueAdopted(subscription, *queue, begin, basis) || (is_unused && queue->id.queue > 0 && start_is_found_again)) continue;
     if (latest && instance == nullptr) begin = BeginOf(*subscription.group, *queue);
     if (was_there) {
       common::CountVisits(common::kVisitsPerLookUp);

@@ -397,6 +397,12 @@ TEST_F(ShardFaultsTest, ProgressOfVeryManyQueuesGoesOutInPieces) {
   constexpr size_t kAll = size_t{kGroups} * kQueues;
   world.definitions.topics["wide"] = {.name = "wide", .topic_id = 900, .version = 900, .queues = kQueues};
   world.Start();
+  for (int queue = 0; queue < kQueues; ++queue) {  // a group has progress only in queues that have had a message
+    SendCommand send = ShardWorld::MakeSend("wide", {"x"}, "");
+    send.queue = queue;
+    world.shard->Send(std::move(send), [](const auto&) {});
+  }
+  world.scheduler.RunFor(absl::Seconds(1));
   const auto reset = [&](int64_t offset) {
     int done = 0;
     for (int group = 0; group < kGroups; ++group) {
@@ -405,7 +411,7 @@ TEST_F(ShardFaultsTest, ProgressOfVeryManyQueuesGoesOutInPieces) {
     }
     EXPECT_TRUE(world.scheduler.RunUntil([&] { return done == kGroups; }, absl::Minutes(1)));
   };
-  for (int group = 0; group < kGroups; ++group) world.Drain("wide", absl::StrCat("g", group));
+  for (int group = 0; group < kGroups; ++group) ASSERT_TRUE(world.Receive("wide", absl::StrCat("g", group)).ok());
 
   reset(1);
   ASSERT_TRUE(world.scheduler.RunUntil([&] { return world.progress.kept.size() == kAll; }, absl::Minutes(1))) << world.progress.kept.size();

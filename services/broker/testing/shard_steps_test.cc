@@ -1288,9 +1288,7 @@ TEST_F(GroupStepsTest, ANewLeaderServesAGroupThatWaitsBeforeItHasAdoptedTheOther
   };
 
   world.shard->Receive(world.MakeReceive(topic, group, {.wait = absl::Seconds(20)}), [&](const auto& got) {
-    AckCommand ack{.client = {}, .topic = topic, .group = group, .entries = {}};
-    ack.entries.push_back({got.value().at(0).receipt_handle, ""});
-    world.shard->Ack(std::move(ack), on_ack);
+    world.shard->Ack({{}, topic, group, {{got.value().at(0).receipt_handle, ""}}}, on_ack);
   });
   world.progress.away = false;
   ExpectBoundedSteps();
@@ -1449,6 +1447,9 @@ class BroadcastStepsTest : public FollowerStepsTest {
     world.definitions.topics.at("news").version = 0;  // below those of updates
     world.definitions.groups["all"] = {.name = "all", .mode = index::ConsumeMode::kBroadcast};
     FollowerStepsTest::SetUp();
+    UseQueues("news", 0, kQueues);
+    UseQueues("once", 0, world.definitions.topics.at("once").queues);
+    world.scheduler.RunFor(absl::Minutes(2));
     for (size_t i = 0; i < kClients; ++i) ASSERT_FALSE(Receive(i).ok());
     ASSERT_TRUE(world.Send("news", {"x"}).ok());
     world.scheduler.RunFor(absl::Seconds(2));
@@ -1516,7 +1517,7 @@ TEST_F(BroadcastStepsTest, AllClientsGetAddedQueuesInBoundedSteps) {
 
   world.definitions.UpdateTopic(wider, [](const auto&) {});
   ExpectBoundedSteps();
-  UseQueues("news", 0, 2 * kQueues);
+  UseQueues("news", kQueues, 2 * kQueues);
   ExpectBoundedSteps();
 
   EXPECT_GE(world.progress.kept.size(), 2 * kClients * kQueues);

@@ -226,6 +226,17 @@ TEST_F(ShardTest, AGroupThatStartsAtTheLatestSkipsWhatWasThere) {
   EXPECT_THAT(world.Drain("t", "g"), ElementsAre("after"));
 }
 
+TEST_F(ShardTest, AGroupWhoseStartLiesAheadOfTheShardsClockKeepsTheFirstMessagesOfItsQueuesAcrossACrash) {
+  world.definitions.groups["g"] = {.name = "g", .version = 50, .from = index::StartFrom::kLatest, .created = world.clock.Now() + absl::Minutes(1)};
+  world.Start();
+  EXPECT_V2(world.Receive("t", "g").status(), 40401);
+  world.scheduler.RunFor(absl::Seconds(1));
+  for (const char* body : {"1", "2"}) ASSERT_TRUE(world.Send("t", {body}).ok());
+  world.Kill();
+  world.Start();
+  EXPECT_EQ(world.Drain("t", "g").size(), 2u);
+}
+
 // "Latest" is the moment at which somebody made the group: what came before its first consumer did is for it.
 TEST_F(ShardTest, AGroupThatStartsAtTheLatestGetsWhatCameBetweenItsCreationAndItsFirstReceive) {
   world.Start();
