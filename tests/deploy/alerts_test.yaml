@@ -76,6 +76,8 @@ tests:
       - {series: 'fulmar_log_sync_duration_seconds_bucket{instance="a",log="shard-0",le="+Inf"}', values: '0+100x60'}
       - {series: 'fulmar_broker_parked_transactions{instance="a"}', values: '2x60'}
       - {series: 'fulmar_broker_overdue_transaction_age_seconds{instance="a",topic="t",client="c"}', values: '60+60x60'}
+      - {series: 'fulmar_broker_delay_levels{instance="a",levels="1s 1d"}', values: '1x60'}
+      - {series: 'fulmar_broker_delay_levels{instance="b",levels="1s"}', values: '1x60'}
       - {series: 'fulmar_refused_lasting_timestamp_seconds{instance="a",call="send",topic="t",reason="FORBIDDEN",client="c"}', values: '0+60x60'}
       - {series: 'fulmar_refused_lasting_timestamp_seconds{instance="a",call="send",topic="over",reason="FORBIDDEN",client="c"}', values: '0+60x5 300x54'}
       - {series: 'fulmar_refused_lasting_timestamp_seconds{instance="a",call="send",topic="new",reason="FORBIDDEN",client="c"}', values: '_x13 780+60x46'}
@@ -119,6 +121,7 @@ tests:
           - {labels: '{alertname="FulmarTransactionsParked"}', value: 1}
           - {labels: '{alertname="FulmarTransactionsStayOpen"}', value: 1}
           - {labels: '{alertname="FulmarClientsRefused"}', value: 1}
+          - {labels: '{alertname="FulmarDelayLevelsDiffer"}', value: 1}
           - {labels: '{alertname="FulmarFewDescriptors"}', value: 1}
           - {labels: '{alertname="FulmarCertificateExpires"}', value: 1}
       - expr: count by (alertname) (ALERTS{alertstate="firing", alertname="FulmarGroupFallsBehind"})

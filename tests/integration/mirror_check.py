@@ -115,6 +115,9 @@ def _(context):
     with StandIn() as source:
         same(ids(checked(context, source, *files)["decisions"]), ["aclEnable"], "with a file that RocketMQ ignores")
         source.settings = {"aclEnable": "true"}
+        secret = f"--mirror.source.secret_file={context.write('secret', 'hush-hush')}"
+        stranger = checked(context, source, *files, "--mirror.source.access_key=stranger", secret)
+        same(ids(stranger["decisions"]), ["plain_acl.yml"], "with a file that lacks the check's own user")
         same(checked(context, source, *files)["decisions"], [], "decisions")
 
     server, users = context.server("--config", "out/fulmar.yaml"), context.dir / "out/users.yaml"

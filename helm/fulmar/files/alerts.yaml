@@ -344,6 +344,15 @@ groups:
           description: >-
             No producer is there that could be asked about it. Start that producer again, or decide yourself: `fulmarctl transaction list` shows all
             open transactions. See docs/on-call.md#transactions-stay-open.
+      - alert: FulmarDelayLevelsDiffer
+        expr: count by (namespace) (count by (namespace, levels) (fulmar_broker_delay_levels)) > 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "The brokers have {{ $value }} different tables of delay levels"
+          description: >-
+            A message waits as long as the broker that takes it says, so some come too early. Give all brokers the same `broker.delay.levels`.
+            See docs/classic-sends.md#delays.
       - alert: FulmarFewDescriptors
         expr: process_open_fds / process_max_fds > 0.8 and on (instance) fulmar_grpc_connections
         for: 5m

@@ -76,6 +76,12 @@ ClassicEdge::ClassicEdge(Process& process, broker::Shard& shard, registry::Route
   classic::AddClientCalls(calls_);
   classic::AddSendCalls(
       calls_, {.max_delay = process.options().broker.delay_horizon, .levels = process.options().broker.delay_levels});
+  process.machine()
+      .metrics
+      .AddGauge("fulmar_broker_delay_levels",
+                "1; the label has broker.delay.levels, which must be the same on all brokers",
+                {{"levels", process.options().broker.delay_levels.text()}})
+      .Set(1);
   classic::AddCopyCalls(calls_, {});
   classic::AddHeldCalls(calls_, std::move(pass));
   classic::AddReplyCalls(calls_, clients_);

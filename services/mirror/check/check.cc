@@ -110,6 +110,16 @@ void ConvertUsers(const CheckInput& input, const SourceCluster& cluster, CheckRe
     accounts.insert(accounts.end(), acl.accounts.begin(), acl.accounts.end());
     result.findings.insert(acl.findings.begin(), acl.findings.end());
   }
+  if (uses_file && !input.acls.empty()) {
+    const std::string own = input.source ? input.source->access_key : "";
+    const auto is_own = [&own](const Account& account) { return account.name == own; };
+    if (!own.empty() && std::ranges::none_of(accounts, is_own))
+      decide("plain_acl.yml",
+             "RocketMQ has admitted this check as a user that the files lack; copy all of them from a running broker");
+    result.findings.insert(GoodToKnow(
+        "plain_acl.yml",
+        "the users are converted as the files have them, and were not compared with those of the running brokers"));
+  }
   result.users = UsersFileOf(std::move(accounts));
   result.findings.merge(result.users->findings);
   result.findings.insert(
