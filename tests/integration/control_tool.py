@@ -333,7 +333,7 @@ def _(context):
     topic = server.json("topic", "describe", "orders")
     same((topic["queues"], topic["messageTtlSeconds"]), (3, 3600), "changed")
     same(sorted(one["name"] for one in server.json("topic", "list") if not one["name"].startswith("%")), ["bills", "orders"], "nothing else")
-    for text, word in (("topics: {a: {colour: red}}", "colour"), ("topic: {}", "topic"), ("topics: [a]", "map"), ("topics: {", "definitions.yaml")):
+    for text, word in (("topics: {a: {colour: red}}", "no setting 'colour'"), ("topic: {}", "topic"), ("topics: [a]", "map"), ("topics: {", "definitions.yaml")):
         path.write_text(text)
         check(word in server.ctl("apply", path, status=USAGE), text)
 

@@ -30,6 +30,9 @@ absl::Status RunWords(Session& session, bool json, std::vector<std::string> word
   try {
     app.parse(std::move(words));
   } catch (const CLI::ParseError& error) {
+    for (const std::string& word : app.remaining(/*recurse=*/true)) {
+      if (word.starts_with("--")) return absl::InvalidArgumentError(absl::StrCat("there is no setting '", word.substr(2, word.find('=') - 2), "'"));
+    }
     return absl::InvalidArgumentError(error.what());
   }
   return inner.run(session);
