@@ -1,12 +1,18 @@
 #include "services/insight/front_watch.h"
 
+#include <algorithm>
+#include <string_view>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "services/insight/history.h"
 #include "services/insight/stuck_causes.h"
 
 namespace fulmar::insight {
 namespace {
+
+// After a remedy, a stuck worker may have no front for a while.
+constexpr absl::Duration kStuckIsRemembered = absl::Minutes(1);
 
 // A consumer that receives works on all queues at once, and a classic member on each by itself.
 std::string WorkerOf(const std::string& group, const std::string& topic, const Inspector::Front& front) {
@@ -23,29 +29,58 @@ std::optional<absl::Time> LateExpiryOf(const Inspector::Front& front) {
 }  // namespace
 
 void FrontWatch::Take(const Snapshot& snapshot, absl::Time now) {
+  absl::flat_hash_map<std::string_view, int64_t> ends;
+  for (const Inspector::TopicRow& topic : snapshot.topics) ends[topic.name] = topic.end;
   absl::flat_hash_map<std::string, Seen> seen;
   for (const Inspector::GroupRow& group : snapshot.groups) {
     for (const Inspector::Reading& reading : group.readings) {
-      for (const Inspector::Front& front : reading.fronts) {
-        seen[WorkerOf(group.name, reading.topic, front)] = {front.message.queue, front.message.offset,
-                                                            LateExpiryOf(front),
-                                                            StandOf(group.name, reading.topic, front, now)};
-      }
+      const int64_t put_aside = ends[reading.topic] - reading.lag - reading.done;
+      for (const Inspector::Front& front : reading.fronts)
+        seen[WorkerOf(group.name, reading.topic, front)] = See(group.name, reading.topic, front, put_aside, now);
     }
+  }
+  for (const auto& [worker, last] : seen_) {
+    if (last.may_be_stuck && now - last.time < kStuckIsRemembered) seen.try_emplace(worker, last);
   }
   seen_ = std::move(seen);
   taken_ = now;
 }
 
+FrontWatch::Seen FrontWatch::See(const std::string& group, const std::string& topic, const Inspector::Front& front,
+                                 int64_t put_aside, absl::Time now) const {
+  Stand stand = StandOf(group, topic, front, now);
+  const bool is_fetched = front.kind == Inspector::Front::Kind::kFetched;
+  if (const auto last = seen_.find(WorkerOf(group, topic, front)); is_fetched && last != seen_.end()) {
+    const int64_t moved = front.message.offset - last->second.offset;
+    if (last->second.may_be_stuck && moved > 0 && moved <= put_aside - last->second.put_aside)
+      stand.follows_remedy = true;
+  }
+  const absl::Time came = std::max(stand.since, front.message.out_since.value_or(stand.since));
+  return {.queue = front.message.queue,
+          .offset = front.message.offset,
+          .expires = LateExpiryOf(front),
+          .stand = stand,
+          .time = now,
+          .came = came,
+          .put_aside = put_aside,
+          .may_be_stuck = !front.message.client_id.empty() &&
+                          (now + kSamplePeriod - came > kUsualWait || (is_fetched && stand.follows_remedy))};
+}
+
 FrontWatch::Stand FrontWatch::StandOf(const std::string& group, const std::string& topic, const Inspector::Front& front,
                                       absl::Time now) const {
-  if (const auto found = seen_.find(WorkerOf(group, topic, front)); found != seen_.end()) {
-    const Seen& last = found->second;
-    const bool is_same = last.queue == front.message.queue && last.offset == front.message.offset;
-    // A consumer that loses its messages when their time ends has not moved either.
-    if (is_same || (last.expires && *last.expires <= now)) return last.stand;
-  }
-  return {.since = taken_.value_or(now), .was_seen_to_come = taken_.has_value()};
+  const Stand fresh{.since = taken_.value_or(now), .was_seen_to_come = taken_.has_value()};
+  const auto found = seen_.find(WorkerOf(group, topic, front));
+  if (found == seen_.end()) return fresh;
+  const Seen& last = found->second;
+  // A consumer that loses its messages when their time ends has not moved either.
+  if (last.expires && *last.expires <= now)
+    return last.time == taken_ ? Stand{last.stand.since, last.stand.was_seen_to_come} : fresh;
+  // Nor has one that was stuck and has lost all that it held at once. If it gets past this front, it works again.
+  if (last.may_be_stuck && front.message.out_since > std::max(last.time, last.came + kUsualWait))
+    return {.since = last.stand.since, .follows_remedy = true};
+  const bool is_same = last.queue == front.message.queue && last.offset == front.message.offset;
+  return is_same ? last.stand : fresh;
 }
 
 }  // namespace fulmar::insight

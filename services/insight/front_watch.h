@@ -18,6 +18,8 @@ class FrontWatch {
   struct Stand {
     absl::Time since;  // never later than the truth, unless this leader has not seen it come
     bool was_seen_to_come = false;
+    // The worker was stuck, and has this front only because its messages were skipped or taken back.
+    bool follows_remedy = false;
   };
 
   void Take(const Snapshot& snapshot, absl::Time now);
@@ -30,7 +32,13 @@ class FrontWatch {
     int64_t offset = 0;
     std::optional<absl::Time> expires;
     Stand stand;
+    absl::Time time, came;      // of the snapshot, and since when this very delivery has been the front
+    int64_t put_aside = 0;      // grows with each message that leaves the group's lag unfinished
+    bool may_be_stuck = false;  // it is, or will be before the next snapshot
   };
+
+  Seen See(const std::string& group, const std::string& topic, const Inspector::Front& front, int64_t put_aside,
+           absl::Time now) const;
 
   absl::flat_hash_map<std::string, Seen> seen_;  // by worker
   std::optional<absl::Time> taken_;

@@ -37,5 +37,57 @@ TEST(FrontWatchTest, AConsumerWhoseMessagesExpireDoesNotMove) {
   EXPECT_EQ(SinceAfter(watch, 25, 4, 45), 20);
 }
 
+// The topic has 1000 messages, of which the group has finished `done`. The others outside its lag were skipped.
+FrontWatch::Stand StandAfter(FrontWatch& watch, int64_t second, Inspector::Front front, int64_t done = 0,
+                             int64_t skipped = 0) {
+  front.message.client_id = "a";
+  Snapshot snapshot;
+  snapshot.topics.emplace_back().end = 1000;
+  Inspector::Reading& reading = snapshot.groups.emplace_back().readings.emplace_back();
+  reading.done = done;
+  reading.lag = 1000 - done - skipped;
+  reading.fronts = {front};
+  watch.Take(snapshot, absl::FromUnixSeconds(second));
+  return watch.StandOf("", "", front, absl::FromUnixSeconds(second));
+}
+
+Inspector::Front FetchedAt(int64_t offset) {
+  Inspector::Front front;
+  front.kind = Inspector::Front::Kind::kFetched;
+  front.message.offset = offset;
+  return front;
+}
+
+Inspector::Front HeldAt(int64_t offset, int64_t received) {
+  Inspector::Front front;
+  front.message.offset = offset;
+  front.message.out_since = absl::FromUnixSeconds(received);
+  return front;
+}
+
+TEST(FrontWatchTest, ASkipIsNoProgressOfAStuckQueue) {
+  FrontWatch watch;
+  StandAfter(watch, 10, FetchedAt(400), 400);
+  StandAfter(watch, 30, FetchedAt(400), 450);
+  FrontWatch without_skip = watch;
+  watch.Take({}, absl::FromUnixSeconds(35));
+
+  EXPECT_FALSE(StandAfter(without_skip, 40, FetchedAt(401), 500).follows_remedy);
+  EXPECT_TRUE(StandAfter(watch, 40, FetchedAt(401), 500, 1).follows_remedy);
+  EXPECT_TRUE(StandAfter(watch, 60, FetchedAt(401), 550, 1).follows_remedy);
+  EXPECT_FALSE(StandAfter(watch, 65, FetchedAt(402), 600, 1).follows_remedy);
+}
+
+TEST(FrontWatchTest, AConsumerWhoseMessagesWereTakenBackIsStuckUntilItFinishesOne) {
+  FrontWatch watch;
+  StandAfter(watch, 10, HeldAt(1, 9));
+  StandAfter(watch, 30, HeldAt(1, 9));
+  watch.Take({}, absl::FromUnixSeconds(35));
+
+  EXPECT_EQ(StandAfter(watch, 40, HeldAt(70, 37)).since, absl::FromUnixSeconds(10));
+  EXPECT_TRUE(StandAfter(watch, 45, HeldAt(70, 37)).follows_remedy);
+  EXPECT_FALSE(StandAfter(watch, 50, HeldAt(90, 49)).follows_remedy);
+}
+
 }  // namespace
 }  // namespace fulmar::insight

@@ -207,17 +207,31 @@ void InsightHandler::ExplainTopic(Call* call, const v1::ExplainRequest* request,
 void InsightHandler::ExplainGroup(Call* call, const v1::ExplainRequest* request, v1::ExplainGroupResponse* response) {
   v1::ShardQuestion question;
   question.set_group(request->name());
-  AnswerFromReports(call, question, response->mutable_missing(), [this, response](Reports& reports) {
+  auto explain = [this, call, response](absl::StatusOr<Reports> reports) {
+    if (Refused(call, reports.status())) return;
+    *response->mutable_missing() = reports->missing;
     v1::DescribeGroupResponse& description = *response->mutable_description();
-    for (const v1::ShardReport& report : reports.answers) {
+    for (const v1::ShardReport& report : reports->answers) {
       admin::AddDescription(report.group(), description);
       *response->add_default_quotas() = report.default_quota();
     }
     const std::set<std::string> clients(description.client_ids().begin(), description.client_ids().end());
     description.mutable_client_ids()->Assign(clients.begin(), clients.end());
-    const Summary summary = Summarize(reports, env_.clock.Now());
-    if (!summary.groups.empty()) *response->mutable_figures() = summary.groups[0];
-  });
+    const Summary summary = Summarize(*reports, env_.clock.Now());
+    if (summary.groups.empty()) return call->Finish(grpc::Status::OK);
+    const v1::GroupFigures& group = *response->mutable_figures() = summary.groups[0];
+    // Only the processes know their refusals. While a shard is away, asking them would wait for it once more.
+    const auto gets_nothing = [](const v1::Finding& cause) {
+      return cause.code() == "stalled" || cause.code() == "queue_unread";
+    };
+    if (group.incomplete() || (group.consumers() > 0 && std::ranges::none_of(group.causes(), gets_nothing)))
+      return call->Finish(grpc::Status::OK);
+    env_.survey.AskAll([this, call, response](absl::StatusOr<v1::GetClusterStatusResponse> status) {
+      if (status.ok()) ExplainByRefusals(*std::move(status), env_.clock.Now(), *response->mutable_figures());
+      call->Finish(grpc::Status::OK);
+    });
+  };
+  env_.executor.Post([this, question, explain] { env_.shards.Ask(question, OnExecutor<Reports>(explain)); });
 }
 
 void InsightHandler::GetHistory(Call* call, const v1::GetHistoryRequest* request, v1::GetHistoryResponse* response) {

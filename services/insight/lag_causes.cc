@@ -47,6 +47,10 @@ constexpr Cause kWaitsForMember{
 constexpr Cause kTooSlow{"too_slow", v1::Finding::DEGRADED,
                          "{topic} gets {in_rate} messages a second, and the consumers finish only {done_rate}.",
                          "Add consumers or threads, or make the processing faster."};
+constexpr Cause kFallingBehind{
+    "falling_behind", v1::Finding::NOTE,
+    "The lag in {topic} grows: it gets {in_rate} messages a second, and the group finishes {done_rate}.",
+    "Look again in half a minute. If this is more than a burst, the cause is named then."};
 constexpr Cause kCatchingUp{"catching_up", v1::Finding::NOTE,
                             "The group is catching up in {topic}, and needs about {seconds} s more.",
                             "Wait, or add consumers."};
@@ -137,8 +141,12 @@ const Cause* CauseOfHoldBack(v1::Reading::HoldBack reason) {
 
 std::string Rounded(double value) { return absl::StrFormat("%.*f", value < 10 ? 1 : 0, value); }
 
+bool HasOlderThan(const v1::Backlog& backlog, absl::Duration age, absl::Time now) {
+  return backlog.has_oldest() && now - v2edge::FromProto(backlog.oldest()) > age;
+}
+
 // A failing message explains the lag only if others must wait for it, or if the consumers keep up with the rest.
-std::optional<v1::Finding> CauseInFailures(const v1::Reading& reading) {
+std::optional<v1::Finding> CauseInFailures(const v1::Reading& reading, absl::Time now) {
   const v1::Backlog& backlog = reading.backlog();
   const v1::Obstacle& obstacle = reading.obstacle();
   if (!reading.has_obstacle() || (obstacle.has_out_since() && obstacle.attempt() == 1)) return std::nullopt;
@@ -155,7 +163,35 @@ std::optional<v1::Finding> CauseInFailures(const v1::Reading& reading) {
                                                                        {"offset", absl::StrCat(obstacle.offset())},
                                                                        {"attempt", absl::StrCat(obstacle.attempt())}});
   *finding.mutable_obstacle() = obstacle;
+  const bool has_failed_once = obstacle.attempt() == (obstacle.has_out_since() ? 2 : 1);
+  const bool rest_moves = backlog.waiting_in_order() == 0 && AreFew(backlog.waiting_retry(), backlog.done_rate());
+  if (has_failed_once && (rest_moves || !HasOlderThan(backlog, kUsualWait, now)))
+    finding.set_severity(v1::Finding::NOTE);
   return finding;
+}
+
+// What classic consumers have handed back waits in the group's retry topic, which does not show the attempts.
+v1::Finding CauseInRetryTopic(const v1::GroupFigures& group, const v1::Reading& reading, absl::Time now) {
+  double done_rate = 0;  // that of the group is unknown if one of these is
+  for (const v1::Reading& one : group.readings()) done_rate += one.backlog().done_rate();
+  v1::Finding finding = FindingOf(kRetries, {{"topic", reading.topic()}});
+  if (AreFew(reading.backlog().lag(), done_rate) && !HasOlderThan(reading.backlog(), kUsualWait, now))
+    finding.set_severity(v1::Finding::NOTE);
+  return finding;
+}
+
+// No message is old yet, but more of them wait than the late reports of classic consumers explain.
+std::optional<v1::Finding> GrowingLag(const v1::Reading& reading, absl::Time now) {
+  constexpr double kClearlyLess = 0.9;
+  const v1::Backlog& backlog = reading.backlog();
+  const absl::Duration wait = kUsualWait / 2;
+  if (backlog.done_rate() == 0 || backlog.done_rate() >= kClearlyLess * backlog.in_rate() ||
+      !HasOlderThan(backlog, wait, now) ||
+      static_cast<double>(backlog.lag()) <= backlog.done_rate() * absl::ToDoubleSeconds(wait))
+    return std::nullopt;
+  return FindingOf(kFallingBehind, {{"topic", reading.topic()},
+                                    {"in_rate", Rounded(backlog.in_rate())},
+                                    {"done_rate", Rounded(backlog.done_rate())}});
 }
 
 v1::Finding CauseInRates(const v1::Reading& reading, absl::Time now) {
@@ -174,15 +210,15 @@ v1::Finding CauseInRates(const v1::Reading& reading, absl::Time now) {
   return FindingOf(kCatchingUp, {{"topic", topic}, {"seconds", Rounded(static_cast<double>(backlog.lag()) / gain)}});
 }
 
-std::optional<v1::Finding> CauseIn(const v1::Reading& reading, absl::Time now) {
+std::optional<v1::Finding> CauseIn(const v1::GroupFigures& group, const v1::Reading& reading, absl::Time now) {
   const v1::Backlog& backlog = reading.backlog();
   if (backlog.lag() == 0) return std::nullopt;
-  if (std::optional<v1::Finding> cause = CauseInFailures(reading)) return cause;
-  // What classic consumers have handed back waits in the group's retry topic.
+  if (std::optional<v1::Finding> cause = CauseInFailures(reading, now)) return cause;
   if (backlog.waiting_retry() > 0 && reading.topic().starts_with(index::kRetryPrefix))
-    return FindingOf(kRetries, {{"topic", reading.topic()}});
+    return CauseInRetryTopic(group, reading, now);
   if (reading.throttled()) return FindingOf(kQuota, {{"topic", reading.topic()}});
-  if (!backlog.has_oldest() || now - v2edge::FromProto(backlog.oldest()) <= kUsualWait) return std::nullopt;
+  if (!HasOlderThan(backlog, kUsualWait, now)) return GrowingLag(reading, now);
+  if (MayTimeOut(reading, reading.obstacle(), now)) return std::nullopt;
   return CauseInRates(reading, now);
 }
 
@@ -215,7 +251,7 @@ std::vector<v1::Finding> CausesOfWaiting(const v1::GroupFigures& group, absl::Ti
   for (const v1::Reading& reading : group.readings()) {
     const std::vector<v1::Finding> stuck = StuckMembers(group, reading, now);
     causes.insert(causes.end(), stuck.begin(), stuck.end());
-    std::optional<v1::Finding> cause = stuck.empty() ? CauseIn(reading, now) : std::nullopt;
+    std::optional<v1::Finding> cause = stuck.empty() ? CauseIn(group, reading, now) : std::nullopt;
     const bool gets_nothing = cause && (cause->code() == kStalled.code || cause->code() == "queue_unread");
     const bool blames_consumers = gets_nothing || (cause && cause->code() == kTooSlow.code);
     if (blames_consumers && DiffersInFilters(group, reading.topic()))

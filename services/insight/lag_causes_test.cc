@@ -141,5 +141,69 @@ TEST(LagCausesTest, OneFailingMessageDoesNotHideThatConsumersAreTooSlow) {
       "too_slow");
 }
 
+// At second 100, for a group with one consumer and these readings.
+std::vector<v1::Finding> CausesIn(const std::string& readings) {
+  v1::GroupFigures group;
+  EXPECT_TRUE(google::protobuf::TextFormat::ParseFromString("consumers: 1 " + readings, &group));
+  return CausesOfLag(group, absl::FromUnixSeconds(100));
+}
+
+bool NeedsAttention(const std::string& readings) {
+  const std::vector<v1::Finding> causes = CausesIn(readings);
+  return !causes.empty() && causes[0].severity() != v1::Finding::NOTE;
+}
+
+TEST(LagCausesTest, AfterASkipThatDidNotHelpOnlyTheRestartIsOffered) {
+  const v1::Finding cause = CausesIn(
+                                "readings {backlog {lag: 50} fronts {kind: FETCHED message {client_id: 'a' offset: -1} "
+                                "since {seconds: 70}}}")
+                                .at(0);
+
+  EXPECT_EQ(cause.code(), "stuck_after_skip");
+  EXPECT_FALSE(cause.has_obstacle());
+  EXPECT_EQ(cause.remedy().find("group skip"), std::string::npos);
+}
+
+TEST(LagCausesTest, AFewRetriesNeedNoAttentionUntilOneFails) {
+  const std::string waits = "readings {backlog {lag: 2 waiting_retry: 1 oldest {seconds: 70} done_rate: 4} ";
+
+  EXPECT_FALSE(NeedsAttention(waits + "obstacle {attempt: 1}}"));
+  EXPECT_FALSE(NeedsAttention(waits + "obstacle {attempt: 2 out_since {seconds: 99}}}"));
+  EXPECT_TRUE(NeedsAttention(waits + "obstacle {attempt: 2}}"));
+}
+
+TEST(LagCausesTest, AFewMessagesThatClassicConsumersHandBackNeedNoAttention) {
+  const std::string moves = "readings {backlog {done_rate: 4}} ";
+  const std::string one = "readings {topic: '%RETRY%g' backlog {lag: 1 waiting_retry: 1}}";
+
+  EXPECT_FALSE(NeedsAttention(moves + one));
+  EXPECT_TRUE(NeedsAttention(one));
+  EXPECT_TRUE(NeedsAttention(moves + "readings {topic: '%RETRY%g' backlog {lag: 40 waiting_retry: 40}}"));
+}
+
+TEST(LagCausesTest, AFewMessagesMayTimeOutWhileTheRestMoves) {
+  const auto held = [](int lag, int received, int since) {
+    return absl::StrFormat(
+        "readings {backlog {lag: %d oldest {seconds: %d} done_rate: 4} fronts {kind: HELD message {client_id: 'a' "
+        "attempt: 1 out_since {seconds: %d}} since {seconds: %d}}}",
+        lag, received, received, since);
+  };
+
+  EXPECT_FALSE(NeedsAttention(held(4, 72, 72)));
+  EXPECT_TRUE(NeedsAttention(held(40, 72, 72)));
+  EXPECT_TRUE(NeedsAttention(held(4, 30, 30)));
+  EXPECT_TRUE(NeedsAttention(held(4, 97, 72))) << "it was stuck before it got this message";
+}
+
+TEST(LagCausesTest, AGroupThatHasJustGotItsFirstMessagesHasNotStalled) {
+  EXPECT_EQ(CauseOf("backlog {lag: 900 oldest {seconds: 1} done_rate: 0} " + FrontText("FETCHED", "a", 1, 97)),
+            "measuring");
+}
+
+TEST(LagCausesTest, AGroupWhoseLagGrowsDoesNotKeepUp) {
+  EXPECT_EQ(CauseOf("backlog {lag: 46 oldest {seconds: 88} in_rate: 3.9 done_rate: 2.7}"), "falling_behind");
+  EXPECT_EQ(CauseOf("backlog {lag: 20 oldest {seconds: 95} in_rate: 3.9 done_rate: 2.9}"), "none");
+}
+
 }  // namespace
 }  // namespace fulmar::insight

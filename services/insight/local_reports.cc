@@ -11,6 +11,7 @@
 #include "services/admin/admin_convert.h"
 #include "services/admin/lookup_convert.h"
 #include "services/admin/remedy_convert.h"
+#include "services/insight/stuck_causes.h"
 #include "services/v2/status_convert.h"
 
 namespace fulmar::insight {
@@ -20,6 +21,8 @@ namespace {
 constexpr double kNearQuota = 0.7;
 // Where no message waits, a new one is at the front within this time. Classic members report every five seconds.
 constexpr absl::Duration kArrivalAtFront = absl::Seconds(7);
+// A consumer that was stuck, and works again, usually finishes its next message within this time.
+constexpr absl::Duration kSecondChance = absl::Seconds(2);
 
 // A callback that puts its result into one field of a report.
 template <class Part>
@@ -335,6 +338,9 @@ v1::Reading LocalReports::ToProto(const Inspector::GroupRow& group, const Inspec
   if (reading.oldest) *backlog.mutable_oldest() = v2edge::ToProto(*reading.oldest);
   if (const std::optional<double> rate = meters_.InRate(reading.topic)) backlog.set_in_rate(*rate);
   if (const std::optional<double> rate = meters_.DoneRate(group.name, reading.topic)) backlog.set_done_rate(*rate);
+  // A rate of zero beside old messages would say that the group has stalled.
+  const bool has_old = reading.oldest && env_.clock.Now() - *reading.oldest > kUsualWait;
+  if (has_old && backlog.done_rate() == 0 && meters_.HasJustBegun(group.name, reading)) backlog.clear_done_rate();
   if (reading.obstacle) *out.mutable_obstacle() = ObstacleProto(options_.shard, *reading.obstacle);
   for (const broker::HoldBack reason : reading.held_back)
     out.add_held_back(static_cast<v1::Reading::HoldBack>(reason));  // same numbers
@@ -351,14 +357,17 @@ void LocalReports::AddFronts(const std::string& group, const Inspector::Reading&
   const absl::Time now = env_.clock.Now();
   for (const Inspector::Front& front : reading.fronts) {
     const Inspector::Obstacle& message = front.message;
-    if (now - message.stored < kArrivalAtFront) continue;
     const FrontWatch::Stand stand = fronts_.StandOf(group, reading.topic, front, now);
+    const bool hangs_on = stand.follows_remedy && (!message.out_since || now - *message.out_since > kSecondChance);
+    if (!hangs_on && now - message.stored < kArrivalAtFront) continue;
     v1::Front& shown = *out.add_fronts();
     shown.set_kind(static_cast<v1::Front::Kind>(front.kind));  // same numbers
     *shown.mutable_message() = ObstacleProto(options_.shard, message);
     shown.set_messages(front.messages);
-    *shown.mutable_since() = v2edge::ToProto(std::max(stand.since, message.out_since.value_or(message.stored)));
-    shown.set_has_queued(stand.was_seen_to_come && stand.since - message.stored > kArrivalAtFront);
+    const absl::Time came = message.out_since.value_or(message.stored);
+    *shown.mutable_since() = v2edge::ToProto(hangs_on ? stand.since : std::max(stand.since, came));
+    if (hangs_on && front.kind == Inspector::Front::Kind::kFetched) shown.mutable_message()->set_offset(kAfterSkip);
+    shown.set_has_queued(!hangs_on && stand.was_seen_to_come && stand.since - message.stored > kArrivalAtFront);
   }
 }
 

@@ -181,6 +181,24 @@ void AddRefusals(const v1::GetClusterStatusResponse& status, absl::Time now, Fin
   AddTheWorst(std::move(found), problems);
 }
 
+void ExplainByRefusals(v1::GetClusterStatusResponse status, absl::Time now, v1::GroupFigures& group) {
+  const auto is_of_others = [&group](const v1::Refusal& one) {
+    return one.call() == v1::Refusal::SEND || one.group() != group.name();
+  };
+  for (v1::ServiceStatus& process : *status.mutable_services()) {
+    auto& refusals = *process.mutable_refusals();
+    refusals.erase(std::remove_if(refusals.begin(), refusals.end(), is_of_others), refusals.end());
+  }
+  Findings causes;
+  AddRefusals(status, now, causes);
+  if (causes.empty()) return;
+  for (v1::Finding& cause : causes) cause.set_of_messages(false);
+  for (const v1::Finding& cause : group.causes()) {
+    if (cause.code() != "no_consumers") *causes.Add() = cause;
+  }
+  group.mutable_causes()->Swap(&causes);
+}
+
 void AddMessageProblems(const Summary& summary, absl::Time now, Findings& problems) {
   AddFullTopics(summary, problems);
   for (const v1::OverdueTransaction& overdue : summary.overdue) {

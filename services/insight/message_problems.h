@@ -16,6 +16,8 @@ std::optional<v1::Finding> FindingOfLoss(const v1::Loss& loss, absl::Time now);
 void AddParkedTransactions(const v1::GetClusterStatusResponse& status, Findings& problems);
 // One problem for each kind of lasting refusal, however many processes have it.
 void AddRefusals(const v1::GetClusterStatusResponse& status, absl::Time now, Findings& problems);
+// Puts the lasting refusals of this group before its other causes, and in the place of "no consumers".
+void ExplainByRefusals(v1::GetClusterStatusResponse status, absl::Time now, v1::GroupFigures& group);
 // Full topics, overdue transactions, waiting dead letters, and one problem for each kind of loss in each topic.
 void AddMessageProblems(const Summary& summary, absl::Time now, Findings& problems);
 

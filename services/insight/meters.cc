@@ -44,7 +44,10 @@ void Meters::AddGroup(const Inspector::GroupRow& group, History::Sample& sample)
 // paused. So each client has a meter, and the group takes over the whole of one.
 float Meters::AdvanceDone(const std::string& group, const Inspector::Reading& reading) {
   const std::string key = KeyOf(group, reading.topic);
-  if (reading.done_by_client.empty()) return Advance(key, reading.done, reading.done);
+  if (reading.done_by_client.empty()) {
+    meters_.try_emplace(key, Meter{.count = reading.done, .first = snapshots_});
+    return Advance(key, reading.done, reading.done);
+  }
   for (const auto& [client, done] : reading.done_by_client) Advance(absl::StrCat(key, "\n", client), done, done);
   const Meter of_last = meters_[absl::StrCat(key, "\n", reading.client)];
   meters_[key] = of_last;
@@ -65,7 +68,13 @@ std::optional<double> Meters::MeanOf(const std::string& key) const {
   if (found == meters_.end()) return 0;
   const auto& rates = found->second.rates;
   return std::accumulate(rates.begin(), rates.end(), 0.0) /
-         static_cast<double>(std::min<uint64_t>(snapshots_ - 1, kWindow));
+         static_cast<double>(std::clamp<uint64_t>(snapshots_ - found->second.first, 1, kWindow));
+}
+
+bool Meters::HasJustBegun(const std::string& group, const Inspector::Reading& reading) const {
+  const auto found = meters_.find(KeyOf(group, reading.topic));
+  if (found == meters_.end() || found->second.first == snapshots_) return true;
+  return reading.done_by_client.empty() && reading.done > found->second.count;
 }
 
 }  // namespace fulmar::insight

@@ -26,12 +26,15 @@ class Meters {
   std::optional<double> DoneRate(const std::string& group, const std::string& topic) const {
     return MeanOf(KeyOf(group, topic));
   }
+  // Whether the rate cannot show yet what the group does: it is new, or has finished messages since the last snapshot.
+  bool HasJustBegun(const std::string& group, const Inspector::Reading& reading) const;
 
  private:
   static constexpr size_t kWindow = 4;
   struct Meter {
     int64_t count = 0;
     uint64_t snapshot = 0;  // the last one that had it
+    uint64_t first = 1;     // the snapshot from which its rates are known
     std::array<float, kWindow> rates = {};
   };
 

@@ -23,5 +23,20 @@ TEST(MetersTest, ABroadcastGroupHasTheRateOfItsLastClientAlsoIfTheyTakeTurns) {
   EXPECT_EQ(meters.DoneRate("g", "t"), 2);
 }
 
+TEST(MetersTest, ANewGroupIsMeasuredFromItsOwnStart) {
+  Meters meters;
+  Snapshot snapshot;
+  for (int second = 0; second < 30; second += 5) meters.Take(snapshot, absl::Seconds(second));
+  Inspector::Reading& reading = snapshot.groups.emplace_back().readings.emplace_back();
+
+  EXPECT_TRUE(meters.HasJustBegun("", reading));
+  meters.Take(snapshot, absl::Seconds(30));
+  EXPECT_TRUE(meters.HasJustBegun("", reading));
+  reading.done = 50;
+  meters.Take(snapshot, absl::Seconds(35));
+  EXPECT_FALSE(meters.HasJustBegun("", reading));
+  EXPECT_EQ(meters.DoneRate("", ""), 10);
+}
+
 }  // namespace
 }  // namespace fulmar::insight

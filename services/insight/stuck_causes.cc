@@ -1,6 +1,7 @@
 #include "services/insight/stuck_causes.h"
 
 #include <algorithm>
+#include <cmath>
 #include <cstdint>
 #include <map>
 #include <set>
@@ -30,9 +31,15 @@ constexpr Cause kQueueStuck{
     "queue_stuck", v1::Finding::DEGRADED,
     "The client {client} has not got past offset {offset} in queue {queue} of {topic} on {shard} for {seconds} s. "
     "Unfinished messages in that queue: {messages}.",
-    "Its listener hangs on that message, or keeps failing it. Fix or restart the client, or end the message with "
+    "If its listener hangs, restart the client, whether you skip the message or not. If the listener keeps failing "
+    "the message, fix it, or end the message with "
     "`fulmarctl group skip {group} --topic {topic} --shard {shard} --queue {queue} --offset {offset}`. "
     "With `--dead-letter`, it is kept."};
+constexpr Cause kStuckAfterSkip{
+    "stuck_after_skip", v1::Finding::DEGRADED,
+    "The client {client} has finished nothing in queue {queue} of {topic} on {shard} since a message was skipped there "
+    "{seconds} s ago. Unfinished messages in that queue: {messages}.",
+    "Restart the client. Its listener probably still hangs on the skipped message."};
 constexpr Cause kQueueUnread{
     "queue_unread", v1::Finding::DEGRADED,
     "No member has read queue {queue} of {topic} on {shard} for {seconds} s. Messages that wait there: {messages}.",
@@ -43,7 +50,9 @@ constexpr Cause kQueueUnread{
 absl::Duration StandingOf(const v1::Reading& reading, const v1::Front& front, absl::Time now) {
   const bool finishes_nothing = reading.backlog().has_done_rate() && reading.backlog().done_rate() == 0;
   const v1::Obstacle& message = front.message();
-  return now - v2edge::FromProto(finishes_nothing && message.has_out_since() ? message.out_since() : front.since());
+  const absl::Time since = v2edge::FromProto(front.since());
+  if (!finishes_nothing || !message.has_out_since()) return now - since;
+  return now - std::min(since, v2edge::FromProto(message.out_since()));
 }
 
 // The longest standing first.
@@ -95,11 +104,28 @@ v1::Finding FindingAt(const Cause& cause, const v1::Reading& reading, const v1::
                                           {"client", message.client_id()},
                                           {"messages", absl::StrCat(front.messages())},
                                           {"seconds", absl::StrCat(absl::ToInt64Seconds(time))}});
-  *finding.mutable_obstacle() = message;
+  if (message.offset() != kAfterSkip) *finding.mutable_obstacle() = message;
   return finding;
 }
 
+const Cause& CauseAt(const v1::Front& front) {
+  if (front.kind() == v1::Front::FETCHED) return front.message().offset() == kAfterSkip ? kStuckAfterSkip : kQueueStuck;
+  return front.message().client_id().empty() ? kLeftBehind : kUnacknowledged;
+}
+
 }  // namespace
+
+bool AreFew(int64_t messages, double done_rate) {
+  return done_rate > 0 &&
+         static_cast<double>(messages) <= 1 + std::ceil(done_rate * absl::ToDoubleSeconds(kUsualWait) / 10);
+}
+
+bool MayTimeOut(const v1::Reading& reading, const v1::Obstacle& message, absl::Time now) {
+  constexpr absl::Duration kUsualTimeOut = absl::Minutes(1);
+  return message.attempt() == 1 && message.has_out_since() &&
+         now - v2edge::FromProto(message.out_since()) <= kUsualTimeOut &&
+         AreFew(reading.backlog().lag(), reading.backlog().done_rate());
+}
 
 std::vector<v1::Finding> StuckMembers(const v1::GroupFigures& group, const v1::Reading& reading, absl::Time now) {
   const std::vector<const v1::Front*> standing = StandingFronts(reading, now);
@@ -111,8 +137,9 @@ std::vector<v1::Finding> StuckMembers(const v1::GroupFigures& group, const v1::R
     if (front->kind() != v1::Front::HELD && front->kind() != v1::Front::FETCHED) continue;
     const std::string& client = front->message().client_id();
     if (StandingOf(reading, *front, now) <= kUsualWait + turns.WaitOf(*front) || !named.insert(client).second) continue;
-    const Cause& held = client.empty() ? kLeftBehind : kUnacknowledged;
-    causes.push_back(FindingAt(front->kind() == v1::Front::FETCHED ? kQueueStuck : held, reading, *front, now));
+    causes.push_back(FindingAt(CauseAt(*front), reading, *front, now));
+    const bool was_stuck_before = front->since().seconds() < front->message().out_since().seconds();
+    if (!was_stuck_before && MayTimeOut(reading, front->message(), now)) causes.back().set_severity(v1::Finding::NOTE);
     if (causes.size() == kMostStuckMembers) break;
   }
   return causes;
@@ -126,6 +153,7 @@ std::optional<v1::Finding> UnreadQueue(const v1::Reading& reading, absl::Time no
 }
 
 bool MayBeStuck(const v1::Reading& reading) {
+  if (reading.backlog().done_rate() == 0 && !reading.fronts().empty()) return true;
   const absl::Time oldest = v2edge::FromProto(reading.backlog().oldest());
   const auto has_oldest = [oldest](const v1::Front& front) {
     return v2edge::FromProto(front.message().stored()) <= oldest + absl::Seconds(1);

@@ -1,6 +1,7 @@
 #ifndef FULMAR_INSIGHT_STUCK_CAUSES_H_
 #define FULMAR_INSIGHT_STUCK_CAUSES_H_
 
+#include <cstdint>
 #include <optional>
 #include <vector>
 
@@ -12,12 +13,20 @@ namespace fulmar::insight {
 
 // Younger messages are merely on their way. Classic consumers report their progress only every five seconds.
 inline constexpr absl::Duration kUsualWait = absl::Seconds(15);
+// The offset of a front at which nothing has moved since a skip. Its member may never have seen the message there.
+inline constexpr int64_t kAfterSkip = -1;
+
+// Whether so many failed messages are few beside those that the group finishes: about one in ten at most.
+bool AreFew(int64_t messages, double done_rate);
+// Whether the group finishes all but a few messages, and this one is on its first attempt and may still time out.
+bool MayTimeOut(const v1::Reading& reading, const v1::Obstacle& message, absl::Time now);
 
 // One cause for each of the few members that have been stuck longest in this topic.
 std::vector<v1::Finding> StuckMembers(const v1::GroupFigures& group, const v1::Reading& reading, absl::Time now);
 // Names a queue that nobody reads.
 std::optional<v1::Finding> UnreadQueue(const v1::Reading& reading, absl::Time now);
-// Whether the oldest message is at a front that was never seen to move. Then it is too early to blame the pace.
+// Whether the oldest message is at a front that was never seen to move, or the first ones are still on their way.
+// Then it is too early to blame the pace.
 bool MayBeStuck(const v1::Reading& reading);
 
 }  // namespace fulmar::insight

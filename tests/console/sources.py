@@ -25,6 +25,17 @@ def _(context):
     same(codes ^ translated, set(), "codes that only one side has")
 
 
+@case("every cause of lag and every problem of messages has a short label in both languages", gate=True)
+def _(context):
+    rules = "".join(path.read_text() for path in (ROOT / "services/insight").glob("*.cc"))
+    codes = set(re.findall(r'"(\w+)",\s+v1::Finding::', rules))
+    check("receives_refused" in codes, "the codes were not found")
+    for language in ("en", "zh"):
+        text = (ROOT / f"services/console/web/src/text/{language}.ts").read_text()
+        labels = text.split("\n  causes: {\n")[1].split("\n  },")[0]
+        same(codes ^ set(re.findall(r'^    (\w+): "', labels, re.MULTILINE)), set(), f"codes or labels in {language}")
+
+
 @case("every setting of topics and groups has its place on the page", gate=True)
 def _(context):
     text = (ROOT / "services/console/web/src/changes/fields.ts").read_text()

@@ -64,6 +64,21 @@ def _(context):
     is_refused_in_every_protocol(*standalone(context))
 
 
+@case("refusals: group why names those of its group, and does not say that no consumer is there")
+def _(context):
+    server, api = standalone(context)
+    api.topic("orders")
+    api.send("orders", "a")
+    for group in ("billing", "absent"):
+        api.group(group, "orders")
+    for _ in range(MANY):
+        streams.Consumer(server, topic="orders", group="billing", filter={1: 2, 2: "a >"}).finish()
+
+    until(lambda: api.causes("billing") == ["receives_refused"], 30, "the refusal as the only cause")
+    check("Receives of billing from orders are refused" in server.ctl("group", "why", "billing"), "group why")
+    same(api.causes("absent"), ["no_consumers"])
+
+
 @case("refusals: what a gateway passes on is counted once")
 def _(context):
     cluster = ShardsWithConsole(context, "shard-0")

@@ -57,6 +57,14 @@ class HangingMember(Member):
             self.hangs = False  # the server has moved it on
 
 
+class OrderedHangingMember(Member):
+    """Its listener never returns, so it finishes nothing in that queue after a skip either."""
+
+    def _save(self, topic, queue):
+        if queue != POISONED:
+            super()._save(topic, queue)
+
+
 class SlowMember(Member):
     """Fetches all that it can, and has one thread, which takes the messages in the order of their fetching."""
 
@@ -137,6 +145,57 @@ def _(context):
             run_remedy(server, found["holds"])
         run_remedy(server, found["hangs"])
         until(lambda: not api.causes("hangs"), SECONDS, "the classic group keeps up again")
+
+
+@case("stuck members: one that still hangs after the remedy is named again")
+def _(context):
+    server, api = standalone(context)
+    api.topic("orders", queues=QUEUES)
+    for group in ("hangs", "holds"):
+        api.group(group, "orders")
+    with (
+        working(OrderedHangingMember(server, "hangs", ["orders"], start=FIRST)),
+        consuming(server, "orders", "holds", "--ack"),
+        consuming(server, "orders", "holds", "--invisible=1h"),
+        sending(server, "orders"),
+    ):
+        found = verdicts(api, {"hangs": "queue_stuck", "holds": "unacknowledged"})
+        for cause in found.values():
+            run_remedy(server, cause)
+        until(lambda: api.causes("holds") == ["unacknowledged"], 12, "the holder is named before the usual wait")
+        until(lambda: api.causes("hangs") == ["stuck_after_skip"], SECONDS, "the skip has not helped")
+        why = server.ctl("group", "why", "hangs")
+        check("Restart the client" in why and "group skip" not in why and "offset" not in why, why)
+
+
+@case("stuck members: all is well while one message fails once and the rest moves")
+def _(context):
+    server, api = standalone(context)
+    api.topic("orders", queues=QUEUES)
+    for group in ("hands-back", "times-out"):
+        api.group(group, "orders")
+    member, seen = Member(server, "hands-back", ["orders"], start=FIRST), set()
+
+    def fails(message):
+        return message.body == b"order 40" and message.reconsume_times == 0
+
+    def are_retried():
+        health = api("GetHealth")
+        causes = {group: api.causes(group) for group in ("hands-back", "times-out")}
+        check(health.get("allIsWell"), health["problems"], causes)
+        seen.update(*causes.values())
+        time.sleep(0.5)  # sets the rate
+        return "retries" in seen and seen & {"unacknowledged", "left_behind"} and not any(causes.values())
+
+    api.send("orders", "the one that times out")
+    server.ctl("receive", "orders", "--group=times-out", "--max=1", "--invisible=25s")
+    with (
+        repeating(lambda: member.heartbeat().poll(fails)),
+        consuming(server, "orders", "times-out", "--ack"),
+        sending(server, "orders"),
+    ):
+        until(lambda: api.figures("times-out")["consumers"] > 0, SECONDS, "the consumer")
+        until(are_retried, SECONDS, "both retries")
 
 
 @case("stuck members: members that are slow and take their queues in turn are called slow")

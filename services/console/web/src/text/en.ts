@@ -21,7 +21,11 @@ const findings: Partial<Record<string, [string, string]>> = {
   ],
   queue_stuck: [
     "The client {client} has not got past offset {offset} in queue {queue} of {topic} on {shard} for {duration}. Unfinished messages in that queue: {messages}.",
-    "Its listener hangs on that message, or keeps failing it. Fix or restart the client, or skip the message.",
+    "If its listener hangs, restart the client, whether you skip the message or not. If the listener keeps failing the message, fix it, or skip the message.",
+  ],
+  stuck_after_skip: [
+    "The client {client} has finished nothing in queue {queue} of {topic} on {shard} since a message was skipped there {duration} ago. Unfinished messages in that queue: {messages}.",
+    "Restart the client. Its listener probably still hangs on the skipped message.",
   ],
   overdue_transactions: [
     "Transactions stay open on {shard}, because no producer is there to ask. The oldest is the message {message} of {topic}, which {client} sent {duration} ago.",
@@ -250,6 +254,7 @@ export const en = {
     unacknowledged: "Not acknowledging",
     left_behind: "Not acknowledged",
     queue_stuck: "A queue is stuck",
+    stuck_after_skip: "Needs a restart",
     queue_unread: "A queue has no reader",
     quota: "Held by its quota",
     retries: "Retrying",
@@ -266,6 +271,7 @@ export const en = {
     queue_changes_hands: "A queue changes hands",
     unreadable: "Unreadable message",
     too_slow: "Too slow",
+    falling_behind: "Falling behind",
     catching_up: "Catching up",
     topic_full: "A topic is full",
     sends_refused: "Sends are refused",

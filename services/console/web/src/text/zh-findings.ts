@@ -25,7 +25,11 @@ export const findings: Record<string, [string, string]> = {
   ],
   queue_stuck: [
     "客户端 {client} 已有 {duration}停在 {topic} 在 {shard} 上队列 {queue} 的位点 {offset}。该队列有 {messages} 条消息未完成。",
-    "它的监听器卡在这条消息上，或一直消费失败。请修复或重启该客户端，或跳过这条消息。",
+    "如果监听器卡住，无论是否跳过这条消息，都必须重启该客户端。如果监听器一直消费失败，请修复它，或跳过这条消息。",
+  ],
+  stuck_after_skip: [
+    "自 {duration}前跳过一条消息以来，客户端 {client} 在 {topic} 在 {shard} 上的队列 {queue} 中没有完成任何消息。该队列有 {messages} 条消息未完成。",
+    "请重启该客户端。它的监听器很可能仍卡在被跳过的消息上。",
   ],
   queue_unread: [
     "已有 {duration}没有成员读取 {topic} 在 {shard} 上的队列 {queue}，其中有 {messages} 条消息在等待。",
@@ -92,6 +96,10 @@ export const findings: Record<string, [string, string]> = {
   too_slow: [
     "{topic} 每秒写入 {in_rate} 条消息，而消费者每秒只完成 {done_rate} 条。",
     "请增加消费者或消费线程，或加快处理速度。",
+  ],
+  falling_behind: [
+    "{topic} 的积压正在增长：每秒写入 {in_rate} 条消息，而此组每秒完成 {done_rate} 条。",
+    "请在半分钟后再查看。如果不只是突发流量，届时会给出原因。",
   ],
   catching_up: ["此消费者组正在追赶 {topic} 的进度，预计还需 {duration}。", "请等待，或增加消费者。"],
   measuring: ["{topic} 有消息堆积，暂时还无法判断原因。", "请在十秒后再查看。"],
