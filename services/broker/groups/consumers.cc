@@ -181,7 +181,10 @@ void Consumers::HurryChanges(uint32_t topic_id, absl::FunctionRef<bool(const Sub
 Subscription& Consumers::Ensure(Group& group, Topic& topic, BroadcastInstances::Instance* instance, Subscribes when) {
   const uint32_t topic_id = topic.definition.topic_id;
   const uint64_t instance_id = instance == nullptr ? 0 : instance->id;
-  if (Subscription* known = Find(group.definition.name, topic_id, instance_id); known != nullptr) return *known;
+  if (Subscription* known = Find(group.definition.name, topic_id, instance_id); known != nullptr) {
+    if (HasOldOrder(*known)) Reorder(*known);
+    return *known;
+  }
   DropOfDeletedTopics(group.definition.name);
   std::unique_ptr<Subscription>& subscription = groups_[group.definition.name][{instance_id, topic_id}];
   subscription = std::make_unique<Subscription>(++last_id_, group, topic, instance, topic_changes_, with_waiting_);
@@ -257,7 +260,6 @@ void Consumers::FollowOrders(const Changes& changes, Receives receives) {
     if (subscription != nullptr && (HasOldOrder(*subscription) || (!subscription->in_use() && !subscription->waiting.empty()))) outdated.push_back(id);
   }
   if (!outdated.empty()) receives.end(outdated);
-  for (const uint64_t id : outdated) by_id_.at(id)->reorder_is_due_ = true;
   for (const uint32_t topic_id : changes.retyped) {
     topic_changes_.Add(topic_id, ProgressWrite::kInBackground, [](Subscription& subscription) {
       subscription.reorder_is_due_ = true;
@@ -266,7 +268,8 @@ void Consumers::FollowOrders(const Changes& changes, Receives receives) {
   }
   // Later, a look-up could meet the next change of order before their receives have ended.
   for (size_t i = 0; i < with_receives; ++i) Find(ids[i]);
-  if (!outdated.empty()) ForEachInSlices(std::move(outdated), [](Subscription&) {});
+  // Many rules look at all places of a group in one step, so a look-up must not reorder these. A call that comes sooner passes Ensure().
+  if (!outdated.empty()) ForEachInSlices(std::move(outdated), [this](Subscription& subscription) { Reorder(subscription); });
 }
 
 std::optional<Basis> Consumers::BasisOf(const Subscription& subscription) const {
