@@ -28,7 +28,8 @@ def is_refused_in_every_protocol(server, api):
     for topic in ("classic", "one-way", "streamed", "read"):
         api.topic(topic)
     send_without_group(api, 1)
-    same(api("GetHealth")["allIsWell"], True, "after one stray call")
+    health = api("GetHealth")
+    same(health["allIsWell"], True, f"after one stray call: {health['problems']}")
     same(server.metric('fulmar_refused_calls_total{call="send"'), 1)
 
     send_without_group(api, MANY - 1)

@@ -54,7 +54,13 @@ void OffsetWatch::Look() {
   });
 }
 
-void OffsetWatch::Seen(const offset::OffsetStatus& status) {
+void OffsetWatch::LookOnceMore() {
+  node_.core().GetStatus([self = shared_from_this()](offset::OffsetStatus status) {
+    self->control_.Post([self, status = std::move(status)] { self->Show(status); });
+  });
+}
+
+void OffsetWatch::Show(const offset::OffsetStatus& status) {
   if (stopped_) return;
   const absl::Status health = status.replicas.following ? absl::OkStatus() : status.health;
   {
@@ -65,7 +71,12 @@ void OffsetWatch::Seen(const offset::OffsetStatus& status) {
   metrics_.Show(status);
   node_.log_metrics().Show(status.log, status.replicas);
   node_.log_metrics().ShowFormat(node_.core().format_version());
-  control_.After(health.ok() ? kPeriod : kImpatience, [self = shared_from_this()] {
+}
+
+void OffsetWatch::Seen(const offset::OffsetStatus& status) {
+  if (stopped_) return;
+  Show(status);
+  control_.After(health().ok() ? kPeriod : kImpatience, [self = shared_from_this()] {
     if (!self->stopped_) self->Look();
   });
 }

@@ -41,11 +41,14 @@ class OffsetWatch : public std::enable_shared_from_this<OffsetWatch> {
       : control_(control), node_(node), metrics_(metrics), on_health_(std::move(on_health)) {}
   void Start() { Look(); }
   void Stop();
+  // For a caller that knows that the health has changed. Any thread.
+  void LookOnceMore();
   // As of the last look. Any thread.
   absl::Status health() const;
 
  private:
   void Look();
+  void Show(const offset::OffsetStatus& status);
   void Seen(const offset::OffsetStatus& status);
 
   common::Executor& control_;

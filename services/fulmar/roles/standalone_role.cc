@@ -93,7 +93,10 @@ absl::Status RunStandalone(Config& config, const std::function<void(Process&, co
   insight.Start();
   console.Start();
   message_calls.Start();
-  auto watch = std::make_shared<ShardWatch>(process, *broker, [&announcer] { announcer.Changed(); });
+  auto watch = std::make_shared<ShardWatch>(process, *broker, [&announcer, offset_watch] {
+    announcer.Changed();
+    offset_watch->LookOnceMore();  // a shard that serves has claimed its progress there
+  });
   watch->Start();
   offset->log_care().Scrub(options.offset.log_scrub_interval, nullptr);
   broker->log_care().Scrub(options.broker.log_scrub_interval, nullptr);
