@@ -48,20 +48,15 @@ absl::Status OffsetWatch::health() const {
   return health_;
 }
 
-void OffsetWatch::Look() {
-  node_.core().GetStatus([self = shared_from_this()](offset::OffsetStatus status) {
-    self->control_.Post([self, status = std::move(status)] { self->Seen(status); });
-  });
-}
-
-void OffsetWatch::LookOnceMore() {
-  node_.core().GetStatus([self = shared_from_this()](offset::OffsetStatus status) {
-    self->control_.Post([self, status = std::move(status)] { self->Show(status); });
+void OffsetWatch::Ask(void (OffsetWatch::*then)(const offset::OffsetStatus&)) {
+  node_.core().GetStatus([self = shared_from_this(), then](offset::OffsetStatus status) {
+    self->control_.Post([self, then, status = std::move(status)] {
+      if (!self->stopped_) (*self.*then)(status);
+    });
   });
 }
 
 void OffsetWatch::Show(const offset::OffsetStatus& status) {
-  if (stopped_) return;
   const absl::Status health = status.replicas.following ? absl::OkStatus() : status.health;
   {
     absl::MutexLock lock(&mutex_);
@@ -74,7 +69,6 @@ void OffsetWatch::Show(const offset::OffsetStatus& status) {
 }
 
 void OffsetWatch::Seen(const offset::OffsetStatus& status) {
-  if (stopped_) return;
   Show(status);
   control_.After(health().ok() ? kPeriod : kImpatience, [self = shared_from_this()] {
     if (!self->stopped_) self->Look();

@@ -42,12 +42,14 @@ class OffsetWatch : public std::enable_shared_from_this<OffsetWatch> {
   void Start() { Look(); }
   void Stop();
   // For a caller that knows that the health has changed. Any thread.
-  void LookOnceMore();
+  void LookOnceMore() { Ask(&OffsetWatch::Show); }
   // As of the last look. Any thread.
   absl::Status health() const;
 
  private:
-  void Look();
+  void Look() { Ask(&OffsetWatch::Seen); }
+  // `then` gets the status on `control`, unless the watch has stopped.
+  void Ask(void (OffsetWatch::*then)(const offset::OffsetStatus&));
   void Show(const offset::OffsetStatus& status);
   void Seen(const offset::OffsetStatus& status);
 
