@@ -23,7 +23,7 @@ def _(context):
     server = context.server()
     same(server.json("cluster", "finalize"), {"formatVersion": 2, "raised": False})
     until(lambda: troubles(server) == [], 20, "the status has nothing to say")
-    until(lambda: server.metric("fulmar_format_version") == 4, 10, "both logs show version 2")
+    until(lambda: server.metric("fulmar_format_version") == 6, 10, "both logs show version 3")
 
 
 @case("finalize: an upgraded server refuses subscriptions with the remedy, and derives them afterwards", gate=True)
