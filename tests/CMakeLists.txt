@@ -11,4 +11,6 @@ endforeach()
 # tests/explore finds the seeded cases of Google Test programs by itself. Other tests say so by this label.
 add_test(NAME applications_model
   COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/integration/run --bin ${CMAKE_RUNTIME_OUTPUT_DIRECTORY} --only "applications and their operator")
-set_tests_properties(applications_model PROPERTIES LABELS seeded)
+add_test(NAME year_of_ordinary_life
+  COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/interop/run --bin ${CMAKE_RUNTIME_OUTPUT_DIRECTORY} --mode year --long)
+set_tests_properties(applications_model year_of_ordinary_life PROPERTIES LABELS seeded)

@@ -77,7 +77,7 @@ FULL = [
     Part("interop", "official and classic clients, upgrades", [], [*LANGUAGES, "http"], {"release": INTEROP}, 4800,
          [CLIENTS, ["tools/build-released", PREVIOUS]], ["--previous-commit", PREVIOUS], programs="profiled"),
     Part("torture", "kill -9 under load, simulated clusters", [], [], {"release": [*TORTURE, "simulation_test"]}, 900, programs="profiled"),
-    Part("explore", "every seeded test with fresh seeds", [], [], {"release": [*SERVER, "fulmar_unit_tests"]}, 2700),
+    Part("explore", "every seeded test with fresh seeds", [], LANGUAGES, {"release": [*INTEROP, "fulmar_unit_tests"]}, 2700, [CLIENTS]),
     Part("fuzz", "every fuzz target, briefly", ["fuzz"], [], {"dev": ["fulmar_fuzzers"]}, 600),
     Part("sanitizers", "thread roles by clang, core under TSan, server under ASan", ["fuzz"], ["grpcurl", "postgresql", "s3", "issuers"],
          {"release": INTEGRATION, "dev": ["fulmar_libraries", *INTEROP], "tsan": ["fulmar_core_tests"]}, 3600),

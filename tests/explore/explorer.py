@@ -29,7 +29,7 @@ FRAME = re.compile(r"\s*(Value of:|Actual:|Expected|Google Test trace|Failed$|$)
 # A place in a source file, or else what differs from run to run: an id or a number.
 PLACE_OR_NUMBER = re.compile(r"(\.(?:cc|h|py|rs):\d+)|\b(?:0x)?(?=[a-f]*\d)[0-9a-f]{6,}\b(?!\.\d)|\d+(?:\.\d+)?")
 HANGS = "it does not end"
-BUILD = "tools/build release fulmar fulmarctl fulmar_unit_tests"
+BUILD = "tools/build release fulmar fulmarctl client_agent fulmar_unit_tests"
 
 
 @dataclasses.dataclass

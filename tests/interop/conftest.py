@@ -4,6 +4,7 @@ The scenarios of a mode run in threads and not in workers of xdist, because they
 start its own, and twelve sets of JVMs are too many for a small machine.
 """
 import concurrent.futures
+import dataclasses
 import functools
 import os
 import pathlib
@@ -29,12 +30,14 @@ import ecosystem_scenarios, remedy_scenarios, retry_scenarios, rolling_scenarios
 import http_scenarios, ledger_scenarios, memory_scenarios, promise_scenarios, sink_scenarios  # noqa: E402,E401,F401  pylint: disable=unused-import
 import classic_cluster_scenarios, classic_consuming_scenarios, classic_scenarios, classic_tool_scenarios  # noqa: E402,E401,F401  pylint: disable=unused-import
 import definition_scenarios, fixture_scenarios, migration_scenarios, mirror_scenarios, operator_scenarios, spring_scenarios, stream_scenarios  # noqa: E402,E401,F401  pylint: disable=unused-import
+from year import life  # noqa: E402
 
 LANGUAGES = ["java", "go", "node", "python", "cpp"]
 CLASSIC_LANGUAGES = ["java-classic", "java-classic-4", "go-classic", "spring"]  # clients of RocketMQ's older protocol, in scenarios of their own
 LONG_LANGUAGES = ["rust"]
 OLDER_JAVA = "java-older"  # runs what the gate runs with Java, but not in the gate
 MODES = ["standalone", "split", "gateway", "replicas", "replicas-direct"]
+YEAR = "year"  # in the place of a mode; each year draws its own
 TOGETHER = "all"  # in the place of a language
 PARALLEL = 12  # most scenarios wait most of the time
 PARALLEL_WITH_REPLICAS = 7  # each has eight servers, and judges how long clients pause
@@ -42,13 +45,14 @@ PARALLEL_WITH_REPLICAS = 7  # each has eight servers, and judges how long client
 
 def pytest_addoption(parser):
     add = parser.getgroup("fulmar").addoption
-    add("--mode", choices=MODES, action="append", help="only this one (may be repeated)")
+    add("--mode", choices=[*MODES, YEAR], action="append", help="only this one (may be repeated)")
     add("--lang", default="", help=f"comma-separated; default: all, {' and '.join(LONG_LANGUAGES)} in the long form only")
     add("--scenario", action="append", help="only this one (may be repeated)")
     add("--as", dest="label", help="only the run that the output names so: a language, a pair such as java-go, or all")
     add("--previous", type=pathlib.Path, help="directory of an earlier fulmar, from which an upgrade begins")
     add("--previous-commit", help="the same, built from this commit by tools/build-released")
     add("--parallel", type=int, help=f"scenarios at once; default: {PARALLEL}, with replicas {PARALLEL_WITH_REPLICAS}")
+    add("--years", type=int, default=1, help="in the mode year: so many, with the seeds from --seed on")
     add("--install-only", action="store_true", help="install the clients and stop")
 
 
@@ -179,6 +183,35 @@ class Run:
             self.pool.close()  # the shared agents still run the clients of all finished scenarios
 
 
+class Years(Run):
+    """The years of ordinary life, each with a seed and servers of its own. Their Java clients share two processes."""
+
+    def __init__(self, mode, options):
+        super().__init__(mode, options)
+        self.logs = options.logs / f"{mode}-{options.seed}"  # the explorer starts several runs in one second
+        self.pool = AgentPool(self.languages, self.logs)
+        self.teams = [lang for lang in life.LANGUAGES if lang in options.languages]
+
+    def units(self):
+        if self.teams and not self.options.scenario:
+            for seed in range(self.options.seed, self.options.seed + self.options.years):
+                yield str(seed), Scenario("of_ordinary_life", life.live, frozenset(), own_server=True)
+
+    def why_not(self, seed, s):
+        return next((self.options.missing[lang] for lang in self.teams if lang not in self.languages), None)
+
+    def unit(self, seed, s):
+        if reason := self.why_not(seed, s):
+            raise Skip(reason)
+        return s.run(int(seed), self.options, self.teams, self.pool, self.logs / seed, self.clusters)
+
+    def case(self, seed, s):
+        options = self.options
+        again = command_line("tests/interop/run", "--bin", options.bin, "--mode", self.mode, *(["--lang", options.lang] if options.lang else []),
+                             *(["--long"] if options.long else []), FULMAR_SEED=seed)
+        return dataclasses.replace(super().case(seed, s), again=again, log=self.logs / seed)
+
+
 def end_on_signals(run):
     """At once, and with what was started: the scenarios' threads would go on for minutes."""
     def end(number, _):
@@ -194,6 +227,8 @@ def pytest_cmdline_main(config):
     options = config.option
     if options.help:
         return None
+    if getattr(options, "numprocesses", None):  # xdist would run the cases without Run.run(), which prepares their servers and ends their agents
+        raise pytest.UsageError("scenarios run in threads, not in workers of xdist: use --parallel instead of -n")
     every = LANGUAGES + CLASSIC_LANGUAGES + [OLDER_JAVA] + LONG_LANGUAGES
     if options.list:
         for s in SCENARIOS:
@@ -221,7 +256,7 @@ def pytest_sessionstart(session):
     if options.previous_commit:
         options.previous = released_binaries(options.previous_commit)
     options.logs = logs_of_run("interop", options)
-    options.runs = [Run(mode, options) for mode in dict.fromkeys(options.mode or MODES)]
+    options.runs = [(Years if mode == YEAR else Run)(mode, options) for mode in dict.fromkeys(options.mode or MODES)]
 
 
 def pytest_cases(options):

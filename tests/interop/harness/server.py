@@ -79,8 +79,10 @@ class Cluster:
 
     With `python`, an interpreter that has gRPC, a relay stands where the messages pass."""
 
-    def __init__(self, mode, binaries: pathlib.Path, directory: pathlib.Path, python=None, previous=None, has_own_world=False):
-        """`previous`: where the servers begin that another version was to take over from. `has_own_world`: faults.own_world() was called."""
+    def __init__(self, mode, binaries: pathlib.Path, directory: pathlib.Path, python=None, previous=None, has_own_world=False, broker_settings=None):
+        """`previous`: where the servers begin that another version was to take over from. `has_own_world`: faults.own_world() was called.
+        `broker_settings` replace sections of BROKER_CONFIG."""
+        self.broker_config = BROKER_CONFIG | (broker_settings or {})
         self.binaries, self.directory, self.python, self.relay, self.has_own_world = binaries, directory, python, None, has_own_world
         directory.mkdir(parents=True)
         self.knows_users = mode != "standalone"
@@ -237,7 +239,7 @@ def standalone(cluster):
     listen = cluster.address(port)
     cluster.endpoint = cluster.passing(listen)
     cluster.endpoints = [cluster.endpoint]
-    config = write_config(cluster.directory / "fulmar.yaml", {"server": {"classic_listen": "none"}, "broker": BROKER_CONFIG, "offset": OFFSET_CONFIG})
+    config = write_config(cluster.directory / "fulmar.yaml", {"server": {"classic_listen": "none"}, "broker": cluster.broker_config, "offset": OFFSET_CONFIG})
     return [cluster.fulmar("standalone", ["--listen", listen, "--metrics", cluster.address(metrics), "--config", config], port)]
 
 
@@ -254,8 +256,8 @@ def split(cluster, mode):
     cluster.endpoint, cluster.endpoints = advertised["registry"][0], advertised["registry"]
     configs = {
         "offset": {"offset": OFFSET_CONFIG | {"replicas": replicas["offset"]}},
-        "broker": SERVER_CONFIG | {"broker": BROKER_CONFIG | {"registries": listen["registry"], "offset_endpoints": listen["offset"],
-                                                              "replicas": replicas["broker"]}},
+        "broker": SERVER_CONFIG | {"broker": cluster.broker_config | {"registries": listen["registry"], "offset_endpoints": listen["offset"],
+                                                                      "replicas": replicas["broker"]}},
         "registry": SERVER_CONFIG | {"registry": {"route_mode": "direct" if cluster.is_direct else "gateway", "offset_endpoints": listen["offset"]}},
     }
     security = {"security": {"acl": str(write_config(cluster.directory / "acl.yaml", ACL))}}

@@ -1,0 +1,122 @@
+"""The judge of one team. It knows what was sent and what the listeners saw, and nothing of how Fulmar works.
+
+A team numbers its messages in the order in which it sends them, one at a time. Each check returns its complaints.
+"""
+
+import collections
+import dataclasses
+import itertools
+
+# The parts of a balance, and those of them that no step of the year may cause.
+LOSSES = ("expired", "dropped", "removed", "compacted", "unexplained")
+PARTS = ("acknowledged", "waiting", "filtered", "skipped", "dead", "handedBack", *LOSSES)
+# What `group why` says when it knows no better. The year's listeners never hang, and are never slow.
+NO_CAUSES = {"stalled", "too_slow", "falling_behind", "catching_up", "measuring"}
+STALL_SECONDS = 45  # clients ask for routes and send heartbeats every 30 s
+LONGEST_SECONDS = 300  # twice the two minutes for which a filter can hold a group up, and a stall
+
+
+@dataclasses.dataclass(frozen=True)
+class Sent:
+    number: int
+    topic: str
+    tag: str
+    message_group: str | None = None
+
+
+@dataclasses.dataclass
+class Judge:
+    sent: list[Sent] = dataclasses.field(default_factory=list)  # those that the server has acknowledged
+    processed: list[int] = dataclasses.field(default_factory=list)  # by listeners that succeeded, in order of time
+    wanted: dict[tuple[str, str], int] = dataclasses.field(default_factory=dict)  # topic and tag -> the first number
+    first_allowed: int = 0  # earlier messages belong to a deleted topic, or lie before the group's start
+    offered: dict[str, int] = dataclasses.field(default_factory=dict)  # by topic, as last seen
+
+    def owed(self):
+        return [one for one in list(self.sent) if one.number >= self.wanted.get((one.topic, one.tag), one.number + 1)]
+
+    def message_groups(self):
+        """The numbers that are owed in each."""
+        groups = collections.defaultdict(list)
+        for one in self.owed():
+            if one.message_group:
+                groups[one.topic, one.message_group].append(one.number)
+        return groups
+
+    def broken(self):
+        """What no later delivery can put right."""
+        complaints = []
+        if strangers := sorted({number for number in self.processed if number < self.first_allowed}):
+            complaints.append(f"messages from before the names were used again have come: {some(strangers)}")
+        first = {number: place for place, number in reversed(list(enumerate(self.processed)))}
+        for name, numbers in self.message_groups().items():
+            for earlier, later in itertools.pairwise(numbers):
+                if earlier in first and first.get(later, first[earlier]) < first[earlier]:
+                    complaints.append(f"message {later} has overtaken {earlier}: {self.story(name, earlier)}")
+        return complaints
+
+    def outstanding(self, before):
+        """What must still happen to the messages with lower numbers than `before`."""
+        last = {number: place for place, number in enumerate(self.processed)}
+        missing = collections.defaultdict(list)
+        for one in self.owed():
+            if one.number < before and one.number not in last:
+                missing[one.topic].append(one.number)
+        complaints = [f"messages of {topic} are missing: {some(numbers)}" for topic, numbers in missing.items()]
+        # Whatever follows a duplicate must come again too. Otherwise, the message group could have ended there.
+        for name, numbers in self.message_groups().items():
+            for earlier, later in itertools.pairwise(number for number in numbers if number < before):
+                if later in last and last[later] < last.get(earlier, -1):
+                    complaints.append(f"message {earlier} came again, but {later} did not: {self.story(name, earlier)}")
+        return complaints
+
+    def story(self, name, around):
+        numbers = self.message_groups()[name]
+        near = numbers[max(numbers.index(around) - 2, 0) : numbers.index(around) + 4]
+        return f"listeners saw {[number for number in self.processed if number in near]} of {'/'.join(name)}"
+
+    def miscounted(self, balances):
+        """What is wrong with these balances at any time. It remembers them for the next call."""
+        complaints = []
+        for balance in balances:
+            topic, offered = balance["topic"], balance["offered"]
+            if offered != sum(balance[part] for part in PARTS):
+                complaints.append(f"the balance does not add up: {balance}")
+            if any(balance[part] for part in LOSSES):
+                complaints.append(f"the balance shows losses: {balance}")
+            if offered < self.offered.get(topic, 0):
+                complaints.append(f"the balance had offered {self.offered[topic]} before: {balance}")
+            self.offered[topic] = offered
+        return complaints
+
+    def unsettled(self, balances):
+        """What is wrong with these balances once nothing is sent, and everything is processed."""
+        complaints = [f"messages still wait: {balance}" for balance in balances if balance["waiting"]]
+        ended = {one["topic"]: one["acknowledged"] + one["dead"] + one["handedBack"] for one in balances}
+        for topic, count in collections.Counter(one.topic for one in self.owed()).items():
+            if ended.get(topic, 0) < count:
+                complaints.append(
+                    f"listeners have processed {count} messages of {topic}, but the balance is {balances}"
+                )
+        return complaints
+
+
+class Stall:
+    """Judges one wait for the group, which began at the time `now`."""
+
+    def __init__(self, now):
+        self.began = self.explained = now
+
+    def verdict(self, now, causes):
+        """Why the wait has been too long, if it has. `causes` are the codes that `group why` gives now."""
+        if set(causes) - NO_CAUSES:
+            self.explained = now
+        if now - self.explained > STALL_SECONDS:
+            return f"`group why` has named no cause for {STALL_SECONDS} s, and says {causes}"
+        if now - self.began > LONGEST_SECONDS:
+            return f"nothing has helped in {LONGEST_SECONDS} s, and `group why` says {causes}"
+        return None
+
+
+def some(numbers):
+    return ", ".join(map(str, numbers[:8])) + (f" and {len(numbers) - 8} more" if len(numbers) > 8 else "")

@@ -1,0 +1,95 @@
+"""The judge of the year accepts what Fulmar may do, and finds each planted fault."""
+
+import unittest
+
+from judge import LONGEST_SECONDS, PARTS, STALL_SECONDS, Judge, Sent, Stall
+
+
+def judge_of(processed, message_group="k", **more):
+    """Messages 0 to 3 were sent to the topic t, and are all wanted."""
+    sent = [Sent(number, "t", "a", message_group) for number in range(4)]
+    return Judge(sent, processed, **{"wanted": {("t", "a"): 0}, **more})
+
+
+def complaints(judge):
+    return "; ".join(judge.broken() + judge.outstanding(4))
+
+
+def balance(**parts):
+    return [{"topic": "t", "offered": sum(parts.values()), **dict.fromkeys(PARTS, 0), **parts}]
+
+
+class DeliveriesTest(unittest.TestCase):
+    def test_duplicates_are_allowed_if_all_later_messages_come_again(self):
+        for processed in ([0, 1, 2, 3], [0, 1, 1, 2, 3], [0, 1, 2, 1, 2, 3], [0, 1, 2, 1, 3, 2, 3]):
+            self.assertEqual(complaints(judge_of(processed)), "", processed)
+
+    def test_messages_without_a_message_group_may_come_in_any_order(self):
+        self.assertEqual(complaints(judge_of([3, 1, 2, 0, 1], message_group=None)), "")
+
+    def test_a_missing_message_is_found(self):
+        self.assertIn("are missing: 2", complaints(judge_of([0, 1, 3])))
+
+    def test_only_wanted_messages_are_owed(self):
+        self.assertEqual(complaints(judge_of([2, 3, 0], wanted={("t", "a"): 2})), "")
+        self.assertEqual(complaints(judge_of([], wanted={("t", "b"): 0, ("u", "a"): 0})), "")
+
+    def test_later_messages_may_still_be_on_their_way(self):
+        self.assertEqual(judge_of([0, 1]).outstanding(2), [])
+
+    def test_a_message_group_that_ends_on_an_older_message_is_found(self):
+        self.assertIn("2 came again, but 3 did not", complaints(judge_of([0, 1, 2, 3, 2])))
+
+    def test_so_is_one_that_would_have_ended_so_without_later_messages(self):
+        self.assertIn("1 came again, but 2 did not", complaints(judge_of([0, 1, 2, 1, 3])))
+
+    def test_a_message_that_overtakes_is_found_although_a_repeat_has_put_the_end_right(self):
+        self.assertIn("2 has overtaken 1", complaints(judge_of([0, 2, 1, 2, 3])))
+
+    def test_a_message_of_an_earlier_group_or_topic_is_found(self):
+        judge = judge_of([2, 3, 1], wanted={("t", "a"): 2}, first_allowed=2)
+        self.assertIn("used again have come: 1", complaints(judge))
+
+
+class BalanceTest(unittest.TestCase):
+    def test_a_balance_that_agrees_is_accepted(self):
+        judge, right = judge_of([0, 1, 2, 3]), balance(acknowledged=2, dead=1, handedBack=1, filtered=5)
+        self.assertEqual(judge.miscounted(right) + judge.unsettled(right), [])
+
+    def test_parts_that_do_not_add_up_are_found(self):
+        self.assertIn("does not add up", judge_of([]).miscounted([balance(waiting=4)[0] | {"offered": 5}])[0])
+
+    def test_a_loss_is_found(self):
+        self.assertIn("shows losses", judge_of([]).miscounted(balance(removed=1))[0])
+
+    def test_offered_may_not_shrink(self):
+        judge = judge_of([])
+        judge.miscounted(balance(waiting=4))
+        self.assertIn("had offered 4 before", judge.miscounted(balance(acknowledged=3))[0])
+
+    def test_nothing_may_wait_in_the_end(self):
+        self.assertIn("still wait", judge_of([0, 1, 2, 3]).unsettled(balance(acknowledged=4, waiting=1))[0])
+
+    def test_processed_messages_must_be_counted_as_such(self):
+        for wrong in (balance(acknowledged=3, filtered=1), []):
+            self.assertIn("have processed 4", judge_of([0, 1, 2, 3]).unsettled(wrong)[0])
+
+
+class StallTest(unittest.TestCase):
+    def test_a_wait_needs_a_cause(self):
+        for causes in ([], ["stalled"]):
+            self.assertIsNone(Stall(0).verdict(STALL_SECONDS, causes))
+            self.assertIn("no cause", Stall(0).verdict(STALL_SECONDS + 1, causes))
+
+    def test_the_time_counts_from_the_last_cause(self):
+        stall = Stall(0)
+        self.assertIsNone(stall.verdict(100, ["waits_for_member"]))
+        self.assertIsNone(stall.verdict(100 + STALL_SECONDS, []))
+        self.assertIn("no cause", stall.verdict(101 + STALL_SECONDS, []))
+
+    def test_no_cause_excuses_a_wait_for_ever(self):
+        self.assertIn("nothing has helped", Stall(0).verdict(LONGEST_SECONDS + 1, ["waits_for_member"]))
+
+
+if __name__ == "__main__":
+    unittest.main()

@@ -1,0 +1,96 @@
+"""What all teams of a year share: the servers, the processes of their clients, and the diary."""
+
+import contextlib
+import json
+import threading
+import time
+
+import launcher
+from agent import AgentError
+from context import SECONDS, check, wait_until
+
+JAVA = {"java", "java-classic"}
+# Files are small, and go within seconds unless a group still needs their messages.
+BROKER_SETTINGS = {"log": {"segment_bytes": "1MiB"}, "retention": {"time": "20s", "check_interval": "1s"}}
+UNAVAILABLE = 5  # an exit code of fulmarctl
+
+
+class Site:
+    def __init__(self, cluster, pool):
+        self.cluster, self.pool = cluster, pool
+        self.has_failed = threading.Event()  # then the other teams stop, too
+        self.calm = threading.RLock()  # nobody gives commands while a server is away
+        self._began, self._clients = time.monotonic(), {}
+
+    def note(self, who, text):
+        with open(self.cluster.directory / "diary.log", "a", encoding="utf-8") as diary:
+            diary.write(
+                f"{time.strftime('%H:%M:%S', time.gmtime())} {time.monotonic() - self._began:6.1f} {who}: {text}\n"
+            )
+
+    def run(self, *arguments):
+        """Runs fulmarctl until a server answers, and returns the finished process."""
+        deadline = time.monotonic() + SECONDS
+        with self.calm:
+            while True:
+                done = launcher.run_ctl(self.cluster.binaries, self.cluster.endpoint, "--output", "json", *arguments)
+                if done.returncode != UNAVAILABLE or time.monotonic() > deadline:
+                    return done
+                time.sleep(0.5)
+
+    def ask(self, *arguments):
+        """The same for a command that must succeed. Returns its output."""
+        done = self.run(*arguments)
+        check(done.returncode == 0, f"fulmarctl {' '.join(map(str, arguments))}: exit {done.returncode}: {done.stderr}")
+        return json.loads(done.stdout)
+
+    def start(self, kind, language, *arguments, killable=False, **options):
+        """Starts a client, and tries again as a supervisor would. Java's share one process, because it is costly."""
+        is_alone = killable or language not in JAVA
+        endpoint = ";".join(self.cluster.endpoints) if "classic" in language else self.cluster.endpoint
+        deadline = time.monotonic() + 2 * SECONDS
+        while True:
+            agent = self.pool.fresh(language) if is_alone else self.pool.shared(language)
+            try:
+                client = kind(agent, endpoint, *arguments, **options)
+            except AgentError as error:
+                self.note(language, f"a client did not start: {error}")
+                if is_alone:
+                    agent.kill()
+                # A start without an answer may still succeed, and nobody would see what that client gets.
+                if time.monotonic() > deadline or "no answer to start" in str(error):
+                    raise
+                time.sleep(1)
+            else:
+                self._clients[client] = is_alone
+                return client
+
+    def stop(self, client):
+        try:
+            client.stop()
+        except AgentError as error:  # Go reports it if no server has answered its farewell
+            self.note(client.agent.language, f"{client.name} did not stop cleanly: {error}")
+        if self._clients.pop(client):
+            client.agent.kill()
+
+    def kill(self, client):
+        del self._clients[client]
+        client.agent.kill()
+
+    def close(self):
+        for client, is_alone in self._clients.items():
+            if is_alone:
+                client.agent.kill()
+            else:
+                with contextlib.suppress(AgentError):
+                    client.agent.submit("stop", client.name)
+
+    def await_servers(self):
+        self.cluster.await_registries()
+        wait_until(lambda: self.run("cluster", "status").returncode == 0, "the cluster is not whole", 2 * SECONDS)
+
+    def leader(self):
+        """Of the first shard."""
+        with self.calm:
+            first = next(one for one in self.cluster.processes if one.role in ("standalone", "broker"))
+            return self.cluster.leader() or first

@@ -1,0 +1,171 @@
+"""A team: one service in one language, with a consumer group, two topics, and traffic of its own."""
+
+import concurrent.futures
+import random
+import time
+
+from agent import PushConsumer
+from context import Failure, check
+
+from .judge import Judge, Stall
+from .traffic import TAGS, Traffic, number_of
+
+MEMBERS = 2
+WHY_SECONDS = 8  # between two questions why the group is behind
+
+
+class Interrupted(Exception):
+    """Another team has failed."""
+
+
+def expression(tags):
+    return "*" if len(tags) == len(TAGS) else " || ".join(sorted(tags))
+
+
+class Team:
+    def __init__(self, site, language, seed):
+        self.site, self.language, self.random = site, language, random.Random(f"{seed}/{language}")
+        self.group, self.topics = f"{language}-service", [f"{language}-orders", f"{language}-refunds"]
+        self.is_classic = "classic" in language
+        # Go's classic ordered listener never releases a queue, so each of its deployments would take minutes.
+        self.is_ordered = self.random.random() < 0.6 and language != "go-classic"
+        # Classic producers know no message groups.
+        sender = "cpp" if self.is_ordered and self.is_classic else language
+        self.traffic = Traffic(site, sender, self.topics, self.is_ordered, random.Random(f"{seed}/{language}/traffic"))
+        self.judge = Judge(self.traffic.sent)
+        self.reads = {self.topics[0]: set(self.random.sample(TAGS, self.random.randint(2, 3)))}  # topic -> tags
+        self.members = []  # those that run
+        self.listeners = []  # all that the present group has had
+        self.step = ""  # the name of the last one that it has begun
+        self.has_moved = False  # its topics have taken the second shard
+
+    def note(self, text):
+        self.site.note(self.language, text)
+
+    def command(self, *arguments):
+        self.note(f"fulmarctl {' '.join(map(str, arguments))}")
+        done = self.site.run(*arguments)
+        check(done.returncode == 0, f"fulmarctl {' '.join(map(str, arguments))}: exit {done.returncode}: {done.stderr}")
+
+    # Deployments.
+
+    def start_member(self, **options):
+        """It has the topics and tags of `reads`. Classic members keep their default for ConsumeFromWhere."""
+        subscriptions = {topic: expression(tags) for topic, tags in self.reads.items()}
+        if self.is_classic:
+            options |= {"default_start": True, "ordered": self.is_ordered}
+        member = self.site.start(PushConsumer, self.language, self.group, subscriptions, **options)
+        self.note(f"{member.name} has started with {subscriptions} {options}")
+        self.members.append(member)
+        self.listeners.append(member)
+        return member
+
+    def stop_member(self, member):
+        """gRPC clients stop only when their waiting receives have ended, so messages shorten that."""
+        self.members.remove(member)
+        with concurrent.futures.ThreadPoolExecutor(1) as thread:
+            stopping = thread.submit(self.site.stop, member)
+            for _ in range(6):
+                if not concurrent.futures.wait([stopping], 0.5).done:
+                    self.traffic.burst(8)
+        stopping.result()
+        self.note(f"{member.name} has stopped")
+
+    def scale(self, count):
+        while len(self.members) < count:
+            self.start_member()
+            self.await_news()
+        while len(self.members) > count:
+            self.stop_member(self.members[0])
+
+    def roll_out(self, **options):
+        """Replaces one member after the other, each time with a while in which old and new ones run side by side."""
+        for old in list(self.members):
+            self.start_member(**options)
+            self.await_news()
+            self.traffic.burst(8)
+            self.stop_member(old)
+
+    # What the judge is told.
+
+    def want(self, topic, tags):
+        """These messages are owed from now on."""
+        for tag in tags:
+            self.judge.wanted.setdefault((topic, tag), self.traffic.next_number)
+        self.note(f"wants {sorted(tags)} of {topic} from message {self.traffic.next_number} on")
+
+    def give_up(self, topic, tags=TAGS):
+        """No more of these are owed, but those that were sent so far must come first."""
+        self.catch_up()
+        for tag in tags:
+            self.judge.wanted.pop((topic, tag), None)
+
+    def await_news(self):
+        """A topic or tag that is new to the group is owed from when the newest member has got a first message of it."""
+        for topic, tags in self.reads.items():
+            for tag in sorted(tag for tag in tags if (topic, tag) not in self.judge.wanted):
+
+                def has_none(topic=topic, tag=tag):
+                    if any((one.topic, one.tag) == (topic, tag) for one in self.members[-1].deliveries()):
+                        return []
+                    self.traffic.burst(1, topic, tag)
+                    return [f"the new member gets no message of {topic} with the tag {tag}"]
+
+                self.wait(has_none)
+                self.want(topic, [tag])
+
+    # What the judge says.
+
+    def deliveries(self):
+        seen = [one for listener in self.listeners for one in listener.deliveries()]
+        return sorted(seen, key=lambda one: one.wall_ms)
+
+    def outstanding(self, before):
+        self.judge.processed = [number_of(one) for one in self.deliveries() if not one.fails]
+        broken = self.judge.broken()
+        check(not broken, "; ".join(broken[:3]))
+        return self.judge.outstanding(before)
+
+    def balances(self):
+        balances = self.site.ask("group", "describe", self.group)["balances"]
+        if self.has_moved:  # a shard that a topic has left no longer counts its messages
+            self.judge.offered.clear()
+        wrong = self.judge.miscounted(balances)
+        check(not wrong, "; ".join(wrong))
+        return balances
+
+    def catch_up(self, meanwhile=lambda: None):
+        """Waits until the listeners have processed all that is owed so far."""
+        before = self.traffic.next_number
+        self.wait(lambda: meanwhile() or self.outstanding(before))
+        if self.listeners:
+            self.balances()
+
+    def wait(self, complaints, pause=0.5):
+        """Waits until `complaints` returns none, for as long as the judge allows."""
+        stall = Stall(time.monotonic())
+        asked = stall.began
+        while left := complaints():
+            self.pass_time(pause)
+            if time.monotonic() > asked + WHY_SECONDS:
+                causes = [one["code"] for one in self.site.ask("group", "why", self.group)["figures"]["causes"]]
+                asked = time.monotonic()
+                self.note(f"waits, because {left[0]}; causes: {causes}")
+                if verdict := stall.verdict(asked, causes):
+                    raise Failure(f"{'; '.join(left[:3])}; {verdict}")
+
+    def pass_time(self, seconds):
+        if self.site.has_failed.wait(seconds):
+            raise Interrupted
+
+    def keep_evidence(self):
+        """Writes down what was sent and seen, and what the servers say of the group."""
+        lines = [f"wanted: {self.judge.wanted}", *map(str, self.traffic.sent)]
+        for listener in self.listeners:
+            lines += [
+                f"{one.wall_ms:.1f} {listener.name}: {number_of(one)}, attempt {one.attempt}{', fails' * one.fails}"
+                for one in listener.deliveries()
+            ]
+        for question in (["group", "describe", self.group], ["group", "why", self.group], ["subscription", "list"]):
+            lines.append(self.site.run(*question).stdout)
+        (self.site.cluster.directory / f"{self.language}.log").write_text("\n".join(lines))
