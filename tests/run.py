@@ -71,7 +71,7 @@ FULL = [
     CHECKS,
     Part("unit", "tests beside the code, ASan + UBSan", ["fuzz"], [], {"dev": ["fulmar_unit_tests"]}, 2400),
     Part("integration", "a running server, from outside", [], ["grpcurl", "postgresql", "s3", "java", "issuers", "http"], {"release": INTEGRATION}, 2700,
-         [["tools/build-released", "f34cc78"], ["tools/build-released", PREVIOUS]], programs="profiled"),
+         [["tools/build-released", commit] for commit in promises.RELEASED[1:]], programs="profiled"),
     dataclasses.replace(CONSOLE, wants=["issuers", "python"]),
     Part("deploy", "image, package, release, chart, alert rules", ["deploy", "node"], ["containers", "issuers", "release"], {"release": SERVER}, 10800),
     Part("interop", "official and classic clients, upgrades", [], [*LANGUAGES, "http"], {"release": INTEROP}, 4800,

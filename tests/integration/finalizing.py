@@ -4,7 +4,7 @@ import shutil
 
 from harness import SMALL_SEGMENTS, case, check, same, until
 from index_formats import AnyVersion, AnyVersions, Messages, older_program
-from released import KEEP, unpack
+from released import KEEP, NEWEST_FORMAT, unpack
 from replicas import FILL_SECONDS
 
 CONFLICT = 4
@@ -21,9 +21,9 @@ def troubles(server):
 @case("finalize: a new cluster has the newest version, and finalising it changes nothing", gate=True)
 def _(context):
     server = context.server()
-    same(server.json("cluster", "finalize"), {"formatVersion": 2, "raised": False})
+    same(server.json("cluster", "finalize"), {"formatVersion": NEWEST_FORMAT, "raised": False})
     until(lambda: troubles(server) == [], 20, "the status has nothing to say")
-    until(lambda: server.metric("fulmar_format_version") == 6, 10, "both logs show version 3")
+    until(lambda: server.metric("fulmar_format_version") == 2 * NEWEST_FORMAT, 10, "both logs show it")
 
 
 @case("finalize: an upgraded server refuses subscriptions with the remedy, and derives them afterwards", gate=True)
@@ -35,7 +35,7 @@ def _(context):
     check("subscriptions" not in server.ctl("export"))
     until(lambda: server.metric("fulmar_index_format ") == 1, 10, "the index keeps its format")
 
-    same(server.json("cluster", "finalize"), {"formatVersion": 2, "raised": True})
+    same(server.json("cluster", "finalize"), {"formatVersion": NEWEST_FORMAT, "raised": True})
 
     until(lambda: troubles(server) == [], 20, "the status has nothing to say")
     wanted = {("g-normal", "t-normal"), ("g-fifo", "t-fifo")}
@@ -57,7 +57,7 @@ def _(context):
     cluster.restart(2)
     until(lambda: cluster.registry.run_ctl("cluster", "finalize").returncode == 0, FILL_SECONDS, "it is final")
 
-    same([one["formatVersion"] for one in cluster.registry.cluster()["services"] if one["log"]], [2] * 4)
+    same([one["formatVersion"] for one in cluster.registry.cluster()["services"] if one["log"]], [NEWEST_FORMAT] * 4)
     cluster.lead_with(2)
     messages.add_and_check()
 

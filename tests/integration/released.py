@@ -13,6 +13,7 @@ from harness import case, check, same
 RELEASED = pathlib.Path(__file__).resolve().parent / "released"
 # Messages older than retention allows would go at the first look.
 KEEP = ["--broker.retention.time=876000h", "--broker.log.segment_bytes=4MiB", "--offset.log.segment_bytes=4MiB"]
+NEWEST_FORMAT = 3
 
 
 def unpack(context, version):
@@ -33,15 +34,31 @@ def check_notes(server):
     same(server.json("group", "describe", "g-again")["lag"], 1, "the dead letter that was given back")
 
 
+def check_subscriptions(server):
+    same(sorted(bodies(server.receive("t-subs", "g-declared", 3))), ["sub 1", "sub 2", "sub 3"])
+    [balance] = server.json("group", "describe", "g-settled")["balances"]
+    same((balance["offered"], balance["acknowledged"], balance["dead"]), (3, 1, 2), "the balance")
+    server.ctl("dlq", "retry", "g-settled")
+    same(server.json("group", "describe", "g-settled")["lag"], 1, "the dead letter that was not dismissed")
+    same(bodies(server.receive("t-subs", "g-settled", 1)), ["sub 2"])
+
+
+def is_since(version, first):
+    return promises.RELEASED.index(version) >= promises.RELEASED.index(first)
+
+
 def data_opens(version, finalized, context):
     data = unpack(context, version)
     server = context.server(*KEEP, data=data)
-    same(server.cluster()["formatVersion"], 1)
+    same(server.cluster()["formatVersion"], 2 if is_since(version, "3762089") else 1)
     if finalized:
-        server.ctl("cluster", "finalize")
+        same(server.json("cluster", "finalize"), {"formatVersion": NEWEST_FORMAT, "raised": True})
 
     types = {topic["name"]: topic["type"] for topic in server.json("topic", "list")}
-    if version == "af129d0":
+    if is_since(version, "3762089"):
+        check_subscriptions(server)
+        types = {name: kind for name, kind in types.items() if not re.search("t-subs|g-settled", name)}
+    if is_since(version, "af129d0"):
         check_notes(server)
         types = {name: kind for name, kind in types.items() if not re.search("t-notes|g-again|g-orphan|t-again", name)}
     dead = types.pop("%DLQ%g-dead")
@@ -123,6 +140,18 @@ def _(context):
         check(refused.returncode != 0 and "is full" in refused.stderr, "a send to t-full:", refused)
         server.stop()
         context.fulmar("index", "rebuild", "--data", data, *KEEP)
+
+
+@case("the backup that 3762089 made is whole, and a restore of it has everything", gate=True)
+def _(context):
+    backup = unpack(context, "3762089") / "backup"
+    context.fulmar("backup", "verify", "--from", backup)
+    context.fulmar("restore", "--from", backup, "--data", "restored")
+
+    server = context.server(*KEEP, data=context.dir / "restored")
+    same(server.json("cluster", "finalize"), {"formatVersion": NEWEST_FORMAT, "raised": True})
+    same(sorted(bodies(server.receive("t-normal", "g-new", 40))), sorted(f"normal {n}" for n in range(1, 41)))
+    check_subscriptions(server)
 
 
 def everything_is_offered(version, context):
