@@ -236,7 +236,7 @@ def pytest_cmdline_main(config):
         print(f"{'main_job':45} {'pairs of languages':25} {main_job.__doc__.splitlines()[0]} ...")
         return 0
     named = options.lang.split(",") if options.lang else every if options.long else LANGUAGES + CLASSIC_LANGUAGES + [OLDER_JAVA] * (not options.gate)
-    options.languages = [lang for lang in every if lang in named]
+    options.languages = [lang for lang in every if lang in named and (options.mode != [YEAR] or lang in life.LANGUAGES)]
     known = {s.name for s in SCENARIOS} | {"main_job"}
     unknown = (set(named) - set(every)) | (set(options.scenario or []) - known)
     if unknown:
