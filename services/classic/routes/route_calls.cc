@@ -173,10 +173,14 @@ bool CanPassOn(Language language, int32_t version, size_t shards) {
   return shards <= 1 || NamesShards(language, version);
 }
 
+CallTable::Handler RouteHandler(common::Executor& loop, registry::ShardDirectory& directory, RouteOptions options) {
+  const auto routes = std::make_shared<Routes>(loop, directory, std::move(options));
+  return [routes](const Call& call, Reply reply) { routes->Get(call, std::move(reply)); };
+}
+
 void AddRouteCalls(CallTable& calls, common::Executor& loop, registry::ShardDirectory& directory,
                    RouteOptions options) {
-  const auto routes = std::make_shared<Routes>(loop, directory, std::move(options));
-  calls.Add(kGetRouteInfoByTopic, [routes](const Call& call, Reply reply) { routes->Get(call, std::move(reply)); });
+  calls.Add(kGetRouteInfoByTopic, RouteHandler(loop, directory, std::move(options)));
 }
 
 }  // namespace fulmar::classic

@@ -48,6 +48,8 @@ bool CanPassOn(Language language, int32_t version, size_t shards);
 // A shard is one broker. Its id 0 is the leader, and the replica R has the id R + 1 besides, which stays the same when
 // another one leads (SuggestedBroker). Borrows: everything given.
 void AddRouteCalls(CallTable& calls, common::Executor& loop, registry::ShardDirectory& directory, RouteOptions options);
+// The same handler, for a server that adds it to its table by itself.
+CallTable::Handler RouteHandler(common::Executor& loop, registry::ShardDirectory& directory, RouteOptions options);
 
 // Where a client is to pull next: the replica with this number; 0: there is only one.
 constexpr int64_t SuggestedBroker(uint64_t replica) { return replica == 0 ? 0 : static_cast<int64_t>(replica) + 1; }

@@ -22,6 +22,10 @@ namespace fulmar {
 namespace {
 
 constexpr absl::Duration kForAnswers = absl::Milliseconds(250);
+// Go waits 6 s for a route, and its Start() fails if it is refused.
+constexpr absl::Duration kLongestRouteWait = absl::Seconds(5), kRoutePause = absl::Milliseconds(50);
+// Brokers announce themselves every 2 s. If none has done so by this time, clients are better told at once.
+constexpr absl::Duration kFirstBrokerDue = absl::Seconds(3);
 
 // What has to be known before a route is right.
 class WhenReady final : public registry::ShardDirectory {
@@ -61,6 +65,7 @@ bool TakesEverything(const ProcessOptions& options) {
 ClassicRegistry::ClassicRegistry(Process& process, registry::ShardDirectory& directory,
                                  index::DefinitionStore& definitions, gateway::ShardsClient& shards)
     : process_(process),
+      started_(process.machine().clock.Steady()),
       directory_(std::make_unique<WhenReady>(directory, is_ready_)),
       passed_(shards, process.server().data_plane(), process.machine().clock),
       shards_(passed_, shards, *directory_),
@@ -68,11 +73,14 @@ ClassicRegistry::ClassicRegistry(Process& process, registry::ShardDirectory& dir
       server_(process.server().data_plane(), calls_, process.server().connections(), process.machine().metrics) {
   const ProcessOptions& options = process.options();
   const bool is_gateway = TakesEverything(options);
-  classic::AddRouteCalls(calls_, process.server().data_plane(), *directory_,
-                         {.auto_create_topics = options.definitions.auto_create_topics,
-                          .auto_create_queues = options.definitions.auto_create_queues,
-                          .takes_everything = is_gateway,
-                          .advertised = ToldAddress(options)});
+  routes_ = classic::RouteHandler(process.server().data_plane(), *directory_,
+                                  {.auto_create_topics = options.definitions.auto_create_topics,
+                                   .auto_create_queues = options.definitions.auto_create_queues,
+                                   .takes_everything = is_gateway,
+                                   .advertised = ToldAddress(options)});
+  calls_.Add(classic::kGetRouteInfoByTopic, [this](classic::Call call, classic::Reply reply) {
+    GiveRoute(std::move(call), std::move(reply), calls_.clock().Steady() + kLongestRouteWait);
+  });
   classic::AddNameServerCalls(calls_, process.server().data_plane(), definitions, "DefaultCluster",
                               [this](const classic::Session& session) { return BrokersFor(session); });
   calls_.CountRefusalsIn(process.refusals());
@@ -87,6 +95,21 @@ ClassicRegistry::ClassicRegistry(Process& process, registry::ShardDirectory& dir
   FULMAR_LOG(kInfo, "classic_clients",
              {{"name_server", process.advertised()},
               {"told_address", is_gateway ? here : "those that the brokers advertise"}});
+}
+
+void ClassicRegistry::GiveRoute(classic::Call call, classic::Reply reply, absl::Duration until) {
+  const absl::Duration now = calls_.clock().Steady();
+  if (is_ready_ || now >= until || (directory_->CountShards() == 0 && now >= started_ + kFirstBrokerDue))
+    return routes_(std::move(call), std::move(reply));
+  // Its memory goes with the connection.
+  const auto waiting = std::make_shared<std::pair<classic::Call, classic::Reply>>(std::move(call), std::move(reply));
+  waiting->first.session->Keep(waiting);
+  process_.server().data_plane().After(kRoutePause, [this, until, weak = std::weak_ptr(waiting)] {
+    const auto still = weak.lock();
+    if (still == nullptr) return;
+    still->first.session->Drop(still);
+    GiveRoute(std::move(still->first), std::move(still->second), until);
+  });
 }
 
 std::map<std::string, std::string> ClassicRegistry::BrokersFor(const classic::Session& session) const {

@@ -25,7 +25,7 @@ class ClassicRegistry {
   ClassicRegistry(Process& process, registry::ShardDirectory& directory, index::DefinitionStore& definitions,
                   gateway::ShardsClient& shards);
 
-  // The brokers have announced themselves. Until then clients are told to ask again: they use a route for half a
+  // The brokers have announced themselves. Until then, requests for routes wait: clients use a route for half a
   // minute, also one that lacks a shard. Any thread.
   void SetReady() { is_ready_ = true; }
 
@@ -35,14 +35,18 @@ class ClassicRegistry {
  private:
   // Where each shard is for this client.
   std::map<std::string, std::string> BrokersFor(const classic::Session& session) const;
+  // Answers once the registry is ready, or refuses at `until`, which is steady time.
+  void GiveRoute(classic::Call call, classic::Reply reply, absl::Duration until);
   void StandIn(classic::Call call, classic::Reply reply);
   void PassMessage(classic::Call call, classic::Reply reply);
 
   Process& process_;
+  const absl::Duration started_;
   std::atomic<bool> is_ready_ = false;
   const std::unique_ptr<registry::ShardDirectory> directory_;
   gateway::ClassicClients passed_;
   gateway::ClassicShards shards_;
+  classic::CallTable::Handler routes_;
   classic::CallTable calls_;
   classic::Server server_;
 };

@@ -1,0 +1,33 @@
+"""The routes that classic clients get from a registry that has just started."""
+
+from classic_consumer import ROUTE, Consumer
+from harness import case, check, free_address, until
+
+
+@case("classic first routes: a registry that has just started holds the request until it knows the route", gate=True)
+def _(context):
+    offset = context.server(role="offset", endpoint=free_address())
+    registry = context.server("--registry.offset_endpoints=" + offset.listen, role="registry", endpoint=free_address())
+    context.server(
+        "--broker.offset_endpoints=" + offset.listen, "--broker.registries=" + registry.listen, role="broker"
+    )
+    until(lambda: registry.cluster()["shards"], 10, "the broker is known")
+    registry.ctl("topic", "create", "t")
+
+    for topic in ("t", "%RETRY%g"):
+        registry.stop()
+        registry.start()
+        until(lambda: registry.cluster()["shards"], 10, "the broker is known again")
+        client = Consumer(registry, "g", language="GO")
+        answer = client.ask(ROUTE, topic=topic)
+        check(answer[0] == 0 and b"shard-0" in client.body, topic, answer)
+
+
+@case("classic first routes: a registry without brokers says so")
+def _(context):
+    offset = context.server(role="offset", endpoint=free_address())
+    registry = context.server("--registry.offset_endpoints=" + offset.listen, role="registry", endpoint=free_address())
+
+    code, remark = Consumer(registry, "g").ask(ROUTE, topic="%RETRY%g")
+
+    check(code != 0 and "no shard has announced itself" in remark, remark)
