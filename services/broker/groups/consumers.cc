@@ -6,6 +6,7 @@
 #include "absl/strings/str_cat.h"
 #include "services/broker/api/audits.h"
 #include "services/broker/base/slices.h"
+#include "services/broker/groups/backlog.h"
 #include "services/broker/groups/group_start.h"
 #include "services/broker/groups/removed_messages.h"
 #include "services/common/base/errors.h"
@@ -322,7 +323,7 @@ bool Consumers::ContinueAdopted(Subscription& subscription, Queue& queue, int64_
   Restore(made, adopted->second);
   made.writes.ContinueFrom(adopted->second);
   adopted_.erase(adopted);
-  if (const uint64_t lost = PassRemovedMessages(made); lost > 0 && subscription.in_use()) {
+  if (const uint64_t lost = PassRemovedMessages(made); lost > 0 && CountsInBacklog(subscription)) {
     context_.observer().OnLost(subscription.topic_name(), subscription.group_name(), lost);
   }
   on_restored_(made);

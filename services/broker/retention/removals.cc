@@ -189,8 +189,9 @@ void Removals::CountDropped(const Queue& queue, int64_t from) {
 
 void Removals::CountNeverStored(uint32_t topic_id, uint64_t messages) {
   const auto count = [this, messages](Subscription& reader) -> SubscribedQueue* {
-    if (!reader.in_use()) return nullptr;  // but also for broadcast clients that may come back
-    context_.observer().OnDroppedOf(reader.topic_name(), reader.group_name(), messages);
+    if (!reader.in_use()) return nullptr;
+    // A broadcast client that is gone raises no alarm, but its balance counts them, because it may come back.
+    if (CountsInBacklog(reader)) context_.observer().OnDroppedOf(reader.topic_name(), reader.group_name(), messages);
     if (reader.queues().empty()) return nullptr;
     reader.queues().first().progress.CountNeverStored(static_cast<int64_t>(messages));
     return &reader.queues().first();
@@ -215,9 +216,9 @@ void Removals::MoveConsumers(Queue& queue, Why why) {
     const int64_t flights = place.progress.flights(), cursor = place.progress.cursor();
     const auto lost =
         static_cast<uint64_t>(survivors ? MoveOverGaps(place, min, *survivors) : place.progress.MoveUp(min, how));
-    if (lost > 0 && how == index::Outcome::kDropped && reader.in_use())
+    if (lost > 0 && how == index::Outcome::kDropped && CountsInBacklog(reader))
       context_.observer().OnDroppedOf(reader.topic_name(), reader.group_name(), lost);
-    if (lost > 0 && how == index::Outcome::kRemoved && reader.in_use())
+    if (lost > 0 && how == index::Outcome::kRemoved && CountsInBacklog(reader))
       context_.observer().OnLost(reader.topic_name(), reader.group_name(), lost);
     return place.progress.cursor() > cursor || place.progress.flights() < flights ? &place : nullptr;
   };
