@@ -114,7 +114,8 @@ class RemoteAdminView::RetryBatch : public std::enable_shared_from_this<RetryBat
     Ask<Forwarded>(shard, "ForwardRetry", step, [this, &result](const absl::StatusOr<Forwarded>& stored) {
       failure_ = stored.status();
       Note(result);
-      if (how_.is_redrive && broker::RefusesOnlyThisLetter(failure_)) failure_ = absl::OkStatus();
+      if (how_.is_redrive ? broker::RefusesOnlyThisLetter(failure_) : absl::IsFailedPrecondition(failure_))
+        failure_ = absl::OkStatus();
       stored.ok() ? Mark(result) : ForwardNext();
     });
   }

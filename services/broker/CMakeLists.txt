@@ -89,6 +89,7 @@ fulmar_library(fulmar_broker HOT
     base/retry_topics.cc
     delivery/delivery_of_retries.cc
     delivery/retry_finder.cc
+    delivery/retry_owners.cc
     settle/dead_letter_redrives.cc
     settle/dead_letter_retries.cc
     shard_dead_letter_calls.cc

@@ -3,6 +3,7 @@
 
 #include <utility>
 
+#include "services/broker/delivery/retry_owners.h"
 #include "services/broker/groups/claim_keeper.h"
 #include "services/broker/groups/progress_copies.h"
 #include "services/broker/groups/topic_readers.h"
@@ -26,6 +27,7 @@ struct LeaderDuties {
     HeldEnds& held_ends;
     Producers& producers;
     const AskProducer& ask_producer;
+    QueueChanges& queue_changes;
   };
   LeaderDuties(ShardContext& context, const Borrowed& rules, ClaimKeeper::Reactions reactions)
       : claim_keeper(context, std::move(reactions)),
@@ -34,6 +36,7 @@ struct LeaderDuties {
         topic_retention(context, rules.consumers, readers, rules.removals),
         retention(context, rules.consumers, rules.removals, topic_retention, rules.held_ends),
         compaction(context, rules.consumers, rules.removals, topic_retention),
+        retry_owners(context, rules.consumers, rules.queue_changes, rules.held_ends),
         timers(context, rules.held_ends),
         transaction_checks(context, rules.held_ends, rules.producers, rules.ask_producer) {}
 
@@ -54,6 +57,7 @@ struct LeaderDuties {
   TopicRetention topic_retention;
   Retention retention;
   Compaction compaction;
+  RetryOwners retry_owners;
   Timers timers;
   TransactionChecks transaction_checks;
 };

@@ -153,6 +153,7 @@ void ShardImpl::OnChanges() {
   }
   if (phase_ == Phase::kServing) {
     for (const auto& [queue, from] : changes_.moved) removals_.OnMoved(*queue, from);
+    duties_->retry_owners.OnChanges(changes_);
     for (const auto& [line, due] : changes_.held) {
       if (line == HeldLine::kTimers) duties_->timers.Add(due);
       if (line == HeldLine::kHalves) duties_->transaction_checks.Add(due);
@@ -219,7 +220,7 @@ std::unique_ptr<LeaderDuties> ShardImpl::MakeDuties() {
                                      subscriptions_.Compare();
                                    },
                                    .lost = [this] { progress_.WriteAll(); }};  // into the own log, since the service does not take it
-  const LeaderDuties::Borrowed rules{definitions_, consumers_, progress_, removals_, held_ends_, producers_, ask_producer_};
+  const LeaderDuties::Borrowed rules{definitions_, consumers_, progress_, removals_, held_ends_, producers_, ask_producer_, queue_changes_};
   return std::make_unique<LeaderDuties>(context_, rules, std::move(reactions));
 }
 

@@ -38,14 +38,16 @@ int64_t DoneBy(const Subscription& subscription) {
 class ShardInspector final : public Inspector {
  public:
   ShardInspector(ShardContext& context, Consumers& consumers, const ClientTable& clients, const GroupMembers& members,
-                 const MemberQueues& member_queues, Capacity& capacity, const HoldBacks& hold_backs)
+                 const MemberQueues& member_queues, Capacity& capacity, const HoldBacks& hold_backs,
+                 const RetryOwners& retry_owners)
       : context_(context),
         consumers_(consumers),
         clients_(clients),
         members_(members),
         member_queues_(member_queues),
         capacity_(capacity),
-        hold_backs_(hold_backs) {}
+        hold_backs_(hold_backs),
+        retry_owners_(retry_owners) {}
 
   std::vector<TopicRow> Topics(const std::string& from, size_t max) override {
     std::vector<TopicRow> rows;
@@ -199,7 +201,9 @@ class ShardInspector final : public Inspector {
       if (lag > 0 && detail == Detail::kAll) LookAtOldest(queue->queue, progress, reading);
     }
     if (reading.lag > 0 && !subscription.group->definition.suspended) AddFronts(subscription, detail, reading);
+    AddRetries(subscription, reading);
     if (detail == Detail::kCounters) return reading;
+    reading.has_no_member = HasNoMember(subscription);
     reading.has_expired =
         reading.oldest && ExpiredByTopic(subscription.topic->definition, absl::ToUnixMillis(*reading.oldest),
                                          absl::ToUnixMillis(context_.env.clock.Now()));
@@ -209,6 +213,30 @@ class ShardInspector final : public Inspector {
         reading.filters.push_back(taker.filter.ToString());
     }
     return reading;
+  }
+
+  void AddRetries(const Subscription& subscription, Reading& reading) const {
+    if (subscription.instance != nullptr) return;
+    for (const RetryShare& share : retry_owners_.SharesOf(subscription.group_name())) {
+      if (share.owner.topic_id != subscription.topic_id) continue;
+      reading.retries.lag += share.lag;
+      reading.retries.in_flight += share.in_flight;
+      reading.retries.waiting_retry += share.waiting_retry;
+      if (share.oldest)
+        reading.retries.oldest = std::min(reading.retries.oldest.value_or(*share.oldest), *share.oldest);
+    }
+  }
+
+  // Whether no living member has named the topic, or asked for its messages.
+  bool HasNoMember(Subscription& subscription) const {
+    if (subscription.instance != nullptr || subscription.topic_name().starts_with(index::kRetryPrefix)) return false;
+    const auto has_members = [](const Takers::Taker& taker) { return taker.unheard || !taker.members.empty(); };
+    bool is_named = !subscription.waiting.empty() || std::ranges::any_of(subscription.takers.all(), has_members);
+    members_.ForEachOf(subscription.group_name(), [&](const GroupMember& member) {
+      is_named =
+          is_named || std::ranges::count(member.topics, subscription.topic_name(), &GroupMember::Topic::name) > 0;
+    });
+    return !is_named;
   }
 
   void AddFronts(const Subscription& subscription, Detail detail, Reading& reading) {
@@ -383,6 +411,7 @@ class ShardInspector final : public Inspector {
   const MemberQueues& member_queues_;
   Capacity& capacity_;
   const HoldBacks& hold_backs_;
+  const RetryOwners& retry_owners_;
   absl::btree_map<std::string, absl::btree_set<std::string>> consumers_of_;  // ids of receivers, by group
   absl::btree_map<uint64_t, std::string> client_ids_;                        // by their number
   int64_t steps_left_ = 10'000;  // of a preview; in an ordered queue, each may read the index
@@ -395,7 +424,9 @@ class ShardInspector final : public Inspector {
 void ShardImpl::CheckAndReset(const std::string& group, const std::string& topic, const ResetOffset& reset,
                               DoneStatus done) {
   if (reset.check != nullptr) {
-    const auto moves = ShardInspector(context_, consumers_, clients_, members_, member_queues_, capacity_, hold_backs_)
+    if (duties_ == nullptr) return std::move(done)(WhyNot());
+    const auto moves = ShardInspector(context_, consumers_, clients_, members_, member_queues_, capacity_, hold_backs_,
+                                      duties_->retry_owners)
                            .PreviewReset(group, topic, reset);
     if (!moves.ok()) return std::move(done)(moves.status());
     int64_t again = 0, skipped = 0;
@@ -412,7 +443,8 @@ void ShardImpl::Inspect(Done<Inspector*> look) {
   When(Need::kServe, [this, look = std::move(look)](const absl::Status& ready) mutable {
     if (!ready.ok()) return std::move(look)(ready);
     common::NameStep(common::Work::kReports);
-    ShardInspector inspector(context_, consumers_, clients_, members_, member_queues_, capacity_, hold_backs_);
+    ShardInspector inspector(context_, consumers_, clients_, members_, member_queues_, capacity_, hold_backs_,
+                             duties_->retry_owners);
     std::move(look)(&inspector);
   });
 }

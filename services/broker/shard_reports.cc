@@ -2,6 +2,7 @@
 #include <algorithm>
 #include <iterator>
 #include <optional>
+#include <span>
 #include <utility>
 
 #include "absl/container/btree_map.h"
@@ -35,7 +36,14 @@ class LagsOfGroup {
     return at_ == subscriptions_.size();
   }
   // Sorted by topic.
-  void MoveTo(std::vector<GroupLag>& lags) {
+  void MoveTo(ShardState& state, std::span<const RetryShare> shares, std::vector<GroupLag>& lags) {
+    for (const RetryShare& share : shares) {
+      const Topic* const topic = state.FindTopic(share.owner.topic_id);
+      const auto to = topic == nullptr ? by_topic_.end() : by_topic_.find(topic->definition.name);
+      if (to == by_topic_.end()) continue;
+      const auto from = by_topic_.find(absl::StrCat(index::kRetryPrefix, to->second.group));
+      if (from != by_topic_.end()) share.Move(from->second, to->second);
+    }
     for (auto& [topic, lag] : by_topic_) lags.push_back(std::move(lag));
   }
 
@@ -112,6 +120,26 @@ GroupQueueState StateOf(ShardContext& context, Consumers& consumers, SubscribedQ
   return out;
 }
 
+// Shows each retry in the queue in which its message has failed. The rows are sorted by topic and queue.
+void MoveRetriesHome(ShardState& state, std::span<const RetryShare> shares, GroupState& group) {
+  if (group.definition.mode != index::ConsumeMode::kClustering) return;
+  const auto find = [&group](std::string_view topic, int32_t queue) {
+    const auto key_of = [](const GroupQueueState& row) { return std::pair(std::string_view(row.topic), row.queue); };
+    const auto row = std::ranges::lower_bound(group.queues, std::pair(topic, queue), {}, key_of);
+    return row != group.queues.end() && key_of(*row) == std::pair(topic, queue) ? &*row : nullptr;
+  };
+  const std::string retry_topic = absl::StrCat(index::kRetryPrefix, group.definition.name);
+  for (const RetryShare& share : shares) {
+    const Topic* const topic = state.FindTopic(share.owner.topic_id);
+    GroupQueueState* const from = find(retry_topic, share.retry_queue);
+    GroupQueueState* const to = topic == nullptr ? nullptr : find(topic->definition.name, share.owner.queue);
+    if (from == nullptr || to == nullptr || from->lag == 0) continue;
+    share.Move(*from, *to);
+    if (share.oldest) to->oldest_unconsumed = std::min(to->oldest_unconsumed.value_or(*share.oldest), *share.oldest);
+    if (from->lag == 0) from->oldest_unconsumed.reset();
+  }
+}
+
 bool IsDescribed(const Subscription* place) { return place != nullptr && place->in_use() && !place->topic->left; }
 
 // Sorted by client and topic.
@@ -170,15 +198,19 @@ void ShardImpl::DescribeGroup(std::string name, Done<GroupState> done) {
       int open = 2;
     };
     const auto answer = std::make_shared<Answer>(Answer{std::move(done)});
-    const auto count = [this, name, answer] {
-      if (--answer->open > 0) return;
-      if (!answer->found.ok()) return std::move(answer->done)(answer->found);
-      Group* const group = context_.state.FindGroup(name);
+    const auto describe = [this, name, answer] {
+      const Group* const group = context_.state.FindGroup(name);
       if (phase_ != Phase::kServing) return std::move(answer->done)(WhyNot());
       if (group == nullptr)
         return std::move(answer->done)(errors::ConsumerGroupNotFound(absl::StrCat("group '", name, "' was deleted")));
-      RetriesOfGroup(context_, consumers_, *group);  // they count before anybody reads them
       AnswerWithState(*group, std::move(answer->done));
+    };
+    const auto count = [this, name, answer, describe] {
+      if (--answer->open > 0) return;
+      if (!answer->found.ok()) return std::move(answer->done)(answer->found);
+      Group* const group = context_.state.FindGroup(name);
+      if (phase_ != Phase::kServing || group == nullptr) return describe();
+      duties_->retry_owners.WhenCounted(*group, describe);
     };
     definitions_.WithCurrentGroup(name, [answer, count](const absl::StatusOr<Group*>& found) {
       answer->found = found.status();
@@ -252,6 +284,8 @@ void ShardImpl::AnswerWithState(const Group& group, Done<GroupState> done) {
         state.queues.push_back(StateOf(context_, consumers_, own != nullptr ? *own : *unused, times));
       }
     }
+    if (duties_ != nullptr)
+      MoveRetriesHome(context_.state, duties_->retry_owners.SharesOf(state.definition.name), state);
     std::move(done)(std::move(state));
     return true;
   };
@@ -278,11 +312,12 @@ void ShardImpl::CollectLag(Done<std::vector<GroupLag>> done) {
         if (budget.spent()) return false;
         common::CountVisits(1);
         if (!begun) {
-          if (knows_places) RetriesOfGroup(context_, consumers_, group);  // they count before anybody reads them
+          if (knows_places) duties_->retry_owners.Update(group);
           begun.emplace(consumers_.IdsOfGroup(name));
         }
         if (!begun->Next(context_, consumers_, budget)) return false;
-        begun->MoveTo(lags);
+        begun->MoveTo(context_.state,
+                      knows_places ? duties_->retry_owners.SharesOf(name) : std::span<const RetryShare>(), lags);
         if (!knows_places || without_place == FirstLags::kMaxGroups || !first_lags.HasNoPlace(group)) continue;
         AddFirstLags(first_lags, group, lags);
         ++without_place;

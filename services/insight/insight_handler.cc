@@ -222,7 +222,7 @@ void InsightHandler::ExplainGroup(Call* call, const v1::ExplainRequest* request,
     const v1::GroupFigures& group = *response->mutable_figures() = summary.groups[0];
     // Only the processes know their refusals. While a shard is away, asking them would wait for it once more.
     const auto gets_nothing = [](const v1::Finding& cause) {
-      return cause.code() == "stalled" || cause.code() == "queue_unread";
+      return cause.code() == "stalled" || cause.code() == "queue_unread" || cause.code() == "not_subscribed";
     };
     if (group.incomplete() || (group.consumers() > 0 && std::ranges::none_of(group.causes(), gets_nothing)))
       return call->Finish(grpc::Status::OK);

@@ -39,6 +39,10 @@ constexpr Cause kRetries{"retries", v1::Finding::DEGRADED,
 constexpr Cause kStalled{"stalled", v1::Finding::DEGRADED,
                          "Consumers are connected, but they finish no messages of {topic}.",
                          "Check that they still subscribe to this topic, and that they do not hang."};
+constexpr Cause kNotSubscribed{"not_subscribed", v1::Finding::DEGRADED,
+                               "Consumers are connected, but none of them subscribes to {topic}.",
+                               "Start a consumer that reads this topic. If the group no longer needs it, run "
+                               "`fulmarctl subscription delete {group} {topic}`."};
 constexpr Cause kWaitsForMember{
     "waits_for_member", v1::Finding::DEGRADED,
     "Messages stay unfinished in {topic}, where some may be waiting for a member with another filter.",
@@ -239,6 +243,12 @@ std::vector<v1::Finding> CausesInShards(const v1::GroupFigures& group, const v1:
   return causes;
 }
 
+bool WaitsForSubscriber(const v1::Reading& reading, absl::Time now) {
+  const v1::Backlog& backlog = reading.backlog();
+  return reading.has_no_member() && backlog.has_done_rate() && backlog.done_rate() == 0 && backlog.in_flight() == 0 &&
+         (HasOlderThan(backlog, kUsualWait, now) || HasOlderThan(reading.retries(), kUsualWait, now));
+}
+
 std::vector<v1::Finding> CausesOfWaiting(const v1::GroupFigures& group, absl::Time now) {
   if (group.suspended()) return {FindingOf(kSuspended, {{"group", group.name()}})};
   if (group.backlog().lag() > 0 && group.consumers() == 0) {
@@ -248,7 +258,16 @@ std::vector<v1::Finding> CausesOfWaiting(const v1::GroupFigures& group, absl::Ti
     return {absent};
   }
   std::vector<v1::Finding> causes;
+  int64_t unwanted_retries = 0;
   for (const v1::Reading& reading : group.readings()) {
+    if (!WaitsForSubscriber(reading, now)) continue;
+    causes.push_back(FindingOf(kNotSubscribed, {{"group", group.name()}, {"topic", reading.topic()}}));
+    unwanted_retries += reading.retries().lag();
+  }
+  for (const v1::Reading& reading : group.readings()) {
+    const bool has_only_unwanted =
+        reading.topic().starts_with(index::kRetryPrefix) && reading.backlog().lag() <= unwanted_retries;
+    if (has_only_unwanted || WaitsForSubscriber(reading, now)) continue;
     const std::vector<v1::Finding> stuck = StuckMembers(group, reading, now);
     causes.insert(causes.end(), stuck.begin(), stuck.end());
     std::optional<v1::Finding> cause = stuck.empty() ? CauseIn(group, reading, now) : std::nullopt;

@@ -348,6 +348,14 @@ v1::Reading LocalReports::ToProto(const Inspector::GroupRow& group, const Inspec
       std::ranges::binary_search(reading.held_back, broker::HoldBack::kGroupQuota) ||
       (group.quota_messages > 0 && backlog.done_rate() >= kNearQuota * static_cast<double>(group.quota_messages)));
   out.set_has_expired(reading.has_expired);
+  out.set_has_no_member(reading.has_no_member);
+  if (reading.retries.lag > 0) {
+    v1::Backlog& retries = *out.mutable_retries();
+    retries.set_lag(reading.retries.lag);
+    retries.set_in_flight(reading.retries.in_flight);
+    retries.set_waiting_retry(reading.retries.waiting_retry);
+    if (reading.retries.oldest) *retries.mutable_oldest() = v2edge::ToProto(*reading.retries.oldest);
+  }
   out.mutable_filters()->Add(reading.filters.begin(), reading.filters.end());
   AddFronts(group.name, reading, out);
   return out;

@@ -65,13 +65,17 @@ void AddTopic(const v1::TopicFigures& one, v1::TopicFigures& sum) {
   AddInRate(one, sum);
 }
 
-void AddBacklog(const v1::Backlog& one, v1::Backlog& sum) {
+void AddMessages(const v1::Backlog& one, v1::Backlog& sum) {
   sum.set_lag(sum.lag() + one.lag());
   sum.set_in_flight(sum.in_flight() + one.in_flight());
   sum.set_waiting_retry(sum.waiting_retry() + one.waiting_retry());
   sum.set_waiting_in_order(sum.waiting_in_order() + one.waiting_in_order());
   if (one.has_oldest() && (!sum.has_oldest() || IsBefore(one.oldest(), sum.oldest())))
     *sum.mutable_oldest() = one.oldest();
+}
+
+void AddBacklog(const v1::Backlog& one, v1::Backlog& sum) {
+  AddMessages(one, sum);
   AddInRate(one, sum);
   AddDoneRate(one, sum);
 }
@@ -80,6 +84,8 @@ void AddReading(const v1::Reading& one, v1::Reading& sum) {
   AddBacklog(one.backlog(), *sum.mutable_backlog());
   if (one.has_obstacle() && (!sum.has_obstacle() || IsBefore(one.obstacle().stored(), sum.obstacle().stored())))
     *sum.mutable_obstacle() = one.obstacle();
+  if (one.has_retries()) AddMessages(one.retries(), *sum.mutable_retries());
+  sum.set_has_no_member(sum.has_no_member() && one.has_no_member());
   sum.mutable_fronts()->MergeFrom(one.fronts());
   sum.set_throttled(sum.throttled() || one.throttled());
   for (const int reason : one.held_back()) {
@@ -169,20 +175,45 @@ void AddLosses(const Reports& reports, Summary& summary) {
   }
 }
 
+// The counts of retries can be a moment old, so no topic gets more of them than the retry topic has.
+void MoveRetriesToTheirTopics(v1::GroupFigures& group) {
+  const auto is_of_retries = [](const v1::Reading& reading) {
+    return reading.topic().starts_with(index::kRetryPrefix);
+  };
+  const auto of_retries = std::ranges::find_if(*group.mutable_readings(), is_of_retries);
+  for (v1::Reading& reading : *group.mutable_readings()) {
+    if (!reading.has_retries()) continue;
+    v1::Backlog& moved = *reading.mutable_retries();
+    if (of_retries == group.mutable_readings()->end()) {  // the question was about one topic
+      AddMessages(moved, *group.mutable_backlog());
+    } else {
+      v1::Backlog& from = *of_retries->mutable_backlog();
+      if (from.lag() == 0) moved.clear_oldest();
+      moved.set_lag(std::min(moved.lag(), from.lag()));
+      moved.set_in_flight(std::min({moved.in_flight(), from.in_flight(), moved.lag()}));
+      moved.set_waiting_retry(std::min({moved.waiting_retry(), from.waiting_retry(), moved.lag()}));
+      from.set_lag(from.lag() - moved.lag());
+      from.set_in_flight(from.in_flight() - moved.in_flight());
+      from.set_waiting_retry(from.waiting_retry() - moved.waiting_retry());
+      if (from.lag() == 0) from.clear_oldest();
+    }
+    AddMessages(moved, *reading.mutable_backlog());
+  }
+}
+
 void CompleteGroup(v1::GroupFigures& group, absl::Time now, Summary& summary) {
   group.set_incomplete(!summary.missing.empty());
   group.mutable_backlog()->set_in_rate(0);
   group.mutable_backlog()->set_done_rate(0);
-  for (const v1::Reading& reading : group.readings()) {
-    AddBacklog(reading.backlog(), *group.mutable_backlog());
-    CountReader(reading, summary.topics);
-  }
+  for (const v1::Reading& reading : group.readings()) AddBacklog(reading.backlog(), *group.mutable_backlog());
   for (const std::string& name : group.untracked_topics()) {
     v1::TopicFigures* const topic = FindRow(summary.topics, name);
     if (topic != nullptr && std::ranges::find(group.readings(), name, &v1::Reading::topic) == group.readings().end())
       topic->set_groups(topic->groups() + 1);
   }
   for (v1::Finding& cause : CausesOfLag(group, now)) group.mutable_causes()->Add(std::move(cause));
+  MoveRetriesToTheirTopics(group);  // only now, because the causes compare each backlog with its own rates
+  for (const v1::Reading& reading : group.readings()) CountReader(reading, summary.topics);
 }
 
 void AddTotals(Summary& summary) {

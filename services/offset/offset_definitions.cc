@@ -330,16 +330,25 @@ absl::StatusOr<std::optional<OffsetCore::Planned>> OffsetCore::PlanUpdateGroup(G
   return Planned{log::RecordType::kGroupDefinition, Encode(GroupRecord{counters, std::move(group)})};
 }
 
+// The retry topic goes first. So a failure in between leaves a group whose deletion can be repeated, and the retries of
+// the next group of that name are never deleted.
 void OffsetCore::DeleteGroup(std::string name, index::DoneStatus done) {
   done = ThenDeletePopMarks(index::GroupInPopMark(name), std::move(done));
-  std::string object = absl::StrCat("g", name);
-  Change(
-      std::move(object),
-      [this, name = std::move(name)](DefinitionCounters& counters) {
-        kShardThread.AssertHeld(env_.shard);
-        return PlanDeleteGroup(name, counters);
-      },
-      std::move(done));
+  const std::string retries = absl::StrCat(index::kRetryPrefix, name);
+  const auto plan_retries = [this, name, retries](DefinitionCounters& counters) -> absl::StatusOr<std::optional<Planned>> {
+    kShardThread.AssertHeld(env_.shard);
+    if (state_.FindGroup(name) == nullptr) return NoSuchGroup(name);
+    if (state_.FindTopic(retries) == nullptr) return std::nullopt;
+    return PlanDeleteTopic(retries, counters);
+  };
+  const auto plan_group = [this, name](DefinitionCounters& counters) {
+    kShardThread.AssertHeld(env_.shard);
+    return PlanDeleteGroup(name, counters);
+  };
+  Change(absl::StrCat("t", retries), plan_retries, [this, name, plan_group, done = std::move(done)](absl::Status status) mutable {
+    if (!status.ok()) return std::move(done)(std::move(status));
+    Change(absl::StrCat("g", name), plan_group, std::move(done));
+  });
 }
 
 absl::StatusOr<std::optional<OffsetCore::Planned>> OffsetCore::PlanDeleteGroup(const std::string& name,

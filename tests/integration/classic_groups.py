@@ -263,7 +263,7 @@ def _(context):
     same(offsets(Consumer(server, "TOOLS_CONSUMER").pull("%RETRY%g", 0, wait_ms=20000).messages), [0])
     same(Consumer(server, "clone").save("%RETRY%g", 1), (SUCCESS, ""))
     same(Consumer(server, "clone").pull("%RETRY%g", 0).code, NO_PERMISSION, "another group")
-    same(rows(server, "lag", topic="%RETRY%g"), [1], "the group's own lag")
+    same(rows(server, "cursor", topic="%RETRY%g"), [0], "the group's own place")
 
 
 @case("classic groups: what members pass over is counted as expired or filtered")

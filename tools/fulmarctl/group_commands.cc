@@ -401,7 +401,7 @@ void AddGroupCommands(CLI::App& app, Invocation& invocation) {
 
   auto delete_name = std::make_shared<std::string>();
   auto force = std::make_shared<bool>(false);
-  CLI::App* remove = group->add_subcommand("delete", "Delete a consumer group with its progress. Its dead letters stay");
+  CLI::App* remove = group->add_subcommand("delete", "Delete a consumer group with its progress and retries. Its dead letters stay");
   remove->add_option("NAME", *delete_name, "The consumer group's name")->required();
   remove->add_flag("--force", *force, "Delete it even if its clients are connected. They would create it again and get all messages again");
   remove->callback([&invocation, delete_name, force] {

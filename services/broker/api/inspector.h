@@ -64,6 +64,12 @@ class Inspector {
     std::vector<std::string> filters;
     std::vector<HoldBack> held_back;  // sorted
     bool has_expired = false;
+    bool has_no_member = false;
+    // What waits for this topic in the group's retry topic, whose reading counts it.
+    struct {
+      int64_t lag = 0, in_flight = 0, waiting_retry = 0;
+      std::optional<absl::Time> oldest;
+    } retries = {};
   };
   struct GroupRow {
     std::string name;

@@ -28,13 +28,29 @@ void Blame(Flight& flight, bool with_others, const index::RetryPolicy& policy) {
 
 std::string EncodeRetry(ShardContext& context, const MessageView& message, MessageSource source) {
   if (const Topic* const topic = context.state.FindTopic(source.topic)) source.topic_id = topic->definition.topic_id;
+  if (const Group* const group = context.state.FindGroup(source.group); group != nullptr && source.topic_id != 0) {
+    const uint64_t generation = context.state.subscriptions().GenerationOf(group->definition, source.topic_id);
+    source.generation = std::max<uint64_t>(generation, 1);
+  }
   return EncodeCopy(message, source);
 }
 
+bool HasLostSubscription(ShardContext& context, const MessageSource& retry) {
+  if (retry.topic_id == 0) return false;
+  const Topic* const topic = context.state.FindTopic(retry.topic);
+  if (topic == nullptr || topic->definition.topic_id != retry.topic_id) return true;
+  const Group* const group = retry.generation == 0 ? nullptr : context.state.FindGroup(retry.group);
+  if (group == nullptr) return false;
+  const uint64_t generation = context.state.subscriptions().GenerationOf(group->definition, retry.topic_id);
+  // A shard that hears of a deletion late has offered the messages since then to the next subscription already. It
+  // does not offer them again, so their retries stay.
+  return retry.generation < generation && absl::FromUnixMillis(retry.since_ms) < index::TimeOfVersion(generation);
+}
+
 bool HasExpired(ShardContext& context, const MessageView& message, const MessageSource& source) {
+  if (HasLostSubscription(context, source)) return true;
   const int64_t now_ms = absl::ToUnixMillis(context.env.clock.Now());
   const Topic* const topic = context.state.FindTopic(source.topic);
-  if (topic != nullptr && source.topic_id != 0 && source.topic_id != topic->definition.topic_id) return true;
   if (topic != nullptr && ExpiredByTopic(topic->definition, source.since_ms, now_ms)) return true;
   MessageView as_read = message;
   if (!source.topic.starts_with(index::kDeadLetterPrefix)) as_read.origin_topic = {};

@@ -20,10 +20,13 @@ bool AttemptsAreUsedUp(const index::RetryPolicy& policy, int32_t failures, int32
 // Its push consumer has vanished. `with_others`: it may have had other messages, too.
 void Blame(Flight& flight, bool with_others, const index::RetryPolicy& policy);
 
-// The record of a retry. It expires if this shard gets another topic with the name of its own.
+// The record of a retry for `source.group`. It names the subscription that the group has in `source.topic` now.
 std::string EncodeRetry(ShardContext& context, const MessageView& message, MessageSource source);
+// Whether the subscription of a retry was deleted, alone or with its topic or group. A later one does not inherit it.
+bool HasLostSubscription(ShardContext& context, const MessageSource& retry);
 
-// Whether its own time to live, or that of its topic, is over. Both run on through all retries.
+// Whether its own time to live, or that of its topic, is over. Both run on through all retries. A retry that has lost
+// its subscription counts as expired too, in case a consumer comes to it before RetryOwners has ended it.
 bool HasExpired(ShardContext& context, const MessageView& message, const MessageSource& source);
 // The same for a stored message, which came into its queue at `entered_ms`. The time to live of that queue's topic
 // needs no body, so callers ask ExpiredByTopic() before they read one.

@@ -223,6 +223,7 @@ void Pulls::PassOver(SubscribedQueue* own, int64_t offset, Why why) {
   if (own == nullptr || offset < own->progress.cursor()) return;
   const Subscription& subscription = own->subscription;
   const bool filtered = why == Why::kFiltered;
+  if (!filtered && own->progress.Done(offset)) return;  // such as a retry that has ended with its subscription
   own->progress.NotePassedOver(offset, filtered ? index::Outcome::kFiltered : index::Outcome::kExpired);
   context_.trace.Add(filtered ? TraceKind::kFiltered : TraceKind::kExpired, own->queue.id, offset, 0, subscription.group_name(), subscription.client_id());
   if (filtered) return context_.observer().OnFiltered(subscription.topic_name(), subscription.group_name(), 1);

@@ -23,10 +23,10 @@ bool IsSelected(const RetryLettersCommand& command, const MessageView& letter) {
   return (command.tags.takes_all() || command.tags.Matches(letter)) && absl::c_all_of(command.properties, has);
 }
 
-std::string RetryOf(ShardContext& context, MessageView letter, std::string_view topic) {
+std::string RetryOf(ShardContext& context, MessageView letter, std::string_view group, std::string_view topic) {
   const std::string user = WithOneMoreRedrive(letter);
   letter.user = user;
-  return EncodeRetry(context, letter, {.topic = topic, .queue = SourceOfCopy(letter, /*group=*/"").queue});
+  return EncodeRetry(context, letter, {.topic = topic, .queue = SourceOfCopy(letter, group).queue, .group = group});
 }
 
 bool IsBeingSent(const Flight* flight) {
@@ -136,6 +136,21 @@ bool DeadLetterRetries::MaySend(const RetryLettersCommand& command, RetriedLette
   return result.outcome == LetterOutcome::kRetried;
 }
 
+// A group that has never had a subscription waits for its first consumer, which may read any topic.
+absl::Status DeadLetterRetries::CheckIsSubscribed(const std::string& group, const Topic& topic) {
+  const Group* const known = context_.state.FindGroup(group);
+  const index::SubscriptionTable& stored = context_.state.subscriptions();
+  const uint32_t topic_id = topic.definition.topic_id;
+  if (known == nullptr || consumers_.Find(group, topic_id) != nullptr ||
+      stored.FindLive(known->definition, topic_id) != nullptr || stored.OfGroup(group).empty())
+    return absl::OkStatus();
+  const std::string& name = topic.definition.name;
+  return absl::FailedPreconditionError(
+      absl::StrCat("group '", group, "' does not subscribe to topic '", name,
+                   "', so nobody would get it: start a consumer of that topic or run `subscription create ", group, " ",
+                   name, "` first, or use `dlq redrive` or `dlq dismiss`"));
+}
+
 void DeadLetterRetries::Judge(const RetryLettersCommand& command, RetriedLetter& result) {
   if (result.outcome == LetterOutcome::kRefused) return;
   const MessageView letter = *ParseMessageRecord(result.letter.record.view());
@@ -149,7 +164,9 @@ void DeadLetterRetries::Judge(const RetryLettersCommand& command, RetriedLetter&
     RefuseLetter(result,
                  absl::StrCat("topic '", result.topic, "' is not on shard '", context_.options.name,
                               "': ask a registry if it has moved, or use `dlq redrive --to` if it was deleted"));
-    result.copy = RetryOf(context_, letter, result.topic);
+    result.copy = RetryOf(context_, letter, command.letters.group, result.topic);
+  } else if (const absl::Status subscribed = CheckIsSubscribed(command.letters.group, *topic); !subscribed.ok()) {
+    RefuseLetter(result, subscribed.message());
   }
 }
 
@@ -184,9 +201,10 @@ void DeadLetterRetries::Store(const Running& batch, Topic& retries, RetriedLette
     EndHold(*batch, result, hold, placed.ok());
     EndOne(batch);
   };
-  Sender::Append(context_, retries, *retries.queues.front(),
-                 RetryOf(context_, *ParseMessageRecord(result.letter.record.view()), result.topic),
-                 log::Durability::kSync, std::move(stored));
+  Sender::Append(
+      context_, retries, *retries.queues.front(),
+      RetryOf(context_, *ParseMessageRecord(result.letter.record.view()), batch->command.letters.group, result.topic),
+      log::Durability::kSync, std::move(stored));
 }
 
 void DeadLetterRetries::EndHold(const LetterBatch& batch, const RetriedLetter& result, uint32_t hold, bool was_sent) {
@@ -214,7 +232,14 @@ void DeadLetterRetries::EndWhenKept(const Running& batch) {
 void DeadLetterRetries::StoreCopy(const std::string& group, std::string copy, DoneStatus done) {
   const absl::StatusOr<MessageView> message = ParseMessageRecord(copy);
   if (!message.ok()) return std::move(done)(errors::MessageCorrupted(message.status().message()));
-  copy = EncodeRetry(context_, *message, SourceOfCopy(*message, group));
+  MessageSource source = SourceOfCopy(*message, group);
+  if (const Topic* const topic = context_.state.FindTopic(source.topic)) {
+    if (absl::Status subscribed = CheckIsSubscribed(group, *topic); !subscribed.ok())
+      return std::move(done)(std::move(subscribed));
+  }
+  source.topic_id = 0;  // only this shard can say which subscription it belongs to
+  source.generation = 0;
+  copy = EncodeRetry(context_, *message, source);
   definitions_.WithRetryTopic(
       group, [this, copy = std::move(copy), done = std::move(done)](absl::StatusOr<Topic*> retries) mutable {
         if (!retries.ok()) return std::move(done)(retries.status());

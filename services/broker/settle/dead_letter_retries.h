@@ -53,6 +53,8 @@ class DeadLetterRetries {
   void Read(const Running& batch, index::QueueId queue, const index::QueueEntry& entry);
   // False: `result` says why not.
   bool MaySend(const RetryLettersCommand& command, RetriedLetter& result);
+  // Errors: FailedPrecondition, with the remedy.
+  absl::Status CheckIsSubscribed(const std::string& group, const Topic& topic);
   void Judge(const RetryLettersCommand& command, RetriedLetter& result);
   void EndSelection(const Running& batch);
   void StoreAll(const Running& batch, Topic& retries);

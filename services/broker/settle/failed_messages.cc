@@ -116,6 +116,7 @@ void FailedMessages::SendBack(FailedMessage message, index::DoneStatus done, IfE
             .failures = std::max(std::min(before, kMostFailures) + 1, CountInBroadcast(message)),
             .topic_id = source.topic_id,
             .queue = source.queue,
+            .generation = source.generation,
             .delay_level = message.delay_level,
             .client_retries = message.max_retries,
             .place = place,
@@ -188,7 +189,9 @@ void FailedMessages::Decide(const index::GroupDefinition& group, const Failure& 
                        .since_ms = failure.since_ms,
                        .failures = failure.failures,
                        .topic_id = failure.topic_id,
-                       .queue = failure.queue};
+                       .queue = failure.queue,
+                       .group = group.name,
+                       .generation = failure.generation};
   if (failure.if_expired == IfExpired::kEnd && HasExpired(context_, message, source)) {
     context_.observer().OnExpired(CountedTopic(context_, failure.topic), group.name, 1);
     return ThenNote(failure, index::Outcome::kExpired, std::move(done))(absl::OkStatus());
@@ -200,6 +203,7 @@ void FailedMessages::Decide(const index::GroupDefinition& group, const Failure& 
   if (is_last) {
     source.since_ms = 0;
     source.topic_id = 0;
+    source.generation = 0;
     return GiveUp(failure, EncodeCopy(message, source), std::move(done));
   }
   if (absl::Status here = CheckShard(failure); !here.ok()) return std::move(done)(std::move(here));

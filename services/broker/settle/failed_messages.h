@@ -41,11 +41,12 @@ class FailedMessages {
   struct Failure {
     std::string group;
     common::SharedBytes record;  // known to be whole
-    std::string topic;           // these four: MessageSource, with this failure
+    std::string topic;           // these six: MessageSource, with this failure
     int64_t since_ms = 0;
     int32_t failures = 0;
     uint32_t topic_id = 0;
     int32_t queue = 0;
+    uint64_t generation = 0;
     int32_t delay_level = 0;
     int32_t client_retries = -1;
     bool may_be_of_other_shard = false;

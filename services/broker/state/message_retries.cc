@@ -14,7 +14,7 @@ namespace fulmar::broker {
 namespace {
 
 // Of the system properties; readers that do not know it skip it. 1: since_ms. 2: the topic, unless it is the origin.
-// 3: topic_id. 4: queue.
+// 3: topic_id. 4: queue. 5: generation.
 constexpr uint32_t kSourceField = 1001;
 
 // The server writes only numbers and bytes there.
@@ -46,7 +46,7 @@ int32_t RetriesOf(const MessageView& message) {
 }
 
 MessageSource SourceOfCopy(const MessageView& copy, std::string_view group) {
-  MessageSource source{.topic = copy.origin_topic, .failures = RetriesOf(copy)};
+  MessageSource source{.topic = copy.origin_topic, .failures = RetriesOf(copy), .group = group};
   for (wire::Reader system(copy.system); system.Next();) {
     if (system.field() != kSourceField) continue;
     for (wire::Reader in(system.bytes()); in.Next();) {
@@ -54,6 +54,7 @@ MessageSource SourceOfCopy(const MessageView& copy, std::string_view group) {
       if (in.field() == 2) source.topic = in.bytes();
       if (in.field() == 3) source.topic_id = static_cast<uint32_t>(in.varint());
       if (in.field() == 4) source.queue = static_cast<int32_t>(in.varint() & INT32_MAX);
+      if (in.field() == 5) source.generation = in.varint();
     }
   }
   if (source.topic.empty()) source.topic = TopicOfMirrored(copy, group);
@@ -81,6 +82,7 @@ std::string EncodeCopy(MessageView message, const MessageSource& source) {
   if (source.topic != message.origin_topic) note.Bytes(2, source.topic);
   note.NumberIfSet(3, source.topic_id);
   note.NumberIfSet(4, source.queue);
+  note.NumberIfSet(5, static_cast<int64_t>(source.generation));
   wire::Writer(system).BytesIfSet(kSourceField, noted);
   const std::string user =
       WithUserProperty(message.user, kRetriesProperty, source.failures > 0 ? absl::StrCat(source.failures) : "");

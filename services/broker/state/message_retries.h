@@ -22,6 +22,9 @@ struct MessageSource {
   int32_t failures = 0;
   uint32_t topic_id = 0;  // of a retry: tells its topic from a later one with that name; 0: not known
   int32_t queue = 0;      // in that topic; 0 also if it is not known
+  // Of a retry: its group, and SubscriptionTable::GenerationOf() when it was stored. 0: not known.
+  std::string_view group = {};
+  uint64_t generation = 0;
 };
 // Of a retry or a dead letter of `group`. Views into the copy.
 MessageSource SourceOfCopy(const MessageView& copy, std::string_view group);

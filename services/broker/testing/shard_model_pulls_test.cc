@@ -379,8 +379,8 @@ class PullsRun {
         Account(group, row);
         lag += row.lag;
       }
-      Expect(group.retries.empty() || Rows(group, group.retry_topic())[0].lag >= std::ssize(group.retries), group.name,
-             " has lost a retry");
+      Expect(group.retries.empty() || Rows(group, group.retry_topic())[0].balance.waiting >= std::ssize(group.retries),
+             group.name, " has lost a retry");
     }
     const uint64_t counted = world_.counts.lost + world_.counts.dropped_of_groups;
     Expect(counted >= dropped_, dropped_, " messages were removed before their group got them, but ", counted,
@@ -400,8 +400,8 @@ class PullsRun {
       Expect(offset >= row.cursor, group.name, " has skipped ", row.queue, "/", offset, ": its cursor is ", row.cursor);
       ++waiting;
     }
-    Expect(row.lag >= waiting, group.name, " has a lag of ", row.lag, " in queue ", row.queue, ", where ", waiting,
-           " wait");
+    Expect(row.balance.waiting >= waiting, group.name, " has a lag of ", row.balance.waiting, " in queue ", row.queue,
+           ", where ", waiting, " wait");
   }
 
   void ConsumeTheRest() {
@@ -418,7 +418,8 @@ class PullsRun {
           if (member.commit == End(queue)) break;
           Fetch(group, member);
         }
-        Expect(Rows(group, "t")[queue].lag == 0, "messages wait that no member gets: ", group.name, ", queue ", queue);
+        Expect(Rows(group, "t")[queue].balance.waiting == 0, "messages wait that no member gets: ", group.name,
+               ", queue ", queue);
       }
     }
     for (size_t turns = groups_[0].retries.size() + 1; turns > 0; --turns) ConsumeRetries(groups_[0]);

@@ -2,6 +2,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include <map>
 #include <optional>
 #include <string>
 #include <utility>
@@ -18,6 +19,7 @@ namespace {
 
 using testing::ElementsAre;
 using testing::IsEmpty;
+using testing::Pair;
 using testing::SizeIs;
 
 class ShardRetriesTest : public testing::Test {
@@ -66,6 +68,25 @@ class ShardRetriesTest : public testing::Test {
     int64_t lag = 0;
     for (const GroupQueueState& queue : group.queues) lag += queue.lag;
     return lag;
+  }
+  // Of the topics that have one.
+  std::map<std::string, int64_t> Lags() {
+    const GroupState group = world.Group("g").value();
+    std::map<std::string, int64_t> lags;
+    for (const GroupQueueState& queue : group.queues) {
+      if (queue.lag != 0) lags[queue.topic] += queue.lag;
+    }
+    return lags;
+  }
+  // As the offset service stores it, whose versions follow its clock.
+  void DeleteSubscription(uint32_t topic_id) {
+    world.scheduler.RunFor(absl::Seconds(1));
+    index::SubscriptionDefinition removed = *world.definitions.subscriptions.Find({"g", topic_id});
+    removed.removed = true;
+    removed.filters.clear();
+    world.definitions.SetVersion(static_cast<uint64_t>(absl::ToUnixMicros(world.clock.Now())));
+    world.definitions.PutSubscription(removed, [](const auto&) {});
+    world.scheduler.RunFor(absl::Seconds(1));
   }
   RetriedLetters Retry(size_t most = 100, LetterPage page = {}) {
     RetryLettersCommand command;
@@ -128,6 +149,80 @@ TEST_F(ShardRetriesTest, ManyRetriesOfAnotherTopicAreCountedAndDelayNobodyAlsoAf
   while (!Consume("u").empty()) {
   }
   EXPECT_EQ(Lag(), 0);
+}
+
+TEST_F(ShardRetriesTest, RetriesCountInTheLagOfTheirTopicsWhetherDueOrNotAlsoAfterARestart) {
+  constexpr int32_t kInTwoHours = 18;
+  world.Start();
+  Fail("t", std::vector<std::string>(100, "soon"));
+  Fail(ShardWorld::MakeSend("u", std::vector<std::string>(2000, "late"), ""), kInTwoHours);
+  EXPECT_THAT(Lags(), ElementsAre(Pair("t", 100), Pair("u", 2000)));
+  world.scheduler.RunFor(absl::Seconds(11));
+  world.Stop();
+  world.Start();
+  Lags();  // the delayed ones are found between other tasks
+  world.scheduler.RunFor(absl::Seconds(1));
+  EXPECT_THAT(Lags(), ElementsAre(Pair("t", 100), Pair("u", 2000)));
+
+  const std::vector<Delivered> out = Receive("t");
+  ASSERT_TRUE(world.Ack("t", "g", out.back().receipt_handle).ok());
+
+  EXPECT_THAT(Lags(), ElementsAre(Pair("t", 99), Pair("u", 2000)));
+  const auto lags = world.Ask<std::vector<GroupLag>>([&](auto done) { world.shard->CollectLag(done); }).value();
+  std::map<std::string, std::vector<int64_t>> figures;
+  for (const GroupLag& lag : lags) figures[lag.topic] = {lag.lag, lag.in_flight, lag.waiting_retry};
+  EXPECT_THAT(figures,
+              ElementsAre(Pair("%RETRY%g", ElementsAre(0, 0, 0)), Pair("t", ElementsAre(99, std::ssize(out) - 1, 0)),
+                          Pair("u", ElementsAre(2000, 0, 2000))));
+}
+
+TEST_F(ShardRetriesTest, RetriesEndWithTheirSubscriptionAndThoseOfTheNextOneDoNot) {
+  world.Start();
+  Fail("u", {"stays"});
+  Fail("t", {"due"});
+  world.scheduler.RunFor(absl::Seconds(11));
+  Fail("t", {"not due"});
+  EXPECT_THAT(Lags(), ElementsAre(Pair("t", 2), Pair("u", 1)));
+
+  DeleteSubscription(51);
+
+  EXPECT_THAT(Lags(), ElementsAre(Pair("u", 1)));
+  world.Stop();
+  world.clock_ahead = -absl::Hours(1);  // so the new retry seems older than the deletion
+  world.Start();
+  MoveTo("t", 2);
+  Fail("t", {"new"});
+  EXPECT_THAT(Lags(), ElementsAre(Pair("t", 1), Pair("u", 1)));
+  EXPECT_THAT(Consume("t"), ElementsAre("new"));
+  EXPECT_THAT(Consume("u"), ElementsAre("stays"));
+  EXPECT_EQ(world.counts.expired, 0U);
+}
+
+TEST_F(ShardRetriesTest, NoMemberGetsTheRetryOfADeletedTopicEvenBeforeAnyReport) {
+  world.definitions.topics["t"].version = 0;  // below that of its deletion
+  world.Start();
+  Fail("t", {"gone"});
+  Fail("u", {"stays"});
+  ASSERT_TRUE(world.Do([&](auto done) { world.definitions.DeleteTopic("t", done); }).ok());
+  world.scheduler.RunFor(absl::Seconds(11));
+
+  const PullCommand pull{.client = {.client_id = "a"}, .topic = "%RETRY%g", .group = "g"};
+  const PullOutcome pulled = world.Ask<PullOutcome>([&](auto done) { world.shard->Pull(pull, done); }).value();
+
+  ASSERT_THAT(pulled.messages, SizeIs(1));
+  EXPECT_EQ(ShardWorld::Body(pulled.messages[0]), "stays");
+}
+
+TEST_F(ShardRetriesTest, ARetryStaysIfItsMessageCameAfterADeletionThatTheShardHeardOfLate) {
+  world.Start();
+  Fail("t", {"before"});
+  world.definitions.news_take = absl::Seconds(5);
+  DeleteSubscription(51);
+  Fail("t", {"after"});
+  world.scheduler.RunFor(absl::Seconds(20));
+  MoveTo("t", 2);
+
+  EXPECT_THAT(Consume("t"), ElementsAre("after"));
 }
 
 ReceiveCommand Wanting(const std::string& client, const std::string& tags) {

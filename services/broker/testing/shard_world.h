@@ -97,6 +97,8 @@ class FakeDefinitionStore final : public index::DefinitionStore {
   bool full = false;  // makes no more topics by itself
   bool draining = false;  // all shards
   void Release();
+  // The next change gets a version above this one.
+  void SetVersion(uint64_t version) { version_ = version; }
   int64_t lookups = 0;
 
  private:

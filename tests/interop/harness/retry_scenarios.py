@@ -90,9 +90,9 @@ def classic_retries_reach_a_grpc_successor(c):
 
     def lags():
         queues = c.cluster.control("group", "describe", group)["queueStates"]
-        return [sum(one["lag"] for one in queues if one["topic"] == name) for name in (topic, "%RETRY%" + group)]
+        return [sum(one[figure] for one in queues if one["topic"] == topic) for figure in ("lag", "waitingRetry")]
 
-    wait_until(lambda: lags() == [0, 8], "the lag does not show the retries", PATIENCE)
+    wait_until(lambda: lags() == [8, 8], "the lag does not show the retries", PATIENCE)
     classic.stop()
 
     failing = c.push(group, topic, agent=c.pool.shared(READER), fail_attempts=2)

@@ -125,7 +125,9 @@ export function MoveForm({ group, topics }: { group: string; topics: string[] })
   const figures = useInsight("explainGroup", { name: group }).data?.figures;
   const readings = figures?.readings.filter((one) => (topic === ALL ? !isRetryTopic(one.topic) : one.topic === topic));
   const skipsAll = target.preset === "latest";
-  const begun = skipsAll ? 0n : (readings ?? []).reduce((sum, { backlog }) => sum + begunIn(backlog), 0n);
+  const begun = skipsAll
+    ? 0n
+    : (readings ?? []).reduce((sum, { backlog, retries }) => sum + begunIn(backlog) - begunIn(retries), 0n);
   const left = skipsAll && preview.data ? (figures?.backlog?.lag ?? 0n) - preview.data.skipped : 0n;
   const mayGrow = Boolean(preview.data?.again && figures?.consumers && !figures.suspended);
 

@@ -33,7 +33,7 @@ interface Props {
 const topicsOf = ({ readings }: GroupFigures) =>
   readings
     .toSorted((a, b) => Number(b.backlog?.lag) - Number(a.backlog?.lag))
-    .filter(({ topic, backlog }) => !isRetryTopic(topic) || backlog?.lag)
+    .filter(({ topic, backlog }) => !isRetryTopic(topic) || backlog?.lag || readings.some((one) => one.retries?.lag))
     .map(({ topic }) => topic);
 
 function SuspendOrResume({ group: { name, suspended } }: { group: Group }) {

@@ -259,6 +259,7 @@ export const en = {
     quota: "Held by its quota",
     retries: "Retrying",
     stalled: "Stalled",
+    not_subscribed: "A topic has no consumer",
     waits_for_member: "Waits for a member",
     waits_for_predecessor: "Waits for a predecessor",
     waits_for_start: "Waits for its start",

@@ -41,6 +41,10 @@ export const findings: Record<string, [string, string]> = {
     "请查看消费者日志中的错误。最后一次重试失败后，消息会转为死信；广播消费者组则会放弃该消息。",
   ],
   stalled: ["消费者在线，但没有完成 {topic} 的任何消息。", "请检查消费者是否仍订阅此主题，以及是否卡住。"],
+  not_subscribed: [
+    "消费者在线，但都没有订阅 {topic}。",
+    "请启动读取此主题的消费者。如果消费组不再需要此主题，请运行 `fulmarctl subscription delete {group} {topic}`。",
+  ],
   waits_for_member: [
     "{topic} 中有消息一直未完成，其中一些可能在等待使用其他过滤条件的成员。",
     "请完成消费者的更新。不再有成员使用的过滤条件会自动失效。如果成员本应不同，请检查每类成员是否跟得上。",

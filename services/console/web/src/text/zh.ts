@@ -207,6 +207,7 @@ export const zh: typeof en = {
     quota: "受配额限制",
     retries: "正在重试",
     stalled: "消费停滞",
+    not_subscribed: "主题没有消费者",
     members_differ: "成员不一致",
     has_expired: "有消息已过期",
     untracked: "进度未知",
