@@ -61,7 +61,8 @@ def live(seed, options, languages, pool, folder, clusters):
         if not is_final and process.role in ("standalone", "offset"):
             process.command.append(f"--offset.first_format_version={PREVIOUS_FORMAT}")
     clusters.append(cluster)
-    site = Site(cluster, pool)
+    # Go's gRPC consumer needs almost half a minute to stop, so most supervisors do not wait for it.
+    site = Site(cluster, pool, grace_seconds=60 if options.long and chance.random() < 0.25 else 2)
     teams = [Team(site, language, seed) for language in languages]
     try:
         with BEGINNING:

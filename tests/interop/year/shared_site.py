@@ -16,8 +16,9 @@ UNAVAILABLE = 5  # an exit code of fulmarctl
 
 
 class Site:
-    def __init__(self, cluster, pool):
-        self.cluster, self.pool = cluster, pool
+    def __init__(self, cluster, pool, grace_seconds):
+        """A client with a process of its own is killed if it has not stopped within `grace_seconds`."""
+        self.cluster, self.pool, self.grace_seconds = cluster, pool, grace_seconds
         self.has_failed = threading.Event()  # then the other teams stop, too
         self.calm = threading.RLock()  # nobody gives commands while a server is away
         self._began, self._clients = time.monotonic(), {}
@@ -66,11 +67,12 @@ class Site:
                 return client
 
     def stop(self, client):
+        is_alone = self._clients.pop(client)
         try:
-            client.stop()
-        except AgentError as error:  # Go reports it if no server has answered its farewell
+            client.stop(self.grace_seconds if is_alone else 3 * SECONDS)
+        except AgentError as error:
             self.note(client.agent.language, f"{client.name} did not stop cleanly: {error}")
-        if self._clients.pop(client):
+        if is_alone:
             client.agent.kill()
 
     def kill(self, client):

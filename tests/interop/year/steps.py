@@ -101,9 +101,10 @@ def drop_tag(team, topic=None, ends_filter=True):
     team.give_up(topic, [tag])
     team.reads[topic].remove(tag)
     team.roll_out()
-    if ends_filter:
-        done = team.site.run("subscription", "update", team.group, topic, "--tag", expression(team.reads[topic]))
-        team.note(f"ends the old filter: exit {done.returncode}")
+    if ends_filter or team.declares_tags:  # a declared filter would never end by itself
+        filters = ["--tag", expression(team.reads[topic])] if team.declares_tags else ["--from-members"]
+        done = team.site.run("subscription", "update", team.group, topic, *filters)
+        team.note(f"ends the old filter with {filters}: exit {done.returncode}")
         check(done.returncode in (0, *CANNOT_YET), f"fulmarctl subscription update: {done.stderr}")
 
 

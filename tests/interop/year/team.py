@@ -34,6 +34,7 @@ class Team:
         self.traffic = Traffic(site, sender, self.topics, self.is_ordered, random.Random(f"{seed}/{language}/traffic"))
         self.judge = Judge(self.traffic.sent)
         self.reads = {self.topics[0]: set(self.random.sample(TAGS, self.random.randint(2, 3)))}  # topic -> tags
+        self.declares_tags = random.Random(f"{seed}/{language}/filters").random() < 0.5  # when it has dropped one
         self.members = []  # those that run
         self.listeners = []  # all that the present group has had
         self.step = ""  # the name of the last one that it has begun
