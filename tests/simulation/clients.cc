@@ -212,6 +212,7 @@ void Consumer::Acknowledge(const broker::Delivered& delivered) {
         shard.Replicas([this, &machine, &shard, delivered, answer = std::move(answer)](const absl::StatusOr<log::ReplicaGroup>& replicas) mutable {
           const History::Place place{TopicAt(machine, topic_), delivered.queue, delivered.offset};
           world_.history.AcknowledgementCame(group_, place);
+          if (replicas.ok()) world_.history.NoteIfLate(group_, place, delivered.receipt_handle, TermAt(machine, replicas->term));
           broker::AckCommand command{.client = {.client_id = absl::StrCat("consumer-", id_)}, .topic = topic_, .group = group_, .entries = {{delivered.receipt_handle, ""}}};
           shard.Ack(std::move(command), [this, &machine, &shard, place, handle = delivered.receipt_handle, term = replicas->term, came = world_.clock.Steady(), answer = std::move(answer)](absl::StatusOr<Statuses> statuses) mutable {
             if (statuses.ok() && statuses->front().ok()) {

@@ -83,6 +83,7 @@ void History::Delivered(const std::string& group, const std::vector<Delivery>& d
     const auto before = line.find(place);
     const bool asked_before = before != line.end() && (before->second.asked || before->second.asked_before);
     line[place] = {.term = term, .handle = handle, .until = at + invisible, .asked_before = asked_before, .answered = {}};
+    term_of_handle_[handle] = term;
     CheckOrder(group, place.topic, body, term);
     delivered_.insert({group, body});
   }
@@ -102,6 +103,8 @@ void History::CheckEnded(const std::string& group, const Place& place, Term term
   if (ended == ended_.end()) return;
   const Ack ack = ended->second;
   ended_.erase(ended);
+  for (const auto& [earlier, told] : late_[&LineOf(group, place)])
+    if (earlier < place && told >= ack.term) return;
   ++undone_;
   const absl::Duration later = last_ack_[ack.term] - ack.at;
   if (term != ack.term && later <= ack_window_) return EndNothingBehind(group, place);
@@ -145,6 +148,13 @@ void History::AcknowledgementCame(const std::string& group, const Place& place) 
   if (open == line.end()) return;
   open->second.asked = true;
   open->second.asked_as_next = open->second.asked_as_next || open == line.begin();
+}
+
+void History::NoteIfLate(const std::string& group, const Place& place, const std::string& handle, Term term) {
+  const Line& line = LineOf(group, place);
+  const auto open = line.find(place);
+  const bool is_last_delivery = open != line.end() && open->second.handle == handle;
+  if (!is_last_delivery && term_of_handle_[handle] < term) late_[&line].emplace_back(place, term);
 }
 
 void History::Acknowledged(const std::string& group, const Place& place, const std::string& handle, Term term, absl::Duration came, absl::Duration at) {

@@ -64,6 +64,8 @@ class History {
   // An acknowledgement came to a replica; it was answered with OK by the leader of `term` or of a later one.
   void AcknowledgementCame(const std::string& group, const Place& place);
   void Acknowledged(const std::string& group, const Place& place, const std::string& handle, Term term, absl::Duration came, absl::Duration at);
+  // A listener of an earlier leader may have finished after later messages of its message group, which then come again.
+  void NoteIfLate(const std::string& group, const Place& place, const std::string& handle, Term term);
   // The offset service has, or gave back, this state.
   void Kept(const std::string& shard, const index::QueueProgress& progress);
   void Claimed(const std::string& shard, const std::vector<index::QueueProgress>& progress);
@@ -127,6 +129,8 @@ class History {
   std::optional<std::pair<std::string, std::string>> missing_;     // of what was stored
   std::map<std::pair<std::string, std::string>, Line> lines_;      // group, message group
   std::map<InGroup, Ack> ended_;
+  std::map<std::string, Term> term_of_handle_;
+  std::map<const Line*, std::vector<std::pair<Place, Term>>> late_;  // with the leader that was told
   std::map<InGroup, std::string> stories_;
   std::map<Term, absl::Duration> last_ack_;                        // that the leader of a term took
   std::array<Term, 2> newest_term_;                                // that delivered, by shard

@@ -29,7 +29,7 @@ Delivery::Pass Delivery::FillInOrder(Subscription& subscription, WaitingReceive&
   for (size_t i = 0; i < queues && !full() && budget > 0; ++i) {
     SubscribedQueue& queue = subscription.queues().InTurn(first + i);
     OrderedQueue& order = *queue.progress.ordered();
-    bool readable = !queue.loan.IsLent(context_);  // else the next poll tries again; the other queues go on
+    bool readable = !queue.loan.IsLent(context_) && !order.is_paused();  // else the next poll tries again; the other queues go on
     const auto take = [&](int64_t offset) {
       const Taken taken = Take(queue, offset, receive, bytes, budget);
       readable = taken != Taken::kQueueWaits;

@@ -532,6 +532,18 @@ static void TraceSkipped(ShardContext& context, SubscribedQueue& queue, int64_t 
   if (done == 0 && offset < target) skipped.AddAll(queue.queue.id, offset, target);
 }
 
+// If a crash undid the reset after a listener has got the first messages again, the later ones would not follow.
+void Pulls::PauseUntilKept(SubscribedQueue& queue) {
+  if (queue.progress.ordered() == nullptr) return;
+  queue.progress.ordered()->SetPaused(true);
+  progress_.WhenAllKept([this, id = queue.subscription.id, number = queue.number, life = consumers_.life()](const absl::Status&) {
+    SubscribedQueue* const paused = life.is_over() ? nullptr : QueueIn(consumers_.Find(id), number);
+    if (paused == nullptr || paused->progress.ordered() == nullptr) return;
+    paused->progress.ordered()->SetPaused(false);
+    delivery_.Wake(paused->subscription);
+  });
+}
+
 absl::Status Pulls::ResetQueue(SubscribedQueue& queue, const std::string& topic, const ResetOffset& reset) {
   if (reset.queue && *reset.queue != queue.queue.id.queue) return absl::OkStatus();
   common::CountVisits(reset.policy == OffsetPolicy::kTime ? 4 * common::kVisitsPerLookUp : 4);  // a search takes several look-ups
@@ -541,6 +553,7 @@ absl::Status Pulls::ResetQueue(SubscribedQueue& queue, const std::string& topic,
   if (target.ok() && !ResetLeavesAlone(topic, queue.subscription.topic_name(), queue.progress.cursor(), *target)) {
     TraceSkipped(context_, queue, *target);
     MoveTo(queue, *target);
+    PauseUntilKept(queue);
     moves_.OnReset(queue.subscription);
   }
   return target.status();

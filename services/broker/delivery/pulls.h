@@ -95,6 +95,7 @@ class Pulls {
   // Answers that the client has to go on at `offset`.
   void Redirect(uint64_t id, int64_t offset);
   // One queue of ResetGroupOffset().
+  void PauseUntilKept(SubscribedQueue& queue);
   absl::Status ResetQueue(SubscribedQueue& queue, const std::string& topic, const ResetOffset& reset);
 
   ShardContext& context_;

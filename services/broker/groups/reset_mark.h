@@ -2,6 +2,7 @@
 #define FULMAR_BROKER_GROUPS_RESET_MARK_H_
 
 #include <cstdint>
+#include <optional>
 
 #include "services/broker/base/serials.h"
 #include "services/broker/state/receipt_handle.h"
@@ -20,14 +21,16 @@ class ResetMark {
  public:
   ResetMark() = default;
   // The reset happens now.
-  ResetMark(Term term, const Serials& serials)
-      : note_{.term = term, .at = serials.mark(), .saved_at = serials.mark()} {}
+  ResetMark(Term term, const Serials& serials, std::optional<int64_t> offset = std::nullopt)
+      : note_{.term = term, .at = serials.mark(), .saved_at = serials.mark(), .offset = offset} {}
 
   static ResetMark Restore(const index::QueueProgress& saved, Term term, const Serials& serials);
   void SaveTo(index::QueueProgress& progress, Term term, const Serials& serials);
 
-  // Whether this handle of an earlier leader was made before the reset.
+  // Whether this handle was made before the reset.
   bool Voids(const ReceiptHandle& handle) const;
+  // From here on, no reset has skipped a message. Earlier versions did not store that.
+  std::optional<int64_t> offset() const { return note_.offset; }
 
  private:
   index::ResetNote note_;

@@ -30,9 +30,11 @@ SubscribedQueue::SubscribedQueue(Subscription& of, Queue& its_queue, int64_t cur
 
 void SubscribedQueue::ResetTo(const ShardContext& context, int64_t offset, index::Outcome of_passed) {
   if (offset < progress.cursor()) ++queue.rewinds;
+  const int64_t skipped_below =
+      offset > progress.cursor() ? offset : std::min(offset, reset_mark.offset().value_or(progress.counts().began));
   progress.MoveTo(offset, of_passed);
   own_start_ = offset;
-  reset_mark = ResetMark(context.term, context.serials);
+  reset_mark = ResetMark(context.term, context.serials, skipped_below);
 }
 
 int64_t SubscribedQueue::WaitingForRetry() const {

@@ -77,10 +77,11 @@ const Flight& GroupQueue::Deliver(int64_t offset, const Delivery& delivery) {
   flight.batch = delivery.batch;
   flight.alone = delivery.alone || (delivery.again && flight.alone);
   if (!delivery.again || flight.untried) ++flight.attempt;
-  flight.untried = flight.passed_over = flight.suspect = false;
+  flight.untried = flight.passed_over = flight.suspect = flight.repeats = false;
   ++out_;
   Changed(offset);
   SetTime(offset, flight, delivery.now_ms, delivery.until_ms);
+  if (flight.group != 0 && !delivery.again) OnAttempt(offset, flight.group, delivery.now_ms);
   return flight;
 }
 
@@ -116,10 +117,22 @@ bool GroupQueue::MarkDone(int64_t offset, index::Outcome how) {
   return true;
 }
 
+bool GroupQueue::Acknowledge(int64_t offset, int64_t now_ms) {
+  if (const Flight* const flight = ordered() == nullptr ? nullptr : Find(offset); flight != nullptr && flight->repeats) {
+    Return(offset, flight->serial, now_ms);
+    return false;
+  }
+  MarkDone(offset);
+  return true;
+}
+
 uint32_t GroupQueue::AcknowledgeRun(int64_t offset, uint32_t serial, uint32_t count) {
   uint32_t ended = 0;
   if (ordered() != nullptr) {  // the end of one message may change the others
-    for (; ended < count && Check(offset + ended, /*attempt=*/0, serial + ended, /*own_term=*/true) == Handle::kCurrent; ++ended) MarkDone(offset + ended);
+    for (; ended < count; ++ended) {
+      if (Check(offset + ended, /*attempt=*/0, serial + ended, /*own_term=*/true) != Handle::kCurrent || Find(offset + ended)->repeats) break;
+      MarkDone(offset + ended);
+    }
     return ended;
   }
   const Flight* const first = Find(offset);
@@ -151,7 +164,11 @@ void GroupQueue::SkipGap(int64_t begin, int64_t end) {
 bool GroupQueue::Return(int64_t offset, uint32_t serial, int64_t now_ms) {
   Flight* const found = flights_.Find(offset);
   if (found == nullptr || found->state != Flight::State::kOut || found->serial != serial) return false;
-  Flight& flight = *found;
+  TakeBack(offset, *found, now_ms);
+  return true;
+}
+
+void GroupQueue::TakeBack(int64_t offset, Flight& flight, int64_t now_ms) {
   ClearTime(offset, flight);
   flight.state = Flight::State::kWaiting;
   flight.auto_renew = flight.acked = false;
@@ -160,7 +177,6 @@ bool GroupQueue::Return(int64_t offset, uint32_t serial, int64_t now_ms) {
   flight.until_ms = now_ms;
   Changed(offset);
   SetReady(offset, flight);
-  return true;
 }
 
 void GroupQueue::EndWait(int64_t offset, int64_t now_ms) {
@@ -351,7 +367,7 @@ void GroupQueue::Save(absl::Duration wall_minus_steady, index::QueueProgress& ou
 }
 
 index::InFlight GroupQueue::Saved(int64_t offset, const Flight& flight, absl::Duration wall_minus_steady) {
-  const bool waiting = flight.state == Flight::State::kWaiting;
+  const bool waiting = flight.state == Flight::State::kWaiting || flight.repeats;  // the next leader must not honour its handle either
   const int64_t until_ms = flight.left ? flight.until_ms - flight.given_ms : flight.until_ms;
   return {.offset = offset,
           .attempt = flight.attempt - (flight.excused && CountsAsOut(flight) ? 1 : 0),  // a report of its failure brings the number
@@ -361,7 +377,7 @@ index::InFlight GroupQueue::Saved(int64_t offset, const Flight& flight, absl::Du
           .waiting_retry = waiting,
           .acknowledged = false,
           .batch = waiting ? 0 : flight.batch,
-          .failed = flight.state == Flight::State::kOut && flight.nacked};
+          .failed = !waiting && flight.state == Flight::State::kOut && flight.nacked};
 }
 
 void GroupQueue::Changed(int64_t offset) {

@@ -43,6 +43,7 @@ struct Flight {
   bool alone = false;      // it was delivered as a suspect, without others
   uint8_t lone_tries = 0;  // that it is owed, since a push consumer vanished with it and others (Blame())
   bool acked = false;      // ordered groups: counts when the messages of its message group before it are done
+  bool repeats = false;    // ordered groups: a listener may have had an earlier one since, so no acknowledgement ends this delivery
   bool untried = false;    // ordered groups: its time ended behind an open message, so its last attempt does not count
   bool passed_over = false;  // the same when its time ends: one before it became a dead letter meanwhile, and consumers stop at such a message
   bool excused = false;    // if its time ends, the attempt does not count: its client would have reported a failure, or is not to blame
@@ -111,7 +112,9 @@ class GroupQueue {
   // ---- ending
   // False when it was done before. From any state.
   virtual bool MarkDone(int64_t offset, index::Outcome how = index::Outcome::kAcknowledged);
-  // Check() and MarkDone() for up to `count` handles of this term, whose offsets and serials grow by one. Returns how many have ended, from the first on.
+  // What a consumer's acknowledgement does, after Check() has said kCurrent. False: the message `repeats`, and is ready to come again.
+  bool Acknowledge(int64_t offset, int64_t now_ms);
+  // Check() and Acknowledge() for up to `count` handles of this term, whose offsets and serials grow by one. Returns how many have ended, from the first on.
   // It may stop early: the caller takes the rest one by one.
   uint32_t AcknowledgeRun(int64_t offset, uint32_t serial, uint32_t count);
   // The queue has no messages in [begin, end). Ends `begin`, and with it as much of the gap as nobody has looked at.
@@ -254,6 +257,10 @@ class GroupQueue {
   void ClearTime(int64_t offset, Flight& flight);
   void SetReady(int64_t offset, Flight& flight);
   virtual void OnReady(int64_t /*offset*/, bool /*ready*/) {}
+  // A message with a line begins another attempt.
+  virtual void OnAttempt(int64_t /*offset*/, uint64_t /*line*/, int64_t /*now_ms*/) {}
+  // Return() from any state.
+  void TakeBack(int64_t offset, Flight& flight, int64_t now_ms);
   void Changed(int64_t offset);
   static index::InFlight Saved(int64_t offset, const Flight& flight, absl::Duration wall_minus_steady);
   void AddRestored(const index::InFlight& saved, const RestoreTimes& times, Flight& flight);

@@ -76,7 +76,8 @@ std::optional<int64_t> OrderedQueue::NextBehind(int64_t taken) {
   const Line& line = lines_.find(flight->group)->second;
   for (auto it = std::upper_bound(line.flights.begin(), line.flights.end(), taken); it != line.flights.end() && *it < line.waiting; ++it) {
     const Flight& next = *flights_.Find(*it);
-    if (next.state == Flight::State::kHeld && next.acked) continue;  // it is over already
+    // It is over already. If a listener has ended it, it comes again after this delivery.
+    if (next.state == Flight::State::kHeld && next.acked && next.outcome != index::Outcome::kAcknowledged) continue;
     if (!next.ready) return std::nullopt;
     return *it;
   }
@@ -144,6 +145,7 @@ bool OrderedQueue::MarkDone(int64_t offset, index::Outcome how) {
     Flight& flight = known ? *flights_.Find(offset) : AddFlight(*id, line, offset);
     if (flight.state == Flight::State::kHeld) flight.hold = 0;  // nobody delivers it any more
     if (!flight.acked) flight.outcome = how;
+    flight.repeats = false;
     return !std::exchange(flight.acked, true);
   }
   ++ended[how];
@@ -198,6 +200,9 @@ GroupQueue::Handle OrderedQueue::Check(int64_t offset, int32_t attempt, uint32_t
     if (flight->acked && !flight->ready) return Handle::kDone;
     // Its time is over and it cannot come before its predecessors: it will be handed out again with them or behind them.
     if (flight->ready && !IsNext(offset)) return Handle::kStale;
+  } else if (offset > lowest_delivered_) {
+    // To tell whether that one was of the same message group would take memory for every group.
+    return Done(offset) ? Handle::kDone : Handle::kStale;
   }
   return GroupQueue::Check(offset, attempt, serial, own_term);
 }
@@ -211,6 +216,64 @@ void OrderedQueue::Reschedule(int64_t offset, int32_t attempt, int64_t now_ms, i
   flights_.Find(offset)->acked = false;
   GroupQueue::Reschedule(offset, attempt, now_ms, until_ms, serial);
   Settle(*id);
+}
+
+// ---- repeating
+
+void OrderedQueue::OnAttempt(int64_t offset, uint64_t line, int64_t now_ms) {
+  lowest_delivered_ = std::min(lowest_delivered_, offset);
+  const Line& its = lines_.find(line)->second;
+  if (its.head == offset) RepeatFlightsAfter(offset, its, now_ms);  // an answer has no other message without the head
+}
+
+bool OrderedQueue::RepeatFlightsAfter(int64_t offset, const Line& line, int64_t now_ms) {
+  bool any = false;
+  for (auto later = line.flights.rbegin(); later != line.flights.rend() && *later > offset; ++later) {
+    Flight& flight = *flights_.Find(*later);
+    if (flight.acked && flight.outcome != index::Outcome::kAcknowledged) continue;  // no listener is to get it
+    if (flight.acked) TakeBack(*later, flight, now_ms);
+    any = flight.repeats = true;
+  }
+  return any;
+}
+
+bool OrderedQueue::RepeatAfter(int64_t offset, int64_t from, int64_t now_ms) {
+  lowest_delivered_ = std::min(lowest_delivered_, offset);  // so that no forgotten delivery of a later one counts
+  if (offset + 1 >= front()) return false;
+  const uint64_t id = groups_.GroupOf(offset).value_or(0);
+  if (id == 0) return false;
+  const auto found = lines_.find(id);
+  const bool has_flights = found != lines_.end() && RepeatFlightsAfter(offset, found->second, now_ms);
+  const int64_t begin = std::max(from, offset + 1), end = found == lines_.end() ? front() : found->second.head;
+  if (begin >= end) return has_flights;
+  int64_t first = kNone, done = 0;
+  groups_.ForEachOf(id, begin, end, [&](int64_t later) {
+    first = std::min(first, later);
+    ++done;
+    return true;
+  });
+  if (done == 0) return has_flights;
+  tally().counts.also_offered += done;
+  ++resets_;
+  Line& line = lines_[id];
+  line.waiting = first;
+  line.behind += done;
+  line.upcoming.clear();
+  waiting_ += done;
+  Settle(id);
+  return true;
+}
+
+bool OrderedQueue::MayBeOutAtLastLeader(int64_t offset) const {
+  const auto line = unsettled_in_line_.find(groups_.GroupOf(offset).value_or(0));
+  return offset >= (line == unsettled_in_line_.end() ? unsettled_from_ : line->second);
+}
+
+void OrderedQueue::NoteSettledAtLastLeader(int64_t offset) {
+  const uint64_t id = groups_.GroupOf(offset).value_or(0);
+  if (id == 0) return;
+  int64_t& from = unsettled_in_line_[id];
+  from = std::max(from, offset + 1);
 }
 
 // ---- lines
@@ -313,7 +376,9 @@ void OrderedQueue::ResetTo(int64_t cursor) {
   front_is_stopped_ = false;
   new_heads_.clear();
   waiting_ = lineless_ = 0;
-  offered_ = kNone;
+  offered_ = lowest_delivered_ = kNone;
+  unsettled_in_line_.clear();
+  unsettled_from_ = cursor;
 }
 
 int64_t OrderedQueue::MoveUp(int64_t to, index::Outcome how) {
@@ -368,6 +433,11 @@ void OrderedQueue::Save(absl::Duration wall_minus_steady, index::QueueProgress& 
   GroupQueue::Save(wall_minus_steady, out);
   out.ordered = true;
   out.acked.clear();
+  // No time would end these notes, and a crash can undo the delivery that voids them. So the next leader delivers them again.
+  std::erase_if(out.in_flight, [this](const index::InFlight& saved) {
+    const Flight& flight = *Find(saved.offset);
+    return flight.acked && flight.state == Flight::State::kHeld && flight.outcome == index::Outcome::kAcknowledged;
+  });
   for (index::InFlight& saved : out.in_flight) {
     const Flight& flight = *Find(saved.offset);
     if (!flight.acked) continue;
@@ -504,6 +574,8 @@ void OrderedQueue::Restore(const index::QueueProgress& progress, const RestoreTi
     waiting_ += lines_.find(id)->second.behind;
     Settle(id);
   }
+  unsettled_in_line_.reserve(heads_.size());
+  for (const auto& [head, id] : heads_) unsettled_in_line_[id] = head;
 }
 
 }  // namespace fulmar::broker

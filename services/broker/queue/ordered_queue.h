@@ -42,6 +42,8 @@ class MessageGroups {
 //
 // A message may be taken when it is the head of its line, or follows right behind messages that the same receive took. So memory grows with
 // the message groups that have something in flight, never with the messages that wait behind them.
+// Whenever a listener has a message, everything after it in its message group is still to come. So a delivery voids the acknowledgements of
+// later messages, and RepeatAfter() does the same for a listener of which the queue knew nothing.
 // A message without a group needs no line if it is held right from the front: its flight counts as a head.
 // Borrows: the message groups. Otherwise as GroupQueue.
 class OrderedQueue final : public GroupQueue {
@@ -81,12 +83,26 @@ class OrderedQueue final : public GroupQueue {
   // Heads that came to be since the last call and whose time had already come: their attempts are to be looked at.
   std::vector<int64_t> TakeNewHeads() { return std::exchange(new_heads_, {}); }
 
+  // Nothing is to be taken while the queue is paused. That is not stored.
+  void SetPaused(bool is_paused) { is_paused_ = is_paused; }
+  bool is_paused() const { return is_paused_; }
+
+  // ---- listeners from before a change of leader or a reset
+  // A listener has had `offset` until now. The later messages of its message group come again: those that are done if they lie at `from` or
+  // above, and those in flight after their listeners have finished. Returns whether there were any.
+  bool RepeatAfter(int64_t offset, int64_t from, int64_t now_ms);
+  // Whether a listener may still have this message from the last leader: it was open when the progress was restored, and
+  // NoteSettledAtLastLeader() has not been called for it or for a later one of its message group.
+  bool MayBeOutAtLastLeader(int64_t offset) const;
+  void NoteSettledAtLastLeader(int64_t offset);
+
   // ---- GroupQueue
   // Of a message behind others it is a note: it counts when they are done. Made while it is held, it stays; else it ends with the
-  // invisible time, unless the predecessors end by then as dead letters.
+  // invisible time, unless the predecessors end by then as dead letters. An acknowledgement also ends when a predecessor is delivered.
   bool MarkDone(int64_t offset, index::Outcome how = index::Outcome::kAcknowledged) override;
   void SkipGap(int64_t begin, int64_t end) override;
   bool IsNext(int64_t offset) const override;
+  // A delivery that the last leader had no time to note counts only until this one has delivered an earlier message of the queue.
   Handle Check(int64_t offset, int32_t attempt, uint32_t serial, bool own_term) override;
   void Reschedule(int64_t offset, int32_t attempt, int64_t now_ms, int64_t until_ms, uint32_t serial) override;
   void ResetTo(int64_t cursor) override;
@@ -131,6 +147,9 @@ class OrderedQueue final : public GroupQueue {
   }
   bool HasUngrouped() const { return lineless_ > 0 || !lone_heads_.empty(); }
   void OnReady(int64_t offset, bool ready) override;
+  void OnAttempt(int64_t offset, uint64_t line, int64_t now_ms) override;
+  // The part of RepeatAfter() that concerns flights.
+  bool RepeatFlightsAfter(int64_t offset, const Line& line, int64_t now_ms);
   // The front goes over messages that an earlier leader delivered. False: too far, or the index cannot be read.
   bool PassUpTo(int64_t end);
   void SaveLines(std::vector<index::SavedLine>& saved) const;
@@ -153,10 +172,15 @@ class OrderedQueue final : public GroupQueue {
   absl::btree_set<int64_t> ready_heads_, waiting_heads_;
   absl::btree_set<int64_t> lone_heads_;  // messages without a group that have a line of their own
   bool front_is_stopped_ = false;
+  bool is_paused_ = false;
   std::vector<int64_t> new_heads_;
   int64_t waiting_ = 0;
   int64_t lineless_ = 0;     // flights that stand in no line
   int64_t offered_ = kNone;  // the last message without a group that Offer() has seen
+  int64_t lowest_delivered_ = kNone;  // of the messages with a line, since the progress was restored
+  // From where the last leader's deliveries may be unsettled: for these lines, and for all others.
+  absl::flat_hash_map<uint64_t, int64_t> unsettled_in_line_;
+  int64_t unsettled_from_ = front();
 };
 
 }  // namespace fulmar::broker

@@ -41,6 +41,8 @@ struct QueueModel {
     Fate fate = Fate::kOpen;
     bool noted = false;     // acknowledged behind others
     bool for_good = false;  // the note does not end with the invisible time
+    bool unheard = false;   // the note is not a listener's
+    bool repeats = false;   // no acknowledgement ends this delivery
     bool untried = false;   // its time ended behind others: the last attempt does not count
     bool passed_over = false;  // the same at its time: one before it was given up meanwhile
     int32_t attempt = 0;
@@ -80,7 +82,7 @@ struct QueueModel {
   bool MayTake(size_t i, absl::Span<const int64_t> mine) const {
     if (messages[i].fate != Fate::kOpen && !Due(i)) return false;
     for (size_t j = cursor(); j < i; ++j) {
-      if (!SameGroup(i, j) || messages[j].fate == Fate::kDone || messages[j].for_good) continue;
+      if (!SameGroup(i, j) || messages[j].fate == Fate::kDone || (messages[j].for_good && messages[j].unheard)) continue;
       if (std::find(mine.begin(), mine.end(), static_cast<int64_t>(j)) == mine.end()) return false;
     }
     return true;
@@ -102,10 +104,11 @@ struct QueueModel {
   void Deliver(size_t i, int64_t until, uint32_t serial, bool again = false, uint32_t batch = 0) {
     Message& m = messages[i];
     m = {.fate = Fate::kOut, .attempt = m.attempt + (again && !m.untried ? 0 : 1), .serial = serial, .batch = batch, .until = until};
+    if (!again && IsHead(i)) RepeatAfter(i, size());
   }
   void Reschedule(size_t i, int64_t until, uint32_t serial) {
     Message& m = messages[i];
-    m = {.fate = Fate::kOut, .attempt = m.attempt, .serial = serial, .until = until};
+    m = {.fate = Fate::kOut, .repeats = m.repeats, .attempt = m.attempt, .serial = serial, .until = until};
   }
   // Held or out, and not taken after all.
   void Release(size_t i, int64_t until) {
@@ -114,9 +117,32 @@ struct QueueModel {
     messages[i].until = until;
   }
   void Return(size_t i) {
-    if (!messages[i].untried) --messages[i].attempt;
-    messages[i].noted = false;
+    if (!messages[i].untried && messages[i].attempt > 0) --messages[i].attempt;
+    messages[i].noted = messages[i].for_good = false;
     Release(i, now);
+  }
+  // A listener has had message i, so the later ones of its message group are to come again; of those that are done, the ones from `from` on.
+  void RepeatAfter(size_t i, size_t from) {
+    for (size_t j = i + 1; j < size(); ++j) {
+      Message& m = messages[j];
+      if (!SameGroup(i, j) || m.fate == Fate::kOpen || (m.fate == Fate::kDone ? j < from : m.noted && m.unheard)) continue;
+      if (m.fate == Fate::kDone) {
+        m = {};
+        cursor_ = std::min(cursor_, j);
+        continue;
+      }
+      if (m.noted) Return(j);
+      m.repeats = true;
+    }
+  }
+  // With a handle that counts. False: it is refused all the same.
+  bool Acknowledge(size_t i) {
+    if (messages[i].repeats) {
+      if (messages[i].fate == Fate::kOut) Return(i);
+      return false;
+    }
+    End(i, /*unheard=*/false);
+    return true;
   }
   // It is `at` now. Who stops at a failing message has not tried those behind it.
   void PassTo(int64_t at) {
@@ -129,10 +155,12 @@ struct QueueModel {
     now = at;
   }
   // Acknowledged, dead or over in another way.
-  void End(size_t i) {
+  void End(size_t i, bool unheard = true) {
     Message& m = messages[i];
     if (!IsHead(i)) {
       m.noted = true;
+      m.unheard = unheard;
+      m.repeats = false;
       m.for_good = m.fate == Fate::kHeld || m.fate == Fate::kOpen;
       if (m.for_good) m.fate = Fate::kHeld;
       return;
@@ -154,10 +182,12 @@ struct QueueModel {
   void Restart(int64_t at) {
     for (size_t i = cursor(); i < size(); ++i) {
       Message& m = messages[i];
+      if (m.fate != Fate::kDone && m.for_good && !m.unheard) m = {};
       if (m.fate == Fate::kDone || m.fate == Fate::kOpen || m.for_good) continue;
       if (m.noted && m.until <= now) m.noted = false;
       if (m.fate == Fate::kHeld) m.fate = Fate::kOut;
-      m.untried = m.passed_over = false;
+      if (m.repeats) Release(i, m.until);
+      m.untried = m.passed_over = m.repeats = false;
       m.until = std::max(m.until, at);
       if (m.attempt == 0) m = {};  // never delivered
     }
@@ -167,7 +197,7 @@ struct QueueModel {
   friend bool operator==(const QueueModel& a, const QueueModel& b) { return a.messages == b.messages; }
 
  private:
-  mutable size_t cursor_ = 0;  // everything below is done: it never opens again, a reset begins with another model
+  mutable size_t cursor_ = 0;  // everything below is done; a reset begins with another model
 };
 
 }  // namespace fulmar::broker

@@ -3,6 +3,7 @@
 
 #include <gtest/gtest.h>
 
+#include <algorithm>
 #include <memory>
 #include <optional>
 #include <random>
@@ -34,7 +35,7 @@ class Pair {
 
   void Step() {
     const size_t i = Below(kMessages);
-    switch (Below(12)) {
+    switch (Below(13)) {
       case 0: end_ = std::min<int64_t>(kMessages, end_ + static_cast<int64_t>(Below(6))); break;
       case 1:
       case 2: Receive(1 + Below(5)); break;
@@ -47,6 +48,7 @@ class Pair {
       case 9: LetTimePass(static_cast<int64_t>(Below(30))); break;
       case 10: SaveOrRestore(); break;
       case 11: AcknowledgeForgotten(i); break;
+      case 12: ReportLate(i); break;
     }
     Compare();
   }
@@ -97,6 +99,7 @@ class Pair {
     const bool again = Of(i).attempt > 0 && Below(4) == 0;
     const int64_t until = SomeTime(50);
     model_.Deliver(i, until, ++serial_, again);
+    if (!again && queue_->Find(static_cast<int64_t>(i))->group != 0) lowest_delivered_ = std::min(lowest_delivered_, i);
     ASSERT_EQ(queue_->Deliver(static_cast<int64_t>(i), {model_.now, until, 7, serial_, false, again}).attempt, Of(i).attempt);
   }
   void Release(size_t i) {
@@ -116,8 +119,7 @@ class Pair {
     }
     ASSERT_EQ(queue_->Check(offset, Of(i).attempt, Of(i).serial, true), worth) << i;
     if (worth != Handle::kCurrent) return;
-    ASSERT_TRUE(queue_->MarkDone(offset));
-    model_.End(i);
+    ASSERT_EQ(queue_->Acknowledge(offset, model_.now), model_.Acknowledge(i)) << i;
   }
   // Another invisible time, or it never reached its client. Only with a handle that counts: Acknowledgements refuses all others.
   void Change(size_t i) {
@@ -154,17 +156,28 @@ class Pair {
     model_ = kept_model_;
     model_.Restart(now);
     for (QueueModel::Message& m : model_.messages) m.serial = m.hold = 0;
+    lowest_delivered_ = kMessages;
     queue_ = NewQueue();
     queue_->Restore(*saved, {.wall_minus_steady = absl::Seconds(5), .now_ms = now, .renew_until_ms = now});
     LetTimePass(0);
   }
-  // An earlier leader delivered it and had no time to say so: its handle is good, and what it ends stays ended.
+  // An earlier leader delivered it and had no time to say so: its handle is good, unless an earlier message may have overtaken it.
   void AcknowledgeForgotten(size_t i) {
     const auto offset = static_cast<int64_t>(i);
     if (offset >= end_ || Of(i).fate != Fate::kOpen) return;
-    ASSERT_EQ(queue_->Check(offset, 1, 77, /*own_term=*/false), Handle::kCurrent) << i;
-    ASSERT_TRUE(queue_->MarkDone(offset));
-    model_.End(i);
+    const bool counts = i <= lowest_delivered_;
+    ASSERT_EQ(queue_->Check(offset, 1, 77, /*own_term=*/false), counts ? Handle::kCurrent : Handle::kStale) << i;
+    if (counts) {
+      ASSERT_EQ(queue_->Acknowledge(offset, model_.now), model_.Acknowledge(i)) << i;
+    }
+  }
+  void ReportLate(size_t i) {
+    if (!in_order_ || Below(4) != 0) return;
+    const size_t from = Below(2) == 0 ? 0 : Below(kMessages);
+    queue_->ordered()->RepeatAfter(static_cast<int64_t>(i), static_cast<int64_t>(from), model_.now);
+    model_.RepeatAfter(i, from);
+    lowest_delivered_ = std::min(lowest_delivered_, i);
+    queue_->Audit(kMessages);
   }
 
   int64_t SomeTime(uint64_t within) { return model_.now + 1 + static_cast<int64_t>(Below(within)); }
@@ -185,6 +198,7 @@ class Pair {
   std::unique_ptr<GroupQueue> queue_;
   int64_t end_ = 0;  // messages that are there
   uint32_t serial_ = 0;
+  size_t lowest_delivered_ = kMessages;
 };
 
 void AgreeAfterEveryRandomStep(bool in_order, int runs) {

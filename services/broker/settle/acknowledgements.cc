@@ -54,6 +54,16 @@ absl::Duration TimeToLive(const index::TopicDefinition& topic, std::string_view 
   return has_own ? std::min(of_topic, absl::Milliseconds(own_ms)) : of_topic;
 }
 
+// An earlier leader has delivered `later`, so no push consumer still works on a message before it in its `line`. That one has lost its
+// acknowledgement in a crash, and would be renewed for hours. Returns whether the progress has changed.
+bool StopRenewingBefore(int64_t later, uint64_t line, GroupQueue& progress) {
+  const Flight* earlier = nullptr;
+  progress.ForEachFlight([&](int64_t offset, const Flight& flight) {
+    if (offset < later && flight.group == line && flight.serial == 0 && flight.auto_renew) earlier = &flight;
+  });
+  return earlier != nullptr && progress.Doubt([earlier](const Flight& flight) { return &flight == earlier; });
+}
+
 }  // namespace
 
 absl::StatusOr<Acknowledgements::Target> Acknowledgements::Resolve(std::string_view text, std::string_view group, std::string_view topic,
@@ -96,7 +106,12 @@ absl::StatusOr<Acknowledgements::Target> Acknowledgements::TargetIn(Subscription
   if (IsOfLostHistory(context_, handle)) return Refuse("the shard was restored since");
   const bool is_own = context_.IsOwn(handle);
   target.state = target.queue->progress.Check(handle.offset, handle.attempt, handle.serial, is_own);
-  if (!is_own && target.state == GroupQueue::Handle::kCurrent && target.queue->reset_mark.Voids(handle)) target.state = GroupQueue::Handle::kStale;
+  if (!is_own && target.state == GroupQueue::Handle::kCurrent) {
+    GroupQueue& progress = target.queue->progress;
+    // A leader in between may have delivered an earlier message of its message group.
+    const bool is_in_doubt = !IsOfLastLeader(handle) && progress.ordered() != nullptr && progress.Find(handle.offset) == nullptr;
+    if (is_in_doubt || target.queue->reset_mark.Voids(handle)) target.state = GroupQueue::Handle::kStale;
+  }
   target.handle = handle;
   return target;
 }
@@ -133,12 +148,40 @@ void Acknowledgements::EndWaitAtExpiry(SubscribedQueue& queue, int64_t offset) {
   ReadMessage(context_, queue.queue.id, **entry, std::move(shorten));
 }
 
-absl::Status Acknowledgements::AckOne(const Target& target) {
+bool Acknowledgements::RepeatIfLate(const Target& target) {
+  SubscribedQueue& queue = *target.queue;
+  const ReceiptHandle& handle = target.handle;
+  OrderedQueue* const order = queue.progress.ordered();
+  // A current handle has not been overtaken, unless a leader in between has forgotten its deliveries.
+  if (order == nullptr || (target.state == GroupQueue::Handle::kCurrent && IsOfLastLeader(handle))) return false;
+  // What the group never had stays so: the messages before its start, and those that a reset has skipped.
+  std::optional<int64_t> from;
+  if (queue.reset_mark.Voids(handle)) {
+    from = queue.reset_mark.offset();
+  } else if (!context_.IsOwn(handle) && (!IsOfLastLeader(handle) || order->MayBeOutAtLastLeader(handle.offset))) {
+    from = std::min(order->counts().began, queue.reset_mark.offset().value_or(INT64_MAX));
+  }
+  if (!from || !order->RepeatAfter(handle.offset, std::max({*from, queue.queue.counters.min, queue.queue.doomed_below}), context_.NowMs())) return false;
+  ++queue.queue.rewinds;
+  changes_.Changed(queue);
+  return true;
+}
+
+absl::Status Acknowledgements::AckOne(const Target& target, int64_t now_ms) {
+  GroupQueue& progress = target.queue->progress;
+  const bool is_of_last_leader = !context_.IsOwn(target.handle) && progress.ordered() != nullptr && IsOfLastLeader(target.handle);
+  if (is_of_last_leader && target.state != GroupQueue::Handle::kDone && !progress.IsNext(target.handle.offset) && !target.queue->reset_mark.Voids(target.handle)) {
+    const absl::StatusOr<const index::QueueEntry*> entry = consumers_.Entry(*target.queue, target.handle.offset);
+    if (entry.ok() && (*entry)->group != 0 && StopRenewingBefore(target.handle.offset, (*entry)->group, progress)) changes_.Changed(*target.queue);
+  }
   if (target.state != GroupQueue::Handle::kCurrent) return RefuseState(target.state);
   // On its way to the dead letters, where it may already be: who says OK now would say it of a dead letter.
   if (dead_letters_.Moving(*target.queue, target.handle.offset)) return Refuse("the message is being moved to the dead letters");
-  target.queue->progress.MarkDone(target.handle.offset);
-  return absl::OkStatus();
+  // So that a repeat of this acknowledgement is not taken for a late one.
+  if (is_of_last_leader) progress.ordered()->NoteSettledAtLastLeader(target.handle.offset);
+  if (progress.Acknowledge(target.handle.offset, now_ms)) return absl::OkStatus();
+  changes_.Changed(*target.queue);
+  return Refuse("an earlier message of its message group was processed again meanwhile, so this one comes again too");
 }
 
 // Without a flight, an earlier leader has delivered it and has not noted that, so nothing has counted.
@@ -147,44 +190,42 @@ void Acknowledgements::ReturnUnseen(const Target& target) {
   if (flight != nullptr) target.queue->progress.Return(target.handle.offset, flight->serial, context_.NowMs());
 }
 
-std::vector<absl::Status> Acknowledgements::AckAll(const AckCommand& command, Subscription*& acknowledged_in) {
-  std::vector<absl::Status> statuses(command.entries.size());
+Acknowledgements::Acked Acknowledgements::AckAll(const AckCommand& command, int64_t now_ms) {
+  Acked acked{.statuses = std::vector<absl::Status>(command.entries.size())};
+  std::vector<absl::Status>& statuses = acked.statuses;
   QueueChanges::Batch changed(changes_);
   Trace::Batch traced(context_.trace, TraceKind::kAcknowledged, command.group, command.client.client_id);
   LastResolved last;
   HandleBytes scratch;
   for (size_t i = 0; i < statuses.size(); ++i) {
     const absl::StatusOr<Target> target = Resolve(command.entries.at(i).receipt_handle, command.group, command.topic, scratch, &last);
-    statuses[i] = target.ok() ? AckOne(*target) : target.status();
+    if (target.ok() && RepeatIfLate(*target)) acked.repeats = true;
+    statuses[i] = target.ok() ? AckOne(*target, now_ms) : target.status();
     if (!statuses[i].ok()) continue;
     changed.Add(*target->queue);
     traced.Add(target->queue->queue.id, target->handle.offset, target->handle.attempt);
-    acknowledged_in = &target->queue->subscription;
+    acked.subscription = &target->queue->subscription;
   }
-  return statuses;
+  return acked;
 }
 
 void Acknowledgements::Ack(const AckCommand& command, Done<std::vector<absl::Status>> done) {
-  clients_.Touch(command.client, context_.NowMs());
-  Subscription* acknowledged_in = nullptr;
-  std::vector<absl::Status> statuses = AckAll(command, acknowledged_in);
-  const auto acknowledged = static_cast<uint64_t>(std::count_if(statuses.begin(), statuses.end(), [](const absl::Status& status) { return status.ok(); }));
+  const int64_t now_ms = context_.NowMs();
+  clients_.Touch(command.client, now_ms);
+  Acked acked = AckAll(command, now_ms);
+  const auto acknowledged = static_cast<uint64_t>(std::ranges::count_if(acked.statuses, [](const absl::Status& status) { return status.ok(); }));
   if (acknowledged > 0) {
-    acknowledged_in->activity.NoteSettlement(context_.NowMs());
-    context_.observer().OnAcknowledged(acknowledged_in->topic_name(), acknowledged_in->group_name(), acknowledged);
-    if (AnswersWhenKept()) {
-      progress_.WhenKept([statuses = std::move(statuses), done = std::move(done)](const absl::Status& kept) mutable {
-        if (!kept.ok()) {
-          for (absl::Status& status : statuses) {
-            if (status.ok()) status = kept;
-          }
-        }
-        std::move(done)(std::move(statuses));
-      });
-      return;
-    }
+    acked.subscription->activity.NoteSettlement(now_ms);
+    context_.observer().OnAcknowledged(acked.subscription->topic_name(), acked.subscription->group_name(), acknowledged);
   }
-  std::move(done)(std::move(statuses));
+  // A client that has got no refusal yet tells the next leader of its late listener, too.
+  if (!acked.repeats && (acknowledged == 0 || !AnswersWhenKept())) return std::move(done)(std::move(acked.statuses));
+  progress_.WhenKept([acked = std::move(acked), done = std::move(done)](const absl::Status& kept) mutable {
+    for (absl::Status& status : acked.statuses) {
+      if (!kept.ok() && (status.ok() || acked.repeats)) status = kept;
+    }
+    std::move(done)(std::move(acked.statuses));
+  });
 }
 
 void Acknowledgements::ChangeInvisible(const ChangeInvisibleCommand& command, Done<std::string> done) {
@@ -193,7 +234,10 @@ void Acknowledgements::ChangeInvisible(const ChangeInvisibleCommand& command, Do
   HandleBytes scratch;
   const absl::StatusOr<Target> target = Resolve(command.receipt_handle, command.group, command.topic, scratch);
   if (!target.ok()) return std::move(done)(target.status());
-  if (target->state != GroupQueue::Handle::kCurrent) return std::move(done)(RefuseState(target->state));
+  if (target->state != GroupQueue::Handle::kCurrent) {
+    if (!command.is_unseen) RepeatIfLate(*target);
+    return std::move(done)(RefuseState(target->state));
+  }
 
   SubscribedQueue& queue = *target->queue;
   ReceiptHandle handle = target->handle;
@@ -224,6 +268,7 @@ void Acknowledgements::ForwardToDeadLetter(const DeadLetterCommand& command, Don
   HandleBytes scratch;
   const absl::StatusOr<Target> target = Resolve(command.receipt_handle, command.group, command.topic, scratch);
   if (!target.ok()) return std::move(done)(target.status());
+  RepeatIfLate(*target);
   // Clients repeat a forward until it succeeds, whatever the error: one that was done before must say so.
   if (target->state == GroupQueue::Handle::kDone) return std::move(done)(absl::OkStatus());
   if (target->state == GroupQueue::Handle::kStale && !dead_letters_.Moving(*target->queue, target->handle.offset)) {

@@ -24,6 +24,9 @@ namespace fulmar::broker {
 //   delivered again since, given another handle, acknowledged, reset   InvalidReceiptHandle
 //   its time is over, but nobody took it since                         accepted: the work is done, so why do it twice
 //   made by an earlier leader                                          accepted, unless this leader delivered it again
+//
+// In an ordered group, a listener from before a change of leader or a reset may finish its message after later ones of the message group.
+// The shard cannot wait for it, because a crash leaves no trace of the last deliveries. So when that listener reports, the later ones come again.
 class Acknowledgements {
  public:
   Acknowledgements(ShardContext& context, Consumers& consumers, ProgressFlusher& progress, QueueChanges& changes,
@@ -50,8 +53,16 @@ class Acknowledgements {
   };
   // `topic`: as the request names it; empty: whatever the handle says. Errors: InvalidReceiptHandle.
   absl::StatusOr<Target> Resolve(std::string_view text, std::string_view group, std::string_view topic, HandleBytes& scratch, LastResolved* last = nullptr);
-  std::vector<absl::Status> AckAll(const AckCommand& command, Subscription*& acknowledged_in);
-  absl::Status AckOne(const Target& target);
+  struct Acked {
+    std::vector<absl::Status> statuses;
+    Subscription* subscription = nullptr;  // null if none was accepted
+    bool repeats = false;                  // RepeatIfLate() has said so
+  };
+  Acked AckAll(const AckCommand& command, int64_t now_ms);
+  absl::Status AckOne(const Target& target, int64_t now_ms);
+  // For each outcome that a listener reports. True: later messages of the message group come again.
+  bool RepeatIfLate(const Target& target);
+  bool IsOfLastLeader(const ReceiptHandle& handle) const { return context_.term.value - handle.term.value <= 1; }
   // Of a current handle.
   void ReturnUnseen(const Target& target);
   // The two steps of Resolve(): once for a handle, and once for each of its messages. `verify` checks the tag.

@@ -53,6 +53,12 @@ bool MayBeWithMember(const SubscribedQueue& queue, int64_t offset, const ClientT
   return flight == nullptr || flight->ready || !clients.IsIn(flight->client, queue.subscription.group_name());
 }
 
+// Whether a listener has had the message.
+bool IsOutcome(SettleCommand::Action action) {
+  using Action = SettleCommand::Action;
+  return action == Action::kDone || action == Action::kRetry || action == Action::kDeadLetter;
+}
+
 TraceKind TraceKindOf(SettleCommand::Action action) {
   if (action == SettleCommand::Action::kDone) return TraceKind::kAcknowledged;
   const bool returns = action == SettleCommand::Action::kReturn || action == SettleCommand::Action::kUnseen;
@@ -69,6 +75,7 @@ struct Acknowledgements::Settlement : std::enable_shared_from_this<Settlement> {
   int64_t now_ms = 0;
   uint64_t client = 0, acknowledged = 0;
   int open_parts = 0;
+  bool repeats = false;  // RepeatIfLate() has said so
 
   DoneStatus BeginPart() {
     ++open_parts;
@@ -123,10 +130,12 @@ absl::Status Acknowledgements::SettleAll(const SettleCommand& command, Settlemen
     });
   }
 
-  if (settlement.acknowledged == 0) return absl::OkStatus();
-  subscription->activity.NoteSettlement(settlement.now_ms);
-  context_.observer().OnAcknowledged(subscription->topic_name(), group, settlement.acknowledged);
-  if (AnswersWhenKept()) progress_.WhenKept(settlement.BeginPart());
+  if (settlement.acknowledged > 0) {
+    subscription->activity.NoteSettlement(settlement.now_ms);
+    context_.observer().OnAcknowledged(subscription->topic_name(), group, settlement.acknowledged);
+  }
+  if (settlement.repeats || (settlement.acknowledged > 0 && AnswersWhenKept()))
+    progress_.WhenKept(settlement.BeginPart());
   return absl::OkStatus();
 }
 
@@ -146,6 +155,7 @@ bool Acknowledgements::SettleOne(const SettleCommand& command, const Target& tar
   using Action = SettleCommand::Action;
   SubscribedQueue& queue = *target.queue;
   const ReceiptHandle& handle = target.handle;
+  if (IsOutcome(command.action) && RepeatIfLate(target)) settlement.repeats = true;
   const bool moving = dead_letters_.Moving(queue, handle.offset);
   if (command.action == Action::kDeadLetter) {
     if (target.state == GroupQueue::Handle::kStale && !moving) return false;
@@ -157,7 +167,7 @@ bool Acknowledgements::SettleOne(const SettleCommand& command, const Target& tar
   if (command.action == Action::kKeep && MayBeWithMember(queue, handle.offset, clients_)) return false;
 
   if (command.action == Action::kDone) {
-    queue.progress.MarkDone(handle.offset);
+    if (!AckOne(target, settlement.now_ms).ok()) return false;
     ++settlement.acknowledged;
   } else if (command.action == Action::kReturn) {
     const Flight* const flight = queue.progress.Find(handle.offset);

@@ -43,6 +43,9 @@ fulmar_test(shard_succession_test SRCS shard_succession_model_test.cc DEPS fulma
 # A leader that claims its progress a second time.
 fulmar_test(shard_claim_test SRCS shard_claim_test.cc DEPS fulmar_shard_world)
 
+# Listeners that go on working through crashes and resets.
+fulmar_test(shard_last_message_test SRCS shard_last_message_test.cc DEPS fulmar_shard_world)
+
 # Work that is done once for a batch; the wrap of serials.
 fulmar_test(shard_batches_test SRCS shard_batches_test.cc DEPS fulmar_shard_world)
 # No step grows with what is stored.

@@ -257,6 +257,7 @@ std::optional<Handle> GroupModel::Worth(const State& state, uint32_t number) con
   const bool given_since = m.serial != 0 && tickets_[m.serial].life == life_;
   if (ticket.life == life_ || given_since) return number == m.serial ? newest : Handle::kStale;
   if (state.model.Due(i) && !state.model.IsHead(i)) return Handle::kStale;
+  if (options_.in_order && m.fate == Fate::kOpen) return std::nullopt;  // an earlier message may have overtaken it
   // Handles of before a restart stay good, also when the delivery was forgotten. Of two, the older one may be taken for the newer.
   if (number == m.serial && m.fate != Fate::kWaiting) return Handle::kCurrent;
   return std::nullopt;
@@ -267,9 +268,8 @@ void GroupModel::Acknowledged(uint32_t number, bool ok) {
   const auto queue = static_cast<size_t>(ticket.queue);
   const auto fits = [&](State& state) {
     const std::optional<Handle> worth = Worth(state, number);
-    if (worth && (*worth == Handle::kCurrent) != ok) return false;
-    if (!ok) return true;
-    state.model.End(static_cast<size_t>(ticket.offset));
+    if (worth ? *worth != Handle::kCurrent : !ok) return !ok;
+    if (state.model.Acknowledge(static_cast<size_t>(ticket.offset)) != ok) return false;
     Bury(queue, state);
     return true;
   };
@@ -326,6 +326,7 @@ void GroupModel::Returned(uint32_t number) {
 // ---- moving
 
 void GroupModel::Reset(absl::Span<const int64_t> offsets) {
+  first_after_reset_ = tickets();
   for (size_t queue = 0; queue < queues_.size(); ++queue) {
     State state;
     state.model.groups = queues_[queue].possible.front().model.groups;
@@ -425,6 +426,20 @@ void GroupModel::Restarted(ModelTime time) {
 }
 
 // ---- looking
+
+bool GroupModel::MayBeLate(uint32_t number) const {
+  const Ticket& ticket = tickets_[number];
+  if (!options_.in_order || (ticket.life == life_ && number >= first_after_reset_)) return false;
+  const auto i = static_cast<size_t>(ticket.offset);
+  return std::ranges::any_of(queues_[static_cast<size_t>(ticket.queue)].possible, [&](const State& state) {
+    const QueueModel& model = state.model;
+    if (i >= model.size() || (ticket.life == life_ - 1 && Worth(state, number) == Handle::kCurrent)) return false;
+    for (size_t j = i + 1; j < model.size(); ++j) {
+      if (model.SameGroup(i, j) && model.messages[j].fate != Fate::kOpen) return true;
+    }
+    return model.messages[i].repeats;
+  });
+}
 
 bool GroupModel::Sure() const {
   return std::all_of(queues_.begin(), queues_.end(), [](const Queue& queue) { return queue.possible.size() == 1; });

@@ -86,6 +86,8 @@ class GroupModel {
   // ---- what it expects
   const Ticket& ticket(uint32_t number) const { return tickets_[number]; }
   uint32_t tickets() const { return static_cast<uint32_t>(tickets_.size()); }
+  // Whether the use of this ticket may make later messages of its message group come again. shard_last_message_test judges that.
+  bool MayBeLate(uint32_t ticket) const;
   // Only one state is possible.
   bool Sure() const;
   int64_t Backlog() const;  // not done, at most
@@ -139,6 +141,7 @@ class GroupModel {
   std::map<std::string, Batch> batches_;                   // of ordered groups, by attempt id
   ModelTime time_;
   int life_ = 0;
+  uint32_t first_after_reset_ = 0;  // ticket
   bool suspended_ = false;
   bool remembers_ = false;  // keeps `past`
   std::string problem_;

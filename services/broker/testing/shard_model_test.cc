@@ -368,6 +368,7 @@ void ModelRun::UseTicket(Consumer& consumer) {
   if (model.tickets() <= 1) return;
   const uint32_t newest = model.tickets() - 1;
   const auto number = static_cast<uint32_t>(std::max<int64_t>(1, newest - Below(Chance(90) ? 12 : 60)));
+  if (model.MayBeLate(number)) return;
   const GroupModel::Ticket ticket = model.ticket(number);
   const std::string& group = consumer.definition.name;
   const std::string name = absl::StrCat(group, " #", number, " ", ticket.queue, "/", ticket.offset);

@@ -178,7 +178,7 @@ TEST_F(ShardOrderTest, AChangedOrderHoldsFromThenOnAndLosesNothing) {
   EXPECT_THAT(Get(With(1)), ElementsAre("a-1"));
   EXPECT_THAT(Get(With(10)), IsEmpty());
   EXPECT_TRUE(Ack("a-1").ok());
-  EXPECT_THAT(Get(With(10)), ElementsAre("a-3")) << "its acknowledgement ran out with the time of a-1";
+  EXPECT_THAT(Get(With(10)), ElementsAre("a-2", "a-3")) << "a-1 came again after their acknowledgements";
 }
 
 // What was out in the old order is out no more, also for the next leader: else it would be renewed for a client whose handle is void.

@@ -135,7 +135,11 @@ TEST_P(ShardResetTest, AConsumerAtWorkGoesOnFromThereAndWhatItHeldIsVoid) {
   for (const Target& target : Targets()) {
     SCOPED_TRACE(target.name);
     ASSERT_TRUE(Reset(target.to).ok());
-    for (const std::string& handle : held) EXPECT_EQ(V2CodeOf(world.Ack("t", "g", handle)), 40013);
+    // In an ordered group, the first would make its successor come once more (shard_last_message_test).
+    if (GetParam().topic != index::TopicType::kFifo) {
+      EXPECT_EQ(V2CodeOf(world.Ack("t", "g", held.front())), 40013);
+    }
+    EXPECT_EQ(V2CodeOf(world.Ack("t", "g", held.back())), 40013);
     world.scheduler.RunFor(absl::Seconds(1));
     EXPECT_EQ(parked.has_value(), target.first < kSent) << "who waits is woken when there is something";
     EXPECT_EQ(Rest(), From(target.first));

@@ -1,6 +1,7 @@
 #include "services/index/notes/member_notes.h"
 
 #include <algorithm>
+#include <string>
 #include <utility>
 
 #include "absl/strings/numbers.h"
@@ -30,18 +31,20 @@ ResetNote ResetNoteOf(const QueueProgress& progress) {
   for (const MemberWish& member : progress.members) {
     absl::string_view text = member.expression;
     if (!member.sql || !absl::ConsumePrefix(&text, kResetPrefix)) continue;
-    const std::pair<absl::string_view, absl::string_view> words = absl::StrSplit(text, ' ');
+    std::vector<absl::string_view> words = absl::StrSplit(text, ' ');
+    words.resize(3);
     ResetNote note;
     note.saved_at = member.max_bytes;
-    if (absl::SimpleAtoi(words.first, &note.term.value) && absl::SimpleAtoi(words.second, &note.at)) return note;
+    if (int64_t offset = 0; absl::SimpleAtoi(words[2], &offset)) note.offset = offset;
+    if (absl::SimpleAtoi(words[0], &note.term.value) && absl::SimpleAtoi(words[1], &note.at)) return note;
   }
   return {};
 }
 
 void AddNote(const ResetNote& note, QueueProgress& progress) {
-  progress.members.push_back({.sql = true,
-                              .expression = absl::StrCat(kResetPrefix, note.term.value, " ", note.at),
-                              .max_bytes = note.saved_at});
+  std::string text = absl::StrCat(kResetPrefix, note.term.value, " ", note.at);
+  if (note.offset) absl::StrAppend(&text, " ", *note.offset);
+  progress.members.push_back({.sql = true, .expression = std::move(text), .max_bytes = note.saved_at});
 }
 
 std::vector<FallbackStep> FallbackStepsOf(const QueueProgress& progress) {

@@ -17,6 +17,7 @@ struct ResetNote {
   Term term;              // 0: there was no reset
   uint64_t at = 0;        // the count of deliveries in that term at the reset
   uint64_t saved_at = 0;  // and at the last save in that term, which says how often the serials have wrapped
+  std::optional<int64_t> offset = std::nullopt;  // from which no reset has skipped a message
 };
 ResetNote ResetNoteOf(const QueueProgress& progress);
 void AddNote(const ResetNote& note, QueueProgress& progress);
