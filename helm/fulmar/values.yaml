@@ -104,7 +104,7 @@ acl:
 provisioning:
   topics: {}                  # {orders: {type: normal, queues: 8}}
   groups: {}                  # {billing: {order: concurrent, max-attempts: 16}}
-  subscriptions: {}           # {billing: {orders: {from: earliest}}}; an upgraded cluster must be finalised first
+  subscriptions: {}           # {billing: {orders: {from: earliest, tag: "paid || refund"}}}; an upgraded cluster must be finalised first
 
 # The pods of provisioning and `helm test`. What is not set here is taken from `defaults`: nodeSelector, tolerations, priorityClassName, dnsConfig and the like.
 jobs:

@@ -191,6 +191,12 @@ admin::v1::DescribeGroupResponse ToProto(const std::string& shard, const broker:
   }
   for (const std::string& client : state.clients) proto.add_client_ids(client);
   for (const std::string& topic : state.topics_without_progress) proto.add_topics_without_progress(topic);
+  for (const std::string& guest : state.guests) proto.add_guest_ids(guest);
+  for (const auto& [topic, client_id] : state.readers) {
+    admin::v1::DescribeGroupResponse::Reader* out = proto.add_readers();
+    out->set_topic(topic);
+    out->set_client_id(client_id);
+  }
   for (const broker::InstanceState& instance : state.instances) {
     admin::v1::BroadcastClient* out = proto.add_broadcast_clients();
     out->set_client_id(instance.client_id);

@@ -135,6 +135,7 @@ AdminHandler::AdminHandler(index::DefinitionStore& definitions, AdminView& view,
   AddUnary("GetClusterStatus", &AdminHandler::GetClusterStatus);
   AddUnary("FinalizeCluster", &AdminHandler::FinalizeCluster);
   AddUnary("CreateSubscription", &AdminHandler::CreateSubscription);
+  AddUnary("SetSubscriptionFilters", &AdminHandler::SetSubscriptionFilters);
   AddUnary("DeleteSubscription", &AdminHandler::DeleteSubscription);
   AddUnary("ListSubscriptions", &AdminHandler::ListSubscriptions);
   AddUnary("ListReplicas", &AdminHandler::ListReplicas);

@@ -93,6 +93,7 @@ class AdminHandler final : public common::RpcService {
   void FinalizeCluster(common::UnaryCall* reply, const admin::v1::FinalizeClusterRequest* request, admin::v1::FinalizeClusterResponse* response);
   // These three are in subscription_handler.cc.
   void CreateSubscription(common::UnaryCall* reply, const admin::v1::CreateSubscriptionRequest* request, admin::v1::CreateSubscriptionResponse* response);
+  void SetSubscriptionFilters(common::UnaryCall* reply, const admin::v1::SetSubscriptionFiltersRequest* request, admin::v1::SetSubscriptionFiltersResponse* response);
   void DeleteSubscription(common::UnaryCall* reply, const admin::v1::DeleteSubscriptionRequest* request, admin::v1::DeleteSubscriptionResponse* response);
   void ListSubscriptions(common::UnaryCall* reply, const admin::v1::ListSubscriptionsRequest* request, admin::v1::ListSubscriptionsResponse* response);
 

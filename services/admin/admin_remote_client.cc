@@ -175,6 +175,8 @@ void AddDescription(const admin::v1::DescribeGroupResponse& one, admin::v1::Desc
   std::sort(ids.begin(), ids.end());
   ids.erase(std::unique(ids.begin(), ids.end()), ids.end());
   merged.mutable_broadcast_clients()->MergeFrom(one.broadcast_clients());
+  merged.mutable_guest_ids()->MergeFrom(one.guest_ids());
+  merged.mutable_readers()->MergeFrom(one.readers());
 }
 
 void RemoteAdminView::DescribeGroup(std::string group, index::Done<admin::v1::DescribeGroupResponse> done) {

@@ -13,8 +13,18 @@
 namespace fulmar::admin {
 namespace {
 
-// Names have no quotes or backslashes, but YAML would not take %DLQ%billing or null as they are.
-std::string Quoted(std::string_view name) { return absl::StrCat("\"", name, "\""); }
+// YAML would not take %DLQ%billing or null as they are.
+std::string Quoted(std::string_view text) {
+  std::string quoted = "\"";
+  for (const char c : text) {
+    if (c == '"' || c == '\\') quoted += '\\';
+    if (absl::ascii_iscntrl(static_cast<unsigned char>(c)))
+      absl::StrAppend(&quoted, "\\x", absl::Hex(c, absl::kZeroPad2));
+    else
+      quoted += c;
+  }
+  return quoted + "\"";
+}
 
 std::string TimeWords(const google::protobuf::Duration& time) {
   return absl::FormatDuration(absl::Seconds(time.seconds()) + absl::Nanoseconds(time.nanos()));
@@ -106,16 +116,20 @@ std::string DefinitionsFile(v1::ListTopicsResponse topics, const v1::ListGroupsR
 }
 
 std::string SubscriptionsSection(const v1::ListSubscriptionsResponse& subscriptions) {
-  std::map<std::string_view, std::map<std::string_view, std::string>> starts;  // by group and topic
+  std::map<std::string_view, std::map<std::string_view, std::string>> all;  // by group and topic
   for (const v1::Subscription& one : subscriptions.subscriptions()) {
     const absl::Time start = absl::FromUnixSeconds(one.start().seconds()) + absl::Nanoseconds(one.start().nanos());
-    starts[one.group()][one.topic()] =
-        one.has_start() ? Quoted(absl::FormatTime(absl::RFC3339_full, start, absl::UTCTimeZone())) : "earliest";
+    std::string& settings = all[one.group()][one.topic()] = "from: ";
+    settings += one.has_start() ? Quoted(absl::FormatTime(absl::RFC3339_full, start, absl::UTCTimeZone())) : "earliest";
+    for (const v1::Subscription::Filter& filter : one.filters()) {
+      if (filter.declared())
+        absl::StrAppend(&settings, filter.sql() ? ", sql: " : ", tag: ", Quoted(filter.expression()));
+    }
   }
-  std::string text = starts.empty() ? "" : "subscriptions:\n";
-  for (const auto& [group, topics] : starts) {
+  std::string text = all.empty() ? "" : "subscriptions:\n";
+  for (const auto& [group, topics] : all) {
     absl::StrAppend(&text, "  ", Quoted(group), ":\n");
-    for (const auto& [topic, start] : topics) absl::StrAppend(&text, "    ", Quoted(topic), ": {from: ", start, "}\n");
+    for (const auto& [topic, settings] : topics) absl::StrAppend(&text, "    ", Quoted(topic), ": {", settings, "}\n");
   }
   return text;
 }

@@ -1,6 +1,7 @@
-// The part of AdminHandler that creates, deletes and lists subscriptions.
+// The part of AdminHandler that creates, changes, deletes and lists subscriptions.
 #include "services/admin/subscription_handler.h"
 
+#include <algorithm>
 #include <optional>
 #include <utility>
 
@@ -8,6 +9,9 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
 #include "services/admin/admin_handler.h"
+#include "services/admin/finalizing.h"
+#include "services/broker/filter/filter.h"
+#include "services/common/base/status.h"
 #include "services/common/grpc/grpc_status.h"
 #include "services/v2/status_convert.h"
 
@@ -45,6 +49,7 @@ v1::Subscription SubscriptionProto(const SubscriptionDefinition& subscription) {
     one.set_expression(filter.wish.expression);
     one.set_sql(filter.wish.sql);
     one.set_max_bytes(filter.wish.max_bytes);
+    one.set_declared(filter.is_declared);
     one.mutable_shards()->Add(filter.shards.begin(), filter.shards.end());
   }
   return out;
@@ -62,6 +67,49 @@ absl::StatusOr<std::optional<absl::Time>> StartAskedFor(const v1::CreateSubscrip
   if (time <= now + absl::Minutes(1)) return std::min(time, now);  // the caller's clock may be ahead
   return absl::InvalidArgumentError(
       absl::StrCat("the subscription of group '", request.group(), "' cannot start in the future"));
+}
+
+using Filters = std::vector<index::SubscribedFilter>;
+
+// They are written as shards write those of members, so that equal filters have equal texts.
+absl::StatusOr<Filters> FiltersAskedFor(const v1::SetSubscriptionFiltersRequest& request) {
+  Filters filters;
+  for (const bool sql : {false, true}) {
+    const std::string& text = sql ? request.sql() : request.tags();
+    if (text.empty()) continue;
+    FULMAR_ASSIGN_OR_RETURN(const broker::Filter filter,
+                            broker::Filter::Parse(sql ? broker::FilterKind::kSql : broker::FilterKind::kTag, text));
+    filters.push_back({.wish = {.sql = sql, .expression = filter.ToString()}, .shards = {}, .is_declared = true});
+  }
+  return filters;
+}
+
+bool HasDeclared(const SubscriptionDefinition& subscription, const Filters& filters) {
+  const auto is_declared = [&](const index::SubscribedFilter& wanted) {
+    const auto same = std::ranges::find(subscription.filters, wanted.wish, &index::SubscribedFilter::wish);
+    return same != subscription.filters.end() && same->is_declared;
+  };
+  return std::ranges::all_of(filters, is_declared) &&
+         std::ranges::count_if(subscription.filters, &index::SubscribedFilter::is_declared) == std::ssize(filters);
+}
+
+absl::Status NoSubscription(const SubscriptionDefinition& removed) {
+  return absl::NotFoundError(
+      absl::StrCat("group '", removed.group, "' has no subscription to topic '", removed.topic, "'"));
+}
+
+// The shards enter the filters of their members again. If one of them changes the subscription first, this is repeated.
+void ReplaceFilters(index::DefinitionStore& store, SubscriptionDefinition wanted, const Filters& filters,
+                    absl::Time now, index::Done<SubscriptionDefinition> done) {
+  if (wanted.removed) return std::move(done)(NoSubscription(wanted));
+  wanted.filters = filters;
+  wanted.filters_set =
+      std::max(absl::FromUnixMicros(absl::ToUnixMicros(now)), wanted.filters_set + absl::Microseconds(1));
+  store.PutSubscription(
+      wanted, [&store, wanted, now, done = std::move(done)](absl::StatusOr<SubscriptionDefinition> stored) mutable {
+        if (!stored.ok() || stored->filters_set == wanted.filters_set) return std::move(done)(std::move(stored));
+        ReplaceFilters(store, *std::move(stored), wanted.filters, now, std::move(done));
+      });
 }
 
 // What a call is about. Without a stored subscription, `subscription` is a removed one.
@@ -156,6 +204,32 @@ void AdminHandler::CreateSubscription(common::UnaryCall* reply, const v1::Create
   });
 }
 
+void AdminHandler::SetSubscriptionFilters(common::UnaryCall* reply, const v1::SetSubscriptionFiltersRequest* request,
+                                          v1::SetSubscriptionFiltersResponse* response) {
+  const absl::StatusOr<Filters> filters = FiltersAskedFor(*request);
+  if (EndsWithError(reply, filters.status())) return;
+  const auto answer = [this, reply, response](const absl::StatusOr<SubscriptionDefinition>& stored) {
+    if (EndsWithError(reply, stored.status())) return;
+    *response->mutable_subscription() = SubscriptionProto(*stored);
+    view_.DescribeGroup(stored->group, AnswerOnceConfirmed(reply, response));
+  };
+  WithStored(definitions_, reply, request->group(), request->topic(), [=, this](const SubscriptionAsStored& found) {
+    if (found.group.mode == index::ConsumeMode::kBroadcast) {
+      return answer(absl::FailedPreconditionError(
+          absl::StrCat("in the broadcast group '", found.group.name, "', each client has a filter of its own")));
+    }
+    if (request->only_if_different() && !found.subscription.removed && HasDeclared(found.subscription, *filters))
+      return answer(found.subscription);
+    // An older offset service would not refuse the change, but store it without the fields that it does not know.
+    status_(/*only_itself=*/false, [=, this](const absl::StatusOr<v1::GetClusterStatusResponse>& status) {
+      if (!status.ok()) return answer(status.status());
+      if (FormatVersionOfCluster(*status) < kFormatWithLastingFilters)
+        return answer(index::SettingFiltersNeedsFinalizing());
+      ReplaceFilters(definitions_, found.subscription, *filters, clock_.Now(), answer);
+    });
+  });
+}
+
 void AdminHandler::DeleteSubscription(common::UnaryCall* reply, const v1::DeleteSubscriptionRequest* request,
                                       v1::DeleteSubscriptionResponse* response) {
   const auto answer = [this, reply, response](const absl::StatusOr<SubscriptionDefinition>& stored) {
@@ -164,11 +238,9 @@ void AdminHandler::DeleteSubscription(common::UnaryCall* reply, const v1::Delete
   };
   WithStored(definitions_, reply, request->group(), request->topic(), [this, answer](SubscriptionAsStored found) {
     SubscriptionDefinition& gone = found.subscription;
-    if (std::exchange(gone.removed, true)) {
-      return answer(absl::NotFoundError(
-          absl::StrCat("group '", gone.group, "' has no subscription to topic '", gone.topic, "'")));
-    }
+    if (std::exchange(gone.removed, true)) return answer(NoSubscription(gone));
     gone.filters.clear();
+    gone.filters_set = absl::UnixEpoch();
     gone.version = index::kAnyVersion;
     definitions_.PutSubscription(gone, answer);
   });

@@ -24,6 +24,7 @@ fulmar_library(fulmar_broker HOT
     delivery/delivery_to_takers.cc
     delivery/group_filters.cc
     delivery/hold_backs.cc
+    groups/chosen_starts.cc
     groups/first_lags.cc
     groups/history_check.cc
     groups/topic_readers.cc
@@ -145,7 +146,7 @@ fulmar_test(group_filters_test SRCS delivery/group_filters_test.cc DEPS fulmar_s
 # Why a group gets no message; planted faults that the checks of invariants must find.
 fulmar_test(hold_backs_test SRCS delivery/hold_backs_test.cc queue/group_queue_checks_test.cc DEPS fulmar_shard_world)
 # Stored subscriptions and their balances, on whole shards.
-fulmar_test(subscriptions_test SRCS delivery/stored_subscriptions_test.cc queue/balance_test.cc DEPS fulmar_shard_world)
+fulmar_test(subscriptions_test SRCS delivery/lasting_filters_test.cc delivery/stored_subscriptions_test.cc groups/chosen_starts_test.cc queue/balance_test.cc DEPS fulmar_shard_world)
 
 add_subdirectory(edge)
 add_subdirectory(stream)

@@ -81,6 +81,7 @@ ShardImpl::ShardImpl(const ShardOptions& options, Env env)
     if (ServesGroups()) progress_.Forget(std::move(ended.forget));
     for (const auto& [group, flights] : ended.freed) delivery_.WakeGroup(group);
   });
+  consumers_.OnStartChosen([this](Subscription& subscription) { subscriptions_.Report(subscription); });
   consumers_.OnAdded([this](Subscription& subscription) {
     subscriptions_.OnAdded(subscription);
     if (duties_ != nullptr) duties_->retention.OnSubscribed(subscription);

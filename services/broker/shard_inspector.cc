@@ -209,8 +209,7 @@ class ShardInspector final : public Inspector {
                                          absl::ToUnixMillis(context_.env.clock.Now()));
     reading.held_back = hold_backs_.Report(subscription);
     for (const Takers::Taker& taker : subscription.takers.all()) {
-      if (!taker.unheard && (taker.elsewhere || !taker.IsOver(context_.NowMs())))
-        reading.filters.push_back(taker.filter.ToString());
+      if (taker.IsOfGroup()) reading.filters.push_back(taker.filter.ToString());
     }
     return reading;
   }

@@ -12,6 +12,7 @@
 #include "services/broker/base/retry_topics.h"
 #include "services/broker/base/slices.h"
 #include "services/broker/groups/first_lags.h"
+#include "services/broker/groups/member_differences.h"
 #include "services/broker/shard_impl.h"
 #include "services/common/base/errors.h"
 
@@ -253,6 +254,10 @@ void ShardImpl::AnswerWithState(const Group& group, Done<GroupState> done) {
     for (const GroupMember::Topic& topic : member.topics) without_progress.insert(topic.name);
   });
   state.topics_without_progress.assign(without_progress.begin(), without_progress.end());
+  for (const uint64_t client : clients_.NumbersOf(name)) {
+    if (clients_.IsGuest(client)) state.guests.push_back(clients_.IdOf(client));
+  }
+  state.readers = ReadersOf(group, consumers_, members_, clients_);
   if (group.definition.mode == index::ConsumeMode::kBroadcast) {
     consumers_.instances().ForEachOf(name, [&](const BroadcastInstances::Instance& instance) {
       state.instances.push_back(

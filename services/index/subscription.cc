@@ -16,6 +16,7 @@ std::string EncodeFilter(const SubscribedFilter& filter) {
   out.NumberIfSet(2, filter.wish.sql ? 1 : 0);
   out.NumberIfSet(3, static_cast<int64_t>(filter.wish.max_bytes));
   for (const std::string& shard : filter.shards) out.Bytes(4, shard);
+  out.NumberIfSet(5, filter.is_declared ? 1 : 0);
   return bytes;
 }
 
@@ -27,6 +28,7 @@ bool DecodeFilter(std::string_view bytes, SubscribedFilter& filter) {
     if (in.field() == 2 && is_number) filter.wish.sql = in.varint() != 0;
     if (in.field() == 3 && is_number) filter.wish.max_bytes = in.varint();
     if (in.field() == 4 && is_text) filter.shards.emplace_back(in.bytes());
+    if (in.field() == 5 && is_number) filter.is_declared = in.varint() != 0;
   }
   return in.ok();
 }
@@ -48,6 +50,7 @@ void ReadNumber(wire::Reader& in, SubscriptionDefinition& subscription) {
   if (in.field() == 8) subscription.start = time;
   if (in.field() == 10) subscription.removed = number != 0;
   if (in.field() == 11) subscription.earlier_removed = number;
+  if (in.field() == 12) subscription.filters_set = time;
 }
 
 bool HasEndedWith(uint64_t deletion, const SubscriptionDefinition& subscription) {
@@ -60,6 +63,16 @@ bool StandsInFor(const SubscriptionDefinition& other, const GroupDefinition& gro
                  const SubscriptionDefinition& subscription) {
   return subscription.origin != SubscriptionOrigin::kOperator && subscription.created > other.created &&
          subscription.start == StartOfSubscription(group);
+}
+
+void KeepDeclaredFilters(const SubscriptionDefinition& known, SubscriptionDefinition& heard) {
+  heard.filters_set = known.filters_set;
+  for (const SubscribedFilter& filter : known.filters) {
+    if (!filter.is_declared) continue;
+    auto same = std::ranges::find(heard.filters, filter.wish, &SubscribedFilter::wish);
+    if (same == heard.filters.end()) same = heard.filters.insert(same, {.wish = filter.wish, .shards = {}});
+    same->is_declared = true;
+  }
 }
 
 }  // namespace
@@ -75,6 +88,7 @@ SubscriptionDefinition Merge(const GroupDefinition& group, const SubscriptionDef
     heard.start = std::min(heard.start, StartOfSubscription(group));
   }
   if (known_has_ended) return heard;
+  if (known.filters_set > heard.filters_set) KeepDeclaredFilters(known, heard);
   if (heard_has_ended || StandsInFor(known, group, heard)) {
     heard.created = known.created;
     heard.origin = known.origin;
@@ -99,6 +113,7 @@ std::string Encode(const SubscriptionDefinition& subscription) {
   for (const SubscribedFilter& filter : subscription.filters) out.Bytes(9, EncodeFilter(filter));
   out.NumberIfSet(10, subscription.removed ? 1 : 0);
   out.NumberIfSet(11, static_cast<int64_t>(subscription.earlier_removed));
+  out.NumberIfSet(12, absl::ToUnixMicros(subscription.filters_set));
   return bytes;
 }
 
@@ -117,6 +132,12 @@ absl::StatusOr<SubscriptionDefinition> DecodeSubscription(std::string_view bytes
 absl::Status SubscriptionsNeedFinalizing() {
   return absl::FailedPreconditionError(
       "subscriptions need format version 2, and this cluster has version 1: upgrade all its processes, and run "
+      "`fulmarctl cluster finalize`");
+}
+
+absl::Status SettingFiltersNeedsFinalizing() {
+  return absl::FailedPreconditionError(
+      "setting a subscription's filters needs format version 3: upgrade all processes of the cluster, and run "
       "`fulmarctl cluster finalize`");
 }
 

@@ -25,14 +25,15 @@ struct SubscriptionId {
 // A filter that counts for the whole group. Each shard enters and removes only its own name.
 struct SubscribedFilter {
   MemberWish wish;
-  std::vector<std::string> shards;  // that have a member with it, or had one lately; sorted
+  std::vector<std::string> shards;  // that have a member with it, or still keep it for one; sorted
+  bool is_declared = false;         // by an operator, so it counts without any shard
   friend bool operator==(const SubscribedFilter&, const SubscribedFilter&) = default;
 };
 
 // How a subscription arose. The numbers are stored, and are those of fulmar.admin.v1.
 enum class SubscriptionOrigin : uint8_t {
   kClient = 1,
-  kClassicClient = 2,  // which may choose the start on each shard
+  kClassicClient = 2,  // which may have chosen the start
   kOperator = 3,
   kEarlierProgress = 4,  // the group was reading the topic before subscriptions were stored
 };
@@ -48,6 +49,7 @@ struct SubscriptionDefinition {
   SubscriptionOrigin origin = SubscriptionOrigin::kClient;
   absl::Time start = absl::InfinitePast();  // it begins with the first message that was stored then or later
   std::vector<SubscribedFilter> filters;
+  absl::Time filters_set;  // when an operator last did that; it needs format version 3
   // An operator has deleted it. The record stays as long as group and topic do, for shards that were away.
   bool removed = false;
   uint64_t earlier_removed = 0;  // the version with which the subscription before this one, or its group, was deleted
@@ -91,6 +93,7 @@ absl::StatusOr<SubscriptionDefinition> DecodeSubscription(std::string_view bytes
 
 // What a cluster answers before it has the format for subscriptions: FailedPrecondition, with the remedy.
 absl::Status SubscriptionsNeedFinalizing();
+absl::Status SettingFiltersNeedsFinalizing();
 
 }  // namespace fulmar::index
 

@@ -75,6 +75,8 @@ void OffsetCore::PutSubscription(SubscriptionDefinition wanted, index::Done<Subs
 absl::StatusOr<std::optional<OffsetCore::Planned>> OffsetCore::PlanSubscription(SubscriptionDefinition wanted,
                                                                                 DefinitionCounters& counters) {
   if (state_.format_version() < kFormatWithSubscriptions) return index::SubscriptionsNeedFinalizing();
+  if (state_.format_version() < kFormatWithLastingFilters && wanted.filters_set != absl::UnixEpoch())
+    return index::SettingFiltersNeedsFinalizing();
   const index::GroupDefinition* const group = state_.FindGroup(wanted.group);
   // While an operator declared it, a shard has given the group back with its earlier time.
   if (group != nullptr && group->created < wanted.group_created && wanted.created == absl::UnixEpoch() &&

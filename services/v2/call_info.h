@@ -17,6 +17,8 @@ inline constexpr const char* kConnectionHeader = "x-fulmar-connection";
 inline constexpr const char* kAddressHeader = "x-fulmar-client-address";
 // From our C++ client: a random number that tells it from other clients with its id.
 inline constexpr const char* kNonceHeader = "x-fulmar-client-nonce";
+// From fulmarctl: the caller is no member of the group that it reads. The value is "looks" or "consumes".
+inline constexpr const char* kGuestHeader = "x-fulmar-guest";
 
 // Who makes a call of the v2 protocol, from its metadata. Views live until the call is answered.
 struct CallInfo {
@@ -29,6 +31,7 @@ struct CallInfo {
   uint64_t nonce = 0;            // kNonceHeader; 0: missing
   std::string_view address = {};  // where the call comes from
   bool is_passed_on = false;     // by a gateway
+  std::string_view guest = {};   // kGuestHeader
 };
 
 // The namespace that holds for a resource: its own, else the one of the call's metadata (Node sends it only there).

@@ -29,7 +29,8 @@ CallInfo CallInfoOf(const common::CallContext& context) {
           .connection = ConnectionOf(context),
           .nonce = NonceOf(context),
           .address = context.peer(),
-          .is_passed_on = !context.Header(kConnectionHeader).empty()};
+          .is_passed_on = !context.Header(kConnectionHeader).empty(),
+          .guest = context.Header(kGuestHeader)};
 }
 
 }  // namespace fulmar::v2edge

@@ -57,6 +57,13 @@ def _(context):
         tab.click("Subscribe")
         tab.confirm("Done")
         expect(tab.box("Lag")).to_have_text("Lag7")
+        tab.click("Set filters")
+        tab.sees("fulmarctl subscription update audit orders --from-members")
+        tab.fill("Tags to keep for the group", "refund || paid")
+        tab.screenshot("set-filters")
+        tab.click("Set the filters")
+        tab.confirm("Done")
+        tab.sees("paid || refund", within=tab.row("orders"))
 
         tab.go("topics?name=orders")
         tab.click("Add a subscription")

@@ -360,7 +360,7 @@ def _(trial, names):
     trial.server.ctl("group", "create", "declared")
     trial.server.ctl("subscription", "create", "declared", trial.topic, "--from", "earliest")
     kept = [b"2", b"3", b"4"]
-    for trial.group, mode, bodies in (("min", 0, kept), ("told", 1, kept), ("declared", 1, kept), ("max", 1, [b"4"])):
+    for trial.group, mode, bodies in (("min", 0, kept), ("told", 1, kept), ("declared", 1, kept), ("max", 1, [])):
         same((trial.pop(initMode=mode), trial.answered()), ((SUCCESS, ""), bodies), trial.group)
     for body in (b"a", b"b"):
         trial.store(body)

@@ -1,5 +1,6 @@
 """Stored subscriptions and their balances, as operators and clients meet them."""
 
+import json
 import signal
 
 from classic_consumer import FIRST, Member
@@ -108,6 +109,101 @@ def _(context):
     same(second.ctl("export"), first.ctl("export"))
     wrong = context.write("wrong.yaml", "subscriptions: {g: {t: {form: latest}}}\n")
     check("but no form" in first.ctl("apply", wrong, status=USAGE))
+
+
+@case("subscriptions: filters are declared, exported and restored exactly, and wrong ones are refused", gate=True)
+def _(context):
+    first, second = context.server(), context.server()
+    sql = "note = 'a \"b\" \\ ü'"
+    text = json.dumps({"topics": {"t": {}}, "groups": {"g": {}}, "subscriptions": {"g": {"t": {}}}})
+    first.ctl("apply", context.write("plain.yaml", text))
+    without_filters = context.write("without.yaml", first.ctl("export"))
+
+    first.ctl("subscription", "update", "g", "t", "--tag", "b||a", "--sql", sql)
+
+    check("a || b (declared)" in first.ctl("subscription", "list"))
+    second.ctl("apply", context.write("exported.yaml", first.ctl("export")))
+    same(filters(second), ["a || b", sql])
+    first.ctl("apply", context.write("plain.yaml", text))
+    same(filters(first), ["a || b", sql], "a file that is not exact leaves them alone")
+    first.ctl("apply", without_filters)
+    same(filters(first), [])
+    for wrong in (["--tag", "a|b"], ["--sql", "a >"], ["--tag", ""], [], ["--tag", "a", "--from-members"]):
+        first.ctl("subscription", "update", "g", "t", *wrong, status=USAGE)
+    listed = context.write("listed.yaml", "subscriptions: {g: {t: {tag: [a, b]}}}\n")
+    check("a || b" in first.ctl("apply", listed, status=USAGE))
+    first.ctl("group", "create", "other")
+    check("has no subscription" in first.ctl("subscription", "update", "other", "t", "--tag", "a", status=NOT_FOUND))
+
+
+@case("subscriptions: filters cannot be set before an upgrade is final", gate=True)
+def _(context):
+    server = context.server("--offset.first_format_version=2")
+    topic_with(server, 0)
+    server.ctl("group", "create", "g")
+    server.ctl("subscription", "create", "g", "t")
+
+    check("cluster finalize" in server.ctl("subscription", "update", "g", "t", "--tag", "a", status=CONFLICT))
+
+    server.ctl("cluster", "finalize")
+    server.ctl("subscription", "update", "g", "t", "--tag", "a")
+
+
+@case("subscriptions: a look through a gateway leaves the backlog of a group without consumers", gate=True)
+def _(context):
+    shards = Shards(context, "a", "b")
+    shards.ctl("topic", "create", "t", "--type", "normal")
+    shards.ctl("group", "create", "g")
+    for broker in shards.brokers.values():
+        store_tagged(broker, "p1", "r1", "p2")
+    look = ("receive", "t", "--group", "g", "--max", 2, "--wait", "2s")
+
+    same(len(shards.json(*look, "--tag", "r")), 2)
+    same(shards.ctl(*look, "--tag", "x").count("queue"), 0)
+
+    same((filters(shards.registry), lag(shards.registry)), ([], 6))
+    same(sorted(one["body"] for one in shards.receive("t", "g", 4)), ["p1", "p1", "p2", "p2"])
+    shards.ctl("group", "delete", "g")
+
+
+@case("subscriptions: a rolling update that adds a topic has one start on both shards", gate=True)
+def _(context):
+    shards = Shards(context, "a", "b")
+    shards.ctl("topic", "create", "t", "--queues", 1, "--retention-messages", 4)
+    for broker in shards.brokers.values():
+        fill(broker, 6)
+    until(
+        lambda: all(one["minOffset"] for one in shards.json("topic", "describe", "t")["queueStates"]), 30, "retention"
+    )
+
+    same(Member(shards.brokers["a"], "g", {"t": "*"}, "first").take("t", 0), 6)
+    (made,) = until(lambda: shards.json("subscription", "list"), 10, "the subscription")
+    fill(shards.brokers["b"], 2)
+
+    check(made["from"] != "earliest", made)
+    same(Member(shards.brokers["b"], "g", {"t": "*"}, "second").take("t", 0), 6)
+
+
+@case("subscriptions: an operator ends the wait for a dropped tag, and deletes a dropped topic's", gate=True)
+def _(context):
+    server = context.server()
+    for name in ("t", "u"):
+        topic_with(server, 0, name=name)
+    old = Member(server, "g", {"t": "a || b", "u": "*"}, "old")
+    old.poll()
+    until(lambda: pairs(server) == [("g", "t"), ("g", "u")], 10, "both are stored")
+    new = Member(server, "g", {"t": "b"}, "new")
+    refusal = server.ctl("subscription", "delete", "g", "u", status=CONFLICT)
+    check(old.client in refusal and new.client not in refusal, refusal)
+    old.leave()
+    store_tagged(server, "a1", "b1")
+    same(new.poll(), [])
+    check("subscription update" in server.ctl("group", "why", "g"))
+
+    server.ctl("subscription", "update", "g", "t", "--from-members")
+    server.ctl("subscription", "delete", "g", "u")
+
+    same([one.offset for one in new.consume(1, seconds=10)], [1])
 
 
 @case("subscriptions: a shard that is added knows them, and the filters of members on other shards", gate=True)

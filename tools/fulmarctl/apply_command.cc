@@ -87,9 +87,11 @@ absl::Status ReadSubscriptions(const std::string& path, const YAML::Node& sectio
       FULMAR_RETURN_IF_ERROR(common::CheckYamlMap(path, topic.second, "{from: earliest}"));
       std::vector<std::string> words = {"subscription", "create"};
       for (const auto& setting : topic.second) {
-        if (setting.first.Scalar() != "from") return common::YamlError(path, setting.first, absl::StrCat("a subscription has from, but no ", setting.first.Scalar()));
+        const std::string& key = setting.first.Scalar();
+        if (key != "from" && key != "tag" && key != "sql") return common::YamlError(path, setting.first, absl::StrCat("a subscription has from, tag and sql, but no ", key));
+        if (setting.second.IsSequence()) return common::YamlError(path, setting.first, absl::StrCat("'", key, "' needs one value; several tags are written as \"a || b\""));
         FULMAR_ASSIGN_OR_RETURN(const std::string value, ValueText(path, setting.first, setting.second));
-        words.insert(words.end(), {"--from", value});
+        words.insert(words.end(), {"--" + key, value});
       }
       words.insert(words.end(), {"--", group.first.Scalar(), topic.first.Scalar()});
       all.push_back({topic.first, {"subscription", group.first.Scalar(), topic.first.Scalar()}, std::move(words)});
@@ -149,14 +151,28 @@ absl::Status ApplyOne(Session& session, bool json, std::vector<std::string> word
   return RunWords(session, json, words);
 }
 
-// For one that exists, and whose settings an exact file gives differently.
-absl::Status Restore(Session& session, bool json, std::vector<std::string> words) {
-  if (words[0] == "subscription") {
-    std::cerr << "warning: the subscription of " << words[words.size() - 2] << " to " << words.back() << " keeps its start and its progress\n";
-  } else {
-    words[1] = "update";
-    words.insert(words.begin() + 2, "--replace");
+// Empty: the words lack the option.
+std::string ValueOf(const std::vector<std::string>& words, std::string_view option) {
+  for (size_t at = 2; at + 1 < words.size() && words[at] != "--"; at += 2) {
+    if (words[at] == option) return words[at + 1];
   }
+  return "";
+}
+
+absl::Status RestoreSubscription(Session& session, bool json, const std::vector<std::string>& words, const std::vector<std::string>& now) {
+  const std::string &group = words[words.size() - 2], &topic = words.back();
+  if (ValueOf(words, "--from") != ValueOf(now, "--from"))
+    std::cerr << "warning: the subscription of " << group << " to " << topic << " keeps its start and its progress\n";
+  const auto declares_filters = [](const auto& some) { return !ValueOf(some, "--tag").empty() || !ValueOf(some, "--sql").empty(); };
+  if (declares_filters(words) || !declares_filters(now)) return RunWords(session, json, words);
+  return RunWords(session, json, {"subscription", "update", "--from-members", "--", group, topic});
+}
+
+// For one that exists with the words `now`, and whose settings an exact file gives differently.
+absl::Status Restore(Session& session, bool json, std::vector<std::string> words, const std::vector<std::string>& now) {
+  if (words[0] == "subscription") return RestoreSubscription(session, json, words, now);
+  words[1] = "update";
+  words.insert(words.begin() + 2, "--replace");
   return RunWords(session, json, words);
 }
 
@@ -214,7 +230,7 @@ absl::Status Apply(Session& session, const ApplyArguments& arguments, bool json)
   for (const auto& [name, id, words] : file.all) {
     ++applied.all;
     const auto now = extras.extract(id);
-    const absl::Status done = now && now.mapped() != words ? Restore(session, json, words) : ApplyOne(session, json, words);
+    const absl::Status done = now && now.mapped() != words ? Restore(session, json, words, now.mapped()) : ApplyOne(session, json, words);
     if (done.ok()) continue;
     if (applied.failed++ == 0) applied.first = done;
     std::cerr << words[0] << " " << name.Scalar() << ": " << done.message() << " (line " << name.Mark().line + 1 << ")\n";
@@ -232,7 +248,7 @@ absl::Status Export(Session& session, const bool& without_shards, bool /*json*/)
 }  // namespace
 
 void AddApplyCommand(CLI::App& app, Invocation& invocation) {
-  CLI::App* apply = app.add_subcommand("apply", "Create or change topics and groups, and create subscriptions, as listed in a file. With `exact: true`, as in an export, their other settings get the defaults");
+  CLI::App* apply = app.add_subcommand("apply", "Create or change topics, groups and subscriptions, as listed in a file. With `exact: true`, as in an export, their other settings get the defaults");
   ApplyArguments& arguments = Runs(*apply, invocation, Apply);
   apply->add_option("FILE", arguments.path, "YAML: {topics: {orders: {type: normal, queues: 8}}, groups: {billing: {max-attempts: 5}}, subscriptions: {billing: {orders: {}}}}; the keys are the options of create")
       ->required()

@@ -122,6 +122,9 @@ void PrintGroup(const admin::v1::Group& group, bool json, const std::string& did
   }
   std::cout << "group " << group.name() << " " << did << ": " << ModeText(group.mode()) << ", " << OrderText(group.order()) << ", at most " << group.max_attempts()
             << " attempts, from " << FromText(group.from()) << "\n";
+  if (group.from() != admin::v1::START_FROM_LATEST || group.mode() == admin::v1::CONSUME_MODE_BROADCAST) return;
+  std::cerr << "note: the group starts at " << TimeText(TimeOf(group.created())) << ", also in topics that it begins to read later; for a later start, use `fulmarctl subscription create "
+            << group.name() << " TOPIC --from latest`\n";
 }
 
 // What a group, or a client of a broadcast group, has before it.
@@ -235,7 +238,7 @@ absl::Status Describe(Session& session, const std::string& name, bool json) {
             << "Mode          " << ModeText(group.mode()) << "\n"
             << "Delivers      " << (group.suspended() ? "no: suspended, go on with `group resume`" : "yes") << "\n"
             << "Quota         " << QuotaText(group.quota()) << "\n"
-            << "Starts from   " << FromText(group.from()) << "\n"
+            << "Starts from   " << FromText(group.from()) << (group.from() == admin::v1::START_FROM_LATEST ? absl::StrCat(" (its creation, ", TimeText(TimeOf(group.created())), ")") : "") << "\n"
             << "Max attempts  " << group.max_attempts() << "\n"
             << "Retry delays  " << absl::StrJoin(delays, " ") << "\n"
             << "Created       " << TimeText(TimeOf(group.created())) << "\n"

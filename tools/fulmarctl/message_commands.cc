@@ -272,7 +272,7 @@ void AddMessageCommands(CLI::App& app, Invocation& invocation) {
   });
 
   auto receive_arguments = std::make_shared<ReceiveArguments>();
-  CLI::App* receive = app.add_subcommand("receive", "Receive messages as a member of a consumer group");
+  CLI::App* receive = app.add_subcommand("receive", "Receive messages of a consumer group. What --tag or --sql leaves out stays for the group's own consumers");
   receive->add_option("TOPIC", receive_arguments->topic, "The topic's name")->required();
   receive->add_option("--group", receive_arguments->group, "The consumer group")->required();
   CLI::Option* max = receive->add_option("--max", receive_arguments->max, "At most this many messages")->check(CLI::Range(1, 1000000))->capture_default_str();
@@ -290,6 +290,7 @@ void AddMessageCommands(CLI::App& app, Invocation& invocation) {
   exec->check(NotBlank())->excludes(max, invisible, ack);
   receive->add_option("--parallel", receive_arguments->parallel, "With --exec: run so many commands at once")->check(CLI::Range(1, 256))->needs(exec)->capture_default_str();
   receive->callback([&invocation, receive_arguments] {
+    invocation.session.consumes_by_filter = receive_arguments->ack && (receive_arguments->tag != "*" || !receive_arguments->sql.empty());
     invocation.run = [&invocation, receive_arguments](Session& session) { return Receive(session, *receive_arguments, invocation.json); };
   });
 }

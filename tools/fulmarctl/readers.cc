@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 
@@ -25,6 +24,15 @@ absl::Status InUse(const std::string& what, const std::string& by, const Reader&
                    "use --force"));
 }
 
+// A client that has not asked the present leaders for any topic may read this one.
+Reader WithClientsThatRead(Reader reader, const std::string& topic) {
+  std::erase_if(reader.clients, [&](const std::string& client) {
+    const auto topics = reader.topics_of_client.find(client);
+    return topics != reader.topics_of_client.end() && !topics->second.contains(topic);
+  });
+  return reader;
+}
+
 // Nobody can say whether it is in use.
 absl::Status Unseen(const absl::Status& status) {
   return absl::Status(status.code(), absl::StrCat("cannot find out whether it is in use (", status.message(),
@@ -38,13 +46,14 @@ absl::StatusOr<Reader> ReaderOf(Session& session, const std::string& group) {
   request.set_name(group);
   const auto answer = CallAdmin(session, &AdminService::Stub::DescribeGroup, request);
   if (!answer.ok()) return answer.status();
-  Reader reader{.group = group, .topics = {}, .clients = {}};
+  Reader reader{.group = group, .topics = {}, .clients = {}, .topics_of_client = {}};
   reader.is_broadcast = answer->group().mode() == admin::v1::CONSUME_MODE_BROADCAST;
   for (const admin::v1::GroupQueueState& queue : answer->queues()) reader.topics.insert(queue.topic());
   reader.topics.insert(answer->topics_without_progress().begin(), answer->topics_without_progress().end());
   // Of several shards each names the client.
   std::set<std::string> clients(answer->client_ids().begin(), answer->client_ids().end());
-  std::erase_if(clients, [](const std::string& client) { return absl::StrContains(client, "@fulmarctl@"); });
+  for (const std::string& guest : answer->guest_ids()) clients.erase(guest);
+  for (const auto& one : answer->readers()) reader.topics_of_client[one.client_id()].insert(one.topic());
   reader.clients.assign(clients.begin(), clients.end());
   return reader;
 }
@@ -92,23 +101,23 @@ absl::StatusOr<admin::v1::ListSubscriptionsResponse> SubscriptionsOf(Session& se
   return all;
 }
 
-// A subscription has a filter as long as a member asks for the topic, and for a while afterwards.
 absl::Status CheckSubscriptionUnused(Session& session, const std::string& group, const std::string& topic) {
   const auto stored = SubscriptionsOf(session, group, topic);
   if (!stored.ok() || stored->subscriptions().empty()) return stored.status();
   const absl::StatusOr<Reader> reader = ReaderOf(session, group);
   if (!reader.ok()) return Unseen(reader.status());
-  if (reader->clients.empty()) return absl::OkStatus();
-  const bool stores_filters = !reader->is_broadcast;
-  if (stores_filters && stored->subscriptions(0).filters().empty()) return absl::OkStatus();
-  return InUse(absl::StrCat("the subscription of group '", group, "' to topic '", topic, "'"), "", *reader);
+  const Reader of_topic = WithClientsThatRead(*reader, topic);
+  if (of_topic.clients.empty()) return absl::OkStatus();
+  return InUse(absl::StrCat("the subscription of group '", group, "' to topic '", topic, "'"), "", of_topic);
 }
 
 absl::Status CheckTopicUnused(Session& session, const std::string& topic) {
   const absl::StatusOr<std::vector<Reader>> readers = AllReaders(session);
   if (!readers.ok()) return Unseen(readers.status());
-  for (const Reader& reader : *readers) {
-    if (reader.clients.empty() || !reader.topics.contains(topic)) continue;
+  for (const Reader& each : *readers) {
+    if (!each.topics.contains(topic)) continue;
+    const Reader reader = WithClientsThatRead(each, topic);
+    if (reader.clients.empty()) continue;
     return InUse(absl::StrCat("topic '", topic, "'"), absl::StrCat("group '", reader.group, "' with "), reader);
   }
   return absl::OkStatus();

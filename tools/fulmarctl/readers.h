@@ -1,6 +1,7 @@
 #ifndef FULMAR_TOOLS_FULMARCTL_READERS_H_
 #define FULMAR_TOOLS_FULMARCTL_READERS_H_
 
+#include <map>
 #include <set>
 #include <string>
 #include <vector>
@@ -14,9 +15,9 @@ namespace fulmar::ctl {
 // A consumer group, as far as it matters to the topics that it reads.
 struct Reader {
   std::string group;
-  std::set<std::string> topics;  // it has a place in them
-  std::vector<std::string>
-      clients;  // that are connected; those of this tool do not count, which ends after each command
+  std::set<std::string> topics;      // it has a place in them
+  std::vector<std::string> clients;  // that are connected, without guests
+  std::map<std::string, std::set<std::string>> topics_of_client;
   bool is_broadcast = false;
 };
 

@@ -25,7 +25,9 @@ client::internal::Dialer DialerOf(const SessionOptions& options) {
   if (options.token) connection.credentials_provider = [token = options.token] { return client::Credentials{.token = token()}; };
   if (options.tls && options.skip_verify) connection.tls = client::TlsOptions{.insecure_skip_verify = true};
   else if (options.tls) connection.tls = client::TlsOptions{options.ca_file, options.certificate_file, options.key_file};
-  return client::internal::Dialer::Create(std::move(connection)).value();
+  client::internal::Dialer dialer = client::internal::Dialer::Create(std::move(connection)).value();
+  dialer.SetGuest(options.consumes_by_filter ? "consumes" : "looks");
+  return dialer;
 }
 
 }  // namespace

@@ -30,6 +30,7 @@ struct SessionOptions {
   absl::Duration timeout = absl::Seconds(5);
   bool timeout_given = false;      // so it also ends what would wait longer
   std::string client_id;           // empty: one that no other process has
+  bool consumes_by_filter = false; // it acknowledges what a filter takes, as the only consumer of a group might
   std::string resource_namespace;  // of topics and groups in messages
 };
 

@@ -1,5 +1,6 @@
 #include <algorithm>
 #include <iostream>
+#include <map>
 #include <memory>
 #include <nlohmann/json.hpp>
 #include <set>
@@ -20,8 +21,8 @@ using admin::v1::Subscription;
 using nlohmann::ordered_json;
 
 struct SubscriptionArguments {
-  std::string group, topic, from;
-  bool force = false, unread = false;
+  std::string group, topic, from, tag, sql;
+  bool from_members = false, force = false, unread = false;
 };
 
 const char* OriginText(Subscription::Origin origin) {
@@ -39,6 +40,7 @@ ordered_json SubscriptionJson(const Subscription& subscription) {
   for (const Subscription::Filter& filter : subscription.filters()) {
     filters.push_back({{"expression", filter.expression()},
                        {"sql", filter.sql()},
+                       {"declared", filter.declared()},
                        {"maxBytes", filter.max_bytes()},
                        {"shards", std::vector<std::string>(filter.shards().begin(), filter.shards().end())}});
   }
@@ -52,14 +54,51 @@ ordered_json SubscriptionJson(const Subscription& subscription) {
 
 std::string FiltersText(const Subscription& subscription) {
   constexpr size_t kColumns = 60;
-  std::set<std::string> texts;
+  std::map<std::string, bool> is_declared;
   for (const Subscription::Filter& filter : subscription.filters())
-    texts.insert(PreviewText(filter.expression(), filter.expression().size(), kColumns));
-  return texts.empty() ? "-" : absl::StrJoin(texts, "; ");
+    is_declared[PreviewText(filter.expression(), filter.expression().size(), kColumns)] |= filter.declared();
+  const auto append = [](std::string* out, const auto& one) {
+    absl::StrAppend(out, one.first, one.second ? " (declared)" : "");
+  };
+  return is_declared.empty() ? "*" : absl::StrJoin(is_declared, "; ", append);
 }
 
 void WarnIfUnconfirmed(const std::string& why) {
   if (!why.empty()) std::cerr << "warning: a shard has not confirmed it, and will follow later: " << why << "\n";
+}
+
+absl::StatusOr<Subscription> SetFilters(Session& session, const SubscriptionArguments& arguments,
+                                        bool only_if_different) {
+  admin::v1::SetSubscriptionFiltersRequest request;
+  request.set_group(arguments.group);
+  request.set_topic(arguments.topic);
+  request.set_tags(arguments.tag);
+  request.set_sql(arguments.sql);
+  request.set_only_if_different(only_if_different);
+  const auto answer = CallAdmin(session, &AdminService::Stub::SetSubscriptionFilters, request);
+  if (absl::IsUnimplemented(answer.status()))
+    return absl::FailedPreconditionError("the server runs an older program, which cannot set a subscription's filters");
+  if (!answer.ok()) return answer.status();
+  WarnIfUnconfirmed(answer->unconfirmed());
+  return answer->subscription();
+}
+
+void PrintResult(const Subscription& subscription, const char* result, bool with_filters, bool json) {
+  ordered_json out = SubscriptionJson(subscription);
+  out["result"] = result;
+  const std::string filters = with_filters ? absl::StrCat(", filters ", FiltersText(subscription)) : "";
+  std::cout << (json ? out.dump()
+                     : absl::StrCat("subscription of ", subscription.group(), " to ", subscription.topic(), " ", result,
+                                    ": from ", StartText(subscription), filters))
+            << "\n";
+}
+
+absl::Status UpdateSubscription(Session& session, const SubscriptionArguments& arguments, bool json) {
+  if (arguments.tag.empty() && arguments.sql.empty() && !arguments.from_members)
+    return absl::InvalidArgumentError("say which filters count, with --tag, --sql or --from-members");
+  FULMAR_ASSIGN_OR_RETURN(const Subscription updated, SetFilters(session, arguments, /*only_if_different=*/false));
+  PrintResult(updated, "updated", /*with_filters=*/!arguments.from_members, json);
+  return absl::OkStatus();
 }
 
 absl::Status CreateSubscription(Session& session, const SubscriptionArguments& arguments, bool json) {
@@ -73,15 +112,12 @@ absl::Status CreateSubscription(Session& session, const SubscriptionArguments& a
   }
   FULMAR_ASSIGN_OR_RETURN(const auto answer, CallAdmin(session, &AdminService::Stub::CreateSubscription, request));
   WarnIfUnconfirmed(answer.unconfirmed());
-  const char* const result = answer.created() ? "created" : "exists";
-  if (json) {
-    ordered_json out = SubscriptionJson(answer.subscription());
-    out["result"] = result;
-    std::cout << out.dump() << "\n";
-  } else {
-    std::cout << "subscription of " << arguments.group << " to " << arguments.topic << " " << result << ": from "
-              << StartText(answer.subscription()) << "\n";
+  Subscription subscription = answer.subscription();
+  const bool has_filters = !arguments.tag.empty() || !arguments.sql.empty();
+  if (has_filters) {
+    FULMAR_ASSIGN_OR_RETURN(subscription, SetFilters(session, arguments, /*only_if_different=*/true));
   }
+  PrintResult(subscription, answer.created() ? "created" : "exists", has_filters, json);
   return absl::OkStatus();
 }
 
@@ -149,6 +185,13 @@ SubscriptionArguments& AddGroupAndTopic(CLI::App& command, SubscriptionArguments
   return arguments;
 }
 
+void AddFilterOptions(CLI::App& command, SubscriptionArguments& arguments) {
+  command.add_option("--tag", arguments.tag, "Keep messages with these tags for the group: \"a || b\", * for all")
+      ->check(NotBlank());
+  command.add_option("--sql", arguments.sql, "Keep messages that match this expression for the group")
+      ->check(NotBlank());
+}
+
 }  // namespace
 
 void AddSubscriptionCommands(CLI::App& app, Invocation& invocation) {
@@ -156,9 +199,19 @@ void AddSubscriptionCommands(CLI::App& app, Invocation& invocation) {
   all.require_subcommand(1);
 
   CLI::App& create = *all.add_subcommand(
-      "create", "Let a group read a topic before its first consumer runs. If it does already, nothing happens");
-  create.add_option("--from", AddGroupAndTopic(create, Runs(create, invocation, CreateSubscription)).from,
+      "create", "Let a group read a topic before its first consumer runs. If it does already, its start stays");
+  SubscriptionArguments& made = AddGroupAndTopic(create, Runs(create, invocation, CreateSubscription));
+  create.add_option("--from", made.from,
                     "earliest, latest, a time (RFC 3339) or an age (2h). Without it, as the group's --from says");
+  AddFilterOptions(create, made);
+
+  CLI::App& update = *all.add_subcommand(
+      "update", "Set a subscription's filters. Other filters end at once, unless a connected member has them");
+  SubscriptionArguments& changed = AddGroupAndTopic(update, Runs(update, invocation, UpdateSubscription));
+  AddFilterOptions(update, changed);
+  update.add_flag("--from-members", changed.from_members, "Declare no filter; only those of connected members count")
+      ->excludes("--tag")
+      ->excludes("--sql");
 
   CLI::App& list = *all.add_subcommand("list", "List the subscriptions, with the filters that count for them");
   SubscriptionArguments& which = Runs(list, invocation, ListSubscriptions);

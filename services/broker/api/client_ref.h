@@ -29,6 +29,10 @@ struct ClientRef {
   bool by_stream = false;
   // Classic: this call's offset is what the library remembers, perhaps of a deleted topic. No application chose it.
   bool remembers_offset = false;
+  // A guest is an operator's tool. It gets messages of a group, but its filter is not one of the group's
+  // (GroupFilters).
+  enum class Guest : uint8_t { kNo, kLooks, kConsumes };
+  Guest guest = Guest::kNo;
   std::shared_ptr<const common::UserQuota> quota = nullptr;  // of the user who calls; null: none
   friend bool operator==(const ClientRef&, const ClientRef&) = default;
 };

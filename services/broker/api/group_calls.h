@@ -32,6 +32,9 @@ struct GroupMember {
   bool is_broadcast = false;         // it reads all queues and keeps its place itself, whatever the group's mode is
   bool is_passed_on = false;         // its connection is one of a registry
   bool may_filter_in_pulls = false;  // so "*" in `topics` says nothing
+  // Where it would begin in a topic that its group has not read. With the last two, only its first offset tells.
+  enum class Begins : uint8_t { kAtNewest, kAtOldest, kAtTime, kUnknown };
+  Begins begins = Begins::kUnknown;
 };
 
 // The members of `group` are others than before, and this one has to look who gets which queue. Any thread may be

@@ -213,6 +213,8 @@ struct GroupState {
   std::vector<std::string> clients;
   std::vector<InstanceState> instances;
   std::vector<std::string> topics_without_progress;  // of members that keep their offsets themselves; sorted
+  std::vector<std::string> guests;                   // those of `clients` that are no members
+  std::vector<std::pair<std::string, std::string>> readers;  // each topic that a member asks for, with that member's id
 };
 struct ResetOffset {
   OffsetPolicy policy = OffsetPolicy::kBeginning;

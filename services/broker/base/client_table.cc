@@ -45,6 +45,7 @@ ClientTable::Client& ClientTable::Get(const ClientRef& ref, int64_t now_ms, uint
   client.slow = ref.slow_heartbeat;
   client.may_lack_stream = ref.may_lack_stream;
   client.pauses_after_errors = ref.pauses_after_errors;
+  client.is_guest = ref.guest != ClientRef::Guest::kNo;
   client.last_call_ms = std::max(client.last_call_ms, now_ms);
   return client;
 }
@@ -53,6 +54,7 @@ uint64_t ClientTable::Touch(const ClientRef& client, int64_t now_ms) {
   uint64_t number = 0;
   Client& touched = Get(client, now_ms, number);
   if (!client.by_stream) touched.spoke_ms = now_ms;
+  touched.has_hung_up = false;
   return number;
 }
 
@@ -73,6 +75,7 @@ void ClientTable::Stream(const ClientRef& ref, int delta, int64_t now_ms) {
   Client& client = Get(ref, now_ms, number);
   const int before = std::exchange(client.streams, std::max(0, client.streams + delta));
   if (delta > 0) client.spoke_ms = now_ms;
+  client.has_hung_up = false;
   if (before == 0) {
     client.connected_ms = now_ms;
   } else if (delta > 0) {
@@ -84,7 +87,18 @@ void ClientTable::Stream(const ClientRef& ref, int delta, int64_t now_ms) {
   if (delta > 0 || before == 0 || ref.still_connected || (client.slow && now_ms - client.connected_ms < kBriefStreamMs)) return;
   // The end of the old connection of a client that has come back over another one.
   const bool moved = now_ms - client.moved_ms < kNoticedMs;
+  client.has_hung_up = client.streams == 0;
   if (moved || client.streams == 0) cut_.push_back({number, (moved ? client.heard_there_ms : heard_ms) - kOnItsWayMs});
+}
+
+bool ClientTable::IsGuest(uint64_t number) const {
+  const auto it = clients_.find(number);
+  return it != clients_.end() && it->second.is_guest;
+}
+
+bool ClientTable::HasHungUp(uint64_t number) const {
+  const auto it = clients_.find(number);
+  return it != clients_.end() && it->second.has_hung_up;
 }
 
 void ClientTable::JoinGroup(uint64_t number, std::string_view group) {

@@ -70,6 +70,9 @@ class ClientTable {
   bool is_full() const { return bytes_ > max_bytes_; }
   size_t bytes() const { return bytes_; }
   bool Alive(uint64_t number) const { return clients_.contains(number); }
+  bool IsGuest(uint64_t number) const;
+  // Its last stream has ended with its connection, and it has made no call since. It has probably died.
+  bool HasHungUp(uint64_t number) const;
   // Empty: it is not there.
   std::string IdOf(uint64_t number) const;
   // The id of a client that has a stream open, so that it can be told something; else nothing.
@@ -104,7 +107,7 @@ class ClientTable {
   struct Client {
     std::string id;
     uint64_t nonce = 0;
-    bool slow = false, may_lack_stream = false, pauses_after_errors = false, got_messages = false;
+    bool slow = false, may_lack_stream = false, pauses_after_errors = false, got_messages = false, is_guest = false, has_hung_up = false;
     size_t bytes = 0;
     int streams = 0;
     int64_t connected_ms = 0;  // since when it has streams

@@ -151,20 +151,14 @@ void Delivery::Start(std::unique_ptr<WaitingReceive> receive, const std::string&
   }
 }
 
-// It has the same choice as a member that reads by offset (MemberQueues), but makes it for all queues at once.
+// A member that pops has the same choice as one that reads by offset (MemberQueues).
 void Delivery::StartAtEnd(Group& group, Topic& topic, const ClientRef& client) {
-  if (group.definition.mode == index::ConsumeMode::kBroadcast || group.definition.earliest_was_chosen) return;
+  if (group.definition.mode == index::ConsumeMode::kBroadcast) return;
   const bool is_new = consumers_.Find(group.definition.name, topic.definition.topic_id) == nullptr;
   Subscription* const place = Enter(group, topic, client).value_or(nullptr);
   if (place == nullptr) return;
-  if (is_new) place->start_choice.NoteAskedByOffset();
-  for (const auto& queue : place->queues()) {
-    const bool may_choose = is_new ? !queue->writes.is_worth_keeping() && ClientMayChooseStart(context_, group, topic, queue->queue)
-                                   : place->start_choice.IsOpen(queue->queue.id.queue, context_.NowMs());
-    if (!may_choose) continue;
-    queue->progress.StartAt(queue->queue.counters.next - 1);
-    changes_.Changed(*queue);
-  }
+  if (is_new) consumers_.OfferStart(*place);
+  consumers_.ChooseStart(*place, context_.env.clock.Now());
 }
 
 absl::StatusOr<Subscription*> Delivery::Enter(Group& group, Topic& topic, const ClientRef& client, Consumers::Subscribes when) {
@@ -340,7 +334,7 @@ void Delivery::Serve(Subscription& subscription) {
     if (pass == Pass::kNothing && IsBusyWithSuspect(subscription, receive->client)) continue;
     if (pass == Pass::kNothing) {
       satisfied.push_back(receive->taker);
-      if (satisfied.size() >= subscription.takers.heard()) break;
+      if (satisfied.size() >= subscription.takers.all().size()) break;
       continue;
     }
     subscription.waiting.RemoveAt(at);

@@ -42,8 +42,9 @@ Delivery::Taken Delivery::Decline(SubscribedQueue& queue, int64_t offset, const 
     return Taken::kLeft;
   }
   std::vector<Takers::Taker*> others;
-  if (!subscription.takers.alike()) others = subscription.takers.Others(receive.taker, message);
+  if (!subscription.takers.alike()) others = subscription.takers.Others(receive.taker, message, now_ms);
   const Takers::Taker* const own = subscription.takers.Find(receive.taker);
+  if (own == nullptr && receive.command.client.guest != ClientRef::Guest::kNo) return Taken::kQueueWaits;  // it is late
   const bool too_large = own != nullptr && !own->TakesSize(message.bytes);
   if (others.empty() && !too_large) {
     context_.observer().OnFiltered(subscription.topic_name(), subscription.group_name(), 1);

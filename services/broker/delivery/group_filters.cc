@@ -17,6 +17,7 @@ using MemberKind = Takers::Member::Kind;
 
 constexpr int64_t kSweepMs = 1000;
 constexpr int64_t kDoubtLastsMs = 3 * kSweepMs;  // after the last sweep that has found a silent client
+constexpr int64_t kReaderPausesMs = 15'000;      // between the end of a call and the next one
 constexpr size_t kMaxPromised = 16384;
 
 Takers::Member AsClassic(const ClientRef& client) {
@@ -33,7 +34,7 @@ bool SharesMessages(const Subscription& subscription) {
 
 void WarnOfOtherFilter(Subscription& subscription, const Filter& filter, std::string_view client_id) {
   for (const Takers::Taker& other : subscription.takers.all()) {
-    if (other.unheard || other.filter == filter) continue;
+    if (!other.IsOfGroup() || other.filter == filter) continue;
     FULMAR_LOG_EVERY(
         absl::Seconds(10), kWarn, "filters_of_group_differ",
         {{"topic", subscription.topic_name()},
@@ -55,7 +56,8 @@ absl::Status RefuseFilter(const Subscription& subscription, std::string_view cli
   const absl::Status why = errors::TooManyRequests(
       absl::StrCat("the members of group '", subscription.group_name(), "' already have ", Takers::kMaxTakers,
                    " different filters in topic '", subscription.topic_name(),
-                   "', which is the limit; give each filter a group of its own"));
+                   "', which is the limit; give each filter a group of its own, or end those without members with "
+                   "`fulmarctl subscription update --from-members`"));
   FULMAR_LOG_EVERY(absl::Seconds(10), kWarn, "filter_refused", {{"client", std::string(client_id)}, {"error", why}});
   return WithReason(why, Reason::kTooManyFilters);
 }
@@ -100,15 +102,46 @@ void ForgetFinished(Subscription& subscription) {
 absl::StatusOr<uint64_t> GroupFilters::Ask(Subscription& subscription, const WaitingReceive& receive) {
   const ReceiveCommand& command = receive.command;
   AddEarlierMembers(subscription);
-  subscription.takers.Leave(AsPromised(receive.client), /*until_ms=*/0);
   Takers::Member member{.client = receive.client};
   if (command.stream != 0)
     member = {MemberKind::kStream, ClientHash(command.client.client_id, command.client.nonce), command.stream};
-  return Add(subscription, {.filter = command.filter,
-                            .max_bytes = command.max_bytes < kBeyondAnyMessage ? command.max_bytes : 0,
-                            .member = member,
-                            .client_id = command.client.client_id,
-                            .until_ms = receive.deadline_ms + MemoryMs()});
+  const bool is_guest = IsGuest(subscription, command);
+  const Wish wish{.filter = command.filter,
+                  .max_bytes = command.max_bytes < kBeyondAnyMessage ? command.max_bytes : 0,
+                  .member = member,
+                  .client_id = command.client.client_id,
+                  .until_ms = receive.deadline_ms + (is_guest ? kSweepMs : MemoryMs()),
+                  .replaces = AsPromised(receive.client)};
+  return is_guest ? AddGuest(subscription, wish) : Add(subscription, wish);
+}
+
+// A script that consumes by a filter is the group's member, unless somebody else may want other messages.
+bool GroupFilters::IsGuest(Subscription& subscription, const ReceiveCommand& command) const {
+  if (command.client.guest == ClientRef::Guest::kNo || !SharesMessages(subscription)) return false;
+  if (command.client.guest == ClientRef::Guest::kLooks) return true;
+  if (subscription.takers.heard() > 0) {
+    return std::ranges::any_of(subscription.takers.all(), [&command](const Takers::Taker& taker) {
+      return taker.IsOfGroup() && !(taker.filter == command.filter);
+    });
+  }
+  const auto* const stored =
+      context_.state.subscriptions().FindLive(subscription.group->definition, subscription.topic_id);
+  return stored != nullptr && stored->origin == index::SubscriptionOrigin::kOperator;
+}
+
+absl::StatusOr<uint64_t> GroupFilters::AddGuest(Subscription& subscription, const Wish& wish) {
+  Takers& takers = subscription.takers;
+  const uint64_t before = takers.version();
+  Takers::Taker* const taker = takers.FindOrAddGuest(wish.filter, wish.max_bytes);
+  if (taker == nullptr) return RefuseFilter(subscription, wish.client_id);
+  taker->CountUntil(wish.until_ms);
+  const uint64_t id = taker->id;
+  const bool is_new = takers.version() != before;
+  if (!wish.filter.takes_all() && !takers.HasMember(context_.NowMs()))
+    takers.ExpectOthers(Takers::From::kEarlierLeader, /*until_ms=*/0);
+  swept_.insert(subscription.id);
+  if (is_new && !takers.alike()) LookAgain(subscription, {});
+  return id;
 }
 
 absl::Status GroupFilters::Ask(Subscription& subscription, const PullCommand& pull) {
@@ -118,6 +151,8 @@ absl::Status GroupFilters::Ask(Subscription& subscription, const PullCommand& pu
   if (pull.filter_is == PullCommand::FilterIs::kOfMember && members_.Find(pull.group, client_id) != nullptr)
     return Add(subscription, {.filter = pull.filter, .member = AsClassic(pull.client), .client_id = client_id})
         .status();
+  RenewIfIdle(subscription);
+  subscription.takers.NoteReader(context_.NowMs() + absl::ToInt64Milliseconds(pull.wait) + kReaderPausesMs);
   EndUnused(subscription);
   return absl::OkStatus();
 }
@@ -145,7 +180,7 @@ void GroupFilters::AddPromised(Subscription& subscription, const Promise& promis
   std::optional<uint64_t> max_bytes;  // which settings do not say, and which must not make it differ from its like
   for (const Takers::Taker& taker : subscription.takers.all()) {
     if (std::ranges::any_of(taker.members, has_asked)) return;
-    if (!taker.unheard && taker.filter == filter) max_bytes = taker.max_bytes;
+    if (taker.IsOfGroup() && taker.filter == filter) max_bytes = taker.max_bytes;
   }
   const std::string client_id = clients_.IdOf(promise.client);
   Add(subscription, {.filter = filter, .max_bytes = max_bytes.value_or(0), .member = member, .client_id = client_id})
@@ -164,28 +199,33 @@ void GroupFilters::Announced(const GroupMember& member) {
     const auto topic = named.find(subscription.topic_name());
     if (topic == named.end()) subscription.takers.Leave(classic, until_ms);
     if (topic != named.end()) AddAnnounced(subscription, member, *topic->second);
-    EndInTime(subscription);
   });
+}
+
+void GroupFilters::FollowOnce(Subscription& subscription) {
+  if (!subscription.takers.follows_stored_) Follow(subscription);
 }
 
 void GroupFilters::Follow(Subscription& subscription) {
   Takers& takers = subscription.takers;
-  takers.follows_stored = true;
+  takers.follows_stored_ = true;
   const index::TopicDefinition& topic = subscription.topic->definition;
   const auto* const stored = context_.state.subscriptions().FindLive(subscription.group->definition, topic.topic_id);
   if (stored == nullptr || !SharesMessages(subscription)) return;
   takers.KnowOtherShards();
   const size_t before = takers.all().size();
   absl::btree_set<uint64_t> elsewhere;
+  std::vector<Filter> declared;
   for (const index::SubscribedFilter& one : stored->filters) {
     const absl::StatusOr<Filter> filter =
         compiled_.Get(one.wish.sql ? FilterKind::kSql : FilterKind::kClassicTag, one.wish.expression);
     if (!filter.ok()) continue;
+    if (one.is_declared) declared.push_back(*filter);
     Takers::Taker* taker = takers.Find(*filter, one.wish.max_bytes);
     const Holders of = WhoEntered(one, context_.options.name, topic);
     // The members of an earlier leader, and those of a shard that has left the topic, are on their way here.
-    const bool inherits = (of.this_shard && !takers.has_ended_one) ||
-                          (of.departed && !of.others && (!takers.has_ended_one || (taker && taker->elsewhere)));
+    const bool inherits = (of.this_shard && !takers.has_ended_one_) ||
+                          (of.departed && !of.others && (!takers.has_ended_one_ || (taker && taker->elsewhere)));
     if (!inherits && !of.others) continue;
     if (taker == nullptr) (taker = &takers.Add(*filter, one.wish.max_bytes))->here = false;
     if (inherits && !std::exchange(taker->here, true)) {
@@ -195,14 +235,17 @@ void GroupFilters::Follow(Subscription& subscription) {
     if (of.others) elsewhere.insert(taker->id);
   }
   for (Takers::Taker& taker : takers.all()) taker.elsewhere = elsewhere.contains(taker.id);
+  takers.Declare(std::move(declared));
+  if (takers.filters_set_ && stored->filters_set > *takers.filters_set_) takers.RevokeAll();
+  takers.filters_set_ = stored->filters_set;
   const bool has_new = takers.all().size() > before;
   EndUnused(subscription);
   if (has_new && !takers.alike()) LookAgain(subscription, {});  // the stored subscription tells the next leader, too
 }
 
 void GroupFilters::AddEarlierMembers(Subscription& subscription) {
-  if (!subscription.takers.follows_stored) Follow(subscription);
-  if (std::exchange(subscription.takers.has_earlier_members, true) || !SharesMessages(subscription)) return;
+  FollowOnce(subscription);
+  if (std::exchange(subscription.takers.has_earlier_members_, true) || !SharesMessages(subscription)) return;
   members_.ForEachOf(subscription.group_name(), [&](const GroupMember& member) {
     for (const GroupMember::Topic& topic : member.topics) {
       if (topic.name == subscription.topic_name()) AddAnnounced(subscription, member, topic);
@@ -228,21 +271,26 @@ void GroupFilters::AddAnnounced(Subscription& subscription, const GroupMember& m
 
 absl::StatusOr<uint64_t> GroupFilters::Add(Subscription& subscription, const Wish& wish) {
   Takers& takers = subscription.takers;
+  const bool is_first = RenewIfIdle(subscription);
+  if (wish.replaces) takers.Leave(*wish.replaces, /*until_ms=*/0);
   Takers::Taker* taker = takers.Find(wish.filter, wish.max_bytes);
   const bool is_new = taker == nullptr;
   if (is_new) {
-    if (takers.heard() >= Takers::kMaxTakers) EndUnused(subscription);
+    if (takers.heard() >= Takers::kMaxTakers) {
+      takers.NoteReader(context_.NowMs() + kReaderPausesMs);  // so the filters without members end, if it keeps asking
+      EndUnused(subscription);
+    }
     if (takers.heard() >= Takers::kMaxTakers) return RefuseFilter(subscription, wish.client_id);
     taker = &takers.Add(wish.filter, wish.max_bytes);
   }
   takers.Join(*taker, wish.member);
-  taker->until_ms = std::max(taker->until_ms, wish.until_ms);
+  taker->CountUntil(wish.until_ms);
   const uint64_t id = taker->id;
-  if (std::exchange(takers.changed_here, false)) report_(subscription);
+  if (std::exchange(takers.changed_here_, false)) report_(subscription);
   if (takers.alike()) return id;
   EndUnused(subscription);
+  if (is_new || is_first) LookAgain(subscription, {});
   if (is_new) {
-    LookAgain(subscription, {});
     if (SubscribedQueue* const first = KeeperOfFilters(subscription)) changes_.Changed(*first);
     WarnOfOtherFilter(subscription, wish.filter, wish.client_id);
   }
@@ -254,17 +302,14 @@ absl::StatusOr<uint64_t> GroupFilters::Add(Subscription& subscription, const Wis
 void GroupFilters::Left(const GroupMember& member) {
   consumers_.ForEachOfGroup(member.group, [&](Subscription& subscription) {
     subscription.takers.Leave(AsClassic(member.client), context_.NowMs() + MemoryMs());
-    EndInTime(subscription);
   });
 }
 
 void GroupFilters::StreamEnded(const StreamRef& stream) {
   const Takers::Member member{MemberKind::kStream, ClientHash(stream.client.client_id, stream.client.nonce), stream.id};
   const int64_t until_ms = context_.NowMs() + MemoryMs();
-  consumers_.ForEachOfGroup(stream.group, [&](Subscription& subscription) {
-    subscription.takers.Leave(member, until_ms);
-    EndInTime(subscription);
-  });
+  consumers_.ForEachOfGroup(stream.group,
+                            [&](Subscription& subscription) { subscription.takers.Leave(member, until_ms); });
 }
 
 void GroupFilters::ClientsGone(const std::vector<uint64_t>& clients, std::string_view group, absl::Duration silent) {
@@ -275,28 +320,22 @@ void GroupFilters::ClientsGone(const std::vector<uint64_t>& clients, std::string
       return member.kind == MemberKind::kReceiver && std::binary_search(clients.begin(), clients.end(), member.client);
     };
     subscription.takers.LeaveIf(is_gone, until_ms);
-    EndInTime(subscription);
   };
   if (group.empty()) return consumers_.ForEachInSlices(std::move(leave));
   consumers_.ForEachOfGroup(group, leave);
 }
 
-void GroupFilters::EndInTime(Subscription& subscription) {
-  const std::vector<Takers::Taker>& takers = subscription.takers.all();
-  if (takers.size() != 1 || !takers.front().here || !takers.front().members.empty()) return;
-  if (swept_.contains(subscription.id)) return;
-  if (context_.state.format_version() >= kFormatWithSubscriptions && SharesMessages(subscription))
-    ending_.emplace(takers.front().until_ms, subscription.id);
+bool GroupFilters::RenewIfIdle(Subscription& subscription) {
+  const int64_t now_ms = context_.NowMs();
+  if (subscription.takers.HasMember(now_ms) || !SharesMessages(subscription)) return false;
+  for (Takers::Taker& taker : subscription.takers.all()) {
+    if (taker.Lasts() && taker.here) taker.CountUntil(now_ms + std::max<int64_t>(MemoryMs(), 1));
+  }
+  return true;
 }
 
 void GroupFilters::Sweep() {
   absl::erase_if(promised_, [this](const auto& one) { return !IsMember(one.first); });
-  constexpr int kEndedAtOnce = 500;
-  for (int left = kEndedAtOnce; left > 0 && !ending_.empty() && ending_.begin()->first <= context_.NowMs(); --left) {
-    Subscription* const subscription = consumers_.Find(ending_.begin()->second);
-    ending_.erase(ending_.begin());
-    if (subscription != nullptr) EndUnused(*subscription);
-  }
   const absl::btree_set<uint64_t> ids = std::exchange(swept_, {});  // after a change of leader: all
   consumers_.ForEachInSlices(std::vector(ids.begin(), ids.end()), [this](Subscription& subscription) {
     EndUnused(subscription);
@@ -322,24 +361,23 @@ void GroupFilters::AwaitSilentClients() {
 
 void GroupFilters::EndUnused(Subscription& subscription) {
   const int64_t now_ms = context_.NowMs();
-  bool may_have_silent_member = false;
+  const bool is_idle = RenewIfIdle(subscription);
   for (Takers::Taker& taker : subscription.takers.all()) {
     if (!taker.here || !taker.members.empty() || now_ms >= taker.inherited_until_ms) continue;
-    may_have_silent_member = true;
     // Nothing says when that member leaves, so its time afterwards begins anew every second.
-    const int64_t afterwards_ms = taker.unheard ? kDoubtLastsMs : MemoryMs();
+    const int64_t afterwards_ms = taker.Lasts() ? MemoryMs() : kDoubtLastsMs;
     const bool was_just_renewed = taker.until_ms > now_ms + std::max<int64_t>(afterwards_ms - kSweepMs, 0);
-    if (!was_just_renewed && HasSilentClient(subscription)) taker.until_ms = now_ms + afterwards_ms;
+    if (!was_just_renewed && HasSilentClient(subscription, &taker)) taker.until_ms = now_ms + afterwards_ms;
   }
   std::vector<Takers::Taker> ended = subscription.takers.RemoveEnded(now_ms);
-  if (!subscription.takers.alike() || may_have_silent_member) swept_.insert(subscription.id);
-  EndInTime(subscription);
-  if (std::exchange(subscription.takers.changed_here, false)) report_(subscription);
+  const bool one_may_end = !std::ranges::all_of(subscription.takers.all(), &Takers::Taker::Lasts);
+  if (one_may_end || (!is_idle && !subscription.takers.alike())) swept_.insert(subscription.id);
+  if (std::exchange(subscription.takers.changed_here_, false)) report_(subscription);
   if (ended.empty()) return;
   for (const Takers::Taker& taker : ended) {
-    if (taker.unheard || subscription.takers.heard() == 0) continue;
+    if (!taker.IsOfGroup() || subscription.takers.heard() == 0) continue;
     const std::vector<Takers::Taker>& others = subscription.takers.all();
-    const auto is_same = [&](const Takers::Taker& other) { return !other.unheard && other.filter == taker.filter; };
+    const auto is_same = [&](const Takers::Taker& other) { return other.IsOfGroup() && other.filter == taker.filter; };
     if (std::any_of(others.begin(), others.end(), is_same)) continue;
     FULMAR_LOG(kInfo, "filter_ended",
                {{"topic", subscription.topic_name()},
@@ -347,24 +385,27 @@ void GroupFilters::EndUnused(Subscription& subscription) {
                 {"filter", taker.filter.ToString()},
                 {"effect", "no member has this filter any more, so messages that only it takes are skipped"}});
   }
-  const bool was_written = std::ranges::any_of(ended, [](const Takers::Taker& taker) { return !taker.unheard; });
+  const bool was_written = std::ranges::any_of(ended, [](const Takers::Taker& taker) { return taker.IsOfGroup(); });
   LookAgain(subscription, std::move(ended));
   // After a change of leader, this comes to all groups at once.
   if (SubscribedQueue* const first = was_written ? KeeperOfFilters(subscription) : nullptr)
     changes_.ChangedInBackground(*first);
 }
 
-bool GroupFilters::HasSilentClient(Subscription& subscription) const {
+bool GroupFilters::HasSilentClient(Subscription& subscription, const Takers::Taker* taker) const {
   absl::btree_set<uint64_t> heard;  // ClientTable's numbers
-  for (const Takers::Taker& taker : subscription.takers.all()) {
-    for (const Takers::Member& member : taker.members) {
+  for (const Takers::Taker& each : subscription.takers.all()) {
+    for (const Takers::Member& member : each.members) {
       if (member.is_promised) continue;
       heard.insert(member.kind == MemberKind::kReceiver ? member.client : clients_.NumberOf(member.client));
     }
   }
   const std::vector<uint64_t> members = clients_.NumbersOf(subscription.group_name());
   common::CountVisits(members.size());
-  return std::ranges::any_of(members, [&heard](uint64_t number) { return !heard.contains(number); });
+  const bool must_be_there = taker != nullptr && taker->is_revoked;
+  return std::ranges::any_of(members, [&](uint64_t number) {
+    return !heard.contains(number) && !clients_.IsGuest(number) && !(must_be_there && clients_.HasHungUp(number));
+  });
 }
 
 // ---- what follows

@@ -3,6 +3,7 @@
 
 #include <compare>
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -22,16 +23,18 @@
 namespace fulmar::broker {
 
 // Decides which filters of a group count (Takers). A filter counts while a member has it, however long that member does
-// not ask for messages, and for ShardOptions::filter_memory afterwards.
+// not ask for messages. Afterwards, it counts until other members have run for ShardOptions::filter_memory without a
+// break, or until an operator sets the filters. Those that an operator has declared always count.
 //
 //   Member           has its filter from       until
 //   a receiver       its settings or receive   it asks with another one, leaves the group, or is gone (ClientTable)
 //   a stream         its first receive         it ends
 //   a classic one    its heartbeat or pull     it names another one, drops the topic, or leaves (GroupMembers)
 //
-// The filters that the stored subscription names for other shards count as well, until these shards remove them.
-// Borrows everything. Leader only. Crash: the stored subscription has the filters of this shard, and the progress has
-// those that differ. Neither has their members.
+// A guest (ClientRef::Guest) is no member: it adds no filter, ends none, and skips nothing while the group has no
+// member. The filters that the stored subscription names for other shards count as well, until these shards remove
+// them. Borrows everything. Leader only. Crash: the stored subscription has the filters of this shard, and the progress
+// has those that differ. Neither has their members.
 class GroupFilters {
  public:
   struct Promise {
@@ -62,6 +65,8 @@ class GroupFilters {
 
   // Takes the filters of the stored subscription.
   void Follow(Subscription& subscription);
+  // The same, unless they were taken before.
+  void FollowOnce(Subscription& subscription);
   void Announced(const GroupMember& member);
   void Left(const GroupMember& member);
   void StreamEnded(const StreamRef& stream);
@@ -80,18 +85,21 @@ class GroupFilters {
     Takers::Member member;
     std::string_view client_id;
     int64_t until_ms = 0;  // the filter counts until then, even if the member asks with another one
+    std::optional<Takers::Member> replaces = {};  // its filter ends at once
   };
   absl::StatusOr<uint64_t> Add(Subscription& subscription, const Wish& wish);
+  bool IsGuest(Subscription& subscription, const ReceiveCommand& command) const;
+  absl::StatusOr<uint64_t> AddGuest(Subscription& subscription, const Wish& wish);
+  // While the group has no member, the time of its filters begins anew. Returns whether it has none.
+  bool RenewIfIdle(Subscription& subscription);
   // Those that were there before the subscription.
   void AddEarlierMembers(Subscription& subscription);
   void AddPromised(Subscription& subscription, const Promise& promise, const Filter& filter);
   bool IsMember(const Promise& promise) const;
   void AddAnnounced(Subscription& subscription, const GroupMember& member, const GroupMember::Topic& topic);
   void EndUnused(Subscription& subscription);
-  // A member has left. The stored subscription must not name its filter for ever, even if no other one comes.
-  void EndInTime(Subscription& subscription);
-  // A client of the group has not asked this leader for messages of the topic.
-  bool HasSilentClient(Subscription& subscription) const;
+  // A client of the group has not asked this leader for messages of the topic. `taker` may be its filter.
+  bool HasSilentClient(Subscription& subscription, const Takers::Taker* taker = nullptr) const;
   // A taker has come, or those in `ended` have gone.
   void LookAgain(Subscription& subscription, std::vector<Takers::Taker> ended);
   void Reopen(Subscription& subscription, Takers::Taker& taker);
@@ -105,8 +113,7 @@ class GroupFilters {
   absl::AnyInvocable<void(Subscription&)> wake_, report_;
   FilterCache compiled_;
   absl::btree_map<Promise, Filter> promised_;  // for subscriptions that do not exist yet
-  absl::btree_set<uint64_t> swept_;            // ids of subscriptions with several takers, or an inherited one
-  absl::btree_set<std::pair<int64_t, uint64_t>> ending_;  // of others whose taker has no member: its end, and the id
+  absl::btree_set<uint64_t> swept_;            // ids of subscriptions with a taker that may end
 };
 
 }  // namespace fulmar::broker

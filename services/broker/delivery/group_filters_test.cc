@@ -221,6 +221,7 @@ TEST_F(GroupFiltersTest, OneFilterTooManyIsRefusedAndNoneIsForgotten) {
   EXPECT_THAT(Get(By("another", "tag1")), IsEmpty());
   EXPECT_THAT(Get(By("first", "a")), ElementsAre("a1"));
   scheduler.RunFor(absl::Minutes(3));
+  Pass(absl::Seconds(130), [&] { Get(By("last", "z")); });
   Put({"z1"});
   EXPECT_THAT(Get(By("last", "z")), ElementsAre("z1"));
 }

@@ -62,11 +62,15 @@ SubscribedQueue* MemberQueues::Find(const Group& group, const Queue& queue, cons
 
 absl::StatusOr<SubscribedQueue*> MemberQueues::Enter(Group& group, const QueueName& name, const ClientRef& client) {
   FULMAR_ASSIGN_OR_RETURN(SubscribedQueue* const queue, FindOrSubscribe(group, name, client));
-  if (outdated_.empty()) return queue;
-  const auto outdated = outdated_.extract(LentTo(group, name, client));
-  if (outdated.empty()) return queue;
+  const auto outdated = outdated_.empty() ? outdated_.end() : outdated_.find(LentTo(group, name, client));
+  if (outdated == outdated_.end()) {
+    if (queue->subscription.start_choice.is_open()) ChooseAsAnnounced(queue->subscription, client);
+    return queue;
+  }
+  const bool offsets_are_true = outdated->second.topic_id == queue->queue.id.topic_id && !HasChosenStart(*queue);
+  outdated_.erase(outdated);
   Loan& loan = loans_[KeyOf(*queue)];
-  if (outdated.mapped().topic_id == queue->queue.id.topic_id && !HasChosenStart(*queue)) {
+  if (offsets_are_true) {
     loan.given_to = queue->queue.counters.next;
     return queue;
   }
@@ -108,11 +112,7 @@ absl::StatusOr<SubscribedQueue*> MemberQueues::FindOrSubscribe(Group& group, con
     return NotAnnounced(group.definition.name);
   Topic& topic = *context_.state.FindTopic(name.topic);
   FULMAR_ASSIGN_OR_RETURN(Subscription* const subscription, delivery_.Enter(group, topic, client));
-  subscription->start_choice.NoteAskedByOffset();
-  for (const auto& each : subscription->queues()) {
-    if (!each->writes.is_worth_keeping() && ClientMayChooseStart(context_, group, topic, each->queue))
-      subscription->start_choice.Offer(each->queue.id.queue);
-  }
+  consumers_.OfferStart(*subscription);
   return &consumers_.QueueOf(*subscription, name.queue);
 }
 
@@ -123,17 +123,38 @@ bool MemberQueues::HasChosenStart(const SubscribedQueue& queue) const {
   return group.earliest_was_chosen || (stored != nullptr && stored->origin == index::SubscriptionOrigin::kOperator);
 }
 
-bool MemberQueues::IsUndecided(const SubscribedQueue& queue) const {
-  const Subscription& subscription = queue.subscription;
-  return subscription.start_choice.IsOpen(queue.queue.id.queue, context_.NowMs()) &&
-         !subscription.group->definition.earliest_was_chosen;
+// A member that gets no share of the queues asks for none, so "newest" counts from the first heartbeat with the topic.
+void MemberQueues::ChooseAsAnnounced(Subscription& place, const ClientRef& client) {
+  const GroupMember* const member = members_.Find(place.group_name(), client.client_id);
+  if (member == nullptr) return;
+  if (member->begins == GroupMember::Begins::kAtOldest) consumers_.KeepStart(place);
+  if (member->begins != GroupMember::Begins::kAtNewest) return;
+  const absl::Time announced = members_.SubscribesSince(place.group_name(), place.topic_name());
+  consumers_.ChooseStart(place, std::min(announced, place.start_choice.opened()));
 }
 
-void MemberQueues::Decide(SubscribedQueue& queue) {
-  Subscription& subscription = queue.subscription;
-  if (!subscription.start_choice.Close(queue.queue.id.queue) && queue.writes.is_worth_keeping()) return;
-  subscription.start_choice.CloseAllBy(In(kTimeToChoose));
-  changes_.Changed(queue);
+void MemberQueues::BeginAt(SubscribedQueue& queue, Loan* loan, const ClientRef& client, int64_t offset) {
+  Subscription& place = queue.subscription;
+  const bool was_asked = loan != nullptr && std::exchange(loan->chooses, false);
+  if (place.start_choice.is_open()) {
+    // A tool that saves an offset says nothing about the other queues.
+    const GroupMember* const member = members_.Find(place.group_name(), client.client_id);
+    const bool is_consumer = loan != nullptr || member != nullptr || client.remembers_offset;
+    const bool names_time = member != nullptr && member->begins == GroupMember::Begins::kAtTime;
+    const auto asked = names_time ? std::nullopt : std::optional(place.start_choice.opened());
+    consumers_.ChooseStart(
+        place, is_consumer ? StartBehindOffset(context_, queue.queue, offset, asked) : absl::InfinitePast());
+  }
+  // The member has looked up its start in each queue, and may have found a later message than the stored time does.
+  if (const int64_t own = std::min(offset, queue.queue.counters.next); was_asked && own > queue.progress.cursor()) {
+    queue.progress.MoveTo(own, index::Outcome::kSkipped);
+    changes_.Changed(queue);
+  }
+  KeepPlace(queue);
+}
+
+void MemberQueues::KeepPlace(SubscribedQueue& queue) {
+  if (!queue.writes.is_worth_keeping()) changes_.Changed(queue);
 }
 
 absl::StatusOr<int64_t> MemberQueues::Peek(const std::string& group, const QueueName& name, const ClientRef& client) {
@@ -142,12 +163,11 @@ absl::StatusOr<int64_t> MemberQueues::Peek(const std::string& group, const Queue
   const Group by_default{};
   const Group& its_group = known != nullptr ? *known : by_default;
   if (const SubscribedQueue* const own = Find(its_group, *queue, client); own != nullptr) {
-    if (IsUndecided(*own)) return NoOffset(group, name);
+    if (own->subscription.start_choice.is_open()) return NoOffset(group, name);
     return own->progress.cursor();
   }
   if (EachGetsAll(its_group)) return NotAnnounced(group);
-  if (ClientMayChooseStart(context_, its_group, *context_.state.FindTopic(name.topic), *queue))
-    return NoOffset(group, name);
+  if (ClientMayChooseStart(context_, its_group, *context_.state.FindTopic(name.topic))) return NoOffset(group, name);
   return StartOf(context_, its_group, *queue);
 }
 
@@ -157,11 +177,12 @@ absl::StatusOr<int64_t> MemberQueues::Take(Group& group, const QueueName& name, 
   loan.reader.clear();
   loan.given_to = std::max(loan.given_to, queue->progress.cursor());
   FULMAR_RETURN_IF_ERROR(Lend(*queue, loan, client, kSilence));
-  if (IsUndecided(*queue)) {
-    loan.given_to = INT64_MAX;  // it chooses
+  loan.chooses = queue->subscription.start_choice.is_open();
+  if (loan.chooses) {
+    loan.given_to = INT64_MAX;
     return NoOffset(group.definition.name, name);
   }
-  Decide(*queue);
+  KeepPlace(*queue);
   if (loan.fence) loan.fence->Inform(client.client_id, queue->progress.cursor());
   return loan.fetched_to = queue->progress.cursor();
 }
@@ -178,7 +199,7 @@ absl::StatusOr<bool> MemberQueues::Save(Group& group, const QueueName& name, con
   if (found != loans_.end()) FULMAR_RETURN_IF_ERROR(CheckFence(*queue, found->second, client, offset));
   if (IsFromElsewhere(*queue, client, offset)) return false;
   // Such a library means no seek: it is late, or another member has gone on meanwhile.
-  if (client.remembers_offset && place < cursor && !IsUndecided(*queue) && members_.MayHave(group)) return false;
+  if (client.remembers_offset && place < cursor && members_.MayHave(group)) return false;
   // Late words of a member whose queue has gone to receivers.
   if (!queue->loan.IsLent(context_) &&
       (queue->progress.flights() > 0 || (place < cursor && !clients_.MembersOf(group.definition.name).empty()))) {
@@ -195,10 +216,9 @@ absl::StatusOr<bool> MemberQueues::Save(Group& group, const QueueName& name, con
     if ((std::exchange(loan.saved, offset) == offset || offset == loan.stopped_at) && place < cursor) return false;
   }
   const bool is_first = !queue->writes.is_worth_keeping();
-  if (IsUndecided(*queue)) queue->progress.StartAt(place);
-  Decide(*queue);
-  if (place == cursor) return is_first;
-  if (place > cursor) {
+  BeginAt(*queue, found == loans_.end() ? nullptr : &found->second, client, offset);
+  if (place == queue->progress.cursor()) return is_first || place != cursor;
+  if (place > queue->progress.cursor()) {
     queue->progress.Commit(place);  // what receivers were done with above it stays done
     queue->subscription.activity.NoteSettlement(context_.NowMs());
   } else {
@@ -241,8 +261,7 @@ absl::StatusOr<std::optional<int64_t>> MemberQueues::Admit(const PullCommand& pu
   if (!pull.lacks_place && IsFromElsewhere(*own, pull.client, pull.offset)) Moved(*own);
   loan.given_to = std::max(loan.given_to, own->progress.cursor());
   FULMAR_RETURN_IF_ERROR(Lend(*own, loan, pull.client, pull.wait + kSilence));  // the answer sets the time anew
-  if (IsUndecided(*own)) own->progress.StartAt(std::min(pull.offset, queue.counters.next));
-  Decide(*own);
+  BeginAt(*own, &loan, pull.client, pull.offset);
   const int64_t cursor = own->progress.cursor();
   // Go also pulls without a place when it has forgotten its saved offsets. Its name may have changed since its last
   // pull.
@@ -507,10 +526,12 @@ void MemberQueues::Restore(const LentQueue& name, const LoanNote& note) {
 // ---- resets
 
 void MemberQueues::Moved(SubscribedQueue& queue) {
-  Decide(queue);
+  consumers_.KeepStart(queue.subscription);
+  KeepPlace(queue);
   if (!loans_.contains(KeyOf(queue)) && !members_.MayHave(*queue.subscription.group)) return;
   Loan& loan = loans_[KeyOf(queue)];
   loan.saved = -1;
+  loan.chooses = false;
   loan.fence.emplace(queue.progress.cursor());
   loan.fence_until_ms = In(GroupMembers::kSilence);
   loan.tell_at_ms = In(kPullsPause);

@@ -35,8 +35,6 @@ absl::StatusOr<Queue*> FindQueue(ShardContext& context, const std::string& topic
 class MemberQueues {
  public:
   static constexpr absl::Duration kWaitForReceivers = absl::Seconds(10), kSilence = absl::Seconds(15);
-  // From a group's first place in a topic until its members have taken all queues: three of their rebalances.
-  static constexpr absl::Duration kTimeToChoose = absl::Seconds(60);
 
   MemberQueues(ShardContext& context, Consumers& consumers, QueueChanges& changes, Delivery& delivery,
                const ClientTable& clients, GroupMembers& members, QueueLocks& locks)
@@ -117,6 +115,7 @@ class MemberQueues {
     absl::btree_map<std::string, LastAnswer> given_to_member;
     std::string client_id;           // who asked for the queue last
     int64_t until_ms = 0;            // it has the queue until then, even without a lock
+    bool chooses = false;            // the member was told that the group has no offset, and has not named one yet
     bool waits = false;              // for receivers to finish
     bool may_retake = false;         // it has given the queue up because of a reset, and is ready to take it again
     std::string reader;              // whose pulls go on from the group's place
@@ -141,8 +140,12 @@ class MemberQueues {
   bool HasChosenStart(const SubscribedQueue& queue) const;
   // Writes the loan's note if that has changed.
   void Note(const SubscribedQueue& queue, Loan& loan);
-  bool IsUndecided(const SubscribedQueue& queue) const;
-  void Decide(SubscribedQueue& queue);
+  // These two make the open choice of the group's start: by the member's heartbeat if that tells, or by its first
+  // offset.
+  void ChooseAsAnnounced(Subscription& place, const ClientRef& client);
+  void BeginAt(SubscribedQueue& queue, Loan* loan, const ClientRef& client, int64_t offset);
+  // The next leader must know where the group is in the queue.
+  void KeepPlace(SubscribedQueue& queue);
   bool ReceiversWork(const SubscribedQueue& queue) const;
   absl::Status Lend(SubscribedQueue& queue, Loan& loan, const ClientRef& client, absl::Duration time);
   // Lets receivers see until when the queue is not theirs.

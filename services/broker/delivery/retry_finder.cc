@@ -15,7 +15,7 @@ std::vector<uint64_t> TakersOf(const MessageView& message, Takers& takers) {
   std::vector<uint64_t> ids;
   if (takers.heard() < 2) return ids;
   for (const Takers::Taker& taker : takers.all()) {
-    if (!taker.unheard && taker.filter.Matches(message)) ids.push_back(taker.id);
+    if (taker.IsOfGroup() && taker.filter.Matches(message)) ids.push_back(taker.id);
   }
   return ids;
 }

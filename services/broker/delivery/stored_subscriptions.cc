@@ -4,7 +4,6 @@
 #include <tuple>
 
 #include "services/broker/base/slices.h"
-#include "services/broker/delivery/member_queues.h"
 #include "services/broker/groups/group_start.h"
 #include "services/common/monitoring/log.h"
 
@@ -20,8 +19,16 @@ index::SubscriptionOrigin OriginOf(const Subscription& place) {
   const auto was_stored = [](const auto& queue) { return queue->writes.ServiceHasAny(); };
   if (std::any_of(place.queues().begin(), place.queues().end(), was_stored))
     return index::SubscriptionOrigin::kEarlierProgress;
-  return place.start_choice.was_asked_by_offset() ? index::SubscriptionOrigin::kClassicClient
-                                                  : index::SubscriptionOrigin::kClient;
+  return place.start_choice.is_of_classic_client() ? index::SubscriptionOrigin::kClassicClient
+                                                   : index::SubscriptionOrigin::kClient;
+}
+
+// A start that a classic member has chosen is in the basis of the place, and so also in its progress.
+absl::Time FirstStartOf(const Subscription& place) {
+  const index::GroupDefinition& group = place.group->definition;
+  const bool may_be_chosen = group.from != index::StartFrom::kLatest && !place.queues().empty();
+  const std::optional<Basis> basis = may_be_chosen ? place.queues().first().basis.get() : std::nullopt;
+  return basis ? basis->start : index::StartOfSubscription(group);
 }
 
 // Replaces what `shard` has entered by the filters in `takers`, and drops what shards have entered that left the topic.
@@ -35,7 +42,8 @@ void EnterFilters(const std::string& shard, const index::TopicDefinition& topic,
     if (std::find(filter->shards.begin(), filter->shards.end(), shard) == filter->shards.end())
       filter->shards.insert(std::lower_bound(filter->shards.begin(), filter->shards.end(), shard), shard);
   }
-  std::erase_if(filters, [](const index::SubscribedFilter& filter) { return filter.shards.empty(); });
+  std::erase_if(filters,
+                [](const index::SubscribedFilter& filter) { return filter.shards.empty() && !filter.is_declared; });
 }
 
 }  // namespace
@@ -196,6 +204,7 @@ void StoredSubscriptions::Follow(const Id& id) {
   if (stored == nullptr) return;
   if (place == nullptr) place = GivePlace(pair, *stored);
   if (place == nullptr) return;
+  consumers_.ChooseStart(*place, stored->start);
   KeepToStart(*place, *stored);
   // A shard that was away may have heard of the group's progress elsewhere before it has heard of the subscription.
   if (stored->origin == index::SubscriptionOrigin::kOperator) SkipToStart(*place, stored->start);
@@ -223,10 +232,9 @@ void StoredSubscriptions::FollowForTwin(const Id& id) {
     Subscription* const known = consumers_.Find(id.group, own);
     Subscription* const place = known != nullptr ? known : GivePlace(pair, *stored);
     if (place == nullptr) continue;
+    consumers_.ChooseStart(*place, stored->start);
     KeepToStart(*place, *stored);
-    if (known != nullptr) continue;
-    place->start_choice.CloseAll();
-    SkipToStart(*place, stored->start);
+    if (known == nullptr) SkipToStart(*place, stored->start);
   }
 }
 
@@ -282,21 +290,8 @@ Subscription* StoredSubscriptions::GivePlace(const Pair& pair, const Definition&
     FULMAR_LOG_EVERY(absl::Seconds(10), kError, "subscription_without_place", {{"error", entered.status()}});
     return nullptr;
   }
-  Subscription& place = **entered;
-  // The client that has just begun on another shard is on its way here, with a starting point of its own.
-  const absl::Duration to_choose = stored.created + MemberQueues::kTimeToChoose - context_.env.clock.Now();
-  const bool client_chooses =
-      stored.origin == index::SubscriptionOrigin::kClassicClient && to_choose > absl::ZeroDuration();
-  if (client_chooses)
-    place.start_choice.CloseAllBy(context_.NowMs() +
-                                  absl::ToInt64Milliseconds(std::min(to_choose, MemberQueues::kTimeToChoose)));
-  for (const auto& queue : place.queues()) {
-    if (client_chooses && !queue->writes.is_worth_keeping() &&
-        ClientMayChooseStart(context_, *pair.group, *pair.topic, queue->queue))
-      place.start_choice.Offer(queue->queue.id.queue);
-    changes_.ChangedInBackground(*queue);
-  }
-  return &place;
+  for (const auto& queue : (*entered)->queues()) changes_.ChangedInBackground(*queue);
+  return *entered;
 }
 
 // ---- reporting
@@ -330,19 +325,19 @@ std::optional<StoredSubscriptions::Definition> StoredSubscriptions::Wanted(const
   Definition wanted;
   if (stored != nullptr && stored->group_created == group.created && (!stored->removed || place == nullptr)) {
     wanted = *stored;
-  } else if (place != nullptr) {
+  } else if (place != nullptr && !place->start_choice.is_open()) {
     wanted = {.group = group.name,
               .group_created = group.created,
               .topic = pair.topic->definition.name,
               .topic_id = id.topic_id,
               .version = stored == nullptr ? 0 : stored->version,
               .origin = OriginOf(*place),
-              .start = index::StartOfSubscription(group)};
+              .start = FirstStartOf(*place)};
   } else {
     return std::nullopt;
   }
   Takers* const takers = place == nullptr || place->instance != nullptr ? nullptr : &place->takers;
-  if (takers != nullptr && !takers->follows_stored) filters_.Follow(*place);  // or an earlier leader's filters would go
+  if (takers != nullptr) filters_.FollowOnce(*place);  // or an earlier leader's filters would go
   EnterFilters(context_.options.name, pair.topic->definition, takers, wanted.filters);
   if (is_lacking) work_->lacking.insert(id);
   if (!is_lacking && stored != nullptr && wanted == *stored) return std::nullopt;

@@ -49,7 +49,7 @@ class StoredSubscriptionsTest : public testing::Test, public MembersWorld {
   }
 };
 
-TEST_F(StoredSubscriptionsTest, TheFirstReceiveSubscribesAndItsFilterEndsAfterItsMember) {
+TEST_F(StoredSubscriptionsTest, TheFirstReceiveSubscribesAndItsFilterOutlastsItsMember) {
   Start();
   EXPECT_EQ(Stored(), std::nullopt);
   Get(By("a", "a"));
@@ -57,7 +57,9 @@ TEST_F(StoredSubscriptionsTest, TheFirstReceiveSubscribesAndItsFilterEndsAfterIt
   EXPECT_EQ(Stored().value().origin, index::SubscriptionOrigin::kClient);
 
   scheduler.RunFor(absl::Minutes(10));
-  EXPECT_THAT(Filters(), IsEmpty());
+  EXPECT_THAT(Filters(), ElementsAre("a@shard-a"));
+  PassWith("b", absl::Seconds(130));
+  EXPECT_THAT(Filters(), ElementsAre("b@shard-a"));
 }
 
 TEST_F(StoredSubscriptionsTest, ADeclaredOneCountsAsLagFromItsStart) {
@@ -236,21 +238,6 @@ TEST_F(StoredSubscriptionsTest, AMemberOfAnotherShardGetsWhatWaitedForIt) {
   PassWith("a", absl::Minutes(30));
   EXPECT_THAT(Get(By("b", "b")), ElementsAre("b1"));
   EXPECT_EQ(Row().lag, 0);
-}
-
-TEST_F(StoredSubscriptionsTest, AClassicGroupThatBeganElsewhereChoosesItsStartHereOnlyForAMinute) {
-  definitions.topics["t"].retention.messages = 2;
-  Start();
-  Put({"a1", "a2", "a3"});
-  scheduler.RunFor(absl::Minutes(5));  // only in a queue that has lost messages may clients choose
-  Store([](SubscriptionDefinition& it) { it.origin = index::SubscriptionOrigin::kClassicClient; });
-  Classic member{.id = "m", .filter = "*", .connection = 1};
-  Announce(member);
-  EXPECT_TRUE(absl::IsNotFound(Take(member))) << "so it would choose";
-
-  scheduler.RunFor(absl::Minutes(1));
-  ASSERT_TRUE(Take(member).ok());
-  EXPECT_THAT(Pull(member), ElementsAre("a2", "a3"));
 }
 
 TEST_F(StoredSubscriptionsTest, GroupsGoOnWhileTheOffsetServiceIsAway) {
@@ -536,7 +523,7 @@ TEST_F(StoredSubscriptionsTest, VersionAndCopiesOutlastTheSegmentsThatStoredThem
   definitions.format_version = kFirstFormatVersion;
   Start();
 
-  EXPECT_EQ(Status().format_version, kFormatWithSubscriptions);
+  EXPECT_EQ(Status().format_version, kNewestFormatVersion);
   EXPECT_THAT(Filters(), ElementsAre("b@shard-b"));
 }
 

@@ -8,11 +8,14 @@ namespace fulmar::broker {
 
 ClientRef ClientOf(const v2edge::CallInfo& call) {
   const v2edge::ClientTraits traits = v2edge::TraitsOf(call.language);
+  using Guest = ClientRef::Guest;
+  const Guest guest = call.guest.empty() ? Guest::kNo : call.guest == "consumes" ? Guest::kConsumes : Guest::kLooks;
   return {.client_id = std::string(call.client_id),
           .slow_heartbeat = traits.slow_heartbeat,
           .may_lack_stream = traits.may_lack_stream,
           .pauses_after_errors = traits.pauses_after_errors,
           .nonce = call.nonce,
+          .guest = guest,
           .quota = call.caller.quota()};
 }
 

@@ -138,7 +138,7 @@ absl::StatusOr<Subscription*> Consumers::Enter(Group& group, Topic& topic, const
     if (audits_are_on) subscription.Audit();
     if (when == Subscribes::kBefore && !subscription.queues().empty()) {
       subscription.activity.NoteReceive(context_.NowMs());
-      subscription.start_choice.CloseAll();
+      KeepStart(subscription);
       subscription.queues().first().writes.Keep();  // a group that has only waited so far counts after a restart, too
     }
     return &subscription;

@@ -36,6 +36,8 @@ class Consumers {
 
   // `added` is told of each new subscription, before it has its queues.
   void OnAdded(absl::AnyInvocable<void(Subscription&)> added) { on_added_ = std::move(added); }
+  // `chosen` is told of each subscription whose start was open, and is settled now.
+  void OnStartChosen(absl::AnyInvocable<void(Subscription&)> chosen) { on_start_chosen_ = std::move(chosen); }
   // `changed` is told of progress that must be written anew: that of a queue which has got its first message, or whose order has changed.
   void OnChanged(TopicChanges::Changed changed) { on_changed_ = std::move(changed); }
   TopicChanges& topic_changes() { return topic_changes_; }
@@ -57,6 +59,11 @@ class Consumers {
   // kElsewhere: it has read the topic on another shard.
   enum class Subscribes { kNow, kBefore, kElsewhere };
   absl::StatusOr<Subscription*> Enter(Group& group, Topic& topic, const ClientRef& client, Subscribes when = Subscribes::kNow);
+  // A classic member has just made this place. It may choose the start if ClientMayChooseStart() says so.
+  void OfferStart(Subscription& place);
+  // Both end such a choice, and do nothing without one: all queues begin at `start`, or where the group's definition says.
+  void ChooseStart(Subscription& place, absl::Time start);
+  void KeepStart(Subscription& place) { ChooseStart(place, absl::InfinitePast()); }
   // Made at the group's first contact with the topic, at the start that the group's definition names; an instance starts
   // at the latest.
   Subscription& Ensure(Group& group, Topic& topic, BroadcastInstances::Instance* instance = nullptr, Subscribes when = Subscribes::kNow);
@@ -245,7 +252,7 @@ class Consumers {
   ShardContext& context_;
   const ClientTable& clients_;
   absl::AnyInvocable<void(SubscribedQueue&)> on_restored_;
-  absl::AnyInvocable<void(Subscription&)> on_added_ = [](Subscription&) {};
+  absl::AnyInvocable<void(Subscription&)> on_added_ = [](Subscription&) {}, on_start_chosen_ = [](Subscription&) {};
   TopicChanges::Changed on_changed_ = [](SubscribedQueue&, ProgressWrite) {};
   absl::AnyInvocable<void(Ended)> on_ended_ = [](const Ended&) {};
   TopicChanges topic_changes_{context_, *this, on_changed_};

@@ -60,14 +60,19 @@ const GroupMember* GroupMembers::Find(std::string_view group, std::string_view c
 }
 
 bool GroupMembers::Subscribes(std::string_view group, std::string_view topic) const {
+  return SubscribesSince(group, topic) != absl::InfiniteFuture();
+}
+
+absl::Time GroupMembers::SubscribesSince(std::string_view group, std::string_view topic) const {
+  absl::Time since = absl::InfiniteFuture();
   const auto found = groups_.find(group);
-  if (found == groups_.end()) return false;
+  if (found == groups_.end()) return since;
   for (const auto& [client_id, entry] : found->second.members) {
     for (const GroupMember::Topic& subscribed : entry.member.topics) {
-      if (subscribed.name == topic) return true;
+      if (subscribed.name == topic) since = std::min(since, entry.has_topics_since);
     }
   }
-  return false;
+  return since;
 }
 
 bool GroupMembers::AllTopicsHaveReceivers(const std::string& name, const OfGroup& group) const {
@@ -110,6 +115,7 @@ void GroupMembers::Join(GroupMember member) {
   known.member = std::move(member);
   known.heard_ms = std::max<int64_t>(context_.NowMs(), 1);
   if (!changed) return;
+  known.has_topics_since = context_.env.clock.Now();
   group.others = FindOthers(name)[name];
   Tell(name);
 }

@@ -62,6 +62,8 @@ class GroupMembers {
   bool MayHave(const Group& group) const;
   bool IsNewTo(const Group& group) const;
   bool Subscribes(std::string_view group, std::string_view topic) const;
+  // Since when the first of the present members has named the topic. Infinite future: none does.
+  absl::Time SubscribesSince(std::string_view group, std::string_view topic) const;
   // This leader is too new to give a list of the group.
   bool Gathers(std::string_view group) const;
   // Null: it is no member.
@@ -74,6 +76,7 @@ class GroupMembers {
   struct Entry {
     GroupMember member;
     int64_t heard_ms = 0;
+    absl::Time has_topics_since;
     std::optional<GroupMember> twin;  // an older connection with the same id that still sends heartbeats
     int64_t twin_heard_ms = 0;
   };

@@ -46,18 +46,31 @@ int64_t StartOf(const ShardContext& context, absl::Time start, const Queue& queu
   return std::max(first, queue.doomed_below);
 }
 
-bool ClientMayChooseStart(const ShardContext& context, const Group& group, const Topic& topic, const Queue& queue) {
+bool ClientMayChooseStart(const ShardContext& context, const Group& group, const Topic& topic) {
   if (group.definition.from == index::StartFrom::kLatest || group.definition.earliest_was_chosen) return false;
   if (group.definition.mode == index::ConsumeMode::kBroadcast) return false;
   if (topic.definition.retention.latest_of_key || topic.definition.name.starts_with(index::kRetryPrefix)) return false;
-  const auto* const stored = context.state.subscriptions().FindLive(group.definition, queue.id.topic_id);
-  if (stored != nullptr && stored->created < context.leads_since) return false;
+  if (context.state.subscriptions().FindLive(group.definition, topic.definition.topic_id) != nullptr) return false;
   if (context.conflicts.contains(topic.definition.name)) return false;
-  // While a topic moves, the group may have its place on another shard.
-  if (!topic.definition.closed.empty() &&
-      FirstStoredSince(context, group.definition.created, queue) == queue.counters.min)
-    return false;
-  return !IsYoung(context, queue);
+  return std::ranges::any_of(topic.queues, [&](const Queue* queue) {
+    // While a topic moves, the group may have its place on another shard.
+    if (!topic.definition.closed.empty() &&
+        FirstStoredSince(context, group.definition.created, *queue) == queue->counters.min)
+      return false;
+    return !IsYoung(context, *queue);
+  });
+}
+
+absl::Time StartBehindOffset(const ShardContext& context, const Queue& queue, int64_t offset,
+                             std::optional<absl::Time> asked) {
+  // Clients say 0 for the oldest message, even where that is also the end of the queue.
+  if (asked && offset > 0 && offset >= FirstStoredSince(context, *asked, queue)) return *asked;
+  const int64_t before = std::min(offset, queue.counters.next) - 1;
+  if (before < queue.counters.min) return absl::InfinitePast();
+  const absl::StatusOr<std::vector<index::QueueEntry>> entry =
+      context.state.index().Read(queue.id, before, before + 1, 1);
+  if (!entry.ok() || entry->empty()) return absl::InfinitePast();
+  return absl::FromUnixMillis(entry->front().store_time_ms + 1);
 }
 
 absl::StatusOr<int64_t> ResetTarget(const ShardContext& context, const Queue& queue, const ResetOffset& reset) {

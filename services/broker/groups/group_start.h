@@ -32,10 +32,15 @@ int64_t StartOf(const ShardContext& context, const Group& group, const Queue& qu
 int64_t StartOf(const ShardContext& context, absl::Time start, const Queue& queue);
 
 // Whether a client that has a starting point of its own, as classic clients do, may use that instead of StartOf().
-// It may not if the group's start was chosen, if the topic holds a state or the group's retries, or if the queue is
-// young: a consumer that is started for the first time gets what was sent just before. Nor if the group may have had
-// a place here that the offset service has lost, or could not keep.
-bool ClientMayChooseStart(const ShardContext& context, const Group& group, const Topic& topic, const Queue& queue);
+// It may not if the subscription exists or the group's start was chosen, if the topic holds a state or the group's
+// retries, or if all its queues are young: a consumer that is started for the first time gets what was sent just
+// before. Nor if the group may have had a place here that the offset service has lost, or could not keep.
+bool ClientMayChooseStart(const ShardContext& context, const Group& group, const Topic& topic);
+
+// The start for all queues that follows from the offset which a client has chosen in one of them. It is `asked` if the
+// client wants nothing that was stored before then. In doubt, it is earlier than the client meant.
+absl::Time StartBehindOffset(const ShardContext& context, const Queue& queue, int64_t offset,
+                             std::optional<absl::Time> asked);
 
 // Errors: those of the index.
 absl::StatusOr<int64_t> ResetTarget(const ShardContext& context, const Queue& queue, const ResetOffset& reset);

@@ -15,10 +15,12 @@ namespace {
 constexpr const char* kRestored = "the shard was restored, and skips nothing until all clients of the group have asked";
 
 // Of a filter that has no member here.
-const char* WhyItCounts(const Takers::Taker& taker) {
+const char* WhyItCounts(const Takers::Taker& taker, bool is_declared) {
+  if (is_declared) return "it was declared, and counts until `fulmarctl subscription update` replaces it";
   if (!taker.here) return "its member has lately asked only other shards";
   if (taker.inherited_until_ms > 0) return "its member has left, or has not asked this shard's leader yet";
-  return "its member has left this shard; its messages wait two minutes for another one";
+  return "its member has left this shard; its messages wait two minutes for another one, or until "
+         "`fulmarctl subscription update` ends it";
 }
 
 // The ids of clients, by what they ask for.
@@ -40,8 +42,9 @@ void AddDifference(std::string_view what, const Camps& camps, std::vector<std::s
 void AddFiltersWithoutMember(Takers& takers, Camps& filters) {
   const bool may_skip = takers.MaySkip();
   for (const Takers::Taker& taker : takers.all()) {
-    if (!taker.unheard) {
-      filters.try_emplace(absl::StrCat("'", taker.filter.ToString(), "'"), std::set<std::string>{WhyItCounts(taker)});
+    if (taker.IsOfGroup()) {
+      filters.try_emplace(absl::StrCat("'", taker.filter.ToString(), "'"),
+                          std::set<std::string>{WhyItCounts(taker, takers.IsDeclared(taker.filter))});
     } else if (may_skip && taker.inherited_until_ms > 0) {
       filters["perhaps others"].insert(kRestored);
     }
@@ -94,6 +97,25 @@ std::vector<std::string> DifferencesOf(const Group& group, Consumers& consumers,
     AddDifference(absl::StrCat("filters in ", subscription.topic_name()), filters, differences);
   });
   return differences;
+}
+
+std::vector<std::pair<std::string, std::string>> ReadersOf(const Group& group, Consumers& consumers,
+                                                           const GroupMembers& members, const ClientTable& clients) {
+  using Kind = Takers::Member::Kind;
+  std::set<std::pair<std::string, std::string>> readers;
+  members.ForEachOf(group.definition.name, [&](const GroupMember& member) {
+    for (const GroupMember::Topic& topic : member.topics) readers.emplace(topic.name, member.client.client_id);
+  });
+  consumers.ForEachOfGroup(group.definition.name, [&](Subscription& subscription) {
+    for (const Takers::Taker& taker : subscription.takers.all()) {
+      for (const Takers::Member& member : taker.members) {
+        const std::string id =
+            clients.IdOf(member.kind == Kind::kReceiver ? member.client : clients.NumberOf(member.client));
+        if (!id.empty()) readers.emplace(subscription.topic_name(), id);
+      }
+    }
+  });
+  return {readers.begin(), readers.end()};
 }
 
 }  // namespace fulmar::broker

@@ -3,6 +3,7 @@
 
 #include <cstdint>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "absl/container/btree_map.h"
@@ -16,6 +17,10 @@ namespace fulmar::broker {
 std::vector<std::string> DifferencesOf(const Group& group, Consumers& consumers, const GroupMembers& members,
                                        const ClientTable& clients,
                                        const absl::btree_map<uint64_t, std::string>& client_ids);
+
+// Each topic that a connected member asks for, with that member's id. Sorted.
+std::vector<std::pair<std::string, std::string>> ReadersOf(const Group& group, Consumers& consumers,
+                                                           const GroupMembers& members, const ClientTable& clients);
 
 }  // namespace fulmar::broker
 

@@ -6,7 +6,7 @@ void OrphanedFilters::Keep(const std::string& group, const std::string& topic, T
   Kept kept{.since_ms = context_.NowMs(), .filters = {}};
   for (const Takers::Taker& taker : takers.all()) {
     const bool may_have_member = !taker.members.empty() || taker.elsewhere || taker.inherited_until_ms > kept.since_ms;
-    if (may_have_member && !taker.unheard) kept.filters.emplace_back(taker.filter, taker.max_bytes);
+    if (may_have_member && taker.IsOfGroup()) kept.filters.emplace_back(taker.filter, taker.max_bytes);
   }
   if (kept.filters.empty()) return;
   ForgetOld();
@@ -20,10 +20,9 @@ void OrphanedFilters::GiveTo(const std::string& group, const std::string& topic,
   const auto found = kept_.extract({group, topic});
   if (found.empty() || found.mapped().since_ms < OldestMs()) return;
   const Kept& kept = found.mapped();
-  for (const auto& [filter, max_bytes] : kept.filters) {
-    takers.Remember(filter, max_bytes, context_.NowMs() + absl::ToInt64Milliseconds(context_.options.filter_memory),
-                    kept.since_ms + absl::ToInt64Milliseconds(context_.options.auto_renew_limit));
-  }
+  const int64_t at_most_until_ms = kept.since_ms + absl::ToInt64Milliseconds(context_.options.auto_renew_limit);
+  for (const auto& [filter, max_bytes] : kept.filters)
+    takers.Remember(filter, max_bytes, /*until_ms=*/0, at_most_until_ms).is_revoked = true;
 }
 
 int64_t OrphanedFilters::OldestMs() const {

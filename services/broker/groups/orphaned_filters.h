@@ -14,8 +14,8 @@
 namespace fulmar::broker {
 
 // The filters of members whose subscription, group or topic was deleted under them. The first member to ask again
-// makes all of that anew, and must not skip the messages of one that is still busy. They count as those of an earlier
-// leader do: while a connected client of the group has not asked, up to ShardOptions::auto_renew_limit.
+// makes all of that anew, and must not skip the messages of one that is still busy. They count only while a
+// connected client of the group has not asked, up to ShardOptions::auto_renew_limit.
 // Leader only. Crash: they are gone.
 class OrphanedFilters {
  public:

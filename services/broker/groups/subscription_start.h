@@ -6,14 +6,14 @@
 #include <optional>
 #include <utility>
 
-#include "absl/container/btree_set.h"
 #include "absl/time/time.h"
 #include "services/broker/groups/group_start.h"
 
 // What is known, and what is still open, about where a group starts in a topic. The rules are in group_start.h.
 namespace fulmar::broker {
 
-// The stored subscription for which a group's progress in one queue was made. Only StoredSubscriptions changes it.
+// The stored subscription for which a group's progress in one queue was made. StoredSubscriptions changes it, and
+// Consumers when a member chooses the start.
 //
 // The queue has offered the group every message that was stored since the start of its basis. The generation never
 // goes back. A client of a broadcast group has no basis, nor has progress of earlier versions until it has met its
@@ -26,6 +26,7 @@ class QueueBasis {
   const std::optional<Basis>& get() const { return basis_; }
 
  private:
+  friend class Consumers;
   friend class StoredSubscriptions;
 
   struct Followed {
@@ -66,34 +67,22 @@ class StartWait {
   bool is_waiting_ = false;
 };
 
-// The queues in which a member that reads by offset may still choose where its group starts. MemberQueues offers the
-// choice and takes it; StoredSubscriptions offers it for a member that has begun on another shard.
-// A member that pops chooses with its first receive, in Delivery.
+// Whether a classic member has yet to say where its group starts. Only Consumers changes it (chosen_starts.cc).
 //
-// The time for all choices is limited once one is made. The first receive ends them all.
+// The choice opens when the group gets its place or never, and is made once, for all queues. Until then, nothing is
+// delivered, and the subscription is not reported to the offset service.
 class StartChoice {
  public:
-  bool IsOpen(int32_t queue, int64_t now_ms) const { return open_.contains(queue) && now_ms < until_ms_; }
-  // Whether such a member has asked for the group's place here.
-  bool was_asked_by_offset() const { return was_asked_by_offset_; }
-
-  // Any rule may say that the group starts where it is.
-  void CloseAll() { open_.clear(); }
+  bool is_open() const { return opened_.has_value(); }
+  absl::Time opened() const { return opened_.value_or(absl::InfinitePast()); }
+  // Whether such a member has made the place.
+  bool is_of_classic_client() const { return is_of_classic_client_; }
 
  private:
-  friend class Delivery;
-  friend class MemberQueues;
-  friend class StoredSubscriptions;
+  friend class Consumers;
 
-  void NoteAskedByOffset() { was_asked_by_offset_ = true; }
-  void Offer(int32_t queue) { open_.insert(queue); }
-  // Returns whether the choice had been offered.
-  bool Close(int32_t queue) { return open_.erase(queue) > 0; }
-  void CloseAllBy(int64_t until_ms) { until_ms_ = std::min(until_ms_, until_ms); }
-
-  absl::btree_set<int32_t> open_;
-  int64_t until_ms_ = INT64_MAX;
-  bool was_asked_by_offset_ = false;
+  std::optional<absl::Time> opened_;
+  bool is_of_classic_client_ = false;
 };
 
 }  // namespace fulmar::broker

@@ -7,7 +7,7 @@ namespace {
 
 // Stopping holds up the whole queue. After each change of leader, that would be too much for the few filters that the
 // progress may lack.
-bool StopsPulls(const Takers::Taker& taker) { return !taker.unheard || (taker.of_other_shard && !taker.is_stored); }
+bool StopsPulls(const Takers::Taker& taker) { return taker.IsOfGroup() || (taker.of_other_shard && !taker.is_stored); }
 
 bool IsOfOtherShard(const Takers::Taker& taker) { return taker.of_other_shard; }
 
@@ -20,14 +20,45 @@ Takers::Taker* Takers::Find(uint64_t id) {
 
 Takers::Taker* Takers::Find(const Filter& filter, uint64_t max_bytes) {
   const auto found = std::find_if(takers_.begin(), takers_.end(), [&](const Taker& taker) {
-    return !taker.unheard && taker.max_bytes == max_bytes && taker.filter == filter;
+    return taker.IsOfGroup() && taker.max_bytes == max_bytes && taker.filter == filter;
   });
   return found == takers_.end() ? nullptr : &*found;
 }
 
 Takers::Taker& Takers::Add(const Filter& filter, uint64_t max_bytes) {
-  changed_here = true;
+  changed_here_ = true;
   return takers_.emplace_back(Taker{.id = ++last_id_, .filter = filter, .max_bytes = max_bytes});
+}
+
+Takers::Taker* Takers::FindOrAddGuest(const Filter& filter, uint64_t max_bytes) {
+  size_t guests = 0;
+  for (Taker& taker : takers_) {
+    if (taker.is_guest && taker.max_bytes == max_bytes && taker.filter == filter) return &taker;
+    guests += taker.is_guest ? 1 : 0;
+  }
+  if (guests >= kMaxTakers) return nullptr;
+  return &takers_.emplace_back(Taker{.id = ++last_id_, .filter = filter, .max_bytes = max_bytes, .is_guest = true});
+}
+
+bool Takers::HasMember(int64_t now_ms) const {
+  return std::ranges::any_of(takers_, [](const Taker& taker) { return !taker.members.empty(); }) ||
+         now_ms < read_until_ms_;
+}
+
+void Takers::Declare(std::vector<Filter> filters) {
+  declared_ = std::move(filters);
+  for (const Filter& filter : declared_) {
+    const auto has_it = [&filter](const Taker& taker) { return taker.IsOfGroup() && taker.filter == filter; };
+    if (std::ranges::none_of(takers_, has_it)) Add(filter, 0).here = false;
+  }
+}
+
+void Takers::RevokeAll() {
+  for (Taker& taker : takers_) {
+    if (taker.is_guest) continue;
+    taker.is_revoked = taker.IsOfGroup() && !IsDeclared(taker.filter);
+    taker.until_ms = taker.inherited_until_ms = 0;
+  }
 }
 
 bool Takers::MaySkip() const {
@@ -36,7 +67,8 @@ bool Takers::MaySkip() const {
 
 void Takers::Join(Taker& taker, const Member& member) {
   if (!taker.members.insert(member).second) return;
-  if (!std::exchange(taker.here, true)) changed_here = true;
+  taker.is_revoked = false;
+  if (!std::exchange(taker.here, true)) changed_here_ = true;
   for (Taker& other : takers_) {
     if (&other != &taker) other.members.erase(member);
   }
@@ -44,21 +76,33 @@ void Takers::Join(Taker& taker, const Member& member) {
 
 void Takers::Leave(const Member& member, int64_t until_ms) {
   for (Taker& taker : takers_) {
-    if (taker.members.erase(member) > 0) taker.until_ms = std::max(taker.until_ms, until_ms);
+    if (taker.members.erase(member) > 0) taker.CountUntil(until_ms);
   }
 }
 
 void Takers::LeaveIf(absl::FunctionRef<bool(const Member&)> has_left, int64_t until_ms) {
   for (Taker& taker : takers_) {
-    if (absl::erase_if(taker.members, has_left) > 0) taker.until_ms = std::max(taker.until_ms, until_ms);
+    if (absl::erase_if(taker.members, has_left) > 0) taker.CountUntil(until_ms);
   }
+}
+
+bool Takers::IsKept(const Taker& taker, int64_t now_ms) const {
+  if (taker.unheard) {  // a guest skips nothing while nobody is there to object
+    const auto may_decline = [](const Taker& other) { return other.is_guest && !other.filter.takes_all(); };
+    return !HasMember(now_ms) && std::ranges::any_of(takers_, may_decline);
+  }
+  const auto stands_in = [&taker](const Taker& other) {
+    return &other != &taker && other.IsOfGroup() && other.filter == taker.filter;
+  };
+  return taker.elsewhere || (!taker.is_guest && IsDeclared(taker.filter) && std::ranges::none_of(takers_, stands_in));
 }
 
 std::vector<Takers::Taker> Takers::RemoveEnded(int64_t now_ms) {
   std::vector<Taker> ended;
   for (auto it = takers_.begin(); it != takers_.end();) {
-    if (it->IsOver(now_ms) && std::exchange(it->here, false) && !it->unheard) has_ended_one = changed_here = true;
-    if (!it->here && !it->elsewhere) {
+    const bool is_over = it->members.empty() && it->until_ms <= now_ms;
+    if (is_over && it->IsOfGroup() && std::exchange(it->here, false)) has_ended_one_ = changed_here_ = true;
+    if ((is_over || !it->here) && !IsKept(*it, now_ms)) {
       ended.push_back(std::move(*it));
       it = takers_.erase(it);
     } else {
@@ -76,11 +120,13 @@ void Takers::ExpectOthers(From from, int64_t until_ms) {
   taker.until_ms = std::max(taker.until_ms, until_ms);
 }
 
-void Takers::Remember(const Filter& filter, uint64_t max_bytes, int64_t until_ms, int64_t inherited_until_ms) {
-  if (Find(filter, max_bytes) != nullptr) return;
+Takers::Taker& Takers::Remember(const Filter& filter, uint64_t max_bytes, int64_t until_ms,
+                                int64_t inherited_until_ms) {
+  if (Taker* const known = Find(filter, max_bytes); known != nullptr) return *known;
   Taker& taker = Add(filter, max_bytes);
   taker.until_ms = until_ms;
   taker.inherited_until_ms = inherited_until_ms;
+  return taker;
 }
 
 void Takers::KnowOtherShards() {
@@ -90,7 +136,7 @@ void Takers::KnowOtherShards() {
 std::vector<index::MemberWish> Takers::WishesHere() const {
   std::vector<index::MemberWish> wishes;
   for (const Taker& taker : takers_) {
-    if (taker.unheard || !taker.here) continue;
+    if (!taker.IsOfGroup() || !taker.here) continue;
     wishes.push_back({.sql = taker.filter.kind() == FilterKind::kSql,
                       .expression = taker.filter.ToString(),
                       .max_bytes = taker.max_bytes});
@@ -98,10 +144,15 @@ std::vector<index::MemberWish> Takers::WishesHere() const {
   return wishes;
 }
 
-std::vector<Takers::Taker*> Takers::Others(uint64_t id, const Message& message) {
+std::vector<Takers::Taker*> Takers::Others(uint64_t id, const Message& message, int64_t now_ms) {
+  // What waits only for the unheard taker costs no memory, and a guest may pass over a whole backlog.
+  const Taker* const own = Find(id);
+  const bool is_alone = own != nullptr && own->is_guest && !own->filter.takes_all() && !HasMember(now_ms) &&
+                        std::ranges::any_of(takers_, &Taker::unheard);
   std::vector<Taker*> others;
   for (Taker& taker : takers_) {
-    if (taker.id != id && taker.MayTake(message)) others.push_back(&taker);
+    const bool counts = is_alone ? taker.unheard : taker.id != id && !taker.is_guest;
+    if (counts && taker.MayTake(message)) others.push_back(&taker);
   }
   return others;
 }
@@ -121,19 +172,19 @@ bool Takers::MustStop(const Filter* own, const Message& message) const {
   }
   if (std::any_of(takers_.begin(), takers_.end(), IsOfOtherShard)) return true;
   const auto taking = std::count_if(takers_.begin(), takers_.end(),
-                                    [&](const Taker& taker) { return !taker.unheard && taker.MayTake(message); });
+                                    [&](const Taker& taker) { return taker.IsOfGroup() && taker.MayTake(message); });
   return taking > 0 && static_cast<size_t>(taking) < heard();
 }
 
 bool Takers::AllRefuse(const Message& message) const {
   return heard() > 0 && std::none_of(takers_.begin(), takers_.end(), [&](const Taker& taker) {
-           return !taker.unheard && (taker.filter.kind() == FilterKind::kSql || taker.MayTake(message));
+           return taker.IsOfGroup() && (taker.filter.kind() == FilterKind::kSql || taker.MayTake(message));
          });
 }
 
 size_t Takers::heard() const {
   return static_cast<size_t>(
-      std::count_if(takers_.begin(), takers_.end(), [](const Taker& taker) { return !taker.unheard; }));
+      std::count_if(takers_.begin(), takers_.end(), [](const Taker& taker) { return taker.IsOfGroup(); }));
 }
 
 }  // namespace fulmar::broker

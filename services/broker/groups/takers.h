@@ -1,15 +1,18 @@
 #ifndef FULMAR_BROKER_TAKERS_H_
 #define FULMAR_BROKER_TAKERS_H_
 
+#include <algorithm>
 #include <compare>
 #include <cstddef>
 #include <cstdint>
+#include <optional>
 #include <utility>
 #include <vector>
 
 #include "absl/container/btree_map.h"
 #include "absl/container/btree_set.h"
 #include "absl/functional/function_ref.h"
+#include "absl/time/time.h"
 #include "services/broker/filter/filter.h"
 #include "services/index/progress.h"
 
@@ -19,10 +22,11 @@ namespace fulmar::broker {
 // out with another filter, or when some clients cannot receive large messages, they do not. A message that one member
 // does not take is then left for the others.
 //
-// A *taker* stands for all members that ask for the same. It counts until it is removed, which GroupFilters does some
-// time after its last member has gone. Progress says which takers there are if there are several, so a new leader
-// knows them. For a short time, one *unheard* taker stands for all members that the leader may not know of. Pure data.
-// Times are milliseconds of the steady clock.
+// A *taker* stands for all members that ask for the same. It counts until it is removed, which GroupFilters does once
+// other members have run for some time without it. Progress says which takers there are if there are several, so a new
+// leader knows them. For a short time, one *unheard* taker stands for all members that the leader may not know of.
+// A *guest's* taker has no member, and no message is kept for it. Pure data. Times are milliseconds of the steady
+// clock.
 class Takers {
  public:
   // How a message looks to those who may take it.
@@ -47,15 +51,22 @@ class Takers {
     bool unheard = false;         // stands for members of which the leader has not heard
     bool of_other_shard = false;  // these members are on their way from another shard
     bool is_stored = false;       // with that: the stored subscription has their filters
-    bool here = true;             // this shard has a member with it, or had one lately
-    bool elsewhere = false;       // the stored subscription says that of another shard
-    int64_t until_ms = 0;         // it counts until then, even without members
+    bool is_guest = false;
+    // It ends as soon as no client can have it, because an operator has ended it or has deleted its subscription.
+    bool is_revoked = false;
+    bool here = true;        // this shard has a member with it, or had one lately
+    bool elsewhere = false;  // the stored subscription says that of another shard
+    int64_t until_ms = 0;    // it counts until then, even without members
     // It is of an earlier leader. Until then, any client that has not asked this one may be its member.
     int64_t inherited_until_ms = 0;
     absl::btree_set<Member> members = {};
     absl::btree_map<Place, uint32_t> left = {};  // what others left for it, with the hold by which they did
 
-    bool IsOver(int64_t now_ms) const { return members.empty() && until_ms <= now_ms; }
+    // It is one of the subscription's filters.
+    bool IsOfGroup() const { return !unheard && !is_guest; }
+    // Its time runs only while the group has members.
+    bool Lasts() const { return IsOfGroup() && !is_revoked; }
+    void CountUntil(int64_t ms) { until_ms = is_revoked ? until_ms : std::max(until_ms, ms); }
     bool TakesSize(uint64_t bytes) const { return max_bytes == 0 || bytes <= max_bytes; }
     bool MayTake(const Message& message) const {
       if (unheard || filter.takes_all()) return TakesSize(message.bytes);
@@ -70,6 +81,13 @@ class Takers {
   Taker* Find(uint64_t id);
   Taker* Find(const Filter& filter, uint64_t max_bytes);
   Taker& Add(const Filter& filter, uint64_t max_bytes);
+  // Null: there are too many guests.
+  Taker* FindOrAddGuest(const Filter& filter, uint64_t max_bytes);
+  // Whether somebody other than a guest reads the topic now.
+  bool HasMember(int64_t now_ms) const;
+  // A client that is no known member reads by offset.
+  void NoteReader(int64_t until_ms) { read_until_ms_ = std::max(read_until_ms_, until_ms); }
+  bool IsDeclared(const Filter& filter) const { return std::ranges::count(declared_, filter) > 0; }
   // Whether some taker has a filter that does not take every message.
   bool MaySkip() const;
   // The member belongs to this taker from now on, and to no other.
@@ -84,7 +102,7 @@ class Takers {
   enum class From { kEarlierLeader, kOtherShard };
   void ExpectOthers(From from, int64_t until_ms);
   // An earlier leader knew of a member that asked for this.
-  void Remember(const Filter& filter, uint64_t max_bytes, int64_t until_ms, int64_t inherited_until_ms);
+  Taker& Remember(const Filter& filter, uint64_t max_bytes, int64_t until_ms, int64_t inherited_until_ms);
 
   // The stored subscription says what the members on other shards ask for, so pulls with a known filter need not
   // stop for them.
@@ -92,15 +110,15 @@ class Takers {
   // What the members here ask for.
   std::vector<index::MemberWish> WishesHere() const;
 
-  // The others that may take the message.
-  std::vector<Taker*> Others(uint64_t id, const Message& message);
+  // The others for which a message has to wait that the taker `id` does not take.
+  std::vector<Taker*> Others(uint64_t id, const Message& message, int64_t now_ms);
   // For a member that reads by offset, and can only stop in front of a message that is for others. `own`: its filter;
   // null if that is one of the known ones, but nobody knows which.
   bool MayHaveToStop(const Filter* own) const;
   bool MustStop(const Filter* own, const Message& message) const;
   // All known filters are tags, which classic clients check themselves, and none takes the message.
   bool AllRefuse(const Message& message) const;
-  // Those that are known to be there.
+  // The number of the subscription's filters.
   size_t heard() const;
   // Changes whenever a taker is added or removed.
   uint64_t version() const { return 2 * uint64_t{last_id_} - takers_.size(); }
@@ -114,12 +132,23 @@ class Takers {
   }
   std::vector<Taker>& all() { return takers_; }
 
-  bool has_earlier_members = false;  // those that were there before the subscription have been added
-  bool follows_stored = false;       // the same for the filters of the stored subscription
-  bool has_ended_one = false;        // so what is stored for this shard may be outdated
-  bool changed_here = false;         // WishesHere() has changed since somebody cleared this
-
  private:
+  friend class GroupFilters;
+
+  // These count whether or not a member has them. Each has at least one taker.
+  void Declare(std::vector<Filter> filters);
+  // An operator has set the filters, so all present takers end with their members.
+  void RevokeAll();
+  // The taker goes on counting, although its time is over.
+  bool IsKept(const Taker& taker, int64_t now_ms) const;
+
+  bool has_earlier_members_ = false;       // those that were there before the subscription have been added
+  bool follows_stored_ = false;            // the same for the filters of the stored subscription
+  bool has_ended_one_ = false;             // so what is stored for this shard may be outdated
+  bool changed_here_ = false;              // WishesHere() has changed since GroupFilters has reported it
+  std::optional<absl::Time> filters_set_;  // as the stored subscription last said
+  int64_t read_until_ms_ = INT64_MIN;
+  std::vector<Filter> declared_;
   std::vector<Taker> takers_;  // in the order of their coming
   uint32_t last_id_ = 0;
 };

@@ -22,12 +22,22 @@ bool MayFilterInPulls(const Session& session, const ConsumerGroup& group) {
          std::none_of(group.subscriptions.begin(), group.subscriptions.end(), has_version);
 }
 
+// Pull consumers name the default in their heartbeats, whatever they do.
+broker::GroupMember::Begins WhereItBegins(const ConsumerGroup& group) {
+  using Begins = broker::GroupMember::Begins;
+  if (group.from == "CONSUME_FROM_TIMESTAMP") return Begins::kAtTime;
+  if (group.from == "CONSUME_FROM_FIRST_OFFSET") return Begins::kAtOldest;
+  const bool is_push = group.type == "CONSUME_PASSIVELY";
+  return is_push && group.from == "CONSUME_FROM_LAST_OFFSET" ? Begins::kAtNewest : Begins::kUnknown;
+}
+
 broker::GroupMember MemberOf(const Session& session, const ConsumerGroup& group, uint64_t connection) {
   broker::GroupMember member{.client = session.client(), .group = group.name, .connection = connection, .topics = {}};
   for (const Subscription& each : group.subscriptions)
     member.topics.push_back({each.topic, each.expression, each.is_sql});
   member.is_broadcast = group.is_broadcast;
   member.may_filter_in_pulls = MayFilterInPulls(session, group);
+  member.begins = WhereItBegins(group);
   member.is_passed_on = session.is_passed_on();
   return member;
 }

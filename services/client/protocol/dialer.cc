@@ -177,6 +177,7 @@ void Dialer::Prepare(grpc::ClientContext& context, Duration timeout, const std::
   if (timeout < kForever) context.set_deadline(std::chrono::system_clock::now() + timeout);
   context.AddMetadata("x-mq-client-id", client_id.empty() ? options_.client_id : client_id);
   if (!nonce_.empty()) context.AddMetadata("x-fulmar-client-nonce", nonce_);
+  if (!guest_.empty()) context.AddMetadata("x-fulmar-guest", guest_);
   context.AddMetadata("x-mq-language", "CPP");
   context.AddMetadata("x-mq-client-version", "fulmar-" FULMAR_CLIENT_VERSION);
   context.AddMetadata("x-mq-protocol-version", "v2");

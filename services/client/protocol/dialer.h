@@ -27,6 +27,8 @@ class Dialer {
   const ConnectionOptions& options() const { return options_; }
   // From now on, calls carry this number, by which shards tell this client from others with its id.
   void SetNonce(uint64_t nonce) { nonce_ = std::to_string(nonce); }
+  // From now on, calls say that they come from a guest of their group: one that "looks" or "consumes".
+  void SetGuest(std::string how) { guest_ = std::move(how); }
   std::shared_ptr<grpc::Channel> Dial(const std::string& address) const;
   // Sets the deadline, and the headers with the signature. An empty `client_id` is that of the options.
   void Prepare(grpc::ClientContext& context, Duration timeout, const std::string& client_id = "") const;
@@ -41,7 +43,7 @@ class Dialer {
   std::string RemedyFor(const std::string& address) const;
 
   ConnectionOptions options_;
-  std::string nonce_;
+  std::string nonce_, guest_;
   std::shared_ptr<grpc::ChannelCredentials> credentials_;
 };
 

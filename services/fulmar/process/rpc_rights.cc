@@ -37,6 +37,7 @@ constexpr Row kRows[] = {
     {"fulmar.admin.v1.AdminService", Need::kAdmin,
      "CreateTopic UpdateTopic DeleteTopic CreateGroup UpdateGroup DeleteGroup ResetGroupOffset ResolveTransaction "
      "ChangeReplicas TransferLeader DrainShard DrainNode SetLogLevel CreateSubscription DeleteSubscription "
+     "SetSubscriptionFilters "
      "FinalizeCluster SettleDeliveries DisconnectClient"},
     {"fulmar.admin.v1.InsightService", Need::kView,
      "GetHealth RankTopics RankGroups ExplainTopic ExplainGroup GetHistory PreviewReset SearchMessages SearchTraces "

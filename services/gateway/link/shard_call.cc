@@ -15,8 +15,8 @@ namespace {
 
 // The client's headers that brokers read (v2edge::CallInfoOf). Its signature has been checked here; the broker gets
 // ours, and in whose name we ask. The request id is new in each call, and would push these out of HPACK's table.
-constexpr std::string_view kPassedHeaders[] = {"x-mq-client-id", "x-mq-language", "x-mq-namespace",
-                                               "x-mq-client-version", v2edge::kNonceHeader};
+constexpr std::string_view kPassedHeaders[] = {"x-mq-client-id",      "x-mq-language",      "x-mq-namespace",
+                                               "x-mq-client-version", v2edge::kNonceHeader, v2edge::kGuestHeader};
 constexpr size_t kOwnHeaders = 12;
 
 // Rounded up. Empty beyond the eight digits that gRPC allows, which are 27 hours.

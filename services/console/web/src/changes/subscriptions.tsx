@@ -1,5 +1,5 @@
 import { StartFrom, type Subscription } from "@admin";
-import { Autocomplete, type AutocompleteProps, Radio, Stack } from "@mantine/core";
+import { Autocomplete, type AutocompleteProps, Radio, Stack, TextInput } from "@mantine/core";
 import { useDebouncedValue } from "@mantine/hooks";
 import { useQuery } from "@tanstack/react-query";
 import { Plus } from "lucide-react";
@@ -94,6 +94,45 @@ function SubscribeForm(given: Partial<Names>) {
 export const Subscribe = (given: Partial<Names>) => (
   <Change label={t.subscribe.label} subject={given.group ?? given.topic} size="xs" leftSection={<Plus />}>
     <SubscribeForm {...given} />
+  </Change>
+);
+
+function FiltersForm({ group, topic, filters }: Subscription) {
+  const declared = (sql: boolean) => filters.find((one) => one.declared && one.sql === sql)?.expression ?? "";
+  const [typed, setTyped] = useState({ tags: declared(false), sql: declared(true) });
+  const [result, setResult] = useState<{ unconfirmed: string }>();
+  if (result) return <Result title={t.setFilters.done(group, topic)} unconfirmed={result.unconfirmed} />;
+  const [tags, sql] = [typed.tags.trim(), typed.sql.trim()];
+  const options = [...(tags ? ["--tag", tags] : []), ...(sql ? ["--sql", sql] : [])];
+  return (
+    <Confirm
+      action={t.setFilters.action}
+      command={["subscription", "update", group, topic, ...(options.length > 0 ? options : ["--from-members"])]}
+      run={async () => setResult(await admin.setSubscriptionFilters({ group, topic, tags, sql }))}
+      staysOpen
+    >
+      <TextInput
+        label={t.setFilters.tags}
+        placeholder="paid || refund"
+        value={typed.tags}
+        onChange={(event) => setTyped({ ...typed, tags: event.currentTarget.value })}
+      />
+      <TextInput
+        label={t.setFilters.sql}
+        placeholder="amount > 100"
+        value={typed.sql}
+        onChange={(event) => setTyped({ ...typed, sql: event.currentTarget.value })}
+      />
+      <Notice tone="warning" title={t.setFilters.effect}>
+        {t.setFilters.skips}
+      </Notice>
+    </Confirm>
+  );
+}
+
+export const SetFilters = ({ subscription }: { subscription: Subscription }) => (
+  <Change label={t.setFilters.label} subject={`${subscription.group} · ${subscription.topic}`} size="compact-xs">
+    <FiltersForm {...subscription} />
   </Change>
 );
 

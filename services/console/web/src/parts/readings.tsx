@@ -1,8 +1,9 @@
 import { create } from "@bufbuild/protobuf";
 import { type Reading, ReadingSchema } from "@insight";
+import { Group } from "@mantine/core";
 import type { ReactNode } from "react";
 import { isRetryTopic } from "../changes/move";
-import { Unsubscribe, useSubscriptions } from "../changes/subscriptions";
+import { SetFilters, Unsubscribe, useSubscriptions } from "../changes/subscriptions";
 import { t } from "../text";
 import { Age, Figure, NameLink } from "./layout";
 import { PagedTable } from "./table";
@@ -24,13 +25,21 @@ export function Readings({
 }) {
   const by = "group" in of ? "topic" : "group";
   // A broadcast group has no progress before its first client. Fulmar's own group is left out, as in the readings.
-  const subscribed = useSubscriptions(of)
-    .filter(({ group }) => !group.endsWith("FULMAR_REDRIVE"))
-    .map((subscription) => subscription[by]);
+  const subscriptions = useSubscriptions(of).filter(({ group }) => !group.endsWith("FULMAR_REDRIVE"));
+  const subscribed = subscriptions.map((subscription) => subscription[by]);
   const tracked = new Set(readings.map((reading) => reading[by]));
   const unknown = [...new Set([...untracked, ...subscribed])].filter((name) => !tracked.has(name));
   const hasSubscription = (reading: Reading) =>
     !isRetryTopic(reading.topic) && (tracked.has(reading[by]) || subscribed.includes(reading[by]));
+  function actionsFor(reading: Reading) {
+    const stored = subscriptions.find((subscription) => subscription[by] === reading[by]);
+    return (
+      <Group gap="xs">
+        {stored && <SetFilters subscription={stored} />}
+        <Unsubscribe group={reading.group} topic={reading.topic} />
+      </Group>
+    );
+  }
   return (
     <PagedTable
       rows={[...readings, ...unknown.map((name) => create(ReadingSchema, { ...of, [by]: name }))]}
@@ -56,10 +65,7 @@ export function Readings({
           number: true,
           cell: ({ backlog }) => <Figure value={backlog?.doneRate} incomplete={incomplete} short />,
         },
-        {
-          title: t.actions,
-          cell: (reading) => hasSubscription(reading) && <Unsubscribe group={reading.group} topic={reading.topic} />,
-        },
+        { title: t.actions, cell: (reading) => hasSubscription(reading) && actionsFor(reading) },
       ]}
     />
   );

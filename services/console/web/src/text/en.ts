@@ -229,6 +229,16 @@ export const en = {
     done: (group: string, topic: string) => `${group} is subscribed to ${topic}.`,
     exists: (group: string, topic: string) => `${group} was already subscribed to ${topic}, so nothing was changed.`,
   },
+  setFilters: {
+    label: "Set filters",
+    action: "Set the filters",
+    tags: "Tags to keep for the group",
+    sql: "SQL expression to keep for the group",
+    effect: "All other filters end at once, unless a connected consumer has them.",
+    skips:
+      "The group then skips the messages that no filter matches. If you leave both fields empty, only the consumers' own filters count.",
+    done: (group: string, topic: string) => `The filters of ${group} in ${topic} were set.`,
+  },
   unsubscribe: {
     label: "Unsubscribe",
     action: "Delete the subscription and its progress",
@@ -750,6 +760,7 @@ export const en = {
       UpdateGroup: "Change group",
       DeleteGroup: "Delete group",
       CreateSubscription: "Subscribe",
+      SetSubscriptionFilters: "Set filters",
       DeleteSubscription: "Unsubscribe",
       ResetGroupOffset: "Replay or skip",
       SettleDeliveries: "Settle messages",

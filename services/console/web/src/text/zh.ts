@@ -183,6 +183,15 @@ export const zh: typeof en = {
     done: (group, topic) => `${group} 已订阅 ${topic}。`,
     exists: (group, topic) => `${group} 此前已订阅 ${topic}，未做任何更改。`,
   },
+  setFilters: {
+    label: "设置过滤条件",
+    action: "设置过滤条件",
+    tags: "为该组保留的标签",
+    sql: "为该组保留的 SQL 表达式",
+    effect: "其他过滤条件立即失效，除非在线的消费者仍在使用。",
+    skips: "此后，该组会跳过不匹配任何过滤条件的消息。如果两项都留空，则只有消费者自己的过滤条件生效。",
+    done: (group, topic) => `已设置 ${group} 在 ${topic} 中的过滤条件。`,
+  },
   unsubscribe: {
     label: "取消订阅",
     action: "删除订阅及其消费进度",
@@ -692,6 +701,7 @@ export const zh: typeof en = {
       UpdateGroup: "修改消费者组",
       DeleteGroup: "删除消费者组",
       CreateSubscription: "创建订阅",
+      SetSubscriptionFilters: "设置过滤条件",
       DeleteSubscription: "删除订阅",
       ResetGroupOffset: "重置位点",
       SettleDeliveries: "处理未完成的消息",

@@ -1,0 +1,142 @@
+// The first classic member of a group chooses one start for all queues and shards.
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include "services/broker/testing/members_world.h"
+
+namespace fulmar::broker {
+namespace {
+
+// Both queues of the topic keep the offsets 2 to 5. Clients choose only where older messages are gone.
+class ChosenStartTest : public testing::TestWithParam<uint32_t>, public MembersWorld {
+ protected:
+  using Begins = GroupMember::Begins;
+
+  void SetUp() override {
+    definitions.format_version = GetParam();
+    definitions.topics["t"].queues = 2;
+    definitions.topics["t"].retention.messages = 8;
+    Start();
+    for (int i = 0; i < 6; ++i) PutIntoEach();
+    scheduler.RunFor(absl::Minutes(5));
+    const auto topic = Ask<absl::StatusOr<TopicState>>([&](auto done) { shard->DescribeTopic("t", done); });
+    for (const QueueState& queue : topic.value().queues) ASSERT_EQ(queue.min_offset, 2);
+  }
+  void PutIntoEach() {
+    Put({"a", "b"});
+    scheduler.RunFor(absl::Milliseconds(10));
+  }
+  void Join(const std::string& id, Begins begins) {
+    shard->Join({.client = {.client_id = id},
+                 .group = "g",
+                 .connection = ++connections_,
+                 .topics = {{"t", "*"}},
+                 .begins = begins});
+    scheduler.RunFor(absl::Milliseconds(10));
+  }
+  // -1: the client has to choose.
+  int64_t StartFor(const std::string& id, int32_t queue) {
+    const auto take = [&](auto done) { shard->TakeQueue({{.client_id = id}, "g", {"t", queue}}, done); };
+    return Ask<absl::StatusOr<int64_t>>(take).value_or(-1);
+  }
+  void PullAt(const std::string& id, int32_t queue, int64_t offset) {
+    PullCommand pull{.client = {.client_id = id}, .topic = "t", .group = "g", .queue = queue, .offset = offset};
+    pull.has_queue = true;
+    ASSERT_TRUE(Ask<absl::StatusOr<PullOutcome>>([&](auto done) { shard->Pull(pull, done); }).ok());
+  }
+  const index::SubscriptionDefinition* Stored() {
+    scheduler.RunFor(absl::Seconds(1));
+    return definitions.subscriptions.Find({"g", 900});
+  }
+  bool StoresSubscriptions() const { return GetParam() >= kFormatWithSubscriptions; }
+
+ private:
+  uint64_t connections_ = 0;
+};
+INSTANTIATE_TEST_SUITE_P(, ChosenStartTest, testing::Values(kFirstFormatVersion, kNewestFormatVersion));
+
+TEST_P(ChosenStartTest, AQueueThatIsTakenLaterStartsWhereTheFirstMemberBegan) {
+  const absl::Time began = clock.Now();
+  Join("first", Begins::kAtNewest);
+  EXPECT_EQ(StartFor("first", 0), 6);
+  PutIntoEach();
+
+  scheduler.RunFor(absl::Seconds(20));
+  Join("second", Begins::kAtNewest);
+  EXPECT_EQ(StartFor("second", 1), 6);
+  scheduler.RunFor(absl::Minutes(5));
+  Crash();
+  EXPECT_EQ(StartFor("third", 1), 6);
+  if (StoresSubscriptions()) {
+    EXPECT_LT(absl::AbsDuration(Stored()->start - began), absl::Milliseconds(5));
+  }
+}
+
+TEST_P(ChosenStartTest, AMemberThatGetsNoQueueSetsTheStartToo) {
+  Join("idle", Begins::kAtNewest);
+  PutIntoEach();
+
+  Join("second", Begins::kAtNewest);
+
+  EXPECT_EQ(StartFor("second", 1), 6);
+}
+
+TEST_P(ChosenStartTest, OneThatWantsTheOldestMessageGetsItForAllMembers) {
+  Join("first", Begins::kAtOldest);
+  EXPECT_EQ(StartFor("first", 0), 2);
+
+  Join("second", Begins::kAtNewest);
+  EXPECT_EQ(StartFor("second", 1), 2);
+}
+
+TEST_P(ChosenStartTest, TheFirstOffsetOfAPullConsumerSaysThatItWantsOnlyNewMessages) {
+  Join("first", Begins::kUnknown);
+  ASSERT_EQ(StartFor("first", 0), -1);
+  EXPECT_EQ(Stored(), nullptr) << "a subscription is stored with its start";
+  PutIntoEach();
+
+  PullAt("first", 0, 7);
+
+  EXPECT_EQ(StartFor("second", 1), 6);
+  EXPECT_EQ(Stored() != nullptr, StoresSubscriptions());
+}
+
+TEST_P(ChosenStartTest, AnOffsetThatWasFoundByTimeLosesNoLaterMessageOfOtherQueues) {
+  Join("first", Begins::kAtTime);
+  ASSERT_EQ(StartFor("first", 0), -1);
+
+  PullAt("first", 0, 4);
+
+  EXPECT_THAT(StartFor("second", 1), testing::AnyOf(3, 4));
+}
+
+TEST_P(ChosenStartTest, AnOffsetThatAToolSavesSaysNothingAboutOtherQueues) {
+  const auto save = [&](auto done) { shard->SaveOffset({.client_id = "tool"}, "g", {"t", 0}, 6, done); };
+  ASSERT_TRUE(Ask<absl::Status>(save).ok());
+
+  Join("first", Begins::kAtNewest);
+
+  EXPECT_EQ(StartFor("first", 0), 6);
+  EXPECT_EQ(StartFor("first", 1), 2);
+}
+
+TEST_P(ChosenStartTest, AStartThatWasChosenOnAnotherShardCountsHere) {
+  if (!StoresSubscriptions()) return;
+  const index::SubscriptionDefinition elsewhere{.group = "g",
+                                                .topic = "t",
+                                                .topic_id = 900,
+                                                .origin = index::SubscriptionOrigin::kClassicClient,
+                                                .start = clock.Now()};
+  Join("slow", Begins::kUnknown);
+  PutIntoEach();
+  ASSERT_EQ(StartFor("slow", 0), -1);
+
+  definitions.PutSubscription(elsewhere, [](const auto&) {});
+  scheduler.RunFor(absl::Seconds(1));
+
+  Join("second", Begins::kAtNewest);
+  EXPECT_EQ(StartFor("second", 1), 6);
+}
+
+}  // namespace
+}  // namespace fulmar::broker
