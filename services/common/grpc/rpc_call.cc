@@ -140,6 +140,14 @@ void ServerCall::Read() {
 
 void ServerCall::Deliver() {
   if (wanted_ == Wanted::kNothing || finishing_) return;
+  // The client gets gRPC's own status. The service hears of the refusal afterwards, to count it, and its answer is dropped.
+  const auto reject = [this](grpc::StatusCode code, const absl::Status& why) {
+    SendStatus({code, std::string(why.message())});
+    if (std::exchange(is_refused_, true) || gave_way_) return;
+    refusing_ = true;
+    service_->Refuse(*this, why);
+    refusing_ = false;
+  };
   std::string_view message;
   switch (reader_.Next(message)) {
     case MessageReader::Result::kMore:
@@ -152,15 +160,17 @@ void ServerCall::Deliver() {
       if (data_ended_ || closed_) EndReading();
       return;
     case MessageReader::Result::kCompressed:
-      return SendStatus({grpc::StatusCode::UNIMPLEMENTED, "compressed messages are not supported"});
+      return reject(grpc::StatusCode::UNIMPLEMENTED, errors::BadRequest("compressed messages are not supported"));
     case MessageReader::Result::kTooLarge:
-      return SendStatus({grpc::StatusCode::RESOURCE_EXHAUSTED, absl::StrCat("a message has at most ", reader_.max_message_bytes(), " bytes")});
+      return reject(grpc::StatusCode::RESOURCE_EXHAUSTED, errors::PayloadTooLarge(absl::StrCat("a message has at most ", reader_.max_message_bytes(), " bytes")));
     case MessageReader::Result::kMessage: break;
   }
   if (std::exchange(wanted_, Wanted::kNothing) == Wanted::kRequest) {
     begun_ = true;
     parsed_ = message.size();  // the handler keeps about that
-    if (!std::exchange(begin_, nullptr)(message)) Finish({grpc::StatusCode::UNIMPLEMENTED, "this is not a valid request of this method"});
+    if (std::exchange(begin_, nullptr)(message)) return;
+    reject(grpc::StatusCode::UNIMPLEMENTED, errors::BadRequest(status_sent_ ? status_.error_message() : "this is not a valid request of this method"));
+    Finish(status_);
   } else {
     reactor_->OnReadDone(reactor_->Take(message));
   }
@@ -235,7 +245,7 @@ void ServerCall::SendInitialMetadata() {
 
 void ServerCall::Write(OutBytes message) {
   OnLoop([this, message = std::move(message)]() mutable {
-    if (refusing_) return SendMessage(std::move(message));
+    if (refusing_) return status_sent_ ? void() : SendMessage(std::move(message));
     if (finishing_) return;
     writing_ = true;
     if (closed_) return React(&ServerCall::EndWriting);
