@@ -198,7 +198,7 @@ class ShardInspector final : public Inspector {
       if (const OrderedQueue* ordered = progress.ordered())
         reading.waiting_in_order += ordered->waiting() + ordered->flights() - ordered->lines() +
                                     ordered->WaitingFromFront(queue->queue.counters.next);
-      if (lag > 0 && detail == Detail::kAll) LookAtOldest(queue->queue, progress, reading);
+      if (lag > 0 && detail == Detail::kAll) LookAtOldest(*queue, reading);
     }
     if (reading.lag > 0 && !subscription.group->definition.suspended) AddFronts(subscription, detail, reading);
     AddRetries(subscription, reading);
@@ -243,28 +243,37 @@ class ShardInspector final : public Inspector {
     const bool has_receivers = !subscription.waiting.empty() ||
                                subscription.activity.HasReceivedAfter(context_.NowMs() - kReceiverPausesMs) ||
                                reading.in_flight > 0;
-    const bool should_be_read = subscription.activity.HasEverReceived() || members_.Has(subscription.group_name());
-    bool looks_for_unread = should_be_read && !has_receivers;
+    // Classic members read each queue by itself. Receivers read all or none, so one queue stands for all of them.
+    const bool has_members = members_.Has(subscription.group_name());
+    bool looks_for_unread = !has_receivers && (has_members || subscription.activity.HasEverReceived());
     for (const auto& queue : subscription.queues()) {
       const int64_t lag = queue->progress.Lag(queue->queue.counters.next), cursor = queue->progress.cursor();
-      if (lag == 0) continue;
-      Front front{.message = {.queue = queue->queue.id.queue, .offset = cursor}, .messages = lag};
-      if (const auto borrower = member_queues_.BorrowerOf(*queue)) {
-        if (borrower->fetched_to <= cursor) continue;
+      if (lag == 0 || FirstWaitingIn(*queue) >= queue->queue.counters.next) continue;
+      const auto borrower = member_queues_.BorrowerOf(*queue);
+      if (!borrower && (queue->progress.flights() > 0 || !looks_for_unread)) continue;
+      if (!borrower) looks_for_unread = has_members;
+      Front& front = reading.fronts.emplace_back(Front{.kind = Front::Kind::kUnread,
+                                                       .message = {.queue = queue->queue.id.queue, .offset = cursor},
+                                                       .messages = lag});
+      if (borrower && WorksOn(*borrower, *queue)) {
         front.kind = Front::Kind::kFetched;
         front.message.client_id = borrower->client_id;
-        reading.fronts.push_back(std::move(front));
-      } else if (queue->progress.flights() == 0 && std::exchange(looks_for_unread, false)) {
-        front.kind = Front::Kind::kUnread;
-        reading.fronts.push_back(std::move(front));
       }
     }
     AddHeldFronts(subscription, reading);
     if (detail == Detail::kCounters) return;
     for (Front& front : reading.fronts) {
-      const Queue& queue = subscription.queues().At(front.message.queue).queue;
-      front.message.stored = StoreTimeAt(queue, front.message.offset).value_or(context_.env.clock.Now());
+      const SubscribedQueue& queue = subscription.queues().At(front.message.queue);
+      const int64_t offset = front.kind == Front::Kind::kHeld ? front.message.offset : FirstWaitingIn(queue);
+      front.message.stored = StoreTimeAt(queue.queue, offset).value_or(context_.env.clock.Now());
     }
+  }
+
+  // A member that gives up a queue does not say so, and drops the answer to its last pull. So one that has fallen
+  // silent counts only if it has fetched more than that.
+  bool WorksOn(const MemberQueues::Borrower& member, const SubscribedQueue& queue) const {
+    constexpr int64_t kUsualAnswer = 32;
+    return member.fetched_to - queue.progress.cursor() > (queue.loan.IsLent(context_) ? 0 : kUsualAnswer);
   }
 
   // All clients that are gone count as one, which has no id.
@@ -298,8 +307,24 @@ class ShardInspector final : public Inspector {
     }
   }
 
-  void LookAtOldest(const Queue& queue, const GroupQueue& progress, Reading& reading) {
-    const int64_t offset = progress.first_open();
+  // What a classic member's filter has passed over stays open until that member saves its offset, but waits for
+  // nobody. Returns the offset after such messages. If the member has fetched several since, it is one of those.
+  int64_t FirstWaitingIn(const SubscribedQueue& queue) const {
+    int64_t passed = queue.progress.first_open();
+    if (!queue.progress.WasPassedOver(passed)) return passed;
+    const auto member = member_queues_.BorrowerOf(queue);
+    int64_t waiting = member && member->fetched_to > passed ? member->fetched_to - 1 : queue.queue.counters.next;
+    while (waiting - passed > 1) {
+      const int64_t middle = passed + (waiting - passed) / 2;
+      (queue.progress.WasPassedOver(middle) ? passed : waiting) = middle;
+    }
+    return waiting;
+  }
+
+  void LookAtOldest(const SubscribedQueue& subscribed, Reading& reading) {
+    const Queue& queue = subscribed.queue;
+    const GroupQueue& progress = subscribed.progress;
+    const int64_t offset = FirstWaitingIn(subscribed);
     const std::optional<absl::Time> stored = StoreTimeAt(queue, offset);
     if (!stored) return;
     reading.oldest = std::min(reading.oldest.value_or(*stored), *stored);

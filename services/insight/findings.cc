@@ -13,11 +13,6 @@ namespace {
 // These would remain if the log served again.
 constexpr std::string_view kOwnCauses[] = {"file_refused", "object_storage_fails"};
 
-std::string_view ArgumentOf(const v1::Finding& finding, const std::string& name) {
-  const auto found = finding.arguments().find(name);
-  return found == finding.arguments().end() ? std::string_view() : std::string_view(found->second);
-}
-
 std::string_view LogOf(const v1::Finding& finding) { return ArgumentOf(finding, "log"); }
 
 bool Explains(const v1::Finding& cause, const v1::Finding& other) {
@@ -54,9 +49,14 @@ v1::Finding FindingOf(const admin::Problem& problem) {
   return finding;
 }
 
+std::string_view ArgumentOf(const v1::Finding& finding, const std::string& name) {
+  const auto found = finding.arguments().find(name);
+  return found == finding.arguments().end() ? std::string_view() : std::string_view(found->second);
+}
+
 void SortAndFold(Findings& problems) {
   std::stable_sort(problems.pointer_begin(), problems.pointer_end(),
-                   [](const v1::Finding* a, const v1::Finding* b) { return a->severity() > b->severity(); });
+                   [](const v1::Finding* a, const v1::Finding* b) { return IsWorse(*a, *b); });
   for (int part = 1; part < problems.size(); ++part) {
     for (int cause = 0; cause < part && !problems[part].has_part_of(); ++cause) {
       if (!problems[cause].has_part_of() && Explains(problems[cause], problems[part]))

@@ -3,6 +3,7 @@
 
 #include <map>
 #include <string>
+#include <string_view>
 
 #include "services/admin/problem_kinds.h"
 #include "services/insight/reports.h"
@@ -23,6 +24,10 @@ using Arguments = std::map<std::string, std::string>;
 
 v1::Finding FindingOf(const Cause& cause, const Arguments& arguments);
 v1::Finding FindingOf(const admin::Problem& problem);
+inline bool Is(const v1::Finding& finding, const Cause& cause) { return finding.code() == cause.code; }
+inline bool IsWorse(const v1::Finding& a, const v1::Finding& b) { return a.severity() > b.severity(); }
+// Empty: the finding has no such argument.
+std::string_view ArgumentOf(const v1::Finding& finding, const std::string& name);
 
 // Sorts the worst first, and marks each problem that has the same cause as an earlier one as a part of that.
 void SortAndFold(Findings& problems);

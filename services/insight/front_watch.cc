@@ -52,8 +52,10 @@ FrontWatch::Seen FrontWatch::See(const std::string& group, const std::string& to
   const bool is_fetched = front.kind == Inspector::Front::Kind::kFetched;
   if (const auto last = seen_.find(WorkerOf(group, topic, front)); is_fetched && last != seen_.end()) {
     const int64_t moved = front.message.offset - last->second.offset;
-    if (last->second.may_be_stuck && moved > 0 && moved <= put_aside - last->second.put_aside)
-      stand.follows_remedy = true;
+    if (last->second.may_be_stuck && moved > 0) {
+      stand.follows_remedy = moved <= put_aside - last->second.put_aside;
+      stand.has_moved = !stand.follows_remedy && last->second.time == taken_;
+    }
   }
   const absl::Time came = std::max(stand.since, front.message.out_since.value_or(stand.since));
   return {.queue = front.message.queue,
@@ -69,18 +71,20 @@ FrontWatch::Seen FrontWatch::See(const std::string& group, const std::string& to
 
 FrontWatch::Stand FrontWatch::StandOf(const std::string& group, const std::string& topic, const Inspector::Front& front,
                                       absl::Time now) const {
-  const Stand fresh{.since = taken_.value_or(now), .was_seen_to_come = taken_.has_value()};
+  const Stand fresh{.since = taken_.value_or(now)};
   const auto found = seen_.find(WorkerOf(group, topic, front));
   if (found == seen_.end()) return fresh;
   const Seen& last = found->second;
   // A consumer that loses its messages when their time ends has not moved either.
   if (last.expires && *last.expires <= now)
-    return last.time == taken_ ? Stand{last.stand.since, last.stand.was_seen_to_come} : fresh;
+    return last.time == taken_ ? Stand{last.stand.since, last.stand.has_moved} : fresh;
   // Nor has one that was stuck and has lost all that it held at once. If it gets past this front, it works again.
   if (last.may_be_stuck && front.message.out_since > std::max(last.time, last.came + kUsualWait))
     return {.since = last.stand.since, .follows_remedy = true};
-  const bool is_same = last.queue == front.message.queue && last.offset == front.message.offset;
-  return is_same ? last.stand : fresh;
+  if (last.queue == front.message.queue && last.offset == front.message.offset) return last.stand;
+  // Only the counts of the next snapshot tell whether a stuck queue's message was finished or skipped.
+  const bool may_be_skip = last.may_be_stuck && front.kind == Inspector::Front::Kind::kFetched;
+  return {.since = fresh.since, .has_moved = last.time == taken_ && !may_be_skip};
 }
 
 }  // namespace fulmar::insight

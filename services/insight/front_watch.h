@@ -17,7 +17,8 @@ class FrontWatch {
  public:
   struct Stand {
     absl::Time since;  // never later than the truth, unless this leader has not seen it come
-    bool was_seen_to_come = false;
+    // The snapshot before saw the same worker at another message. A change of reader or leader is no movement.
+    bool has_moved = false;
     // The worker was stuck, and has this front only because its messages were skipped or taken back.
     bool follows_remedy = false;
   };

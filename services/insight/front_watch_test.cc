@@ -65,6 +65,16 @@ Inspector::Front HeldAt(int64_t offset, int64_t received) {
   return front;
 }
 
+TEST(FrontWatchTest, AFrontHasMovedOnlyIfItsWorkerWasSeenAtAnotherMessageJustBefore) {
+  FrontWatch watch;
+  watch.Take({}, absl::FromUnixSeconds(5));
+
+  EXPECT_FALSE(StandAfter(watch, 10, FetchedAt(400), 400).has_moved);
+  EXPECT_TRUE(StandAfter(watch, 15, FetchedAt(410), 410).has_moved);
+  watch.Take({}, absl::FromUnixSeconds(20));
+  EXPECT_FALSE(StandAfter(watch, 25, FetchedAt(420), 420).has_moved);
+}
+
 TEST(FrontWatchTest, ASkipIsNoProgressOfAStuckQueue) {
   FrontWatch watch;
   StandAfter(watch, 10, FetchedAt(400), 400);

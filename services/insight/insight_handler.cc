@@ -176,11 +176,19 @@ void InsightHandler::LookAtArchives(Call* call, std::vector<std::string> groups,
 }
 
 void InsightHandler::RankTopics(Call* call, const v1::RankRequest* request, v1::RankTopicsResponse* response) {
-  AnswerFromSummary(call, [request, response](const Summary& summary) { *response = TopicsPage(summary, *request); });
+  WithSummary([call, request, response](const absl::StatusOr<Summary>& summary) {
+    if (summary.ok()) *response = TopicsPage(*summary, *request);
+    call->Finish(ToGrpc(summary.status()));
+  });
 }
 
 void InsightHandler::RankGroups(Call* call, const v1::RankRequest* request, v1::RankGroupsResponse* response) {
-  AnswerFromSummary(call, [request, response](const Summary& summary) { *response = GroupsPage(summary, *request); });
+  WithSummary([this, call, request, response](const absl::StatusOr<Summary>& summary) {
+    if (Refused(call, summary.status())) return;
+    *response = GroupsPage(*summary, *request);
+    auto& groups = *response->mutable_groups();
+    FinishWithRefusals(call, {groups.pointer_begin(), groups.pointer_end()});
+  });
 }
 
 void InsightHandler::ExplainTopic(Call* call, const v1::ExplainRequest* request, v1::ExplainTopicResponse* response) {
@@ -219,17 +227,8 @@ void InsightHandler::ExplainGroup(Call* call, const v1::ExplainRequest* request,
     description.mutable_client_ids()->Assign(clients.begin(), clients.end());
     const Summary summary = Summarize(*reports, env_.clock.Now());
     if (summary.groups.empty()) return call->Finish(grpc::Status::OK);
-    const v1::GroupFigures& group = *response->mutable_figures() = summary.groups[0];
-    // Only the processes know their refusals. While a shard is away, asking them would wait for it once more.
-    const auto gets_nothing = [](const v1::Finding& cause) {
-      return cause.code() == "stalled" || cause.code() == "queue_unread" || cause.code() == "not_subscribed";
-    };
-    if (group.incomplete() || (group.consumers() > 0 && std::ranges::none_of(group.causes(), gets_nothing)))
-      return call->Finish(grpc::Status::OK);
-    env_.survey.AskAll([this, call, response](absl::StatusOr<v1::GetClusterStatusResponse> status) {
-      if (status.ok()) ExplainByRefusals(*std::move(status), env_.clock.Now(), *response->mutable_figures());
-      call->Finish(grpc::Status::OK);
-    });
+    *response->mutable_figures() = summary.groups[0];
+    FinishWithRefusals(call, {response->mutable_figures()});
   };
   env_.executor.Post([this, question, explain] { env_.shards.Ask(question, OnExecutor<Reports>(explain)); });
 }
@@ -398,10 +397,15 @@ void InsightHandler::AnswerFromReports(Call* call, v1::ShardQuestion question, M
       [this, question = std::move(question), finish] { env_.shards.Ask(question, OnExecutor<Reports>(finish)); });
 }
 
-void InsightHandler::AnswerFromSummary(Call* call, std::function<void(const Summary&)> fill) {
-  WithSummary([call, fill = std::move(fill)](const absl::StatusOr<Summary>& summary) {
-    if (summary.ok()) fill(*summary);
-    call->Finish(ToGrpc(summary.status()));
+void InsightHandler::FinishWithRefusals(Call* call, std::vector<v1::GroupFigures*> groups) {
+  std::erase_if(groups, [](const v1::GroupFigures* group) { return !MayBeRefused(*group); });
+  if (groups.empty()) return call->Finish(grpc::Status::OK);
+  env_.survey.AskAll([this, call, groups = std::move(groups)](absl::StatusOr<v1::GetClusterStatusResponse> status) {
+    if (status.ok()) {
+      const std::vector<v1::Finding> refusals = FindingsOfRefusals(*status, env_.clock.Now());
+      for (v1::GroupFigures* const group : groups) ExplainByRefusals(refusals, *group);
+    }
+    call->Finish(grpc::Status::OK);
   });
 }
 

@@ -58,10 +58,11 @@ class InsightHandler final : public common::RpcService {
   void LookAtMessages(Call* call, const absl::StatusOr<Summary>& summary, v1::GetHealthResponse* response);
   void LookAtArchives(Call* call, std::vector<std::string> groups, v1::GetHealthResponse* response);
 
-  // Both run `fill` on the executor and finish the call.
+  // Runs `fill` on the executor and finishes the call.
   void AnswerFromReports(Call* call, v1::ShardQuestion question, MissingShards* missing,
                          std::function<void(Reports&)> fill);
-  void AnswerFromSummary(Call* call, std::function<void(const Summary&)> fill);
+  // `groups` are a part of the response. Those that are refused get that as their first cause.
+  void FinishWithRefusals(Call* call, std::vector<v1::GroupFigures*> groups);
   void WithSummary(UseSummary use);
   void RenewSummary();
   void KeepSummary(absl::StatusOr<Summary> summary);

@@ -2,8 +2,10 @@
 
 #include <algorithm>
 #include <cstdint>
+#include <iterator>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
@@ -178,7 +180,9 @@ std::optional<v1::Finding> CauseInFailures(const v1::Reading& reading, absl::Tim
 v1::Finding CauseInRetryTopic(const v1::GroupFigures& group, const v1::Reading& reading, absl::Time now) {
   double done_rate = 0;  // that of the group is unknown if one of these is
   for (const v1::Reading& one : group.readings()) done_rate += one.backlog().done_rate();
-  v1::Finding finding = FindingOf(kRetries, {{"topic", reading.topic()}});
+  const v1::Reading& origin =
+      *std::ranges::max_element(group.readings(), {}, [](const v1::Reading& one) { return one.retries().lag(); });
+  v1::Finding finding = FindingOf(kRetries, {{"topic", (origin.has_retries() ? origin : reading).topic()}});
   if (AreFew(reading.backlog().lag(), done_rate) && !HasOlderThan(reading.backlog(), kUsualWait, now))
     finding.set_severity(v1::Finding::NOTE);
   return finding;
@@ -198,14 +202,14 @@ std::optional<v1::Finding> GrowingLag(const v1::Reading& reading, absl::Time now
                                     {"done_rate", Rounded(backlog.done_rate())}});
 }
 
-v1::Finding CauseInRates(const v1::Reading& reading, absl::Time now) {
+v1::Finding CauseInRates(const v1::GroupFigures& group, const v1::Reading& reading, absl::Time now) {
   const v1::Backlog& backlog = reading.backlog();
   const std::string& topic = reading.topic();
   if (!backlog.has_done_rate()) return FindingOf(kMeasuring, {{"topic", topic}});
   if (std::optional<v1::Finding> unread = UnreadQueue(reading, now))
     return backlog.done_rate() == 0 ? FindingOf(kStalled, {{"topic", topic}}) : *std::move(unread);
-  if (MayBeStuck(reading)) return FindingOf(kMeasuring, {{"topic", topic}});
-  if (backlog.done_rate() == 0) return FindingOf(kStalled, {{"topic", topic}});
+  if (backlog.done_rate() == 0) return FindingOf(reading.fronts().empty() ? kStalled : kMeasuring, {{"topic", topic}});
+  if (!EverythingMoves(group, reading, now)) return FindingOf(kMeasuring, {{"topic", topic}});
   const double gain = backlog.done_rate() - backlog.in_rate();
   if (gain <= 0)
     return FindingOf(
@@ -223,7 +227,7 @@ std::optional<v1::Finding> CauseIn(const v1::GroupFigures& group, const v1::Read
   if (reading.throttled()) return FindingOf(kQuota, {{"topic", reading.topic()}});
   if (!HasOlderThan(backlog, kUsualWait, now)) return GrowingLag(reading, now);
   if (MayTimeOut(reading, reading.obstacle(), now)) return std::nullopt;
-  return CauseInRates(reading, now);
+  return CauseInRates(group, reading, now);
 }
 
 bool DiffersInFilters(const v1::GroupFigures& group, const std::string& topic) {
@@ -249,6 +253,31 @@ bool WaitsForSubscriber(const v1::Reading& reading, absl::Time now) {
          (HasOlderThan(backlog, kUsualWait, now) || HasOlderThan(reading.retries(), kUsualWait, now));
 }
 
+bool SaysNothingIsRead(const v1::Finding& cause) { return Is(cause, kStalled) || Is(cause, kQueueUnread); }
+
+// To a shard, consumers that are refused seem to be absent or to hang.
+bool MayComeFromRefusal(const v1::Finding& cause) {
+  return Is(cause, kNoConsumers) || Is(cause, kNotSubscribed) || Is(cause, kMeasuring) || SaysNothingIsRead(cause) ||
+         NamesStuckMember(cause);
+}
+
+// Consumers are to blame only for messages that they could have got.
+std::vector<v1::Finding> CausesInTopic(const v1::GroupFigures& group, const v1::Reading& reading, absl::Time now) {
+  std::vector<v1::Finding> held_back = CausesInShards(group, reading);
+  std::vector<v1::Finding> causes = StuckMembers(group, reading, now);
+  if (std::optional<v1::Finding> cause = causes.empty() ? CauseIn(group, reading, now) : std::nullopt) {
+    if ((SaysNothingIsRead(*cause) || Is(*cause, kTooSlow)) && DiffersInFilters(group, reading.topic())) {
+      causes.push_back(FindingOf(kWaitsForMember, {{"topic", reading.topic()}}));
+    } else if (SaysNothingIsRead(*cause) && !held_back.empty()) {
+      held_back.front().set_severity(cause->severity());
+    } else {
+      causes.push_back(*std::move(cause));
+    }
+  }
+  std::ranges::move(held_back, std::back_inserter(causes));
+  return causes;
+}
+
 std::vector<v1::Finding> CausesOfWaiting(const v1::GroupFigures& group, absl::Time now) {
   if (group.suspended()) return {FindingOf(kSuspended, {{"group", group.name()}})};
   if (group.backlog().lag() > 0 && group.consumers() == 0) {
@@ -268,21 +297,7 @@ std::vector<v1::Finding> CausesOfWaiting(const v1::GroupFigures& group, absl::Ti
     const bool has_only_unwanted =
         reading.topic().starts_with(index::kRetryPrefix) && reading.backlog().lag() <= unwanted_retries;
     if (has_only_unwanted || WaitsForSubscriber(reading, now)) continue;
-    const std::vector<v1::Finding> stuck = StuckMembers(group, reading, now);
-    causes.insert(causes.end(), stuck.begin(), stuck.end());
-    std::optional<v1::Finding> cause = stuck.empty() ? CauseIn(group, reading, now) : std::nullopt;
-    const bool gets_nothing = cause && (cause->code() == kStalled.code || cause->code() == "queue_unread");
-    const bool blames_consumers = gets_nothing || (cause && cause->code() == kTooSlow.code);
-    if (blames_consumers && DiffersInFilters(group, reading.topic()))
-      cause = FindingOf(kWaitsForMember, {{"topic", reading.topic()}});
-    std::vector<v1::Finding> held_back = CausesInShards(group, reading);
-    // Consumers that finish nothing are not to blame if they get nothing.
-    if (gets_nothing && cause->code() != kWaitsForMember.code && !held_back.empty()) {
-      held_back.front().set_severity(cause->severity());
-      cause.reset();
-    }
-    if (cause) causes.push_back(*std::move(cause));
-    causes.insert(causes.end(), held_back.begin(), held_back.end());
+    std::ranges::move(CausesInTopic(group, reading, now), std::back_inserter(causes));
   }
   return causes;
 }
@@ -291,7 +306,7 @@ std::vector<v1::Finding> CausesOfWaiting(const v1::GroupFigures& group, absl::Ti
 
 std::optional<v1::Finding> FirstUnjudged(const google::protobuf::RepeatedPtrField<v1::GroupFigures>& groups) {
   for (const v1::GroupFigures& group : groups) {
-    if (group.causes().empty() || group.causes(0).code() != kMeasuring.code) continue;
+    if (group.causes().empty() || !Is(group.causes(0), kMeasuring)) continue;
     v1::Finding doubt = group.causes(0);
     doubt.set_of_messages(true);
     return doubt;
@@ -303,7 +318,7 @@ std::vector<v1::Finding> CausesOfLag(const v1::GroupFigures& group, absl::Time n
   std::vector<v1::Finding> causes = CausesOfWaiting(group, now);
   // What only another member takes may wait however fast the rest goes.
   if (!group.differences().empty())
-    std::erase_if(causes, [](const v1::Finding& cause) { return cause.code() == kCatchingUp.code; });
+    std::erase_if(causes, [](const v1::Finding& cause) { return Is(cause, kCatchingUp); });
   for (const std::string& difference : group.differences())
     causes.push_back(FindingOf(kMembersDiffer, {{"detail", difference}}));
   for (const v1::Reading& reading : group.readings()) {
@@ -313,9 +328,30 @@ std::vector<v1::Finding> CausesOfLag(const v1::GroupFigures& group, absl::Time n
   for (const v1::Loss& loss : group.losses()) {
     if (std::optional<v1::Finding> cause = FindingOfLoss(loss, now)) causes.push_back(*std::move(cause));
   }
-  std::stable_sort(causes.begin(), causes.end(),
-                   [](const v1::Finding& a, const v1::Finding& b) { return a.severity() > b.severity(); });
+  std::ranges::stable_sort(causes, IsWorse);
   return causes;
+}
+
+bool MayBeRefused(const v1::GroupFigures& group) {
+  return !group.incomplete() && (group.consumers() == 0 || std::ranges::any_of(group.causes(), MayComeFromRefusal));
+}
+
+void ExplainByRefusals(const std::vector<v1::Finding>& refusals, v1::GroupFigures& group) {
+  Findings causes;
+  for (const v1::Finding& refusal : refusals) {
+    if (ArgumentOf(refusal, "group") != group.name()) continue;
+    *causes.Add() = refusal;
+    causes.rbegin()->set_of_messages(false);
+  }
+  if (causes.empty()) return;
+  std::vector<std::string_view> topics;  // an empty one stands for all
+  for (const v1::Finding& refusal : causes) topics.push_back(ArgumentOf(refusal, "topic"));
+  for (const v1::Finding& cause : group.causes()) {
+    const std::string_view topic = ArgumentOf(cause, "topic");
+    const auto covers_it = [topic](std::string_view one) { return one.empty() || topic.empty() || one == topic; };
+    if (!MayComeFromRefusal(cause) || std::ranges::none_of(topics, covers_it)) *causes.Add() = cause;
+  }
+  group.mutable_causes()->Swap(&causes);
 }
 
 }  // namespace fulmar::insight

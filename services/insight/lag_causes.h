@@ -14,6 +14,13 @@ namespace fulmar::insight {
 // None: it keeps up.
 std::vector<v1::Finding> CausesOfLag(const v1::GroupFigures& group, absl::Time now);
 
+// Shards do not know which calls are refused. So a group that stands still, although all shards have answered, needs a
+// look at the refusals of all processes.
+bool MayBeRefused(const v1::GroupFigures& group);
+// Puts those of `refusals` that name the group before its other causes, and in the place of those that blame its
+// consumers.
+void ExplainByRefusals(const std::vector<v1::Finding>& refusals, v1::GroupFigures& group);
+
 // Why a group with old messages has no verdict yet, as after a change of leader. Then nobody knows that all is well.
 std::optional<v1::Finding> FirstUnjudged(const google::protobuf::RepeatedPtrField<v1::GroupFigures>& groups);
 

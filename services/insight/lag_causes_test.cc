@@ -129,6 +129,45 @@ TEST(LagCausesTest, NobodyIsCalledSlowBeforeTheirFrontWasSeenToMove) {
       "measuring");
 }
 
+std::string UnmovedFrontText(const char* kind, const char* client, int since) {
+  return absl::StrFormat("fronts {kind: %s message {client_id: '%s' stored {seconds: 40}} since {seconds: %d}} ", kind,
+                         client, since);
+}
+
+TEST(LagCausesTest, OneFrontThatWasNotSeenToMoveKeepsTheGroupFromBeingCalledSlow) {
+  const std::string others = kFallsBehind + FrontText("FETCHED", "busy", 60, 99);
+
+  EXPECT_EQ(CauseOf(others + UnmovedFrontText("FETCHED", "a", 92)), "measuring");
+  EXPECT_EQ(CauseOf(others + UnmovedFrontText("UNREAD", "", 80)), "measuring");
+  EXPECT_EQ(CauseOf(others + UnmovedFrontText("UNREAD", "", 70)), "queue_unread");
+  EXPECT_EQ(CauseOf(others + UnmovedFrontText("FETCHED", "busy", 80)), "too_slow") << "it waits for its turn";
+}
+
+TEST(LagCausesTest, TheFrontsOfAMemberThatFinishesNothingDoNotExcuseEachOther) {
+  EXPECT_EQ(CauseOf(kFallsBehind + FrontText("FETCHED", "a", 40, 65) + FrontText("FETCHED", "a", 41, 66)),
+            "queue_stuck");
+}
+
+TEST(LagCausesTest, ARefusalTakesThePlaceOfTheCausesThatBlameConsumersOfItsTopic) {
+  v1::GroupFigures group;
+  ASSERT_TRUE(google::protobuf::TextFormat::ParseFromString(R"(
+    name: "g" consumers: 1
+    causes {code: "queue_stuck" arguments {key: "topic" value: "t"}}
+    causes {code: "queue_stuck" arguments {key: "topic" value: "u"}})",
+                                                            &group));
+  std::vector<v1::Finding> refusals(2);
+  refusals[0].mutable_arguments()->insert({{"group", "another"}, {"topic", "u"}});
+  refusals[1].mutable_arguments()->insert({{"group", "g"}, {"topic", "t"}});
+  refusals[1].set_code("receives_refused");
+
+  ASSERT_TRUE(MayBeRefused(group));
+  ExplainByRefusals(refusals, group);
+
+  ASSERT_EQ(group.causes_size(), 2);
+  EXPECT_EQ(group.causes(0).code(), "receives_refused");
+  EXPECT_EQ(group.causes(1).arguments().at("topic"), "u");
+}
+
 TEST(LagCausesTest, ConsumersThatKeepUpBesideAFailingMessageAreNotSlow) {
   EXPECT_EQ(
       CauseOf("backlog {lag: 20 waiting_retry: 1 oldest {seconds: 1} in_rate: 5 done_rate: 5} obstacle {attempt: 3}"),
@@ -179,6 +218,13 @@ TEST(LagCausesTest, AFewMessagesThatClassicConsumersHandBackNeedNoAttention) {
   EXPECT_FALSE(NeedsAttention(moves + one));
   EXPECT_TRUE(NeedsAttention(one));
   EXPECT_TRUE(NeedsAttention(moves + "readings {topic: '%RETRY%g' backlog {lag: 40 waiting_retry: 40}}"));
+}
+
+TEST(LagCausesTest, WhatClassicConsumersHandBackIsNamedByItsOwnTopic) {
+  const std::vector<v1::Finding> causes = CausesIn(
+      "readings {topic: '%RETRY%g' backlog {lag: 40 waiting_retry: 40}} readings {topic: 't' retries {lag: 40}}");
+
+  EXPECT_EQ(causes.at(0).arguments().at("topic"), "t");
 }
 
 TEST(LagCausesTest, AFewMessagesMayTimeOutWhileTheRestMoves) {

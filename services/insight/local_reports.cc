@@ -375,7 +375,7 @@ void LocalReports::AddFronts(const std::string& group, const Inspector::Reading&
     const absl::Time came = message.out_since.value_or(message.stored);
     *shown.mutable_since() = v2edge::ToProto(hangs_on ? stand.since : std::max(stand.since, came));
     if (hangs_on && front.kind == Inspector::Front::Kind::kFetched) shown.mutable_message()->set_offset(kAfterSkip);
-    shown.set_has_queued(!hangs_on && stand.was_seen_to_come && stand.since - message.stored > kArrivalAtFront);
+    shown.set_has_queued(!hangs_on && stand.has_moved && stand.since - message.stored > kArrivalAtFront);
   }
 }
 

@@ -93,8 +93,7 @@ v1::Finding OfMessages(const Cause& cause, const Arguments& arguments) {
 }
 
 void AddTheWorst(std::vector<v1::Finding> found, Findings& problems) {
-  std::stable_sort(found.begin(), found.end(),
-                   [](const v1::Finding& a, const v1::Finding& b) { return a.severity() > b.severity(); });
+  std::ranges::stable_sort(found, IsWorse);
   for (size_t i = 0; i < std::min(found.size(), kMaxOfTopics); ++i) problems.Add(std::move(found[i]));
   if (found.size() > kMaxOfTopics)
     problems.Add(OfMessages(kMoreTopics, {{"problems", absl::StrCat(found.size() - kMaxOfTopics)}}));
@@ -156,7 +155,7 @@ void AddParkedTransactions(const v1::GetClusterStatusResponse& status, Findings&
   if (parked > 0) problems.Add(OfMessages(kParked, {{"transactions", absl::StrCat(parked)}}));
 }
 
-void AddRefusals(const v1::GetClusterStatusResponse& status, absl::Time now, Findings& problems) {
+std::vector<v1::Finding> FindingsOfRefusals(const v1::GetClusterStatusResponse& status, absl::Time now) {
   std::map<std::tuple<int, std::string, std::string, std::string>, v1::Refusal> sums;
   for (const v1::ServiceStatus& process : status.services()) {
     for (const v1::Refusal& one : process.refusals()) {
@@ -178,25 +177,11 @@ void AddRefusals(const v1::GetClusterStatusResponse& status, absl::Time now, Fin
                                                      {"client", sum.client()},
                                                      {"error", sum.error()}}));
   }
-  AddTheWorst(std::move(found), problems);
+  return found;
 }
 
-void ExplainByRefusals(v1::GetClusterStatusResponse status, absl::Time now, v1::GroupFigures& group) {
-  const auto is_of_others = [&group](const v1::Refusal& one) {
-    return one.call() == v1::Refusal::SEND || one.group() != group.name();
-  };
-  for (v1::ServiceStatus& process : *status.mutable_services()) {
-    auto& refusals = *process.mutable_refusals();
-    refusals.erase(std::remove_if(refusals.begin(), refusals.end(), is_of_others), refusals.end());
-  }
-  Findings causes;
-  AddRefusals(status, now, causes);
-  if (causes.empty()) return;
-  for (v1::Finding& cause : causes) cause.set_of_messages(false);
-  for (const v1::Finding& cause : group.causes()) {
-    if (cause.code() != "no_consumers") *causes.Add() = cause;
-  }
-  group.mutable_causes()->Swap(&causes);
+void AddRefusals(const v1::GetClusterStatusResponse& status, absl::Time now, Findings& problems) {
+  AddTheWorst(FindingsOfRefusals(status, now), problems);
 }
 
 void AddMessageProblems(const Summary& summary, absl::Time now, Findings& problems) {

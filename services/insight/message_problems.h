@@ -2,6 +2,7 @@
 #define FULMAR_INSIGHT_MESSAGE_PROBLEMS_H_
 
 #include <optional>
+#include <vector>
 
 #include "absl/time/time.h"
 #include "services/insight/findings.h"
@@ -14,10 +15,10 @@ namespace fulmar::insight {
 std::optional<v1::Finding> FindingOfLoss(const v1::Loss& loss, absl::Time now);
 
 void AddParkedTransactions(const v1::GetClusterStatusResponse& status, Findings& problems);
-// One problem for each kind of lasting refusal, however many processes have it.
+// One finding for each kind of lasting refusal, however many processes have it.
+std::vector<v1::Finding> FindingsOfRefusals(const v1::GetClusterStatusResponse& status, absl::Time now);
+// The first few of these.
 void AddRefusals(const v1::GetClusterStatusResponse& status, absl::Time now, Findings& problems);
-// Puts the lasting refusals of this group before its other causes, and in the place of "no consumers".
-void ExplainByRefusals(v1::GetClusterStatusResponse status, absl::Time now, v1::GroupFigures& group);
 // Full topics, overdue transactions, waiting dead letters, and one problem for each kind of loss in each topic.
 void AddMessageProblems(const Summary& summary, absl::Time now, Findings& problems);
 

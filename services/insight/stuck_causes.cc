@@ -8,13 +8,17 @@
 #include <string_view>
 
 #include "absl/strings/str_cat.h"
-#include "services/insight/findings.h"
+#include "services/insight/history.h"
 #include "services/v2/status_convert.h"
 
 namespace fulmar::insight {
 namespace {
 
 constexpr size_t kMostStuckMembers = 3;
+// A member that is slow, and not stuck, finishes some message within this time.
+constexpr absl::Duration kLongestMessage = absl::Seconds(30);
+// Classic members divide their queues anew every 20 seconds, and pause for ten after a skip or a reset.
+constexpr absl::Duration kLongestHandOver = absl::Seconds(25);
 
 constexpr Cause kUnacknowledged{
     "unacknowledged", v1::Finding::DEGRADED,
@@ -40,11 +44,6 @@ constexpr Cause kStuckAfterSkip{
     "The client {client} has finished nothing in queue {queue} of {topic} on {shard} since a message was skipped there "
     "{seconds} s ago. Unfinished messages in that queue: {messages}.",
     "Restart the client. Its listener probably still hangs on the skipped message."};
-constexpr Cause kQueueUnread{
-    "queue_unread", v1::Finding::DEGRADED,
-    "No member has read queue {queue} of {topic} on {shard} for {seconds} s. Messages that wait there: {messages}.",
-    "Classic members divide all queues among all members, so each must subscribe to the same topics. Also check that "
-    "the consumers can reach that shard."};
 
 // Where nothing is finished, a front has changed only because its message was skipped or taken away.
 absl::Duration StandingOf(const v1::Reading& reading, const v1::Front& front, absl::Time now) {
@@ -72,24 +71,41 @@ int64_t BatchAt(const v1::Front& front) {
 }
 
 // A member that is behind takes its queues, shards and topics in turn, a batch of each. So one of its fronts may stand
-// for as long as it needs for the others. Fronts at which nothing has queued excuse nothing.
+// for as long as it needs for the others, provided that it is seen to work through a backlog.
 class Turns {
  public:
-  explicit Turns(const v1::GroupFigures& group) : pace_(group.backlog().done_rate() / std::max(1, group.consumers())) {
+  Turns(const v1::GroupFigures& group, absl::Time now)
+      : pace_(group.backlog().done_rate() / std::max(1, group.consumers())) {
     for (const v1::Reading& reading : group.readings()) {
-      for (const v1::Front& front : reading.fronts()) batches_[front.message().client_id()] += BatchAt(front);
+      for (const v1::Front& front : reading.fronts()) {
+        if (front.message().client_id().empty()) continue;
+        Member& member = members_[front.message().client_id()];
+        member.batches += BatchAt(front);
+        if (front.has_queued() && StandingOf(reading, front, now) <= kLongestMessage) member.works = true;
+      }
     }
   }
 
-  absl::Duration WaitOf(const v1::Front& front) const {
-    const int64_t others = batches_.at(front.message().client_id()) - BatchAt(front);
-    const absl::Duration own = front.has_queued() ? kUsualWait : absl::ZeroDuration();  // its messages may take long
-    return pace_ > 0 ? own + absl::Seconds(2 * static_cast<double>(others) / pace_) : absl::ZeroDuration();
+  bool MemberWorks(const v1::Front& front) const {
+    const auto member = members_.find(front.message().client_id());
+    return member != members_.end() && member->second.works;
+  }
+
+  absl::Duration LongestStandOf(const v1::Front& front) const {
+    if (front.message().offset() == kAfterSkip) return kLongestHandOver;
+    if (pace_ == 0 || !MemberWorks(front)) return kUsualWait;
+    const int64_t others = members_.at(front.message().client_id()).batches - BatchAt(front);
+    return (front.has_queued() ? kLongestMessage : kUsualWait) + absl::Seconds(2 * static_cast<double>(others) / pace_);
   }
 
  private:
+  struct Member {
+    int64_t batches = 0;
+    bool works = false;
+  };
+
   const double pace_;
-  std::map<std::string_view, int64_t> batches_;  // by client
+  std::map<std::string_view, Member> members_;  // by client
 };
 
 v1::Finding FindingAt(const Cause& cause, const v1::Reading& reading, const v1::Front& front, absl::Time now) {
@@ -115,6 +131,13 @@ const Cause& CauseAt(const v1::Front& front) {
 
 }  // namespace
 
+const Cause kQueueUnread{
+    "queue_unread", v1::Finding::DEGRADED,
+    "No member has read queue {queue} of {topic} on {shard} for {seconds} s. Messages that wait there: {messages}.",
+    "Classic members divide all queues among all members, so each must subscribe to the same topics. If they do, check "
+    "that they reach that shard, and restart one that hangs. A lock that a member has left behind ends within a "
+    "minute."};
+
 bool AreFew(int64_t messages, double done_rate) {
   return done_rate > 0 &&
          static_cast<double>(messages) <= 1 + std::ceil(done_rate * absl::ToDoubleSeconds(kUsualWait) / 10);
@@ -130,13 +153,13 @@ bool MayTimeOut(const v1::Reading& reading, const v1::Obstacle& message, absl::T
 std::vector<v1::Finding> StuckMembers(const v1::GroupFigures& group, const v1::Reading& reading, absl::Time now) {
   const std::vector<const v1::Front*> standing = StandingFronts(reading, now);
   if (standing.empty()) return {};
-  const Turns turns(group);
+  const Turns turns(group, now);
   std::vector<v1::Finding> causes;
   std::set<std::string_view> named;
   for (const v1::Front* const front : standing) {
     if (front->kind() != v1::Front::HELD && front->kind() != v1::Front::FETCHED) continue;
     const std::string& client = front->message().client_id();
-    if (StandingOf(reading, *front, now) <= kUsualWait + turns.WaitOf(*front) || !named.insert(client).second) continue;
+    if (StandingOf(reading, *front, now) <= turns.LongestStandOf(*front) || !named.insert(client).second) continue;
     causes.push_back(FindingAt(CauseAt(*front), reading, *front, now));
     const bool was_stuck_before = front->since().seconds() < front->message().out_since().seconds();
     if (!was_stuck_before && MayTimeOut(reading, front->message(), now)) causes.back().set_severity(v1::Finding::NOTE);
@@ -145,21 +168,26 @@ std::vector<v1::Finding> StuckMembers(const v1::GroupFigures& group, const v1::R
   return causes;
 }
 
+bool NamesStuckMember(const v1::Finding& cause) {
+  return Is(cause, kUnacknowledged) || Is(cause, kQueueStuck) || Is(cause, kStuckAfterSkip);
+}
+
 std::optional<v1::Finding> UnreadQueue(const v1::Reading& reading, absl::Time now) {
   for (const v1::Front* const front : StandingFronts(reading, now)) {
-    if (front->kind() == v1::Front::UNREAD) return FindingAt(kQueueUnread, reading, *front, now);
+    if (front->kind() == v1::Front::UNREAD && StandingOf(reading, *front, now) > kLongestHandOver)
+      return FindingAt(kQueueUnread, reading, *front, now);
   }
   return std::nullopt;
 }
 
-bool MayBeStuck(const v1::Reading& reading) {
-  if (reading.backlog().done_rate() == 0 && !reading.fronts().empty()) return true;
-  const absl::Time oldest = v2edge::FromProto(reading.backlog().oldest());
-  const auto has_oldest = [oldest](const v1::Front& front) {
-    return v2edge::FromProto(front.message().stored()) <= oldest + absl::Seconds(1);
-  };
-  return std::ranges::none_of(reading.fronts(), &v1::Front::has_queued) &&
-         std::ranges::any_of(reading.fronts(), has_oldest);
+bool EverythingMoves(const v1::GroupFigures& group, const v1::Reading& reading, absl::Time now) {
+  const Turns turns(group, now);
+  return std::ranges::all_of(reading.fronts(), [&](const v1::Front& front) {
+    const v1::Obstacle& message = front.message();
+    const bool is_new = now - v2edge::FromProto(message.stored()) <= kUsualWait ||
+                        (message.has_out_since() && now - v2edge::FromProto(message.out_since()) <= kSamplePeriod);
+    return is_new || (front.has_queued() && StandingOf(reading, front, now) <= kUsualWait) || turns.MemberWorks(front);
+  });
 }
 
 }  // namespace fulmar::insight

@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "absl/time/time.h"
-#include "services/insight/reports.h"
+#include "services/insight/findings.h"
 
 // Judges each front of a group by itself (see insight.proto), because sums hide one that stands among many that move.
 namespace fulmar::insight {
@@ -23,11 +23,13 @@ bool MayTimeOut(const v1::Reading& reading, const v1::Obstacle& message, absl::T
 
 // One cause for each of the few members that have been stuck longest in this topic.
 std::vector<v1::Finding> StuckMembers(const v1::GroupFigures& group, const v1::Reading& reading, absl::Time now);
+bool NamesStuckMember(const v1::Finding& cause);
 // Names a queue that nobody reads.
+extern const Cause kQueueUnread;
 std::optional<v1::Finding> UnreadQueue(const v1::Reading& reading, absl::Time now);
-// Whether the oldest message is at a front that was never seen to move, or the first ones are still on their way.
-// Then it is too early to blame the pace.
-bool MayBeStuck(const v1::Reading& reading);
+// Whether each front with an old message was seen to move lately, or waits for its turn at a member that was. Only then
+// is the pace to blame. That nothing was proven to be stuck is not enough, because that proof takes time.
+bool EverythingMoves(const v1::GroupFigures& group, const v1::Reading& reading, absl::Time now);
 
 }  // namespace fulmar::insight
 

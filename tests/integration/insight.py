@@ -276,6 +276,15 @@ def _(context):
         same(bodies(api("FindMessages", topic=f"new-{number}")), ["first"])
 
 
+@case("insight: fulmarctl warns that a broker answers only for its own shard")
+def _(context):
+    cluster = ShardsWithConsole(context, "a")
+    alone, _ = standalone(context)
+    for command in (["group", "top"], ["cluster", "health"]):
+        check("answers only for the topics and groups on a;" in cluster.brokers["a"].run_ctl(*command).stderr, command)
+        same([server.run_ctl(*command).stderr for server in (cluster.registry, alone)], ["", ""], command)
+
+
 @case("insight: a restart does not make a stalled group look well")
 def _(context):
     server, api = standalone(context)

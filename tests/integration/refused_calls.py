@@ -1,14 +1,19 @@
 """Lasting refusals and transactions without a producer give a notice and a metric that name the client."""
 
+import datetime
+import struct
+import time
+
 import streams
 from classic_consumer import HEARTBEAT, Member
 from classic_pop import Popper
 from classic_port import SUCCESS
 from classic_producer import SEND, Producer
-from console_client import LISTEN, SECRET, WRITABLE, Api, message
+from console_client import LISTEN, SECRET, USERS, WRITABLE, Api, message, with_users
 from harness import case, check, same, until
 from insight import ShardsWithConsole, standalone
 from message_health import PARKS_SOON, await_problems
+from promise_table.stream_wire import RESOURCE_EXHAUSTED, UNIMPLEMENTED, Stream
 
 MANY = 20  # so many refusals are lasting at once
 
@@ -65,7 +70,7 @@ def _(context):
     is_refused_in_every_protocol(*standalone(context))
 
 
-@case("refusals: group why names those of its group, and does not say that no consumer is there")
+@case("refusals: group why and group top name those of a group, and do not say that no consumer is there")
 def _(context):
     server, api = standalone(context)
     api.topic("orders")
@@ -78,14 +83,93 @@ def _(context):
     until(lambda: api.causes("billing") == ["receives_refused"], 30, "the refusal as the only cause")
     check("Receives of billing from orders are refused" in server.ctl("group", "why", "billing"), "group why")
     same(api.causes("absent"), ["no_consumers"])
+    rows = [line.split() for line in server.ctl("group", "top").splitlines()[1:-1]]
+    same({row[0]: row[-1] for row in rows}, {"billing": "receives_refused", "absent": "no_consumers"}, "group top")
+
+
+@case("refusals: a classic member that has lost its right is said to be refused, and not to hang")
+def _(context):
+    server = context.server(LISTEN, WRITABLE, with_users(context))
+    api = Api(server, "operator")
+    api.topic("orders")
+    api.group("billing", "orders")
+    member = Member(server, "billing", ["orders"], user="app")
+    Api(server, "app").send("orders", *"x" * 40)
+    member.take("orders", 0)
+    same(len(member.pull("orders", 0).messages + member.pull("orders", 32).messages), 40)
+    context.write("users.yaml", USERS.replace('sub: ["*"]', "sub: [other]"))
+
+    def is_refused_for_long():
+        member.pull("orders", 40)
+        fronts = [front for reading in api.figures("billing")["readings"] for front in reading["fronts"]]
+        since = [datetime.datetime.fromisoformat(front["since"]).timestamp() for front in fronts]
+        time.sleep(0.5)  # sets the rate
+        return refusals(api) and since and time.time() - since[0] > 20
+
+    until(is_refused_for_long, 90, "it has stood for longer than a member may")
+    same(api.causes("billing"), ["receives_refused"])
+
+
+class OddCall(Stream):
+    def ends_after(self, data):
+        """Sends these bytes as they are, and returns gRPC's status."""
+        self._write(struct.pack(">I", len(data))[1:] + struct.pack(">BBI", 0, 0, 1) + data)
+        self.finish()
+        return self.end.status
+
+
+def counts_what_it_cannot_read(server, api):
+    def counted(call, reason):
+        labels = f'call="{call}",group="",reason="{reason}",topic=""'
+        return server.metric(f"fulmar_refused_calls_total{{{labels}}}")
+
+    too_large, compressed = struct.pack(">BI", 0, 100 << 20), struct.pack(">BI", 1, 1) + b"x"
+    methods = {
+        "/apache.rocketmq.v2.MessagingService/SendMessage": "send",
+        "/apache.rocketmq.v2.MessagingService/ReceiveMessage": "receive",
+        "/apache.rocketmq.v2.MessagingService/QueryRoute": "prepare",
+        "/fulmar.messages.v1.MessageService/Send": "send",
+        "/fulmar.stream.v1.StreamService/Publish": "send",
+    }
+    for method, call in methods.items():
+        for data, reason, status in (
+            (too_large, "PAYLOAD_TOO_LARGE", RESOURCE_EXHAUSTED),
+            (compressed, "BAD_REQUEST", UNIMPLEMENTED),
+        ):
+            before = counted(call, reason)
+            same(OddCall(server.endpoint, method).ends_after(data), status, method)
+            same(counted(call, reason), before + 1, f"{reason} of {method}")
+    same(api("GetHealth")["allIsWell"], True, "after stray calls")
+
+    for _ in range(MANY):
+        OddCall(server.endpoint, next(iter(methods)), {"x-mq-client-id": "uploader"}).ends_after(too_large)
+    health = server.run_ctl("cluster", "health").stdout
+    for words in ("PAYLOAD_TOO_LARGE", "uploader (127.0.0.1)", "a message has at most"):
+        check(words in health, words, health)
+
+
+@case("refusals: requests that are too large or compressed count, although no method gets them", gate=True)
+def _(context):
+    counts_what_it_cannot_read(*standalone(context))
+
+
+def with_gateway(context):
+    cluster = ShardsWithConsole(context, "shard-0")
+    first = Producer(cluster.registry)
+    until(lambda: first.ask(HEARTBEAT, b'{"clientID": "first"}')[0] == SUCCESS, 30, "classic clients are served")
+    return cluster
 
 
 @case("refusals: what a gateway passes on is counted once")
 def _(context):
-    cluster = ShardsWithConsole(context, "shard-0")
-    first = Producer(cluster.registry)
-    until(lambda: first.ask(HEARTBEAT, b'{"clientID": "first"}')[0] == SUCCESS, 30, "classic clients are served")
+    cluster = with_gateway(context)
     is_refused_in_every_protocol(cluster.registry, cluster.api)
+
+
+@case("refusals: a gateway counts the requests that it cannot read")
+def _(context):
+    cluster = with_gateway(context)
+    counts_what_it_cannot_read(cluster.registry, cluster.api)
 
 
 @case("refusals: clients without a right or with a wrong secret are named, also if each call is a new client")

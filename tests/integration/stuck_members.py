@@ -9,6 +9,7 @@ import time
 
 from classic_consumer import FIRST, Member
 from classic_producer import Producer
+from console_client import Api
 from harness import case, check, same, until
 from insight import consuming, standalone
 
@@ -82,12 +83,39 @@ class SlowMember(Member):
             self.save(done.topic, done.offset + 1, done.queue)
 
 
+class LockingMember(Member):
+    """Keeps the lock of one queue, but does not read it."""
+
+    def rebalance(self):
+        super().rebalance()
+        self.offsets.pop(("orders", POISONED), None)
+
+
+class WaitingMember(Member):
+    """While it gets no messages, it saves its offsets only as often as a waiting pull ends."""
+
+    def __init__(self, *arguments, **options):
+        super().__init__(*arguments, **options)
+        self.saved = {}
+
+    def _save(self, topic, queue):
+        if time.monotonic() > self.saved.setdefault((topic, queue), time.monotonic()) + 20:
+            del self.saved[topic, queue]
+            super()._save(topic, queue)
+
+    def poll(self):
+        for message in super().poll():
+            time.sleep(3)  # until its next report
+            self.save(message.topic, message.offset + 1, message.queue)
+
+
 def working(*members):
     return repeating(lambda: [member.heartbeat().poll() for member in members])
 
 
-def verdicts(api, wanted):
-    """Returns the first cause of each group, once all have the wanted code. None may be blamed for anything else."""
+def verdicts(api, wanted, never=()):
+    """Returns the first cause of each group, once all have the wanted code. None may be blamed for anything else, or
+    get a note with one of the codes `never`."""
     found = {}
 
     def are_judged():
@@ -97,6 +125,7 @@ def verdicts(api, wanted):
             if blames == ["no_consumers"]:
                 return False  # they are still starting
             check(set(blames) <= {code}, group, "is blamed for", causes)
+            check(not any(cause["code"] in never for cause in causes), group, "has the causes", causes)
             if blames:
                 found[group] = causes[0]
         time.sleep(0.5)  # sets the rate
@@ -166,6 +195,63 @@ def _(context):
         until(lambda: api.causes("hangs") == ["stuck_after_skip"], SECONDS, "the skip has not helped")
         why = server.ctl("group", "why", "hangs")
         check("Restart the client" in why and "group skip" not in why and "offset" not in why, why)
+
+
+@case("stuck members: a queue that is locked, given up or skipped, or has a new leader, makes no group slow")
+def _(context):
+    server, api = standalone(context)
+    api.topic("orders", queues=QUEUES)
+    for group in ("locks", "hangs", "gives-up"):
+        api.group(group, "orders")
+
+    def await_rates():
+        until(lambda: "doneRate" in api.figures("hangs")["backlog"], SECONDS, "the leader's first rates")
+
+    locking = LockingMember(server, "locks", ["orders"], start=FIRST, ordered=True)
+    hanging = OrderedHangingMember(server, "hangs", ["orders"], start=FIRST)
+    giving_up = Member(server, "gives-up", ["orders"], start=FIRST)
+    giving_up.rebalance = lambda: None
+    giving_up.offsets = {("orders", queue): giving_up.take("orders", queue) for queue in range(QUEUES)}
+    with sending(server, "orders"):
+        await_rates()
+        giving_up.pull("orders", giving_up.offsets.pop(("orders", POISONED)), POISONED, wait_ms=20_000)
+        with working(locking, hanging, giving_up):
+            found = verdicts(api, {"locks": "queue_unread", "hangs": "queue_stuck"}, never=["catching_up"])
+            until(lambda: api.causes("gives-up") == ["queue_unread"], SECONDS, "the member is not blamed")
+    server.stop()
+    server.start()
+    api = Api(server)
+    with sending(server, "orders"):
+        await_rates()
+        hanging = OrderedHangingMember(server, "hangs", ["orders"], start=FIRST)
+        with working(hanging):
+            verdicts(api, {"hangs": "queue_stuck"}, never=["catching_up"])
+        # Real clients pause in that queue for ten seconds after a skip.
+        run_remedy(server, found["hangs"])
+        hanging.rebalance, pause_ends = lambda: None, time.monotonic() + 10
+        del hanging.offsets["orders", POISONED]
+        with working(hanging):
+            until(lambda: same(api.causes("hangs"), ["measuring"]) or time.monotonic() > pause_ends, 30, "the pause")
+
+
+@case("stuck members: messages that a classic member's filter passes over do not wait for it")
+def _(context):
+    server, api = standalone(context)
+    api.topic("orders", queues=QUEUES)
+    api.group("picky", "orders")
+    member, lags = WaitingMember(server, "picky", {"orders": "rare"}, start=FIRST), [0]
+
+    def has_saved_twice():
+        figures = api.figures("picky")
+        same(figures["causes"], [])
+        lags.append(int(figures["backlog"]["lag"]))
+        if len(lags) == 30:
+            api.send("orders", "a rare one", tag="rare")
+        time.sleep(0.5)  # sets the rate
+        return sum(before > after + 20 for before, after in itertools.pairwise(lags)) >= 2
+
+    with working(member), sending(server, "orders"):
+        until(has_saved_twice, SECONDS, "two rounds")
 
 
 @case("stuck members: all is well while one message fails once and the rest moves")

@@ -193,6 +193,16 @@ absl::Status Show(const absl::StatusOr<Response>& answer, bool json) {
   return absl::OkStatus();
 }
 
+// A broker knows only its own shard, so its "keeps up" or "all is well" must not pass for that of the cluster.
+void WarnIfBroker(Session& session) {
+  v1::GetClusterStatusRequest request;
+  request.set_only_itself(true);
+  const auto own = CallAdmin(session, &v1::AdminService::Stub::GetClusterStatus, request);
+  if (!own.ok() || own->services().empty() || own->services(0).role() != "broker") return;
+  std::cerr << "warning: this broker answers only for the topics and groups on " << own->services(0).log()
+            << "; ask a registry about all shards\n";
+}
+
 // Makes `command` call `method`. Returns the request, for its options to fill; it lives as long as the command.
 template <class Request, class Response>
 Request& Calls(CLI::App& command, Invocation& invocation,
@@ -200,7 +210,9 @@ Request& Calls(CLI::App& command, Invocation& invocation,
   const auto request = std::make_shared<Request>();
   command.callback([&invocation, method, request] {
     invocation.run = [&invocation, method, request](Session& session) {
-      return Show(CallInsight(session, method, *request), invocation.json);
+      const absl::StatusOr<Response> answer = CallInsight(session, method, *request);
+      if (answer.ok()) WarnIfBroker(session);
+      return Show(answer, invocation.json);
     };
   });
   return *request;
@@ -228,6 +240,7 @@ void AddHealth(CLI::App& cluster, Invocation& invocation) {
   cluster.add_subcommand("health", help)->callback([&invocation] {
     invocation.run = [&invocation](Session& session) {
       const auto health = CallInsight(session, &InsightStub::GetHealth, v1::GetHealthRequest());
+      if (health.ok()) WarnIfBroker(session);
       if (health.ok() && !health->all_is_well()) {
         const bool is_down = !health->problems().empty() && health->problems(0).severity() == v1::Finding::DOWN;
         invocation.exit_code = is_down ? kDown : kDegraded;
