@@ -108,8 +108,8 @@ absl::Status CheckStorage(Objects& objects, const std::string& folder, std::stri
     status = Annotate(status, absl::StrCat("the storage fails the check '", what, "'"));
     break;
   }
-  probe.RemoveAll().IgnoreError();
-  return status;
+  if (probe.RemoveAll().ok() || status.ok()) return status;
+  return Annotate(status, absl::StrCat("objects remain in ", folder));
 }
 
 }  // namespace fulmar::tier

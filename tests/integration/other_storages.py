@@ -7,6 +7,7 @@ from harness import case, check, free_address, same, until
 from s3_imitations import (
     AlibabaOss,
     BehindFirewall,
+    FailingOnParts,
     WithMarkers,
     WithOnePage,
     WithoutDeleting,
@@ -60,6 +61,13 @@ def _(context):
             check(kind is WithoutDeleting or not bucket.objects, "something is left")
     nowhere = environment_for(f"http://{free_address()}")
     check("expected s3://" in context.fulmar("check-bucket", "/backups", status=2, environment=nowhere), "a folder")
+
+
+@case("other storages: check-bucket names the folder that it could not empty")
+def _(context):
+    with FailingOnParts() as bucket:
+        done = context.run_fulmar(*CHECK, environment=bucket.environment)
+        check(bucket.objects and "objects remain in s3://backups/tried/check-" in done.stderr, done)
 
 
 @case("other storages: check-bucket passes MinIO and SeaweedFS, and names a wrong secret and a missing bucket")

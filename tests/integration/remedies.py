@@ -89,6 +89,7 @@ def _(context):
     (client,) = server.json("client", "list", "--filter", "WORKER")
     same((client["classic"], client["addresses"], client["memberships"][0]["holds"]), (True, ["127.0.0.1"], 3))
     same([(one["state"], one["offset"], one["heldBehind"]) for one in deliveries(server)], [("fetched", 0, 2)])
+    check("classic consumers" in server.run_ctl("group", "deliver-now", "g", "--held").stderr, "it cannot help")
     server.ctl("client", "disconnect", client["id"])
 
     member.socket.settimeout(20)

@@ -163,6 +163,13 @@ class BehindFirewall(Bucket):
         return super().answer(request, body) if request.headers["User-Agent"] else error(403, "Blocked")
 
 
+class FailingOnParts(Bucket):
+    """Fails all requests once the upload of a large object has begun."""
+
+    def answer(self, request, body):
+        return error(503, "ServiceUnavailable") if self.parts else super().answer(request, body)
+
+
 class WithoutDeleting(Bucket):
     def delete(self, key):
         return error(403, "AccessDenied")

@@ -137,6 +137,7 @@ absl::Status DeliverNow(Session& session, const DeliveryArguments& arguments, bo
     std::cout << "messages that " << (arguments.dry_run ? "would be" : "are") << " delivered again now: " << delivered
               << "\n";
     if (delivered > 0) std::cout << "any whose time to live is over ends as expired instead\n";
+    if (list.total() == 0) std::cerr << "this does not cover what classic consumers have fetched; see `group skip`\n";
     if (changed > 0) std::cout << "left alone, because they have ended or changed meanwhile: " << changed << "\n";
     if (left > 0) std::cout << "left for another run: " << left << "\n";
   }

@@ -132,7 +132,10 @@ Tokens::Verdict JudgeClaims(const Jwt& jwt, const Issuer& issuer, absl::Time now
                         ", which a rule needs. Entra ID does that beyond 200 groups: use app roles in the rules, or "
                         "let it send only the groups that are assigned to the application");
   }
-  if (!user) return TokenRefused("token_without_rule", "of '", name, "' is valid, but no rule applies to its claims");
+  if (!user) {
+    return TokenRefused("token_without_rule", "of '", name,
+                        "' is valid, but no rule applies to its claims, or only rules that deny");
+  }
   user->token = std::move(token);
   return {.user = std::make_shared<const User>(*std::move(user))};
 }
