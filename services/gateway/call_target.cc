@@ -46,7 +46,8 @@ CallTarget TargetOf(const PassedMethod& method, std::string_view request, std::s
   const std::string_view own_space = FieldAt(topic, {1}), name = FieldAt(topic, {2});
   return {.shard = ShardOf(method.shard_in, FieldAt(request, method.shard)),
           .topic = v2edge::WholeName(v2edge::EffectiveNamespace(own_space, name_space), name),
-          .message_group = method.shard_in == ShardIn::kNothing ? std::string(FieldAt(request, kMessageGroup)) : ""};
+          .message_group = method.shard_in == ShardIn::kNothing ? std::string(FieldAt(request, kMessageGroup)) : "",
+          .is_send = method.name == std::string_view("SendMessage")};
 }
 
 }  // namespace fulmar::gateway

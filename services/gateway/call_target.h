@@ -77,6 +77,7 @@ struct CallTarget {
   std::string shard;  // empty: the request names none, or none that can be read; any of the topic's says what is wrong with it
   std::string topic;  // whole name
   std::string message_group;  // of a message to send
+  bool is_send = false;
 };
 
 // Reads no more of the bytes than that. `name_space`: of the call's metadata.

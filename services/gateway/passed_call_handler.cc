@@ -23,11 +23,11 @@ absl::Duration TimeFor(const common::CallContext& context, absl::Duration now) {
   return now + std::max(context.Remaining() - kAnswerMargin, absl::Milliseconds(1));
 }
 
-// A producer may choose one of its topic's shards, except for a message group.
+// A producer may choose one of its topic's shards, except for a message group or a dedup window.
 CallTarget TargetWithChoice(const PassedMethod& method, std::string_view request, const common::CallContext& context, ShardsClient& shards) {
   CallTarget target = TargetOf(method, request, v2edge::CallInfoOf(context).name_space);
   const std::string_view chosen = context.Header("x-fulmar-shard");
-  if (chosen.empty() || method.name != std::string_view("SendMessage") || !target.message_group.empty()) return target;
+  if (chosen.empty() || !target.is_send || !target.message_group.empty()) return target;
   const std::vector<std::string> holders = shards.ChoicesOf(target.topic);
   if (holders.size() > 1 && std::find(holders.begin(), holders.end(), chosen) != holders.end()) target.shard = chosen;
   return target;

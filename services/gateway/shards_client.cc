@@ -6,6 +6,7 @@
 #include "absl/strings/str_cat.h"
 #include "services/broker/state/message_record.h"
 #include "services/common/base/errors.h"
+#include "services/index/dedup_shard.h"
 
 namespace fulmar::gateway {
 
@@ -15,6 +16,10 @@ absl::StatusOr<ShardsClient::Leader> ShardsClient::Find(const CallTarget& target
     const std::optional<index::TopicDefinition> topic = table_.FindTopic(target.topic);
     // The lower half of the hash chooses the queue there.
     if (topic && !target.message_group.empty()) shard = index::HomeOf(*topic, broker::MessageGroupHash(target.message_group) >> 32);
+    if (shard.empty() && target.is_send && topic && !index::DedupShardOf(*topic).empty()) {
+      const std::vector<std::string> familiar = table_.FamiliarShards(target.topic);
+      shard = familiar.empty() ? index::DedupShardOf(*topic) : familiar.front();
+    }
     if (shard.empty()) {
       if (const std::vector<std::string> familiar = table_.FamiliarShards(target.topic); !familiar.empty()) {
         absl::StatusOr<Leader> found = FindInTurn(target.topic, familiar, last_choice, lane);
@@ -61,7 +66,9 @@ std::vector<std::string> ShardsClient::NamesOfHolders(const std::string& topic) 
 }
 
 std::vector<std::string> ShardsClient::ChoicesOf(const std::string& topic) {
-  std::vector<std::string> names = NamesOfHolders(topic);
+  const std::optional<index::TopicDefinition> definition = table_.FindTopic(topic);
+  if (!definition || !index::DedupShardOf(*definition).empty()) return {};
+  std::vector<std::string> names = index::HoldersOf(*definition);
   if (!names.empty()) return names;
   for (const Leader& leader : HoldersOf(topic)) names.push_back(leader.shard);
   return names;

@@ -38,7 +38,7 @@ class ShardsClient {
   ShardsClient(const ShardsClient&) = delete;
   ShardsClient& operator=(const ShardsClient&) = delete;
 
-  // The shard that the target names; else one that takes its topic's messages: the home of its message group, or each in turn, and `last_choice` only when no other
+  // The shard that the target names; else one that takes its topic's messages: the home of its message group or dedup window, or each in turn, and `last_choice` only when no other
   // can be reached. HaNotAvailable: it has no leader now, or none that can be reached.
   absl::StatusOr<Leader> Find(const CallTarget& target, std::string_view last_choice = {}, Lane lane = Lane::kCalls);
   std::vector<Leader> All();

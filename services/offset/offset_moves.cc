@@ -92,7 +92,8 @@ absl::StatusOr<std::vector<std::string>> OffsetCore::PlacesFor(const TopicDefini
   std::vector<std::string> shards = ShardsInUse();
   if (shards.empty()) return absl::UnavailableError("no broker has connected to the offset service yet");
   // On several, clients that choose the shard themselves would send a message group elsewhere whenever one of them is away.
-  if (!index::HasMessageGroups(topic.type) && !topic.retention.latest_of_key) return shards;
+  // Compaction and a dedup window also see only one shard.
+  if (!index::HasMessageGroups(topic.type) && !topic.retention.latest_of_key && topic.dedup_window <= absl::ZeroDuration()) return shards;
   std::vector<std::string> running;
   for (const std::string& shard : shards) {
     if (!IsSilent(shard)) running.push_back(shard);

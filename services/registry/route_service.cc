@@ -7,6 +7,7 @@
 #include "services/common/base/errors.h"
 #include "services/common/base/status.h"
 #include "services/common/monitoring/log.h"
+#include "services/index/dedup_shard.h"
 
 namespace fulmar::registry {
 namespace {
@@ -14,6 +15,14 @@ namespace {
 // Whether clients have no second address for what they say about a message: those of a message group always go to the same queue, and the end of a
 // transaction to where it began.
 bool IsBoundToAddress(index::TopicType type) { return index::HasMessageGroups(type) || type == index::TopicType::kTransaction; }
+
+bool HasDedupAmongShards(const index::TopicDefinition& topic) { return topic.shards.size() > 1 && !index::DedupShardOf(topic).empty(); }
+
+// Where message groups have their homes on several shards, as in topics of early versions, all of these take messages.
+bool TakesSends(const index::TopicDefinition& topic, const std::string& shard) {
+  if (index::FindClosed(topic, shard) != nullptr) return false;
+  return !HasDedupAmongShards(topic) || index::HasMessageGroups(topic.type) || shard == index::DedupShardOf(topic);
+}
 
 absl::Status NoSuchTopic(std::string_view name) { return errors::TopicNotFound(absl::StrCat("topic '", name, "' does not exist")); }
 
@@ -92,7 +101,7 @@ void RouteService::MakeDeadLetterTopic(const std::string& name, TopicDone done) 
 bool RouteService::IsPassedOn(const index::TopicDefinition& topic, const std::string& shard, const Habits& habits) const {
   if (options_.mode == RouteMode::kGateway || habits.keeps_addresses) return true;
   // Some clients (Go, Rust) send to queues that are for reading only, and nobody but a registry knows where a message group is while its topic moves.
-  if (index::FindClosed(topic, shard) != nullptr || (index::HasMessageGroups(topic.type) && !topic.closed.empty())) return true;
+  if (index::FindClosed(topic, shard) != nullptr || HasDedupAmongShards(topic) || (index::HasMessageGroups(topic.type) && !topic.closed.empty())) return true;
   // A client learns of a new leader up to 30 s late, when it asks for the route again. Until then it must repeat its sends at another address.
   return (IsBoundToAddress(topic.type) || !habits.avoids_failures) && MayNeedRegistries(topic, shard);
 }
@@ -117,9 +126,9 @@ absl::StatusOr<Route> RouteService::RouteOf(const index::TopicDefinition& topic,
   Route route{.topic = topic, .brokers = {}};
   const std::vector<std::string> holders = index::HoldersOf(topic);
   const bool can_repeat = !requested.empty() && requested.front().port > 0;
-  const bool names_leaderless = can_repeat && (leaderless == Leaderless::kAlways || table_.Leaders(holders).empty());
+  const bool names_leaderless = can_repeat && (leaderless == Leaderless::kAlways || HasDedupAmongShards(topic) || table_.Leaders(holders).empty());
   for (const ShardPlace& shard : table_.Places(holders)) {
-    const bool read_only = index::FindClosed(topic, shard.name) != nullptr;
+    const bool read_only = !TakesSends(topic, shard.name);
     RouteBroker broker = {.name = shard.name, .endpoints = requested, .queues = topic.queues, .permission = read_only ? Permission::kRead : Permission::kReadWrite};
     const std::optional<BrokerView> leader = table_.LeaderOf(shard.name);
     if (!leader) {

@@ -4,6 +4,7 @@
 #include <iostream>
 #include <memory>
 #include <nlohmann/json.hpp>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -19,6 +20,7 @@
 #include "services/mirror/loose_json.h"
 #include "tools/fulmarctl/cluster_report.h"
 #include "tools/fulmarctl/commands.h"
+#include "tools/fulmarctl/dedup_warning.h"
 #include "tools/fulmarctl/readers.h"
 #include "tools/fulmarctl/insight_commands.h"
 #include "tools/fulmarctl/messaging.h"
@@ -204,6 +206,16 @@ void LookForReaders(Session& session, Findings& findings) {
                 "the name may be misspelled; `fulmarctl topic describe NAME` shows when the topic was created and what it contains"});
 }
 
+// `only`: a whole name, or empty for all topics. Who may not see the definitions learns nothing of them.
+void LookAtDedupWindows(Session& session, const std::string& only, Findings& findings) {
+  const auto topics = CallAdmin(session, &admin::v1::AdminService::Stub::ListTopics, admin::v1::ListTopicsRequest());
+  if (!topics.ok()) return;
+  for (const admin::v1::Topic& topic : topics->topics()) {
+    const std::optional<DedupWarning> dedup = DedupWarningOf(topic);
+    if (dedup && (only.empty() || topic.name() == only)) findings.Add({Verdict::kDoubtful, dedup->what, dedup->advice});
+  }
+}
+
 // Who may not see the status learns nothing of it.
 void LookAtCluster(Session& session, Findings& findings) {
   const auto status = CallAdmin(session, &admin::v1::AdminService::Stub::GetClusterStatus, admin::v1::GetClusterStatusRequest());
@@ -254,6 +266,7 @@ absl::Status Examine(Session& session, std::string topic, bool json) {
   LookAtCluster(session, findings);
   LookAtMessages(session, findings);
   const bool chosen = !topic.empty();
+  LookAtDedupWindows(session, chosen ? session.WholeName(topic) : "", findings);
   if (!chosen) {
     const absl::StatusOr<std::string> any = AnyTopic(session);
     if (!any.ok() || any->empty()) {

@@ -11,6 +11,7 @@
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_replace.h"
 #include "tools/fulmarctl/commands.h"
+#include "tools/fulmarctl/dedup_warning.h"
 #include "tools/fulmarctl/output.h"
 #include "tools/fulmarctl/readers.h"
 
@@ -132,7 +133,7 @@ void AddSettings(CLI::App& command, const std::shared_ptr<TopicArguments>& argum
   command.add_option("--type", arguments->type, "normal, fifo, delay, transaction, priority or mixed")
       ->check(CLI::IsMember({"normal", "fifo", "delay", "transaction", "priority", "mixed"}, CLI::ignore_case));
   command.add_option("--queues", arguments->queues, "Queues per shard")->check(CLI::Range(1, 1024));
-  command.add_option("--shards", arguments->shards, "Shards that store its messages, such as a,b. Without it, all shards. Compacted topics and those of type fifo and mixed have one")->delimiter(',');
+  command.add_option("--shards", arguments->shards, "Shards that store its messages, such as a,b. Without it, all shards. Compacted topics, those with a dedup window, and those of type fifo and mixed get one")->delimiter(',');
   command.add_option("--durability", arguments->durability, "sync: a send is answered when the message is on the disk; async: before that")
       ->check(CLI::IsMember({"sync", "async"}, CLI::ignore_case));
   command.add_option("--replication", arguments->replication, "With several replicas, a send is answered when this many have the message. quorum: a majority; leader: only the leader, so a failover can lose it")
@@ -181,6 +182,7 @@ void WarnAboutLimits(const admin::v1::Topic& topic) {
   if (topic.retention().latest_of_key() && topic.shards_size() + topic.closed_shards_size() > 1) {
     std::cerr << "warning: topic " << topic.name() << " is on several shards, and each keeps its own latest message of a key; a new compacted topic gets one shard\n";
   }
+  if (const std::optional<DedupWarning> dedup = DedupWarningOf(topic)) std::cerr << "warning: " << dedup->what << "; " << dedup->advice << "\n";
 }
 
 // Without compaction and without a time of its own, a topic loses the keys that are older than the server's retention.

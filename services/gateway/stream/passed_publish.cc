@@ -16,6 +16,7 @@
 #include "services/common/encoding/wire_writer.h"
 #include "services/gateway/call_target.h"
 #include "services/gateway/stream/gateway_session.h"
+#include "services/index/dedup_shard.h"
 
 namespace fulmar::gateway {
 namespace {
@@ -116,14 +117,14 @@ class PassedPublish final : public GatewaySession {
           absl::StrCat("topic '", topic_->name,
                        "' keeps these message groups on different shards; send each in a batch of its own"));
     }
-    const absl::StatusOr<ShardsClient::Leader> leader =
-        gateway_.shards.Find({.shard = std::string(group.empty() ? waiting_->head.shard : ""),
-                              .topic = topic_->name,
-                              .message_group = group},
-                             {}, Lane::kBatches);
+    const bool may_choose = group.empty() && index::DedupShardOf(*topic_).empty();
+    if (group.empty() && !may_choose) FULMAR_RETURN_IF_ERROR(CheckShardExists(waiting_->head.shard));
+    const std::string chosen(may_choose ? waiting_->head.shard : "");
+    const absl::StatusOr<ShardsClient::Leader> leader = gateway_.shards.Find(
+        {.shard = chosen, .topic = topic_->name, .message_group = group, .is_send = true}, {}, Lane::kBatches);
     if (!leader.ok()) {
-      FULMAR_RETURN_IF_ERROR(CheckShardExists(group.empty() ? waiting_->head.shard : ""));
-      if (group.empty() && !waiting_->head.shard.empty() && CanChooseAgain()) return leader.status();
+      FULMAR_RETURN_IF_ERROR(CheckShardExists(chosen));
+      if (!chosen.empty() && CanChooseAgain()) return leader.status();
       LookSoon();
       return gateway_.clock.Steady() < waiting_->until ? absl::OkStatus() : leader.status();
     }
@@ -140,13 +141,19 @@ class PassedPublish final : public GatewaySession {
 
   void PassTo(const ShardsClient::Leader& leader) {
     common::OutBytes request{.head = {}, .body = waiting_->request};
+    // The shard would refuse a batch that names another. Of a field that comes twice, the later one counts.
+    if (!waiting_->head.shard.empty() && waiting_->head.shard != leader.shard) {
+      std::string renamed(request.body.view());
+      wire::Writer(renamed).Bytes(stream::v1::PublishRequest::kShardFieldNumber, leader.shard);
+      request.body = common::SharedBytes(std::move(renamed));
+    }
     if (!legs_.contains(leader.shard)) {
       OpenLeg(leader, "Publish");
       if (waiting_->head.topic.empty())
         wire::Writer(request.head).Bytes(stream::v1::PublishRequest::kTopicFieldNumber, topic_name_);
     }
     Leg& leg = legs_.at(leader.shard);
-    passed_.push_back({.leg = &leg, .bytes = request.body.size()});
+    passed_.push_back({.leg = &leg, .bytes = waiting_->request.size()});
     leg.Write(std::move(request));
     waiting_.reset();
   }
