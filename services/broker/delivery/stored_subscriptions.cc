@@ -279,6 +279,7 @@ void StoredSubscriptions::SkipToStart(Subscription& place, absl::Time start) {
     const int64_t first = StartOf(context_, start, queue->queue);
     if (first <= queue->progress.cursor()) continue;
     queue->progress.StartAt(first);
+    queue->progress.ContinueCounts(std::nullopt, GroupQueue::Gaps::kNone);  // a declared start begins the balance anew
     queue->basis.SkipTo(start);
     changes_.ChangedInBackground(*queue);
   }

@@ -167,5 +167,29 @@ TEST(UnexplainedTest, AnEndThatIsNotCountedIsFound) {
   EXPECT_EQ(queue.BalanceBelow(5).ended.unexplained, 4);
 }
 
+TEST(UnexplainedTest, MessagesThatLeaveThoseThatWereOfferedAreFound) {
+  GroupQueue queue(0);
+  EXPECT_EQ(queue.BookUnexplained(), 0);
+  queue.ResetTo(3);  // as nothing has ended yet, the group now seems to have begun there
+
+  EXPECT_EQ(queue.BookUnexplained(), 3);
+  EXPECT_EQ(queue.BookUnexplained(), 0);
+  EXPECT_EQ(queue.BalanceBelow(5).offered, 5);
+  EXPECT_EQ(queue.BalanceBelow(5).ended.unexplained, 3);
+}
+
+TEST(UnexplainedTest, ALaterStartSkipsWhatAStoredBalanceHasOffered) {
+  GroupQueue queue(0);
+  queue.StartAt(2);
+  EXPECT_EQ(queue.BookUnexplained(), 0);
+  EXPECT_EQ(queue.BalanceBelow(10).offered, 8);
+
+  queue.StartAt(5);
+
+  EXPECT_EQ(queue.BookUnexplained(), 0);
+  EXPECT_EQ(queue.BalanceBelow(10).offered, 8);
+  EXPECT_EQ(queue.BalanceBelow(10).ended[Outcome::kSkipped], 3);
+}
+
 }  // namespace
 }  // namespace fulmar::broker

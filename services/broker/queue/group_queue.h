@@ -163,7 +163,7 @@ class GroupQueue {
   virtual void ResetTo(int64_t cursor);
   // A reset. The open messages below `cursor` end as `of_passed`, and the done ones from there on are offered again.
   void MoveTo(int64_t cursor, index::Outcome of_passed);
-  // The group begins there: what lies below was never offered to it.
+  // The group begins there: what lies below was never offered to it. Once the counts were stored, it was, and counts as skipped.
   void StartAt(int64_t offset);
   // A member that reads by offset has finished everything below `offset`. That counts as acknowledged, except what was noted as something else.
   void Commit(int64_t offset);
@@ -185,7 +185,8 @@ class GroupQueue {
   index::Balance BalanceBelow(int64_t end) const;
   // The topic was full, and dropped messages before they got an offset.
   void CountNeverStored(int64_t messages);
-  // Messages that have ended without being counted. They count as unexplained from now on. Returns how many are new; anything but 0 is a fault of ours.
+  // Call it whenever the counts are stored. It finds messages that have ended without being counted, or have left those that were offered. They count as
+  // unexplained from now on. Returns how many are new; anything but 0 is a fault of ours.
   int64_t BookUnexplained();
   // After a restore: goes on from these counts, or begins to count. What is open again counts as offered again. Compaction may have left `gaps` meanwhile.
   enum class Gaps { kNone, kPossible };
@@ -268,6 +269,8 @@ class GroupQueue {
   void AddFrom(const Flight& other, int64_t offset, Flight& flight);
 
   std::unique_ptr<Tally> tally_;
+  static constexpr int64_t kNeverStored = INT64_MIN;
+  int64_t stored_offer_ = kNeverStored;  // OfferedBelow(0) of the counts that were stored last, which never goes down
   QueueCursor cursor_;
   OffsetMap<Flight> flights_;
   DueTimes times_;  // of kOut and kWaiting that are not ready

@@ -26,6 +26,10 @@ int64_t GroupQueue::Unexplained() const {
 }
 
 int64_t GroupQueue::BookUnexplained() {
+  // The parts of a balance that has forgotten messages still add up, until these count as offered again.
+  if (const int64_t offer = counts().OfferedBelow(0); offer < stored_offer_)
+    tally().counts.also_offered += stored_offer_ - offer;
+  stored_offer_ = counts().OfferedBelow(0);
   const int64_t unexplained = Unexplained();
   if (unexplained != 0) tally().counts.ended.unexplained += unexplained;
   return unexplained;
@@ -33,6 +37,7 @@ int64_t GroupQueue::BookUnexplained() {
 
 void GroupQueue::ContinueCounts(const std::optional<index::QueueCounts>& earlier, Gaps gaps) {
   tally_.reset();
+  stored_offer_ = earlier.value_or(counts()).OfferedBelow(0);
   if (!earlier.has_value() || *earlier == counts()) return;
   index::QueueCounts& now = tally().counts = *earlier;
   const int64_t more_done = Unexplained();
@@ -43,6 +48,7 @@ void GroupQueue::ContinueCounts(const std::optional<index::QueueCounts>& earlier
 void GroupQueue::StartAt(int64_t offset) {
   const int64_t before = tally().counts.ended[index::Outcome::kSkipped];
   MoveUp(offset, index::Outcome::kSkipped);
+  if (stored_offer_ != kNeverStored) return;
   index::QueueCounts& now = tally().counts;
   now.began += std::exchange(now.ended[index::Outcome::kSkipped], before) - before;
 }
