@@ -330,25 +330,22 @@ absl::StatusOr<std::optional<OffsetCore::Planned>> OffsetCore::PlanUpdateGroup(G
   return Planned{log::RecordType::kGroupDefinition, Encode(GroupRecord{counters, std::move(group)})};
 }
 
-// The retry topic goes first. So a failure in between leaves a group whose deletion can be repeated, and the retries of
-// the next group of that name are never deleted.
+// The retry topic goes first in the log. So a crash in between leaves a group whose deletion can be repeated, and the
+// retries of the next group of that name are never deleted.
 void OffsetCore::DeleteGroup(std::string name, index::DoneStatus done) {
   done = ThenDeletePopMarks(index::GroupInPopMark(name), std::move(done));
   const std::string retries = absl::StrCat(index::kRetryPrefix, name);
   const auto plan_retries = [this, name, retries](DefinitionCounters& counters) -> absl::StatusOr<std::optional<Planned>> {
     kShardThread.AssertHeld(env_.shard);
-    if (state_.FindGroup(name) == nullptr) return NoSuchGroup(name);
-    if (state_.FindTopic(retries) == nullptr) return std::nullopt;
+    if (state_.FindGroup(name) == nullptr || state_.FindTopic(retries) == nullptr) return std::nullopt;
     return PlanDeleteTopic(retries, counters);
   };
   const auto plan_group = [this, name](DefinitionCounters& counters) {
     kShardThread.AssertHeld(env_.shard);
     return PlanDeleteGroup(name, counters);
   };
-  Change(absl::StrCat("t", retries), plan_retries, [this, name, plan_group, done = std::move(done)](absl::Status status) mutable {
-    if (!status.ok()) return std::move(done)(std::move(status));
-    Change(absl::StrCat("g", name), plan_group, std::move(done));
-  });
+  Change(absl::StrCat("t", retries), plan_retries, [](const absl::Status&) {});  // what fails here fails for the group too
+  Change(absl::StrCat("g", name), plan_group, std::move(done));
 }
 
 absl::StatusOr<std::optional<OffsetCore::Planned>> OffsetCore::PlanDeleteGroup(const std::string& name,
