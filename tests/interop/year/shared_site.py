@@ -20,7 +20,8 @@ class Site:
         """A client with a process of its own is killed if it has not stopped within `grace_seconds`."""
         self.cluster, self.pool, self.grace_seconds = cluster, pool, grace_seconds
         self.has_failed = threading.Event()  # then the other teams stop, too
-        self.calm = threading.RLock()  # nobody gives commands while a server is away
+        self._turn, self._commands = threading.Condition(), 0  # how many are running
+        self.back_since = 0.0  # when the last killed server served again
         self._began, self._clients = time.monotonic(), {}
 
     def note(self, who, text):
@@ -29,15 +30,28 @@ class Site:
                 f"{time.strftime('%H:%M:%S', time.gmtime())} {time.monotonic() - self._began:6.1f} {who}: {text}\n"
             )
 
+    @contextlib.contextmanager
+    def alone(self):
+        """No other team gives a command meanwhile, as nobody would while a server is away."""
+        with self._turn:
+            self._turn.wait_for(lambda: not self._commands)
+            yield
+
     def run(self, *arguments):
         """Runs fulmarctl until a server answers, and returns the finished process."""
-        deadline = time.monotonic() + SECONDS
-        with self.calm:
+        with self._turn:
+            self._commands += 1
+        try:
+            deadline = time.monotonic() + SECONDS
             while True:
                 done = launcher.run_ctl(self.cluster.binaries, self.cluster.endpoint, "--output", "json", *arguments)
                 if done.returncode != UNAVAILABLE or time.monotonic() > deadline:
                     return done
                 time.sleep(0.5)
+        finally:
+            with self._turn:
+                self._commands -= 1
+                self._turn.notify_all()
 
     def ask(self, *arguments):
         """The same for a command that must succeed. Returns its output."""
@@ -93,6 +107,5 @@ class Site:
 
     def leader(self):
         """Of the first shard."""
-        with self.calm:
-            first = next(one for one in self.cluster.processes if one.role in ("standalone", "broker"))
-            return self.cluster.leader() or first
+        first = next(one for one in self.cluster.processes if one.role in ("standalone", "broker"))
+        return self.cluster.leader() or first

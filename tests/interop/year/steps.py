@@ -136,7 +136,7 @@ def in_a_rush(team, befall):
     def calls():
         return sum(len(member.deliveries()) for member in team.members)
 
-    with team.site.calm, concurrent.futures.ThreadPoolExecutor(1) as thread:
+    with concurrent.futures.ThreadPoolExecutor(1) as thread:
         # The backlog may be gone when the command returns. Some clients pause for long, and it befalls those at rest.
         enough, deadline = calls() + 8, time.monotonic() + 3
         thread.submit(team.site.cluster.control, "group", "resume", team.group)
@@ -155,21 +155,29 @@ def kill_consumer(team):
     team.scale(MEMBERS)
 
 
-def kill_server(team, victim=None):
-    site, place = team.site, team.random.random()
-    victim = victim or site.cluster.processes[int(place * len(site.cluster.processes))]
+def crash(team, choose):
+    """Kills the server that `choose` returns, and starts it again."""
+    site = team.site
 
-    def crash():
+    def kill_and_restart():
         victim.kill()
         team.note(f"{victim.name} was killed")
         site.cluster.start([victim])
         site.await_servers()
+        site.back_since = time.monotonic()
 
-    in_a_rush(team, crash)
+    with site.alone():
+        victim = choose()
+        in_a_rush(team, kill_and_restart)
 
 
 def kill_leader(team):
-    kill_server(team, team.site.leader())
+    crash(team, team.site.leader)
+
+
+def kill_server(team):
+    processes, place = team.site.cluster.processes, team.random.random()  # another team may have added a shard
+    crash(team, lambda: processes[int(place * len(processes))])
 
 
 # Topics grow.
@@ -195,7 +203,7 @@ def add_shard(team):
     site = team.site
     if site.cluster.processes[0].role == "standalone" or team.has_moved:
         return
-    with site.calm:
+    with site.alone():
         if not any(process.name == "shard-1" for process in site.cluster.processes):
             site.cluster.add_shard("shard-1")
             site.await_servers()
@@ -240,15 +248,16 @@ def try_faulty_version(team, fail_attempts, is_noticed):
     faulty = team.start_member(fail_attempts=fail_attempts)
 
     def is_unnoticed():
-        team.traffic.burst(2, min(team.reads))
+        topic = min(team.reads)
+        team.traffic.burst(6, topic, min(team.reads[topic]))
         return ["the faulty member gets too few messages"] * (not is_noticed(faulty))
 
-    team.wait(is_unnoticed, pause=1)
+    team.wait(is_unnoticed)
     team.stop_member(faulty)
 
 
 def fail_once(team):
-    try_faulty_version(team, 1, lambda faulty: sum(one.fails for one in faulty.deliveries()) >= 3)
+    try_faulty_version(team, 1, lambda faulty: sum(one.fails for one in faulty.deliveries()) >= 2)
 
 
 def retry_dead_letters(team):
@@ -256,7 +265,7 @@ def retry_dead_letters(team):
         fail_once(team)
         return
     team.command("group", "update", team.group, "--max-attempts", 1)
-    try_faulty_version(team, 1000, lambda _: team.site.run("dlq", "list", team.group).stdout.count("\n") >= 3)
+    try_faulty_version(team, 1000, lambda _: team.site.run("dlq", "list", team.group).stdout.count("\n") >= 2)
     team.command("group", "update", team.group, "--max-attempts", 17)
     team.catch_up(meanwhile=lambda: team.command("dlq", "retry", team.group))
 

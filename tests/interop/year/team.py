@@ -5,7 +5,7 @@ import random
 import time
 
 from agent import PushConsumer
-from context import Failure, check
+from context import check
 
 from .judge import Judge, Stall
 from .traffic import TAGS, Traffic, number_of
@@ -144,16 +144,17 @@ class Team:
 
     def wait(self, complaints, pause=0.5):
         """Waits until `complaints` returns none, for as long as the judge allows."""
-        stall = Stall(time.monotonic())
+        stall, verdict = Stall(time.monotonic()), None
         asked = stall.began
         while left := complaints():
+            check(not verdict, f"{'; '.join(left[:3])}; {verdict}")
             self.pass_time(pause)
             if time.monotonic() > asked + WHY_SECONDS:
                 causes = [one["code"] for one in self.site.ask("group", "why", self.group)["figures"]["causes"]]
+                causes += ["a server was away"] * (self.site.back_since > asked)
                 asked = time.monotonic()
                 self.note(f"waits, because {left[0]}; causes: {causes}")
-                if verdict := stall.verdict(asked, causes):
-                    raise Failure(f"{'; '.join(left[:3])}; {verdict}")
+                verdict = stall.verdict(asked, causes)
 
     def pass_time(self, seconds):
         if self.site.has_failed.wait(seconds):
