@@ -150,8 +150,9 @@ class Team:
             check(not verdict, f"{'; '.join(left[:3])}; {verdict}")
             self.pass_time(pause)
             if time.monotonic() > asked + WHY_SECONDS:
-                causes = [one["code"] for one in self.site.ask("group", "why", self.group)["figures"]["causes"]]
-                causes += ["a server was away"] * (self.site.back_since > asked)
+                why = self.site.ask("group", "why", self.group)  # it has no figures if no shard has answered
+                causes = [one["code"] for one in why.get("figures", {}).get("causes", [])]
+                causes += ["a server was away"] * bool(why["missing"] or self.site.back_since > asked)
                 asked = time.monotonic()
                 self.note(f"waits, because {left[0]}; causes: {causes}")
                 verdict = stall.verdict(asked, causes)
