@@ -211,6 +211,8 @@ class ListenersRun {
  public:
   explicit ListenersRun(uint64_t seed) : random_(seed), world_(seed) {
     DefineOrders(world_, 1 + static_cast<int32_t>(Below(2)));
+    // A long work whose acknowledgement a crash has undone waits for this limit (docs/limits.md).
+    world_.options.auto_renew_limit = absl::Minutes(3);
     for (uint64_t i = 1 + Below(3); i > 0; --i)
       members_.push_back({.name = absl::StrCat("member-", i), .kind = static_cast<Kind>(Below(3))});
     Start();
