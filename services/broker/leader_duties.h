@@ -33,7 +33,7 @@ struct LeaderDuties {
       : claim_keeper(context, std::move(reactions)),
         progress_copies(context, rules.consumers, rules.progress),
         readers(context, rules.definitions, rules.consumers, rules.progress),
-        topic_retention(context, rules.consumers, readers, rules.removals),
+        topic_retention(context, rules.consumers, rules.progress, readers, rules.removals),
         retention(context, rules.consumers, rules.removals, topic_retention, rules.held_ends),
         compaction(context, rules.consumers, rules.removals, topic_retention),
         retry_owners(context, rules.consumers, rules.queue_changes, rules.held_ends),

@@ -40,6 +40,23 @@ class BalanceTest : public testing::Test, public MembersWorld {
   }
 };
 
+TEST_F(BalanceTest, WhatWasKeptUntilItsAcknowledgementDoesNotCountAsRemovedAfterACrash) {
+  options.progress_flush_interval = absl::Seconds(10);
+  options.retention_check_interval = absl::Seconds(1);
+  definitions.topics["t"].retention = {.time = absl::Minutes(1), .unconsumed = absl::Hours(1)};
+  Begin("*");
+  Put({"a1", "a2"});
+  scheduler.RunFor(absl::Minutes(5));
+
+  ASSERT_EQ(Get(By("c", "*")).size(), 2);
+  for (int i = 0; i < 600 && Row().min_offset < 2; ++i) scheduler.RunFor(absl::Milliseconds(100));
+  ASSERT_EQ(Row().min_offset, 2);
+  Kill();
+  Start();
+
+  Expect(2, 0, {{Outcome::kAcknowledged, 2}});
+}
+
 TEST_F(BalanceTest, AcknowledgedFilteredAndWaiting) {
   Begin("a");
   Put({"a1", "b1", "a2"});

@@ -30,6 +30,12 @@ bool HasCopies(const Topic& topic) {
   return std::any_of(topic.queues.begin(), topic.queues.end(), [](const Queue* queue) { return queue->has_copies(); });
 }
 
+uint64_t RewindsOf(const Topic& topic) {
+  uint64_t rewinds = 0;
+  for (const Queue* const queue : topic.queues) rewinds += queue->rewinds;
+  return rewinds;
+}
+
 }  // namespace
 
 void TopicRetention::Start() {
@@ -115,7 +121,20 @@ void TopicRetention::CheckTopic(const Topic* topic, const Cursors& cursors) {
     if (!removed.ok()) return left_.clear();  // the next check tries again
     life_.Post([this] { CheckNext(); });
   };
-  removals_.Remove(cuts, Removals::Why::kRetention, life_.Bind(std::move(next)));
+  const auto follows_a_reader = [&cursors](const auto& cut) {
+    return cut.first.queue < std::ssize(cursors) && cut.second >= cursors[static_cast<size_t>(cut.first.queue)];
+  };
+  if (std::none_of(cuts.begin(), cuts.end(), follows_a_reader))
+    return removals_.Remove(cuts, Removals::Why::kRetention, life_.Bind(std::move(next)));
+  // If a crash undid the last acknowledgements, their messages would count as lost. A full disk must still get room.
+  auto remove = [this, id = topic->definition.topic_id, rewinds = RewindsOf(*topic),
+                 limits = topic->definition.retention, cuts = std::move(cuts), next](const absl::Status& /*kept*/) {
+    const Topic* const still = context_.state.FindTopic(id);
+    if (still == nullptr || still->deleting || RewindsOf(*still) != rewinds || still->definition.retention != limits)
+      return next(absl::OkStatus());
+    removals_.Remove(cuts, Removals::Why::kRetention, life_.Bind(next));
+  };
+  progress_.WhenKept(life_.Bind(std::move(remove)));
 }
 
 void TopicRetention::FindAwaited(index::QueueId queue, Done<int64_t> done) {

@@ -10,6 +10,7 @@
 #include "absl/status/statusor.h"
 #include "services/broker/base/shard_context.h"
 #include "services/broker/groups/consumers.h"
+#include "services/broker/groups/progress_flusher.h"
 #include "services/broker/groups/topic_readers.h"
 #include "services/broker/retention/removals.h"
 #include "services/broker/state/queue_bytes.h"
@@ -21,8 +22,9 @@ namespace fulmar::broker {
 // not held for long. Leader only.
 class TopicRetention {
  public:
-  TopicRetention(ShardContext& context, Consumers& consumers, const TopicReaders& readers, Removals& removals)
-      : context_(context), consumers_(consumers), readers_(readers), removals_(removals) {}
+  TopicRetention(ShardContext& context, Consumers& consumers, ProgressFlusher& progress, const TopicReaders& readers,
+                 Removals& removals)
+      : context_(context), consumers_(consumers), progress_(progress), readers_(readers), removals_(removals) {}
 
   void Start();
 
@@ -68,6 +70,7 @@ class TopicRetention {
 
   ShardContext& context_;
   Consumers& consumers_;
+  ProgressFlusher& progress_;
   const TopicReaders& readers_;
   Removals& removals_;
   Lifetime life_{context_.env.shard};
