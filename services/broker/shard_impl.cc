@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "absl/strings/str_cat.h"
+#include "services/broker/base/slices.h"
 #include "services/broker/retention/inherited_times.h"
 #include "services/common/base/errors.h"
 #include "services/common/base/status.h"
@@ -136,6 +137,7 @@ void ShardImpl::OnChanges() {
                                                                  : errors::TopicNotFound(absl::StrCat("topic '", name, "' was deleted")));
     context_.observer().OnTopicDeleted(name);
   }
+  if (!changes_.deleted_topics.empty()) Slices::Run(context_, common::Work::kGroups, [this] { return context_.observer().ForgetSome(); });
   for (const std::string& name : changes_.deleted_groups) {
     own_progress_.erase(own_progress_.lower_bound({name, 0, ""}), own_progress_.lower_bound({name + '\0', 0, ""}));
     Consumers::Ended ended = consumers_.RemoveGroup(name);

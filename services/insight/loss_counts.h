@@ -5,13 +5,12 @@
 #include <map>
 #include <string>
 #include <string_view>
-#include <tuple>
-#include <utility>
 #include <vector>
 
 #include "absl/base/thread_annotations.h"
 #include "absl/synchronization/mutex.h"
 #include "absl/time/time.h"
+#include "services/broker/api/counts_by_group.h"
 #include "services/broker/api/shard_observer.h"
 #include "services/common/system/clock.h"
 
@@ -39,11 +38,9 @@ class LossCounts final : public broker::ShardObserver {
   std::vector<Row> Rows(Name only_topic, Name only_group) const {
     absl::MutexLock lock(&mutex_);
     std::vector<Row> rows;
-    for (const auto& [key, tally] : tallies_) {
-      const auto& [topic, group, kind] = key;
-      if ((only_topic.empty() || topic == only_topic) && (only_group.empty() || group == only_group))
-        rows.push_back({topic, group, kind, tally.messages, tally.last});
-    }
+    tallies_.ForEach(only_topic, only_group, [&rows](const auto& topic, const auto& group, const Tallies& tallies) {
+      for (const auto& [kind, tally] : tallies) rows.push_back({topic, group, kind, tally.messages, tally.last});
+    });
     return rows;
   }
 
@@ -68,12 +65,19 @@ class LossCounts final : public broker::ShardObserver {
     next_.OnGivenUp(topic, group);
   }
   void OnTopicDeleted(Name topic) override {
-    Forget<0>(topic);
     next_.OnTopicDeleted(topic);
+    absl::MutexLock lock(&mutex_);
+    tallies_.ForgetTopic(topic);
   }
   void OnGroupDeleted(Name group) override {
-    Forget<1>(group);
     next_.OnGroupDeleted(group);
+    absl::MutexLock lock(&mutex_);
+    tallies_.ForgetGroup(group);
+  }
+  bool ForgetSome() override {
+    if (!next_.ForgetSome()) return false;
+    absl::MutexLock lock(&mutex_);
+    return tallies_.ForgetSome();
   }
 
   void OnStored(Name topic, uint64_t messages, uint64_t bytes) override { next_.OnStored(topic, messages, bytes); }
@@ -101,35 +105,24 @@ class LossCounts final : public broker::ShardObserver {
   }
 
  private:
-  using Key = std::tuple<std::string, std::string, Kind>;  // topic, group
-  using KeyView = std::tuple<Name, Name, Kind>;
-  struct KeyOrder {
-    using is_transparent = void;
-    bool operator()(const KeyView& a, const KeyView& b) const { return a < b; }
-  };
   struct Tally {
     uint64_t messages = 0;
     absl::Time last;
   };
+  using Tallies = std::map<Kind, Tally>;
 
   void Add(Name topic, Name group, Kind kind, uint64_t messages) {
     if (messages == 0) return;
     absl::MutexLock lock(&mutex_);
-    auto tally = tallies_.find(KeyView(topic, group, kind));  // without allocating
-    if (tally == tallies_.end()) tally = tallies_.emplace(Key(topic, group, kind), Tally()).first;
-    tally->second.messages += messages;
-    tally->second.last = clock_.Now();
-  }
-  template <size_t kPart>
-  void Forget(Name name) {
-    absl::MutexLock lock(&mutex_);
-    std::erase_if(tallies_, [name](const auto& entry) { return std::get<kPart>(entry.first) == name; });
+    Tally& tally = tallies_.Of(topic, group)[kind];
+    tally.messages += messages;
+    tally.last = clock_.Now();
   }
 
   const common::Clock& clock_;
   broker::ShardObserver& next_;
   mutable absl::Mutex mutex_;
-  std::map<Key, Tally, KeyOrder> tallies_ ABSL_GUARDED_BY(mutex_);
+  broker::CountsByGroup<Tallies> tallies_ ABSL_GUARDED_BY(mutex_);
 };
 
 }  // namespace fulmar::insight

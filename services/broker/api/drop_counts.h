@@ -9,6 +9,7 @@
 
 #include "absl/base/thread_annotations.h"
 #include "absl/synchronization/mutex.h"
+#include "services/broker/api/counts_by_group.h"
 
 namespace fulmar::broker {
 
@@ -20,27 +21,32 @@ class DropCounts {
     uint64_t messages = 0;
     std::map<std::string, uint64_t, std::less<>> groups;
   };
-  void Add(std::string_view topic, uint64_t messages) {
-    absl::MutexLock lock(&mutex_);
-    topics_[std::string(topic)].messages += messages;
-  }
+  void Add(std::string_view topic, uint64_t messages) { Add(topic, /*group=*/"", messages); }
   void Add(std::string_view topic, std::string_view group, uint64_t messages) {
     absl::MutexLock lock(&mutex_);
-    topics_[std::string(topic)].groups[std::string(group)] += messages;
+    counts_.Of(topic, group) += messages;
   }
-  void Forget(std::string_view topic) {
+  // Both as in CountsByGroup.
+  void ForgetTopic(std::string_view topic) {
     absl::MutexLock lock(&mutex_);
-    if (const auto it = topics_.find(topic); it != topics_.end()) topics_.erase(it);
+    counts_.ForgetTopic(topic);
+  }
+  bool ForgetSome() {
+    absl::MutexLock lock(&mutex_);
+    return counts_.ForgetSome();
   }
   OfTopic Of(std::string_view topic) const {
     absl::MutexLock lock(&mutex_);
-    const auto it = topics_.find(topic);
-    return it == topics_.end() ? OfTopic() : it->second;
+    OfTopic dropped;
+    counts_.ForEach(topic, /*group=*/"", [&dropped](const std::string&, const std::string& group, uint64_t messages) {
+      (group.empty() ? dropped.messages : dropped.groups[group]) = messages;
+    });
+    return dropped;
   }
 
  private:
   mutable absl::Mutex mutex_;
-  std::map<std::string, OfTopic, std::less<>> topics_ ABSL_GUARDED_BY(mutex_);
+  CountsByGroup<uint64_t> counts_ ABSL_GUARDED_BY(mutex_);  // those of the topic itself have no group
 };
 
 }  // namespace fulmar::broker

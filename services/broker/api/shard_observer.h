@@ -43,6 +43,8 @@ class ShardObserver {
   // Nothing comes of them any more, unless they are made again.
   virtual void OnTopicDeleted(std::string_view /*topic*/) {}
   virtual void OnGroupDeleted(std::string_view /*group*/) {}
+  // After OnTopicDeleted(): one slice of removing what was counted for the topic's groups. True: nothing is left.
+  virtual bool ForgetSome() { return true; }
   enum class Throttled { kSend, kReceive };
   virtual void OnThrottled(Throttled /*what*/) {}  // a call over a quota
   virtual void OnUnreadable() {}

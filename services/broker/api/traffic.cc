@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "services/common/threads/long_work.h"
+
 namespace fulmar::broker {
 namespace {
 
@@ -21,11 +23,13 @@ constexpr absl::Duration kSinceSample = absl::Milliseconds(500);
 }  // namespace
 
 Traffic::Tally& Traffic::TallyOf(std::string_view topic, std::string_view group) {
+  absl::MutexLock turn(&shards_turn_);
   absl::MutexLock lock(&mutex_);
   return tallies_[Key(topic, group)];
 }
 
 void Traffic::Forget(std::string_view topic, std::string_view group) {
+  absl::MutexLock turn(&shards_turn_);
   absl::MutexLock lock(&mutex_);
   tallies_.erase(Key(topic, group));
 }
@@ -38,16 +42,22 @@ void Traffic::TakeNote(Tally& tally, size_t window, int64_t step) {
   if (counts != (notes.empty() ? Counts() : notes.back().counts)) notes.push_back({step, counts});
 }
 
+// The shard needs the mutex for each tally that comes or goes, so this lets go of it after each slice.
 void Traffic::Sample(absl::Duration uptime, absl::Time now) {
   absl::MutexLock lock(&mutex_);
+  const absl::Duration before = std::exchange(uptime_, uptime);
   for (size_t window = 0; window < kWindows; ++window) {
     const int64_t step = uptime / kWindowShapes[window].step;
-    if (step == uptime_ / kWindowShapes[window].step) continue;
+    if (step == before / kWindowShapes[window].step) continue;
     TakeNote(stored_, window, step);
     TakeNote(delivered_, window, step);
-    for (auto& [key, tally] : tallies_) TakeNote(tally, window, step);
+    common::MapWalk<Key> walk;
+    while (!walk.Next(tallies_, [&](const Key&, Tally& tally) { TakeNote(tally, window, step); })) {
+      mutex_.Unlock();
+      absl::MutexLock turn(&shards_turn_);
+      mutex_.Lock();
+    }
   }
-  uptime_ = uptime;
   const absl::CivilDay day = absl::ToCivilDay(now, absl::UTCTimeZone());
   if (std::exchange(day_, day) >= day) return;
   stored_by_ = {.yesterday = stored_by_.today, .today = stored_.Read().messages};
@@ -60,8 +70,10 @@ Traffic::Figures Traffic::FiguresOf(const Tally& tally) const {
   for (size_t window = 0; window < kWindows; ++window) {
     const WindowShape& shape = kWindowShapes[window];
     const int64_t first = std::max<int64_t>(uptime_ / shape.step - shape.steps, 0);
-    const std::vector<Tally::Note>& notes = tally.notes_[window];
-    const Counts before = notes.empty() || notes.front().step > first ? Counts() : notes.front().counts;
+    Counts before;
+    for (const Tally::Note& note : tally.notes_[window]) {
+      if (note.step <= first) before = note.counts;
+    }
     figures.in[window] = {{now.messages - before.messages, now.bytes - before.bytes, now.calls - before.calls,
                            now.handed_back - before.handed_back},
                           absl::ToDoubleSeconds(uptime_ + kSinceSample - first * shape.step)};

@@ -96,7 +96,8 @@ class Traffic {
   static void TakeNote(Tally& tally, size_t window, int64_t step);
   Figures FiguresOf(const Tally& tally) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
-  mutable absl::Mutex mutex_;
+  absl::Mutex shards_turn_;  // held by whoever gets `mutex_` next, so that Sample() cannot take that back at once
+  mutable absl::Mutex mutex_ ABSL_ACQUIRED_AFTER(shards_turn_);
   Tally stored_, delivered_;
   std::map<Key, Tally> tallies_ ABSL_GUARDED_BY(mutex_);
   absl::Duration uptime_ ABSL_GUARDED_BY(mutex_);

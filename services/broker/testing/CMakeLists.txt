@@ -49,7 +49,7 @@ fulmar_test(shard_last_message_test SRCS shard_last_message_test.cc DEPS fulmar_
 # Work that is done once for a batch; the wrap of serials.
 fulmar_test(shard_batches_test SRCS shard_batches_test.cc DEPS fulmar_shard_world)
 # No step grows with what is stored.
-fulmar_test(shard_steps_test SRCS shard_steps_test.cc DEPS fulmar_shard_world TIMEOUT 1800)  # thousands of groups are slow under sanitizers
+fulmar_test(shard_steps_test SRCS ../api/counts_by_group_test.cc shard_steps_test.cc DEPS fulmar_shard_world TIMEOUT 1800)  # thousands of groups are slow under sanitizers
 set_tests_properties(shard_steps_test PROPERTIES COST 60)  # long tests start first
 fulmar_test(shard_background_writes_test SRCS shard_background_writes_test.cc DEPS fulmar_shard_world)
 # A program of its own, because it replaces operator new.

@@ -461,6 +461,16 @@ TEST_F(CrowdedTopicTest, ItsDeletionTakesBoundedStepsAndEndsItsReceivesAtOnce) {
   EXPECT_EQ(Rows("s"), 1);
 }
 
+TEST_F(CrowdedTopicTest, ItsObserverGetsAStepForEachSliceOfWhatItHasToForget) {
+  Begin();
+  world.counts.slices_to_forget = 20;
+
+  world.definitions.DeleteTopic("crowded", [](const absl::Status&) {});
+  ExpectBoundedSteps();
+
+  EXPECT_EQ(world.counts.slices_to_forget, 0);
+}
+
 TEST_F(CrowdedTopicTest, ItsLastGroupKeepsTheFilterOfAnAbsentMemberIfItComesBackBeforeTheSlicesHaveReachedIt) {
   Begin();
   const std::string last = absl::StrCat("g", kGroups - 1);

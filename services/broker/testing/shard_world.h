@@ -18,6 +18,7 @@
 #include "services/common/sim/sim_clock.h"
 #include "services/common/sim/sim_executor.h"
 #include "services/common/sim/sim_files.h"
+#include "services/common/threads/long_work.h"
 #include "services/index/subscription_table.h"
 #include "services/index/rows/group_index_testing.h"
 #include "services/index/rows/keys.h"
@@ -139,6 +140,11 @@ struct Counts : ShardObserver {
   void OnSendRefused(uint64_t messages) override { refused += messages; }
   void OnTransactionCheck(TransactionCheck check) override { ++(check == TransactionCheck::kAsked ? asked : not_taken); }
   void OnTransactionEnd(TransactionEnd end) override { ++(end == TransactionEnd::kCommitted ? committed : rolled_back); }
+  bool ForgetSome() override {
+    if (slices_to_forget > 0) common::CountVisits(common::kVisitsPerSlice);
+    return slices_to_forget == 0 || --slices_to_forget == 0;
+  }
+  int slices_to_forget = 0;
   bool has_planted_fault = false;  // which something else than the balance is to find
   uint64_t asked = 0, not_taken = 0, committed = 0, rolled_back = 0, compacted = 0, carried_bytes = 0;
   uint64_t stored = 0, delivered = 0, redelivered = 0, acknowledged = 0, dead_lettered = 0, given_up = 0, lost = 0, dropped = 0, dropped_of_groups = 0, expired = 0, filtered = 0, throttled = 0, deduplicated = 0, unreadable = 0, refused = 0;

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <map>
 
-#include "absl/strings/str_cat.h"
+#include "services/common/threads/long_work.h"
 
 namespace fulmar {
 
@@ -133,7 +133,10 @@ void ShardMetrics::Remove(common::SeriesCap& cap, const std::vector<std::string>
   if (!cap.Forget(values)) return;  // it was counted with others
   MetricLabels labels{{"topic", values[0]}};
   if (values.size() > 1) labels["group"] = values[1];
-  ForEach(series, [&](common::Counter*, const char* name, const char*) { metrics_.Remove(name, labels); });
+  ForEach(series, [&](common::Counter*, const char* name, const char*) {
+    common::CountVisits(1);
+    metrics_.Remove(name, labels);
+  });
 }
 
 ShardMetrics::TopicSeries& ShardMetrics::Of(std::string_view topic) {
@@ -143,38 +146,21 @@ ShardMetrics::TopicSeries& ShardMetrics::Of(std::string_view topic) {
 }
 
 ShardMetrics::GroupSeries& ShardMetrics::Of(std::string_view topic, std::string_view group) {
-  key_.assign(topic);
-  key_.push_back('\n');
-  key_.append(group);
-  const auto it = groups_.find(key_);
-  if (it != groups_.end()) return it->second;
-  topics_read_.emplace(group, topic);
-  return groups_.emplace(key_, Make<GroupSeries>(group_cap_, {std::string(topic), std::string(group)})).first->second;
+  return groups_.Of(topic, group, [&] { return Make<GroupSeries>(group_cap_, {std::string(topic), std::string(group)}); });
 }
 
 void ShardMetrics::OnTopicDeleted(std::string_view topic) {
-  drop_counts_.Forget(topic);
+  drop_counts_.ForgetTopic(topic);
+  groups_.ForgetTopic(topic);
   if (const auto it = topics_.find(topic); it != topics_.end()) {
     Remove(topic_cap_, {std::string(topic)}, it->second);
     traffic_->Forget(topic);
     topics_.erase(it);
   }
-  const std::string prefix = absl::StrCat(topic, "\n");
-  for (auto it = groups_.lower_bound(prefix); it != groups_.end() && it->first.starts_with(prefix); it = groups_.lower_bound(prefix))
-    RemoveGroup(std::string(topic), it->first.substr(prefix.size()));
 }
 
-void ShardMetrics::OnGroupDeleted(std::string_view group) {
-  const std::pair<std::string, std::string> first(group, "");
-  for (auto it = topics_read_.lower_bound(first); it != topics_read_.end() && it->first == group; it = topics_read_.lower_bound(first))
-    RemoveGroup(std::string(it->second), first.first);
-}
-
-void ShardMetrics::RemoveGroup(const std::string& topic, const std::string& group) {
-  topics_read_.erase({group, topic});
-  auto series = groups_.extract(absl::StrCat(topic, "\n", group));
-  if (series.empty()) return;
-  Remove(group_cap_, {topic, group}, series.mapped());
+void ShardMetrics::RemoveGroup(const std::string& topic, const std::string& group, GroupSeries& series) {
+  Remove(group_cap_, {topic, group}, series);
   traffic_->Forget(topic, group);
 }
 

@@ -1,15 +1,15 @@
 #ifndef FULMAR_FULMAR_SHARD_METRICS_H_
 #define FULMAR_FULMAR_SHARD_METRICS_H_
 
+#include <functional>
 #include <memory>
 #include <string>
 #include <string_view>
 #include <utility>
 #include <vector>
 
-#include "absl/container/btree_map.h"
-#include "absl/container/btree_set.h"
 #include "absl/container/flat_hash_map.h"
+#include "services/broker/api/counts_by_group.h"
 #include "services/broker/api/drop_counts.h"
 #include "services/broker/api/shard.h"
 #include "services/broker/api/shard_observer.h"
@@ -78,7 +78,8 @@ class ShardMetrics final : public broker::ShardObserver {
   void OnFiltered(std::string_view topic, std::string_view group, uint64_t messages) override { Of(topic, group).filtered->Add(messages); }
   void OnDeduplicated(std::string_view topic, uint64_t messages) override { Of(topic).deduplicated->Add(messages); }
   void OnTopicDeleted(std::string_view topic) override;
-  void OnGroupDeleted(std::string_view group) override;
+  void OnGroupDeleted(std::string_view group) override { groups_.ForgetGroup(group); }
+  bool ForgetSome() override { return groups_.ForgetSome() && drop_counts_.ForgetSome(); }
   void OnThrottled(Throttled what) override { (what == Throttled::kSend ? throttled_sends_ : throttled_receives_).Add(); }
   void OnRemovedEarly(std::string_view topic, uint64_t messages) override { Of(topic).removed_early->Add(messages); }
   void OnCompacted(std::string_view topic, uint64_t messages) override { Of(topic).compacted->Add(messages); }
@@ -131,15 +132,13 @@ class ShardMetrics final : public broker::ShardObserver {
   Series Make(common::SeriesCap& cap, const std::vector<std::string>& values);
   template <class Series>
   void Remove(common::SeriesCap& cap, const std::vector<std::string>& values, Series& series);
-  void RemoveGroup(const std::string& topic, const std::string& group);
+  void RemoveGroup(const std::string& topic, const std::string& group, GroupSeries& series);
 
   common::Metrics& metrics_;
   broker::DropCounts drop_counts_;
   common::SeriesCap topic_cap_, group_cap_, lag_cap_;
   absl::flat_hash_map<std::string, TopicSeries> topics_;
-  absl::btree_map<std::string, GroupSeries> groups_;                 // key: topic '\n' group
-  absl::btree_set<std::pair<std::string, std::string>> topics_read_;  // the same, as group and topic
-  std::string key_;                                                  // scratch, keeps its capacity
+  broker::CountsByGroup<GroupSeries> groups_{std::bind_front(&ShardMetrics::RemoveGroup, this)};
   common::Counter& unexplained_;
   common::Counter& unreadable_;
   common::Counter& carried_;
