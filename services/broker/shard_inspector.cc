@@ -10,6 +10,7 @@
 #include "absl/strings/str_cat.h"
 #include "services/broker/api/inspector.h"
 #include "services/broker/base/retry_topics.h"
+#include "services/broker/base/store_times.h"
 #include "services/broker/groups/backlog.h"
 #include "services/broker/groups/group_start.h"
 #include "services/broker/groups/member_differences.h"
@@ -265,7 +266,7 @@ class ShardInspector final : public Inspector {
     for (Front& front : reading.fronts) {
       const SubscribedQueue& queue = subscription.queues().At(front.message.queue);
       const int64_t offset = front.kind == Front::Kind::kHeld ? front.message.offset : FirstWaitingIn(queue);
-      front.message.stored = StoreTimeAt(queue.queue, offset).value_or(context_.env.clock.Now());
+      front.message.stored = store_times_.At(queue.queue, offset).value_or(context_.env.clock.Now());
     }
   }
 
@@ -325,7 +326,7 @@ class ShardInspector final : public Inspector {
     const Queue& queue = subscribed.queue;
     const GroupQueue& progress = subscribed.progress;
     const int64_t offset = FirstWaitingIn(subscribed);
-    const std::optional<absl::Time> stored = StoreTimeAt(queue, offset);
+    const std::optional<absl::Time> stored = store_times_.At(queue, offset);
     if (!stored) return;
     reading.oldest = std::min(reading.oldest.value_or(*stored), *stored);
     const Flight* flight = progress.Find(offset);
@@ -338,17 +339,6 @@ class ShardInspector final : public Inspector {
     if (flight->state == Flight::State::kOut && !flight->nacked && !flight->ready)
       reading.obstacle->out_since =
           absl::UnixEpoch() + context_.WallMinusSteady() + absl::Milliseconds(flight->since_ms);
-  }
-
-  // Of the first message at or after `offset`. Consumers::Entry() would discard what the group has read ahead.
-  std::optional<absl::Time> StoreTimeAt(const Queue& queue, int64_t offset) {
-    if (offset >= queue.counters.next) return std::nullopt;
-    const auto [time, is_new] = store_times_.try_emplace({queue.id, offset});
-    if (!is_new) return time->second;
-    common::CountVisits(common::kVisitsPerLookUp);
-    const auto entries = context_.state.index().Read(queue.id, offset, queue.counters.next, 1);
-    if (entries.ok() && !entries->empty()) time->second = absl::FromUnixMillis(entries->front().store_time_ms);
-    return time->second;
   }
 
   // One walk over all clients serves all groups.
@@ -412,7 +402,7 @@ class ShardInspector final : public Inspector {
     QueueMove move{.queue = queue.id.queue,
                    .from = from,
                    .to = to,
-                   .way_back = StoreTimeAt(queue, from).value_or(context_.env.clock.Now())};
+                   .way_back = store_times_.At(queue, from).value_or(context_.env.clock.Now())};
     const int64_t done_above = end - from - lag;
     int64_t done_between = to == end ? done_above : 0;
     for (int64_t offset = from; offset < to && done_between < done_above; ++offset) {
@@ -439,8 +429,7 @@ class ShardInspector final : public Inspector {
   absl::btree_map<std::string, absl::btree_set<std::string>> consumers_of_;  // ids of receivers, by group
   absl::btree_map<uint64_t, std::string> client_ids_;                        // by their number
   int64_t steps_left_ = 10'000;  // of a preview; in an ordered queue, each may read the index
-  // By queue and offset: many clients of a broadcast group stand at the same message.
-  absl::btree_map<std::pair<index::QueueId, int64_t>, std::optional<absl::Time>> store_times_;
+  StoreTimes store_times_{context_.state};
 };
 
 }  // namespace

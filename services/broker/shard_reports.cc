@@ -11,6 +11,7 @@
 #include "services/broker/base/oldest_message.h"
 #include "services/broker/base/retry_topics.h"
 #include "services/broker/base/slices.h"
+#include "services/broker/base/store_times.h"
 #include "services/broker/groups/first_lags.h"
 #include "services/broker/groups/member_differences.h"
 #include "services/broker/shard_impl.h"
@@ -88,10 +89,7 @@ void AddFirstLags(FirstLags& first_lags, const Group& group, std::vector<GroupLa
   });
 }
 
-// By queue and offset: many clients of a broadcast group stand at the same message.
-using StoreTimes = absl::btree_map<std::pair<index::QueueId, int64_t>, std::optional<absl::Time>>;
-
-GroupQueueState StateOf(ShardContext& context, Consumers& consumers, SubscribedQueue& queue, StoreTimes& times) {
+GroupQueueState StateOf(ShardContext& context, SubscribedQueue& queue, StoreTimes& times) {
   const Subscription& subscription = queue.subscription;
   common::CountVisits(2);
   GroupQueueState out;
@@ -109,15 +107,7 @@ GroupQueueState StateOf(ShardContext& context, Consumers& consumers, SubscribedQ
   out.waiting_retry += not_due;
   out.balance = queue.progress.BalanceBelow(out.next_offset);
   out.balance += {.offered = not_due, .waiting = not_due};
-  if (out.lag == 0) return out;
-  const int64_t first = queue.progress.first_open();
-  const auto [time, is_new] = times.try_emplace({queue.queue.id, first});
-  if (is_new) {
-    common::CountVisits(common::kVisitsPerLookUp);
-    const auto entry = consumers.Entry(queue, first);
-    if (entry.ok()) time->second = absl::FromUnixMillis((*entry)->store_time_ms);
-  }
-  out.oldest_unconsumed = time->second;
+  if (out.lag != 0) out.oldest_unconsumed = times.At(queue.queue, queue.progress.first_open());
   return out;
 }
 
@@ -273,7 +263,7 @@ void ShardImpl::AnswerWithState(const Group& group, Done<GroupState> done) {
   }
   state.queues.reserve(queues);  // so that no slice has to move them all
   auto slice = [this, life = consumers_.life(), state = std::move(state), ids = std::move(ids), at = size_t{0},
-                times = StoreTimes(), done = std::move(done)]() mutable {
+                times = StoreTimes(context_.state), done = std::move(done)]() mutable {
     if (life.is_over()) {
       std::move(done)(errors::HaNotAvailable("the shard has stopped serving"));
       return true;
@@ -286,7 +276,7 @@ void ShardImpl::AnswerWithState(const Group& group, Done<GroupState> done) {
         SubscribedQueue* const own = place->queues().Find(queue->id.queue);
         std::optional<SubscribedQueue> unused;
         if (own == nullptr) unused.emplace(*place, *queue, /*cursor=*/0, /*in_order=*/nullptr);
-        state.queues.push_back(StateOf(context_, consumers_, own != nullptr ? *own : *unused, times));
+        state.queues.push_back(StateOf(context_, own != nullptr ? *own : *unused, times));
       }
     }
     if (duties_ != nullptr)
