@@ -253,24 +253,20 @@ void Consumers::Follow(const Changes& changes, Receives receives) {
 void Consumers::FollowOrders(const Changes& changes, Receives receives) {
   if (changes.groups.empty() && changes.retyped.empty()) return;
   std::vector<uint64_t> ids = changes.retyped.empty() ? std::vector<uint64_t>() : receives.subscriptions();
-  const size_t with_receives = ids.size();
   for (const std::string& group : changes.groups) std::ranges::copy(IdsOfGroup(group), std::back_inserter(ids));
   std::vector<uint64_t> outdated;
   for (const uint64_t id : ids) {
     const Subscription* const subscription = Find(id);
     if (subscription != nullptr && (HasOldOrder(*subscription) || (!subscription->in_use() && !subscription->waiting.empty()))) outdated.push_back(id);
   }
-  if (!outdated.empty()) receives.end(outdated);
-  for (const uint32_t topic_id : changes.retyped) {
-    topic_changes_.Add(topic_id, ProgressWrite::kInBackground, [](Subscription& subscription) {
-      subscription.reorder_is_due_ = true;
-      return nullptr;
-    });
+  const auto reorder = [this](Subscription& subscription) { Reorder(subscription); };
+  if (!outdated.empty()) {
+    receives.end(outdated);
+    ForEachInSlices(std::move(outdated), reorder);
   }
-  // Later, a look-up could meet the next change of order before their receives have ended.
-  for (size_t i = 0; i < with_receives; ++i) Find(ids[i]);
-  // Many rules look at all places of a group in one step, so a look-up must not reorder these. A call that comes sooner passes Ensure().
-  if (!outdated.empty()) ForEachInSlices(std::move(outdated), [this](Subscription& subscription) { Reorder(subscription); });
+  for (const uint32_t topic_id : changes.retyped) {
+    if (const Topic* const topic = context_.state.FindTopic(topic_id); topic != nullptr) ForEachOfTopicsInSlices({topic->definition.name}, reorder);
+  }
 }
 
 std::optional<Basis> Consumers::BasisOf(const Subscription& subscription) const {
@@ -435,7 +431,6 @@ std::unique_ptr<SubscribedQueue> Consumers::Renew(std::unique_ptr<SubscribedQueu
 }
 
 void Consumers::Reorder(Subscription& subscription) {
-  subscription.reorder_is_due_ = false;
   if (!subscription.HasDefinitionsIn(context_.state) || !HasOldOrder(subscription)) return;
   subscription.ordered_ = !subscription.ordered_;
   if (!subscription.ordered()) subscription.batches = {};

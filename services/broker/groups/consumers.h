@@ -25,6 +25,8 @@ namespace fulmar::broker {
 // Every group's progress in every topic of this shard: what the claim returned, and what came since. Leader only.
 //
 // Whatever it gives out is up to date. A change to a topic, or its deletion, reaches the subscriptions in slices, but one that is looked up gets it first. Only ForEachWithWaiting() and predicates see it before.
+// A new order is the exception, whether it comes from the group or from the type of the topic. Many rules look at all places of a group in one step, so a look-up does not reorder.
+// The receives of such a subscription end at once. It is reordered in slices, or by Ensure(), which the next receive passes.
 class Consumers {
  public:
   // `on_restored`: what an earlier leader left has its place now; its times are to be watched.
@@ -185,7 +187,6 @@ class Consumers {
   Subscription* Current(Subscription& subscription) {
     if (IsOfDeletedTopic(subscription)) return nullptr;
     topic_changes_.ApplyTo(subscription);
-    if (subscription.reorder_is_due_) Reorder(subscription);
     return &subscription;
   }
   template <class F>

@@ -35,7 +35,7 @@
 // Consumers owns all of this. Threads: the shard's. Crash: only what ProgressFlusher has written is left.
 namespace fulmar::broker {
 
-// One group in one queue. A change of the group's order replaces it, so a rule that keeps one beyond its step keeps the
+// One group in one queue. A change of order replaces it, so a rule that keeps one beyond its step keeps the
 // subscription's id and the queue's number instead. Only the messages that a receive has taken point to it.
 class SubscribedQueue {
  private:
@@ -159,8 +159,7 @@ class Subscription {
 
   SubscribedQueues queues_;
   bool ordered_;
-  bool reorder_is_due_ = false;  // at its next look-up; it has no receives until then
-  int64_t out_ = 0;              // messages that are out, as Consumers::CountOut() last saw them
+  int64_t out_ = 0;  // messages that are out, as Consumers::CountOut() last saw them
   std::shared_ptr<const HandleSource> handle_source_;
 };
 
