@@ -162,7 +162,9 @@ class MemberQueues {
   QueueLocks& locks_;
   LoanNotes notes_;
   absl::btree_map<Key, Loan> loans_;
-  // Members have offsets of something that was deleted.
+  // Members have offsets of something that was deleted. Loan::given_to cannot say that: a loan ends with its
+  // subscription, and only refuses offsets that are too high. This is kept by name until the next subscription exists,
+  // where it makes the loan refuse lower offsets too, or trust them all if they are still true.
   struct Outdated {
     int64_t until_ms = 0;   // they may come with them
     uint32_t topic_id = 0;  // in which these are still true; 0: none
