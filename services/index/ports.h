@@ -49,6 +49,11 @@ class ProgressStore {
   // Claims `shard` for `term` and returns the whole progress of its log. Errors: FailedPrecondition (a higher term has claimed it, or another log that
   // is alive has the name: ask again later), Unavailable (retry).
   virtual void Claim(ShardLog shard, Term term, Done<std::vector<QueueProgress>> done) = 0;
+  // While the answer to Claim() is on its way: the part of it that belongs to one group, and the lineage. Errors: Aborted (the claim is not stored yet),
+  // OutOfRange (the group has too much progress to be read by itself), Unimplemented (an earlier version), Unavailable.
+  virtual void ReadGroup(ShardLog /*shard*/, Term /*term*/, std::string /*group*/, Done<std::vector<QueueProgress>> done) {
+    std::move(done)(absl::UnimplementedError("progress comes only with the claim"));
+  }
   // Replaces the given entries; OK when durable. Errors as Claim; Aborted: the store does not know of the claim (it was started with older data): claim again.
   virtual void Write(ShardLog shard, Term term, std::vector<QueueProgress> entries, DoneStatus done) = 0;
   // Says that the claimant lives. `seen`: what the last answer was. Errors as Write; Aborted also: the store has lost something since that answer.

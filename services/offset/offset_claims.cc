@@ -181,6 +181,26 @@ void OffsetCore::AnswerClaim(ShardLog shard, std::string rows, Term term,
   });
 }
 
+bool OffsetCore::HasClaimed(const ShardLog& shard, Term term) const {
+  const auto holder = holders_.find(shard.name);
+  if (holder == holders_.end() || holder->second.log != shard.log || holder->second.address != shard.address)
+    return false;
+  const std::string rows = RowsOf(shard);
+  return !pending_claims_.contains(rows) && (state_.ClaimOf(rows) == term || holder->second.set_back == term);
+}
+
+// On the shard, because the reader thread is busy with the answer to the claim.
+void OffsetCore::ReadGroup(ShardLog shard, Term term, std::string group, index::Done<std::vector<QueueProgress>> done) {
+  WhenLeading([this, shard = std::move(shard), term, group = std::move(group),
+               done = std::move(done)](absl::Status status) mutable {
+    kShardThread.AssertHeld(env_.shard);
+    if (status.ok() && (term.value < 1 || !HasClaimed(shard, term)))
+      status = absl::AbortedError(absl::StrCat("shard '", shard.name, "' is not claimed by term ", term.value));
+    if (!status.ok()) return std::move(done)(std::move(status));
+    std::move(done)(state_.ReadClaimedGroup(RowsOf(shard), group));
+  });
+}
+
 void OffsetCore::AppendClaimRecord(const ClaimRecord& record, WithStatus done) {
   PendingClaim& pending = pending_claims_[record.shard];
   pending.term = std::max(pending.term, record.term);

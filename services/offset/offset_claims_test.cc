@@ -8,6 +8,7 @@
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
 #include "services/common/sim/test_seed.h"
+#include "services/index/notes/lineage.h"
 #include "services/offset/offset_testing.h"
 
 namespace fulmar::offset {
@@ -39,6 +40,11 @@ class OffsetClaimsTest : public ::testing::Test {
   absl::StatusOr<index::StoreMark> Renew(const ShardLog& shard, int64_t term, index::StoreMark seen) {
     auto answer = OffsetNode::NewAnswer<absl::StatusOr<index::StoreMark>>();
     node_.core().Renew(shard, Term{term}, seen, OffsetNode::Into(answer));
+    return node_.Wait(answer);
+  }
+  absl::StatusOr<OffsetNode::Progress> ReadGroup(const ShardLog& shard, int64_t term) {
+    auto answer = OffsetNode::NewAnswer<absl::StatusOr<OffsetNode::Progress>>();
+    node_.core().ReadGroup(shard, Term{term}, "g", OffsetNode::Into(answer));
     return node_.Wait(answer);
   }
   std::vector<index::Conflict> Remind(index::Definitions known) {
@@ -252,6 +258,40 @@ TEST_F(OffsetClaimsTest, ATopicThatWasCreatedLaterReplacesItsNamesakeOnceItsVers
   EXPECT_THAT(Remind({.topics = {later}, .groups = {}}), IsEmpty());
   EXPECT_EQ(Remind({.topics = {earlier}, .groups = {}}).size(), 1U);
   EXPECT_EQ(node_.GetTopic("t").value(), later);
+}
+
+TEST_F(OffsetClaimsTest, OneGroupIsReadWithTheLineageAndWithoutTheOthers) {
+  ASSERT_TRUE(Claim("s", 1).ok());
+  MakeTopicAndGroup();
+  ASSERT_TRUE(node_.EnsureGroup("g2").ok());
+  index::QueueProgress other = At(9), lineage = index::EmptyLineage();
+  other.group = "g2";
+  index::AddLeader(1, LogPosition{100}, lineage);
+  ASSERT_TRUE(node_.Write("s", 1, {At(5), other, lineage}).ok());
+
+  EXPECT_THAT(ReadGroup("s", 1).value(), ElementsAre(At(5), lineage));
+}
+
+TEST_F(OffsetClaimsTest, OnlyTheShardWhoseClaimIsStoredReadsAGroup) {
+  const ShardLog shard("s", 1, "here:1");
+  ASSERT_TRUE(Claim(shard, 2).ok());
+
+  EXPECT_TRUE(ReadGroup(shard, 2).ok());
+  for (const int64_t term : {0, 1, 3}) EXPECT_TRUE(absl::IsAborted(ReadGroup(shard, term).status())) << term;
+  EXPECT_TRUE(absl::IsAborted(ReadGroup(ShardLog("s", 1, "copy:1"), 2).status()));
+  EXPECT_TRUE(absl::IsAborted(ReadGroup(ShardLog("s", 2, "here:1"), 2).status()));
+  node_.core().Claim(shard, Term{3}, [](const auto&) {});
+  EXPECT_TRUE(absl::IsAborted(ReadGroup(shard, 3).status()));  // writes of term 2 may still be on their way
+}
+
+TEST_F(OffsetClaimsTest, AGroupWithVeryMuchProgressIsNotReadByItself) {
+  ASSERT_TRUE(Claim("s", 1).ok());
+  MakeTopicAndGroup();
+  OffsetNode::Progress entries(1025, At(1));
+  for (size_t i = 0; i < entries.size(); ++i) entries[i].instance = absl::StrCat("client-", i);
+  ASSERT_TRUE(node_.Write("s", 1, entries).ok());
+
+  EXPECT_TRUE(absl::IsOutOfRange(ReadGroup("s", 1).status()));
 }
 
 }  // namespace

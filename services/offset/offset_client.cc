@@ -41,6 +41,16 @@ void SetClaimant(Request& request, index::ShardLog shard, Term term, const std::
   request.mutable_format()->set_is_empty(shard.is_empty);
 }
 
+absl::Status AddProgress(const v1::ClaimResponse& part, std::vector<QueueProgress>& all) {
+  all.reserve(std::min(part.total(), kMostReservedProgress));
+  for (const std::string& bytes : part.progress()) {
+    absl::StatusOr<QueueProgress> progress = NotOurs(index::DecodeProgress(bytes));
+    if (!progress.ok()) return progress.status();
+    all.push_back(*std::move(progress));
+  }
+  return absl::OkStatus();
+}
+
 }  // namespace
 
 // The service at the other end. Shared with its watches.
@@ -124,16 +134,7 @@ void OffsetClient::Claim(index::ShardLog shard, Term term, index::Done<std::vect
   auto all = std::make_shared<std::vector<QueueProgress>>();
   const int64_t timeouts = claim_timeouts_;
   calls_->Parts<v1::ClaimRequest, v1::ClaimResponse>(
-      "Claim", std::move(request),
-      [all](const v1::ClaimResponse& part) {
-        all->reserve(std::min(part.total(), kMostReservedProgress));
-        for (const std::string& bytes : part.progress()) {
-          absl::StatusOr<QueueProgress> progress = NotOurs(index::DecodeProgress(bytes));
-          if (!progress.ok()) return progress.status();
-          all->push_back(*std::move(progress));
-        }
-        return absl::OkStatus();
-      },
+      "Claim", std::move(request), [all](const v1::ClaimResponse& part) { return AddProgress(part, *all); },
       [this, timeouts, all, done = std::move(done)](absl::Status status) mutable {
         // Or a shard with millions of queues would begin again for ever.
         if (absl::IsDeadlineExceeded(status)) claim_timeouts_ = std::min(2 * timeouts, kMostTimeoutsOfClaim);
@@ -142,6 +143,20 @@ void OffsetClient::Claim(index::ShardLog shard, Term term, index::Done<std::vect
         std::move(done)(std::move(*all));
       },
       Calls::Patience::kNone, timeouts);
+}
+
+void OffsetClient::ReadGroup(index::ShardLog shard, Term term, std::string group, index::Done<std::vector<QueueProgress>> done) {
+  v1::ReadGroupProgressRequest request;
+  SetClaimant(*request.mutable_claim(), std::move(shard), term, options_.address);
+  request.set_group(std::move(group));
+  auto all = std::make_shared<std::vector<QueueProgress>>();
+  calls_->Parts<v1::ReadGroupProgressRequest, v1::ClaimResponse>(
+      "ReadGroupProgress", request, [all](const v1::ClaimResponse& part) { return AddProgress(part, *all); },
+      [all, done = std::move(done)](absl::Status status) mutable {
+        if (!status.ok()) return std::move(done)(std::move(status));
+        std::move(done)(std::move(*all));
+      },
+      Calls::Patience::kNone);  // the claim brings it otherwise
 }
 
 void OffsetClient::Write(index::ShardLog shard, Term term, std::vector<QueueProgress> entries, index::DoneStatus done) {

@@ -208,6 +208,22 @@ TEST_F(OffsetClientTest, ALargeClaimComesInParts) {
   EXPECT_EQ(Claim(1).value(), all);
 }
 
+TEST_F(OffsetClientTest, TheClaimantReadsOneGroup) {
+  const auto read = [this](int64_t term) {
+    Waiter<absl::StatusOr<std::vector<QueueProgress>>> answer;
+    client_->ReadGroup("s", Term{term}, "g", answer.Into());
+    return answer.Get();
+  };
+  ASSERT_TRUE(Claim(1).ok());
+  const uint32_t topic = EnsureTopic("t").value().topic_id;
+  ASSERT_TRUE(EnsureGroup("g").ok() && EnsureGroup("h").ok());
+  const QueueProgress own{.group = "g", .topic_id = topic, .cursor = 3};
+  ASSERT_TRUE(Write(1, {own, {.group = "h", .topic_id = topic}}).ok());
+
+  EXPECT_THAT(read(1).value(), ElementsAre(own));
+  EXPECT_TRUE(absl::IsAborted(read(2).status()));
+}
+
 TEST_F(OffsetClientTest, DefinitionsGoThereAndBack) {
   ASSERT_TRUE(Claim(1).ok());
   TopicDefinition topic = EnsureTopic("t").value();

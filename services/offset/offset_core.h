@@ -95,6 +95,7 @@ class OffsetCore final : public index::ProgressStore, public index::DefinitionSt
 
   // ProgressStore. Write drops entries of groups and topics that are not defined (any more): nothing would ever remove them.
   void Claim(index::ShardLog shard, Term term, index::Done<std::vector<index::QueueProgress>> done) override;
+  void ReadGroup(index::ShardLog shard, Term term, std::string group, index::Done<std::vector<index::QueueProgress>> done) override;
   void Write(index::ShardLog shard, Term term, std::vector<index::QueueProgress> entries, index::DoneStatus done) override;
   void Renew(index::ShardLog shard, Term term, index::StoreMark seen, index::Done<index::StoreMark> done) override;
   void HasCaughtUp(std::string shard, uint32_t topic_id, std::string group, std::string instance, index::Done<bool> done) override;
@@ -199,6 +200,8 @@ class OffsetCore final : public index::ProgressStore, public index::DefinitionSt
   absl::Status Fenced(const index::ShardLog& shard, Term claim, Term term) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(common::kShardThread);
   // The term under which this writer's progress goes into the log. Errors as Write.
   absl::StatusOr<Term> CheckWriter(const index::ShardLog& shard, Term term) ABSL_EXCLUSIVE_LOCKS_REQUIRED(common::kShardThread);
+  // Whether this very claim is stored, and with it all that earlier leaders of the shard could write.
+  bool HasClaimed(const index::ShardLog& shard, Term term) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(common::kShardThread);
   void AppendClaim(index::ShardLog shard, Term term, index::Done<std::vector<index::QueueProgress>> done)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(common::kShardThread);
   void AnswerClaim(index::ShardLog shard, std::string rows, Term term, index::Done<std::vector<index::QueueProgress>> done)

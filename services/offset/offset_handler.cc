@@ -66,6 +66,14 @@ class PartsReply final : public common::ServerWriter<Response> {
   std::deque<Response> parts_;
 };
 
+void SendProgress(PartsReply<v1::ClaimResponse>& reply, absl::StatusOr<std::vector<QueueProgress>> progress) {
+  const size_t total = progress.ok() ? progress->size() : 0;
+  reply.Send(std::move(progress), [total](v1::ClaimResponse& part, std::string bytes) {
+    part.set_total(total);
+    part.add_progress(std::move(bytes));
+  });
+}
+
 // One watcher. Ends when its call is cancelled, which is also how a broken connection and the server's end look.
 class WatchReply final : public common::ServerWriter<v1::WatchDefinitionsResponse> {
  public:
@@ -153,6 +161,7 @@ auto FinishWithGroup(common::UnaryCall* call, Response* response) {
 OffsetHandler::OffsetHandler(index::ProgressStore& progress, index::DefinitionStore& definitions)
     : RpcService("fulmar.offset.v1.OffsetService"), progress_(progress), definitions_(definitions) {
   AddServerStream("Claim", &OffsetHandler::Claim);
+  AddServerStream("ReadGroupProgress", &OffsetHandler::ReadGroupProgress);
   AddUnary("WriteProgress", &OffsetHandler::WriteProgress);
   AddUnary("RenewClaim", &OffsetHandler::RenewClaim);
   AddUnary("HasCaughtUp", &OffsetHandler::HasCaughtUp);
@@ -186,12 +195,14 @@ void OffsetHandler::Claim(common::ServerCall* call, const v1::ClaimRequest* requ
   auto* reply = new PartsReply<v1::ClaimResponse>(*call);
   progress_.Claim(LogOf(*request), Term{request->term()}, [reply, drains = drains_, shard = request->shard()](absl::StatusOr<std::vector<QueueProgress>> progress) {
     if (drains != nullptr && progress.ok()) drains->OnClaim(shard);
-    const size_t total = progress.ok() ? progress->size() : 0;
-    reply->Send(std::move(progress), [total](v1::ClaimResponse& part, std::string bytes) {
-      part.set_total(total);
-      part.add_progress(std::move(bytes));
-    });
+    SendProgress(*reply, std::move(progress));
   });
+}
+
+void OffsetHandler::ReadGroupProgress(common::ServerCall* call, const v1::ReadGroupProgressRequest* request) {
+  auto* reply = new PartsReply<v1::ClaimResponse>(*call);
+  progress_.ReadGroup(LogOf(request->claim()), Term{request->claim().term()}, request->group(),
+                      [reply](absl::StatusOr<std::vector<QueueProgress>> progress) { SendProgress(*reply, std::move(progress)); });
 }
 
 void OffsetHandler::WriteProgress(common::UnaryCall* call, const v1::WriteProgressRequest* request, v1::WriteProgressResponse*) {

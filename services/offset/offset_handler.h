@@ -25,6 +25,7 @@ class OffsetHandler final : public common::RpcService {
   void KeepDrainsIn(DrainMemory& drains) { drains_ = &drains; }
 
   void Claim(common::ServerCall* call, const v1::ClaimRequest* request);
+  void ReadGroupProgress(common::ServerCall* call, const v1::ReadGroupProgressRequest* request);
   void WriteProgress(common::UnaryCall* call, const v1::WriteProgressRequest* request, v1::WriteProgressResponse* response);
   void RenewClaim(common::UnaryCall* call, const v1::RenewClaimRequest* request, v1::RenewClaimResponse* response);
   void TakeBackDefinitions(common::UnaryCall* call, const v1::TakeBackDefinitionsRequest* request, v1::TakeBackDefinitionsResponse* response);

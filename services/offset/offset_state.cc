@@ -26,6 +26,7 @@ using log::RecordType;
 namespace {
 
 constexpr std::string_view kLogMark = "@";
+constexpr size_t kMostRowsOfGroup = 1024;  // the service reads them in one step, and the shard adopts them in one
 
 std::unique_ptr<index::KvStore::Iterator> RowsOfKind(const index::KvStore& kv, char kind) {
   const std::string prefix(1, kind);
@@ -170,11 +171,22 @@ absl::StatusOr<std::vector<QueueProgress>> OffsetState::ReadClaimed(std::string_
   return claimed;
 }
 
-absl::StatusOr<std::vector<QueueProgress>> OffsetState::ReadProgressBelow(const std::string& prefix) const {
+absl::StatusOr<std::vector<QueueProgress>> OffsetState::ReadClaimedGroup(std::string_view shard, std::string_view group) const {
+  FULMAR_ASSIGN_OR_RETURN(std::vector<QueueProgress> claimed, ReadProgressBelow(index::ShardGroupProgressPrefix(shard, group), kMostRowsOfGroup));
+  std::erase_if(claimed, [this](const QueueProgress& entry) { return IsOfDeletedTopic(entry); });
+  FULMAR_ASSIGN_OR_RETURN(const std::vector<QueueProgress> lineage, ReadProgress(shard, index::kLineageGroup, 0));
+  claimed.insert(claimed.end(), lineage.begin(), lineage.end());
+  return claimed;
+}
+
+absl::StatusOr<std::vector<QueueProgress>> OffsetState::ReadProgressBelow(const std::string& prefix, size_t most) const {
   // A row is a tenth of what it is decoded to, so it is cheaper to collect these first than to let `all` grow.
   std::deque<std::string> rows;
   const auto it = kv_.Scan(prefix, index::PrefixEnd(prefix));
-  for (; it->Valid(); it->Next()) rows.emplace_back(it->value());
+  for (; it->Valid(); it->Next()) {
+    if (rows.size() == most) return absl::OutOfRangeError(absl::StrCat("there are more than ", most, " entries of progress"));
+    rows.emplace_back(it->value());
+  }
   FULMAR_RETURN_IF_ERROR(it->status());
   std::vector<QueueProgress> all;
   all.reserve(rows.size());

@@ -97,6 +97,8 @@ class OffsetState {
   bool HasProgressElsewhere(std::string_view shard, std::string_view group) const;
   // The same as ReadProgress(), and who else reads the topics that are on several shards or keep unconsumed messages (index::ReaderElsewhere).
   absl::StatusOr<std::vector<index::QueueProgress>> ReadClaimed(std::string_view shard) const;
+  // The progress of one group, and the lineage. OutOfRange: that is too much for one step.
+  absl::StatusOr<std::vector<index::QueueProgress>> ReadClaimedGroup(std::string_view shard, std::string_view group) const;
 
   struct Sizes {
     size_t topics = 0, groups = 0, shards = 0, deletions = 0;
@@ -133,7 +135,7 @@ class OffsetState {
   absl::Status LoadRows(index::KvStore::Iterator& rows);
   void WriteBatch();
   absl::Status LoadOne(std::string_view key, std::string_view value);
-  absl::StatusOr<std::vector<index::QueueProgress>> ReadProgressBelow(const std::string& prefix) const;
+  absl::StatusOr<std::vector<index::QueueProgress>> ReadProgressBelow(const std::string& prefix, size_t most = SIZE_MAX) const;
 
   index::KvStore& kv_;
   const size_t max_deletions_;

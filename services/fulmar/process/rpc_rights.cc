@@ -58,7 +58,7 @@ constexpr Row kRows[] = {
     {"fulmar.classic.v1.Lines", Need::kService, "Connect"},
     {"fulmar.offset.v1.OffsetService", Need::kService,
      "Claim WriteProgress RenewClaim HasCaughtUp TakeBackDefinitions EnsureTopic UpdateTopic ReportHolder DrainShard "
-     "DeleteTopic GetTopic ListTopics "
+     "DeleteTopic GetTopic ListTopics ReadGroupProgress "
      "EnsureGroup UpdateGroup DeleteGroup "
      "GetGroup ListGroups WatchDefinitions PutSubscription ListSubscriptions RaiseFormat"},
     {"fulmar.offset.v1.OffsetService", Need::kService, "ExchangeDrains"},
