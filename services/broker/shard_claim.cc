@@ -1,4 +1,7 @@
-// How a leader claims the progress of its groups from the offset service.
+// How a leader claims the progress of its groups from the offset service, and whom it serves meanwhile.
+//
+//   the claim is on its way, or is checked ─► all progress is adopted, in slices ─► the shard serves
+//   receivers that wait: ServeBehindMark()    all consumers that wait: AdoptSome()  everybody
 #include <algorithm>
 #include <functional>
 #include <iterator>
@@ -18,6 +21,7 @@ namespace {
 
 constexpr absl::Duration kFirstClaimBackoff = absl::Milliseconds(50);
 constexpr absl::Duration kMaxClaimBackoff = absl::Seconds(1);
+constexpr absl::Duration kReadGroupAgainAfter = absl::Milliseconds(100);
 
 // In the copies of one place, as index::MergeChanges() orders them.
 const index::QueueProgress* FindQueue(const std::vector<index::QueueProgress>& merged, int32_t queue) {
@@ -80,6 +84,7 @@ void ShardImpl::StartClaiming() {
   claim_backoff_ = kFirstClaimBackoff;
   claims_again_ = false;
   own_progress_.clear();
+  next_reader_ = 0;
   RunWaiting();
   if (context_.state.newest_key() == nullptr) {
     MakeHandleKey();
@@ -124,11 +129,11 @@ void ShardImpl::OnClaimed(Term term, absl::StatusOr<std::vector<index::QueueProg
     health_ = errors::HaNotAvailable(absl::StrCat("progress cannot be claimed: ", progress.status().message()));
     FULMAR_LOG_EVERY(absl::Seconds(10), kWarn, "progress_not_claimed",
                      {{"shard", context_.options.name}, {"error", progress.status()}});
+    if (serves_adopted_) next_reader_ = UINT64_MAX;  // groups must not go on for long without the leader's duties
     return ClaimLater(term);
   }
-  context_.claim_mark = context_.serials.mark();
-  members_.Start();
-  member_queues_.Start();
+  BeginAdoption();
+  progress_.UseService();
   next_reader_ = 0;
   Slices::Run(context_, consumers_.life(), common::Work::kGroups,
               [this, term, places = ClaimedPlaces(*std::move(progress))]() mutable {
@@ -136,34 +141,46 @@ void ShardImpl::OnClaimed(Term term, absl::StatusOr<std::vector<index::QueueProg
               });
 }
 
+void ShardImpl::BeginAdoption() {
+  if (!groups_read_.empty()) return;  // it has begun
+  context_.claim_mark = context_.serials.mark();
+  members_.Start();
+  member_queues_.Start();
+}
+
 bool ShardImpl::AdoptSome(ClaimedPlaces& places) {
   const common::SliceBudget budget;
   if (!places.Sort(context_, own_progress_, budget)) return false;
-  ServeWaitingReaders(places, budget);
+  const auto adopt = std::bind_front(&ShardImpl::Adopt, this);
+  ServeWaitingReaders([&](const std::string& group) { return places.AdoptGroup(group, adopt, budget); }, budget);
   // This has a budget of its own, so that busy consumers cannot keep the other groups waiting for ever.
-  if (!places.AdoptAll(context_, std::bind_front(&ShardImpl::Adopt, this), common::SliceBudget())) return false;
+  if (!places.AdoptAll(context_, adopt, common::SliceBudget())) return false;
   consumers_.Adopt({});  // from now on, members have their time to come
   claims_again_ = false;
+  groups_read_.clear();
   Serve(places.for_readers());
   return true;
 }
 
-void ShardImpl::ServeWaitingReaders(ClaimedPlaces& places, const common::SliceBudget& budget) {
+bool ShardImpl::ServeWaitingReaders(absl::FunctionRef<bool(const std::string& group)> adopt,
+                                    const common::SliceBudget& budget) {
   // Where the log has lost messages, members that read by offset must first be fenced in all queues.
-  if (phase_ != Phase::kClaiming || history_.HasShortened() || !context_.MayServe()) return;
+  if (phase_ != Phase::kClaiming || history_.HasShortened() || !context_.MayServe()) return true;
   while (!budget.spent()) {
     const auto call = std::ranges::lower_bound(waiting_, next_reader_, {}, &WaitingTask::id);
-    if (call == waiting_.end()) return;
+    if (call == waiting_.end()) return true;
     common::CountVisits(4);
     const Group* const group = context_.state.FindGroup(call->reader.group);
     const Topic* const topic = context_.state.FindTopic(call->reader.topic);
     // Where a new place begins, and so any new client of a broadcast group, depends on rules that need all progress.
     const bool may_have_place =
         group != nullptr && topic != nullptr && group->definition.mode == index::ConsumeMode::kClustering;
+    // A member's own offset is ahead of what it saved. Only the progress of other groups may show that it is lost.
+    const bool may_go_on = may_have_place && !(call->reader.by_offset && history_.IsBehindMark());
     const std::string& name = call->reader.group;
-    if (may_have_place && !places.AdoptGroup(name, std::bind_front(&ShardImpl::Adopt, this), budget)) return;
+    if (may_go_on && !adopt(name)) return false;
     next_reader_ = call->id + 1;
-    if (!may_have_place || consumers_.Find(name, topic->definition.topic_id) == nullptr) continue;
+    if (!may_go_on || consumers_.Find(name, topic->definition.topic_id) == nullptr) continue;
     if (!std::exchange(serves_adopted_, true)) {
       FULMAR_LOG(kInfo, "shard_serves_first_group",
                  {{"shard", context_.options.name},
@@ -172,6 +189,50 @@ void ShardImpl::ServeWaitingReaders(ClaimedPlaces& places, const common::SliceBu
     member_queues_.RestoreGroup(name);
     EndWait(call, absl::OkStatus());
   }
+  return false;
+}
+
+void ShardImpl::ServeBehindMark() {
+  Slices::Run(context_, consumers_.life(), common::Work::kGroups, [this] {
+    const auto adopt = [this](const std::string& group) {
+      if (!groups_read_.contains(group)) ReadGroup(group);
+      return !reads_group_;
+    };
+    return reads_group_ || !history_.IsBehindMark() || ServeWaitingReaders(adopt, common::SliceBudget());
+  });
+}
+
+void ShardImpl::ReadGroup(const std::string& group) {
+  using Read = absl::StatusOr<std::vector<index::QueueProgress>>;
+  reads_group_ = true;
+  auto go_on = [this, life = consumers_.life()] {
+    if (life.is_over()) return;
+    reads_group_ = false;
+    ServeBehindMark();
+  };
+  auto on_read = [this, life = consumers_.life(), group, go_on](Read progress) {
+    if (life.is_over() || phase_ != Phase::kClaiming || !history_.IsBehindMark()) return;
+    if (absl::IsUnimplemented(progress.status())) return;  // all groups wait for the claim
+    if (!progress.ok() && !absl::IsOutOfRange(progress.status())) {
+      context_.After(kReadGroupAgainAfter, go_on);
+      return;
+    }
+    BeginAdoption();
+    groups_read_.insert(group);
+    if (progress.ok() && history_.Holds(*progress)) AdoptGroup(group, *std::move(progress));
+    go_on();
+  };
+  context_.env.progress.ReadGroup(context_.Self(), context_.term, group, context_.OnShard<Read>(std::move(on_read)));
+}
+
+void ShardImpl::AdoptGroup(const std::string& group, std::vector<index::QueueProgress> claimed) {
+  progress_.AvoidService();
+  ClaimedPlaces::ByPlace places;
+  for (index::QueueProgress& copy : claimed) places[PlaceOf(copy)].push_back(std::move(copy));
+  const auto& logged = context_.state.logged_progress();
+  for (auto row = logged.lower_bound({group, {}, "", 0}); row != logged.end() && row->first.group == group; ++row)
+    places.try_emplace({group, row->first.queue.topic_id, row->first.instance});
+  for (auto& [place, copies] : places) Adopt(place, std::move(copies));
 }
 
 void ShardImpl::Adopt(const PlaceId& place, std::vector<index::QueueProgress> claimed) {
@@ -194,7 +255,7 @@ void ShardImpl::Adopt(const PlaceId& place, std::vector<index::QueueProgress> cl
   auto own = own_progress_.extract(place);
   const bool served_before = !own.empty();
   if (served_before) AddAsNewest(std::move(own.mapped()), kept);
-  consumers_.Adopt(std::move(kept));
+  if (!groups_read_.contains(place.group) || consumers_.Find(place) == nullptr) consumers_.Adopt(std::move(kept));
   Subscription* const subscription = consumers_.Find(place);
   if (subscription == nullptr) return;
   for (auto& queue : subscription->queues()) {

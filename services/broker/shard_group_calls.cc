@@ -68,7 +68,7 @@ void ShardImpl::DescribeMembers(std::string group, Done<std::vector<GroupMember>
 
 // The group first: its retry topic is made only for one that exists.
 void ShardImpl::WhenGroupKnown(const std::string& group, const std::string& topic, AutoCreate::UseGroup task) {
-  WhenServed(Reader{group, topic},
+  WhenServed(Reader{.group = group, .topic = topic, .by_offset = true},
              [this, group, topic, task = std::move(task)](const absl::Status& ready, const Reader&) mutable {
                if (!ready.ok()) return std::move(task)(ready);
                if (const absl::Status own = CheckReader(topic, group); !own.ok()) return std::move(task)(own);

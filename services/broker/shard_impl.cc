@@ -31,7 +31,7 @@ ShardImpl::ShardImpl(const ShardOptions& options, Env env)
                 [this](const SubscribedQueue& queue) {
                   if (duties_ != nullptr) duties_->progress_copies.OnFirstWrite(queue);
                 }),
-      history_(context_, {.wait = [this] { return SendsWait(); }, .resume = [this] { RunWaiting(); }}),
+      history_(context_, {.wait = [this] { return CallsWaitForMark(); }, .resume = [this] { RunWaiting(); }}),
       retry_(context_, consumers_, clients_, queue_changes_,
              {.ready = [this](Subscription& subscription) { delivery_.Wake(subscription); },
               .exhausted = [this](SubscribedQueue& queue, int64_t offset) { dead_letters_.Move(queue, offset, [](const absl::Status&) {}); }}),
@@ -291,7 +291,8 @@ void ShardImpl::StepDown(Phase phase, const absl::Status& why) {
 
 void ShardImpl::EndWork(const absl::Status& why, const absl::Status& to_polls) {
   duties_.reset();
-  serves_adopted_ = false;
+  serves_adopted_ = reads_group_ = false;
+  groups_read_.clear();
   producers_.answers().Clear();
   history_.Stop();
   subscriptions_.Stop();

@@ -10,7 +10,9 @@
 #include <utility>
 #include <vector>
 
+#include "absl/container/btree_set.h"
 #include "absl/functional/any_invocable.h"
+#include "absl/functional/function_ref.h"
 #include "services/broker/settle/acknowledgements.h"
 #include "services/broker/base/auto_create.h"
 #include "services/broker/retention/capacity.h"
@@ -56,7 +58,7 @@ namespace fulmar::broker {
 //                        ───────────────────────────────────────────────────►  (it is gone: this one has asked again and again)
 //             kDamaged   ◄── (the index cannot be: nothing is served until it was rebuilt)
 //
-// While it adopts the claimed progress, it takes first the groups whose consumers wait, and serves these at once.
+// While it claims, it takes first the groups whose consumers wait, and serves these at once (shard_claim.cc).
 class ShardImpl final : public Shard, private log::StateMachine {
  public:
   ShardImpl(const ShardOptions& options, Env env);
@@ -146,7 +148,10 @@ class ShardImpl final : public Shard, private log::StateMachine {
   using Gated = absl::AnyInvocable<void(const absl::Status&) &&>;
 
   // Whose progress a call needs.
-  struct Reader { std::string group, topic; };
+  struct Reader {
+    std::string group, topic;
+    bool by_offset = false;
+  };
   struct WaitingTask {
     uint64_t id = 0;
     Need need;
@@ -187,8 +192,13 @@ class ShardImpl final : public Shard, private log::StateMachine {
   void OnClaimed(Term term, absl::StatusOr<std::vector<index::QueueProgress>> progress);
   // One slice of ClaimedPlaces. True: the shard serves, or has stopped claiming.
   bool AdoptSome(ClaimedPlaces& places);
-  // Adopts first the groups of the calls that wait, and answers these.
-  void ServeWaitingReaders(ClaimedPlaces& places, const common::SliceBudget& budget);
+  // Answers the calls that wait, in their order, for as long as `adopt` says that it has their group. False: it is not through.
+  bool ServeWaitingReaders(absl::FunctionRef<bool(const std::string& group)> adopt, const common::SliceBudget& budget);
+  // The same before the claim is answered and checked: each group's progress is read by itself.
+  void ServeBehindMark();
+  void ReadGroup(const std::string& group);
+  void AdoptGroup(const std::string& group, std::vector<index::QueueProgress> claimed);
+  void BeginAdoption();
   // Takes the progress of each of the place's queues into use: own_progress_, or else the newer of the claimed and the logged one.
   void Adopt(const PlaceId& place, std::vector<index::QueueProgress> claimed);
   void Serve(const TopicReaders::Claimed& claimed);
@@ -212,7 +222,7 @@ class ShardImpl final : public Shard, private log::StateMachine {
   // Before another leader takes over.
   void NoteReceived();
   bool Ready(Need need) const;
-  bool SendsWait() const;
+  bool CallsWaitForMark() const;
   // Runs `task` on the shard executor as soon as the need is met, or with an error when options.start_grace is over.
   // `bytes`: what the task keeps in memory while it waits; what waits is bounded by count and bytes.
   void When(Need need, Gated task, uint64_t bytes = 0);
@@ -224,12 +234,14 @@ class ShardImpl final : public Shard, private log::StateMachine {
       Reader reader = ReaderOf(command);
       Gated later = [command = std::move(command), task = std::move(task)](const absl::Status& ready) mutable { task(ready, command); };
       Wait({.need = Need::kServe, .task = std::move(later), .reader = std::move(reader)});
+      ServeBehindMark();
     });
   }
   template <class Command>
   static Reader ReaderOf(const Command& command) { return {command.group, command.topic}; }
+  static Reader ReaderOf(const Reader& reader) { return reader; }
   static Reader ReaderOf(const SettleCommand& command) { return ReaderOf(command.stream); }
-  // The same with the news of a topic that was just made fetched first. `group` may be empty.
+  // The same for a call by offset, with the news of a topic that was just made fetched first. `group` may be empty.
   void WhenKnown(const std::string& topic, const std::string& group, Gated task);
   void Wait(WaitingTask call);
   void EndWait(const std::deque<WaitingTask>::iterator& call, const absl::Status& result);
@@ -299,6 +311,8 @@ class ShardImpl final : public Shard, private log::StateMachine {
   absl::Duration claim_backoff_;
   bool serves_adopted_ = false;  // it is still claiming, but serves the groups whose progress it has adopted
   uint64_t next_reader_ = 0;     // the waiting calls with lower ids need all progress
+  absl::btree_set<std::string> groups_read_;  // by themselves, during this claim
+  bool reads_group_ = false;                  // no further one is read meanwhile
   bool claims_again_ = false;  // since the offset service has lost something
   ProgressFlusher::Copies own_progress_;  // as it was when this leader had to stop serving
   struct Handover {

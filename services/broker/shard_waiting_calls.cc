@@ -9,9 +9,11 @@
 
 namespace fulmar::broker {
 
-bool ShardImpl::SendsWait() const {
-  return std::any_of(waiting_.begin(), waiting_.end(),
-                     [](const WaitingTask& task) { return task.need == Need::kStore || task.need == Need::kKnow; });
+bool ShardImpl::CallsWaitForMark() const {
+  return std::ranges::any_of(waiting_, [](const WaitingTask& call) {
+    return call.need == Need::kStore || call.need == Need::kKnow ||
+           (!call.reader.group.empty() && !call.reader.by_offset);
+  });
 }
 
 bool ShardImpl::Ready(Need need) const {
@@ -71,7 +73,8 @@ void ShardImpl::EndWait(const std::deque<WaitingTask>::iterator& call, const abs
 
 void ShardImpl::WhenKnown(const std::string& topic, const std::string& group, Gated task) {
   WhenServed(
-      Reader{group, topic}, [this, task = std::move(task)](const absl::Status& ready, const Reader& reader) mutable {
+      Reader{.group = group, .topic = topic, .by_offset = true},
+      [this, task = std::move(task)](const absl::Status& ready, const Reader& reader) mutable {
         const std::string& topic = reader.topic;
         if (!ready.ok() || context_.state.FindTopic(topic) != nullptr) return std::move(task)(ready);
         AutoCreate::UseTopic use = [task = std::move(task)](const absl::StatusOr<Topic*>&) mutable {
@@ -96,6 +99,7 @@ void ShardImpl::RunWaiting() {
     }
   }
   waiting_.insert(waiting_.begin(), std::make_move_iterator(still.begin()), std::make_move_iterator(still.end()));
+  ServeBehindMark();
 }
 
 void ShardImpl::FailWaiting(const absl::Status& why) {

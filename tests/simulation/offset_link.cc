@@ -12,6 +12,7 @@ namespace fulmar::simulation {
 namespace {
 
 constexpr absl::Duration kLinkPatience = absl::Seconds(1);
+constexpr absl::Duration kLongClaim = absl::Milliseconds(700);  // as with many groups, which are then served one by one
 constexpr absl::Duration kPollPause = absl::Milliseconds(500), kLongestPollPause = absl::Seconds(5);
 
 // A call that answers a status only.
@@ -80,6 +81,7 @@ void OffsetLink::Introduce(index::ShardLog& shard) const {
 void OffsetLink::Claim(index::ShardLog shard, Term term, index::Done<std::vector<index::QueueProgress>> done) {
   Introduce(shard);
   using Progress = std::vector<index::QueueProgress>;
+  const absl::Duration takes = world_.random.Next() % 2 == 0 ? kLongClaim : absl::ZeroDuration();
   Ask<Progress>(
       [&world = world_, self = self_, shard, term](offset::OffsetCore& core, index::Done<Progress> answer) {
         core.Claim(shard, term, [&world, self, shard, answer = std::move(answer)](absl::StatusOr<Progress> progress) mutable {
@@ -91,7 +93,17 @@ void OffsetLink::Claim(index::ShardLog shard, Term term, index::Done<std::vector
           std::move(answer)(std::move(progress));
         });
       },
-      std::move(done));
+      [this, takes, done = std::move(done)](absl::StatusOr<Progress> progress) mutable {
+        if (!progress.ok() || takes == absl::ZeroDuration()) return std::move(done)(std::move(progress));
+        executor_.After(takes, [alive = std::weak_ptr(alive_), progress = std::move(progress), done = std::move(done)]() mutable {
+          if (!alive.expired()) std::move(done)(std::move(progress));
+        });
+      });
+}
+
+void OffsetLink::ReadGroup(index::ShardLog shard, Term term, std::string group, index::Done<std::vector<index::QueueProgress>> done) {
+  Introduce(shard);
+  AskNewer<std::vector<index::QueueProgress>>([=](offset::OffsetCore& core, auto answer) { core.ReadGroup(shard, term, group, std::move(answer)); }, std::move(done));
 }
 
 void OffsetLink::Write(index::ShardLog shard, Term term, std::vector<index::QueueProgress> entries, index::DoneStatus done) {

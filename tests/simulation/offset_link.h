@@ -20,6 +20,7 @@ class OffsetLink final : public index::ProgressStore, public index::DefinitionSt
   OffsetLink(World& world, uint64_t self, common::Executor& executor, std::vector<uint64_t> replicas);
 
   void Claim(index::ShardLog shard, Term term, index::Done<std::vector<index::QueueProgress>> done) override;
+  void ReadGroup(index::ShardLog shard, Term term, std::string group, index::Done<std::vector<index::QueueProgress>> done) override;
   void Write(index::ShardLog shard, Term term, std::vector<index::QueueProgress> entries, index::DoneStatus done) override;
   void Renew(index::ShardLog shard, Term term, index::StoreMark seen, index::Done<index::StoreMark> done) override;
   void HasCaughtUp(std::string shard, uint32_t topic_id, std::string group, std::string instance, index::Done<bool> done) override;

@@ -30,11 +30,15 @@ bool LogHasNewerCopy(const ShardState& state, const index::QueueProgress& copy) 
   return logged != state.logged_progress().end() && logged->second.sequence > copy.sequence;
 }
 
-// Whether index::CutAt() would leave it as it is.
-bool EndsWithin(int64_t end, const index::QueueProgress& progress) {
+// Whether index::CutAt() and FallBack() would leave it as it is.
+bool NeedsNoCut(int64_t end, LogPosition reach, const index::QueueProgress& progress) {
   return progress.cursor <= end && (progress.acked.empty() || progress.acked.back().end <= end) &&
          (progress.in_flight.empty() || progress.in_flight.back().offset < end) &&
-         (progress.open.empty() || progress.open.back() < end);
+         (progress.open.empty() || progress.open.back() < end) && !index::HasStepsBeyond(reach, progress);
+}
+
+LogPosition ReachBelow(std::optional<LogPosition> limit, const ShardContext& context) {
+  return limit.has_value() ? std::min(*limit, ReachOfLog(context)) : ReachOfLog(context);
 }
 
 // Returns whether the progress relied on records from `reach` on.
@@ -89,7 +93,7 @@ void HistoryCheck::MarkSoon() {
     timer_ = 0;
     if (may_store_) return;
     MarkSoon();
-    if (!marked_ && sends_.wait()) Mark();
+    if (!marked_ && calls_.wait()) Mark();
   });
 }
 
@@ -100,7 +104,7 @@ void HistoryCheck::Mark() {
     marked_ = logged.ok();
     if (!logged.ok()) return;
     may_store_ = true;
-    sends_.resume();
+    calls_.resume();
   });
 }
 
@@ -127,6 +131,29 @@ absl::StatusOr<index::QueueProgress> HistoryCheck::ReadLineage() const {
   return context_.state.ReadLoggedProgress(id);
 }
 
+absl::StatusOr<std::optional<LogPosition>> HistoryCheck::LimitOf(const Pass& pass) const {
+  FULMAR_ASSIGN_OR_RETURN(const std::optional<LogPosition> mark, ReadMark());
+  if (!pass.fork.has_value()) return mark;
+  return std::min(*pass.fork, mark.value_or(*pass.fork));
+}
+
+// Any doubt, also an error of the index, is left to Check().
+bool HistoryCheck::Holds(const Progress& claimed) {
+  const absl::StatusOr<index::QueueProgress> own = ReadLineage();
+  if (!own.ok() || !context_.state.logged_progress().contains(MarkId())) return false;
+  Pass pass;
+  const auto lineage = std::ranges::find_if(claimed, index::IsLineage);
+  if (lineage != claimed.end()) pass.fork = index::ForkOf(*own, *lineage);
+  const absl::StatusOr<std::optional<LogPosition>> limit = LimitOf(pass);
+  if (!limit.ok()) return false;
+  const LogPosition reach = ReachBelow(*limit, context_);
+  return std::ranges::all_of(claimed, [&](const index::QueueProgress& copy) {
+    if (index::IsLineage(copy)) return true;
+    const absl::StatusOr<int64_t> end = EndOf(pass, {copy.topic_id, copy.queue}, *limit);
+    return end.ok() && NeedsNoCut(*end, reach, copy);
+  });
+}
+
 absl::StatusOr<bool> HistoryCheck::Prepare(Pass& pass) {
   Progress& claimed = pass.progress;
   if (pass.searched == 0) {
@@ -141,14 +168,13 @@ absl::StatusOr<bool> HistoryCheck::Prepare(Pass& pass) {
     pass.lineage_at_service = claimed[pass.searched].sequence;
   }
   // In each slice, because the mark may have come since the last one, and new messages after it.
-  FULMAR_ASSIGN_OR_RETURN(std::optional<LogPosition> limit, ReadMark());
-  if (pass.fork.has_value()) limit = std::min(*pass.fork, limit.value_or(*pass.fork));
+  FULMAR_ASSIGN_OR_RETURN(const std::optional<LogPosition> limit, LimitOf(pass));
   // The copies of one progress follow each other, and stay together.
   const auto continues = [](const index::QueueProgress& last, const index::QueueProgress& next) {
     return last.topic_id == next.topic_id && last.queue == next.queue && last.group == next.group &&
            last.instance == next.instance;
   };
-  const LogPosition reach = limit.has_value() ? std::min(*limit, ReachOfLog(context_)) : ReachOfLog(context_);
+  const LogPosition reach = ReachBelow(limit, context_);
   Progress some;
   for (; pass.checked < claimed.size(); ++pass.checked) {
     const index::QueueProgress& copy = claimed[pass.checked];
@@ -158,7 +184,7 @@ absl::StatusOr<bool> HistoryCheck::Prepare(Pass& pass) {
     FULMAR_ASSIGN_OR_RETURN(const int64_t end, EndOf(pass, {copy.topic_id, copy.queue}, limit));
     const bool is_alone =
         copy.changes_since == 0 && (pass.checked + 1 == claimed.size() || !continues(copy, claimed[pass.checked + 1]));
-    if (is_alone && EndsWithin(end, copy) && !index::HasStepsBeyond(reach, copy)) continue;  // as nearly all
+    if (is_alone && NeedsNoCut(end, reach, copy)) continue;  // as nearly all
     common::CountVisits(3);
     some.push_back(copy);
   }

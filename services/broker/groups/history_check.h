@@ -25,21 +25,22 @@ namespace fulmar::broker {
 // If the progress was made with another copy of the log, it is cut where the two copies parted (lineage.h).
 // If it relies on dead letters or retries that the log has lost, it is cut before their originals (fallbacks.h).
 //
-// While the service is away, sends go on behind a *mark* in the log, which says where the queues ended. Whoever claims
-// next cuts there. No leader delivers before it has removed the mark, so all progress beyond it is that of a lost log.
+// While the claim takes long, the leader works behind a *mark* in the log, which says where the queues ended. Whoever
+// claims next cuts there. No leader writes progress to the service before it has removed the mark, so all that the
+// service has beyond it is that of a lost log. Sends go on behind the mark, and so do groups for which Holds() is true.
 //
 //   leads ─► claims ─────────────────────────► cuts, writes back ─► removes the mark, if any ─► serves
-//              └► sends wait for 100 ms ─► mark ─► sends go on
+//              └► calls wait for 100 ms ─► mark ─► sends and receives go on
 //
 // Borrows: the context. Threads: the shard's. Crash: the next leader repeats what is not durable.
 class HistoryCheck {
  public:
   using Progress = std::vector<index::QueueProgress>;
-  struct Sends {
-    absl::AnyInvocable<bool()> wait;    // whether some wait for MayStore()
-    absl::AnyInvocable<void()> resume;  // a mark has made it true
+  struct Calls {
+    absl::AnyInvocable<bool()> wait;    // whether some wait that could go on behind a mark
+    absl::AnyInvocable<void()> resume;  // the mark is in the log
   };
-  HistoryCheck(ShardContext& context, Sends sends) : context_(context), sends_(std::move(sends)) {}
+  HistoryCheck(ShardContext& context, Calls calls) : context_(context), calls_(std::move(calls)) {}
 
   // This replica has begun to lead, and has applied the whole log.
   void Start();
@@ -47,6 +48,10 @@ class HistoryCheck {
   void Stop();
   // Whether messages may enter queues.
   bool MayStore() const { return may_store_; }
+  // Whether the log has a mark, which means that Check() is not done.
+  bool IsBehindMark() const { return marked_ && may_store_; }
+  // Whether there is a mark, and Check() will leave these copies as they are. `claimed` includes the service's lineage.
+  bool Holds(const Progress& claimed);
 
   // Answers `claimed`, with a newer copy for each one that had to be cut.
   // Errors: those of the offset service and of the log; claim again.
@@ -74,6 +79,8 @@ class HistoryCheck {
   void MarkSoon();
   void Mark();
   absl::StatusOr<index::QueueProgress> ReadLineage() const;
+  // Where the service's progress ends to be about this log: at the mark or at the fork, whichever comes first.
+  absl::StatusOr<std::optional<LogPosition>> LimitOf(const Pass& pass) const;
   // One slice. True: the corrections are complete, and stand at the end of `pass.progress`.
   absl::StatusOr<bool> Prepare(Pass& pass);
   absl::StatusOr<Progress> Corrections(Pass& pass, Progress claimed, std::optional<LogPosition> limit,
@@ -86,7 +93,7 @@ class HistoryCheck {
   void Append(const Progress& copies, log::AppendClass append_class, DoneStatus done);
 
   ShardContext& context_;
-  Sends sends_;
+  Calls calls_;
   bool may_store_ = false;
   bool shortened_ = false;
   bool in_lineage_ = false;     // this leader is

@@ -112,6 +112,50 @@ TEST_F(HistoryCheckTest, ProgressOfAnotherCopyIsCutWhereTheCopiesParted) {
   EXPECT_THAT(world.Drain("t", "g"), testing::IsEmpty());
 }
 
+TEST_F(HistoryCheckTest, AGroupWhoseProgressMustBeCutIsNotServedBeforeTheCheck) {
+  world.progress.claim_takes = absl::Seconds(3);
+  world.Start(/*wait=*/false);
+  SendNew();
+
+  ExpectNewOnes();
+  EXPECT_TRUE(world.Status().serving);
+}
+
+// The original log is long enough for the progress that the copy has made.
+TEST_F(HistoryCheckTest, NorIsOneWhoseProgressIsOfAnotherCopy) {
+  world.Start();
+  ASSERT_TRUE(world.Send("t", {"a"}).ok());
+  ASSERT_THAT(world.Drain("t", "g"), ElementsAre("a"));
+  world.Stop();
+  world.options.log.dir = original_dir;
+  world.kv = std::make_unique<index::MemKv>();
+  world.progress.claimed = Term();
+  world.progress.claim_takes = absl::Seconds(3);
+
+  world.Start(/*wait=*/false);
+
+  EXPECT_THAT(world.Drain("t", "g"), ElementsAre("lost-1", "lost-2", "lost-3"));
+}
+
+TEST_F(HistoryCheckTest, AGroupThatIsServedBeforeTheCheckHidesNoLossOfAnother) {
+  world.Start();
+  ASSERT_THAT(world.Drain("t", "early"), ElementsAre("kept"));
+  world.Stop();
+  world.progress.kept.at({"g", 7, 0, "", 0}) = {.group = "g", .topic_id = 7, .cursor = 3, .sequence = UINT64_MAX / 2};
+  world.progress.claim_takes = absl::Seconds(3);
+  world.Start(/*wait=*/false);
+  SendNew();
+  ASSERT_THAT(world.Drain("t", "early"), ElementsAre("a", "b", "c", "d"));
+  world.scheduler.RunFor(absl::Seconds(1));
+  ASSERT_FALSE(world.Status().serving);
+
+  world.LosePower();
+  world.Start();
+
+  ExpectNewOnes();
+  EXPECT_THAT(world.Drain("t", "early"), testing::IsEmpty());
+}
+
 TEST_F(HistoryCheckTest, TheHandleOfALostMessageDoesNotEndTheNewOneAtItsOffset) {
   world.Start();
   SendNew();

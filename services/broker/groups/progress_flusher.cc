@@ -65,6 +65,10 @@ void ProgressFlusher::MarkClaimed(SubscribedQueue& queue, uint64_t at_service) {
   Arm();
 }
 
+void ProgressFlusher::UseService() {
+  if (std::exchange(away_, false)) Arm();
+}
+
 void ProgressFlusher::Forget(std::vector<EndedPlace> deleted) {
   if (copying_) {
     for (const EndedPlace& place : deleted) copying_->outdated.insert(place.id);

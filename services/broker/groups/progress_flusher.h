@@ -37,8 +37,11 @@ class ProgressFlusher {
   void MarkChanged(SubscribedQueue& queue);
   // For a change that the next leader would make again by itself, or whose caller waits with WhenAllKept().
   void MarkInBackground(SubscribedQueue& queue);
-  // The claim has brought the copy with this sequence, or with 0 none. If the log had a newer one, the service gets that.
+  // The claim has brought the copy with this sequence, or with 0 none. If the queue has another one, the service gets that.
   void MarkClaimed(SubscribedQueue& queue, uint64_t at_service);
+  // From the first of these calls to the second, the service counts as away and is not tried. A new leader must write nothing there behind its mark (HistoryCheck).
+  void AvoidService() { away_ = true; }
+  void UseService();
   // The group is gone: the service forgets these.
   void Forget(std::vector<EndedPlace> deleted);
   // `done` when everything given to MarkChanged() until now is durable, at the service or in the log. For acknowledgements with interval 0.

@@ -49,6 +49,14 @@ void ProgressWrites::DoubtLastCopy() {
   changes_at_service_ = changes_in_log_ = true;
 }
 
+void ProgressWrites::FindAtService(uint64_t sequence) {
+  confirmed_ = sequence;
+  if (sequence <= sequence_) return;
+  // The service got other data after the group was read by itself. It would take the next copies for late ones.
+  sequence_ = sequence + 1;
+  DoubtLastCopy();
+}
+
 void ProgressWrites::Confirm(uint64_t sequence) {
   FULMAR_CHECK(sequence <= sequence_, "the offset service has confirmed progress that was never written");
   confirmed_ = sequence;

@@ -71,7 +71,7 @@ class ProgressWrites {
 
   // The offset service has answered a write, or has said at the claim what it has.
   void Confirm(uint64_t sequence);
-  void FindAtService(uint64_t sequence) { confirmed_ = sequence; }
+  void FindAtService(uint64_t sequence);
   bool ServiceLacksLastCopy() const { return sequence_ > confirmed_; }
   bool was_copied() const { return last_copied_ != 0; }
   bool was_sent_to_service() const { return sent_; }

@@ -40,8 +40,8 @@ fulmar_test(shard_history_test SRCS ../groups/history_check_test.cc shard_long_r
 # Broadcast consumers that get a new id at each start.
 fulmar_test(shard_succession_test SRCS shard_succession_model_test.cc DEPS fulmar_shard_world)
 
-# A leader that claims its progress a second time.
-fulmar_test(shard_claim_test SRCS shard_claim_test.cc DEPS fulmar_shard_world)
+# A leader that serves while it claims its progress, or that claims it a second time.
+fulmar_test(shard_claim_test SRCS shard_claim_test.cc shard_first_delivery_test.cc DEPS fulmar_shard_world)
 
 # Listeners that go on working through crashes and resets.
 fulmar_test(shard_last_message_test SRCS shard_last_message_test.cc DEPS fulmar_shard_world)

@@ -22,7 +22,21 @@ void FakeProgressStore::Claim(index::ShardLog, Term term, index::Done<std::vecto
     std::vector<index::QueueProgress> all;
     for (const auto& [key, entry] : kept) all.push_back(entry);
     if (lineage.has_value()) all.push_back(*lineage);
-    std::move(done)(std::move(all));
+    if (claim_takes == absl::ZeroDuration()) return std::move(done)(std::move(all));
+    executor_.After(claim_takes, [all = std::move(all), done = std::move(done)]() mutable { std::move(done)(std::move(all)); });
+  });
+}
+
+void FakeProgressStore::ReadGroup(index::ShardLog, Term term, std::string group, index::Done<std::vector<index::QueueProgress>> done) {
+  if (silent) return;
+  executor_.Post([this, term, group = std::move(group), done = std::move(done)]() mutable {
+    if (away) return std::move(done)(absl::UnavailableError("the offset service is away"));
+    if (!reads_groups) return std::move(done)(absl::UnimplementedError("an earlier version"));
+    if (term != claimed) return std::move(done)(absl::AbortedError("not claimed by this term"));
+    std::vector<index::QueueProgress> some;
+    for (auto it = kept.lower_bound({group, 0, 0, "", 0}); it != kept.end() && it->second.group == group; ++it) some.push_back(it->second);
+    if (lineage.has_value()) some.push_back(*lineage);
+    std::move(done)(std::move(some));
   });
 }
 

@@ -38,6 +38,7 @@ class FakeProgressStore final : public index::ProgressStore {
  public:
   explicit FakeProgressStore(common::Executor& executor) : executor_(executor) {}
   void Claim(index::ShardLog shard, Term term, index::Done<std::vector<index::QueueProgress>> done) override;
+  void ReadGroup(index::ShardLog shard, Term term, std::string group, index::Done<std::vector<index::QueueProgress>> done) override;
   void Write(index::ShardLog shard, Term term, std::vector<index::QueueProgress> entries, index::DoneStatus done) override;
   void Renew(index::ShardLog shard, Term term, index::StoreMark seen, index::Done<index::StoreMark> done) override;
   void HasCaughtUp(std::string shard, uint32_t topic_id, std::string group, std::string instance, index::Done<bool> done) override;
@@ -51,6 +52,8 @@ class FakeProgressStore final : public index::ProgressStore {
   bool silent = false;  // never answers
   bool set_back = false;  // is there again from the next Renew() on, which says that this is an older copy
   absl::Duration write_takes;
+  absl::Duration claim_takes;  // from when it is stored until its answer
+  bool reads_groups = true;    // unlike earlier versions
   uint64_t leadership = 0;  // not 0: Renew() names it
   int64_t writes = 0;
   size_t largest_write = 0;  // entries
