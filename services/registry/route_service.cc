@@ -185,7 +185,8 @@ void RouteService::QueryAssignment(AssignmentQuery query, absl::AnyInvocable<voi
       }
       std::move(done)(std::move(assignment));
     };
-    definitions_.GetGroup(query.group, std::move(with_group));
+    if (!groups_) return definitions_.GetGroup(query.group, std::move(with_group));
+    definitions_.GetGroup(query.group, groups_->Await(query.group, std::move(with_group)));
   };
   FindTopic(query.topic, std::move(with_topic));
 }

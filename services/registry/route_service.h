@@ -3,12 +3,14 @@
 
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
 #include "absl/functional/any_invocable.h"
 #include "absl/status/statusor.h"
 #include "services/common/monitoring/metrics.h"
+#include "services/index/last_answers.h"
 #include "services/index/ports.h"
 #include "services/registry/route_source.h"
 #include "services/registry/route_table.h"
@@ -39,6 +41,9 @@ class RouteService : public RouteSource, public ShardDirectory {
 
   // Topics that are made here are counted; to be called before the first query.
   void CountIn(common::Metrics& metrics);
+
+  // Assignments then go on while an authority in another process has no leader. To be called before the first query.
+  void RememberGroups(common::Executor& timers) { groups_.emplace(timers); }
 
   // Asks the authority about the topics that the table doubts (RouteTable::OnDoubts), one after the other, until an answer fails.
   void CheckDoubts();
@@ -73,6 +78,7 @@ class RouteService : public RouteSource, public ShardDirectory {
   RouteTable& table_;
   index::DefinitionStore& definitions_;
   common::Counter* made_ = nullptr;
+  std::optional<index::LastAnswers<index::GroupDefinition>> groups_;
 };
 
 }  // namespace fulmar::registry

@@ -13,6 +13,7 @@
 #include "services/classic/wire/json_body.h"
 #include "services/common/base/errors.h"
 #include "services/common/base/status.h"
+#include "services/index/last_answers.h"
 #include "services/index/notes/pop_marks.h"
 
 namespace fulmar::classic {
@@ -26,18 +27,20 @@ size_t OwnerOfQueue(size_t number, size_t queues, size_t members, std::string_vi
   return number < with_one_more * (each + 1) ? number / (each + 1) : (number - with_one_more) / each;
 }
 
+using LastTopics = index::LastAnswers<index::TopicDefinition>;
+
 // One request on its way: the topic, then the mode, then the members. After an error, the client keeps what it has and
 // asks again a second later.
 class Assigning : public std::enable_shared_from_this<Assigning> {
  public:
-  Assigning(const Core& core, index::DefinitionStore& definitions, Reply reply)
-      : core_(core), definitions_(definitions), reply_(std::move(reply)) {}
+  Assigning(const Core& core, index::DefinitionStore& definitions, LastTopics last, Reply reply)
+      : core_(core), definitions_(definitions), last_(std::move(last)), reply_(std::move(reply)) {}
 
   void Start(const Call& call) {
     if (const absl::Status read = Read(call); !read.ok()) return Fail(read);
     // The client also asks for the topic in which RocketMQ keeps failed pops. Here they stay in their queue.
     if (is_retry() && topic_ != absl::StrCat(index::kRetryPrefix, group_)) return Finish();
-    definitions_.GetTopic(topic_, Then(&Assigning::TakeTopic));
+    Ask(topic_, &Assigning::TakeTopic);
   }
 
  private:
@@ -48,6 +51,10 @@ class Assigning : public std::enable_shared_from_this<Assigning> {
   index::Done<T> Then(void (Assigning::*step)(const absl::StatusOr<T>&)) {
     return OnLoop<absl::StatusOr<T>>(
         core_.loop, [self = shared_from_this(), step](const absl::StatusOr<T>& result) { (*self.*step)(result); });
+  }
+
+  void Ask(const std::string& topic, void (Assigning::*step)(const Topic&)) {
+    definitions_.GetTopic(topic, last_.Await(topic, Then(step)));
   }
 
   bool is_retry() const { return topic_.starts_with(index::kRetryPrefix); }
@@ -65,8 +72,9 @@ class Assigning : public std::enable_shared_from_this<Assigning> {
     return is_retry() ? absl::OkStatus() : call.caller.CheckSub(topic_);
   }
 
+  // While the offset service is away, the shard's copy will do.
   void TakeTopic(const Topic& topic) {
-    if (!absl::IsNotFound(topic.status())) return TakeQueues(topic);
+    if (topic.ok()) return TakeQueues(topic);
     if (is_retry()) return AskForMembers();  // its first pull creates it
     core_.shard.ResolveTopic(topic_, Then(&Assigning::TakeQueues));
   }
@@ -77,12 +85,12 @@ class Assigning : public std::enable_shared_from_this<Assigning> {
     std::sort(shards_.begin(), shards_.end());
     queues_ = static_cast<size_t>(topic->queues);
     if (is_retry()) return AskForMembers();
-    definitions_.GetTopic(index::PopMarkOf(group_, topic_), Then(&Assigning::TakeMark));
+    Ask(index::PopMarkOf(group_, topic_), &Assigning::TakeMark);
   }
 
+  // If nobody can say whether the group pops, it pulls, and gets the same messages in that way.
   void TakeMark(const Topic& mark) {
-    if (absl::IsNotFound(mark.status())) return AskForMembers();
-    if (!mark.ok()) return Fail(mark.status());
+    if (!mark.ok()) return AskForMembers();
     for (const std::string& shard : shards_) Assign(shard, -1, "POP");
     Finish();
   }
@@ -115,6 +123,7 @@ class Assigning : public std::enable_shared_from_this<Assigning> {
 
   const Core& core_;
   index::DefinitionStore& definitions_;
+  LastTopics last_;
   Reply reply_;
   std::string group_, topic_, client_id_, strategy_;
   std::vector<std::string> shards_ = {core_.shard_name};
@@ -125,8 +134,9 @@ class Assigning : public std::enable_shared_from_this<Assigning> {
 }  // namespace
 
 void AddAssignmentCalls(Calls& calls, index::DefinitionStore& definitions) {
-  calls.Add(kQueryAssignment, [&core = calls.core(), &definitions](const Call& call, Reply reply) {
-    std::make_shared<Assigning>(core, definitions, std::move(reply))->Start(call);
+  const LastTopics last(calls.core().loop);
+  calls.Add(kQueryAssignment, [&core = calls.core(), &definitions, last](const Call& call, Reply reply) {
+    std::make_shared<Assigning>(core, definitions, last, std::move(reply))->Start(call);
   });
 }
 

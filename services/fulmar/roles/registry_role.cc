@@ -96,6 +96,7 @@ absl::Status RunRegistry(Config& config) {
   registry::RouteTable table(process.machine().clock);
   registry::RouteService routes(RouteOptionsOf(options, /*standalone=*/false), table, stores);
   table.OnDoubts([&routes] { routes.CheckDoubts(); });
+  routes.RememberGroups(process.server().data_plane());
   routes.CountIn(process.machine().metrics);
   broker::RouteHandler route_handler(routes, process.server(), process.machine().clock, process.rpc_metrics());
   const auto channel_to = [&process](const std::string& endpoint) { return process.ChannelTo(endpoint); };
