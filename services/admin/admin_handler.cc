@@ -358,16 +358,20 @@ void AdminHandler::FinalizeCluster(common::UnaryCall* reply, const admin::v1::Fi
 }
 
 void AdminHandler::ListReplicas(common::UnaryCall* reply, const admin::v1::ListReplicasRequest* request, admin::v1::ListReplicasResponse* response) {
-  view_.ListReplicas(*request, Answer(reply, response, [](auto replicas, auto* out) { *out = std::move(replicas); }));
+  route_({reply, "ListReplicas", request->shard(), request, response, [this, reply, request, response] {
+            view_.ListReplicas(*request, Answer(reply, response, [](auto replicas, auto* out) { *out = std::move(replicas); }));
+          }});
 }
 
-void AdminHandler::ChangeReplicas(common::UnaryCall* reply, const admin::v1::ChangeReplicasRequest* request, admin::v1::ChangeReplicasResponse* /*response*/) {
-  view_.ChangeReplicas(*request, AnswerStatus(reply));
+void AdminHandler::ChangeReplicas(common::UnaryCall* reply, const admin::v1::ChangeReplicasRequest* request, admin::v1::ChangeReplicasResponse* response) {
+  route_({reply, "ChangeReplicas", request->shard(), request, response, [this, reply, request] { view_.ChangeReplicas(*request, AnswerStatus(reply)); }});
 }
 
 void AdminHandler::TransferLeader(common::UnaryCall* reply, const admin::v1::TransferLeaderRequest* request, admin::v1::TransferLeaderResponse* response) {
-  TransferAndAwaitLeader({view_, timers_, clock_}, *request, reply->context().Remaining(),
-                         Answer(reply, response, [](uint64_t leader, admin::v1::TransferLeaderResponse* out) { out->set_leader(leader); }));
+  route_({reply, "TransferLeader", request->shard(), request, response, [this, reply, request, response] {
+            TransferAndAwaitLeader({view_, timers_, clock_}, *request, reply->context().Remaining(),
+                                   Answer(reply, response, [](uint64_t leader, admin::v1::TransferLeaderResponse* out) { out->set_leader(leader); }));
+          }});
 }
 
 void AdminHandler::DrainShard(common::UnaryCall* reply, const admin::v1::DrainShardRequest* request, admin::v1::DrainShardResponse*) {

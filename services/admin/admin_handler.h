@@ -65,6 +65,16 @@ class AdminHandler final : public common::RpcService {
   // Instead of DefinitionStore::DrainShard(). Before the server serves.
   using DrainShardFn = absl::AnyInvocable<void(std::string shard, bool drain, index::DoneStatus done)>;
   void DrainShardsBy(DrainShardFn drain_shard) { drain_shard_ = std::move(drain_shard); }
+  // A call about the replicas of one log. Its router passes it on and finishes `reply`, or calls `answer_here`, on any thread.
+  struct ReplicaCall {
+    common::UnaryCall* reply;
+    std::string method, log;
+    const google::protobuf::Message* request;
+    google::protobuf::Message* response;
+    std::function<void()> answer_here;
+  };
+  // Before the server serves.
+  void RouteReplicaCallsBy(std::function<void(ReplicaCall)> route) { route_ = std::move(route); }
 
   void CreateTopic(common::UnaryCall* reply, const admin::v1::CreateTopicRequest* request, admin::v1::CreateTopicResponse* response);
   void UpdateTopic(common::UnaryCall* reply, const admin::v1::UpdateTopicRequest* request, admin::v1::UpdateTopicResponse* response);
@@ -121,6 +131,7 @@ class AdminHandler final : public common::RpcService {
   DrainFn drain_;
   DrainShardFn drain_shard_;
   StatusFn status_;
+  std::function<void(ReplicaCall)> route_ = [](const ReplicaCall& call) { call.answer_here(); };
 };
 
 }  // namespace fulmar::admin

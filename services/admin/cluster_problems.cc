@@ -192,6 +192,8 @@ void LookAtServing(const ServiceStatus& process, std::vector<Problem>& problems)
     const Reason reason = ReasonOfCause(cause);
     if (reason == Reason::kStorageFails) {
       problems.push_back(OfProcess("object_storage_fails", process, cause.detail()));
+    } else if (cause.reason() == kCannotReach) {
+      problems.push_back(OfProcess("cannot_reach", process, cause.detail()));
     } else if (reason == Reason::kIssuerAway) {
       Arguments arguments = OfProcess("issuer_away", process, cause.detail()).arguments;
       arguments["issuer"] = cause.issuer();

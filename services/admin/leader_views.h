@@ -12,6 +12,10 @@
 // What a list of replicas says about their leader. Servers and fulmarctl read it in the same way.
 namespace fulmar::admin {
 
+// How often a call about replicas has been passed on. A follower that is asked for a list without this header answers
+// with its own view.
+inline constexpr char kHopsHeader[] = "fulmar-hops";
+
 // Null: the list names none.
 inline const v1::Replica* LeaderIn(const v1::ShardReplicas& log) {
   const auto leader = std::ranges::find(log.replicas(), v1::REPLICA_ROLE_LEADER, &v1::Replica::role);

@@ -12,6 +12,9 @@
 // Why a process has a problem. Its text in ServiceStatus is for people, and these causes are for programs.
 namespace fulmar::admin {
 
+// The reason of a cause that the survey adds to a process, when it has reached another one and that process cannot.
+inline constexpr char kCannotReach[] = "cannot_reach";
+
 inline v1::ProblemCause MakeCause(Reason reason, std::string_view detail, std::string_view issuer = {}) {
   v1::ProblemCause cause;
   cause.set_reason(EncodeErrorFields({.reason = reason}));

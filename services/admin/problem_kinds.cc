@@ -54,7 +54,7 @@ constexpr ProblemKind kProblemKinds[] = {
      "make room or enlarge it; the replica goes on by itself"},
     {"replica_silent", Severity::kDegraded, "{process} {detail}",
      "start it, with an empty folder if its disk is lost; if it is gone for good, put a new replica in its place: "
-     "fulmarctl shard replace {log} {replica} NEW"},
+     "fulmarctl shard replace {log} {replica} NEW, or `fulmarctl node replace` for a whole machine"},
     {"replica_not_back", Severity::kDegraded, "{process} has not joined since the log was recovered or restored",
      "start it with an empty folder, or remove it from {role}.replicas and restart the others; "
      "keep its old folder, which may have messages that the restored log lacks"},
@@ -64,6 +64,8 @@ constexpr ProblemKind kProblemKinds[] = {
      "while the others have a leader, stop it, move its folder away, and start it with an empty one"},
     {"process_silent", Severity::kDegraded, "{process} {detail}", "start it, or look at its log"},
     {"process_not_serving", Severity::kDegraded, "{process} does not serve: {detail}", "its log says more"},
+    {"cannot_reach", Severity::kDegraded, "{process} cannot reach {detail}",
+     "check the network between them, their certificates and users, and the addresses in its configuration"},
     {"file_refused", Severity::kDegraded, "{process}: {detail}",
      "correct the file; until then the process uses the one before"},
     {"object_storage_fails", Severity::kDegraded, "object storage fails at {endpoint}: {detail}",

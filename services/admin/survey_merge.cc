@@ -10,6 +10,7 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "services/admin/cluster_problems.h"
 #include "services/admin/problem_causes.h"
 #include "services/admin/problem_kinds.h"
 
@@ -17,9 +18,8 @@ namespace fulmar::admin {
 namespace {
 
 // Without the gRPC library's account of its attempts to connect.
-std::string_view CauseOf(const absl::Status& why) {
+std::string_view CauseOf(std::string_view text) {
   constexpr std::string_view kBeforeCause = "Failed to connect to remote host: ";
-  const std::string_view text = why.message();
   const size_t at = text.rfind(kBeforeCause);
   return at == std::string_view::npos ? text : text.substr(at + kBeforeCause.size());
 }
@@ -62,6 +62,11 @@ bool IsOnlyAShard(const ServiceStatus& asked) {
 class MergedSurvey {
  public:
   explicit MergedSurvey(const std::vector<SurveyAnswer>& answers) {
+    for (const SurveyAnswer& answer : answers) {
+      if (!answer.said.ok()) continue;
+      reached_.insert(answer.asked.endpoint());
+      has_offset_ = has_offset_ || answer.asked.role() == "offset";
+    }
     for (const SurveyAnswer& answer : answers)
       if (answer.asked.replica() != 0) named_[answer.asked.log()].insert(answer.asked.replica());
     for (const SurveyAnswer& answer : answers)
@@ -120,6 +125,7 @@ class MergedSurvey {
       if (IsNoAddress(row.endpoint())) row.set_endpoint(asked.endpoint());
       if (row.replica() != 0) named_[row.log()].insert(row.replica());
       if (!row.serving() && said.replicas_size() == 1 && HasNoEntry(said.replicas(0), row.replica())) AddEmptyLog(row);
+      if (row.serving()) AddUnreached(said, row);
     }
     if (said.process() != 0 || asked.role() != "broker") return;
     // A broker of an earlier version says only how its shard is.
@@ -128,6 +134,23 @@ class MergedSurvey {
     row.set_presence(admin::v1::PRESENCE_ANSWERS);
     row.set_serving(true);
     if (said.shards_size() > 0) row.set_version(said.shards(0).version());
+  }
+
+  // A process that is silent for everybody has a row of its own, so it is left out here.
+  void AddUnreached(const GetClusterStatusResponse& said, ServiceStatus& row) const {
+    const bool has_lost_offset =
+        has_offset_ && row.role() != "offset" && std::ranges::none_of(said.known(), [](const auto& one) {
+          return one.role() == "offset" && one.problem().empty();
+        });
+    for (const ServiceStatus& other : said.known()) {
+      if (other.problem().empty()) continue;
+      if (!reached_.contains(other.endpoint()) && !(has_lost_offset && other.role() == "offset")) continue;
+      admin::v1::ProblemCause& cause = *row.add_causes();
+      cause.set_reason(kCannotReach);
+      cause.set_detail(absl::StrCat(admin::NameOf(other), ": ", CauseOf(other.problem())));
+      row.set_problem(
+          absl::StrCat(row.problem(), row.problem().empty() ? "" : "\n", "it cannot reach ", cause.detail()));
+    }
   }
 
   // The leader knows most of the others; of two, the one with the higher term.
@@ -172,7 +195,7 @@ class MergedSurvey {
     row = asked;
     row.set_serving(false);
     if (row.presence() != admin::v1::PRESENCE_NEVER_SEEN) row.set_presence(admin::v1::PRESENCE_SILENT);
-    row.set_problem(absl::StrCat("does not answer: ", CauseOf(why)));
+    row.set_problem(absl::StrCat("does not answer: ", CauseOf(why.message())));
     if (!row.log().empty() && row.role() == "broker") AddShardOf(row);
   }
 
@@ -253,6 +276,8 @@ class MergedSurvey {
 
   GetClusterStatusResponse out_;
   std::set<uint64_t> processes_;
+  std::set<std::string> reached_;                    // the addresses that have answered
+  bool has_offset_ = false;                          // one of them is the offset service's
   std::map<std::string, std::set<uint64_t>> named_;  // by log: the replicas that anybody knows
   std::map<std::string, KnownShard> shards_;
   std::map<std::string, ShardReplicas> replicas_;

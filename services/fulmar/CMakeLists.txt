@@ -15,8 +15,8 @@ fulmar_executable(fulmar
        process/process.cc process/replica_link.cc process/rpc_rights.cc process/watchdog.cc process/zone.cc roles/admin_services.cc roles/broker_parts.cc
        roles/broker_role.cc roles/classic_edge.cc roles/classic_facts.cc roles/classic_registry.cc roles/client_connections.cc roles/console_port.cc roles/drain_notes.cc roles/insight_services.cc
        roles/log_care.cc roles/lost_redrives.cc roles/message_calls.cc roles/offset_role.cc roles/offset_watch.cc roles/registry_parts.cc roles/registry_role.cc roles/restored_replica.cc roles/roles.cc
-       roles/shard_watch.cc roles/standalone_role.cc roles/throwaway.cc process/temporary_folder.cc
-  DEPS fulmar_console fulmar_messages fulmar_insight fulmar_broker fulmar_broker_edge fulmar_broker_stream fulmar_classic_consume fulmar_offset fulmar_offset_edge fulmar_registry fulmar_registry_edge fulmar_admin_edge fulmar_gateway_edge fulmar_gateway_stream fulmar_replication
+       roles/shard_watch.cc roles/announced_registries.cc roles/cluster_members.cc roles/replica_calls.cc roles/standalone_role.cc roles/throwaway.cc process/temporary_folder.cc
+  DEPS fulmar_console fulmar_messages fulmar_insight fulmar_broker fulmar_broker_edge fulmar_broker_stream fulmar_classic_consume fulmar_offset fulmar_offset_edge fulmar_registry fulmar_registry_edge fulmar_admin_edge fulmar_gateway_edge fulmar_gateway_stream fulmar_members fulmar_replication
        fulmar_grpc_server fulmar_config fulmar_https_get fulmar_tier fulmar_backup fulmar_commands)
 
 fulmar_executable(fulmar-archive COLD

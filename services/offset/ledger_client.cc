@@ -14,7 +14,7 @@ constexpr absl::Duration kTimeout = absl::Seconds(10);  // for an offset service
 
 }  // namespace
 
-LedgerForwarder::LedgerForwarder(common::RpcClients& clients, const std::vector<std::shared_ptr<grpc::Channel>>& offset_replicas,
+LedgerForwarder::LedgerForwarder(common::RpcClients& clients, const common::ReplicaChannels& offset_replicas,
                                  common::Executor& timers)
     : RpcService(kService, For::kUsers), offset_(std::make_shared<common::ReplicasClient>(clients, offset_replicas, kService, timers)) {
   AddUnary("Begin", &LedgerForwarder::Begin);

@@ -14,7 +14,7 @@ namespace fulmar::offset {
 // Borrows: the data plane behind `clients`, which is also that of the server that this is added to; `timers`. Threads: the data plane's.
 class LedgerForwarder final : public common::RpcService {
  public:
-  LedgerForwarder(common::RpcClients& clients, const std::vector<std::shared_ptr<grpc::Channel>>& offset_replicas, common::Executor& timers);
+  LedgerForwarder(common::RpcClients& clients, const common::ReplicaChannels& offset_replicas, common::Executor& timers);
   ~LedgerForwarder() override { offset_->Close(); }
 
  private:

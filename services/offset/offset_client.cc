@@ -85,7 +85,7 @@ class OffsetClient::Calls {
     });
   }
 
-  common::RpcClient& ForWatch() { return replicas_->NextReplica(); }
+  std::shared_ptr<common::RpcClient> ForWatch() { return replicas_->NextReplica(); }
   void Close() { replicas_->Close(); }
 
  private:
@@ -516,7 +516,7 @@ class OffsetClient::RemoteWatch : public std::enable_shared_from_this<OffsetClie
 
 class OffsetClient::RemoteWatch::Stream final : public common::ClientStream<v1::WatchDefinitionsRequest, v1::WatchDefinitionsResponse> {
  public:
-  explicit Stream(std::shared_ptr<RemoteWatch> watch) : ClientStream(watch->calls_->ForWatch(), "WatchDefinitions"), watch_(std::move(watch)) {}
+  explicit Stream(std::shared_ptr<RemoteWatch> watch) : ClientStream(*watch->calls_->ForWatch(), "WatchDefinitions"), watch_(std::move(watch)) {}
 
  private:
   void OnHeaders() override { watch_->OnConnected(); }

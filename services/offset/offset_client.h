@@ -8,12 +8,10 @@
 #include <vector>
 
 #include "absl/time/time.h"
+#include "services/common/grpc/replica_channels.h"
 #include "services/common/threads/executor.h"
 #include "services/index/ports.h"
 
-namespace grpc {
-class Channel;
-}
 namespace fulmar::common {
 class RpcClients;
 }
@@ -36,7 +34,7 @@ struct OffsetClientOptions {
 //          block.
 class OffsetClient final : public index::ProgressStore, public index::DefinitionStore {
  public:
-  using Channels = std::vector<std::shared_ptr<grpc::Channel>>;  // one to each replica
+  using Channels = common::ReplicaChannels;
   OffsetClient(common::RpcClients& clients, const Channels& replicas, common::Executor& timers, OffsetClientOptions options = {});
   ~OffsetClient() override;
 

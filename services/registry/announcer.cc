@@ -44,6 +44,11 @@ struct Announcer::Shared : std::enable_shared_from_this<Announcer::Shared> {
     if (is_deletion) deleted[event.topic.name] = event.topic.version;
     else if (index::IsHeldBy(event.topic, options.shard)) topics[event.topic.name] = std::move(event.topic);
     else return;
+    SendSoon();
+  }
+
+  // Once for all changes of this turn.
+  void SendSoon() {
     if (std::exchange(changed_soon, true)) return;
     executor.Post([self = shared_from_this()] {
       self->changed_soon = false;
@@ -122,6 +127,15 @@ void Announcer::Start() {
     shared->executor.Post([shared, event = std::move(event)]() mutable { shared->OnDefinition(std::move(event)); });
   });
   shared_->executor.Post([shared = shared_] { shared->Period(); });
+}
+
+void Announcer::Add(std::unique_ptr<AnnounceSink> sink) {
+  shared_->registries.push_back({std::move(sink)});
+  shared_->SendSoon();
+}
+
+void Announcer::Remove(const AnnounceSink* sink) {
+  std::erase_if(shared_->registries, [sink](const Shared::Registry& registry) { return registry.sink.get() == sink; });
 }
 
 void Announcer::Changed() {

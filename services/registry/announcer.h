@@ -71,6 +71,9 @@ class Announcer {
   ~Announcer();
 
   void Start();
+  // Registries come and go. On the executor only.
+  void Add(std::unique_ptr<AnnounceSink> sink);
+  void Remove(const AnnounceSink* sink);
   // Tells them now: the state has changed. Any thread.
   void Changed();
   // Says good-bye to every registry; returns at once, `done` runs on the executor. Nothing is announced after it.

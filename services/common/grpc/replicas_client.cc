@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <chrono>
+#include <tuple>
 
 namespace fulmar::common {
 namespace {
@@ -25,17 +26,16 @@ class ReplicasClient::Call : public std::enable_shared_from_this<Call> {
       : all_(std::move(all)), patience_(patience), ask_(std::move(ask)), deadline_(SteadyClock::now() + absl::ToChronoNanoseconds(timeout)) {}
 
   void Begin() {
-    const size_t replicas = all_->replicas_.size();
-    at_ = all_->Answering();
-    ask_({*all_->replicas_[at_], replicas == 1 ? Left() : std::min(Left(), kSilence), shared_from_this()});
+    std::tie(at_, replicas_) = all_->Answering();
+    ask_({*at_, replicas_ == 1 ? Left() : std::min(Left(), kSilence), shared_from_this()});
   }
 
   bool Failed(grpc::StatusCode code) {
-    const size_t replicas = all_->replicas_.size();
-    if (replicas == 1 || !MayLeadElsewhere(code)) return false;
-    all_->PassOver(at_, code == grpc::StatusCode::DEADLINE_EXCEEDED);
+    if (code == grpc::StatusCode::CANCELLED && all_->HasLeft(at_.get())) return all_->Pause(shared_from_this());
+    if (replicas_ == 1 || !MayLeadElsewhere(code)) return false;
+    all_->PassOver(at_.get(), code == grpc::StatusCode::DEADLINE_EXCEEDED);
     if (Left() <= kPause) return false;
-    if (++tries_ % replicas == 0) return patience_ == Patience::kUntilTimeout && all_->Pause(shared_from_this());
+    if (++tries_ % replicas_ == 0) return patience_ == Patience::kUntilTimeout && all_->Pause(shared_from_this());
     Begin();
     return true;
   }
@@ -47,26 +47,52 @@ class ReplicasClient::Call : public std::enable_shared_from_this<Call> {
   const Patience patience_;
   const std::function<void(const Try&)> ask_;
   const SteadyClock::time_point deadline_;
-  size_t at_ = 0;
+  std::shared_ptr<RpcClient> at_;
+  size_t replicas_ = 0;
   size_t tries_ = 0;
 };
 
 bool ReplicasClient::Try::Failed(const grpc::Status& status) const { return call->Failed(status.error_code()); }
 
-ReplicasClient::ReplicasClient(RpcClients& clients, const std::vector<std::shared_ptr<grpc::Channel>>& replicas, const std::string& service,
-                               Executor& timers)
-    : timers_(timers) {
-  for (const std::shared_ptr<grpc::Channel>& replica : replicas) replicas_.push_back(std::make_unique<RpcClient>(clients, replica, service));
+ReplicasClient::ReplicasClient(RpcClients& clients, ReplicaChannels replicas, std::string service, Executor& timers)
+    : clients_(clients), channels_(std::move(replicas)), service_(std::move(service)), timers_(timers) {
+  channels_.Follow(this, [this](const ReplicaChannels::List& channels) { Use(channels); });
+}
+
+void ReplicasClient::Use(const ReplicaChannels::List& channels) {
+  if (channels.empty()) return;
+  std::vector<Replica> before;
+  {
+    absl::MutexLock lock(&mutex_);
+    before.swap(replicas_);
+    const std::shared_ptr<grpc::Channel> answering = before.empty() ? nullptr : before[answering_].channel;
+    answering_ = 0;
+    for (const std::shared_ptr<grpc::Channel>& channel : channels) {
+      if (channel == answering) answering_ = replicas_.size();
+      const auto known = std::ranges::find(before, channel, &Replica::channel);
+      replicas_.push_back(known != before.end() ? std::move(*known) : Replica{channel, std::make_shared<RpcClient>(clients_, channel, service_)});
+    }
+  }
+  for (const Replica& gone : before) {
+    if (gone.client != nullptr) gone.client->Close();
+  }
 }
 
 void ReplicasClient::Close() {
   absl::flat_hash_set<std::shared_ptr<Call>> paused;
+  std::vector<Replica> replicas;
+  bool was_closed = false;
   {
     absl::MutexLock lock(&mutex_);
-    closed_ = true;
+    was_closed = std::exchange(closed_, true);
     paused.swap(paused_);
   }
-  for (const std::unique_ptr<RpcClient>& replica : replicas_) replica->Close();
+  if (!was_closed) channels_.Leave(this);
+  {
+    absl::MutexLock lock(&mutex_);
+    replicas = replicas_;
+  }
+  for (const Replica& replica : replicas) replica.client->Close();
   for (const std::shared_ptr<Call>& call : paused) call->Begin();  // ends at once: the clients are closed
 }
 
@@ -74,21 +100,26 @@ void ReplicasClient::Ask(absl::Duration timeout, Patience patience, std::functio
   std::make_shared<Call>(shared_from_this(), timeout, patience, std::move(ask))->Begin();
 }
 
-size_t ReplicasClient::Answering() const {
+std::pair<std::shared_ptr<RpcClient>, size_t> ReplicasClient::Answering() const {
   absl::MutexLock lock(&mutex_);
-  return answering_;
+  return {replicas_[answering_].client, replicas_.size()};
 }
 
-void ReplicasClient::PassOver(size_t replica, bool was_silent) {
+bool ReplicasClient::HasLeft(const RpcClient* replica) const {
+  absl::MutexLock lock(&mutex_);
+  return std::ranges::none_of(replicas_, [replica](const Replica& one) { return one.client.get() == replica; });
+}
+
+void ReplicasClient::PassOver(const RpcClient* replica, bool was_silent) {
   const SteadyClock::time_point now = SteadyClock::now();
   absl::MutexLock lock(&mutex_);
   if (was_silent) {
     silent_ = replica;
     silent_until_ = now + absl::ToChronoNanoseconds(kSilence);
   }
-  if (answering_ != replica) return;
-  answering_ = (replica + 1) % replicas_.size();
-  if (answering_ == silent_ && now < silent_until_) answering_ = (silent_ + 1) % replicas_.size();
+  if (replicas_[answering_].client.get() != replica) return;
+  answering_ = (answering_ + 1) % replicas_.size();
+  if (replicas_[answering_].client.get() == silent_ && now < silent_until_) answering_ = (answering_ + 1) % replicas_.size();
 }
 
 bool ReplicasClient::Pause(std::shared_ptr<Call> call) {
@@ -108,9 +139,9 @@ bool ReplicasClient::Pause(std::shared_ptr<Call> call) {
   return true;
 }
 
-RpcClient& ReplicasClient::NextReplica() {
+std::shared_ptr<RpcClient> ReplicasClient::NextReplica() {
   absl::MutexLock lock(&mutex_);
-  return *replicas_[next_stream_++ % replicas_.size()];
+  return replicas_[next_stream_++ % replicas_.size()].client;
 }
 
 }  // namespace fulmar::common

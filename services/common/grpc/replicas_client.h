@@ -15,6 +15,7 @@
 #include "absl/container/flat_hash_set.h"
 #include "absl/synchronization/mutex.h"
 #include "absl/time/time.h"
+#include "services/common/grpc/replica_channels.h"
 #include "services/common/grpc/rpc_client.h"
 #include "services/common/threads/executor.h"
 
@@ -22,13 +23,13 @@ namespace fulmar::common {
 
 // Replicas of a service, one of which leads. A call goes to the one that answered last; when that does not lead any more, cannot be
 // reached or says nothing, the next one is asked, until the call's time is over. So a call may be carried out twice: only for those that bear it.
-// With one replica there is nobody else to ask, and its errors are told at once.
+// With one replica there is nobody else to ask, and its errors are told at once. The replicas may change: calls and streams at
+// one that leaves are cancelled, and the calls go on elsewhere. A change to no replica at all is ignored.
 // Owns:    the connections; Close() as RpcClient's, also for calls that wait between two replicas.
 // Borrows: `timers`. To be made with std::make_shared. Threads: any; callbacks on the queue's behind `clients`, or on that of `timers`.
 class ReplicasClient : public std::enable_shared_from_this<ReplicasClient> {
  public:
-  ReplicasClient(RpcClients& clients, const std::vector<std::shared_ptr<grpc::Channel>>& replicas, const std::string& service,
-                 Executor& timers);
+  ReplicasClient(RpcClients& clients, ReplicaChannels replicas, std::string service, Executor& timers);
   ~ReplicasClient() { Close(); }
   ReplicasClient(const ReplicasClient&) = delete;
   ReplicasClient& operator=(const ReplicasClient&) = delete;
@@ -64,21 +65,31 @@ class ReplicasClient : public std::enable_shared_from_this<ReplicasClient> {
   }
 
   // For a stream that every replica can serve: another one at each call.
-  RpcClient& NextReplica();
+  std::shared_ptr<RpcClient> NextReplica();
 
  private:
-  size_t Answering() const;
+  struct Replica {
+    std::shared_ptr<grpc::Channel> channel;
+    std::shared_ptr<RpcClient> client;
+  };
+  void Use(const ReplicaChannels::List& channels);
+  // The one to ask first, and how many there are.
+  std::pair<std::shared_ptr<RpcClient>, size_t> Answering() const;
+  bool HasLeft(const RpcClient* replica) const;
   // `replica` does not answer as leader: the next one is asked first from now on, unless that is so already.
-  void PassOver(size_t replica, bool was_silent);
+  void PassOver(const RpcClient* replica, bool was_silent);
   // False: closed, and it will not be woken.
   bool Pause(std::shared_ptr<Call> call);
 
+  RpcClients& clients_;
+  const ReplicaChannels channels_;
+  const std::string service_;
   Executor& timers_;
-  std::vector<std::unique_ptr<RpcClient>> replicas_;
   mutable absl::Mutex mutex_;
+  std::vector<Replica> replicas_ ABSL_GUARDED_BY(mutex_);
   size_t answering_ ABSL_GUARDED_BY(mutex_) = 0;  // the one that is asked first
   // Left out for a while, or each round would wait for it again while the others elect its successor.
-  size_t silent_ ABSL_GUARDED_BY(mutex_) = 0;
+  const RpcClient* silent_ ABSL_GUARDED_BY(mutex_) = nullptr;
   std::chrono::steady_clock::time_point silent_until_ ABSL_GUARDED_BY(mutex_);
   size_t next_stream_ ABSL_GUARDED_BY(mutex_) = 0;
   bool closed_ ABSL_GUARDED_BY(mutex_) = false;

@@ -36,12 +36,6 @@ int UsefulLoops(Role role) {
 
 }  // namespace
 
-offset::OffsetClient::Channels Process::ChannelsTo(const std::vector<std::string>& endpoints) const {
-  offset::OffsetClient::Channels channels;
-  for (const std::string& endpoint : endpoints) channels.push_back(ChannelTo(endpoint));
-  return channels;
-}
-
 absl::Status Process::Bind() {
   common::GrpcServerOptions server;
   server.listen = options_.server.listen;

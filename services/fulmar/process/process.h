@@ -31,7 +31,6 @@
 #include "services/fulmar/process/replica_link.h"
 #include "services/fulmar/process/roles.h"
 #include "services/index/ports.h"
-#include "services/offset/offset_client.h"
 #include "services/v2/rpc_metrics.h"
 
 namespace fulmar {
@@ -73,7 +72,6 @@ class Process {
     absl::MutexLock lock(&mutex_);
     return own_tls_;
   }
-  offset::OffsetClient::Channels ChannelsTo(const std::vector<std::string>& endpoints) const;
   // To the other replicas of the log of this process. After Bind(). `section` has their options.
   template <class Options>
   absl::StatusOr<std::unique_ptr<ReplicaLink>> LinkReplicas(const char* section, const std::string& log_name,

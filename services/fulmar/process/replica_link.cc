@@ -30,13 +30,6 @@ ReplicaLink::ReplicaLink(std::string log_name, ReplicaSet replicas, Env env, std
   replicas_.transport = &transport_;
 }
 
-std::vector<std::string> ReplicaLink::others() const {
-  std::vector<std::string> endpoints;
-  for (const Replica& replica : replicas_.all)
-    if (replica.id != replicas_.own_id) endpoints.push_back(replica.endpoint);
-  return endpoints;
-}
-
 std::vector<Replica> ReplicaLink::known() const {
   absl::MutexLock lock(&mutex_);
   std::vector<Replica> known;
@@ -50,15 +43,10 @@ void ReplicaLink::DeliverTo(std::function<void(log::ReplicaMessage)> log, std::f
   env_.server.AddService(*handler_);
 }
 
-void ReplicaLink::Meet(const std::vector<Replica>& announced) {
+void ReplicaLink::SetAddresses(const std::map<uint64_t, std::string>& addresses) {
   absl::MutexLock lock(&mutex_);
-  std::map<uint64_t, std::string> addresses = addresses_;
-  for (const Replica& replica : announced) {
-    if (log_ != 0) addresses[replica.id] = replica.endpoint;
-    else addresses.emplace(replica.id, replica.endpoint);
-  }
   if (addresses == addresses_) return;
-  addresses_ = std::move(addresses);
+  addresses_ = addresses;
   transport_.SetPeers(PeersAt(addresses_));
 }
 

@@ -39,8 +39,7 @@ class ReplicaLink {
   ReplicaLink(std::string log_name, ReplicaSet replicas, Env env, std::shared_ptr<const common::TlsContext> tls);
 
   const ReplicaSet& replicas() const { return replicas_; }
-  // Where the others are, as configured.
-  std::vector<std::string> others() const;
+  const std::string& log_name() const { return log_name_; }
   // All that are known, this one too, where they are now. Any thread.
   std::vector<Replica> known() const;
   // Before the server begins to serve. `log` runs on the server's loop.
@@ -50,14 +49,16 @@ class ReplicaLink {
   void KnowLog(uint64_t log) {
     if (log != 0) log_ = log;
   }
+  // The same, where 0 takes it back. Any thread.
+  void SetLog(uint64_t log) { log_ = log; }
+  uint64_t known_log() const { return log_; }
   // For a log that can say its format version only on its own thread. Any thread.
   void KnowFormat(uint32_t version) {
     if (version != 0) format_version_ = version;
   }
   uint32_t known_format() const { return format_version_; }
-  // Where replicas are, as a registry heard from them: counts more than the configuration, which may not even know them. Not while there is no log yet: they may be
-  // another cluster's that announces itself to the same registry. Any thread.
-  void Meet(const std::vector<Replica>& announced);
+  // Where the replicas are now, by id. Any thread.
+  void SetAddresses(const std::map<uint64_t, std::string>& addresses);
   void UseTls(std::shared_ptr<const common::TlsContext> tls) { transport_.UseTls(std::move(tls)); }
   // After the log has stopped, before the server is shut down.
   void Stop();

@@ -63,36 +63,16 @@ admin::v1::ServiceStatus ServiceRow(const char* role, const Process& process, co
   return row;
 }
 
-admin::v1::ServiceStatus RegistryRow(const Process& process) { return OwnRow("registry", process, absl::OkStatus()); }
+// The health of a standalone server is that of its shard.
+admin::v1::ServiceStatus RegistryRow(const Process& process) {
+  return OwnRow("registry", process, process.role() == Role::kRegistry ? process.health() : absl::OkStatus());
+}
 
 admin::v1::ServiceStatus ReplicaRow(const Process& process, const std::string& log, uint64_t replica) {
   admin::v1::ServiceStatus row = OwnRow(process.RoleName(), process, process.health());
   row.set_log(log);
   row.set_replica(replica);
   return row;
-}
-
-std::vector<admin::v1::ServiceStatus> KnownAt(const char* role, const std::vector<std::string>& endpoints) {
-  std::vector<admin::v1::ServiceStatus> known;
-  for (const std::string& endpoint : endpoints) {
-    admin::v1::ServiceStatus& row = known.emplace_back();
-    row.set_role(role);
-    row.set_endpoint(endpoint);
-  }
-  return known;
-}
-
-std::vector<admin::v1::ServiceStatus> KnownReplicas(const char* role, const std::string& log,
-                                                    const std::vector<Replica>& replicas) {
-  std::vector<admin::v1::ServiceStatus> known;
-  for (const Replica& replica : replicas) {
-    admin::v1::ServiceStatus& row = known.emplace_back();
-    row.set_role(role);
-    row.set_endpoint(replica.endpoint);
-    row.set_log(log);
-    row.set_replica(replica.id);
-  }
-  return known;
 }
 
 AdminServices::AdminServices(Process& process, index::DefinitionStore& definitions, admin::AdminView& view, Known known)

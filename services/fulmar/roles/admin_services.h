@@ -20,10 +20,6 @@ admin::v1::ServiceStatus ServiceRow(const char* role, const Process& process, co
 // The same of a replica of the log `log`.
 admin::v1::ServiceStatus RegistryRow(const Process& process);
 admin::v1::ServiceStatus ReplicaRow(const Process& process, const std::string& log, uint64_t replica);
-// Processes that should be there, for AdminServices::Known.
-std::vector<admin::v1::ServiceStatus> KnownAt(const char* role, const std::vector<std::string>& endpoints);
-std::vector<admin::v1::ServiceStatus> KnownReplicas(const char* role, const std::string& log,
-                                                    const std::vector<Replica>& replicas);
 
 // Both administrations, ours and the protocol's, over one view. Outlives the server's shutdown.
 class AdminServices {

@@ -2,13 +2,10 @@
 
 #include <algorithm>
 #include <memory>
-#include <set>
 #include <string>
 #include <utility>
 #include <vector>
 
-#include "absl/base/thread_annotations.h"
-#include "absl/synchronization/mutex.h"
 #include "absl/synchronization/notification.h"
 #include "fulmar/version.h"
 #include "services/admin/admin_local_handler.h"
@@ -17,23 +14,24 @@
 #include "services/common/base/errors.h"
 #include "services/common/base/status.h"
 #include "services/common/files/aio_writes.h"
-#include "services/common/monitoring/log.h"
 #include "services/fulmar/nodes/nodes.h"
 #include "services/fulmar/process/process.h"
 #include "services/fulmar/roles/admin_services.h"
+#include "services/fulmar/roles/announced_registries.h"
 #include "services/fulmar/roles/broker_parts.h"
 #include "services/fulmar/roles/classic_edge.h"
+#include "services/fulmar/roles/cluster_members.h"
 #include "services/fulmar/roles/drain_notes.h"
 #include "services/fulmar/roles/insight_services.h"
 #include "services/fulmar/roles/log_care.h"
 #include "services/fulmar/roles/lost_redrives.h"
+#include "services/fulmar/roles/replica_calls.h"
 #include "services/fulmar/roles/restored_replica.h"
 #include "services/fulmar/roles/shard_watch.h"
 #include "services/gateway/classic_leader_client.h"
 #include "services/gateway/classic_lines_handler.h"
 #include "services/offset/ledger_client.h"
 #include "services/offset/offset_client.h"
-#include "services/registry/announce_client.h"
 #include "services/registry/announcer.h"
 #include "services/replication/crowded_leader.h"
 
@@ -42,8 +40,7 @@ namespace {
 
 // For the offset service, which tells brokers apart by it. One that is no address says nothing.
 std::string AddressOf(const Process& process) {
-  const std::string& address = process.advertised();
-  return address.starts_with("0.0.0.0:") || address.starts_with("[::]:") ? "" : address;
+  return members::IsAddress(process.advertised()) ? process.advertised() : "";
 }
 
 // Tells the link to the other replicas, whenever the shard is asked, which log it is that they share.
@@ -66,28 +63,6 @@ classic::PassToReplica PassOver(const ReplicaLink& link, gateway::ClassicLeaderC
   };
 }
 
-// The registries that this broker is to announce itself to, and which of them have ever answered. Threads: any.
-class KnownRegistries {
- public:
-  explicit KnownRegistries(std::vector<std::string> addresses) : addresses_(std::move(addresses)) {}
-  void Reached(const std::string& address) {
-    absl::MutexLock lock(&mutex_);
-    reached_.insert(address);
-  }
-  std::vector<admin::v1::ServiceStatus> Rows() const {
-    std::vector<admin::v1::ServiceStatus> rows = KnownAt("registry", addresses_);
-    absl::MutexLock lock(&mutex_);
-    for (admin::v1::ServiceStatus& row : rows)
-      if (!reached_.contains(row.endpoint())) row.set_presence(admin::v1::PRESENCE_NEVER_SEEN);
-    return rows;
-  }
-
- private:
-  const std::vector<std::string> addresses_;
-  mutable absl::Mutex mutex_;
-  std::set<std::string> reached_ ABSL_GUARDED_BY(mutex_);
-};
-
 }  // namespace
 
 absl::Status RunBroker(Config& config) {
@@ -95,13 +70,13 @@ absl::Status RunBroker(Config& config) {
   const ProcessOptions& options = process.options();
   FULMAR_RETURN_IF_ERROR(process.machine().files.MakeDirs(options.server.data));
   FULMAR_RETURN_IF_ERROR(process.Bind());
-  const offset::OffsetClient::Channels offset_channels = process.ChannelsTo(options.broker.offset_endpoints);
-  offset::OffsetClient stores(process.server().clients(), offset_channels, process.control(),
-                              {.address = AddressOf(process)});
-  common::AioWrites async_writes(process.server().data_plane());
   FULMAR_ASSIGN_OR_RETURN(const std::unique_ptr<ReplicaLink> link,
                           process.LinkReplicas("broker", options.broker.shard, options.broker));
-  FULMAR_RETURN_IF_ERROR(CheckMayLeadAlone(process, link->replicas(), DataDirs(options.server.data).broker_log));
+  ClusterMembers members(process, link.get());
+  offset::OffsetClient stores(process.server().clients(), members.offset(), process.control(),
+                              {.address = AddressOf(process)});
+  common::AioWrites async_writes(process.server().data_plane());
+  FULMAR_RETURN_IF_ERROR(CheckMayLeadAlone(process, *link, DataDirs(options.server.data).broker_log));
   FULMAR_ASSIGN_OR_RETURN(
       std::unique_ptr<BrokerNode> broker,
       BrokerNode::Open(options, process.machine(), stores, stores, &async_writes, link->replicas()));
@@ -115,38 +90,16 @@ absl::Status RunBroker(Config& config) {
   FULMAR_ASSIGN_OR_RETURN(registry::Announcer::Options announcer_options,
                           AnnouncerOptionsOf(options, process.advertised()));
   announcer_options.replica = link->replicas().own_id;
-  KnownRegistries known_registries(options.broker.registries);
-  std::vector<std::unique_ptr<common::RpcClient>> registries;
-  std::vector<std::unique_ptr<registry::AnnounceSink>> sinks;
-  for (const std::string& address : options.broker.registries) {
-    registries.push_back(std::make_unique<common::RpcClient>(process.server().clients(), process.ChannelTo(address),
-                                                             "fulmar.registry.v1.RegistryService"));
-    registry::RemoteAnnounceSink::Reactions reactions;
-    reactions.on_problem = [address](const std::string& problem) {
-      if (problem.empty()) {
-        FULMAR_LOG(kInfo, "registry_reached", {{"registry", address}});
-      } else {
-        FULMAR_LOG(kWarn, "registry_problem", {{"registry", address}, {"problem", problem}});
-      }
-    };
-    reactions.on_replicas = [&link, &known_registries,
-                             address](const std::vector<std::pair<uint64_t, std::string>>& announced) {
-      known_registries.Reached(address);
-      std::vector<Replica> replicas;
-      for (const auto& [id, endpoint] : announced) replicas.push_back({id, endpoint});
-      link->Meet(replicas);
-    };
-    sinks.push_back(std::make_unique<registry::RemoteAnnounceSink>(*registries.back(), std::move(reactions)));
-  }
-  registry::Announcer announcer(announcer_options, process.control(), std::move(ask_state), stores, std::move(sinks));
+  AnnouncedRegistries registries(process, members);
+  registry::Announcer announcer(announcer_options, process.control(), std::move(ask_state), stores, {});
 
   const broker::MessagingOptions messaging_options =
       MessagingOptionsOf(options, process.advertised(), /*repeat_requested=*/false);
   broker::ShardRoutes own_routes(messaging_options.routes, broker->shard());
-  broker::RegistryRoutesClient routes(std::make_shared<common::ReplicasClient>(
-                                          process.server().clients(), process.ChannelsTo(options.broker.registries),
-                                          v2edge::kMessagingService, process.control()),
-                                      own_routes);
+  broker::RegistryRoutesClient routes(
+      std::make_shared<common::ReplicasClient>(process.server().clients(), members.registries(),
+                                               v2edge::kMessagingService, process.control()),
+      own_routes);
   broker::MessagingHandler messaging(messaging_options, broker->shard(), &routes, process.server(),
                                      process.machine().clock, process.rpc_metrics());
   broker::StreamHandler streams = ServeStreams(process, broker->shard(), messaging);
@@ -167,24 +120,25 @@ absl::Status RunBroker(Config& config) {
   view.ShowDropped(broker->metrics().drop_counts());
   view.ConvertOn(process.control());
   view.ResolveOffsetIdsBy(classic.OffsetIdResolver(stores));
-  AdminServices admin(process, stores, view, [&options, &link, &known_registries] {
-    std::vector<admin::v1::ServiceStatus> known = known_registries.Rows();
-    for (auto& row : KnownAt("offset", options.broker.offset_endpoints)) known.push_back(std::move(row));
-    for (auto& row : KnownReplicas("broker", options.broker.shard, link->known())) known.push_back(std::move(row));
+  AdminServices admin(process, stores, view, [&members, &registries] {
+    std::vector<admin::v1::ServiceStatus> known = members.Known();
+    registries.MarkNeverSeen(known);
     return known;
   });
+  ReplicaCalls replica_calls(process, members, admin.handler(), view, &broker->shard());
   ShardInsight insight(process, admin, stores, *broker, view,
                        {process.server().loops(), messaging.telemetry(), streams, classic.clients()});
-  offset::LedgerForwarder ledger(process.server().clients(), offset_channels, process.control());
+  offset::LedgerForwarder ledger(process.server().clients(), members.offset(), process.control());
   process.server().AddService(ledger);
   FULMAR_RETURN_IF_ERROR(process.Serve());
-  DrainNotes drain_notes(process, offset_channels);
+  DrainNotes drain_notes(process, members.offset());
   drain_notes.Start();
   LostRedrives lost_redrives(process, stores);
-  lost_redrives.Start();
+  lost_redrives.Start(members.registries());
   broker->Start();
   broker->ShareShard(process.server().data_plane());
   announcer.Start();
+  members.Start(&broker->shard(), [&](const auto& addresses) { registries.Follow(addresses, announcer); });
   insight.Start();
   auto watch = std::make_shared<ShardWatch>(process, *broker, [&announcer] { announcer.Changed(); });
   watch->Start();
@@ -192,12 +146,13 @@ absl::Status RunBroker(Config& config) {
       options.broker.shard, broker->shard(), process.control(),
       options.broker.log_segment_bytes + std::max(options.broker.disk_refuse_bytes, options.broker.disk_protect_bytes));
   crowded->Start();
-  const std::shared_ptr<ReplicaJoiner> joiner = JoinerOf(process, options.broker.shard.c_str(), *link, broker->shard());
+  const std::shared_ptr<ReplicaJoiner> joiner = JoinerOf(process, *link, members.other_replicas(), broker->shard());
   CareForLog(process, *broker, DataDirs(options.server.data).broker_log, options.broker.log_scrub_interval, joiner);
 
   process.WaitForEnd();
   process.StopServing();
   if (joiner != nullptr) joiner->Stop();
+  members.Stop();
   crowded->Stop();
   watch->Stop();
   StopAnnouncer(announcer);

@@ -1,6 +1,9 @@
 #include "services/fulmar/roles/drain_notes.h"
 
+#include <algorithm>
 #include <string_view>
+#include <utility>
+#include <vector>
 
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
@@ -38,29 +41,39 @@ absl::Duration PauseAfterExchange(const grpc::Status& status) {
 
 }  // namespace
 
-DrainNotes::DrainNotes(Process& process, const std::vector<std::shared_ptr<grpc::Channel>>& offset_replicas)
+DrainNotes::DrainNotes(Process& process, common::ReplicaChannels offset_replicas)
     : process_(process),
+      channels_(std::move(offset_replicas)),
       path_(process.options().server.data + "/drained-shards"),
-      marks_(ParseDrains(common::ReadWholeFile(process.machine().files, path_).value_or(""))) {
-  for (const std::shared_ptr<grpc::Channel>& channel : offset_replicas) {
-    replicas_.push_back(
-        std::make_unique<common::RpcClient>(process.server().clients(), channel, "fulmar.offset.v1.OffsetService"));
+      marks_(ParseDrains(common::ReadWholeFile(process.machine().files, path_).value_or(""))) {}
+
+void DrainNotes::Start() {
+  channels_.Follow(this, [this](const common::ReplicaChannels::List& channels) {
+    process_.control().Post([this, channels] { Follow(channels); });
+  });
+}
+
+void DrainNotes::Follow(const common::ReplicaChannels::List& channels) {
+  std::erase_if(replicas_, [&](const auto& replica) { return std::ranges::count(channels, replica.first) == 0; });
+  for (const Channel& channel : channels) {
+    std::shared_ptr<common::RpcClient>& replica = replicas_[channel];
+    if (replica != nullptr) continue;
+    replica =
+        std::make_shared<common::RpcClient>(process_.server().clients(), channel, "fulmar.offset.v1.OffsetService");
+    Exchange(replica);
   }
 }
 
-void DrainNotes::Start() {
-  for (const auto& replica : replicas_) process_.control().Post([this, &replica] { Exchange(*replica); });
-}
-
-void DrainNotes::Exchange(common::RpcClient& replica) {
-  auto answered = [this, &replica](const grpc::Status& status, const grpc::ClientContext&,
-                                   offset::v1::DrainMarks& answer) {
-    process_.control().Post([this, &replica, marks = offset::MarksFrom(answer), pause = PauseAfterExchange(status)] {
+void DrainNotes::Exchange(const std::weak_ptr<common::RpcClient>& replica) {
+  auto answered = [this, replica](const grpc::Status& status, const grpc::ClientContext&,
+                                  offset::v1::DrainMarks& answer) {
+    process_.control().Post([this, replica, marks = offset::MarksFrom(answer), pause = PauseAfterExchange(status)] {
       Take(marks);
-      process_.control().After(pause, [this, &replica] { Exchange(replica); });
+      process_.control().After(pause, [this, replica] { Exchange(replica); });
     });
   };
-  replica.Unary<offset::v1::DrainMarks>("ExchangeDrains", offset::ToProto(marks_), absl::Seconds(2), answered);
+  if (const std::shared_ptr<common::RpcClient> client = replica.lock())
+    client->Unary<offset::v1::DrainMarks>("ExchangeDrains", offset::ToProto(marks_), absl::Seconds(2), answered);
 }
 
 void DrainNotes::Take(const offset::DrainMarks& marks) {

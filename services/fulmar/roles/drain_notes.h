@@ -1,10 +1,11 @@
 #ifndef FULMAR_FULMAR_DRAIN_NOTES_H_
 #define FULMAR_FULMAR_DRAIN_NOTES_H_
 
+#include <map>
 #include <memory>
 #include <string>
-#include <vector>
 
+#include "services/common/grpc/replica_channels.h"
 #include "services/common/grpc/rpc_client.h"
 #include "services/fulmar/process/process.h"
 #include "services/offset/drain_memory.h"
@@ -15,18 +16,22 @@ namespace fulmar {
 // replica of the offset service. Outlives the shutdown of the process. Threads: control.
 class DrainNotes {
  public:
-  DrainNotes(Process& process, const std::vector<std::shared_ptr<grpc::Channel>>& offset_replicas);
+  DrainNotes(Process& process, common::ReplicaChannels offset_replicas);
+  ~DrainNotes() { channels_.Leave(this); }
   void Start();
 
  private:
-  void Exchange(common::RpcClient& replica);
+  using Channel = std::shared_ptr<grpc::Channel>;
+  void Follow(const common::ReplicaChannels::List& channels);
+  void Exchange(const std::weak_ptr<common::RpcClient>& replica);
   void Take(const offset::DrainMarks& marks);
 
   Process& process_;
+  const common::ReplicaChannels channels_;
   const std::string path_;
   offset::DrainMarks marks_;
   bool unwritten_ = false;
-  std::vector<std::unique_ptr<common::RpcClient>> replicas_;
+  std::map<Channel, std::shared_ptr<common::RpcClient>> replicas_;
 };
 
 }  // namespace fulmar

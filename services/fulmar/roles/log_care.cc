@@ -4,15 +4,15 @@
 
 namespace fulmar {
 
-std::shared_ptr<ReplicaJoiner> JoinerOf(Process& process, const char* log_name, const ReplicaLink& link,
-                                        log::ReplicaControl& own) {
-  if (link.others().empty() || link.replicas().joins) return nullptr;
+std::shared_ptr<ReplicaJoiner> JoinerOf(Process& process, const ReplicaLink& link,
+                                        const common::ReplicaChannels& others, log::ReplicaControl& own) {
+  if (!link.replicas().FillEachOther() || others.empty()) return nullptr;
   auto joiner = std::make_shared<ReplicaJoiner>(
-      log_name, own,
-      std::make_shared<common::ReplicasClient>(process.server().clients(), process.ChannelsTo(link.others()),
-                                               "fulmar.admin.v1.AdminService", process.control()),
+      link.log_name(), own,
+      std::make_shared<common::ReplicasClient>(process.server().clients(), others, "fulmar.admin.v1.AdminService",
+                                               process.control()),
       process.control());
-  joiner->OnRemoved([&process, log_name = std::string(log_name), id = link.replicas().own_id] {
+  joiner->OnRemoved([&process, log_name = link.log_name(), id = link.replicas().own_id] {
     process.End(absl::FailedPreconditionError(absl::StrCat(
         "replica ", id, " of ", log_name,
         " was removed or replaced, and the others go on without it. Switch it off; or start it as a new "

@@ -16,8 +16,8 @@
 namespace fulmar {
 
 // For a replica that is to take part by itself; null: there are no others, or it waits to be added.
-std::shared_ptr<ReplicaJoiner> JoinerOf(Process& process, const char* log_name, const ReplicaLink& link,
-                                        log::ReplicaControl& own);
+std::shared_ptr<ReplicaJoiner> JoinerOf(Process& process, const ReplicaLink& link,
+                                        const common::ReplicaChannels& others, log::ReplicaControl& own);
 
 // Begins to look for damage in the log of `node`. With other replicas it is repaired: this one leaves them and ends,
 // and at its next start they fill it anew. One that is alone goes on: it has the only copy.

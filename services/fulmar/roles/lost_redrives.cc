@@ -31,11 +31,10 @@ LostRedrives::LostRedrives(Process& process, index::DefinitionStore& definitions
       definitions_(definitions),
       note_(log::RestoredNotePath(DataDirs(process.options().server.data).broker_log)) {}
 
-void LostRedrives::Start() {
+void LostRedrives::Start(const common::ReplicaChannels& registries) {
   if (!process_.machine().files.Exists(note_).value_or(false)) return;
-  registries_ = std::make_shared<common::ReplicasClient>(process_.server().clients(),
-                                                         process_.ChannelsTo(process_.options().broker.registries),
-                                                         kAdminOfOthers, process_.control());
+  registries_ = std::make_shared<common::ReplicasClient>(process_.server().clients(), registries, kAdminOfOthers,
+                                                         process_.control());
   FindShards();
 }
 

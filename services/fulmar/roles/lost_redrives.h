@@ -21,7 +21,7 @@ class LostRedrives {
  public:
   LostRedrives(Process& process, index::DefinitionStore& definitions);
   // Does nothing unless the log says that it was restored.
-  void Start();
+  void Start(const common::ReplicaChannels& registries);
 
  private:
   struct Marks {

@@ -11,8 +11,10 @@
 #include "services/fulmar/nodes/nodes.h"
 #include "services/fulmar/process/process.h"
 #include "services/fulmar/roles/admin_services.h"
+#include "services/fulmar/roles/cluster_members.h"
 #include "services/fulmar/roles/log_care.h"
 #include "services/fulmar/roles/offset_watch.h"
+#include "services/fulmar/roles/replica_calls.h"
 #include "services/fulmar/roles/restored_replica.h"
 #include "services/log/backup/log_copy.h"
 #include "services/offset/ledger_handler.h"
@@ -22,7 +24,7 @@
 namespace fulmar {
 namespace {
 
-constexpr char kOffsetLog[] = "offset";  // among replicas; as brokers use the shard's name
+using members::kOffsetLog;
 
 // It also names the shards that should be there, because a registry forgets them when it restarts.
 void TellStatus(offset::OffsetCore& core, admin::v1::ServiceStatus own,
@@ -48,8 +50,8 @@ absl::Status RunOffset(Config& config) {
   FULMAR_RETURN_IF_ERROR(process.Bind());
   FULMAR_ASSIGN_OR_RETURN(const std::unique_ptr<ReplicaLink> link,
                           process.LinkReplicas("offset", kOffsetLog, process.options().offset));
-  FULMAR_RETURN_IF_ERROR(
-      CheckMayLeadAlone(process, link->replicas(), DataDirs(process.options().server.data).offset_log));
+  ClusterMembers members(process, link.get());
+  FULMAR_RETURN_IF_ERROR(CheckMayLeadAlone(process, *link, DataDirs(process.options().server.data).offset_log));
   FULMAR_ASSIGN_OR_RETURN(std::unique_ptr<OffsetNode> offset,
                           OffsetNode::Open(process.options(), process.machine(), link->replicas()));
   link->DeliverTo([&offset](log::ReplicaMessage message) { offset->core().Step(std::move(message)); },
@@ -61,8 +63,8 @@ absl::Status RunOffset(Config& config) {
   admin::ShardlessAdminView view({kOffsetLog, offset->core(), process.advertised()}, [&](auto done) {
     TellStatus(offset->core(), ReplicaRow(process, kOffsetLog, link->replicas().own_id), std::move(done));
   });
-  AdminServices admin(process, offset->core(), view,
-                      [&link] { return KnownReplicas("offset", kOffsetLog, link->known()); });
+  AdminServices admin(process, offset->core(), view, [&members] { return members.Known(); });
+  ReplicaCalls replica_calls(process, members, admin.handler(), view, &offset->core());
   admin.handler().DrainShardsBy([&drains](std::string shard, bool drain, index::DoneStatus done) {
     drains.DrainShard(std::move(shard), drain, std::move(done));
   });
@@ -70,6 +72,7 @@ absl::Status RunOffset(Config& config) {
   process.server().AddService(ledger_service);
   FULMAR_RETURN_IF_ERROR(process.Serve());
   offset->Start();
+  members.Start(&offset->core());
   const std::string restored_note = log::RestoredNotePath(DataDirs(process.options().server.data).offset_log);
   const bool is_restored = process.machine().files.Exists(restored_note).value_or(true);
   drains.Start(is_restored ? offset::DrainMemory::Log::kRestored : offset::DrainMemory::Log::kAsLeft);
@@ -79,12 +82,13 @@ absl::Status RunOffset(Config& config) {
   auto crowded = std::make_shared<CrowdedLeader>(kOffsetLog, offset->core(), process.control(),
                                                  process.options().offset.log_segment_bytes);
   crowded->Start();
-  const std::shared_ptr<ReplicaJoiner> joiner = JoinerOf(process, kOffsetLog, *link, offset->core());
+  const std::shared_ptr<ReplicaJoiner> joiner = JoinerOf(process, *link, members.other_replicas(), offset->core());
   CareForLog(process, *offset, DataDirs(process.options().server.data).offset_log,
              process.options().offset.log_scrub_interval, joiner);
   process.WaitForEnd();
   process.StopServing();
   if (joiner != nullptr) joiner->Stop();
+  members.Stop();
   crowded->Stop();
   watch->Stop();
   service.Stop();

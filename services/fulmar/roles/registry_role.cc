@@ -11,14 +11,17 @@
 #include "services/broker/edge/route_handler.h"
 #include "services/common/base/status.h"
 #include "services/common/monitoring/log.h"
+#include "services/common/threads/run_and_wait.h"
 #include "services/fulmar/process/process.h"
 #include "services/fulmar/process/watchdog.h"
 #include "services/fulmar/roles/admin_services.h"
 #include "services/fulmar/roles/classic_registry.h"
+#include "services/fulmar/roles/cluster_members.h"
 #include "services/fulmar/roles/console_port.h"
 #include "services/fulmar/roles/insight_services.h"
 #include "services/fulmar/roles/message_calls.h"
 #include "services/fulmar/roles/registry_parts.h"
+#include "services/fulmar/roles/replica_calls.h"
 #include "services/gateway/gateway_handler.h"
 #include "services/gateway/shards_client.h"
 #include "services/gateway/stream/passed_streams.h"
@@ -32,44 +35,55 @@
 namespace fulmar {
 namespace {
 
-constexpr absl::Duration kLookPeriod = absl::Milliseconds(200);
+constexpr absl::Duration kLookPeriod = absl::Milliseconds(200), kHealthPeriod = absl::Seconds(1);
 constexpr absl::Duration kBrokersDue = absl::Seconds(15);  // they announce themselves every 2 s
 
-// Reports the registry as ready when it is, once. Until then, it says what is missing.
-class ReadinessWatch : public std::enable_shared_from_this<ReadinessWatch> {
+// Reports the registry as ready when it is, once. It is unhealthy while no broker announces itself, because every call
+// of a client fails then.
+class RegistryWatch : public std::enable_shared_from_this<RegistryWatch> {
  public:
-  ReadinessWatch(Process& process, const registry::RouteTable& table, ClassicRegistry& classic)
+  RegistryWatch(Process& process, const registry::RouteTable& table, ClassicRegistry& classic)
       : process_(process), table_(table), classic_(classic) {}
+  void Stop() {
+    common::RunAndWait(process_.control(), [this] { stopped_ = true; });
+  }
   void Look() {
+    if (stopped_) return;
     const absl::Duration now = process_.machine().clock.Steady();
     const std::vector<registry::BrokerView> brokers = table_.Brokers();
-    if (readiness_.IsReady(now, brokers)) {
+    if (!is_ready_ && readiness_.IsReady(now, brokers)) {
+      is_ready_ = true;
       classic_.SetReady();
-      return process_.SetReady(true);
+      process_.SetReady(true);
     }
-    if (brokers.empty() && !warned_ && now - started_ >= kBrokersDue) {
-      warned_ = true;
-      FULMAR_LOG(kWarn, "no_broker_announced",
-                 {{"registry", process_.advertised()},
-                  {"effect", "it is not ready for clients"},
-                  {"remedy", "start the brokers, and name this registry in their broker.registries"}});
-    }
-    process_.control().After(kLookPeriod, [self = shared_from_this()] { self->Look(); });
+    if (!brokers.empty()) heard_ = now;
+    ShowHealth(now - heard_ < kBrokersDue);
+    process_.control().After(is_ready_ ? kHealthPeriod : kLookPeriod, [self = shared_from_this()] { self->Look(); });
   }
 
  private:
+  void ShowHealth(bool has_brokers) {
+    if (has_brokers == process_.health().ok()) return;
+    if (has_brokers) return process_.SetHealth(absl::OkStatus());
+    FULMAR_LOG(kWarn, "no_broker_announced",
+               {{"registry", process_.advertised()},
+                {"effect", "it is not ready for clients"},
+                {"remedy", "start the brokers, and name this registry in their broker.registries"}});
+    process_.SetHealth(absl::UnavailableError("no broker announces itself to this registry"));
+  }
+
   Process& process_;
   const registry::RouteTable& table_;
   ClassicRegistry& classic_;
-  const absl::Duration started_ = process_.machine().clock.Steady();
-  RegistryReadiness readiness_{started_};
-  bool warned_ = false;
+  absl::Duration heard_ = process_.machine().clock.Steady();  // of a broker, or else its start
+  RegistryReadiness readiness_{heard_};
+  bool is_ready_ = false, stopped_ = false;
 };
 
-// Its configuration names the offset services, and brokers announce themselves.
-std::vector<admin::v1::ServiceStatus> KnownToRegistry(const ProcessOptions& options,
+// Brokers announce themselves.
+std::vector<admin::v1::ServiceStatus> KnownToRegistry(const ClusterMembers& members,
                                                       const registry::RouteTable& table) {
-  std::vector<admin::v1::ServiceStatus> known = KnownAt("offset", options.registry.offset_endpoints);
+  std::vector<admin::v1::ServiceStatus> known = members.Known();
   for (const registry::BrokerView& broker : table.Expected()) {
     admin::v1::ServiceStatus& row = known.emplace_back();
     row.set_role("broker");
@@ -91,8 +105,8 @@ absl::Status RunRegistry(Config& config) {
   FULMAR_RETURN_IF_ERROR(console.Open(process, Role::kRegistry));
   MessageCalls message_calls;
   FULMAR_RETURN_IF_ERROR(message_calls.Open(process));
-  const offset::OffsetClient::Channels offset_channels = process.ChannelsTo(options.registry.offset_endpoints);
-  offset::OffsetClient stores(process.server().clients(), offset_channels, process.control());
+  ClusterMembers members(process, nullptr);
+  offset::OffsetClient stores(process.server().clients(), members.offset(), process.control());
   registry::RouteTable table(process.machine().clock);
   registry::RouteService routes(RouteOptionsOf(options, /*standalone=*/false), table, stores);
   table.OnDoubts([&routes] { routes.CheckDoubts(); });
@@ -115,9 +129,10 @@ absl::Status RunRegistry(Config& config) {
   ClassicRegistry classic(process, routes, stores, shards.first());
   admin::RemoteAdminView view(process.server().clients(), table, channel_to,
                               [&process] { return std::vector<admin::v1::ServiceStatus>{RegistryRow(process)}; });
-  AdminServices admin(process, stores, view, [&options, &table] { return KnownToRegistry(options, table); });
+  AdminServices admin(process, stores, view, [&members, &table] { return KnownToRegistry(members, table); });
+  ReplicaCalls replica_calls(process, members, admin.handler(), view, nullptr);
   RegistryInsight insight(process, admin, stores, table);
-  offset::LedgerForwarder ledger(process.server().clients(), offset_channels, process.control());
+  offset::LedgerForwarder ledger(process.server().clients(), members.offset(), process.control());
   registry::RegistryHandler registry(table);
   process.server().AddService(ledger);
   process.server().AddService(registry);
@@ -129,8 +144,12 @@ absl::Status RunRegistry(Config& config) {
   message_calls.Start();
   process.SetHealth(absl::OkStatus());
   process.SetReady(false);
-  process.control().Post([watch = std::make_shared<ReadinessWatch>(process, table, classic)] { watch->Look(); });
+  members.Start(nullptr);
+  const auto watch = std::make_shared<RegistryWatch>(process, table, classic);
+  process.control().Post([watch] { watch->Look(); });
   process.WaitForEnd();
+  watch->Stop();
+  members.Stop();
   if (watchdog.ok()) watchdog->reset();
   // A client that is sent away must not get in here again: each time would cost it one of its attempts.
   process.server().StopListening();

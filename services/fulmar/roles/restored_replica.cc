@@ -65,9 +65,11 @@ absl::Status CheckNoOtherHistory(Process& process, const ReplicaSet& replicas, c
 
 }  // namespace
 
-absl::Status CheckMayLeadAlone(Process& process, const ReplicaSet& replicas, const std::string& log_dir) {
+absl::Status CheckMayLeadAlone(Process& process, const ReplicaLink& link, const std::string& log_dir) {
   constexpr absl::Duration kTimeForOthersToStart = absl::Seconds(5);
   constexpr absl::Duration kBetweenQuestions = absl::Milliseconds(250);
+  ReplicaSet replicas = link.replicas();
+  replicas.all = link.known();
   if (replicas.all.size() < 2) return absl::OkStatus();
   const std::optional<log::RaftState> own = StoredRaftState(process.machine().files, log_dir);
   if (!own || own->term.value < log::kTermsAhead || own->voters != std::vector<uint64_t>{replicas.own_id})

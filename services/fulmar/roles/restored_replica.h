@@ -4,7 +4,6 @@
 #include <string>
 
 #include "absl/status/status.h"
-#include "services/fulmar/config/replicas.h"
 #include "services/fulmar/process/process.h"
 
 namespace fulmar {
@@ -12,7 +11,7 @@ namespace fulmar {
 // A restored or recovered replica leads without a vote, so it must not start beside replicas that kept their data.
 // Before the log is opened. Waits some seconds for each replica that is silent, unless the log has other voters.
 // Errors: FailedPrecondition.
-absl::Status CheckMayLeadAlone(Process& process, const ReplicaSet& replicas, const std::string& log_dir);
+absl::Status CheckMayLeadAlone(Process& process, const ReplicaLink& link, const std::string& log_dir);
 
 }  // namespace fulmar
 

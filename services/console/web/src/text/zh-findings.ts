@@ -197,6 +197,7 @@ export const findings: Record<string, [string, string]> = {
   ],
   process_silent: ["{role} {endpoint} 没有响应。", "请启动它，或查看其日志。"],
   process_not_serving: ["{role} {endpoint} 不可用：{detail}", "详情请见其日志。"],
+  cannot_reach: ["{role} {endpoint} 无法连接 {detail}", "请检查两者之间的网络、证书和用户，以及其配置中的地址。"],
   file_refused: ["{role} {endpoint} 无法加载文件：{detail}", "请修正该文件；在此之前，进程继续使用上一个版本。"],
   object_storage_fails: [
     "{endpoint} 访问对象存储失败：{detail}",

@@ -1,0 +1,237 @@
+#include "services/fulmar/roles/cluster_members.h"
+
+#include <utility>
+
+#include "services/common/monitoring/log.h"
+#include "services/common/net/host_port.h"
+#include "services/common/threads/run_and_wait.h"
+#include "services/log/format/histories.h"
+
+namespace fulmar {
+namespace {
+
+constexpr absl::Duration kBetweenExchanges = absl::Seconds(1), kTimeForCard = absl::Seconds(1);
+
+std::string MembersPathOf(const Process& process) {
+  if (!process.keeps_log()) return "";
+  const DataDirs dirs(process.options().server.data);
+  return (process.role() == Role::kBroker ? dirs.broker_log : dirs.offset_log) + "/members";
+}
+
+members::Directory::Options DirectoryOptionsOf(Process& process, const ReplicaLink* link) {
+  const ProcessOptions& configured = process.options();
+  members::Directory::Options options;
+  options.self.set_address(process.advertised());
+  options.self.set_process(process.machine().random.Next());
+  if (process.role() == Role::kRegistry) {
+    options.self.set_role(members::v1::ROLE_REGISTRY);
+    options.offset_endpoints = configured.registry.offset_endpoints;
+    return options;
+  }
+  options.self.set_role(process.role() == Role::kBroker ? members::v1::ROLE_BROKER : members::v1::ROLE_OFFSET);
+  options.self.set_log(link->log_name());
+  options.self.set_replica(link->replicas().own_id);
+  for (const Replica& replica : link->replicas().all) options.replicas[replica.id] = replica.endpoint;
+  if (process.role() == Role::kBroker) {
+    options.offset_endpoints = configured.broker.offset_endpoints;
+    options.registries = configured.broker.registries;
+  }
+  return options;
+}
+
+members::Answer AnswerOfExchange(const grpc::Status& status, members::v1::Card& card) {
+  if (status.ok()) return {.card = std::move(card)};
+  if (status.error_code() == grpc::StatusCode::UNIMPLEMENTED) return {};
+  return {.silence = status.error_message().empty() ? "it does not answer" : status.error_message()};
+}
+
+}  // namespace
+
+ClusterMembers::ExchangeService::ExchangeService(ClusterMembers& owner)
+    : RpcService("fulmar.members.v1.MemberService"), owner_(owner) {
+  AddUnary("Exchange", &ExchangeService::Exchange);
+}
+
+void ClusterMembers::ExchangeService::Exchange(common::UnaryCall* call, const members::v1::Card* caller,
+                                               members::v1::Card* own) {
+  {
+    absl::MutexLock lock(&owner_.mutex_);
+    owner_.directory_.Hear(*caller);
+    *own = owner_.directory_.card();
+  }
+  call->Finish(grpc::Status::OK);
+}
+
+ClusterMembers::ForgetService::ForgetService(ClusterMembers& owner)
+    : RpcService("fulmar.members.v1.MemberAdminService", For::kAdmins), owner_(owner) {
+  AddUnary("ForgetRegistry", &ForgetService::ForgetRegistry);
+}
+
+void ClusterMembers::ForgetService::ForgetRegistry(common::UnaryCall* call,
+                                                   const members::v1::ForgetRegistryRequest* request,
+                                                   members::v1::ForgetRegistryResponse* /*response*/) {
+  if (const auto parsed = common::ParseHostPort(request->address()); !parsed.ok())
+    return call->Finish({grpc::StatusCode::INVALID_ARGUMENT, std::string(parsed.status().message())});
+  {
+    absl::MutexLock lock(&owner_.mutex_);
+    owner_.directory_.ForgetRegistry(request->address());
+  }
+  call->Finish(grpc::Status::OK);
+}
+
+ClusterMembers::Peer::Peer(Process& process, const std::string& address)
+    : channel(process.ChannelTo(address)),
+      cards(process.server().clients(), channel, "fulmar.members.v1.MemberService"),
+      admin(process.server().clients(), channel, "fulmar.admin.v1.AdminService") {}
+
+ClusterMembers::ClusterMembers(Process& process, ReplicaLink* link)
+    : process_(process),
+      link_(link),
+      path_(MembersPathOf(process)),
+      directory_(DirectoryOptionsOf(process, link),
+                 path_.empty() ? "" : common::ReadWholeFile(process.machine().files, path_).value_or("")) {
+  process.server().AddService(exchange_);
+  process.server().AddService(forget_);
+  Apply();
+}
+
+void ClusterMembers::Start(log::ReplicaControl* own, OnRegistries on_registries) {
+  process_.control().Post([this, own, on_registries = std::move(on_registries)]() mutable {
+    own_ = own;
+    on_registries_ = std::move(on_registries);
+    Apply();
+    BeginRound();
+  });
+}
+
+void ClusterMembers::Stop() {
+  common::RunAndWait(process_.control(), [this] { stopped_ = true; });
+}
+
+members::Directory ClusterMembers::directory() const {
+  absl::MutexLock lock(&mutex_);
+  return directory_;
+}
+
+void ClusterMembers::Meet(members::Addresses announced) {
+  absl::MutexLock lock(&mutex_);
+  directory_.Meet(std::move(announced));
+  link_->SetAddresses(directory_.replicas());
+}
+
+std::vector<admin::v1::ServiceStatus> ClusterMembers::Known() const {
+  const members::Directory directory = this->directory();
+  std::vector<admin::v1::ServiceStatus> known;
+  const auto add = [&](const char* role, const std::string& address) -> admin::v1::ServiceStatus& {
+    admin::v1::ServiceStatus& row = known.emplace_back();
+    row.set_role(role);
+    row.set_endpoint(address);
+    row.set_problem(directory.ProblemWith(address));
+    return row;
+  };
+  for (const std::string& address : directory.Registries()) {
+    // Nobody misses a registry that no configuration names.
+    if (directory.IsConfiguredRegistry(address) || directory.HasAnswered(address)) add("registry", address);
+  }
+  for (const std::string& address : directory.OffsetEndpoints()) add("offset", address);
+  for (const auto& [id, address] : directory.replicas()) {
+    admin::v1::ServiceStatus& row = add(process_.RoleName(), address);
+    row.set_log(link_->log_name());
+    row.set_replica(id);
+  }
+  return known;
+}
+
+ClusterMembers::Peer& ClusterMembers::PeerAt(const std::string& address) {
+  return peers_.try_emplace(address, process_, address).first->second;
+}
+
+// No round waits for it, because a log may be busy for long while it starts.
+void ClusterMembers::AskOwnLog() {
+  if (own_ == nullptr || std::exchange(asks_own_log_, true)) return;
+  own_->Replicas([this](absl::StatusOr<log::ReplicaGroup> group) {
+    process_.control().Post([this, group = std::move(group)] {
+      asks_own_log_ = false;
+      if (group.ok()) KnowOwnLog(*group);
+    });
+  });
+}
+
+void ClusterMembers::KnowOwnLog(const log::ReplicaGroup& group) {
+  const bool is_shard = process_.role() == Role::kBroker;
+  members::Directory::OwnLog own{.identity = is_shard ? link_->known_log() : 0,
+                                 .term = static_cast<uint64_t>(group.term.value),
+                                 .leader = group.leader};
+  for (const log::ReplicaState& replica : group.replicas) {
+    if (group.has_log) own.members.insert(replica.id);
+    if (group.has_log && replica.voter) own.voters.insert(replica.id);
+  }
+  absl::MutexLock lock(&mutex_);
+  directory_.Know(std::move(own));
+  if (is_shard) return;
+  // A restored service has a new identity. Replicas of its former history must still hear from it, and then stop.
+  const bool is_guarded = group.has_log && group.term.value < log::kTermsAhead;
+  link_->SetLog(is_guarded ? directory_.cluster() : 0);
+}
+
+void ClusterMembers::BeginRound() {
+  if (stopped_) return;
+  AskOwnLog();
+  const members::Directory known = directory();
+  const std::set<std::string> addresses = known.ToAsk();
+  std::erase_if(peers_, [&](const auto& peer) { return !addresses.contains(peer.first); });
+  if (addresses.empty()) return EndRound();
+  const members::v1::Card own = known.card();
+  for (const std::string& address : addresses) {
+    auto answered = [this, address, asked = addresses.size()](const grpc::Status& status, const grpc::ClientContext&,
+                                                              members::v1::Card& card) {
+      process_.control().Post([this, address, asked, answer = AnswerOfExchange(status, card)] {
+        answers_[address] = answer;
+        if (answers_.size() == asked) EndRound();
+      });
+    };
+    PeerAt(address).cards.Unary<members::v1::Card>("Exchange", own, kTimeForCard, std::move(answered));
+  }
+}
+
+void ClusterMembers::EndRound() {
+  if (stopped_) return;
+  {
+    absl::MutexLock lock(&mutex_);
+    directory_.Take(std::exchange(answers_, {}), process_.machine().random.Next());
+  }
+  Store(directory());
+  Apply();
+  process_.control().After(kBetweenExchanges, [this] { BeginRound(); });
+}
+
+void ClusterMembers::Store(const members::Directory& directory) {
+  std::string text = directory.Text();
+  if (path_.empty() || text == stored_) return;
+  if (const absl::Status written = common::ReplaceFile(process_.machine().files, path_, text); !written.ok()) {
+    FULMAR_LOG_EVERY(absl::Minutes(10), kWarn, "members_not_stored",
+                     {{"error", written}, {"effect", "after a restart, this process begins with older addresses"}});
+    return;
+  }
+  stored_ = std::move(text);
+}
+
+void ClusterMembers::Apply() {
+  if (link_ != nullptr) {
+    absl::MutexLock lock(&mutex_);
+    link_->SetAddresses(directory_.replicas());
+  }
+  const members::Directory known = directory();
+  Point(offset_, known.OffsetEndpoints());
+  Point(registries_, known.Registries());
+  Point(other_replicas_, known.OtherReplicas());
+  if (on_registries_) on_registries_(known.Registries());
+}
+
+void ClusterMembers::Point(const common::ReplicaChannels& channels, const std::set<std::string>& addresses) {
+  common::ReplicaChannels::List list;
+  for (const std::string& address : addresses) list.push_back(PeerAt(address).channel);
+  channels.Set(std::move(list));
+}
+
+}  // namespace fulmar

@@ -1,0 +1,110 @@
+#ifndef FULMAR_FULMAR_CLUSTER_MEMBERS_H_
+#define FULMAR_FULMAR_CLUSTER_MEMBERS_H_
+
+#include <functional>
+#include <map>
+#include <memory>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "absl/base/thread_annotations.h"
+#include "absl/synchronization/mutex.h"
+#include "fulmar/admin/v1/admin.pb.h"
+#include "services/common/grpc/replica_channels.h"
+#include "services/common/grpc/rpc_client.h"
+#include "services/common/grpc/rpc_service.h"
+#include "services/fulmar/process/process.h"
+#include "services/log/api/replica_control.h"
+#include "services/members/directory.h"
+
+namespace fulmar {
+
+// Keeps the members::Directory of this process: exchanges cards with the others once a second, stores what it has
+// learnt beside the log, and lets the connections of the process follow.
+//
+// Borrows: everything given. Outlives the shutdown of the process.
+// Threads: the constructor, Start() and Stop() on that of the process's start; the rest as it says.
+class ClusterMembers {
+ public:
+  // After process.Bind() and before process.Serve(). A registry has no `link`.
+  ClusterMembers(Process& process, ReplicaLink* link);
+
+  // To the replicas of the offset service, to the registries, and to the other replicas of the own log.
+  const common::ReplicaChannels& offset() const { return offset_; }
+  const common::ReplicaChannels& registries() const { return registries_; }
+  const common::ReplicaChannels& other_replicas() const { return other_replicas_; }
+
+  // `own`: the log of this process, if it has one. `on_registries` gets their addresses on the control thread, at once
+  // and after each round.
+  using OnRegistries = std::function<void(const std::set<std::string>&)>;
+  void Start(log::ReplicaControl* own, OnRegistries on_registries = nullptr);
+  // Before the log stops.
+  void Stop();
+
+  // As Directory::Meet(). Any thread.
+  void Meet(members::Addresses announced);
+  // The processes that should be there, for the cluster's status. A row has a problem if this process cannot use that
+  // one. Any thread.
+  std::vector<admin::v1::ServiceStatus> Known() const;
+  // Any thread.
+  members::Directory directory() const;
+
+  // The administration of another process. On the control thread, and only for use at once.
+  common::RpcClient& AdminAt(const std::string& address) { return PeerAt(address).admin; }
+
+ private:
+  class ExchangeService final : public common::RpcService {
+   public:
+    explicit ExchangeService(ClusterMembers& owner);
+
+   private:
+    void Exchange(common::UnaryCall* call, const members::v1::Card* caller, members::v1::Card* own);
+    ClusterMembers& owner_;
+  };
+  class ForgetService final : public common::RpcService {
+   public:
+    explicit ForgetService(ClusterMembers& owner);
+
+   private:
+    void ForgetRegistry(common::UnaryCall* call, const members::v1::ForgetRegistryRequest* request,
+                        members::v1::ForgetRegistryResponse* response);
+    ClusterMembers& owner_;
+  };
+  struct Peer {
+    Peer(Process& process, const std::string& address);
+    const std::shared_ptr<grpc::Channel> channel;
+    common::RpcClient cards, admin;
+  };
+
+  Peer& PeerAt(const std::string& address);
+  void AskOwnLog();
+  void KnowOwnLog(const log::ReplicaGroup& group);
+  void BeginRound();
+  void EndRound();
+  void Apply();
+  void Point(const common::ReplicaChannels& channels, const std::set<std::string>& addresses);
+  void Store(const members::Directory& directory);
+
+  Process& process_;
+  ReplicaLink* const link_;
+  const std::string path_;  // empty: nothing is stored
+  const common::ReplicaChannels offset_ = {}, registries_ = {}, other_replicas_ = {};
+  ExchangeService exchange_{*this};
+  ForgetService forget_{*this};
+
+  // Of the control thread.
+  std::string stored_;  // by this run: a damaged log is set aside together with the file
+  log::ReplicaControl* own_ = nullptr;
+  OnRegistries on_registries_;
+  std::map<std::string, Peer> peers_;
+  members::Answers answers_;  // of the round that is under way
+  bool asks_own_log_ = false, stopped_ = false;
+
+  mutable absl::Mutex mutex_;
+  members::Directory directory_ ABSL_GUARDED_BY(mutex_);
+};
+
+}  // namespace fulmar
+
+#endif  // FULMAR_FULMAR_CLUSTER_MEMBERS_H_

@@ -1,0 +1,348 @@
+#include "services/members/directory.h"
+
+#include <google/protobuf/text_format.h>
+
+#include <algorithm>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+
+namespace fulmar::members {
+namespace {
+
+constexpr size_t kMostRegistries = 256;
+constexpr int kRoundsOfRegistry = 10;  // A registry calls the offset service in each of its own rounds.
+constexpr int kRoundsOfPatience = 3;   // A restart or a lost packet takes fewer.
+
+template <class Texts>
+std::set<std::string> SetOf(const Texts& texts) {
+  return {texts.begin(), texts.end()};
+}
+
+std::set<std::string> ListOf(const Addresses& replicas) {
+  std::set<std::string> list;
+  for (const auto& [id, address] : replicas) list.insert(absl::StrCat(id, "@", address));
+  return list;
+}
+
+Addresses AddressesIn(const v1::Stored::Log& log) {
+  Addresses addresses;
+  for (const v1::Member& member : log.replicas()) addresses[member.id()] = member.address();
+  return addresses;
+}
+
+void AddMember(google::protobuf::RepeatedPtrField<v1::Member>& members, uint64_t id, const std::string& address) {
+  v1::Member& member = *members.Add();
+  member.set_id(id);
+  member.set_address(address);
+}
+
+Addresses AddressesOfMembers(const LogAddresses& log) {
+  Addresses addresses = log.all();
+  std::erase_if(addresses, [&](const auto& replica) { return !log.members().contains(replica.first); });
+  return addresses;
+}
+
+void StoreLog(const std::set<std::string>& configured, const Addresses& addresses, v1::Stored::Log& log) {
+  for (const std::string& entry : configured) log.add_configured(entry);
+  for (const auto& [id, address] : addresses) AddMember(*log.mutable_replicas(), id, address);
+}
+
+}  // namespace
+
+// ---------------------------------------------------------------- what is stored
+
+Directory::Directory(Options options, const std::string& stored) : options_(std::move(options)) {
+  google::protobuf::TextFormat::Parser parser;
+  parser.AllowUnknownField(true);
+  v1::Stored parsed;
+  Load(parser.ParseFromString(stored, &parsed) ? parsed : v1::Stored());
+}
+
+// Whoever changes a list wants to begin there. A copy of the folder must not lead back to its original.
+void Directory::Load(const v1::Stored& stored) {
+  const bool has_same_replicas = SetOf(stored.own().configured()) == ListOf(options_.replicas);
+  own_ = {options_.self.replica(), options_.replicas, has_same_replicas ? AddressesIn(stored.own()) : Addresses()};
+  if (SetOf(stored.offset().configured()) != SetOf(options_.offset_endpoints)) return;
+  cluster_ = stored.cluster();
+  proposed_cluster_ = stored.proposed_cluster();
+  offset_ = {0, {}, AddressesIn(stored.offset())};
+  std::set<uint64_t> members;
+  for (const auto& [id, address] : offset_.all()) members.insert(id);
+  offset_.SetMembers(std::move(members));
+  learnt_registries_ = SetOf(stored.registries());
+  forgotten_registries_ = SetOf(stored.forgotten_registries());
+}
+
+std::string Directory::Text() const {
+  v1::Stored stored;
+  stored.set_cluster(cluster_);
+  stored.set_proposed_cluster(proposed_cluster_);
+  StoreLog(ListOf(options_.replicas), own_.all(), *stored.mutable_own());
+  if (role() == v1::ROLE_BROKER) {
+    StoreLog(SetOf(options_.offset_endpoints), AddressesOfMembers(offset_), *stored.mutable_offset());
+    for (const std::string& address : learnt_registries_) stored.add_registries(address);
+  }
+  for (const std::string& address : forgotten_registries_) stored.add_forgotten_registries(address);
+  std::string text;
+  google::protobuf::TextFormat::PrintToString(stored, &text);
+  return text;
+}
+
+// ---------------------------------------------------------------- who is who
+
+const v1::Card* Directory::CardAt(const std::string& address) const {
+  const auto answer = answers_.find(address);
+  return answer == answers_.end() || !answer->second.card ? nullptr : &*answer->second.card;
+}
+
+bool Directory::HasAnswered(const std::string& address) const {
+  const auto answer = answers_.find(address);
+  return answer != answers_.end() && answer->second.silence.empty();
+}
+
+// The identity of a shard's log says more than that of the cluster, which changes when the offset service is restored.
+bool Directory::IsOwnReplica(const v1::Card& card) const {
+  if (card.replica() == 0 || card.role() != role() || card.log() != options_.self.log()) return false;
+  if (log_.identity != 0 && card.log_identity() != 0) return card.log_identity() == log_.identity;
+  return cluster_ == 0 || card.cluster() == cluster_;
+}
+
+bool Directory::IsStranger(const v1::Card& card) const {
+  if (IsOwnReplica(card)) return false;
+  const bool has_other_log = card.log() == options_.self.log() && card.log_identity() != 0 && log_.identity != 0;
+  return has_other_log || (cluster_ != 0 && card.cluster() != 0 && card.cluster() != cluster_);
+}
+
+uint64_t Directory::CommonestCluster(const std::set<std::string>& addresses) const {
+  std::map<uint64_t, int> votes;
+  for (const std::string& address : addresses) {
+    const v1::Card* const card = CardAt(address);
+    if (card != nullptr && card->role() == v1::ROLE_OFFSET && card->cluster() != 0) ++votes[card->cluster()];
+  }
+  const auto most = std::ranges::max_element(votes, {}, [](const auto& one) { return one.second; });
+  return most == votes.end() ? 0 : most->first;
+}
+
+// ---------------------------------------------------------------- learning
+
+void Directory::Know(OwnLog log) {
+  log_ = std::move(log);
+  own_.SetMembers(log_.members);
+}
+
+v1::Card Directory::card() const {
+  v1::Card card = options_.self;
+  card.set_cluster(cluster_);
+  card.set_proposed_cluster(proposed_cluster_);
+  card.set_log_identity(log_.identity);
+  card.set_term(log_.term);
+  card.set_leads(log_.leader != 0 && log_.leader == card.replica());
+  for (const uint64_t id : log_.members) {
+    const auto known = own_.all().find(id);
+    if (id == card.replica() && IsAddress(card.address())) {
+      AddMember(*card.mutable_members(), id, card.address());
+    } else {
+      AddMember(*card.mutable_members(), id, known == own_.all().end() ? "" : known->second);
+    }
+  }
+  if (role() == v1::ROLE_OFFSET) {
+    for (const auto& [address, rounds] : named_registries_) card.add_registries(address);
+  }
+  for (const std::string& address : forgotten_registries_) card.add_forgotten_registries(address);
+  return card;
+}
+
+std::set<std::string> Directory::ToAsk() const {
+  std::set<std::string> wanted = own_.ToAsk();
+  wanted.merge(offset_.ToAsk());
+  wanted.merge(SetOf(options_.offset_endpoints));
+  wanted.merge(SetOf(options_.registries));
+  wanted.merge(SetOf(learnt_registries_));
+  for (const auto& [address, rounds] : named_registries_) wanted.insert(address);
+  return wanted;
+}
+
+void Directory::Hear(const v1::Card& caller) {
+  if (IsOwnReplica(caller)) own_.Hear(caller);
+  if (!IsOfCluster(caller)) return;
+  TakeForgotten(caller);
+  const bool has_room = named_registries_.size() < kMostRegistries || named_registries_.contains(caller.address());
+  if (role() == v1::ROLE_OFFSET && caller.role() == v1::ROLE_REGISTRY && IsAddress(caller.address()) && has_room)
+    named_registries_[caller.address()] = kRoundsOfRegistry;
+}
+
+void Directory::Meet(Addresses announced) {
+  // Until there is a log, they may be another cluster's, which announces itself to the same registry.
+  if (log_.identity == 0) std::erase_if(announced, [this](const auto& one) { return own_.all().contains(one.first); });
+  own_.Meet(announced);
+}
+
+void Directory::ForgetRegistry(const std::string& address) {
+  if (forgotten_registries_.size() < kMostRegistries) forgotten_registries_.insert(address);
+}
+
+void Directory::TakeForgotten(const v1::Card& card) {
+  for (const std::string& address : card.forgotten_registries()) ForgetRegistry(address);
+}
+
+void Directory::Take(Answers answers, uint64_t random) {
+  answers_ = std::move(answers);
+  role() == v1::ROLE_OFFSET ? AgreeOnCluster(random) : FollowOffsetService();
+  own_.Take(answers_, [this](const v1::Card& card) { return IsOwnReplica(card); });
+  if (role() != v1::ROLE_REGISTRY) TakeRegistries();
+  std::map<std::string, int> useless;
+  for (const auto& [address, answer] : answers_) {
+    if (answer.card && IsOfCluster(*answer.card)) TakeForgotten(*answer.card);
+    if (!answer.silence.empty() || (answer.card && IsStranger(*answer.card)))
+      useless[address] = std::min(useless_[address] + 1, kRoundsOfPatience);
+  }
+  useless_ = std::move(useless);
+}
+
+// The leader proposes an identity, which counts once a majority has stored it. So a leader that dies at that moment
+// does not come back as a stranger.
+void Directory::AgreeOnCluster(uint64_t random) {
+  std::set<std::string> others;
+  std::vector<uint64_t> proposals;  // of the other voters
+  for (const auto& [id, address] : own_.all()) {
+    const v1::Card* const card = CardAt(address);
+    if (card == nullptr || card->role() != v1::ROLE_OFFSET || card->replica() != id) continue;
+    others.insert(address);
+    if (log_.voters.contains(id)) proposals.push_back(card->proposed_cluster());
+    const bool is_followed = id == log_.leader && card->leads() && card->term() == log_.term;
+    if (is_followed && card->cluster() != 0) cluster_ = card->cluster();
+  }
+  if (cluster_ == 0) cluster_ = CommonestCluster(others);
+  if (cluster_ == 0 && log_.voters.contains(options_.self.replica())) {
+    const auto is_majority = [this](size_t other_voters) { return 2 * (other_voters + 1) > log_.voters.size(); };
+    for (const uint64_t proposal : proposals) {
+      if (proposal != 0 && (proposed_cluster_ == 0 || proposal < proposed_cluster_)) proposed_cluster_ = proposal;
+    }
+    if (proposed_cluster_ == 0 && log_.leader == options_.self.replica() && is_majority(proposals.size()))
+      proposed_cluster_ = random | 1;
+    if (is_majority(static_cast<size_t>(std::ranges::count(proposals, proposed_cluster_))))
+      cluster_ = proposed_cluster_;
+  }
+  if (cluster_ != 0) proposed_cluster_ = 0;
+}
+
+void Directory::FollowOffsetService() {
+  const auto is_replica = [this](const v1::Card& card) { return IsOffsetReplica(card); };
+  const auto has_replica = [&](const auto& one) { return one.second.card && is_replica(*one.second.card); };
+  if (std::ranges::none_of(answers_, has_replica)) {
+    // A service that was restored or emptied has a new identity. It is believed only where the former one was.
+    std::set<std::string> places;
+    for (const auto& [id, address] : AddressesOfMembers(offset_)) places.insert(address);
+    const uint64_t found = CommonestCluster(places.empty() ? SetOf(options_.offset_endpoints) : places);
+    if (found != 0) {
+      cluster_ = found;
+      offset_ = {};
+    }
+  }
+  const v1::Card* best = nullptr;
+  for (const auto& one : answers_) {
+    // A follower may be a replica that has not heard of its own removal.
+    if (!has_replica(one) || !(one.second.card->leads() || offset_.members().empty())) continue;
+    if (best == nullptr || best->term() < one.second.card->term()) best = &*one.second.card;
+  }
+  if (best != nullptr) {
+    std::set<uint64_t> members;
+    for (const v1::Member& member : best->members()) members.insert(member.id());
+    offset_.SetMembers(std::move(members));
+  }
+  offset_.Take(answers_, is_replica);
+}
+
+void Directory::TakeRegistries() {
+  // A broker keeps the registries that it has while the offset service is away.
+  const bool is_told = role() == v1::ROLE_OFFSET || !AnsweringOffset().empty();
+  for (auto& [address, rounds] : named_registries_) --rounds;
+  std::erase_if(named_registries_, [](const auto& one) { return one.second == 0; });
+  for (const auto& [address, answer] : answers_) {
+    if (role() != v1::ROLE_BROKER || !answer.card || !IsOffsetReplica(*answer.card)) continue;
+    for (const std::string& registry : answer.card->registries()) named_registries_[registry] = 1;
+  }
+  std::set<uint64_t> processes;  // A registry may advertise another address than the configured one.
+  for (const std::string& address : options_.registries) {
+    if (const v1::Card* const card = CardAt(address)) processes.insert(card->process());
+  }
+  for (const auto& [address, answer] : answers_) {
+    const bool is_named = named_registries_.contains(address);
+    if (IsConfiguredRegistry(address) || (!is_named && !learnt_registries_.contains(address))) continue;
+    if (answer.card && answer.card->role() == v1::ROLE_REGISTRY && IsOfCluster(*answer.card) &&
+        processes.insert(answer.card->process()).second) {
+      learnt_registries_.insert(address);
+    } else if (answer.card || (is_told && !is_named)) {
+      learnt_registries_.erase(address);
+    }
+  }
+}
+
+// ---------------------------------------------------------------- whom to call
+
+std::set<std::string> Directory::OtherReplicas() const {
+  std::set<std::string> others;
+  for (const auto& [id, address] : own_.all()) {
+    const v1::Card* const card = CardAt(address);
+    if (id != options_.self.replica() && (card == nullptr || !IsStranger(*card))) others.insert(address);
+  }
+  return others;
+}
+
+std::set<std::string> Directory::OffsetEndpoints() const {
+  std::set<std::string> endpoints;
+  for (const auto& [id, address] : AddressesOfMembers(offset_)) endpoints.insert(address);
+  if (endpoints.empty()) return SetOf(options_.offset_endpoints);
+  std::set<std::string> useful = endpoints;
+  std::erase_if(useful, [this](const std::string& address) {
+    const v1::Card* const card = CardAt(address);
+    return card != nullptr && (card->role() != v1::ROLE_OFFSET || IsStranger(*card));
+  });
+  for (const std::string& address : options_.offset_endpoints) {
+    if (HasAnswered(address) && CardAt(address) == nullptr) useful.insert(address);  // of an earlier version
+  }
+  return useful.empty() ? endpoints : useful;
+}
+
+bool Directory::IsConfiguredRegistry(const std::string& address) const {
+  return std::ranges::count(options_.registries, address) > 0;
+}
+
+std::set<std::string> Directory::Registries() const {
+  std::set<std::string> registries = SetOf(options_.registries);
+  registries.merge(SetOf(learnt_registries_));
+  std::erase_if(registries, [this](const std::string& address) {
+    if (role() == v1::ROLE_OFFSET) return !HasAnswered(address);
+    const v1::Card* const card = CardAt(address);
+    const bool is_back = HasAnswered(address) && (card == nullptr || !IsStranger(*card));
+    return forgotten_registries_.contains(address) && !is_back;
+  });
+  return registries;
+}
+
+std::string Directory::AnsweringOffset() const {
+  std::string found;
+  for (const std::string& address : OffsetEndpoints()) {
+    const v1::Card* const card = CardAt(address);
+    if (card != nullptr && card->leads()) return address;
+    if (HasAnswered(address)) found = address;
+  }
+  return found;
+}
+
+std::string Directory::AnsweringRegistry() const {
+  for (const std::string& address : Registries()) {
+    const v1::Card* const card = CardAt(address);
+    if (HasAnswered(address) && (card == nullptr || !IsStranger(*card))) return address;
+  }
+  return "";
+}
+
+std::string Directory::ProblemWith(const std::string& address) const {
+  const auto useless = useless_.find(address);
+  if (useless == useless_.end() || useless->second < kRoundsOfPatience) return "";
+  return HasAnswered(address) ? "the process there belongs to another cluster" : answers_.at(address).silence;
+}
+
+}  // namespace fulmar::members

@@ -1,0 +1,99 @@
+#ifndef FULMAR_MEMBERS_DIRECTORY_H_
+#define FULMAR_MEMBERS_DIRECTORY_H_
+
+#include <cstdint>
+#include <map>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "fulmar/members/v1/members.pb.h"
+#include "services/members/log_addresses.h"
+
+namespace fulmar::members {
+
+inline constexpr char kOffsetLog[] = "offset";  // Its name among replicas, for which brokers use that of their shard.
+
+// What one process knows about the others of its cluster. It learns in rounds: its owner sends card() to each address
+// of ToAsk(), and gives the answers to Take(). README.md has the rules.
+// Threads: one at a time. Crash: the owner stores Text() after each round, and gives it to the constructor.
+class Directory {
+ public:
+  struct Options {
+    v1::Card self;  // with role, address, process, log and replica
+    // The lists of the configuration that this role has.
+    Addresses replicas = {};
+    std::vector<std::string> offset_endpoints = {}, registries = {};
+  };
+  // `stored` counts as empty if it cannot be read.
+  Directory(Options options, const std::string& stored);
+  std::string Text() const;
+
+  // What Raft says about the log of this process.
+  struct OwnLog {
+    uint64_t identity = 0;  // of a shard's log
+    uint64_t term = 0, leader = 0;
+    std::set<uint64_t> members = {}, voters = {};  // empty while it has no entry
+  };
+  void Know(OwnLog log);
+
+  v1::Card card() const;
+  std::set<std::string> ToAsk() const;
+  // `random` becomes the identity of a cluster that has none.
+  void Take(Answers answers, uint64_t random);
+  // Another process has called.
+  void Hear(const v1::Card& caller);
+  // A registry has said where the replicas of this shard are.
+  void Meet(Addresses announced);
+  void ForgetRegistry(const std::string& address);
+
+  // 0: it is not known yet.
+  uint64_t cluster() const { return cluster_; }
+  // Of the own log. It has this process only if the configuration or a registry has named it.
+  const Addresses& replicas() const { return own_.all(); }
+  // The same without this process, and without addresses at which a stranger answers.
+  std::set<std::string> OtherReplicas() const;
+  // Where a broker or a registry calls the offset service.
+  std::set<std::string> OffsetEndpoints() const;
+  // Those to which a broker announces itself. At the offset service: those that answer.
+  std::set<std::string> Registries() const;
+  // The offset service's leader or, failing that, any replica that answers. Empty: none does.
+  std::string AnsweringOffset() const;
+  // Empty: none does.
+  std::string AnsweringRegistry() const;
+  // In the last round.
+  bool HasAnswered(const std::string& address) const;
+  bool IsConfiguredRegistry(const std::string& address) const;
+  // Why the process at this address has been of no use for some rounds; empty if it is of use.
+  std::string ProblemWith(const std::string& address) const;
+
+ private:
+  v1::Role role() const { return options_.self.role(); }
+  void Load(const v1::Stored& stored);
+  // Null: it did not answer in the last round, or has no card.
+  const v1::Card* CardAt(const std::string& address) const;
+  bool IsOfCluster(const v1::Card& card) const { return cluster_ != 0 && card.cluster() == cluster_; }
+  bool IsOwnReplica(const v1::Card& card) const;
+  bool IsOffsetReplica(const v1::Card& card) const { return card.role() == v1::ROLE_OFFSET && IsOfCluster(card); }
+  bool IsStranger(const v1::Card& card) const;
+  // The identity that most replicas of the offset service at these addresses have; 0: none has one.
+  uint64_t CommonestCluster(const std::set<std::string>& addresses) const;
+  void AgreeOnCluster(uint64_t random);
+  void FollowOffsetService();
+  void TakeRegistries();
+  void TakeForgotten(const v1::Card& card);
+
+  const Options options_;
+  OwnLog log_;
+  uint64_t cluster_ = 0, proposed_cluster_ = 0;
+  LogAddresses own_, offset_;
+  std::map<std::string, int> named_registries_;  // for how many more rounds each counts as running
+  std::set<std::string> learnt_registries_;      // named ones that have answered
+  std::set<std::string> forgotten_registries_;
+  Answers answers_;                     // of the last round
+  std::map<std::string, int> useless_;  // for how many rounds in a row
+};
+
+}  // namespace fulmar::members
+
+#endif  // FULMAR_MEMBERS_DIRECTORY_H_

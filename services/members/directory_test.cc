@@ -1,0 +1,223 @@
+#include "services/members/directory.h"
+
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <map>
+#include <set>
+#include <string>
+
+namespace fulmar::members {
+namespace {
+
+using testing::ElementsAre;
+using testing::IsEmpty;
+using testing::Pair;
+
+// Processes by the address at which they listen. Each round, every one of them asks the others.
+class DirectoryTest : public testing::Test {
+ protected:
+  DirectoryTest() {
+    for (const auto& [id, address] : founders_) StartOffset(address, id, founders_);
+    Elect(1, {1, 2, 3});
+  }
+
+  Directory& Start(const std::string& address, v1::Role role, Directory::Options options, const std::string& stored) {
+    options.self.set_role(role);
+    options.self.set_address(address);
+    options.self.set_process(++random_);
+    running_.erase(address);
+    return running_.try_emplace(address, options, stored).first->second;
+  }
+  Directory& StartOffset(const std::string& address, uint64_t id, Addresses replicas, const std::string& stored = "") {
+    Directory::Options options{.self = {}, .replicas = std::move(replicas)};
+    options.self.set_log(kOffsetLog);
+    options.self.set_replica(id);
+    return Start(address, v1::ROLE_OFFSET, options, stored);
+  }
+  Directory& StartBroker(std::vector<std::string> offset_endpoints, const std::string& stored = "") {
+    Directory::Options options{.self = {}, .offset_endpoints = std::move(offset_endpoints), .registries = {"r:1"}};
+    options.self.set_log("shard-0");
+    options.self.set_replica(1);
+    return Start("b:1", v1::ROLE_BROKER, options, stored);
+  }
+  Directory& StartRegistry(const std::string& address, const std::string& offset_endpoint) {
+    return Start(address, v1::ROLE_REGISTRY, {.self = {}, .offset_endpoints = {offset_endpoint}}, "");
+  }
+  // Starts the offset service of another cluster.
+  void StartStranger(const std::string& address, uint64_t id) {
+    Directory& stranger = StartOffset(address, id, {});
+    stranger.Know({.term = 99, .leader = id, .members = {id}, .voters = {id}});
+    stranger.Take({}, 4711);
+  }
+
+  void Elect(uint64_t leader, const std::set<uint64_t>& members) {
+    ++term_;
+    for (auto& [address, one] : running_) {
+      if (one.card().role() == v1::ROLE_OFFSET && members.contains(one.card().replica()))
+        one.Know({.term = term_, .leader = leader, .members = members, .voters = members});
+    }
+  }
+  void RoundOf(Directory& one) {
+    Answers answers;
+    for (const std::string& address : one.ToAsk()) {
+      const auto other = running_.find(address);
+      if (other == running_.end()) {
+        answers[address] = {.silence = older_.contains(address) ? "" : "refused"};
+        continue;
+      }
+      other->second.Hear(one.card());
+      answers[address] = {.card = other->second.card()};
+    }
+    one.Take(std::move(answers), random_ += 2);
+  }
+  void Settle(int rounds = 6) {
+    for (int round = 0; round < rounds; ++round) {
+      for (auto& [address, one] : running_) RoundOf(one);
+    }
+  }
+  Directory& At(const std::string& address) { return running_.at(address); }
+
+  const Addresses founders_ = {{1, "o:1"}, {2, "o:2"}, {3, "o:3"}};
+  std::map<std::string, Directory> running_;
+  std::set<std::string> older_;  // programs without cards
+  uint64_t random_ = 100, term_ = 0;
+};
+
+TEST_F(DirectoryTest, OneAddressIsEnoughToFindTheWholeOffsetService) {
+  Directory& broker = StartBroker({"o:2"});
+
+  Settle();
+
+  EXPECT_THAT(broker.OffsetEndpoints(), ElementsAre("o:1", "o:2", "o:3"));
+  EXPECT_EQ(broker.AnsweringOffset(), "o:1");
+  EXPECT_NE(broker.cluster(), 0);
+  for (const auto& [address, one] : running_) EXPECT_EQ(one.cluster(), broker.cluster()) << address;
+}
+
+TEST_F(DirectoryTest, LeaderThatDiesWhileItProposesAnIdentityComesBackAsAMember) {
+  RoundOf(At("o:1"));
+  const std::string stored = At("o:1").Text();
+  ASSERT_NE(At("o:1").card().proposed_cluster(), 0);
+  running_.erase("o:1");
+  Elect(2, {1, 2, 3});
+  Settle();
+
+  StartOffset("o:1", 1, founders_, stored);
+  Settle();
+
+  EXPECT_NE(At("o:1").cluster(), 0);
+  EXPECT_EQ(At("o:1").cluster(), At("o:2").cluster());
+}
+
+TEST_F(DirectoryTest, EverybodyFollowsAReplacementAndRemembersIt) {
+  Directory& broker = StartBroker({"o:1"});
+  Settle();
+  running_.erase("o:1");
+  StartOffset("o:4", 4, {{2, "o:2"}, {4, "o:4"}});
+  Settle();
+  ASSERT_THAT(broker.OffsetEndpoints(), ElementsAre("o:1", "o:2", "o:3"));
+
+  Elect(4, {2, 3, 4});
+  Settle();
+
+  EXPECT_THAT(At("o:3").OtherReplicas(), ElementsAre("o:2", "o:4"));
+  EXPECT_THAT(StartBroker({"o:1"}, broker.Text()).OffsetEndpoints(), ElementsAre("o:2", "o:3", "o:4"));
+  EXPECT_THAT(StartOffset("o:3", 3, founders_, At("o:3").Text()).OtherReplicas(), ElementsAre("o:2", "o:4"));
+}
+
+TEST_F(DirectoryTest, ChangedListOrDamagedFileIsANewBeginning) {
+  Directory& broker = StartBroker({"o:1"});
+  Settle();
+
+  EXPECT_THAT(StartBroker({"drill:1"}, broker.Text()).ToAsk(), ElementsAre("drill:1", "r:1"));
+  EXPECT_THAT(StartOffset("o:3", 3, {{1, "d:1"}, {3, "o:3"}}, At("o:3").Text()).ToAsk(), ElementsAre("d:1"));
+  EXPECT_THAT(StartBroker({"o:1"}, "offset {").OffsetEndpoints(), ElementsAre("o:1"));
+}
+
+TEST_F(DirectoryTest, CopyOfAReplicaGetsNoAddressWhileTheOriginalAnswers) {
+  Settle();
+  StartOffset("copy:3", 3, founders_, At("o:3").Text());
+
+  Settle();
+  EXPECT_THAT(At("o:1").replicas(), testing::Contains(Pair(3, "o:3")));
+
+  running_.erase("o:3");
+  Settle();
+  EXPECT_THAT(At("o:1").replicas(), testing::Contains(Pair(3, "copy:3")));
+}
+
+TEST_F(DirectoryTest, StrangerAtAKnownAddressIsLeftOutAndNamed) {
+  Directory& broker = StartBroker({"o:3"});
+  Settle();
+  const uint64_t cluster = broker.cluster();
+
+  StartStranger("o:3", 3);
+  Settle();
+
+  EXPECT_EQ(broker.cluster(), cluster);
+  EXPECT_THAT(broker.OffsetEndpoints(), ElementsAre("o:1", "o:2"));
+  EXPECT_THAT(At("o:1").OtherReplicas(), ElementsAre("o:2"));
+  EXPECT_THAT(broker.ProblemWith("o:3"), testing::HasSubstr("another cluster"));
+  EXPECT_THAT(broker.ProblemWith("o:1"), IsEmpty());
+}
+
+TEST_F(DirectoryTest, NewIdentityIsBelievedOnlyWhereTheServiceWas) {
+  Directory& broker = StartBroker({"former:1", "o:1"});
+  Settle();
+  const uint64_t cluster = broker.cluster();
+  for (const auto& [id, address] : founders_) running_.erase(address);
+
+  StartStranger("former:1", 1);
+  Settle();
+  EXPECT_EQ(broker.cluster(), cluster);
+
+  running_.erase("former:1");
+  StartStranger("o:2", 1);
+  Settle();
+  EXPECT_NE(broker.cluster(), cluster);
+  EXPECT_THAT(broker.OffsetEndpoints(), ElementsAre("o:2"));
+}
+
+TEST_F(DirectoryTest, ProgramsWithoutCardsAreCalledAsConfigured) {
+  running_.clear();
+  older_ = {"o:1", "o:2", "r:1"};
+  Directory& broker = StartBroker({"o:1", "o:2", "o:3"});
+
+  Settle();
+
+  EXPECT_THAT(broker.OffsetEndpoints(), ElementsAre("o:1", "o:2", "o:3"));
+  EXPECT_THAT(broker.Registries(), ElementsAre("r:1"));
+  EXPECT_THAT(broker.ProblemWith("o:1"), IsEmpty());
+}
+
+TEST_F(DirectoryTest, BrokerLearnsOfRegistriesAndKeepsThemWhileTheOffsetServiceIsAway) {
+  Directory& broker = StartBroker({"o:1"});
+  StartRegistry("r:2", "o:3");
+  StartRegistry("r:3", "o:3");
+  Settle(10);
+  ASSERT_THAT(broker.Registries(), ElementsAre("r:1", "r:2", "r:3"));
+
+  running_.erase("r:3");
+  Settle(15);
+  EXPECT_THAT(broker.Registries(), ElementsAre("r:1", "r:2"));
+
+  for (const char* address : {"o:1", "o:2", "o:3", "r:2"}) running_.erase(address);
+  Settle(15);
+  EXPECT_THAT(StartBroker({"o:1"}, broker.Text()).Registries(), ElementsAre("r:1", "r:2"));
+}
+
+TEST_F(DirectoryTest, ForgottenRegistryIsLeftOutUntilItAnswers) {
+  Directory& broker = StartBroker({"o:1"});
+  StartRegistry("r:2", "o:3").ForgetRegistry("r:1");
+
+  Settle(10);
+  EXPECT_THAT(broker.Registries(), ElementsAre("r:2"));
+
+  StartRegistry("r:1", "o:3");
+  Settle();
+  EXPECT_THAT(broker.Registries(), ElementsAre("r:1", "r:2"));
+}
+
+}  // namespace
+}  // namespace fulmar::members
