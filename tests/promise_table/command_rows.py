@@ -72,6 +72,7 @@ WITHOUT_CONSUMERS = {
         "shard remove",
         "shard replace",
         "node drain",
+        "node replace",
     ],
     "They concern local files and logs": [
         "acl show",

@@ -157,7 +157,8 @@ void AddClusterCommands(CLI::App& app, Invocation& invocation) {
   AddCheckCommand(*cluster, invocation);
   AddFinalizeCommand(*cluster, invocation);
 
-  CLI::App* node = app.add_subcommand("node", "Work on one process of the cluster")->require_subcommand(1);
+  CLI::App* node = app.add_subcommand("node", "Work on one process or machine of the cluster")->require_subcommand(1);
+  AddNodeReplaceCommand(*node, invocation);
   CLI::App* drain = node->add_subcommand("drain", "Stop a process without interrupting clients: it hands over leadership, finishes what is under way, and exits. Its supervisor may start it again");
   auto address = std::make_shared<std::string>();
   drain->add_option("NODE", *address, "The address of the process, as `shard list` and `cluster status` show it. It is called there directly, not through --endpoint")->required();

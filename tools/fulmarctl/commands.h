@@ -49,6 +49,7 @@ void AddClusterCommands(CLI::App& app, Invocation& invocation);
 void AddDoctorCommand(CLI::App& app, Invocation& invocation);
 void AddShardCommands(CLI::App& app, Invocation& invocation);
 void AddCheckCommand(CLI::App& cluster, Invocation& invocation);
+void AddNodeReplaceCommand(CLI::App& node, Invocation& invocation);
 void AddFinalizeCommand(CLI::App& cluster, Invocation& invocation);
 void AddApplyCommand(CLI::App& app, Invocation& invocation);
 void AddAclCommands(CLI::App& app, Invocation& invocation);

@@ -1,7 +1,4 @@
-#include <unistd.h>
-
 #include <algorithm>
-#include <csignal>
 #include <iostream>
 #include <memory>
 #include <nlohmann/json.hpp>
@@ -17,6 +14,7 @@
 #include "services/common/base/status.h"
 #include "tools/fulmarctl/commands.h"
 #include "tools/fulmarctl/output.h"
+#include "tools/fulmarctl/replica_steps.h"
 
 namespace fulmar::ctl {
 namespace {
@@ -25,10 +23,6 @@ using admin::v1::AdminService;
 using admin::v1::Replica;
 using admin::v1::ShardReplicas;
 using nlohmann::ordered_json;
-
-constexpr absl::Duration kLookPeriod = absl::Milliseconds(500), kTellPeriod = absl::Seconds(2);
-constexpr absl::Duration kSilence = absl::Minutes(1);  // of a replica that never comes
-constexpr uint64_t kSmallLag = 1000;  // entries; the leader refuses a voter that lacks more
 
 const char* RoleText(const Replica& replica) {
   switch (replica.role()) {
@@ -42,14 +36,6 @@ const char* RoleText(const Replica& replica) {
 std::string DiskText(const Replica& replica) {
   if (!replica.has_free_disk_bytes()) return "-";
   return absl::StrCat(replica.disk_full() ? "FULL, " : "", BytesText(replica.free_disk_bytes()), " free");
-}
-
-absl::StatusOr<std::vector<ShardReplicas>> ListOf(Session& session, const std::string& shard) {
-  admin::v1::ListReplicasRequest request;
-  request.set_shard(shard);
-  const auto answer = CallAdmin(session, &AdminService::Stub::ListReplicas, request);
-  if (!answer.ok()) return answer.status();
-  return std::vector<ShardReplicas>(answer->shards().begin(), answer->shards().end());
 }
 
 bool IsFollowersView(const ShardReplicas& shard) { return shard.problem().empty() && admin::LeaderIn(shard) != nullptr && !admin::IsLeadersView(shard); }
@@ -92,103 +78,15 @@ absl::Status List(Session& session, const std::string& shard, bool json) {
   }
   std::cout << Table({"SHARD", "REPLICA", "ROLE", "STATE", "LAG", "DISK", "TERM", "ENDPOINT", "PROBLEM"}, rows);
   if (std::ranges::any_of(*shards, IsFollowersView))
-    std::cerr << "This server does not lead, so it does not know how the others are. Ask its leader; `fulmarctl cluster status` shows the address\n";
+    std::cerr << "This server does not lead, so it does not know how the others are. Ask its leader; `fulmarctl shard list SHARD` does that\n";
   return absl::OkStatus();
 }
-
-// The replica as the shard knows it. One that is no member has no role.
-absl::StatusOr<Replica> MemberOf(Session& session, const std::string& shard, uint64_t id) {
-  const absl::StatusOr<std::vector<ShardReplicas>> shards = ListOf(session, shard);
-  if (!shards.ok()) return shards.status();
-  for (const ShardReplicas& one : *shards) {
-    if (!one.problem().empty()) return absl::UnavailableError(absl::StrCat("shard '", shard, "': ", one.problem()));
-    for (const Replica& replica : one.replicas()) {
-      if (replica.id() == id) return replica;
-    }
-  }
-  return Replica();
-}
-
-bool HasVote(const Replica& replica) { return replica.role() == admin::v1::REPLICA_ROLE_LEADER || replica.role() == admin::v1::REPLICA_ROLE_FOLLOWER; }
 
 // Raft removes an unknown id without complaint, so a typo would pass for a success.
 absl::Status CheckIsMember(Session& session, const std::string& shard, uint64_t id) {
   const absl::StatusOr<Replica> replica = MemberOf(session, shard, id);
   if (!replica.ok() || HasVote(*replica) || replica->role() == admin::v1::REPLICA_ROLE_LEARNER) return replica.status();
   return absl::NotFoundError(absl::StrCat("shard '", shard, "' has no replica ", id, ", so nothing was changed; `fulmarctl shard list` shows the ids"));
-}
-
-// Each step of these commands is whole at the servers, so they may end between any two.
-void EndOnInterrupt() {
-  for (const int number : {SIGINT, SIGTERM}) {
-    std::signal(number, [](int received) {
-      constexpr std::string_view kText = "\nfulmarctl: interrupted before the end, so stop no server yet. Nothing is undone; the same command goes on from here\n";
-      [[maybe_unused]] const ssize_t written = write(STDERR_FILENO, kText.data(), kText.size());
-      _exit(128 + received);
-    });
-  }
-}
-
-admin::v1::ReplicaChange ChangeOf(admin::v1::ReplicaChangeKind kind, uint64_t id) {
-  admin::v1::ReplicaChange change;
-  change.set_kind(kind);
-  change.set_id(id);
-  return change;
-}
-
-absl::Status Change(Session& session, const std::string& shard, const std::vector<admin::v1::ReplicaChange>& changes) {
-  admin::v1::ChangeReplicasRequest request;
-  request.set_shard(shard);
-  for (const admin::v1::ReplicaChange& change : changes) *request.add_changes() = change;
-  return CallAdmin(session, &AdminService::Stub::ChangeReplicas, request).status();
-}
-
-// Until the learner has nearly everything; says how far it is, and every few seconds that it still waits. Ends with the time that --timeout gives; without
-// that, it waits as long as the replica is heard of.
-absl::Status AwaitCaughtUp(Session& session, const std::string& shard, uint64_t id) {
-  const absl::Time begun = absl::Now();
-  absl::Time told_at = absl::InfinitePast(), heard = begun;
-  std::string told;
-  uint64_t wanted = 0;  // the leader's last entry when the replica was first seen
-  for (;;) {
-    const absl::StatusOr<std::vector<ShardReplicas>> shards = ListOf(session, shard);
-    if (!shards.ok()) return shards.status();
-    std::string state = "has not contacted the leader: check that it is running, with this id";
-    bool found = false;
-    for (const ShardReplicas& one : *shards) {
-      for (const Replica& replica : one.replicas()) {
-        if (replica.id() != id || replica.matched() == 0) continue;
-        if (wanted == 0) wanted = replica.matched() + replica.lag();
-        found = replica.active() && !replica.disk_full();
-        if (found && replica.matched() >= wanted && replica.lag() < kSmallLag) return absl::OkStatus();
-        state = found ? absl::StrCat("lacks ", replica.lag(), " entries") : replica.active() ? "has a full disk" : "does not answer";
-      }
-    }
-    const absl::Time now = absl::Now();
-    if (found) heard = now;
-    if (state != told && (now - told_at > kTellPeriod || told.empty())) {
-      std::cerr << "replica " << id << " " << state << "\n";
-      told = state;
-      told_at = now;
-    } else if (now - told_at > 5 * kTellPeriod) {
-      std::cerr << "still waiting, for " << AgeText(now - begun) << ": replica " << id << " " << state << "\n";
-      told_at = now;
-    }
-    const bool over = session.options().timeout_given ? now - begun > session.options().timeout : now - heard > kSilence;
-    if (over) {
-      return absl::DeadlineExceededError(absl::StrCat("replica ", id, " of ", shard, " ", state, " after ", AgeText(now - begun),
-                                                      ". It got no vote, and no replica was taken out; the same command goes on from there"));
-    }
-    std::this_thread::sleep_for(absl::ToChronoMilliseconds(kLookPeriod));
-  }
-}
-
-// Makes it a learner, unless it has a vote already, which it would lose; then waits for it.
-absl::Status Fill(Session& session, const std::string& shard, uint64_t id) {
-  const absl::StatusOr<Replica> replica = MemberOf(session, shard, id);
-  absl::Status status = replica.status();
-  if (status.ok() && !HasVote(*replica)) status = Change(session, shard, {ChangeOf(admin::v1::REPLICA_CHANGE_KIND_ADD_LEARNER, id)});
-  return status.ok() ? AwaitCaughtUp(session, shard, id) : status;
 }
 
 // An earlier server answers as soon as the old leader has stepped down, whoever wins the election.
@@ -450,11 +348,11 @@ void AddShardCommands(CLI::App& app, Invocation& invocation) {
     });
     return std::pair(command, arguments);
   };
-  const auto with_shard = [](const auto& made) { made.first->add_option("SHARD", made.second->shard, "The name of the shard. For the offset service: \"offset\", with --endpoint naming its leader")->required(); };
+  const auto with_shard = [](const auto& made) { made.first->add_option("SHARD", made.second->shard, "The name of the shard. For the offset service: \"offset\"")->required(); };
 
   const auto list = add("list", "List all replicas with their roles, and how many log entries they are behind",
                         [](Session& session, const Arguments& arguments, bool json) { return List(session, arguments.shard, json); });
-  list.first->add_option("SHARD", list.second->shard, "Only this shard");
+  list.first->add_option("SHARD", list.second->shard, "Only this shard, or \"offset\" for the offset service");
 
   const auto added = add("add", "Add a replica that was started with replica.joins, as soon as it has copied everything", Add);
   with_shard(added);
