@@ -1,13 +1,21 @@
 // Every change goes the same way: a button opens a dialog, which says what will happen and has a button that names the effect.
 import { Button, type ButtonProps, Group, Modal, Stack, Text, Tooltip } from "@mantine/core";
 import { useMutation } from "@tanstack/react-query";
-import { createContext, type ReactNode, useContext, useState } from "react";
+import { Children, createContext, createElement, type ReactNode, useContext, useState } from "react";
 import { queries } from "../api";
 import { commandLine } from "../format";
 import { CopyIcon } from "../parts/layout";
 import { Failure, isUnanswered } from "../parts/states";
 import { useSession } from "../session";
 import { t } from "../text";
+
+/** Browsers would break a line after the dashes of an option. */
+const withWholeOptions = (line: string) =>
+  Children.toArray(
+    line
+      .split(/(?<= )(--[a-z-]{1,30})/)
+      .map((part, index) => (index % 2 ? createElement("span", { className: "no-wrap" }, part) : part)),
+  );
 
 interface Dialog {
   title: string;
@@ -108,7 +116,7 @@ export function Confirm({ action, command, run, staysOpen, danger, disabled, chi
           </Text>
           <Group gap="xs" wrap="nowrap">
             <pre className="block mono" style={{ flex: 1 }}>
-              {commandLine(command)}
+              {withWholeOptions(commandLine(command))}
             </pre>
             <CopyIcon text={commandLine(command)} />
           </Group>

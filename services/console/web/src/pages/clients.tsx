@@ -8,7 +8,7 @@ import type { ReactNode } from "react";
 import { admin, useInsight } from "../api";
 import { Change, Confirm } from "../changes/change";
 import { DeliverNow } from "../changes/deliveries";
-import { Card, Figure, NameLink, Page, Phrase } from "../parts/layout";
+import { Card, ClientId, Figure, NameLink, Page, Phrase } from "../parts/layout";
 import { Empty, Loaded, Missing, Notice } from "../parts/states";
 import { type Column, PagedTable } from "../parts/table";
 import { setParams, useRoute } from "../route";
@@ -94,9 +94,7 @@ const libraryOf = ({ language, version, classic }: Client) => [
 const columns: Column<Row>[] = [
   {
     title: t.clientId,
-    cell: ({ client }) => (
-      <Pair first={<bdi className="mono wrap client-id">{client.id}</bdi>} second={client.addresses} />
-    ),
+    cell: ({ client }) => <Pair first={<ClientId id={client.id} />} second={client.addresses} />,
   },
   { title: t.user, cell: ({ client }) => listOf(client.users) },
   { title: t.role, cell: (row) => <Pair first={<Phrase text={roleOf(row)} />} second={libraryOf(row.client)} /> },

@@ -6,14 +6,14 @@ import { useInsight } from "../api";
 import { DeliverNow, keyOfPlace, Skip } from "../changes/deliveries";
 import { age, count, span } from "../format";
 import { t } from "../text";
-import { Card, Time } from "./layout";
+import { Card, ClientId, Time } from "./layout";
 import { type Column, DataTable } from "./table";
 
 const SHOWN = 10;
 
 function stateOf({ state, since, due }: Delivery) {
   if (state === Delivery_State.FETCHED) return t.deliveries.fetched;
-  if (state === Delivery_State.HELD) return t.deliveries.heldFor(age(since));
+  if (state === Delivery_State.HELD) return t.deliveries.heldFor(age(since).replaceAll(" ", "\u00a0"));
   return t.deliveries.dueIn(span(((due ? timestampMs(due) : 0) - Date.now()) / 1000));
 }
 
@@ -37,7 +37,7 @@ export function Deliveries({
     { title: t.deliveries.attempt, number: true, cell: ({ attempt }) => (attempt ? count(attempt) : "–") },
     {
       title: t.clientId,
-      cell: ({ clientId }) => (clientId ? <bdi className="mono wrap client-id">{clientId}</bdi> : "–"),
+      cell: ({ clientId }) => (clientId ? <ClientId id={clientId} /> : "–"),
     },
     {
       title: t.actions,

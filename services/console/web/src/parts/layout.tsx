@@ -126,3 +126,15 @@ export function CopyIcon({ text }: { text: string }) {
     </CopyButton>
   );
 }
+
+/** A line breaks between the parts of a client's id, where that is enough. */
+export const ClientId = ({ id }: { id: string }) => (
+  <bdi className="mono wrap client-id">
+    {id.split(/(?=[@#])/).map((part, index, parts) => (
+      <Fragment key={parts.slice(0, index + 1).join("")}>
+        {part}
+        <wbr />
+      </Fragment>
+    ))}
+  </bdi>
+);

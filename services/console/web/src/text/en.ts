@@ -522,7 +522,8 @@ export const en = {
   place: "Place",
   sentFrom: "Sent from",
   originalTopic: "Original topic",
-  inQueue: (shard: string, queue: number, offset: Amount) => `${shard}, queue ${queue}, offset ${count(offset)}`,
+  inQueue: (shard: string, queue: number, offset: Amount) =>
+    `${shard}, queue\u00a0${queue}, offset\u00a0${count(offset)}`,
   bodyContains: "Body contains",
   sqlFilter: "SQL filter",
   from: "From",
