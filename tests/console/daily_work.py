@@ -2,6 +2,7 @@
 
 import json
 
+import neighbours
 from browser import opened
 from classic_consumer import FIRST, Member
 from clusters import proxy
@@ -159,7 +160,7 @@ class ThroughSmallBuffers(Api):
 def _(context):
     address = free_address()
     with EntraId(context.dir / "issuer") as issuer:
-        server = server_with_recipe(context, issuer, f"--console.url=http://{address}/fulmar/")
+        server = server_with_recipe(context, issuer, f"--console.url=http://{address}/fulmar/", users=neighbours.USERS)
         issuer.person["groups"] = [f"{number:036}" for number in range(170)]
         with (
             proxy(address, [ThroughSmallBuffers(server)]),

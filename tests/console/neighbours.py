@@ -2,6 +2,7 @@
 
 import contextlib
 import http.client
+import json
 import os
 import pathlib
 import subprocess
@@ -14,6 +15,9 @@ from harness import check
 
 TOPIC, GRPC_GROUP, CLASSIC_GROUP = "weather", "next-door-grpc", "next-door-classic"
 PAUSE_SECONDS = 0.5
+# Lets the neighbours into a server with a file of users.
+USER = {"app": {"secret": SECRET, "pub": ["*"], "sub": ["*"], "groups": ["*"]}}
+USERS = f"users: {json.dumps(USER)}\n"
 # Cases stop servers and take rights away. The neighbours then try again, as real clients do.
 SETBACKS = (AssertionError, OSError, ValueError, http.client.HTTPException, subprocess.TimeoutExpired)
 
@@ -59,10 +63,7 @@ class Neighbours:
 
     def _work(self, front, broker):
         users = next((flag.split("=", 1)[1] for flag in front.flags if flag.startswith("--security.acl=")), None)
-        if users and f"  app: {{secret: {SECRET}" not in pathlib.Path(users).read_text():
-            self.settled.set()  # this server lets no neighbour in
-            self.leaving.wait()
-            return
+        check(not users or SECRET in pathlib.Path(users).read_text(), "the file of users needs neighbours.USERS")
         user = {"user": "app", "secret": SECRET} if users else {}
         shard = next((flag.split("=")[1] for flag in broker.flags if flag.startswith("--broker.shard=")), None)
         if shard and not users and not self.consumer:

@@ -3,6 +3,7 @@
 import time
 
 import console_client
+import neighbours
 from browser import opened
 from harness import case, check, free_address, until
 from issuer_recipes import server_with_recipe
@@ -25,9 +26,8 @@ def sign_in(tab, person):
 def _(context):
     with Keycloak(context.dir / "keycloak", int(free_address().split(":")[1])) as keycloak:
         rules = [BOSS | {"when": {"groups": "/operators"}}, SHOP | {"when": {"client_id": "billing"}}]
-        flags = flags_for(
-            context, keycloak, *rules, entry={"console_client": CONSOLE_CLIENT, "name_claim": "preferred_username"}
-        )
+        entry = {"console_client": CONSOLE_CLIENT, "name_claim": "preferred_username"}
+        flags = flags_for(context, keycloak, *rules, entry=entry, **neighbours.USER)
         server = context.server(*flags, console_client.LISTEN, console_client.WRITABLE)
         address = console_client.console_of(server)
         keycloak.add_console(f"http://{address}/", TOKEN_SECONDS)
@@ -65,7 +65,7 @@ def _(context):
     ways = [(KeycloakImitation, "ES256"), (KeycloakImitation, "PS384"), (EntraId, "RS512"), (Google, "RS256")]
     for kind, algorithm in ways:
         with kind(context.dir / algorithm, algorithm) as issuer:
-            server = server_with_recipe(context, issuer)
+            server = server_with_recipe(context, issuer, users=neighbours.USERS)
             if kind is EntraId:
                 issuer.person["groups"] = [f"{number:036}" for number in range(200)]
             if kind is Google:
@@ -80,6 +80,8 @@ def _(context):
                     tab.sees("google/ada@example.com", within=tab.row("Login"))
                     check("refresh_token" in issuer.grants, issuer.grants)
                     check(CLIENT_SECRET not in tab.page.content() + tab.page.evaluate("JSON.stringify(localStorage)"))
+                check("eyJ" not in tab.page.content() + tab.page.url + server.text(), "a token is shown")
+            server.stop()  # the neighbours move to the next one
 
 
 @case("the page of the cluster shows zones, and says when losing one would stop a shard")

@@ -2,6 +2,8 @@
 
 import re
 
+import neighbours
+import stuck_members
 from browser import opened
 from classic_consumer import FIRST, Member
 from classic_pop import Popper
@@ -9,7 +11,12 @@ from harness import case, check, same, until
 from insight import consuming, standalone
 from playwright.sync_api import expect
 from shop import fail_all, with_orders
-from stuck_members import QUEUES, HangingMember, SlowMember, repeating, sending, verdicts, working
+from stuck_members import QUEUES, HangingMember, SlowMember, repeating, sending, working
+
+
+def verdicts(api, wanted):
+    """Waits for the wanted verdicts, and fails if a neighbour is blamed meanwhile."""
+    return stuck_members.verdicts(api, {**wanted, neighbours.GRPC_GROUP: None, neighbours.CLASSIC_GROUP: None})
 
 
 @case("stuck: what a consumer held before it ended is delivered again, and no acknowledged message with it")
@@ -100,7 +107,7 @@ def _(context):
 def _(context):
     server, api = standalone(context)
     api.topic("orders", queues=QUEUES)
-    for group in ("billing", "classic"):
+    for group in ("billing", "classic", "shell"):
         api.group(group, "orders")
     popper, held = Popper(server, "billing", ["orders"]), []
 
@@ -113,10 +120,11 @@ def _(context):
     with (
         repeating(finish_one, 1),
         repeating(classic.finish_one, 1),
+        consuming(server, "orders", "shell", "--exec=sleep 1"),
         sending(server, "orders"),
         opened(context, api.address, "groups?name=billing") as tab,
     ):
-        verdicts(api, {"billing": "too_slow", "classic": "too_slow"})
+        verdicts(api, {"billing": "too_slow", "classic": "too_slow", "shell": "too_slow"})
         tab.sees("the consumers finish only")
 
 

@@ -14,8 +14,8 @@ from issuers.own import OwnIssuer, encoded
 from tokens import BOSS, NOT_ALLOWED, SHOP, ClassicHolder, Holder, cluster_with, flags_for, sends_and_receives
 
 
-def server_with_recipe(context, issuer, *flags):
-    acl = context.write(f"acl-{context.next_number()}.yaml", issuer.file_of_users())
+def server_with_recipe(context, issuer, *flags, users=""):
+    acl = context.write(f"acl-{context.next_number()}.yaml", users + issuer.file_of_users())
     tls = [f"--server.tls.certificate={issuer.certificate}", f"--server.tls.key={issuer.key}"]
     server = context.server(f"--security.acl={acl}", *tls, console_client.LISTEN, *flags)
     server.acl = acl

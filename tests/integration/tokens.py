@@ -9,6 +9,7 @@ import subprocess
 import time
 
 import console_client
+import message_client
 from classic_port import Connection
 from harness import ROOT, SMALL_SEGMENTS, Server, Skip, case, check, free_address, same, until
 from issuers.oidc_provider import OidcProvider
@@ -191,6 +192,40 @@ class ClassicHolder(Connection):
 
     def send(self, code, body=b"", user=None, **fields):
         super().send(code, body, "token", SecurityToken=self.token, **fields)
+
+
+@case("tokens: one that keeps being refused gives notices, and no way in shows it in them, a log or a bundle")
+def _(context):
+    with OwnIssuer(context.dir / "issuer") as issuer:
+        flags = [console_client.LISTEN, message_client.HTTP, "--logging.level=debug"]
+        server = context.server(*flags_for(context, issuer, SHOP, BOSS), *flags)
+        boss = Holder(server, issuer, issuer.token("ada", groups=["operators"]))
+        tokens, told = [issuer.token(), issuer.token(seconds=-60), issuer.token(aud="another")], []
+        for token in tokens:
+            bearer = {"Authorization": f"Bearer {token}"}
+            over_http = message_client.Caller(message_client.http_of(server), headers=bearer)
+            for _ in range(20):
+                told += [
+                    Holder(server, issuer, token).ctl("send", "other", "x", status=NOT_ALLOWED),
+                    ClassicHolder(server, issuer, token).ask(105, topic="other"),
+                    over_http.ask("send", topic="other", messages=[{"body": "x"}]).body,
+                    console_client.Api(server, headers=bearer).request("ListTopics").body,
+                ]
+
+        health = server.run_ctl("cluster", "health", *boss.flags).stdout
+        check("UNAUTHORIZED" in health and "NO_PERMISSION" in health and "company/app" in health, health)
+        bundle = context.dir / "bundle.json"
+        boss.ctl("support-bundle", bundle, "--log", server.log)
+        shown = [
+            told,
+            health,
+            bundle.read_text(),
+            server.text(),
+            server.http("/metrics"),
+            boss.ctl("cluster", "access"),
+        ]
+        for token in (*tokens, boss.token):
+            check(not any(part[-20:] in str(shown) for part in token.split(".")[1:]), "a part of a token is shown")
 
 
 @case("tokens: a classic pull or POP that waits brings nothing once the token has ended or its rule is gone")
