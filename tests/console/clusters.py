@@ -68,6 +68,7 @@ def _(context):
     cluster.registry.stop()
     cluster.registry.flags += [LISTEN, WRITABLE]
     api = Api(cluster.registry.start())
+    context.neighbours.await_traffic()
     survivor = cluster.brokers[cluster.leader() - 1]
     for broker in cluster.brokers:
         if broker is not survivor:
@@ -142,6 +143,7 @@ def _(context):
         )
     with proxy(address, map(Api, registries)), opened(context, f"{address}/fulmar", expected="404") as tab:
         tab.log_in("operator", SECRET)
+        tab.click("Messages", "link")
         tab.click("Send a message")
         tab.fill("Topic", "orders")
         tab.fill("Body", "through the proxy")
