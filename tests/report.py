@@ -42,7 +42,7 @@ def logs_of_run(part, options):
     logs = LOGS / part / f"run-{datetime.datetime.now().astimezone():%Y%m%d-%H%M%S}"
     if not options.list:
         for old in sorted(logs.parent.glob("run-*"))[:-KEPT_RUNS]:
-            shutil.rmtree(old)
+            shutil.rmtree(old, ignore_errors=True)  # a run that starts beside this one removes them too
         logs.mkdir(parents=True, exist_ok=True)
         print(f"seed {options.seed}; servers from {options.bin}; logs in {logs}", flush=True)
     return logs
