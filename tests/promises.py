@@ -38,6 +38,7 @@ PROMISES = {
         **{f"the client {client}": f"standalone {client} " for client in [*OFFICIAL, *CLASSIC, "spring", "cpp"]},
         **{f"{client} in the mode {mode}": f"{mode} {client} " for client in OFFICIAL for mode in ("split", "gateway")},
         **{f"{client} in a cluster": rf"replicas\S* {client} " for client in CLASSIC},
+        "a year of ordinary life": "year ",
         "failover for official clients": r"replicas \S+ goes_on_without_the_leader",
         "failover for classic clients": r"replicas \S+ classic_clients_go_on_without_a_leader",
     },

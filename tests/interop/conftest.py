@@ -36,8 +36,8 @@ LANGUAGES = ["java", "go", "node", "python", "cpp"]
 CLASSIC_LANGUAGES = ["java-classic", "java-classic-4", "go-classic", "spring"]  # clients of RocketMQ's older protocol, in scenarios of their own
 LONG_LANGUAGES = ["rust"]
 OLDER_JAVA = "java-older"  # runs what the gate runs with Java, but not in the gate
-MODES = ["standalone", "split", "gateway", "replicas", "replicas-direct"]
 YEAR = "year"  # in the place of a mode; each year draws its own
+MODES = ["standalone", "split", "gateway", "replicas", "replicas-direct", YEAR]
 TOGETHER = "all"  # in the place of a language
 PARALLEL = 12  # most scenarios wait most of the time
 PARALLEL_WITH_REPLICAS = 7  # each has eight servers, and judges how long clients pause
@@ -45,7 +45,7 @@ PARALLEL_WITH_REPLICAS = 7  # each has eight servers, and judges how long client
 
 def pytest_addoption(parser):
     add = parser.getgroup("fulmar").addoption
-    add("--mode", choices=[*MODES, YEAR], action="append", help="only this one (may be repeated)")
+    add("--mode", choices=MODES, action="append", help="only this one (may be repeated)")
     add("--lang", default="", help=f"comma-separated; default: all, {' and '.join(LONG_LANGUAGES)} in the long form only")
     add("--scenario", action="append", help="only this one (may be repeated)")
     add("--as", dest="label", help="only the run that the output names so: a language, a pair such as java-go, or all")
