@@ -19,16 +19,17 @@ void ShardImpl::TellPlacesBy(TellPlaces tell) {
 void ShardImpl::Join(GroupMember member) {
   context_.Post([this, member = std::move(member)]() mutable {
     clients_.Touch(member.client, context_.NowMs());
-    if (phase_ == Phase::kServing) {
-      const bool may_save_nothing = (member.is_broadcast || member.topics.empty()) && member.group != kToolsGroup;
-      definitions_.WithGroup(member.group, [this, may_save_nothing](const absl::StatusOr<Group*>& group) {
-        if (group.ok() && may_save_nothing) NoteFirstMember((*group)->definition.name);
-      });
-    }
-    const std::string group = member.group;
+    const bool may_save_nothing = (member.is_broadcast || member.topics.empty()) && member.group != kToolsGroup;
+    const std::string group = member.group, client_id = member.client.client_id;
     if (ServesGroups()) filters_.Announced(member);
     members_.Join(std::move(member));
     member_queues_.AwaitMembers(group);
+    if (phase_ != Phase::kServing) return;
+    definitions_.WithGroup(group, [this, group, client_id, may_save_nothing](const absl::StatusOr<Group*>& found) {
+      if (!found.ok() || phase_ != Phase::kServing) return;
+      if (may_save_nothing) NoteFirstMember(group);
+      if (const GroupMember* const joined = members_.Find(group, client_id)) member_queues_.SetStartsOf(*joined);
+    });
   });
 }
 

@@ -115,18 +115,14 @@ absl::StatusOr<uint64_t> GroupFilters::Ask(Subscription& subscription, const Wai
   return is_guest ? AddGuest(subscription, wish) : Add(subscription, wish);
 }
 
-// A script that consumes by a filter is the group's member, unless somebody else may want other messages.
+// A script that consumes by the subscription's only filter is a member, so that it skips the other messages.
 bool GroupFilters::IsGuest(Subscription& subscription, const ReceiveCommand& command) const {
   if (command.client.guest == ClientRef::Guest::kNo || !SharesMessages(subscription)) return false;
-  if (command.client.guest == ClientRef::Guest::kLooks) return true;
-  if (subscription.takers.heard() > 0) {
-    return std::ranges::any_of(subscription.takers.all(), [&command](const Takers::Taker& taker) {
-      return taker.IsOfGroup() && !(taker.filter == command.filter);
-    });
-  }
-  const auto* const stored =
-      context_.state.subscriptions().FindLive(subscription.group->definition, subscription.topic_id);
-  return stored != nullptr && stored->origin == index::SubscriptionOrigin::kOperator;
+  const auto differs = [&command](const Takers::Taker& taker) {
+    return taker.IsOfGroup() && !(taker.filter == command.filter);
+  };
+  return command.client.guest == ClientRef::Guest::kLooks || subscription.takers.heard() == 0 ||
+         std::ranges::any_of(subscription.takers.all(), differs);
 }
 
 absl::StatusOr<uint64_t> GroupFilters::AddGuest(Subscription& subscription, const Wish& wish) {

@@ -88,22 +88,22 @@ TEST_P(IdleGroupTest, AGuestThatConsumesEndsNoFilter) {
   EXPECT_THAT(Get(By("service", "p")), ElementsAre("p1", "p2"));
 }
 
-TEST_P(IdleGroupTest, AScriptThatIsTheOnlyConsumerSkipsWhatItDoesNotTake) {
-  Put({"p1", "r1"});
-
-  EXPECT_THAT(Get(Guest("r", ClientRef::Guest::kConsumes)), ElementsAre("r1"));
-
-  EXPECT_EQ(Row().lag, 0);
-}
-
-TEST_F(LastingFiltersTest, AScriptDoesNotNarrowADeclaredSubscription) {
-  Start();
-  Change([](const auto&) {});
+TEST_P(IdleGroupTest, AGuestThatConsumesGivesTheGroupNoFirstFilter) {
   Put({"p1", "r1"});
 
   EXPECT_THAT(Get(Guest("r", ClientRef::Guest::kConsumes)), ElementsAre("r1"));
 
   EXPECT_THAT(Get(By("service", "*")), ElementsAre("p1"));
+}
+
+TEST_F(LastingFiltersTest, AScriptThatHasTheOnlyFilterSkipsWhatItDoesNotTake) {
+  Start();
+  SetFilters({"r"});
+  Put({"p1", "r1"});
+
+  EXPECT_THAT(Get(Guest("r", ClientRef::Guest::kConsumes)), ElementsAre("r1"));
+
+  EXPECT_EQ(Row().lag, 0);
 }
 
 TEST_F(LastingFiltersTest, AGuestHoldsUpNoClassicMember) {

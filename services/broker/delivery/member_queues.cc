@@ -123,7 +123,19 @@ bool MemberQueues::HasChosenStart(const SubscribedQueue& queue) const {
   return group.earliest_was_chosen || (stored != nullptr && stored->origin == index::SubscriptionOrigin::kOperator);
 }
 
-// A member that gets no share of the queues asks for none, so "newest" counts from the first heartbeat with the topic.
+void MemberQueues::SetStartsOf(const GroupMember& member) {
+  Group* const group = context_.state.FindGroup(member.group);
+  if (member.begins != GroupMember::Begins::kAtNewest || member.is_broadcast || member.group == kToolsGroup) return;
+  if (group == nullptr || group->deleting) return;
+  for (const GroupMember::Topic& named : member.topics) {
+    const Topic* const topic = context_.state.FindTopic(named.name);
+    if (topic == nullptr || topic->left || consumers_.Find(member.group, topic->definition.topic_id) != nullptr)
+      continue;
+    if (ClientMayChooseStart(context_, *group, *topic)) Enter(*group, {named.name, 0}, member.client).IgnoreError();
+  }
+}
+
+// The heartbeat may have come before the shard served.
 void MemberQueues::ChooseAsAnnounced(Subscription& place, const ClientRef& client) {
   const GroupMember* const member = members_.Find(place.group_name(), client.client_id);
   if (member == nullptr) return;

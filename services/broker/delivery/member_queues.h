@@ -83,6 +83,9 @@ class MemberQueues {
   // Ordered listeners lock their queues. The locks of a broadcast group are not kept, so all its clients count.
   bool MayNeedOrder(const SubscribedQueue& queue) const;
 
+  // A member that wants only new messages may get no share of a topic's queues. So its heartbeat already sets the
+  // start.
+  void SetStartsOf(const GroupMember& member);
   // A new leader that knows members of the group gives them time to pull again before receivers get their queues.
   void AwaitMembers(const std::string& group);
   // The progress was moved, and not by a member: the members have to follow.

@@ -74,7 +74,9 @@ TEST_P(ChosenStartTest, AQueueThatIsTakenLaterStartsWhereTheFirstMemberBegan) {
 
 TEST_P(ChosenStartTest, AMemberThatGetsNoQueueSetsTheStartToo) {
   Join("idle", Begins::kAtNewest);
+  EXPECT_EQ(Stored() != nullptr, StoresSubscriptions());
   PutIntoEach();
+  Crash();
 
   Join("second", Begins::kAtNewest);
 
