@@ -17,7 +17,7 @@ using MemberKind = Takers::Member::Kind;
 
 constexpr int64_t kSweepMs = 1000;
 constexpr int64_t kDoubtLastsMs = 3 * kSweepMs;  // after the last sweep that has found a silent client
-constexpr int64_t kReaderPausesMs = 15'000;      // between the end of a call and the next one
+constexpr int64_t kReaderPausesMs = 15'000;      // between the end of a pull and the next one
 constexpr size_t kMaxPromised = 16384;
 
 Takers::Member AsClassic(const ClientRef& client) {
@@ -273,7 +273,7 @@ absl::StatusOr<uint64_t> GroupFilters::Add(Subscription& subscription, const Wis
   const bool is_new = taker == nullptr;
   if (is_new) {
     if (takers.heard() >= Takers::kMaxTakers) {
-      takers.NoteReader(context_.NowMs() + kReaderPausesMs);  // so the filters without members end, if it keeps asking
+      takers.refused_.insert(wish.member);  // so the filters without members end, if it stays
       EndUnused(subscription);
     }
     if (takers.heard() >= Takers::kMaxTakers) return RefuseFilter(subscription, wish.client_id);

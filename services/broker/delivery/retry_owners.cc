@@ -12,15 +12,16 @@
 #include "services/broker/delivery/retry_finder.h"
 
 namespace fulmar::broker {
-namespace {
-
-constexpr absl::Duration kCountPatience = absl::Seconds(1);
 
 // These figures change whenever a retry comes, goes out, fails or ends.
 struct RetryTotals {
   int64_t not_due = 0, end = 0, lag = 0, flights = 0, out = 0;
   friend bool operator==(const RetryTotals&, const RetryTotals&) = default;
 };
+
+namespace {
+
+constexpr absl::Duration kCountPatience = absl::Seconds(1);
 
 RetryTotals TotalsOfRetries(ShardContext& context, const Subscription& retries) {
   RetryTotals totals{.not_due = RetriesNotDue(context, *retries.topic)};

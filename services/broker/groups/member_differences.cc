@@ -102,6 +102,7 @@ std::vector<std::string> DifferencesOf(const Group& group, Consumers& consumers,
 std::vector<std::pair<std::string, std::string>> ReadersOf(const Group& group, Consumers& consumers,
                                                            const GroupMembers& members, const ClientTable& clients) {
   using Kind = Takers::Member::Kind;
+  if (group.definition.mode == index::ConsumeMode::kBroadcast) return {};
   std::set<std::pair<std::string, std::string>> readers;
   members.ForEachOf(group.definition.name, [&](const GroupMember& member) {
     for (const GroupMember::Topic& topic : member.topics) readers.emplace(topic.name, member.client.client_id);

@@ -41,7 +41,7 @@ Takers::Taker* Takers::FindOrAddGuest(const Filter& filter, uint64_t max_bytes) 
 }
 
 bool Takers::HasMember(int64_t now_ms) const {
-  return std::ranges::any_of(takers_, [](const Taker& taker) { return !taker.members.empty(); }) ||
+  return std::ranges::any_of(takers_, [](const Taker& taker) { return !taker.members.empty(); }) || !refused_.empty() ||
          now_ms < read_until_ms_;
 }
 
@@ -67,6 +67,7 @@ bool Takers::MaySkip() const {
 
 void Takers::Join(Taker& taker, const Member& member) {
   if (!taker.members.insert(member).second) return;
+  refused_.erase(member);
   taker.is_revoked = false;
   if (!std::exchange(taker.here, true)) changed_here_ = true;
   for (Taker& other : takers_) {
@@ -75,12 +76,14 @@ void Takers::Join(Taker& taker, const Member& member) {
 }
 
 void Takers::Leave(const Member& member, int64_t until_ms) {
+  refused_.erase(member);
   for (Taker& taker : takers_) {
     if (taker.members.erase(member) > 0) taker.CountUntil(until_ms);
   }
 }
 
 void Takers::LeaveIf(absl::FunctionRef<bool(const Member&)> has_left, int64_t until_ms) {
+  absl::erase_if(refused_, has_left);
   for (Taker& taker : takers_) {
     if (absl::erase_if(taker.members, has_left) > 0) taker.CountUntil(until_ms);
   }

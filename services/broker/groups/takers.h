@@ -148,6 +148,7 @@ class Takers {
   bool changed_here_ = false;              // WishesHere() has changed since GroupFilters has reported it
   std::optional<absl::Time> filters_set_;  // as the stored subscription last said
   int64_t read_until_ms_ = INT64_MIN;
+  absl::btree_set<Member> refused_;  // members whose filter was one too many
   std::vector<Filter> declared_;
   std::vector<Taker> takers_;  // in the order of their coming
   uint32_t last_id_ = 0;

@@ -78,6 +78,7 @@ class StreamModel {
     std::string body;
     bool done = false;                     // the server has confirmed it
     const TestConsumer* holder = nullptr;  // the stream that got it, until its client lets go of it
+    bool is_overtaken = false;             // a listener has had an earlier message of its message group since
   };
   struct Work {
     spb::Batch batch;
@@ -91,6 +92,7 @@ class StreamModel {
   struct Awaited {
     std::map<uint32_t, Place> done;  // by index in the batch
     bool must_hold = true;
+    std::vector<Place> places;
   };
 
   uint64_t Below(uint64_t bound) { return common::RandomBelow(world_.random, bound); }
@@ -147,11 +149,24 @@ class StreamModel {
 
   void OnDelivered(const Place& place, const std::string& body, const TestConsumer* to) {
     Known& known = At(place, body);
+    if (std::exchange(known.is_overtaken, false)) known.done = false;
     EXPECT_FALSE(known.done) << body << " came again after its acknowledgement";
     EXPECT_TRUE(known.holder == nullptr || known.holder->end.has_value()) << body << " was taken from a living stream";
     const std::string& before = before_.at(body);
     EXPECT_TRUE(!ordered_ || before.empty() || processed_.contains(before)) << body << " has overtaken " << before;
     known.holder = to;
+    Overtake(place, body, /*also_done=*/false);
+  }
+
+  // A listener has `body`, so the later messages of its message group have to come after it once more.
+  void Overtake(const Place& place, const std::string& body, bool also_done) {
+    if (!ordered_) return;
+    for (auto it = known_.upper_bound(place); it != known_.end() && it->first.first == place.first; ++it) {
+      Known& later = it->second;
+      if (later.body.front() != body.front() || (later.holder == nullptr && !also_done)) continue;
+      later.is_overtaken = true;
+      ever_overtaken_.insert(it->first);
+    }
   }
 
   void OnBatch(Member& member, const spb::Batch& batch) {
@@ -175,7 +190,9 @@ class StreamModel {
     if (action == "KEEP") return;
     for (const int end = work.next + count; work.next < end; ++work.next) {
       const v2pb::Message& one = work.batch.messages(work.next);
+      awaited.places.push_back(PlaceOf(one));
       if (awaited.must_hold) known_[PlaceOf(one)].holder = nullptr;
+      if (!awaited.must_hold) Overtake(PlaceOf(one), one.body(), /*also_done=*/true);
       if (action != "DONE") continue;
       processed_.insert(one.body());
       awaited.done[work.next] = PlaceOf(one);
@@ -186,7 +203,9 @@ class StreamModel {
   void OnSettled(const spb::Settled& settled) {
     Awaited& awaited = awaited_.at(settled.sequence());
     if (settled.status().code() != v2pb::OK) {
-      EXPECT_FALSE(awaited.must_hold) << "a stream could not settle what it holds";
+      const auto was_overtaken = [this](const Place& place) { return ever_overtaken_.contains(place); };
+      EXPECT_TRUE(!awaited.must_hold || std::ranges::any_of(awaited.places, was_overtaken))
+          << "a stream could not settle what it holds: " << settled.ShortDebugString();
       ASSERT_GT(settled.refused_size(), 0) << settled.ShortDebugString();
     }
     for (const spb::Range& range : settled.refused()) {
@@ -217,6 +236,7 @@ class StreamModel {
   std::array<Member, 2> members_;
   std::map<uint64_t, Awaited> awaited_;  // settlements, by sequence
   std::map<Place, Known> known_;
+  std::set<Place> ever_overtaken_;
   std::set<std::string> processed_;
 };
 

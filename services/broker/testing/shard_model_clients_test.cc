@@ -85,6 +85,7 @@ class ClientsRun {
     bool in_doubt = false;         // the server cannot know that its client has it
     int64_t not_before = 0;
     int kills = 0;
+    int restarts = 0;  // of the server, since it came
   };
 
   int64_t Below(int64_t bound) { return static_cast<int64_t>(random_.Next() % static_cast<uint64_t>(bound)); }
@@ -219,6 +220,7 @@ class ClientsRun {
     message.handle = delivered.receipt_handle;
     message.came = NowMs();
     message.proven = 0;
+    message.restarts = 0;
     message.in_doubt = consumer.habit == Habit::kBlind && !consumer.has_stream;
     // The server's clock cannot tell what went out just before the stream ended from what went out after it.
     if (message.in_doubt) ForEachHeldBy(consumer, [&](Message& other) { other.in_doubt |= other.came == NowMs(); });
@@ -327,6 +329,10 @@ class ClientsRun {
     Note(is_killed ? "the server is killed" : "the server stops");
     for (Message& message : messages_) {
       if (message.proven == 0 || message.proven - message.came > kProvenInMs) message.in_doubt = true;
+    }
+    // Nobody knows what a leader in between has delivered, so a message that follows an open one may come again.
+    for (size_t i = 0; i < messages_.size(); ++i) {
+      if (++messages_[i].restarts > 1 && messages_[i].topic == 0 && !IsFirst(i)) messages_[i].in_doubt = true;
     }
     if (is_killed)
       world_.Kill();

@@ -123,8 +123,10 @@ TEST_F(ShardTakersTest, WhatOnlyAGoneMemberWantedIsOverAfterAWhile) {
   ASSERT_TRUE(world.Send("t", {"x"}, "created").ok());
   EXPECT_THAT(Take(By("new", "paid")), IsEmpty());
   EXPECT_EQ(Lag(), 1);
-  world.scheduler.RunFor(world.options.filter_memory + absl::Seconds(1));
-  EXPECT_THAT(Take(By("new", "paid")), IsEmpty());
+  for (absl::Duration left = world.options.filter_memory; left >= absl::ZeroDuration(); left -= absl::Seconds(10)) {
+    world.scheduler.RunFor(absl::Seconds(10));
+    EXPECT_THAT(Take(By("new", "paid")), IsEmpty());
+  }
   EXPECT_EQ(Lag(), 0);
   EXPECT_EQ(world.counts.filtered, 1u);
 }
