@@ -272,7 +272,7 @@ void AddMessageCommands(CLI::App& app, Invocation& invocation) {
   });
 
   auto receive_arguments = std::make_shared<ReceiveArguments>();
-  CLI::App* receive = app.add_subcommand("receive", "Receive messages of a consumer group. What --tag or --sql leaves out stays for the group's own consumers");
+  CLI::App* receive = app.add_subcommand("receive", "Receive messages of a consumer group. Except with --exec, what --tag or --sql leaves out stays for the group's own consumers");
   receive->add_option("TOPIC", receive_arguments->topic, "The topic's name")->required();
   receive->add_option("--group", receive_arguments->group, "The consumer group")->required();
   CLI::Option* max = receive->add_option("--max", receive_arguments->max, "At most this many messages")->check(CLI::Range(1, 1000000))->capture_default_str();
