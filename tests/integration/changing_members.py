@@ -2,13 +2,14 @@
 
 import contextlib
 import json
+import shutil
 import signal
 import subprocess
 import threading
 
 from classic_client import Client
 from classic_port import SUCCESS
-from harness import SMALL_SEGMENTS, Server, case, check, free_address, port_of, same, until
+from harness import SMALL_SEGMENTS, Server, Skip, case, check, free_address, port_of, same, until
 
 ROLES = ("offset", "registry", "broker")
 LOGS = {"offset": "offset", "broker": "shard-0"}
@@ -172,6 +173,30 @@ def with_users(context, secret="a"):
     return f"--security.acl={context.write(f'users-{secret}.yaml', USERS.replace('SECRET', secret + '-secret'))}"
 
 
+def with_tls(context):
+    if shutil.which("openssl") is None:
+        raise Skip("openssl is not installed")
+    names = ",".join(f"IP:127.0.0.{number}" for number in range(1, 10))
+    certificate, key = context.dir / "tls.crt", context.dir / "tls.key"
+    make = [
+        "openssl",
+        "req",
+        "-x509",
+        "-newkey",
+        "ec",
+        "-pkeyopt",
+        "ec_paramgen_curve:P-256",
+        "-nodes",
+        "-days",
+        "2",
+        "-subj",
+        "/CN=fulmar",
+    ]
+    files = ["-addext", f"subjectAltName={names}", "-out", certificate, "-keyout", key]
+    subprocess.run([*make, *files], check=True, capture_output=True)
+    return [f"--server.tls.{name}" for name in (f"certificate={certificate}", f"authority={certificate}", f"key={key}")]
+
+
 def check_all_are_replaced(context, *flags):
     cluster = Machines(context, with_users(context), *flags)
     with Traffic(cluster.registry) as traffic:
@@ -203,6 +228,11 @@ def check_all_are_replaced(context, *flags):
 @case("node replace: all three machines give way to ones with new addresses under traffic, and nothing restarts")
 def _(context):
     check_all_are_replaced(context)
+
+
+@case("node replace: so they do with TLS between the servers")
+def _(context):
+    check_all_are_replaced(context, *with_tls(context))
 
 
 @case("node replace changes nothing until every replica has a successor, and goes on after an interruption", gate=True)
