@@ -64,7 +64,7 @@ def _(context):
         tab.screenshot("set-filters")
         tab.click("Set the filters")
         tab.confirm("Done")
-        tab.sees("paid || refund", within=tab.row("orders"))
+        expect(tab.row("paid || refund")).to_have_count(1)
 
         tab.go("topics?name=orders")
         tab.click("Add a subscription")
