@@ -17,7 +17,7 @@ namespace fulmar::broker {
 //
 // A message is renewed over a restart of the server, too, if its client surely has it: the client has asked for more since. Progress says so
 // (DeliveredBatches::Received). Any other may have been lost with the answer that held it; it comes again after the restart. To learn it in time, each delivery
-// that is still out after half a second is looked at, then less and less often.
+// that is still out after half a second is looked at, then less and less often. The outcome of such a delivery costs a write of its own (Acknowledgements), so only long works get this protection.
 class AutoRenew {
  public:
   explicit AutoRenew(const ShardOptions& options)
@@ -28,6 +28,9 @@ class AutoRenew {
   int64_t FirstLook(uint64_t batch, int64_t now_ms) const {
     return now_ms + (batch == 0 || DeliveredBatches::IsOfStream(batch) ? period_ms_ : std::min(kFirstLookMs, period_ms_));
   }
+
+  // Messages also wait in the buffer of a consumer that works fast. These are done long before a new leader would take them back.
+  static bool IsLongWork(const Flight& flight, bool others_were_settled, int64_t now_ms) { return !others_were_settled || now_ms - flight.since_ms >= kLongWorkMs; }
 
   // The time to look at `flight` has come. The next one, or nothing: it goes back.
   std::optional<int64_t> Renew(const Flight& flight, bool client_alive, int64_t now_ms) const {
@@ -41,7 +44,7 @@ class AutoRenew {
   }
 
  private:
-  static constexpr int64_t kFirstLookMs = 500;
+  static constexpr int64_t kFirstLookMs = 500, kLongWorkMs = 8000;
   const int64_t period_ms_, limit_ms_;
 };
 

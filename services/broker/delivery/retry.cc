@@ -169,8 +169,8 @@ void RetryTimes::Look(const Subscription& subscription, Flight& flight) const {
     // An earlier leader delivered it.
     if (flight.client == 0) flight.client = clients_.NumberOfHalf(DeliveredBatches::ClientOf(flight.batch));
   } else if (flight.batch != 0 && !flight.in_doubt) {
-    if (HasReceived(subscription, flight)) flight.batch = DeliveredBatches::Received(flight.batch);
-    else if (clients_.BlindButPauses(flight.client)) flight.in_doubt = true;
+    if (!HasReceived(subscription, flight)) flight.in_doubt = clients_.BlindButPauses(flight.client);
+    else if (AutoRenew::IsLongWork(flight, subscription.activity.HasSettledAfter(flight.since_ms), context_.NowMs())) flight.batch = DeliveredBatches::Received(flight.batch);
   }
 }
 

@@ -78,6 +78,7 @@ void ProgressFlusher::Forget(std::vector<EndedPlace> deleted) {
 }
 
 void ProgressFlusher::WhenKept(DoneStatus done) {
+  if (waiting_.empty() && timer_ != 0) context_.env.shard.Cancel(std::exchange(timer_, 0));
   waiting_.push_back(std::move(done));
   Arm();
 }
@@ -116,7 +117,7 @@ void ProgressFlusher::Clear(const absl::Status& why) {
 void ProgressFlusher::Arm() {
   if (timer_ != 0) return;
   // Half the time for waiting, half for the write: so the oldest change is durable within the interval, and nobody has to wait for it.
-  timer_ = context_.After(context_.options.progress_flush_interval / 2, [this] { OnTimer(); });
+  timer_ = context_.After(waiting_.empty() ? context_.options.progress_flush_interval / 2 : absl::ZeroDuration(), [this] { OnTimer(); });
 }
 
 void ProgressFlusher::ArmForBackground() {

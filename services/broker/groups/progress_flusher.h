@@ -44,7 +44,7 @@ class ProgressFlusher {
   void UseService();
   // The group is gone: the service forgets these.
   void Forget(std::vector<EndedPlace> deleted);
-  // `done` when everything given to MarkChanged() until now is durable, at the service or in the log. For acknowledgements with interval 0.
+  // `done` when everything given to MarkChanged() until now is durable, at the service or in the log. The write begins at once.
   void WhenKept(DoneStatus done);
   // The same with what is written in the background.
   void WhenAllKept(DoneStatus done);

@@ -54,14 +54,22 @@ absl::Duration TimeToLive(const index::TopicDefinition& topic, std::string_view 
   return has_own ? std::min(of_topic, absl::Milliseconds(own_ms)) : of_topic;
 }
 
-// An earlier leader has delivered `later`, so no push consumer still works on a message before it in its `line`. That one has lost its
-// acknowledgement in a crash, and would be renewed for hours. Returns whether the progress has changed.
-bool StopRenewingBefore(int64_t later, uint64_t line, GroupQueue& progress) {
-  const Flight* earlier = nullptr;
-  progress.ForEachFlight([&](int64_t offset, const Flight& flight) {
-    if (offset < later && flight.group == line && flight.serial == 0 && flight.auto_renew) earlier = &flight;
-  });
-  return earlier != nullptr && progress.Doubt([earlier](const Flight& flight) { return &flight == earlier; });
+// The next leader would renew this delivery for hours if a crash undid its outcome, because its client would never say it again. So the
+// outcome is answered only when it is durable; until then, the client repeats it.
+bool OutlastsCrashes(const GroupQueue& progress, int64_t offset) {
+  const Flight* const flight = progress.Find(offset);
+  return flight != nullptr && DeliveredBatches::IsReceived(flight->batch);
+}
+
+// `Answer` is a Status or a StatusOr.
+template <typename Answer>
+absl::AnyInvocable<void(Answer) &&> OnceKept(ProgressFlusher& progress, absl::AnyInvocable<void(Answer) &&> done) {
+  return [&progress, done = std::move(done)](Answer answer) mutable {
+    if (!answer.ok()) return std::move(done)(std::move(answer));
+    progress.WhenKept([answer = std::move(answer), done = std::move(done)](const absl::Status& kept) mutable {
+      std::move(done)(kept.ok() ? std::move(answer) : Answer(kept));
+    });
+  };
 }
 
 }  // namespace
@@ -170,10 +178,6 @@ bool Acknowledgements::RepeatIfLate(const Target& target) {
 absl::Status Acknowledgements::AckOne(const Target& target, int64_t now_ms) {
   GroupQueue& progress = target.queue->progress;
   const bool is_of_last_leader = !context_.IsOwn(target.handle) && progress.ordered() != nullptr && IsOfLastLeader(target.handle);
-  if (is_of_last_leader && target.state != GroupQueue::Handle::kDone && !progress.IsNext(target.handle.offset) && !target.queue->reset_mark.Voids(target.handle)) {
-    const absl::StatusOr<const index::QueueEntry*> entry = consumers_.Entry(*target.queue, target.handle.offset);
-    if (entry.ok() && (*entry)->group != 0 && StopRenewingBefore(target.handle.offset, (*entry)->group, progress)) changes_.Changed(*target.queue);
-  }
   if (target.state != GroupQueue::Handle::kCurrent) return RefuseState(target.state);
   // On its way to the dead letters, where it may already be: who says OK now would say it of a dead letter.
   if (dead_letters_.Moving(*target.queue, target.handle.offset)) return Refuse("the message is being moved to the dead letters");
@@ -200,6 +204,7 @@ Acknowledgements::Acked Acknowledgements::AckAll(const AckCommand& command, int6
   for (size_t i = 0; i < statuses.size(); ++i) {
     const absl::StatusOr<Target> target = Resolve(command.entries.at(i).receipt_handle, command.group, command.topic, scratch, &last);
     if (target.ok() && RepeatIfLate(*target)) acked.repeats = true;
+    if (target.ok() && OutlastsCrashes(target->queue->progress, target->handle.offset)) acked.must_be_kept = true;
     statuses[i] = target.ok() ? AckOne(*target, now_ms) : target.status();
     if (!statuses[i].ok()) continue;
     changed.Add(*target->queue);
@@ -219,7 +224,7 @@ void Acknowledgements::Ack(const AckCommand& command, Done<std::vector<absl::Sta
     context_.observer().OnAcknowledged(acked.subscription->topic_name(), acked.subscription->group_name(), acknowledged);
   }
   // A client that has got no refusal yet tells the next leader of its late listener, too.
-  if (!acked.repeats && (acknowledged == 0 || !AnswersWhenKept())) return std::move(done)(std::move(acked.statuses));
+  if (!acked.repeats && (acknowledged == 0 || !(acked.must_be_kept || AnswersWhenKept()))) return std::move(done)(std::move(acked.statuses));
   progress_.WhenKept([acked = std::move(acked), done = std::move(done)](const absl::Status& kept) mutable {
     for (absl::Status& status : acked.statuses) {
       if (!kept.ok() && (status.ok() || acked.repeats)) status = kept;
@@ -243,6 +248,7 @@ void Acknowledgements::ChangeInvisible(const ChangeInvisibleCommand& command, Do
   ReceiptHandle handle = target->handle;
   // On its way to the dead letters: given back now, it would be there and here.
   if (dead_letters_.Moving(queue, handle.offset)) return std::move(done)(RefuseState(GroupQueue::Handle::kStale));
+  if (OutlastsCrashes(queue.progress, handle.offset)) done = OnceKept(progress_, std::move(done));
   if (command.is_unseen) {
     ReturnUnseen(*target);
     changes_.Changed(queue);
@@ -274,6 +280,7 @@ void Acknowledgements::ForwardToDeadLetter(const DeadLetterCommand& command, Don
   if (target->state == GroupQueue::Handle::kStale && !dead_letters_.Moving(*target->queue, target->handle.offset)) {
     return std::move(done)(RefuseState(target->state));
   }
+  if (OutlastsCrashes(target->queue->progress, target->handle.offset)) done = OnceKept(progress_, std::move(done));
   dead_letters_.Move(*target->queue, target->handle.offset, std::move(done));
 }
 

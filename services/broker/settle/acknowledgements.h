@@ -57,6 +57,7 @@ class Acknowledgements {
     std::vector<absl::Status> statuses;
     Subscription* subscription = nullptr;  // null if none was accepted
     bool repeats = false;                  // RepeatIfLate() has said so
+    bool must_be_kept = false;             // the next leader would renew one of the deliveries
   };
   Acked AckAll(const AckCommand& command, int64_t now_ms);
   absl::Status AckOne(const Target& target, int64_t now_ms);

@@ -99,18 +99,50 @@ TEST_F(LastMessageTest, AnOldAcknowledgementDoesNotCountOnceAnEarlierMessageHasC
   EXPECT_THAT(Rest(), ElementsAre("a-2", "a-3"));
 }
 
-TEST_F(LastMessageTest, ALongWorkWhoseAcknowledgementACrashHasUndoneIsNotRenewedOnceItsSuccessorIsAcknowledged) {
-  const std::string first = Get("a-1");
-  ASSERT_THAT(Push(), IsEmpty());  // which proves that the answer has arrived
+// The next leader would otherwise renew the message for hours, for a consumer that has long forgotten it.
+TEST_F(LastMessageTest, NoCrashUndoesTheOutcomeOfALongWork) {
+  const auto work_long = [&](const std::string& body) {
+    std::string handle = Get(body);
+    EXPECT_THAT(Push(), IsEmpty());  // which proves that the answer has arrived
+    world.scheduler.RunFor(absl::Seconds(5));
+    return handle;
+  };
+  const auto crash_and_wait = [&] {
+    Crash();
+    world.scheduler.RunFor(absl::Seconds(30));
+  };
+  const ClientRef client{.client_id = "consumer"};
+
+  ASSERT_TRUE(Ack(work_long("a-1")));
+  crash_and_wait();
+
+  const ChangeInvisibleCommand fail{
+      .client = client, .topic = "orders", .group = "g", .receipt_handle = work_long("a-2")};
+  ASSERT_TRUE(world.Ask<std::string>([&](auto done) { world.shard->ChangeInvisible(fail, done); }).ok());
+  crash_and_wait();
+
+  const DeadLetterCommand give_up{
+      .client = client, .topic = "orders", .group = "g", .receipt_handle = work_long("a-2")};
+  ASSERT_TRUE(world.Do([&](auto done) { world.shard->ForwardToDeadLetter(give_up, done); }).ok());
+  crash_and_wait();
+
+  EXPECT_THAT(Rest(), ElementsAre("a-3"));
+}
+
+TEST_F(LastMessageTest, AMessageThatOnlyWaitsInTheBufferOfAFastConsumerIsAcknowledgedWithoutAWrite) {
+  const std::string fast = Get("a-1");
+  ASSERT_TRUE(SendOrders(world, {"b-1"}).ok());
+  const std::string buffered = Get("b-1");
+  ASSERT_THAT(Push(), IsEmpty());
+  world.scheduler.RunFor(absl::Milliseconds(10));
+  ASSERT_TRUE(Ack(fast));
   world.scheduler.RunFor(absl::Seconds(5));
-  ASSERT_TRUE(Ack(first));
-  const std::string second = Get("a-2");
+
+  ASSERT_TRUE(Ack(buffered));
   Crash();
 
-  ASSERT_TRUE(Ack(second));
-
   world.scheduler.RunFor(absl::Seconds(30));
-  EXPECT_THAT(Rest(), ElementsAre("a-1", "a-2", "a-3"));
+  EXPECT_THAT(Rest(), testing::UnorderedElementsAre("a-2", "a-3", "b-1"));
 }
 
 TEST_F(LastMessageTest, AcknowledgementsThatAreRepeatedAfterACrashMakeNothingComeAgain) {
@@ -211,8 +243,6 @@ class ListenersRun {
  public:
   explicit ListenersRun(uint64_t seed) : random_(seed), world_(seed) {
     DefineOrders(world_, 1 + static_cast<int32_t>(Below(2)));
-    // A long work whose acknowledgement a crash has undone waits for this limit (docs/limits.md).
-    world_.options.auto_renew_limit = absl::Minutes(3);
     for (uint64_t i = 1 + Below(3); i > 0; --i)
       members_.push_back({.name = absl::StrCat("member-", i), .kind = static_cast<Kind>(Below(3))});
     Start();
