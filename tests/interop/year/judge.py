@@ -106,13 +106,18 @@ class Stall:
 
     def __init__(self, now):
         self.began = self.explained = now
+        self.left = None
 
-    def verdict(self, now, causes):
-        """Why the wait has been too long, if it has. `causes` are the codes that `group why` gives now."""
-        if set(causes) - NO_CAUSES:
+    def verdict(self, now, causes, left=None):
+        """Why the wait has been too long, if it has. `causes` are the codes that `group why` gives now.
+
+        `left` is what the team still waits for. A group for which that has changed does not stand still.
+        """
+        if set(causes) - NO_CAUSES or self.left not in (None, left):
             self.explained = now
+        self.left = left
         if now - self.explained > STALL_SECONDS:
-            return f"`group why` has named no cause for {STALL_SECONDS} s, and says {causes}"
+            return f"nothing has moved for {STALL_SECONDS} s, and `group why` has named no cause, but says {causes}"
         if now - self.began > LONGEST_SECONDS:
             return f"nothing has helped in {LONGEST_SECONDS} s, and `group why` says {causes}"
         return None

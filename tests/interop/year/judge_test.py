@@ -87,6 +87,12 @@ class StallTest(unittest.TestCase):
         self.assertIsNone(stall.verdict(100 + STALL_SECONDS, []))
         self.assertIn("no cause", stall.verdict(101 + STALL_SECONDS, []))
 
+    def test_the_time_counts_from_the_last_movement(self):
+        stall = Stall(0)
+        self.assertIsNone(stall.verdict(10, [], ["41 wait"]))
+        self.assertIsNone(stall.verdict(50, [], ["8 wait"]))
+        self.assertIn("no cause", stall.verdict(51 + STALL_SECONDS, [], ["8 wait"]))
+
     def test_no_cause_excuses_a_wait_for_ever(self):
         self.assertIn("nothing has helped", Stall(0).verdict(LONGEST_SECONDS + 1, ["waits_for_member"]))
 

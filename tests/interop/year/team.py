@@ -155,7 +155,7 @@ class Team:
                 causes += ["a server was away"] * bool(why["missing"] or self.site.back_since > asked)
                 asked = time.monotonic()
                 self.note(f"waits, because {left[0]}; causes: {causes}")
-                verdict = stall.verdict(asked, causes)
+                verdict = stall.verdict(asked, causes, left)
 
     def pass_time(self, seconds):
         if self.site.has_failed.wait(seconds):
