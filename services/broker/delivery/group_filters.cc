@@ -6,6 +6,7 @@
 
 #include "absl/container/btree_map.h"
 #include "absl/strings/str_cat.h"
+#include "services/broker/groups/member_differences.h"
 #include "services/common/base/errors.h"
 #include "services/common/base/status_fields.h"
 #include "services/common/monitoring/log.h"
@@ -133,7 +134,7 @@ absl::StatusOr<uint64_t> GroupFilters::AddGuest(Subscription& subscription, cons
   taker->CountUntil(wish.until_ms);
   const uint64_t id = taker->id;
   const bool is_new = takers.version() != before;
-  if (!wish.filter.takes_all() && !takers.HasMember(context_.NowMs()))
+  if (takers.MustSkipNothing(*taker, context_.NowMs()))
     takers.ExpectOthers(Takers::From::kEarlierLeader, /*until_ms=*/0);
   swept_.insert(subscription.id);
   if (is_new && !takers.alike()) LookAgain(subscription, {});
@@ -392,8 +393,7 @@ bool GroupFilters::HasSilentClient(Subscription& subscription, const Takers::Tak
   absl::btree_set<uint64_t> heard;  // ClientTable's numbers
   for (const Takers::Taker& each : subscription.takers.all()) {
     for (const Takers::Member& member : each.members) {
-      if (member.is_promised) continue;
-      heard.insert(member.kind == MemberKind::kReceiver ? member.client : clients_.NumberOf(member.client));
+      if (!member.is_promised) heard.insert(NumberOf(member, clients_));
     }
   }
   const std::vector<uint64_t> members = clients_.NumbersOf(subscription.group_name());

@@ -61,6 +61,10 @@ std::string TopicsText(const GroupMember& member) {
 
 }  // namespace
 
+uint64_t NumberOf(const Takers::Member& member, const ClientTable& clients) {
+  return member.kind == Takers::Member::Kind::kReceiver ? member.client : clients.NumberOf(member.client);
+}
+
 std::vector<std::string> DifferencesOf(const Group& group, Consumers& consumers, const GroupMembers& members,
                                        const ClientTable& clients,
                                        const absl::btree_map<uint64_t, std::string>& client_ids) {
@@ -75,7 +79,7 @@ std::vector<std::string> DifferencesOf(const Group& group, Consumers& consumers,
   const auto id_of = [&](const Takers::Member& member) -> std::string {
     using Kind = Takers::Member::Kind;
     if (member.kind == Kind::kClassic && classic_ids.contains(member.client)) return classic_ids[member.client];
-    const auto id = client_ids.find(member.kind == Kind::kReceiver ? member.client : clients.NumberOf(member.client));
+    const auto id = client_ids.find(NumberOf(member, clients));
     return id == client_ids.end() ? "a client without a known id" : id->second;
   };
 
@@ -101,7 +105,6 @@ std::vector<std::string> DifferencesOf(const Group& group, Consumers& consumers,
 
 std::vector<std::pair<std::string, std::string>> ReadersOf(const Group& group, Consumers& consumers,
                                                            const GroupMembers& members, const ClientTable& clients) {
-  using Kind = Takers::Member::Kind;
   if (group.definition.mode == index::ConsumeMode::kBroadcast) return {};
   std::set<std::pair<std::string, std::string>> readers;
   members.ForEachOf(group.definition.name, [&](const GroupMember& member) {
@@ -110,8 +113,7 @@ std::vector<std::pair<std::string, std::string>> ReadersOf(const Group& group, C
   consumers.ForEachOfGroup(group.definition.name, [&](Subscription& subscription) {
     for (const Takers::Taker& taker : subscription.takers.all()) {
       for (const Takers::Member& member : taker.members) {
-        const std::string id =
-            clients.IdOf(member.kind == Kind::kReceiver ? member.client : clients.NumberOf(member.client));
+        const std::string id = clients.IdOf(NumberOf(member, clients));
         if (!id.empty()) readers.emplace(subscription.topic_name(), id);
       }
     }

@@ -12,6 +12,9 @@
 
 namespace fulmar::broker {
 
+// The number that the member's client has in `clients`.
+uint64_t NumberOf(const Takers::Member& member, const ClientTable& clients);
+
 // How the connected members of a group differ in their filters, topics or mode: a sentence for each difference, which
 // names a few of them. `client_ids` has the gRPC clients by their number in `clients`.
 std::vector<std::string> DifferencesOf(const Group& group, Consumers& consumers, const GroupMembers& members,

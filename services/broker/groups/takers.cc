@@ -45,6 +45,10 @@ bool Takers::HasMember(int64_t now_ms) const {
          now_ms < read_until_ms_;
 }
 
+bool Takers::MustSkipNothing(const Taker& taker, int64_t now_ms) const {
+  return taker.is_guest && !taker.filter.takes_all() && !HasMember(now_ms);
+}
+
 void Takers::Declare(std::vector<Filter> filters) {
   declared_ = std::move(filters);
   for (const Filter& filter : declared_) {
@@ -90,9 +94,8 @@ void Takers::LeaveIf(absl::FunctionRef<bool(const Member&)> has_left, int64_t un
 }
 
 bool Takers::IsKept(const Taker& taker, int64_t now_ms) const {
-  if (taker.unheard) {  // a guest skips nothing while nobody is there to object
-    const auto may_decline = [](const Taker& other) { return other.is_guest && !other.filter.takes_all(); };
-    return !HasMember(now_ms) && std::ranges::any_of(takers_, may_decline);
+  if (taker.unheard) {
+    return std::ranges::any_of(takers_, [&](const Taker& other) { return MustSkipNothing(other, now_ms); });
   }
   const auto stands_in = [&taker](const Taker& other) {
     return &other != &taker && other.IsOfGroup() && other.filter == taker.filter;
@@ -150,8 +153,8 @@ std::vector<index::MemberWish> Takers::WishesHere() const {
 std::vector<Takers::Taker*> Takers::Others(uint64_t id, const Message& message, int64_t now_ms) {
   // What waits only for the unheard taker costs no memory, and a guest may pass over a whole backlog.
   const Taker* const own = Find(id);
-  const bool is_alone = own != nullptr && own->is_guest && !own->filter.takes_all() && !HasMember(now_ms) &&
-                        std::ranges::any_of(takers_, &Taker::unheard);
+  const bool is_alone =
+      own != nullptr && MustSkipNothing(*own, now_ms) && std::ranges::any_of(takers_, &Taker::unheard);
   std::vector<Taker*> others;
   for (Taker& taker : takers_) {
     const bool counts = is_alone ? taker.unheard : taker.id != id && !taker.is_guest;

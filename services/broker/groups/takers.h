@@ -85,6 +85,8 @@ class Takers {
   Taker* FindOrAddGuest(const Filter& filter, uint64_t max_bytes);
   // Whether somebody other than a guest reads the topic now.
   bool HasMember(int64_t now_ms) const;
+  // A guest skips nothing while no member is there to object. What it does not take waits for the unheard taker.
+  bool MustSkipNothing(const Taker& taker, int64_t now_ms) const;
   // A client that is no known member reads by offset.
   void NoteReader(int64_t until_ms) { read_until_ms_ = std::max(read_until_ms_, until_ms); }
   bool IsDeclared(const Filter& filter) const { return std::ranges::count(declared_, filter) > 0; }
