@@ -34,7 +34,7 @@ struct LeaderDuties {
         progress_copies(context, rules.consumers, rules.progress),
         readers(context, rules.definitions, rules.consumers, rules.progress),
         topic_retention(context, rules.consumers, rules.progress, readers, rules.removals),
-        retention(context, rules.consumers, rules.removals, topic_retention, rules.held_ends),
+        retention(context, rules.definitions, rules.consumers, rules.removals, topic_retention, rules.held_ends),
         compaction(context, rules.consumers, rules.removals, topic_retention),
         retry_owners(context, rules.consumers, rules.queue_changes, rules.held_ends),
         timers(context, rules.held_ends),

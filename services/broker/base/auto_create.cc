@@ -15,6 +15,7 @@ namespace fulmar::broker {
 namespace {
 
 constexpr absl::Duration kDeletionRetry = absl::Seconds(1);
+constexpr absl::Duration kWatchAgainAfter = absl::Seconds(5);  // a new watch repeats all definitions
 // How long the watch may take to bring what an answer has told already.
 constexpr absl::Duration kNewsPause = absl::Milliseconds(50);
 constexpr int kNewsPauses = 40;
@@ -40,11 +41,30 @@ absl::Status DeletionNotHeard(std::string_view what, std::string_view name) {
   return errors::HaNotAvailable(absl::StrCat("the offset service does not know ", what, " '", name, "', but has not told this shard to delete it"));
 }
 
+// True when what was copied is to be deleted: the record that says so is on its way behind the copy.
+template <class Definition>
+bool Arrived(ComingByName<Definition>& coming, const std::string& name) {
+  const auto it = coming.find(name);
+  const bool deleted = it->second.deleted;
+  if (--it->second.copies == 0) coming.erase(it);
+  return deleted;
+}
+
+template <class Definition, class Known>
+const Definition* NewestCopy(const ComingByName<Definition>& coming, const std::string& name, const Known* known) {
+  if (const auto it = coming.find(name); it != coming.end()) return it->second.deleted ? nullptr : &it->second.last;
+  return known == nullptr || known->deleting ? nullptr : &known->definition;
+}
+
 }  // namespace
 
 void AutoCreate::Start() {
   context_.conflicts.clear();  // another leader may have ended them; the watch and the reminder find the rest again
   started_ = context_.env.clock.Now();
+  Watch();
+}
+
+void AutoCreate::Watch() {
   // All deletions: this shard may have newer definitions from a time in which the authority had lost them.
   watch_ = context_.env.definitions.WatchDefinitions(
       0, context_.OnShardRepeatedly<index::DefinitionEvent>([this](index::DefinitionEvent event) {
@@ -52,6 +72,21 @@ void AutoCreate::Start() {
         OnEvent(std::move(event));
       }));
 }
+
+absl::AnyInvocable<void(absl::Status) &&> AutoCreate::WatchAgainIfRefused() {
+  return [this](const absl::Status& copied) {
+    const bool may_pass = absl::IsResourceExhausted(copied) || absl::IsUnavailable(copied);
+    if (!may_pass || watch_ == nullptr || std::exchange(watches_again_soon_, true)) return;
+    context_.After(kWatchAgainAfter, [this] {
+      watches_again_soon_ = false;
+      if (watch_ != nullptr) Watch();
+    });
+  };
+}
+
+const index::TopicDefinition* AutoCreate::NewestTopic(const std::string& name) const { return NewestCopy(coming_topics_, name, context_.state.FindTopic(name)); }
+
+const index::GroupDefinition* AutoCreate::NewestGroup(const std::string& name) const { return NewestCopy(coming_groups_, name, context_.state.FindGroup(name)); }
 
 void AutoCreate::Stop(const absl::Status& why) {
   watch_.reset();
@@ -259,17 +294,17 @@ void AutoCreate::OnEvent(index::DefinitionEvent event) {
       if (is_news && !HeldHere(event.topic)) NoteElsewhere(event.topic);
       if (known != nullptr && index::Succeeds(known->definition, event.topic)) NoteDeletion(event.topic.name, known->definition.created);  // which the authority has lost
       if (known != nullptr && !known->deleting && compare_ != nullptr && compare_(*known, event.topic)) return;
-      if (is_news && HeldHere(event.topic)) Copy(std::move(event.topic), [](const absl::Status&) {});
+      if (is_news && HeldHere(event.topic)) Copy(std::move(event.topic), WatchAgainIfRefused());
       return;
     }
     case index::DefinitionEvent::kTopicDeleted: return DeleteTopic(event.topic);
     case index::DefinitionEvent::kGroup: {
       const Group* known = context_.state.FindGroup(event.group.name);
       if (known != nullptr && known->definition.version >= event.group.version) return;
-      return Copy(event.group, [](const absl::Status&) {});
+      return Copy(event.group, WatchAgainIfRefused());
     }
     case index::DefinitionEvent::kGroupDeleted: return OnGroupDeleted(event.group);
-    case index::DefinitionEvent::kSubscription: return Copy(event.subscription, [](const absl::Status&) {});
+    case index::DefinitionEvent::kSubscription: return Copy(event.subscription, WatchAgainIfRefused());
     case index::DefinitionEvent::kFormat: return RaiseFormat(event.format_version);
   }
 }
@@ -331,7 +366,7 @@ void AutoCreate::DeleteTopic(const index::TopicDefinition& gone) {
   }
   context_.conflicts.erase(gone.name);
   const auto coming = coming_topics_.find(gone.name);
-  if (coming != coming_topics_.end() && coming->second.version <= gone.version) {
+  if (coming != coming_topics_.end() && coming->second.last.version <= gone.version) {
     coming->second.deleted = true;  // its copy is applied before the record that is appended now
   } else if (known ? topic->deleting : coming_subscriptions_ == 0 && context_.state.subscriptions().OfTopic(gone.topic_id).empty()) {
     return;  // the shard also has the subscriptions of topics that are elsewhere
@@ -354,7 +389,7 @@ void AutoCreate::NoteDeletion(const std::string& topic, absl::Time deleted) {
 // In one record, so that consumers never hear that the topic does not exist.
 void AutoCreate::Replace(const Topic& own, const index::TopicDefinition& of_authority) {
   const std::string name = own.definition.name;
-  ++coming_topics_[name].copies;
+  coming_topics_[name].Add(of_authority);
   const auto catch_up = [this, name](absl::StatusOr<index::TopicDefinition> now) {
     const Topic* const topic = context_.state.FindTopic(name);
     if (now.ok() && topic != nullptr && !topic->deleting) Hear(*std::move(now));  // otherwise the watch brings it
@@ -404,7 +439,7 @@ void AutoCreate::DeleteGroup(const index::GroupDefinition& gone) {
   // A group that was made again has a higher version than the deletion.
   const bool known = group != nullptr && group->definition.version <= gone.version;
   const auto coming = coming_groups_.find(gone.name);
-  if (coming != coming_groups_.end() && coming->second.version > gone.version) return;
+  if (coming != coming_groups_.end() && coming->second.last.version > gone.version) return;
   if (known && !group->deleting && IsDeletionOfGroupOutdated(context_, *group, gone.version, started_)) return KeepGroup(group->definition, gone.version);
   if (coming != coming_groups_.end()) {
     coming->second.deleted = true;
@@ -462,6 +497,8 @@ void AutoCreate::KeepEnds(const Topic& known, index::TopicDefinition& topic) con
 }
 
 void AutoCreate::Copy(index::TopicDefinition topic, absl::AnyInvocable<void(absl::Status) &&> done) {
+  const index::TopicDefinition* const newest = NewestTopic(topic.name);
+  if (newest != nullptr && newest->topic_id == topic.topic_id && newest->version > topic.version) topic = *newest;
   const Topic* known = context_.state.FindTopic(topic.name);
   if (known != nullptr && known->definition.topic_id == topic.topic_id) KeepEnds(*known, topic);
   if (known != nullptr && known->definition == topic && !known->deleting) return std::move(done)(absl::OkStatus());
@@ -470,9 +507,7 @@ void AutoCreate::Copy(index::TopicDefinition topic, absl::AnyInvocable<void(absl
     return std::move(done)(errors::InternalServerError(refused.message()));
   }
   NoteChangeOfShards(known, topic);
-  Coming& coming = coming_topics_[topic.name];
-  ++coming.copies;
-  if (topic.version > coming.version) coming = {coming.copies, topic.version, false};
+  coming_topics_[topic.name].Add(topic);
   context_.log->Append(log::RecordType::kTopicCopy, EncodeTopicCopy(topic), log::Durability::kSync, log::AppendClass::kInternal,
                        [this, name = topic.name, done = std::move(done)](const absl::StatusOr<log::RecordPlace>& place) mutable {
                          if (Topic* made = context_.state.FindTopic(name); Arrived(coming_topics_, name) && made != nullptr) made->deleting = true;
@@ -497,10 +532,11 @@ void AutoCreate::Unite(const index::GroupDefinition& known, index::GroupDefiniti
 }
 
 void AutoCreate::Copy(index::GroupDefinition group, absl::AnyInvocable<void(absl::Status) &&> done) {
+  if (const index::GroupDefinition* const newest = NewestGroup(group.name); newest != nullptr && newest->version > group.version) group = *newest;
   const Group* known = context_.state.FindGroup(group.name);
   if (known != nullptr && known->definition == group && !known->deleting) return std::move(done)(absl::OkStatus());
   const auto on_its_way = coming_groups_.find(group.name);
-  const bool succeeds = deleted_in_use_.contains(group.name) || (on_its_way != coming_groups_.end() && on_its_way->second.version == group.version);
+  const bool succeeds = deleted_in_use_.contains(group.name) || (on_its_way != coming_groups_.end() && on_its_way->second.last.version == group.version);
   if (known != nullptr && !known->deleting && known->definition.created != group.created && !succeeds) {
     Unite(known->definition, group);
     // The authority gets `own` first, and takes its settings if it has made the other one automatically.
@@ -509,22 +545,12 @@ void AutoCreate::Copy(index::GroupDefinition group, absl::AnyInvocable<void(absl
       std::move(done)(logged);
     };
   }
-  Coming& coming = coming_groups_[group.name];
-  ++coming.copies;
-  if (group.version > coming.version) coming = {coming.copies, group.version, false};
+  coming_groups_[group.name].Add(group);
   context_.log->Append(log::RecordType::kGroupCopy, EncodeGroupCopy(group), log::Durability::kSync, log::AppendClass::kInternal,
                        [this, name = group.name, done = std::move(done)](const absl::StatusOr<log::RecordPlace>& place) mutable {
                          if (Group* made = context_.state.FindGroup(name); Arrived(coming_groups_, name) && made != nullptr) context_.state.MarkDeleting(*made);
                          std::move(done)(place.ok() ? absl::OkStatus() : AppendError(place.status()));
                        });
-}
-
-// True when what was copied is to be deleted: the record that says so is on its way behind the copy.
-bool AutoCreate::Arrived(absl::btree_map<std::string, Coming>& coming, const std::string& name) {
-  const auto it = coming.find(name);
-  const bool deleted = it->second.deleted;
-  if (--it->second.copies == 0) coming.erase(it);
-  return deleted;
 }
 
 bool AutoCreate::HeldHere(const index::TopicDefinition& topic) const { return index::IsHeldBy(topic, context_.options.name); }

@@ -16,9 +16,27 @@ namespace fulmar::broker {
 
 using index::kRetryPrefix;
 
+// The copies of one definition that are on their way through the log. A deletion may come before they are applied.
+template <class Definition>
+struct ComingCopies {
+  int copies = 0;
+  Definition last;
+  bool deleted = false;  // and its deletion is on its way, too
+
+  void Add(const Definition& copy) {
+    ++copies;
+    deleted = deleted && copy.version <= last.version;
+    last = copy;
+  }
+};
+template <class Definition>
+using ComingByName = absl::btree_map<std::string, ComingCopies<Definition>>;
+
 // Keeps the shard's copies of topic and group definitions in step with their authority: a name that the shard does not know is asked
 // for (and made, where the switch allows), a change or deletion that the authority reports is written into the log. Everybody who
 // needs the same unknown name waits for one answer. Leader only.
+//
+// The last copy in the log counts, so no copy may be older than one in front of it, even if that is not applied yet.
 class AutoCreate {
  public:
   explicit AutoCreate(ShardContext& context) : context_(context) {}
@@ -42,6 +60,10 @@ class AutoCreate {
   void WithCurrentGroup(const std::string& name, UseGroup use);
   // Writes into the log that `topic`, which moves to other shards, takes nothing more here: `topic.ends`. Later leaders know it then.
   void LogEnds(const Topic& topic, absl::AnyInvocable<void(absl::Status) &&> done) { Copy(topic.definition, std::move(done)); }
+
+  // The last copy of this name in the log, or on its way there. Null if there is none, or its deletion follows it.
+  const index::TopicDefinition* NewestTopic(const std::string& name) const;
+  const index::GroupDefinition* NewestGroup(const std::string& name) const;
 
   // For TopicMoves, where the authority and this shard disagree on a topic that is here.
   // `compare` sees each definition of such a name first. True: it takes care of it.
@@ -79,7 +101,10 @@ class AutoCreate {
   void OnGroup(const std::string& name, bool made, absl::StatusOr<index::GroupDefinition> group);
   void AnswerTopic(const std::string& name, const absl::Status& status);
   void AnswerGroup(const std::string& name, const absl::Status& status);
+  void Watch();
   void OnEvent(index::DefinitionEvent event);
+  // For the copy of what the watch has told. The authority tells it again only to a new watch.
+  absl::AnyInvocable<void(absl::Status) &&> WatchAgainIfRefused();
   void NoteDeletion(const std::string& topic, absl::Time deleted);
   void AppendDeletion(log::RecordType type, const std::string& body);
   void Log(const index::SubscriptionDefinition& subscription, absl::AnyInvocable<void(absl::Status) &&> done);
@@ -98,22 +123,17 @@ class AutoCreate {
   void NoteElsewhere(const index::TopicDefinition& topic);
   // Fills ShardContext::members_come_until_ms.
   void NoteChangeOfShards(const Topic* known, const index::TopicDefinition& topic);
-  // Copies on their way through the log, by name: a deletion may come before they are applied.
-  struct Coming {
-    int copies = 0;
-    uint64_t version = 0;  // of the newest
-    bool deleted = false;  // and its deletion is on its way, too
-  };
-  static bool Arrived(absl::btree_map<std::string, Coming>& coming, const std::string& name);
 
   ShardContext& context_;
   Compare compare_;
   OnOutdated on_outdated_;
   absl::Time started_;
   std::unique_ptr<index::DefinitionStore::Watch> watch_;
+  bool watches_again_soon_ = false;
   absl::btree_map<std::string, std::vector<UseTopic>> waiting_topics_;
   absl::btree_map<std::string, std::vector<UseGroup>> waiting_groups_;
-  absl::btree_map<std::string, Coming> coming_topics_, coming_groups_;
+  ComingByName<index::TopicDefinition> coming_topics_;
+  ComingByName<index::GroupDefinition> coming_groups_;
   absl::btree_set<std::string> deleted_in_use_;  // groups that wait to hear whether they have a successor
   absl::btree_map<std::string, absl::Time> united_;  // groups that the authority has made again: when it did
   int64_t coming_subscriptions_ = 0;

@@ -261,7 +261,9 @@ DoneStatus Retention::Expect(LogPosition end) {
 }
 
 void Retention::AppendSnapshots(LogPosition end) {
-  auto records = context_.state.SnapshotsBelow(end, snapshots_from_, [this](const ShardState::ProgressId& id, uint64_t sequence) {
+  const auto newest_topic = [this](const std::string& name) { return definitions_.NewestTopic(name); };
+  const auto newest_group = [this](const std::string& name) { return definitions_.NewestGroup(name); };
+  const auto is_stored = [this](const ShardState::ProgressId& id, uint64_t sequence) {
     if (HistoryCheck::IsMark(id)) return true;  // it was removed before this leader served
     if (IsObsoleteTimeNote(context_.state, id)) return true;
     Subscription* subscription = consumers_.Find(id.group, id.queue.topic_id, BroadcastInstances::IdOf(id.instance));
@@ -272,7 +274,8 @@ void Retention::AppendSnapshots(LogPosition end) {
     const bool is_ending = subscription->group->deleting || subscription->topic->deleting;
     if (ProgressCopies::StaysInLog(context_, *subscription) && !is_ending) return false;
     return subscription->queues().At(id.queue.queue).writes.ServiceHas(sequence);
-  });
+  };
+  auto records = context_.state.SnapshotsBelow(end, snapshots_from_, {newest_topic, newest_group, is_stored});
   if (records.empty() && snapshots_from_.done()) {
     FULMAR_LOG(kInfo, "retention_removes_segments", {{"shard", context_.options.name}, {"below", end.value}});
     return Trim(end);

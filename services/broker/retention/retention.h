@@ -6,6 +6,7 @@
 #include <utility>
 #include <vector>
 
+#include "services/broker/base/auto_create.h"
 #include "services/broker/retention/carrier.h"
 #include "services/broker/groups/consumers.h"
 #include "services/broker/held/held_ends.h"
@@ -28,8 +29,8 @@ namespace fulmar::broker {
 // a crash finds them again, and does what is left.
 class Retention {
  public:
-  Retention(ShardContext& context, Consumers& consumers, Removals& removals, TopicRetention& topics, HeldEnds& held)
-      : context_(context), consumers_(consumers), removals_(removals), topics_(topics), held_(held), survey_(context, topics), carrier_(context, removals, topics) {}
+  Retention(ShardContext& context, const AutoCreate& definitions, Consumers& consumers, Removals& removals, TopicRetention& topics, HeldEnds& held)
+      : context_(context), definitions_(definitions), consumers_(consumers), removals_(removals), topics_(topics), held_(held), survey_(context, topics), carrier_(context, removals, topics) {}
 
   void Start();
   // After either of these, messages may have to stay longer than before. Then no segment goes by what was decided until now.
@@ -79,6 +80,7 @@ class Retention {
   void Trim(LogPosition end);
 
   ShardContext& context_;
+  const AutoCreate& definitions_;
   Consumers& consumers_;
   Removals& removals_;
   TopicRetention& topics_;

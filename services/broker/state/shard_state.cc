@@ -681,18 +681,17 @@ absl::StatusOr<index::QueueProgress> ShardState::ReadLoggedProgress(const Progre
   return index::DecodeProgress(stored.body);
 }
 
-std::vector<std::pair<log::RecordType, std::string>> ShardState::SnapshotsBelow(
-    LogPosition position, SnapshotPlace& at, absl::FunctionRef<bool(const ProgressId&, uint64_t sequence)> is_stored) const {
+std::vector<std::pair<log::RecordType, std::string>> ShardState::SnapshotsBelow(LogPosition position, SnapshotPlace& at, LeaderKnows leader) const {
   std::vector<std::pair<log::RecordType, std::string>> records;
   const auto add = [&records](log::RecordType type, std::string body) {
     common::CountVisits(2);
     records.emplace_back(type, std::move(body));
   };
-  const auto add_group = [&](const std::string&, const std::unique_ptr<Group>& group) {
-    if (group->copy < position && !group->deleting) add(log::RecordType::kGroupCopy, EncodeGroupCopy(group->definition));
+  const auto add_group = [&](const std::string& name, const std::unique_ptr<Group>& group) {
+    if (const auto* const newest = group->copy < position ? leader.newest_group(name) : nullptr) add(log::RecordType::kGroupCopy, EncodeGroupCopy(*newest));
   };
-  const auto add_topic = [&](const std::string&, const std::unique_ptr<Topic>& topic) {
-    if (topic->copy < position && !topic->deleting) add(log::RecordType::kTopicCopy, EncodeTopicCopy(topic->definition));
+  const auto add_topic = [&](const std::string& name, const std::unique_ptr<Topic>& topic) {
+    if (const auto* const newest = topic->copy < position ? leader.newest_topic(name) : nullptr) add(log::RecordType::kTopicCopy, EncodeTopicCopy(*newest));
   };
   const auto add_subscription = [&](const index::SubscriptionId& id, const index::SubscriptionTable::Row& row) {
     if (row.position < position && !IsEnding(id) && !subscriptions_.IsVoid(row)) add(log::RecordType::kSubscriptionCopy, index::Encode(row.definition));
@@ -704,7 +703,7 @@ std::vector<std::pair<log::RecordType, std::string>> ShardState::SnapshotsBelow(
     if (topic == topics_by_id_.end() || !topic->second->deleting) add(log::RecordType::kQueueCounters, EncodeCountersRecord({id, queue->counters}));
   };
   const auto add_progress = [&](const ProgressId& id, const LoggedProgress& logged) {
-    if (logged.position >= position || void_logged_.contains(id.queue.topic_id) || is_stored(id, logged.sequence)) return;
+    if (logged.position >= position || void_logged_.contains(id.queue.topic_id) || leader.is_stored(id, logged.sequence)) return;
     common::CountVisits(common::kVisitsPerLookUp);
     const std::optional<std::string> value = kv_.Get(KeyOf(id));
     if (!value) return;

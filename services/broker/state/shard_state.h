@@ -229,7 +229,6 @@ class ShardState {
   absl::StatusOr<index::QueueProgress> ReadLoggedProgress(const ProgressId& id) const;
 
   // Records that say again everything whose newest record lies below `position`; in the order in which they must be appended.
-  // `is_stored`: the offset service has this progress (or newer), so it need not be kept.
   // One slice, which may find none; `at` begins new, and says where the next one goes on. Held messages and dedup entries are not among them.
   struct SnapshotPlace {
     int tables_done = 0;
@@ -239,8 +238,14 @@ class ShardState {
     common::MapWalk<index::SubscriptionId> subscriptions;
     bool done() const { return tables_done == 6; }  // keys, groups, topics, queues, progress, subscriptions
   };
-  std::vector<std::pair<log::RecordType, std::string>> SnapshotsBelow(
-      LogPosition position, SnapshotPlace& at, absl::FunctionRef<bool(const ProgressId&, uint64_t sequence)> is_stored) const;
+  struct LeaderKnows {
+    // The last copy of a definition counts, so a snapshot must repeat one that is still on its way. Null: it needs none.
+    absl::FunctionRef<const index::TopicDefinition*(const std::string& name)> newest_topic;
+    absl::FunctionRef<const index::GroupDefinition*(const std::string& name)> newest_group;
+    // The offset service has this progress (or newer), so it need not be kept.
+    absl::FunctionRef<bool(const ProgressId&, uint64_t sequence)> is_stored;
+  };
+  std::vector<std::pair<log::RecordType, std::string>> SnapshotsBelow(LogPosition position, SnapshotPlace& at, LeaderKnows leader) const;
 
   // What the groups of a crowded topic have here is void when that is deleted, and is removed in slices: from memory, and then from the index.
   bool HasRowsOfDeletedTopics() const { return !deleted_topic_rows_.empty(); }

@@ -37,6 +37,9 @@ fulmar_test(shard_limits_test HOT SRCS shard_capacity_model_test.cc shard_cleani
 # Logs that were shortened; topics that keep messages for longer than the broker.
 fulmar_test(shard_history_test SRCS ../groups/history_check_test.cc shard_long_retention_test.cc shard_lost_held_test.cc DEPS fulmar_shard_world)
 
+# Changes of topics and groups that meet the retention, late answers and a full disk.
+fulmar_test(shard_definitions_test SRCS ../base/auto_create_test.cc DEPS fulmar_shard_world)
+
 # Broadcast consumers that get a new id at each start.
 fulmar_test(shard_succession_test SRCS shard_succession_model_test.cc DEPS fulmar_shard_world)
 

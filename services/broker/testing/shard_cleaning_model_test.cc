@@ -1,6 +1,6 @@
 // Retention, compaction and the cleaning of segments against a model that knows only what was sent and when. Topics
 // with different limits share one log, which is killed, loses power or loses its index, mostly in the middle of that
-// work.
+// work. Other topics and groups are changed in the middle of it.
 #include <gtest/gtest.h>
 
 #include <algorithm>
@@ -44,6 +44,11 @@ class CleaningModel {
       if (name == "keyed") definition.type = index::TopicType::kNormal;
       definition.retention = topic.limits;
     }
+    for (int i = 0; i < kIdle; ++i) {
+      const std::string name = absl::StrCat("idle-", i);
+      world_.definitions.EnsureTopic({.name = name, .queues = 1}, [](const auto&) {});
+      world_.definitions.EnsureGroup({.name = name}, [](const auto&) {});
+    }
   }
 
   // The first difference; empty if there is none.
@@ -62,6 +67,7 @@ class CleaningModel {
       if (what >= 75 && what < 83) Consume(name, 1 + static_cast<int32_t>(Below(4)));
       if (what >= 83 && what < 90) Compare(name, /*settled=*/false);
       if (what >= 90 && what < 97) RunIntoWork();
+      if (what >= 94 && what < 97) Redefine();
       if (what >= 97) Crash();
       if (step % 250 == 0) Settle();
     }
@@ -72,6 +78,7 @@ class CleaningModel {
 
  private:
   static constexpr int64_t kSegment = 64 << 10;
+  static constexpr int kIdle = 16;  // topics and groups whose definitions only the retention and Redefine() write
   static constexpr absl::Duration kBrokerKeeps = absl::Minutes(4), kLate = absl::Seconds(6);
   struct Message {
     std::string body, key;
@@ -190,6 +197,21 @@ class CleaningModel {
     const uint64_t before = work();
     int64_t more = Below(200);
     world_.scheduler.RunUntil([&] { return work() > before && --more < 0; }, absl::Seconds(5));
+  }
+
+  // Changes each idle topic and group once, some tasks after the other, so that one change is mostly under way.
+  void Redefine() {
+    FakeDefinitionStore& store = world_.definitions;
+    for (int i = 0; i < kIdle; ++i) {
+      const std::string name = absl::StrCat("idle-", i);
+      store.UpdateTopic(store.topics.at(name), [](const auto&) {});
+      store.UpdateGroup(store.groups.at(name), [](const auto&) {});
+      int64_t tasks = Below(30);
+      world_.scheduler.RunUntil([&] { return --tasks < 0; }, absl::Milliseconds(10));
+    }
+    world_.scheduler.RunFor(absl::Milliseconds(100));
+    const std::string stale = StaleDefinition(world_);
+    Expect(stale.empty(), stale, "a change was undone");
   }
 
   void Crash() {

@@ -45,6 +45,21 @@ inline absl::StatusOr<std::vector<Delivered>> PullAll(ShardWorld& world, const s
   return all;
 }
 
+// The name of a topic or group of which the shard's index lacks the present version; empty if there is none.
+inline std::string StaleDefinition(ShardWorld& world) {
+  const auto lacks = [&world](const std::string& key, const auto& wanted, auto decode) {
+    const std::optional<std::string> row = world.kv->Get(key);
+    return !row || decode(index::DecodeStored(*row).value().body).value().version != wanted.version;
+  };
+  for (const auto& [name, topic] : world.definitions.topics) {
+    if (lacks(index::TopicKey(name), topic, index::DecodeTopic)) return name;
+  }
+  for (const auto& [name, group] : world.definitions.groups) {
+    if (lacks(index::GroupKey(name), group, index::DecodeGroup)) return name;
+  }
+  return "";
+}
+
 inline int64_t LogBytes(ShardWorld& world) {
   const log::LogStats stats = world.Status().log;
   return stats.end.value - stats.begin.value;

@@ -353,6 +353,16 @@ void ShardWorld::Stop() {
   files.KillProcess();
 }
 
+void ShardWorld::StallDisk(absl::Duration time) {
+  if (threads_->writer.paused()) return;
+  threads_->writer.Pause();
+  threads_->disk.Pause();
+  threads_->shard.After(time, [threads = threads_.get()] {
+    threads->writer.Resume();
+    threads->disk.Resume();
+  });
+}
+
 void ShardWorld::Kill() {
   End();
   files.KillProcess();

@@ -166,6 +166,8 @@ class ShardWorld {
   void Stop();
   void Kill();
   void LosePower();
+  // The log writes nothing for this long. Returns at once.
+  void StallDisk(absl::Duration time);
 
   // Commands that run the world until they are answered (at most `limit`).
   absl::StatusOr<std::vector<SendOutcome>> Send(const std::string& topic, const std::vector<std::string>& bodies, const std::string& tag = "");
