@@ -36,12 +36,14 @@ std::string EncodeRetry(ShardContext& context, const MessageView& message, Messa
 }
 
 bool HasLostSubscription(ShardContext& context, const MessageSource& retry) {
-  if (retry.topic_id == 0) return false;
+  if (retry.generation == 0) return false;  // it is no retry
   const Topic* const topic = context.state.FindTopic(retry.topic);
-  if (topic == nullptr || topic->definition.topic_id != retry.topic_id) return true;
-  const Group* const group = retry.generation == 0 ? nullptr : context.state.FindGroup(retry.group);
-  if (group == nullptr) return false;
-  const uint64_t generation = context.state.subscriptions().GenerationOf(group->definition, retry.topic_id);
+  if (retry.topic_id != 0 && (topic == nullptr || topic->definition.topic_id != retry.topic_id)) return true;
+  const Group* const group = context.state.FindGroup(retry.group);
+  if (topic == nullptr || group == nullptr) return false;
+  const uint64_t generation = context.state.subscriptions().GenerationOf(group->definition, topic->definition.topic_id);
+  // What a client such as the mirror has sent names no id, and may have come before its group was created.
+  if (retry.topic_id == 0 && index::TimeOfVersion(generation) <= group->definition.created) return false;
   // A shard that hears of a deletion late has offered the messages since then to the next subscription already. It
   // does not offer them again, so their retries stay.
   return retry.generation < generation && absl::FromUnixMillis(retry.since_ms) < index::TimeOfVersion(generation);

@@ -68,6 +68,8 @@ MessageSource SourceOf(const MessageView& message, std::string_view topic, int64
   MessageSource source = SourceOfCopy(message, topic.substr(index::kRetryPrefix.size()));
   if (source.topic.empty()) source.topic = topic;
   if (source.since_ms <= 0) source.since_ms = entered_ms;
+  // Generations are times in microseconds, so the time at which it was stored can stand in for one.
+  if (source.generation == 0) source.generation = (static_cast<uint64_t>(message.store_time_ms) + 1) * 1000;
   return source;
 }
 

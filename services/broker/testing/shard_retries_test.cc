@@ -88,6 +88,15 @@ class ShardRetriesTest : public testing::Test {
     world.definitions.PutSubscription(removed, [](const auto&) {});
     world.scheduler.RunFor(absl::Seconds(1));
   }
+  // Its message is older than the group.
+  void StoreRetry(const std::string& body, MessageSource source) {
+    source.since_ms = 1;
+    world.definitions.EnsureTopic({.name = "%RETRY%g", .queues = 1}, [](const auto&) {});
+    SendCommand send = ShardWorld::MakeSend("%RETRY%g", {body}, "");
+    NewRecord& record = send.messages.front().record;
+    record = EncodeCopy(ParseMessageRecord(record).value(), source);
+    ASSERT_TRUE(world.Ask<std::vector<SendOutcome>>([&](auto done) { world.shard->Send(send, done); }).ok());
+  }
   RetriedLetters Retry(size_t most = 100, LetterPage page = {}) {
     RetryLettersCommand command;
     command.letters = {"g", "marks"};
@@ -196,6 +205,33 @@ TEST_F(ShardRetriesTest, RetriesEndWithTheirSubscriptionAndThoseOfTheNextOneDoNo
   EXPECT_THAT(Consume("t"), ElementsAre("new"));
   EXPECT_THAT(Consume("u"), ElementsAre("stays"));
   EXPECT_EQ(world.counts.expired, 0U);
+}
+
+// Version 0.2.0 stored only the id of the topic, and the mirror names no id either.
+TEST_F(ShardRetriesTest, RetriesThatNameNoGenerationEndWithTheSubscriptionInWhoseTimeTheyWereStored) {
+  world.definitions.groups["g"].created = world.clock.Now();
+  world.Start();
+  EXPECT_THAT(Receive("t"), IsEmpty());
+  StoreRetry("ends", {.topic = "t", .topic_id = 51});
+  StoreRetry("mirrored, ends", {.topic = "t"});
+  StoreRetry("stays", {.topic = "u", .topic_id = 52});
+
+  DeleteSubscription(51);
+  StoreRetry("later", {.topic = "t", .topic_id = 51});
+  StoreRetry("mirrored later", {.topic = "t"});
+
+  EXPECT_THAT(Consume("t"), ElementsAre("later", "mirrored later"));
+  EXPECT_THAT(Consume("u"), ElementsAre("stays"));
+  EXPECT_EQ(Lag(), 0);
+}
+
+TEST_F(ShardRetriesTest, AMirroredRetryMayBeOlderThanItsGroup) {
+  world.definitions.groups["g"].created = world.clock.Now() + absl::Seconds(5);
+  world.Start();
+
+  StoreRetry("m", {.topic = "t"});
+
+  EXPECT_THAT(Consume("t"), ElementsAre("m"));
 }
 
 TEST_F(ShardRetriesTest, NoMemberGetsTheRetryOfADeletedTopicEvenBeforeAnyReport) {
