@@ -7,6 +7,7 @@
 #include "absl/container/btree_set.h"
 #include "services/broker/base/attempts.h"
 #include "services/broker/base/message_bodies.h"
+#include "services/broker/base/patience.h"
 #include "services/broker/base/retry_topics.h"
 #include "services/broker/base/slices.h"
 #include "services/broker/delivery/retry_finder.h"
@@ -142,11 +143,7 @@ void RetryOwners::WhenCounted(Group& group, absl::AnyInvocable<void() &&> done) 
   Update(group);
   const auto book = books_.find(group.definition.name);
   if (book == books_.end() || book->second->stage == Book::Stage::kIdle) return std::move(done)();
-  const auto once = [waiting = std::make_shared<absl::AnyInvocable<void() &&>>(std::move(done))] {
-    if (*waiting) std::exchange(*waiting, nullptr)();
-  };
-  book->second->waiting.emplace_back(once);
-  context_.After(kCountPatience, once);
+  book->second->waiting.push_back(AtTheLatestAfter(context_, kCountPatience, std::move(done)));
 }
 
 bool RetryOwners::IsOutdated(const Book& book, const Subscription& retries) {

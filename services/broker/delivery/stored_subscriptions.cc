@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <tuple>
 
+#include "services/broker/base/patience.h"
 #include "services/broker/base/slices.h"
 #include "services/broker/groups/group_start.h"
 #include "services/common/monitoring/log.h"
@@ -441,11 +442,7 @@ void StoredSubscriptions::ComparePage(const Id& after) {
 
 void StoredSubscriptions::Fetch(const std::string& group, absl::AnyInvocable<void() &&> done) {
   if (work_ == nullptr) return std::move(done)();
-  const auto once = [waiting = std::make_shared<absl::AnyInvocable<void() &&>>(std::move(done))] {
-    if (*waiting) std::exchange(*waiting, nullptr)();
-  };
-  context_.After(kFetchPatience, once);
-  FetchPage({group, 0}, once);
+  FetchPage({group, 0}, AtTheLatestAfter(context_, kFetchPatience, std::move(done)));
 }
 
 void StoredSubscriptions::FetchPage(const Id& after, const std::function<void()>& done) {
