@@ -304,8 +304,9 @@ def forget_the_values():
         raise AssertionError("helm has replaced the cluster by an empty server")
 
 
-def freeze(name):
+def freeze(name, prometheus):
     """As the first process of its container, a registry cannot kill itself: it continues, or ends when it does."""
+    prometheus.frozen.add(kubectl("get", "pod", name, "-o", "jsonpath={.status.podIP}").strip())
     pid = server_pid(name)
     kx("kill", "-STOP", pid)
     wait_until(lambda: ") T " not in kx("sh", "-c", f"cat /proc/{pid}/stat; true"), 10, f"{name} is not frozen any more")
@@ -382,7 +383,7 @@ def clients_go_on_whatever_the_operator_does(_):
             for component in ("shard-0", "offset", "registry"):
                 traffic.during(f"kill -9 of {pod(component)}", lambda name=pod(component): back_after(name, lambda: kx("kill", "-9", server_pid(name))))
             for name in (pod("registry"), f"{RELEASE}-fulmar-registry-1"):
-                traffic.during(f"{name} frozen", lambda name=name: freeze(name), may_fail=False)
+                traffic.during(f"{name} frozen", lambda name=name: freeze(name, prometheus), may_fail=False)
             traffic.during("a broker out of memory", lambda: back_after(pod("shard-0"), lambda: run_out_of_memory(pod("shard-0"))))
             reason = kubectl("get", "pod", pod("shard-0"), "-o", "jsonpath={.status.containerStatuses[0].lastState.terminated.reason}")
             assert reason == "OOMKilled", f"the broker's last end was {reason}"

@@ -36,6 +36,7 @@ class Prometheus:
     def __init__(self, home, namespace, inside, environment):
         """`inside`: the command that runs others in the cluster's network."""
         self.inside, self.environment = inside, environment
+        self.frozen = set()  # the addresses of pods that the test has frozen
         program, config = home / "prometheus" / "usr" / "bin" / "prometheus", home / "state" / "prometheus.yaml"
         if not program.exists():  # installed, the package would start a server
             run("sh", "-c", 'cd "$0" && apt-get download prometheus && dpkg-deb -x prometheus_*.deb prometheus', home)
@@ -71,7 +72,14 @@ class Prometheus:
         return [one["metric"] for one in json.loads(done.stdout)["data"]["result"]] if done.returncode == 0 else []
 
     def alerts(self, expression="ALERTS"):
-        return {one["alertname"] for one in self.query(expression)} - OF_THE_MACHINE
+        return {one["alertname"] for one in self.query(expression) if not self._is_of_freeze(one)} - OF_THE_MACHINE
+
+    def _is_of_freeze(self, alert):
+        """A step during which its process is frozen lasts as long as the freeze, but takes hardly any CPU time."""
+        if alert["alertname"] != "FulmarStalled" or alert["instance"].split(":")[0] not in self.frozen:
+            return False
+        cpu = f'fulmar_loop_longest_step_cpu_seconds{{instance="{alert["instance"]}"}}'
+        return not self.query(f"max_over_time({cpu}[1d]) > 0.25")
 
     def await_calm(self, pods):
         """So many answer, and no alert is even pending."""

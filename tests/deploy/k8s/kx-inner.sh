@@ -37,12 +37,14 @@ make_network() {
 make_mounts() {
   local folder setting file
   # The daemons write to these fixed paths, where the machine may have files and sockets of its own.
-  for folder in /run/containerd /run/netns /var/lib/cni /var/lib/kubelet /var/log/containers; do
+  for folder in /run/containerd /run/netns /var/lib/cni /var/log/containers; do
     mkdir -p "$folder"
     mount -t tmpfs tmpfs "$folder"
   done
-  mount --bind "$KX_STATE/kubelet" "$KX_STATE/kubelet"
-  mount --make-rshared "$KX_STATE/kubelet"
+  # The kubelet makes sockets in its folder, and their whole path can have only 107 bytes.
+  mkdir -p /var/lib/kubelet
+  mount --bind "$KX_STATE/kubelet" /var/lib/kubelet
+  mount --make-rshared /var/lib/kubelet
   # The kubelet would change these settings for the whole machine. It gets files that already hold its values.
   for setting in vm/overcommit_memory=1 vm/panic_on_oom=0 kernel/panic=10 kernel/panic_on_oops=1 \
     kernel/keys/root_maxkeys=1000000 kernel/keys/root_maxbytes=25000000; do
@@ -167,7 +169,7 @@ volumePluginDir: $KX_STATE/plugins
 imageGCHighThresholdPercent: 100
 evictionHard: {memory.available: 100Mi, nodefs.available: "1%", imagefs.available: "1%", nodefs.inodesFree: "1%"}
 END
-  start kubelet --config "$CONFIG/kubelet.yaml" --kubeconfig "$CONFIG/kubelet.conf" --root-dir "$KX_STATE/kubelet" \
+  start kubelet --config "$CONFIG/kubelet.yaml" --kubeconfig "$CONFIG/kubelet.conf" \
     --hostname-override kx --node-ip "$NODE_IP" --node-labels topology.kubernetes.io/zone=zone-1
 }
 
