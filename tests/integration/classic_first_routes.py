@@ -31,3 +31,21 @@ def _(context):
     code, remark = Consumer(registry, "g").ask(ROUTE, topic="%RETRY%g")
 
     check(code != 0 and "no shard has announced itself" in remark, remark)
+
+
+@case("classic first routes: a registry that lacks only the shard of a topic names that shard")
+def _(context):
+    offset = context.server(role="offset", endpoint=free_address())
+    registry = context.server("--registry.offset_endpoints=" + offset.listen, role="registry", endpoint=free_address())
+    lists = ("--broker.offset_endpoints=" + offset.listen, "--broker.registries=" + registry.listen)
+    _, away = (context.server(f"--broker.shard={name}", *lists, role="broker") for name in ("near", "far"))
+    until(lambda: len(registry.cluster()["shards"]) == 2, 10, "the brokers are known")
+    registry.ctl("topic", "create", "t", "--shards", "far")
+    away.stop()
+    registry.stop()
+    registry.start()
+
+    def remark():
+        return Consumer(registry, "g").ask(ROUTE, topic="t")[1]
+
+    until(lambda: "topic 't' is on far, where no broker serves now" in remark(), 30, "the answer names the shard")

@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
 #include "services/classic/send/reply_calls.h"
 #include "services/classic/wire/route_json.h"
 #include "services/common/base/errors.h"
@@ -87,7 +88,13 @@ class Routes {
   }
 
   Answer RouteOf(const index::TopicDefinition& topic, const Asker& asker) {
-    std::vector<RouteShard> shards = Shards(asker, index::HoldersOf(topic));
+    const std::vector<std::string> holders = index::HoldersOf(topic);
+    std::vector<RouteShard> shards = Shards(asker, holders);
+    if (shards.empty() && !holders.empty() && !directory_.Shards({}).empty()) {
+      return ErrorAnswer(
+          errors::HaNotAvailable(absl::StrCat("topic '", topic.name, "' is on ", absl::StrJoin(holders, ", "),
+                                              ", where no broker serves now; `fulmarctl cluster status` says why")));
+    }
     for (RouteShard& shard : shards) {
       shard.queues = topic.queues;
       if (index::FindClosed(topic, shard.name) != nullptr) shard.perm = kReadable;
