@@ -2,6 +2,7 @@
 #include <functional>
 #include <iostream>
 #include <nlohmann/json.hpp>
+#include <optional>
 #include <string>
 #include <thread>
 #include <utility>
@@ -46,9 +47,18 @@ const admin::v1::Replica* MemberIn(const admin::v1::GetClusterStatusResponse& st
   return nullptr;
 }
 
+// Whether the replica has come in addition to the others: it waits to be added, or has made the number of voters even.
+bool IsSpare(const admin::v1::GetClusterStatusResponse& status, const admin::v1::ServiceStatus& process) {
+  if (process.role() == "registry") return false;
+  const admin::v1::Replica* const member = MemberIn(status, process);
+  if (member == nullptr || !HasVote(*member)) return true;
+  const auto log = std::ranges::find(status.replicas(), process.log(), &admin::v1::ShardReplicas::shard);
+  return std::ranges::count_if(log->replicas(), HasVote) % 2 == 0;
+}
+
 class NodeReplacement {
  public:
-  NodeReplacement(Session& session, Machines machines) : session_(session), machines_(std::move(machines)) {}
+  NodeReplacement(Session& session, Machines machines) : session_(&session), machines_(std::move(machines)) {}
 
   absl::Status Run() {
     if (machines_.old_node == machines_.new_node) {
@@ -58,56 +68,71 @@ class NodeReplacement {
     }
     // The others need some seconds to hear of a process that has just started.
     constexpr absl::Duration kTimeToAppear = absl::Seconds(15);
-    FULMAR_RETURN_IF_ERROR(Repeat(kTimeToAppear, absl::StatusCode::kNotFound, [this] { return Plan(); }));
-    for (size_t step = 0; step < plan_.size(); ++step) {
-      std::cerr << "[" << step + 1 << "/" << plan_.size() << "] " << admin::NameOf(plan_[step].new_replica)
-                << " takes the place of replica " << plan_[step].old_replica.replica() << "\n";
-      FULMAR_RETURN_IF_ERROR(Repeat(kSilence, absl::StatusCode::kUnavailable, [&] { return Replace(plan_[step]); }));
+    const auto may_appear = [](const absl::Status& why) {
+      return absl::IsNotFound(why) || absl::IsDeadlineExceeded(why);
+    };
+    FULMAR_RETURN_IF_ERROR(Repeat(kTimeToAppear, may_appear, [this] { return Plan(); }));
+    if (!plan_.empty()) {
+      SessionOptions options = session_->options();
+      options.endpoint = plan_.front().new_replica.endpoint();
+      other_session_ = &at_new_machine_.emplace(std::move(options));
     }
-    return Repeat(kSilence, absl::StatusCode::kUnavailable, [this] { return ForgetRegistries(); });
+    // All are filled first, because a server ends with all its replicas when one of them is taken out.
+    for (size_t step = 0; step < plan_.size(); ++step) {
+      const admin::v1::ServiceStatus& successor = plan_[step].new_replica;
+      std::cerr << "[" << step + 1 << "/" << plan_.size() << "] " << admin::NameOf(successor)
+                << " takes the place of replica " << plan_[step].old_replica.replica() << "\n";
+      FULMAR_RETURN_IF_ERROR(
+          Repeat(kSilence, MayPass, [&] { return Fill(*session_, successor.log(), successor.replica()); }));
+    }
+    for (const Succession& one : plan_) FULMAR_RETURN_IF_ERROR(Repeat(kSilence, MayPass, [&] { return Replace(one); }));
+    return Repeat(kSilence, MayPass, [this] { return ForgetRegistries(); });
   }
 
   const std::vector<Succession>& plan() const { return plan_; }
 
  private:
-  // Every step looks first at what is left to do, so it can be repeated, for example after an election.
-  absl::Status Repeat(absl::Duration patience, absl::StatusCode passing, const std::function<absl::Status()>& step) {
-    const absl::Time end = absl::Now() + (session_.options().timeout_given ? session_.options().timeout : patience);
+  // Every step looks first at what is left to do, so it can be repeated, for example after an election. If the given
+  // server no longer answers, it may be the one that is replaced, and the new machine is asked instead.
+  absl::Status Repeat(absl::Duration patience, bool (*may_pass)(const absl::Status&),
+                      const std::function<absl::Status()>& step) {
+    const absl::Time end = absl::Now() + (session_->options().timeout_given ? session_->options().timeout : patience);
     for (std::string told;;) {
       absl::Status status = step();
-      if (status.code() != passing || absl::Now() >= end) return status;
+      if (!may_pass(status) || absl::Now() >= end) return status;
       if (status.ToString() != std::exchange(told, status.ToString()))
         std::cerr << "waiting: " << status.message() << "\n";
+      if (other_session_ != nullptr && !Survey().ok()) std::swap(session_, other_session_);
       std::this_thread::sleep_for(absl::ToChronoMilliseconds(kLookPeriod));
     }
   }
 
   absl::StatusOr<admin::v1::GetClusterStatusResponse> Survey() {
-    return CallAdmin(session_, &admin::v1::AdminService::Stub::GetClusterStatus, admin::v1::GetClusterStatusRequest());
+    return CallAdmin(*session_, &admin::v1::AdminService::Stub::GetClusterStatus, admin::v1::GetClusterStatusRequest());
   }
 
   // Nothing is changed unless every replica has a successor.
   absl::Status Plan() {
     FULMAR_ASSIGN_OR_RETURN(const admin::v1::GetClusterStatusResponse status, Survey());
     plan_.clear();
-    bool knows_old = false, knows_new = false, has_waiting = false;
+    const auto is_new = [this](const admin::v1::ServiceStatus& process) {
+      return IsOnNode(process, machines_.new_node) && process.presence() == admin::v1::PRESENCE_ANSWERS;
+    };
+    if (std::ranges::none_of(status.services(), is_new))
+      return NotOnNode(absl::StrCat("no process of this cluster answers at ", machines_.new_node));
+    bool knows_old = false, has_spare = false;
     for (const admin::v1::ServiceStatus& process : status.services()) {
-      const admin::v1::Replica* const member = MemberIn(status, process);
-      if (IsOnNode(process, machines_.new_node) && process.presence() == admin::v1::PRESENCE_ANSWERS) {
-        knows_new = true;
-        has_waiting = has_waiting || (member == nullptr && process.role() != "registry");
-      }
+      has_spare = has_spare || (is_new(process) && IsSpare(status, process));
       if (!IsOnNode(process, machines_.old_node)) continue;
       knows_old = true;
-      if (member != nullptr) {
+      if (const admin::v1::Replica* const member = MemberIn(status, process)) {
         FULMAR_ASSIGN_OR_RETURN(admin::v1::ServiceStatus successor, SuccessorOf(status, process));
         plan_.push_back({process, std::move(successor), HasVote(*member)});
       } else if (process.role() != "registry" && !HasLeader(status, process.log())) {
         return Leaderless(process);
       }
     }
-    if (!knows_new) return NotOnNode(absl::StrCat("no process of this cluster answers at ", machines_.new_node));
-    if (!knows_old && has_waiting)
+    if (!knows_old && has_spare)
       return NotOnNode(absl::StrCat("no process of this cluster is at ", machines_.old_node));
     return absl::OkStatus();
   }
@@ -155,24 +180,24 @@ class NodeReplacement {
   absl::Status Replace(const Succession& one) {
     const std::string& log = one.old_replica.log();
     const uint64_t from = one.old_replica.replica(), to = one.new_replica.replica();
-    FULMAR_RETURN_IF_ERROR(Fill(session_, log, to));
-    FULMAR_ASSIGN_OR_RETURN(const admin::v1::Replica old_member, MemberOf(session_, log, from));
+    FULMAR_RETURN_IF_ERROR(Fill(*session_, log, to));
+    FULMAR_ASSIGN_OR_RETURN(const admin::v1::Replica old_member, MemberOf(*session_, log, from));
     std::vector<admin::v1::ReplicaChange> changes;
     if (one.votes) changes.push_back(ChangeOf(admin::v1::REPLICA_CHANGE_KIND_ADD_VOTER, to));
     if (old_member.role() == admin::v1::REPLICA_ROLE_LEADER) {
       // A leader that hands over first spares the clients an election.
-      FULMAR_RETURN_IF_ERROR(Change(session_, log, changes));
+      FULMAR_RETURN_IF_ERROR(Change(*session_, log, changes));
       admin::v1::TransferLeaderRequest request;
       request.set_shard(log);
       request.set_to(to);
       admin::v1::TransferLeaderResponse response;
-      const auto context = session_.NewContext(kSilence);
-      if (const grpc::Status asked = session_.admin().TransferLeader(context.get(), request, &response); !asked.ok())
-        return session_.ToStatus(asked, *context);
+      const auto context = session_->NewContext(kSilence);
+      if (const grpc::Status asked = session_->admin().TransferLeader(context.get(), request, &response); !asked.ok())
+        return session_->ToStatus(asked, *context);
     }
     // In one step, so that what is acknowledged is never on fewer replicas than before.
     changes.push_back(ChangeOf(admin::v1::REPLICA_CHANGE_KIND_REMOVE, from));
-    return Change(session_, log, changes);
+    return Change(*session_, log, changes);
   }
 
   // Ends when no broker misses a registry of the old machine any more.
@@ -184,17 +209,19 @@ class NodeReplacement {
       members::v1::ForgetRegistryRequest request;
       request.set_address(process.endpoint());
       members::v1::ForgetRegistryResponse response;
-      const auto context = session_.NewContext();
-      const grpc::Status asked = members::v1::MemberAdminService::NewStub(session_.channel())
+      const auto context = session_->NewContext();
+      const grpc::Status asked = members::v1::MemberAdminService::NewStub(session_->channel())
                                      ->ForgetRegistry(context.get(), request, &response);
-      if (!asked.ok()) return session_.ToStatus(asked, *context);
+      if (!asked.ok()) return session_->ToStatus(asked, *context);
       if (process.presence() != admin::v1::PRESENCE_ANSWERS)
         missed = absl::UnavailableError(absl::StrCat("brokers still look for the registry at ", process.endpoint()));
     }
     return missed;
   }
 
-  Session& session_;
+  Session* session_;
+  Session* other_session_ = nullptr;
+  std::optional<Session> at_new_machine_;
   const Machines machines_;
   std::vector<Succession> plan_;
 };
@@ -230,7 +257,8 @@ void AddNodeReplaceCommand(CLI::App& node, Invocation& invocation) {
       .add_option("OLD", machines.old_node, "The old host as `cluster status` shows it, or HOST:PORT of one process")
       ->required();
   replace
-      .add_option("NEW", machines.new_node, "The new one, whose replicas were started with new ids and replica.joins")
+      .add_option("NEW", machines.new_node,
+                  "The new one, which was started with an empty folder and an id that none has had")
       ->required();
 }
 

@@ -44,6 +44,8 @@ bool HasVote(const Replica& replica) {
   return replica.role() == admin::v1::REPLICA_ROLE_LEADER || replica.role() == admin::v1::REPLICA_ROLE_FOLLOWER;
 }
 
+bool MayPass(const absl::Status& status) { return absl::IsUnavailable(status) || absl::IsDeadlineExceeded(status); }
+
 void EndOnInterrupt() {
   for (const int number : {SIGINT, SIGTERM}) {
     std::signal(number, [](int received) {
@@ -79,10 +81,11 @@ static absl::Status AwaitCaughtUp(Session& session, const std::string& shard, ui
   uint64_t wanted = 0;  // the leader's last entry when the replica was first seen
   for (;;) {
     const absl::StatusOr<std::vector<ShardReplicas>> shards = ListOf(session, shard);
-    if (!shards.ok()) return shards.status();
-    std::string state = "has not contacted the leader: check that it is running, with this id";
+    if (!shards.ok() && !MayPass(shards.status())) return shards.status();
+    std::string state = shards.ok() ? "has not contacted the leader: check that it is running, with this id"
+                                    : absl::StrCat("cannot be looked at (", shards.status().message(), ")");
     bool found = false;
-    for (const ShardReplicas& one : *shards) {
+    for (const ShardReplicas& one : shards.value_or(std::vector<ShardReplicas>())) {
       for (const Replica& replica : one.replicas()) {
         if (replica.id() != id || replica.matched() == 0) continue;
         if (wanted == 0) wanted = replica.matched() + replica.lag();
@@ -117,7 +120,7 @@ static absl::Status AwaitCaughtUp(Session& session, const std::string& shard, ui
 absl::Status Fill(Session& session, const std::string& shard, uint64_t id) {
   const absl::StatusOr<Replica> replica = MemberOf(session, shard, id);
   absl::Status status = replica.status();
-  if (status.ok() && !HasVote(*replica))
+  if (status.ok() && replica->role() == admin::v1::REPLICA_ROLE_UNSPECIFIED)
     status = Change(session, shard, {ChangeOf(admin::v1::REPLICA_CHANGE_KIND_ADD_LEARNER, id)});
   return status.ok() ? AwaitCaughtUp(session, shard, id) : status;
 }
