@@ -251,7 +251,7 @@ standalone: {}
 
 registry:
   replicas: 1
-  # Brokers tell this many registries where they are. You can start as many at any time (`kubectl scale`, autoscaling); clients could not use further ones.
+  # Brokers have the names of this many registries. They find further ones (`kubectl scale`, autoscaling) through the offset service, if that runs.
   maxReplicas: 3
   autoscaling:
     enabled: false

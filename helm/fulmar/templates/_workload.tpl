@@ -83,8 +83,8 @@ spec:
 {{- end -}}
 
 {{/*
-"true" while replicas are being added to the offset service. They can join only after the old ones have been restarted with the new list of addresses, and Kubernetes
-restarts those only once the new ones are ready. So for this one upgrade, a pod is ready as soon as it answers. (Brokers learn new addresses from the registries.)
+"true" while replicas are being added to the offset service. Old ones that still run 0.2.0 take them in only after a restart with the new list of addresses, and
+Kubernetes restarts those only once the new ones are ready. So for this one upgrade, a pod is ready as soon as it answers.
 Takes component, values, old.
 */}}
 {{- define "fulmar.joining" -}}
