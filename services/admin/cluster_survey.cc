@@ -36,7 +36,7 @@ class ClusterSurvey::Round : public std::enable_shared_from_this<Round> {
         for (const admin::v1::ServiceStatus& known : answer.said->known()) {
           if (known.endpoint().empty())
             Keep({known, absl::NotFoundError("nobody knows its address")});
-          else if (asked_.insert(known.endpoint()).second)
+          else if (asked_.emplace(known.role(), known.endpoint()).second)
             to_ask.push_back(known);
           else
             others_.push_back(known);
@@ -55,15 +55,14 @@ class ClusterSurvey::Round : public std::enable_shared_from_this<Round> {
   void Ask(const admin::v1::ServiceStatus& process) {
     admin::v1::GetClusterStatusRequest request;
     request.set_only_itself(true);
-    survey_.ClientOf(process.endpoint())
-        .Unary<admin::v1::GetClusterStatusResponse>(
-            "GetClusterStatus", request, kPatience,
-            [self = shared_from_this(), process](const grpc::Status& status, const grpc::ClientContext&,
-                                                 admin::v1::GetClusterStatusResponse& response) {
-              if (status.ok()) return self->Take({process, std::move(response)});
-              self->Take(
-                  {process, absl::Status(static_cast<absl::StatusCode>(status.error_code()), status.error_message())});
-            });
+    survey_.ClientOf(process).Unary<admin::v1::GetClusterStatusResponse>(
+        "GetClusterStatus", request, kPatience,
+        [self = shared_from_this(), process](const grpc::Status& status, const grpc::ClientContext&,
+                                             admin::v1::GetClusterStatusResponse& response) {
+          if (status.ok()) return self->Take({process, std::move(response)});
+          self->Take(
+              {process, absl::Status(static_cast<absl::StatusCode>(status.error_code()), status.error_message())});
+        });
   }
 
   void Keep(SurveyAnswer answer) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) { answers_.push_back(std::move(answer)); }
@@ -88,18 +87,18 @@ class ClusterSurvey::Round : public std::enable_shared_from_this<Round> {
   ClusterSurvey& survey_;
   index::Done<admin::v1::GetClusterStatusResponse> done_;
   absl::Mutex mutex_;
-  std::set<std::string> asked_ ABSL_GUARDED_BY(mutex_);
+  std::set<Place> asked_ ABSL_GUARDED_BY(mutex_);
   std::vector<SurveyAnswer> answers_ ABSL_GUARDED_BY(mutex_);
   std::vector<admin::v1::ServiceStatus> others_ ABSL_GUARDED_BY(mutex_);  // who was named again
   size_t open_ ABSL_GUARDED_BY(mutex_) = 0;
   bool begun_ ABSL_GUARDED_BY(mutex_) = false;
 };
 
-common::RpcClient& ClusterSurvey::ClientOf(const std::string& endpoint) {
+common::RpcClient& ClusterSurvey::ClientOf(const admin::v1::ServiceStatus& service) {
   absl::MutexLock lock(&mutex_);
-  std::unique_ptr<common::RpcClient>& client = by_endpoint_[endpoint];
+  std::unique_ptr<common::RpcClient>& client = by_place_[{service.role(), service.endpoint()}];
   if (client == nullptr)
-    client = std::make_unique<common::RpcClient>(clients_, make_channel_(endpoint), "fulmar.admin.v1.AdminService");
+    client = std::make_unique<common::RpcClient>(clients_, make_channel_(service), "fulmar.admin.v1.AdminService");
   return *client;
 }
 

@@ -5,6 +5,7 @@
 #include <functional>
 #include <memory>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "absl/base/thread_annotations.h"
@@ -24,7 +25,8 @@ namespace fulmar::admin {
 // Threads: any. The destructor not on the data plane's.
 class ClusterSurvey {
  public:
-  using MakeChannel = std::function<std::shared_ptr<grpc::Channel>(const std::string& endpoint)>;
+  // To the service that has this role and endpoint. One process may have several.
+  using MakeChannel = std::function<std::shared_ptr<grpc::Channel>(const admin::v1::ServiceStatus& service)>;
   struct Self {
     uint64_t process = 0;    // a random number that others have not
     bool keeps_log = false;  // so the view's ListReplicas() is about this process
@@ -42,14 +44,15 @@ class ClusterSurvey {
 
  private:
   class Round;
-  common::RpcClient& ClientOf(const std::string& endpoint);
+  using Place = std::pair<std::string, std::string>;  // role and endpoint
+  common::RpcClient& ClientOf(const admin::v1::ServiceStatus& service);
 
   common::RpcClients& clients_;
   const MakeChannel make_channel_;
   AdminView& view_;
   const Self self_;
   absl::Mutex mutex_;
-  absl::flat_hash_map<std::string, std::unique_ptr<common::RpcClient>> by_endpoint_ ABSL_GUARDED_BY(mutex_);
+  absl::flat_hash_map<Place, std::unique_ptr<common::RpcClient>> by_place_ ABSL_GUARDED_BY(mutex_);
 };
 
 }  // namespace fulmar::admin

@@ -12,6 +12,7 @@
 #include "absl/functional/function_ref.h"
 #include "absl/synchronization/mutex.h"
 #include "fulmar/version.h"
+#include "services/common/base/status.h"
 #include "services/common/monitoring/log.h"
 #include "services/common/options/command_line.h"
 #include "services/common/options/option_values.h"
@@ -25,6 +26,7 @@
 #include "services/fulmar/commands/restore_command.h"
 #include "services/fulmar/commands/self_test_command.h"
 #include "services/fulmar/config/config.h"
+#include "services/fulmar/config/peers.h"
 #include "services/fulmar/config/rocketmq_settings.h"
 #include "services/fulmar/config/exec_beside.h"
 #include "services/fulmar/nodes/nodes.h"
@@ -45,7 +47,7 @@ constexpr int kUsage = 2;
 
 // The flags that every role has under a short name; all other keys are flags under their own (--broker.log.segment_bytes=64MiB).
 struct RoleArguments {
-  std::optional<std::string> listen, metrics, data, advertise;  // an empty text is a value, too: --metrics ""
+  std::optional<std::string> listen, metrics, data, advertise, peers;  // an empty text is a value, too: --metrics ""
   std::string config;
 };
 
@@ -54,6 +56,7 @@ void AddRoleOptions(CLI::App& role, const std::shared_ptr<RoleArguments>& argume
   role.add_option("--metrics", arguments->metrics, "HTTP address of metrics and health, HOST:PORT (server.metrics)");
   role.add_option("--data", arguments->data, "Folder for all data (server.data)");
   role.add_option("--advertise", arguments->advertise, "Address at which clients and other servers reach this process, HOST:PORT (server.advertise)");
+  role.add_option("--peers", arguments->peers, "All standalone servers of a cluster, 1@HOST:PORT,2@HOST:PORT,3@HOST:PORT (server.peers)");
   role.add_option("--config", arguments->config, "Configuration file (YAML); see fulmar config --describe")->check(CLI::ExistingFile);
   role.allow_extras();
   role.footer("You can also set each key of the configuration as a flag, such as --broker.log.segment_bytes=64MiB, or as an environment\n"
@@ -68,7 +71,15 @@ std::unique_ptr<Config> ConfigOf(const RoleArguments& arguments, std::vector<std
   add("metrics", arguments.metrics);
   add("data", arguments.data);
   add("advertise", arguments.advertise);
+  add("peers", arguments.peers);
   return std::make_unique<Config>(arguments.config, std::move(flags));
+}
+
+// For commands that work on the folder of a stopped server.
+absl::Status LoadWithPeers(Config& config) {
+  FULMAR_RETURN_IF_ERROR(config.Load());
+  SpreadPeers(config.options());
+  return absl::OkStatus();
 }
 
 // For options that count seconds: "2m" is 120.
@@ -105,6 +116,10 @@ int RunServer(const ProcessOptions& options, absl::FunctionRef<absl::Status()> r
 int RunRoleOf(Role role, const RoleArguments& arguments, std::vector<std::string> flags) {
   const std::unique_ptr<Config> config = ConfigOf(arguments, std::move(flags));
   if (const absl::Status loaded = config->Load(); !loaded.ok()) return Fail(loaded, kUsage);
+  if (role == Role::kStandalone) {
+    SpreadPeers(config->options());
+    if (const absl::Status found = FindOwnPeer(config->options().server); !found.ok()) return Fail(found, kUsage);
+  }
   const DataDirs dirs(config->options().server.data);
   absl::Status restored;
   if (role == Role::kStandalone || role == Role::kBroker) restored.Update(CheckRestoreHasEnded(dirs.broker_log));
@@ -252,7 +267,7 @@ int Main(int argc, char** argv) {
     const char* help;
   };
   static constexpr RoleRow kRoles[] = {
-      {Role::kStandalone, "standalone", "Registry, broker and offset service in one process, on one port"},
+      {Role::kStandalone, "standalone", "Registry, broker and offset service in one process, on one port. With --peers, several of them are a cluster"},
       {Role::kRegistry, "registry", "Tells clients where the brokers are, or passes their calls on"},
       {Role::kBroker, "broker", "Stores and delivers messages"},
       {Role::kOffset, "offset", "Stores topics, consumer groups, and how far each group has read"},
@@ -319,7 +334,7 @@ int Main(int argc, char** argv) {
   rebuild->callback([&exit_code, rebuild, rebuild_arguments, rebuild_log] {
     const Interruption interruption("nothing is lost; run the command again");
     const std::unique_ptr<Config> config = ConfigOf(*rebuild_arguments, rebuild->remaining());
-    if (const absl::Status loaded = config->Load(); !loaded.ok()) {
+    if (const absl::Status loaded = LoadWithPeers(*config); !loaded.ok()) {
       exit_code = Fail(loaded, kUsage);
     } else if (const absl::Status rebuilt = RebuildIndexes(config->options(), *rebuild_log); !rebuilt.ok()) {
       exit_code = Fail(rebuilt, kFailed);
@@ -350,7 +365,7 @@ int Main(int argc, char** argv) {
   AddRoleOptions(*recover, recover_arguments);
   recover->callback([&exit_code, &log_role, &confirmation, recover, recover_arguments] {
     const std::unique_ptr<Config> config = ConfigOf(*recover_arguments, recover->remaining());
-    if (const absl::Status loaded = config->Load(); !loaded.ok()) {
+    if (const absl::Status loaded = LoadWithPeers(*config); !loaded.ok()) {
       exit_code = Fail(loaded, kUsage);
     } else if (const absl::Status recovered = Recover(config->options(), log_role, confirmation); !recovered.ok()) {
       exit_code = Fail(recovered, kFailed);

@@ -91,9 +91,21 @@ std::string Directory::Text() const {
 
 // ---------------------------------------------------------------- who is who
 
-const v1::Card* Directory::CardAt(const std::string& address) const {
+const v1::Card* Directory::CardAt(const std::string& address, v1::Role wanted) const {
   const auto answer = answers_.find(address);
-  return answer == answers_.end() || !answer->second.card ? nullptr : &*answer->second.card;
+  if (answer == answers_.end() || !answer->second.card) return nullptr;
+  for (const v1::Card& card : answer->second.card->beside()) {
+    if (card.role() == wanted) return &card;
+  }
+  return &*answer->second.card;
+}
+
+Answers Directory::AnswersOf(v1::Role wanted) const {
+  Answers answers = answers_;
+  for (auto& [address, answer] : answers) {
+    if (answer.card) answer.card = *CardAt(address, wanted);
+  }
+  return answers;
 }
 
 bool Directory::HasAnswered(const std::string& address) const {
@@ -117,7 +129,7 @@ bool Directory::IsStranger(const v1::Card& card) const {
 uint64_t Directory::CommonestCluster(const std::set<std::string>& addresses) const {
   std::map<uint64_t, int> votes;
   for (const std::string& address : addresses) {
-    const v1::Card* const card = CardAt(address);
+    const v1::Card* const card = CardAt(address, v1::ROLE_OFFSET);
     if (card != nullptr && card->role() == v1::ROLE_OFFSET && card->cluster() != 0) ++votes[card->cluster()];
   }
   const auto most = std::ranges::max_element(votes, {}, [](const auto& one) { return one.second; });
@@ -189,10 +201,11 @@ void Directory::TakeForgotten(const v1::Card& card) {
 void Directory::Take(Answers answers, uint64_t random) {
   answers_ = std::move(answers);
   role() == v1::ROLE_OFFSET ? AgreeOnCluster(random) : FollowOffsetService();
-  own_.Take(answers_, [this](const v1::Card& card) { return IsOwnReplica(card); });
+  const Answers of_own_role = AnswersOf(role());
+  own_.Take(of_own_role, [this](const v1::Card& card) { return IsOwnReplica(card); });
   if (role() != v1::ROLE_REGISTRY) TakeRegistries();
   std::map<std::string, int> useless;
-  for (const auto& [address, answer] : answers_) {
+  for (const auto& [address, answer] : of_own_role) {
     if (answer.card && IsOfCluster(*answer.card)) TakeForgotten(*answer.card);
     if (!answer.silence.empty() || (answer.card && IsStranger(*answer.card)))
       useless[address] = std::min(useless_[address] + 1, kRoundsOfPatience);
@@ -206,7 +219,7 @@ void Directory::AgreeOnCluster(uint64_t random) {
   std::set<std::string> others;
   std::vector<uint64_t> proposals;  // of the other voters
   for (const auto& [id, address] : own_.all()) {
-    const v1::Card* const card = CardAt(address);
+    const v1::Card* const card = CardAt(address, v1::ROLE_OFFSET);
     if (card == nullptr || card->role() != v1::ROLE_OFFSET || card->replica() != id) continue;
     others.insert(address);
     if (log_.voters.contains(id)) proposals.push_back(card->proposed_cluster());
@@ -230,7 +243,8 @@ void Directory::AgreeOnCluster(uint64_t random) {
 void Directory::FollowOffsetService() {
   const auto is_replica = [this](const v1::Card& card) { return IsOffsetReplica(card); };
   const auto has_replica = [&](const auto& one) { return one.second.card && is_replica(*one.second.card); };
-  if (std::ranges::none_of(answers_, has_replica)) {
+  const Answers answers = AnswersOf(v1::ROLE_OFFSET);
+  if (std::ranges::none_of(answers, has_replica)) {
     // A service that was restored or emptied has a new identity. It is believed only where the former one was.
     std::set<std::string> places;
     for (const auto& [id, address] : AddressesOfMembers(offset_)) places.insert(address);
@@ -241,7 +255,7 @@ void Directory::FollowOffsetService() {
     }
   }
   const v1::Card* best = nullptr;
-  for (const auto& one : answers_) {
+  for (const auto& one : answers) {
     // A follower may be a replica that has not heard of its own removal.
     if (!has_replica(one) || !(one.second.card->leads() || offset_.members().empty())) continue;
     if (best == nullptr || best->term() < one.second.card->term()) best = &*one.second.card;
@@ -251,7 +265,7 @@ void Directory::FollowOffsetService() {
     for (const v1::Member& member : best->members()) members.insert(member.id());
     offset_.SetMembers(std::move(members));
   }
-  offset_.Take(answers_, is_replica);
+  offset_.Take(answers, is_replica);
 }
 
 void Directory::TakeRegistries() {
@@ -259,15 +273,15 @@ void Directory::TakeRegistries() {
   const bool is_told = role() == v1::ROLE_OFFSET || !AnsweringOffset().empty();
   for (auto& [address, rounds] : named_registries_) --rounds;
   std::erase_if(named_registries_, [](const auto& one) { return one.second == 0; });
-  for (const auto& [address, answer] : answers_) {
+  for (const auto& [address, answer] : AnswersOf(v1::ROLE_OFFSET)) {
     if (role() != v1::ROLE_BROKER || !answer.card || !IsOffsetReplica(*answer.card)) continue;
     for (const std::string& registry : answer.card->registries()) named_registries_[registry] = 1;
   }
   std::set<uint64_t> processes;  // A registry may advertise another address than the configured one.
   for (const std::string& address : options_.registries) {
-    if (const v1::Card* const card = CardAt(address)) processes.insert(card->process());
+    if (const v1::Card* const card = CardAt(address, v1::ROLE_REGISTRY)) processes.insert(card->process());
   }
-  for (const auto& [address, answer] : answers_) {
+  for (const auto& [address, answer] : AnswersOf(v1::ROLE_REGISTRY)) {
     const bool is_named = named_registries_.contains(address);
     if (IsConfiguredRegistry(address) || (!is_named && !learnt_registries_.contains(address))) continue;
     if (answer.card && answer.card->role() == v1::ROLE_REGISTRY && IsOfCluster(*answer.card) &&
@@ -284,7 +298,7 @@ void Directory::TakeRegistries() {
 std::set<std::string> Directory::OtherReplicas() const {
   std::set<std::string> others;
   for (const auto& [id, address] : own_.all()) {
-    const v1::Card* const card = CardAt(address);
+    const v1::Card* const card = CardAt(address, role());
     if (id != options_.self.replica() && (card == nullptr || !IsStranger(*card))) others.insert(address);
   }
   return others;
@@ -296,11 +310,12 @@ std::set<std::string> Directory::OffsetEndpoints() const {
   if (endpoints.empty()) return SetOf(options_.offset_endpoints);
   std::set<std::string> useful = endpoints;
   std::erase_if(useful, [this](const std::string& address) {
-    const v1::Card* const card = CardAt(address);
+    const v1::Card* const card = CardAt(address, v1::ROLE_OFFSET);
     return card != nullptr && (card->role() != v1::ROLE_OFFSET || IsStranger(*card));
   });
   for (const std::string& address : options_.offset_endpoints) {
-    if (HasAnswered(address) && CardAt(address) == nullptr) useful.insert(address);  // of an earlier version
+    if (HasAnswered(address) && CardAt(address, v1::ROLE_OFFSET) == nullptr)
+      useful.insert(address);  // of an earlier version
   }
   return useful.empty() ? endpoints : useful;
 }
@@ -314,7 +329,7 @@ std::set<std::string> Directory::Registries() const {
   registries.merge(SetOf(learnt_registries_));
   std::erase_if(registries, [this](const std::string& address) {
     if (role() == v1::ROLE_OFFSET) return !HasAnswered(address);
-    const v1::Card* const card = CardAt(address);
+    const v1::Card* const card = CardAt(address, v1::ROLE_REGISTRY);
     const bool is_back = HasAnswered(address) && (card == nullptr || !IsStranger(*card));
     return forgotten_registries_.contains(address) && !is_back;
   });
@@ -324,7 +339,7 @@ std::set<std::string> Directory::Registries() const {
 std::string Directory::AnsweringOffset() const {
   std::string found;
   for (const std::string& address : OffsetEndpoints()) {
-    const v1::Card* const card = CardAt(address);
+    const v1::Card* const card = CardAt(address, v1::ROLE_OFFSET);
     if (card != nullptr && card->leads()) return address;
     if (HasAnswered(address)) found = address;
   }
@@ -333,7 +348,7 @@ std::string Directory::AnsweringOffset() const {
 
 std::string Directory::AnsweringRegistry() const {
   for (const std::string& address : Registries()) {
-    const v1::Card* const card = CardAt(address);
+    const v1::Card* const card = CardAt(address, v1::ROLE_REGISTRY);
     if (HasAnswered(address) && (card == nullptr || !IsStranger(*card))) return address;
   }
   return "";

@@ -70,8 +70,11 @@ class Directory {
  private:
   v1::Role role() const { return options_.self.role(); }
   void Load(const v1::Stored& stored);
-  // Null: it did not answer in the last round, or has no card.
-  const v1::Card* CardAt(const std::string& address) const;
+  // Of a process with several services, it is that of `wanted`. Null: it did not answer in the last round, or has no
+  // card.
+  const v1::Card* CardAt(const std::string& address, v1::Role wanted) const;
+  // Those of the last round, with the cards that CardAt() gives.
+  Answers AnswersOf(v1::Role wanted) const;
   bool IsOfCluster(const v1::Card& card) const { return cluster_ != 0 && card.cluster() == cluster_; }
   bool IsOwnReplica(const v1::Card& card) const;
   bool IsOffsetReplica(const v1::Card& card) const { return card.role() == v1::ROLE_OFFSET && IsOfCluster(card); }

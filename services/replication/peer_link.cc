@@ -6,6 +6,7 @@
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "services/common/base/status.h"
+#include "services/common/grpc/addressee.h"
 #include "services/common/grpc/call_context.h"
 #include "services/common/monitoring/log.h"
 #include "services/common/net/host_port.h"
@@ -146,7 +147,8 @@ void PeerLink::Connect(const std::string& host, const absl::StatusOr<std::vector
                                 {":path", "/fulmar.replication.v1.Replication/Carry"},
                                 {":authority", peer_.address},
                                 {"content-type", "application/grpc"},
-                                {"te", "trailers"}};
+                                {"te", "trailers"},
+                                {"user-agent", common::AddresseeOfLog(options_.shard)}};
   if (!proof.authorization.empty()) {
     fields.push_back({"authorization", proof.authorization});
     fields.push_back({"x-mq-date-time", proof.date_time});

@@ -1,4 +1,7 @@
-"""Clusters whose machines come and go. A machine is a loopback address with a registry, a broker and an offset service."""
+"""Clusters whose machines come and go. A machine is a loopback address with a registry, a broker and an offset service.
+
+These are three processes, or one standalone server with peers.
+"""
 
 import contextlib
 import json
@@ -22,6 +25,8 @@ users:
 
 
 class Machine:
+    JOINS = ("--offset.replica.joins", "--broker.replica.joins")
+
     def __init__(self, number):
         self.number, self.host = number, f"127.0.0.{number + 1}"
         self.addresses = {role: f"{self.host}:{port_of(free_address())}" for role in ROLES}
@@ -49,12 +54,29 @@ class Machine:
             server.close()
 
 
+class Peer(Machine):
+    JOINS = ()
+
+    def __init__(self, number):
+        super().__init__(number)
+        self.address = self.addresses["registry"]
+        self.addresses = dict.fromkeys(ROLES, self.address)
+
+    def launch(self, context, machines, *flags, data=None):
+        peers = ",".join(f"{one.number}@{one.address}" for one in machines)
+        self.server = Server(context, *SMALL_SEGMENTS, "--peers", peers, *flags, endpoint=self.address, data=data)
+        self.server.endpoint, self.server.may_fail = self.address, True  # a replaced one ends by itself
+        self.servers = dict.fromkeys(ROLES, self.server.launch())
+        return self
+
+
 class Machines:
-    def __init__(self, context, *flags, numbers=(1, 2, 3)):
-        self.context, self.flags = context, flags
-        self.all = [Machine(number) for number in numbers]
+    def __init__(self, context, *flags, numbers=(1, 2, 3), form=Machine, first=None, data=None):
+        """`first` is a machine that exists already, and has this `data`."""
+        self.context, self.flags, self.form = context, flags, form
+        self.all = [first or form(numbers[0]), *map(form, numbers[1:])]
         for machine in self.all:
-            machine.launch(context, self.all, *flags)
+            machine.launch(context, self.all, *flags, data=data if machine is first else None)
         self.await_well()
         self.registry.ctl("topic", "create", "t", "--queues", 2)
 
@@ -63,10 +85,9 @@ class Machines:
         return self.all[-1].servers["registry"]
 
     def start_successor(self, old, number, **options):
-        new = Machine(number)
+        new = self.form(number)
         machines = [*(one for one in self.all if one is not old), new]
-        joins = ("--offset.replica.joins", "--broker.replica.joins")
-        new.launch(self.context, machines, *self.flags, *joins, **options)
+        new.launch(self.context, machines, *self.flags, *new.JOINS, **options)
         started = {server.listen for server in new.servers.values()}
 
         def answering():
@@ -197,8 +218,8 @@ def with_tls(context):
     return [f"--server.tls.{name}" for name in (f"certificate={certificate}", f"authority={certificate}", f"key={key}")]
 
 
-def check_all_are_replaced(context, *flags):
-    cluster = Machines(context, with_users(context), *flags)
+def check_all_are_replaced(context, *flags, form=Machine):
+    cluster = Machines(context, with_users(context), *flags, form=form)
     with Traffic(cluster.registry) as traffic:
         for number in (4, 5, 6):
             old = cluster.all[0]
@@ -357,3 +378,20 @@ def _(context):
     until(lambda: registry.http("/healthz")[0] == 200, SECONDS, "it is healthy with them")
     named = f"registry at {astray} cannot reach the offset service at {nowhere}"
     until(lambda: named in str(cluster.status()["troubles"]), SECONDS, "the status names what it cannot reach")
+
+
+@case("a broker that no registry answers is unhealthy and says why, but stays ready and live for Kubernetes")
+def _(context):
+    cluster = Machines(context, numbers=(1,))
+    broker, registry = cluster.all[0].servers["broker"], cluster.registry
+    until(broker._serving, SECONDS, "it serves")
+
+    registry.stop()
+
+    until(lambda: broker.http("/healthz")[0] == 503, SECONDS, "it is unhealthy")
+    check(registry.listen in broker.http("/healthz")[1], "it names the registry")
+    check(registry.listen in str(cluster.status(broker)["troubles"]), "so does the status")
+    for service in ("ready", "live"):
+        context.fulmar("health", "--listen", broker.listen, "--service", service)
+    registry.launch()
+    until(lambda: broker.http("/healthz")[0] == 200, SECONDS, "it is healthy again")

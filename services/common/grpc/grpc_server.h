@@ -4,6 +4,7 @@
 #include <memory>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "absl/status/status.h"
@@ -36,6 +37,10 @@ class GrpcServer {
   // Before Start(): its methods run on the loops, as RpcService says. Several may serve methods of one name's service. Without effect for a service of
   // Fulmar's own processes, if the options say that they are not served.
   void AddService(const RpcService& service);
+  // The services that are added from now on belong to this addressee, as RpcDispatcher::Add() says.
+  void AddServicesFor(std::string addressee) { addressee_ = std::move(addressee); }
+  // A connection to this server that does not leave the process. `loop` serves it. Null: errno says why not. Any thread.
+  std::unique_ptr<Socket> ConnectToItself(const EventLoop& loop);
   // Before Start(): connections of RocketMQ's classic clients go to `take`, as Listener says. Without it the server speaks HTTP/2 only.
   void TakeClassic(Listener::OnConnection take) { take_classic_ = std::move(take); }
   // Where it listens, with the ports that it has got.
@@ -101,6 +106,7 @@ class GrpcServer {
   std::vector<std::unique_ptr<Listener>> more_listeners_;
   std::vector<std::unique_ptr<Listener>> http1_listeners_;
   Listener::OnConnection take_classic_;
+  std::string addressee_;
   std::vector<std::string> names_;   // of the services added here
   std::vector<std::string> listed_;  // the same and our own, for reflection
   std::unique_ptr<RpcService> reflection_v1_, reflection_v1alpha_;

@@ -73,15 +73,29 @@ security::Need RpcService::need() const {
   return security::Need::kService;
 }
 
-void RpcDispatcher::Add(const RpcService& service) {
+void RpcDispatcher::Add(const RpcService& service, const std::string& addressee) {
   if (service.whom() == RpcService::For::kServices && !options_.serves_processes) return;
   for (const auto& [name, method] : service.methods()) {
     const std::string path = absl::StrCat("/", service.name(), "/", name);
     const std::optional<security::Need> need = options_.need_of ? options_.need_of(path) : service.need();
     FULMAR_CHECK(need.has_value(), absl::StrCat("nothing says who may call ", path));
-    const bool is_new = methods_.emplace(path, Served{&service, &method, *need}).second;
+    const Served served{&service, &method, *need};
+    const bool is_new = (addressee.empty() ? methods_ : addressed_[addressee]).emplace(path, served).second;
     FULMAR_CHECK(is_new, "a method is served twice");
+    methods_.insert_or_assign(path, served);
   }
+}
+
+const RpcDispatcher::Served* RpcDispatcher::Find(const CallContext& context) const {
+  const std::string_view path = context.Header(":path");
+  if (!addressed_.empty()) {
+    const std::string_view agent = context.Header("user-agent");
+    if (const auto own = addressed_.find(agent.substr(0, agent.find(' '))); own != addressed_.end()) {
+      if (const auto found = own->second.find(path); found != own->second.end()) return &found->second;
+    }
+  }
+  const auto found = methods_.find(path);
+  return found == methods_.end() ? nullptr : &found->second;
 }
 
 Http2Stream* RpcDispatcher::Accept() {
@@ -143,9 +157,9 @@ void RpcDispatcher::Begin(ServerCall& call) {
   if (!absl::StartsWith(context.Header("content-type"), "application/grpc")) return call.EndAsHttp("415");
   if (context.header_bytes() > options_.max_header_bytes)
     return call.Finish({grpc::StatusCode::RESOURCE_EXHAUSTED, absl::StrCat("the metadata of a call have at most ", options_.max_header_bytes, " bytes")});
-  const auto found = methods_.find(context.Header(":path"));
-  if (found == methods_.end()) return call.Finish({grpc::StatusCode::UNIMPLEMENTED, ""});
-  const RpcService& service = *found->second.service;
+  const Served* const served = Find(context);
+  if (served == nullptr) return call.Finish({grpc::StatusCode::UNIMPLEMENTED, ""});
+  const RpcService& service = *served->service;
   call.service_ = &service;
   if (service.whom() == RpcService::For::kEverybody) {
     if (!EnterOpenService(call)) return;
@@ -153,7 +167,7 @@ void RpcDispatcher::Begin(ServerCall& call) {
   } else if (service.whom() != RpcService::For::kServices) {
     call.reader_.SetMax(std::min(options_.max_client_message_bytes, options_.max_message_bytes));
   }
-  IdentifyAndStart(call, found->second);
+  IdentifyAndStart(call, *served);
 }
 
 void RpcDispatcher::IdentifyAndStart(ServerCall& call, const Served& served) {
@@ -247,7 +261,7 @@ bool RpcDispatcher::Identify(ServerCall& call, const Served& served) {
                                             .passed_for = context.Header(security::kPassedForHeader),
                                             .may_be_service = may_be_service,
                                             .session_token = context.Header(security::kSessionTokenHeader),
-                                            .is_private = call.is_tls(),
+                                            .is_private = call.is_tls() || context.is_certified(),
                                             .awaits_keys_since = context.caller().awaits_keys_since()}));
   return true;
 }

@@ -192,7 +192,8 @@ class RpcDispatcher {
   RpcDispatcher(EventLoop& loop, Options options, std::shared_ptr<Shared> shared = nullptr)
       : loop_(loop), options_(std::move(options)), shared_(shared != nullptr ? std::move(shared) : std::make_shared<Shared>(loop, options_.access)) {}
 
-  void Add(const RpcService& service);
+  // With an `addressee` (addressee.h), several services may have the same method. A call that names none of them goes to the one that was added last.
+  void Add(const RpcService& service, const std::string& addressee = "");
   // The stream of a call that begins. Null: too many are open.
   Http2Stream* Accept();
   // Runs the call as if it had come over HTTP/2, with the same check of rights. Finding out who calls, and the audit log, are left to the other
@@ -215,6 +216,8 @@ class RpcDispatcher {
     security::Need need;
   };
 
+  // Null: no service has the method.
+  const Served* Find(const CallContext& context) const;
   void Begin(ServerCall& call);
   void BeginLocally(ServerCall& call, const LocalCall& local, ServerCall::LocalDone done);
   // The call may have to wait: for the key of its token, or for its turn after wrong signatures.
@@ -238,6 +241,7 @@ class RpcDispatcher {
   EventLoop& loop_;
   const Options options_;
   absl::flat_hash_map<std::string, Served> methods_;  // by path
+  absl::flat_hash_map<std::string, absl::flat_hash_map<std::string, Served>> addressed_;  // by addressee and path
   absl::flat_hash_map<const void*, int> open_calls_;  // of services for everybody, by connection
   const std::shared_ptr<Shared> shared_;
 

@@ -75,6 +75,17 @@ std::string PeerOf(int fd) {
   return host;
 }
 
+bool operator==(const SocketAddress& left, const SocketAddress& right) {
+  return left.size == right.size && std::memcmp(&left.bytes, &right.bytes, left.size) == 0;
+}
+
+bool IsOfThisMachine(SocketAddress address) {
+  if (address.bytes.ss_family == AF_INET6) reinterpret_cast<sockaddr_in6*>(&address.bytes)->sin6_port = 0;
+  else reinterpret_cast<sockaddr_in*>(&address.bytes)->sin_port = 0;
+  const Fd fd(socket(address.bytes.ss_family, SOCK_STREAM | SOCK_CLOEXEC, 0));
+  return fd.valid() && bind(fd.get(), reinterpret_cast<const sockaddr*>(&address.bytes), address.size) == 0;
+}
+
 absl::StatusOr<std::vector<SocketAddress>> Resolve(const HostPort& server) {
   addrinfo hints = {};
   hints.ai_socktype = SOCK_STREAM;
@@ -111,6 +122,14 @@ Socket::Socket(Fd fd, SslPtr ssl) : fd_(std::move(fd)), ssl_(std::move(ssl)) {
   SSL_set_bio(ssl_.get(), bio, bio);  // owns it
 }
 
+std::pair<std::unique_ptr<Socket>, std::unique_ptr<Socket>> Socket::Pair() {
+  int ends[2];
+  if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0, ends) != 0) return {};
+  std::pair pair(std::make_unique<Socket>(Fd(ends[0]), nullptr), std::make_unique<Socket>(Fd(ends[1]), nullptr));
+  pair.first->is_of_pair_ = pair.second->is_of_pair_ = true;
+  return pair;
+}
+
 Socket::Handshake Socket::ShakeHands() {
   ERR_clear_error();
   const int result = SSL_do_handshake(ssl_.get());
@@ -127,6 +146,7 @@ std::string Socket::HandshakeProblem() const {
 }
 
 bool Socket::is_certified() const {
+  if (is_of_pair_) return true;
   return ssl_ != nullptr && SSL_get0_peer_certificate(ssl_.get()) != nullptr && SSL_get_verify_result(ssl_.get()) == X509_V_OK;
 }
 

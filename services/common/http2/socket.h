@@ -6,6 +6,7 @@
 
 #include <memory>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "absl/status/statusor.h"
@@ -23,6 +24,9 @@ struct SocketAddress {
   sockaddr_storage bytes;
   socklen_t size;
 };
+bool operator==(const SocketAddress& left, const SocketAddress& right);
+// Whether a server on this machine could listen there. The port does not matter.
+bool IsOfThisMachine(SocketAddress address);
 // The addresses of a server, to be tried in this order; at least one. Asks the system, which may take seconds: not for a thread that must not
 // wait. Unavailable if there are none.
 absl::StatusOr<std::vector<SocketAddress>> Resolve(const HostPort& server);
@@ -38,6 +42,8 @@ class Socket {
   Socket(Fd fd, SslPtr ssl);
   Socket(const Socket&) = delete;
   Socket& operator=(const Socket&) = delete;
+  // Both ends of a connection within this process, which needs no TLS and counts as certified. Null: errno says why not.
+  static std::pair<std::unique_ptr<Socket>, std::unique_ptr<Socket>> Pair();
 
   int fd() const { return fd_.get(); }
   bool is_tls() const { return ssl_ != nullptr; }
@@ -77,6 +83,7 @@ class Socket {
   Fd fd_;
   std::string encrypted_;  // on its way out
   SslPtr ssl_;
+  bool is_of_pair_ = false;
 };
 
 }  // namespace fulmar::common

@@ -11,6 +11,7 @@
 #include "fulmar/admin/v1/admin.pb.h"
 #include "services/common/base/status.h"
 #include "services/common/files/posix_files.h"
+#include "services/common/grpc/addressee.h"
 #include "services/common/grpc/rpc_client.h"
 #include "services/common/grpc/tls_certificate.h"
 #include "services/common/system/system_clock.h"
@@ -104,8 +105,8 @@ absl::StatusOr<backup::LeaderEnd> AskLeader(const backup::ReplicasNote& note, co
   admin::v1::ListReplicasRequest request;
   request.set_shard(shard);
   for (const std::string& endpoint : note.endpoints) {
-    clients.push_back(
-        std::make_unique<common::RpcClient>(all, MakeChannel(endpoint, credentials), "fulmar.admin.v1.AdminService"));
+    clients.push_back(std::make_unique<common::RpcClient>(
+        all, MakeChannel(endpoint, common::AddresseeOfLog(shard), credentials), "fulmar.admin.v1.AdminService"));
     clients.back()->Unary<admin::v1::ListReplicasResponse>(
         "ListReplicas", request, kTimeForReplica,
         [&answers, endpoint](const grpc::Status& status, const grpc::ClientContext&,

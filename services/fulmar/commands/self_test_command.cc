@@ -14,6 +14,7 @@
 #include "services/common/base/status.h"
 #include "services/common/files/posix_files.h"
 #include "services/fulmar/commands/health_command.h"
+#include "services/fulmar/config/peers.h"
 #include "services/fulmar/config/replicas.h"
 
 namespace fulmar {
@@ -83,6 +84,12 @@ absl::StatusOr<std::set<std::string>> OthersOf(const ProcessOptions& options, co
   if (role == "broker") {
     add(options.broker.registries);
     add(options.broker.offset_endpoints);
+  }
+  if (role == "standalone") {
+    ServerOptions server = options.server;
+    FULMAR_RETURN_IF_ERROR(FindOwnPeer(server));
+    for (const std::string& peer : server.peers) others.insert(ParseReplica(peer)->endpoint);
+    others.erase(server.advertise);
   }
   if (role == "registry" || role == "standalone") return others;
   const std::string& own = options.server.advertise.empty() ? options.server.listen : options.server.advertise;

@@ -47,6 +47,9 @@ struct AreDelayLevels : common::option_checks::Any {
          "Address of the HTTP port for Prometheus (/metrics) and simple health checks (/healthz). Empty: none.")                  \
   OPTION(std::string, advertise, "", HostPortOrEmpty(), kRestart,                                                                 \
          "Address at which clients and other servers reach this process. Empty: the listen address.")                             \
+  OPTION(std::vector<std::string>, peers, {}, AreReplicas(), kRestart,                                                            \
+         "All standalone servers of a cluster, including this one: 1@HOST:PORT,2@HOST:PORT,3@HOST:PORT. It takes the place of "   \
+         "the lists of replicas, registries and offset endpoints. Empty: a standalone server is alone. Other roles ignore it.")   \
   OPTION(std::string, data, "fulmar-data", NotEmpty(), kRestart, "Folder for all data. It is created if it is missing.")          \
   OPTION(std::string, tls_mode, "auto", OneOf("auto", "both", "only", "mutual", "off"), kRestart,                                 \
          "both: the port accepts plaintext and TLS. only: it refuses plaintext. mutual: like only, and every client must show a " \
@@ -72,7 +75,7 @@ struct AreDelayLevels : common::option_checks::Any {
          "offset service has one.")                                                                                               \
   OPTION(bool, internal_services, false, Any(), kRestart,                                                                         \
          "Whether a standalone server also offers the APIs that the processes of a cluster use among themselves (registry and "   \
-         "offset service). The other roles always do.")                                                                           \
+         "offset service). It always does if it has peers, and so do the other roles.")                                           \
   OPTION(bool, core_files, false, Any(), kRestart,                                                                                \
          "Whether a crash may write a core file, if the system allows it too. Core files contain secrets and messages.")          \
   OPTION(absl::Duration, shutdown_delay, absl::ZeroDuration(), Between(absl::ZeroDuration(), absl::Minutes(10)), kRestart,        \
@@ -142,7 +145,7 @@ FULMAR_OPTIONS(DefinitionsOptions, "definitions", "", DEFINITIONS_OPTIONS);
          "in both route modes, so that they go on at once when a registry or a leader is lost. Empty: there is none.")
 FULMAR_OPTIONS(RegistryOptions, "registry", "", REGISTRY_OPTIONS);
 
-// Of a log that several processes keep together. Standalone is alone, whatever they say.
+// Of a log that several processes keep together. A standalone server takes its lists from server.peers.
 #define REPLICA_OPTIONS(OPTION, WHOSE)                                                                                              \
   OPTION(std::vector<std::string>, replicas, {}, AreReplicas(), kRestart,                                                           \
          "All replicas of " WHOSE ", including this one: 1@HOST:PORT,2@HOST:PORT,3@HOST:PORT. A replica keeps its id, but its "     \

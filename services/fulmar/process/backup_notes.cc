@@ -77,7 +77,7 @@ void NoteParts(common::Files& files, Role role, const std::string& data) {
 
 void KeepReplicasNote(Process& process, const ReplicaLink& link) {
   const DataDirs dirs(process.options().server.data);
-  RenewReplicasNote(process, link, process.role() == Role::kBroker ? dirs.broker_log : dirs.offset_log, {});
+  RenewReplicasNote(process, link, link.service() == Role::kBroker ? dirs.broker_log : dirs.offset_log, {});
 }
 
 }  // namespace fulmar

@@ -17,9 +17,10 @@ std::shared_ptr<grpc::ChannelCredentials> CredentialsOf(const common::IdentityFi
   return grpc::experimental::TlsCredentials(tls);
 }
 
-std::shared_ptr<grpc::Channel> MakeChannel(const std::string& endpoint,
+std::shared_ptr<grpc::Channel> MakeChannel(const std::string& endpoint, const char* addressee,
                                            const std::shared_ptr<grpc::ChannelCredentials>& credentials) {
   grpc::ChannelArguments arguments;
+  arguments.SetUserAgentPrefix(addressee);
   arguments.SetMaxReceiveMessageSize(-1);
   arguments.SetMaxSendMessageSize(-1);
   // A peer that restarts is found again within a second, whatever the back-off would have grown to.

@@ -14,7 +14,8 @@ namespace fulmar {
 // Borrows the files, which outlive all channels.
 std::shared_ptr<grpc::ChannelCredentials> CredentialsOf(const common::IdentityFiles* identity);
 
-std::shared_ptr<grpc::Channel> MakeChannel(const std::string& endpoint,
+// `addressee` is one of common/grpc/addressee.h.
+std::shared_ptr<grpc::Channel> MakeChannel(const std::string& endpoint, const char* addressee,
                                            const std::shared_ptr<grpc::ChannelCredentials>& credentials);
 
 }  // namespace fulmar

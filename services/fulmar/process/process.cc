@@ -10,6 +10,7 @@
 #include "absl/strings/str_split.h"
 #include "fulmar/version.h"
 #include "services/admin/problem_kinds.h"
+#include "services/common/grpc/addressee.h"
 #include "services/common/monitoring/log.h"
 #include "services/common/monitoring/step_metrics.h"
 #include "services/common/net/host_port.h"
@@ -36,6 +37,25 @@ int UsefulLoops(Role role) {
 
 }  // namespace
 
+const char* NameOf(Role role) {
+  switch (role) {
+    case Role::kStandalone:
+      return "standalone";
+    case Role::kRegistry:
+      return "registry";
+    case Role::kBroker:
+      return "broker";
+    case Role::kOffset:
+      return "offset";
+  }
+  return "";
+}
+
+const char* AddresseeOf(Role service) {
+  if (service == Role::kBroker) return common::kToBroker;
+  return service == Role::kOffset ? common::kToOffset : common::kToRegistry;
+}
+
 absl::Status Process::Bind() {
   common::GrpcServerOptions server;
   server.listen = options_.server.listen;
@@ -43,7 +63,7 @@ absl::Status Process::Bind() {
   server.loops = options_.server.loops > 0 ? options_.server.loops : UsefulLoops(role_);
   server.access = &access_;
   server.need_of = NeedOf;
-  server.serves_processes = role_ != Role::kStandalone || options_.server.internal_services;
+  server.serves_processes = !is_alone() || options_.server.internal_services;
   server.max_held_bytes = ClientMemoryBytes(options_.server);
   FULMAR_RETURN_IF_ERROR(SetUpTls(server));
   const common::TlsMode tls = server.tls;
@@ -65,8 +85,7 @@ absl::Status Process::Bind() {
   listen.port = server_->port();
   listening_ = common::FormatHostPort(listen);
   advertised_ = options_.server.advertise.empty() ? listening_ : options_.server.advertise;
-  if (options_.server.advertise.empty() && (listen.host == "0.0.0.0" || listen.host == "::") &&
-      role_ != Role::kStandalone) {
+  if (options_.server.advertise.empty() && (listen.host == "0.0.0.0" || listen.host == "::") && !is_alone()) {
     FULMAR_LOG(kWarn, "advertised_address_is_no_address",
                {{"advertised", advertised_},
                 {"remedy", "set server.advertise (--advertise) to the address at which clients reach this process"}});
@@ -107,9 +126,9 @@ absl::Status Process::Serve() {
   server_->SetServing("live", true);  // whoever answers at all
   files_.Start();
   NoteParts(machine_.files, role_, options_.server.data);
-  if (link_ != nullptr) KeepReplicasNote(*this, *link_);
+  for (const ReplicaLink* const link : links_) KeepReplicasNote(*this, *link);
   FULMAR_LOG(kInfo, "listening",
-             {{"role", RoleName()},
+             {{"role", NameOf(role_)},
               {"address", listening_},
               {"advertised", advertised_},
               {"metrics_port", metrics_server_ ? metrics_server_->port() : 0},
@@ -127,21 +146,42 @@ absl::Status Process::Serve() {
   return absl::OkStatus();
 }
 
-void Process::SetHealth(const absl::Status& health) {
-  bool changed = false;
+absl::Status Process::HealthLocked() const {
+  absl::Status health;
+  // The logs come first, because their problems cause those of a registry.
+  for (const Role service : {Role::kBroker, Role::kOffset, Role::kRegistry}) {
+    if (const auto known = health_.find(service); known != health_.end()) health.Update(known->second);
+  }
+  return health;
+}
+
+absl::Status Process::health() const {
+  absl::MutexLock lock(&mutex_);
+  return HealthLocked();
+}
+
+absl::Status Process::health_of(Role service) const {
+  absl::MutexLock lock(&mutex_);
+  const auto known = health_.find(service);
+  return known == health_.end() ? absl::OkStatus() : known->second;
+}
+
+void Process::SetHealth(Role service, const absl::Status& of_service) {
+  absl::Status health;
   {
     absl::MutexLock lock(&mutex_);
-    changed = !told_health_ || health.ok() != health_.ok() || health.message() != health_.message();
-    told_health_ = true;
-    health_ = health;
+    const absl::Status before = HealthLocked();
+    health_[service] = of_service;
+    health = HealthLocked();
+    if (std::exchange(told_health_, true) && health.ok() == before.ok() && health.message() == before.message()) return;
   }
-  if (!changed) return;
   server_->SetAllServing(health.ok());
-  if (role_ != Role::kRegistry) SetReady(health.ok());
+  // A registry says by itself when it is ready.
+  if (role_ != Role::kRegistry && !has_peers()) SetReady(health_of(is_alone() ? Role::kBroker : role_).ok());
   if (health.ok()) {
-    FULMAR_LOG(kInfo, "serving", {{"role", RoleName()}, {"address", listening_}});
+    FULMAR_LOG(kInfo, "serving", {{"role", NameOf(role_)}, {"address", listening_}});
   } else {
-    FULMAR_LOG(kWarn, "not_serving", {{"role", RoleName()}, {"why", health}});
+    FULMAR_LOG(kWarn, "not_serving", {{"role", NameOf(role_)}, {"why", health}});
   }
 }
 
@@ -216,21 +256,7 @@ void Process::Shutdown() {
   server_->Shutdown(options_.server.shutdown_grace);
   metrics_server_.reset();
   StopFetching();
-  FULMAR_LOG(kInfo, "stopped", {{"role", RoleName()}});
-}
-
-const char* Process::RoleName() const {
-  switch (role_) {
-    case Role::kStandalone:
-      return "standalone";
-    case Role::kRegistry:
-      return "registry";
-    case Role::kBroker:
-      return "broker";
-    case Role::kOffset:
-      return "offset";
-  }
-  return "";
+  FULMAR_LOG(kInfo, "stopped", {{"role", NameOf(role_)}});
 }
 
 absl::Status Process::SetUpTls(common::GrpcServerOptions& server) {
@@ -298,10 +324,10 @@ absl::Status Process::WatchFiles(common::TlsMode tls) {
 absl::Status Process::TakeAcl(const std::string& text) {
   const std::string& path = options_.security.acl;
   FULMAR_ASSIGN_OR_RETURN(std::shared_ptr<const security::Acl> acl, security::Acl::Parse(text, path));
-  if (role_ != Role::kStandalone && acl->service() == nullptr && !acl->is_open())
+  if (!is_alone() && acl->service() == nullptr && !acl->is_open())
     return absl::InvalidArgumentError(absl::StrCat(
         path, ": no user has the right 'service', which the processes of a cluster need to call each other"));
-  if (role_ != Role::kStandalone && !acl->issuers().empty() && options_.server.tls_authority.empty()) {
+  if (!is_alone() && !acl->issuers().empty() && options_.server.tls_authority.empty()) {
     return absl::InvalidArgumentError(absl::StrCat(
         path, ": issuers need server.tls.authority, because registries pass the tokens of clients on to the shards"));
   }
@@ -398,7 +424,7 @@ absl::Status Process::TakeIdentity(const common::TlsIdentity& identity) {
   if (own_identity_ != nullptr) {
     FULMAR_RETURN_IF_ERROR(own_identity_->Use(identity));
     FULMAR_ASSIGN_OR_RETURN(std::shared_ptr<const common::TlsContext> tls, common::TlsContext::Create(identity));
-    if (link_ != nullptr) link_->UseTls(tls);
+    for (ReplicaLink* const link : links_) link->UseTls(tls);
     absl::MutexLock lock(&mutex_);
     own_tls_ = std::move(tls);
   }

@@ -4,6 +4,7 @@
 #include <grpcpp/grpcpp.h>
 
 #include <atomic>
+#include <map>
 #include <memory>
 #include <string>
 #include <utility>
@@ -44,16 +45,26 @@ class Process {
         options_(config.options()),
         control_("control"),
         process_metrics_(common::AddProcessMetrics(machine_.metrics)) {
+    if (has_peers()) {
+      for (const Role service : {Role::kRegistry, Role::kBroker, Role::kOffset}) health_.emplace(service, Starting());
+    } else {
+      health_.emplace(is_alone() ? Role::kBroker : role_, Starting());
+    }
     ShowLastBackups(machine_, role_, DataDirs(options_.server.data), process_metrics_);
   }
   ~Process() { StopFetching(); }
 
   Role role() const { return role_; }
+  // A standalone server either has peers, and then runs the three services of a cluster, or it is alone.
+  bool has_peers() const { return role_ == Role::kStandalone && !options_.server.peers.empty(); }
+  bool is_alone() const { return role_ == Role::kStandalone && !has_peers(); }
   Machine& machine() { return machine_; }
   const ProcessOptions& options() const { return options_; }
   common::ThreadExecutor& control() { return control_; }
   common::GrpcServer& server() { return *server_; }
   v2edge::RpcMetrics& rpc_metrics() { return rpc_metrics_; }
+  // With peers, every call has come through a gateway that has counted it already.
+  v2edge::RpcMetrics& rpc_metrics_of_shard() { return has_peers() ? unshown_rpc_metrics_ : rpc_metrics_; }
   v2edge::Refusals& refusals() { return refusals_; }
   const v2edge::Refusals& refusals() const { return refusals_; }
   const std::string& advertised() const { return advertised_; }
@@ -63,16 +74,16 @@ class Process {
     absl::MutexLock lock(&mutex_);
     return zone_;
   }
-  // To another process of the cluster. After Bind().
-  std::shared_ptr<grpc::Channel> ChannelTo(const std::string& endpoint) const {
-    return MakeChannel(endpoint, credentials_);
+  // To a service of the cluster. After Bind().
+  std::shared_ptr<grpc::Channel> ChannelTo(Role service, const std::string& endpoint) const {
+    return MakeChannel(endpoint, AddresseeOf(service), credentials_);
   }
   // For connections to them over our own transport, with the certificate that is in force. Null: plaintext. Any thread.
   std::shared_ptr<const common::TlsContext> own_tls() const {
     absl::MutexLock lock(&mutex_);
     return own_tls_;
   }
-  // To the other replicas of the log of this process. After Bind(). `section` has their options.
+  // To the other replicas of a log of this process. After Bind(). `section` has their options.
   template <class Options>
   absl::StatusOr<std::unique_ptr<ReplicaLink>> LinkReplicas(const char* section, const std::string& log_name,
                                                             const Options& section_options) {
@@ -80,17 +91,19 @@ class Process {
     auto link = std::make_unique<ReplicaLink>(log_name, std::move(replicas),
                                               ReplicaLink::Env{*server_, machine_.random, machine_.metrics, &access_},
                                               own_tls());
-    link_ = link.get();
+    links_.push_back(link.get());
     return link;
   }
 
   // Binds the port and finds out what others may call us.
   absl::Status Bind();
 
-  // Begins to serve; health says NOT_SERVING until `SetHealth(OK)`.
+  // Begins to serve; health says NOT_SERVING until all its services are healthy.
   absl::Status Serve();
 
-  void SetHealth(const absl::Status& health);
+  // The process is healthy if all services are that it runs or depends on. Its readiness follows only those that it
+  // runs.
+  void SetHealth(Role service, const absl::Status& health);
   // What is wrong and keeps nothing from serving; "": nothing. Any thread.
   void SetNote(std::string note) {
     absl::MutexLock lock(&mutex_);
@@ -100,10 +113,9 @@ class Process {
   // The health service "ready": whether clients should be sent here, where others could take them.
   void SetReady(bool ready) { server_->SetServing("ready", ready && !leaving_); }
 
-  absl::Status health() const {
-    absl::MutexLock lock(&mutex_);
-    return health_;
-  }
+  absl::Status health() const;
+  // OK for a service of which nothing was said.
+  absl::Status health_of(Role service) const;
 
   // ShardTier::problem(). It never makes the process unhealthy, because a restart would not help. Any thread.
   void SetStorageProblem(std::string problem) {
@@ -139,11 +151,9 @@ class Process {
   // Takes nothing new; calls under way get the grace.
   void Shutdown();
 
-  const char* RoleName() const;
-  // Whether it is one replica of one log, and nothing else.
-  bool keeps_log() const { return role_ == Role::kBroker || role_ == Role::kOffset; }
-
  private:
+  static absl::Status Starting() { return absl::UnavailableError("starting"); }
+  absl::Status HealthLocked() const ABSL_SHARED_LOCKS_REQUIRED(mutex_);
   void ShowClientMemory();
   void WaitBeforeStop() const;
   static std::string Lines(const std::string& first, const std::string& second) {
@@ -177,6 +187,8 @@ class Process {
   Machine machine_;
   v2edge::Refusals refusals_{machine_.metrics, machine_.clock};
   v2edge::RpcMetrics rpc_metrics_{machine_.metrics, &refusals_};
+  common::Metrics unshown_metrics_;
+  v2edge::RpcMetrics unshown_rpc_metrics_{unshown_metrics_, &refusals_};
   security::AccessControl access_{machine_.clock, machine_.metrics, options_.security.guesses_per_second};
   security::FileWatch files_{machine_.files, control_, machine_.metrics};  // goes after the thread that it is used on
   common::ThreadExecutor control_;
@@ -186,11 +198,11 @@ class Process {
   absl::Time certificate_expiry_ = absl::InfinitePast();  // of the one in force
   std::unique_ptr<common::IdentityFiles> own_identity_;   // what others are shown; null: they are called in plaintext
   std::shared_ptr<grpc::ChannelCredentials> credentials_;
-  ReplicaLink* link_ = nullptr;  // to the other replicas, in roles that can have them
+  std::vector<ReplicaLink*> links_;  // to the other replicas of each log that can have them
   mutable absl::Mutex mutex_;
   std::shared_ptr<const common::TlsContext> own_tls_ ABSL_GUARDED_BY(mutex_);
   bool told_health_ ABSL_GUARDED_BY(mutex_) = false;
-  absl::Status health_ ABSL_GUARDED_BY(mutex_) = absl::UnavailableError("starting");
+  std::map<Role, absl::Status> health_ ABSL_GUARDED_BY(mutex_);
   absl::Status end_ ABSL_GUARDED_BY(mutex_);
   std::string storage_problem_ ABSL_GUARDED_BY(mutex_);
   std::string note_ ABSL_GUARDED_BY(mutex_);

@@ -18,6 +18,8 @@
 #include "services/common/security/access_control.h"
 #include "services/common/system/random.h"
 #include "services/fulmar/config/replicas.h"
+#include "services/fulmar/process/roles.h"
+#include "services/members/directory.h"
 #include "services/replication/replica_transport.h"
 #include "services/replication/replication_handler.h"
 
@@ -40,17 +42,15 @@ class ReplicaLink {
 
   const ReplicaSet& replicas() const { return replicas_; }
   const std::string& log_name() const { return log_name_; }
+  // The service that keeps this log.
+  Role service() const { return log_name_ == members::kOffsetLog ? Role::kOffset : Role::kBroker; }
   // All that are known, this one too, where they are now. Any thread.
   std::vector<Replica> known() const;
   // Before the server begins to serve. `log` runs on the server's loop.
   // `format_version` says that of the log: replicas whose program does not know it are refused.
   void DeliverTo(std::function<void(log::ReplicaMessage)> log, std::function<uint32_t()> format_version);
-  // What tells the log of this process from others of the same name, once it has one: messages of those are refused. Any thread.
-  void KnowLog(uint64_t log) {
-    if (log != 0) log_ = log;
-  }
-  // The same, where 0 takes it back. Any thread.
-  void SetLog(uint64_t log) { log_ = log; }
+  // What tells this log from others of the same name: messages of those are refused. 0: nothing does. Any thread.
+  void KnowLog(uint64_t log) { log_ = log; }
   uint64_t known_log() const { return log_; }
   // For a log that can say its format version only on its own thread. Any thread.
   void KnowFormat(uint32_t version) {

@@ -8,6 +8,11 @@ namespace fulmar {
 
 enum class Role { kStandalone, kRegistry, kBroker, kOffset };
 
+// As the command line and the cluster's status say it.
+const char* NameOf(Role role);
+// As in common/grpc/addressee.h. Not for kStandalone.
+const char* AddresseeOf(Role service);
+
 // Starts the role, runs until SIGTERM or SIGINT (SIGHUP reads the configuration again), shuts down: refuse new calls, answer the
 // parked, flush, sync. On the main thread, with those signals blocked. The error is what start-up could not use, or what made it stop.
 absl::Status RunRole(Role role, Config& config);

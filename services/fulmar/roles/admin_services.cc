@@ -36,8 +36,15 @@ admin::v1::Refusal RefusalProto(const v2edge::Refusals::Run& run) {
   return out;
 }
 
-admin::v1::ServiceStatus OwnRow(const char* role, const Process& process, const absl::Status& health) {
-  admin::v1::ServiceStatus row = ServiceRow(role, process, health);
+Role ServiceOfRow(const admin::v1::ServiceStatus& row) {
+  if (row.role() == NameOf(Role::kBroker)) return Role::kBroker;
+  return row.role() == NameOf(Role::kOffset) ? Role::kOffset : Role::kRegistry;
+}
+
+admin::v1::ServiceStatus OwnRow(Role service, const Process& process) {
+  const absl::Status health = process.health_of(service);
+  admin::v1::ServiceStatus row = ServiceRow(NameOf(service), process, health);
+  if (process.has_peers() && service != Role::kRegistry) return row;  // One row tells what concerns the whole process.
   for (const v2edge::Refusals::Run& run : process.refusals().Lasting()) *row.add_refusals() = RefusalProto(run);
   if (!health.ok()) return row;
   const std::vector<Process::Warning> warnings = process.Warnings();
@@ -63,23 +70,24 @@ admin::v1::ServiceStatus ServiceRow(const char* role, const Process& process, co
   return row;
 }
 
-// The health of a standalone server is that of its shard.
-admin::v1::ServiceStatus RegistryRow(const Process& process) {
-  return OwnRow("registry", process, process.role() == Role::kRegistry ? process.health() : absl::OkStatus());
-}
+admin::v1::ServiceStatus RegistryRow(const Process& process) { return OwnRow(Role::kRegistry, process); }
 
-admin::v1::ServiceStatus ReplicaRow(const Process& process, const std::string& log, uint64_t replica) {
-  admin::v1::ServiceStatus row = OwnRow(process.RoleName(), process, process.health());
-  row.set_log(log);
-  row.set_replica(replica);
+admin::v1::ServiceStatus ReplicaRow(const Process& process, const ReplicaLink& link) {
+  admin::v1::ServiceStatus row = OwnRow(link.service(), process);
+  row.set_log(link.log_name());
+  row.set_replica(link.replicas().own_id);
   return row;
 }
 
-AdminServices::AdminServices(Process& process, index::DefinitionStore& definitions, admin::AdminView& view, Known known)
+AdminServices::AdminServices(Process& process, Role service, index::DefinitionStore& definitions,
+                             admin::AdminView& view, Known known)
     : survey_(process.server().clients(),
-              [&process](const std::string& endpoint) { return process.ChannelTo(endpoint); }, view,
+              [&process](const admin::v1::ServiceStatus& row) {
+                return process.ChannelTo(ServiceOfRow(row), row.endpoint());
+              },
+              view,
               {.process = process.machine().random.Next() | 1,
-               .keeps_log = process.keeps_log(),
+               .keeps_log = service == Role::kBroker || service == Role::kOffset,
                .known = known ? std::move(known) : [] { return std::vector<admin::v1::ServiceStatus>(); }}),
       own_(
           definitions, view, process.machine().clock, process.server().data_plane(), SetLevelByName,

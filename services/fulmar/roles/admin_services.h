@@ -17,16 +17,17 @@ namespace fulmar {
 
 // One line of the cluster status.
 admin::v1::ServiceStatus ServiceRow(const char* role, const Process& process, const absl::Status& health);
-// The same of a replica of the log `log`.
+// The same of a service of this process.
 admin::v1::ServiceStatus RegistryRow(const Process& process);
-admin::v1::ServiceStatus ReplicaRow(const Process& process, const std::string& log, uint64_t replica);
+admin::v1::ServiceStatus ReplicaRow(const Process& process, const ReplicaLink& link);
 
 // Both administrations, ours and the protocol's, over one view. Outlives the server's shutdown.
 class AdminServices {
  public:
   // `known`: the other processes of the cluster, as this one is configured or has heard of them.
   using Known = std::function<std::vector<admin::v1::ServiceStatus>()>;
-  AdminServices(Process& process, index::DefinitionStore& definitions, admin::AdminView& view, Known known = nullptr);
+  AdminServices(Process& process, Role service, index::DefinitionStore& definitions, admin::AdminView& view,
+                Known known = nullptr);
 
   admin::ClusterSurvey& survey() { return survey_; }
   admin::AdminHandler& handler() { return own_; }

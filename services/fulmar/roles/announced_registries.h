@@ -17,7 +17,8 @@
 
 namespace fulmar {
 
-// The connections over which a broker announces itself, one to each registry that it knows now.
+// The connections over which a broker announces itself, one to each registry that it knows now. A broker that none of
+// them answers is unhealthy, because no client finds it.
 // Borrows: everything given. Outlives the shutdown of the process.
 class AnnouncedRegistries {
  public:
@@ -34,11 +35,13 @@ class AnnouncedRegistries {
     const registry::AnnounceSink* sink = nullptr;  // The announcer owns it.
   };
   std::unique_ptr<registry::AnnounceSink> SinkFor(const std::string& address, common::RpcClient& client);
+  void ShowHealth(const std::set<std::string>& addresses);
 
   Process& process_;
   ClusterMembers& members_;
   mutable absl::Mutex mutex_;
   std::set<std::string> reached_ ABSL_GUARDED_BY(mutex_);
+  absl::Duration answered_ ABSL_GUARDED_BY(mutex_) = absl::InfiniteDuration();  // steady time of the last answer
   std::map<std::string, Connection> connections_;
 };
 

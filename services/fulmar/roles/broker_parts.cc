@@ -32,7 +32,7 @@ broker::StreamHandler ServeStreams(Process& process, broker::Shard& shard, broke
         .shard_name = options.broker.shard,
         .loop = loop,
         .clock = process.machine().clock,
-        .metrics = process.rpc_metrics(),
+        .metrics = process.rpc_metrics_of_shard(),
         .filters = messaging.filters(),
         .limits = MessagingOptionsOf(options, process.advertised(), /*repeat_requested=*/false).data_plane.limits,
         // Streams slow down before the log refuses anybody.
@@ -40,7 +40,7 @@ broker::StreamHandler ServeStreams(Process& process, broker::Shard& shard, broke
         .counts = counts};
   };
   const auto edges = std::make_shared<common::PerLoop<broker::StreamEdge>>(process.server().loops(), edge_of);
-  return {broker::StreamHandler::SessionsOf(edges), process.server(), process.rpc_metrics()};
+  return {broker::StreamHandler::SessionsOf(edges), process.server(), process.rpc_metrics_of_shard()};
 }
 
 registry::Announcer::AskState AskShard(broker::Shard& shard) {

@@ -1,4 +1,4 @@
-#include "services/fulmar/roles/role_mains.h"
+#include "services/fulmar/roles/services.h"
 
 #include <algorithm>
 #include <memory>
@@ -47,7 +47,7 @@ std::string AddressOf(const Process& process) {
 registry::Announcer::AskState AskShardFor(ReplicaLink& link, broker::Shard& shard) {
   return [&link, ask = AskShard(shard)](absl::AnyInvocable<void(registry::Announcer::State) &&> answer) mutable {
     ask([&link, answer = std::move(answer)](registry::Announcer::State state) mutable {
-      link.KnowLog(state.log);
+      if (state.log != 0) link.KnowLog(state.log);
       link.KnowFormat(state.format_version);
       std::move(answer)(state);
     });
@@ -65,14 +65,11 @@ classic::PassToReplica PassOver(const ReplicaLink& link, gateway::ClassicLeaderC
 
 }  // namespace
 
-absl::Status RunBroker(Config& config) {
-  Process process(Role::kBroker, config);
+absl::Status WithBroker(Process& process, MemberServices& cards, RunService run) {
   const ProcessOptions& options = process.options();
-  FULMAR_RETURN_IF_ERROR(process.machine().files.MakeDirs(options.server.data));
-  FULMAR_RETURN_IF_ERROR(process.Bind());
   FULMAR_ASSIGN_OR_RETURN(const std::unique_ptr<ReplicaLink> link,
                           process.LinkReplicas("broker", options.broker.shard, options.broker));
-  ClusterMembers members(process, link.get());
+  ClusterMembers members(process, cards, link.get());
   offset::OffsetClient stores(process.server().clients(), members.offset(), process.control(),
                               {.address = AddressOf(process)});
   common::AioWrites async_writes(process.server().data_plane());
@@ -101,26 +98,25 @@ absl::Status RunBroker(Config& config) {
                                                v2edge::kMessagingService, process.control()),
       own_routes);
   broker::MessagingHandler messaging(messaging_options, broker->shard(), &routes, process.server(),
-                                     process.machine().clock, process.rpc_metrics());
+                                     process.machine().clock, process.rpc_metrics_of_shard());
   broker::StreamHandler streams = ServeStreams(process, broker->shard(), messaging);
   const ReplicaSet& replicas = link->replicas();
-  gateway::ClassicLeaderClient leader(process.server().clients(), process.server().data_plane(),
-                                      [&process](const std::string& endpoint) { return process.ChannelTo(endpoint); });
+  gateway::ClassicLeaderClient leader(
+      process.server().clients(), process.server().data_plane(),
+      [&process](const std::string& endpoint) { return process.ChannelTo(Role::kBroker, endpoint); });
   ClassicEdge classic(process, broker->shard(), routes, messaging.Asker(),
                       replicas.all.size() > 1 || replicas.joins ? replicas.own_id : 0, PassOver(*link, leader));
   classic.SendToRegistries(options.broker.registries);
   classic.Administer(stores, broker->metrics());
   gateway::ClassicLinesHandler classic_lines(classic.calls(), process.server().data_plane());
   process.server().AddService(classic_lines);
-  admin::LocalAdminView view(options.broker.shard, broker->shard(), {process.advertised(), Version()},
-                             [&process, &options, &link] {
-                               return std::vector<admin::v1::ServiceStatus>{
-                                   ReplicaRow(process, options.broker.shard, link->replicas().own_id)};
-                             });
+  admin::LocalAdminView view(
+      options.broker.shard, broker->shard(), {process.advertised(), Version()},
+      [&process, &link] { return std::vector<admin::v1::ServiceStatus>{ReplicaRow(process, *link)}; });
   view.ShowDropped(broker->metrics().drop_counts());
   view.ConvertOn(process.control());
   view.ResolveOffsetIdsBy(classic.OffsetIdResolver(stores));
-  AdminServices admin(process, stores, view, [&members, &registries] {
+  AdminServices admin(process, Role::kBroker, stores, view, [&members, &registries] {
     std::vector<admin::v1::ServiceStatus> known = members.Known();
     registries.MarkNeverSeen(known);
     return known;
@@ -130,40 +126,39 @@ absl::Status RunBroker(Config& config) {
                        {process.server().loops(), messaging.telemetry(), streams, classic.clients()});
   offset::LedgerForwarder ledger(process.server().clients(), members.offset(), process.control());
   process.server().AddService(ledger);
-  FULMAR_RETURN_IF_ERROR(process.Serve());
   DrainNotes drain_notes(process, members.offset());
-  drain_notes.Start();
   LostRedrives lost_redrives(process, stores);
-  lost_redrives.Start(members.registries());
-  broker->Start();
-  broker->ShareShard(process.server().data_plane());
-  announcer.Start();
-  members.Start(&broker->shard(), [&](const auto& addresses) { registries.Follow(addresses, announcer); });
-  insight.Start();
   auto watch = std::make_shared<ShardWatch>(process, *broker, [&announcer] { announcer.Changed(); });
-  watch->Start();
   auto crowded = std::make_shared<CrowdedLeader>(
       options.broker.shard, broker->shard(), process.control(),
       options.broker.log_segment_bytes + std::max(options.broker.disk_refuse_bytes, options.broker.disk_protect_bytes));
-  crowded->Start();
   const std::shared_ptr<ReplicaJoiner> joiner = JoinerOf(process, *link, members.other_replicas(), broker->shard());
-  CareForLog(process, *broker, DataDirs(options.server.data).broker_log, options.broker.log_scrub_interval, joiner);
-
-  process.WaitForEnd();
-  process.StopServing();
-  if (joiner != nullptr) joiner->Stop();
-  members.Stop();
-  crowded->Stop();
-  watch->Stop();
-  StopAnnouncer(announcer);
-  streams.Stop();
-  messaging.Stop();
-  broker->Stop();
-  classic_lines.Stop();
-  classic.Stop();
-  link->Stop();
-  process.Shutdown();
-  return process.end();
+  const auto start = [&] {
+    drain_notes.Start();
+    lost_redrives.Start(members.registries());
+    broker->Start();
+    broker->ShareShard(process.server().data_plane());
+    announcer.Start();
+    members.Start(&broker->shard(), [&](const auto& addresses) { registries.Follow(addresses, announcer); });
+    insight.Start();
+    watch->Start();
+    crowded->Start();
+    CareForLog(process, *broker, DataDirs(options.server.data).broker_log, options.broker.log_scrub_interval, joiner);
+  };
+  const auto stop = [&] {
+    if (joiner != nullptr) joiner->Stop();
+    members.Stop();
+    crowded->Stop();
+    watch->Stop();
+    StopAnnouncer(announcer);
+    streams.Stop();
+    messaging.Stop();
+    broker->Stop();
+    classic_lines.Stop();
+    classic.Stop();
+    link->Stop();
+  };
+  return run({start, stop});
 }
 
 }  // namespace fulmar

@@ -86,6 +86,7 @@ ClassicEdge::ClassicEdge(Process& process, broker::Shard& shard, registry::Route
   classic::AddHeldCalls(calls_, std::move(pass));
   classic::AddReplyCalls(calls_, clients_);
   AskProducersOfBothKinds(shard, std::move(ask_others));
+  if (process.has_peers()) return;  // The registry of this process takes the connections.
   process.server().TakeClassic([this](std::unique_ptr<common::Socket> socket, std::shared_ptr<void> counted) {
     server_.Add(std::move(socket), std::move(counted));
   });

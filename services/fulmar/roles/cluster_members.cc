@@ -12,10 +12,10 @@ namespace {
 
 constexpr absl::Duration kBetweenExchanges = absl::Seconds(1), kTimeForCard = absl::Seconds(1);
 
-std::string MembersPathOf(const Process& process) {
-  if (!process.keeps_log()) return "";
+std::string MembersPathOf(const Process& process, const ReplicaLink* link) {
+  if (link == nullptr) return "";
   const DataDirs dirs(process.options().server.data);
-  return (process.role() == Role::kBroker ? dirs.broker_log : dirs.offset_log) + "/members";
+  return (link->service() == Role::kBroker ? dirs.broker_log : dirs.offset_log) + "/members";
 }
 
 members::Directory::Options DirectoryOptionsOf(Process& process, const ReplicaLink* link) {
@@ -23,16 +23,16 @@ members::Directory::Options DirectoryOptionsOf(Process& process, const ReplicaLi
   members::Directory::Options options;
   options.self.set_address(process.advertised());
   options.self.set_process(process.machine().random.Next());
-  if (process.role() == Role::kRegistry) {
+  if (link == nullptr) {
     options.self.set_role(members::v1::ROLE_REGISTRY);
     options.offset_endpoints = configured.registry.offset_endpoints;
     return options;
   }
-  options.self.set_role(process.role() == Role::kBroker ? members::v1::ROLE_BROKER : members::v1::ROLE_OFFSET);
+  options.self.set_role(link->service() == Role::kBroker ? members::v1::ROLE_BROKER : members::v1::ROLE_OFFSET);
   options.self.set_log(link->log_name());
   options.self.set_replica(link->replicas().own_id);
   for (const Replica& replica : link->replicas().all) options.replicas[replica.id] = replica.endpoint;
-  if (process.role() == Role::kBroker) {
+  if (link->service() == Role::kBroker) {
     options.offset_endpoints = configured.broker.offset_endpoints;
     options.registries = configured.broker.registries;
   }
@@ -47,52 +47,61 @@ members::Answer AnswerOfExchange(const grpc::Status& status, members::v1::Card& 
 
 }  // namespace
 
-ClusterMembers::ExchangeService::ExchangeService(ClusterMembers& owner)
-    : RpcService("fulmar.members.v1.MemberService"), owner_(owner) {
+MemberServices::MemberServices(common::GrpcServer& server) {
+  server.AddService(exchange_);
+  server.AddService(forget_);
+}
+
+MemberServices::ExchangeService::ExchangeService(const All& all)
+    : RpcService("fulmar.members.v1.MemberService"), all_(all) {
   AddUnary("Exchange", &ExchangeService::Exchange);
 }
 
-void ClusterMembers::ExchangeService::Exchange(common::UnaryCall* call, const members::v1::Card* caller,
+void MemberServices::ExchangeService::Exchange(common::UnaryCall* call, const members::v1::Card* caller,
                                                members::v1::Card* own) {
-  {
-    absl::MutexLock lock(&owner_.mutex_);
-    owner_.directory_.Hear(*caller);
-    *own = owner_.directory_.card();
-  }
+  for (ClusterMembers* const members : all_)
+    *(members == all_.front() ? own : own->add_beside()) = members->Hear(*caller);
   call->Finish(grpc::Status::OK);
 }
 
-ClusterMembers::ForgetService::ForgetService(ClusterMembers& owner)
-    : RpcService("fulmar.members.v1.MemberAdminService", For::kAdmins), owner_(owner) {
+MemberServices::ForgetService::ForgetService(const All& all)
+    : RpcService("fulmar.members.v1.MemberAdminService", For::kAdmins), all_(all) {
   AddUnary("ForgetRegistry", &ForgetService::ForgetRegistry);
 }
 
-void ClusterMembers::ForgetService::ForgetRegistry(common::UnaryCall* call,
+void MemberServices::ForgetService::ForgetRegistry(common::UnaryCall* call,
                                                    const members::v1::ForgetRegistryRequest* request,
                                                    members::v1::ForgetRegistryResponse* /*response*/) {
   if (const auto parsed = common::ParseHostPort(request->address()); !parsed.ok())
     return call->Finish({grpc::StatusCode::INVALID_ARGUMENT, std::string(parsed.status().message())});
-  {
-    absl::MutexLock lock(&owner_.mutex_);
-    owner_.directory_.ForgetRegistry(request->address());
-  }
+  for (ClusterMembers* const members : all_) members->ForgetRegistry(request->address());
   call->Finish(grpc::Status::OK);
 }
 
-ClusterMembers::Peer::Peer(Process& process, const std::string& address)
-    : channel(process.ChannelTo(address)),
+ClusterMembers::Peer::Peer(Process& process, Role service, const std::string& address)
+    : channel(process.ChannelTo(service, address)),
       cards(process.server().clients(), channel, "fulmar.members.v1.MemberService"),
       admin(process.server().clients(), channel, "fulmar.admin.v1.AdminService") {}
 
-ClusterMembers::ClusterMembers(Process& process, ReplicaLink* link)
+ClusterMembers::ClusterMembers(Process& process, MemberServices& cards, ReplicaLink* link)
     : process_(process),
       link_(link),
-      path_(MembersPathOf(process)),
+      path_(MembersPathOf(process, link)),
       directory_(DirectoryOptionsOf(process, link),
                  path_.empty() ? "" : common::ReadWholeFile(process.machine().files, path_).value_or("")) {
-  process.server().AddService(exchange_);
-  process.server().AddService(forget_);
+  cards.Add(*this);
   Apply();
+}
+
+members::v1::Card ClusterMembers::Hear(const members::v1::Card& caller) {
+  absl::MutexLock lock(&mutex_);
+  directory_.Hear(caller);
+  return directory_.card();
+}
+
+void ClusterMembers::ForgetRegistry(const std::string& address) {
+  absl::MutexLock lock(&mutex_);
+  directory_.ForgetRegistry(address);
 }
 
 void ClusterMembers::Start(log::ReplicaControl* own, OnRegistries on_registries) {
@@ -135,15 +144,21 @@ std::vector<admin::v1::ServiceStatus> ClusterMembers::Known() const {
   }
   for (const std::string& address : directory.OffsetEndpoints()) add("offset", address);
   for (const auto& [id, address] : directory.replicas()) {
-    admin::v1::ServiceStatus& row = add(process_.RoleName(), address);
+    admin::v1::ServiceStatus& row = add(NameOf(service()), address);
     row.set_log(link_->log_name());
     row.set_replica(id);
   }
   return known;
 }
 
-ClusterMembers::Peer& ClusterMembers::PeerAt(const std::string& address) {
-  return peers_.try_emplace(address, process_, address).first->second;
+ClusterMembers::Peer& ClusterMembers::PeerAt(Role service, const std::string& address) {
+  return peers_[address].try_emplace(service, process_, service, address).first->second;
+}
+
+// A process answers with all its cards, so any connection that is there will do.
+ClusterMembers::Peer& ClusterMembers::AnyPeerAt(const std::string& address) {
+  const auto known = peers_.find(address);
+  return known == peers_.end() ? PeerAt(service(), address) : known->second.begin()->second;
 }
 
 // No round waits for it, because a log may be busy for long while it starts.
@@ -158,7 +173,7 @@ void ClusterMembers::AskOwnLog() {
 }
 
 void ClusterMembers::KnowOwnLog(const log::ReplicaGroup& group) {
-  const bool is_shard = process_.role() == Role::kBroker;
+  const bool is_shard = service() == Role::kBroker;
   members::Directory::OwnLog own{.identity = is_shard ? link_->known_log() : 0,
                                  .term = static_cast<uint64_t>(group.term.value),
                                  .leader = group.leader};
@@ -171,7 +186,7 @@ void ClusterMembers::KnowOwnLog(const log::ReplicaGroup& group) {
   if (is_shard) return;
   // A restored service has a new identity. Replicas of its former history must still hear from it, and then stop.
   const bool is_guarded = group.has_log && group.term.value < log::kTermsAhead;
-  link_->SetLog(is_guarded ? directory_.cluster() : 0);
+  link_->KnowLog(is_guarded ? directory_.cluster() : 0);
 }
 
 void ClusterMembers::BeginRound() {
@@ -190,7 +205,7 @@ void ClusterMembers::BeginRound() {
         if (answers_.size() == asked) EndRound();
       });
     };
-    PeerAt(address).cards.Unary<members::v1::Card>("Exchange", own, kTimeForCard, std::move(answered));
+    AnyPeerAt(address).cards.Unary<members::v1::Card>("Exchange", own, kTimeForCard, std::move(answered));
   }
 }
 
@@ -222,15 +237,16 @@ void ClusterMembers::Apply() {
     link_->SetAddresses(directory_.replicas());
   }
   const members::Directory known = directory();
-  Point(offset_, known.OffsetEndpoints());
-  Point(registries_, known.Registries());
-  Point(other_replicas_, known.OtherReplicas());
+  Point(offset_, Role::kOffset, known.OffsetEndpoints());
+  Point(registries_, Role::kRegistry, known.Registries());
+  Point(other_replicas_, service(), known.OtherReplicas());
   if (on_registries_) on_registries_(known.Registries());
 }
 
-void ClusterMembers::Point(const common::ReplicaChannels& channels, const std::set<std::string>& addresses) {
+void ClusterMembers::Point(const common::ReplicaChannels& channels, Role service,
+                           const std::set<std::string>& addresses) {
   common::ReplicaChannels::List list;
-  for (const std::string& address : addresses) list.push_back(PeerAt(address).channel);
+  for (const std::string& address : addresses) list.push_back(PeerAt(service, address).channel);
   channels.Set(std::move(list));
 }
 

@@ -20,15 +20,49 @@
 
 namespace fulmar {
 
-// Keeps the members::Directory of this process: exchanges cards with the others once a second, stores what it has
-// learnt beside the log, and lets the connections of the process follow.
+class ClusterMembers;
+
+// Answers the calls of members.proto for all services of a process. Outlives its shutdown.
+class MemberServices {
+ public:
+  explicit MemberServices(common::GrpcServer& server);
+  // Before process.Serve().
+  void Add(ClusterMembers& members) { all_.push_back(&members); }
+
+ private:
+  using All = std::vector<ClusterMembers*>;
+  class ExchangeService final : public common::RpcService {
+   public:
+    explicit ExchangeService(const All& all);
+
+   private:
+    void Exchange(common::UnaryCall* call, const members::v1::Card* caller, members::v1::Card* own);
+    const All& all_;
+  };
+  class ForgetService final : public common::RpcService {
+   public:
+    explicit ForgetService(const All& all);
+
+   private:
+    void ForgetRegistry(common::UnaryCall* call, const members::v1::ForgetRegistryRequest* request,
+                        members::v1::ForgetRegistryResponse* response);
+    const All& all_;
+  };
+
+  All all_;
+  ExchangeService exchange_{all_};
+  ForgetService forget_{all_};
+};
+
+// Keeps the members::Directory of one service: exchanges cards with the others once a second, stores what it has
+// learnt beside the log, and lets the connections of the service follow.
 //
 // Borrows: everything given. Outlives the shutdown of the process.
 // Threads: the constructor, Start() and Stop() on that of the process's start; the rest as it says.
 class ClusterMembers {
  public:
   // After process.Bind() and before process.Serve(). A registry has no `link`.
-  ClusterMembers(Process& process, ReplicaLink* link);
+  ClusterMembers(Process& process, MemberServices& cards, ReplicaLink* link);
 
   // To the replicas of the offset service, to the registries, and to the other replicas of the own log.
   const common::ReplicaChannels& offset() const { return offset_; }
@@ -42,7 +76,9 @@ class ClusterMembers {
   // Before the log stops.
   void Stop();
 
-  // As Directory::Meet(). Any thread.
+  // As those of the Directory; Hear() returns its card. Any thread.
+  members::v1::Card Hear(const members::v1::Card& caller);
+  void ForgetRegistry(const std::string& address);
   void Meet(members::Addresses announced);
   // The processes that should be there, for the cluster's status. A row has a problem if this process cannot use that
   // one. Any thread.
@@ -51,54 +87,37 @@ class ClusterMembers {
   members::Directory directory() const;
 
   // The administration of another process. On the control thread, and only for use at once.
-  common::RpcClient& AdminAt(const std::string& address) { return PeerAt(address).admin; }
+  common::RpcClient& AdminAt(Role service, const std::string& address) { return PeerAt(service, address).admin; }
+  Role service() const { return link_ == nullptr ? Role::kRegistry : link_->service(); }
 
  private:
-  class ExchangeService final : public common::RpcService {
-   public:
-    explicit ExchangeService(ClusterMembers& owner);
-
-   private:
-    void Exchange(common::UnaryCall* call, const members::v1::Card* caller, members::v1::Card* own);
-    ClusterMembers& owner_;
-  };
-  class ForgetService final : public common::RpcService {
-   public:
-    explicit ForgetService(ClusterMembers& owner);
-
-   private:
-    void ForgetRegistry(common::UnaryCall* call, const members::v1::ForgetRegistryRequest* request,
-                        members::v1::ForgetRegistryResponse* response);
-    ClusterMembers& owner_;
-  };
   struct Peer {
-    Peer(Process& process, const std::string& address);
+    Peer(Process& process, Role service, const std::string& address);
     const std::shared_ptr<grpc::Channel> channel;
     common::RpcClient cards, admin;
   };
 
-  Peer& PeerAt(const std::string& address);
+  Peer& PeerAt(Role service, const std::string& address);
+  Peer& AnyPeerAt(const std::string& address);
   void AskOwnLog();
   void KnowOwnLog(const log::ReplicaGroup& group);
   void BeginRound();
   void EndRound();
   void Apply();
-  void Point(const common::ReplicaChannels& channels, const std::set<std::string>& addresses);
+  void Point(const common::ReplicaChannels& channels, Role service, const std::set<std::string>& addresses);
   void Store(const members::Directory& directory);
 
   Process& process_;
   ReplicaLink* const link_;
   const std::string path_;  // empty: nothing is stored
   const common::ReplicaChannels offset_ = {}, registries_ = {}, other_replicas_ = {};
-  ExchangeService exchange_{*this};
-  ForgetService forget_{*this};
 
   // Of the control thread.
   std::string stored_;  // by this run: a damaged log is set aside together with the file
   log::ReplicaControl* own_ = nullptr;
   OnRegistries on_registries_;
-  std::map<std::string, Peer> peers_;
-  members::Answers answers_;  // of the round that is under way
+  std::map<std::string, std::map<Role, Peer>> peers_;  // by address
+  members::Answers answers_;                           // of the round that is under way
   bool asks_own_log_ = false, stopped_ = false;
 
   mutable absl::Mutex mutex_;

@@ -88,8 +88,8 @@ void LostRedrives::ResetAt(const std::string& leader) {
   admin::v1::ResetGroupOffsetRequest request;
   request.set_group(left_.front().group);
   request.set_earliest(true);
-  leader_ =
-      std::make_unique<common::RpcClient>(process_.server().clients(), process_.ChannelTo(leader), kAdminOfOthers);
+  leader_ = std::make_unique<common::RpcClient>(process_.server().clients(), process_.ChannelTo(Role::kBroker, leader),
+                                                kAdminOfOthers);
   leader_->Unary<admin::v1::ResetGroupOffsetResponse>(
       "ResetGroupOffset", request, kTimeForReset,
       [this](const grpc::Status& status, const grpc::ClientContext&, admin::v1::ResetGroupOffsetResponse&) {

@@ -1,4 +1,4 @@
-#include "services/fulmar/roles/role_mains.h"
+#include "services/fulmar/roles/services.h"
 
 #include <memory>
 #include <string>
@@ -44,13 +44,10 @@ void TellStatus(offset::OffsetCore& core, admin::v1::ServiceStatus own,
 
 }  // namespace
 
-absl::Status RunOffset(Config& config) {
-  Process process(Role::kOffset, config);
-  FULMAR_RETURN_IF_ERROR(process.machine().files.MakeDirs(process.options().server.data));
-  FULMAR_RETURN_IF_ERROR(process.Bind());
+absl::Status WithOffsetService(Process& process, MemberServices& cards, RunService run) {
   FULMAR_ASSIGN_OR_RETURN(const std::unique_ptr<ReplicaLink> link,
                           process.LinkReplicas("offset", kOffsetLog, process.options().offset));
-  ClusterMembers members(process, link.get());
+  ClusterMembers members(process, cards, link.get());
   FULMAR_RETURN_IF_ERROR(CheckMayLeadAlone(process, *link, DataDirs(process.options().server.data).offset_log));
   FULMAR_ASSIGN_OR_RETURN(std::unique_ptr<OffsetNode> offset,
                           OffsetNode::Open(process.options(), process.machine(), link->replicas()));
@@ -61,41 +58,41 @@ absl::Status RunOffset(Config& config) {
   service.KeepDrainsIn(drains);
   offset::LedgerHandler ledger_service(offset->core());
   admin::ShardlessAdminView view({kOffsetLog, offset->core(), process.advertised()}, [&](auto done) {
-    TellStatus(offset->core(), ReplicaRow(process, kOffsetLog, link->replicas().own_id), std::move(done));
+    TellStatus(offset->core(), ReplicaRow(process, *link), std::move(done));
   });
-  AdminServices admin(process, offset->core(), view, [&members] { return members.Known(); });
+  AdminServices admin(process, Role::kOffset, offset->core(), view, [&members] { return members.Known(); });
   ReplicaCalls replica_calls(process, members, admin.handler(), view, &offset->core());
   admin.handler().DrainShardsBy([&drains](std::string shard, bool drain, index::DoneStatus done) {
     drains.DrainShard(std::move(shard), drain, std::move(done));
   });
   process.server().AddService(service);
   process.server().AddService(ledger_service);
-  FULMAR_RETURN_IF_ERROR(process.Serve());
-  offset->Start();
-  members.Start(&offset->core());
-  const std::string restored_note = log::RestoredNotePath(DataDirs(process.options().server.data).offset_log);
-  const bool is_restored = process.machine().files.Exists(restored_note).value_or(true);
-  drains.Start(is_restored ? offset::DrainMemory::Log::kRestored : offset::DrainMemory::Log::kAsLeft);
-  auto watch = std::make_shared<OffsetWatch>(process.control(), *offset, process.machine().metrics,
-                                             [&process](const absl::Status& health) { process.SetHealth(health); });
-  watch->Start();
+  auto watch = std::make_shared<OffsetWatch>(
+      process.control(), *offset, process.machine().metrics,
+      [&process](const absl::Status& health) { process.SetHealth(Role::kOffset, health); });
   auto crowded = std::make_shared<CrowdedLeader>(kOffsetLog, offset->core(), process.control(),
                                                  process.options().offset.log_segment_bytes);
-  crowded->Start();
   const std::shared_ptr<ReplicaJoiner> joiner = JoinerOf(process, *link, members.other_replicas(), offset->core());
-  CareForLog(process, *offset, DataDirs(process.options().server.data).offset_log,
-             process.options().offset.log_scrub_interval, joiner);
-  process.WaitForEnd();
-  process.StopServing();
-  if (joiner != nullptr) joiner->Stop();
-  members.Stop();
-  crowded->Stop();
-  watch->Stop();
-  service.Stop();
-  offset->Stop();
-  link->Stop();
-  process.Shutdown();
-  return process.end();
+  const auto start = [&] {
+    offset->Start();
+    members.Start(&offset->core());
+    const std::string log_dir = DataDirs(process.options().server.data).offset_log;
+    const bool is_restored = process.machine().files.Exists(log::RestoredNotePath(log_dir)).value_or(true);
+    drains.Start(is_restored ? offset::DrainMemory::Log::kRestored : offset::DrainMemory::Log::kAsLeft);
+    watch->Start();
+    crowded->Start();
+    CareForLog(process, *offset, log_dir, process.options().offset.log_scrub_interval, joiner);
+  };
+  const auto stop = [&] {
+    if (joiner != nullptr) joiner->Stop();
+    members.Stop();
+    crowded->Stop();
+    watch->Stop();
+    service.Stop();
+    offset->Stop();
+    link->Stop();
+  };
+  return run({start, stop});
 }
 
 }  // namespace fulmar

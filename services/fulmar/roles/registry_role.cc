@@ -1,4 +1,4 @@
-#include "services/fulmar/roles/role_mains.h"
+#include "services/fulmar/roles/services.h"
 
 #include <atomic>
 #include <memory>
@@ -15,6 +15,7 @@
 #include "services/fulmar/process/process.h"
 #include "services/fulmar/process/watchdog.h"
 #include "services/fulmar/roles/admin_services.h"
+#include "services/fulmar/roles/classic_edge.h"
 #include "services/fulmar/roles/classic_registry.h"
 #include "services/fulmar/roles/cluster_members.h"
 #include "services/fulmar/roles/console_port.h"
@@ -63,13 +64,13 @@ class RegistryWatch : public std::enable_shared_from_this<RegistryWatch> {
 
  private:
   void ShowHealth(bool has_brokers) {
-    if (has_brokers == process_.health().ok()) return;
-    if (has_brokers) return process_.SetHealth(absl::OkStatus());
+    if (has_brokers == process_.health_of(Role::kRegistry).ok()) return;
+    if (has_brokers) return process_.SetHealth(Role::kRegistry, absl::OkStatus());
     FULMAR_LOG(kWarn, "no_broker_announced",
                {{"registry", process_.advertised()},
                 {"effect", "it is not ready for clients"},
                 {"remedy", "start the brokers, and name this registry in their broker.registries"}});
-    process_.SetHealth(absl::UnavailableError("no broker announces itself to this registry"));
+    process_.SetHealth(Role::kRegistry, absl::UnavailableError("no broker announces itself to this registry"));
   }
 
   Process& process_;
@@ -79,6 +80,14 @@ class RegistryWatch : public std::enable_shared_from_this<RegistryWatch> {
   RegistryReadiness readiness_{heard_};
   bool is_ready_ = false, stopped_ = false;
 };
+
+gateway::LinkEnv LinkEnvOf(Process& process, common::EventLoop& loop) {
+  return {.loop = loop,
+          .access = &process.access(),
+          .tls = [&process] { return process.own_tls(); },
+          .own_broker = process.has_peers() ? process.advertised() : "",
+          .connect_to_own = [&process, &loop] { return process.server().ConnectToItself(loop); }};
+}
 
 // Brokers announce themselves.
 std::vector<admin::v1::ServiceStatus> KnownToRegistry(const ClusterMembers& members,
@@ -97,15 +106,14 @@ std::vector<admin::v1::ServiceStatus> KnownToRegistry(const ClusterMembers& memb
 
 }  // namespace
 
-absl::Status RunRegistry(Config& config) {
-  Process process(Role::kRegistry, config);
+absl::Status WithRegistry(Process& process, MemberServices& cards, RunService run) {
   const ProcessOptions& options = process.options();
-  FULMAR_RETURN_IF_ERROR(process.Bind());
+  if (process.has_peers()) FULMAR_RETURN_IF_ERROR(ListenOnClassicPort(process));
   ConsolePort console;
-  FULMAR_RETURN_IF_ERROR(console.Open(process, Role::kRegistry));
+  FULMAR_RETURN_IF_ERROR(console.Open(process, process.role()));
   MessageCalls message_calls;
   FULMAR_RETURN_IF_ERROR(message_calls.Open(process));
-  ClusterMembers members(process, nullptr);
+  ClusterMembers members(process, cards, nullptr);
   offset::OffsetClient stores(process.server().clients(), members.offset(), process.control());
   registry::RouteTable table(process.machine().clock);
   registry::RouteService routes(RouteOptionsOf(options, /*standalone=*/false), table, stores);
@@ -113,12 +121,13 @@ absl::Status RunRegistry(Config& config) {
   routes.RememberGroups(process.server().data_plane());
   routes.CountIn(process.machine().metrics);
   broker::RouteHandler route_handler(routes, process.server(), process.machine().clock, process.rpc_metrics());
-  const auto channel_to = [&process](const std::string& endpoint) { return process.ChannelTo(endpoint); };
+  const auto channel_to = [&process](const std::string& endpoint) {
+    return process.ChannelTo(Role::kBroker, endpoint);
+  };
   const common::EventLoops& loops = process.server().loops();
   const common::PerLoop<gateway::ShardsClient> shards(
       loops, [&, resolver = gateway::ShardsClient::NewResolver()](common::EventLoop& loop) {
-        const auto tls = [&process] { return process.own_tls(); };
-        return gateway::ShardsClient({.loop = loop, .access = &process.access(), .tls = tls}, table, resolver);
+        return gateway::ShardsClient(LinkEnvOf(process, loop), table, resolver);
       });
   gateway::GatewayHandler gateway({}, shards, process.server(), process.machine().clock, process.rpc_metrics());
   std::atomic<size_t> stream_bytes = 0;
@@ -129,39 +138,40 @@ absl::Status RunRegistry(Config& config) {
   ClassicRegistry classic(process, routes, stores, shards.first());
   admin::RemoteAdminView view(process.server().clients(), table, channel_to,
                               [&process] { return std::vector<admin::v1::ServiceStatus>{RegistryRow(process)}; });
-  AdminServices admin(process, stores, view, [&members, &table] { return KnownToRegistry(members, table); });
+  AdminServices admin(process, Role::kRegistry, stores, view,
+                      [&members, &table] { return KnownToRegistry(members, table); });
   ReplicaCalls replica_calls(process, members, admin.handler(), view, nullptr);
   RegistryInsight insight(process, admin, stores, table);
   offset::LedgerForwarder ledger(process.server().clients(), members.offset(), process.control());
   registry::RegistryHandler registry(table);
   process.server().AddService(ledger);
   process.server().AddService(registry);
-  FULMAR_RETURN_IF_ERROR(process.Serve());
-  absl::StatusOr<std::unique_ptr<Watchdog>> watchdog =
-      Watchdog::Start(loops, process.machine().clock, options.registry.hang_limit);
-  if (!watchdog.ok()) process.End(watchdog.status());
-  console.Start();
-  message_calls.Start();
-  process.SetHealth(absl::OkStatus());
-  process.SetReady(false);
-  members.Start(nullptr);
+  absl::StatusOr<std::unique_ptr<Watchdog>> watchdog;
   const auto watch = std::make_shared<RegistryWatch>(process, table, classic);
-  process.control().Post([watch] { watch->Look(); });
-  process.WaitForEnd();
-  watch->Stop();
-  members.Stop();
-  if (watchdog.ok()) watchdog->reset();
-  // A client that is sent away must not get in here again: each time would cost it one of its attempts.
-  process.server().StopListening();
-  console.Stop();
-  message_calls.Stop();
-  process.StopServing();
-  streams.Stop();
-  gateway.Stop();
-  registry.Stop();
-  classic.Stop();
-  process.Shutdown();
-  return process.end();
+  const auto start = [&] {
+    watchdog = Watchdog::Start(loops, process.machine().clock, options.registry.hang_limit);
+    if (!watchdog.ok()) process.End(watchdog.status());
+    console.Start();
+    message_calls.Start();
+    process.SetReady(false);
+    members.Start(nullptr);
+    process.control().Post([watch] { watch->Look(); });
+  };
+  const auto stop = [&] {
+    watch->Stop();
+    members.Stop();
+    if (watchdog.ok()) watchdog->reset();
+    // A client that is sent away must not get in here again: each time would cost it one of its attempts.
+    process.server().StopListening();
+    console.Stop();
+    message_calls.Stop();
+    process.StopServing();
+    streams.Stop();
+    gateway.Stop();
+    registry.Stop();
+    classic.Stop();
+  };
+  return run({start, stop});
 }
 
 }  // namespace fulmar

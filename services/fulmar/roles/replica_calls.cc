@@ -34,11 +34,11 @@ void ReplicaCalls::Route(Call call) {
   if (call.log.empty() || HopsOf(call) >= kMostHops) return call.answer_here();
   if (call.log == own_log_) return RouteInOwnLog(std::move(call));
   const members::Directory directory = members_.directory();
-  const std::string next =
-      call.log == members::kOffsetLog ? directory.AnsweringOffset() : directory.AnsweringRegistry();
-  if (next.empty() && call.log == members::kOffsetLog)
+  if (call.log != members::kOffsetLog) return PassTo(Role::kRegistry, directory.AnsweringRegistry(), std::move(call));
+  const std::string next = directory.AnsweringOffset();
+  if (next.empty())
     return call.reply->Finish({grpc::StatusCode::UNAVAILABLE, "no replica of the offset service answers this server"});
-  PassTo(next, std::move(call));
+  PassTo(Role::kOffset, next, std::move(call));
 }
 
 void ReplicaCalls::RouteInOwnLog(Call call) {
@@ -47,7 +47,7 @@ void ReplicaCalls::RouteInOwnLog(Call call) {
   own_->Replicas([this, call = std::move(call)](const absl::StatusOr<log::ReplicaGroup>& group) mutable {
     const members::Addresses replicas = members_.directory().replicas();
     const auto leader = group.ok() && group->leader != group->own ? replicas.find(group->leader) : replicas.end();
-    if (leader != replicas.end()) return PassTo(leader->second, std::move(call));
+    if (leader != replicas.end()) return PassTo(members_.service(), leader->second, std::move(call));
     IsListing(call) ? ListWithAddresses(std::move(call)) : call.answer_here();
   });
 }
@@ -67,18 +67,18 @@ void ReplicaCalls::ListWithAddresses(Call call) {
   });
 }
 
-void ReplicaCalls::PassTo(const std::string& address, Call call) {
+void ReplicaCalls::PassTo(Role service, const std::string& address, Call call) {
   if (address.empty()) return call.answer_here();
-  process_.control().Post([this, address, call = std::move(call)] {
+  process_.control().Post([this, service, address, call = std::move(call)] {
     auto answered = [address, call](const grpc::Status& status, const grpc::ClientContext&, grpc::ByteBuffer& bytes) {
       if (!status.ok())
         return call.reply->Finish({status.error_code(), absl::StrCat(address, ": ", status.error_message())});
       const bool is_whole = common::FromBytes(bytes, *call.response);
       call.reply->Finish(is_whole ? status : grpc::Status(grpc::StatusCode::INTERNAL, "the answer cannot be parsed"));
     };
-    members_.AdminAt(address).UnaryBytes(
-        call.method, common::ToBytes(*call.request), {{admin::kHopsHeader, absl::StrCat(HopsOf(call) + 1)}},
-        std::min(call.reply->context().Remaining(), kLongestReplicaCall), std::move(answered));
+    members_.AdminAt(service, address)
+        .UnaryBytes(call.method, common::ToBytes(*call.request), {{admin::kHopsHeader, absl::StrCat(HopsOf(call) + 1)}},
+                    std::min(call.reply->context().Remaining(), kLongestReplicaCall), std::move(answered));
   });
 }
 

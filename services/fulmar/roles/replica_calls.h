@@ -19,7 +19,7 @@ namespace fulmar {
 // Borrows: everything given. Outlives the shutdown of the process. Threads: any.
 class ReplicaCalls {
  public:
-  // Before process.Serve(). `own` is the log of this process, and null in a registry.
+  // Before process.Serve(). `own` is the log of this service, and null in a registry.
   ReplicaCalls(Process& process, ClusterMembers& members, admin::AdminHandler& handler, admin::AdminView& view,
                log::ReplicaControl* own);
 
@@ -29,7 +29,7 @@ class ReplicaCalls {
   void RouteInOwnLog(Call call);
   void ListWithAddresses(Call call);
   // Answers here if `address` is empty.
-  void PassTo(const std::string& address, Call call);
+  void PassTo(Role service, const std::string& address, Call call);
 
   Process& process_;
   ClusterMembers& members_;

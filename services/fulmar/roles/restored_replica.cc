@@ -25,13 +25,13 @@ std::optional<log::RaftState> StoredRaftState(common::Files& files, const std::s
 }
 
 // Nothing: it does not answer, or has no entry.
-std::optional<Term> AskForTerm(Process& process, const Replica& replica, const std::string& log_name) {
+std::optional<Term> AskForTerm(Process& process, const ReplicaLink& link, const Replica& replica) {
   constexpr absl::Duration kTimeForTerm = absl::Seconds(5);
   admin::v1::ListReplicasRequest request;
-  request.set_shard(log_name);
+  request.set_shard(link.log_name());
   admin::v1::ShardReplicas said;
   absl::Notification answered;
-  common::RpcClient client(process.server().clients(), process.ChannelTo(replica.endpoint),
+  common::RpcClient client(process.server().clients(), process.ChannelTo(link.service(), replica.endpoint),
                            "fulmar.admin.v1.AdminService");
   client.Unary<admin::v1::ListReplicasResponse>(
       "ListReplicas", request, kTimeForTerm,
@@ -46,11 +46,11 @@ std::optional<Term> AskForTerm(Process& process, const Replica& replica, const s
   return std::nullopt;
 }
 
-absl::Status CheckNoOtherHistory(Process& process, const ReplicaSet& replicas, const log::RaftState& own,
+absl::Status CheckNoOtherHistory(Process& process, const ReplicaLink& link, const log::RaftState& own,
                                  const std::string& log_dir) {
-  for (const Replica& other : replicas.all) {
-    if (other.id == replicas.own_id) continue;
-    const std::optional<Term> term = AskForTerm(process, other, own.shard_name);
+  for (const Replica& other : link.known()) {
+    if (other.id == link.replicas().own_id) continue;
+    const std::optional<Term> term = AskForTerm(process, link, other);
     if (!term || (!log::HasJumpedPast(own.term, *term) && !log::HasJumpedPast(*term, own.term))) continue;
     return absl::FailedPreconditionError(absl::StrCat(
         log_dir, " was restored or recovered and would lead alone, but replica ", other.id, " of '", own.shard_name,
@@ -68,14 +68,12 @@ absl::Status CheckNoOtherHistory(Process& process, const ReplicaSet& replicas, c
 absl::Status CheckMayLeadAlone(Process& process, const ReplicaLink& link, const std::string& log_dir) {
   constexpr absl::Duration kTimeForOthersToStart = absl::Seconds(5);
   constexpr absl::Duration kBetweenQuestions = absl::Milliseconds(250);
-  ReplicaSet replicas = link.replicas();
-  replicas.all = link.known();
-  if (replicas.all.size() < 2) return absl::OkStatus();
+  if (link.known().size() < 2) return absl::OkStatus();
   const std::optional<log::RaftState> own = StoredRaftState(process.machine().files, log_dir);
-  if (!own || own->term.value < log::kTermsAhead || own->voters != std::vector<uint64_t>{replicas.own_id})
+  if (!own || own->term.value < log::kTermsAhead || own->voters != std::vector<uint64_t>{link.replicas().own_id})
     return absl::OkStatus();
   for (const absl::Time end = absl::Now() + kTimeForOthersToStart;; absl::SleepFor(kBetweenQuestions)) {
-    absl::Status status = CheckNoOtherHistory(process, replicas, *own, log_dir);
+    absl::Status status = CheckNoOtherHistory(process, link, *own, log_dir);
     if (!status.ok() || absl::Now() >= end) return status;
   }
 }

@@ -1,17 +1,13 @@
 #include "services/fulmar/process/roles.h"
 
 #include "services/fulmar/roles/role_mains.h"
+#include "services/fulmar/roles/services.h"
 
 namespace fulmar {
 
 absl::Status RunRole(Role role, Config& config) {
-  switch (role) {
-    case Role::kStandalone: return RunStandalone(config);
-    case Role::kRegistry: return RunRegistry(config);
-    case Role::kBroker: return RunBroker(config);
-    case Role::kOffset: return RunOffset(config);
-  }
-  return absl::InternalError("unknown role");
+  const bool is_alone = role == Role::kStandalone && config.options().server.peers.empty();
+  return is_alone ? RunStandalone(config) : RunServices(role, config);
 }
 
 }  // namespace fulmar

@@ -32,15 +32,15 @@ void ShardWatch::Look() {
 void ShardWatch::Seen(absl::StatusOr<broker::ShardStatus> status) {
   if (stopped_) return;
   if (!status.ok()) {
-    process_.SetHealth(status.status());
+    process_.SetHealth(Role::kBroker, status.status());
   } else {
     const bool has_new_role = serving_ != status->serving || claiming_ != status->claiming;
     serving_ = status->serving;
     claiming_ = status->claiming;
     if (has_new_role) on_role_();
-    process_.SetHealth(status->serving || status->following ? absl::OkStatus()
-                       : !status->health.ok()               ? status->health
-                                                            : absl::UnavailableError("the shard is not serving yet"));
+    process_.SetHealth(Role::kBroker, status->serving || status->following ? absl::OkStatus()
+                                      : !status->health.ok()               ? status->health
+                                                             : absl::UnavailableError("the shard is not serving yet"));
     const absl::Status& note =
         status->serving ? status->health : status->log.space;  // a follower that is full is healthy, too
     process_.SetNote(std::string(note.message()));

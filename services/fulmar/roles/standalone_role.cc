@@ -74,7 +74,7 @@ absl::Status RunStandalone(Config& config, const std::function<void(Process&, co
   view.ShowDropped(broker->metrics().drop_counts());
   view.ConvertOn(process.control());
   view.ResolveOffsetIdsBy(classic.OffsetIdResolver(offset->core()));
-  AdminServices admin(process, offset->core(), view);
+  AdminServices admin(process, Role::kStandalone, offset->core(), view);
   ShardInsight insight(process, admin, offset->core(), *broker, view,
                        {process.server().loops(), messaging.telemetry(), streams, classic.clients()});
   registry::RegistryHandler registry(table);

@@ -7,6 +7,7 @@
 
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
+#include "services/common/grpc/addressee.h"
 #include "services/common/grpc/grpc_status.h"
 #include "services/v2/call_info_convert.h"
 
@@ -17,7 +18,7 @@ namespace {
 // ours, and in whose name we ask. The request id is new in each call, and would push these out of HPACK's table.
 constexpr std::string_view kPassedHeaders[] = {"x-mq-client-id",      "x-mq-language",      "x-mq-namespace",
                                                "x-mq-client-version", v2edge::kNonceHeader, v2edge::kGuestHeader};
-constexpr size_t kOwnHeaders = 12;
+constexpr size_t kOwnHeaders = 13;
 
 // Rounded up. Empty beyond the eight digits that gRPC allows, which are 27 hours.
 std::string GrpcTimeoutOf(absl::Duration timeout) {
@@ -46,7 +47,8 @@ void ShardCall::Begin(const Head& head) {
                                 {":path", path},
                                 {":authority", link_.endpoint_},
                                 {"content-type", "application/grpc"},
-                                {"te", "trailers"}};
+                                {"te", "trailers"},
+                                {"user-agent", common::kToBroker}};
   fields.reserve(kOwnHeaders + std::size(kPassedHeaders));
   const auto add = [&fields](std::string_view name, std::string_view value) {
     if (!value.empty()) fields.push_back({name, value});

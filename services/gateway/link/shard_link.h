@@ -40,6 +40,9 @@ struct LinkEnv {
   std::function<std::shared_ptr<const common::TlsContext>()> tls = [] { return nullptr; };
   // May block.
   std::function<Addresses(const common::HostPort&)> resolve = common::Resolve;
+  // The broker that advertises this address runs in the same process, and `connect_to_own` reaches it.
+  std::string own_broker = {};
+  std::function<std::unique_ptr<common::Socket>()> connect_to_own = nullptr;
 };
 
 // One connection to a broker, which the first call opens. Its name is looked up for each new connection, because a pod

@@ -1,0 +1,49 @@
+#include "services/fulmar/roles/services.h"
+
+#include <initializer_list>
+
+#include "services/common/base/status.h"
+
+namespace fulmar {
+namespace {
+
+// They stop in the given order.
+absl::Status ServeUntilEnd(Process& process, std::initializer_list<const Service*> services) {
+  FULMAR_RETURN_IF_ERROR(process.Serve());
+  for (const Service* const service : services) service->start();
+  process.WaitForEnd();
+  // A registry sends the clients away itself.
+  if (process.role() == Role::kBroker || process.role() == Role::kOffset) process.StopServing();
+  for (const Service* const service : services) service->stop();
+  process.Shutdown();
+  return process.end();
+}
+
+// The registry is built last, so that it gets the calls of clients. It also stops last, so that it brings them to the
+// new leaders. The shard needs the offset service until it has written its progress.
+absl::Status RunAllThree(Process& process, MemberServices& cards) {
+  process.server().AddServicesFor(AddresseeOf(Role::kOffset));
+  return WithOffsetService(process, cards, [&](const Service& offset) {
+    process.server().AddServicesFor(AddresseeOf(Role::kBroker));
+    return WithBroker(process, cards, [&](const Service& broker) {
+      process.server().AddServicesFor(AddresseeOf(Role::kRegistry));
+      return WithRegistry(process, cards, [&](const Service& registry) {
+        return ServeUntilEnd(process, {&broker, &offset, &registry});
+      });
+    });
+  });
+}
+
+}  // namespace
+
+absl::Status RunServices(Role role, Config& config) {
+  Process process(role, config);
+  if (role != Role::kRegistry) FULMAR_RETURN_IF_ERROR(process.machine().files.MakeDirs(process.options().server.data));
+  FULMAR_RETURN_IF_ERROR(process.Bind());
+  MemberServices cards(process.server());
+  if (role == Role::kStandalone) return RunAllThree(process, cards);
+  const auto with = role == Role::kRegistry ? WithRegistry : role == Role::kBroker ? WithBroker : WithOffsetService;
+  return with(process, cards, [&process](const Service& only) { return ServeUntilEnd(process, {&only}); });
+}
+
+}  // namespace fulmar

@@ -1,0 +1,232 @@
+"""Clusters of standalone servers, which have one list of peers."""
+
+import pathlib
+import re
+import signal
+import subprocess
+
+from changing_members import (
+    LOGS,
+    NOT_FOUND,
+    SECONDS,
+    USAGE,
+    Machines,
+    Peer,
+    Traffic,
+    check_all_are_replaced,
+    with_tls,
+    with_users,
+)
+from harness import case, check, free_address, port_of, same, until
+from released_programs import released_folder
+
+
+def await_voters(cluster, numbers):
+    def voters(log):
+        done = cluster.registry.run_ctl("shard", "list", log)
+        members = cluster.members(log) if done.returncode == 0 else {}
+        return sorted(number for number, (role, _) in members.items() if role != "learner")
+
+    until(lambda: all(voters(log) == numbers for log in LOGS.values()), SECONDS, f"the replicas {numbers} vote")
+
+
+def bodies_of(messages):
+    return sorted(one["body"] for one in messages)
+
+
+@case("peers: three servers with one list are a cluster, which goes on when any of them is killed", gate=True)
+def _(context):
+    cluster = Machines(context, form=Peer)
+    with Traffic(cluster.registry) as traffic:
+        for killed, other in zip(cluster.all, [*cluster.all[1:], cluster.all[0]], strict=True):
+            traffic.use(other.server)
+            cluster.lead_with(killed, other.server)
+
+            killed.server.stop(signal.SIGKILL)
+
+            traffic.await_more()
+            killed.server.launch()
+            cluster.await_well(other.server)
+
+
+@case("peers: a leader that is told to stop hands over first, and no send fails")
+def _(context):
+    cluster = Machines(context, form=Peer)
+    leader = cluster.all[0]
+    cluster.lead_with(leader)
+    with Traffic(cluster.registry) as traffic:
+        traffic.await_more()
+        cluster.registry.ctl("node", "check", leader.address)
+
+        cluster.registry.ctl("node", "drain", leader.address)
+
+        same(leader.server.wait_end(), 0, "its exit code")
+        traffic.await_more()
+    check(cluster.registry.run_ctl("node", "check", cluster.all[1].address).returncode != 0, "the others are needed")
+
+
+@case("peers: a server reaches its own shard without a connection to its port, and counts each call once")
+def _(context):
+    tls = [*with_tls(context), "--server.tls.mode=only"]
+    peer = Peer(1)
+    server = peer.launch(context, [peer], with_users(context), *tls).server
+    until(server._serving, SECONDS, "it serves")
+    secure = ("--tls", "--ca", context.dir / "tls.crt")
+    server.ctl(*secure, "topic", "create", "t")
+
+    def sockets():
+        files = pathlib.Path(f"/proc/{server.process.pid}/fd").iterdir()
+        own = {found[1] for file in files if (found := re.fullmatch(r"socket:\[(\d+)\]", str(file.resolve().name)))}
+        return sum(line.split()[6] in own for line in pathlib.Path("/proc/net/unix").read_text().splitlines())
+
+    before = sockets()
+    server.ctl(*secure, "send", "t", "hello")
+
+    same(sockets() - before, 2, "new ends of a pair of sockets")
+    same(server.metric('fulmar_rpc_requests_total{code="OK",rpc="SendMessage"}'), 1, "counted sends")
+    check("hello" in server.ctl(*secure, "receive", "t", "--group", "g", "--ack"), "the message")
+
+
+def check_standalone_grows(context, programs):
+    """`programs`: the folder of those that write the data."""
+    first = Peer(1)
+    present, context.bin = context.bin, programs
+    alone = context.server(endpoint=first.address)
+    alone.ctl("topic", "create", "old", "--queues", 1)
+    alone.ctl("send", "old", "consumed")
+    alone.receive("old", "billing", 1)
+    alone.ctl("send", "old", "waiting")
+    alone.stop()
+    context.bin = present
+
+    cluster = Machines(context, form=Peer, first=first, data=alone.data)
+
+    await_voters(cluster, [1, 2, 3])
+    cluster.await_well()
+    first.kill()
+    until(lambda: cluster.registry.run_ctl("send", "old", "new").returncode == 0, SECONDS, "the others go on")
+    same(sorted(set(bodies_of(cluster.registry.receive("old", "billing", 2)))), ["new", "waiting"], "the group goes on")
+    check("consumed" in bodies_of(cluster.registry.receive("old", "another", 3)), "the oldest message is there")
+
+
+@case("peers: a standalone server grows into a cluster with its messages and its groups' progress", gate=True)
+def _(context):
+    check_standalone_grows(context, context.bin)
+
+
+@case("peers: so does one of version 0.2.0")
+def _(context):
+    check_standalone_grows(context, pathlib.Path(released_folder("3762089")))
+
+
+@case("peers: a standalone server's data is refused under another id than 1, and stays whole")
+def _(context):
+    alone = context.server()
+    alone.ctl("send", "t", "kept")
+    alone.stop()
+    own, others = free_address(), [free_address(), free_address()]
+    start = ("standalone", "--listen", own, "--metrics", "", "--data", alone.data)
+
+    said = context.fulmar(*start, "--peers", f"1@{others[0]},2@{own},3@{others[1]}", status=1)
+
+    check("belongs to node 1" in said, said)
+    same(bodies_of(alone.start().receive("t", "g", 1)), ["kept"], "the message")
+
+
+@case("peers: a server finds its own entry by where that leads, and says so if it cannot", gate=True)
+def _(context):
+    own = free_address()
+    server = context.server("--peers", f"7@localhost:{port_of(own)}", endpoint=own)
+    same({row["endpoint"] for row in server.cluster()["services"]}, {f"localhost:{port_of(own)}"}, "its address")
+
+    for flags, wanted in [
+        (("--peers", "1@127.0.0.2:1,2@127.0.0.3:1,3@127.0.0.4:1"), "none of server.peers"),
+        (("--peers", "1@127.0.0.2:1,1@127.0.0.3:1,3@127.0.0.4:1"), "has the id or the address of another one"),
+        (("--peers", "127.0.0.2:1"), "ID@HOST:PORT"),
+        (("--peers", "1@127.0.0.2:1", "--advertise", "127.0.0.3:1"), "server.advertise is 127.0.0.3:1"),
+        (("--peers", "1@127.0.0.2:1,2@127.0.0.3:1,3@127.0.0.4:1", "--listen", "0.0.0.0:1"), "several of server.peers"),
+    ]:
+        said = context.fulmar("standalone", *flags, status=USAGE)
+        check(wanted in said, said)
+
+
+@case("peers: all three machines give way to ones with new addresses under traffic, with TLS and users")
+def _(context):
+    check_all_are_replaced(context, *with_tls(context), form=Peer)
+
+
+@case("peers: node replace refuses a machine that it does not know, and goes on when the one that it asks has ended")
+def _(context):
+    cluster = Machines(context, form=Peer)
+    old = cluster.all[0]
+    new = cluster.start_successor(old, 4)
+    await_voters(cluster, [1, 2, 3, 4])
+    old.server.ctl("--timeout", "3s", "node", "replace", "127.0.0.9", new.host, status=NOT_FOUND)
+
+    old.server.ctl("node", "replace", old.host, new.host)
+
+    old.server.wait_end(SECONDS)
+    cluster.all = [*cluster.all[1:], new]
+    cluster.await_well()
+    await_voters(cluster, [2, 3, 4])
+
+
+@case("peers: node replace goes on by itself after a call has timed out")
+def _(context):
+    cluster = Machines(context, form=Peer)
+    old, asked = cluster.all[0], cluster.all[1].server
+    old.kill()
+    new = cluster.start_successor(old, 4)
+    command = [context.bin / "fulmarctl", "--endpoint", asked.endpoint, "node", "replace", old.host, new.host]
+
+    asked.process.send_signal(signal.SIGSTOP)
+    with subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True) as replace:
+        first_line = replace.stderr.readline()
+        asked.process.send_signal(signal.SIGCONT)
+        rest = replace.stderr.read()
+
+    check(first_line.startswith("waiting:") and replace.returncode == 0, first_line, rest)
+    await_voters(cluster, [2, 3, 4])
+
+
+@case("peers: a server that has lost its disk is filled, a follower is backed up, and the last one recovers")
+def _(context):
+    cluster = Machines(context, form=Peer)
+    cluster.registry.ctl("send", "t", "kept")
+    emptied = cluster.all[0]
+    emptied.kill()
+    emptied.launch(context, cluster.all)
+    cluster.await_well()
+    await_voters(cluster, [1, 2, 3])
+    cluster.lead_with(cluster.all[1])
+    context.fulmar("backup", "--data", emptied.server.data, "--to", "backup")
+    context.fulmar("backup", "verify", "--from", "backup")
+
+    for machine in cluster.all:
+        machine.kill()
+    for log in LOGS:
+        recover = ("recover", log, "--data", emptied.server.data, *emptied.server.flags)
+        asked = context.run_fulmar(*recover)
+        context.fulmar(*recover, "--confirm", re.search(r"--confirm[ =](\S+)", asked.stdout + asked.stderr)[1])
+    emptied.server.launch()
+    for machine in cluster.all[1:]:
+        machine.launch(context, cluster.all)
+
+    cluster.await_well()
+    await_voters(cluster, [1, 2, 3])
+    same(bodies_of(cluster.registry.receive("t", "g", 1)), ["kept"], "the message")
+
+
+@case("peers: a broker of a second shard joins them as a process of its own")
+def _(context):
+    cluster = Machines(context, form=Peer)
+    peers = ",".join(one.address for one in cluster.all)
+    lists = (f"--broker.offset_endpoints={peers}", f"--broker.registries={peers}")
+    context.server("--broker.shard=shard-1", *lists, role="broker", endpoint=free_address())
+    create = ("topic", "create", "far", "--shards", "shard-1")
+    until(lambda: cluster.registry.run_ctl(*create).returncode == 0, SECONDS, "the shard is known")
+
+    for machine in cluster.all:
+        machine.server.ctl("send", "far", machine.number)
+
+    same(bodies_of(cluster.registry.receive("far", "g", 3)), ["1", "2", "3"], "the messages")
