@@ -182,6 +182,20 @@ def _(context):
             check(f"Code: {status}" in said and "expired" in said, call.args[-1], said)
 
 
+@case("tokens: a server with peers passes a token on to its own shard, and takes none in plaintext")
+def _(context):
+    with OwnIssuer(context.dir / "issuer") as issuer:
+        own, authority = free_address(), f"--server.tls.authority={issuer.certificate}"
+        server = context.server(*flags_for(context, issuer, SHOP), authority, "--peers", f"1@{own}", endpoint=own)
+        app = Holder(server, issuer, issuer.token())
+
+        sends_and_receives(app)
+
+        call = app.grpcurl("apache.rocketmq.v2.MessagingService/QueryRoute", tls=False)
+        said = call.communicate(json.dumps({"topic": {"name": "orders"}}))[0]
+        check("UNAUTHORIZED" in said and "TLS" in said, said)
+
+
 class ClassicHolder(Connection):
     """A classic client with a token."""
 
