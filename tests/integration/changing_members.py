@@ -267,7 +267,7 @@ def _(context):
     def refusal(*command):
         return cluster.registry.run_ctl("--timeout", "5s", *command).stderr
 
-    until(lambda: "--broker.replica.joins" in refusal(*replace), SECONDS, "it names the broker that is missing")
+    until(lambda: "broker.replicas" in refusal(*replace), SECONDS, "it names the broker that is missing")
     same([sorted(cluster.members(log)) for log in LOGS.values()], [[1, 2, 3]] * 2, "the members")
     cluster.registry.ctl("node", "replace", new.host, new.host, status=USAGE)
 

@@ -36,7 +36,7 @@ All settings of the servers. You can set each of them in four ways; later rows o
 | environment variable | `FULMAR_BROKER_LOG_SEGMENT_BYTES=64MiB` |
 | flag | `--broker.log.segment_bytes=64MiB` |
 
-- `--listen`, `--metrics`, `--data` and `--advertise` are short for `--server.listen` and so on.
+- `--listen`, `--metrics`, `--data`, `--advertise` and `--peers` are short for `--server.listen` and so on.
 - All servers of a cluster can use the same file. Each reads only what it needs.
 - A server does not start with unknown keys or wrong values. It names all of them, each with the most similar key that exists.
 - `fulmar config --check` prints the resulting values. `fulmar config --describe --yaml` prints a file with all defaults and comments.

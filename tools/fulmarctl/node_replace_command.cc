@@ -171,10 +171,10 @@ class NodeReplacement {
                                                      ", so nothing was changed; name each process as HOST:PORT"));
     }
     if (!found.empty()) return *found.front();
-    return absl::NotFoundError(absl::StrCat(admin::NameOf(old_replica), " has no successor at ", machines_.new_node,
-                                            ", so nothing was changed; start one with an empty folder, a new id in ",
-                                            old_replica.role(), ".replicas, and --", old_replica.role(),
-                                            ".replica.joins"));
+    return absl::NotFoundError(
+        absl::StrCat(admin::NameOf(old_replica), " has no successor at ", machines_.new_node,
+                     ", so nothing was changed; start one with an empty folder and a new id in server.peers or ",
+                     old_replica.role(), ".replicas"));
   }
 
   absl::Status Replace(const Succession& one) {
