@@ -12,6 +12,8 @@
 #include <vector>
 
 #include "services/classic/server.h"
+#include "services/common/base/errors.h"
+#include "services/common/base/status.h"
 #include "services/common/monitoring/log.h"
 
 namespace fulmar::classic {
@@ -132,7 +134,7 @@ void Connection::Receive(std::string_view bytes) {
   silent_ticks_ = 0;
   const size_t before = in_.capacity(), received = bytes.size();
   while (!bytes.empty() && !closed_) {
-    if (!TakePart(bytes)) return Close();
+    if (const absl::Status taken = TakePart(bytes); !taken.ok()) return Cut(errors::BadRequest(taken.message()));
   }
   if (closed_) return;
   read_size_.Adapt(received);
@@ -140,7 +142,7 @@ void Connection::Receive(std::string_view bytes) {
   server_.CheckHeld();
 }
 
-bool Connection::TakePart(std::string_view& bytes) {
+absl::Status Connection::TakePart(std::string_view& bytes) {
   const auto take = [&](size_t wanted) {
     const std::string_view part = bytes.substr(0, wanted - in_.size());
     in_.append(part);
@@ -148,35 +150,26 @@ bool Connection::TakePart(std::string_view& bytes) {
     return in_.size() == wanted;
   };
   if (frame_bytes_ == 0) {
-    if (!take(kLengthBytes)) return true;
-    const absl::StatusOr<size_t> size = FrameBytesIn(in_);
-    if (!size.ok()) {
-      FULMAR_LOG_EVERY(kLogPeriod, kWarn, "classic_connection_closed",
-                       {{"peer", session_->peer().ToText()}, {"why", size.status()}});
-      return false;
-    }
-    frame_bytes_ = kLengthBytes + *size;
+    if (!take(kLengthBytes)) return absl::OkStatus();
+    FULMAR_ASSIGN_OR_RETURN(const size_t size, FrameBytesIn(in_));
+    frame_bytes_ = kLengthBytes + size;
   }
-  return !take(frame_bytes_) || TakeFrame();
+  return take(frame_bytes_) ? TakeFrame() : absl::OkStatus();
 }
 
-bool Connection::TakeFrame() {
+absl::Status Connection::TakeFrame() {
   const common::SharedBytes bytes(std::exchange(in_, {}));
   frame_bytes_ = 0;
   unfinished_ticks_ = 0;
   read_size_.CountRequest();
   absl::StatusOr<Frame> frame = ParseFrame(bytes.Sub(kLengthBytes, bytes.size() - kLengthBytes));
-  if (!frame.ok()) {
-    FULMAR_LOG_EVERY(kLogPeriod, kWarn, "classic_connection_closed",
-                     {{"peer", session_->peer().ToText()}, {"why", frame.status()}});
-    return false;
-  }
+  if (!frame.ok()) return frame.status();
   frame->is_mostly_body = frame->body.size() >= bytes.size() / 2;
   if (frame->is_answer)
     session_->TakeAnswer(*std::move(frame));
   else
     Serve(*std::move(frame), bytes.size());
-  return true;
+  return absl::OkStatus();
 }
 
 void Connection::Serve(Frame request, size_t bytes) {
@@ -237,7 +230,8 @@ void Connection::WatchAsNeeded() {
 void Connection::OnTick() {
   const bool is_reading = (events_ & EPOLLIN) != 0;
   if (is_reading && ++silent_ticks_ >= server_.options_.close_after_ticks) return Close();
-  if (is_reading && !in_.empty() && ++unfinished_ticks_ >= server_.options_.finish_after_ticks) return Close();
+  if (is_reading && !in_.empty() && ++unfinished_ticks_ >= server_.options_.finish_after_ticks)
+    return Cut(errors::BadRequest("a request has not arrived in full in time"));
   if (!out_.empty() && ++stuck_ticks_ >= server_.options_.close_after_ticks) return Close();
   if (!is_reading) FlushLater();  // requests may have been done without an answer
 }
@@ -245,6 +239,13 @@ void Connection::OnTick() {
 void Connection::EndWhenEmpty() {
   ending_ = true;
   FlushLater();
+}
+
+void Connection::Cut(const absl::Status& why) {
+  if (closed_) return;
+  FULMAR_LOG_EVERY(kLogPeriod, kWarn, "classic_connection_closed", {{"peer", session_->peer().ToText()}, {"why", why}});
+  server_.calls_.CountCut(*session_, why);
+  Close();
 }
 
 void Connection::Close() {

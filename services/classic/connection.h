@@ -7,6 +7,7 @@
 #include <string>
 #include <string_view>
 
+#include "absl/status/status.h"
 #include "services/classic/base/session.h"
 #include "services/classic/wire/frame.h"
 #include "services/common/http2/held_bytes.h"
@@ -40,6 +41,8 @@ class Connection final : public common::Watcher {
   // Once the last answer has left, the connection is closed.
   void EndWhenEmpty();
   void Close();
+  // The same, although the client waits for an answer, so it counts as a refusal. `why` is an error of base/errors.h.
+  void Cut(const absl::Status& why);
 
   size_t held_bytes() const { return held_->bytes(); }
   Session& session() { return *session_; }
@@ -47,9 +50,9 @@ class Connection final : public common::Watcher {
  private:
   void Read();
   void Receive(std::string_view bytes);
-  // Takes from the front what belongs to the frame that is being read. False: the connection is of no use.
-  bool TakePart(std::string_view& bytes);
-  bool TakeFrame();
+  // Takes from the front what belongs to the frame that is being read. After an error, the connection is of no use.
+  absl::Status TakePart(std::string_view& bytes);
+  absl::Status TakeFrame();
   void Serve(Frame request, size_t bytes);
   void CountKept();
   void Write(const Frame& frame);

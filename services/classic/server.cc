@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "absl/synchronization/notification.h"
+#include "services/common/base/errors.h"
 #include "services/common/monitoring/log.h"
 #include "services/common/threads/run_and_wait.h"
 
@@ -84,7 +85,7 @@ void Server::MakeRoom() {
   for (Connection* const connection : connections) {
     if (held_.bytes() <= most - most / 8) break;
     gave_way_.Add();
-    connection->Close();
+    connection->Cut(errors::TooManyRequests("the memory for clients is full, and this client holds most of it"));
   }
   FULMAR_LOG_EVERY(kGaveWayLogPeriod, kWarn, "classic_memory_given_back",
                    {{"held_bytes", before},

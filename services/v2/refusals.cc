@@ -8,6 +8,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "services/common/base/cut_text.h"
+#include "services/common/base/errors.h"
 #include "services/common/encoding/wire_reader.h"
 
 namespace fulmar::v2edge {
@@ -77,6 +78,14 @@ void Refusals::Count(const Refusal& refusal) {
     ShowLasting(row);
   }
   row.lasting->Set(absl::ToDoubleSeconds(now - absl::UnixEpoch()));
+}
+
+void Refusals::CountCut(const absl::Status& why, std::string_view address, std::string_view client_id) {
+  Count({.wish = {},
+         .reason = V2CodeName(V2CodeOf(why)),
+         .error = absl::StrCat("nothing, because its connection is closed (", why.message(), ")"),
+         .client_id = client_id,
+         .address = address});
 }
 
 std::vector<Refusals::Run> Refusals::Lasting() const {

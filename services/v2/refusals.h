@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "absl/base/thread_annotations.h"
+#include "absl/status/status.h"
 #include "absl/synchronization/mutex.h"
 #include "absl/time/time.h"
 #include "services/common/monitoring/metrics.h"
@@ -65,6 +66,8 @@ class Refusals {
   Refusals(common::Metrics& metrics, const common::Clock& clock) : metrics_(metrics), clock_(clock) {}
 
   void Count(const Refusal& refusal);
+  // For a connection that the server closes without an answer. `why` is an error of base/errors.h.
+  void CountCut(const absl::Status& why, std::string_view address, std::string_view client_id = {});
   // Those with the most calls come first.
   std::vector<Run> Lasting() const;
 

@@ -1,10 +1,12 @@
 """Lasting refusals and transactions without a producer give a notice and a metric that name the client."""
 
+import contextlib
 import datetime
 import struct
 import time
 
 import streams
+from access import certificate
 from classic_consumer import HEARTBEAT, Member
 from classic_pop import Popper
 from classic_port import SUCCESS
@@ -153,6 +155,44 @@ def _(context):
     counts_what_it_cannot_read(*standalone(context))
 
 
+def is_cut(connection, data):
+    with connection, contextlib.suppress(ConnectionError):
+        connection.sendall(data)
+        same(connection.recv(1), b"", "the answer")
+
+
+def counts_what_it_cuts(server, api):
+    too_large = struct.pack(">II", 17 << 20, 100)
+    is_cut(Producer(server).socket, too_large)  # as the first frame, it does not begin like a classic one
+    is_cut(Producer(server).socket, struct.pack(">II", 6, 2) + b"{]")
+    Producer(server).socket.close()  # a load balancer's check
+    same(server.metric('fulmar_refused_calls_total{call="prepare",group="",reason="BAD_REQUEST"'), 2)
+    same(api("GetHealth")["allIsWell"], True, "after stray calls")
+
+    for _ in range(MANY):
+        is_cut(Producer(server, client="uploader").heartbeat().socket, too_large)
+    health = server.run_ctl("cluster", "health")
+    for words in ("uploader (127.0.0.1)", "its connection is closed", "at most 16777216 are allowed"):
+        check(health.returncode == 7 and words in health.stdout, words, health)
+
+
+@case("refusals: classic connections that are closed without an answer count", gate=True)
+def _(context):
+    counts_what_it_cuts(*standalone(context))
+
+
+@case("refusals: connections that are turned away count, such as those without the TLS that a server demands")
+def _(context):
+    server = context.server(*certificate(context, "tls"), "--server.tls.mode=only")
+    for _ in range(MANY):
+        is_cut(Producer(server).socket, b"\0")
+
+    health = server.run_ctl("--tls", f"--ca={context.dir}/tls.crt", "cluster", "health")
+
+    check(health.returncode == 7 and "plaintext on a TLS listener" in health.stdout, health)
+    check("for example 127.0.0.1" in health.stdout, health)
+
+
 def with_gateway(context):
     cluster = ShardsWithConsole(context, "shard-0")
     first = Producer(cluster.registry)
@@ -170,6 +210,12 @@ def _(context):
 def _(context):
     cluster = with_gateway(context)
     counts_what_it_cannot_read(cluster.registry, cluster.api)
+
+
+@case("refusals: a gateway counts the classic connections that it closes")
+def _(context):
+    cluster = with_gateway(context)
+    counts_what_it_cuts(cluster.registry, cluster.api)
 
 
 @case("refusals: clients without a right or with a wrong secret are named, also if each call is a new client")

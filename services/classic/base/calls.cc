@@ -62,6 +62,10 @@ void CallTable::Add(RequestCode code, Handler handler) {
                absl::StrCat("two handlers for request code ", code));
 }
 
+void CallTable::CountCut(const Session& session, const absl::Status& why) const {
+  if (refusals_ != nullptr) refusals_->CountCut(why, session.peer().ToText(), NameOfClient(session));
+}
+
 security::Caller CallTable::Admit(const Call& call) const {
   if (access_ == nullptr || !access_->is_on()) return {};
   const Frame& request = call.request;

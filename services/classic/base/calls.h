@@ -83,6 +83,8 @@ class CallTable {
   void AddWatcher(ConsumerWatcher& watcher) { watchers_.push_back(&watcher); }
   const std::vector<ConsumerWatcher*>& watchers() const { return watchers_; }
   void CountRefusalsIn(v2edge::Refusals& refusals) { refusals_ = &refusals; }
+  // The server closes this connection, and will not answer the client's requests.
+  void CountCut(const Session& session, const absl::Status& why) const;
   // For every code that has none. Without it, they are answered with kRequestCodeNotSupported.
   void AddForOthers(Handler handler) { others_ = std::move(handler); }
 

@@ -50,6 +50,11 @@ bool IsOverQuota(const Answer& answer) {
 
 }  // namespace
 
+std::string_view NameOfClient(const Session& session) {
+  const std::string_view id = session.client_id();
+  return id.starts_with(broker::kUnnamedClient) ? std::string_view() : id;
+}
+
 Reply CountingRefusal(const Call& call, v2edge::Refusals& refusals, Reply reply) {
   // A registry counts what it has passed on, if it gets an answer.
   if (call.session->is_passed_on() && !(call.request.is_one_way && call.request.code != kHeartBeat)) return reply;
@@ -58,11 +63,10 @@ Reply CountingRefusal(const Call& call, v2edge::Refusals& refusals, Reply reply)
   return [&refusals, kind = wish->call, topic = common::ShortText(wish->topic), group = common::ShortText(wish->group),
           session = call.session, caller = call.caller, reply = std::move(reply)](Answer answer) mutable {
     if (IsRefusal(answer.code)) {
-      const std::string_view id = session->client_id();
       refusals.Count({.wish = {kind, topic, group},
                       .reason = IsOverQuota(answer) ? v2edge::kOverQuota : NameOfAnswer(answer.code),
                       .error = answer.remark,
-                      .client_id = id.starts_with(broker::kUnnamedClient) ? std::string_view() : id,
+                      .client_id = NameOfClient(*session),
                       .user = caller.name(),
                       .address = session->peer().ToText(),
                       .is_outage = answer.code == kServiceNotAvailable});

@@ -8,6 +8,7 @@
 #include <string>
 #include <string_view>
 
+#include "absl/status/status.h"
 #include "absl/time/time.h"
 #include "services/common/http2/tls_context.h"
 #include "services/common/security/access_control.h"
@@ -31,6 +32,8 @@ struct GrpcServerOptions {
   int request_ticks = 120;                // seconds that a client may take for the one request of a call; its own deadline may be earlier
   security::AccessControl* access = nullptr;  // who knows the users; borrowed. Null: everybody may do everything
   HttpVersion http_version = HttpVersion::k2;  // of a Listener
+  // Hears of each connection that is turned away before its first call, unless it was only silent. On the acceptor thread; must not wait.
+  std::function<void(const absl::Status& why, const std::string& address)> on_refused = nullptr;
 };
 
 }  // namespace fulmar::common

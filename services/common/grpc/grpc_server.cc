@@ -117,6 +117,7 @@ absl::Status GrpcServer::AlsoListenOn(const std::string& address) {
 
 absl::StatusOr<Listener*> GrpcServer::ListenForHttp1(const std::string& address, int max_connections) {
   GrpcServerOptions options = options_;
+  options.on_refused = nullptr;  // browsers break off handshakes all the time
   options.listen = address;
   options.max_connections = max_connections;
   options.http_version = HttpVersion::k1;

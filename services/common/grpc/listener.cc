@@ -16,6 +16,7 @@
 #include <cstring>
 
 #include "absl/strings/str_cat.h"
+#include "services/common/base/errors.h"
 #include "services/common/base/status.h"
 #include "services/common/monitoring/log.h"
 #include "services/common/net/listening_socket.h"
@@ -26,7 +27,8 @@ namespace {
 
 constexpr uint64_t kSocketId = 1, kStopId = 2, kOfferId = 3;
 constexpr uint8_t kTlsHandshake = 0x16;
-constexpr int kClassicFrame = 0;  // the highest byte of its length
+// A classic frame begins with the highest byte of its length. That is 0, unless the frame is too large, which its own server can say best.
+constexpr int kAboveClassicFrames = kTlsHandshake;
 constexpr absl::Duration kAcceptPause = absl::Milliseconds(100);  // when descriptors have run out
 constexpr absl::Duration kLogPeriod = absl::Seconds(10);
 
@@ -169,6 +171,7 @@ void Listener::Take(Fd fd) {
   if (counters_->connections >= options_.max_connections) {
     counters_->full.Add();
     FULMAR_LOG_EVERY(kLogPeriod, kWarn, "connection_refused", {{"reason", "too many connections"}, {"max", options_.max_connections}, {"peer", PeerOf(fd.get())}});
+    if (options_.on_refused) options_.on_refused(errors::TooManyRequests(absl::StrCat("the server already has ", options_.max_connections, " connections")), PeerOf(fd.get()));
     return;
   }
   ++counters_->connections;
@@ -231,19 +234,19 @@ void Listener::WatchOnce(uint64_t id, const Connection& connection) {
 void Listener::AskProtocol(uint64_t id, Connection& connection) {
   connection.is_agreed = true;
   if (on_classic_ == nullptr || (connection.socket->is_tls() && connection.socket->AgreedOnHttp2())) return HandOver(id, on_connection_);
-  switch (connection.socket->PeekByte()) {
+  switch (const int first = connection.socket->PeekByte()) {
     case Socket::kNothingYet: return WatchOnce(id, connection);
     case Socket::kEnded: return static_cast<void>(connections_.erase(id));
-    case kClassicFrame: return HandOver(id, on_classic_);
-    default: return HandOver(id, on_connection_);
+    default: return HandOver(id, first < kAboveClassicFrames ? on_classic_ : on_connection_);
   }
 }
 
 void Listener::Refuse(uint64_t id, Counter& counter, const char* reason) {
   const Connection& connection = connections_[id];
   counter.Add();
-  FULMAR_LOG_EVERY(kLogPeriod, kWarn, "connection_refused",
-                   {{"reason", reason}, {"peer", PeerOf(connection.socket != nullptr ? connection.socket->fd() : connection.fd.get())}});
+  const std::string peer = PeerOf(connection.socket != nullptr ? connection.socket->fd() : connection.fd.get());
+  FULMAR_LOG_EVERY(kLogPeriod, kWarn, "connection_refused", {{"reason", reason}, {"peer", peer}});
+  if (options_.on_refused && &counter != &counters_->silent) options_.on_refused(errors::Unauthorized(reason), peer);
   connections_.erase(id);
 }
 

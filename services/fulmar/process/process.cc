@@ -64,6 +64,7 @@ absl::Status Process::Bind() {
   server.access = &access_;
   server.need_of = NeedOf;
   server.serves_processes = !is_alone() || options_.server.internal_services;
+  server.on_refused = [this](const absl::Status& why, const std::string& address) { refusals_.CountCut(why, address); };
   server.max_held_bytes = ClientMemoryBytes(options_.server);
   FULMAR_RETURN_IF_ERROR(SetUpTls(server));
   const common::TlsMode tls = server.tls;
