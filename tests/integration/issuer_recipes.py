@@ -156,6 +156,7 @@ def _(context):
         for words in (f"{issuer.url} (company)", "key-1, ES256", '"groups": ["/operators"]', "orders !salaries"):
             check(words in text, words, text)
         check("does not apply: groups is not operators" in text and token.split(".")[2] not in text, text)
+        Holder(server, issuer, f"Bearer {token}").ctl("cluster", "access")  # the same text works with --token-file
         found = server.json("acl", "explain", acl, context.write("token", token))
         same([rule["applies"] for rule in found["rules"]], [True, False, True])
         same((found["user"]["accessKey"], found["user"]["deny"]["sub"]), ("company/app", ["salaries"]))

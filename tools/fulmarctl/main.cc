@@ -9,6 +9,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
+#include "absl/strings/strip.h"
 #include "absl/time/time.h"
 #include "services/common/options/command_line.h"
 #include "tools/fulmarctl/commands.h"
@@ -39,9 +40,9 @@ absl::Status ChooseToken(const std::string& file, SessionOptions& session) {
   if (!session.access_key.empty()) return absl::InvalidArgumentError("give either --token-file or --access-key");
   if (!session.tls) return absl::InvalidArgumentError("a token is sent only over TLS: add --tls");
   session.token = [file, given] {
-    std::string token(file.empty() ? absl::StripAsciiWhitespace(given) : "");
-    if (!file.empty()) std::ifstream(file) >> token;
-    return token;
+    std::string text = file.empty() ? given : "";
+    if (!file.empty()) std::getline(std::ifstream(file) >> std::ws, text);
+    return std::string(absl::StripPrefix(absl::StripAsciiWhitespace(text), "Bearer "));
   };
   const std::string first = session.token();
   if (!first.empty() && client::internal::FitsHeader(first)) return absl::OkStatus();
