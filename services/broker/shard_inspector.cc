@@ -182,9 +182,24 @@ class ShardInspector final : public Inspector {
     if (!IsShown(subscription)) return;
     const auto [kept, is_first] = readings.try_emplace(key);
     auto done_by_client = std::move(kept->second.done_by_client);
+    auto failing = std::move(kept->second.failing);
     if (is_first || UnconsumedOf(subscription) > kept->second.lag) kept->second = ReadingOf(subscription, detail);
     if (subscription.instance != nullptr) done_by_client.emplace_back(subscription.id, DoneBy(subscription));
+    if (detail == Detail::kAll) AddFailing(subscription, failing);
     kept->second.done_by_client = std::move(done_by_client);
+    kept->second.failing = std::move(failing);
+  }
+
+  // A retry topic has no new messages, and a member that has left needs no attention.
+  void AddFailing(const Subscription& subscription, std::vector<FailingMember>& failing) const {
+    if (subscription.topic_name().starts_with(index::kRetryPrefix)) return;
+    for (const FailureRuns::Run& run : subscription.failures.all()) {
+      const bool is_there =
+          clients_.Alive(run.client_id) || members_.Find(subscription.group_name(), run.client_id) != nullptr;
+      if (!is_there || run.IsOverAt(context_.NowMs())) continue;
+      const absl::Time since = absl::UnixEpoch() + context_.WallMinusSteady() + absl::Milliseconds(run.first_ms);
+      failing.push_back({.client_id = run.client_id, .messages = run.messages, .since = since});
+    }
   }
 
   Reading ReadingOf(Subscription& subscription, Detail detail) {

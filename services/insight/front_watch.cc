@@ -13,6 +13,9 @@ namespace {
 
 // After a remedy, a stuck worker may have no front for a while.
 constexpr absl::Duration kStuckIsRemembered = absl::Minutes(1);
+// A classic Go member waits 30 seconds for the answer to a pull that the last leader has taken with it. Then it pauses
+// for three, and reports its progress within five more.
+constexpr absl::Duration kClientsAreBack = absl::Seconds(45);
 
 // A consumer that receives works on all queues at once, and a classic member on each by itself.
 std::string WorkerOf(const std::string& group, const std::string& topic, const Inspector::Front& front) {
@@ -43,8 +46,11 @@ void FrontWatch::Take(const Snapshot& snapshot, absl::Time now) {
     if (last.may_be_stuck && now - last.time < kStuckIsRemembered) seen.try_emplace(worker, last);
   }
   seen_ = std::move(seen);
+  first_taken_ = first_taken_.value_or(now);
   taken_ = now;
 }
+
+bool FrontWatch::IsNewAt(absl::Time now) const { return now - first_taken_.value_or(now) < kClientsAreBack; }
 
 FrontWatch::Seen FrontWatch::See(const std::string& group, const std::string& topic, const Inspector::Front& front,
                                  int64_t put_aside, absl::Time now) const {

@@ -26,6 +26,8 @@ class FrontWatch {
   void Take(const Snapshot& snapshot, absl::Time now);
   Stand StandOf(const std::string& group, const std::string& topic, const Inspector::Front& front,
                 absl::Time now) const;
+  // Whether the watch has begun so lately, with a start or an election, that not all clients may be back yet.
+  bool IsNewAt(absl::Time now) const;
 
  private:
   struct Seen {
@@ -42,7 +44,7 @@ class FrontWatch {
            absl::Time now) const;
 
   absl::flat_hash_map<std::string, Seen> seen_;  // by worker
-  std::optional<absl::Time> taken_;
+  std::optional<absl::Time> first_taken_, taken_;
 };
 
 }  // namespace fulmar::insight

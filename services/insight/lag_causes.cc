@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <iterator>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -207,7 +208,7 @@ v1::Finding CauseInRates(const v1::GroupFigures& group, const v1::Reading& readi
   const std::string& topic = reading.topic();
   if (!backlog.has_done_rate()) return FindingOf(kMeasuring, {{"topic", topic}});
   if (std::optional<v1::Finding> unread = UnreadQueue(reading, now))
-    return backlog.done_rate() == 0 ? FindingOf(kStalled, {{"topic", topic}}) : *std::move(unread);
+    return backlog.done_rate() == 0 && Is(*unread, kQueueUnread) ? FindingOf(kStalled, {{"topic", topic}}) : *unread;
   if (backlog.done_rate() == 0) return FindingOf(reading.fronts().empty() ? kStalled : kMeasuring, {{"topic", topic}});
   if (!EverythingMoves(group, reading, now)) return FindingOf(kMeasuring, {{"topic", topic}});
   const double gain = backlog.done_rate() - backlog.in_rate();
@@ -253,11 +254,12 @@ bool WaitsForSubscriber(const v1::Reading& reading, absl::Time now) {
          (HasOlderThan(backlog, kUsualWait, now) || HasOlderThan(reading.retries(), kUsualWait, now));
 }
 
+bool IsUnjudged(const v1::Finding& cause) { return Is(cause, kMeasuring) || Is(cause, kNewLeader); }
 bool SaysNothingIsRead(const v1::Finding& cause) { return Is(cause, kStalled) || Is(cause, kQueueUnread); }
 
 // To a shard, consumers that are refused seem to be absent or to hang.
 bool MayComeFromRefusal(const v1::Finding& cause) {
-  return Is(cause, kNoConsumers) || Is(cause, kNotSubscribed) || Is(cause, kMeasuring) || SaysNothingIsRead(cause) ||
+  return Is(cause, kNoConsumers) || Is(cause, kNotSubscribed) || IsUnjudged(cause) || SaysNothingIsRead(cause) ||
          NamesStuckMember(cause);
 }
 
@@ -276,6 +278,17 @@ std::vector<v1::Finding> CausesInTopic(const v1::GroupFigures& group, const v1::
   }
   std::ranges::move(held_back, std::back_inserter(causes));
   return causes;
+}
+
+// The retry topic has a cause of its own, which says less than that of the member that fills it.
+void DropExplainedRetries(std::vector<v1::Finding>& causes) {
+  std::set<std::string> topics;
+  for (const v1::Finding& cause : causes) {
+    if (Is(cause, kMemberFails)) topics.emplace(ArgumentOf(cause, "topic"));
+  }
+  std::erase_if(causes, [&topics](const v1::Finding& cause) {
+    return Is(cause, kRetries) && topics.contains(std::string(ArgumentOf(cause, "topic")));
+  });
 }
 
 std::vector<v1::Finding> CausesOfWaiting(const v1::GroupFigures& group, absl::Time now) {
@@ -299,6 +312,7 @@ std::vector<v1::Finding> CausesOfWaiting(const v1::GroupFigures& group, absl::Ti
     if (has_only_unwanted || WaitsForSubscriber(reading, now)) continue;
     std::ranges::move(CausesInTopic(group, reading, now), std::back_inserter(causes));
   }
+  DropExplainedRetries(causes);
   return causes;
 }
 
@@ -306,7 +320,7 @@ std::vector<v1::Finding> CausesOfWaiting(const v1::GroupFigures& group, absl::Ti
 
 std::optional<v1::Finding> FirstUnjudged(const google::protobuf::RepeatedPtrField<v1::GroupFigures>& groups) {
   for (const v1::GroupFigures& group : groups) {
-    if (group.causes().empty() || !Is(group.causes(0), kMeasuring)) continue;
+    if (group.causes().empty() || !IsUnjudged(group.causes(0))) continue;
     v1::Finding doubt = group.causes(0);
     doubt.set_of_messages(true);
     return doubt;

@@ -116,6 +116,15 @@ TEST(LagCausesTest, AFrontThatStandsIsNamedHoweverWellTheOthersMove) {
   EXPECT_EQ(CauseOf(others + FrontText("UNREAD", "", 40, 40)), "queue_unread");
 }
 
+TEST(LagCausesTest, MembersAreNotBlamedForAQueueWhoseLeaderIsNew) {
+  const std::string unread = "fronts {kind: UNREAD message {stored {seconds: 70}} since {seconds: 70} ";
+  const std::string stands = "backlog {lag: 60 oldest {seconds: 70} in_rate: 2 done_rate: 0} ";
+
+  EXPECT_EQ(CauseOf(stands + unread + "has_new_leader: true}"), "new_leader");
+  EXPECT_EQ(CauseOf(stands + unread + "}"), "stalled");
+  EXPECT_EQ(CauseOf(kFallsBehind + unread + "has_new_leader: true}" + unread + "}"), "queue_unread");
+}
+
 TEST(LagCausesTest, AMemberThatTakesItsQueuesInTurnIsSlowUntilItLeavesOneOut) {
   const std::string moving = kFallsBehind + FrontText("FETCHED", "a", 45, 99);
 
@@ -225,6 +234,17 @@ TEST(LagCausesTest, WhatClassicConsumersHandBackIsNamedByItsOwnTopic) {
       "readings {topic: '%RETRY%g' backlog {lag: 40 waiting_retry: 40}} readings {topic: 't' retries {lag: 40}}");
 
   EXPECT_EQ(causes.at(0).arguments().at("topic"), "t");
+}
+
+TEST(LagCausesTest, AMemberThatFailsEverythingIsNamedOnceAndInPlaceOfItsRetries) {
+  const std::vector<v1::Finding> causes = CausesIn(
+      "readings {topic: '%RETRY%g' backlog {lag: 40 waiting_retry: 40}} readings {topic: 't' retries {lag: 40} "
+      "failing {shard: 'a' client_id: 'broken' messages: 20} failing {shard: 'b' client_id: 'broken' messages: 20}}");
+
+  ASSERT_EQ(causes.size(), 1U);
+  EXPECT_EQ(causes[0].code(), "member_fails");
+  EXPECT_EQ(causes[0].arguments().at("client"), "broken");
+  EXPECT_EQ(causes[0].text().find('{'), std::string::npos);
 }
 
 TEST(LagCausesTest, AFewMessagesMayTimeOutWhileTheRestMoves) {

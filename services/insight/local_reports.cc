@@ -47,6 +47,19 @@ v1::Obstacle ObstacleProto(const std::string& shard, const Inspector::Obstacle& 
   return out;
 }
 
+// A few bad messages can reach one member in a row, and a classic member reports its successes late.
+void AddFailing(const std::string& shard, const Inspector::Reading& reading, absl::Time now, v1::Reading& out) {
+  constexpr int64_t kLeastInARow = 5;
+  for (const Inspector::FailingMember& member : reading.failing) {
+    if (member.messages < kLeastInARow || now - member.since <= kUsualWait) continue;
+    v1::FailingMember& shown = *out.add_failing();
+    shown.set_shard(shard);
+    shown.set_client_id(admin::ClientText(member.client_id));
+    shown.set_messages(member.messages);
+    *shown.mutable_since() = v2edge::ToProto(member.since);
+  }
+}
+
 v1::QueueMove MoveProto(const std::string& shard, const Inspector::QueueMove& move) {
   v1::QueueMove out;
   out.set_shard(shard);
@@ -358,6 +371,7 @@ v1::Reading LocalReports::ToProto(const Inspector::GroupRow& group, const Inspec
   }
   out.mutable_filters()->Add(reading.filters.begin(), reading.filters.end());
   AddFronts(group.name, reading, out);
+  AddFailing(options_.shard, reading, env_.clock.Now(), out);
   return out;
 }
 
@@ -372,6 +386,7 @@ void LocalReports::AddFronts(const std::string& group, const Inspector::Reading&
     shown.set_kind(static_cast<v1::Front::Kind>(front.kind));  // same numbers
     *shown.mutable_message() = ObstacleProto(options_.shard, message);
     shown.set_messages(front.messages);
+    shown.set_has_new_leader(fronts_.IsNewAt(now));
     const absl::Time came = message.out_since.value_or(message.stored);
     *shown.mutable_since() = v2edge::ToProto(hangs_on ? stand.since : std::max(stand.since, came));
     if (hangs_on && front.kind == Inspector::Front::Kind::kFetched) shown.mutable_message()->set_offset(kAfterSkip);

@@ -124,6 +124,15 @@ v1::Finding FindingAt(const Cause& cause, const v1::Reading& reading, const v1::
   return finding;
 }
 
+v1::Finding FindingOfFailures(const v1::Reading& reading, const v1::FailingMember& member, absl::Time now) {
+  const absl::Duration time = now - v2edge::FromProto(member.since());
+  return FindingOf(kMemberFails, {{"topic", reading.topic()},
+                                  {"shard", member.shard()},
+                                  {"client", member.client_id()},
+                                  {"messages", absl::StrCat(member.messages())},
+                                  {"seconds", absl::StrCat(absl::ToInt64Seconds(time))}});
+}
+
 const Cause& CauseAt(const v1::Front& front) {
   if (front.kind() == v1::Front::FETCHED) return front.message().offset() == kAfterSkip ? kStuckAfterSkip : kQueueStuck;
   return front.message().client_id().empty() ? kLeftBehind : kUnacknowledged;
@@ -131,12 +140,25 @@ const Cause& CauseAt(const v1::Front& front) {
 
 }  // namespace
 
+const Cause kMemberFails{
+    "member_fails", v1::Finding::DEGRADED,
+    "The client {client} has failed every new message of {topic} on {shard} for {seconds} s, or has not acknowledged "
+    "it "
+    "in time: {messages} in a row.",
+    "Look for errors in that client's log. If the other members work, stop it, and they take over. If they fail too, "
+    "check the messages and the services that all of them need."};
+
 const Cause kQueueUnread{
     "queue_unread", v1::Finding::DEGRADED,
     "No member has read queue {queue} of {topic} on {shard} for {seconds} s. Messages that wait there: {messages}.",
     "Classic members divide all queues among all members, so each must subscribe to the same topics. If they do, check "
     "that they reach that shard, and restart one that hangs. A lock that a member has left behind ends within a "
     "minute."};
+
+const Cause kNewLeader{
+    "new_leader", v1::Finding::NOTE,
+    "{shard} has just started or got a new leader, and no member reads queue {queue} of {topic} there yet.",
+    "Wait. Classic Go consumers need about 35 seconds to notice that."};
 
 bool AreFew(int64_t messages, double done_rate) {
   return done_rate > 0 &&
@@ -152,7 +174,7 @@ bool MayTimeOut(const v1::Reading& reading, const v1::Obstacle& message, absl::T
 
 std::vector<v1::Finding> StuckMembers(const v1::GroupFigures& group, const v1::Reading& reading, absl::Time now) {
   const std::vector<const v1::Front*> standing = StandingFronts(reading, now);
-  if (standing.empty()) return {};
+  if (standing.empty() && reading.failing().empty()) return {};
   const Turns turns(group, now);
   std::vector<v1::Finding> causes;
   std::set<std::string_view> named;
@@ -165,6 +187,10 @@ std::vector<v1::Finding> StuckMembers(const v1::GroupFigures& group, const v1::R
     if (!was_stuck_before && MayTimeOut(reading, front->message(), now)) causes.back().set_severity(v1::Finding::NOTE);
     if (causes.size() == kMostStuckMembers) break;
   }
+  for (const v1::FailingMember& member : reading.failing()) {
+    if (causes.size() < kMostStuckMembers && named.insert(member.client_id()).second)
+      causes.push_back(FindingOfFailures(reading, member, now));
+  }
   return causes;
 }
 
@@ -173,11 +199,17 @@ bool NamesStuckMember(const v1::Finding& cause) {
 }
 
 std::optional<v1::Finding> UnreadQueue(const v1::Reading& reading, absl::Time now) {
+  std::optional<v1::Finding> excused;
   for (const v1::Front* const front : StandingFronts(reading, now)) {
-    if (front->kind() == v1::Front::UNREAD && StandingOf(reading, *front, now) > kLongestHandOver)
+    if (front->kind() != v1::Front::UNREAD) continue;
+    if (front->has_new_leader()) {
+      excused = FindingAt(kNewLeader, reading, *front, now);
+      excused->clear_obstacle();  // no message is to blame
+    } else if (StandingOf(reading, *front, now) > kLongestHandOver) {
       return FindingAt(kQueueUnread, reading, *front, now);
+    }
   }
-  return std::nullopt;
+  return excused;
 }
 
 bool EverythingMoves(const v1::GroupFigures& group, const v1::Reading& reading, absl::Time now) {

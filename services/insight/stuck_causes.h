@@ -21,11 +21,12 @@ bool AreFew(int64_t messages, double done_rate);
 // Whether the group finishes all but a few messages, and this one is on its first attempt and may still time out.
 bool MayTimeOut(const v1::Reading& reading, const v1::Obstacle& message, absl::Time now);
 
-// One cause for each of the few members that have been stuck longest in this topic.
+// One cause for each of the few members that have been stuck longest in this topic, or that fail all its new messages.
 std::vector<v1::Finding> StuckMembers(const v1::GroupFigures& group, const v1::Reading& reading, absl::Time now);
 bool NamesStuckMember(const v1::Finding& cause);
-// Names a queue that nobody reads.
-extern const Cause kQueueUnread;
+extern const Cause kMemberFails;
+// Names a queue that nobody reads. While its leader is new, that is not the members' fault.
+extern const Cause kQueueUnread, kNewLeader;
 std::optional<v1::Finding> UnreadQueue(const v1::Reading& reading, absl::Time now);
 // Whether each front with an old message was seen to move lately, or waits for its turn at a member that was. Only then
 // is the pace to blame. That nothing was proven to be stuck is not enough, because that proof takes time.

@@ -87,6 +87,7 @@ void AddReading(const v1::Reading& one, v1::Reading& sum) {
   if (one.has_retries()) AddMessages(one.retries(), *sum.mutable_retries());
   sum.set_has_no_member(sum.has_no_member() && one.has_no_member());
   sum.mutable_fronts()->MergeFrom(one.fronts());
+  sum.mutable_failing()->MergeFrom(one.failing());
   sum.set_throttled(sum.throttled() || one.throttled());
   for (const int reason : one.held_back()) {
     if (!absl::c_linear_search(sum.held_back(), reason)) sum.mutable_held_back()->Add(reason);

@@ -90,6 +90,23 @@ def _(context):
         expect(tab.main).not_to_contain_text("has not got past")
 
 
+@case("stuck: a member that fails every message is named")
+def _(context):
+    server, api = standalone(context)
+    api.topic("orders", queues=QUEUES)
+    api.group("billing", "orders")
+    healthy, broken = (Member(server, "billing", ["orders"], f"10.0.3.{host}@billing") for host in (17, 18))
+    with (
+        working(healthy),
+        repeating(lambda: broken.heartbeat().poll(lambda _: True)),
+        sending(server, "orders"),
+        opened(context, api.address, "groups?name=billing") as tab,
+    ):
+        until(lambda: api.causes("billing") == ["member_fails"], 60, "the failing member")
+        tab.sees("10.0.3.18@billing has failed every new message of orders", within=tab.main.locator(".notice"))
+        tab.screenshot("member-fails")
+
+
 @case("stuck: classic members with different topics leave a queue without a reader")
 def _(context):
     server, api = standalone(context)

@@ -99,7 +99,7 @@ def _(context):
     until(works, 60, "a rate")
     figures = api.figures("billing")
     same((figures["consumers"], figures["causes"], figures["readings"][-1]["filters"]), (1, [], ["new"]))
-    until(lambda: api.causes("hanging") == ["stalled"], 60, "a consumer that does nothing")
+    until(lambda: api.causes("hanging") == ["stalled"], 90, "a consumer that does nothing")
     history = server.json("cluster", "history", "--group", "billing")["history"]
     same(history["lag"][0], "NaN", "before the start")
     check(any(rate != "NaN" and rate > 0 for rate in history["doneRate"]), "the rate is in the history")
@@ -292,7 +292,7 @@ def _(context):
     api.group("hanging", "orders")
     api.send("orders", "a")
     with contextlib.closing(Member(server, "hanging", ["orders"]).socket):
-        until(lambda: api.causes("hanging") == ["stalled"], 60, "it is stalled")
+        until(lambda: api.causes("hanging") == ["stalled"], 90, "it is stalled")
     server.stop()
     server.start()
     api = Api(server)
@@ -302,4 +302,4 @@ def _(context):
         return api.causes("hanging") == ["stalled"]
 
     with contextlib.closing(Member(server, "hanging", ["orders"]).socket):
-        until(is_stalled_again, 60, "its verdict")
+        until(is_stalled_again, 90, "its verdict")

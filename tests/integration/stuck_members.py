@@ -8,6 +8,7 @@ import threading
 import time
 
 from classic_consumer import FIRST, Member
+from classic_pop import ACK, CHANGE_INVISIBLE, Popper
 from classic_producer import Producer
 from console_client import Api
 from harness import case, check, same, until
@@ -176,6 +177,47 @@ def _(context):
         until(lambda: not api.causes("hangs"), SECONDS, "the classic group keeps up again")
 
 
+@case("stuck members: one that fails every new message is named, whatever its protocol, until it works or leaves")
+def _(context):
+    server, api = standalone(context)
+    api.topic("orders", queues=QUEUES)
+    wanted = dict.fromkeys(("hands-back", "pops", "gives-back", "times-out"), "member_fails")
+    for group in [*wanted, "some-fail"]:
+        api.group(group, "orders")
+    healthy, broken = (Member(server, "hands-back", ["orders"], name, start=FIRST) for name in ("healthy", "broken"))
+    picky, popper = Member(server, "some-fail", ["orders"], start=FIRST), Popper(server, "pops", ["orders"], "popper")
+    is_mended = threading.Event()
+
+    def work():
+        healthy.heartbeat().poll()
+        broken.heartbeat().poll(lambda _: not is_mended.is_set())
+        picky.heartbeat().poll(lambda message: message.offset % 2 == 0)
+        for message in popper.heartbeat().pop("orders", wait_ms=0):
+            popper.settle(message, ACK if is_mended.is_set() else CHANGE_INVISIBLE, invisibleTime=60_000)
+
+    def are_named(groups):
+        return [group for group in groups if "member_fails" in api.causes(group)]
+
+    with (
+        repeating(work),
+        consuming(server, "orders", "gives-back", "--ack"),
+        consuming(server, "orders", "times-out", "--ack"),
+        sending(server, "orders"),
+    ):
+        with (
+            consuming(server, "orders", "gives-back", "--exec=false"),
+            consuming(server, "orders", "times-out", "--invisible=1s"),
+        ):
+            until(lambda: are_named([*wanted, "some-fail"]) == list(wanted), SECONDS, "the four failing members")
+            for group in wanted:
+                same(api.causes(group), ["member_fails"], f"the causes of {group}")
+            why = server.ctl("group", "why", "hands-back")
+            check("The client broken has failed every new message of orders" in why and "healthy" not in why, why)
+            same(api("GetHealth")["allIsWell"], False)
+        is_mended.set()
+        until(lambda: not are_named(wanted), 45, "they work again, or have left")
+
+
 @case("stuck members: one that still hangs after the remedy is named again")
 def _(context):
     server, api = standalone(context)
@@ -231,7 +273,28 @@ def _(context):
         hanging.rebalance, pause_ends = lambda: None, time.monotonic() + 10
         del hanging.offsets["orders", POISONED]
         with working(hanging):
-            until(lambda: same(api.causes("hangs"), ["measuring"]) or time.monotonic() > pause_ends, 30, "the pause")
+            while time.monotonic() < pause_ends:
+                check((causes := api.causes("hangs")) in (["measuring"], ["new_leader"]), "in the pause:", causes)
+                time.sleep(0.1)  # sets the rate
+
+
+@case("stuck members: those that notice a restart late are not blamed, and all is not well until they read again")
+def _(context):
+    server, api = standalone(context)
+    api.topic("orders", queues=QUEUES)
+    api.group("billing", "orders")
+    server.stop()
+    server.start()
+    api, member = Api(server), Member(server, "billing", ["orders"], start=FIRST)
+    with sending(server, "orders"):
+        # Go keeps sending heartbeats while it waits for the pulls that the last leader never answered.
+        with repeating(member.heartbeat):
+            waits_until = time.monotonic() + 33
+            until(lambda: verdicts(api, {"billing": None}) or time.monotonic() > waits_until, SECONDS, "its pause")
+            same(api.causes("billing"), ["new_leader"])
+            same(api("GetHealth")["allIsWell"], False)
+        with working(member):
+            until(lambda: verdicts(api, {"billing": None}) or not api.causes("billing"), SECONDS, "it keeps up")
 
 
 @case("stuck members: messages that a classic member's filter passes over do not wait for it")

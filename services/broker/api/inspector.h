@@ -49,6 +49,11 @@ class Inspector {
     int64_t messages = 0;
     std::optional<absl::Time> expires = std::nullopt;  // then it is taken from its consumer, finished or not
   };
+  struct FailingMember {
+    std::string client_id;
+    int64_t messages = 0;
+    absl::Time since;
+  };
   // One group in one topic.
   struct Reading {
     std::string topic;
@@ -70,6 +75,7 @@ class Inspector {
       int64_t lag = 0, in_flight = 0, waiting_retry = 0;
       std::optional<absl::Time> oldest;
     } retries = {};
+    std::vector<FailingMember> failing = {};  // in a broadcast group, of all its clients
   };
   struct GroupRow {
     std::string name;

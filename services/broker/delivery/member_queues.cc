@@ -231,7 +231,10 @@ absl::StatusOr<bool> MemberQueues::Save(Group& group, const QueueName& name, con
   BeginAt(*queue, found == loans_.end() ? nullptr : &found->second, client, offset);
   if (place == queue->progress.cursor()) return is_first || place != cursor;
   if (place > queue->progress.cursor()) {
+    const int64_t acknowledged = queue->progress.counts().ended[index::Outcome::kAcknowledged];
     queue->progress.Commit(place);  // what receivers were done with above it stays done
+    if (queue->progress.counts().ended[index::Outcome::kAcknowledged] > acknowledged)
+      queue->subscription.failures.NoteFinished(client.client_id, /*attempt=*/1);
     queue->subscription.activity.NoteSettlement(context_.NowMs());
   } else {
     queue->ResetTo(context_, place);

@@ -225,6 +225,8 @@ void RetryTimes::OnTimer() {
         if (flight.auto_renew) Blame(flight, /*with_others=*/true, policy);
         flight.suspect = true;
       }
+      if (!renewed && GroupQueue::CountsAsOut(flight) && !flight.passed_over && !flight.excused && queue.progress.IsNext(offset))
+        subscription->failures.NoteFailed(clients_.IdOf(flight.client), flight.attempt, now_ms);
       // One that waits for its predecessors waits with its end, too.
       if (!renewed && AttemptsAreUsedUp(policy, flight.attempt) && !flight.passed_over && !flight.excused && queue.progress.IsNext(offset)) exhausted.push_back(offset);
       return renewed;

@@ -9,6 +9,7 @@
 
 #include "services/broker/base/shard_context.h"
 #include "services/broker/groups/consumer_activity.h"
+#include "services/broker/groups/failure_runs.h"
 #include "services/broker/groups/fallbacks.h"
 #include "services/broker/groups/move_wait.h"
 #include "services/broker/groups/place_id.h"
@@ -125,6 +126,7 @@ class Subscription {
   Takers takers;
   DeliveredBatches batches;
   ConsumerActivity activity;
+  FailureRuns failures;
   StartWait start_wait;
   StartChoice start_choice;
   MoveWait move_wait;

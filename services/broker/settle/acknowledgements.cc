@@ -210,6 +210,7 @@ Acknowledgements::Acked Acknowledgements::AckAll(const AckCommand& command, int6
     changed.Add(*target->queue);
     traced.Add(target->queue->queue.id, target->handle.offset, target->handle.attempt);
     acked.subscription = &target->queue->subscription;
+    acked.subscription->failures.NoteFinished(command.client.client_id, target->handle.attempt);
   }
   return acked;
 }
@@ -262,7 +263,10 @@ void Acknowledgements::ChangeInvisible(const ChangeInvisibleCommand& command, Do
   handle.serial = context_.NextSerial();
   queue.progress.Reschedule(handle.offset, handle.attempt, now_ms, now_ms + absl::ToInt64Milliseconds(*invisible), handle.serial);
   if (command.has_failed) queue.progress.NoteFailure(handle.offset);
-  if (const Flight* const flight = queue.progress.Find(handle.offset); flight != nullptr && flight->nacked) EndWaitAtExpiry(queue, handle.offset);
+  if (const Flight* const flight = queue.progress.Find(handle.offset); flight != nullptr && flight->nacked) {
+    queue.subscription.failures.NoteFailed(command.client.client_id, handle.attempt, now_ms);
+    EndWaitAtExpiry(queue, handle.offset);
+  }
   queue.subscription.activity.NoteSettlement(now_ms);
   changes_.Changed(queue);
   context_.trace.Add(TraceKind::kRescheduled, queue.queue.id, handle.offset, handle.attempt, command.group, command.client.client_id);
@@ -281,6 +285,7 @@ void Acknowledgements::ForwardToDeadLetter(const DeadLetterCommand& command, Don
     return std::move(done)(RefuseState(target->state));
   }
   if (OutlastsCrashes(target->queue->progress, target->handle.offset)) done = OnceKept(progress_, std::move(done));
+  target->queue->subscription.failures.NoteFailed(command.client.client_id, target->handle.attempt, context_.NowMs());
   dead_letters_.Move(*target->queue, target->handle.offset, std::move(done));
 }
 

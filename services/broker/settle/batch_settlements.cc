@@ -59,6 +59,15 @@ bool IsOutcome(SettleCommand::Action action) {
   return action == Action::kDone || action == Action::kRetry || action == Action::kDeadLetter;
 }
 
+// Without renewals, a retry looks like any other invisible time, and counts as a failure when that ends.
+void NoteOutcome(const SettleCommand& command, int32_t attempt, int64_t now_ms, FailureRuns& failures) {
+  using Action = SettleCommand::Action;
+  const std::string& client_id = command.stream.client.client_id;
+  if (command.action == Action::kDone) failures.NoteFinished(client_id, attempt);
+  if (command.action == Action::kDeadLetter || (command.action == Action::kRetry && command.stream.auto_renew))
+    failures.NoteFailed(client_id, attempt, now_ms);
+}
+
 TraceKind TraceKindOf(SettleCommand::Action action) {
   if (action == SettleCommand::Action::kDone) return TraceKind::kAcknowledged;
   const bool returns = action == SettleCommand::Action::kReturn || action == SettleCommand::Action::kUnseen;
@@ -123,6 +132,7 @@ absl::Status Acknowledgements::SettleAll(const SettleCommand& command, Settlemen
       settlement.acknowledged += ended;
       if (ended > 0 || (target.ok() && SettleOne(command, *target, settlement, traced))) {
         changed.Add(*target->queue);
+        NoteOutcome(command, handle.attempt, settlement.now_ms, subscription->failures);
       } else {
         settlement.AddRefused(index);
       }

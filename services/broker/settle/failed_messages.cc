@@ -161,7 +161,8 @@ void FailedMessages::SendBack(FailedCopy copy, const std::vector<FoundMessage>& 
           .delay_level = copy.delay_level,
           .client_retries = copy.max_retries,
           .may_be_of_other_shard = true,
-          .place = OriginalAmong(namesakes, copy.group)},
+          .place = OriginalAmong(namesakes, copy.group),
+          .client_id = copy.client.client_id},
          std::move(done));
 }
 
@@ -220,6 +221,8 @@ index::DoneStatus FailedMessages::ThenNote(const Failure& failure, index::Outcom
     if (own == nullptr || !own->in_use()) own = consumers_.Find(group, id.topic_id);
     if (SubscribedQueue* const queue = QueueIn(own, id.queue); status.ok() && queue != nullptr) {
       queue->progress.NotePassedOver(offset, how);
+      // Later attempts are copies, which lie in the retry topic.
+      queue->subscription.failures.NoteFailed(client_id, /*attempt=*/1, context_.NowMs());
       if (how == index::Outcome::kRetried) context_.trace.Add(TraceKind::kHandedBack, id, offset, 0, group, client_id);
     }
     std::move(done)(status);

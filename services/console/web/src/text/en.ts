@@ -27,6 +27,10 @@ const findings: Partial<Record<string, [string, string]>> = {
     "The client {client} has finished nothing in queue {queue} of {topic} on {shard} since a message was skipped there {duration} ago. Unfinished messages in that queue: {messages}.",
     "Restart the client. Its listener probably still hangs on the skipped message.",
   ],
+  member_fails: [
+    "The client {client} has failed every new message of {topic} on {shard} for {duration}, or has not acknowledged it in time: {messages} in a row.",
+    "Look for errors in that client's log. If the other members work, stop it, and they take over. If they fail too, check the messages and the services that all of them need.",
+  ],
   overdue_transactions: [
     "Transactions stay open on {shard}, because no producer is there to ask. The oldest is the message {message} of {topic}, which {client} sent {duration} ago.",
     "Start that producer again, or commit them or roll them back.",
@@ -265,6 +269,8 @@ export const en = {
     left_behind: "Not acknowledged",
     queue_stuck: "A queue is stuck",
     stuck_after_skip: "Needs a restart",
+    member_fails: "A member fails",
+    new_leader: "New leader",
     queue_unread: "A queue has no reader",
     quota: "Held by its quota",
     retries: "Retrying",

@@ -31,6 +31,14 @@ export const findings: Record<string, [string, string]> = {
     "自 {duration}前跳过一条消息以来，客户端 {client} 在 {topic} 在 {shard} 上的队列 {queue} 中没有完成任何消息。该队列有 {messages} 条消息未完成。",
     "请重启该客户端。它的监听器很可能仍卡在被跳过的消息上。",
   ],
+  member_fails: [
+    "{duration}以来，客户端 {client} 对 {topic} 在 {shard} 上的每条新消息都处理失败或未及时确认，已连续 {messages} 条。",
+    "请查看该客户端日志中的错误。如果其他成员正常，请停止它，其他成员会接手。如果其他成员也失败，请检查消息本身以及它们共同依赖的服务。",
+  ],
+  new_leader: [
+    "{shard} 刚刚启动或切换了 Leader，还没有成员读取 {topic} 在其上的队列 {queue}。",
+    "请稍候。经典 Go 消费者大约需要 35 秒才能察觉。",
+  ],
   queue_unread: [
     "已有 {duration}没有成员读取 {topic} 在 {shard} 上的队列 {queue}，其中有 {messages} 条消息在等待。",
     "经典客户端会把所有队列分给所有成员，因此每个成员必须订阅相同的主题。如果已经相同，请检查它们能否连接该分片，并重启卡住的成员。成员遗留的锁会在一分钟内失效。",

@@ -244,6 +244,8 @@ export const zh: typeof en = {
     left_behind: "消息未确认",
     queue_stuck: "队列卡住",
     stuck_after_skip: "需要重启",
+    member_fails: "成员持续失败",
+    new_leader: "Leader 刚切换",
     queue_unread: "队列无人读取",
     dropping: "消息被丢弃",
     expiring: "消息过期",
