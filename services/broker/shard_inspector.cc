@@ -193,9 +193,10 @@ class ShardInspector final : public Inspector {
   // A retry topic has no new messages, and a member that has left needs no attention.
   void AddFailing(const Subscription& subscription, std::vector<FailingMember>& failing) const {
     if (subscription.topic_name().starts_with(index::kRetryPrefix)) return;
+    const std::string& group = subscription.group_name();
     for (const FailureRuns::Run& run : subscription.failures.all()) {
-      const bool is_there =
-          clients_.Alive(run.client_id) || members_.Find(subscription.group_name(), run.client_id) != nullptr;
+      const bool is_there = members_.Find(group, run.client_id) != nullptr ||
+                            std::ranges::count(clients_.MembersOf(group), run.client_id) > 0;
       if (!is_there || run.IsOverAt(context_.NowMs())) continue;
       const absl::Time since = absl::UnixEpoch() + context_.WallMinusSteady() + absl::Milliseconds(run.first_ms);
       failing.push_back({.client_id = run.client_id, .messages = run.messages, .since = since});
@@ -261,7 +262,9 @@ class ShardInspector final : public Inspector {
                                reading.in_flight > 0;
     // Classic members read each queue by itself. Receivers read all or none, so one queue stands for all of them.
     const bool has_members = members_.Has(subscription.group_name());
-    bool looks_for_unread = !has_receivers && (has_members || subscription.activity.HasEverReceived());
+    // The group may have consumers that this shard has not heard of. Receivers ask for retries under other topics.
+    const bool is_of_retries = subscription.topic_name().starts_with(index::kRetryPrefix);
+    bool looks_for_unread = !has_receivers && (has_members || !is_of_retries);
     for (const auto& queue : subscription.queues()) {
       const int64_t lag = queue->progress.Lag(queue->queue.counters.next), cursor = queue->progress.cursor();
       if (lag == 0 || FirstWaitingIn(*queue) >= queue->queue.counters.next) continue;
@@ -287,9 +290,9 @@ class ShardInspector final : public Inspector {
 
   // A member that gives up a queue does not say so, and drops the answer to its last pull. So one that has fallen
   // silent counts only if it has fetched more than that.
-  bool WorksOn(const MemberQueues::Borrower& member, const SubscribedQueue& queue) const {
+  static bool WorksOn(const MemberQueues::Borrower& member, const SubscribedQueue& queue) {
     constexpr int64_t kUsualAnswer = 32;
-    return member.fetched_to - queue.progress.cursor() > (queue.loan.IsLent(context_) ? 0 : kUsualAnswer);
+    return member.fetched_to - queue.progress.cursor() > (member.is_silent ? kUsualAnswer : 0);
   }
 
   // All clients that are gone count as one, which has no id.

@@ -7,12 +7,12 @@ import shlex
 import threading
 import time
 
-from classic_consumer import FIRST, Member
+from classic_consumer import FIRST, Consumer, Member
 from classic_pop import ACK, CHANGE_INVISIBLE, Popper
 from classic_producer import Producer
 from console_client import Api
 from harness import case, check, same, until
-from insight import consuming, standalone
+from insight import ShardsWithConsole, consuming, standalone
 
 SECONDS = 90
 QUEUES, POISONED = 4, 2
@@ -276,6 +276,36 @@ def _(context):
             while time.monotonic() < pause_ends:
                 check((causes := api.causes("hangs")) in (["measuring"], ["new_leader"]), "in the pause:", causes)
                 time.sleep(0.1)  # sets the rate
+
+
+@case("stuck members: one that has given up a queue and kept its lock is not blamed for it")
+def _(context):
+    server, api = standalone(context)
+    api.topic("orders", queues=QUEUES)
+    api.group("billing", "orders")
+    member = Member(server, "billing", ["orders"], start=FIRST, ordered=True)
+    until(lambda: member.poll() or ("orders", POISONED) in member.offsets, 30, "its queues")
+    member.rebalance = lambda: None
+    with sending(server, "orders"):
+        # It drops the answer to its last pull.
+        check(member.pull("orders", member.offsets.pop(("orders", POISONED)), POISONED, wait_ms=20_000).messages)
+        with working(member):
+            verdicts(api, {"billing": "queue_unread"})
+
+
+@case("stuck members: one that reads only one of two shards is not called slow")
+def _(context):
+    cluster = ShardsWithConsole(context, "shard-0", "shard-1")
+    cluster.registry.ctl("topic", "create", "orders", "--queues", QUEUES)
+    cluster.api.group("billing", "orders")
+    near, far = cluster.brokers["shard-0"], cluster.brokers["shard-1"]
+    for broker in (near, far):
+        until(lambda broker=broker: Producer(broker).offer("orders", b"first").code == 0, 30, "the topic")
+    member = Member(near, "billing", ["orders"], start=FIRST)
+    member.queues = Consumer(cluster.registry, "billing").queues  # a broker gives no routes
+    with working(member), sending(near, "orders"), sending(far, "orders"):
+        cause = verdicts(cluster.api, {"billing": "queue_unread"}, never=["catching_up"])["billing"]
+    same(cause["arguments"]["shard"], "shard-1")
 
 
 @case("stuck members: those that notice a restart late are not blamed, and all is not well until they read again")

@@ -384,7 +384,9 @@ std::optional<MemberQueues::Borrower> MemberQueues::BorrowerOf(const SubscribedQ
                          members_.Find(queue.subscription.group_name(), loan.client_id) != nullptr);
   if (loan.client_id.empty() || !is_there) return std::nullopt;
   const int64_t fetched_to = std::min(loan.fetched_to, std::max(queue.loan.pulled_to(), queue.progress.cursor()));
-  return Borrower{.client_id = loan.client_id, .fetched_to = std::max(fetched_to, queue.progress.cursor())};
+  return Borrower{.client_id = loan.client_id,
+                  .fetched_to = std::max(fetched_to, queue.progress.cursor()),
+                  .is_silent = loan.until_ms <= context_.NowMs()};
 }
 
 bool MemberQueues::MayNeedOrder(const SubscribedQueue& queue) const {

@@ -78,6 +78,7 @@ class MemberQueues {
   struct Borrower {
     std::string client_id;
     int64_t fetched_to = 0;
+    bool is_silent = false;  // it has not pulled or saved an offset there for a while, though it may have the lock
   };
   std::optional<Borrower> BorrowerOf(const SubscribedQueue& queue) const;
   // Ordered listeners lock their queues. The locks of a broadcast group are not kept, so all its clients count.
