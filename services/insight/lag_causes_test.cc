@@ -125,6 +125,10 @@ TEST(LagCausesTest, MembersAreNotBlamedForAQueueWhoseLeaderIsNew) {
   EXPECT_EQ(CauseOf(kFallsBehind + unread + "has_new_leader: true}" + unread + "}"), "queue_unread");
 }
 
+TEST(LagCausesTest, NobodyIsCalledSlowWhileAQueueIsUnreadEvenIfItsMessageIsNew) {
+  EXPECT_EQ(CauseOf(kFallsBehind + FrontText("UNREAD", "", 90, 90)), "measuring");
+}
+
 TEST(LagCausesTest, AMemberThatTakesItsQueuesInTurnIsSlowUntilItLeavesOneOut) {
   const std::string moving = kFallsBehind + FrontText("FETCHED", "a", 45, 99);
 

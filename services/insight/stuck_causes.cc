@@ -143,8 +143,7 @@ const Cause& CauseAt(const v1::Front& front) {
 const Cause kMemberFails{
     "member_fails", v1::Finding::DEGRADED,
     "The client {client} has failed every new message of {topic} on {shard} for {seconds} s, or has not acknowledged "
-    "it "
-    "in time: {messages} in a row.",
+    "it in time: {messages} in a row.",
     "Look for errors in that client's log. If the other members work, stop it, and they take over. If they fail too, "
     "check the messages and the services that all of them need."};
 
@@ -218,7 +217,9 @@ bool EverythingMoves(const v1::GroupFigures& group, const v1::Reading& reading, 
     const v1::Obstacle& message = front.message();
     const bool is_new = now - v2edge::FromProto(message.stored()) <= kUsualWait ||
                         (message.has_out_since() && now - v2edge::FromProto(message.out_since()) <= kSamplePeriod);
-    return is_new || (front.has_queued() && StandingOf(reading, front, now) <= kUsualWait) || turns.MemberWorks(front);
+    // An unread queue may stand for others, whose messages are older.
+    return (is_new && front.kind() != v1::Front::UNREAD) ||
+           (front.has_queued() && StandingOf(reading, front, now) <= kUsualWait) || turns.MemberWorks(front);
   });
 }
 
