@@ -176,7 +176,8 @@ def _(context):
     lose_offset_data(context, shards, "copy")
     shards.offset.start()
     shards.brokers["b"].start()
-    shards.brokers["b"].ctl("receive", "t", "--group", "g", "--wait", "1s")
+    # With --exec it is a member. It ends with an error, because the other shard is away.
+    shards.brokers["b"].run_ctl("receive", "t", "--group", "g", "--wait", "1s", "--exec", "true")
     until(lambda: shards.json("subscription", "list")[0]["filters"], MOVE_SECONDS, "the consumer's filter is stored")
 
     shards.brokers["a"].start()

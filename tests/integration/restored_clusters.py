@@ -204,7 +204,7 @@ def _(context):
     await_well(shards)
     member = Consumer(broker, "g", ["t"]).heartbeat()
     same(member.ask(QUERY_OFFSET, consumerGroup="g", topic="t", queueId=0)[0], 0, "the answer")
-    same(member.fields["offset"], "1", "where it goes on")
+    same(member.fields["offset"], "6", "where it goes on: at its stored start, in front of the new message")
 
 
 @case("restored clusters: the data folder is neither a bucket nor the backup itself")
