@@ -158,6 +158,7 @@ bool ShardImpl::AdoptSome(ClaimedPlaces& places) {
   consumers_.Adopt({});  // from now on, members have their time to come
   claims_again_ = false;
   groups_read_.clear();
+  is_current_.clear();
   Serve(places.for_readers());
   return true;
 }
@@ -179,8 +180,12 @@ bool ShardImpl::ServeWaitingReaders(absl::FunctionRef<bool(const std::string& gr
     const bool may_go_on = may_have_place && !(call->reader.by_offset && history_.IsBehindMark());
     const std::string& name = call->reader.group;
     if (may_go_on && !adopt(name)) return false;
+    if (may_go_on && !is_current_.contains(name)) {
+      CompareDefinition(name);
+      return false;
+    }
     next_reader_ = call->id + 1;
-    if (!may_go_on || consumers_.Find(name, topic->definition.topic_id) == nullptr) continue;
+    if (!may_go_on || !is_current_[name] || consumers_.Find(name, topic->definition.topic_id) == nullptr) continue;
     if (!std::exchange(serves_adopted_, true)) {
       FULMAR_LOG(kInfo, "shard_serves_first_group",
                  {{"shard", context_.options.name},
@@ -198,8 +203,26 @@ void ShardImpl::ServeBehindMark() {
       if (!groups_read_.contains(group)) ReadGroup(group);
       return !reads_group_;
     };
-    return reads_group_ || !history_.IsBehindMark() || ServeWaitingReaders(adopt, common::SliceBudget());
+    return reads_group_ || compares_definition_ || !history_.IsBehindMark() ||
+           ServeWaitingReaders(adopt, common::SliceBudget());
   });
+}
+
+// The shard follows the definitions only once it serves. A group that was suspended or changed while the shard had no
+// leader must wait for that. Without an answer, the shard's own copy counts, as it does later.
+void ShardImpl::CompareDefinition(const std::string& group) {
+  using Answer = absl::StatusOr<index::GroupDefinition>;
+  if (std::exchange(compares_definition_, true)) return;
+  auto compare = [this, life = consumers_.life(), group](const Answer& newest) {
+    if (life.is_over()) return;
+    compares_definition_ = false;
+    if (phase_ != Phase::kClaiming) return;
+    const Group* const own = context_.state.FindGroup(group);
+    is_current_[group] =
+        newest.ok() ? own != nullptr && own->definition.version >= newest->version : !absl::IsNotFound(newest.status());
+    ServeBehindMark();
+  };
+  context_.env.definitions.GetGroup(group, context_.OnShard<Answer>(std::move(compare)));
 }
 
 void ShardImpl::ReadGroup(const std::string& group) {

@@ -291,8 +291,9 @@ void ShardImpl::StepDown(Phase phase, const absl::Status& why) {
 
 void ShardImpl::EndWork(const absl::Status& why, const absl::Status& to_polls) {
   duties_.reset();
-  serves_adopted_ = reads_group_ = false;
+  serves_adopted_ = reads_group_ = compares_definition_ = false;
   groups_read_.clear();
+  is_current_.clear();
   producers_.answers().Clear();
   history_.Stop();
   subscriptions_.Stop();

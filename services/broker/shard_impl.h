@@ -197,6 +197,7 @@ class ShardImpl final : public Shard, private log::StateMachine {
   // The same before the claim is answered and checked: each group's progress is read by itself.
   void ServeBehindMark();
   void ReadGroup(const std::string& group);
+  void CompareDefinition(const std::string& group);
   void AdoptGroup(const std::string& group, std::vector<index::QueueProgress> claimed);
   void BeginAdoption();
   // Takes the progress of each of the place's queues into use: own_progress_, or else the newer of the claimed and the logged one.
@@ -313,6 +314,8 @@ class ShardImpl final : public Shard, private log::StateMachine {
   uint64_t next_reader_ = 0;     // the waiting calls with lower ids need all progress
   absl::btree_set<std::string> groups_read_;  // by themselves, during this claim
   bool reads_group_ = false;                  // no further one is read meanwhile
+  absl::btree_map<std::string, bool> is_current_;  // of groups, during this claim: whether the shard has their newest definition
+  bool compares_definition_ = false;               // no further one is compared meanwhile
   bool claims_again_ = false;  // since the offset service has lost something
   ProgressFlusher::Copies own_progress_;  // as it was when this leader had to stop serving
   struct Handover {

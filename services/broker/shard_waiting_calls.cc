@@ -30,6 +30,10 @@ absl::Status ShardImpl::WhyNot() const {
                                                context_.options.name, "', replica ", leader, " does"));
   }
   if (!health_.ok()) return errors::HaNotAvailable(health_.message());
+  if (phase_ == Phase::kClaiming) {
+    return errors::HaNotAvailable(
+        absl::StrCat("the leader of shard '", context_.options.name, "' is still reading the progress of its groups"));
+  }
   return errors::HaNotAvailable(absl::StrCat("shard '", context_.options.name, "' has no leader here yet"));
 }
 

@@ -73,6 +73,22 @@ TEST_F(FirstDeliveryTest, ItWaitsForTheClaimIfTheOffsetServiceIsOfAnEarlierVersi
   EXPECT_GT(world.WorkBeforeFirstDelivery(), 2000);
 }
 
+TEST_F(FirstDeliveryTest, AGroupThatWasSuspendedWhileTheShardWasAwayIsNotServed) {
+  LongClaimWorld world;
+  index::GroupDefinition suspended = world.definitions.groups["g"];
+  suspended.suspended = true;
+  world.definitions.UpdateGroup(suspended, [](const auto&) {});
+  world.Start(/*wait=*/false);
+  bool is_answered = false;
+
+  world.shard->Receive(world.MakeReceive("t", "g", {}), [&is_answered](const auto&) { is_answered = true; });
+
+  EXPECT_THAT(world.Drain("t", "h"), ElementsAre("open"));
+  world.scheduler.RunFor(absl::Seconds(1));
+  EXPECT_FALSE(is_answered);
+  EXPECT_TRUE(world.scheduler.RunUntil([&is_answered] { return is_answered; }, kLongClaim));
+}
+
 TEST_F(FirstDeliveryTest, GroupsConsumeOldAndNewMessagesAndTheServiceHearsOfItOnlyAfterTheCheck) {
   LongClaimWorld world;
   const auto kept = world.progress.kept;
