@@ -177,17 +177,24 @@ class ShardInspector final : public Inspector {
            (subscription.instance == nullptr || subscription.instance->here);
   }
 
-  // Only a broadcast group has several subscriptions for one key.
+  // Only a broadcast group has several subscriptions for one key. The waits of all of them are reported.
   void KeepFurthestBehind(Subscription& subscription, Detail detail, const std::string& key, Readings& readings) {
     if (!IsShown(subscription)) return;
     const auto [kept, is_first] = readings.try_emplace(key);
     auto done_by_client = std::move(kept->second.done_by_client);
     auto failing = std::move(kept->second.failing);
+    auto held_back = std::move(kept->second.held_back);
     if (is_first || UnconsumedOf(subscription) > kept->second.lag) kept->second = ReadingOf(subscription, detail);
     if (subscription.instance != nullptr) done_by_client.emplace_back(subscription.id, DoneBy(subscription));
-    if (detail == Detail::kAll) AddFailing(subscription, failing);
+    if (detail == Detail::kAll) {
+      AddFailing(subscription, failing);
+      for (const HoldBack reason : hold_backs_.Report(subscription)) {
+        if (std::ranges::count(held_back, reason) == 0) held_back.push_back(reason);
+      }
+    }
     kept->second.done_by_client = std::move(done_by_client);
     kept->second.failing = std::move(failing);
+    kept->second.held_back = std::move(held_back);
   }
 
   // A retry topic has no new messages, and a member that has left needs no attention.
@@ -224,7 +231,6 @@ class ShardInspector final : public Inspector {
     reading.has_expired =
         reading.oldest && ExpiredByTopic(subscription.topic->definition, absl::ToUnixMillis(*reading.oldest),
                                          absl::ToUnixMillis(context_.env.clock.Now()));
-    reading.held_back = hold_backs_.Report(subscription);
     for (const Takers::Taker& taker : subscription.takers.all()) {
       if (taker.IsOfGroup()) reading.filters.push_back(taker.filter.ToString());
     }

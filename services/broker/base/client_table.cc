@@ -58,6 +58,10 @@ uint64_t ClientTable::Touch(const ClientRef& client, int64_t now_ms) {
   return number;
 }
 
+void ClientTable::Waits(uint64_t number, int64_t until_ms) {
+  if (const auto it = clients_.find(number); it != clients_.end() && it->second.streams == 0) it->second.waits_until_ms = until_ms;
+}
+
 void ClientTable::Heard(const ClientRef& client, int64_t now_ms) {
   if (const auto it = clients_.find(Find(client)); it != clients_.end()) it->second.spoke_ms = now_ms;
 }
@@ -218,7 +222,7 @@ ClientTable::Life ClientTable::LifeSince(std::string_view client_id, int64_t sin
 }
 
 int64_t ClientTable::GoneAt(const Client& client) const {
-  return client.last_call_ms + (client.slow || client.streams > 0 ? slow_silence_ms_ : silence_ms_);
+  return std::max(client.waits_until_ms, client.last_call_ms + (client.slow || client.streams > 0 ? slow_silence_ms_ : silence_ms_));
 }
 
 std::vector<uint64_t> ClientTable::TakeGone(int64_t now_ms) {

@@ -37,6 +37,8 @@ class ClientTable {
 
   // The number of this client; made at its first call.
   uint64_t Touch(const ClientRef& client, int64_t now_ms);
+  // A client without a stream says nothing else while its receive waits, so it is there until that one's deadline.
+  void Waits(uint64_t number, int64_t until_ms);
   // It has said something over a stream.
   void Heard(const ClientRef& client, int64_t now_ms);
   void Stream(const ClientRef& client, int delta, int64_t now_ms);
@@ -114,6 +116,7 @@ class ClientTable {
     int64_t moved_ms = kNeverMs;  // when it opened one beside those that it had: they may be dead, which is noticed later
     int64_t heard_there_ms = 0;        // its last call before that
     int64_t last_call_ms = 0;
+    int64_t waits_until_ms = kNeverMs;
     int64_t spoke_ms = 0;  // the same, without what its streams have done in its name
     absl::btree_set<std::string> groups;
   };

@@ -82,6 +82,7 @@ void Delivery::Receive(ReceiveId id, ReceiveCommand command, Done<std::vector<De
   // The clock's millisecond is cut off: one more, so that no poll ends before its time.
   const int64_t wait_ms = absl::ToInt64Milliseconds(command.wait);
   receive->deadline_ms = now_ms + wait_ms + (wait_ms > 0 ? 1 : 0);
+  if (!command.auto_renew && command.wait > options.client_silence) clients_.Waits(receive->client, receive->deadline_ms);
   receive->command = std::move(command);
   receive->done = std::move(done);
 

@@ -62,7 +62,8 @@ class HoldBacks {
     const ClientRef* client = nullptr;  // null only for a report
     uint64_t client_number = 0;         // of a receive
   };
-  // Returns the first reason that applies.
+  // Returns the first reason that applies: a suspension, then what concerns the place (its predecessor, its start, an
+  // earlier shard), suspects, the quotas of the group and the client, and last the room.
   Verdict Why(const Call& call) const;
   Verdict WhyOfSuspects(const Subscription& subscription, uint64_t client) const;
   // Notes the verdict, and starts what ends the wait.

@@ -86,6 +86,36 @@ TEST_F(HoldBacksTest, ABroadcastClientWaitsForASilentOneOfItsHost) {
   EXPECT_THAT(ReportedLater(), IsEmpty());
 }
 
+// Method: the clients have the same lag, and each of three hosts in turn has the one that waits.
+TEST_F(HoldBacksTest, TheWaitOfEveryBroadcastClientIsReported) {
+  definitions.groups["g"].mode = index::ConsumeMode::kBroadcast;
+  Start();
+  const auto connect = [this](const std::string& id) {
+    shard->ClientStream({.client_id = id}, 1);
+    Some({.client = {.client_id = id}});
+  };
+  for (const char* const id : {"a@1", "b@1", "c@1"}) connect(id);
+  Put({"a1"});
+  for (const std::string host : {"a", "b", "c"}) {
+    connect(host + "@2");
+    EXPECT_THAT(Reported(), ElementsAre(HoldBack::kPredecessor)) << host;
+    scheduler.RunFor(absl::Seconds(1));
+    Beat(host + "@1");
+    ASSERT_THAT(ReportedLater(), IsEmpty());
+  }
+}
+
+TEST_F(HoldBacksTest, AClientWithoutAStreamIsConnectedWhileItsReceiveWaits) {
+  Start();
+  shard->Receive(MakeReceive("t", "g", {.wait = absl::Seconds(50)}), [](const auto&) {});
+
+  scheduler.RunFor(absl::Seconds(40));
+  EXPECT_THAT(Group("g").value().clients, SizeIs(1));
+
+  scheduler.RunFor(absl::Seconds(40));
+  EXPECT_THAT(Group("g").value().clients, IsEmpty());
+}
+
 TEST_F(HoldBacksTest, AnOrderedGroupWaitsForItsStart) {
   MakeOrdered();
   definitions.groups["g"].from = index::StartFrom::kLatest;
