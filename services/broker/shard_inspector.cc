@@ -154,7 +154,10 @@ class ShardInspector final : public Inspector {
     });
     if (detail == Detail::kAll) {
       AddConsumers(row, by_topic);
-      row.differences = DifferencesOf(group, consumers_, members_, clients_, client_ids_);
+      Differences differences = DifferencesOf(group, consumers_, members_, clients_, client_ids_);
+      row.differences = std::move(differences.sentences);
+      for (auto& [topic, reading] : by_topic)
+        reading.filters_differ = std::ranges::count(differences.topics, topic) > 0;
       row.untracked_topics = UntrackedTopicsOf(row.name);
       CountDeadLetters(row);
     }
@@ -253,12 +256,8 @@ class ShardInspector final : public Inspector {
   bool HasNoMember(Subscription& subscription) const {
     if (subscription.instance != nullptr || subscription.topic_name().starts_with(index::kRetryPrefix)) return false;
     const auto has_members = [](const Takers::Taker& taker) { return taker.unheard || !taker.members.empty(); };
-    bool is_named = !subscription.waiting.empty() || std::ranges::any_of(subscription.takers.all(), has_members);
-    members_.ForEachOf(subscription.group_name(), [&](const GroupMember& member) {
-      is_named =
-          is_named || std::ranges::count(member.topics, subscription.topic_name(), &GroupMember::Topic::name) > 0;
-    });
-    return !is_named;
+    return subscription.waiting.empty() && std::ranges::none_of(subscription.takers.all(), has_members) &&
+           !members_.Subscribes(subscription.group_name(), subscription.topic_name());
   }
 
   void AddFronts(const Subscription& subscription, Detail detail, Reading& reading) {

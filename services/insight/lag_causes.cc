@@ -231,18 +231,12 @@ std::optional<v1::Finding> CauseIn(const v1::GroupFigures& group, const v1::Read
   return CauseInRates(group, reading, now);
 }
 
-bool DiffersInFilters(const v1::GroupFigures& group, const std::string& topic) {
-  const std::string prefix = absl::StrCat("filters in ", topic, ": ");  // as broker::DifferencesOf() says it
-  return std::ranges::any_of(group.differences(),
-                             [&prefix](const std::string& one) { return one.starts_with(prefix); });
-}
-
-std::vector<v1::Finding> CausesInShards(const v1::GroupFigures& group, const v1::Reading& reading) {
+std::vector<v1::Finding> CausesInShards(const v1::Reading& reading) {
   std::vector<v1::Finding> causes;
   if (reading.backlog().lag() == 0) return causes;
   for (int i = 0; i < reading.held_back_size(); ++i) {
     const Cause* const cause = CauseOfHoldBack(reading.held_back(i));
-    const bool is_said_better = cause == &kExpectsMembers && DiffersInFilters(group, reading.topic());
+    const bool is_said_better = cause == &kExpectsMembers && reading.filters_differ();
     if (cause != nullptr && !is_said_better) causes.push_back(FindingOf(*cause, {{"topic", reading.topic()}}));
   }
   return causes;
@@ -265,10 +259,10 @@ bool MayComeFromRefusal(const v1::Finding& cause) {
 
 // Consumers are to blame only for messages that they could have got.
 std::vector<v1::Finding> CausesInTopic(const v1::GroupFigures& group, const v1::Reading& reading, absl::Time now) {
-  std::vector<v1::Finding> held_back = CausesInShards(group, reading);
+  std::vector<v1::Finding> held_back = CausesInShards(reading);
   std::vector<v1::Finding> causes = StuckMembers(group, reading, now);
   if (std::optional<v1::Finding> cause = causes.empty() ? CauseIn(group, reading, now) : std::nullopt) {
-    if ((SaysNothingIsRead(*cause) || Is(*cause, kTooSlow)) && DiffersInFilters(group, reading.topic())) {
+    if ((SaysNothingIsRead(*cause) || Is(*cause, kTooSlow)) && reading.filters_differ()) {
       causes.push_back(FindingOf(kWaitsForMember, {{"topic", reading.topic()}}));
     } else if (SaysNothingIsRead(*cause) && !held_back.empty()) {
       held_back.front().set_severity(cause->severity());

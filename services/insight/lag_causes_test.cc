@@ -39,6 +39,7 @@ TEST(LagCausesTest, ConsumersAreNotSaidToHangWhereTheirFiltersDiffer) {
         google::protobuf::TextFormat::ParseFromString("backlog {lag: 9 oldest {seconds: 1} done_rate: 0}", &reading));
     reading.set_topic(topic);
   }
+  group.mutable_readings(0)->set_filters_differ(true);
 
   const std::vector<v1::Finding> causes = CausesOfLag(group, absl::FromUnixSeconds(100));
 
@@ -52,7 +53,8 @@ TEST(LagCausesTest, MembersThatDifferAreNotCalledSlow) {
   group.set_consumers(1);
   group.add_differences("filters in t: 'a' (one); 'b' (two)");
   ASSERT_TRUE(google::protobuf::TextFormat::ParseFromString(
-      "topic: 't' backlog {lag: 9 oldest {seconds: 1} in_rate: 2 done_rate: 1}", group.add_readings()));
+      "topic: 't' filters_differ: true backlog {lag: 9 oldest {seconds: 1} in_rate: 2 done_rate: 1}",
+      group.add_readings()));
 
   EXPECT_EQ(CausesOfLag(group, absl::FromUnixSeconds(100)).at(0).code(), "waits_for_member");
 }

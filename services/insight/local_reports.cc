@@ -362,6 +362,7 @@ v1::Reading LocalReports::ToProto(const Inspector::GroupRow& group, const Inspec
       (group.quota_messages > 0 && backlog.done_rate() >= kNearQuota * static_cast<double>(group.quota_messages)));
   out.set_has_expired(reading.has_expired);
   out.set_has_no_member(reading.has_no_member);
+  out.set_filters_differ(reading.filters_differ);
   if (reading.retries.lag > 0) {
     v1::Backlog& retries = *out.mutable_retries();
     retries.set_lag(reading.retries.lag);

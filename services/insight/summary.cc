@@ -86,6 +86,7 @@ void AddReading(const v1::Reading& one, v1::Reading& sum) {
     *sum.mutable_obstacle() = one.obstacle();
   if (one.has_retries()) AddMessages(one.retries(), *sum.mutable_retries());
   sum.set_has_no_member(sum.has_no_member() && one.has_no_member());
+  sum.set_filters_differ(sum.filters_differ() || one.filters_differ());
   sum.mutable_fronts()->MergeFrom(one.fronts());
   sum.mutable_failing()->MergeFrom(one.failing());
   sum.set_throttled(sum.throttled() || one.throttled());

@@ -67,9 +67,10 @@ class Inspector {
     std::optional<absl::Time> oldest;
     std::optional<Obstacle> obstacle;
     std::vector<std::string> filters;
-    std::vector<HoldBack> held_back;  // sorted
+    std::vector<HoldBack> held_back;
     bool has_expired = false;
     bool has_no_member = false;
+    bool filters_differ = false;
     // What waits for this topic in the group's retry topic, whose reading counts it.
     struct {
       int64_t lag = 0, in_flight = 0, waiting_retry = 0;

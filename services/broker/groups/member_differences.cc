@@ -65,9 +65,8 @@ uint64_t NumberOf(const Takers::Member& member, const ClientTable& clients) {
   return member.kind == Takers::Member::Kind::kReceiver ? member.client : clients.NumberOf(member.client);
 }
 
-std::vector<std::string> DifferencesOf(const Group& group, Consumers& consumers, const GroupMembers& members,
-                                       const ClientTable& clients,
-                                       const absl::btree_map<uint64_t, std::string>& client_ids) {
+Differences DifferencesOf(const Group& group, Consumers& consumers, const GroupMembers& members,
+                          const ClientTable& clients, const absl::btree_map<uint64_t, std::string>& client_ids) {
   Camps modes, topics;
   std::map<uint64_t, std::string> classic_ids;  // by their hash
   members.ForEachOf(group.definition.name, [&](const GroupMember& member) {
@@ -83,9 +82,9 @@ std::vector<std::string> DifferencesOf(const Group& group, Consumers& consumers,
     return id == client_ids.end() ? "a client without a known id" : id->second;
   };
 
-  std::vector<std::string> differences;
-  AddDifference("modes", modes, differences);
-  AddDifference("topics", topics, differences);
+  Differences differences;
+  AddDifference("modes", modes, differences.sentences);
+  AddDifference("topics", topics, differences.sentences);
   bool has_retries = false;  // these wait for a filter of their first topic
   consumers.ForEachOfGroup(group.definition.name, [&](Subscription& subscription) {
     if (subscription.topic_name().starts_with(index::kRetryPrefix)) has_retries = UnconsumedOf(subscription) > 0;
@@ -98,7 +97,8 @@ std::vector<std::string> DifferencesOf(const Group& group, Consumers& consumers,
       for (const Takers::Member& member : taker.members) filters[text].insert(id_of(member));
     }
     if (has_retries || UnconsumedOf(subscription) > 0) AddFiltersWithoutMember(subscription.takers, filters);
-    AddDifference(absl::StrCat("filters in ", subscription.topic_name()), filters, differences);
+    AddDifference(absl::StrCat("filters in ", subscription.topic_name()), filters, differences.sentences);
+    if (filters.size() > 1) differences.topics.push_back(subscription.topic_name());
   });
   return differences;
 }

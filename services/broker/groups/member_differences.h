@@ -15,11 +15,15 @@ namespace fulmar::broker {
 // The number that the member's client has in `clients`.
 uint64_t NumberOf(const Takers::Member& member, const ClientTable& clients);
 
+struct Differences {
+  std::vector<std::string> sentences;
+  std::vector<std::string> topics;  // in which the filters differ
+};
+
 // How the connected members of a group differ in their filters, topics or mode: a sentence for each difference, which
 // names a few of them. `client_ids` has the gRPC clients by their number in `clients`.
-std::vector<std::string> DifferencesOf(const Group& group, Consumers& consumers, const GroupMembers& members,
-                                       const ClientTable& clients,
-                                       const absl::btree_map<uint64_t, std::string>& client_ids);
+Differences DifferencesOf(const Group& group, Consumers& consumers, const GroupMembers& members,
+                          const ClientTable& clients, const absl::btree_map<uint64_t, std::string>& client_ids);
 
 // Each topic that a connected member asks for, with that member's id. Sorted.
 std::vector<std::pair<std::string, std::string>> ReadersOf(const Group& group, Consumers& consumers,
