@@ -314,8 +314,9 @@ std::vector<v1::Finding> CausesOfWaiting(const v1::GroupFigures& group, absl::Ti
 
 std::optional<v1::Finding> FirstUnjudged(const google::protobuf::RepeatedPtrField<v1::GroupFigures>& groups) {
   for (const v1::GroupFigures& group : groups) {
-    if (group.causes().empty() || !IsUnjudged(group.causes(0))) continue;
-    v1::Finding doubt = group.causes(0);
+    const auto unjudged = std::ranges::find_if(group.causes(), IsUnjudged);
+    if (unjudged == group.causes().end()) continue;
+    v1::Finding doubt = *unjudged;
     doubt.set_of_messages(true);
     return doubt;
   }

@@ -48,6 +48,17 @@ TEST(LagCausesTest, ConsumersAreNotSaidToHangWhereTheirFiltersDiffer) {
   EXPECT_EQ(causes[1].code(), "stalled");
 }
 
+TEST(LagCausesTest, AnotherNoteDoesNotHideThatAGroupIsNotJudgedYet) {
+  google::protobuf::RepeatedPtrField<v1::GroupFigures> groups;
+  v1::GroupFigures& group = *groups.Add();
+  group.add_causes()->set_code("retries");
+  EXPECT_FALSE(FirstUnjudged(groups).has_value());
+
+  group.add_causes()->set_code("measuring");
+
+  EXPECT_EQ(FirstUnjudged(groups).value_or(v1::Finding()).code(), "measuring");
+}
+
 TEST(LagCausesTest, MembersThatDifferAreNotCalledSlow) {
   v1::GroupFigures group;
   group.set_consumers(1);
