@@ -129,6 +129,7 @@ class LogImpl final : public ReplicatedLog, private OwnedTasks {
   void WatchDisk();
   void ReplaceLog();
   void OnReplaced(absl::Status status);
+  bool DeniesAcknowledged(const ReplicaMessage& message) const;
   void ApplyFromBegin();
   void OnStoreChunk(StoreChunk chunk, uint32_t format);
   void WeighDisks();

@@ -92,6 +92,15 @@ uint64_t LogImpl::FrameBytesWith(const ReplicaMessage& message) const {
   return bytes;
 }
 
+// Such an answer is late, or comes from an older copy of the follower's folder. Raft would quietly send it those entries again. Without them, the next
+// heartbeat stops it. An empty follower has itself taken in anew.
+bool LogImpl::DeniesAcknowledged(const ReplicaMessage& message) const {
+  const std::optional<Rejection> rejection = role_ == RaftRole::kLeader ? ReadRejection(message.raft) : std::nullopt;
+  if (!rejection.has_value() || rejection->last.value == 0) return false;
+  const std::vector<RaftPeer> peers = core_->Peers();
+  return std::any_of(peers.begin(), peers.end(), [&](const RaftPeer& peer) { return peer.id == rejection->from && rejection->last < peer.matched; });
+}
+
 void LogImpl::Step(ReplicaMessage message) {
   // A leader that stops still has to hear who has what.
   if (!started_ || stopped_ || !fault_.ok() || (stopping_ && role_ != RaftRole::kLeader)) return;
@@ -104,6 +113,7 @@ void LogImpl::Step(ReplicaMessage message) {
     Fault(agrees);
     return SchedulePump();
   }
+  if (DeniesAcknowledged(message)) return;
   // As if it had been lost: this disk stands still, and the leader goes on sending as long as its heartbeats are answered.
   if (!message.payloads.empty() && end_.value - durable_end_.value > MostUnwritten()) return;
   // The same when there is no space for them: an entry that waits for space would hold up every vote behind it.

@@ -142,6 +142,21 @@ absl::Status NameTheLoss(const LeaderClaim& leader, int64_t index, const EntryMe
 
 }  // namespace
 
+std::optional<Rejection> ReadRejection(std::string_view raft_message) {
+  constexpr uint32_t kType = 1, kFrom = 3, kReject = 10, kRejectHint = 11;
+  constexpr uint64_t kAppendResponseType = 4;
+  Rejection rejection;
+  bool is_response = false, rejects = false;
+  for (wire::Reader in(raft_message); in.Next();) {
+    if (!in.Is(wire::WireType::kVarint)) continue;
+    if (in.field() == kType) is_response = in.varint() == kAppendResponseType;
+    if (in.field() == kFrom) rejection.from = in.varint();
+    if (in.field() == kReject) rejects = in.varint() != 0;
+    if (in.field() == kRejectHint) rejection.last = {static_cast<int64_t>(in.varint())};
+  }
+  return is_response && rejects ? std::optional(rejection) : std::nullopt;
+}
+
 void LinkFirstEntry(int64_t previous_time_ms, ReplicaMessage& message) {
   for (wire::Reader in(message.raft); in.Next();) {
     if (in.field() != kEntriesField || !in.Is(wire::WireType::kBytes)) continue;

@@ -3,6 +3,8 @@
 
 #include <cstdint>
 #include <deque>
+#include <optional>
+#include <string_view>
 
 #include "absl/status/status.h"
 #include "services/common/base/ids.h"
@@ -24,6 +26,14 @@ namespace fulmar::log {
 // it has applied. Errors: DataLoss, which names the loss and the remedy.
 absl::Status CheckAgreesWithCommitted(const ReplicaMessage& message, Term own_term, const std::deque<EntryMeta>& tail,
                                       const LogCursor& applied);
+
+// A follower's answer that it lacks the entries after `last`.
+struct Rejection {
+  uint64_t from = 0;
+  LogIndex last;
+};
+// Nothing: it is another kind of message.
+std::optional<Rejection> ReadRejection(std::string_view raft_message);
 
 // For a message with payloads. Records have checksums of their own, so the checksum in the handle of the first one
 // covers the time of the entry before it: the follower can tell whether the message continues its log. Earlier

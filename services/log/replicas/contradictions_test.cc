@@ -143,6 +143,21 @@ TEST_P(ContradictionsTest, ItDoesSoAfterAPowerFailure) { LoseAfter(&LogGroup::Cr
 TEST_P(ContradictionsTest, ItDoesSoIfAnotherLeaderHasItsTerm) { ShareATerm(/*elects_again=*/false); }
 TEST_P(ContradictionsTest, ItDoesSoIfAnotherLeaderHadItsTerm) { ShareATerm(/*elects_again=*/true); }
 
+TEST_P(ContradictionsTest, AnOlderCopyStopsAlsoIfEntriesReachItBeforeAHeartbeat) {
+  group.StartAll();
+  Append(5, 40);
+  const uint64_t forgetful = LogGroup::IdOf(group.Leader()) % 3 + 1;
+  const Volume snapshot = Snapshot(forgetful);
+  Append(20, 50);
+  ReturnTo(forgetful, snapshot);
+  ASSERT_TRUE(group.replicas[forgetful]->files.Remove("/log/committed").ok());
+
+  group.Start(forgetful);
+  Append(GetParam(), 60);
+
+  EXPECT_THAT(std::string(group.Node(forgetful).Stats().fault.message()), HasSubstr("durable entries are gone"));
+}
+
 INSTANTIATE_TEST_SUITE_P(FewerAsManyAndMore, ContradictionsTest, ::testing::Values(0, 3, 19, 20, 40));
 
 }  // namespace
