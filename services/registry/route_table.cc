@@ -49,6 +49,16 @@ RouteTable::Answer RouteTable::Announce(const Announcement& announcement) {
               .problem = absl::StrCat("shard '", announcement.shard, "' is the name of another log, whose replica ", holder->replica, " is at ", ToString(holder->endpoint), "; the one at ",
                                       ToString(announcement.endpoint), " gets no calls: give it another name (--broker.shard), or another registry if it belongs to another cluster")};
     }
+    // A leader that has really moved comes back with a later term.
+    if (const auto own = replicas_.find({announcement.shard, announcement.replica}); own != replicas_.end()) {
+      const BrokerView& known = own->second.view;
+      if (known.leader && clock_.Steady() < own->second.lease_until && known.log != 0 && known.log == announcement.log &&
+          known.endpoint != announcement.endpoint && known.term >= announcement.term && !announcement.leader) {
+        return {.accepted = false,
+                .problem = absl::StrCat("replica ", known.replica, " leads shard '", known.shard, "' at ", ToString(known.endpoint), "; the one at ",
+                                        ToString(announcement.endpoint), " gets no calls: stop it if it runs on a copy of that data folder")};
+      }
+    }
     if (const auto stranger = strangers_.find(announcement.shard); stranger != strangers_.end()) {
       if (clock_.Steady() - stranger->second.heard > announcement.lease || stranger->second.endpoint == announcement.endpoint) {
         strangers_.erase(stranger);
