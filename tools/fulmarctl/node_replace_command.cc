@@ -165,6 +165,15 @@ class NodeReplacement {
         found.push_back(&process);
       }
     }
+    for (const admin::v1::ServiceStatus& other : status.services()) {
+      const bool counts = &other == &old_replica || other.presence() == admin::v1::PRESENCE_ANSWERS;
+      if (found.size() != 1 || !counts || &other == found.front() || other.log() != old_replica.log() ||
+          other.replica() != found.front()->replica())
+        continue;
+      return absl::InvalidArgumentError(
+          absl::StrCat(admin::NameOf(*found.front()), " has the same id as the one at ", other.endpoint(),
+                       ", so nothing was changed; a successor needs an empty folder and a new id"));
+    }
     if (found.size() > 1 || predecessors > 1) {
       return absl::InvalidArgumentError(absl::StrCat("one of these machines has several replicas of ",
                                                      old_replica.log(),
