@@ -18,13 +18,13 @@ class SegmentJoiner {
  public:
   SegmentJoiner(common::Files& files, std::string dir) : files_(files), dir_(std::move(dir)) {}
 
-  absl::Status Add(const PieceEntries& entries) {
-    if (file_ == nullptr || size_ + entries.frames.size() > open_.file_bytes)
-      FULMAR_RETURN_IF_ERROR(BeginSegment(entries.header));
+  absl::Status Add(const PieceEntries& entries, const log::CopyOptions& options) {
+    const bool begins_segment = file_ == nullptr || size_ + entries.frames.size() > open_.file_bytes;
+    if (begins_segment) FULMAR_RETURN_IF_ERROR(BeginSegment(entries.header));
     FULMAR_RETURN_IF_ERROR(file_->PWrite(size_, entries.frames));
     size_ += entries.frames.size();
     end_ = entries.end;
-    return absl::OkStatus();
+    return begins_segment ? options.on_segment(open_, end_.position) : absl::OkStatus();
   }
 
   absl::Status Finish(uint64_t replica, std::optional<absl::Time> now) {
@@ -99,11 +99,16 @@ absl::StatusOr<log::CopiedLog> RestoreCopy(Target& target, const LogCopy& copy, 
   if (!copy.missing.empty() && !options.partial) return WithAdviceOfPartial("the backup lacks " + copy.missing);
   FULMAR_RETURN_IF_ERROR(log::BeginRestore(files, dir));
   SegmentJoiner joiner(files, dir);
-  const auto join = [&](const PieceEntries& entries) { return joiner.Add(entries); };
+  const auto join = [&](const PieceEntries& entries) { return joiner.Add(entries, options); };
   FULMAR_ASSIGN_OR_RETURN(log::CopiedLog restored, ReadCopy(target, copy, options, join));
   FULMAR_RETURN_IF_ERROR(joiner.Finish(replica, options.now));
   restored.segments = joiner.segments();
   return restored;
+}
+
+absl::StatusOr<log::RestoreSize> SizeOfCopy(Target& target, const LogCopy& copy) {
+  FULMAR_ASSIGN_OR_RETURN(const PieceEntries last, ReadPieceEntries(target, copy.pieces.back(), std::nullopt));
+  return log::RestoreSize{.log_bytes = copy.Bytes(), .segment_bytes = last.header.file_bytes};
 }
 
 absl::StatusOr<log::CopiedLog> VerifyCopy(Target& target, const LogCopy& copy, const log::CopyOptions& options) {

@@ -18,6 +18,9 @@ absl::StatusOr<log::CopiedLog> RestoreCopy(Target& target, const LogCopy& copy, 
                                            const std::string& dir, uint64_t replica,
                                            const log::CopyOptions& options = {});
 
+// Reads only the last piece. Errors: as Target.
+absl::StatusOr<log::RestoreSize> SizeOfCopy(Target& target, const LogCopy& copy);
+
 // Reads and checks everything as RestoreCopy() does, and writes nothing. Errors: DataLoss, as Target.
 absl::StatusOr<log::CopiedLog> VerifyCopy(Target& target, const LogCopy& copy, const log::CopyOptions& options = {});
 

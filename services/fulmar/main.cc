@@ -239,6 +239,7 @@ void AddRestoreCommand(CLI::App& app, int& exit_code) {
   restore->add_option("--generation", arguments->generation, "Its number in `fulmar backup list`; the newest by default")->check(CLI::Range(0, 1'000'000'000));
   restore->add_option("--log", arguments->log, "Restore only this log of a backup that has both")->check(CLI::IsMember({"broker", "offset"}));
   restore->add_option("--replica", arguments->replica, "The server's replica.id, if the shard has several replicas")->check(CLI::PositiveNumber)->capture_default_str();
+  restore->add_option("--tier-location", arguments->tier_location, "s3://BUCKET/FOLDER, usually broker.tier.location: put the shard's old segments there instead of on the disk");
   restore->add_flag("--partial", arguments->partial, "Restore what is there although a part is missing for good, with its messages, topics and groups");
   restore->callback([&exit_code, arguments] {
     if (const absl::Status restored = Restore(*arguments); !restored.ok()) exit_code = Fail(restored, kFailed);

@@ -168,4 +168,12 @@ absl::StatusOr<log::CopiedLog> RestoreFromPieces(TieredFiles& files, Objects& ob
   return restored;
 }
 
+absl::StatusOr<log::RestoreSize> SizeOfPieces(Objects& objects, const std::string& folder) {
+  Pieces pieces(objects, folder);
+  FULMAR_RETURN_IF_ERROR(pieces.List());
+  const int64_t bytes = pieces.all().empty() ? 0 : pieces.all().rbegin()->end - pieces.all().begin()->begin;
+  return log::RestoreSize{.log_bytes = static_cast<uint64_t>(bytes),
+                          .segment_bytes = static_cast<uint64_t>(SafeSegmentBytes(pieces))};
+}
+
 }  // namespace fulmar::tier

@@ -14,6 +14,8 @@ namespace fulmar::tier {
 absl::StatusOr<log::CopiedLog> RestoreFromPieces(TieredFiles& files, Objects& objects, const std::string& folder,
                                                  const std::string& dir, uint64_t replica,
                                                  const log::CopyOptions& options = {});
+// Lists the folder, and reads nothing. Errors: as Objects.
+absl::StatusOr<log::RestoreSize> SizeOfPieces(Objects& objects, const std::string& folder);
 
 }  // namespace fulmar::tier
 

@@ -1,10 +1,12 @@
 #include "services/fulmar/commands/restore_command.h"
 
 #include <filesystem>
+#include <functional>
 #include <iostream>
 #include <memory>
 #include <vector>
 
+#include "absl/functional/function_ref.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
@@ -15,6 +17,7 @@
 #include "services/common/base/status.h"
 #include "services/fulmar/commands/backup_place.h"
 #include "services/fulmar/commands/interruption.h"
+#include "services/fulmar/commands/restore_space.h"
 #include "services/log/format/segment_names.h"
 #include "services/tier/log_folders.h"
 #include "services/tier/restore.h"
@@ -31,9 +34,7 @@ absl::StatusOr<std::vector<DataPart>> WantedParts(std::vector<DataPart> found, c
   return found;
 }
 
-// Refuses a folder that has one of the logs, and undoes an attempt that did not end. Returns the locks of the logs.
-absl::StatusOr<std::vector<std::unique_ptr<common::File>>> PrepareRestore(common::Files& files, const DataDirs& dirs,
-                                                                          const std::vector<DataPart>& parts) {
+absl::Status CheckHasNoLogs(common::Files& files, const DataDirs& dirs, const std::vector<DataPart>& parts) {
   for (const DataPart& part : parts) {
     FULMAR_ASSIGN_OR_RETURN(const bool has_log, files.Exists(log::RaftStatePath(dirs.*part.log)));
     FULMAR_ASSIGN_OR_RETURN(const bool unfinished, files.Exists(RestoreMark(dirs.*part.log)));
@@ -43,6 +44,12 @@ absl::StatusOr<std::vector<std::unique_ptr<common::File>>> PrepareRestore(common
                      std::filesystem::path(dirs.*part.log).parent_path().string(), " away",
                      parts.size() > 1 ? ". To keep it, name the other one with --log" : ""));
   }
+  return absl::OkStatus();
+}
+
+// Undoes an attempt that did not end. Returns the locks of the logs.
+absl::StatusOr<std::vector<std::unique_ptr<common::File>>> PrepareRestore(common::Files& files, const DataDirs& dirs,
+                                                                          const std::vector<DataPart>& parts) {
   std::vector<std::unique_ptr<common::File>> locks;
   for (const DataPart& part : parts) {
     const std::string& dir = dirs.*part.log;
@@ -56,17 +63,45 @@ absl::StatusOr<std::vector<std::unique_ptr<common::File>>> PrepareRestore(common
   return locks;
 }
 
-// `restore(part, log folder, options)` for each part.
-template <class RestoreOne>
-absl::Status RestoreParts(common::Files& files, const std::vector<DataPart>& parts, const RestoreArguments& arguments,
-                          RestoreOne restore) {
+// One kind of source.
+struct RestoreSource {
+  absl::FunctionRef<absl::StatusOr<log::RestoreSize>(const DataPart&)> size_of;
+  absl::FunctionRef<absl::StatusOr<log::CopiedLog>(const DataPart&, const std::string& dir, const log::CopyOptions&)>
+      restore;
+  bool stays_in_storage = false;
+};
+
+bool IsShard(const DataPart& part) { return part.log == &DataDirs::broker_log; }
+
+absl::Status CheckPartsFit(const std::vector<DataPart>& parts, const RestoreArguments& arguments,
+                           const RestoreSource& source) {
   const DataDirs dirs(arguments.data);
+  std::vector<PlannedLog> logs;
+  for (const DataPart& part : parts) {
+    const absl::StatusOr<log::RestoreSize> size = source.size_of(part);
+    if (arguments.partial && absl::IsNotFound(size.status())) continue;
+    if (!size.ok()) return Annotate(size.status(), part.name);
+    const bool moves = IsShard(part) && (source.stays_in_storage || !arguments.tier_location.empty());
+    logs.push_back({.dir = dirs.*part.log, .size = *size, .can_move = IsShard(part), .moves = moves});
+  }
+  return CheckLogsFit(logs);
+}
+
+absl::Status RestoreParts(BackupPlace& place, const std::vector<DataPart>& parts, const RestoreArguments& arguments,
+                          const RestoreSource& source) {
+  common::Files& files = place.local;
+  const DataDirs dirs(arguments.data);
+  FULMAR_RETURN_IF_ERROR(CheckHasNoLogs(files, dirs, parts));
+  FULMAR_RETURN_IF_ERROR(CheckPartsFit(parts, arguments, source));
   FULMAR_ASSIGN_OR_RETURN(const auto locks, PrepareRestore(files, dirs, parts));
   const absl::Time now = absl::Now();
   size_t lost = 0;
   for (const DataPart& part : parts) {
-    const absl::StatusOr<log::CopiedLog> restored =
-        restore(part, dirs.*part.log, log::CopyOptions{ProgressOf(part), now, arguments.partial});
+    log::CopyOptions options{ProgressOf(part), now, arguments.partial};
+    RestoreMover mover(place, dirs.*part.log, arguments.tier_location);
+    if (IsShard(part) && !arguments.tier_location.empty())
+      options.on_segment = std::bind_front(&RestoreMover::OnSegment, &mover);
+    const absl::StatusOr<log::CopiedLog> restored = source.restore(part, dirs.*part.log, options);
     if (arguments.partial && absl::IsNotFound(restored.status()) && ++lost < parts.size()) {
       std::cerr << part.name << ": INCOMPLETE: nothing was restored: " << restored.status().message() << "\n";
       continue;
@@ -85,7 +120,7 @@ absl::Status RestoreParts(common::Files& files, const std::vector<DataPart>& par
   std::cerr << "This folder leads alone, as replica " << arguments.replica
             << ". It does not start beside replicas that still have their data. "
             << "A single lost replica needs no restore; start it with an empty folder.\n";
-  if (parts.size() == 1 && parts.front().log == &DataDirs::broker_log) {
+  if (parts.size() == 1 && IsShard(parts.front())) {
     std::cerr << "Topics and groups that were deleted since are deleted again as soon as this shard reaches the offset "
                  "service. "
               << "To get their messages back, see \"A topic that was deleted by mistake\" in docs/backup.md.\n";
@@ -101,10 +136,11 @@ absl::Status RestoreTieredLog(BackupPlace& place, const std::string& folder, con
   FULMAR_ASSIGN_OR_RETURN(const std::vector<DataPart> parts, WantedParts({kDataParts.front()}, arguments));
   std::cerr << "broker: reading " << folder
             << "; keep it until the metric fulmar_tier_elsewhere_bytes of the restored shard is 0\n";
-  return RestoreParts(
-      place.local, parts, arguments, [&](const DataPart&, const std::string& dir, const log::CopyOptions& options) {
-        return tier::RestoreFromPieces(place.logs.files, place.logs.objects, folder, dir, arguments.replica, options);
-      });
+  const auto size_of = [&](const DataPart&) { return tier::SizeOfPieces(place.logs.objects, folder); };
+  const auto restore = [&](const DataPart&, const std::string& dir, const log::CopyOptions& options) {
+    return tier::RestoreFromPieces(place.logs.files, place.logs.objects, folder, dir, arguments.replica, options);
+  };
+  return RestoreParts(place, parts, arguments, {.size_of = size_of, .restore = restore, .stays_in_storage = true});
 }
 
 // Returns `status`, unless it names a loss that the user accepts.
@@ -125,13 +161,15 @@ absl::Status PutDrainedShardsBack(common::Files& files, const std::string& data,
 absl::StatusOr<log::CopiedLog> RestorePlainLog(BackupPlace& place, const DataPart& part, const std::string& dir,
                                                const RestoreArguments& arguments, const log::CopyOptions& options) {
   const std::string from = DirsBelow(place.files, place.name).*part.log;
+  if (std::error_code ignored; std::filesystem::equivalent(log::SegmentsDir(from), log::SegmentsDir(dir), ignored))
+    return absl::InvalidArgumentError(absl::StrCat(dir, " is the backup itself: expected a new or empty data folder"));
   WarnIfUnchecked(place, {.number = kPlainCopy}, part);
   FULMAR_ASSIGN_OR_RETURN(const bool is_snapshot, place.files.Exists(log::RaftStatePath(from)));
   FULMAR_ASSIGN_OR_RETURN(log::CopiedLog restored, log::RestoreLog(place.files, from, dir, arguments.replica, options));
   const std::optional<absl::Time> backed_up =
       is_snapshot ? backup::ReadLastBackup(place.files, from) : restored.last_time;
   if (backed_up) TellServerOfBackup(place.local, dir, *backed_up);
-  if (is_snapshot && part.log == &DataDirs::broker_log) {
+  if (is_snapshot && IsShard(part)) {
     const std::string folder(absl::StripSuffix(place.name, "/"));
     FULMAR_ASSIGN_OR_RETURN(const std::string drained, ReadDrainedShards(place.files, folder));
     FULMAR_RETURN_IF_ERROR(PutDrainedShardsBack(place.local, arguments.data, drained));
@@ -145,10 +183,13 @@ absl::Status RestorePlainCopy(BackupPlace& place, const RestoreArguments& argume
   if (arguments.log.empty())
     FULMAR_RETURN_IF_ERROR(UnlessPartial(CheckHasAllParts(place.files, arguments.from, parts), arguments));
   FULMAR_RETURN_IF_ERROR(UnlessPartial(CheckRestoresHaveEnded(arguments.from, parts), arguments));
-  return RestoreParts(place.local, parts, arguments,
-                      [&](const DataPart& part, const std::string& dir, const log::CopyOptions& options) {
-                        return RestorePlainLog(place, part, dir, arguments, options);
-                      });
+  const auto size_of = [&](const DataPart& part) {
+    return log::SizeOfLog(place.files, DirsBelow(place.files, place.name).*part.log);
+  };
+  const auto restore = [&](const DataPart& part, const std::string& dir, const log::CopyOptions& options) {
+    return RestorePlainLog(place, part, dir, arguments, options);
+  };
+  return RestoreParts(place, parts, arguments, {.size_of = size_of, .restore = restore});
 }
 
 absl::Status RestoreGeneration(BackupPlace& place, const backup::Generation& generation,
@@ -166,7 +207,10 @@ absl::Status RestoreGeneration(BackupPlace& place, const backup::Generation& gen
     FULMAR_RETURN_IF_ERROR(PutDrainedShardsBack(place.local, arguments.data, copy.drained_shards));
     return restored;
   };
-  return RestoreParts(place.local, parts, arguments, restore);
+  const auto size_of = [&](const DataPart& part) {
+    return backup::SizeOfCopy(*place.target, generation.logs.at(part.folder));
+  };
+  return RestoreParts(place, parts, arguments, {.size_of = size_of, .restore = restore});
 }
 
 absl::Status CheckDataFolder(const RestoreArguments& arguments) {
@@ -184,6 +228,7 @@ absl::Status Restore(const RestoreArguments& arguments) {
   FULMAR_RETURN_IF_ERROR(CheckDataFolder(arguments));
   const Interruption interruption("run the command again before you start the server");
   BackupPlace place(arguments.from);
+  if (!arguments.tier_location.empty()) FULMAR_RETURN_IF_ERROR(RestoreMover::Check(place, arguments.tier_location));
   if (tier::IsObjectName(arguments.from)) {
     FULMAR_ASSIGN_OR_RETURN(const std::optional<std::string> folder, tier::FindLog(place.logs.objects, arguments.from));
     FULMAR_ASSIGN_OR_RETURN(const int64_t newest, backup::NewestGeneration(*place.target));

@@ -88,18 +88,6 @@ absl::Status CheckIsEnd(common::Files& files, const RecoveredSegment& segment, c
   return NextFrame(*file, again).status();
 }
 
-// What an earlier copy has and the log has no more.
-absl::Status RemoveOthers(common::Files& files, const std::string& dir, const std::vector<RecoveredSegment>& wanted) {
-  FULMAR_ASSIGN_OR_RETURN(const std::vector<std::string> names, files.List(SegmentsDir(dir)));
-  for (const std::string& name : names) {
-    const std::optional<LogPosition> base = ParseSegmentName(name);
-    const auto same = [&](const RecoveredSegment& segment) { return segment.header.base == *base; };
-    if (base.has_value() && std::none_of(wanted.begin(), wanted.end(), same))
-      FULMAR_RETURN_IF_ERROR(files.Remove(absl::StrCat(SegmentsDir(dir), "/", name)));
-  }
-  return files.SyncDir(SegmentsDir(dir));
-}
-
 // What a copy must hold, as the text "BEGIN END". It is "0 0" until the first backup has ended.
 struct CopyExtent {
   int64_t begin = 0, end = 0;
@@ -144,8 +132,11 @@ absl::StatusOr<CopiedLog> ReadSegments(const std::vector<RecoveredSegment>& segm
 
 absl::StatusOr<CopiedLog> CopySegments(common::Files& files, const std::vector<RecoveredSegment>& segments, const std::string& to, const CopyOptions& options,
                                        LogCursor& last) {
-  FULMAR_RETURN_IF_ERROR(files.MakeDirs(SegmentsDir(to)));
-  return ReadSegments(segments, options, last, [&](const RecoveredSegment& segment, std::optional<LogPosition> end) { return CopySegment(files, segment, end, to); });
+  return ReadSegments(segments, options, last, [&](const RecoveredSegment& segment, std::optional<LogPosition> end) -> absl::StatusOr<LogCursor> {
+    FULMAR_ASSIGN_OR_RETURN(const LogCursor copied, CopySegment(files, segment, end, to));
+    FULMAR_RETURN_IF_ERROR(options.on_segment(segment.header, copied.position));
+    return copied;
+  });
 }
 
 // Errors: NotFound (there is none), as ListSegments().
@@ -314,6 +305,16 @@ absl::StatusOr<CopiedLog> VerifyLog(common::Files& files, const std::string& dir
   return verified;
 }
 
+absl::StatusOr<RestoreSize> SizeOfLog(common::Files& files, const std::string& dir) {
+  FULMAR_ASSIGN_OR_RETURN(const std::vector<RecoveredSegment> segments, SegmentsOfCopy(files, dir));
+  RestoreSize size;
+  for (const RecoveredSegment& segment : segments) {
+    size.log_bytes += kSegmentHeaderBytes + static_cast<uint64_t>(segment.end.value - segment.header.base.value);
+    size.segment_bytes = std::max(size.segment_bytes, segment.header.file_bytes);
+  }
+  return size;
+}
+
 absl::StatusOr<LeftReplica> FindLeftReplica(common::Files& files, const std::string& dir) {
   FULMAR_ASSIGN_OR_RETURN(const StoppedLog log, OpenStopped(files, dir));
   const RaftState& state = log.state->state();
@@ -337,13 +338,12 @@ absl::Status GoOnAlone(common::Files& files, const std::string& dir, std::option
 absl::StatusOr<CopiedLog> RestoreLog(common::Files& files, const std::string& from, const std::string& to, uint64_t node_id, const CopyOptions& options) {
   FULMAR_ASSIGN_OR_RETURN(const LogFacts facts, ReadLogFacts(files, from));
   FULMAR_ASSIGN_OR_RETURN(const std::vector<RecoveredSegment> segments, SegmentsOfCopy(files, from));
-  FULMAR_RETURN_IF_ERROR(CheckNoLog(files, to));
+  FULMAR_RETURN_IF_ERROR(BeginRestore(files, to));
   LogCursor last;
   FULMAR_ASSIGN_OR_RETURN(CopiedLog restored, CopySegments(files, segments, to, options, last));
   FULMAR_ASSIGN_OR_RETURN(restored.missing, FindMissing(files, from, facts, segments, last));
   if (!restored.missing.empty() && !options.partial)
     return absl::DataLossError(absl::StrCat(from, " lacks ", restored.missing, ". With --partial, you get what is there"));
-  FULMAR_RETURN_IF_ERROR(RemoveOthers(files, to, segments));  // of an attempt with another copy
   FULMAR_RETURN_IF_ERROR(FinishRestore(files, to, segments.back().header, last, node_id, options.now));
   return restored;
 }
@@ -351,7 +351,11 @@ absl::StatusOr<CopiedLog> RestoreLog(common::Files& files, const std::string& fr
 absl::Status BeginRestore(common::Files& files, const std::string& to) {
   FULMAR_RETURN_IF_ERROR(CheckNoLog(files, to));
   FULMAR_RETURN_IF_ERROR(files.MakeDirs(SegmentsDir(to)));
-  return RemoveOthers(files, to, {});
+  FULMAR_ASSIGN_OR_RETURN(const std::vector<std::string> names, files.List(SegmentsDir(to)));
+  for (const std::string& name : names) {
+    if (const std::optional<LogPosition> base = ParseSegmentName(name)) FULMAR_RETURN_IF_ERROR(files.Remove(SegmentPath(to, *base)));
+  }
+  return files.SyncDir(SegmentsDir(to));
 }
 
 absl::Status FinishRestore(common::Files& files, const std::string& to, const SegmentHeader& open, const LogCursor& last, uint64_t node_id, std::optional<absl::Time> now) {

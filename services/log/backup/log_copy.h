@@ -34,6 +34,14 @@ struct CopyOptions {
   std::function<void(int64_t done_bytes, int64_t all_bytes)> progress = [](int64_t, int64_t) {};
   std::optional<absl::Time> now = {};  // see HistoryOf()
   bool partial = false;                // go on although the beginning or the end is missing
+  // When the new log has the entries up to `end`, the last of them in a new segment. The older segments are whole, and may be replaced by stubs.
+  std::function<absl::Status(const SegmentHeader& segment, LogPosition end)> on_segment = [](const SegmentHeader&, LogPosition) { return absl::OkStatus(); };
+};
+
+// What a restore will write. The last segment gets its full length, whatever it holds.
+struct RestoreSize {
+  uint64_t log_bytes = 0;
+  uint64_t segment_bytes = 0;
 };
 
 // A log that is restored or goes on alone begins a new history. Its term jumps by a step that depends on `now`, so all its replicas can tell it from the original
@@ -65,6 +73,9 @@ std::string RestoredNotePath(const std::string& dir);
 
 // Reads and checks a plain copy as RestoreLog() does, and writes nothing. Blocking. Errors: NotFound (no copy), DataLoss (damage), as Files.
 absl::StatusOr<CopiedLog> VerifyLog(common::Files& files, const std::string& dir, const CopyOptions& options = {});
+
+// Of the plain copy in `dir`, by its headers. Blocking. Errors: as VerifyLog().
+absl::StatusOr<RestoreSize> SizeOfLog(common::Files& files, const std::string& dir);
 
 // Makes a log in `to`, where none is, of the plain copy in `from`: that of a replica `node_id` which is alone, and from which others can be filled.
 // Its term is so high that nobody takes it for a leader of old. After a crash it may be done again. Blocking.
