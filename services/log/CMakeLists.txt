@@ -20,6 +20,7 @@ fulmar_library(fulmar_log HOT
     replicas/replica_disks.cc
     replicated_log.cc
     storage/scrubber.cc
+    replicas/segment_intake.cc
     format/segment_names.cc
     storage/segment_table.cc
     storage/segment_writer.cc

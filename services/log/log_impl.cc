@@ -537,6 +537,7 @@ void LogImpl::Tick() {
     store_giver_.ForgetIdle();
     store_intake_.Tick();
   }
+  if (!stopping_) segment_intake_.Tick(committed_);
   if (core_->HasReady()) SchedulePump();
 }
 

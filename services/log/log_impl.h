@@ -22,6 +22,7 @@
 #include "services/log/replicas/log_replacer.h"
 #include "services/log/replicas/replica_disks.h"
 #include "services/log/replicas/replica_formats.h"
+#include "services/log/replicas/segment_intake.h"
 #include "services/log/replicas/store_giver.h"
 #include "services/log/replicas/store_intake.h"
 #include "services/log/storage/append_queue.h"
@@ -128,8 +129,10 @@ class LogImpl final : public ReplicatedLog, private OwnedTasks {
   bool TakesPart(const RaftPeer& peer) const;
   void WatchDisk();
   void ReplaceLog();
-  void OnReplaced(absl::Status status);
+  void OnReplaced(const BeginOffer& offer, absl::Status status);
   bool DeniesAcknowledged(const ReplicaMessage& message) const;
+  bool AdmitOffer(ReplicaMessage& message);
+  bool SharesFarSegments() const { return env_.far != nullptr && env_.far->segments != nullptr; }
   void ApplyFromBegin();
   void OnStoreChunk(StoreChunk chunk, uint32_t format);
   void WeighDisks();
@@ -223,9 +226,10 @@ class LogImpl final : public ReplicatedLog, private OwnedTasks {
   };
   std::optional<Change> change_;                 // of members, under way
   std::optional<RaftReady> replacement_;         // says that the log begins anew; the rest of it waits
-  LogStart replaced_by_;
+  LogCursor replaced_at_;                        // the first entry that followed; far segments may lie before it
   uint64_t replaced_ready_ = 0;                  // until it is durable, Raft must not hear that its begin is applied
   LogReplacer replacer_;
+  SegmentIntake segment_intake_{options_, env_};
   StoreGiver store_giver_;
   StoreIntake store_intake_;
   ReplicaDisks disks_;

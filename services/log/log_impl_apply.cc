@@ -5,6 +5,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "services/common/base/status.h"
+#include "services/common/monitoring/log.h"
 #include "services/log/format/apply_work.h"
 #include "services/log/log_impl.h"
 
@@ -17,6 +18,8 @@ constexpr uint64_t kWorkPerTurn = kMaxWorkOfEntry / 4, kWorkOfEntry = 2;
 constexpr int64_t kReadAheadBytes = 4 << 20;
 // Entries whose terms the Raft core keeps at least, for followers that lag a little.
 constexpr int64_t kKeptTerms = 1024;
+// Until a far segment that could not be read is tried again.
+constexpr absl::Duration kAfterUnavailable = absl::Seconds(1);
 
 }  // namespace
 
@@ -24,6 +27,8 @@ constexpr int64_t kKeptTerms = 1024;
 
 void LogImpl::ApplyCommitted() {
   if (replaced_ready_ != 0) return;
+  // Far segments are not read only to count their entries.
+  if (next_apply_.next_index < replaced_at_.next_index && store_intake_.known_upto() >= replaced_at_.next_index) next_apply_ = replaced_at_;
   const LogIndex upto = store_intake_.ApplicableUpto(committed_);
   for (uint64_t work = 0; LastApplied() < upto; work += kWorkOfEntry) {
     if (work >= kWorkPerTurn) {
@@ -44,7 +49,9 @@ void LogImpl::ApplyCommitted() {
     }
     for (const AppliedRecord& record : records_) work += WorkToApply(record.type, 1, record.body.size());
   }
-  if (LastApplied() > core_applied_) core_->AdvanceApplied(core_applied_ = LastApplied());
+  // To Raft, a log that began anew has nothing before its first own entry.
+  const LogIndex applied = std::max(LastApplied(), LogIndex{replaced_at_.next_index.value - 1});
+  if (applied > core_applied_) core_->AdvanceApplied(core_applied_ = applied);
 }
 
 void LogImpl::ApplyEntry(const Entry& entry) {
@@ -131,8 +138,18 @@ void LogImpl::ReadForApply() {
 }
 
 void LogImpl::OnReadForApply(absl::StatusOr<ColdReader::Run> run) {
+  if (absl::IsUnavailable(run.status()) && !stopping_) {
+    FULMAR_LOG_EVERY(absl::Seconds(10), kWarn, "replay_waits", {{"shard", options_.shard_name}, {"error", run.status()}});
+    env_.shard.After(kAfterUnavailable, Guarded([this] {
+                       reading_for_apply_ = false;
+                       Pump();
+                     }));
+    return;
+  }
   reading_for_apply_ = false;
-  if (run.ok()) {
+  if (absl::IsUnavailable(run.status())) {
+    GiveUp(run.status());  // nothing is damaged: the log ends as a kill would end it
+  } else if (run.ok()) {
     read_ahead_.assign(std::make_move_iterator(run->entries.begin()), std::make_move_iterator(run->entries.end()));
   } else {
     Fault(run.status());

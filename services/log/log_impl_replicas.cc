@@ -4,6 +4,7 @@
 // retention has removed forgets its log and its state, and begins with the oldest entry that there is: what a log still holds is enough to know
 // all that it says. So there is one way for data, and "snapshots" carry none. To make its state from such a log is most of the work, though: while
 // the entries come it gets a copy of the leader's store, and applies what is behind that. Whenever this fails, it applies them all.
+// Entries in far segments need not come at all: it takes the leader's references to them first (replicas/segment_intake.h).
 
 #include <algorithm>
 #include <utility>
@@ -75,6 +76,7 @@ void LogImpl::Send(const RaftMessage& message) {
     out.log_begin = segments_.oldest().header.base;
     out.log_begin_since = LastApplied();
   }
+  if (message.snapshot_index.value != 0 && SharesFarSegments()) out.offered_with_far = LastApplied();
   if (role_ != RaftRole::kLeader) out.disk = disks_.own();
   env_.transport->Send(std::move(out));
   // It only says where to begin. Whether it arrived shows when the follower is offered what comes next.
@@ -119,6 +121,9 @@ void LogImpl::Step(ReplicaMessage message) {
   // The same when there is no space for them: an entry that waits for space would hold up every vote behind it.
   if (!message.payloads.empty() && !space_.may_grow() && !FitsReserve(FrameBytesWith(message))) return;
   if (!message.payloads.empty() && !machine_.TakesEntries()) return;
+  // While the copy of a store waits for the log, nothing can leave the disk.
+  if (!message.payloads.empty() && env_.far != nullptr && end_.value >= env_.far->room && !store_intake_.active()) return;
+  if (message.offered_with_far.value != 0 && SharesFarSegments() && !AdmitOffer(message)) return SchedulePump();
   std::vector<RaftMessage::EntryRef> refs;
   std::vector<uint32_t> records;
   for (const ReplicaPayload& payload : message.payloads) {
@@ -285,14 +290,18 @@ void LogImpl::FollowBegin() {
 
 // ---------------------------------------------------------------- beginning anew
 
+bool LogImpl::AdmitOffer(ReplicaMessage& message) {
+  TakeReadies();  // an earlier offer may be among them
+  return !replacement_.has_value() && segment_intake_.Admit(message, committed_);
+}
+
 void LogImpl::ReplaceLog() {
   if (replacer_.busy() || job_under_way_ || !jobs_.empty() || reading_for_apply_ || reading_for_laggards_ || space_.recycles() || store_intake_.writing())
     return;
   store_intake_.Abandon();
   const RaftSnapshot& snapshot = *replacement_->snapshot;
-  const std::optional<BeginOffer> offer = BeginOffer::Parse(snapshot);
+  const std::optional<BeginOffer> offer = segment_intake_.Accept(snapshot);
   if (!offer.has_value()) return Fault(absl::DataLossError(absl::StrCat("the leader offers a begin of ", snapshot.data.size(), " bytes")));
-  replaced_by_ = offer->start;
   if (replacement_->hard_state.has_value()) {
     state_.term = replacement_->hard_state->term;
     state_.vote = replacement_->hard_state->vote;
@@ -303,28 +312,30 @@ void LogImpl::ReplaceLog() {
   state_.voters_outgoing = snapshot.conf_state.voters_outgoing;
   state_.learners_next = snapshot.conf_state.learners_next;
   state_.auto_leave = snapshot.conf_state.auto_leave;
-  state_.committed = replaced_by_.index;
-  state_.committed_end = replaced_by_.position;
-  FULMAR_LOG(kInfo, "log_begins_anew", {{"shard", options_.shard_name}, {"behind", replaced_by_.index.value}, {"had", last_index_.value}});
+  const int64_t far_bytes = offer->far.empty() ? 0 : offer->far.back().base.value - offer->far.front().base.value;
+  FULMAR_LOG(kInfo, "log_begins_anew", {{"shard", options_.shard_name}, {"behind", snapshot.index.value}, {"had", last_index_.value}, {"referenced_bytes", far_bytes}});
   space_.ForgetRecycled();
-  replacer_.Replace(state_, replaced_by_, [this](absl::Status status) { OnReplaced(std::move(status)); });
+  replacer_.Replace(state_, *offer, [this, offer = *offer](absl::Status status) { OnReplaced(offer, std::move(status)); });
 }
 
-void LogImpl::OnReplaced(absl::Status status) {
+void LogImpl::OnReplaced(const BeginOffer& offer, absl::Status status) {
   if (!status.ok()) {
     Fault(Annotate(status, absl::StrCat("shard '", options_.shard_name, "'")));
     return Pump();
   }
-  segments_.Replace(FirstSegmentOf(options_, replaced_by_));
+  segments_.Replace(offer.Segments(options_));
+  replaced_at_ = LogCursor::AtBeginOf(segments_.open().header);
+  const LogIndex before = {replaced_at_.next_index.value - 1};
+  if (!offer.far.empty()) env_.far->below = replaced_at_.position.value;
   cache_.TruncateFrom({0});
   read_ahead_.clear();
-  tail_ = {EntryMeta{.index = replaced_by_.index, .term = replaced_by_.term, .time_ms = replaced_by_.time_ms}};
-  end_ = durable_end_ = replaced_by_.position;
-  last_index_ = durable_index_ = committed_ = forgotten_ = replaced_by_.index;
-  last_term_ = replaced_by_.term;
-  last_time_ms_ = std::max(last_time_ms_, replaced_by_.time_ms);
+  tail_ = {EntryMeta{.index = before, .term = replaced_at_.term, .time_ms = replaced_at_.time_ms}};
+  end_ = durable_end_ = state_.committed_end = replaced_at_.position;
+  last_index_ = durable_index_ = committed_ = forgotten_ = state_.committed = before;
+  last_term_ = replaced_at_.term;
+  last_time_ms_ = std::max(last_time_ms_, replaced_at_.time_ms);
   store_intake_.Drop();  // ApplyFromBegin()
-  start_ = replaced_by_;
+  start_ = offer.start;
   unsynced_ = sync_due_ = false;
   unsynced_job_ = {};
   early_upto_ = early_answered_ = std::min(early_upto_, last_index_);
@@ -336,22 +347,20 @@ void LogImpl::OnReplaced(absl::Status status) {
   rest.must_persist = true;  // so that its number is reported, with the entries that came in the same
   replaced_ready_ = rest.number;
   HandleReady(rest);
-  store_intake_.Take(replaced_by_.index, leader_);
+  store_intake_.Take(before, leader_);
   space_.Maintain();
   Pump();
 }
 
-void LogImpl::ApplyFromBegin() {
-  next_apply_ = {.position = replaced_by_.position,
-                 .next_index = {replaced_by_.index.value + 1},
-                 .term = replaced_by_.term,
-                 .time_ms = replaced_by_.time_ms};
-}
+void LogImpl::ApplyFromBegin() { next_apply_ = LogCursor::AtBeginOf(segments_.oldest().header); }
 
 void LogImpl::OnStoreChunk(StoreChunk chunk, uint32_t format) {
+  // A new leader may need the replica that asks for segments before it can commit anything.
+  const bool gives = chunk.far_segments ? role_ == RaftRole::kLeader && SharesFarSegments() : Announced();
   if (chunk.asked_by == 0) {
+    segment_intake_.OnChunk(chunk);
     store_intake_.OnChunk(std::move(chunk));
-  } else if (Announced() && !stopping_ && (Contains(state_.voters, chunk.asked_by) || Contains(state_.learners, chunk.asked_by))) {
+  } else if (gives && !stopping_ && (Contains(state_.voters, chunk.asked_by) || Contains(state_.learners, chunk.asked_by))) {
     store_giver_.OnAsk(chunk, format, LastApplied());
   }
 }
@@ -372,6 +381,7 @@ ReplicaGroup LogImpl::Replicas() const {
                      .leader = leader,
                      .term = state_.term,
                      .has_log = last_index_.value > 0,
+                     .offered_log = segment_intake_.waiting(),
                      .following = leader != 0 && leader != options_.node_id && fault_.ok() && !store_intake_.active() &&
                                   last_index_.value > 0 && leader_applied_.value - LastApplied().value <= kMaxLagOfVoters,
                      .changing = change_.has_value() || !state_.voters_outgoing.empty(),

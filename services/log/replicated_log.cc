@@ -105,7 +105,7 @@ absl::StatusOr<std::unique_ptr<ReplicatedLog>> ReplicatedLog::Open(LogOptions op
   parts.state = state_file->state();
   if (parts.state.replaced_by.has_value()) {  // the process ended meanwhile
     FULMAR_RETURN_IF_ERROR(
-        ReplaceSegments(env.files, options.dir, FirstSegmentOf(options, *std::exchange(parts.state.replaced_by, std::nullopt))));
+        ReplaceSegments(env.files, options.dir, {FirstSegmentOf(options, *std::exchange(parts.state.replaced_by, std::nullopt))}));
     FULMAR_RETURN_IF_ERROR(state_file->Write(parts.state));
   }
   FULMAR_ASSIGN_OR_RETURN(parts.recovered, RecoverSegments(env.files, options, parts.state, applied));

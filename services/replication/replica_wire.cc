@@ -34,6 +34,7 @@ std::string ChunkHead(const log::StoreChunk& chunk) {
   write.NumberIfSet(4, chunk.applied.value);
   write.NumberIfSet(5, chunk.last ? 1 : 0);
   write.NumberIfSet(6, chunk.checksum);
+  write.NumberIfSet(8, chunk.far_segments ? 1 : 0);
   if (!chunk.rows.empty()) write.Head(7, chunk.rows.size());
   return head;
 }
@@ -102,6 +103,9 @@ bool DecodeChunk(std::string_view bytes, const SharedBytes& all, log::StoreChunk
         if (in.Is(WireType::kVarint)) out.checksum = static_cast<uint32_t>(in.varint());
         break;
       case 7: Bytes(in, all, out.rows); break;
+      case 8:
+        if (in.Is(WireType::kVarint)) out.far_segments = in.varint() != 0;
+        break;
       default: break;
     }
   }
@@ -132,6 +136,7 @@ std::vector<OutBytes> EncodeReplicaMessage(const Sender& from, log::ReplicaMessa
   if (message.disk.replica != 0) write.BytesIfSet(10, Bytes(message.disk));
   write.NumberIfSet(11, message.store_format);
   write.NumberIfSet(12, static_cast<int64_t>(message.older_replica));
+  write.NumberIfSet(13, message.offered_with_far.value);
   write.NumberIfSet(20, from.newest_format_version);
   for (log::ReplicaPayload& payload : message.payloads) {
     const std::string head = PayloadHead(payload);
@@ -171,6 +176,7 @@ bool DecodeReplicaMessage(const SharedBytes& bytes, Sender& from, log::ReplicaMe
         if (in.Is(WireType::kVarint)) message.store_format = static_cast<uint32_t>(in.varint());
         break;
       case 12: Number(in, message.older_replica); break;
+      case 13: Number(in, message.offered_with_far); break;
       case 20:
         if (in.Is(WireType::kVarint)) from.newest_format_version = static_cast<uint32_t>(in.varint());
         break;

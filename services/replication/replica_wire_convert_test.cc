@@ -35,6 +35,7 @@ class ReplicaWireTest : public ::testing::Test {
     message.set_log(static_cast<uint64_t>(Number()));
     message.set_store_format(static_cast<uint32_t>(Number()));
     message.set_older_replica(static_cast<uint64_t>(Number()));
+    message.set_offered_with_far(Number());
     message.set_newest_format_version(static_cast<uint32_t>(Number()));
     for (uint64_t i = Below(4); i > 0; --i) {
       v1::EntryPayload* const payload = message.add_payloads();
@@ -56,6 +57,7 @@ class ReplicaWireTest : public ::testing::Test {
       chunk->set_asked_by(static_cast<uint64_t>(Number()));
       chunk->set_applied(Number());
       chunk->set_last(Below(2) == 0);
+      chunk->set_far_segments(Below(2) == 0);
       chunk->set_checksum(static_cast<uint32_t>(Number()));
       chunk->set_rows(Bytes(Below(2) == 0 ? 10 : 10'000));
     }
@@ -79,6 +81,7 @@ v1::ReplicaMessage ToProto(const Sender& from, const log::ReplicaMessage& in) {
   out.set_newest_format_version(from.newest_format_version);
   out.set_store_format(in.store_format);
   out.set_older_replica(in.older_replica);
+  out.set_offered_with_far(in.offered_with_far.value);
   for (const log::ReplicaPayload& payload : in.payloads) {
     v1::EntryPayload* const to = out.add_payloads();
     to->set_index(payload.index.value);
@@ -99,6 +102,7 @@ v1::ReplicaMessage ToProto(const Sender& from, const log::ReplicaMessage& in) {
     to->set_asked_by(chunk.asked_by);
     to->set_applied(chunk.applied.value);
     to->set_last(chunk.last);
+    to->set_far_segments(chunk.far_segments);
     to->set_checksum(chunk.checksum);
     to->set_rows(std::string(chunk.rows.view()));
   }

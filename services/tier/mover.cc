@@ -38,8 +38,10 @@ absl::Status OtherHistory(const std::string& piece) {
 absl::Status Mover::Round(const LogState& log) {
   if (std::exchange(led_, log.leads) != log.leads) listed_.reset();
   absl::Status worked = Work(log);
-  if (!worked.ok()) listed_.reset();
   Count(log);
+  room_ = kNoLimit;
+  if (worked.ok()) worked = FindRoom(log);
+  if (!worked.ok()) listed_.reset();
   return worked;
 }
 
@@ -247,6 +249,19 @@ absl::Status Mover::RemoveOldPieces(const LogState& log) {
     if (member && clock_.Now() < user.time + kUserLife) below = std::min(below, user.begin);
   }
   return pieces_.RemoveBelow(below);
+}
+
+absl::Status Mover::FindRoom(const LogState& log) {
+  const auto oldest = std::find_if(segments_.begin(), segments_.end(), [](const Segment& one) { return !one.moved; });
+  if (log.leads || !log.trusts_storage || oldest == segments_.end()) return absl::OkStatus();
+  int64_t room = oldest->begin + options_.local_bytes + 2 * options_.segment_bytes;
+  // Segments can be larger than they should, so the log may have to go further before the oldest one is due.
+  if (bytes_.local <= options_.local_bytes || oldest->end >= log.applied) room = std::max(room, log.applied + 1);
+  const int64_t needed = std::max(room, oldest->end);
+  if (pieces_.EndFrom(oldest->begin) < needed && (!listed_ || log.applied + options_.segment_bytes > room))
+    FULMAR_RETURN_IF_ERROR(ListPieces(kFollowerLists));
+  if (pieces_.EndFrom(oldest->begin) >= needed) room_ = room;
+  return absl::OkStatus();
 }
 
 void Mover::Count(const LogState& log) {

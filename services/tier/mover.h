@@ -26,8 +26,9 @@ class Mover {
     std::string dir;     // of the log
     std::string folder;  // in the storage, for this log alone
     uint64_t replica = 1;
-    uint32_t place = 0;              // tells this data folder from a copy of it
-    int64_t local_bytes = 0;         // of closed segments that stay on the disk
+    uint32_t place = 0;       // tells this data folder from a copy of it
+    int64_t local_bytes = 0;  // of closed segments that stay on the disk
+    int64_t segment_bytes = 256 << 20;
     absl::Duration upload_interval;  // of the open segment
     int64_t piece_bytes = 16 << 20;
     std::function<void(int64_t end)> on_moved = [](int64_t) {};  // at the latest when a segment is only in the storage
@@ -56,6 +57,10 @@ class Mover {
   // Does what is due. After an error, the next round tries again.
   absl::Status Round(const LogState& log);
   const Counts& bytes() const { return bytes_; }
+  // The position up to which a follower that is behind the storage should take entries before the next round, so that
+  // it needs no more of its disk than usual. kNoLimit unless further rounds will make room.
+  static constexpr int64_t kNoLimit = INT64_MAX;
+  int64_t room() const { return room_; }
 
  private:
   struct Segment {
@@ -75,6 +80,7 @@ class Mover {
                            int64_t until);
   absl::Status MoveOut(const LogState& log);
   absl::Status RemoveOldPieces(const LogState& log);
+  absl::Status FindRoom(const LogState& log);
   void Count(const LogState& log);
 
   const Options options_;
@@ -96,6 +102,7 @@ class Mover {
   };
   std::optional<Removal> removal_;
   Counts bytes_;
+  int64_t room_ = kNoLimit;
 };
 
 }  // namespace fulmar::tier

@@ -5,6 +5,7 @@
 #include <gtest/gtest.h>
 
 #include <map>
+#include <set>
 
 #include "absl/strings/str_cat.h"
 #include "services/common/base/status.h"
@@ -14,6 +15,7 @@
 #include "services/log/testing/log_test_group.h"
 #include "services/tier/log_folders.h"
 #include "services/tier/restore.h"
+#include "services/tier/stub_copies.h"
 
 namespace fulmar::tier {
 namespace {
@@ -53,6 +55,25 @@ class FakeObjects final : public Objects {
   absl::Status Call() const { return fails() ? absl::UnavailableError("no answer") : absl::OkStatus(); }
 };
 
+// The storage as one replica reaches it.
+class WayToObjects final : public Objects {
+ public:
+  explicit WayToObjects(Objects& objects) : objects_(objects) {}
+  absl::StatusOr<std::string> Read(const std::string& name, uint64_t offset, uint64_t size) override {
+    ++reads;
+    return may_read ? objects_.Read(name, offset, size) : absl::PermissionDeniedError(name);
+  }
+  absl::Status Write(const std::string& name, std::string_view bytes) override { return objects_.Write(name, bytes); }
+  absl::Status Remove(const std::string& name) override { return objects_.Remove(name); }
+  absl::StatusOr<std::vector<std::string>> List(const std::string& folder) override { return objects_.List(folder); }
+
+  int reads = 0;
+  bool may_read = true;
+
+ private:
+  Objects& objects_;
+};
+
 using Records = std::map<int64_t, std::string>;  // by position
 
 absl::StatusOr<Records> RecordsIn(common::Files& files, const std::string& dir) {
@@ -67,22 +88,33 @@ absl::StatusOr<Records> RecordsIn(common::Files& files, const std::string& dir) 
 class MoverTest : public testing::Test {
  protected:
   struct Process {
-    Process(Mover::Options options, sim::SimFiles& disk, Objects& objects, const common::Clock& clock)
-        : blocks(objects, clock, 2), files(disk, blocks), mover(std::move(options), files, objects, clock) {}
+    Process(const Mover::Options& options, sim::SimFiles& disk, Objects& objects, const common::Clock& clock)
+        : way(objects),
+          blocks(way, clock, 2),
+          files(disk, blocks),
+          copies(options.dir, files, way),
+          mover(options, files, way, clock) {
+      copies.UseFolder(options.folder);
+    }
+    WayToObjects way;
     BlockCache blocks;
     TieredFiles files;
+    StubCopies copies;
     Mover mover;
   };
 
   MoverTest() {
+    group.options.max_message_bytes = 8 << 10;
     group.files_of = [this](uint64_t id, sim::SimFiles& disk) -> common::Files& {
       const Mover::Options options{.dir = group.options.dir,
                                    .folder = folder,
                                    .replica = id,
+                                   .segment_bytes = group.options.segment_bytes,
                                    .upload_interval = absl::Seconds(1),
                                    .piece_bytes = 6000};
       return (processes[id] = std::make_unique<Process>(options, disk, objects, group.clock))->files;
     };
+    group.far_segments_of = [this](uint64_t id) { return older.contains(id) ? nullptr : &processes[id]->copies; };
     for (uint64_t id = 1; id <= 3; ++id) Start(id);
   }
   uint64_t Below(uint64_t end) { return group.random.Next() % end; }
@@ -100,7 +132,9 @@ class MoverTest : public testing::Test {
   }
   absl::Status Round(uint64_t id, int64_t indexed = INT64_MAX) {
     const log::LogStats stats = group.Node(id).Stats();
-    return processes[id]->mover.Round({stats.leader, {1, 2, 3}, stats.applied_end.value, indexed});
+    absl::Status moved = processes[id]->mover.Round({stats.leader, members, stats.applied_end.value, indexed});
+    group.Node(id).far().room = processes[id]->mover.room();
+    return moved;
   }
   void Settle() {
     for (int round = 0; round < 4; ++round) {
@@ -128,6 +162,8 @@ class MoverTest : public testing::Test {
 
   common::LogCapture quiet;
   std::string folder = kFolder;
+  std::vector<uint64_t> members = {1, 2, 3};
+  std::set<uint64_t> older;  // their program neither gives nor takes stubs
   FakeObjects objects;
   std::map<uint64_t, std::unique_ptr<Process>> processes;
   log::LogGroup group{sim::TestSeed()};
@@ -297,6 +333,218 @@ TEST_F(MoverTest, ALogWithAnotherHistoryUploadsNothing) {
     EXPECT_THAT(Round(Leader()).ToString(), HasSubstr("another broker.tier.location"));
   }
   EXPECT_EQ(processes[Leader()]->mover.bytes().uploaded, 0);
+}
+
+// Replica 4 joins a log that is in the storage.
+class StubCopiesTest : public MoverTest {
+ protected:
+  static constexpr uint64_t kNew = 4;
+  using Change = log::MemberChange;
+
+  StubCopiesTest() {
+    Append(200);
+    Settle();
+  }
+  absl::Status ChangeMembers(Change::Kind kind) {
+    const auto answer = std::make_shared<std::optional<absl::Status>>();
+    log::LogNode& leader = *group.AwaitLeader();
+    leader.OnShard([&] {
+      leader.log().ChangeMembers({{kind, kNew}}, [answer](absl::Status done) { *answer = done; });
+    });
+    group.scheduler.RunUntil([&] { return answer->has_value(); }, absl::Seconds(10));
+    return answer->value_or(absl::DeadlineExceededError("no answer"));
+  }
+  void Join() {
+    if (members.back() == kNew) {
+      ASSERT_EQ(ChangeMembers(Change::Kind::kRemove), absl::OkStatus());
+      group.Kill(kNew);
+      processes.erase(kNew);
+      group.replicas.erase(kNew);
+      group.scheduler.RunFor(absl::Seconds(1));
+    }
+    members = {1, 2, 3, kNew};
+    ASSERT_EQ(ChangeMembers(Change::Kind::kAddLearner), absl::OkStatus());
+    Start(kNew);
+  }
+  void Restart(uint64_t id) {
+    const log::AppliedPoint applied = group.Node(id).machine.applied;
+    std::vector<log::RecordingMachine::Record> records = group.Node(id).machine.records;
+    Below(2) == 0 ? group.Crash(id) : group.Kill(id);
+    ASSERT_EQ(group.TryStart(id, applied, std::move(records)), absl::OkStatus());
+  }
+  bool HasEverything() { return group.Node(kNew).machine.records.size() >= stored.size(); }
+  void ExpectFilled() {
+    ASSERT_TRUE(group.scheduler.RunUntil([this] { return HasEverything(); }, absl::Seconds(60)));
+    Records applied;
+    for (const auto& record : group.Node(kNew).machine.records) applied[record.position.value] = record.body;
+    ExpectWhole(applied);
+    ExpectWhole(RecordsIn(processes[kNew]->files, group.options.dir));
+    EXPECT_THAT(group.Node(kNew).machine.faults, testing::IsEmpty());
+  }
+  bool HasStubs() { return processes[kNew]->files.HasMoved(log::SegmentPath(group.options.dir, {0})).value_or(false); }
+};
+
+TEST_F(StubCopiesTest, ANewReplicaCopiesNothingThatIsInTheStorageAndCanLead) {
+  Join();
+  ASSERT_TRUE(group.scheduler.RunUntil([this] { return HasEverything(); }, absl::Seconds(5)));
+
+  EXPECT_EQ(processes[kNew]->way.reads, 2) << "only to find out whether it can";
+  EXPECT_LT(group.Node(kNew).Stats().appended_bytes, 24u << 10);
+  ExpectFilled();
+  ASSERT_EQ(ChangeMembers(Change::Kind::kAddVoter), absl::OkStatus());
+  log::LogNode& leader = *group.AwaitLeader();
+  ASSERT_EQ(leader.OnShard([&] { return leader.log().TransferLeader(kNew); }), absl::OkStatus());
+  group.scheduler.RunFor(absl::Seconds(3));
+  Append(50);
+  EXPECT_EQ(Leader(), kNew);
+  EXPECT_EQ(Round(kNew), absl::OkStatus());
+  EXPECT_EQ(ReadFirst(kNew).value_or(""), stored.begin()->second);
+  ExpectWhole(Restored());
+  group.Crash(kNew);
+  Start(kNew);  // without an index, so that every segment must continue the one before
+  ExpectFilled();
+}
+
+TEST_F(StubCopiesTest, AReplicaThatEndsAtAnyStepIsFilledAfterItsRestart) {
+  const auto steps = [this] {
+    using enum sim::FileOp;
+    int64_t count = 0;
+    for (const sim::FileOp op : {kWrite, kSync, kZeroFill, kRename, kRemove, kSyncDir})
+      count += group.replicas[kNew]->files.Count(op);
+    return count;
+  };
+  bool was_filled = false;
+  for (int64_t step = 0; !was_filled && !HasFailure(); ++step) {
+    SCOPED_TRACE(step);
+    Join();
+    sim::SimFiles& disk = group.replicas[kNew]->files;
+    const int64_t last = steps() + step;
+    bool has_ended = false;
+    disk.SetLatencyHook([&](sim::FileOp, const std::string&, uint64_t) {
+      if (steps() < last || std::exchange(has_ended, true)) return;
+      for (const sim::FileOp op : {sim::FileOp::kWrite, sim::FileOp::kSync, sim::FileOp::kZeroFill,
+                                   sim::FileOp::kRename, sim::FileOp::kRemove, sim::FileOp::kSyncDir})
+        disk.FailNth(op);
+    });
+    group.scheduler.RunUntil([&] { return has_ended || HasEverything(); }, absl::Seconds(10));
+    was_filled = HasEverything();
+    disk.SetLatencyHook([](sim::FileOp, const std::string&, uint64_t) {});
+    disk.ForgetFaults();
+
+    Restart(kNew);
+
+    ExpectFilled();
+  }
+}
+
+TEST_F(StubCopiesTest, AFullDiskOnlyDelaysIt) {
+  for (const sim::FileOp op :
+       {sim::FileOp::kSync, sim::FileOp::kZeroFill, sim::FileOp::kRename, sim::FileOp::kSyncDir}) {
+    for (int nth = 1; nth <= 8 && !HasFailure(); ++nth) {
+      Join();
+      group.replicas[kNew]->files.FailNth(op, nth, "segments", ENOSPC);
+
+      ExpectFilled();
+      EXPECT_TRUE(HasStubs());
+    }
+  }
+}
+
+TEST_F(StubCopiesTest, ItSurvivesNewLeadersABadNetworkAndAFailingStorage) {
+  for (int life = 0; life < 10 && !HasFailure(); ++life) {
+    Join();
+    group.network.weather = {.lost_per_mille = 50, .doubled_per_mille = 50, .late_per_mille = 50};
+    objects.fails = [this] { return Below(5) == 0; };
+    for (int step = 0; step < 4; ++step) {
+      group.scheduler.RunFor(absl::Milliseconds(Below(400)));
+      Below(2) == 0 ? Restart(Leader()) : Append(Below(10));
+      Round(1 + Below(3)).IgnoreError();
+    }
+    group.network.weather = {};
+    objects.fails = [] { return false; };
+    group.scheduler.RunFor(absl::Seconds(20));
+
+    ExpectFilled();
+    EXPECT_TRUE(HasStubs());
+  }
+}
+
+TEST_F(StubCopiesTest, WithoutACopyOfTheIndexItAppliesTheLogFromTheStorageAndWaitsWhileThatFails) {
+  group.copy_stores = false;
+  Join();
+  ASSERT_TRUE(group.scheduler.RunUntil([this] { return HasStubs(); }, absl::Seconds(5)));
+
+  objects.fails = [] { return true; };
+  group.scheduler.RunFor(absl::Seconds(30));
+  EXPECT_FALSE(HasEverything());
+  objects.fails = [] { return false; };
+
+  ExpectFilled();
+}
+
+TEST_F(StubCopiesTest, AReplicaThatCannotReadTheObjectsTakesNoLog) {
+  Join();
+  processes[kNew]->way.may_read = false;
+
+  group.scheduler.RunFor(absl::Seconds(30));
+
+  const log::ReplicaGroup waiting = group.Node(kNew).OnShard([&] { return group.Node(kNew).log().Replicas(); });
+  EXPECT_TRUE(!waiting.has_log && waiting.offered_log);
+  EXPECT_THAT(processes[kNew]->copies.problem().ToString(), HasSubstr("cannot be filled until"));
+  processes[kNew]->way.may_read = true;
+  ExpectFilled();
+  EXPECT_EQ(processes[kNew]->copies.problem(), absl::OkStatus());
+}
+
+TEST_F(StubCopiesTest, WithAnOlderProgramOnEitherSideTheEntriesAreCopied) {
+  for (const std::set<uint64_t>& which : {std::set<uint64_t>{kNew}, std::set<uint64_t>{1, 2, 3}}) {
+    older = which;
+    for (uint64_t id = 1; id <= 3; ++id) Restart(id);
+
+    Join();
+
+    ExpectFilled();
+    EXPECT_FALSE(HasStubs());
+  }
+}
+
+TEST_F(StubCopiesTest, NoPieceIsRemovedThatTheNewReplicaRefersTo) {
+  const std::string first = objects.all.begin()->first;
+  const LogPosition below{stored.rbegin()->first / 2};
+  ASSERT_EQ(Pieces(objects, folder).NoteBegin(kNew, below.value), absl::OkStatus());  // before it lost its disk
+  Join();
+  ExpectFilled();
+
+  for (uint64_t id = 1; id <= 3; ++id) group.Node(id).RemoveSegmentsBelow(below);
+  Settle();
+  ExpectFilled();
+
+  group.Node(kNew).RemoveSegmentsBelow(below);
+  Settle();
+  ASSERT_EQ(Round(kNew), absl::OkStatus());
+  Settle();
+  EXPECT_FALSE(objects.all.contains(first));
+}
+
+TEST_F(StubCopiesTest, AFollowerThatIsBehindTheStorageCatchesUpWithinItsUsualDisk) {
+  Join();
+  ExpectFilled();
+  group.CutOff(kNew);
+  Append(600);
+  Settle();
+  ASSERT_EQ(Round(kNew), absl::OkStatus());
+
+  group.network.Heal();
+  int64_t most = 0;
+  for (int round = 0; round < 100 && !HasEverything(); ++round) {
+    group.scheduler.RunFor(absl::Seconds(1));
+    const log::LogStats stats = group.Node(kNew).Stats();
+    most = std::max(most, stats.end.value - processes[kNew]->mover.bytes().moved);
+    ASSERT_EQ(Round(kNew), absl::OkStatus());
+  }
+
+  ExpectFilled();
+  EXPECT_LT(most, 3 * group.options.segment_bytes + group.options.max_message_bytes);
 }
 
 }  // namespace

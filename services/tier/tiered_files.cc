@@ -101,6 +101,12 @@ absl::StatusOr<bool> TieredFiles::HasMoved(const std::string& path) {
   return Stub::IsIn(*file);
 }
 
+// A stub may be replaced by another meanwhile, but never by a segment.
+absl::StatusOr<std::string> TieredFiles::StubOf(const std::string& path) {
+  FULMAR_ASSIGN_OR_RETURN(const bool moved, HasMoved(path));
+  return moved ? common::ReadWholeFile(local_, path) : std::string();
+}
+
 absl::StatusOr<std::set<std::string>> TieredFiles::FoldersOf(const std::string& path) {
   FULMAR_ASSIGN_OR_RETURN(const std::shared_ptr<const Content> content, ContentOf(path));
   std::set<std::string> folders;

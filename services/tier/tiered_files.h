@@ -29,6 +29,10 @@ class TieredFiles final : public common::Files {
   // Threads: one at a time. Errors: as MakeStub().
   absl::Status MoveOut(const std::string& path, int64_t end, const Pieces& pieces);
   absl::StatusOr<bool> HasMoved(const std::string& path);
+  // The bytes of the stub at `path`; empty: the segment is on the disk.
+  absl::StatusOr<std::string> StubOf(const std::string& path);
+  // Durable when it returns, except for its name, which is not that of a segment.
+  absl::Status WriteStub(const std::string& path, std::string_view bytes);
   // Where a segment is in the storage; none: it is on the disk.
   absl::StatusOr<std::set<std::string>> FoldersOf(const std::string& path);
 
@@ -50,7 +54,6 @@ class TieredFiles final : public common::Files {
   class SegmentFile;
   absl::StatusOr<std::shared_ptr<const Content>> ContentOf(const std::string& path);
   absl::StatusOr<std::shared_ptr<Opened>> OpenSegment(const std::string& path);
-  absl::Status WriteStub(const std::string& path, std::string_view bytes);
 
   common::Files& local_;
   BlockCache& blocks_;

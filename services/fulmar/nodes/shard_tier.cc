@@ -22,7 +22,8 @@ namespace fulmar {
 namespace {
 
 constexpr absl::Duration kBetweenRounds = absl::Seconds(1), kAfterFailedRound = absl::Seconds(5);
-constexpr absl::Duration kFailedReadShows = absl::Seconds(70);  // an unreadable message is tried every minute
+constexpr absl::Duration kWhileLogWaits = absl::Milliseconds(50);  // between rounds, for a follower that catches up
+constexpr absl::Duration kFailedReadShows = absl::Seconds(70);     // an unreadable message is tried every minute
 
 // The same after a restart, and different for a copy of the data folder.
 uint32_t PlaceOfData(const ServerOptions& server) {
@@ -115,7 +116,8 @@ void ShardTier::Round(broker::Shard& shard, index::KvStore& index) {
     FULMAR_LOG_EVERY(
         absl::Seconds(10), kWarn, "object_storage_fails",
         {{"shard", options_.shard}, {"error", moved}, {"effect", "segments stay on the disk, and it is tried again"}});
-  thread_.After(moved.ok() ? kBetweenRounds : kAfterFailedRound, [this, &shard, &index] { Round(shard, index); });
+  const absl::Duration pause = far_.room == tier::Mover::kNoLimit ? kBetweenRounds : kWhileLogWaits;
+  thread_.After(moved.ok() ? pause : kAfterFailedRound, [this, &shard, &index] { Round(shard, index); });
 }
 
 // Each data folder has a place of its own for this, and always the same, so that nothing piles up if it may not delete.
@@ -132,7 +134,11 @@ absl::Status ShardTier::CheckFolderOnce(uint64_t replica) {
 
 absl::Status ShardTier::Move(broker::Shard& shard, index::KvStore& index) {
   FULMAR_ASSIGN_OR_RETURN(const broker::ShardStatus status, AwaitStatus(shard));
-  if (status.log_identity == 0) return absl::OkStatus();
+  absl::Status filled = status.replicas.offered_log ? copies_.problem() : absl::OkStatus();
+  if (status.log_identity == 0) {
+    far_.room = tier::Mover::kNoLimit;
+    return filled;
+  }
   const std::string folder = tier::FolderOfLog(options_.tier_location, options_.shard, status.log_identity,
                                                log::HistoryOf(status.replicas.term));
   if (std::exchange(folder_, folder) != folder) {
@@ -142,10 +148,12 @@ absl::Status ShardTier::Move(broker::Shard& shard, index::KvStore& index) {
         .replica = status.replicas.own,
         .place = place_,
         .local_bytes = options_.tier_local_bytes,
+        .segment_bytes = options_.log_segment_bytes,
         .upload_interval = options_.tier_upload_interval,
         .on_moved = [this](int64_t end) { far_.below = std::max(far_.below.load(), end); }};
     FULMAR_LOG(kInfo, "object_storage_in_use", {{"shard", options_.shard}, {"folder", options.folder}});
     mover_.emplace(options, files_.files, files_.objects, files_.clock);
+    copies_.UseFolder(folder);
     has_checked_folder_ = false;
   }
   const absl::Status checked = CheckFolderOnce(status.replicas.own);
@@ -159,9 +167,11 @@ absl::Status ShardTier::Move(broker::Shard& shard, index::KvStore& index) {
   const int64_t uploaded = bytes.uploaded;
   absl::Status moved = mover_->Round(log);
   moved.Update(checked);
+  moved.Update(filled);
+  far_.room = mover_->room();
   // What the index has not made durable cannot move.
-  if (moved.ok() && bytes.local > options_.tier_local_bytes && log.applied - log.indexed > options_.tier_local_bytes)
-    index.FlushAsync();
+  const bool lags = log.applied - log.indexed > options_.tier_local_bytes || log.applied >= mover_->room();
+  if (moved.ok() && bytes.local > options_.tier_local_bytes && lags) index.FlushAsync();
   uploaded_.Add(static_cast<uint64_t>(bytes.uploaded - uploaded));
   waiting_.Set(static_cast<double>(bytes.waiting));
   local_.Set(static_cast<double>(bytes.local));

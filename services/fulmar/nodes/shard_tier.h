@@ -14,6 +14,7 @@
 #include "services/fulmar/config/process_options.h"
 #include "services/tier/mover.h"
 #include "services/tier/s3_objects.h"
+#include "services/tier/stub_copies.h"
 
 namespace fulmar {
 
@@ -56,6 +57,7 @@ class ShardTier {
   const std::string log_dir_;
   const uint32_t place_;
   LogFiles& files_;
+  tier::StubCopies copies_{log_dir_, files_.files, files_.objects};
   std::optional<tier::Mover> mover_;  // once the log has its identity
   std::string folder_;
   bool has_checked_folder_ = false;
@@ -68,7 +70,7 @@ class ShardTier {
   common::Gauge &waiting_, &local_, &moved_, &elsewhere_, &failing_;
   const common::Metrics::Callback read_, read_failures_;
   common::PoolExecutor readers_{"tier-read", 4};
-  log::FarReader far_{readers_};
+  log::FarReader far_{.executor = readers_, .segments = &copies_};
   common::ThreadExecutor thread_{"tier"};
 };
 

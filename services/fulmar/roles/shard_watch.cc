@@ -38,13 +38,16 @@ void ShardWatch::Seen(absl::StatusOr<broker::ShardStatus> status) {
     serving_ = status->serving;
     claiming_ = status->claiming;
     if (has_new_role) on_role_();
+    const std::string storage_problem = node_.storage_problem();
+    if (status->replicas.offered_log && !storage_problem.empty())
+      status->health = absl::UnavailableError(storage_problem);
     process_.SetHealth(Role::kBroker, status->serving || status->following ? absl::OkStatus()
                                       : !status->health.ok()               ? status->health
                                                              : absl::UnavailableError("the shard is not serving yet"));
     const absl::Status& note =
         status->serving ? status->health : status->log.space;  // a follower that is full is healthy, too
     process_.SetNote(std::string(note.message()));
-    process_.SetStorageProblem(node_.storage_problem());
+    process_.SetStorageProblem(storage_problem);
     if (++looks_ % kStatusesPerMetrics == 1) ShowMetrics(*std::move(status));
   }
   period_ = std::min(period_ * kPeriodGrowth, kStatusPeriod);

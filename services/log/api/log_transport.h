@@ -22,6 +22,7 @@ struct StoreChunk {
   uint64_t copy = 0;      // which copy, as its taker calls it; 0: the message has no chunk
   uint64_t number = 0;    // of the chunk in the copy, from 1
   uint64_t asked_by = 0;  // the replica that asks; 0: this is an answer
+  bool far_segments = false;  // it asks for the references to those (far_segments.h), not for the store
   // Of answers:
   LogIndex applied;       // what the store knows; the same in all chunks of a copy
   bool last = false;
@@ -57,6 +58,8 @@ struct ReplicaMessage {
   uint32_t store_format = 0;
   // Of a leader: a member that is not known to take that format; 0: all do.
   uint64_t older_replica = 0;
+  // Of an offer to begin anew, from a leader that gives references to its far segments: what it had applied. Else 0.
+  LogIndex offered_with_far;
 };
 
 // How the replicas of a shard reach each other. Called on the shard executor, must not block; messages may be lost,

@@ -152,6 +152,7 @@ struct ReplicaGroup {
   uint64_t leader = 0;     // 0: none is known here
   Term term;
   bool has_log = false;    // at least one entry; without any it is new, or has lost its disk
+  bool offered_log = false;  // a leader offers it a new log, which it is preparing to take
   bool following = false;  // another one leads, and this one lacks little of what that has applied: it could take over
   std::vector<ReplicaState> replicas;  // by id; what is said of others is true on the leader only
   bool changing = false;               // a change of members is under way
@@ -185,10 +186,15 @@ class LogObserver {
   virtual void OnSync(absl::Duration took, uint64_t bytes, uint64_t records) = 0;
 };
 
+class FarSegments;
+
 // Old segments may lie where reads take long, or hang. They get threads of their own, so that they hold up neither other reads nor the next spare.
 struct FarReader {
   common::Executor& executor;
   std::atomic<int64_t> below{0};  // the segments that begin below this position
+  FarSegments* segments = nullptr;  // null: a replica that begins anew gets their entries
+  // A follower takes no more entries once its log has reached this position, because older ones must leave its disk first.
+  std::atomic<int64_t> room{INT64_MAX};
 };
 
 // What a log and its state machine borrow of the process; all of it outlives them.

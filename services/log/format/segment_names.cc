@@ -10,7 +10,7 @@ namespace fulmar::log {
 namespace {
 
 constexpr std::string_view kSegmentSuffix = ".seg", kSparePrefix = "spare-", kSpareSuffix = ".free",
-                           kUnfinishedSuffix = ".tmp";
+                           kUnfinishedSuffix = ".tmp", kTakenSuffix = ".taken";
 
 // A number of exactly `digits` digits.
 std::optional<uint64_t> ParseDigits(std::string_view text, size_t digits) {
@@ -37,6 +37,9 @@ std::string DamageReportPath(std::string_view dir) { return absl::StrCat(dir, "/
 std::string SegmentPath(std::string_view dir, LogPosition base) {
   return absl::StrCat(SegmentsDir(dir), "/", absl::Dec(base.value, absl::kZeroPad20), kSegmentSuffix);
 }
+std::string TakenSegmentPath(std::string_view dir, LogPosition base) {
+  return absl::StrCat(SegmentsDir(dir), "/", absl::Dec(base.value, absl::kZeroPad20), kTakenSuffix);
+}
 std::string SparePath(std::string_view dir, uint64_t number) {
   return absl::StrCat(SegmentsDir(dir), "/", kSparePrefix, absl::Dec(number, absl::kZeroPad10), kSpareSuffix);
 }
@@ -50,6 +53,7 @@ std::optional<LogPosition> ParseSegmentName(std::string_view name) {
   if (!base.has_value() || *base > static_cast<uint64_t>(INT64_MAX)) return std::nullopt;
   return LogPosition{static_cast<int64_t>(*base)};
 }
+bool IsTakenSegmentName(std::string_view name) { return name.ends_with(kTakenSuffix); }
 std::optional<uint64_t> ParseSpareName(std::string_view name) { return ParseSpare(name, kSpareSuffix); }
 std::optional<uint64_t> ParseUnfinishedSpareName(std::string_view name) {
   return ParseSpare(name, kUnfinishedSuffix);

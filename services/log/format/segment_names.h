@@ -17,11 +17,13 @@ namespace fulmar::log {
 //   segments/00000000000000000000.seg    a segment; the number is the position of its first frame
 //   segments/spare-0000000007.free       prepared (zero-filled or recycled) for the next roll
 //   segments/spare-0000000008.tmp        being prepared; removed at Open
+//   segments/00000000000000000000.taken  the leader's reference to a far segment, until the log begins with it; removed at Open
 std::string SegmentsDir(std::string_view dir);
 std::string RaftStatePath(std::string_view dir);
 std::string LockPath(std::string_view dir);
 std::string DamageReportPath(std::string_view dir);
 std::string SegmentPath(std::string_view dir, LogPosition base);
+std::string TakenSegmentPath(std::string_view dir, LogPosition base);
 std::string SparePath(std::string_view dir, uint64_t number);
 std::string UnfinishedSparePath(std::string_view dir, uint64_t number);
 
@@ -33,6 +35,7 @@ struct SpareFile {
 
 // What a name inside SegmentsDir() means; nullopt when it is not of that kind.
 std::optional<LogPosition> ParseSegmentName(std::string_view name);
+bool IsTakenSegmentName(std::string_view name);
 std::optional<uint64_t> ParseSpareName(std::string_view name);
 std::optional<uint64_t> ParseUnfinishedSpareName(std::string_view name);
 

@@ -13,6 +13,13 @@ constexpr size_t kOfferBytes = 24;
 
 }  // namespace
 
+std::vector<SegmentHeader> BeginOffer::Segments(const LogOptions& options) const {
+  if (far.empty()) return {FirstSegmentOf(options, start)};
+  std::vector<SegmentHeader> segments = far;
+  segments.back().file_bytes = MinSpareBytes(options);
+  return segments;
+}
+
 std::string BeginOffer::Encode() const {
   std::string bytes(kOfferBytes, '\0');
   Put<int64_t>(bytes.data(), start.position.value);
@@ -42,9 +49,12 @@ LogReplacer::LogReplacer(const LogOptions& options, const LogEnv& env, StateMach
       cold_(std::move(cold)),
       on_no_space_(std::move(on_no_space)) {}
 
-void LogReplacer::Replace(RaftState state, const LogStart& start, absl::AnyInvocable<void(absl::Status)> done) {
+void LogReplacer::Replace(RaftState state, const BeginOffer& offer, absl::AnyInvocable<void(absl::Status)> done) {
   state_ = std::move(state);
-  state_.replaced_by = start;
+  state_.replaced_by = offer.start;
+  state_.committed = offer.start.index;
+  state_.committed_end = offer.start.position;
+  segments_ = offer.Segments(options_);
   done_ = std::move(done);
   // First the state machine: what a crash leaves then is an old log that is applied again, or the new one.
   machine_.Forget(Guarded([this] { Write(); }));
@@ -53,9 +63,9 @@ void LogReplacer::Replace(RaftState state, const LogStart& start, absl::AnyInvoc
 void LogReplacer::Write() {
   RunOn(
       env_.writer,
-      [writer = writer_, cold = cold_, state = state_, first = FirstSegmentOf(options_, *state_.replaced_by)] {
+      [writer = writer_, cold = cold_, state = state_, segments = segments_] {
         cold->ForgetAll();
-        return writer->Replace(state, first);
+        return writer->Replace(state, segments);
       },
       [this](absl::Status status) { OnWritten(std::move(status)); });
 }

@@ -5,6 +5,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "absl/functional/any_invocable.h"
 #include "absl/status/status.h"
@@ -23,16 +24,20 @@ namespace fulmar::log {
 struct BeginOffer {
   LogStart start;
   LogIndex members_index;
+  // Not sent. The far segments that this replica has taken, and the leader's next one (api/far_segments.h).
+  std::vector<SegmentHeader> far = {};
 
+  // The segments of the new log; the last one is empty.
+  std::vector<SegmentHeader> Segments(const LogOptions& options) const;
   std::string Encode() const;  // without index and term, which the snapshot has
   // None: the data is not an offer.
   static std::optional<BeginOffer> Parse(const RaftSnapshot& snapshot);
 };
 
 // Makes the log of such a replica begin anew: the state machine forgets what was applied, then all segments give way to
-// an empty one.
+// an empty one, which may follow far segments of the leader.
 // Borrows: everything it is given; all of it outlives this. Threads: the shard. Files are worked on by Env::writer.
-// Crash:   leaves the old log, which is applied again, or the new one.
+// Crash:   leaves the old log, which is applied again, or the new one, possibly without the far segments.
 class LogReplacer : private OwnedTasks {
  public:
   // `on_no_space`: the disk is full, and it will be tried again.
@@ -42,7 +47,7 @@ class LogReplacer : private OwnedTasks {
 
   // While nobody else uses writer, readers or segments. `state`: to be stored with the new log. `done`: as
   // SegmentWriter::Replace(), and ResourceExhausted only after Stop().
-  void Replace(RaftState state, const LogStart& start, absl::AnyInvocable<void(absl::Status)> done);
+  void Replace(RaftState state, const BeginOffer& offer, absl::AnyInvocable<void(absl::Status)> done);
   bool busy() const { return done_ != nullptr; }
   // From here on a full disk is not waited for.
   void Stop() { stopped_ = true; }
@@ -58,6 +63,7 @@ class LogReplacer : private OwnedTasks {
   const std::shared_ptr<ColdReader> cold_;
   absl::AnyInvocable<void()> on_no_space_;
   RaftState state_;
+  std::vector<SegmentHeader> segments_;
   absl::AnyInvocable<void(absl::Status)> done_;  // of the replacement under way
   bool stopped_ = false;
 };

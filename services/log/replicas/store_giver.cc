@@ -4,6 +4,7 @@
 
 #include "services/common/encoding/crc32c.h"
 #include "services/common/monitoring/log.h"
+#include "services/log/api/far_segments.h"
 
 namespace fulmar::log {
 namespace {
@@ -21,7 +22,7 @@ void StoreGiver::OnAsk(const StoreChunk& ask, uint32_t format, LogIndex applied)
   auto found = copies_.find(ask.asked_by);
   if (found == copies_.end() || found->second.id != ask.copy) {
     if (ask.number != 1) return;  // of a copy that was forgotten here: its taker will notice
-    std::shared_ptr<StoreReader> reader = machine_.ReadStore();
+    std::shared_ptr<StoreReader> reader = ask.far_segments ? env_.far->segments->Give(ask.asked_by) : machine_.ReadStore();
     if (reader == nullptr) return;
     reader->LimitFormat(format);
     found = copies_.insert_or_assign(ask.asked_by, Copy{.id = ask.copy, .applied = applied, .reader = std::move(reader)}).first;
@@ -39,7 +40,7 @@ void StoreGiver::OnAsk(const StoreChunk& ask, uint32_t format, LogIndex applied)
     ReadRows rows;
   };
   RunOn(
-      env_.reader,
+      ask.far_segments ? env_.far->executor : env_.reader,
       [reader = copy.reader]() mutable {
         ReadRows rows = reader->Next(kRowChunkBytes);
         return Result{std::move(reader), std::move(rows)};

@@ -13,7 +13,7 @@
 
 namespace fulmar::log {
 
-// The leader's end of copies of its store: reads the next chunk when its taker has asked for it, and gives the last one again when the answer was
+// The leader's end of copies of its store, or of its far segments: reads the next chunk when its taker has asked for it, and gives the last one again when the answer was
 // lost. A copy that nobody asks for any more is forgotten. Threads: the shard.
 class StoreGiver : private OwnedTasks {
  public:

@@ -15,7 +15,8 @@ void StoreIntake::Take(LogIndex begin, uint64_t leader) {
   if (leader == 0 || leader == options_.node_id || stopped_) return;
   std::unique_ptr<StoreWriter> writer = machine_.WriteStore();
   if (writer == nullptr) return;
-  taker_ = std::make_unique<StoreTaker>(env_, options_.node_id, leader, machine_.NewestStoreFormat(), std::move(writer),
+  taker_ = std::make_unique<StoreTaker>(env_, options_.node_id, leader,
+                                        StoreTaker::Wanted{.format = machine_.NewestStoreFormat()}, std::move(writer),
                                         [this] { events_.on_change(); });
 }
 

@@ -12,14 +12,15 @@ constexpr absl::Duration kPatience = absl::Seconds(5);
 
 }  // namespace
 
-StoreTaker::StoreTaker(const ReplicatedLog::Env& env, uint64_t own_id, uint64_t leader, uint32_t format, std::unique_ptr<StoreWriter> writer,
+StoreTaker::StoreTaker(const ReplicatedLog::Env& env, uint64_t own_id, uint64_t leader, Wanted wanted, std::unique_ptr<StoreWriter> writer,
                        absl::AnyInvocable<void()> on_change)
     : OwnedTasks(env.shard),
       env_(env),
       own_id_(own_id),
       leader_(leader),
       id_(env.random.Next() | 1),
-      format_(format),
+      wanted_(wanted),
+      worker_(wanted.far_segments ? env.far->executor : env.reader),
       writer_(std::move(writer)),
       on_change_(std::move(on_change)) {
   AskForNext();
@@ -32,7 +33,7 @@ void StoreTaker::AskForNext() {
 
 void StoreTaker::Ask() {
   asked_at_ = env_.clock.Steady();
-  env_.transport->Send({.to = leader_, .store_chunk = {.copy = id_, .number = taken_ + 1, .asked_by = own_id_}, .store_format = format_});
+  env_.transport->Send({.to = leader_, .store_chunk = {.copy = id_, .number = taken_ + 1, .asked_by = own_id_, .far_segments = wanted_.far_segments}, .store_format = wanted_.format});
 }
 
 void StoreTaker::Tick() {
@@ -61,7 +62,7 @@ void StoreTaker::OnChunk(StoreChunk chunk) {
 void StoreTaker::AddNext() {
   adding_ = true;
   RunOn(
-      env_.reader, [writer = writer_, rows = std::exchange(waiting_, {})] { return writer->Add(rows.view()); },
+      worker_, [writer = writer_, rows = std::exchange(waiting_, {})] { return writer->Add(rows.view()); },
       [this](absl::Status status) {
         adding_ = false;
         ++added_;
@@ -74,7 +75,7 @@ void StoreTaker::AddNext() {
 
 void StoreTaker::Finish(absl::AnyInvocable<void(absl::Status) &&> done) {
   RunOn(
-      env_.reader, [writer = writer_] { return writer->Finish(); },
+      worker_, [writer = writer_] { return writer->Finish(); },
       [done = std::move(done)](absl::Status status) mutable { std::move(done)(std::move(status)); });
 }
 

@@ -17,8 +17,12 @@ namespace fulmar::log {
 // comes, and fails when none comes for long: a leader of an older version knows no copies. Threads: the shard.
 class StoreTaker : private OwnedTasks {
  public:
-  // `format`: the newest that `writer` takes. `on_change`: something below may have changed.
-  StoreTaker(const ReplicatedLog::Env& env, uint64_t own_id, uint64_t leader, uint32_t format, std::unique_ptr<StoreWriter> writer,
+  struct Wanted {
+    uint32_t format = 0;        // the newest that the writer takes
+    bool far_segments = false;  // the references to those, instead of the store
+  };
+  // `on_change`: something below may have changed.
+  StoreTaker(const ReplicatedLog::Env& env, uint64_t own_id, uint64_t leader, Wanted wanted, std::unique_ptr<StoreWriter> writer,
              absl::AnyInvocable<void()> on_change);
 
   void OnChunk(StoreChunk chunk);
@@ -29,6 +33,7 @@ class StoreTaker : private OwnedTasks {
   // What the copy knows of the log; nothing until its first chunk is there.
   std::optional<LogIndex> applied() const { return applied_; }
   bool complete() const { return last_ != 0 && added_ == last_; }
+  bool adding() const { return adding_; }
   const absl::Status& failure() const { return failure_; }
   uint64_t bytes() const { return bytes_; }
 
@@ -42,7 +47,8 @@ class StoreTaker : private OwnedTasks {
 
   const ReplicatedLog::Env env_;
   const uint64_t own_id_, leader_, id_;
-  const uint32_t format_;
+  const Wanted wanted_;
+  common::Executor& worker_;
   const std::shared_ptr<StoreWriter> writer_;
   absl::AnyInvocable<void()> on_change_;
   std::optional<LogIndex> applied_;

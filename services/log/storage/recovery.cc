@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <optional>
+#include <set>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
@@ -21,7 +22,7 @@ absl::Status CollectSpares(Files& files, const LogOptions& options, RecoveredLog
   FULMAR_ASSIGN_OR_RETURN(const std::vector<std::string> names, files.List(SegmentsDir(options.dir)));
   for (const std::string& name : names) {
     const std::string path = absl::StrCat(SegmentsDir(options.dir), "/", name);
-    if (const std::optional<uint64_t> number = ParseUnfinishedSpareName(name)) {
+    if (ParseUnfinishedSpareName(name).has_value() || IsTakenSegmentName(name)) {
       FULMAR_RETURN_IF_ERROR(files.Remove(path));
     } else if (const std::optional<uint64_t> number = ParseSpareName(name)) {
       uint64_t bytes = 0;
@@ -187,13 +188,32 @@ SegmentHeader FirstSegmentOf(const LogOptions& options, const LogStart& start) {
           .file_bytes = MinSpareBytes(options)};
 }
 
-absl::Status ReplaceSegments(Files& files, const std::string& dir, const SegmentHeader& first) {
-  MoveBeginNote(files, dir, first.base);
+absl::Status ReplaceSegments(Files& files, const std::string& dir, const std::vector<SegmentHeader>& headers) {
+  MoveBeginNote(files, dir, headers.front().base);
+  std::set<LogPosition> in_place;  // since an attempt that failed
+  for (size_t i = 0; i + 1 < headers.size(); ++i) {
+    FULMAR_ASSIGN_OR_RETURN(const bool waits, files.Exists(TakenSegmentPath(dir, headers[i].base)));
+    if (!waits) in_place.insert(headers[i].base);
+  }
+  FULMAR_ASSIGN_OR_RETURN(const std::vector<std::string> names, files.List(SegmentsDir(dir)));
+  for (const std::string& name : names) {
+    const std::optional<LogPosition> base = ParseSegmentName(name);
+    if (base.has_value() && in_place.erase(*base) == 0) FULMAR_RETURN_IF_ERROR(files.Remove(SegmentPath(dir, *base)));
+  }
+  if (!in_place.empty()) return absl::DataLossError(absl::StrCat(TakenSegmentPath(dir, *in_place.begin()), " is missing"));
+  FULMAR_RETURN_IF_ERROR(files.SyncDir(SegmentsDir(dir)));
+  for (size_t i = 0; i + 1 < headers.size(); ++i) {
+    const absl::Status renamed = files.Rename(TakenSegmentPath(dir, headers[i].base), SegmentPath(dir, headers[i].base));
+    if (!absl::IsNotFound(renamed)) FULMAR_RETURN_IF_ERROR(renamed);
+  }
+  return CreateFirstSegment(files, dir, headers.back());
+}
+
+absl::Status RemoveTakenSegments(Files& files, const std::string& dir) {
   FULMAR_ASSIGN_OR_RETURN(const std::vector<std::string> names, files.List(SegmentsDir(dir)));
   for (const std::string& name : names)
-    if (ParseSegmentName(name).has_value()) FULMAR_RETURN_IF_ERROR(files.Remove(absl::StrCat(SegmentsDir(dir), "/", name)));
-  FULMAR_RETURN_IF_ERROR(files.SyncDir(SegmentsDir(dir)));
-  return CreateFirstSegment(files, dir, first);
+    if (IsTakenSegmentName(name)) FULMAR_RETURN_IF_ERROR(files.Remove(absl::StrCat(SegmentsDir(dir), "/", name)));
+  return absl::OkStatus();
 }
 
 absl::Status DamageAt(const std::string& path, const FrameScanner& scanner, std::string_view why) {

@@ -72,9 +72,11 @@ absl::StatusOr<SegmentHeader> ReadSegmentHeader(const common::File& file);
 // The segments of a log by their headers, oldest first: names, order, shard. Ends are known for all but the last.
 absl::StatusOr<std::vector<RecoveredSegment>> ListSegments(common::Files& files, const std::string& dir);
 
-// Removes all segments and makes one in which the log begins with `first`, prepared for first.file_bytes. After a crash at any point it may
-// be done again, as long as nothing was written there. Blocking.
-absl::Status ReplaceSegments(common::Files& files, const std::string& dir, const SegmentHeader& first);
+// Removes all segments, and begins the log with those of `headers`. The last of them is made here, empty and prepared for its file_bytes; the others
+// wait at TakenSegmentPath(). After an error or a crash at any point it may be done again, as long as nothing was written there. Blocking.
+absl::Status ReplaceSegments(common::Files& files, const std::string& dir, const std::vector<SegmentHeader>& headers);
+// Those that no log has begun with. Blocking.
+absl::Status RemoveTakenSegments(common::Files& files, const std::string& dir);
 // The first segment of a log that begins at `start`.
 SegmentHeader FirstSegmentOf(const LogOptions& options, const LogStart& start);
 

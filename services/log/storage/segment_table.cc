@@ -71,9 +71,12 @@ std::vector<RecoveredSegment> SegmentTable::TruncateTo(LogPosition position, int
   return removed;
 }
 
-void SegmentTable::Replace(SegmentHeader first) {
+void SegmentTable::Replace(const std::vector<SegmentHeader>& headers) {
   segments_.clear();
-  Add(std::move(first));
+  for (const SegmentHeader& header : headers) {
+    if (!segments_.empty()) Extend(header.base, header.previous_time_ms);
+    Add(header);
+  }
 }
 
 std::vector<SegmentInfo> SegmentTable::Infos() const {

@@ -38,8 +38,8 @@ class SegmentTable {
   // one then counts as full: its file is cut.
   std::vector<RecoveredSegment> TruncateTo(LogPosition position, int64_t time_ms);
 
-  // All others are gone; `first` is open.
-  void Replace(SegmentHeader first);
+  // All others are gone; the last of `headers` is open.
+  void Replace(const std::vector<SegmentHeader>& headers);
 
   std::vector<SegmentInfo> Infos() const;
   size_t size() const { return segments_.size(); }

@@ -187,11 +187,12 @@ absl::Status SegmentWriter::Truncate(const WriteJob::Truncate& truncate) {
   return file_->Sync();
 }
 
-absl::Status SegmentWriter::Replace(RaftState state, const SegmentHeader& first) {
+absl::Status SegmentWriter::Replace(RaftState state, const std::vector<SegmentHeader>& headers) {
+  const SegmentHeader& first = headers.back();  // that is written here
   FULMAR_RETURN_IF_ERROR(FinalUnlessFull(state_file_->Write(state)));
   file_.reset();
   ForgetUnsynced();
-  FULMAR_RETURN_IF_ERROR(FinalUnlessFull(ReplaceSegments(files_, dir_, first)));
+  FULMAR_RETURN_IF_ERROR(FinalUnlessFull(ReplaceSegments(files_, dir_, headers)));
   absl::StatusOr<std::unique_ptr<common::File>> file =
       files_.Open(SegmentPath(dir_, first.base), common::OpenMode::kReadWrite);
   if (!file.ok()) return Final(file.status());
@@ -200,6 +201,8 @@ absl::Status SegmentWriter::Replace(RaftState state, const SegmentHeader& first)
   chain_ = first.chain;
   Opened();
   state.replaced_by.reset();
+  state.committed = {first.first_index.value - 1};
+  state.committed_end = first.base;
   return FinalUnlessFull(state_file_->Write(state));
 }
 

@@ -64,9 +64,9 @@ class SegmentWriter {
   // Makes what was written durable. After ResourceExhausted, the next Write() or Sync() first writes all of it again: the kernel may have
   // dropped it, and would report success the next time.
   absl::Status Sync();
-  // Everything goes, and the log begins anew with the segment `first`. `state` says so (replaced_by), so that a crash at any point ends in
-  // the old log or in the new one. After ResourceExhausted it can be done again.
-  absl::Status Replace(RaftState state, const SegmentHeader& first);
+  // Everything goes, and the log begins anew as ReplaceSegments() says. `state` has replaced_by, so that a crash at any point ends in
+  // the old log, in an empty one that begins there, or in the new one. After ResourceExhausted it can be done again.
+  absl::Status Replace(RaftState state, const std::vector<SegmentHeader>& headers);
 
   // Whether `job` is a few small entries that can do without the writer executor.
   bool CanWriteAsync(const WriteJob& job) const;

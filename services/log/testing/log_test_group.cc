@@ -27,6 +27,7 @@ absl::Status LogGroup::TryStart(uint64_t id, AppliedPoint applied, std::vector<R
   own.node_id = id;
   if (std::find(own.voters.begin(), own.voters.end(), id) == own.voters.end()) own.voters = {};
   replica->node = std::make_unique<LogNode>(files_of(id, replica->files), scheduler, random, own, &replica->transport);
+  replica->node->far_segments = far_segments_of(id);
   replica->node->clock = clock_of_processes;
   replica->node->machine.records = std::move(records);
   replica->node->machine.copies_stores = copy_stores;

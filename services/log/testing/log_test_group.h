@@ -61,6 +61,7 @@ class LogGroup {
   bool drop_store_chunks = false;
   // What a replica sees of its disk.
   std::function<common::Files&(uint64_t id, sim::SimFiles& disk)> files_of = [](uint64_t, sim::SimFiles& disk) -> common::Files& { return disk; };
+  std::function<FarSegments*(uint64_t id)> far_segments_of = [](uint64_t) { return nullptr; };
   std::map<uint64_t, std::unique_ptr<Replica>> replicas;
 
  private:

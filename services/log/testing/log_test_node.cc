@@ -124,9 +124,10 @@ LogNode::~LogNode() { Crash(); }
 
 absl::Status LogNode::Open(AppliedPoint applied) {
   machine.applied = applied;
+  far_.segments = far_segments;
   absl::StatusOr<std::unique_ptr<ReplicatedLog>> log = ReplicatedLog::Open(
       options_,
-      {files_, *clock, random_, *shard_, *writer_, *reader_, nullptr, transport_, small_writes_async ? &async_ : nullptr}, machine, applied);
+      {files_, *clock, random_, *shard_, *writer_, *reader_, nullptr, transport_, small_writes_async ? &async_ : nullptr, &far_}, machine, applied);
   if (!log.ok()) return log.status();
   log_ = *std::move(log);
   return absl::OkStatus();

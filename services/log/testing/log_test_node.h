@@ -111,6 +111,7 @@ class LogNode {
   ReplicatedLog& log() { return *log_; }
   common::Executor& shard() { return *shard_; }
   bool open() const { return log_ != nullptr; }
+  FarReader& far() { return far_; }
   int64_t async_writes() const { return async_.writes(); }
   sim::SimScheduler& scheduler() { return scheduler_; }
   const LogOptions& options() const { return options_; }
@@ -118,6 +119,7 @@ class LogNode {
   RecordingMachine machine;  // of this life
   // From the next Open() on:
   bool small_writes_async = true;
+  FarSegments* far_segments = nullptr;
   common::Clock* clock;  // the world's, unless a test sets another
 
  private:
@@ -128,6 +130,7 @@ class LogNode {
   LogTransport* const transport_;
   std::unique_ptr<sim::SimExecutor> shard_, writer_, reader_, disk_;
   sim::SimAsyncWrites async_;
+  FarReader far_{*reader_};
   std::unique_ptr<ReplicatedLog> log_;
 };
 
