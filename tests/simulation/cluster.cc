@@ -45,6 +45,7 @@ Cluster::Cluster(uint64_t seed, int64_t pace) : world_(seed, kAckWindow), client
   for (const uint64_t id : second_shard_) world_.machines[id] = std::make_unique<BrokerMachine>(world_, id, kSecondShard, second_shard_, BrokerMachine::Others{offsets_, registries_});
   world_.may_go_back = world_.first_format_version == kFirstFormatVersion;
   for (const auto& [id, machine] : world_.machines) machine->is_older = world_.may_go_back && Below(2) == 0;
+  for (const auto& [id, machine] : world_.machines) GiveLists(*machine);
 }
 
 Cluster::~Cluster() {
@@ -75,7 +76,7 @@ void Cluster::Start() {
     FULMAR_CHECK(started.ok(), started.ToString());
   }
   // The operator makes what the clients use.
-  operator_ = std::make_unique<OffsetLink>(world_, kFirstClient - 1, clients_executor_, offsets_);
+  operator_ = std::make_unique<OffsetLink>(world_, kFirstClient - 1, clients_executor_, [this] { return offsets_; });
   const auto make = [&](auto call) {
     for (bool made = false; !made;) {
       bool answered = false;
@@ -125,6 +126,10 @@ void Cluster::Storm(absl::Duration length) {
     if (world_.clock.Steady() >= upgrade && !finalizing_) UpgradeNext();
     RestartFaulted();
     Strike();
+    if (Below(10) == 0) MoveMachine();
+    // The snapshots are those of the first replicas.
+    if (Below(20) == 0 && (set_back == absl::InfiniteDuration() || set_back_ > 0 || moving_)) BeginToReplaceOffset();
+    GoOnReplacingOffset();
   }
 }
 
@@ -307,6 +312,7 @@ void Cluster::FillDisks() {
 void Cluster::StartStranger() {
   stranger_ = kFirstStranger + strangers_++;
   world_.machines[stranger_] = std::make_unique<BrokerMachine>(world_, stranger_, kFirstShard, std::vector<uint64_t>{stranger_}, BrokerMachine::Others{offsets_, registries_});
+  GiveLists(*world_.Find(stranger_));
   Restart(*world_.Find(stranger_));
   Later(absl::Seconds(15), [this] { RemoveStranger(); });
 }
@@ -449,6 +455,7 @@ void Cluster::ReplaceMember() {
     fresh = next_broker_++;
     world_.machines[fresh] = std::make_unique<BrokerMachine>(world_, fresh, kFirstShard, std::vector<uint64_t>{}, BrokerMachine::Others{offsets_, registries_});
     brokers_.push_back(fresh);
+    GiveLists(*world_.Find(fresh));
     Restart(*world_.Find(fresh));
     if (!ChangeMembers({{Change::Kind::kAddLearner, fresh}})) return RemoveStrangers();
   }
@@ -527,6 +534,7 @@ bool Cluster::CalmDown() {
   for (const auto& producer : producers_) producer->Stop();
   mixed_->Settle();
   AwaitCalm("a leader serves", absl::Seconds(30), [this] { return Leader() != nullptr; });
+  AwaitMachines();
   AwaitCalm("a damaged replica is replaced", absl::Minutes(3), [this] {
     if (damaged_ != 0) ReplaceMember();
     return damaged_ == 0;
@@ -601,7 +609,7 @@ void Cluster::CompareLogs(const std::vector<uint64_t>& group) {
 std::string Cluster::Summary() const {
   const History& history = world_.history;
   return absl::StrCat(strikes_, " strikes, ", history.stored(), " stored, ", history.delivered(), " delivered, ", history.acknowledged(),
-                      " acknowledged, ", history.undone(), " acknowledgements undone, ", replaced_, " replicas replaced, ", flipped_, " bits flipped, ", strangers_, " strangers, ", set_back_, " times an older offset service, newest term ", history.newest_term().value);
+                      " acknowledged, ", history.undone(), " acknowledgements undone, ", replaced_, " replicas replaced, ", moves_, " processes moved, ", flipped_, " bits flipped, ", strangers_, " strangers, ", set_back_, " times an older offset service, newest term ", history.newest_term().value);
 }
 
 }  // namespace fulmar::simulation

@@ -52,6 +52,16 @@ class Cluster {
   void RestartFaulted();
   void HandOver();
   void ReplaceMember();
+  void GiveLists(Machine& machine);
+  void CorrectUselessLists();
+  void KillForAWhile(Machine& machine);
+  void MoveMachine();
+  OffsetMachine* OffsetLeader();
+  std::optional<log::ReplicaGroup> ReplicasAt(Machine& machine);
+  void RemoveOffset(uint64_t id);
+  void BeginToReplaceOffset();
+  void GoOnReplacingOffset();
+  void AwaitMachines();
   void FlipBit();
   void RunWatched(absl::Duration time);
   void FreezeInElection();
@@ -78,7 +88,11 @@ class Cluster {
 
   World world_;
   sim::SimExecutor clients_executor_;
-  const std::vector<uint64_t> offsets_ = {1001, 1002, 1003}, registries_ = {2001, 2002}, second_shard_ = {501};
+  std::vector<uint64_t> offsets_ = {1001, 1002, 1003};
+  uint64_t next_offset_ = 1004;
+  uint64_t old_offset_ = 0, new_offset_ = 0;  // while one replaces the other
+  std::vector<std::string> left_addresses_;   // no machine has them now
+  const std::vector<uint64_t> registries_ = {2001, 2002}, second_shard_ = {501};
   std::vector<uint64_t> brokers_ = {1, 2, 3};  // of the first shard
   uint64_t next_broker_ = 4;
   std::vector<std::unique_ptr<Producer>> producers_;
@@ -92,7 +106,7 @@ class Cluster {
   bool moving_ = false, moved_ = false;   // the topic of the message groups
   bool upgrading_ = false, finalizing_ = false;
   uint64_t damaged_ = 0;                  // the broker with a flipped bit on its disk
-  uint64_t strikes_ = 0, replaced_ = 0, flipped_ = 0, strangers_ = 0, set_back_ = 0;
+  uint64_t strikes_ = 0, replaced_ = 0, moves_ = 0, flipped_ = 0, strangers_ = 0, set_back_ = 0;
 };
 
 }  // namespace fulmar::simulation

@@ -7,6 +7,7 @@
 #include "services/common/base/status.h"
 #include "services/index/rows/keys.h"
 #include "tests/simulation/call.h"
+#include "tests/simulation/finder.h"
 #include "tests/simulation/offset_link.h"
 
 namespace fulmar::simulation {
@@ -14,6 +15,12 @@ namespace fulmar::simulation {
 absl::Time World::LatestWall() {
   for (const auto& [id, machine] : machines) latest_wall = std::max(latest_wall, machine->clock.Shown());
   return latest_wall;
+}
+
+Machine* World::At(const std::string& address) const {
+  for (const auto& [id, machine] : machines)
+    if (machine->address == address) return machine.get();
+  return nullptr;
 }
 
 namespace {
@@ -45,14 +52,19 @@ std::unique_ptr<index::KvStore::Import> SimIndex::BeginImport() {
 
 Machine::Machine(World& world, uint64_t machine_id)
     : id(machine_id),
+      address(absl::StrCat("machine-", machine_id, ":1")),
       files(world.random.Next()),
       kv(std::make_unique<SimIndex>(world.mistakes)),
       clock(world.clock),
       world_(world),
       random_(world.random.Next()),
-      transport_(world, machine_id) {}
+      transport_(world, *this) {}
+
+Machine::~Machine() = default;
 
 void Machine::Transport::Send(log::ReplicaMessage message) {
+  // Another process at that address refuses the message.
+  if (machine_.finder() != nullptr && machine_.finder()->ReplicaAt(message.to) != world_.Find(message.to)) return;
   // As bytes on a wire: nothing is shared with the sender.
   const auto carry = [this](common::SharedBytes& carried) {
     std::string bytes(carried.view());
@@ -63,7 +75,7 @@ void Machine::Transport::Send(log::ReplicaMessage message) {
   for (log::ReplicaPayload& payload : message.payloads) carry(payload.bytes);
   if (message.store_chunk.copy != 0) carry(message.store_chunk.rows);
   const uint64_t to = message.to;
-  world_.network.Send(id_, to, [&world = world_, to, message = std::move(message)] {
+  world_.network.Send(machine_.id, to, [&world = world_, to, message = std::move(message)] {
     Machine* const machine = world.Find(to);
     if (machine != nullptr && machine->running()) machine->Step(message);
   });
@@ -72,7 +84,9 @@ void Machine::Transport::Send(log::ReplicaMessage message) {
 absl::Status Machine::Start() {
   FULMAR_CHECK(!running());
   threads_ = std::make_unique<Threads>(world_.scheduler, files);
+  if (lists.has_value()) finder_ = std::make_unique<Finder>(world_, *this, threads_->link);
   absl::Status opened = Open();
+  if (opened.ok() && finder_ != nullptr) finder_->Start();
   if (!opened.ok()) End();
   return opened;
 }
@@ -81,6 +95,7 @@ void Machine::End() {
   if (threads_ == nullptr) return;
   for (sim::SimExecutor* const thread : threads_->all()) thread->Stop();
   Close();
+  finder_.reset();
   threads_.reset();
 }
 
@@ -147,6 +162,12 @@ Machine::Report OffsetMachine::Ask() {
   return {status->serving, status->log.term, status->log.fault, index::ReadApplied(*kv), core_->format_version()};
 }
 
+void OffsetMachine::AskLog(KnowLog known) {
+  core_->Replicas([known = std::move(known)](const absl::StatusOr<log::ReplicaGroup>& group) {
+    if (group.ok()) known(0, *group);
+  });
+}
+
 // ---- registry
 
 absl::Status RegistryMachine::Open() {
@@ -183,6 +204,8 @@ class SimAnnounceSink final : public registry::AnnounceSink {
       : world_(world), executor_(executor), self_(self), registry_(registry), process_(world.random.Next()) {}
   bool TakeFresh() override { return std::exchange(*fresh_, false); }
   void Send(const registry::Announcement& announcement) override {
+    const Finder* const finder = world_.Find(self_)->finder();
+    if (finder != nullptr && !finder->AnnouncesTo(registry_)) return void(*fresh_ = true);
     Call<bool>(
         world_, executor_, alive_, self_, registry_, absl::Seconds(1),
         [announcement, process = process_, number = ++number_](Machine& machine, index::Done<bool> answer) {
@@ -235,7 +258,7 @@ void BrokerMachine::OnUnexplained(std::string_view topic, std::string_view group
 }
 
 absl::Status BrokerMachine::Open() {
-  offsets_ = std::make_unique<OffsetLink>(world_, id, threads_->link, others_.offsets);
+  offsets_ = std::make_unique<OffsetLink>(world_, id, threads_->link, [this] { return finder() == nullptr ? others_.offsets : finder()->Offsets(); });
   FULMAR_ASSIGN_OR_RETURN(shard_, broker::Shard::Open(options, {{.files = files,
                                                                 .clock = clock,
                                                                 .random = random_,
@@ -267,6 +290,12 @@ void BrokerMachine::Close() {
   announcer_.reset();
   shard_.reset();
   offsets_.reset();
+}
+
+void BrokerMachine::AskLog(KnowLog known) {
+  shard_->Status([known = std::move(known)](const absl::StatusOr<broker::ShardStatus>& status) {
+    if (status.ok()) known(status->log_identity, status->replicas);
+  });
 }
 
 Machine::Report BrokerMachine::Ask() {

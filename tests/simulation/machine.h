@@ -28,6 +28,7 @@
 
 namespace fulmar::simulation {
 
+class Finder;
 class Machine;
 
 // Mistakes that no machine's files, clock or options can make.
@@ -35,6 +36,8 @@ struct Mistakes {
   bool claims_give_nothing = false, progress_is_dropped = false, new_homes_do_not_wait = false, copies_lack_rows = false;
   bool progress_is_cut_only_in_memory = false;  // at the ends of a shortened log
   bool finalizes_too_early = false;
+  bool lists_are_final = false;      // a process calls only the addresses that it had at its start
+  bool callers_are_ignored = false;  // it does not ask a process that has called it from an unknown address
 };
 
 // What all machines share.
@@ -62,6 +65,8 @@ struct World {
     const auto found = machines.find(id);
     return found == machines.end() ? nullptr : found->second.get();
   }
+  // Null: no machine has this address.
+  Machine* At(const std::string& address) const;
 };
 
 // A machine's own clock: its wall clock may be wrong.
@@ -96,7 +101,7 @@ class SimIndex final : public index::MemKv {
 class Machine {
  public:
   Machine(World& world, uint64_t id);
-  virtual ~Machine() = default;
+  virtual ~Machine();
 
   // A process begins.
   absl::Status Start();
@@ -122,8 +127,23 @@ class Machine {
   };
   virtual Report Ask() = 0;
   virtual const std::string& log_dir() const = 0;
+  // Empty: it is a registry.
+  virtual const std::string& log_name() const = 0;
+  // `known` runs later, unless the process ends or has no log. Only a shard's log has an identity.
+  using KnowLog = std::function<void(uint64_t identity, const log::ReplicaGroup& group)>;
+  virtual void AskLog(KnowLog known) = 0;
+  // Of the process that runs. Null without `lists`.
+  Finder* finder() const { return finder_.get(); }
 
   const uint64_t id;
+  std::string address;  // changes only while no process runs
+  // Of the configuration, for the next start. Without them, a process reaches every machine by its id.
+  struct Lists {
+    std::map<uint64_t, std::string> replicas;
+    std::vector<std::string> offsets, registries;
+  };
+  std::optional<Lists> lists;
+  std::string durable_members;  // what its Finder has stored last
   sim::SimFiles files;
   std::unique_ptr<SimIndex> kv;
   MachineClock clock;
@@ -144,12 +164,12 @@ class Machine {
   // To the other replicas of this one.
   class Transport final : public log::LogTransport {
    public:
-    Transport(World& world, uint64_t id) : world_(world), id_(id) {}
+    Transport(World& world, const Machine& machine) : world_(world), machine_(machine) {}
     void Send(log::ReplicaMessage message) override;
 
    private:
     World& world_;
-    const uint64_t id_;
+    const Machine& machine_;
   };
 
   World& world_;
@@ -159,6 +179,7 @@ class Machine {
 
  private:
   void End();
+  std::unique_ptr<Finder> finder_;
 };
 
 class OffsetMachine final : public Machine {
@@ -168,6 +189,8 @@ class OffsetMachine final : public Machine {
   void Step(log::ReplicaMessage message) override { core_->Step(std::move(message)); }
   Report Ask() override;
   const std::string& log_dir() const override { return options_.log.dir; }
+  const std::string& log_name() const override { return options_.log.shard_name; }
+  void AskLog(KnowLog known) override;
   offset::OffsetCore& core() { return *core_; }
 
  private:
@@ -185,6 +208,8 @@ class RegistryMachine final : public Machine {
   void Step(log::ReplicaMessage) override {}
   Report Ask() override { return {.serving = true}; }
   const std::string& log_dir() const override { return no_dir_; }
+  const std::string& log_name() const override { return no_dir_; }
+  void AskLog(KnowLog) override {}
 
   // Announcements of one process come in the order in which it made them, as on a stream; false: something is missing between them.
   bool Announce(const registry::Announcement& announcement, uint64_t process, uint64_t number);
@@ -215,6 +240,8 @@ class BrokerMachine final : public Machine, private broker::ShardObserver {
   void Step(log::ReplicaMessage message) override { shard_->Step(std::move(message)); }
   Report Ask() override;
   const std::string& log_dir() const override { return options.log.dir; }
+  const std::string& log_name() const override { return options.name; }
+  void AskLog(KnowLog known) override;
   broker::Shard& shard() { return *shard_; }
   bool HoldsLease() const { return running() && shard_->HoldsLease(); }
 

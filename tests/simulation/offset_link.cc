@@ -42,30 +42,35 @@ struct OffsetLink::Poll {
   uint64_t known = 0;  // version
 };
 
-OffsetLink::OffsetLink(World& world, uint64_t self, common::Executor& executor, std::vector<uint64_t> replicas)
+OffsetLink::OffsetLink(World& world, uint64_t self, common::Executor& executor, std::function<std::vector<uint64_t>()> replicas)
     : world_(world), self_(self), address_(absl::StrCat("machine-", self)), executor_(executor), replicas_(std::move(replicas)) {}
 
 template <class T>
 void OffsetLink::Ask(std::function<void(offset::OffsetCore&, index::Done<T>)> run, index::Done<T> done) {
   const size_t target = target_;
   Call<T>(
-      world_, executor_, alive_, self_, replicas_[target], kLinkPatience,
+      world_, executor_, alive_, self_, Target(), kLinkPatience,
       [run = std::move(run)](Machine& machine, index::Done<T> answer) {
         run(static_cast<OffsetMachine&>(machine).core(), std::move(answer));
       },
       [this, target, done = std::move(done)](absl::StatusOr<T> result) mutable {
         // As ReplicasClient does it.
         const bool may_lead_elsewhere = absl::IsUnavailable(result.status()) || absl::IsDataLoss(result.status());
-        if (may_lead_elsewhere && target_ == target) target_ = (target + 1) % replicas_.size();
+        if (may_lead_elsewhere && target_ == target) ++target_;
         std::move(done)(std::move(result));
       });
+}
+
+uint64_t OffsetLink::Target() const {
+  const std::vector<uint64_t> replicas = replicas_();
+  return replicas[target_ % replicas.size()];
 }
 
 bool OffsetLink::IsOlder(uint64_t machine) const { return world_.Find(machine) != nullptr && world_.Find(machine)->is_older; }
 
 template <class T>
 void OffsetLink::AskNewer(std::function<void(offset::OffsetCore&, index::Done<T>)> run, index::Done<T> done) {
-  if (!IsOlder(self_) && !IsOlder(replicas_[target_])) return Ask<T>(std::move(run), std::move(done));
+  if (!IsOlder(self_) && !IsOlder(Target())) return Ask<T>(std::move(run), std::move(done));
   executor_.Post([alive = std::weak_ptr(alive_), done = std::move(done)]() mutable {
     if (!alive.expired()) std::move(done)(absl::UnimplementedError("an older program does not know this call"));
   });
@@ -73,7 +78,7 @@ void OffsetLink::AskNewer(std::function<void(offset::OffsetCore&, index::Done<T>
 
 void OffsetLink::Introduce(index::ShardLog& shard) const {
   shard.address = address_;
-  if (!IsOlder(self_) && !IsOlder(replicas_[target_])) return;
+  if (!IsOlder(self_) && !IsOlder(Target())) return;
   shard.format_version = shard.newest_format_version = kFirstFormatVersion;
   shard.is_empty = false;
 }

@@ -16,8 +16,8 @@ namespace fulmar::simulation {
 // next one when it does not lead or does not answer. What a change comes to is then not known; callers repeat it.
 class OffsetLink final : public index::ProgressStore, public index::DefinitionStore {
  public:
-  // Borrows world and executor, where callbacks run.
-  OffsetLink(World& world, uint64_t self, common::Executor& executor, std::vector<uint64_t> replicas);
+  // Borrows world and executor, where callbacks run. `replicas` names the machines that it can call now, at least one; 0 is an address without any.
+  OffsetLink(World& world, uint64_t self, common::Executor& executor, std::function<std::vector<uint64_t>()> replicas);
 
   void Claim(index::ShardLog shard, Term term, index::Done<std::vector<index::QueueProgress>> done) override;
   void ReadGroup(index::ShardLog shard, Term term, std::string group, index::Done<std::vector<index::QueueProgress>> done) override;
@@ -51,6 +51,7 @@ class OffsetLink final : public index::ProgressStore, public index::DefinitionSt
   // Fails if this process or the replica that it reaches is an older program.
   template <class T>
   void AskNewer(std::function<void(offset::OffsetCore&, index::Done<T>)> run, index::Done<T> done);
+  uint64_t Target() const;
   bool IsOlder(uint64_t machine) const;
   // As the offset service gets it.
   void Introduce(index::ShardLog& shard) const;
@@ -61,7 +62,7 @@ class OffsetLink final : public index::ProgressStore, public index::DefinitionSt
   const uint64_t self_;
   const std::string address_;
   common::Executor& executor_;
-  const std::vector<uint64_t> replicas_;
+  const std::function<std::vector<uint64_t>()> replicas_;
   size_t target_ = 0;
   const std::shared_ptr<const bool> alive_ = std::make_shared<const bool>(true);
 };

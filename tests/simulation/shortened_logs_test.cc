@@ -31,7 +31,7 @@ class ShortenedLogs {
   ShortenedLogs(uint64_t seed, Mistakes mistakes)
       : world_(seed, absl::Seconds(1)),
         executor_(world_.scheduler, "operator"),
-        link_(world_, 9999, executor_, offsets_) {
+        link_(world_, 9999, executor_, [this] { return offsets_; }) {
     world_.mistakes = mistakes;
     for (const uint64_t id : offsets_) world_.machines[id] = std::make_unique<OffsetMachine>(world_, id, offsets_);
     for (const uint64_t id : brokers_) AddBroker(id, brokers_);

@@ -11,6 +11,7 @@
 #include <string>
 #include <vector>
 
+#include "absl/strings/match.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
@@ -121,6 +122,8 @@ constexpr PlantedBug kPlantedBugs[] = {
     {"a copy of an index lacks rows", [](Cluster& cluster) { cluster.mistakes().copies_lack_rows = true; }},
     {"the upgrade is finalised beside older programs", [](Cluster& cluster) { cluster.mistakes().finalizes_too_early = true; }},
     {"message groups go on at their new shard at once", [](Cluster& cluster) { cluster.mistakes().new_homes_do_not_wait = true; }},
+    {"addresses are read only at the start", [](Cluster& cluster) { cluster.mistakes().lists_are_final = true; }},
+    {"addresses of callers are ignored", [](Cluster& cluster) { cluster.mistakes().callers_are_ignored = true; }},
 };
 
 // In a process of its own, since a check of the code may end it. True: something was found.
@@ -143,7 +146,9 @@ TEST(SimulationTest, PlantedBugsAreFound) {
   common::SetLogLevel(common::LogLevel::kError);
   constexpr uint64_t kMostStorms = 40;
   EXPECT_FALSE(FindsIn({"none", [](Cluster&) {}}, sim::TestSeed())) << "something else is found";
+  const char* const only = std::getenv("FULMAR_PLANTED");
   for (const PlantedBug& bug : kPlantedBugs) {
+    if (only != nullptr && !absl::StrContains(bug.name, only)) continue;
     uint64_t storms = 0;
     bool found = false;
     while (!found && storms < kMostStorms) found = FindsIn(bug, sim::TestSeed() + storms++);
