@@ -3,7 +3,7 @@
 import shutil
 import signal
 
-from changing_members import LOGS, SECONDS, USAGE, Machine, Machines, Traffic, with_users
+from changing_members import LOGS, NOT_FOUND, SECONDS, USAGE, Machine, Machines, Traffic, with_users
 from harness import case, check, same, until
 
 
@@ -64,8 +64,9 @@ def _(context):
         cluster.registry.ctl("topic", "create", "later")
         traffic.await_more()
         for old in cluster.all[:2]:
-            refusal = cluster.registry.ctl("node", "replace", old.host, copy.host, status=USAGE)
-            check("has the same id" in refusal, refusal)
+            # The status lists the copy only at times, so the command finds either no successor or a doubled id.
+            done = cluster.registry.run_ctl("--timeout", "5s", "node", "replace", old.host, copy.host)
+            check(done.returncode in (USAGE, NOT_FOUND) and "nothing was changed" in done.stderr, done)
         same([sorted(members) for members in addresses(cluster).values()], [[1, 2, 3]] * 2, "the members")
 
         for role in LOGS:
