@@ -274,7 +274,8 @@ class ShardInspector final : public Inspector {
       const int64_t lag = queue->progress.Lag(queue->queue.counters.next), cursor = queue->progress.cursor();
       if (lag == 0 || FirstWaitingIn(*queue) >= queue->queue.counters.next) continue;
       const auto borrower = member_queues_.BorrowerOf(*queue);
-      if (!borrower && (queue->progress.flights() > 0 || !looks_for_unread)) continue;
+      const bool has_begun = queue->progress.flights() > 0 && !queue->progress.has_ready();
+      if (!borrower && (has_begun || !looks_for_unread)) continue;
       if (!borrower) looks_for_unread = has_members;
       Front& front = reading.fronts.emplace_back(Front{.kind = Front::Kind::kUnread,
                                                        .message = {.queue = queue->queue.id.queue, .offset = cursor},
@@ -331,16 +332,28 @@ class ShardInspector final : public Inspector {
     }
   }
 
+  bool NoFilterTakes(const SubscribedQueue& queue, int64_t offset) const {
+    const Takers& takers = queue.subscription.takers;
+    if (!takers.MaySkip()) return false;
+    const auto entry = context_.state.index().Read(queue.queue.id, offset, offset + 1, 1);
+    return entry.ok() && !entry->empty() && takers.AllRefuse({.tag_hash = entry->front().tag_hash});
+  }
+
   // What a classic member's filter has passed over stays open until that member saves its offset, but waits for
   // nobody. Returns the offset after such messages. If the member has fetched several since, it is one of those.
   int64_t FirstWaitingIn(const SubscribedQueue& queue) const {
     int64_t passed = queue.progress.first_open();
-    if (!queue.progress.WasPassedOver(passed)) return passed;
     const auto member = member_queues_.BorrowerOf(queue);
-    int64_t waiting = member && member->fetched_to > passed ? member->fetched_to - 1 : queue.queue.counters.next;
+    // An earlier leader has left no note of what it passed over.
+    const auto is_passed = [&](int64_t offset) {
+      return queue.progress.WasPassedOver(offset) || (member && NoFilterTakes(queue, offset));
+    };
+    if (!is_passed(passed)) return passed;
+    const bool has_fetched = member && member->fetched_to > passed && !is_passed(member->fetched_to - 1);
+    int64_t waiting = has_fetched ? member->fetched_to - 1 : queue.queue.counters.next;
     while (waiting - passed > 1) {
       const int64_t middle = passed + (waiting - passed) / 2;
-      (queue.progress.WasPassedOver(middle) ? passed : waiting) = middle;
+      (is_passed(middle) ? passed : waiting) = middle;
     }
     return waiting;
   }

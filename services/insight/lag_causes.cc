@@ -222,7 +222,9 @@ v1::Finding CauseInRates(const v1::GroupFigures& group, const v1::Reading& readi
 std::optional<v1::Finding> CauseIn(const v1::GroupFigures& group, const v1::Reading& reading, absl::Time now) {
   const v1::Backlog& backlog = reading.backlog();
   if (backlog.lag() == 0) return std::nullopt;
-  if (std::optional<v1::Finding> cause = CauseInFailures(reading, now)) return cause;
+  // A failed message does not come again while nobody asks for it.
+  const bool is_unread = backlog.done_rate() == 0 && UnreadQueue(reading, now).has_value();
+  if (std::optional<v1::Finding> cause = is_unread ? std::nullopt : CauseInFailures(reading, now)) return cause;
   if (backlog.waiting_retry() > 0 && reading.topic().starts_with(index::kRetryPrefix))
     return CauseInRetryTopic(group, reading, now);
   if (reading.throttled()) return FindingOf(kQuota, {{"topic", reading.topic()}});
@@ -266,7 +268,7 @@ std::vector<v1::Finding> CausesInTopic(const v1::GroupFigures& group, const v1::
       causes.push_back(FindingOf(kWaitsForMember, {{"topic", reading.topic()}}));
     } else if (SaysNothingIsRead(*cause) && !held_back.empty()) {
       held_back.front().set_severity(cause->severity());
-    } else {
+    } else if (!Is(*cause, kTooSlow) || std::ranges::count(reading.held_back(), v1::Reading::MEMBERS_EXPECTED) == 0) {
       causes.push_back(*std::move(cause));
     }
   }

@@ -56,7 +56,7 @@ std::string TopicsText(const GroupMember& member) {
   for (const GroupMember::Topic& topic : member.topics) {
     if (!topic.name.starts_with(index::kRetryPrefix)) names.insert(topic.name);
   }
-  return names.empty() ? "none" : absl::StrJoin(names, ", ");
+  return absl::StrJoin(names, ", ");
 }
 
 }  // namespace
@@ -73,7 +73,8 @@ Differences DifferencesOf(const Group& group, Consumers& consumers, const GroupM
     const std::string& id = member.client.client_id;
     classic_ids[ClientHash(id)] = id;
     modes[member.is_broadcast ? "broadcast" : "clustering"].insert(id);
-    if (!member.is_broadcast) topics[TopicsText(member)].insert(id);
+    // A member that may read none of its topics is known without them.
+    if (const std::string text = TopicsText(member); !member.is_broadcast && !text.empty()) topics[text].insert(id);
   });
   const auto id_of = [&](const Takers::Member& member) -> std::string {
     using Kind = Takers::Member::Kind;
