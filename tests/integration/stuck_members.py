@@ -4,6 +4,8 @@ import concurrent.futures
 import contextlib
 import itertools
 import shlex
+import signal
+import subprocess
 import threading
 import time
 
@@ -345,6 +347,44 @@ def _(context):
 
     with working(member), sending(server, "orders"):
         until(has_saved_twice, SECONDS, "two rounds")
+
+
+@case("stuck members: a pull consumer is not stuck at what an earlier leader has filtered out")
+def _(context):
+    server, api = standalone(context)
+    api.topic("orders")
+    api.group("picky", "orders")
+    api.send("orders", *"x" * 5)
+    offset = Consumer(server, "picky", {"orders": "rare"}, lite=True).heartbeat().pull("orders", 0).next
+    server.stop()
+    server.start()
+    api, member = Api(server), Consumer(server, "picky", {"orders": "rare"}, lite=True)
+
+    def send_and_pull():
+        nonlocal offset
+        api.send("orders", "a usual one")
+        offset = member.heartbeat().pull("orders", offset).next  # it saves offsets only after messages
+
+    with repeating(send_and_pull):
+        watched_until = time.monotonic() + 40
+        until(lambda: verdicts(Api(server), {"picky": None}) or time.monotonic() > watched_until, SECONDS, "its time")
+
+
+@case("stuck members: messages do not come again for a group whose only consumer asks no more")
+def _(context):
+    server, api = standalone(context)
+    api.topic("orders", queues=QUEUES)
+    api.group("frozen", "orders")
+    api.send("orders", "the one that it hangs on")
+    receive = ("receive", "orders", "--group=frozen", "--follow", "--invisible=5s")
+    command = [context.bin / "fulmarctl", "--endpoint", server.endpoint, *receive]
+    with subprocess.Popen(command, stdout=subprocess.DEVNULL) as consumer, sending(server, "orders"):
+        try:
+            until(lambda: int(api.figures("frozen")["backlog"]["inFlight"]) > 0, SECONDS, "a delivery")
+            consumer.send_signal(signal.SIGSTOP)
+            until(lambda: time.sleep(0.5) or api.causes("frozen") == ["stalled"], SECONDS, "the verdict")
+        finally:
+            consumer.kill()
 
 
 @case("stuck members: all is well while one message fails once and the rest moves")
