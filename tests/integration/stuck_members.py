@@ -4,8 +4,6 @@ import concurrent.futures
 import contextlib
 import itertools
 import shlex
-import signal
-import subprocess
 import threading
 import time
 
@@ -376,15 +374,10 @@ def _(context):
     api.topic("orders", queues=QUEUES)
     api.group("frozen", "orders")
     api.send("orders", "the one that it hangs on")
-    receive = ("receive", "orders", "--group=frozen", "--follow", "--invisible=5s")
-    command = [context.bin / "fulmarctl", "--endpoint", server.endpoint, *receive]
-    with subprocess.Popen(command, stdout=subprocess.DEVNULL) as consumer, sending(server, "orders"):
-        try:
-            until(lambda: int(api.figures("frozen")["backlog"]["inFlight"]) > 0, SECONDS, "a delivery")
-            consumer.send_signal(signal.SIGSTOP)
-            until(lambda: time.sleep(0.5) or api.causes("frozen") == ["stalled"], SECONDS, "the verdict")
-        finally:
-            consumer.kill()
+    consumer = Popper(server, "frozen", ["orders"]).heartbeat()
+    same(len(consumer.pop("orders", invisible_ms=5000)), 1)
+    with repeating(consumer.heartbeat), sending(server, "orders"):
+        until(lambda: time.sleep(0.5) or api.causes("frozen") == ["stalled"], SECONDS, "the verdict")
 
 
 @case("stuck members: all is well while one message fails once and the rest moves")
