@@ -293,9 +293,11 @@ void OffsetCore::OpenGate() {
 
 void OffsetCore::Append(log::RecordType type, std::string body, WithStatus done) {
   ++appends_;
-  auto appended = [this, done = std::move(done)](absl::StatusOr<log::RecordPlace> place) mutable {
+  auto appended = [this, type, done = std::move(done)](absl::StatusOr<log::RecordPlace> place) mutable {
     kShardThread.AssertHeld(env_.shard);
     --appends_;
+    // The log says Aborted when it has lost its leader. A shard would take that for lost data, and stop serving until it can claim again.
+    if (type == log::RecordType::kProgress && absl::IsAborted(place.status())) place = errors::HaNotAvailable(place.status().message());
     // The log has it, but a broken state did not take it.
     std::move(done)(phase_ == Phase::kBroken ? refusal_ : place.status());
     AfterAppend();
