@@ -206,8 +206,8 @@ def _(context):
 def _(context):
     shards = Shards(context, "a", "b")
     jobs(shards)
-    for shard, body in zip("ab", "xy", strict=True):
-        shards.brokers[shard].ctl("send", "jobs", body)
+    for shard, body in (("a", b"x"), ("b", b"y")):  # fulmarctl would choose the shard itself
+        Producer(shards.brokers[shard]).store("jobs", body)
     same(shards.places("jobs"), {"a": 1, "b": 1})
 
     def receive():
