@@ -29,9 +29,6 @@ class AutoRenew {
     return now_ms + (batch == 0 || DeliveredBatches::IsOfStream(batch) ? period_ms_ : std::min(kFirstLookMs, period_ms_));
   }
 
-  // Messages also wait in the buffer of a consumer that works fast. These are done long before a new leader would take them back.
-  static bool IsLongWork(const Flight& flight, bool others_were_settled, int64_t now_ms) { return !others_were_settled || now_ms - flight.since_ms >= kLongWorkMs; }
-
   // The time to look at `flight` has come. The next one, or nothing: it goes back.
   std::optional<int64_t> Renew(const Flight& flight, bool client_alive, int64_t now_ms) const {
     if (!flight.auto_renew || !client_alive || flight.state != Flight::State::kOut) return std::nullopt;
@@ -44,7 +41,7 @@ class AutoRenew {
   }
 
  private:
-  static constexpr int64_t kFirstLookMs = 500, kLongWorkMs = 8000;
+  static constexpr int64_t kFirstLookMs = 500;
   const int64_t period_ms_, limit_ms_;
 };
 

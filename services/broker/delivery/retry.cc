@@ -20,6 +20,13 @@ void SpareLastAttempt(Flight& flight, const index::RetryPolicy& policy) {
   if (!flight.ready && AttemptsAreUsedUp(policy, flight.attempt)) flight.attempt = policy.max_attempts - 1;
 }
 
+// Consumers that have many messages out and keep finishing some are working through a buffer. They are done with it long before a new leader would
+// take it back, and a write for each outcome would slow them down.
+bool MayWaitInBuffer(const Subscription& subscription, const Flight& flight, int64_t out, int64_t now_ms) {
+  constexpr int64_t kBufferedMessages = 32, kBufferedMs = 8000;
+  return out >= kBufferedMessages && subscription.activity.HasSettledAfter(flight.since_ms) && now_ms - flight.since_ms < kBufferedMs;
+}
+
 }  // namespace
 
 absl::Duration RetryDelay(const index::RetryPolicy& policy, int32_t attempt) {
@@ -163,14 +170,14 @@ void RetryTimes::NoteReceived() {
 }
 
 // What is known of a delivery that is still out.
-void RetryTimes::Look(const Subscription& subscription, Flight& flight) const {
+void RetryTimes::Look(const Subscription& subscription, int64_t out, Flight& flight) const {
   if (!flight.auto_renew || flight.state != Flight::State::kOut) return;
   if (DeliveredBatches::IsReceived(flight.batch)) {
     // An earlier leader delivered it.
     if (flight.client == 0) flight.client = clients_.NumberOfHalf(DeliveredBatches::ClientOf(flight.batch));
   } else if (flight.batch != 0 && !flight.in_doubt) {
     if (!HasReceived(subscription, flight)) flight.in_doubt = clients_.BlindButPauses(flight.client);
-    else if (AutoRenew::IsLongWork(flight, subscription.activity.HasSettledAfter(flight.since_ms), context_.NowMs())) flight.batch = DeliveredBatches::Received(flight.batch);
+    else if (!MayWaitInBuffer(subscription, flight, out, context_.NowMs())) flight.batch = DeliveredBatches::Received(flight.batch);
   }
 }
 
@@ -208,6 +215,7 @@ void RetryTimes::OnTimer() {
     }
     std::vector<int64_t> exhausted;
     const index::RetryPolicy& policy = subscription->group->definition.retry;
+    const int64_t out = consumers_.BusyOf(*subscription);
     bool is_first = true;
     queue.progress.OnTime(now_ms, [&](int64_t offset, Flight& flight) {
       common::CountVisits(1);
@@ -217,7 +225,7 @@ void RetryTimes::OnTimer() {
       if (is_stuck && std::exchange(is_first, false)) flight.excused = false;
       const bool of_old_stream = flight.auto_renew && flight.serial == 0 && flight.client == 0 && DeliveredBatches::IsOfStream(flight.batch);
       if (of_old_stream) SpareLastAttempt(flight, policy);
-      Look(*subscription, flight);
+      Look(*subscription, out, flight);
       if (flight.client != 0 && flight.state == Flight::State::kOut && !flight.nacked && !clients_.Alive(flight.client)) flight.suspect = true;
       const std::optional<int64_t> renewed = auto_renew_.Renew(flight, clients_.Alive(flight.client), now_ms);
       // Its connection ended right after the delivery, and no new one has come: the client may be dead before it counts as gone.

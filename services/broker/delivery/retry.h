@@ -50,7 +50,8 @@ class RetryTimes {
   absl::Duration WaitAfterClient(const Subscription& subscription, const Flight& flight) const;
   // The client has asked for more since.
   bool HasReceived(const Subscription& subscription, const Flight& flight) const;
-  void Look(const Subscription& subscription, Flight& flight) const;
+  // `out`: how many messages its group has.
+  void Look(const Subscription& subscription, int64_t out, Flight& flight) const;
   // Of an ordered queue: messages whose last attempt was over while they waited for others, and that are next now.
   void EndSpentHeads(SubscribedQueue& queue);
   void Arm(SubscribedQueue& queue);
