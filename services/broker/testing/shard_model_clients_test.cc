@@ -83,6 +83,7 @@ class ClientsRun {
     std::string handle;
     int64_t came = 0, proven = 0;  // when its client got it, and asked for more
     bool in_doubt = false;         // the server cannot know that its client has it
+    bool is_overtaken = false;     // an earlier one of its message group has come since, so it must come again
     int64_t not_before = 0;
     int kills = 0;
     int restarts = 0;  // of the server, since it came
@@ -221,6 +222,9 @@ class ClientsRun {
     message.came = NowMs();
     message.proven = 0;
     message.restarts = 0;
+    message.is_overtaken = false;
+    for (size_t i = number + 1; i < messages_.size() && message.topic == 0 && in_order_; ++i)
+      messages_[i].is_overtaken |= messages_[i].topic == 0 && messages_[i].group == message.group;
     message.in_doubt = consumer.habit == Habit::kBlind && !consumer.has_stream;
     // The server's clock cannot tell what went out just before the stream ended from what went out after it.
     if (message.in_doubt) ForEachHeldBy(consumer, [&](Message& other) { other.in_doubt |= other.came == NowMs(); });
@@ -264,7 +268,8 @@ class ClientsRun {
       const absl::Status ended = fails ? world_.Change(topic, "g", message.handle, absl::Minutes(Below(1200))).status()
                                        : world_.Ack(topic, "g", message.handle);
       if (!ended.ok()) Note(absl::StrCat(i, ": ", ended.message()));
-      if (!ended.ok() && !message.in_doubt) return Problem(absl::StrCat(i, ": ", ended.ToString()));
+      if (!ended.ok() && !message.in_doubt && !message.is_overtaken)
+        return Problem(absl::StrCat(i, ": ", ended.ToString()));
       message.holder = -1;
       if (fails && ended.ok()) message.not_before = NowMs() + delay_s_ * 1000;
       if (!fails && ended.ok()) message.done = true;
