@@ -81,6 +81,7 @@ class MembersRun {
     int64_t until_ms = 0;  // of the delivery; a push consumer's is renewed
     int tries = 0;         // deliveries in which it was the first open message of its group: others do not count
     bool tried = false;    // the last one did
+    int restarts = 0;      // of the server, while it was out behind an open message
   };
 
   int64_t Below(int64_t bound) { return static_cast<int64_t>(random_.Next() % static_cast<uint64_t>(bound)); }
@@ -176,6 +177,7 @@ class MembersRun {
       message.handle = delivered.receipt_handle;
       message.until_ms = member.push ? 0 : NowMs() + 20'000;
       message.tried = false;
+      message.restarts = 0;
     }
     CountTries();
   }
@@ -230,9 +232,10 @@ class MembersRun {
         message.handle.clear();
       } else {
         Note(absl::StrCat("acknowledge ", i));
-        if (!world_.Ack(kSharedTopic, "g", message.handle).ok())
-          return Problem(absl::StrCat(i, " could not be acknowledged"));
-        message.done = true;
+        message.done = world_.Ack(kSharedTopic, "g", message.handle).ok();
+        // Nobody knows what a leader in between has delivered, so a message that followed an open one may come again.
+        if (!message.done && message.restarts < 2) return Problem(absl::StrCat(i, " could not be acknowledged"));
+        if (!message.done) message.handle.clear();
       }
     }
     CountTries();
@@ -265,8 +268,10 @@ class MembersRun {
     world_.Kill();
     world_.Start();
     // Handles stay good, but a push consumer that shows no attempt id loses its messages to others after a while.
+    std::map<std::string, bool> has_open;
     for (Message& message : messages_) {
       if (message.until_ms == 0) message.until_ms = NowMs();
+      if (in_order_ && !message.done && std::exchange(has_open[message.group], true)) ++message.restarts;
     }
     for (Member& member : members_) Ask(member);  // they are connected again within seconds
   }

@@ -325,7 +325,8 @@ class PullsRun {
     Expect(reset.ok(), "a reset: ", reset.message());
     group.fates.clear();
     group.received.clear();
-    for (auto& [queue, member] : group.members) member.missed_reset = true;
+    // A queue that has never had a message may have no progress that a reset could move.
+    for (auto& [queue, member] : group.members) (End(queue) > 0 ? member.missed_reset : member.may_follow_again) = true;
     group.was_reset = true;
     for (const auto& [queue, row] : Rows(group, "t")) {
       const int64_t place = std::clamp(to, row.min_offset, row.next_offset);
