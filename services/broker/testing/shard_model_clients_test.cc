@@ -83,7 +83,7 @@ class ClientsRun {
     std::string handle;
     int64_t came = 0, proven = 0;  // when its client got it, and asked for more
     bool in_doubt = false;         // the server cannot know that its client has it
-    bool is_overtaken = false;     // an earlier one of its message group has come since, so it must come again
+    bool is_overtaken = false;     // an earlier one of its message group has come or ended late, so it comes again
     int64_t not_before = 0;
     int kills = 0;
     int restarts = 0;  // of the server, since it came
@@ -223,11 +223,15 @@ class ClientsRun {
     message.proven = 0;
     message.restarts = 0;
     message.is_overtaken = false;
-    for (size_t i = number + 1; i < messages_.size() && message.topic == 0 && in_order_; ++i)
-      messages_[i].is_overtaken |= messages_[i].topic == 0 && messages_[i].group == message.group;
+    OvertakeLaterThan(number);
     message.in_doubt = consumer.habit == Habit::kBlind && !consumer.has_stream;
     // The server's clock cannot tell what went out just before the stream ended from what went out after it.
     if (message.in_doubt) ForEachHeldBy(consumer, [&](Message& other) { other.in_doubt |= other.came == NowMs(); });
+  }
+
+  void OvertakeLaterThan(size_t number) {
+    for (size_t i = number + 1; i < messages_.size() && messages_[number].topic == 0 && in_order_; ++i)
+      messages_[i].is_overtaken |= messages_[i].topic == 0 && messages_[i].group == messages_[number].group;
   }
 
   // One of each message group at a time.
@@ -265,6 +269,7 @@ class ClientsRun {
       const char* const topic = kTopics[message.topic];
       const bool fails = message.sort == Sort::kFails;
       Note(absl::StrCat(NameOf(consumer), fails ? " hands back " : " acknowledges ", i));
+      if (message.restarts > 0) OvertakeLaterThan(i);  // its listener is late
       const absl::Status ended = fails ? world_.Change(topic, "g", message.handle, absl::Minutes(Below(1200))).status()
                                        : world_.Ack(topic, "g", message.handle);
       if (!ended.ok()) Note(absl::StrCat(i, ": ", ended.message()));
