@@ -339,6 +339,7 @@ class ClientsRun {
     Note(is_killed ? "the server is killed" : "the server stops");
     for (Message& message : messages_) {
       if (message.proven == 0 || message.proven - message.came > kProvenInMs) message.in_doubt = true;
+      if (message.is_overtaken) message.in_doubt = true;  // the next leader knows only that it must come again
     }
     // Nobody knows what a leader in between has delivered, so a message that follows an open one may come again.
     for (size_t i = 0; i < messages_.size(); ++i) {
