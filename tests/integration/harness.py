@@ -174,8 +174,8 @@ def kept_logs(name):
 class Context:
     """What one case works with; its folder goes with it unless it fails."""
 
-    def __init__(self, name, binaries):
-        self.name, self.bin = name, binaries
+    def __init__(self, name, binaries, in_gate=False):
+        self.name, self.bin, self.in_gate = name, binaries, in_gate
         self.dir = pathlib.Path(tempfile.mkdtemp(prefix="fulmar-integration-"))
         self.kept = kept_logs(name)
         self.random = random.Random(f"{seed()}/{name}")
@@ -214,6 +214,10 @@ class Context:
         subprocess.run(["install", "-m", "755", source, self.dir / name], check=True)
         return self.dir / name
 
+    def check_outside_gate(self, needed):
+        """Fails a case of the gate also on a machine that happens to have what the gate does not install."""
+        check(not self.in_gate, f"a case of the gate cannot use {needed}, because only --full installs that")
+
     def write_script(self, name, text):
         return self.install(self.write(f"{name}.sh", text), name)
 
@@ -234,7 +238,7 @@ def again(part, binaries, only, **environment):
 
 
 def run_case(one, binaries):
-    context, failed = Context(one.name, binaries), False
+    context, failed = Context(one.name, binaries, one.gate), False
     try:
         one.function(context)
         for server in context.servers:  # a server that a case started and did not end is still well

@@ -11,6 +11,7 @@ from classic_client import Client
 from full_disks import need_mounts
 from harness import SMALL_SEGMENTS, Server, case, check, free_address, same, until
 from replicas import Cluster, replicas
+from s3_imitations import Bucket
 from s3_servers import storage
 from tier import FLAGS, await_moved
 
@@ -149,17 +150,17 @@ def _(context):
 
 @case("a new replica that cannot read the bucket gets no vote and says why, and is filled once it can", gate=True)
 def _(context):
-    with storage(context) as objects, small_disk(context) as disk:
+    with Bucket() as objects, small_disk(context) as disk:
         cluster = TieredCluster(context, objects)
         bodies = fill(cluster.registry, DISK_MIB + 4)
         await_all_moved(cluster, DISK_MIB + 4)
-        new = cluster.add_broker(disk, objects.environment | {"AWS_SECRET_ACCESS_KEY": "wrong"})
+        new = cluster.add_broker(disk, objects.environment | {"AWS_ACCESS_KEY_ID": "wrong"})
 
         def status():
             return cluster.registry.run_ctl("cluster", "status").stdout
 
         cluster.registry.run_ctl("--timeout", "2s", "shard", "add", "shard-0", 4)
-        until(lambda: re.search("cannot be filled.*SignatureDoesNotMatch", status()), SECONDS, "the status says why")
+        until(lambda: re.search("cannot be filled.*InvalidAccessKeyId", status()), SECONDS, "the status says why")
         same(cluster.replicas()[4]["role"], "learner", "its role")
 
         new.stop(signal.SIGKILL)
@@ -184,15 +185,18 @@ def check_restore_fits(context, objects, source, bodies, name):
 
         restored = ServerOnDisk(context, disk, *TIERED, environment=objects.environment).start()
         until(lambda: restored.metric("fulmar_tier_elsewhere_bytes") == 0, SECONDS, "it has a folder of its own")
-        for left in objects.find(re.search(r"writing s3://backups/(\S+);", done.stderr)[1]):
-            left.unlink()
+        folder = re.search(r"writing s3://backups/(\S+);", done.stderr)[1]
+        left = [key for key in list(objects.objects) if key.startswith(folder)]
+        check(left, f"the restore has written nothing to {folder}")
+        for key in left:
+            objects.delete(key)
         check_old_messages(restored, bodies)
         restored.stop()
 
 
 @case("a backup or a snapshot that is larger than the disk is refused with its size, and fits with a bucket", gate=True)
 def _(context):
-    with storage(context) as objects:
+    with Bucket() as objects:
         server = context.server(*TIERED, environment=objects.environment)
         server.ctl("topic", "create", "old", "--queues", 1)
         bodies = fill(server, DISK_MIB + 4)

@@ -1,4 +1,4 @@
-"""Imitations of object storages that differ from Amazon's, in memory. They check no signature; s3_servers.py does."""
+"""Imitations of object storages, in memory. They check the key's id, but no signature; s3_servers.py does that."""
 
 import contextlib
 import http.server
@@ -7,7 +7,7 @@ import threading
 import urllib.parse
 from xml.sax.saxutils import escape
 
-from s3_servers import environment_for
+from s3_servers import USER, environment_for
 
 
 def element(name, *content):
@@ -55,7 +55,11 @@ class Bucket(contextlib.ExitStack):
     def answer(self, request, body):
         """Returns the status, the body, and more headers."""
         path, _, query = request.path.partition("?")
-        key = urllib.parse.unquote(path).removeprefix("/backups/")
+        bucket, _, key = urllib.parse.unquote(path).removeprefix("/").partition("/")
+        if f"Credential={USER}/" not in (request.headers["Authorization"] or ""):
+            return error(403, "InvalidAccessKeyId")
+        if bucket != "backups":
+            return error(404, "NoSuchBucket")
         query = dict(urllib.parse.parse_qsl(query, keep_blank_values=True))
         if request.command in ("PUT", "POST"):
             return self.write(key, query, body)

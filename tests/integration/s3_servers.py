@@ -134,6 +134,7 @@ def seaweedfs(found):
 @contextlib.contextmanager
 def storage(context, folder=None, kind=minio, certificates=None):
     """With the bucket `backups`. `certificates`: a folder with public.crt and private.key, for TLS."""
+    context.check_outside_gate("a real object storage")
     found = Storage(folder or context.dir / "objects", certificates)
     found.folder.mkdir(exist_ok=True)
     (name, *arguments), variables = kind(found)
