@@ -115,9 +115,9 @@ class Consumer(Connection):
         self.send(code, body, **fields)
         return self.answer()
 
-    def answer(self):
-        """The code and the remark of the answer to the last request. Answers to earlier ones are passed over."""
-        while (header := self._read()) is None or header["opaque"] != self.number:
+    def answer(self, requests_since=0):
+        """The code and the remark of the answer to the last request, or to an earlier one. Others are passed over."""
+        while (header := self._read()) is None or header["opaque"] != self.number - requests_since:
             pass
         return header["code"], header.get("remark", "")
 
@@ -151,6 +151,11 @@ class Consumer(Connection):
         return "SQL92" if self.sql and self.topics.get(topic, "*") != "*" else "TAG"
 
     def heartbeat(self, **changes):
+        self.start_heartbeat(**changes)
+        same(self.answer(), (SUCCESS, ""), "a heartbeat")
+        return self
+
+    def start_heartbeat(self, **changes):
         """`changes` replace what it says of its group."""
         group = {
             "groupName": self.group,
@@ -163,9 +168,7 @@ class Consumer(Connection):
             ],
             **changes,
         }
-        body = json.dumps({"clientID": self.client, "consumerDataSet": [group]}).encode()
-        same(self.ask(HEARTBEAT, body), (SUCCESS, ""), "a heartbeat")
-        return self
+        self.send(HEARTBEAT, json.dumps({"clientID": self.client, "consumerDataSet": [group]}).encode())
 
     def leave(self):
         """Says so, and ends the connection. `socket.close()` is what a client does that is killed."""
@@ -224,9 +227,9 @@ class Consumer(Connection):
             expressionType=self._kind_of_filter(topic),
         )
 
-    def pulled(self, offset):
+    def pulled(self, offset, requests_since=0):
         """The answer to `start_pull`."""
-        code, remark = self.answer()
+        code, remark = self.answer(requests_since)
         return Pulled(code, remark, int(self.fields.get("nextBeginOffset", offset)), messages_of(self.body))
 
     def save(self, topic, offset, queue=0):

@@ -1,10 +1,13 @@
 """Clusters of standalone servers, which have one list of peers."""
 
+import json
 import pathlib
 import re
+import select
 import signal
 import subprocess
 
+import classic_consumer as classic
 from changing_members import (
     LOGS,
     NOT_FOUND,
@@ -17,6 +20,9 @@ from changing_members import (
     with_tls,
     with_users,
 )
+from classic_client import Client
+from classic_consumer import Consumer
+from classic_groups import CONNECTIONS
 from harness import case, check, free_address, port_of, same, until
 from released_programs import released_folder
 
@@ -47,6 +53,48 @@ def _(context):
             traffic.await_more()
             killed.server.launch()
             cluster.await_well(other.server)
+
+
+@case("peers: a classic Go consumer that moves from one to another stays one member, and is not sent back", gate=True)
+def _(context):
+    cluster = Machines(context, form=Peer)
+    cluster.registry.ctl("group", "create", "g")
+
+    def connect(peer):
+        return Consumer(cluster.all[peer].server, "g", ["t"], start=classic.FIRST, language="GO")
+
+    def clients():
+        return cluster.registry.json("group", "describe", "g")["clients"]
+
+    def offsets(pulled):
+        return [message.offset for message in pulled.messages]
+
+    for peer in range(3):
+        connect(peer).queues("t")  # The answer comes once that server is ready.
+    Client(cluster.registry).store("t", [b"%d" % number for number in range(10)])
+    first, second = connect(0).heartbeat(), connect(1)
+    until(lambda: first.take("t") == 0, SECONDS, "it gets the queue")
+    same(offsets(first.pull("t", 0, most=2)), [0, 1], "at the first address")
+
+    second.start_pull("t", 2, most=2)
+    check(not select.select([second.socket], [], [], 0.2)[0], "the pull does not wait for the heartbeat")
+    second.start_heartbeat()
+    same(offsets(second.pulled(2, requests_since=1)), [2, 3], "at the second address")
+
+    same(offsets(first.heartbeat().pull("t", 4, most=2)), [4, 5], "at the first address again")
+    same(clients(), ["c1"], "the members")
+    same(first.ask(CONNECTIONS, consumerGroup="g")[0], 0, "mqadmin's request")
+    same(len(json.loads(first.body)["connectionSet"]), 1, "the consumers that mqadmin lists")
+    same(connect(2).pull("t", 9).code, classic.MOVED, "the pull of a stranger that sends no heartbeat")
+
+    twin = connect(1).heartbeat()
+    second.heartbeat()
+    same(clients(), ["c1", "c1 (duplicate id)"], "with a second connection to one address")
+    for connection in (twin, first):
+        connection.socket.close()
+    until(lambda: clients() == ["c1"], SECONDS, "one connection is enough")
+    second.socket.close()
+    until(lambda: connect(2).ask(CONNECTIONS, consumerGroup="g")[0] != 0, SECONDS, "it leaves with its last connection")
 
 
 @case("peers: a leader that is told to stop hands over first, and no send fails")

@@ -276,8 +276,9 @@ Answer ConsumersAnswer(const Clients& clients, const std::string& group, const G
   clients.ForEach([&](Session& session) {
     const ConsumerGroup* const member = FindGroup(session, group);
     if (member == nullptr) return;
-    classic.insert(session.client_id());
-    connections.push_back(ConnectionOf(session));
+    // One Go client has a connection through each gateway that it has used lately.
+    if (classic.insert(session.client_id()).second || session.language() != kGo)
+      connections.push_back(ConnectionOf(session));
     for (const Subscription& each : member->subscriptions) subscriptions[each.topic] = SubscriptionOf(each);
     type = member->type;
     from = member->from;

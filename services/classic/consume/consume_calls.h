@@ -13,7 +13,7 @@ namespace fulmar::classic {
 // Everything with which classic clients consume. Borrows: the calls.
 class ConsumeCalls {
  public:
-  explicit ConsumeCalls(Calls& calls) : members_(calls), pull_(calls) {
+  explicit ConsumeCalls(Calls& calls) : members_(calls), pull_(calls, members_) {
     AddOffsetHandlers(calls);
     AddLockHandlers(calls);
     AddFailureHandler(calls);

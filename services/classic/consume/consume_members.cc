@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "services/broker/api/unnamed_client.h"
 #include "services/broker/filter/filter.h"
 #include "services/classic/wire/json_body.h"
 #include "services/classic/wire/json_text.h"
@@ -12,6 +13,10 @@
 
 namespace fulmar::classic {
 namespace {
+
+constexpr absl::Duration kHeartbeatAfterMove = absl::Seconds(3);  // it is due a second after the new route
+
+bool MovesBetweenAddresses(const Session& session) { return session.language() == kGo; }
 
 // A DefaultMQPullConsumer names "*" for all its topics, in Java with version 0. Lite pull consumers and Go's pull
 // consumer name their real filter.
@@ -98,39 +103,97 @@ ConsumeMembers::ConsumeMembers(Calls& calls) : core_(calls.core()) {
 
 ConsumeMembers::~ConsumeMembers() = default;
 
-void ConsumeMembers::OnHeartbeat(Session& session) {
-  Connection& connection = connections_[&session];
-  if (connection.number == 0) {
-    connection.number = ++last_number_;
-    connection.session = session.weak_from_this();
-    by_number_[connection.number] = connection.session;
+bool ConsumeMembers::Client::HasConnectionTo(const Host& address) const {
+  return std::ranges::any_of(sessions, [&](const auto& each) { return each->local() == address; });
+}
+
+ConsumeMembers::Client& ConsumeMembers::Attach(Session& session) {
+  const Name name(session.peer().address, session.client_id());
+  if (const auto mover = movers_.find(name); mover != movers_.end() && MovesBetweenAddresses(session)) {
+    if (const uint64_t number = mover->second; !clients_.at(number).HasConnectionTo(session.local())) {
+      Detach(session);
+      numbers_[&session] = number;
+    }
   }
-  absl::btree_set<std::string> left = std::exchange(connection.groups, {});
+  if (!numbers_.contains(&session)) {
+    const uint64_t number = numbers_[&session] = ++last_number_;
+    clients_[number] = {.number = number, .name = name, .sessions = {}, .groups = {}};
+    if (MovesBetweenAddresses(session)) movers_[name] = number;
+  }
+  Client& client = clients_.at(numbers_.at(&session));
+  std::erase(client.sessions, session.shared_from_this());
+  client.sessions.push_back(session.shared_from_this());
+  return client;
+}
+
+void ConsumeMembers::Detach(Session& session) {
+  const auto known = numbers_.extract(&session);
+  if (known.empty()) return;
+  const uint64_t number = known.mapped();
+  Client& client = clients_.at(number);
+  std::erase(client.sessions, session.shared_from_this());
+  if (!client.sessions.empty()) return;
+  if (!client.groups.empty()) core_.shard.Leave(number, "", /*said_so=*/false);
+  if (const auto mover = movers_.find(client.name); mover != movers_.end() && mover->second == number)
+    movers_.erase(mover);
+  clients_.erase(number);
+}
+
+void ConsumeMembers::OnHeartbeat(Session& session) {
+  Client& client = Attach(session);
+  absl::btree_set<std::string> left = std::exchange(client.groups, {});
   for (const ConsumerGroup& group : session.heartbeat().consumer_groups) {
     left.erase(group.name);
-    connection.groups.insert(group.name);
-    core_.shard.Join(MemberOf(session, group, connection.number));
+    client.groups.insert(group.name);
+    core_.shard.Join(MemberOf(session, group, client.number));
   }
-  for (const std::string& group : left) core_.shard.Leave(connection.number, group, /*said_so=*/true);
+  for (const std::string& group : left) core_.shard.Leave(client.number, group, /*said_so=*/true);
+  StopWaiting(session);
 }
 
 void ConsumeMembers::OnLeave(Session& session, const std::string& group) {
-  const auto found = connections_.find(&session);
-  if (found == connections_.end() || found->second.groups.erase(group) == 0) return;
-  core_.shard.Leave(found->second.number, group, /*said_so=*/true);
+  const auto known = numbers_.find(&session);
+  if (known == numbers_.end() || clients_.at(known->second).groups.erase(group) == 0) return;
+  core_.shard.Leave(known->second, group, /*said_so=*/true);
 }
 
 void ConsumeMembers::OnEnd(Session& session) {
-  const auto found = connections_.find(&session);
-  if (found == connections_.end()) return;
-  if (!found->second.groups.empty()) core_.shard.Leave(found->second.number, "", /*said_so=*/false);
-  by_number_.erase(found->second.number);
-  connections_.erase(found);
+  unnamed_.erase(&session);
+  Detach(session);
+}
+
+bool ConsumeMembers::AwaitsName(const Call& call) const {
+  const Session& session = *call.session;
+  if (!MovesBetweenAddresses(session) || !broker::IsUnnamed(session.client_id()) || session.has_ended()) return false;
+  if (const auto unnamed = unnamed_.find(&session); unnamed != unnamed_.end()) return !unnamed->second.is_overdue;
+  const std::string_view group = call.fields().Text("consumerGroup");
+  const security::Address& host = session.peer().address;
+  for (auto each = movers_.lower_bound(Name(host, "")); each != movers_.end() && each->first.first == host; ++each) {
+    const Client& client = clients_.at(each->second);
+    if (client.groups.contains(group) && !client.HasConnectionTo(session.local())) return true;
+  }
+  return false;
+}
+
+void ConsumeMembers::WhenNamed(Session& session, absl::AnyInvocable<void() &&> then) {
+  const auto [unnamed, is_first] = unnamed_.try_emplace(&session);
+  unnamed->second.waiting.push_back(std::move(then));
+  if (!is_first) return;
+  core_.loop.After(kHeartbeatAfterMove, [this, alive = std::weak_ptr<bool>(alive_), weak = session.weak_from_this()] {
+    if (const auto still = weak.lock(); still != nullptr && !alive.expired()) StopWaiting(*still);
+  });
+}
+
+void ConsumeMembers::StopWaiting(const Session& session) {
+  const auto unnamed = unnamed_.find(&session);
+  if (unnamed == unnamed_.end()) return;
+  unnamed->second.is_overdue = true;
+  for (absl::AnyInvocable<void() &&>& then : std::exchange(unnamed->second.waiting, {})) std::move(then)();
 }
 
 std::shared_ptr<Session> ConsumeMembers::SessionOf(uint64_t connection) const {
-  const auto found = by_number_.find(connection);
-  return found == by_number_.end() ? nullptr : found->second.lock();
+  const auto found = clients_.find(connection);
+  return found == clients_.end() ? nullptr : found->second.sessions.back();
 }
 
 void ConsumeMembers::Tell(uint64_t connection, const broker::NewPlaces& places) {

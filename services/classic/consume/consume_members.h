@@ -4,7 +4,11 @@
 #include <cstdint>
 #include <memory>
 #include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
 
+#include "absl/container/btree_map.h"
 #include "absl/container/btree_set.h"
 #include "absl/container/flat_hash_map.h"
 #include "absl/functional/any_invocable.h"
@@ -13,7 +17,13 @@
 namespace fulmar::classic {
 
 // Tells the shard who consumes, and the clients when that changes. Answers GET_CONSUMER_LIST_BY_GROUP and
-// CHECK_CLIENT_CONFIG. Borrows: the calls. Threads: the loop's.
+// CHECK_CLIENT_CONFIG.
+//
+// Go's client asks its name servers in turn, and each gateway names itself as the broker. So every 30 s the client may
+// move to another address. It keeps its earlier connections and comes back to them. The shard knows all these
+// connections by one number. Two connections to the same address are still two clients.
+//
+// Borrows: the calls. Threads: the loop's.
 class ConsumeMembers final : public ConsumerWatcher {
  public:
   explicit ConsumeMembers(Calls& calls);
@@ -23,12 +33,30 @@ class ConsumeMembers final : public ConsumerWatcher {
   void OnLeave(Session& session, const std::string& group) override;
   void OnEnd(Session& session) override;
 
+  // A client that has moved pulls a second before its heartbeat says who it is. The shard would take it for a stranger
+  // with another member's offsets, and would not know its filter. This says whether the call may be such a pull.
+  bool AwaitsName(const Call& call) const;
+  // Runs `then` after the heartbeat, or three seconds after the first call that has waited for it. Never runs it if the
+  // connection ends before.
+  void WhenNamed(Session& session, absl::AnyInvocable<void() &&> then);
+
  private:
-  struct Connection {
-    uint64_t number = 0;  // by which the shard names it
-    std::weak_ptr<Session> session;
+  using Name = std::pair<security::Address, std::string>;  // the client's host and id
+  struct Client {
+    uint64_t number = 0;  // by which the shard names its connections
+    Name name;
+    std::vector<std::shared_ptr<Session>> sessions;  // the one with the latest heartbeat is the last
     absl::btree_set<std::string> groups;
+
+    bool HasConnectionTo(const Host& address) const;
   };
+  struct Unnamed {
+    std::vector<absl::AnyInvocable<void() &&>> waiting;
+    bool is_overdue = false;
+  };
+  Client& Attach(Session& session);
+  void Detach(Session& session);
+  void StopWaiting(const Session& session);
   void List(Call call, Reply reply);
   void CheckClient(Call call, Reply reply);
   std::shared_ptr<Session> SessionOf(uint64_t connection) const;
@@ -36,8 +64,10 @@ class ConsumeMembers final : public ConsumerWatcher {
   void Tell(uint64_t connection, const broker::NewPlaces& places);
 
   const Core& core_;
-  absl::flat_hash_map<const Session*, Connection> connections_;
-  absl::flat_hash_map<uint64_t, std::weak_ptr<Session>> by_number_;
+  absl::flat_hash_map<uint64_t, Client> clients_;  // by number
+  absl::flat_hash_map<const Session*, uint64_t> numbers_;
+  absl::btree_map<Name, uint64_t> movers_;  // the number of the newest Go client with each name
+  absl::flat_hash_map<const Session*, Unnamed> unnamed_;
   uint64_t last_number_ = 0;
   std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);
 };

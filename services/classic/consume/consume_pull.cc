@@ -72,10 +72,16 @@ const Subscription* AnnouncedBy(const ConsumerGroup* member, std::string_view to
 
 }  // namespace
 
-ConsumePull::ConsumePull(Calls& calls) : core_(calls.core()) {
+ConsumePull::ConsumePull(Calls& calls, ConsumeMembers& members) : core_(calls.core()) {
   calls.AddWatcher(*this);
   for (const RequestCode code : {kPullMessage, kLitePullMessage}) {
-    calls.Add(code, [this](Call call, Reply reply) { Pull(std::move(call), std::move(reply)); });
+    calls.Add(code, [this, &members](Call call, Reply reply) {
+      if (!members.AwaitsName(call)) return Pull(std::move(call), std::move(reply));
+      Session& session = *call.session;
+      members.WhenNamed(session, [this, call = std::move(call), reply = std::move(reply)]() mutable {
+        Pull(std::move(call), std::move(reply));
+      });
+    });
   }
 }
 

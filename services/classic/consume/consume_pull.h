@@ -8,14 +8,15 @@
 #include "absl/container/flat_hash_map.h"
 #include "services/broker/filter/filter_cache.h"
 #include "services/classic/base/calls.h"
+#include "services/classic/consume/consume_members.h"
 
 namespace fulmar::classic {
 
 // Answers PULL_MESSAGE and LITE_PULL_MESSAGE. A client has one such call open for each of its queues.
-// Borrows: the calls. Threads: the loop's.
+// Borrows: the calls and the members. Threads: the loop's.
 class ConsumePull final : public ConsumerWatcher {
  public:
-  explicit ConsumePull(Calls& calls);
+  ConsumePull(Calls& calls, ConsumeMembers& members);
 
   // Pulls that wait with a filter which the client has changed are answered, and the client repeats them.
   void OnHeartbeat(Session& session) override;
