@@ -9,11 +9,11 @@
 #include "services/common/base/status_fields.h"
 #include "services/common/encoding/wire_reader.h"
 #include "services/log/format/coding.h"
+#include "services/log/replicas/raft_fields.h"
 
 namespace fulmar::log {
 namespace {
 
-constexpr uint32_t kEntriesField = 7;  // of eraftpb.Message
 constexpr size_t kHandleBytes = 16, kHandleChecksumAt = 4, kHandleExtraAt = 8;
 
 struct NamedEntry {
@@ -33,16 +33,16 @@ struct LeaderClaim {
 
 // An eraftpb.Entry. The data of a normal one is a RaftHandle (raft_engine/README.md).
 NamedEntry ReadSentEntry(std::string_view bytes) {
-  constexpr uint32_t kType = 1, kTerm = 2, kIndex = 3, kData = 4;
+  using Field = eraftpb::Entry;
   NamedEntry entry;
   std::string_view handle;
   bool is_normal = true;
   for (wire::Reader in(bytes); in.Next();) {
-    if (in.field() == kData && in.Is(wire::WireType::kBytes)) handle = in.bytes();
+    if (in.field() == Field::kData && in.Is(wire::WireType::kBytes)) handle = in.bytes();
     if (!in.Is(wire::WireType::kVarint)) continue;
-    if (in.field() == kType) is_normal = in.varint() == 0;
-    if (in.field() == kIndex) entry.index = static_cast<int64_t>(in.varint());
-    if (in.field() == kTerm) entry.term = static_cast<int64_t>(in.varint());
+    if (in.field() == Field::kType) is_normal = in.varint() == 0;
+    if (in.field() == Field::kIndex) entry.index = static_cast<int64_t>(in.varint());
+    if (in.field() == Field::kTerm) entry.term = static_cast<int64_t>(in.varint());
   }
   if (!is_normal || handle.size() != kHandleBytes) return entry;
   entry.link = Get<uint32_t>(handle.data() + kHandleChecksumAt);
@@ -52,43 +52,36 @@ NamedEntry ReadSentEntry(std::string_view bytes) {
 }
 
 NamedEntry ReadOfferedBegin(std::string_view snapshot) {
-  constexpr uint32_t kMetadata = 2, kIndex = 2, kTerm = 3;
-  std::string_view metadata;
-  for (wire::Reader in(snapshot); in.Next();) {
-    if (in.field() == kMetadata && in.Is(wire::WireType::kBytes)) metadata = in.bytes();
-  }
+  const std::string_view metadata = eraftpb::BytesField(snapshot, eraftpb::Snapshot::kMetadata);
   NamedEntry entry;
-  for (wire::Reader in(metadata); in.Next();) {
-    if (!in.Is(wire::WireType::kVarint)) continue;
-    if (in.field() == kIndex) entry.index = static_cast<int64_t>(in.varint());
-    if (in.field() == kTerm) entry.term = static_cast<int64_t>(in.varint());
-  }
+  entry.index = eraftpb::NumberField(metadata, eraftpb::SnapshotMetadata::kIndex);
+  entry.term = eraftpb::NumberField(metadata, eraftpb::SnapshotMetadata::kTerm);
   return entry;
 }
 
-// The numbers are those of eraftpb.Message and eraftpb.Entry. Nothing: it is another kind of message.
+// Returns nothing for other kinds of messages.
 std::optional<LeaderClaim> ReadLeaderClaim(std::string_view raft_message) {
-  constexpr uint32_t kType = 1, kFrom = 3, kTerm = 4, kLogTerm = 5, kIndex = 6, kCommit = 8, kSnapshot = 9;
-  constexpr int64_t kAppendType = 3, kSnapshotType = 7;
+  using Field = eraftpb::Message;
+  using Type = eraftpb::MessageType;
   LeaderClaim claim;
   NamedEntry before;
   int64_t type = 0;
   for (wire::Reader in(raft_message); in.Next();) {
     if (in.Is(wire::WireType::kBytes)) {
-      if (in.field() == kEntriesField) claim.entries.push_back(ReadSentEntry(in.bytes()));
-      if (in.field() == kSnapshot) before = ReadOfferedBegin(in.bytes());
+      if (in.field() == Field::kEntries) claim.entries.push_back(ReadSentEntry(in.bytes()));
+      if (in.field() == Field::kSnapshot) before = ReadOfferedBegin(in.bytes());
       continue;
     }
     const auto value = static_cast<int64_t>(in.varint());
-    if (in.field() == kType) type = value;
-    if (in.field() == kFrom) claim.from = value;
-    if (in.field() == kTerm) claim.term = value;
-    if (in.field() == kLogTerm) before.term = value;
-    if (in.field() == kIndex) before.index = value;
-    if (in.field() == kCommit) claim.committed = value;
+    if (in.field() == Field::kType) type = value;
+    if (in.field() == Field::kFrom) claim.from = value;
+    if (in.field() == Field::kTerm) claim.term = value;
+    if (in.field() == Field::kLogTerm) before.term = value;
+    if (in.field() == Field::kIndex) before.index = value;
+    if (in.field() == Field::kCommit) claim.committed = value;
   }
-  if (type != kAppendType && type != kSnapshotType) return std::nullopt;
-  if (type == kSnapshotType) claim.committed = before.index;
+  if (type != Type::kAppend && type != Type::kSnapshot) return std::nullopt;
+  if (type == Type::kSnapshot) claim.committed = before.index;
   claim.entries.insert(claim.entries.begin(), before);
   return claim;
 }
@@ -143,23 +136,23 @@ absl::Status NameTheLoss(const LeaderClaim& leader, int64_t index, const EntryMe
 }  // namespace
 
 std::optional<Rejection> ReadRejection(std::string_view raft_message) {
-  constexpr uint32_t kType = 1, kFrom = 3, kReject = 10, kRejectHint = 11;
-  constexpr uint64_t kAppendResponseType = 4;
+  using Field = eraftpb::Message;
   Rejection rejection;
   bool is_response = false, rejects = false;
   for (wire::Reader in(raft_message); in.Next();) {
     if (!in.Is(wire::WireType::kVarint)) continue;
-    if (in.field() == kType) is_response = in.varint() == kAppendResponseType;
-    if (in.field() == kFrom) rejection.from = in.varint();
-    if (in.field() == kReject) rejects = in.varint() != 0;
-    if (in.field() == kRejectHint) rejection.last = {static_cast<int64_t>(in.varint())};
+    if (in.field() == Field::kType)
+      is_response = static_cast<int64_t>(in.varint()) == eraftpb::MessageType::kAppendResponse;
+    if (in.field() == Field::kFrom) rejection.from = in.varint();
+    if (in.field() == Field::kReject) rejects = in.varint() != 0;
+    if (in.field() == Field::kRejectHint) rejection.last = {static_cast<int64_t>(in.varint())};
   }
   return is_response && rejects ? std::optional(rejection) : std::nullopt;
 }
 
 void LinkFirstEntry(int64_t previous_time_ms, ReplicaMessage& message) {
   for (wire::Reader in(message.raft); in.Next();) {
-    if (in.field() != kEntriesField || !in.Is(wire::WireType::kBytes)) continue;
+    if (in.field() != eraftpb::Message::kEntries || !in.Is(wire::WireType::kBytes)) continue;
     const std::string_view handle = ReadSentEntry(in.bytes()).handle;
     if (handle.empty()) continue;
     char* const checksum = message.raft.data() + (handle.data() - message.raft.data()) + kHandleChecksumAt;

@@ -7,57 +7,43 @@
 #include "services/common/encoding/wire_writer.h"
 #include "services/common/monitoring/log.h"
 #include "services/log/api/far_segments.h"
+#include "services/log/replicas/raft_fields.h"
 
 namespace fulmar::log {
 namespace {
+
+using eraftpb::BytesField;
+using eraftpb::NumberField;
 
 constexpr absl::Duration kBetweenAttempts = absl::Seconds(2);
 // A leader repeats its offer with each heartbeat, but may have to read from far away first.
 constexpr absl::Duration kOfferStands = absl::Seconds(10);
 
-// The fields of eraftpb.Message, eraftpb.Snapshot and eraftpb.SnapshotMetadata.
-constexpr uint32_t kFromOfMessage = 3, kTermOfMessage = 4, kSnapshotOfMessage = 9;
-constexpr uint32_t kDataOfSnapshot = 1, kMetadataOfSnapshot = 2;
-constexpr uint32_t kMembersOfMetadata = 1, kIndexOfMetadata = 2, kTermOfMetadata = 3;
-
-std::string_view BytesField(std::string_view message, uint32_t field) {
-  for (wire::Reader in(message); in.Next();) {
-    if (in.field() == field && in.Is(wire::WireType::kBytes)) return in.bytes();
-  }
-  return {};
-}
-
-int64_t NumberField(std::string_view message, uint32_t field) {
-  for (wire::Reader in(message); in.Next();) {
-    if (in.field() == field && in.Is(wire::WireType::kVarint)) return static_cast<int64_t>(in.varint());
-  }
-  return 0;
-}
-
 std::optional<BeginOffer> OfferIn(std::string_view message) {
-  const std::string_view sent = BytesField(message, kSnapshotOfMessage);
-  const std::string_view metadata = BytesField(sent, kMetadataOfSnapshot);
+  const std::string_view sent = BytesField(message, eraftpb::Message::kSnapshot);
+  const std::string_view metadata = BytesField(sent, eraftpb::Snapshot::kMetadata);
   RaftSnapshot snapshot;
-  snapshot.index = {NumberField(metadata, kIndexOfMetadata)};
-  snapshot.term = {NumberField(metadata, kTermOfMetadata)};
-  snapshot.data = BytesField(sent, kDataOfSnapshot);
+  snapshot.index = {NumberField(metadata, eraftpb::SnapshotMetadata::kIndex)};
+  snapshot.term = {NumberField(metadata, eraftpb::SnapshotMetadata::kTerm)};
+  snapshot.data = BytesField(sent, eraftpb::Snapshot::kData);
   return BeginOffer::Parse(snapshot);
 }
 
 // The snapshot gets no data, so that it can never pass for the offer of a log that needs nothing before `next`.
 std::string OfferBefore(const SegmentHeader& next, std::string_view message) {
-  const std::string_view metadata = BytesField(BytesField(message, kSnapshotOfMessage), kMetadataOfSnapshot);
+  const std::string_view metadata =
+      BytesField(BytesField(message, eraftpb::Message::kSnapshot), eraftpb::Snapshot::kMetadata);
   std::string changed;
   wire::Writer out(changed);
   for (wire::Reader in(message); in.Next();) {
     if (in.Is(wire::WireType::kVarint)) out.Number(in.field(), static_cast<int64_t>(in.varint()));
-    if (in.Is(wire::WireType::kBytes) && in.field() != kSnapshotOfMessage) out.Bytes(in.field(), in.bytes());
+    if (in.Is(wire::WireType::kBytes) && in.field() != eraftpb::Message::kSnapshot) out.Bytes(in.field(), in.bytes());
   }
-  out.Message(kSnapshotOfMessage, [&] {
-    out.Message(kMetadataOfSnapshot, [&] {
-      out.Bytes(kMembersOfMetadata, BytesField(metadata, kMembersOfMetadata));
-      out.Number(kIndexOfMetadata, next.first_index.value - 1);
-      out.Number(kTermOfMetadata, next.previous_term.value);
+  out.Message(eraftpb::Message::kSnapshot, [&] {
+    out.Message(eraftpb::Snapshot::kMetadata, [&] {
+      out.Bytes(eraftpb::SnapshotMetadata::kMembers, BytesField(metadata, eraftpb::SnapshotMetadata::kMembers));
+      out.Number(eraftpb::SnapshotMetadata::kIndex, next.first_index.value - 1);
+      out.Number(eraftpb::SnapshotMetadata::kTerm, next.previous_term.value);
     });
   });
   return changed;
@@ -68,8 +54,8 @@ std::string OfferBefore(const SegmentHeader& next, std::string_view message) {
 bool SegmentIntake::Admit(ReplicaMessage& message, LogIndex committed) {
   std::optional<BeginOffer> offer = OfferIn(message.raft);
   if (!offer || offer->start.index <= committed) return true;  // Raft will pass over it
-  const auto leader = static_cast<uint64_t>(NumberField(message.raft, kFromOfMessage));
-  const Term term{NumberField(message.raft, kTermOfMessage)};
+  const auto leader = static_cast<uint64_t>(NumberField(message.raft, eraftpb::Message::kFrom));
+  const Term term{NumberField(message.raft, eraftpb::Message::kTerm)};
   const bool has_failed = attempt_ && attempt_->result && !attempt_->result->ok();
   const bool is_of_attempt = attempt_ && attempt_->leader == leader && attempt_->term == term && !has_failed;
   if (!is_of_attempt && !IsBusy() && env_.clock.Steady() >= next_attempt_) Begin(leader, term, offer->start.index);
