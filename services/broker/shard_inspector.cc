@@ -154,6 +154,7 @@ class ShardInspector final : public Inspector {
     });
     if (detail == Detail::kAll) {
       AddConsumers(row, by_topic);
+      AddReaders(group, by_topic);
       Differences differences = DifferencesOf(group, consumers_, members_, clients_, client_ids_);
       row.differences = std::move(differences.sentences);
       for (auto& [topic, reading] : by_topic)
@@ -184,23 +185,24 @@ class ShardInspector final : public Inspector {
   void KeepFurthestBehind(Subscription& subscription, Detail detail, const std::string& key, Readings& readings) {
     if (!IsShown(subscription)) return;
     const auto [kept, is_first] = readings.try_emplace(key);
-    auto done_by_client = std::move(kept->second.done_by_client);
-    auto failing = std::move(kept->second.failing);
-    auto held_back = std::move(kept->second.held_back);
-    if (is_first || UnconsumedOf(subscription) > kept->second.lag) kept->second = ReadingOf(subscription, detail);
-    if (subscription.instance != nullptr) done_by_client.emplace_back(subscription.id, DoneBy(subscription));
-    if (detail == Detail::kAll) {
-      AddFailing(subscription, failing);
-      for (const HoldBack reason : hold_backs_.Report(subscription)) {
-        if (std::ranges::count(held_back, reason) == 0) held_back.push_back(reason);
-      }
+    Reading& reading = kept->second;
+    if (is_first || UnconsumedOf(subscription) > reading.lag)
+      reading.of_all = std::exchange(reading, ReadingOf(subscription, detail)).of_all;
+    OfAllClients& all = reading.of_all;
+    if (subscription.instance != nullptr) all.done.emplace_back(subscription.id, DoneBy(subscription));
+    if (detail == Detail::kCounters) return;
+    AddFailing(subscription, all.failing);
+    for (const HoldBack reason : hold_backs_.Report(subscription)) {
+      if (std::ranges::count(all.held_back, reason) == 0) all.held_back.push_back(reason);
     }
-    kept->second.done_by_client = std::move(done_by_client);
-    kept->second.failing = std::move(failing);
-    kept->second.held_back = std::move(held_back);
   }
 
-  // A retry topic has no new messages, and a member that has left needs no attention.
+  absl::Time WallTimeOf(int64_t steady_ms) const {
+    return absl::UnixEpoch() + context_.WallMinusSteady() + absl::Milliseconds(steady_ms);
+  }
+
+  // A retry topic has no new messages, and a member that has left needs no attention. Nor does one that has come back
+  // under the same id and failed nothing since.
   void AddFailing(const Subscription& subscription, std::vector<FailingMember>& failing) const {
     if (subscription.topic_name().starts_with(index::kRetryPrefix)) return;
     const std::string& group = subscription.group_name();
@@ -208,8 +210,8 @@ class ShardInspector final : public Inspector {
       const bool is_there = members_.Find(group, run.client_id) != nullptr ||
                             std::ranges::count(clients_.MembersOf(group), run.client_id) > 0;
       if (!is_there || run.IsOverAt(context_.NowMs())) continue;
-      const absl::Time since = absl::UnixEpoch() + context_.WallMinusSteady() + absl::Milliseconds(run.first_ms);
-      failing.push_back({.client_id = run.client_id, .messages = run.messages, .since = since});
+      if (WallTimeOf(run.last_ms) < members_.MemberSince(group, run.client_id)) continue;
+      failing.push_back({.client_id = run.client_id, .messages = run.messages, .since = WallTimeOf(run.first_ms)});
     }
   }
 
@@ -254,7 +256,12 @@ class ShardInspector final : public Inspector {
 
   // Whether no living member has named the topic, or asked for its messages.
   bool HasNoMember(Subscription& subscription) const {
-    if (subscription.instance != nullptr || subscription.topic_name().starts_with(index::kRetryPrefix)) return false;
+    if (subscription.instance != nullptr) return false;
+    // Receivers ask for retries under other topics.
+    if (subscription.topic_name().starts_with(index::kRetryPrefix)) {
+      return clients_.NumbersOf(subscription.group_name()).empty() &&
+             !members_.Subscribes(subscription.group_name(), subscription.topic_name());
+    }
     const auto has_members = [](const Takers::Taker& taker) { return taker.unheard || !taker.members.empty(); };
     return subscription.waiting.empty() && std::ranges::none_of(subscription.takers.all(), has_members) &&
            !members_.Subscribes(subscription.group_name(), subscription.topic_name());
@@ -262,13 +269,14 @@ class ShardInspector final : public Inspector {
 
   void AddFronts(const Subscription& subscription, Detail detail, Reading& reading) {
     constexpr int64_t kReceiverPausesMs = 5000;
+    const std::string &group = subscription.group_name(), &topic = subscription.topic_name();
     const bool has_receivers = !subscription.waiting.empty() ||
                                subscription.activity.HasReceivedAfter(context_.NowMs() - kReceiverPausesMs) ||
                                reading.in_flight > 0;
     // Classic members read each queue by itself. Receivers read all or none, so one queue stands for all of them.
-    const bool has_members = members_.Has(subscription.group_name());
+    const bool has_members = members_.Has(group);
     // The group may have consumers that this shard has not heard of. Receivers ask for retries under other topics.
-    const bool is_of_retries = subscription.topic_name().starts_with(index::kRetryPrefix);
+    const bool is_of_retries = topic.starts_with(index::kRetryPrefix);
     bool looks_for_unread = !has_receivers && (has_members || !is_of_retries);
     for (const auto& queue : subscription.queues()) {
       const int64_t lag = queue->progress.Lag(queue->queue.counters.next), cursor = queue->progress.cursor();
@@ -283,6 +291,15 @@ class ShardInspector final : public Inspector {
       if (borrower && WorksOn(*borrower, *queue)) {
         front.kind = Front::Kind::kFetched;
         front.message.client_id = borrower->client_id;
+        front.joined = members_.MemberSince(group, borrower->client_id);
+      } else if (borrower || has_members) {
+        if (borrower && members_.Find(group, borrower->client_id) != nullptr) front.last_reader = borrower->client_id;
+        if (members_.Subscribes(group, topic)) front.joined = members_.SubscribesSince(group, topic);
+      } else {
+        front.stands_for_shard = true;
+        front.messages = reading.lag;
+        if (subscription.activity.HasEverReceived())
+          front.last_receive = WallTimeOf(subscription.activity.received_ms());
       }
     }
     AddHeldFronts(subscription, reading);
@@ -319,16 +336,15 @@ class ShardInspector final : public Inspector {
           longest = {&flight, queue->queue.id.queue, offset, longest.messages};
       });
     }
-    const absl::Time zero = absl::UnixEpoch() + context_.WallMinusSteady();
     for (const auto& [client, longest] : by_client) {
       const Flight& flight = *longest.flight;
       reading.fronts.push_back({.message = {.queue = longest.queue,
                                             .offset = longest.offset,
                                             .attempt = flight.attempt,
-                                            .out_since = zero + absl::Milliseconds(flight.since_ms),
+                                            .out_since = WallTimeOf(flight.since_ms),
                                             .client_id = clients_.IdOf(client)},
                                 .messages = longest.messages});
-      if (!flight.auto_renew) reading.fronts.back().expires = zero + absl::Milliseconds(flight.until_ms);
+      if (!flight.auto_renew) reading.fronts.back().expires = WallTimeOf(flight.until_ms);
     }
   }
 
@@ -373,8 +389,7 @@ class ShardInspector final : public Inspector {
                                 .attempt = flight->attempt,
                                 .client_id = client_ids_[flight->client]};
     if (flight->state == Flight::State::kOut && !flight->nacked && !flight->ready)
-      reading.obstacle->out_since =
-          absl::UnixEpoch() + context_.WallMinusSteady() + absl::Milliseconds(flight->since_ms);
+      reading.obstacle->out_since = WallTimeOf(flight->since_ms);
   }
 
   // One walk over all clients serves all groups.
@@ -397,6 +412,16 @@ class ShardInspector final : public Inspector {
         std::vector<std::string>& filters = reading->second.filters;
         if (std::find(filters.begin(), filters.end(), topic.filter) == filters.end()) filters.push_back(topic.filter);
       }
+    }
+  }
+
+  void AddReaders(const Group& group, Readings& by_topic) {
+    constexpr size_t kMostReaders = 4;
+    if (std::ranges::none_of(by_topic, [](const auto& each) { return each.second.lag > 0; })) return;
+    for (auto& [topic, client_id] : broker::ReadersOf(group, consumers_, members_, clients_)) {
+      const auto found = by_topic.find(topic);
+      if (found != by_topic.end() && found->second.lag > 0 && found->second.readers.size() < kMostReaders)
+        found->second.readers.push_back(std::move(client_id));
     }
   }
 

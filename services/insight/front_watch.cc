@@ -1,6 +1,7 @@
 #include "services/insight/front_watch.h"
 
 #include <algorithm>
+#include <set>
 #include <string_view>
 #include <utility>
 
@@ -52,20 +53,30 @@ void FrontWatch::Take(const Snapshot& snapshot, absl::Time now) {
 
 bool FrontWatch::IsNewAt(absl::Time now) const { return now - first_taken_.value_or(now) < kClientsAreBack; }
 
+const FrontWatch::Seen* FrontWatch::LastOf(const std::string& group, const std::string& topic,
+                                           const Inspector::Front& front) const {
+  const auto found = seen_.find(WorkerOf(group, topic, front));
+  return found == seen_.end() || found->second.joined != front.joined ? nullptr : &found->second;
+}
+
 FrontWatch::Seen FrontWatch::See(const std::string& group, const std::string& topic, const Inspector::Front& front,
                                  int64_t put_aside, absl::Time now) const {
   Stand stand = StandOf(group, topic, front, now);
   const bool is_fetched = front.kind == Inspector::Front::Kind::kFetched;
-  if (const auto last = seen_.find(WorkerOf(group, topic, front)); is_fetched && last != seen_.end()) {
-    const int64_t moved = front.message.offset - last->second.offset;
-    if (last->second.may_be_stuck && moved > 0) {
-      stand.follows_remedy = moved <= put_aside - last->second.put_aside;
-      stand.has_moved = !stand.follows_remedy && last->second.time == taken_;
+  const Seen* const last = LastOf(group, topic, front);
+  if (is_fetched && last != nullptr) {
+    const int64_t moved = front.message.offset - last->offset;
+    if (last->may_be_stuck && moved > 0) {
+      stand.follows_remedy = moved <= put_aside - last->put_aside;
+      stand.has_moved = !stand.follows_remedy && last->time == taken_;
     }
   }
   const absl::Time came = std::max(stand.since, front.message.out_since.value_or(stand.since));
   return {.queue = front.message.queue,
           .offset = front.message.offset,
+          .end = front.message.offset + front.messages,
+          .end_before = last == nullptr ? 0 : last->end,
+          .joined = front.joined,
           .expires = LateExpiryOf(front),
           .stand = stand,
           .time = now,
@@ -77,20 +88,47 @@ FrontWatch::Seen FrontWatch::See(const std::string& group, const std::string& to
 
 FrontWatch::Stand FrontWatch::StandOf(const std::string& group, const std::string& topic, const Inspector::Front& front,
                                       absl::Time now) const {
-  const Stand fresh{.since = taken_.value_or(now)};
-  const auto found = seen_.find(WorkerOf(group, topic, front));
-  if (found == seen_.end()) return fresh;
-  const Seen& last = found->second;
+  const absl::Time unseen = front.last_receive.value_or(taken_.value_or(now));
+  const Stand fresh{.since = std::max(unseen, front.joined)};
+  const Seen* const found = LastOf(group, topic, front);
+  if (found == nullptr && !front.last_reader.empty()) {
+    // A member that falls silent leaves the queue unread where it has already stood.
+    Inspector::Front fetched = front;
+    fetched.message.client_id = front.last_reader;
+    const auto before = seen_.find(WorkerOf(group, topic, fetched));
+    if (before != seen_.end() && before->second.time == taken_ && before->second.offset == front.message.offset)
+      return {.since = std::max(before->second.stand.since, front.joined)};
+  }
+  if (found == nullptr) return fresh;
+  const Seen& last = *found;
   // A consumer that loses its messages when their time ends has not moved either.
   if (last.expires && *last.expires <= now)
-    return last.time == taken_ ? Stand{last.stand.since, last.stand.has_moved} : fresh;
+    return last.time == taken_ ? Stand{last.stand.since, last.stand.has_moved, false, last.stand.has_queued} : fresh;
   // Nor has one that was stuck and has lost all that it held at once. If it gets past this front, it works again.
   if (last.may_be_stuck && front.message.out_since > std::max(last.time, last.came + kUsualWait))
     return {.since = last.stand.since, .follows_remedy = true};
   if (last.queue == front.message.queue && last.offset == front.message.offset) return last.stand;
   // Only the counts of the next snapshot tell whether a stuck queue's message was finished or skipped.
   const bool may_be_skip = last.may_be_stuck && front.kind == Inspector::Front::Kind::kFetched;
-  return {.since = fresh.since, .has_moved = last.time == taken_ && !may_be_skip};
+  const bool has_moved = last.time == taken_ && !may_be_skip;
+  const bool has_waited = front.message.out_since ? *front.message.out_since < last.time - kSamplePeriod
+                                                  : front.message.offset < last.end_before;
+  return {.since = fresh.since, .has_moved = has_moved, .has_queued = has_waited};
+}
+
+bool FrontWatch::HasStandingFront(const std::string& group, const Inspector::Reading& reading, absl::Time now) const {
+  std::set<std::string_view> standing, working;
+  for (const Inspector::Front& front : reading.fronts) {
+    if (front.stands_for_shard) continue;  // only all shards together show whether the receivers work
+    const Stand stand = StandOf(group, reading.topic, front, now);
+    if (stand.follows_remedy) return true;
+    if (stand.has_queued && !front.message.client_id.empty()) {
+      working.insert(front.message.client_id);
+    } else if (now - stand.since > kUsualWait) {
+      standing.insert(front.message.client_id);
+    }
+  }
+  return !std::ranges::includes(working, standing);
 }
 
 }  // namespace fulmar::insight

@@ -21,11 +21,15 @@ class FrontWatch {
     bool has_moved = false;
     // The worker was stuck, and has this front only because its messages were skipped or taken back.
     bool follows_remedy = false;
+    // It has moved to a message that had waited for it, so it works through a backlog.
+    bool has_queued = false;
   };
 
   void Take(const Snapshot& snapshot, absl::Time now);
   Stand StandOf(const std::string& group, const std::string& topic, const Inspector::Front& front,
                 absl::Time now) const;
+  // Whether a front has stood for long, and nothing shows that it merely waits for its turn at a member that is behind.
+  bool HasStandingFront(const std::string& group, const Inspector::Reading& reading, absl::Time now) const;
   // Whether the watch has begun so lately, with a start or an election, that not all clients may be back yet.
   bool IsNewAt(absl::Time now) const;
 
@@ -33,6 +37,8 @@ class FrontWatch {
   struct Seen {
     int32_t queue = 0;
     int64_t offset = 0;
+    int64_t end = 0, end_before = 0;  // of a classic member's queue, about: in this snapshot and the one before
+    absl::Time joined;
     std::optional<absl::Time> expires;
     Stand stand;
     absl::Time time, came;      // of the snapshot, and since when this very delivery has been the front
@@ -40,6 +46,8 @@ class FrontWatch {
     bool may_be_stuck = false;  // it is, or will be before the next snapshot
   };
 
+  // Null: this worker is new, or only has the id of an earlier one.
+  const Seen* LastOf(const std::string& group, const std::string& topic, const Inspector::Front& front) const;
   Seen See(const std::string& group, const std::string& topic, const Inspector::Front& front, int64_t put_aside,
            absl::Time now) const;
 

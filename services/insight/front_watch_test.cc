@@ -88,6 +88,46 @@ TEST(FrontWatchTest, ASkipIsNoProgressOfAStuckQueue) {
   EXPECT_FALSE(StandAfter(watch, 65, FetchedAt(402), 600, 1).follows_remedy);
 }
 
+TEST(FrontWatchTest, AMemberThatComesBackUnderItsOldIdBeginsAnew) {
+  FrontWatch watch;
+  StandAfter(watch, 10, FetchedAt(400), 400);
+  StandAfter(watch, 150, FetchedAt(400), 400);
+  Inspector::Front restarted = FetchedAt(400);
+  restarted.joined = absl::FromUnixSeconds(153);
+
+  EXPECT_EQ(StandAfter(watch, 155, restarted, 400).since, restarted.joined);
+}
+
+TEST(FrontWatchTest, TheQueueOfAMemberThatFallsSilentHasStoodSinceItsLastProgress) {
+  FrontWatch watch;
+  StandAfter(watch, 10, FetchedAt(400), 400);
+  StandAfter(watch, 25, FetchedAt(400), 400);
+  const Inspector::Front unread{
+      .kind = Inspector::Front::Kind::kUnread, .message = {.offset = 400}, .last_reader = "a"};
+
+  EXPECT_EQ(watch.StandOf("", "", unread, absl::FromUnixSeconds(27)).since, absl::FromUnixSeconds(10));
+}
+
+bool IsStandingAt(const FrontWatch& watch, int64_t second, Inspector::Front front) {
+  front.message.client_id = "a";
+  return watch.HasStandingFront("", {.fronts = {front}}, absl::FromUnixSeconds(second));
+}
+
+TEST(FrontWatchTest, AFrontMayWaitForItsTurnOnlyIfItsMemberWasBehindWhenItGotThere) {
+  for (const int64_t unfinished : {5, 500}) {
+    FrontWatch watch;
+    Inspector::Front front;
+    for (const int64_t second : {10, 15, 20}) {
+      front = FetchedAt(second);
+      front.messages = unfinished;
+      StandAfter(watch, second, front, second);
+    }
+
+    EXPECT_FALSE(IsStandingAt(watch, 25, front));
+    EXPECT_EQ(IsStandingAt(watch, 40, front), unfinished == 5);
+  }
+}
+
 TEST(FrontWatchTest, AConsumerWhoseMessagesWereTakenBackIsStuckUntilItFinishesOne) {
   FrontWatch watch;
   StandAfter(watch, 10, HeldAt(1, 9));

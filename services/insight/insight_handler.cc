@@ -32,7 +32,7 @@ namespace {
 
 // A summary is kept in proportion to what it costs, so a small cluster always shows fresh figures.
 constexpr absl::Duration kKeptPerRow = absl::Microseconds(500), kLongestKept = absl::Seconds(5);
-constexpr int kMaxReadings = 1000;
+constexpr int kMaxReadings = 1000, kMostTroubledNames = 10;
 
 void FinishHealth(common::UnaryCall* call, v1::GetHealthResponse& health) {
   SortAndFold(*health.mutable_problems());
@@ -147,6 +147,10 @@ void InsightHandler::LookAtMessages(Call* call, const absl::StatusOr<Summary>& s
     if (std::optional<v1::Finding> doubt = FirstUnjudged(summary->groups))
       *response->add_problems() = *std::move(doubt);
     response->set_troubled_groups(summary->totals.troubled_groups());
+    for (const v1::GroupFigures& group : summary->groups) {
+      if (IsTroubled(group) && response->troubled_names_size() < kMostTroubledNames)
+        response->add_troubled_names(group.name());
+    }
     response->set_all_is_well(response->troubled_groups() == 0);  // unless FinishHealth() finds a problem
   }
   AddRefusals(response->status(), env_.clock.Now(), *response->mutable_problems());  // after the causes of some

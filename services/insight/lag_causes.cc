@@ -13,6 +13,7 @@
 #include "absl/strings/str_format.h"
 #include "services/admin/cluster_problems.h"
 #include "services/index/definitions.h"
+#include "services/insight/course.h"
 #include "services/insight/findings.h"
 #include "services/insight/message_problems.h"
 #include "services/insight/stuck_causes.h"
@@ -36,30 +37,32 @@ constexpr Cause kBlocked{
 constexpr Cause kQuota{"quota", v1::Finding::DEGRADED, "The group's quota slows down the deliveries from {topic}.",
                        "Raise or remove the quota in the group's settings."};
 constexpr Cause kRetries{"retries", v1::Finding::DEGRADED,
-                         "Messages of {topic} are delivered again: consumers have failed or not acknowledged them.",
+                         "Messages of {topic} need another attempt: consumers have failed or not acknowledged them.",
                          "Look for errors in the consumers' logs. After the last attempt, a message becomes a dead "
                          "letter; a broadcast group gives it up instead."};
-constexpr Cause kStalled{"stalled", v1::Finding::DEGRADED,
-                         "Consumers are connected, but they finish no messages of {topic}.",
-                         "Check that they still subscribe to this topic, and that they do not hang."};
 constexpr Cause kNotSubscribed{"not_subscribed", v1::Finding::DEGRADED,
                                "Consumers are connected, but none of them subscribes to {topic}.",
                                "Start a consumer that reads this topic. If the group no longer needs it, run "
                                "`fulmarctl subscription delete {group} {topic}`."};
+constexpr Cause kRetriesUnread{
+    "retries_unread", v1::Finding::DEGRADED, "Retries wait in {topic}, and none of the connected consumers reads them.",
+    "Pull consumers read only the topics that they name. Run one push consumer or gRPC consumer of the group until "
+    "the retries are done."};
 constexpr Cause kWaitsForMember{
     "waits_for_member", v1::Finding::DEGRADED,
     "Messages stay unfinished in {topic}, where some may be waiting for a member with another filter.",
     "Finish the update of the consumers. A filter that no member has any more ends by itself. If the members are meant "
     "to differ, check that each kind keeps up."};
 constexpr Cause kTooSlow{"too_slow", v1::Finding::DEGRADED,
-                         "{topic} gets {in_rate} messages a second, and the consumers finish only {done_rate}.",
+                         "{topic} gets {in_rate} messages a second, and the consumers finish {done_rate}. The lag is "
+                         "{messages}, and was {before} about {seconds} s ago.",
                          "Add consumers or threads, or make the processing faster."};
 constexpr Cause kFallingBehind{
     "falling_behind", v1::Finding::NOTE,
     "The lag in {topic} grows: it gets {in_rate} messages a second, and the group finishes {done_rate}.",
     "Look again in half a minute. If this is more than a burst, the cause is named then."};
 constexpr Cause kCatchingUp{"catching_up", v1::Finding::NOTE,
-                            "The group is catching up in {topic}, and needs about {seconds} s more.",
+                            "The group is catching up in {topic}, and needs about {seconds} s more at this pace.",
                             "Wait, or add consumers."};
 constexpr Cause kMembersDiffer{
     "members_differ", v1::Finding::NOTE, "The members of the group differ in their {detail}.",
@@ -73,8 +76,11 @@ constexpr Cause kUntracked{
     "untracked", v1::Finding::NOTE,
     "Consumers read {topic} in the mode BROADCASTING, so only they know what waits for them.",
     "To see their lag, give the group `--mode broadcast`, and let the consumers use the mode CLUSTERING."};
-constexpr Cause kMeasuring{"measuring", v1::Finding::NOTE, "Messages wait in {topic}, and it is too early to say why.",
-                           "Look again in ten seconds."};
+constexpr Cause kMeasuring{
+    "measuring", v1::Finding::NOTE,
+    "The group {group} has a lag of {messages} in {topic}, and its oldest message has waited {seconds} s. No cause is "
+    "known yet.",
+    "Look again in half a minute. `fulmarctl group deliveries {group}` shows what the consumers have begun."};
 
 // What the shards hold back. Most of it is as it should be, and ends by itself.
 constexpr Cause kWaitsForPredecessor{
@@ -148,6 +154,8 @@ const Cause* CauseOfHoldBack(v1::Reading::HoldBack reason) {
 
 std::string Rounded(double value) { return absl::StrFormat("%.*f", value < 10 ? 1 : 0, value); }
 
+bool IsOfRetries(const v1::Reading& reading) { return reading.topic().starts_with(index::kRetryPrefix); }
+
 bool HasOlderThan(const v1::Backlog& backlog, absl::Duration age, absl::Time now) {
   return backlog.has_oldest() && now - v2edge::FromProto(backlog.oldest()) > age;
 }
@@ -189,48 +197,46 @@ v1::Finding CauseInRetryTopic(const v1::GroupFigures& group, const v1::Reading& 
   return finding;
 }
 
-// No message is old yet, but more of them wait than the late reports of classic consumers explain.
-std::optional<v1::Finding> GrowingLag(const v1::Reading& reading, absl::Time now) {
-  constexpr double kClearlyLess = 0.9;
+// States how the lag has developed, and passes a verdict only on what has lasted.
+std::optional<v1::Finding> CauseInPace(const v1::Reading& reading, absl::Time now) {
   const v1::Backlog& backlog = reading.backlog();
-  const absl::Duration wait = kUsualWait / 2;
-  if (backlog.done_rate() == 0 || backlog.done_rate() >= kClearlyLess * backlog.in_rate() ||
-      !HasOlderThan(backlog, wait, now) ||
-      static_cast<double>(backlog.lag()) <= backlog.done_rate() * absl::ToDoubleSeconds(wait))
-    return std::nullopt;
-  return FindingOf(kFallingBehind, {{"topic", reading.topic()},
-                                    {"in_rate", Rounded(backlog.in_rate())},
-                                    {"done_rate", Rounded(backlog.done_rate())}});
-}
-
-v1::Finding CauseInRates(const v1::GroupFigures& group, const v1::Reading& reading, absl::Time now) {
-  const v1::Backlog& backlog = reading.backlog();
-  const std::string& topic = reading.topic();
-  if (!backlog.has_done_rate()) return FindingOf(kMeasuring, {{"topic", topic}});
-  if (std::optional<v1::Finding> unread = UnreadQueue(reading, now))
-    return backlog.done_rate() == 0 && Is(*unread, kQueueUnread) ? FindingOf(kStalled, {{"topic", topic}}) : *unread;
-  if (backlog.done_rate() == 0) return FindingOf(reading.fronts().empty() ? kStalled : kMeasuring, {{"topic", topic}});
-  if (!EverythingMoves(group, reading, now)) return FindingOf(kMeasuring, {{"topic", topic}});
-  const double gain = backlog.done_rate() - backlog.in_rate();
-  if (gain <= 0)
-    return FindingOf(
-        kTooSlow,
-        {{"topic", topic}, {"in_rate", Rounded(backlog.in_rate())}, {"done_rate", Rounded(backlog.done_rate())}});
-  return FindingOf(kCatchingUp, {{"topic", topic}, {"seconds", Rounded(static_cast<double>(backlog.lag()) / gain)}});
+  if (!HasOlderThan(backlog, kUsualWait / 2, now)) return std::nullopt;
+  const absl::Duration wait = now - v2edge::FromProto(backlog.oldest());
+  const Pace pace = PaceOf(reading.course(), wait);
+  // The sum of the rates is unknown for a moment whenever the consumers turn to a shard that they have left alone.
+  const std::string done_rate = Rounded(backlog.has_done_rate() ? backlog.done_rate() : pace.done_rate);
+  Arguments seen{{"group", reading.group()},
+                 {"topic", reading.topic()},
+                 {"messages", absl::StrCat(backlog.lag())},
+                 {"in_rate", Rounded(backlog.in_rate())},
+                 {"done_rate", done_rate}};
+  if (!pace.is_behind) return pace.grows ? std::optional(FindingOf(kFallingBehind, seen)) : std::nullopt;
+  if (MayTimeOut(reading, reading.obstacle(), now)) return std::nullopt;
+  const bool finishes_nothing = backlog.has_done_rate() && backlog.done_rate() == 0;
+  if (finishes_nothing && reading.fronts().empty()) return FindingOfStall(reading);
+  if (pace.trend == Pace::Trend::kUnknown) {
+    seen["seconds"] = absl::StrCat(absl::ToInt64Seconds(wait));
+    return FindingOf(kMeasuring, seen);
+  }
+  if (pace.trend == Pace::Trend::kShrinks) {
+    seen["seconds"] = Rounded(pace.seconds * static_cast<double>(backlog.lag()) /
+                              static_cast<double>(pace.lag_before - reading.course().lag(0)));
+    return FindingOf(kCatchingUp, seen);
+  }
+  seen["before"] = absl::StrCat(pace.lag_before);
+  seen["seconds"] = Rounded(pace.seconds);
+  return FindingOf(kTooSlow, seen);
 }
 
 std::optional<v1::Finding> CauseIn(const v1::GroupFigures& group, const v1::Reading& reading, absl::Time now) {
   const v1::Backlog& backlog = reading.backlog();
   if (backlog.lag() == 0) return std::nullopt;
-  // A failed message does not come again while nobody asks for it.
-  const bool is_unread = backlog.done_rate() == 0 && UnreadQueue(reading, now).has_value();
-  if (std::optional<v1::Finding> cause = is_unread ? std::nullopt : CauseInFailures(reading, now)) return cause;
-  if (backlog.waiting_retry() > 0 && reading.topic().starts_with(index::kRetryPrefix))
-    return CauseInRetryTopic(group, reading, now);
+  const std::optional<v1::Finding> unread = NothingIsRead(reading, now);
+  if (unread && backlog.done_rate() == 0) return unread;  // a failed message does not come while nobody asks for it
+  if (std::optional<v1::Finding> cause = CauseInFailures(reading, now)) return cause;
+  if (backlog.waiting_retry() > 0 && IsOfRetries(reading)) return CauseInRetryTopic(group, reading, now);
   if (reading.throttled()) return FindingOf(kQuota, {{"topic", reading.topic()}});
-  if (!HasOlderThan(backlog, kUsualWait, now)) return GrowingLag(reading, now);
-  if (MayTimeOut(reading, reading.obstacle(), now)) return std::nullopt;
-  return CauseInRates(group, reading, now);
+  return unread ? unread : CauseInPace(reading, now);
 }
 
 std::vector<v1::Finding> CausesInShards(const v1::Reading& reading) {
@@ -255,8 +261,8 @@ bool SaysNothingIsRead(const v1::Finding& cause) { return Is(cause, kStalled) ||
 
 // To a shard, consumers that are refused seem to be absent or to hang.
 bool MayComeFromRefusal(const v1::Finding& cause) {
-  return Is(cause, kNoConsumers) || Is(cause, kNotSubscribed) || IsUnjudged(cause) || SaysNothingIsRead(cause) ||
-         NamesStuckMember(cause);
+  return Is(cause, kNoConsumers) || Is(cause, kNotSubscribed) || Is(cause, kRetriesUnread) || IsUnjudged(cause) ||
+         SaysNothingIsRead(cause) || NamesStuckMember(cause);
 }
 
 // Consumers are to blame only for messages that they could have got.
@@ -264,7 +270,8 @@ std::vector<v1::Finding> CausesInTopic(const v1::GroupFigures& group, const v1::
   std::vector<v1::Finding> held_back = CausesInShards(reading);
   std::vector<v1::Finding> causes = StuckMembers(group, reading, now);
   if (std::optional<v1::Finding> cause = causes.empty() ? CauseIn(group, reading, now) : std::nullopt) {
-    if ((SaysNothingIsRead(*cause) || Is(*cause, kTooSlow)) && reading.filters_differ()) {
+    const bool is_behind = Is(*cause, kTooSlow) || (Is(*cause, kMeasuring) && reading.backlog().has_done_rate());
+    if ((SaysNothingIsRead(*cause) || is_behind) && reading.filters_differ()) {
       causes.push_back(FindingOf(kWaitsForMember, {{"topic", reading.topic()}}));
     } else if (SaysNothingIsRead(*cause) && !held_back.empty()) {
       held_back.front().set_severity(cause->severity());
@@ -298,15 +305,17 @@ std::vector<v1::Finding> CausesOfWaiting(const v1::GroupFigures& group, absl::Ti
   std::vector<v1::Finding> causes;
   int64_t unwanted_retries = 0;
   for (const v1::Reading& reading : group.readings()) {
-    if (!WaitsForSubscriber(reading, now)) continue;
+    if (!WaitsForSubscriber(reading, now) || IsOfRetries(reading)) continue;
     causes.push_back(FindingOf(kNotSubscribed, {{"group", group.name()}, {"topic", reading.topic()}}));
     unwanted_retries += reading.retries().lag();
   }
   for (const v1::Reading& reading : group.readings()) {
-    const bool has_only_unwanted =
-        reading.topic().starts_with(index::kRetryPrefix) && reading.backlog().lag() <= unwanted_retries;
-    if (has_only_unwanted || WaitsForSubscriber(reading, now)) continue;
-    std::ranges::move(CausesInTopic(group, reading, now), std::back_inserter(causes));
+    if (IsOfRetries(reading) && reading.backlog().lag() <= unwanted_retries) continue;
+    if (!WaitsForSubscriber(reading, now)) {
+      std::ranges::move(CausesInTopic(group, reading, now), std::back_inserter(causes));
+    } else if (IsOfRetries(reading)) {
+      causes.push_back(FindingOf(kRetriesUnread, {{"topic", reading.topic()}}));
+    }
   }
   DropExplainedRetries(causes);
   return causes;
@@ -341,6 +350,10 @@ std::vector<v1::Finding> CausesOfLag(const v1::GroupFigures& group, absl::Time n
   }
   std::ranges::stable_sort(causes, IsWorse);
   return causes;
+}
+
+bool IsTroubled(const v1::GroupFigures& group) {
+  return !group.causes().empty() && group.causes(0).severity() != v1::Finding::NOTE;
 }
 
 bool MayBeRefused(const v1::GroupFigures& group) {

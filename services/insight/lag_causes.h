@@ -14,6 +14,9 @@ namespace fulmar::insight {
 // None: it keeps up.
 std::vector<v1::Finding> CausesOfLag(const v1::GroupFigures& group, absl::Time now);
 
+// Whether one of its causes is more than a note.
+bool IsTroubled(const v1::GroupFigures& group);
+
 // Shards do not know which calls are refused. So a group that stands still, although all shards have answered, needs a
 // look at the refusals of all processes.
 bool MayBeRefused(const v1::GroupFigures& group);

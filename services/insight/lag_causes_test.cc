@@ -70,17 +70,32 @@ TEST(LagCausesTest, MembersThatDifferAreNotCalledSlow) {
   EXPECT_EQ(CausesOfLag(group, absl::FromUnixSeconds(100)).at(0).code(), "waits_for_member");
 }
 
-TEST(LagCausesTest, TheRatesExplainOldMessages) {
+// Over 50 seconds, the group has finished one message a second, and its lag was `before`.
+std::string CourseText(int lag, int before) {
+  std::string text = "course {";
+  for (int point = 0; point <= 10; ++point)
+    absl::StrAppendFormat(&text, "seconds_ago: %d lag: %d finished: %d ", 5 * point, lag + (before - lag) * point / 10,
+                          5 * point);
+  return text + "} ";
+}
+
+TEST(LagCausesTest, TheCourseExplainsOldMessages) {
+  const std::string moves = "backlog {lag: 90 oldest {seconds: 1} in_rate: 5 done_rate: 4} ";
+
   EXPECT_EQ(CauseOf("backlog {lag: 9 oldest {seconds: 1}}"), "measuring");
   EXPECT_EQ(CauseOf("backlog {lag: 9 oldest {seconds: 1} in_rate: 5 done_rate: 0}"), "stalled");
-  EXPECT_EQ(CauseOf("backlog {lag: 9 oldest {seconds: 1} in_rate: 5 done_rate: 4}"), "too_slow");
-  EXPECT_EQ(CauseOf("backlog {lag: 9 oldest {seconds: 1} in_rate: 5 done_rate: 6}"), "catching_up");
-  EXPECT_EQ(CauseOf("backlog {lag: 9 oldest {seconds: 1} in_rate: 5 done_rate: 4} throttled: true"), "quota");
+  EXPECT_EQ(CauseOf(moves), "measuring");
+  EXPECT_EQ(CauseOf(moves + CourseText(90, 50)), "too_slow");
+  EXPECT_EQ(CauseOf(moves + CourseText(90, 135)), "catching_up");
+  EXPECT_EQ(CauseOf("backlog {lag: 90 oldest {seconds: 1} in_rate: 5} " + CourseText(90, 50)), "too_slow");
+  EXPECT_EQ(CauseOf(moves + "throttled: true"), "quota");
 }
 
 TEST(LagCausesTest, ConsumersAreNotSaidToHangWhileTheShardHoldsTheirMessagesBack) {
   EXPECT_EQ(CauseOf("backlog {lag: 9 oldest {seconds: 1} done_rate: 0} held_back: EARLIER_SHARD"), "waits_for_shard");
-  EXPECT_EQ(CauseOf("backlog {lag: 9 oldest {seconds: 1} in_rate: 5 done_rate: 4} held_back: SUSPECT"), "too_slow");
+  EXPECT_EQ(
+      CauseOf("backlog {lag: 9 oldest {seconds: 1} in_rate: 5 done_rate: 4} held_back: SUSPECT " + CourseText(9, 9)),
+      "too_slow");
   EXPECT_EQ(CauseOf("backlog {lag: 0} held_back: EARLIER_SHARD"), "none");
   EXPECT_EQ(CauseOf("backlog {lag: 9 oldest {seconds: 1} done_rate: 0} held_back: 99"), "stalled");
 }
@@ -110,7 +125,9 @@ TEST(LagCausesTest, TheOldestDeliveryExplainsWhatWaitsForIt) {
   EXPECT_EQ(CauseOf("backlog {lag: 9 waiting_retry: 9} obstacle {attempt: 1}"), "retries");
 }
 
-constexpr char kFallsBehind[] = "backlog {lag: 120 oldest {seconds: 40} in_rate: 2 done_rate: 1.5} ";
+std::string FallsBehind() {
+  return "backlog {lag: 120 oldest {seconds: 40} in_rate: 2 done_rate: 1.5} " + CourseText(120, 100);
+}
 
 std::string FrontText(const char* kind, const char* client, int stored, int since) {
   return absl::StrFormat(
@@ -120,7 +137,7 @@ std::string FrontText(const char* kind, const char* client, int stored, int sinc
 }
 
 TEST(LagCausesTest, AFrontThatStandsIsNamedHoweverWellTheOthersMove) {
-  const std::string others = kFallsBehind + FrontText("HELD", "busy", 60, 99);
+  const std::string others = FallsBehind() + FrontText("HELD", "busy", 60, 99);
 
   EXPECT_EQ(CauseOf(others), "too_slow");
   EXPECT_EQ(CauseOf(others + FrontText("HELD", "a", 40, 40)), "unacknowledged");
@@ -135,42 +152,30 @@ TEST(LagCausesTest, MembersAreNotBlamedForAQueueWhoseLeaderIsNew) {
 
   EXPECT_EQ(CauseOf(stands + unread + "has_new_leader: true}"), "new_leader");
   EXPECT_EQ(CauseOf(stands + unread + "}"), "stalled");
-  EXPECT_EQ(CauseOf(kFallsBehind + unread + "has_new_leader: true}" + unread + "}"), "queue_unread");
+  EXPECT_EQ(CauseOf(FallsBehind() + unread + "has_new_leader: true}" + unread + "}"), "queue_unread");
 }
 
-TEST(LagCausesTest, NobodyIsCalledSlowWhileAQueueIsUnreadEvenIfItsMessageIsNew) {
-  EXPECT_EQ(CauseOf(kFallsBehind + FrontText("UNREAD", "", 90, 90)), "measuring");
+TEST(LagCausesTest, ReceiversMayLeaveAShardUnreadOnlyWhileTheyAreBehindElsewhere) {
+  const auto unread = [](int messages) {
+    return absl::StrFormat("fronts {kind: UNREAD stands_for_shard: true messages: %d since {seconds: 60}}", messages);
+  };
+
+  EXPECT_EQ(CauseOf(FallsBehind() + unread(60)), "too_slow");
+  EXPECT_EQ(CauseOf(FallsBehind() + unread(118)), "queue_unread");
+  EXPECT_EQ(CauseOf("backlog {lag: 120 in_flight: 8 oldest {seconds: 40} done_rate: 0} " +
+                    FrontText("HELD", "a", 40, 99) + unread(60)),
+            "measuring");
 }
 
 TEST(LagCausesTest, AMemberThatTakesItsQueuesInTurnIsSlowUntilItLeavesOneOut) {
-  const std::string moving = kFallsBehind + FrontText("FETCHED", "a", 45, 99);
+  const std::string moving = FallsBehind() + FrontText("FETCHED", "a", 45, 99);
 
   EXPECT_EQ(CauseOf(moving + FrontText("FETCHED", "a", 40, 60)), "too_slow");
   EXPECT_EQ(CauseOf(moving + FrontText("FETCHED", "a", 40, 40)), "queue_stuck");
 }
 
-TEST(LagCausesTest, NobodyIsCalledSlowBeforeTheirFrontWasSeenToMove) {
-  EXPECT_EQ(
-      CauseOf(std::string(kFallsBehind) + "fronts {kind: FETCHED message {stored {seconds: 40}} since {seconds: 92}}"),
-      "measuring");
-}
-
-std::string UnmovedFrontText(const char* kind, const char* client, int since) {
-  return absl::StrFormat("fronts {kind: %s message {client_id: '%s' stored {seconds: 40}} since {seconds: %d}} ", kind,
-                         client, since);
-}
-
-TEST(LagCausesTest, OneFrontThatWasNotSeenToMoveKeepsTheGroupFromBeingCalledSlow) {
-  const std::string others = kFallsBehind + FrontText("FETCHED", "busy", 60, 99);
-
-  EXPECT_EQ(CauseOf(others + UnmovedFrontText("FETCHED", "a", 92)), "measuring");
-  EXPECT_EQ(CauseOf(others + UnmovedFrontText("UNREAD", "", 80)), "measuring");
-  EXPECT_EQ(CauseOf(others + UnmovedFrontText("UNREAD", "", 70)), "queue_unread");
-  EXPECT_EQ(CauseOf(others + UnmovedFrontText("FETCHED", "busy", 80)), "too_slow") << "it waits for its turn";
-}
-
 TEST(LagCausesTest, TheFrontsOfAMemberThatFinishesNothingDoNotExcuseEachOther) {
-  EXPECT_EQ(CauseOf(kFallsBehind + FrontText("FETCHED", "a", 40, 65) + FrontText("FETCHED", "a", 41, 66)),
+  EXPECT_EQ(CauseOf(FallsBehind() + FrontText("FETCHED", "a", 40, 65) + FrontText("FETCHED", "a", 41, 66)),
             "queue_stuck");
 }
 
@@ -202,7 +207,8 @@ TEST(LagCausesTest, ConsumersThatKeepUpBesideAFailingMessageAreNotSlow) {
 
 TEST(LagCausesTest, OneFailingMessageDoesNotHideThatConsumersAreTooSlow) {
   EXPECT_EQ(
-      CauseOf("backlog {lag: 900 waiting_retry: 1 oldest {seconds: 1} in_rate: 5 done_rate: 4} obstacle {attempt: 3}"),
+      CauseOf("backlog {lag: 900 waiting_retry: 1 oldest {seconds: 1} in_rate: 5 done_rate: 4} obstacle {attempt: 3}" +
+              CourseText(900, 860)),
       "too_slow");
 }
 
@@ -216,6 +222,33 @@ std::vector<v1::Finding> CausesIn(const std::string& readings) {
 bool NeedsAttention(const std::string& readings) {
   const std::vector<v1::Finding> causes = CausesIn(readings);
   return !causes.empty() && causes[0].severity() != v1::Finding::NOTE;
+}
+
+TEST(LagCausesTest, WhatAConsumerHoldsIsCountedOnAllShardsAndInAllTopics) {
+  const std::string held = FrontText("HELD", "a", 40, 40);
+
+  const std::vector<v1::Finding> causes =
+      CausesIn("readings {" + held + held + FrontText("HELD", "b", 99, 99) + "} readings {" + held + "}");
+
+  EXPECT_EQ(causes.at(0).arguments().at("messages"), "90");
+}
+
+TEST(LagCausesTest, ConsumersThatAskNoMoreAreNamed) {
+  const auto text_at = [](int done_rate) {
+    return CausesIn(absl::StrFormat("readings {backlog {lag: 9 oldest {seconds: 1} done_rate: %d} readers: 'frozen' "
+                                    "fronts {kind: UNREAD last_reader: 'frozen' since {seconds: 1}}}",
+                                    done_rate))
+        .at(0)
+        .text();
+  };
+
+  EXPECT_NE(text_at(0).find("The consumers of this topic: frozen."), std::string::npos) << text_at(0);
+  EXPECT_NE(text_at(1).find("The client frozen has read it last"), std::string::npos) << text_at(1);
+}
+
+TEST(LagCausesTest, ConsumersAreNotSaidToHangOnRetriesThatNoneOfThemReads) {
+  EXPECT_EQ(CauseOf("topic: '%RETRY%g' has_no_member: true backlog {lag: 2 oldest {seconds: 1} done_rate: 0}"),
+            "retries_unread");
 }
 
 TEST(LagCausesTest, AfterASkipThatDidNotHelpOnlyTheRestartIsOffered) {
@@ -284,7 +317,8 @@ TEST(LagCausesTest, AGroupThatHasJustGotItsFirstMessagesHasNotStalled) {
 }
 
 TEST(LagCausesTest, AGroupWhoseLagGrowsDoesNotKeepUp) {
-  EXPECT_EQ(CauseOf("backlog {lag: 46 oldest {seconds: 88} in_rate: 3.9 done_rate: 2.7}"), "falling_behind");
+  EXPECT_EQ(CauseOf("backlog {lag: 14 oldest {seconds: 88} in_rate: 1.3 done_rate: 1} " + CourseText(14, 0)),
+            "falling_behind");
   EXPECT_EQ(CauseOf("backlog {lag: 20 oldest {seconds: 95} in_rate: 3.9 done_rate: 2.9}"), "none");
 }
 

@@ -1,6 +1,7 @@
 #include "services/insight/local_reports.h"
 
 #include <algorithm>
+#include <functional>
 #include <map>
 #include <optional>
 #include <string_view>
@@ -50,7 +51,7 @@ v1::Obstacle ObstacleProto(const std::string& shard, const Inspector::Obstacle& 
 // A few bad messages can reach one member in a row, and a classic member reports its successes late.
 void AddFailing(const std::string& shard, const Inspector::Reading& reading, absl::Time now, v1::Reading& out) {
   constexpr int64_t kLeastInARow = 5;
-  for (const Inspector::FailingMember& member : reading.failing) {
+  for (const Inspector::FailingMember& member : reading.of_all.failing) {
     if (member.messages < kLeastInARow || now - member.since <= kUsualWait) continue;
     v1::FailingMember& shown = *out.add_failing();
     shown.set_shard(shard);
@@ -129,10 +130,12 @@ void LocalReports::Sample() {
         if (!snapshot.ok()) {
           meters_ = Meters();  // this replica does not lead
           fronts_ = FrontWatch();
+          courses_ = CourseWatch();
           transactions_.Take({}, now);
         } else {
           if (const auto sample = meters_.Take(*snapshot, env_.clock.Steady())) history_.Add(now, *sample);
           fronts_.Take(*snapshot, now);
+          courses_.Take(*snapshot, now, std::bind_front(&LocalReports::IsHeldUp, this));
           LookAtTransactions();
         }
         // A little after the next step has begun, so that each step gets one sample on every shard.
@@ -355,11 +358,9 @@ v1::Reading LocalReports::ToProto(const Inspector::GroupRow& group, const Inspec
   const bool has_old = reading.oldest && env_.clock.Now() - *reading.oldest > kUsualWait;
   if (has_old && backlog.done_rate() == 0 && meters_.HasJustBegun(group.name, reading)) backlog.clear_done_rate();
   if (reading.obstacle) *out.mutable_obstacle() = ObstacleProto(options_.shard, *reading.obstacle);
-  for (const broker::HoldBack reason : reading.held_back)
+  for (const broker::HoldBack reason : reading.of_all.held_back)
     out.add_held_back(static_cast<v1::Reading::HoldBack>(reason));  // same numbers
-  out.set_throttled(
-      std::ranges::binary_search(reading.held_back, broker::HoldBack::kGroupQuota) ||
-      (group.quota_messages > 0 && backlog.done_rate() >= kNearQuota * static_cast<double>(group.quota_messages)));
+  out.set_throttled(IsThrottled(group, reading));
   out.set_has_expired(reading.has_expired);
   out.set_has_no_member(reading.has_no_member);
   out.set_filters_differ(reading.filters_differ);
@@ -371,9 +372,26 @@ v1::Reading LocalReports::ToProto(const Inspector::GroupRow& group, const Inspec
     if (reading.retries.oldest) *retries.mutable_oldest() = v2edge::ToProto(*reading.retries.oldest);
   }
   out.mutable_filters()->Add(reading.filters.begin(), reading.filters.end());
+  for (const std::string& reader : reading.readers) out.add_readers(admin::ClientText(reader));
+  if (auto course = courses_.CourseOf(group.name, reading, IsHeldUp(group, reading), env_.clock.Now()))
+    *out.mutable_course() = *std::move(course);
   AddFronts(group.name, reading, out);
   AddFailing(options_.shard, reading, env_.clock.Now(), out);
   return out;
+}
+
+bool LocalReports::IsThrottled(const Inspector::GroupRow& group, const Inspector::Reading& reading) const {
+  if (std::ranges::count(reading.of_all.held_back, broker::HoldBack::kGroupQuota) > 0) return true;
+  return group.quota_messages > 0 && meters_.DoneRate(group.name, reading.topic).value_or(0) >=
+                                         kNearQuota * static_cast<double>(group.quota_messages);
+}
+
+bool LocalReports::IsHeldUp(const Inspector::GroupRow& group, const Inspector::Reading& reading) const {
+  if (reading.lag == 0) return false;
+  const bool waits_for_retries =
+      reading.waiting_retry > 0 && (reading.waiting_in_order > 0 || 2 * reading.waiting_retry >= reading.lag);
+  return group.suspended || waits_for_retries || IsThrottled(group, reading) ||
+         fronts_.HasStandingFront(group.name, reading, env_.clock.Now());
 }
 
 void LocalReports::AddFronts(const std::string& group, const Inspector::Reading& reading, v1::Reading& out) const {
@@ -387,6 +405,8 @@ void LocalReports::AddFronts(const std::string& group, const Inspector::Reading&
     shown.set_kind(static_cast<v1::Front::Kind>(front.kind));  // same numbers
     *shown.mutable_message() = ObstacleProto(options_.shard, message);
     shown.set_messages(front.messages);
+    shown.set_stands_for_shard(front.stands_for_shard);
+    shown.set_last_reader(admin::ClientText(front.last_reader));
     shown.set_has_new_leader(fronts_.IsNewAt(now));
     const absl::Time came = message.out_since.value_or(message.stored);
     *shown.mutable_since() = v2edge::ToProto(hangs_on ? stand.since : std::max(stand.since, came));

@@ -10,6 +10,7 @@
 #include "services/common/system/clock.h"
 #include "services/common/threads/executor.h"
 #include "services/insight/client_list.h"
+#include "services/insight/course_watch.h"
 #include "services/insight/front_watch.h"
 #include "services/insight/history.h"
 #include "services/insight/loss_counts.h"
@@ -65,12 +66,16 @@ class LocalReports final : public ReportSource, public common::RpcService {
   Done WithLosses(const v1::ShardQuestion& question, Done done);
   void AddRows(const Snapshot& snapshot, v1::ShardReport& report) const;
   v1::Reading ToProto(const Inspector::GroupRow& group, const Inspector::Reading& reading) const;
+  bool IsThrottled(const Inspector::GroupRow& group, const Inspector::Reading& reading) const;
+  // Whether anything but the pace of its consumers keeps the group from finishing messages.
+  bool IsHeldUp(const Inspector::GroupRow& group, const Inspector::Reading& reading) const;
   void AddFronts(const std::string& group, const Inspector::Reading& reading, v1::Reading& out) const;
 
   const Options options_;
   const Env env_;
   Meters meters_;
   FrontWatch fronts_;
+  CourseWatch courses_;
   TransactionWatch transactions_{env_.metrics};
   History history_;
 };

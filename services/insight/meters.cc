@@ -44,11 +44,11 @@ void Meters::AddGroup(const Inspector::GroupRow& group, History::Sample& sample)
 // paused. So each client has a meter, and the group takes over the whole of one.
 float Meters::AdvanceDone(const std::string& group, const Inspector::Reading& reading) {
   const std::string key = KeyOf(group, reading.topic);
-  if (reading.done_by_client.empty()) {
+  if (reading.of_all.done.empty()) {
     meters_.try_emplace(key, Meter{.count = reading.done, .first = snapshots_});
     return Advance(key, reading.done, reading.done);
   }
-  for (const auto& [client, done] : reading.done_by_client) Advance(absl::StrCat(key, "\n", client), done, done);
+  for (const auto& [client, done] : reading.of_all.done) Advance(absl::StrCat(key, "\n", client), done, done);
   const Meter of_last = meters_[absl::StrCat(key, "\n", reading.client)];
   meters_[key] = of_last;
   return static_cast<float>(MeanOf(key).value_or(0));
@@ -74,7 +74,7 @@ std::optional<double> Meters::MeanOf(const std::string& key) const {
 bool Meters::HasJustBegun(const std::string& group, const Inspector::Reading& reading) const {
   const auto found = meters_.find(KeyOf(group, reading.topic));
   if (found == meters_.end() || found->second.first == snapshots_) return true;
-  return reading.done_by_client.empty() && reading.done > found->second.count;
+  return reading.of_all.done.empty() && reading.done > found->second.count;
 }
 
 }  // namespace fulmar::insight

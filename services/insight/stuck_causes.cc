@@ -5,10 +5,12 @@
 #include <cstdint>
 #include <map>
 #include <set>
+#include <string>
 #include <string_view>
 
 #include "absl/strings/str_cat.h"
-#include "services/insight/history.h"
+#include "absl/strings/str_join.h"
+#include "absl/strings/str_replace.h"
 #include "services/v2/status_convert.h"
 
 namespace fulmar::insight {
@@ -33,10 +35,10 @@ constexpr Cause kLeftBehind{"left_behind", v1::Finding::DEGRADED,
                             "`fulmarctl group deliver-now {group} --topic {topic} --held`."};
 constexpr Cause kQueueStuck{
     "queue_stuck", v1::Finding::DEGRADED,
-    "The client {client} has not got past offset {offset} in queue {queue} of {topic} on {shard} for {seconds} s. "
-    "Unfinished messages in that queue: {messages}.",
-    "If its listener hangs, restart the client, whether you skip the message or not. If the listener keeps failing "
-    "the message, fix it, or end the message with "
+    "The client {client} has reported no progress from offset {offset} in queue {queue} of {topic} on {shard} for "
+    "{seconds} s. Messages that it has not reported as done there: {messages}.",
+    "If the client hangs, restart it, whether you skip the message or not. A pull consumer may have finished this "
+    "message, and hang on another. If a listener keeps failing the message, fix it, or end the message with "
     "`fulmarctl group skip {group} --topic {topic} --shard {shard} --queue {queue} --offset {offset}`. "
     "With `--dead-letter`, it is kept."};
 constexpr Cause kStuckAfterSkip{
@@ -86,15 +88,11 @@ class Turns {
     }
   }
 
-  bool MemberWorks(const v1::Front& front) const {
-    const auto member = members_.find(front.message().client_id());
-    return member != members_.end() && member->second.works;
-  }
-
   absl::Duration LongestStandOf(const v1::Front& front) const {
     if (front.message().offset() == kAfterSkip) return kLongestHandOver;
-    if (pace_ == 0 || !MemberWorks(front)) return kUsualWait;
-    const int64_t others = members_.at(front.message().client_id()).batches - BatchAt(front);
+    const auto member = members_.find(front.message().client_id());
+    if (pace_ == 0 || member == members_.end() || !member->second.works) return kUsualWait;
+    const int64_t others = member->second.batches - BatchAt(front);
     return (front.has_queued() ? kLongestMessage : kUsualWait) + absl::Seconds(2 * static_cast<double>(others) / pace_);
   }
 
@@ -122,6 +120,38 @@ v1::Finding FindingAt(const Cause& cause, const v1::Reading& reading, const v1::
                                           {"seconds", absl::StrCat(absl::ToInt64Seconds(time))}});
   if (message.offset() != kAfterSkip) *finding.mutable_obstacle() = message;
   return finding;
+}
+
+// Adds a sentence about clients, if they are known. "{}" stands for their names.
+v1::Finding Naming(v1::Finding finding, const char* argument, const std::string& names, std::string_view sentence) {
+  if (names.empty()) return finding;
+  (*finding.mutable_arguments())[argument] = names;
+  finding.mutable_text()->append(absl::StrReplaceAll(sentence, {{"{}", names}}));
+  return finding;
+}
+
+// Returns the front with all that its client holds, in every topic and on every shard.
+v1::Front WithAllHeld(const v1::GroupFigures& group, v1::Front front) {
+  if (front.kind() != v1::Front::HELD) return front;
+  front.set_messages(0);
+  for (const v1::Reading& reading : group.readings()) {
+    for (const v1::Front& one : reading.fronts()) {
+      if (one.kind() == v1::Front::HELD && one.message().client_id() == front.message().client_id())
+        front.set_messages(front.messages() + one.messages());
+    }
+  }
+  return front;
+}
+
+// Receivers that are behind take the shards in turn. Those that keep up elsewhere have no reason to leave one out.
+bool ReceiversAreBusyElsewhere(const v1::Reading& reading, const std::vector<const v1::Front*>& standing) {
+  const v1::Backlog& backlog = reading.backlog();
+  if (backlog.done_rate() == 0) return backlog.in_flight() > 0;  // they have just begun, or are named as stuck
+  int64_t elsewhere = backlog.lag();
+  for (const v1::Front* const front : standing) {
+    if (front->stands_for_shard()) elsewhere -= front->messages();
+  }
+  return static_cast<double>(elsewhere) > backlog.done_rate() * absl::ToDoubleSeconds(kUsualWait / 2);
 }
 
 v1::Finding FindingOfFailures(const v1::Reading& reading, const v1::FailingMember& member, absl::Time now) {
@@ -154,6 +184,10 @@ const Cause kQueueUnread{
     "that they reach that shard, and restart one that hangs. A lock that a member has left behind ends within a "
     "minute."};
 
+const Cause kStalled{"stalled", v1::Finding::DEGRADED,
+                     "Consumers are connected, but they finish no messages of {topic}.",
+                     "Check that they still subscribe to this topic, and that they do not hang."};
+
 const Cause kNewLeader{
     "new_leader", v1::Finding::NOTE,
     "{shard} has just started or got a new leader, and no member reads queue {queue} of {topic} there yet.",
@@ -181,7 +215,7 @@ std::vector<v1::Finding> StuckMembers(const v1::GroupFigures& group, const v1::R
     if (front->kind() != v1::Front::HELD && front->kind() != v1::Front::FETCHED) continue;
     const std::string& client = front->message().client_id();
     if (StandingOf(reading, *front, now) <= turns.LongestStandOf(*front) || !named.insert(client).second) continue;
-    causes.push_back(FindingAt(CauseAt(*front), reading, *front, now));
+    causes.push_back(FindingAt(CauseAt(*front), reading, WithAllHeld(group, *front), now));
     const bool was_stuck_before = front->since().seconds() < front->message().out_since().seconds();
     if (!was_stuck_before && MayTimeOut(reading, front->message(), now)) causes.back().set_severity(v1::Finding::NOTE);
     if (causes.size() == kMostStuckMembers) break;
@@ -197,30 +231,33 @@ bool NamesStuckMember(const v1::Finding& cause) {
   return Is(cause, kUnacknowledged) || Is(cause, kQueueStuck) || Is(cause, kStuckAfterSkip);
 }
 
-std::optional<v1::Finding> UnreadQueue(const v1::Reading& reading, absl::Time now) {
+std::optional<v1::Finding> NothingIsRead(const v1::Reading& reading, absl::Time now) {
+  const v1::Backlog& backlog = reading.backlog();
+  if (!backlog.has_done_rate()) return std::nullopt;
+  const std::vector<const v1::Front*> standing = StandingFronts(reading, now);
+  const bool takes_turns = ReceiversAreBusyElsewhere(reading, standing);
   std::optional<v1::Finding> excused;
-  for (const v1::Front* const front : StandingFronts(reading, now)) {
-    if (front->kind() != v1::Front::UNREAD) continue;
+  for (const v1::Front* const front : standing) {
+    if (front->kind() != v1::Front::UNREAD || (front->stands_for_shard() && takes_turns)) continue;
     if (front->has_new_leader()) {
       excused = FindingAt(kNewLeader, reading, *front, now);
       excused->clear_obstacle();  // no message is to blame
     } else if (StandingOf(reading, *front, now) > kLongestHandOver) {
-      return FindingAt(kQueueUnread, reading, *front, now);
+      if (backlog.done_rate() == 0) return FindingOfStall(reading);
+      return Naming(FindingAt(kQueueUnread, reading, *front, now), "last_reader", front->last_reader(),
+                    " The client {} has read it last, and is still connected.");
     }
   }
   return excused;
 }
 
-bool EverythingMoves(const v1::GroupFigures& group, const v1::Reading& reading, absl::Time now) {
-  const Turns turns(group, now);
-  return std::ranges::all_of(reading.fronts(), [&](const v1::Front& front) {
-    const v1::Obstacle& message = front.message();
-    const bool is_new = now - v2edge::FromProto(message.stored()) <= kUsualWait ||
-                        (message.has_out_since() && now - v2edge::FromProto(message.out_since()) <= kSamplePeriod);
-    // An unread queue may stand for others, whose messages are older.
-    return (is_new && front.kind() != v1::Front::UNREAD) ||
-           (front.has_queued() && StandingOf(reading, front, now) <= kUsualWait) || turns.MemberWorks(front);
-  });
+v1::Finding FindingOfStall(const v1::Reading& reading) {
+  constexpr int kMostNamed = 3;
+  const auto& readers = reading.readers();
+  std::string names = absl::StrJoin(readers.begin(), readers.begin() + std::min(readers.size(), kMostNamed), ", ");
+  if (readers.size() > kMostNamed) names += ", ...";
+  return Naming(FindingOf(kStalled, {{"topic", reading.topic()}}), "readers", names,
+                " The consumers of this topic: {}.");
 }
 
 }  // namespace fulmar::insight

@@ -25,12 +25,11 @@ bool MayTimeOut(const v1::Reading& reading, const v1::Obstacle& message, absl::T
 std::vector<v1::Finding> StuckMembers(const v1::GroupFigures& group, const v1::Reading& reading, absl::Time now);
 bool NamesStuckMember(const v1::Finding& cause);
 extern const Cause kMemberFails;
-// Names a queue that nobody reads. While its leader is new, that is not the members' fault.
-extern const Cause kQueueUnread, kNewLeader;
-std::optional<v1::Finding> UnreadQueue(const v1::Reading& reading, absl::Time now);
-// Whether each front with an old message was seen to move lately, or waits for its turn at a member that was. Only then
-// is the pace to blame. That nothing was proven to be stuck is not enough, because that proof takes time.
-bool EverythingMoves(const v1::GroupFigures& group, const v1::Reading& reading, absl::Time now);
+// Names a queue that nobody reads, or says that the consumers finish nothing at all. While the leader is new, that is
+// not their fault.
+extern const Cause kQueueUnread, kStalled, kNewLeader;
+std::optional<v1::Finding> NothingIsRead(const v1::Reading& reading, absl::Time now);
+v1::Finding FindingOfStall(const v1::Reading& reading);
 
 }  // namespace fulmar::insight
 

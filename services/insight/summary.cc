@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "absl/algorithm/container.h"
+#include "services/insight/course.h"
 #include "services/insight/lag_causes.h"
 #include "services/v2/status_convert.h"
 
@@ -89,6 +90,10 @@ void AddReading(const v1::Reading& one, v1::Reading& sum) {
   sum.set_filters_differ(sum.filters_differ() || one.filters_differ());
   sum.mutable_fronts()->MergeFrom(one.fronts());
   sum.mutable_failing()->MergeFrom(one.failing());
+  if (one.has_course()) AddCourse(one.course(), *sum.mutable_course());
+  for (const std::string& reader : one.readers()) {
+    if (!absl::c_linear_search(sum.readers(), reader)) sum.add_readers(reader);
+  }
   sum.set_throttled(sum.throttled() || one.throttled());
   for (const int reason : one.held_back()) {
     if (!absl::c_linear_search(sum.held_back(), reason)) sum.mutable_held_back()->Add(reason);
@@ -230,8 +235,7 @@ void AddTotals(Summary& summary) {
     AddDoneRate(group.backlog(), totals);
     totals.set_lag(totals.lag() + group.backlog().lag());
     totals.set_waiting_dead_letters(totals.waiting_dead_letters() + group.waiting_dead_letters());
-    if (!group.causes().empty() && group.causes(0).severity() != v1::Finding::NOTE)
-      totals.set_troubled_groups(totals.troubled_groups() + 1);
+    if (IsTroubled(group)) totals.set_troubled_groups(totals.troubled_groups() + 1);
   }
 }
 

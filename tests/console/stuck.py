@@ -77,7 +77,7 @@ def _(context):
     ):
         verdicts(api, {"billing": "queue_stuck"})
         notice = tab.main.locator(".notice")
-        tab.sees("10.0.3.18@billing has not got past offset 0 in queue 2 of orders", within=notice)
+        tab.sees("10.0.3.18@billing has reported no progress from offset 0 in queue 2 of orders", within=notice)
         tab.screenshot("classic-member-hangs")
         tab.click("Skip the message", within=notice)
         tab.sees("already finished", within=tab.dialog)
@@ -87,7 +87,7 @@ def _(context):
         tab.click("Make 1 dead letter")
         tab.sees("The message is a dead letter.")
         tab.confirm("Done")
-        expect(tab.main).not_to_contain_text("has not got past")
+        expect(tab.main).not_to_contain_text("has reported no progress")
 
 
 @case("stuck: a member that fails every message is named")
@@ -142,7 +142,7 @@ def _(context):
         opened(context, api.address, "groups?name=billing") as tab,
     ):
         verdicts(api, {"billing": "too_slow", "classic": "too_slow", "shell": "too_slow"})
-        tab.sees("the consumers finish only")
+        tab.sees("messages a second, and the consumers finish")
 
 
 @case("stuck: a group whose messages all failed does not look healthy")

@@ -169,7 +169,8 @@ def _(context):
             )
             same(found["holds"]["arguments"]["client"], holder["id"], "the client that is named")
             why = server.ctl("group", "why", "hangs")
-            check("b-hanging has not got past offset 0 in queue 2 of orders" in why and "Add consumers" not in why, why)
+            check("b-hanging has reported no progress from offset 0 in queue 2 of orders" in why, why)
+            check("Add consumers" not in why, why)
             same(found["differs"]["arguments"]["queue"], "2")
             same(api("ListDeliveries", group="hangs", max=1)["deliveries"][0]["queue"], POISONED, "the first row")
             run_remedy(server, found["holds"])
@@ -378,6 +379,45 @@ def _(context):
     same(len(consumer.pop("orders", invisible_ms=5000)), 1)
     with repeating(consumer.heartbeat), sending(server, "orders"):
         until(lambda: time.sleep(0.5) or api.causes("frozen") == ["stalled"], SECONDS, "the verdict")
+        why, health = server.ctl("group", "why", "frozen"), server.run_ctl("cluster", "health").stdout
+    check(f"The consumers of this topic: {consumer.client}." in why, why)
+    check("Groups that need attention: 1 (frozen)." in health, health)
+
+
+@case("stuck members: one that is restarted under its old id is not blamed for the process before it")
+def _(context):
+    server, api = standalone(context)
+    api.topic("orders", queues=QUEUES)
+    for group in ("hangs", "fails"):
+        api.group(group, "orders")
+    hanging = HangingMember(server, "hangs", ["orders"], "same-id", start=FIRST)
+    failing = Member(server, "fails", ["orders"], "same-id", start=FIRST)
+    with sending(server, "orders"):
+        with working(hanging), repeating(lambda: failing.heartbeat().poll(lambda _: True)):
+            wanted = [["queue_stuck"], ["member_fails"]]
+            until(lambda: time.sleep(0.5) or [api.causes("hangs"), api.causes("fails")] == wanted, SECONDS, "both")
+        for member in (hanging, failing):
+            member.socket.close()
+            until(lambda member=member: api.figures(member.group)["consumers"] == 0, 30, "its end")
+        # They have fetched their first messages, and reported nothing yet.
+        mended = [SlowMember(server, group, ["orders"], "same-id", start=FIRST) for group in ("hangs", "fails")]
+        for member in mended:
+            member.heartbeat().poll()
+            causes = api.causes(member.group)
+            check(not {"queue_stuck", "member_fails", "queue_unread", "stalled"} & set(causes), member.group, causes)
+
+
+@case("stuck members: retries that pull consumers do not read are named as such")
+def _(context):
+    server, api = standalone(context)
+    api.topic("orders")
+    api.group("billing", "orders")
+    api.send("orders", "the one that fails")
+    pushed = Member(server, "billing", ["orders"], "push", start=FIRST)
+    pushed.consume(1, fails=lambda _: True, delay_level=2)
+    pushed.socket.close()
+    with working(Member(server, "billing", ["orders"], "pull", start=FIRST, lite=True)), sending(server, "orders"):
+        until(lambda: time.sleep(0.5) or api.causes("billing") == ["retries_unread"], SECONDS, "the verdict")
 
 
 @case("stuck members: all is well while one message fails once and the rest moves")

@@ -83,9 +83,13 @@ std::string Text(const v1::GetHealthResponse& answer) {
     }
     absl::StrAppend(&text, "  ", problem.remedy(), "\n");
   }
-  if (answer.troubled_groups() > 0)
-    absl::StrAppend(&text, "Groups that need attention: ", answer.troubled_groups(), ". See `fulmarctl group top`.\n");
-  return text;
+  if (answer.troubled_groups() == 0) return text;
+  absl::StrAppend(&text, "Groups that need attention: ", answer.troubled_groups());
+  if (!answer.troubled_names().empty()) {
+    absl::StrAppend(&text, " (", absl::StrJoin(answer.troubled_names(), ", "),
+                    answer.troubled_groups() > answer.troubled_names_size() ? ", ...)" : ")");
+  }
+  return absl::StrCat(text, ". See `fulmarctl group top`.\n");
 }
 
 std::string Text(const v1::ExplainTopicResponse& answer) {

@@ -48,26 +48,39 @@ class Inspector {
     Obstacle message;  // `stored` only with Detail::kAll
     int64_t messages = 0;
     std::optional<absl::Time> expires = std::nullopt;  // then it is taken from its consumer, finished or not
+    // When its classic member has joined; for an unread queue, the first of those that could read it. What was seen
+    // before that was the work of other processes, even if they had the same id.
+    absl::Time joined = absl::InfinitePast();
+    // Of an unread queue:
+    bool stands_for_shard = false;
+    std::optional<absl::Time> last_receive = std::nullopt;
+    std::string last_reader = {};
   };
   struct FailingMember {
     std::string client_id;
     int64_t messages = 0;
     absl::Time since;
   };
+  // What the reading of a broadcast group has from all its clients. The rest is from the one that is furthest behind.
+  struct OfAllClients {
+    std::vector<std::pair<uint64_t, int64_t>> done = {};  // of a broadcast group: Reading::done by Reading::client
+    // With Detail::kAll:
+    std::vector<HoldBack> held_back = {};
+    std::vector<FailingMember> failing = {};
+  };
   // One group in one topic.
   struct Reading {
     std::string topic;
     int64_t lag = 0, in_flight = 0, waiting_retry = 0, waiting_in_order = 0;
-    int64_t done = 0;  // grows by one with each message that the group finishes
-    // Of a broadcast group: that count of each client, by an id of its own, and the id of the one that is shown.
-    std::vector<std::pair<uint64_t, int64_t>> done_by_client;
-    uint64_t client = 0;
+    int64_t done = 0;     // grows by one with each message that the group finishes
+    uint64_t client = 0;  // tells the clients of a broadcast group apart
+    OfAllClients of_all = {};
     std::vector<Front> fronts = {};  // none while the group is suspended
     // With Detail::kAll:
     std::optional<absl::Time> oldest;
     std::optional<Obstacle> obstacle;
     std::vector<std::string> filters;
-    std::vector<HoldBack> held_back;
+    std::vector<std::string> readers = {};
     bool has_expired = false;
     bool has_no_member = false;
     bool filters_differ = false;
@@ -76,7 +89,6 @@ class Inspector {
       int64_t lag = 0, in_flight = 0, waiting_retry = 0;
       std::optional<absl::Time> oldest;
     } retries = {};
-    std::vector<FailingMember> failing = {};  // in a broadcast group, of all its clients
   };
   struct GroupRow {
     std::string name;

@@ -21,7 +21,7 @@ class HoldBacksTest : public testing::Test, protected MembersWorld {
   std::vector<HoldBack> Reported() {
     std::optional<std::vector<HoldBack>> reasons;
     shard->Inspect([&reasons](const absl::StatusOr<Inspector*>& inspector) {
-      reasons = inspector.value()->Groups("g", 1, Inspector::Detail::kAll).at(0).readings.at(0).held_back;
+      reasons = inspector.value()->Groups("g", 1, Inspector::Detail::kAll).at(0).readings.at(0).of_all.held_back;
     });
     scheduler.RunUntil([&reasons] { return reasons.has_value(); }, absl::Minutes(1));
     return reasons.value();

@@ -75,6 +75,13 @@ absl::Time GroupMembers::SubscribesSince(std::string_view group, std::string_vie
   return since;
 }
 
+absl::Time GroupMembers::MemberSince(std::string_view group, std::string_view client_id) const {
+  const auto found = groups_.find(group);
+  if (found == groups_.end()) return absl::InfinitePast();
+  const auto entry = found->second.members.find(client_id);
+  return entry == found->second.members.end() ? absl::InfinitePast() : entry->second.has_topics_since;
+}
+
 bool GroupMembers::AllTopicsHaveReceivers(const std::string& name, const OfGroup& group) const {
   for (const auto& [client_id, entry] : group.members) {
     for (const GroupMember::Topic& subscribed : entry.member.topics) {

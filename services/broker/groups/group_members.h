@@ -64,6 +64,8 @@ class GroupMembers {
   bool Subscribes(std::string_view group, std::string_view topic) const;
   // Since when the first of the present members has named the topic. Infinite future: none does.
   absl::Time SubscribesSince(std::string_view group, std::string_view topic) const;
+  // Since when this member has been there with its present topics. Infinite past: it is no member.
+  absl::Time MemberSince(std::string_view group, std::string_view client_id) const;
   // This leader is too new to give a list of the group.
   bool Gathers(std::string_view group) const;
   // Null: it is no member.

@@ -20,7 +20,10 @@ function wordsOf(finding: Finding) {
     duration: span(Number(finding.arguments.seconds ?? 0)),
   };
   const fill = (template: string) => template.replace(/\{(\w+)\}/g, (_, name: string) => values[name] ?? "");
-  return t.findings[finding.code]?.map(fill) ?? [finding.text, finding.remedy];
+  const words = t.findings[finding.code];
+  if (!words) return [finding.text, finding.remedy];
+  const names = Object.entries(t.namesInFindings).flatMap(([name, sentence]) => (values[name] ? [sentence] : []));
+  return [[words[0], ...names].join(" "), words[1]].map(fill);
 }
 
 const withCode = (text = "") =>

@@ -20,8 +20,8 @@ const findings: Partial<Record<string, [string, string]>> = {
     "The message comes again when its invisible time ends, unless you deliver it again now.",
   ],
   queue_stuck: [
-    "The client {client} has not got past offset {offset} in queue {queue} of {topic} on {shard} for {duration}. Unfinished messages in that queue: {messages}.",
-    "If its listener hangs, restart the client, whether you skip the message or not. If the listener keeps failing the message, fix it, or skip the message.",
+    "The client {client} has reported no progress from offset {offset} in queue {queue} of {topic} on {shard} for {duration}. Messages that it has not reported as done there: {messages}.",
+    "If the client hangs, restart it, whether you skip the message or not. A pull consumer may have finished this message, and hang on another. If a listener keeps failing the message, fix it, or skip the message.",
   ],
   stuck_after_skip: [
     "The client {client} has finished nothing in queue {queue} of {topic} on {shard} since a message was skipped there {duration} ago. Unfinished messages in that queue: {messages}.",
@@ -43,7 +43,10 @@ const findings: Partial<Record<string, [string, string]>> = {
     "Dead letters wait for your decision: {letters}.",
     "Fix the cause and send them again, or dismiss them.",
   ],
-  catching_up: ["The group is catching up in {topic}, and needs about {duration} more.", "Wait, or add consumers."],
+  catching_up: [
+    "The group is catching up in {topic}, and needs about {duration} more at this pace.",
+    "Wait, or add consumers.",
+  ],
 };
 
 export const en = {
@@ -276,6 +279,7 @@ export const en = {
     retries: "Retrying",
     stalled: "Stalled",
     not_subscribed: "A topic has no consumer",
+    retries_unread: "Retries have no reader",
     waits_for_member: "Waits for a member",
     waits_for_predecessor: "Waits for a predecessor",
     waits_for_start: "Waits for its start",
@@ -307,9 +311,14 @@ export const en = {
     members_differ: "Members differ",
     has_expired: "Messages have expired",
     untracked: "Progress unknown",
-    measuring: "Measuring",
+    measuring: "No cause known yet",
   },
   findings,
+  /** What a translated finding adds if it has this argument. The server's English already includes it. */
+  namesInFindings: {
+    readers: "The consumers of this topic: {readers}.",
+    last_reader: "The client {last_reader} has read it last, and is still connected.",
+  },
   suspend: {
     label: "Suspend",
     action: "Stop deliveries",

@@ -24,8 +24,8 @@ export const findings: Record<string, [string, string]> = {
     "不可见时间结束后，消息会重新投递；也可以立即重新投递。",
   ],
   queue_stuck: [
-    "客户端 {client} 已有 {duration}停在 {topic} 在 {shard} 上队列 {queue} 的位点 {offset}。该队列有 {messages} 条消息未完成。",
-    "如果监听器卡住，无论是否跳过这条消息，都必须重启该客户端。如果监听器一直消费失败，请修复它，或跳过这条消息。",
+    "客户端 {client} 为 {topic} 在 {shard} 上队列 {queue} 上报的进度已有 {duration}停在位点 {offset}。该队列有 {messages} 条消息尚未上报完成。",
+    "如果客户端卡住，无论是否跳过这条消息，都必须将其重启。Pull 消费者可能已完成这条消息，而卡在另一条上。如果监听器一直消费失败，请修复它，或跳过这条消息。",
   ],
   stuck_after_skip: [
     "自 {duration}前跳过一条消息以来，客户端 {client} 在 {topic} 在 {shard} 上的队列 {queue} 中没有完成任何消息。该队列有 {messages} 条消息未完成。",
@@ -45,13 +45,17 @@ export const findings: Record<string, [string, string]> = {
   ],
   quota: ["消费者组的配额限制了 {topic} 的投递速度。", "请在消费者组的设置中调高或取消配额。"],
   retries: [
-    "{topic} 的消息正在重新投递：消费者处理失败或未确认。",
+    "{topic} 的消息需要重试：消费者处理失败或未确认。",
     "请查看消费者日志中的错误。最后一次重试失败后，消息会转为死信；广播消费者组则会放弃该消息。",
   ],
   stalled: ["消费者在线，但没有完成 {topic} 的任何消息。", "请检查消费者是否仍订阅此主题，以及是否卡住。"],
   not_subscribed: [
     "消费者在线，但都没有订阅 {topic}。",
     "请启动读取此主题的消费者。如果消费组不再需要此主题，请运行 `fulmarctl subscription delete {group} {topic}`。",
+  ],
+  retries_unread: [
+    "{topic} 中有重试消息在等待，但在线的消费者都不读取它们。",
+    "Pull 消费者只读取自己指定的主题。请运行此组的一个 Push 消费者或 gRPC 消费者，直到重试完成。",
   ],
   waits_for_member: [
     "{topic} 中有消息一直未完成，其中一些可能在等待使用其他过滤条件的成员。",
@@ -106,15 +110,18 @@ export const findings: Record<string, [string, string]> = {
     "如需查看积压，请为消费者组设置 `--mode broadcast`，并让消费者使用 CLUSTERING 模式。",
   ],
   too_slow: [
-    "{topic} 每秒写入 {in_rate} 条消息，而消费者每秒只完成 {done_rate} 条。",
+    "{topic} 每秒写入 {in_rate} 条消息，消费者每秒完成 {done_rate} 条。当前积压 {messages} 条，约 {duration}前为 {before} 条。",
     "请增加消费者或消费线程，或加快处理速度。",
   ],
   falling_behind: [
     "{topic} 的积压正在增长：每秒写入 {in_rate} 条消息，而此组每秒完成 {done_rate} 条。",
     "请在半分钟后再查看。如果不只是突发流量，届时会给出原因。",
   ],
-  catching_up: ["此消费者组正在追赶 {topic} 的进度，预计还需 {duration}。", "请等待，或增加消费者。"],
-  measuring: ["{topic} 有消息堆积，暂时还无法判断原因。", "请在十秒后再查看。"],
+  catching_up: ["此消费者组正在追赶 {topic} 的进度，按当前速度预计还需 {duration}。", "请等待，或增加消费者。"],
+  measuring: [
+    "消费者组 {group} 在 {topic} 中积压 {messages} 条消息，最早的一条已等待 {duration}。目前尚不清楚原因。",
+    "请在半分钟后再查看。`fulmarctl group deliveries {group}` 会列出消费者已开始处理的消息。",
+  ],
 
   topic_full: [
     "{topic} 在 {shards} 上已满：已拒绝一次发送，且其容量（{limits}）内仍无空间容纳它。",

@@ -220,6 +220,7 @@ export const zh: typeof en = {
     members_differ: "成员不一致",
     has_expired: "有消息已过期",
     untracked: "进度未知",
+    retries_unread: "重试消息无人读取",
     waits_for_member: "等待其他成员",
     waits_for_predecessor: "等待前任客户端",
     waits_for_start: "等待起始位置",
@@ -254,9 +255,13 @@ export const zh: typeof en = {
     more_topics: "消息需要处理",
     parked_transactions: "事务待处理",
     dead_letters: "死信待处理",
-    measuring: "正在测量",
+    measuring: "原因未明",
   },
   findings,
+  namesInFindings: {
+    readers: "此主题的消费者：{readers}。",
+    last_reader: "最后读取它的是客户端 {last_reader}，该客户端仍在线。",
+  },
   suspend: {
     label: "暂停",
     action: "停止投递",
