@@ -14,6 +14,7 @@ fulmar_library(fulmar_replication
 fulmar_test(replication_test
   SRCS
     crowded_leader_test.cc
+    replica_joiner_test.cc
     replica_transport_test.cc
     replica_wire_convert_test.cc
     replicated_log_test.cc

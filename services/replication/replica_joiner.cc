@@ -14,6 +14,7 @@ constexpr absl::Duration kJoinPeriod = absl::Seconds(1);
 constexpr absl::Duration kLeaverPeriod = absl::Seconds(5);
 constexpr absl::Duration kAskTimeout = absl::Seconds(30);
 constexpr int kPatience = 4;  // looks: a new log is founded, and a member is filled, in less
+constexpr int kLooksInDoubt = 2 * kPatience;  // few, because an operator's removal is undone meanwhile, too
 
 }  // namespace
 
@@ -50,8 +51,9 @@ void ReplicaJoiner::Seen(const log::ReplicaGroup& group) {
     if (group.offered_log || ++looks_without_log_ < kPatience) return LookLater();
     looks_without_log_ = 0;
     // The leader may take it for one that has everything: it begins anew there, too.
-    return Ask(group.own, {REPLICA_CHANGE_KIND_REMOVE, REPLICA_CHANGE_KIND_ADD_LEARNER}, [this] { LookLater(); });
+    return Join(group.own, {REPLICA_CHANGE_KIND_REMOVE, REPLICA_CHANGE_KIND_ADD_LEARNER});
   }
+  if (group.leader != 0 && looks_in_doubt_ > 0) --looks_in_doubt_;
   const auto own = std::find_if(group.replicas.begin(), group.replicas.end(), [&](const log::ReplicaState& replica) { return replica.id == group.own; });
   if (own != group.replicas.end() && taken_in_) std::exchange(taken_in_, nullptr)();
   if (left_) return SeenByLeaver(group);
@@ -59,6 +61,14 @@ void ReplicaJoiner::Seen(const log::ReplicaGroup& group) {
   if (group.leader != 0) looks_without_leader_ = 0;
   else if (++looks_without_leader_ % kPatience == 0) return AskWhetherMember(group.own);
   LookLater();
+}
+
+void ReplicaJoiner::Join(uint64_t id, Changes changes) {
+  looks_in_doubt_ = kLooksInDoubt;
+  Ask(id, std::move(changes), [this] {
+    looks_in_doubt_ = 0;
+    LookLater();
+  });
 }
 
 void ReplicaJoiner::AskWhetherMember(uint64_t id) {
@@ -75,9 +85,10 @@ void ReplicaJoiner::AskWhetherMember(uint64_t id) {
             member = member || replica.id() == id;
           }
         }
-        self->control_.Post([self, removed = has_leader && !member] {
+        self->control_.Post([self, id, removed = has_leader && !member] {
           if (self->stopped_) return;
-          if (removed && self->removed_) self->removed_();
+          if (removed && self->looks_in_doubt_ > 0) self->Join(id, {admin::v1::REPLICA_CHANGE_KIND_ADD_LEARNER});
+          else if (removed && self->removed_) self->removed_();
           else self->LookLater();
         });
       });

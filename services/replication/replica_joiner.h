@@ -41,6 +41,8 @@ class ReplicaJoiner : public std::enable_shared_from_this<ReplicaJoiner> {
   void SeenByLeaver(const log::ReplicaGroup& group);
   // Asks the leader for one change after the other, then calls `done`; after an error looks again, later.
   void Ask(uint64_t id, Changes changes, std::function<void()> done);
+  // Asks for these changes, of which the last makes this replica a learner.
+  void Join(uint64_t id, Changes changes);
   void LookLater();
   // Whoever was removed while it was away is told nothing, and waits for a leader for ever.
   void AskWhetherMember(uint64_t id);
@@ -53,6 +55,9 @@ class ReplicaJoiner : public std::enable_shared_from_this<ReplicaJoiner> {
   std::function<void()> left_;      // null: it does not want to leave
   std::function<void()> removed_;
   int looks_without_log_ = 0, looks_without_leader_ = 0;
+  // Its own request to be removed may have been carried out, without the one to be added, and it may have been filled just before. So for
+  // this many more looks at a leader, being no member is no reason to end.
+  int looks_in_doubt_ = 0;
   std::string told_;  // last answer of the leader
   bool stopped_ = false;
 };
