@@ -20,6 +20,7 @@ from ports import Ports  # noqa: E402
 
 VERSION = (ROOT / "VERSION").read_text().strip()
 IMAGE = f"localhost/fulmar:{VERSION}"
+PROGRAMS = ["fulmar", "fulmarctl", "fulmar-archive", "fulmar-bench"]
 MAX_BYTES = 100 << 20
 START_SECONDS, STOP_SECONDS = 60, 15
 LANGUAGE = "python"
@@ -30,6 +31,15 @@ TESTS = []
 def test(function):
     TESTS.append(function)
     return function
+
+
+def make_of(programs, name):
+    """An image of the programs in this folder, made as tools/release makes its own: a folder takes the place of the stage that compiles."""
+    present = [programs / one for one in PROGRAMS if (programs / one).exists()]  # tools/build-released makes only the first two
+    assert programs / "fulmar" in present, f"{programs} has no program fulmar"
+    with tempfile.TemporaryDirectory() as stage:
+        run("docker/make-root", f"{stage}/root-fs", f"{stage}/symbols", *present)
+        run("buildah", "build", "--format=docker", f"--build-context=build={stage}", "-f", "docker/Dockerfile", "-t", name, stage)
 
 
 @test

@@ -2,6 +2,8 @@
 
 The scripts that start and end it are in k8s/. FULMAR_OPS names another folder to take them from.
 """
+import contextlib
+import functools
 import json
 import os
 import pathlib
@@ -21,6 +23,7 @@ PROGRAMS = HOME / "programs"
 # 1.34 accepts both cgroup v1 and Debian 12's containerd 1.6.
 PACKAGES = ["kubernetes-server=1.34.3", "kubernetes-client=1.34.3", "etcd", "coredns"]
 RELEASE, NAMESPACE = "messages", "fulmar"
+TAG = "tested"
 NODE_PORT = 30881
 ADDRESS = f"10.99.0.1:{NODE_PORT}"  # the node's, which stays when the service is made anew
 TOPIC, GROUP = "orders", "billing"
@@ -35,7 +38,7 @@ VALUES = {
     "mode": "cluster",
     "tls": {"enabled": True, "authority": True, "existingSecret": "certificate"},
     "acl": {"existingSecret": "users", "jobsSecret": "operator"},
-    "image": {"registry": "localhost", "pullPolicy": "Never"},
+    "image": {"registry": "localhost", "tag": TAG, "pullPolicy": "Never"},
     "service": {"type": "NodePort", "nodePort": NODE_PORT},
     "registry": {"replicas": 2, "persistence": {"enabled": False}},
     "offset": {"replicas": 3},
@@ -176,20 +179,35 @@ def install_kubernetes():
     (PROGRAMS / "complete").touch()
 
 
-def start_cluster():
-    """The arguments "kube" and "real" are for scripts in FULMAR_OPS that offer several setups; those in k8s/ have only this one."""
+@functools.cache
+def image_of(programs, tag):
+    name = f"localhost/fulmar:{tag}"
+    image.make_of(programs, name)
+    return name
+
+
+@contextlib.contextmanager
+def running(binaries):
+    """A new cluster that has an image of these programs.
+
+    The arguments "kube" and "real" are for scripts in FULMAR_OPS that offer several setups; those in k8s/ have only this one."""
     HOME.mkdir(parents=True, exist_ok=True)
     script("engine-setup.sh", "kube")
     if not (PROGRAMS / "complete").exists():
         install_kubernetes()
     script("pause-image.sh")
+    tested = image_of(binaries, TAG)
     subprocess.run([SCRIPTS / "control-plane-down.sh"], env=environment(), capture_output=True, check=False)  # of a run that was cut off
     shutil.rmtree(HOME / "state", ignore_errors=True)  # its volumes, too
     script("control-plane-up.sh", "real")
-    script("load-image.sh", "localhost/pause:kx", image.IMAGE)
-    script("local-pvs.sh", "16")
-    kx("kubectl", "create", "namespace", NAMESPACE)
-    make_secrets()
+    try:
+        script("load-image.sh", "localhost/pause:kx", tested)
+        script("local-pvs.sh", "16")
+        kx("kubectl", "create", "namespace", NAMESPACE)
+        make_secrets()
+        yield
+    finally:
+        script("control-plane-down.sh")
 
 
 def make_secrets():
@@ -365,10 +383,8 @@ def reinstall():
 
 
 @test
-def clients_go_on_whatever_the_operator_does(_):
-    """Needs the image, which the first test of image.py builds."""
-    start_cluster()
-    try:
+def clients_go_on_whatever_the_operator_does(binaries):
+    with running(binaries):
         install_chart()
         print(helm("test", "--logs")[-1200:], flush=True)
         prometheus = Prometheus(HOME, NAMESPACE, SCRIPTS / "kx", environment())
@@ -404,19 +420,14 @@ def clients_go_on_whatever_the_operator_does(_):
             traffic.finish()
         finally:
             traffic.close()
-    finally:
-        script("control-plane-down.sh")
 
 
 @test
-def clients_reach_the_brokers_themselves(_):
-    """With direct routes, from a pod; needs the image."""
-    start_cluster()
-    try:
+def clients_reach_the_brokers_themselves(binaries):
+    """With direct routes, from a pod."""
+    with running(binaries):
         install_chart(routes="direct", shards=2, offset={"replicas": 1})
         grow_offset_service(routes="direct", shards=2)
         said = helm("test", "--logs")
         assert "through each of 2 shards" in said, said
         print(said[-100:], flush=True)
-    finally:
-        script("control-plane-down.sh")

@@ -70,11 +70,10 @@ def upgrade(flow, limit, level):
 
 
 @cluster.test
-def classic_clients_go_on_behind_the_service(_):
-    """With direct routes, which by themselves would leave these clients at a pod that is gone; needs the image."""
+def classic_clients_go_on_behind_the_service(binaries):
+    """With direct routes, which by themselves would leave these clients at a pod that is gone."""
     run(ROOT / "tools" / "install-deps", "java")
-    cluster.start_cluster()
-    try:
+    with cluster.running(binaries):
         cluster.install_chart(routes="direct")
         for name, level in zip(LANGUAGES, ("warn", "info"), strict=True):
             print(name, flush=True)
@@ -92,5 +91,3 @@ def classic_clients_go_on_behind_the_service(_):
                     kill(f"{cluster.RELEASE}-fulmar-registry-{number}", flow, LIMITS[name])
                 upgrade(flow, LIMITS[name], level)
             print(f"  {len(flow.sent)} messages acknowledged, none lost; failed sends: {dict(flow.failed)}", flush=True)
-    finally:
-        cluster.script("control-plane-down.sh")

@@ -1,4 +1,4 @@
-"""What tools/release makes. Its image replaces that of image.py, so the tests with a cluster run on the released one."""
+"""What tools/release makes. Its image replaces that of image.py, and must pass the same test."""
 
 import json
 import pathlib
