@@ -18,6 +18,7 @@ import growth
 import image
 import kubernetes
 import kubernetes_classic  # noqa: F401  (its tests join those of kubernetes)
+import kubernetes_upgrade
 import package
 import pytest
 import release
@@ -33,7 +34,13 @@ os.environ["PATH"] = f"{ROOT}/build/tools/deploy/bin:{os.environ['PATH']}"
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
-    parser.getgroup("fulmar").addoption("--cluster", action="store_true", help="also a real Kubernetes, under traffic")
+    add = parser.getgroup("fulmar").addoption
+    add("--cluster", action="store_true", help="also a real Kubernetes, under traffic")
+    add(
+        "--previous",
+        type=lambda text: pathlib.Path(text).resolve(),
+        help="folder of the last release's programs, for --cluster; default: tools/build-released makes them",
+    )
 
 
 def run(test: Callable[[pathlib.Path], object], binaries: pathlib.Path) -> None:
@@ -44,7 +51,10 @@ def run(test: Callable[[pathlib.Path], object], binaries: pathlib.Path) -> None:
 
 def pytest_cases(options: argparse.Namespace) -> Iterator[Case]:
     flags = ["--long"] * options.long + ["--cluster"] * options.cluster
-    optional = compose.TESTS * options.long + kubernetes.TESTS * options.cluster
+    flags += ["--previous", options.previous] if options.previous else []
+    upgrade = kubernetes_upgrade.a_released_chart_upgrades_under_traffic
+    upgrade = functools.update_wrapper(functools.partial(upgrade, previous=options.previous), upgrade)
+    optional = compose.TESTS * options.long + [*kubernetes.TESTS, upgrade] * options.cluster
     for test in WITHOUT_CONTAINERS + image.TESTS + package.INSTALL_TESTS + release.TESTS + optional:
         again = command_line("tests/deploy/run", *flags, "--bin", options.bin, "--only", test.__name__)
         yield Case(test.__name__, functools.partial(run, test, options.bin), again)
