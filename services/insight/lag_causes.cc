@@ -231,12 +231,17 @@ std::optional<v1::Finding> CauseInPace(const v1::Reading& reading, absl::Time no
 std::optional<v1::Finding> CauseIn(const v1::GroupFigures& group, const v1::Reading& reading, absl::Time now) {
   const v1::Backlog& backlog = reading.backlog();
   if (backlog.lag() == 0) return std::nullopt;
-  const std::optional<v1::Finding> unread = NothingIsRead(reading, now);
+  // While a shard does not answer, consumers may be waiting for it, and that is no fault of theirs.
+  const std::optional<v1::Finding> unread = group.incomplete() ? std::nullopt : NothingIsRead(reading, now);
   if (unread && backlog.done_rate() == 0) return unread;  // a failed message does not come while nobody asks for it
-  if (std::optional<v1::Finding> cause = CauseInFailures(reading, now)) return cause;
+  const std::optional<v1::Finding> pace = CauseInPace(reading, now);
+  if (std::optional<v1::Finding> cause = CauseInFailures(reading, now)) {
+    const bool hides_pace = cause->severity() == v1::Finding::NOTE && pace && Is(*pace, kTooSlow);
+    if (!hides_pace) return cause;
+  }
   if (backlog.waiting_retry() > 0 && IsOfRetries(reading)) return CauseInRetryTopic(group, reading, now);
   if (reading.throttled()) return FindingOf(kQuota, {{"topic", reading.topic()}});
-  return unread ? unread : CauseInPace(reading, now);
+  return unread ? unread : pace;
 }
 
 std::vector<v1::Finding> CausesInShards(const v1::Reading& reading) {

@@ -167,6 +167,22 @@ TEST(LagCausesTest, ReceiversMayLeaveAShardUnreadOnlyWhileTheyAreBehindElsewhere
             "measuring");
 }
 
+TEST(LagCausesTest, NoQueueIsCalledUnreadWhileAShardDoesNotAnswer) {
+  v1::GroupFigures group;
+  group.set_consumers(1);
+  const std::string unread = "fronts {kind: UNREAD stands_for_shard: true messages: 118 since {seconds: 60}}";
+  ASSERT_TRUE(google::protobuf::TextFormat::ParseFromString(FallsBehind() + unread, group.add_readings()));
+  group.set_incomplete(true);
+
+  EXPECT_EQ(CausesOfLag(group, absl::FromUnixSeconds(100)).at(0).code(), "too_slow");
+}
+
+TEST(LagCausesTest, OneRetryDoesNotHideThatAGroupIsTooSlow) {
+  const std::string buffered = "backlog {lag: 120 in_flight: 110 oldest {seconds: 40} in_rate: 2 done_rate: 1.5} ";
+
+  EXPECT_EQ(CauseOf(buffered + CourseText(120, 100) + "obstacle {attempt: 2 out_since {seconds: 99}}"), "too_slow");
+}
+
 TEST(LagCausesTest, AMemberThatTakesItsQueuesInTurnIsSlowUntilItLeavesOneOut) {
   const std::string moving = FallsBehind() + FrontText("FETCHED", "a", 45, 99);
 
