@@ -27,9 +27,12 @@ users:
 class Machine:
     JOINS = ("--offset.replica.joins", "--broker.replica.joins")
 
-    def __init__(self, number):
-        self.number, self.host = number, f"127.0.0.{number + 1}"
+    def __init__(self, number, new_server=Server, port=None):
+        """`port`: that of its registry, if it is not to be any free one."""
+        self.number, self.host, self.new_server = number, f"127.0.0.{number + 1}", new_server
         self.addresses = {role: f"{self.host}:{port_of(free_address())}" for role in ROLES}
+        if port:
+            self.addresses["registry"] = f"{self.host}:{port}"
         self.servers = {}
 
     def launch(self, context, machines, *flags, roles=ROLES, data=None):
@@ -42,7 +45,7 @@ class Machine:
         lists += [f"--{role}.offset_endpoints={named('offset')}" for role in ("registry", "broker")]
         lists += [f"--broker.registries={named('registry')}"]
         for role in roles:
-            server = Server(
+            server = self.new_server(
                 context, *SMALL_SEGMENTS, *lists, *flags, role=role, endpoint=self.addresses[role], data=data
             )
             server.endpoint, server.may_fail = server.listen, role != "registry"  # a replaced replica ends by itself
@@ -57,14 +60,16 @@ class Machine:
 class Peer(Machine):
     JOINS = ()
 
-    def __init__(self, number):
-        super().__init__(number)
+    def __init__(self, number, new_server=Server, port=None):
+        super().__init__(number, new_server, port)
         self.address = self.addresses["registry"]
         self.addresses = dict.fromkeys(ROLES, self.address)
 
     def launch(self, context, machines, *flags, data=None):
         peers = ",".join(f"{one.number}@{one.address}" for one in machines)
-        self.server = Server(context, *SMALL_SEGMENTS, "--peers", peers, *flags, endpoint=self.address, data=data)
+        self.server = self.new_server(
+            context, *SMALL_SEGMENTS, "--peers", peers, *flags, endpoint=self.address, data=data
+        )
         self.server.endpoint, self.server.may_fail = self.address, True  # a replaced one ends by itself
         self.servers = dict.fromkeys(ROLES, self.server.launch())
         return self
@@ -218,32 +223,36 @@ def with_tls(context):
     return [f"--server.tls.{name}" for name in (f"certificate={certificate}", f"authority={certificate}", f"key={key}")]
 
 
+def replace_all(cluster, traffic):
+    for number in (4, 5, 6):
+        old = cluster.all[0]
+        traffic.await_more()
+        cluster.lead_with(old)
+        if number != 5:  # The second one is replaced while it runs and leads.
+            old.kill()
+        new = cluster.start_successor(old, number)
+
+        asked = cluster.all[-1].servers[ROLES[number % 3]]
+        said = asked.json("--timeout", "50s", "node", "replace", old.host, new.host)
+
+        wanted = [{"log": log, "old": old.number, "new": number} for log in LOGS.values()]
+        same(said["replaced"], wanted, "what it has replaced")
+        old.kill()
+        cluster.all = [*cluster.all[1:], new]
+        cluster.await_well()
+        cluster.lead_with(new)
+        traffic.use(cluster.registry)
+        for machine in cluster.all:
+            machine.servers["registry"].ctl("topic", "create", f"made-{number}-at-{machine.number}")
+    traffic.await_more()
+    for server in cluster.context.servers:
+        same(server.log.read_text().count('"event":"listening"'), 1, f"starts in {server.log}")
+
+
 def check_all_are_replaced(context, *flags, form=Machine):
     cluster = Machines(context, with_users(context), *flags, form=form)
     with Traffic(cluster.registry) as traffic:
-        for number in (4, 5, 6):
-            old = cluster.all[0]
-            traffic.await_more()
-            cluster.lead_with(old)
-            if number != 5:  # The second one is replaced while it runs and leads.
-                old.kill()
-            new = cluster.start_successor(old, number)
-
-            asked = cluster.all[-1].servers[ROLES[number % 3]]
-            said = asked.json("--timeout", "50s", "node", "replace", old.host, new.host)
-
-            wanted = [{"log": log, "old": old.number, "new": number} for log in LOGS.values()]
-            same(said["replaced"], wanted, "what it has replaced")
-            old.kill()
-            cluster.all = [*cluster.all[1:], new]
-            cluster.await_well()
-            cluster.lead_with(new)
-            traffic.use(cluster.registry)
-            for machine in cluster.all:
-                machine.servers["registry"].ctl("topic", "create", f"made-{number}-at-{machine.number}")
-        traffic.await_more()
-    for server in context.servers:
-        same(sum(event["event"] == "listening" for event in server.events()), 1, "starts of one process")
+        replace_all(cluster, traffic)
 
 
 @case("node replace: all three machines give way to ones with new addresses under traffic, and nothing restarts")

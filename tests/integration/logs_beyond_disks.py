@@ -35,11 +35,11 @@ class SmallDisk:
 
 
 @contextlib.contextmanager
-def small_disk(context, name="disk"):
+def small_disk(context, name="disk", mebibytes=DISK_MIB):
     need_mounts()
     folder = context.dir / name
     folder.mkdir()
-    script = f'mount -t tmpfs -o size={DISK_MIB}m none "$0" && echo mounted && exec cat'
+    script = f'mount -t tmpfs -o size={mebibytes}m none "$0" && echo mounted && exec cat'
     pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
     with subprocess.Popen(["unshare", "--mount", "sh", "-c", script, folder], text=True, **pipes) as holder:
         same(holder.stdout.readline(), "mounted\n", "the small disk")

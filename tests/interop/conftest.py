@@ -29,7 +29,7 @@ from scenario import SCENARIOS, Scenario  # noqa: E402
 import ecosystem_scenarios, remedy_scenarios, retry_scenarios, rolling_scenarios, token_scenarios, zone_scenarios  # noqa: E402,F401  pylint: disable=unused-import
 import http_scenarios, ledger_scenarios, memory_scenarios, promise_scenarios, sink_scenarios  # noqa: E402,E401,F401  pylint: disable=unused-import
 import classic_cluster_scenarios, classic_consuming_scenarios, classic_scenarios, classic_tool_scenarios  # noqa: E402,E401,F401  pylint: disable=unused-import
-import definition_scenarios, fixture_scenarios, migration_scenarios, mirror_scenarios, operator_scenarios, spring_scenarios, stream_scenarios  # noqa: E402,E401,F401  pylint: disable=unused-import
+import definition_scenarios, fixture_scenarios, machine_scenarios, migration_scenarios, mirror_scenarios, operator_scenarios, spring_scenarios, stream_scenarios  # noqa: E402,E401,F401  pylint: disable=unused-import
 from year import life  # noqa: E402
 
 LANGUAGES = ["java", "go", "node", "python", "cpp"]
@@ -80,11 +80,16 @@ class Run:
     def cluster(self, name, lossy=False, previous=None):
         cluster = server.Cluster(self.mode, self.options.bin, self.logs / name, self.languages["python"].run_file[0] if lossy else None, previous,
                                  self.has_own_world)
+        return self.start(cluster)
+
+    def start(self, cluster):
         self.clusters.append(cluster)
         cluster.start()
         return cluster
 
     def cluster_for(self, name, lang, s):
+        if s.cluster:
+            return self.start(s.cluster(self.options.bin, self.logs / f"server-{name}-{lang}", self.has_own_world))
         if s.own_server:
             return self.cluster(f"server-{name}-{lang}", s.lossy, self.options.previous if s.upgrades else None)
         if not s.lossy:

@@ -20,17 +20,27 @@ def own_world():
     return True
 
 
+class Name:
+    """In a world of one's own: a name whose addresses can change, as in DNS. `hosts`: where the file lies that has them."""
+
+    def __init__(self, name, hosts):
+        self.name, self.hosts, self.others = name, hosts, pathlib.Path("/etc/hosts").read_text()
+        hosts.write_text(self.others)
+        subprocess.run(["mount", "--bind", hosts, "/etc/hosts"], check=True)
+
+    def lead_to(self, addresses):
+        with open(self.hosts, "r+") as file:  # a reader must never find it empty
+            file.write(self.others + "".join(f"{address} {self.name}\n" for address in addresses))
+            file.truncate()
+
+
 def one_name(name, port, ports, hosts):
-    """In a world of one's own: `name`:`port` leads to all of these ports of this machine, as a name with several addresses in DNS would to several machines.
-    `hosts`: where the file lies that says so."""
-    lines = [pathlib.Path("/etc/hosts").read_text()]
-    for number, target in enumerate(ports, 1):
-        address = f"127.0.1.{number}"
-        lines.append(f"{address} {name}\n")
+    """In a world of one's own: `name`:`port` leads to all of these ports of this machine, as a name with several addresses in DNS would to several machines."""
+    addresses = [f"127.0.1.{number}" for number in range(1, len(ports) + 1)]
+    for address, target in zip(addresses, ports):
         subprocess.run(["iptables", "-w", "-t", "nat", "-A", "OUTPUT", "-p", "tcp", "-d", address, "--dport", str(port), "-j", "DNAT",
                         "--to-destination", f"127.0.0.1:{target}"], check=True)
-    hosts.write_text("".join(lines))
-    subprocess.run(["mount", "--bind", hosts, "/etc/hosts"], check=True)
+    Name(name, hosts).lead_to(addresses)
     return f"{name}:{port}"
 
 

@@ -14,6 +14,7 @@ class Scenario:
     run: Callable
     languages: frozenset
     own_server: bool = False  # it kills the server
+    cluster: Callable = None  # makes its own server from the programs and a folder, in the place of the mode's
     lossy: bool = False       # its server stands behind a relay that loses answers: Context.lose()
     together: bool = False    # runs once, with all languages at the same time: Context.languages
     gateway: bool = False     # runs in the short form of the mode gateway too

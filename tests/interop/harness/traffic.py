@@ -116,7 +116,10 @@ class Traffic:
             thread.join()
 
     def _check_all(self):
-        self.until(lambda: self.sent.keys() <= set(list(self.received)), time.monotonic() + SECONDS, "the simple consumer has all that was acknowledged")
+        def missing():
+            return len(self.sent.keys() - set(list(self.received)))
+        while before := missing():  # it acknowledges one message after the other, so on a busy machine it can be far behind
+            self.until(lambda: missing() < before, time.monotonic() + SECONDS, f"the simple consumer gets the last {before} acknowledged messages")
         self.push.wait(lambda seen: self.sent.keys() <= {m.body for m in seen}, SECONDS)
         lost = self.sent.keys() - self.pushed()
         check(not lost, f"{len(lost)} of {len(self.sent)} acknowledged messages never reached the push consumer")
