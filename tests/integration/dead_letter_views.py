@@ -11,7 +11,7 @@ from harness import case, check, same, until
 from insight import ShardsWithConsole, standalone
 from remedies import place_of
 
-NO_ANSWER = 5
+NO_ANSWER, INCOMPLETE = 5, 7
 COMPRESSED = 1
 SUPPORT = f"""
 anonymous: {{admin: true, pub: ["*"], sub: ["*"], groups: ["*"]}}
@@ -103,7 +103,7 @@ def _(context):
 
     for command in (("dlq", "list", "g"), ("dlq", "export", "g"), ("message", "find", "orders")):
         done = server.run_ctl("--output", "json", *command)
-        same((done.returncode, len(done.stdout.splitlines())), (NO_ANSWER, 2), command)
+        same((done.returncode, len(done.stdout.splitlines())), (INCOMPLETE, 2), command)
         check("shard 'west' were left out" in done.stderr, done.stderr)
     for dry_run in (["--dry-run"], []):
         server.ctl("group", "reset-offset", "g", "--topic=orders", "--to=earliest", *dry_run, status=NO_ANSWER)

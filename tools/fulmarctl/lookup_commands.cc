@@ -322,7 +322,7 @@ absl::StatusOr<admin::v1::FindMessagesResponse> MessagePages::Read(const admin::
 
 absl::Status MessagePages::CheckComplete() const {
   if (missing_.empty()) return absl::OkStatus();
-  return absl::UnavailableError(absl::StrCat("the messages on shard '", absl::StrJoin(missing_, "', '"), "' were left out"));
+  return IncompleteAnswer(absl::StrCat("the messages on shard '", absl::StrJoin(missing_, "', '"), "' were left out, because it is away"));
 }
 
 void AddLookupCommands(CLI::App& app, Invocation& invocation) {

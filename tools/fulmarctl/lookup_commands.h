@@ -16,7 +16,7 @@ class MessagePages {
   explicit MessagePages(Session& session) : session_(session) {}
 
   absl::StatusOr<admin::v1::FindMessagesResponse> Read(const admin::v1::SearchMessagesRequest& request);
-  // Errors: Unavailable (a page has lacked the messages of a shard).
+  // Errors: IncompleteAnswer() (a page has lacked the messages of a shard).
   absl::Status CheckComplete() const;
 
  private:

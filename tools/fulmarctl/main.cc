@@ -61,7 +61,8 @@ std::string MissingCommands(const CLI::App& app) {
 
 constexpr char kFooter[] = R"(Exit codes: 0 done, 1 failed, 2 wrong usage or bad value, 3 not found, 4 exists with other settings or a
 precondition does not hold, 5 no answer from the server, 6 not allowed. `cluster status` also has 7: everything
-serves, but something is missing or wrong, and 8: a shard or the offset service does not serve.
+serves, but something is missing or wrong, and 8: a shard or the offset service does not serve. A list of messages
+that lacks a shard prints the rest, and exits with 7.
 Environment: FULMAR_ENDPOINT and FULMAR_ACCESS_KEY set the defaults of --endpoint and --access-key, FULMAR_SECRET is the secret,
 FULMAR_TOKEN a token to use instead, FULMAR_PROFILE the default of --profile, and FULMAR_PROFILES another file of profiles.)";
 

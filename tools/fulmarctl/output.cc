@@ -73,7 +73,16 @@ std::string TimeText(absl::Time time) { return absl::FormatTime("%Y-%m-%dT%H:%M:
 
 absl::Status FlushOutput() { return std::cout.flush() ? absl::OkStatus() : absl::UnknownError("cannot write the output"); }
 
+constexpr char kIncompleteMark[] = "fulmarctl/incomplete";
+
+absl::Status IncompleteAnswer(std::string_view what_lacks) {
+  absl::Status status = absl::UnavailableError(what_lacks);
+  status.SetPayload(kIncompleteMark, absl::Cord());
+  return status;
+}
+
 ExitCode ExitCodeOf(const absl::Status& status) {
+  if (status.GetPayload(kIncompleteMark).has_value()) return kDegraded;
   switch (status.code()) {
     case absl::StatusCode::kOk: return kOk;
     case absl::StatusCode::kInvalidArgument: return kUsage;

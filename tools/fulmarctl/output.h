@@ -29,11 +29,12 @@ enum ExitCode {
   kConflict = 4,     // exists with other settings, precondition not met
   kUnreachable = 5,  // no answer: server away, wrong address, timeout
   kRefused = 6,      // not allowed
-  // Of `cluster status`:
-  kDegraded = 7,     // everything serves, but something is missing or wrong
-  kDown = 8,         // a part does not serve
+  kDegraded = 7,     // of `cluster status`: everything serves, but something is missing or wrong; of a list: it lacks a shard
+  kDown = 8,         // of `cluster status`: a part does not serve
 };
 ExitCode ExitCodeOf(const absl::Status& status);
+// For a command that has printed all that it could get. Its exit code is kDegraded.
+absl::Status IncompleteAnswer(std::string_view what_lacks);
 
 // Whether the bytes are UTF-8 without control characters but tab, CR and LF.
 bool IsPlainText(std::string_view bytes);
