@@ -122,6 +122,7 @@ AdminHandler::AdminHandler(index::DefinitionStore& definitions, AdminView& view,
   AddUnary("ResetGroupOffset", &AdminHandler::ResetGroupOffset);
   AddUnary("SettleDeliveries", &AdminHandler::SettleDeliveries);
   AddUnary("DisconnectClient", &AdminHandler::DisconnectClient);
+  AddUnary("ResumeRetention", &AdminHandler::ResumeRetention);
   AddUnary("ListTransactions", &AdminHandler::ListTransactions);
   AddUnary("ResolveTransaction", &AdminHandler::ResolveTransaction);
   AddUnary("RetryDeadLetters", &AdminHandler::RetryDeadLetters);
@@ -310,6 +311,10 @@ void AdminHandler::SettleDeliveries(common::UnaryCall* reply, const admin::v1::S
 void AdminHandler::DisconnectClient(common::UnaryCall* reply, const admin::v1::DisconnectClientRequest* request, admin::v1::DisconnectClientResponse* /*response*/) {
   if (request->client_id().empty()) return Fail(reply, absl::InvalidArgumentError("client_id is empty"));
   view_.DisconnectClient(request->client_id(), AnswerStatus(reply));
+}
+
+void AdminHandler::ResumeRetention(common::UnaryCall* reply, const admin::v1::ResumeRetentionRequest* /*request*/, admin::v1::ResumeRetentionResponse* /*response*/) {
+  view_.ResumeRetention(AnswerStatus(reply));
 }
 
 void AdminHandler::ListTransactions(common::UnaryCall* reply, const admin::v1::ListTransactionsRequest* request, admin::v1::ListTransactionsResponse* response) {

@@ -31,6 +31,9 @@ class AdminView {
   virtual void DisconnectClient(std::string /*client_id*/, index::DoneStatus done) {
     std::move(done)(absl::UnimplementedError("this server has no clients: ask a registry or a broker"));
   }
+  virtual void ResumeRetention(index::DoneStatus done) {
+    std::move(done)(absl::UnimplementedError("this server keeps no messages: ask a registry or a broker"));
+  }
   struct Retrying {
     bool is_preview = false, is_redrive = false;
   };
@@ -89,6 +92,7 @@ class AdminHandler final : public common::RpcService {
   void ResetGroupOffset(common::UnaryCall* reply, const admin::v1::ResetGroupOffsetRequest* request, admin::v1::ResetGroupOffsetResponse* response);
   void SettleDeliveries(common::UnaryCall* reply, const admin::v1::SettleDeliveriesRequest* request, admin::v1::SettleDeliveriesResponse* response);
   void DisconnectClient(common::UnaryCall* reply, const admin::v1::DisconnectClientRequest* request, admin::v1::DisconnectClientResponse* response);
+  void ResumeRetention(common::UnaryCall* reply, const admin::v1::ResumeRetentionRequest* request, admin::v1::ResumeRetentionResponse* response);
   void ListTransactions(common::UnaryCall* reply, const admin::v1::ListTransactionsRequest* request, admin::v1::ListTransactionsResponse* response);
   void ResolveTransaction(common::UnaryCall* reply, const admin::v1::ResolveTransactionRequest* request, admin::v1::ResolveTransactionResponse* response);
   void RetryDeadLetters(common::UnaryCall* reply, const admin::v1::RetryDeadLettersRequest* request, admin::v1::RetryDeadLettersResponse* response);

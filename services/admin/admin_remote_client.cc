@@ -222,6 +222,15 @@ void RemoteAdminView::DisconnectClient(std::string client_id, index::DoneStatus 
   AskShardsOf<Response>({}, "DisconnectClient", request, timeout_, &ErrorOf<Response>, std::move(done));
 }
 
+void RemoteAdminView::ResumeRetention(index::DoneStatus done) {
+  using Response = admin::v1::ResumeRetentionResponse;
+  const auto merge = [missing = MissingShards(table_, {})](const ShardAnswers<Response>& answers) {
+    if (missing.empty()) return ErrorOf(answers);
+    return absl::UnavailableError(absl::StrCat("shard '", *missing.begin(), "' is not there now: repeat the command when it serves"));
+  };
+  AskShardsOf<Response>({}, "ResumeRetention", admin::v1::ResumeRetentionRequest(), timeout_, merge, std::move(done));
+}
+
 void RemoteAdminView::FindMessages(admin::v1::FindMessagesRequest request, index::Done<admin::v1::FindMessagesResponse> done) {
   using Response = admin::v1::FindMessagesResponse;
   auto merge = [request, missing = MissingShards(table_, request.topic())](const ShardAnswers<Response>& answers) -> absl::StatusOr<Response> {

@@ -30,6 +30,7 @@ class RemoteAdminView : public AdminView {
   void ResetGroupOffset(admin::v1::ResetGroupOffsetRequest request, index::DoneStatus done) override;
   void SettleDeliveries(admin::v1::SettleDeliveriesRequest request, index::Done<admin::v1::SettleDeliveriesResponse> done) override;
   void DisconnectClient(std::string client_id, index::DoneStatus done) override;
+  void ResumeRetention(index::DoneStatus done) override;
   void ListTransactions(admin::v1::ListTransactionsRequest request, index::Done<admin::v1::ListTransactionsResponse> done) override;
   void ResolveTransaction(admin::v1::ResolveTransactionRequest request, index::DoneStatus done) override;
   void RetryDeadLetters(Retrying how, admin::v1::RetryDeadLettersRequest request, index::Done<admin::v1::RetryDeadLettersResponse> done) override;

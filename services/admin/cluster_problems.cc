@@ -145,6 +145,7 @@ void LookAtShards(const GetClusterStatusResponse& status, std::vector<Problem>& 
   for (const v1::ShardStatus& shard : status.shards()) {
     if (const std::string_view code = CodeOfShard(status, shard); !code.empty())
       problems.push_back(OfLog(code, shard.name(), {{"endpoint", shard.endpoint()}, {"detail", shard.problem()}}));
+    if (shard.retention_waits()) problems.push_back(OfLog("retention_waits", shard.name()));
   }
   // An offset service alone knows of no shards.
   const auto is_offset = [](const ServiceStatus& one) { return one.role() == kOffsetLog; };
@@ -231,6 +232,18 @@ void LookAtFormats(const GetClusterStatusResponse& status, std::vector<Problem>&
   }
   for (const auto& [log, replica] : blocking)
     problems.push_back(OfLog("index_format_refused", log, {{"replica", absl::StrCat(replica)}}));
+}
+
+// One replica of a log is backed up, and that may be one that does not answer.
+void LookAtBackups(const GetClusterStatusResponse& status, std::vector<Problem>& problems) {
+  if (std::ranges::none_of(status.services(), &ServiceStatus::backed_up)) return;
+  std::map<std::string, bool> may_have_one;
+  for (const ServiceStatus& process : status.services()) {
+    if (!process.log().empty()) may_have_one[process.log()] |= !process.has_backed_up() || process.backed_up();
+  }
+  for (const auto& [log, has] : may_have_one) {
+    if (!has) problems.push_back(OfLog("never_backed_up", log));
+  }
 }
 
 // A log with one replica and a single registry are left out: whoever runs those does not count on surviving a failure.
@@ -323,6 +336,7 @@ std::vector<Problem> ProblemsOf(const GetClusterStatusResponse& status) {
   LookAtFormats(status, problems);
   LookAtFormatVersions(status, problems);
   LookAtZones(status, problems);
+  LookAtBackups(status, problems);
   SortWorstFirst(problems);
   return problems;
 }

@@ -50,6 +50,9 @@ constexpr ProblemKind kProblemKinds[] = {
     {"no_broker", Severity::kDown, "there is no broker: none has announced itself to this registry",
      "start one, and name this registry in its broker.registries"},
     {"shard_unhealthy", Severity::kDegraded, "{log}: {detail}", "the log of {endpoint} says more"},
+    {"retention_waits", Severity::kDegraded,
+     "{log} was restored, and keeps messages that its retention would remove, so its disk fills up",
+     "let consumers catch up or raise the limits, and then run `fulmarctl cluster resume-retention`"},
     {"replica_full", Severity::kDegraded, "the disk of replica {replica} of {log_name} at {endpoint} is full",
      "make room or enlarge it; the replica goes on by itself"},
     {"replica_silent", Severity::kDegraded, "{process} {detail}",
@@ -99,6 +102,8 @@ constexpr ProblemKind kProblemKinds[] = {
      "the index of {log} does not get the format of broker.index.format: replica {replica} has not said that it takes "
      "it",
      "start or upgrade that replica, or raise its broker.index.format"},
+    {"never_backed_up", Severity::kNote, "no replica of {log_name} knows of a backup, although other logs have one",
+     "run `fulmar backup` on one of its replicas, and add it to your schedule: see docs/backup.md"},
     {"never_seen", Severity::kNote, "{process} is configured, and nobody has reached it yet",
      "start it, or correct broker.registries, unless it is to come later"},
 };

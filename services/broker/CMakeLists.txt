@@ -69,6 +69,7 @@ fulmar_library(fulmar_broker HOT
     retention/queue_walk.cc
     retention/removals.cc
     retention/retention.cc
+    retention/retention_pause.cc
     retention/segment_survey.cc
     retention/topic_retention.cc
     groups/topic_changes.cc

@@ -24,6 +24,7 @@ struct LeaderDuties {
     Consumers& consumers;
     ProgressFlusher& progress;
     Removals& removals;
+    RetentionPause& retention_pause;
     HeldEnds& held_ends;
     Producers& producers;
     const AskProducer& ask_producer;
@@ -33,8 +34,9 @@ struct LeaderDuties {
       : claim_keeper(context, std::move(reactions)),
         progress_copies(context, rules.consumers, rules.progress),
         readers(context, rules.definitions, rules.consumers, rules.progress),
-        topic_retention(context, rules.consumers, rules.progress, readers, rules.removals),
-        retention(context, rules.definitions, rules.consumers, rules.removals, topic_retention, rules.held_ends),
+        topic_retention(context, rules.consumers, rules.progress, readers, rules.removals, rules.retention_pause),
+        retention(context, rules.definitions, rules.consumers, rules.removals, topic_retention, rules.held_ends,
+                  rules.retention_pause),
         compaction(context, rules.consumers, rules.removals, topic_retention),
         retry_owners(context, rules.consumers, rules.queue_changes, rules.held_ends),
         timers(context, rules.held_ends),

@@ -99,6 +99,7 @@ absl::Status ShardImpl::OpenLog() {
   FULMAR_ASSIGN_OR_RETURN(log_, log::ReplicatedLog::Open(std::move(options), context_.env, *this,
                                                          context_.state.damage().ok() ? context_.state.applied() : log::AppliedPoint()));
   context_.log = log_.get();
+  FULMAR_RETURN_IF_ERROR(retention_pause_.Open());
   TrimToLog();  // the process may have ended between the removal of segments and the flush of what forgot them
   if (const absl::Status trace = context_.trace.Open(); !trace.ok()) FULMAR_LOG(kWarn, "trace_not_opened", {{"shard", context_.options.name}, {"error", trace}});
   return absl::OkStatus();
@@ -211,6 +212,7 @@ void ShardImpl::OnLeader(Term term) {
   }
   context_.state.ResetProjections();
   history_.Start();
+  retention_pause_.OnLeader();
   StartClaiming();
 }
 
@@ -223,7 +225,7 @@ std::unique_ptr<LeaderDuties> ShardImpl::MakeDuties() {
                                      subscriptions_.Compare();
                                    },
                                    .lost = [this] { progress_.WriteAll(); }};  // into the own log, since the service does not take it
-  const LeaderDuties::Borrowed rules{definitions_, consumers_, progress_, removals_, held_ends_, producers_, ask_producer_, queue_changes_};
+  const LeaderDuties::Borrowed rules{definitions_, consumers_, progress_, removals_, retention_pause_, held_ends_, producers_, ask_producer_, queue_changes_};
   return std::make_unique<LeaderDuties>(context_, rules, std::move(reactions));
 }
 

@@ -139,6 +139,7 @@ class ShardImpl final : public Shard, private log::StateMachine {
   void SettleDeliveries(SettleDeliveriesCommand command, Done<int32_t> done) override;
   void ListHoldings(std::string group, Done<std::vector<Holding>> done) override;
   void ForgetClient(std::string client_id, Done<bool> done) override;
+  void ResumeRetention(DoneStatus done) override;
 
  private:
   enum class Phase { kStarting, kFollowing, kClaiming, kServing, kFenced, kDamaged, kStopping, kStopped };
@@ -293,6 +294,7 @@ class ShardImpl final : public Shard, private log::StateMachine {
   DeadLetterRetries dead_letter_retries_;
   Dedup dedup_;
   Removals removals_;
+  RetentionPause retention_pause_{context_};
   Capacity capacity_;
   Sender sender_;
   HeldEnds held_ends_;

@@ -38,4 +38,11 @@ void ShardImpl::ForgetClient(std::string client_id, Done<bool> done) {
   });
 }
 
+void ShardImpl::ResumeRetention(DoneStatus done) {
+  When(Need::kLead, [this, done = std::move(done)](const absl::Status& ready) mutable {
+    if (!ready.ok()) return std::move(done)(ready);
+    retention_pause_.Resume(std::move(done));
+  });
+}
+
 }  // namespace fulmar::broker

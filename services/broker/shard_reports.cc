@@ -364,6 +364,7 @@ void ShardImpl::Status(Done<ShardStatus> done) {
     status.clients = clients_.size();
     status.undecided_transactions = context_.state.held().counts().halves;
     status.parked_transactions = context_.state.held().counts().parked;
+    status.retention_waits = status.serving && retention_pause_.HoldsBack();
     std::move(done)(std::move(status));
   });
 }

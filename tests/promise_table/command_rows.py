@@ -24,7 +24,7 @@ WITHOUT_CONSUMERS = {
     ],
     "They are for groups whose consumers do not read the topic": ["subscription create", "subscription delete"],
     "It decides only when the filters of departed consumers end": ["subscription update"],
-    "It changes what is stored, not what is delivered": ["cluster finalize"],
+    "It changes what is stored, not what is delivered": ["cluster finalize", "cluster resume-retention"],
     "They only read": [
         "topic list",
         "topic describe",

@@ -156,6 +156,14 @@ void AddClusterCommands(CLI::App& app, Invocation& invocation) {
   });
   AddCheckCommand(*cluster, invocation);
   AddFinalizeCommand(*cluster, invocation);
+  CLI::App* resume = cluster->add_subcommand("resume-retention", "After a restore, let the retention remove messages again, whether they were consumed or not");
+  resume->callback([&invocation] {
+    invocation.run = [&invocation](Session& session) {
+      absl::Status resumed = CallAdmin(session, &AdminService::Stub::ResumeRetention, admin::v1::ResumeRetentionRequest()).status();
+      if (resumed.ok()) std::cout << (invocation.json ? R"({"resumed":true})" : "the retention applies on every shard") << "\n";
+      return resumed;
+    };
+  });
 
   CLI::App* node = app.add_subcommand("node", "Work on one process or machine of the cluster")->require_subcommand(1);
   AddNodeReplaceCommand(*node, invocation);

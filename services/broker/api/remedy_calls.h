@@ -70,6 +70,8 @@ class RemedyCalls {
   // As if the clients with this id had said goodbye; the caller closes their connections next. Answers whether there
   // were any.
   virtual void ForgetClient(std::string client_id, index::Done<bool> done) = 0;
+  // Lets the retention of a restored log remove messages again. It may be repeated. Errors: those of the log.
+  virtual void ResumeRetention(index::DoneStatus done) = 0;
 };
 
 }  // namespace fulmar::broker

@@ -241,6 +241,7 @@ struct ShardStatus {
   uint64_t index_format_refused_for = 0;  // a replica that keeps the index from the format of the options; 0: none
   int64_t topics = 0, groups = 0, queues = 0, parked_receives = 0, in_flight = 0, clients = 0;
   int64_t undecided_transactions = 0, parked_transactions = 0;
+  bool retention_waits = false;  // it is paused since a restore, and would have removed something
 };
 
 struct ShardOptions;  // shard_options.h

@@ -23,7 +23,7 @@ constexpr int64_t kCarriedBytesAtOnce = 8 << 20;
 
 }  // namespace
 
-void Retention::Start() { Arm(context_.options.retention_check_interval); }
+void Retention::Start() { Arm(pause_.FirstCheck()); }
 
 void Retention::OnRulesChanged(const std::vector<uint32_t>& topic_ids) {
   for (const uint32_t id : topic_ids) {
@@ -93,6 +93,11 @@ void Retention::Check() {
 }
 
 void Retention::Decide(bool topics_have_limits) {
+  if (pause_.IsPaused()) {
+    const bool needs_room = context_.log->Stats().space_low || context_.log->Stats().space_exhausted;
+    if (needs_room || std::max(TooOldEnd(), TooMuchEnd()) > context_.log->Stats().begin) pause_.NoteOverdue();
+    return;
+  }
   if (plan_.end > context_.log->Stats().begin) return FollowPlan();
   if (topics_have_limits) {
     cleaning_ = true;

@@ -29,8 +29,8 @@ namespace fulmar::broker {
 // a crash finds them again, and does what is left.
 class Retention {
  public:
-  Retention(ShardContext& context, const AutoCreate& definitions, Consumers& consumers, Removals& removals, TopicRetention& topics, HeldEnds& held)
-      : context_(context), definitions_(definitions), consumers_(consumers), removals_(removals), topics_(topics), held_(held), survey_(context, topics), carrier_(context, removals, topics) {}
+  Retention(ShardContext& context, const AutoCreate& definitions, Consumers& consumers, Removals& removals, TopicRetention& topics, HeldEnds& held, RetentionPause& pause)
+      : context_(context), definitions_(definitions), consumers_(consumers), removals_(removals), topics_(topics), held_(held), pause_(pause), survey_(context, topics), carrier_(context, removals, topics) {}
 
   void Start();
   // After either of these, messages may have to stay longer than before. Then no segment goes by what was decided until now.
@@ -85,6 +85,7 @@ class Retention {
   Removals& removals_;
   TopicRetention& topics_;
   HeldEnds& held_;
+  RetentionPause& pause_;
   SegmentSurvey survey_;
   Carrier carrier_;
   Plan plan_;

@@ -39,11 +39,11 @@ uint64_t RewindsOf(const Topic& topic) {
 }  // namespace
 
 void TopicRetention::Start() {
-  life_.After(context_.options.retention_check_interval, [this] { Check(); });
+  life_.After(pause_.FirstCheck(), [this] { Check(); });
 }
 
 void TopicRetention::Check() {
-  Start();
+  life_.After(context_.options.retention_check_interval, [this] { Check(); });
   if (!left_.empty() || std::exchange(listing_, true)) return;
   absl::erase_if(removed_early_, [this](const auto& of) { return context_.state.FindTopic(of.first) == nullptr; });
   struct Found {
@@ -116,7 +116,12 @@ void TopicRetention::CheckTopic(const Topic* topic, const Cursors& cursors) {
   Removals::Cuts cuts;
   const absl::StatusOr<bool> more = topic == nullptr || topic->deleting ? false : Find(*topic, cursors, cuts);
   if (!more.ok()) context_.state.ReportDamage(more.status());
-  if (!more.ok() || !*more) left_.pop_back();
+  const bool waits = !cuts.empty() && pause_.IsPaused();
+  if (waits) {
+    pause_.NoteOverdue();
+    cuts.clear();
+  }
+  if (!more.ok() || !*more || waits) left_.pop_back();
   auto next = [this](const absl::Status& removed) {
     if (!removed.ok()) return left_.clear();  // the next check tries again
     life_.Post([this] { CheckNext(); });

@@ -13,6 +13,7 @@
 #include "services/broker/groups/progress_flusher.h"
 #include "services/broker/groups/topic_readers.h"
 #include "services/broker/retention/removals.h"
+#include "services/broker/retention/retention_pause.h"
 #include "services/broker/state/queue_bytes.h"
 
 namespace fulmar::broker {
@@ -23,8 +24,13 @@ namespace fulmar::broker {
 class TopicRetention {
  public:
   TopicRetention(ShardContext& context, Consumers& consumers, ProgressFlusher& progress, const TopicReaders& readers,
-                 Removals& removals)
-      : context_(context), consumers_(consumers), progress_(progress), readers_(readers), removals_(removals) {}
+                 Removals& removals, RetentionPause& pause)
+      : context_(context),
+        consumers_(consumers),
+        progress_(progress),
+        readers_(readers),
+        removals_(removals),
+        pause_(pause) {}
 
   void Start();
 
@@ -73,6 +79,7 @@ class TopicRetention {
   ProgressFlusher& progress_;
   const TopicReaders& readers_;
   Removals& removals_;
+  RetentionPause& pause_;
   Lifetime life_{context_.env.shard};
   bool listing_ = false;  // `left_` is being filled
   bool some_keep_longer_ = false;

@@ -90,6 +90,7 @@ class UnimplementedShard : public Shard {
   void ForgetClient(std::string /*client_id*/, index::Done<bool> done) override {
     std::move(done)(Lacks("ForgetClient"));
   }
+  void ResumeRetention(index::DoneStatus done) override { std::move(done)(Lacks("ResumeRetention")); }
 
  private:
   static absl::Status Lacks(const char* call) {

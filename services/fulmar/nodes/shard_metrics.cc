@@ -83,6 +83,7 @@ ShardMetrics::ShardMetrics(common::Metrics& metrics, size_t max_series)
       clients_(metrics.AddGauge("fulmar_broker_clients", "Clients that are alive.")),
       undecided_(metrics.AddGauge("fulmar_broker_undecided_transactions", "Half messages whose producers have not yet committed or rolled back.")),
       parked_transactions_(metrics.AddGauge("fulmar_broker_parked_transactions", "Half messages that wait for an operator's decision (fulmarctl transaction list).")),
+      retention_waits_(metrics.AddGauge("fulmar_broker_retention_waits", "1 while a restored shard keeps messages that its retention would remove (fulmarctl cluster resume-retention).")),
       topics_gauge_(metrics.AddGauge("fulmar_broker_topics", "Topics of this shard.")),
       groups_gauge_(metrics.AddGauge("fulmar_broker_groups", "Consumer groups of this shard.")),
       queues_gauge_(metrics.AddGauge("fulmar_broker_queues", "Queues of this shard.")),
@@ -234,6 +235,7 @@ void ShardMetrics::Show(const broker::ShardStatus& status, const std::vector<bro
   clients_.Set(static_cast<double>(status.clients));
   undecided_.Set(static_cast<double>(status.undecided_transactions));
   parked_transactions_.Set(static_cast<double>(status.parked_transactions));
+  retention_waits_.Set(status.retention_waits ? 1 : 0);
   topics_gauge_.Set(static_cast<double>(status.topics));
   groups_gauge_.Set(static_cast<double>(status.groups));
   queues_gauge_.Set(static_cast<double>(status.queues));

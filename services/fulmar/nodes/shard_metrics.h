@@ -159,6 +159,7 @@ class ShardMetrics final : public broker::ShardObserver {
   common::Gauge& clients_;
   common::Gauge& undecided_;
   common::Gauge& parked_transactions_;
+  common::Gauge& retention_waits_;
   common::Gauge& topics_gauge_;
   common::Gauge& groups_gauge_;
   common::Gauge& queues_gauge_;

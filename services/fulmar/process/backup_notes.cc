@@ -33,8 +33,8 @@ backup::ReplicasNote ReplicasNoteOf(const Process& process, const ReplicaLink& l
   return note;
 }
 
-void RenewReplicasNote(Process& process, const ReplicaLink& link, const std::string& log_dir,
-                       backup::ReplicasNote written) {
+void RenewBackupNotes(Process& process, ReplicaLink& link, const std::string& log_dir, backup::ReplicasNote written) {
+  link.KnowBackup(backup::ReadLastBackup(process.machine().files, log_dir).has_value());
   if (const backup::ReplicasNote note = ReplicasNoteOf(process, link); note != written) {
     const absl::Status status = backup::WriteReplicasNote(process.machine().files, log_dir, note);
     if (status.ok()) {
@@ -45,7 +45,7 @@ void RenewReplicasNote(Process& process, const ReplicaLink& link, const std::str
     }
   }
   process.control().After(kBetweenReplicasNotes,
-                          [&process, &link, log_dir, written] { RenewReplicasNote(process, link, log_dir, written); });
+                          [&process, &link, log_dir, written] { RenewBackupNotes(process, link, log_dir, written); });
 }
 
 common::Metrics::Callback ShowLastBackup(Machine& machine, const char* log_name, const std::string& log_dir) {
@@ -75,9 +75,9 @@ void NoteParts(common::Files& files, Role role, const std::string& data) {
     FULMAR_LOG(kWarn, "parts_not_noted", {{"error", written}});
 }
 
-void KeepReplicasNote(Process& process, const ReplicaLink& link) {
+void KeepBackupNotes(Process& process, ReplicaLink& link) {
   const DataDirs dirs(process.options().server.data);
-  RenewReplicasNote(process, link, link.service() == Role::kBroker ? dirs.broker_log : dirs.offset_log, {});
+  RenewBackupNotes(process, link, link.service() == Role::kBroker ? dirs.broker_log : dirs.offset_log, {});
 }
 
 }  // namespace fulmar

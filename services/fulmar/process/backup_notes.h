@@ -22,8 +22,9 @@ void ShowLastBackups(Machine& machine, Role role, const DataDirs& dirs, std::vec
 // is known to be incomplete. A broker or an offset service takes that back.
 void NoteParts(common::Files& files, Role role, const std::string& data);
 
-// Writes down how to call the replicas, now and whenever that changes. Borrows `link` until the process has shut down.
-void KeepReplicasNote(Process& process, const ReplicaLink& link);
+// Writes down how to call the replicas, and tells `link` whether its log was backed up, now and whenever either
+// changes. Borrows `link` until the process has shut down.
+void KeepBackupNotes(Process& process, ReplicaLink& link);
 
 }  // namespace fulmar
 

@@ -127,7 +127,7 @@ absl::Status Process::Serve() {
   server_->SetServing("live", true);  // whoever answers at all
   files_.Start();
   NoteParts(machine_.files, role_, options_.server.data);
-  for (const ReplicaLink* const link : links_) KeepReplicasNote(*this, *link);
+  for (ReplicaLink* const link : links_) KeepBackupNotes(*this, *link);
   FULMAR_LOG(kInfo, "listening",
              {{"role", NameOf(role_)},
               {"address", listening_},

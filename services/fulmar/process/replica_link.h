@@ -57,6 +57,9 @@ class ReplicaLink {
     if (version != 0) format_version_ = version;
   }
   uint32_t known_format() const { return format_version_; }
+  // Whether the data folder tells of a backup of this log. Any thread.
+  void KnowBackup(bool exists) { is_backed_up_ = exists; }
+  bool is_backed_up() const { return is_backed_up_; }
   // Where the replicas are now, by id. Any thread.
   void SetAddresses(const std::map<uint64_t, std::string>& addresses);
   void UseTls(std::shared_ptr<const common::TlsContext> tls) { transport_.UseTls(std::move(tls)); }
@@ -69,6 +72,7 @@ class ReplicaLink {
   const Env env_;
   std::atomic<uint64_t> log_ = 0;
   std::atomic<uint32_t> format_version_ = 0;
+  std::atomic<bool> is_backed_up_ = true;  // until somebody has looked
   mutable absl::Mutex mutex_;
   std::map<uint64_t, std::string> addresses_ ABSL_GUARDED_BY(mutex_);
   replication::ReplicaTransport transport_;

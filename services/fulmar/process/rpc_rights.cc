@@ -38,7 +38,7 @@ constexpr Row kRows[] = {
      "CreateTopic UpdateTopic DeleteTopic CreateGroup UpdateGroup DeleteGroup ResetGroupOffset ResolveTransaction "
      "ChangeReplicas TransferLeader DrainShard DrainNode SetLogLevel CreateSubscription DeleteSubscription "
      "SetSubscriptionFilters "
-     "FinalizeCluster SettleDeliveries DisconnectClient"},
+     "FinalizeCluster ResumeRetention SettleDeliveries DisconnectClient"},
     {"fulmar.admin.v1.InsightService", Need::kView,
      "GetHealth RankTopics RankGroups ExplainTopic ExplainGroup GetHistory PreviewReset SearchMessages SearchTraces "
      "SearchTransactions GetDefinitionsFile ListDeliveries ListClients"},

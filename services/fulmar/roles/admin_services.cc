@@ -76,6 +76,7 @@ admin::v1::ServiceStatus ReplicaRow(const Process& process, const ReplicaLink& l
   admin::v1::ServiceStatus row = OwnRow(link.service(), process);
   row.set_log(link.log_name());
   row.set_replica(link.replicas().own_id);
+  row.set_backed_up(link.is_backed_up());
   return row;
 }
 

@@ -22,6 +22,19 @@ QueueProgress ReachNote(LogPosition position) {
   return note;
 }
 
+QueueProgress PauseNote(Term term) {
+  QueueProgress note;
+  note.group = kPauseGroup;
+  note.sequence = (2 * static_cast<uint64_t>(term.value)) + 1;
+  return note;
+}
+
+QueueProgress ResumeNote(Term term) {
+  QueueProgress note = PauseNote(term);
+  ++note.sequence;
+  return note;
+}
+
 QueueProgress UncheckedNote(std::optional<LogPosition> position) {
   QueueProgress note;
   note.group = kUncheckedGroup;

@@ -25,6 +25,13 @@ inline constexpr char kUncheckedGroup[] = "(unchecked)";
 QueueProgress UncheckedNote(std::optional<LogPosition> position);
 std::optional<LogPosition> UncheckedFrom(const QueueProgress& note);
 
+// The retention of a restored log waits for an operator (broker/retention/retention_pause.h). A later term's note
+// counts, and within one term the end of the pause.
+inline constexpr char kPauseGroup[] = "(retention)";
+QueueProgress PauseNote(Term term);
+QueueProgress ResumeNote(Term term);
+inline bool IsPausedInNote(uint64_t sequence) { return sequence % 2 == 1; }
+
 // For how long a dead-letter topic keeps the letters from another topic (broker/retention/inherited_times.h).
 struct TimeNote {
   uint32_t dead_letters = 0, source = 0;  // topic ids

@@ -33,6 +33,7 @@ std::string SegmentsDir(std::string_view dir) { return absl::StrCat(dir, "/segme
 std::string RaftStatePath(std::string_view dir) { return absl::StrCat(dir, "/raft.state"); }
 std::string LockPath(std::string_view dir) { return absl::StrCat(dir, "/LOCK"); }
 std::string DamageReportPath(std::string_view dir) { return absl::StrCat(dir, "/damaged"); }
+std::string RetentionPausePath(std::string_view dir) { return absl::StrCat(dir, "/retention-paused"); }
 
 std::string SegmentPath(std::string_view dir, LogPosition base) {
   return absl::StrCat(SegmentsDir(dir), "/", absl::Dec(base.value, absl::kZeroPad20), kSegmentSuffix);

@@ -14,6 +14,7 @@ namespace fulmar::log {
 //   LOCK                                 held while the log is open
 //   raft.state                           term, vote, voters (raft_state.h)
 //   damaged                              what was found to be damaged, in words; only until the next start (set_aside.h)
+//   retention-paused                     empty; `fulmar restore` asks the first leader of a shard to pause its retention
 //   segments/00000000000000000000.seg    a segment; the number is the position of its first frame
 //   segments/spare-0000000007.free       prepared (zero-filled or recycled) for the next roll
 //   segments/spare-0000000008.tmp        being prepared; removed at Open
@@ -22,6 +23,7 @@ std::string SegmentsDir(std::string_view dir);
 std::string RaftStatePath(std::string_view dir);
 std::string LockPath(std::string_view dir);
 std::string DamageReportPath(std::string_view dir);
+std::string RetentionPausePath(std::string_view dir);
 std::string SegmentPath(std::string_view dir, LogPosition base);
 std::string TakenSegmentPath(std::string_view dir, LogPosition base);
 std::string SparePath(std::string_view dir, uint64_t number);

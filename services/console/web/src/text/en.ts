@@ -781,6 +781,7 @@ export const en = {
       ResetGroupOffset: "Replay or skip",
       SettleDeliveries: "Settle messages",
       DisconnectClient: "Disconnect client",
+      ResumeRetention: "Resume retention",
       RetryDeadLetters: "Send dead letters again",
       RedriveDeadLetters: "Send dead letters to a topic",
       DismissDeadLetters: "Dismiss dead letters",

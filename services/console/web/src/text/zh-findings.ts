@@ -244,6 +244,14 @@ export const findings: Record<string, [string, string]> = {
     "如果它不是定时运行，也不是在等待 archive.older_than，请启动它。",
   ],
   archives_unknown: ["未能检查归档：{detail}", "请改为查询注册中心，或重试。"],
+  retention_waits: [
+    "{log} 已从备份恢复，仍保留着按保留策略本应删除的消息，因此磁盘占用会持续增长。",
+    "请让消费者追上进度或调高保留限制，然后运行 `fulmarctl cluster resume-retention`。",
+  ],
+  never_backed_up: [
+    "其他日志已有备份，但 {log} 的所有副本都没有备份记录。",
+    "请在它的一个副本上运行 `fulmar backup`，并将其加入备份计划，参见 docs/backup.md。",
+  ],
   two_voters: [
     "{log} 只有两个有投票权的副本，缺一不可。",
     "如果第三个副本不是正在同步数据，也不是有意移除，请启动它。",

@@ -713,6 +713,7 @@ export const zh: typeof en = {
       ResetGroupOffset: "重置位点",
       SettleDeliveries: "处理未完成的消息",
       DisconnectClient: "断开客户端",
+      ResumeRetention: "恢复保留策略",
       RetryDeadLetters: "重新投递死信",
       RedriveDeadLetters: "将死信发往主题",
       DismissDeadLetters: "忽略死信",
