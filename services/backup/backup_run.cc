@@ -13,6 +13,7 @@
 #include "services/backup/source_log.h"
 #include "services/common/base/status.h"
 #include "services/log/format/begin_note.h"
+#include "services/log/format/histories.h"
 
 namespace fulmar::backup {
 namespace {
@@ -62,13 +63,15 @@ absl::StatusOr<std::optional<log::LogCursor>> FindEndToDefend(Target& target, co
 // The backup of one log, under the lock.
 class LogRun {
  public:
-  // `previous`: its copy in the generation before; null: there is none.
-  LogRun(const RunEnv& env, const RunOptions& options, TargetLock& lock, const LogToCopy& log, const LogCopy* previous)
+  // `previous`: its copy in the generation `previous_number`; null: there is none.
+  LogRun(const RunEnv& env, const RunOptions& options, TargetLock& lock, const LogToCopy& log, const LogCopy* previous,
+         int64_t previous_number)
       : env_(env),
         options_(options),
         lock_(lock),
         log_(log),
         previous_(previous),
+        previous_number_(previous_number),
         maker_(env.target, lock, log.name, options.pieces, log.progress) {}
 
   absl::StatusOr<LogCopy> Copy() {
@@ -166,10 +169,26 @@ class LogRun {
     return std::nullopt;
   }
 
-  absl::StatusOr<std::vector<Piece>> SharedPieces(SourceLog& source) const {
+  // Whether a restore or recovery lies between the two. A drill makes the same log as a real restore, and the original
+  // may still be running, so only the operator can say which of them the target belongs to.
+  absl::StatusOr<bool> TakesOver(const SourceLog& source, const Landmarks& last) const {
+    const Term own = source.end().term, other = last.cursors.back().term;
+    if (last.shard != source.shard() || (!log::HasJumpedPast(own, other) && !log::HasJumpedPast(other, own)))
+      return false;
+    if (options_.take_over == previous_number_) return true;
+    return absl::FailedPreconditionError(absl::StrCat(
+        env_.target.NameOf(""), " holds another history of '", last.shard,
+        "': one of the two logs was restored or recovered. Nothing was published. If this is a copy, such as a drill, "
+        "name another folder. If it replaces the other one for good, run the command once with --take-over ",
+        previous_number_, "; new generations then push out the old ones"));
+  }
+
+  absl::StatusOr<std::vector<Piece>> SharedPieces(SourceLog& source) {
     FULMAR_ASSIGN_OR_RETURN(const std::optional<Landmarks> last, LastCopy());
     if (!last) return std::vector<Piece>();
+    FULMAR_ASSIGN_OR_RETURN(takes_over_, TakesOver(source, *last));
     FULMAR_ASSIGN_OR_RETURN(const std::optional<LogPosition> shared, FindSharedEnd(source, *last));
+    if (!shared && takes_over_) return std::vector<Piece>();
     if (!shared) {
       FULMAR_ASSIGN_OR_RETURN(const bool lags, LagsBehind(source, *last));
       if (lags && !is_confirmed_) {
@@ -195,7 +214,7 @@ class LogRun {
     if (copy.unchecked) {
       FULMAR_ASSIGN_OR_RETURN(copy.committed, source.Seek(source.facts().committed_at));
     }
-    if (previous_ == nullptr) return absl::OkStatus();
+    if (previous_ == nullptr || takes_over_) return absl::OkStatus();
     std::optional<log::LogCursor> end = EndToDefend(*previous_);
     if (!end) {
       FULMAR_ASSIGN_OR_RETURN(end, FindEndToDefend(env_.target, log_.name));
@@ -237,8 +256,10 @@ class LogRun {
   TargetLock& lock_;
   const LogToCopy& log_;
   const LogCopy* const previous_;
+  const int64_t previous_number_;
   PieceMaker maker_;
   absl::Status doubt_;
+  bool takes_over_ = false;
   bool is_confirmed_ = false;  // by the leader: the source has all that it has
 };
 
@@ -312,7 +333,8 @@ absl::StatusOr<Published> CopyLogs(const RunEnv& env, const std::vector<LogToCop
   const int64_t previous_number = std::exchange(next.generation.number, lock.generation());
   for (const LogToCopy& log : logs) {
     const auto previous = next.generation.logs.find(log.name);
-    LogRun run(env, options, lock, log, previous == next.generation.logs.end() ? nullptr : &previous->second);
+    LogRun run(env, options, lock, log, previous == next.generation.logs.end() ? nullptr : &previous->second,
+               previous_number);
     absl::StatusOr<LogCopy> copy = run.Copy();
     if (!copy.ok()) return Annotate(copy.status(), log.name);
     for (const std::string& damage : run.maker().damage())

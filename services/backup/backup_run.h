@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <functional>
 #include <map>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -38,6 +39,9 @@ struct LogToCopy {
 struct RunOptions {
   int64_t keep = 7;      // generations
   bool partial = false;  // publish although the source lacks a part, or is behind its leader
+  // The target's newest generation, if a log that was restored or recovered since may go on from it. A number that is
+  // left in a job does not let the next copy in.
+  std::optional<int64_t> take_over = std::nullopt;
   absl::Duration lock_wait = absl::Minutes(5);
   absl::Duration leader_wait = absl::Seconds(10);  // for a leader, and again for the source to catch up with it
   PieceOptions pieces;

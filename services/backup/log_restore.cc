@@ -3,6 +3,7 @@
 #include <memory>
 #include <optional>
 #include <utility>
+#include <vector>
 
 #include "absl/functional/function_ref.h"
 #include "absl/strings/str_cat.h"
@@ -92,6 +93,24 @@ absl::StatusOr<log::CopiedLog> ReadCopy(Target& target, const LogCopy& copy, con
   return read;
 }
 
+// Of frames that were verified.
+absl::Status VisitFrames(std::string_view frames, VisitRecord visit) {
+  std::vector<log::RecordView> records;
+  while (!frames.empty()) {
+    const std::optional<log::FrameHeader> frame = log::ParseFrameHeader(frames.substr(0, log::kFrameHeaderBytes));
+    if (!frame) return absl::DataLossError("an entry has no valid header");
+    const std::string_view payload = frames.substr(log::kFrameHeaderBytes, frame->payload_bytes);
+    frames.remove_prefix(log::kFrameHeaderBytes + payload.size());
+    if (frame->kind != log::EntryKind::kRecords) continue;
+    records.clear();
+    if (!log::SplitRecords(payload, frame->record_count, records))
+      return absl::DataLossError(absl::StrCat("entry ", frame->index.value, " does not consist of records"));
+    const int64_t begin = frame->position.value + static_cast<int64_t>(log::kFrameHeaderBytes);
+    for (const log::RecordView& record : records) FULMAR_RETURN_IF_ERROR(visit(record, {begin + record.offset}));
+  }
+  return absl::OkStatus();
+}
+
 }  // namespace
 
 absl::StatusOr<log::CopiedLog> RestoreCopy(Target& target, const LogCopy& copy, common::Files& files,
@@ -113,6 +132,21 @@ absl::StatusOr<log::RestoreSize> SizeOfCopy(Target& target, const LogCopy& copy)
 
 absl::StatusOr<log::CopiedLog> VerifyCopy(Target& target, const LogCopy& copy, const log::CopyOptions& options) {
   return ReadCopy(target, copy, options, [](const PieceEntries&) { return absl::OkStatus(); });
+}
+
+absl::Status ReadRecords(Target& target, const LogCopy& copy, const log::CopyOptions& options, VisitRecord visit) {
+  const auto take = [&](const PieceEntries& entries) { return VisitFrames(entries.frames, visit); };
+  return ReadCopy(target, copy, options, take).status();
+}
+
+absl::Status ReadRecords(SourceLog& source, VisitRecord visit) {
+  constexpr uint64_t kReadAtOnce = 8 << 20;
+  for (LogPosition at = source.begin(); at < source.end().position;) {
+    FULMAR_ASSIGN_OR_RETURN(const SourceLog::Cut cut, source.CutPiece(at, source.end().position, kReadAtOnce));
+    FULMAR_RETURN_IF_ERROR(VisitFrames(std::string_view(cut.bytes).substr(log::kSegmentHeaderBytes), visit));
+    at = cut.end.position;
+  }
+  return absl::OkStatus();
 }
 
 }  // namespace fulmar::backup

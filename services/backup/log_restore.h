@@ -4,8 +4,10 @@
 #include <cstdint>
 #include <string>
 
+#include "absl/functional/function_ref.h"
 #include "absl/status/statusor.h"
 #include "services/backup/generation.h"
+#include "services/backup/source_log.h"
 #include "services/backup/target.h"
 #include "services/log/backup/log_copy.h"
 
@@ -23,6 +25,11 @@ absl::StatusOr<log::RestoreSize> SizeOfCopy(Target& target, const LogCopy& copy)
 
 // Reads and checks everything as RestoreCopy() does, and writes nothing. Errors: DataLoss, as Target.
 absl::StatusOr<log::CopiedLog> VerifyCopy(Target& target, const LogCopy& copy, const log::CopyOptions& options = {});
+
+// Each record of a log, in order, with its position. Errors: those of `visit`, DataLoss, as Target or SourceLog.
+using VisitRecord = absl::FunctionRef<absl::Status(const log::RecordView&, LogPosition)>;
+absl::Status ReadRecords(Target& target, const LogCopy& copy, const log::CopyOptions& options, VisitRecord visit);
+absl::Status ReadRecords(SourceLog& source, VisitRecord visit);
 
 }  // namespace fulmar::backup
 

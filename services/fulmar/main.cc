@@ -24,6 +24,7 @@
 #include "services/fulmar/commands/interruption.h"
 #include "services/fulmar/commands/recover_command.h"
 #include "services/fulmar/commands/restore_command.h"
+#include "services/fulmar/commands/restore_topic_command.h"
 #include "services/fulmar/commands/self_test_command.h"
 #include "services/fulmar/config/config.h"
 #include "services/fulmar/config/peers.h"
@@ -124,6 +125,7 @@ int RunRoleOf(Role role, const RoleArguments& arguments, std::vector<std::string
   absl::Status restored;
   if (role == Role::kStandalone || role == Role::kBroker) restored.Update(CheckRestoreHasEnded(dirs.broker_log));
   if (role == Role::kStandalone || role == Role::kOffset) restored.Update(CheckRestoreHasEnded(dirs.offset_log));
+  if (role == Role::kStandalone || role == Role::kBroker) restored.Update(CheckIsNotOnlyOffsetBackup(config->options().server.data));
   if (!restored.ok()) return Fail(restored, kFailed);
   return RunServer(config->options(), [&] { return RunRole(role, *config); });
 }
@@ -223,6 +225,8 @@ void AddBackupCommand(CLI::App& app, int& exit_code) {
       ->transform(AsSeconds)->check(CLI::NonNegativeNumber)->capture_default_str();
   backup->add_flag("--no-verify", arguments->no_verify, "Do not read the pieces that the target has already, so damage in them goes unnoticed");
   backup->add_flag("--partial", arguments->partial, "Copy what is there although the log lacks its beginning or its end, or may be behind its leader");
+  backup->add_option("--take-over", arguments->take_over, "Let a restored or recovered log go on in the target of its original. The value is the target's newest generation")
+      ->check(CLI::Range(0, 1'000'000'000));
   AddBackupReports(*backup, exit_code);
   backup->callback([&exit_code, backup, data, to, arguments] {
     if (!backup->get_subcommands().empty()) return;
@@ -231,18 +235,73 @@ void AddBackupCommand(CLI::App& app, int& exit_code) {
   });
 }
 
+void AddTimeOption(CLI::App& command, const std::string& name, absl::Time& time, const std::string& help) {
+  const auto parse = [&time, name](const std::string& text) {
+    if (!absl::ParseTime(absl::RFC3339_full, text, &time, nullptr)) throw CLI::ValidationError(name, "'" + text + "' is no time such as 2030-01-31T08:00:00Z");
+  };
+  command.add_option_function<std::string>(name, parse, help);
+}
+
+int RestoreServerOf(const std::string& role, const RoleArguments& server, std::vector<std::string> flags, const RestoreArguments& arguments) {
+  const std::unique_ptr<Config> config = ConfigOf(server, std::move(flags));
+  absl::Status loaded = config->Load();
+  if (loaded.ok() && role == "standalone") {
+    SpreadPeers(config->options());
+    loaded = FindOwnPeer(config->options().server);
+  }
+  if (!loaded.ok()) return Fail(loaded, kUsage);
+  const absl::Status restored = RestoreServer(role, config->options(), arguments);
+  return restored.ok() ? 0 : Fail(restored, kFailed);
+}
+
 void AddRestoreCommand(CLI::App& app, int& exit_code) {
   const auto arguments = std::make_shared<RestoreArguments>();
-  CLI::App* restore = app.add_subcommand("restore", "Make a data folder from a backup. Start the shard's other replicas empty: they copy everything from this one");
-  restore->add_option("--from", arguments->from, "Folder with the backups, or s3://BUCKET/FOLDER; or broker.tier.location followed by /SHARD")->required();
-  restore->add_option("--data", arguments->data, "Data folder to create (server.data)")->required();
-  restore->add_option("--generation", arguments->generation, "Its number in `fulmar backup list`; the newest by default")->check(CLI::Range(0, 1'000'000'000));
+  const auto server = std::make_shared<RoleArguments>();
+  CLI::App* restore = app.add_subcommand("restore", "Make a server's data folder from a backup. In a cluster, run it on each machine with the server's role and options");
+  CLI::Option* role = restore->add_option("ROLE", "standalone, broker or offset, with the server's options. Without it, --data gets all that one target has")
+                          ->check(CLI::IsMember({"standalone", "broker", "offset"}));
+  restore->add_option("--from", arguments->from, "Folder with the backups, or s3://BUCKET/FOLDER; with ROLE also the folder of all logs; without it also broker.tier.location followed by /SHARD")->required();
+  AddTimeOption(*restore, "--at", arguments->at, "With ROLE: use no generation after this time, such as 2030-01-31T08:00:00Z");
+  restore->add_option("--generation", arguments->generation, "Without ROLE: its number in `fulmar backup list`; the newest by default")->check(CLI::Range(0, 1'000'000'000))->excludes(role);
   restore->add_option("--log", arguments->log, "Restore only this log of a backup that has both")->check(CLI::IsMember({"broker", "offset"}));
-  restore->add_option("--replica", arguments->replica, "The server's replica.id, if the shard has several replicas")->check(CLI::PositiveNumber)->capture_default_str();
+  restore->add_option("--replica", arguments->replica, "The id of the replica that gets the data. By default 1, or with ROLE the lowest in the server's list")->check(CLI::PositiveNumber);
   restore->add_option("--tier-location", arguments->tier_location, "s3://BUCKET/FOLDER, usually broker.tier.location: put the shard's old segments there instead of on the disk");
   restore->add_flag("--partial", arguments->partial, "Restore what is there although a part is missing for good, with its messages, topics and groups");
-  restore->callback([&exit_code, arguments] {
+  restore->add_flag("--replace", arguments->replace, "Move the logs that the data folder has into its subfolder replaced-TIME");
+  restore->add_flag("--apply-retention", arguments->apply_retention, "Let the retention remove old messages at once, without `fulmarctl cluster resume-retention`");
+  restore->add_flag("--dry-run", arguments->dry_run, "With ROLE: only say which generations would be used, and what would be lost or repeated")->needs(role);
+  AddRoleOptions(*restore, server);
+  for (const char* const name : {"--at", "--listen", "--metrics", "--advertise", "--peers", "--config"}) restore->get_option(name)->needs(role);
+  restore->callback([&exit_code, restore, role, server, arguments] {
+    if (!role->empty()) {
+      exit_code = RestoreServerOf(role->as<std::string>(), *server, restore->remaining(), *arguments);
+      return;
+    }
+    if (!restore->remaining().empty()) throw CLI::ExtrasError(restore->remaining());
+    if (!server->data) throw CLI::RequiredError("--data");
+    arguments->data = *server->data;
     if (const absl::Status restored = Restore(*arguments); !restored.ok()) exit_code = Fail(restored, kFailed);
+  });
+}
+
+void AddRestoreTopicCommand(CLI::App& app, int& exit_code) {
+  const auto arguments = std::make_shared<RestoreTopicArguments>();
+  CLI::App* copy = app.add_subcommand("restore-topic", "Copy the messages of one topic from a backup into a running cluster");
+  copy->add_option("TOPIC", arguments->selection.topic, "Its name in the backup")->required();
+  copy->add_option("--from", arguments->from, "Folder of all logs, the backups of one, or a data folder; or s3://BUCKET/FOLDER")->required();
+  copy->add_option("--endpoint", arguments->endpoint, "A registry or standalone server of the cluster, HOST:PORT")->required();
+  copy->add_option("--to", arguments->to, "The topic that gets them; the same name by default. It is created if it is missing");
+  AddTimeOption(*copy, "--at", arguments->at, "Use no generation after this time, such as 2030-01-31T08:00:00Z");
+  AddTimeOption(*copy, "--since", arguments->selection.since, "Only messages that were stored at this time or later, and those that were still delayed");
+  copy->add_flag("--append", arguments->append, "Copy although the topic has had messages; its groups get the old ones after these");
+  copy->add_flag("--partial", arguments->partial, "Copy what is there although a backup is incomplete or damaged");
+  copy->add_flag("--dry-run", arguments->dry_run, "Only say what would be copied, and what would be missing or repeated");
+  CLI::Option* tls = copy->add_flag("--tls", arguments->tls, "Use TLS");
+  copy->add_option("--ca", arguments->authority, "With --tls: trust these certificates (PEM) instead of the system's")->check(CLI::ExistingFile)->needs(tls);
+  CLI::Option* key = copy->add_option("--access-key", arguments->access_key, "An administrator who may send to the topic, if the cluster has users");
+  key->needs(copy->add_option("--secret-file", arguments->secret_file, "File with the secret of that user")->check(CLI::ExistingFile)->needs(key));
+  copy->callback([&exit_code, arguments] {
+    if (const absl::Status copied = RestoreTopic(*arguments); !copied.ok()) exit_code = Fail(copied, kFailed);
   });
 }
 
@@ -344,6 +403,7 @@ int Main(int argc, char** argv) {
 
   AddBackupCommand(app, exit_code);
   AddRestoreCommand(app, exit_code);
+  AddRestoreTopicCommand(app, exit_code);
   AddCheckBucketCommand(app, exit_code);
 
   CLI::App* archive = app.add_subcommand("archive", "Store messages in PostgreSQL");

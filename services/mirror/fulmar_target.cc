@@ -9,6 +9,13 @@
 #include "services/mirror/plan.h"
 
 namespace fulmar::mirror {
+namespace {
+
+Request LookForTopic(const std::string& topic) {
+  return {.code = classic::kGetTopicConfig, .fields = {{"topic", topic}}, .expected = {classic::kTopicNotExist}};
+}
+
+}  // namespace
 
 absl::StatusOr<std::map<std::string, std::string>> FulmarTarget::FindShards() {
   FULMAR_ASSIGN_OR_RETURN(const classic::Frame answer, caller_.CallNameServer({classic::kGetBrokerClusterInfo}));
@@ -48,17 +55,23 @@ absl::Status FulmarTarget::EnsureGroup(const std::string& group, const std::stri
                 {.code = classic::kUpdateAndCreateSubscriptionGroup, .body = settings});
 }
 
+absl::StatusOr<bool> FulmarTarget::HasTopic(const std::string& topic) {
+  FULMAR_ASSIGN_OR_RETURN(const classic::Frame known, CallAnyShard(LookForTopic(topic)));
+  return known.code == classic::kSuccess;
+}
+
+absl::Status FulmarTarget::EnsureTopic(const std::string& topic, std::string_view type, int64_t queues) {
+  const std::string number = absl::StrCat(queues);
+  return Ensure(LookForTopic(topic), {classic::kUpdateAndCreateTopic,
+                                      {{"topic", topic},
+                                       {"readQueueNums", number},
+                                       {"writeQueueNums", number},
+                                       {"attributes", absl::StrCat("+message.type=", type)}}});
+}
+
 absl::StatusOr<std::vector<TargetQueue>> FulmarTarget::Open(const std::string& topic, const TopicPlan& plan) {
-  if (!IsOfGroup(topic)) {  // those come with their groups
-    const std::string number = absl::StrCat(plan.queue_count());
-    const Request make{classic::kUpdateAndCreateTopic,
-                       {{"topic", topic},
-                        {"readQueueNums", number},
-                        {"writeQueueNums", number},
-                        {"attributes", absl::StrCat("+message.type=", plan.type())}}};
-    FULMAR_RETURN_IF_ERROR(Ensure(
-        {.code = classic::kGetTopicConfig, .fields = {{"topic", topic}}, .expected = {classic::kTopicNotExist}}, make));
-  }
+  if (!IsOfGroup(topic))  // those come with their groups
+    FULMAR_RETURN_IF_ERROR(EnsureTopic(topic, plan.type(), plan.queue_count()));
   return Find(topic);
 }
 
@@ -96,6 +109,17 @@ absl::StatusOr<classic::Frame> FulmarTarget::CallAbout(const TargetQueue& queue,
 
 absl::Status FulmarTarget::Store(const TargetQueue& queue, std::string messages) {
   return CallAbout(queue, {.code = classic::kStoreCopies, .body = std::move(messages)}).status();
+}
+
+absl::Status FulmarTarget::Send(const TargetQueue& queue, const classic::StoredMessage& message) {
+  return CallAbout(queue, {.code = classic::kSendMessage,
+                           .fields = {{"producerGroup", "fulmar"},
+                                      {"sysFlag", absl::StrCat(message.sys_flag)},
+                                      {"flag", absl::StrCat(message.flag)},
+                                      {"bornTimestamp", absl::StrCat(message.born_ms)},
+                                      {"properties", std::string(message.properties)}},
+                           .body = std::string(message.body)})
+      .status();
 }
 
 absl::StatusOr<int64_t> FulmarTarget::End(const TargetQueue& queue) {

@@ -6,6 +6,7 @@
 #include <utility>
 #include <vector>
 
+#include "services/classic/wire/stored_message.h"
 #include "services/mirror/broker_settings.h"
 #include "services/mirror/caller.h"
 #include "services/mirror/sides.h"
@@ -20,6 +21,11 @@ class FulmarTarget final : public Target {
   // Makes the group with RocketMQ's settings. One that is there stays as it is.
   absl::Status EnsureGroup(const std::string& group, const std::string& settings);
   absl::StatusOr<std::vector<BrokerSettings>> SettingsOfShards();
+  absl::StatusOr<bool> HasTopic(const std::string& topic);
+  // One that is there stays as it is. `type`: as RocketMQ writes it, such as "FIFO".
+  absl::Status EnsureTopic(const std::string& topic, std::string_view type, int64_t queues);
+  // As a producer does. Unlike a copy, such a message waits if its properties ask for that.
+  absl::Status Send(const TargetQueue& queue, const classic::StoredMessage& message);
 
   absl::StatusOr<std::vector<TargetQueue>> Open(const std::string& topic, const TopicPlan& plan) override;
   absl::StatusOr<std::vector<TargetQueue>> Find(const std::string& topic) override;

@@ -164,6 +164,22 @@ tests:
         exp_samples:
           - {labels: '{alertname="FulmarBackupOld",job="a"}', value: 1}
           - {labels: '{alertname="FulmarBackupOld",job="emptied"}', value: 1}
+      - expr: count by (alertname, job) (ALERTS{alertstate="firing", alertname="FulmarBackupMissing"})
+        eval_time: 28h
+        exp_samples:
+          - {labels: '{alertname="FulmarBackupMissing",job="never"}', value: 1}
+
+  - name: a cluster without any backup is left alone, and a retention that waits is named
+    interval: 5m
+    input_series:
+      - {series: 'fulmar_backup_last_success_timestamp_seconds{job="a",instance="a-0",log="broker"}', values: '0x340'}
+      - {series: 'fulmar_broker_retention_waits{job="a",instance="a-0"}', values: '1x340'}
+      - {series: 'fulmar_broker_retention_waits{job="b",instance="b-0"}', values: '1x20 0x320'}
+    promql_expr_test:
+      - expr: count by (alertname, job) (ALERTS{alertstate="firing", alertname=~"FulmarBackupMissing|FulmarRetentionWaits"})
+        eval_time: 28h
+        exp_samples:
+          - {labels: '{alertname="FulmarRetentionWaits",job="a"}', value: 1}
 
   - name: a zone with most replicas of a shard is named, and so is an issuer that is away
     interval: 1m

@@ -130,7 +130,8 @@ def _(context):
         sent.append(body)
         shards.ctl("group", "create", f"g{body}")
         for server in servers.values():
-            context.fulmar("backup", "--data", server.data, "--to", "backup")
+            newest = 2 * len(sent) - 2 + (server is shards.offset)
+            context.fulmar("backup", "--data", server.data, "--to", "backup", "--take-over", newest)
 
     send_and_back_up()
     for log, server in servers.items():
@@ -254,4 +255,5 @@ def _(context):
         check(done.returncode != 0 and "expected a folder or s3://" in done.stderr, done.stderr)
     same(list(context.dir.glob("*:*")), [], "folders")
     done = context.run_fulmar("backup", "--data", server.data, "--to", server.data / "copies")
-    check("inside the data folder" in done.stderr, done.stderr)
+    check(done.returncode == 1 and "inside the data folder" in done.stderr, done.stderr)
+    check(not (server.data / "copies").exists(), "nothing is written there")

@@ -85,13 +85,13 @@ def _(context):
     shortened = context.server(data=context.dir / "shortened")
     fill(shortened, 10)
 
-    for other in (context.server(), shortened):
-        check("does not continue" in context.fulmar("backup", "--data", other.data, "--to", "backup", status=1), "why")
+    for other, why in ((context.server(), "does not continue"), (shortened, "another history")):
+        check(why in context.fulmar("backup", "--data", other.data, "--to", "backup", status=1), why)
     check("holds a log" in context.fulmar("backup", "--data", server.data, "--to", "shortened", status=1), "why")
 
     context.fulmar("restore", "--from", "backup", "--data", "restored")
     check_whole(context.server(data=context.dir / "restored"), bodies)
-    context.fulmar("backup", "--data", "restored", "--to", "backup")
+    context.fulmar("backup", "--data", "restored", "--to", "backup", "--take-over", 2)
 
 
 @case("backups: a restore fails without any one piece, no server starts on it, and it can be repeated", gate=True)

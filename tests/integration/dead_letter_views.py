@@ -90,7 +90,9 @@ def _(context):
     same(server.receive("copies", "h", 1)[0]["body"], "edited")
 
 
-@case("dead letters: while a shard is away, lists and previews show the rest, name that shard, and fail")
+@case(
+    "dead letters: while a shard is away, lists and previews show the rest, name that shard, and say so by their exit code"
+)
 def _(context):
     cluster = ShardsWithConsole(context, "east", "west")
     server = cluster.registry

@@ -274,8 +274,29 @@ groups:
           summary: "The last good backup of {{ $labels.job }} ({{ $labels.log }}) is {{ $value | humanizeDuration }} old"
           description: >-
             No replica of this log has had a whole backup for 26 hours. Run `fulmar backup` by hand: it says why it fails
-            (docs/backup.md#when-a-backup-fails). `fulmar backup list` shows what can be restored. A log that was never backed up raises no alert. If
+            (docs/backup.md#when-a-backup-fails). `fulmar backup list` shows what can be restored. If
             the replica that was backed up starts with an empty folder, the alert remembers its last backup for 14 days.
+      - alert: FulmarBackupMissing
+        expr: >-
+          max by (namespace, job, log) (max_over_time(fulmar_backup_last_success_timestamp_seconds[14d])) == 0
+          and on (namespace, job, log) fulmar_backup_last_success_timestamp_seconds
+          and on (namespace) fulmar_backup_last_success_timestamp_seconds > 0
+        for: 26h
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }} ({{ $labels.log }}) has no backup, although other logs have one"
+          description: >-
+            This log has run for 26 hours, and none of its replicas knows of a backup. It is probably a new shard that your schedule lacks. Run
+            `fulmar backup` on one of its replicas, and add that to the schedule (docs/backup.md#make-a-backup).
+      - alert: FulmarRetentionWaits
+        expr: max by (namespace, job) (fulmar_broker_retention_waits) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }} was restored, and its retention still removes nothing"
+          description: >-
+            After a restore, a shard keeps all messages until an operator agrees, so its disk fills up. Let the consumers catch up or raise the
+            limits, and then run `fulmarctl cluster resume-retention` (docs/backup.md#after-a-restore).
       - alert: FulmarSendsRefused
         expr: sum by (instance) (rate(fulmar_broker_sends_refused_total[5m])) > 0
         for: 5m

@@ -1,5 +1,7 @@
 #include "services/fulmar/commands/backup_command.h"
 
+#include <sys/stat.h>
+
 #include <filesystem>
 #include <iostream>
 #include <system_error>
@@ -31,6 +33,14 @@ absl::Status CheckIsNoDataFolder(BackupPlace& place) {
   return absl::OkStatus();
 }
 
+// Of a target below the data folder. A volume that is mounted there outlives the data.
+absl::Status CheckIsOnOtherVolume(std::filesystem::path to, const BackupArguments& arguments) {
+  struct stat target = {}, data = {};
+  while (stat(to.c_str(), &target) != 0 && to.has_relative_path()) to = to.parent_path();
+  if (stat(arguments.data.c_str(), &data) == 0 && data.st_dev != target.st_dev) return absl::OkStatus();
+  return absl::InvalidArgumentError(absl::StrCat("--to ", arguments.to, " is inside the data folder, and would be lost with it: expected a folder elsewhere"));
+}
+
 // The address of another storage would become a local folder.
 absl::Status CheckTargetName(const BackupArguments& arguments) {
   const std::string& to = arguments.to;
@@ -45,7 +55,7 @@ absl::Status CheckTargetName(const BackupArguments& arguments) {
     return std::filesystem::weakly_canonical(std::filesystem::absolute(path, ignored) / "", ignored) / "";
   };
   if (absl::StartsWith(resolved(to).string(), resolved(arguments.data).string()))
-    std::cerr << "warning: " << to << " is inside the data folder, and is lost with it\n";
+    return CheckIsOnOtherVolume(resolved(to), arguments);
   return absl::OkStatus();
 }
 
@@ -121,7 +131,7 @@ absl::Status BackUp(const BackupArguments& arguments) {
   const auto pause = [&](absl::Duration most) { absl::SleepFor(most / 2 + most * static_cast<int64_t>(place.random.Next() % 500) / 1000); };
   const backup::RunEnv env{place.files, *place.target, place.logs.clock, pause, [](const std::string& line) { std::cerr << line << "\n"; }};
   const backup::RunOptions options{
-      .keep = arguments.keep, .partial = arguments.partial, .lock_wait = absl::Seconds(arguments.lock_wait_seconds), .pieces = {.verify = !arguments.no_verify}};
+      .keep = arguments.keep, .partial = arguments.partial, .take_over = arguments.take_over, .lock_wait = absl::Seconds(arguments.lock_wait_seconds), .pieces = {.verify = !arguments.no_verify}};
   FULMAR_ASSIGN_OR_RETURN(const backup::Published published, backup::BackUp(env, logs, options));
   for (const DataPart& part : parts) {
     const backup::LogCopy& copy = published.generation.logs.at(part.folder);

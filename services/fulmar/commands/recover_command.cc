@@ -110,7 +110,8 @@ absl::Status Recover(const ProcessOptions& options, const std::string& role, con
   FULMAR_RETURN_IF_ERROR(log::GoOnAlone(files, dir, absl::Now()));
   std::cout
       << "replica " << replica.id << " of '" << replica.shard_name
-      << "' is the only one now. Start it as before; then start the others with empty data folders: it fills them\n";
+      << "' is the only one now. Start it as before; then start the others with empty data folders: it fills them\n"
+      << "Its next backup into the same target needs --take-over\n";
   return absl::OkStatus();
 }
 

@@ -1,24 +1,30 @@
 #include "services/fulmar/commands/restore_command.h"
 
+#include <algorithm>
+#include <deque>
 #include <filesystem>
 #include <functional>
 #include <iostream>
 #include <memory>
+#include <set>
+#include <utility>
 #include <vector>
 
-#include "absl/functional/function_ref.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
 #include "absl/strings/strip.h"
 #include "absl/time/clock.h"
 #include "services/backup/catalog.h"
 #include "services/backup/log_restore.h"
 #include "services/backup/server_notes.h"
 #include "services/common/base/status.h"
+#include "services/fulmar/commands/backup_choice.h"
 #include "services/fulmar/commands/backup_place.h"
 #include "services/fulmar/commands/interruption.h"
 #include "services/fulmar/commands/restore_space.h"
 #include "services/log/format/segment_names.h"
+#include "services/log/storage/set_aside.h"
 #include "services/tier/log_folders.h"
 #include "services/tier/restore.h"
 
@@ -34,17 +40,52 @@ absl::StatusOr<std::vector<DataPart>> WantedParts(std::vector<DataPart> found, c
   return found;
 }
 
-absl::Status CheckHasNoLogs(common::Files& files, const DataDirs& dirs, const std::vector<DataPart>& parts) {
+bool IsShard(const DataPart& part) { return part.log == &DataDirs::broker_log; }
+
+std::string FolderOf(const std::string& data, const DataPart& part) { return absl::StrCat(data, "/", part.folder); }
+
+// Those of `parts` of which the data folder has a log. Errors: AlreadyExists (and they are not to be replaced),
+// Unavailable (a server uses one).
+absl::StatusOr<std::vector<DataPart>> PartsToReplace(common::Files& files, const std::vector<DataPart>& parts,
+                                                     const RestoreArguments& arguments) {
+  std::vector<DataPart> old;
   for (const DataPart& part : parts) {
-    FULMAR_ASSIGN_OR_RETURN(const bool has_log, files.Exists(log::RaftStatePath(dirs.*part.log)));
-    FULMAR_ASSIGN_OR_RETURN(const bool unfinished, files.Exists(RestoreMark(dirs.*part.log)));
+    const std::string dir = DataDirs(arguments.data).*part.log, folder = FolderOf(arguments.data, part);
+    FULMAR_ASSIGN_OR_RETURN(const bool has_log, files.Exists(log::RaftStatePath(dir)));
+    FULMAR_ASSIGN_OR_RETURN(const bool unfinished, files.Exists(RestoreMark(dir)));
     if (!has_log || unfinished) continue;
-    return absl::AlreadyExistsError(
-        absl::StrCat(dirs.*part.log, " holds a log already. To replace it, stop its server and move ",
-                     std::filesystem::path(dirs.*part.log).parent_path().string(), " away",
-                     parts.size() > 1 ? ". To keep it, name the other one with --log" : ""));
+    if (!arguments.replace) {
+      return absl::AlreadyExistsError(
+          absl::StrCat(dir, " holds a log already. To replace it, stop its server, and add --replace or move ", folder,
+                       " away", parts.size() > 1 ? ". To keep it, name the other one with --log" : ""));
+    }
+    if (absl::IsUnavailable(files.Lock(log::LockPath(dir)).status()))
+      return absl::UnavailableError(absl::StrCat("a server uses ", dir, ": stop it first"));
+    // The new log would be on another disk than the operator has chosen.
+    if (std::error_code ignored;
+        std::filesystem::is_symlink(folder, ignored) || std::filesystem::is_symlink(dir, ignored))
+      return absl::FailedPreconditionError(
+          absl::StrCat(dir, " is reached through a link: move its content away yourself"));
+    old.push_back(part);
   }
-  return absl::OkStatus();
+  return old;
+}
+
+// They keep the layout of a data folder, because they may have the only copy of newer messages.
+absl::Status MoveAway(common::Files& files, const std::vector<DataPart>& parts, const std::string& data) {
+  if (parts.empty()) return absl::OkStatus();
+  const std::string aside = data + absl::FormatTime("/replaced-%Y%m%dT%H%M%SZ", absl::Now(), absl::UTCTimeZone());
+  FULMAR_RETURN_IF_ERROR(files.MakeDirs(aside));
+  for (const DataPart& part : parts) {
+    FULMAR_RETURN_IF_ERROR(Annotate(files.Rename(FolderOf(data, part), FolderOf(aside, part)),
+                                    absl::StrCat("move the content of ", FolderOf(data, part), " away yourself")));
+    FULMAR_ASSIGN_OR_RETURN(const bool has_drains, files.Exists(DrainedShardsPath(data)));
+    if (IsShard(part) && has_drains)
+      FULMAR_RETURN_IF_ERROR(files.Rename(DrainedShardsPath(data), DrainedShardsPath(aside)));
+  }
+  FULMAR_RETURN_IF_ERROR(files.SyncDir(aside));
+  std::cerr << "The old data is now in " << aside << ". Delete that folder when you no longer need it.\n";
+  return files.SyncDir(data);
 }
 
 // Undoes an attempt that did not end. Returns the locks of the logs.
@@ -63,50 +104,79 @@ absl::StatusOr<std::vector<std::unique_ptr<common::File>>> PrepareRestore(common
   return locks;
 }
 
-// One kind of source.
-struct RestoreSource {
-  absl::FunctionRef<absl::StatusOr<log::RestoreSize>(const DataPart&)> size_of;
-  absl::FunctionRef<absl::StatusOr<log::CopiedLog>(const DataPart&, const std::string& dir, const log::CopyOptions&)>
-      restore;
+// Where one log comes from.
+struct LogSource {
+  DataPart part;
+  std::function<absl::StatusOr<log::RestoreSize>()> size;
+  std::function<absl::StatusOr<log::CopiedLog>(const std::string& dir, const log::CopyOptions&)> restore;
   bool stays_in_storage = false;
 };
 
-bool IsShard(const DataPart& part) { return part.log == &DataDirs::broker_log; }
-
-absl::Status CheckPartsFit(const std::vector<DataPart>& parts, const RestoreArguments& arguments,
-                           const RestoreSource& source) {
+absl::Status CheckSourcesFit(const std::vector<LogSource>& sources, const std::vector<DataPart>& replaced,
+                             const RestoreArguments& arguments) {
   const DataDirs dirs(arguments.data);
   std::vector<PlannedLog> logs;
-  for (const DataPart& part : parts) {
-    const absl::StatusOr<log::RestoreSize> size = source.size_of(part);
+  for (const LogSource& source : sources) {
+    const DataPart& part = source.part;
+    const absl::StatusOr<log::RestoreSize> size = source.size();
     if (arguments.partial && absl::IsNotFound(size.status())) continue;
     if (!size.ok()) return Annotate(size.status(), part.name);
-    const bool moves = IsShard(part) && (source.stays_in_storage || !arguments.tier_location.empty());
-    logs.push_back({.dir = dirs.*part.log, .size = *size, .can_move = IsShard(part), .moves = moves});
+    logs.push_back({.dir = dirs.*part.log,
+                    .size = *size,
+                    .can_move = IsShard(part),
+                    .moves = IsShard(part) && (source.stays_in_storage || !arguments.tier_location.empty()),
+                    .keeps_old = std::ranges::count(replaced, part.log, &DataPart::log) > 0});
   }
   return CheckLogsFit(logs);
 }
 
-absl::Status RestoreParts(BackupPlace& place, const std::vector<DataPart>& parts, const RestoreArguments& arguments,
-                          const RestoreSource& source) {
+absl::Status SetRetentionPause(common::Files& files, const std::string& dir, const RestoreArguments& arguments) {
+  if (!arguments.apply_retention) return common::ReplaceFile(files, log::RetentionPausePath(dir), "");
+  const absl::Status removed = files.Remove(log::RetentionPausePath(dir));  // of an earlier attempt
+  return absl::IsNotFound(removed) ? absl::OkStatus() : removed;
+}
+
+void SayWhatFollows(const std::vector<DataPart>& parts, const RestoreArguments& arguments) {
+  std::cerr << "This folder leads alone, as replica " << arguments.replica.value_or(1)
+            << ". It does not start beside replicas that still have their data. "
+            << "A single lost replica needs no restore; start it with an empty folder.\n";
+  if (parts.size() == 1 && IsShard(parts.front())) {
+    std::cerr << "Topics and groups that were deleted since are deleted again as soon as this shard reaches the offset "
+                 "service. "
+              << "To get their messages back, see \"A topic that was deleted by mistake\" in docs/backup.md.\n";
+  }
+  std::cerr << "If you restore a whole cluster, stop all its brokers before the restored offset service starts, or "
+               "they give it their newer settings back.\n";
+  if (std::ranges::any_of(parts, IsShard) && !arguments.apply_retention)
+    std::cerr << "The retention removes nothing until you run `fulmarctl cluster resume-retention`.\n";
+  std::cerr << "The first backup into the same target needs --take-over.\n";
+}
+
+absl::Status RestoreLogs(BackupPlace& place, const std::vector<LogSource>& sources, const RestoreArguments& arguments) {
   common::Files& files = place.local;
   const DataDirs dirs(arguments.data);
-  FULMAR_RETURN_IF_ERROR(CheckHasNoLogs(files, dirs, parts));
-  FULMAR_RETURN_IF_ERROR(CheckPartsFit(parts, arguments, source));
+  std::vector<DataPart> parts;
+  parts.reserve(sources.size());
+  for (const LogSource& source : sources) parts.push_back(source.part);
+  FULMAR_ASSIGN_OR_RETURN(const std::vector<DataPart> replaced, PartsToReplace(files, parts, arguments));
+  FULMAR_RETURN_IF_ERROR(CheckSourcesFit(sources, replaced, arguments));
+  FULMAR_RETURN_IF_ERROR(MoveAway(files, replaced, arguments.data));
   FULMAR_ASSIGN_OR_RETURN(const auto locks, PrepareRestore(files, dirs, parts));
   const absl::Time now = absl::Now();
   size_t lost = 0;
-  for (const DataPart& part : parts) {
+  for (const LogSource& source : sources) {
+    const DataPart& part = source.part;
     log::CopyOptions options{ProgressOf(part), now, arguments.partial};
     RestoreMover mover(place, dirs.*part.log, arguments.tier_location);
     if (IsShard(part) && !arguments.tier_location.empty())
       options.on_segment = std::bind_front(&RestoreMover::OnSegment, &mover);
-    const absl::StatusOr<log::CopiedLog> restored = source.restore(part, dirs.*part.log, options);
+    const absl::StatusOr<log::CopiedLog> restored = source.restore(dirs.*part.log, options);
     if (arguments.partial && absl::IsNotFound(restored.status()) && ++lost < parts.size()) {
       std::cerr << part.name << ": INCOMPLETE: nothing was restored: " << restored.status().message() << "\n";
       continue;
     }
     if (!restored.ok()) return Annotate(restored.status(), part.name);
+    if (IsShard(part)) FULMAR_RETURN_IF_ERROR(SetRetentionPause(files, dirs.*part.log, arguments));
     std::cerr << part.name << ": restored " << TextOf(*restored) << "\n";
     if (!restored->missing.empty())
       std::cerr << part.name << ": INCOMPLETE: the source lacks " << restored->missing << "\n";
@@ -117,16 +187,7 @@ absl::Status RestoreParts(BackupPlace& place, const std::vector<DataPart>& parts
     FULMAR_RETURN_IF_ERROR(files.Remove(RestoreMark(dirs.*part.log)));
     FULMAR_RETURN_IF_ERROR(files.SyncDir(dirs.*part.log));
   }
-  std::cerr << "This folder leads alone, as replica " << arguments.replica
-            << ". It does not start beside replicas that still have their data. "
-            << "A single lost replica needs no restore; start it with an empty folder.\n";
-  if (parts.size() == 1 && IsShard(parts.front())) {
-    std::cerr << "Topics and groups that were deleted since are deleted again as soon as this shard reaches the offset "
-                 "service. "
-              << "To get their messages back, see \"A topic that was deleted by mistake\" in docs/backup.md.\n";
-  }
-  std::cerr << "If you restore a whole cluster, stop all its brokers before the restored offset service starts, or "
-               "they give it their newer settings back.\n";
+  SayWhatFollows(parts, arguments);
   return absl::OkStatus();
 }
 
@@ -136,11 +197,12 @@ absl::Status RestoreTieredLog(BackupPlace& place, const std::string& folder, con
   FULMAR_ASSIGN_OR_RETURN(const std::vector<DataPart> parts, WantedParts({kDataParts.front()}, arguments));
   std::cerr << "broker: reading " << folder
             << "; keep it until the metric fulmar_tier_elsewhere_bytes of the restored shard is 0\n";
-  const auto size_of = [&](const DataPart&) { return tier::SizeOfPieces(place.logs.objects, folder); };
-  const auto restore = [&](const DataPart&, const std::string& dir, const log::CopyOptions& options) {
-    return tier::RestoreFromPieces(place.logs.files, place.logs.objects, folder, dir, arguments.replica, options);
+  const auto size = [&] { return tier::SizeOfPieces(place.logs.objects, folder); };
+  const auto restore = [&](const std::string& dir, const log::CopyOptions& options) {
+    return tier::RestoreFromPieces(place.logs.files, place.logs.objects, folder, dir, arguments.replica.value_or(1),
+                                   options);
   };
-  return RestoreParts(place, parts, arguments, {.size_of = size_of, .restore = restore, .stays_in_storage = true});
+  return RestoreLogs(place, {{parts.front(), size, restore, /*stays_in_storage=*/true}}, arguments);
 }
 
 // Returns `status`, unless it names a loss that the user accepts.
@@ -165,7 +227,8 @@ absl::StatusOr<log::CopiedLog> RestorePlainLog(BackupPlace& place, const DataPar
     return absl::InvalidArgumentError(absl::StrCat(dir, " is the backup itself: expected a new or empty data folder"));
   WarnIfUnchecked(place, {.number = kPlainCopy}, part);
   FULMAR_ASSIGN_OR_RETURN(const bool is_snapshot, place.files.Exists(log::RaftStatePath(from)));
-  FULMAR_ASSIGN_OR_RETURN(log::CopiedLog restored, log::RestoreLog(place.files, from, dir, arguments.replica, options));
+  FULMAR_ASSIGN_OR_RETURN(log::CopiedLog restored,
+                          log::RestoreLog(place.files, from, dir, arguments.replica.value_or(1), options));
   const std::optional<absl::Time> backed_up =
       is_snapshot ? backup::ReadLastBackup(place.files, from) : restored.last_time;
   if (backed_up) TellServerOfBackup(place.local, dir, *backed_up);
@@ -177,40 +240,63 @@ absl::StatusOr<log::CopiedLog> RestorePlainLog(BackupPlace& place, const DataPar
   return restored;
 }
 
-absl::Status RestorePlainCopy(BackupPlace& place, const RestoreArguments& arguments) {
-  FULMAR_ASSIGN_OR_RETURN(const std::vector<DataPart> found, PartsIn(place.files, arguments.from));
-  FULMAR_ASSIGN_OR_RETURN(const std::vector<DataPart> parts, WantedParts(found, arguments));
-  if (arguments.log.empty())
-    FULMAR_RETURN_IF_ERROR(UnlessPartial(CheckHasAllParts(place.files, arguments.from, parts), arguments));
-  FULMAR_RETURN_IF_ERROR(UnlessPartial(CheckRestoresHaveEnded(arguments.from, parts), arguments));
-  const auto size_of = [&](const DataPart& part) {
-    return log::SizeOfLog(place.files, DirsBelow(place.files, place.name).*part.log);
+// Borrows `place` and `arguments`.
+absl::StatusOr<LogSource> SourceIn(BackupPlace& place, const backup::Generation& generation, const DataPart& part,
+                                   const RestoreArguments& arguments) {
+  if (generation.number == kPlainCopy) {
+    FULMAR_RETURN_IF_ERROR(UnlessPartial(CheckRestoresHaveEnded(place.name, {part}), arguments));
+    const auto size = [&place, part] {
+      return log::SizeOfLog(place.files, DirsBelow(place.files, place.name).*part.log);
+    };
+    const auto restore = [&place, part, &arguments](const std::string& dir, const log::CopyOptions& options) {
+      return RestorePlainLog(place, part, dir, arguments, options);
+    };
+    return LogSource{part, size, restore};
+  }
+  const auto size = [&place, copy = generation.logs.at(part.folder)] {
+    return backup::SizeOfCopy(*place.target, copy);
   };
-  const auto restore = [&](const DataPart& part, const std::string& dir, const log::CopyOptions& options) {
-    return RestorePlainLog(place, part, dir, arguments, options);
-  };
-  return RestoreParts(place, parts, arguments, {.size_of = size_of, .restore = restore});
-}
-
-absl::Status RestoreGeneration(BackupPlace& place, const backup::Generation& generation,
-                               const RestoreArguments& arguments) {
-  std::cerr << "reading generation " << generation.number << "\n";
-  FULMAR_ASSIGN_OR_RETURN(const std::vector<DataPart> found, PartsOf(generation));
-  FULMAR_ASSIGN_OR_RETURN(const std::vector<DataPart> parts, WantedParts(found, arguments));
-  const auto restore = [&](const DataPart& part, const std::string& dir,
-                           const log::CopyOptions& options) -> absl::StatusOr<log::CopiedLog> {
+  const auto restore = [&place, generation, part, &arguments](
+                           const std::string& dir, const log::CopyOptions& options) -> absl::StatusOr<log::CopiedLog> {
     const backup::LogCopy& copy = generation.logs.at(part.folder);
     WarnIfUnchecked(place, generation, part);
-    FULMAR_ASSIGN_OR_RETURN(log::CopiedLog restored,
-                            backup::RestoreCopy(*place.target, copy, place.local, dir, arguments.replica, options));
+    FULMAR_ASSIGN_OR_RETURN(log::CopiedLog restored, backup::RestoreCopy(*place.target, copy, place.local, dir,
+                                                                         arguments.replica.value_or(1), options));
     TellServerOfBackup(place.local, dir, copy.time);  // so that the alert fires if no backup follows
     FULMAR_RETURN_IF_ERROR(PutDrainedShardsBack(place.local, arguments.data, copy.drained_shards));
     return restored;
   };
-  const auto size_of = [&](const DataPart& part) {
-    return backup::SizeOfCopy(*place.target, generation.logs.at(part.folder));
-  };
-  return RestoreParts(place, parts, arguments, {.size_of = size_of, .restore = restore});
+  return LogSource{part, size, restore};
+}
+
+absl::StatusOr<std::vector<DataPart>> PartsOfPlainCopy(BackupPlace& place, const RestoreArguments& arguments) {
+  absl::StatusOr<std::vector<DataPart>> found = PartsIn(place.files, arguments.from);
+  if (absl::IsNotFound(found.status()) && ChooseBackups(arguments.from, {}).ok()) {
+    return absl::NotFoundError(
+        absl::StrCat(arguments.from,
+                     " has targets in its subfolders. Name one of them, or give the server's role and options: "
+                     "fulmar restore standalone|broker|offset --from ",
+                     arguments.from, " --config FILE"));
+  }
+  if (found.ok() && arguments.log.empty())
+    FULMAR_RETURN_IF_ERROR(UnlessPartial(CheckHasAllParts(place.files, arguments.from, *found), arguments));
+  return found;
+}
+
+absl::Status RestoreGeneration(BackupPlace& place, const backup::Generation& generation,
+                               const RestoreArguments& arguments) {
+  const bool is_plain = generation.number == kPlainCopy;
+  if (!is_plain) std::cerr << "reading generation " << generation.number << "\n";
+  FULMAR_ASSIGN_OR_RETURN(const std::vector<DataPart> found,
+                          is_plain ? PartsOfPlainCopy(place, arguments) : PartsOf(generation));
+  FULMAR_ASSIGN_OR_RETURN(const std::vector<DataPart> parts, WantedParts(found, arguments));
+  std::vector<LogSource> sources;
+  for (const DataPart& part : parts) {
+    if (!is_plain) std::cerr << part.name << ": " << CostOfRestoring(part, generation.logs.at(part.folder)) << "\n";
+    FULMAR_ASSIGN_OR_RETURN(LogSource source, SourceIn(place, generation, part, arguments));
+    sources.push_back(std::move(source));
+  }
+  return RestoreLogs(place, sources, arguments);
 }
 
 absl::Status CheckDataFolder(const RestoreArguments& arguments) {
@@ -220,6 +306,49 @@ absl::Status CheckDataFolder(const RestoreArguments& arguments) {
   if (!std::filesystem::equivalent(arguments.from, arguments.data, ignored)) return absl::OkStatus();
   return absl::InvalidArgumentError(
       absl::StrCat("--data ", arguments.data, " is the backup itself: expected a new or empty data folder"));
+}
+
+// The replicas of the log that a server of this role keeps. A standalone server has the same for both.
+absl::StatusOr<ReplicaSet> ReplicasOfServer(const std::string& role, const ProcessOptions& options) {
+  const std::string& address = options.server.advertise.empty() ? options.server.listen : options.server.advertise;
+  return role == "offset" ? ReplicasOf("offset", options.offset, address)
+                          : ReplicasOf("broker", options.broker, address);
+}
+
+absl::StatusOr<uint64_t> ReplicaThatGetsData(const ReplicaSet& replicas, std::optional<uint64_t> wanted) {
+  std::set<uint64_t> ids = {replicas.own_id};
+  for (const Replica& replica : replicas.all) ids.insert(replica.id);
+  if (!wanted || ids.contains(*wanted)) return wanted.value_or(*ids.begin());
+  return absl::InvalidArgumentError(
+      absl::StrCat("--replica is ", *wanted, ", expected one of ", absl::StrJoin(ids, ", ")));
+}
+
+// Two empty replicas would otherwise found a new log, if they started before the one with the data.
+absl::Status LeaveEmpty(common::Files& files, const std::vector<DataPart>& parts, const RestoreArguments& arguments) {
+  const DataDirs dirs(arguments.data);
+  for (const DataPart& part : parts) FULMAR_RETURN_IF_ERROR(CheckRestoreHasEnded(dirs.*part.log));
+  FULMAR_ASSIGN_OR_RETURN(const std::vector<DataPart> replaced, PartsToReplace(files, parts, arguments));
+  FULMAR_RETURN_IF_ERROR(MoveAway(files, replaced, arguments.data));
+  for (const DataPart& part : parts) {
+    FULMAR_RETURN_IF_ERROR(log::SetAsideNothing(files, dirs.*part.log));
+    FULMAR_RETURN_IF_ERROR(index::RocksKv::Remove(dirs.*part.index));
+  }
+  std::cerr << "This replica is ready to start. It waits for replica " << arguments.replica.value_or(1)
+            << ", and copies the data from there.\n";
+  return absl::OkStatus();
+}
+
+absl::Status RestoreChosen(const std::vector<const LogBackup*>& chosen, const RestoreArguments& arguments) {
+  std::deque<BackupPlace> places;
+  std::vector<LogSource> sources;
+  for (const LogBackup* const log : chosen) {
+    FULMAR_ASSIGN_OR_RETURN(LogSource source,
+                            SourceIn(places.emplace_back(log->target), log->generation, log->part, arguments));
+    sources.push_back(std::move(source));
+  }
+  if (!arguments.tier_location.empty())
+    FULMAR_RETURN_IF_ERROR(RestoreMover::Check(places.front(), arguments.tier_location));
+  return RestoreLogs(places.front(), sources, arguments);
 }
 
 }  // namespace
@@ -238,14 +367,58 @@ absl::Status Restore(const RestoreArguments& arguments) {
     if (folder && (newest == 0 || !arguments.generation)) return RestoreTieredLog(place, *folder, arguments);
   }
   FULMAR_ASSIGN_OR_RETURN(const backup::Generation generation, ChooseGeneration(place, arguments.generation));
-  return generation.number == kPlainCopy ? RestorePlainCopy(place, arguments)
-                                         : RestoreGeneration(place, generation, arguments);
+  return RestoreGeneration(place, generation, arguments);
+}
+
+absl::Status RestoreServer(const std::string& role, const ProcessOptions& options, RestoreArguments arguments) {
+  arguments.data = options.server.data;
+  FULMAR_RETURN_IF_ERROR(CheckDataFolder(arguments));
+  FULMAR_ASSIGN_OR_RETURN(const ReplicaSet replicas, ReplicasOfServer(role, options));
+  FULMAR_ASSIGN_OR_RETURN(arguments.replica, ReplicaThatGetsData(replicas, arguments.replica));
+  std::vector<DataPart> parts(kDataParts.begin(), kDataParts.end());
+  std::erase_if(parts, [&](const DataPart& part) {
+    return (role != "standalone" && role != part.folder) || (!arguments.log.empty() && arguments.log != part.folder);
+  });
+  if (parts.empty())
+    return absl::InvalidArgumentError(absl::StrCat("the role ", role, " has no log '", arguments.log, "'"));
+
+  const Interruption interruption("run the command again before you start the server");
+  FULMAR_ASSIGN_OR_RETURN(const std::vector<LogBackup> backups,
+                          ChooseBackups(arguments.from, {arguments.at, arguments.partial}));
+  std::cout << TextOf(backups);
+  std::vector<const LogBackup*> own;
+  for (const DataPart& part : parts) {
+    FULMAR_ASSIGN_OR_RETURN(own.emplace_back(), BackupOf(backups, IsShard(part) ? options.broker.shard : "offset"));
+  }
+  const bool gets_data = arguments.replica == replicas.own_id;
+  std::cout << "This is replica " << replicas.own_id << ", with the folder " << arguments.data << ". "
+            << (gets_data ? "It gets the data"
+                          : absl::StrCat("Replica ", arguments.replica.value_or(1), " gets the data"))
+            << (arguments.dry_run ? ". Nothing was changed.\n" : ".\n") << std::flush;
+  if (arguments.dry_run) return absl::OkStatus();
+  common::PosixFiles files;
+  return gets_data ? RestoreChosen(own, arguments) : LeaveEmpty(files, parts, arguments);
 }
 
 absl::Status CheckRestoreHasEnded(const std::string& log_dir) {
   if (!common::PosixFiles().Exists(RestoreMark(log_dir)).value_or(false)) return absl::OkStatus();
   return absl::FailedPreconditionError(
       absl::StrCat("`fulmar restore` has not finished ", log_dir, ": run it again, or empty the data folder"));
+}
+
+absl::Status CheckIsNotOnlyOffsetBackup(const std::string& data) {
+  common::PosixFiles files;
+  const DataDirs dirs(data);
+  const std::string own = FolderOf(data, kDataParts.front());
+  // An offset service that shares the folder has made its index.
+  const bool is_unused = files.Exists(log::RestoredNotePath(dirs.offset_log)).value_or(false) &&
+                         !files.Exists(dirs.offset_index).value_or(true);
+  if (!is_unused || files.Exists(own).value_or(true)) return absl::OkStatus();
+  return absl::FailedPreconditionError(absl::StrCat(
+      data,
+      " has the restored log of the offset service, but none of a shard, so the broker would start without messages. "
+      "Restore the shard's backup there. If the broker is to start empty, create the folder ",
+      own));
 }
 
 }  // namespace fulmar

@@ -6,6 +6,8 @@
 #include <string>
 
 #include "absl/status/status.h"
+#include "absl/time/time.h"
+#include "services/fulmar/config/process_options.h"
 
 namespace fulmar {
 
@@ -14,16 +16,28 @@ struct RestoreArguments {
   std::optional<int64_t> generation;  // nothing: the newest
   std::string log;                    // "broker" or "offset"; empty: all that the source has
   std::string tier_location;          // where a broker's closed segments go; empty: they stay on the disk
-  uint64_t replica = 1;
+  std::optional<uint64_t> replica;    // that gets the data; nothing: the first one
   bool partial = false;
+  bool replace = false;  // the logs that the data folder has
+  bool apply_retention = false;
+  // Only for RestoreServer():
+  absl::Time at = absl::InfiniteFuture();  // no later generation is used
+  bool dry_run = false;
 };
 // `fulmar restore`: makes a data folder for a replica that is alone, from a backup or from a broker's object storage.
 // Says what it did on standard error. Blocking. Errors: ResourceExhausted (it would not fit, and nothing was changed),
 // and those of backup::RestoreCopy().
 absl::Status Restore(const RestoreArguments& arguments);
 
+// `fulmar restore ROLE`: the same command on each machine of a cluster. It restores the logs that the server with these
+// options keeps, if that is the replica which gets the data. Any other replica is left empty, and waits for that one.
+// Errors: as Restore() and ChooseBackups().
+absl::Status RestoreServer(const std::string& role, const ProcessOptions& options, RestoreArguments arguments);
+
 // Errors: FailedPrecondition (a restore into this folder has failed or was interrupted).
 absl::Status CheckRestoreHasEnded(const std::string& log_dir);
+// For a broker. Errors: FailedPrecondition (it would start empty, because the wrong backup was restored for it).
+absl::Status CheckIsNotOnlyOffsetBackup(const std::string& data);
 
 }  // namespace fulmar
 

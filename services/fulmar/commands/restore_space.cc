@@ -55,7 +55,7 @@ std::map<dev_t, RestoreDisk> DisksOf(const std::vector<PlannedLog>& logs) {
     disk.folder = folder.string();
     disk.needed += log.moves ? BytesWithStorage(log.size) : BytesOnDisk(log.size);
     disk.least += log.can_move ? BytesWithStorage(log.size) : BytesOnDisk(log.size);
-    disk.left_over += BytesOfSegmentsIn(log.dir);
+    if (!log.keeps_old) disk.left_over += BytesOfSegmentsIn(log.dir);
   }
   return disks;
 }

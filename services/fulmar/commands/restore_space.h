@@ -18,6 +18,7 @@ struct PlannedLog {
   std::string dir;  // need not exist
   log::RestoreSize size;
   bool can_move = false, moves = false;  // its closed segments, to object storage
+  bool keeps_old = false;                // the segments that are there now stay on the disk
 };
 // Changes nothing. The segments that an earlier attempt has left count as free space.
 // Errors: ResourceExhausted (says what is needed), as Files.

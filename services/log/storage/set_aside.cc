@@ -40,6 +40,8 @@ absl::Status SetAside(common::Files& files, const std::string& dir) {
   return files.SyncDir(ParentOf(dir));
 }
 
+absl::Status SetAsideNothing(common::Files& files, const std::string& dir) { return files.MakeDirs(AsideOf(dir)); }
+
 absl::StatusOr<bool> IsSetAside(common::Files& files, const std::string& dir) { return files.Exists(AsideOf(dir)); }
 
 absl::Status RemoveSetAside(common::Files& files, const std::string& dir) {

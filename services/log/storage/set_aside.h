@@ -17,6 +17,8 @@ namespace fulmar::log {
 // Puts the log in `dir` aside, in one step. When an older one is there already, that one stays, and this one is removed: the others had not
 // filled it yet.
 absl::Status SetAside(common::Files& files, const std::string& dir);
+// For a replica without a log that must wait for the others in the same way, instead of founding a new log with them.
+absl::Status SetAsideNothing(common::Files& files, const std::string& dir);
 // Whether one is there: the log in `dir` may be a part of what this replica had acknowledged.
 absl::StatusOr<bool> IsSetAside(common::Files& files, const std::string& dir);
 // Once the others have taken the replica in. Fine when there is none.
