@@ -142,6 +142,7 @@ AdminHandler::AdminHandler(index::DefinitionStore& definitions, AdminView& view,
   AddUnary("ListReplicas", &AdminHandler::ListReplicas);
   AddUnary("ChangeReplicas", &AdminHandler::ChangeReplicas);
   AddUnary("TransferLeader", &AdminHandler::TransferLeader);
+  AddUnary("AcceptLoss", &AdminHandler::AcceptLoss);
   AddUnary("DrainShard", &AdminHandler::DrainShard);
   AddUnary("DrainNode", &AdminHandler::DrainNode);
   AddUnary("SetLogLevel", &AdminHandler::SetLogLevel);
@@ -382,6 +383,10 @@ void AdminHandler::TransferLeader(common::UnaryCall* reply, const admin::v1::Tra
 void AdminHandler::DrainShard(common::UnaryCall* reply, const admin::v1::DrainShardRequest* request, admin::v1::DrainShardResponse*) {
   if (drain_shard_ != nullptr) return drain_shard_(request->shard(), !request->cancel(), AnswerStatus(reply));
   definitions_.DrainShard(request->shard(), !request->cancel(), AnswerStatus(reply));
+}
+
+void AdminHandler::AcceptLoss(common::UnaryCall* reply, const admin::v1::AcceptLossRequest* request, admin::v1::AcceptLossResponse*) {
+  definitions_.AcceptLoss(request->log(), AnswerStatus(reply));
 }
 
 void AdminHandler::DrainNode(common::UnaryCall* reply, const admin::v1::DrainNodeRequest* request, admin::v1::DrainNodeResponse*) {

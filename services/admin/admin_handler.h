@@ -114,6 +114,7 @@ class AdminHandler final : public common::RpcService {
   void ListReplicas(common::UnaryCall* reply, const admin::v1::ListReplicasRequest* request, admin::v1::ListReplicasResponse* response);
   void ChangeReplicas(common::UnaryCall* reply, const admin::v1::ChangeReplicasRequest* request, admin::v1::ChangeReplicasResponse* response);
   void TransferLeader(common::UnaryCall* reply, const admin::v1::TransferLeaderRequest* request, admin::v1::TransferLeaderResponse* response);
+  void AcceptLoss(common::UnaryCall* reply, const admin::v1::AcceptLossRequest* request, admin::v1::AcceptLossResponse* response);
   void DrainShard(common::UnaryCall* reply, const admin::v1::DrainShardRequest* request, admin::v1::DrainShardResponse* response);
   void DrainNode(common::UnaryCall* reply, const admin::v1::DrainNodeRequest* request, admin::v1::DrainNodeResponse* response);
   void SetLogLevel(common::UnaryCall* reply, const admin::v1::SetLogLevelRequest* request, admin::v1::SetLogLevelResponse* response);

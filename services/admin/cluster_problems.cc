@@ -223,6 +223,18 @@ void LookAtProcesses(const GetClusterStatusResponse& status, std::vector<Problem
   }
 }
 
+void LookAtLosses(const GetClusterStatusResponse& status, std::vector<Problem>& problems) {
+  for (const ServiceStatus& process : status.services()) {
+    const std::map<std::string, google::protobuf::Timestamp> lost(process.lost_data().begin(),
+                                                                  process.lost_data().end());  // in a steady order
+    for (const auto& [log, noticed] : lost) {
+      const absl::Time time = absl::FromUnixSeconds(noticed.seconds());
+      problems.push_back(OfLog("data_lost", log, {{"time", absl::FormatTime("%FT%TZ", time, absl::UTCTimeZone())}}));
+    }
+    for (const std::string& shard : process.awaited_shards()) problems.push_back(OfLog("offset_recovering", shard));
+  }
+}
+
 // One note for each shard, although all its replicas may say so.
 void LookAtFormats(const GetClusterStatusResponse& status, std::vector<Problem>& problems) {
   std::map<std::string, uint64_t> blocking;
@@ -331,6 +343,7 @@ std::vector<Problem> ProblemsOf(const GetClusterStatusResponse& status) {
   LookAtLogs(status, problems);
   LookAtShards(status, problems);
   LookForOffsetService(status, problems);
+  LookAtLosses(status, problems);
   LookAtProcesses(status, problems);
   LookAtFreeSpace(status, problems);
   LookAtFormats(status, problems);

@@ -49,6 +49,14 @@ constexpr ProblemKind kProblemKinds[] = {
      "start it, or look at its log"},
     {"no_broker", Severity::kDown, "there is no broker: none has announced itself to this registry",
      "start one, and name this registry in its broker.registries"},
+    {"data_lost", Severity::kDegraded,
+     "{log_name} has gone on without data that it had acknowledged, noticed at {time}",
+     "start it with its own data folder, or restore its backup. To go on without that data: `fulmarctl shard "
+     "accept-loss {log}`"},
+    {"offset_recovering", Severity::kDegraded,
+     "topics and groups cannot be made or changed: the offset service is recovering from a loss of data, and waits "
+     "for the report of {log}",
+     "start that shard, and it reports within seconds. If it is gone for good: `fulmarctl shard accept-loss {log}`"},
     {"shard_unhealthy", Severity::kDegraded, "{log}: {detail}", "the log of {endpoint} says more"},
     {"retention_waits", Severity::kDegraded,
      "{log} was restored, and keeps messages that its retention would remove, so its disk fills up",

@@ -35,12 +35,15 @@ struct ShardLog {
   uint32_t format_version = kFirstFormatVersion;          // of the log
   uint32_t newest_format_version = kNewestFormatVersion;  // that its program knows
   bool is_empty = false;                                  // it has no topic and no group
+  LogPosition applied;                                    // how far the log is committed and applied; 0: an earlier version does not say
 };
 
-// How far a store had come when it answered. Opaque.
+// What a shard remembers of the store's last answer, and shows with its next call. By that, the store notices that it has lost data.
 struct StoreMark {
   uint64_t leadership = 0;  // 0: it has said nothing yet
-  int64_t position = 0;
+  int64_t position = 0;     // how far it had come
+  std::vector<std::string> shards;  // those in use
+  bool is_reminded = false;         // set by the shard: DefinitionStore::Remind() has told this leadership all that it knows
 };
 
 class ProgressStore {
@@ -122,6 +125,10 @@ class DefinitionStore {
   // All that a shard knows. What the store lacks, or has older, because it was started with older data or none, it takes as it is; not what was deleted. Answers what it
   // cannot take.
   virtual void Remind(Definitions /*known*/, Done<std::vector<Conflict>> done) { std::move(done)(std::vector<Conflict>()); }
+
+  // The operator gives up what this log has lost, or what only this shard knows while the store waits for it. `log` is a shard's name or "offset".
+  // May be repeated. NotFound.
+  virtual void AcceptLoss(std::string /*log*/, DoneStatus done) { std::move(done)(absl::UnimplementedError("this store keeps no losses")); }
 
   // Stores `wanted` under a new version, unless a newer version than `wanted.version` is stored already. Answers what is stored then. So a caller that
   // gets something else than it wanted decides again. The store sets `created` where it is unset. NotFound; FailedPrecondition: the format is too old.

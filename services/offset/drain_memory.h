@@ -54,7 +54,6 @@ class DrainMemory {
   // New topics wait for the first broker. A restored service surely lacks something, so it is more patient.
   enum class Log { kAsLeft, kRestored };
   void Start(Log log) {
-    if (log == Log::kRestored) executor_.Post([this] { reminded_at_ = clock_.Steady() + kTimeForBrokers; });
     executor_.After(log == Log::kRestored ? absl::Minutes(10) : kTimeForBrokers, [this] {
       if (!met_broker_) Heard();
     });
@@ -107,16 +106,6 @@ class DrainMemory {
       waiting_.push_back({clock_.Steady() + kTimeForBrokers, std::move(place)});
       Release();
       if (!waiting_.empty()) executor_.After(kTimeForBrokers, [this] { Release(); });
-    });
-  }
-
-  // `create` makes a topic or group that a client has named. After a restore, running shards first get time to give
-  // back the one that they know.
-  void WhenReminded(absl::AnyInvocable<void() &&> create) {
-    executor_.Post([this, create = std::move(create)]() mutable {
-      const absl::Duration left = reminded_at_ - clock_.Steady();
-      if (left <= absl::ZeroDuration()) return std::move(create)();
-      executor_.After(left, std::move(create));
     });
   }
 
@@ -221,7 +210,6 @@ class DrainMemory {
   std::set<std::string> unknown_;           // the store knows no such shard
   std::set<std::string> repeated_;          // this process has repeated a mark of theirs
   int commands_ = 0;                        // DrainShard() under way
-  absl::Duration reminded_at_;
   bool met_broker_ = false;
   bool heard_ = false;           // a broker has given its marks, or the time for that is over
   std::deque<Waiting> waiting_;  // calls, which the server bounds

@@ -124,6 +124,7 @@ void Ledger::Begin(offset::LedgerBegin begin, index::Done<LedgerBegun> done) {
       *no_space = true;
       return std::nullopt;
     }
+    if (entry.token == 0) entry.token = host_.new_token();
     entry.group = begin.group;
     entry.key = begin.key;
     entry.holder = begin.holder;

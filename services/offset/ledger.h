@@ -73,7 +73,7 @@ class LedgerStore {
 //        └─────────────────┘      └──┘        by others after the lease, with a greater token
 //          Abandon(token), TTL
 //
-// A token is greater than every token given before it, of any key: it is the position in the log of the record that gave it. What to do is
+// A token is greater than every token given before it, of any key, and from format version 3 on also after a loss of data. What to do is
 // decided here by the leader, one change of a key at a time; a record says the whole new entry. Entries live in the store, nothing in memory but
 // calls that are under way. What is over is removed in slices, by records.
 // Borrows: everything given. Threads: the shard executor.
@@ -89,6 +89,7 @@ class Ledger {
     std::function<void(absl::Duration, absl::AnyInvocable<void() &&>)> after;
     std::function<bool()> leading;
     std::function<bool()> has_space;  // else nothing new is begun; what is begun may be completed
+    std::function<uint64_t()> new_token;  // 0: the record's position gives it
   };
   Ledger(LedgerOptions options, Host host) : options_(options), host_(std::move(host)) {}
 

@@ -132,8 +132,7 @@ absl::StatusOr<std::optional<LedgerEntry>> LedgerApply::Find(const std::string& 
   return entry;
 }
 
-absl::Status LedgerApply::Entry(std::string_view body, LogPosition position, index::KvBatch& batch) {
-  FULMAR_ASSIGN_OR_RETURN(LedgerEntry entry, DecodeLedgerEntry(body));
+absl::Status LedgerApply::Entry(LedgerEntry entry, LogPosition position, index::KvBatch& batch) {
   if (entry.token == 0) entry.token = static_cast<uint64_t>(position.value) + 1;
   const std::string key = LedgerKey(entry.group, entry.key);
   FULMAR_ASSIGN_OR_RETURN(const std::optional<LedgerEntry> before, Find(key));

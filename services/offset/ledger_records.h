@@ -66,7 +66,7 @@ class LedgerApply {
   // Reads what the index holds. DataLoss: it is damaged.
   absl::Status Load();
   // DataLoss: the record or the index is damaged.
-  absl::Status Entry(std::string_view body, LogPosition position, index::KvBatch& batch);
+  absl::Status Entry(LedgerEntry entry, LogPosition position, index::KvBatch& batch);
   absl::Status Removal(std::string_view body, index::KvBatch& batch);
   // The batch is written: the store knows now what the entry changed.
   void Written() { changed_.clear(); }

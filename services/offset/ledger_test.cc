@@ -456,7 +456,7 @@ TEST(LedgerApplyTest, AnIndexOfBeforeEntriesWereCountedIsCounted) {
   index::KvBatch batch;
   LedgerApply apply(kv);
   for (const char* key : {"a", "b", "c"}) {
-    ASSERT_TRUE(apply.Entry(Encode(LedgerEntry{.group = "g", .key = key, .expires_ms = 1, .holder = "h"}), {7}, batch).ok());
+    ASSERT_TRUE(apply.Entry({.group = "g", .key = key, .expires_ms = 1, .holder = "h"}, {7}, batch).ok());
   }
   batch.Delete(kLedgerCountKey);
   kv.Write(batch);

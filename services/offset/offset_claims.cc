@@ -44,7 +44,6 @@ void OffsetCore::BeginLeadership() {
   leadership_ = std::max<uint64_t>(1, env_.random.Next());
   leads_since_ = env_.clock.Steady();
   leads_from_ = applied_;
-  if (FollowsRestore()) Await(ShardsInUse());
 }
 
 std::string OffsetCore::RowsOf(const ShardLog& shard) const {
@@ -141,6 +140,9 @@ void OffsetCore::AppendClaim(ShardLog shard, Term term, index::Done<std::vector<
     return std::move(done)(std::move(refused));
   }
   TakeFormatOf(shard);
+  recovery_.OnClaim(shard, term);
+  StoreRecovery(shard.format_version,
+                [](const absl::Status&) {});  // in front of the claim, which makes the log a known one
   const std::string rows = RowsOf(shard);
   const Term newest = ProjectedClaim(rows).value_or(term);
   holders_[shard.name] = {.log = shard.log,
@@ -236,20 +238,33 @@ absl::StatusOr<Term> OffsetCore::CheckWriter(const ShardLog& shard, Term term) {
   ShardHolder& heard = holders_[shard.name];
   heard = {
       .log = shard.log, .address = shard.address, .heard = env_.clock.Steady(), .set_back = set_back ? term : Term()};
+  recovery_.OnCall(shard, term);
   return *claim;
 }
 
 void OffsetCore::Renew(ShardLog shard, Term term, index::StoreMark seen, index::Done<index::StoreMark> done) {
-  WhenLeading([this, shard = std::move(shard), term, seen, done = std::move(done)](absl::Status status) mutable {
+  WhenLeading([this, shard = std::move(shard), term, seen = std::move(seen),
+               done = std::move(done)](absl::Status status) mutable {
     kShardThread.AssertHeld(env_.shard);
-    if (status.ok()) status = CheckWriter(shard, term).status();
-    // Whoever leads has all that earlier leaders answered for, unless it was started with other data.
-    if (status.ok() && seen.leadership != 0 && seen.leadership != leadership_ && seen.position > leads_from_.value) {
-      status = absl::AbortedError("the offset service has older data than before, and the shard claims again");
-    }
     if (!status.ok()) return std::move(done)(std::move(status));
-    EndWaitForHeardShards();
-    std::move(done)(index::StoreMark{.leadership = leadership_, .position = applied_.value});
+    status = CheckWriter(shard, term).status();
+    if (absl::IsFailedPrecondition(status)) return std::move(done)(std::move(status));
+    // Whoever leads has all that earlier leaders answered for, unless it was started with other data.
+    if (seen.leadership != 0 && seen.leadership != leadership_ && seen.position > leads_from_.value) {
+      recovery_.OnOwnLoss();
+      status.Update(absl::AbortedError("the offset service has older data than before, and the shard claims again"));
+    }
+    if (status.ok()) recovery_.OnShardsNamed(seen.shards);
+    // Version 0.2.0 does not say when it is done. It has had two seconds since this leader's last answer.
+    const bool is_done = seen.is_reminded || shard.newest_format_version < kFormatWithLastingFilters;
+    if (status.ok() && is_done && seen.leadership == leadership_) recovery_.OnReported(shard.name);
+    StoreRecovery(shard.format_version, [](const absl::Status&) {});  // The next call repeats what fails.
+    if (!status.ok()) return std::move(done)(std::move(status));
+    index::StoreMark mark{.leadership = leadership_, .position = applied_.value, .shards = ShardsInUse()};
+    for (std::string& awaited : recovery_.Awaited()) {
+      if (!ProjectedClaim(awaited).has_value()) mark.shards.push_back(std::move(awaited));
+    }
+    std::move(done)(std::move(mark));
   });
 }
 

@@ -61,10 +61,17 @@ class OffsetClaimsTest : public ::testing::Test {
   }
   void Wait(absl::Duration time) { node_.scheduler().RunFor(time); }
 
+  // The service waits for the report of an unknown shard unless that is empty.
+  static ShardLog NewLog(uint64_t identity, const std::string& address) {
+    ShardLog log("s", identity, address);
+    log.is_empty = true;
+    return log;
+  }
+
   testing::ScopedTrace trace_;
   OffsetNode node_;
   uint32_t topic_ = 0;
-  const ShardLog first_{"s", 0xaaaa, "10.0.0.1:8081"}, second_{"s", 0xbbbb, "10.0.0.2:8081"};
+  const ShardLog first_ = NewLog(0xaaaa, "10.0.0.1:8081"), second_ = NewLog(0xbbbb, "10.0.0.2:8081");
 };
 
 // Goal: forgetting --broker.shard must not move the positions of the groups on the first broker.

@@ -39,6 +39,7 @@ void SetClaimant(Request& request, index::ShardLog shard, Term term, const std::
   request.mutable_format()->set_version(shard.format_version);
   request.mutable_format()->set_newest(shard.newest_format_version);
   request.mutable_format()->set_is_empty(shard.is_empty);
+  request.mutable_format()->set_applied(shard.applied.value);
 }
 
 absl::Status AddProgress(const v1::ClaimResponse& part, std::vector<QueueProgress>& all) {
@@ -176,11 +177,14 @@ void OffsetClient::Renew(index::ShardLog shard, Term term, index::StoreMark seen
   SetClaimant(request, std::move(shard), term, options_.address);
   request.set_leadership(seen.leadership);
   request.set_position(seen.position);
+  request.mutable_shards()->Assign(seen.shards.begin(), seen.shards.end());
+  request.set_is_reminded(seen.is_reminded);
   calls_->Unary<v1::RenewClaimRequest, v1::RenewClaimResponse>(
       "RenewClaim", request,
       [done = std::move(done)](absl::StatusOr<v1::RenewClaimResponse> response) mutable {
         if (!response.ok()) return std::move(done)(response.status());
-        std::move(done)(index::StoreMark{.leadership = response->leadership(), .position = response->position()});
+        std::move(done)(index::StoreMark{
+            .leadership = response->leadership(), .position = response->position(), .shards = {response->shards().begin(), response->shards().end()}});
       },
       Calls::Patience::kNone);  // repeated anyway
 }
@@ -432,6 +436,12 @@ void OffsetClient::ListSubscriptions(index::SubscriptionPage page, index::Done<s
         }
         std::move(done)(std::move(all));
       });
+}
+
+void OffsetClient::AcceptLoss(std::string log, index::DoneStatus done) {
+  v1::AcceptLossRequest request;
+  request.set_log(std::move(log));
+  calls_->Unary<v1::AcceptLossRequest, v1::AcceptLossResponse>("AcceptLoss", request, StatusInto<v1::AcceptLossResponse>(std::move(done)));
 }
 
 void OffsetClient::RaiseFormat(uint32_t version, index::DoneStatus done) {

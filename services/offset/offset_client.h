@@ -59,6 +59,7 @@ class OffsetClient final : public index::ProgressStore, public index::Definition
   void GetGroup(std::string name, index::Done<index::GroupDefinition> done) override;
   void ListGroups(index::Done<std::vector<index::GroupDefinition>> done) override;
   void Remind(index::Definitions known, index::Done<std::vector<index::Conflict>> done) override;
+  void AcceptLoss(std::string log, index::DoneStatus done) override;
   void PutSubscription(index::SubscriptionDefinition wanted, index::Done<index::SubscriptionDefinition> done) override;
   void ListSubscriptions(index::SubscriptionPage page, index::Done<std::vector<index::SubscriptionDefinition>> done) override;
   void RaiseFormat(uint32_t version, index::DoneStatus done) override;

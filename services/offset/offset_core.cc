@@ -45,7 +45,8 @@ OffsetCore::OffsetCore(OffsetCoreOptions options, Env env)
       env_(env),
       state_(env.kv, options_.max_deletions),
       compaction_(options_.compaction, env.kv, state_),
-      ledger_(options_.ledger, LedgerHost()) {}
+      ledger_(options_.ledger, LedgerHost()),
+      recovery_(options_.log.shard_name, state_, env.clock) {}
 
 OffsetCore::~OffsetCore() = default;
 
@@ -55,7 +56,6 @@ absl::Status OffsetCore::Init() ABSL_NO_THREAD_SAFETY_ANALYSIS {
   FULMAR_RETURN_IF_ERROR(Annotate(index::CheckIndexFormat(env_.kv), kIndex));
   FULMAR_RETURN_IF_ERROR(Annotate(state_.Load(), kIndex));
   format_version_ = FormatVersionOrZero();
-  FULMAR_RETURN_IF_ERROR(ReadHeardAll());
   FULMAR_ASSIGN_OR_RETURN(log_, log::ReplicatedLog::Open(options_.log, env_, *this, index::ReadApplied(env_.kv)));
   return absl::OkStatus();
 }
@@ -91,7 +91,11 @@ void OffsetCore::GetStatus(absl::AnyInvocable<void(OffsetStatus) &&> done) {
     status.index = env_.kv.GetStats();
     status.sizes = state_.GetSizes();
     status.ledger = ledger_.counts();
-    if (status.serving) status.shards_in_use = ShardsInUse();
+    if (status.serving) {
+      status.shards_in_use = ShardsInUse();
+      status.awaited_shards = recovery_.Awaited();
+      status.losses = recovery_.record().losses;
+    }
     if (status.health.ok() && !status.index.healthy) status.health = absl::UnavailableError(status.index.problem);
     std::move(done)(std::move(status));
   });
@@ -132,8 +136,8 @@ void OffsetCore::SweepSoon() {
 void OffsetCore::OnLeader(Term term) {
   kShardThread.AssertHeld(env_.shard);
   if (phase_ == Phase::kStopping || phase_ == Phase::kBroken) return;
-  term_ = term;
   BeginLeadership();
+  recovery_.BeginLeadership(term);
   SetPhase(Phase::kLeading, absl::OkStatus());
 }
 
@@ -293,11 +297,9 @@ void OffsetCore::OpenGate() {
 
 void OffsetCore::Append(log::RecordType type, std::string body, WithStatus done) {
   ++appends_;
-  auto appended = [this, type, done = std::move(done)](absl::StatusOr<log::RecordPlace> place) mutable {
+  auto appended = [this, done = std::move(done)](absl::StatusOr<log::RecordPlace> place) mutable {
     kShardThread.AssertHeld(env_.shard);
     --appends_;
-    // The log says Aborted when it has lost its leader. A shard would take that for lost data, and stop serving until it can claim again.
-    if (type == log::RecordType::kProgress && absl::IsAborted(place.status())) place = errors::HaNotAvailable(place.status().message());
     // The log has it, but a broken state did not take it.
     std::move(done)(phase_ == Phase::kBroken ? refusal_ : place.status());
     AfterAppend();
@@ -360,7 +362,8 @@ void OffsetCore::AppendProgress(const index::ShardLog& shard, Term term, std::ve
     absl::Status status;
     index::DoneStatus done;
     void Count(const absl::Status& appended) {
-      status.Update(appended);
+      // The log says Aborted when it has lost its leader. To a writer, that code would mean that the service has lost data.
+      status.Update(absl::IsAborted(appended) ? errors::HaNotAvailable(appended.message()) : appended);
       if (--records == 0) std::move(done)(status);
     }
   };

@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <deque>
 #include <functional>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -28,6 +29,7 @@
 #include "services/offset/ledger.h"
 #include "services/offset/log_compaction.h"
 #include "services/offset/offset_state.h"
+#include "services/offset/recovery.h"
 
 namespace fulmar::offset {
 
@@ -52,6 +54,8 @@ struct OffsetStatus {
   OffsetState::Sizes sizes;
   Ledger::Counts ledger;
   std::vector<std::string> shards_in_use;  // that have ever claimed, and are not drained; only the leader says them
+  std::vector<std::string> awaited_shards;  // as Recovery::Awaited(); likewise
+  std::map<std::string, Loss> losses;       // likewise
   uint64_t claims = 0, writes = 0, written_entries = 0, fenced = 0, dropped_entries = 0, definition_changes = 0, compactions = 0;
 };
 
@@ -116,6 +120,7 @@ class OffsetCore final : public index::ProgressStore, public index::DefinitionSt
   void GetGroup(std::string name, index::Done<index::GroupDefinition> done) override;
   void ListGroups(index::Done<std::vector<index::GroupDefinition>> done) override;
   void Remind(index::Definitions known, index::Done<std::vector<index::Conflict>> done) override;
+  void AcceptLoss(std::string log, index::DoneStatus done) override;
   void PutSubscription(index::SubscriptionDefinition wanted, index::Done<index::SubscriptionDefinition> done) override;
   void ListSubscriptions(index::SubscriptionPage page, index::Done<std::vector<index::SubscriptionDefinition>> done) override;
   void RaiseFormat(uint32_t version, index::DoneStatus done) override;
@@ -140,10 +145,12 @@ class OffsetCore final : public index::ProgressStore, public index::DefinitionSt
   };
   // What a request for a definition comes to, given the state and the counters that it may take from; nothing: no change.
   using Plan = absl::AnyInvocable<absl::StatusOr<std::optional<Planned>>(DefinitionCounters& counters)>;
+  enum class WhileRecovering { kRefused, kAllowed };
   struct DefinitionRequest {
     std::string object;  // kind and name: one change of an object at a time
     Plan plan;
     WithStatus finish;
+    WhileRecovering while_recovering;
   };
 
   OffsetCore(OffsetCoreOptions options, Env env);
@@ -211,7 +218,7 @@ class OffsetCore final : public index::ProgressStore, public index::DefinitionSt
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(common::kShardThread);
   bool IsDefined(const index::QueueProgress& entry) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(common::kShardThread);
 
-  void Change(std::string object, Plan plan, WithStatus finish);
+  void Change(std::string object, Plan plan, WithStatus finish, WhileRecovering while_recovering = WhileRecovering::kRefused);
   void RunDefinitions() ABSL_EXCLUSIVE_LOCKS_REQUIRED(common::kShardThread);
   void RunDefinition(DefinitionRequest request, DefinitionCounters& counters)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(common::kShardThread);
@@ -244,14 +251,8 @@ class OffsetCore final : public index::ProgressStore, public index::DefinitionSt
   // What shards remind us of (offset_reminders.cc).
   struct Reminder;
   void RemindSome(std::shared_ptr<Reminder> reminder);
-  absl::Status ReadHeardAll() ABSL_EXCLUSIVE_LOCKS_REQUIRED(common::kShardThread);
-  // A restore or a recovery has made the term jump, and this replica has not heard every shard since.
-  bool FollowsRestore() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(common::kShardThread);
-  // This service has lost data, so these shards may know groups that it does not.
-  void Await(const std::vector<std::string>& shards) ABSL_EXCLUSIVE_LOCKS_REQUIRED(common::kShardThread);
-  void EndWaitForHeardShards() ABSL_EXCLUSIVE_LOCKS_REQUIRED(common::kShardThread);
-  // Unavailable: a shard may still give back a group of this name, with settings that a new one would not have.
-  absl::Status CheckNoShardIsAwaited(const std::string& group) ABSL_EXCLUSIVE_LOCKS_REQUIRED(common::kShardThread);
+  // Writes what has changed in `recovery_`, if the format version allows that. A claimant's version may be ahead of the state's.
+  void StoreRecovery(uint32_t format_version, WithStatus done) ABSL_EXCLUSIVE_LOCKS_REQUIRED(common::kShardThread);
   bool LacksTopic(const index::TopicDefinition& topic) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(common::kShardThread);
   bool LacksGroup(const index::GroupDefinition& group) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(common::kShardThread);
   absl::StatusOr<std::optional<Planned>> PlanTakeBack(index::TopicDefinition topic, DefinitionCounters& counters) ABSL_EXCLUSIVE_LOCKS_REQUIRED(common::kShardThread);
@@ -294,6 +295,9 @@ class OffsetCore final : public index::ProgressStore, public index::DefinitionSt
   LogCompaction compaction_ ABSL_GUARDED_BY(common::kShardThread);
   DefinitionWatches watches_ ABSL_GUARDED_BY(common::kShardThread);
   Ledger ledger_ ABSL_GUARDED_BY(common::kShardThread);
+  uint64_t last_token_ ABSL_GUARDED_BY(common::kShardThread) = 0;  // perhaps not applied yet
+  Recovery recovery_ ABSL_GUARDED_BY(common::kShardThread);
+  size_t recovery_records_ ABSL_GUARDED_BY(common::kShardThread) = 0;  // on their way
   bool sweep_posted_ ABSL_GUARDED_BY(common::kShardThread) = false;
   bool space_exhausted_ ABSL_GUARDED_BY(common::kShardThread) = false;
   std::atomic<uint32_t> format_version_ = 0;
@@ -332,9 +336,6 @@ class OffsetCore final : public index::ProgressStore, public index::DefinitionSt
     size_t groups = 0;
   };
   MadeInRound made_in_round_ ABSL_GUARDED_BY(common::kShardThread);
-  Term heard_all_in_ ABSL_GUARDED_BY(common::kShardThread);  // the first term after the last restore in which this replica led and heard every shard
-  Term term_ ABSL_GUARDED_BY(common::kShardThread);          // of this leadership
-  absl::btree_set<std::string> awaited_shards_ ABSL_GUARDED_BY(common::kShardThread);
   // Groups that this process has made because a client named them, with their first version.
   absl::btree_map<std::string, uint64_t> made_automatically_ ABSL_GUARDED_BY(common::kShardThread);
   absl::btree_set<std::string> groups_being_deleted_ ABSL_GUARDED_BY(common::kShardThread);

@@ -54,15 +54,15 @@ void OffsetCore::ReadDefinitions(std::string_view kinds, absl::AnyInvocable<void
 
 // --- Rounds.
 
-void OffsetCore::Change(std::string object, Plan plan, WithStatus finish) {
-  WhenLeading([this, object = std::move(object), plan = std::move(plan),
+void OffsetCore::Change(std::string object, Plan plan, WithStatus finish, WhileRecovering while_recovering) {
+  WhenLeading([this, object = std::move(object), plan = std::move(plan), while_recovering,
                finish = std::move(finish)](absl::Status status) mutable {
     kShardThread.AssertHeld(env_.shard);
     if (status.ok() && definition_requests_.size() >= options_.max_waiting) {
       status = absl::ResourceExhaustedError("too many changes of definitions wait");
     }
     if (!status.ok()) return std::move(finish)(std::move(status));
-    definition_requests_.push_back({std::move(object), std::move(plan), std::move(finish)});
+    definition_requests_.push_back({std::move(object), std::move(plan), std::move(finish), while_recovering});
     RunDefinitions();
   });
 }
@@ -85,6 +85,10 @@ void OffsetCore::RunDefinitions() {
 
 void OffsetCore::RunDefinition(DefinitionRequest request, DefinitionCounters& counters) {
   absl::StatusOr<std::optional<Planned>> planned = request.plan(counters);
+  // A request that changes nothing is answered as usual. An error may come only from what the service has lost.
+  if (request.while_recovering == WhileRecovering::kRefused && (!planned.ok() || planned->has_value())) {
+    if (absl::Status refused = recovery_.CheckMayChange(); !refused.ok()) return std::move(request.finish)(std::move(refused));
+  }
   if (!planned.ok()) return std::move(request.finish)(planned.status());
   if (!planned->has_value()) return std::move(request.finish)(absl::OkStatus());
 
@@ -299,7 +303,6 @@ absl::StatusOr<std::optional<OffsetCore::Planned>> OffsetCore::PlanEnsureGroup(G
   FULMAR_RETURN_IF_ERROR(index::CheckGroup(group));
   if (state_.FindGroup(group.name) != nullptr) return std::nullopt;
   if (const size_t groups = state_.GetSizes().groups + made_in_round_.groups; groups >= max) return TooMany("group", group.name, groups);
-  if (max != SIZE_MAX) FULMAR_RETURN_IF_ERROR(CheckNoShardIsAwaited(group.name));
   ++made_in_round_.groups;
   group.version = NewVersion(counters);
   group.created = Stamp(env_.clock);

@@ -7,6 +7,7 @@
 #include "services/common/base/status.h"
 #include "services/offset/ledger_records.h"
 #include "services/offset/records.h"
+#include "services/offset/recovery_record.h"
 
 using namespace fulmar::offset;  // NOLINT: this file is one function
 
@@ -17,7 +18,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   const auto check = [](const auto& record, auto decode) {
     if (record.ok()) FULMAR_CHECK(Encode(decode(Encode(*record)).value()) == Encode(*record));
   };
-  switch (data[0] % 10) {
+  switch (data[0] % 11) {
     case 0: check(DecodeTopicRecord(bytes), DecodeTopicRecord); break;
     case 1: check(DecodeGroupRecord(bytes), DecodeGroupRecord); break;
     case 2: check(DecodeDeletionRecord(bytes), DecodeDeletionRecord); break;
@@ -27,6 +28,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
     case 6: check(DecodeCountersRecord(bytes), DecodeCountersRecord); break;
     case 7: check(DecodeLedgerEntry(bytes), DecodeLedgerEntry); break;
     case 8: check(DecodeLedgerRemoval(bytes), DecodeLedgerRemoval); break;
+    case 10: check(DecodeRecoveryRecord(bytes), DecodeRecoveryRecord); break;
     case 9:
       if (const auto end = DecodeLedgerEndKey(bytes); end.ok()) FULMAR_CHECK(LedgerEndKey(end->expires_ms, end->group, end->key) == bytes);
       break;

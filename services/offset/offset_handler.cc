@@ -134,6 +134,7 @@ index::ShardLog LogOf(const Request& request) {
   log.format_version = FormatVersionOf(request.format().version());
   log.newest_format_version = FormatVersionOf(request.format().newest());
   log.is_empty = request.format().is_empty();
+  log.applied = {request.format().applied()};
   return log;
 }
 
@@ -179,6 +180,7 @@ OffsetHandler::OffsetHandler(index::ProgressStore& progress, index::DefinitionSt
   AddUnary("GetGroup", &OffsetHandler::GetGroup);
   AddServerStream("ListGroups", &OffsetHandler::ListGroups);
   AddUnary("TakeBackDefinitions", &OffsetHandler::TakeBackDefinitions);
+  AddUnary("AcceptLoss", &OffsetHandler::AcceptLoss);
   AddUnary("PutSubscription", &OffsetHandler::PutSubscription);
   AddUnary("ListSubscriptions", &OffsetHandler::ListSubscriptions);
   AddUnary("RaiseFormat", &OffsetHandler::RaiseFormat);
@@ -221,11 +223,16 @@ void OffsetHandler::WriteProgress(common::UnaryCall* call, const v1::WriteProgre
 
 void OffsetHandler::RenewClaim(common::UnaryCall* call, const v1::RenewClaimRequest* request, v1::RenewClaimResponse* response) {
   if (drains_ != nullptr) drains_->OnClaim(request->shard());
-  progress_.Renew(LogOf(*request), Term{request->term()}, {.leadership = request->leadership(), .position = request->position()},
+  progress_.Renew(LogOf(*request), Term{request->term()},
+                  {.leadership = request->leadership(),
+                   .position = request->position(),
+                   .shards = {request->shards().begin(), request->shards().end()},
+                   .is_reminded = request->is_reminded()},
                   [call, response](const absl::StatusOr<index::StoreMark>& mark) {
                     if (mark.ok()) {
                       response->set_leadership(mark->leadership);
                       response->set_position(mark->position);
+                      response->mutable_shards()->Assign(mark->shards.begin(), mark->shards.end());
                     }
                     call->Finish(ToGrpc(mark.status(), call->context()));
                   });
@@ -240,18 +247,12 @@ void OffsetHandler::HasCaughtUp(common::UnaryCall* call, const v1::HasCaughtUpRe
 
 // --- Topics.
 
-void OffsetHandler::WhenReminded(absl::AnyInvocable<void() &&> create) {
-  if (drains_ == nullptr) return std::move(create)();
-  drains_->WhenReminded(std::move(create));
-}
-
 void OffsetHandler::EnsureTopic(common::UnaryCall* call, const v1::EnsureTopicRequest* request, v1::EnsureTopicResponse* response) {
   absl::StatusOr<TopicDefinition> topic = index::DecodeTopic(request->topic());
   if (!topic.ok()) return FinishWith(call)(BadRequest(topic.status()));
   const bool names_shards = !topic->shards.empty();
   auto place = [this, call, request, response, topic = *std::move(topic)](const absl::Status& doubt) {
-    if (doubt.ok() && request->automatic())
-      return WhenReminded([this, call, response, topic] { definitions_.AutoCreateTopic(topic, FinishWithTopic(call, response)); });
+    if (doubt.ok() && request->automatic()) return definitions_.AutoCreateTopic(topic, FinishWithTopic(call, response));
     if (doubt.ok()) return definitions_.EnsureTopic(topic, FinishWithTopic(call, response));
     definitions_.GetTopic(topic.name, [doubt, finish = FinishWithTopic(call, response)](const absl::StatusOr<TopicDefinition>& found) {
       finish(found.ok() ? found : doubt);
@@ -315,7 +316,7 @@ void OffsetHandler::ListTopics(common::ServerCall* call, const v1::ListTopicsReq
 void OffsetHandler::EnsureGroup(common::UnaryCall* call, const v1::EnsureGroupRequest* request, v1::EnsureGroupResponse* response) {
   absl::StatusOr<GroupDefinition> group = index::DecodeGroup(request->group());
   if (group.ok()) {
-    if (request->automatic()) WhenReminded([this, call, response, wanted = *std::move(group)] { definitions_.AutoCreateGroup(wanted, FinishWithGroup(call, response)); });
+    if (request->automatic()) definitions_.AutoCreateGroup(*std::move(group), FinishWithGroup(call, response));
     else definitions_.EnsureGroup(*std::move(group), FinishWithGroup(call, response));
   } else {
     FinishWith(call)(BadRequest(group.status()));
@@ -368,6 +369,10 @@ void OffsetHandler::TakeBackDefinitions(common::UnaryCall* call, const v1::TakeB
     }
     call->Finish(ToGrpc(conflicts.status(), call->context()));
   });
+}
+
+void OffsetHandler::AcceptLoss(common::UnaryCall* call, const v1::AcceptLossRequest* request, v1::AcceptLossResponse*) {
+  definitions_.AcceptLoss(request->log(), FinishWith(call));
 }
 
 void OffsetHandler::PutSubscription(common::UnaryCall* call, const v1::PutSubscriptionRequest* request, v1::PutSubscriptionResponse* response) {

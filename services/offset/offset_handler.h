@@ -46,14 +46,13 @@ class OffsetHandler final : public common::RpcService {
   void GetGroup(common::UnaryCall* call, const v1::GetGroupRequest* request, v1::GetGroupResponse* response);
   void ListGroups(common::ServerCall* call, const v1::ListGroupsRequest* request);
 
+  void AcceptLoss(common::UnaryCall* call, const v1::AcceptLossRequest* request, v1::AcceptLossResponse* response);
   void PutSubscription(common::UnaryCall* call, const v1::PutSubscriptionRequest* request, v1::PutSubscriptionResponse* response);
   void ListSubscriptions(common::UnaryCall* call, const v1::ListSubscriptionsRequest* request, v1::ListSubscriptionsResponse* response);
   void RaiseFormat(common::UnaryCall* call, const v1::RaiseFormatRequest* request, v1::RaiseFormatResponse* response);
   void WatchDefinitions(common::ServerCall* call, const v1::WatchDefinitionsRequest* request);
 
  private:
-  void WhenReminded(absl::AnyInvocable<void() &&> create);
-
   index::ProgressStore& progress_;
   index::DefinitionStore& definitions_;
   DrainMemory* drains_ = nullptr;

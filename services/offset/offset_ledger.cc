@@ -1,4 +1,5 @@
 // The ledger's calls on their way through OffsetCore: any thread, then the shard executor while this replica leads.
+#include <algorithm>
 #include <utility>
 
 #include "services/offset/offset_core.h"
@@ -37,7 +38,14 @@ Ledger::Host OffsetCore::LedgerHost() {
               [this] {
                 kShardThread.AssertHeld(env_.shard);
                 return !space_exhausted_;
-              }};
+              },
+          .new_token = [this]() -> uint64_t {
+            kShardThread.AssertHeld(env_.shard);
+            // A leader of version 0.2.0 would go on with positions, which are far smaller.
+            if (state_.format_version() < kFormatWithLastingFilters) return 0;
+            DefinitionCounters counters{.version = std::max(state_.counters().version, last_token_)};
+            return last_token_ = NewVersion(counters);
+          }};
 }
 
 void OffsetCore::LedgerBegin(offset::LedgerBegin begin, index::Done<LedgerBegun> done) {

@@ -4,12 +4,8 @@
 #include <memory>
 #include <utility>
 
-#include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
-#include "absl/strings/str_join.h"
 #include "services/common/base/status.h"
-#include "services/common/monitoring/log.h"
-#include "services/log/format/histories.h"
 #include "services/offset/offset_core.h"
 
 namespace fulmar::offset {
@@ -27,8 +23,6 @@ absl::Status Conflict(const TopicDefinition& reminded, const TopicDefinition& kn
                    ": one of them was made while the service had lost the other. See \"A topic with two ids\" in "
                    "docs/repair.md"));
 }
-
-std::string HeardAllPath(const std::string& log_dir) { return log_dir + "/shards-heard"; }
 
 using Subscriptions = std::vector<index::SubscriptionDefinition>;
 
@@ -102,10 +96,11 @@ void OffsetCore::RemindSome(std::shared_ptr<Reminder> reminder) {
         if (planned.ok() && planned->has_value()) *inherited = InheritedBy(definition, state_);
         return planned;
       };
-      Change(absl::StrCat(kind, name), plan, [this, answer, name, inherited](const absl::Status& taken) {
+      const auto finish = [this, answer, name, inherited](const absl::Status& taken) {
         for (index::SubscriptionDefinition& one : *inherited) PutSubscription(std::move(one), [](const auto&) {});
         answer->Count(name, taken);
-      });
+      };
+      Change(absl::StrCat(kind, name), plan, finish, WhileRecovering::kAllowed);
     };
     while (answer->topics < known.topics.size() && !budget.spent()) {
       common::CountVisits(2);
@@ -124,45 +119,30 @@ void OffsetCore::RemindSome(std::shared_ptr<Reminder> reminder) {
   });
 }
 
-absl::Status OffsetCore::ReadHeardAll() {
-  const absl::StatusOr<std::string> text = common::ReadWholeFile(env_.files, HeardAllPath(options_.log.dir));
-  if (!text.ok()) return absl::IsNotFound(text.status()) ? absl::OkStatus() : text.status();
-  if (!absl::SimpleAtoi(*text, &heard_all_in_.value)) heard_all_in_ = {};  // which only makes it wait once more
-  return absl::OkStatus();
-}
-
-bool OffsetCore::FollowsRestore() const { return log::HasJumpedPast(term_, heard_all_in_); }
-
-void OffsetCore::Await(const std::vector<std::string>& shards) {
-  for (const std::string& shard : shards) {
-    if (!holders_.contains(shard)) awaited_shards_.insert(shard);
-  }
-}
-
-void OffsetCore::EndWaitForHeardShards() {
-  absl::erase_if(awaited_shards_, [this](const std::string& shard) {
+void OffsetCore::AcceptLoss(std::string log, index::DoneStatus done) {
+  WhenLeading([this, log = std::move(log), done = std::move(done)](absl::Status status) mutable {
     kShardThread.AssertHeld(env_.shard);
-    return holders_.contains(shard) || IsDraining(shard);
-  });
-  if (!awaited_shards_.empty() || !FollowsRestore()) return;
-  heard_all_in_ = term_;
-  env_.reader.Post([&files = env_.files, path = HeardAllPath(options_.log.dir), term = term_] {
-    const absl::Status noted = common::ReplaceFile(files, path, absl::StrCat(term.value));
-    if (!noted.ok()) FULMAR_LOG(kWarn, "shards_heard_not_noted", {{"error", noted}});
+    if (status.ok()) status = recovery_.Accept(log);
+    if (!status.ok()) return std::move(done)(std::move(status));
+    StoreRecovery(state_.format_version(), std::move(done));
   });
 }
 
-absl::Status OffsetCore::CheckNoShardIsAwaited(const std::string& group) {
-  Await(state_.UnknownHolders());
-  EndWaitForHeardShards();
-  if (awaited_shards_.empty()) return absl::OkStatus();
-  const absl::Status refusal = absl::UnavailableError(
-      absl::StrCat("the offset service has once lost data, and shard '", absl::StrJoin(awaited_shards_, "', '"),
-                   "' has not connected since. It may know group '", group,
-                   "', so a client cannot create that group now. Start the shard, or create the group with `fulmarctl "
-                   "group create`"));
-  FULMAR_LOG_EVERY(absl::Minutes(1), kWarn, "group_not_created", {{"error", refusal}});
-  return refusal;
+void OffsetCore::StoreRecovery(uint32_t format_version, WithStatus done) {
+  const bool is_stored = recovery_records_ == 0 && recovery_.record() == state_.recovery();
+  if (is_stored || std::max(format_version, state_.format_version()) < kFormatWithLastingFilters)
+    return std::move(done)(absl::OkStatus());
+  ++recovery_records_;
+  auto finish = [this, done = std::move(done)](absl::Status status) mutable {
+    kShardThread.AssertHeld(env_.shard);
+    --recovery_records_;
+    std::move(done)(std::move(status));
+  };
+  PassGate([this, finish = std::move(finish)](absl::Status gate) mutable {
+    kShardThread.AssertHeld(env_.shard);
+    if (!gate.ok()) return finish(std::move(gate));
+    Append(log::RecordType::kRecovery, Encode(recovery_.record()), std::move(finish));
+  });
 }
 
 bool OffsetCore::LacksTopic(const TopicDefinition& topic) const {
@@ -197,7 +177,11 @@ absl::StatusOr<std::optional<OffsetCore::Planned>> OffsetCore::PlanTakeBack(Topi
   }
   if (by_id == nullptr && !made_in_round_.topic_ids.insert(topic.topic_id).second)
     return absl::UnavailableError(absl::StrCat("the id ", topic.topic_id, " is being given"));
-  if (by_id == nullptr) Await(index::HoldersOf(topic));
+  if (by_id == nullptr) {
+    recovery_.OnOwnLoss();
+    recovery_.OnShardsNamed(index::HoldersOf(topic));
+    StoreRecovery(state_.format_version(), [](const absl::Status&) {});
+  }
   counters.version = std::max(counters.version, topic.version);
   return Planned{log::RecordType::kTopicDefinition, Encode(TopicRecord{counters, std::move(topic)})};
 }
@@ -207,7 +191,10 @@ absl::StatusOr<std::optional<OffsetCore::Planned>> OffsetCore::PlanTakeBack(Grou
   FULMAR_RETURN_IF_ERROR(index::CheckGroup(group));
   if (!LacksGroup(group)) return std::nullopt;
   const GroupDefinition* const now = state_.FindGroup(group.name);
-  if (now == nullptr && state_.DeletionBefore(group) == 0) Await(ShardsInUse());
+  if (now == nullptr && !state_.RemembersDeletionOfGroup(group.name)) {
+    recovery_.OnOwnLoss();
+    StoreRecovery(state_.format_version(), [](const absl::Status&) {});
+  }
   if (now != nullptr && now->version >= group.version) group.version = NewVersion(counters);
   counters.version = std::max(counters.version, group.version);
   return Planned{log::RecordType::kGroupDefinition, Encode(GroupRecord{counters, std::move(group)})};

@@ -124,6 +124,10 @@ absl::Status OffsetState::LoadOne(std::string_view key, std::string_view value) 
     }
     case index::kSubscriptionKind: return subscriptions_.LoadRow(stored);
     case 'v': return format_.LoadRow(stored);
+    case kRecoveryKey[0]: {
+      FULMAR_ASSIGN_OR_RETURN(recovery_, DecodeRecoveryRecord(stored.body));
+      break;
+    }
     case 'n': {
       FULMAR_ASSIGN_OR_RETURN(const DefinitionCounters counters, DecodeCountersRecord(stored.body));
       counters_ = {counters, stored.position};
@@ -354,7 +358,18 @@ absl::Status OffsetState::ApplyRecord(const log::AppliedRecord& record) {
       return absl::OkStatus();
     }
     case RecordType::kClusterFormat: return ApplyFormat(body, record.position);
-    case RecordType::kLedgerEntry: return ledger_.Entry(body, record.position, batch_);
+    case RecordType::kRecovery: {
+      FULMAR_ASSIGN_OR_RETURN(recovery_, DecodeRecoveryRecord(body));
+      batch_.Put(kRecoveryKey, EncodeStored(record.position, body));
+      return absl::OkStatus();
+    }
+    case RecordType::kLedgerEntry: {
+      FULMAR_ASSIGN_OR_RETURN(LedgerEntry entry, DecodeLedgerEntry(body));
+      // Tokens and versions come from one counter, which outlives the entry.
+      if (entry.token > static_cast<uint64_t>(record.position.value))
+        RaiseCounters({.next_topic_id = 0, .version = entry.token}, record.position, /*snapshot=*/false);
+      return ledger_.Entry(std::move(entry), record.position, batch_);
+    }
     case RecordType::kLedgerRemoved: return ledger_.Removal(body, batch_);
     default: break;
   }

@@ -24,6 +24,7 @@
 #include "services/log/api/replicated_log.h"
 #include "services/offset/ledger_records.h"
 #include "services/offset/records.h"
+#include "services/offset/recovery_record.h"
 
 namespace fulmar::offset {
 
@@ -52,7 +53,7 @@ class OffsetState {
   // For work that is too long for the shard: a copy of the definitions as they are now, to be made on any thread. `kinds` are first bytes of the index's keys.
   // The copy reads progress from the index as it is later.
   using Copy = absl::AnyInvocable<absl::StatusOr<std::unique_ptr<const OffsetState>>() &&>;
-  static constexpr std::string_view kAllKinds = "gknstvx";
+  static constexpr std::string_view kAllKinds = "Rgknstvx";
   Copy CopyOf(std::string_view kinds) const;
 
   // Applies one entry; calls `publish` for each change of a definition, in order, after the index has the entry.
@@ -81,11 +82,14 @@ class OffsetState {
   bool WasGroupDeleted(const index::GroupDefinition& group) const;
   // The version with which the last group of that name before this one was deleted, if that is remembered, or else 0.
   uint64_t DeletionBefore(const index::GroupDefinition& group) const;
+  bool RemembersDeletionOfGroup(std::string_view name) const { return last_group_deletions_.contains(name); }
 
   std::optional<Term> ClaimOf(std::string_view shard) const;
   std::vector<std::string> Shards() const;  // that were ever claimed
   // Those that topics name, and that have never claimed. There are none unless this service has lost data.
   std::vector<std::string> UnknownHolders() const;
+  bool HasTopicsOn(std::string_view shard) const { return topics_of_shard_.contains(shard); }
+  const RecoveryRecord& recovery() const { return recovery_; }
   // The first log that had the name of a shard, if any has said which it is; whether this one ever had it (offset_claims.cc).
   std::optional<uint64_t> FirstLogOf(std::string_view shard) const;
   bool KnowsLog(const index::ShardLog& shard) const;
@@ -156,6 +160,7 @@ class OffsetState {
   absl::btree_map<std::string, Held<ShardClaim>> claims_;
   index::SubscriptionTable subscriptions_;
   index::StoredFormat format_;
+  RecoveryRecord recovery_;
 };
 
 // What stands for one log among the shards that bear `shard`'s name; no shard can have such a name.

@@ -50,7 +50,7 @@ void OffsetCore::RaiseFormat(uint32_t version, index::DoneStatus done) {
     }
     return Planned{log::RecordType::kClusterFormat, index::EncodeFormatRecord(version)};
   };
-  Change("f", plan, std::move(done));
+  Change("f", plan, std::move(done), WhileRecovering::kAllowed);
 }
 
 // --- Subscriptions.
@@ -69,7 +69,8 @@ void OffsetCore::PutSubscription(SubscriptionDefinition wanted, index::Done<Subs
         const SubscriptionDefinition* const stored = state_.subscriptions().Find(id);
         if (stored == nullptr) return std::move(done)(absl::NotFoundError("its group or topic was deleted"));
         std::move(done)(*stored);
-      });
+      },
+      WhileRecovering::kAllowed);  // Consumers need them, and shards give them back in this way.
 }
 
 absl::StatusOr<std::optional<OffsetCore::Planned>> OffsetCore::PlanSubscription(SubscriptionDefinition wanted,

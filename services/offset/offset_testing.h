@@ -149,7 +149,12 @@ class OffsetNode {
     core_->DeleteGroup(std::move(name), Into(answer));
     return Wait(answer);
   }
-  absl::StatusOr<Progress> Claim(std::string shard, int64_t term) {
+  absl::Status AcceptLoss(std::string log) {
+    auto answer = NewAnswer<absl::Status>();
+    core_->AcceptLoss(std::move(log), Into(answer));
+    return Wait(answer);
+  }
+  absl::StatusOr<Progress> Claim(index::ShardLog shard, int64_t term) {
     auto answer = NewAnswer<absl::StatusOr<Progress>>();
     core_->Claim(std::move(shard), Term{term}, Into(answer));
     return Wait(answer);

@@ -6,7 +6,7 @@ import signal
 from classic_producer import Producer
 from harness import NOT_FINAL, SMALL_SEGMENTS, Server, case, check, free_address, same, until
 from index_formats import AnyVersion, older_program
-from lost_drains import lose_offset_data
+from lost_drains import give_up, lose_offset_data
 from replicas import FILL_SECONDS, Cluster
 from shards import MOVE_SECONDS, Shards
 
@@ -53,6 +53,14 @@ def await_well(shards):
     until(lambda: not troubles(shards), MOVE_SECONDS, "nothing is wrong")
 
 
+def accept_loss(shards, log="offset"):
+    def is_named():
+        return troubles(shards).get("data_lost", {}).get("arguments", {}).get("log") == log
+
+    until(is_named, MOVE_SECONDS, f"the status says that {log} has lost data")
+    shards.ctl("shard", "accept-loss", log)
+
+
 def restart_registry(shards):
     shards.registry.listen = shards.registry.endpoint
     shards.registry.stop()
@@ -76,6 +84,8 @@ def created_again_while_away(context, *flags):
     shards.brokers["a"].stop()
     lose_offset_data(context, shards)
     shards.offset.start()
+    accept_loss(shards)
+    give_up(shards, "a")
     create = ("topic", "create", "t", *flags)
     until(lambda: shards.registry.run_ctl(*create).returncode == 0, MOVE_SECONDS, "the topic is created again")
     shards.brokers["a"].start()
@@ -215,6 +225,7 @@ def _(context):
     shards.offset.start()
     restart_registry(shards)
     await_holders(shards, ["b"], [])
+    give_up(shards, "a")
     shards.ctl("topic", "update", "t", "--message-ttl", "2h", "--retention-messages", 100)
     shards.ctl("group", "create", "declared")
     shards.ctl("subscription", "create", "declared", "t")
@@ -312,6 +323,7 @@ def _(context):
 
     shards.ctl("shard", "drain", "unused", "--no-wait")
     gone.start()
+    accept_loss(shards, "a")
     drain(shards)
     gone.stop()
 
@@ -382,6 +394,7 @@ def _(context):
 def _(context):
     shards, sent = moved_twice(context)
     shards.brokers["a"].start()
+    give_up(shards, "b", "c")
     until(lambda: [one for one in shards.json("topic", "list") if not one.get("closedShards")], MOVE_SECONDS, "it left")
     shards.brokers["b"].start()
 

@@ -25,6 +25,18 @@ def lose_offset_data(context, shards, backup=None):
         context.fulmar("restore", "--from", backup, "--data", shards.offset.data)
 
 
+def give_up(shards, *names):
+    """The offset service stops waiting for these shards, so their history can part from the others'."""
+    for name in names:
+        accept = ("shard", "accept-loss", name)
+        until(lambda accept=accept: shards.offset.run_ctl(*accept).returncode == 0, MOVE_SECONDS, f"{name} is missed")
+
+    def is_recovering():
+        return any(one["code"] == "offset_recovering" for one in shards.offset.cluster()["troubles"])
+
+    until(lambda: not is_recovering(), MOVE_SECONDS, "the other shards have reported")
+
+
 def shards_of_new_topics(shards, prefix):
     """From the first moment at which the service takes any."""
     found = set()
@@ -97,5 +109,6 @@ def _(context):
         return done.stderr
 
     until(lambda: "topic 'deleted' is still there" in refusal(), MOVE_SECONDS, "it says why")
+    give_up(shards, "b")
     shards.offset.ctl("topic", "delete", "deleted", "--force")
     same(shards_of_new_topics(shards, "new"), {"a"}, "shards")

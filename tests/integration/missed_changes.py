@@ -5,7 +5,7 @@ import json
 from confirmed_drains import expect, send
 from cpp_client import PushConsumer, agent_of, delivered
 from harness import case, check, free_address, port_of, same, until
-from lost_drains import lose_offset_data
+from lost_drains import give_up, lose_offset_data
 from released import KEEP, unpack
 from restored_clusters import await_lag, restore
 from shards import MOVE_SECONDS, Shards
@@ -197,6 +197,7 @@ def _(context):
     lose_offset_data(context, shards, "copy")
     shards.offset.start()
     shards.brokers["b"].start()
+    give_up(shards, "a")
     create = ("topic", "create", "t", "--shards", "b")
     until(lambda: shards.registry.run_ctl(*create).returncode == 0, MOVE_SECONDS, "the topic is created again")
     skip_all(shards)

@@ -6,9 +6,9 @@ import time
 
 from classic_consumer import QUERY_OFFSET, Consumer
 from classic_producer import COMMIT, ROLLBACK, Producer
-from confirmed_drains import await_well, created_again_while_away, drain, expect, send, troubles
+from confirmed_drains import accept_loss, await_well, created_again_while_away, drain, expect, send, troubles
 from harness import case, check, same, until
-from lost_drains import lose_offset_data
+from lost_drains import give_up, lose_offset_data
 from shards import MOVE_SECONDS, Shards
 
 
@@ -144,6 +144,7 @@ def _(context):
     lose_offset_data(context, shards)
     shards.offset.start()
     broker.start()
+    accept_loss(shards)
     await_well(shards)
     sent, long_after = send(shards, "new"), time.time() + 3
     broker.stop()
@@ -201,6 +202,7 @@ def _(context):
 
     broker.start()
 
+    accept_loss(shards)
     await_well(shards)
     member = Consumer(broker, "g", ["t"]).heartbeat()
     same(member.ask(QUERY_OFFSET, consumerGroup="g", topic="t", queueId=0)[0], 0, "the answer")
@@ -232,6 +234,7 @@ def with_backlog_of_lost_group(context, create, has_predecessor=False):
         broker.stop()
     lose_offset_data(context, shards, "copy")
     shards.offset.start()
+    give_up(shards, "a", "b")
     return shards, sent
 
 
@@ -292,12 +295,15 @@ def refusal_at_b(shards, group):
     return shards.brokers["b"].run_ctl("--timeout=8s", "receive", "t", "--group", group, "--wait", "1s").stderr
 
 
-def expect_wait_for_shard_a(shards):
-    until(lambda: "shard 'a' has not connected since" in refusal_at_b(shards, "g"), 30, "the refusal")
-    shards.offset.ctl("group", "create", "declared")
+def expect_wait_for_shard_a(shards, has_started_empty=False):
+    until(lambda: "shard 'a' has not reported" in refusal_at_b(shards, "g"), 30, "the refusal")
+    check("shard 'a' has not reported" in shards.offset.run_ctl("group", "create", "g").stderr, "an operator waits too")
     shards.brokers["a"].start()
+    if has_started_empty:
+        accept_loss(shards)
     await_well(shards)
-    until(lambda: "has not connected" not in refusal_at_b(shards, "new"), 30, "a client creates a group")
+    shards.offset.ctl("group", "create", "declared")
+    until(lambda: "has not reported" not in refusal_at_b(shards, "new"), 30, "a client creates a group")
     modes = {group["name"]: group["mode"] for group in shards.json("group", "list")}
     same(modes, {"g": "broadcast", "declared": "clustering", "new": "clustering"}, "groups")
 
@@ -327,7 +333,7 @@ def _(context):
     shards.offset.stop()
     shards.offset.start()
 
-    expect_wait_for_shard_a(shards)
+    expect_wait_for_shard_a(shards, has_started_empty=True)
 
 
 @case("restored clusters: the wait for shards holds at a replica that has not seen the restore")
@@ -408,6 +414,7 @@ def declared_again_without_a(context, loses_topic=False):
     lose_offset_data(context, shards, "copy")
     shards.offset.start()
     other.start()
+    give_up(shards, "a")
     if loses_topic:
         create = ("topic", "create", "t", "--shards", "b")
         until(lambda: shards.registry.run_ctl(*create).returncode == 0, MOVE_SECONDS, "the topic is created again")

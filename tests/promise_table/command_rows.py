@@ -25,6 +25,7 @@ WITHOUT_CONSUMERS = {
     "They are for groups whose consumers do not read the topic": ["subscription create", "subscription delete"],
     "It decides only when the filters of departed consumers end": ["subscription update"],
     "It changes what is stored, not what is delivered": ["cluster finalize", "cluster resume-retention"],
+    "It ends a notice or a wait after a loss of data, and changes no delivery": ["shard accept-loss"],
     "They only read": [
         "topic list",
         "topic describe",

@@ -9,3 +9,7 @@ fulmar_seed_test(simulation_test *OlderData* 1)
 fulmar_test(accounts_model_test OPTIMISED
   SRCS accounts.cc accounts_model_test.cc group_member.cc
   DEPS fulmar_broker fulmar_offset fulmar_sim)
+
+fulmar_test(losses_model_test OPTIMISED
+  SRCS losses_model_test.cc volume.cc
+  DEPS fulmar_broker fulmar_offset fulmar_sim)

@@ -32,18 +32,39 @@ class GrowingCluster {
   }
 
   static std::string NameOf(size_t shard) { return absl::StrCat("shard-", shard); }
-  // `definitions`: what the shard takes for the offset service's; null: the real one.
-  void AddShard(index::DefinitionStore* definitions = nullptr) {
-    nodes_.push_back(std::make_unique<Node>(random().Next(), definitions == nullptr ? offsets() : *definitions));
+  // `definitions` and `progress`: what the shard takes for the offset service's; null: the real ones.
+  void AddShard(index::DefinitionStore* definitions = nullptr, index::ProgressStore* progress = nullptr) {
+    nodes_.push_back(std::make_unique<Node>(random().Next(), definitions == nullptr ? offsets() : *definitions,
+                                            progress == nullptr ? offsets() : *progress));
     Start(nodes_.size() - 1);
   }
   void KillAndStart(size_t shard, absl::Duration away) {
+    Kill(shard);
+    Pass(away);
+    Start(shard);
+  }
+  void Kill(size_t shard) {
     Node& node = *nodes_[shard];
     End(node);
     node.files.KillProcess();
-    node.kv.Crash(random().Next() % (node.kv.UnflushedBatches() + 1));
-    Pass(away);
-    Start(shard);
+    node.kv->Crash(random().Next() % (node.kv->UnflushedBatches() + 1));
+  }
+  void ForgetIndex(size_t shard) { nodes_[shard]->kv = std::make_unique<index::MemKv>(); }
+  // It does not wait until the shard serves.
+  void Launch(size_t number) {
+    Node& node = *nodes_[number];
+    const auto thread = [&](const char* name) -> common::Executor& {
+      return *node.threads.emplace_back(std::make_unique<sim::SimExecutor>(offsets_.scheduler(), name));
+    };
+    options_.name = NameOf(number);
+    const log::LogEnv env{.files = node.files,
+                          .clock = offsets_.clock(),
+                          .random = random(),
+                          .shard = thread("shard"),
+                          .writer = thread("writer"),
+                          .reader = thread("reader")};
+    node.shard = broker::Shard::Open(options_, {env, *node.kv, node.progress, node.definitions}).value();
+    node.shard->Start();
   }
 
   // Runs until `call(done)` is answered.
@@ -57,36 +78,31 @@ class GrowingCluster {
 
   size_t size() const { return nodes_.size(); }
   broker::Shard& shard(size_t number) { return *nodes_[number]->shard; }
+  bool runs(size_t number) const { return nodes_[number]->shard != nullptr; }
+  sim::SimFiles& files(size_t number) { return nodes_[number]->files; }
+  const index::MemKv& kv(size_t number) const { return *nodes_[number]->kv; }
+  const std::string& log_dir() const { return options_.log.dir; }
+  offset::OffsetNode& service() { return offsets_; }
   offset::OffsetCore& offsets() { return offsets_.core(); }
   common::Random& random() { return offsets_.random(); }
   absl::Time now() { return offsets_.clock().Now(); }
 
  private:
   struct Node {
-    Node(uint64_t seed, index::DefinitionStore& its_definitions) : files(seed), definitions(its_definitions) {}
+    Node(uint64_t seed, index::DefinitionStore& its_definitions, index::ProgressStore& its_progress)
+        : files(seed), definitions(its_definitions), progress(its_progress) {}
     sim::SimFiles files;
-    index::MemKv kv;
+    std::unique_ptr<index::MemKv> kv = std::make_unique<index::MemKv>();
     index::DefinitionStore& definitions;
+    index::ProgressStore& progress;
     std::vector<std::unique_ptr<sim::SimExecutor>> threads;  // also of earlier lives, for answers that come late
     std::unique_ptr<broker::Shard> shard;
   };
 
   void Start(size_t number) {
-    Node& node = *nodes_[number];
-    const auto thread = [&](const char* name) -> common::Executor& {
-      return *node.threads.emplace_back(std::make_unique<sim::SimExecutor>(offsets_.scheduler(), name));
-    };
-    options_.name = NameOf(number);
-    const log::LogEnv env{.files = node.files,
-                          .clock = offsets_.clock(),
-                          .random = random(),
-                          .shard = thread("shard"),
-                          .writer = thread("writer"),
-                          .reader = thread("reader")};
-    node.shard = broker::Shard::Open(options_, {env, node.kv, offsets(), node.definitions}).value();
-    node.shard->Start();
+    Launch(number);
     const auto serves = [&] {
-      return Ask<absl::StatusOr<broker::ShardStatus>>([&](auto done) { node.shard->Status(done); })->serving;
+      return Ask<absl::StatusOr<broker::ShardStatus>>([&](auto done) { shard(number).Status(done); })->serving;
     };
     for (int tries = 0; !serves(); ++tries) {
       FULMAR_CHECK(tries < 600, "a shard does not start");

@@ -333,6 +333,14 @@ absl::Status Drain(Session& session, const Arguments& arguments, bool json) {
   return absl::OkStatus();
 }
 
+absl::Status AcceptLoss(Session& session, const Arguments& arguments, bool json) {
+  admin::v1::AcceptLossRequest request;
+  request.set_log(arguments.shard);
+  FULMAR_RETURN_IF_ERROR(CallAdmin(session, &AdminService::Stub::AcceptLoss, request).status());
+  Told(json, arguments, "the cluster goes on without what it has lost");
+  return absl::OkStatus();
+}
+
 }  // namespace
 
 void AddShardCommands(CLI::App& app, Invocation& invocation) {
@@ -376,6 +384,9 @@ void AddShardCommands(CLI::App& app, Invocation& invocation) {
   with_shard(drained);
   drained.first->add_flag("--no-wait", drained.second->no_wait, "Return at once, also if the shard is away. That does not say that it is empty: run the command again without this flag");
   drained.first->add_flag("--cancel", drained.second->cancel, "Use the shard for new topics again. To bring back topics that are leaving, use `topic update --shards`");
+
+  with_shard(add("accept-loss", "Go on without the data that a shard or the offset service has lost, or without the report of a shard that is gone. "
+                                "It deletes nothing", AcceptLoss));
 
   const auto transferred = add("transfer", "Make another replica the leader. Messages in flight stay with their consumers; those of the stream API "
                                            "must settle or keep their batches on a new stream", Transfer);

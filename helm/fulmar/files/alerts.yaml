@@ -262,6 +262,23 @@ groups:
 
             A backlog is logged and counted again each time that it has doubled, and its `cpu` is not known.
             The log level `debug` shows those of 2 ms and more.
+      - alert: FulmarDataLost
+        expr: fulmar_offset_logs_with_lost_data > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "A shard or the offset service has gone on without data that it had acknowledged"
+          description: >-
+            It was started with an empty folder, or with an older copy of its own. `fulmarctl cluster status` names it. Start it with the right folder,
+            restore its backup, or run `fulmarctl shard accept-loss`. See docs/losses.md.
+      - alert: FulmarOffsetServiceRecovering
+        expr: fulmar_offset_awaited_shards > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "Topics and groups cannot be made or changed, because the offset service waits for a shard"
+          description: >-
+            The service has lost data, and changes nothing until every shard has reported what it knows. `fulmarctl cluster status` names the shard.
+            Start it, or give it up with `fulmarctl shard accept-loss`. See docs/losses.md.
       # One replica of a log is backed up, so the newest of all counts. 0 means that no backup was ever made.
       - alert: FulmarBackupOld
         # A replica that starts with an empty folder has forgotten its backups. A shard that was removed needs none.

@@ -75,6 +75,7 @@ struct ShardContext : private Lifetime {
     index::ShardLog self(options.name, state.log_identity());
     self.format_version = state.format_version();
     self.is_empty = state.topics().empty() && state.groups().empty();
+    self.applied = state.applied().position;
     return self;
   }
 

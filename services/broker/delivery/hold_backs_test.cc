@@ -33,6 +33,10 @@ class HoldBacksTest : public testing::Test, protected MembersWorld {
   std::vector<Delivered> Some(const ReceiveCommand& command = {}) {
     return Receive("t", "g", command).value_or(std::vector<Delivered>());
   }
+  void Connect(const std::string& id) {
+    shard->ClientStream({.client_id = id}, 1);
+    Some({.client = {.client_id = id}});
+  }
   void Park() {
     shard->Receive(MakeReceive("t", "g", {.wait = absl::Seconds(20)}),
                    [this](const auto& answer) { was_served = answer.ok(); });
@@ -69,13 +73,9 @@ TEST_F(HoldBacksTest, ASuspensionIsReportedUntilItEnds) {
 TEST_F(HoldBacksTest, ABroadcastClientWaitsForASilentOneOfItsHost) {
   definitions.groups["g"].mode = index::ConsumeMode::kBroadcast;
   Start();
-  const auto connect = [this](const std::string& id) {
-    shard->ClientStream({.client_id = id}, 1);
-    Some({.client = {.client_id = id}});
-  };
-  connect("host@1");
+  Connect("host@1");
   Put({"a1"});
-  connect("host@2");
+  Connect("host@2");
   Put({"a2"});
   ASSERT_THAT(Some({.client = {.client_id = "host@2"}}), IsEmpty());
   EXPECT_THAT(Reported(), ElementsAre(HoldBack::kPredecessor));
@@ -90,14 +90,10 @@ TEST_F(HoldBacksTest, ABroadcastClientWaitsForASilentOneOfItsHost) {
 TEST_F(HoldBacksTest, TheWaitOfEveryBroadcastClientIsReported) {
   definitions.groups["g"].mode = index::ConsumeMode::kBroadcast;
   Start();
-  const auto connect = [this](const std::string& id) {
-    shard->ClientStream({.client_id = id}, 1);
-    Some({.client = {.client_id = id}});
-  };
-  for (const char* const id : {"a@1", "b@1", "c@1"}) connect(id);
+  for (const char* const id : {"a@1", "b@1", "c@1"}) Connect(id);
   Put({"a1"});
   for (const std::string host : {"a", "b", "c"}) {
-    connect(host + "@2");
+    Connect(host + "@2");
     EXPECT_THAT(Reported(), ElementsAre(HoldBack::kPredecessor)) << host;
     scheduler.RunFor(absl::Seconds(1));
     Beat(host + "@1");

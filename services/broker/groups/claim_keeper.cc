@@ -5,7 +5,8 @@
 #include <vector>
 
 #include "services/broker/base/slices.h"
-#include "services/common/monitoring/log.h"
+#include "services/broker/state/records.h"
+#include "services/index/notes/log_notes.h"
 
 namespace fulmar::broker {
 namespace {
@@ -19,6 +20,7 @@ constexpr int64_t kCatchingUpMs = 10'000;    // other shards find the service ag
 
 void ClaimKeeper::Start() {
   answered_ms_ = context_.NowMs();
+  seen_.shards = LoggedShards();
   Remind();
   Renew();
 }
@@ -39,38 +41,50 @@ void ClaimKeeper::Remind() {
     if (!group->deleting) known->groups.push_back(group->definition);
   };
   Slices::Walk(context_, life_.watch(), common::Work::kGroups, context_.state.topics(), add_topic,
-               [this, known, add_group] {
+               [this, known, add_group, leadership = leaderships_] {
                  Slices::Walk(context_, life_.watch(), common::Work::kGroups, context_.state.groups(), add_group,
-                              [this, known] { RemindOf(std::move(*known)); });
+                              [this, known, leadership] { RemindOf(std::move(*known), leadership); });
                });
 }
 
-void ClaimKeeper::RemindOf(index::Definitions known) {
-  context_.env.definitions.Remind(
-      std::move(known),
-      life_.OnShard<absl::StatusOr<std::vector<index::Conflict>>>(
-          [this](const absl::StatusOr<std::vector<index::Conflict>>& conflicts) {
-            if (absl::IsUnavailable(conflicts.status()) || absl::IsDeadlineExceeded(conflicts.status())) {
-              life_.After(kPeriod, [this] { Remind(); });
-            }
-            if (!conflicts.ok()) return;
-            for (const index::Conflict& conflict : *conflicts) {
-              const Topic* const topic = context_.state.FindTopic(conflict.topic);
-              if (topic != nullptr && !topic->deleting)
-                context_.AddConflict(conflict.topic, absl::FailedPreconditionError(conflict.why));
-            }
-            reactions_.reminded();
-          }));
+void ClaimKeeper::RemindOf(index::Definitions known, uint64_t leadership) {
+  using Conflicts = absl::StatusOr<std::vector<index::Conflict>>;
+  const auto answered = [this, leadership](const Conflicts& conflicts) {
+    if (conflicts.ok()) return OnReminded(*conflicts, leadership);
+    const absl::Status& error = conflicts.status();
+    if (absl::IsUnimplemented(error) || absl::IsInvalidArgument(error)) return;  // It would never pass.
+    life_.After(kPeriod, [this] { Remind(); });
+  };
+  context_.env.definitions.Remind(std::move(known), life_.OnShard<Conflicts>(answered));
+}
+
+void ClaimKeeper::OnReminded(const std::vector<index::Conflict>& conflicts, uint64_t leadership) {
+  for (const index::Conflict& conflict : conflicts) {
+    const Topic* const topic = context_.state.FindTopic(conflict.topic);
+    if (topic != nullptr && !topic->deleting)
+      context_.AddConflict(conflict.topic, absl::FailedPreconditionError(conflict.why));
+  }
+  reactions_.reminded();
+  if (leadership != leaderships_) return;
+  is_reminded_ = true;
+  if (next_renewal_ == 0 || seen_.leadership == 0) return;
+  context_.env.shard.Cancel(next_renewal_);  // The service may be waiting for this.
+  Renew();
 }
 
 void ClaimKeeper::Renew() {
+  next_renewal_ = 0;
+  seen_.is_reminded = is_reminded_ && seen_.leadership != 0;
+  const auto answered = [this, said = seen_.is_reminded](const absl::StatusOr<index::StoreMark>& mark) {
+    OnRenewed(mark, said);
+  };
   context_.env.progress.Renew(context_.Self(), context_.term, seen_,
-                              life_.OnShard<absl::StatusOr<index::StoreMark>>(
-                                  [this](const absl::StatusOr<index::StoreMark>& mark) { OnRenewed(mark); }));
+                              life_.OnShard<absl::StatusOr<index::StoreMark>>(answered));
 }
 
-void ClaimKeeper::OnRenewed(const absl::StatusOr<index::StoreMark>& mark) {
-  life_.After(kPeriod, [this] { Renew(); });
+void ClaimKeeper::OnRenewed(const absl::StatusOr<index::StoreMark>& mark, bool has_said_reminded) {
+  const bool has_news = is_reminded_ && !has_said_reminded && mark.ok() && mark->leadership != 0;
+  next_renewal_ = life_.After(has_news ? absl::ZeroDuration() : kPeriod, [this] { Renew(); });
   if (absl::IsAborted(mark.status()) || absl::IsFailedPrecondition(mark.status()))
     return reactions_.refused(mark.status());
   unanswered_ = mark.ok() ? 0 : unanswered_ + 1;
@@ -80,9 +94,30 @@ void ClaimKeeper::OnRenewed(const absl::StatusOr<index::StoreMark>& mark) {
   if (now_ms > std::exchange(answered_ms_, now_ms) + kOverdueMs) catches_up_until_ms_ = now_ms + kCatchingUpMs;
   const bool new_leader = seen_.leadership != 0 && seen_.leadership != mark->leadership;
   seen_ = *mark;
+  LogShards();
   if (!new_leader) return;
+  ++leaderships_;
+  is_reminded_ = false;
   Remind();
   reactions_.new_leader();
+}
+
+std::vector<std::string> ClaimKeeper::LoggedShards() const {
+  const ShardState::ProgressId id{index::kShardsGroup, {0, 0}, "", 0};
+  if (!context_.state.logged_progress().contains(id)) return {};
+  const absl::StatusOr<index::QueueProgress> note = context_.state.ReadLoggedProgress(id);
+  context_.state.ReportDamage(note.status());
+  return note.ok() ? index::ShardsInNote(*note) : std::vector<std::string>();
+}
+
+// If the log refuses the note, the next answer brings the list again.
+void ClaimKeeper::LogShards() {
+  if (seen_.shards.empty()) return;  // Version 0.2.0 names none.
+  std::vector<std::string> others = seen_.shards;
+  std::erase(others, context_.options.name);
+  if (others == LoggedShards()) return;
+  context_.log->Append(log::RecordType::kProgressBatch, EncodeProgressBatch({index::Encode(index::ShardsNote(others))}),
+                       log::Durability::kSync, log::AppendClass::kUser, [](const auto&) {});
 }
 
 }  // namespace fulmar::broker

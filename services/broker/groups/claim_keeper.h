@@ -2,7 +2,9 @@
 #define FULMAR_BROKER_CLAIM_KEEPER_H_
 
 #include <cstdint>
+#include <string>
 #include <utility>
+#include <vector>
 
 #include "absl/functional/any_invocable.h"
 #include "absl/status/status.h"
@@ -12,7 +14,8 @@ namespace fulmar::broker {
 
 // Keeps the offset service and a shard that serves in agreement. Reminds the service of the definitions that the shard
 // has, should it have lost them; then says every two seconds that the shard lives, by which each learns whether the
-// other still is what it was.
+// other still is what it was. A service that has lost data changes no definition until all shards have reminded it. So
+// the shard also says when it has done that, and keeps the list of all shards in its log.
 class ClaimKeeper {
  public:
   struct Reactions {
@@ -36,15 +39,21 @@ class ClaimKeeper {
 
  private:
   void Remind();
-  void RemindOf(index::Definitions known);
+  void RemindOf(index::Definitions known, uint64_t leadership);
+  void OnReminded(const std::vector<index::Conflict>& conflicts, uint64_t leadership);
   void Renew();
-  void OnRenewed(const absl::StatusOr<index::StoreMark>& mark);
+  std::vector<std::string> LoggedShards() const;
+  void LogShards();
+  void OnRenewed(const absl::StatusOr<index::StoreMark>& mark, bool has_said_reminded);
 
   ShardContext& context_;
   Reactions reactions_;
   Lifetime life_{context_.env.shard};
   index::StoreMark seen_;
-  int64_t unanswered_ = 0;  // in a row
+  common::Executor::TimerId next_renewal_ = 0;  // 0 while one is under way
+  uint64_t leaderships_ = 0;                    // counts the service's changes of leader
+  bool is_reminded_ = false;                    // since the last of them
+  int64_t unanswered_ = 0;                      // in a row
   int64_t answered_ms_ = 0, catches_up_until_ms_ = 0;
 };
 

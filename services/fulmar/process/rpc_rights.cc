@@ -37,7 +37,7 @@ constexpr Row kRows[] = {
     {"fulmar.admin.v1.AdminService", Need::kAdmin,
      "CreateTopic UpdateTopic DeleteTopic CreateGroup UpdateGroup DeleteGroup ResetGroupOffset ResolveTransaction "
      "ChangeReplicas TransferLeader DrainShard DrainNode SetLogLevel CreateSubscription DeleteSubscription "
-     "SetSubscriptionFilters "
+     "SetSubscriptionFilters AcceptLoss "
      "FinalizeCluster ResumeRetention SettleDeliveries DisconnectClient"},
     {"fulmar.admin.v1.InsightService", Need::kView,
      "GetHealth RankTopics RankGroups ExplainTopic ExplainGroup GetHistory PreviewReset SearchMessages SearchTraces "
@@ -61,7 +61,7 @@ constexpr Row kRows[] = {
      "DeleteTopic GetTopic ListTopics ReadGroupProgress "
      "EnsureGroup UpdateGroup DeleteGroup "
      "GetGroup ListGroups WatchDefinitions PutSubscription ListSubscriptions RaiseFormat"},
-    {"fulmar.offset.v1.OffsetService", Need::kService, "ExchangeDrains"},
+    {"fulmar.offset.v1.OffsetService", Need::kService, "ExchangeDrains AcceptLoss"},
     {"fulmar.members.v1.MemberService", Need::kService, "Exchange"},
     {"fulmar.members.v1.MemberAdminService", Need::kAdmin, "ForgetRegistry"},
     {"fulmar.replication.v1.Replication", Need::kService, "Carry"},

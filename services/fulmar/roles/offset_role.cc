@@ -32,6 +32,7 @@ void TellStatus(offset::OffsetCore& core, admin::v1::ServiceStatus own,
   own.set_format_version(core.format_version());
   core.GetStatus([own = std::move(own), done = std::move(done)](const offset::OffsetStatus& status) mutable {
     admin::v1::GetClusterStatusResponse response;
+    AddLosses(status, own);
     *response.add_services() = std::move(own);
     for (const std::string& shard : status.shards_in_use) {
       admin::v1::ServiceStatus& known = *response.add_known();

@@ -7,7 +7,7 @@
 namespace fulmar {
 namespace {
 
-constexpr absl::Duration kPeriod = absl::Seconds(1), kImpatience = absl::Milliseconds(100);  // while it does not serve
+constexpr absl::Duration kPeriod = absl::Seconds(1), kImpatience = absl::Milliseconds(100);  // while it does not serve, or is recovering
 
 // Counters follow counts that only grow.
 void Raise(common::Counter& counter, uint64_t count) { counter.Add(count - counter.value()); }
@@ -15,7 +15,10 @@ void Raise(common::Counter& counter, uint64_t count) { counter.Add(count - count
 }  // namespace
 
 OffsetMetrics::OffsetMetrics(common::Metrics& metrics)
-    : entries_(metrics.AddGauge("fulmar_ledger_entries", "Keys in the consumption ledger, both begun and completed.")),
+    : awaited_shards_(metrics.AddGauge("fulmar_offset_awaited_shards", "Shards for which the recovering offset service waits. Only its leader counts them.")),
+      lost_logs_(metrics.AddGauge("fulmar_offset_logs_with_lost_data",
+                                  "Logs that have lost acknowledged data, until they are restored or the loss is accepted. Only the offset service's leader counts them.")),
+      entries_(metrics.AddGauge("fulmar_ledger_entries", "Keys in the consumption ledger, both begun and completed.")),
       started_(metrics.AddCounter("fulmar_ledger_begins_total", "Answered calls of Begin.", {{"outcome", "started"}})),
       held_(metrics.AddCounter("fulmar_ledger_begins_total", "Answered calls of Begin.", {{"outcome", "held"}})),
       repeated_(metrics.AddCounter("fulmar_ledger_begins_total", "Answered calls of Begin.", {{"outcome", "completed"}})),
@@ -28,6 +31,8 @@ OffsetMetrics::OffsetMetrics(common::Metrics& metrics)
                                   {{"call", "end"}})) {}
 
 void OffsetMetrics::Show(const offset::OffsetStatus& status) {
+  awaited_shards_.Set(static_cast<double>(status.awaited_shards.size()));
+  lost_logs_.Set(static_cast<double>(status.losses.size()));
   entries_.Set(static_cast<double>(status.sizes.ledger_entries));
   Raise(started_, status.ledger.started);
   Raise(held_, status.ledger.held);
@@ -39,6 +44,11 @@ void OffsetMetrics::Show(const offset::OffsetStatus& status) {
   Raise(refused_, status.ledger.refused);
 }
 
+void AddLosses(const offset::OffsetStatus& status, admin::v1::ServiceStatus& row) {
+  row.mutable_awaited_shards()->Assign(status.awaited_shards.begin(), status.awaited_shards.end());
+  for (const auto& [log, loss] : status.losses) (*row.mutable_lost_data())[log].set_seconds(absl::ToUnixSeconds(loss.noticed));
+}
+
 void OffsetWatch::Stop() {
   common::RunAndWait(control_, [this] { stopped_ = true; });
 }
@@ -46,6 +56,11 @@ void OffsetWatch::Stop() {
 absl::Status OffsetWatch::health() const {
   absl::MutexLock lock(&mutex_);
   return health_;
+}
+
+offset::OffsetStatus OffsetWatch::last_status() const {
+  absl::MutexLock lock(&mutex_);
+  return last_status_;
 }
 
 void OffsetWatch::Ask(void (OffsetWatch::*then)(const offset::OffsetStatus&)) {
@@ -61,6 +76,7 @@ void OffsetWatch::Show(const offset::OffsetStatus& status) {
   {
     absl::MutexLock lock(&mutex_);
     health_ = health;
+    last_status_ = status;
   }
   if (on_health_) on_health_(health);
   metrics_.Show(status);
@@ -70,7 +86,7 @@ void OffsetWatch::Show(const offset::OffsetStatus& status) {
 
 void OffsetWatch::Seen(const offset::OffsetStatus& status) {
   Show(status);
-  control_.After(health().ok() ? kPeriod : kImpatience, [self = shared_from_this()] {
+  control_.After(health().ok() && status.awaited_shards.empty() ? kPeriod : kImpatience, [self = shared_from_this()] {
     if (!self->stopped_) self->Look();
   });
 }

@@ -7,6 +7,7 @@
 #include "absl/base/thread_annotations.h"
 #include "absl/status/status.h"
 #include "absl/synchronization/mutex.h"
+#include "fulmar/admin/v1/admin.pb.h"
 #include "services/common/monitoring/metrics.h"
 #include "services/common/threads/executor.h"
 #include "services/fulmar/nodes/nodes.h"
@@ -21,6 +22,8 @@ class OffsetMetrics {
   void Show(const offset::OffsetStatus& status);
 
  private:
+  common::Gauge& awaited_shards_;
+  common::Gauge& lost_logs_;
   common::Gauge& entries_;
   common::Counter& started_;
   common::Counter& held_;
@@ -31,6 +34,9 @@ class OffsetMetrics {
   common::Counter& refused_begins_;
   common::Counter& refused_;
 };
+
+// Adds what the leader knows about losses of data to the service's row in the cluster's status.
+void AddLosses(const offset::OffsetStatus& status, admin::v1::ServiceStatus& row);
 
 // Looks at the offset service once a second, more often while it does not serve: health, metrics.
 // Borrows: everything given, until Stop() has returned. Threads: Start() and Stop() from one; the rest on `control`.
@@ -45,6 +51,7 @@ class OffsetWatch : public std::enable_shared_from_this<OffsetWatch> {
   void LookOnceMore() { Ask(&OffsetWatch::Show); }
   // As of the last look. Any thread.
   absl::Status health() const;
+  offset::OffsetStatus last_status() const;
 
  private:
   void Look() { Ask(&OffsetWatch::Seen); }
@@ -60,6 +67,7 @@ class OffsetWatch : public std::enable_shared_from_this<OffsetWatch> {
   bool stopped_ = false;  // on the control thread
   mutable absl::Mutex mutex_;
   absl::Status health_ ABSL_GUARDED_BY(mutex_) = absl::UnavailableError("starting");
+  offset::OffsetStatus last_status_ ABSL_GUARDED_BY(mutex_);
 };
 
 }  // namespace fulmar

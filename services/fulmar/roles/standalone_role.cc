@@ -69,6 +69,7 @@ absl::Status RunStandalone(Config& config, const std::function<void(Process&, co
                              [&process, &offset, offset_watch] {
                                admin::v1::ServiceStatus row = ServiceRow("offset", process, offset_watch->health());
                                row.set_format_version(offset->core().format_version());
+                               AddLosses(offset_watch->last_status(), row);
                                return std::vector<admin::v1::ServiceStatus>{RegistryRow(process), row};
                              });
   view.ShowDropped(broker->metrics().drop_counts());

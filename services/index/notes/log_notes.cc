@@ -48,6 +48,20 @@ std::optional<LogPosition> UncheckedFrom(const QueueProgress& note) {
   return LogPosition{note.cursor};
 }
 
+QueueProgress ShardsNote(const std::vector<std::string>& shards) {
+  QueueProgress note;
+  note.group = kShardsGroup;
+  for (const std::string& shard : shards) note.members.push_back({.expression = shard});
+  return note;
+}
+
+std::vector<std::string> ShardsInNote(const QueueProgress& note) {
+  std::vector<std::string> shards;
+  shards.reserve(note.members.size());
+  for (const MemberWish& member : note.members) shards.push_back(member.expression);
+  return shards;
+}
+
 std::string GroupOfNote(TimeNote note) { return absl::StrCat(kTimeNotePrefix, note.dead_letters, " ", note.source); }
 
 std::optional<TimeNote> TimeNoteOfGroup(const std::string& group) {

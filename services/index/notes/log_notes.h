@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "absl/time/time.h"
 #include "services/common/base/ids.h"
@@ -31,6 +32,12 @@ inline constexpr char kPauseGroup[] = "(retention)";
 QueueProgress PauseNote(Term term);
 QueueProgress ResumeNote(Term term);
 inline bool IsPausedInNote(uint64_t sequence) { return sequence % 2 == 1; }
+
+// The other shards that the offset service last named as in use, for a service that loses them
+// (broker/groups/claim_keeper.h).
+inline constexpr char kShardsGroup[] = "(shards)";
+QueueProgress ShardsNote(const std::vector<std::string>& shards);
+std::vector<std::string> ShardsInNote(const QueueProgress& note);
 
 // For how long a dead-letter topic keeps the letters from another topic (broker/retention/inherited_times.h).
 struct TimeNote {

@@ -42,6 +42,7 @@ enum class RecordType : uint8_t {
   kLedgerRemoved = 72,   // keys of the ledger that are gone
   kClusterFormat = 73,   // as kShardFormat
   kSubscription = 74,
+  kRecovery = 80,        // format version 3: what follows losses of data (offset/recovery_record.h)
 };
 
 // When an append counts as done. Weaker modes only answer earlier; delivery always waits for durability and commit.

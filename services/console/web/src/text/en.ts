@@ -788,6 +788,7 @@ export const en = {
       ResolveTransaction: "Decide transaction",
       ChangeReplicas: "Change replicas",
       TransferLeader: "Change leader",
+      AcceptLoss: "Accept loss of data",
       DrainShard: "Drain shard",
       DrainNode: "Stop server",
       FinalizeCluster: "Finish upgrade",

@@ -252,6 +252,14 @@ export const findings: Record<string, [string, string]> = {
     "其他日志已有备份，但 {log} 的所有副本都没有备份记录。",
     "请在它的一个副本上运行 `fulmar backup`，并将其加入备份计划，参见 docs/backup.md。",
   ],
+  data_lost: [
+    "{log} 丢失了已确认的数据，但仍在继续运行。发现时间：{time}。",
+    "请使用它原来的数据目录启动它，或恢复它的备份。如果决定放弃这些数据，请运行 `fulmarctl shard accept-loss {log}`。",
+  ],
+  offset_recovering: [
+    "目前无法创建或修改主题和消费者组：位点服务正在从数据丢失中恢复，仍在等待 {log} 上报。",
+    "请启动该分片，它会在几秒内上报。如果它已永久丢失，请运行 `fulmarctl shard accept-loss {log}`。",
+  ],
   two_voters: [
     "{log} 只有两个有投票权的副本，缺一不可。",
     "如果第三个副本不是正在同步数据，也不是有意移除，请启动它。",

@@ -720,6 +720,7 @@ export const zh: typeof en = {
       ResolveTransaction: "处理事务",
       ChangeReplicas: "修改副本",
       TransferLeader: "切换 Leader",
+      AcceptLoss: "接受数据丢失",
       DrainShard: "排空分片",
       DrainNode: "停止服务器",
       FinalizeCluster: "完成升级",

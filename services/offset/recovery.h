@@ -1,0 +1,80 @@
+#ifndef FULMAR_OFFSET_RECOVERY_H_
+#define FULMAR_OFFSET_RECOVERY_H_
+
+#include <cstdint>
+#include <map>
+#include <set>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "absl/status/status.h"
+#include "services/common/base/ids.h"
+#include "services/common/system/clock.h"
+#include "services/index/ports.h"
+#include "services/offset/offset_state.h"
+#include "services/offset/recovery_record.h"
+
+namespace fulmar::offset {
+
+// Owns the two rules that follow a loss of data.
+//
+// 1. A service that has lost data is *recovering*. It takes definitions back from the shards, but changes none until
+//    every shard has reported or was given up. So it never builds on a version that a shard has a newer one of.
+// 2. A log that has lost acknowledged data is listed until an operator restores it or accepts the loss.
+//
+// Only the leader uses this class. It decides from what the shards say, and its owner stores record().
+// Borrows: everything given. Threads: the shard executor.
+class Recovery {
+ public:
+  // `own_name` is that of the service's log, which no shard can have.
+  Recovery(std::string own_name, const OffsetState& state, const common::Clock& clock)
+      : own_name_(std::move(own_name)), state_(state), clock_(clock) {}
+
+  void BeginLeadership(Term term);
+
+  // The claim is accepted, and the state does not have it yet.
+  void OnClaim(const index::ShardLog& shard, Term term);
+  // The claimant has written progress, or has renewed its claim.
+  void OnCall(const index::ShardLog& shard, Term term);
+  // A claimant knows of these shards.
+  void OnShardsNamed(const std::vector<std::string>& shards);
+  // The shard has given this leader all its definitions.
+  void OnReported(const std::string& shard);
+  // A shard knows something that this service had stored.
+  void OnOwnLoss();
+
+  // Ends the loss of this log, and the wait for it. It may be repeated. Errors: NotFound.
+  absl::Status Accept(const std::string& log);
+
+  // The shards for which the service waits. It is recovering while there are some.
+  std::vector<std::string> Awaited() const;
+  // Errors: ResourceExhausted, which callers repeat later, and which no other replica is asked about.
+  absl::Status CheckMayChange() const;
+  const RecoveryRecord& record() const { return record_; }
+
+ private:
+  struct LastCall {
+    uint64_t log = 0;
+    Term term;
+    LogPosition applied;
+  };
+
+  void Await(const std::vector<std::string>& shards);
+  void LookForLoss(const index::ShardLog& shard, Term term);
+  void NoteLoss(const std::string& log, Term term, uint64_t lost_log);
+  void EndIfNobodyIsAwaited();
+
+  const std::string own_name_;
+  const OffsetState& state_;
+  const common::Clock& clock_;
+  RecoveryRecord record_;
+  // The rest is about this leadership only.
+  Term term_;
+  std::set<std::string> reported_;
+  std::map<std::string, LastCall> last_calls_;  // by shard
+};
+
+}  // namespace fulmar::offset
+
+#endif  // FULMAR_OFFSET_RECOVERY_H_

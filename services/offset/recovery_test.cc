@@ -1,0 +1,208 @@
+// Goal: a service that has lost data changes no definition until every shard has reported, and a log that has lost data
+// says so until an operator has dealt with it. Method: the test plays the shards of a real service.
+#include "services/offset/recovery.h"
+
+#include <string>
+#include <vector>
+
+#include "gmock/gmock.h"
+#include "gtest/gtest.h"
+#include "services/common/sim/test_seed.h"
+#include "services/log/backup/log_copy.h"
+#include "services/log/format/histories.h"
+#include "services/offset/offset_testing.h"
+
+namespace fulmar::offset {
+namespace {
+
+using ::testing::AllOf;
+using ::testing::ElementsAre;
+using ::testing::HasSubstr;
+using ::testing::IsEmpty;
+using ::testing::Key;
+
+class RecoveryTest : public ::testing::Test {
+ protected:
+  RecoveryTest() { FULMAR_CHECK(node_.Start().ok()); }
+
+  static index::ShardLog LogOf(const std::string& shard, uint64_t identity, int64_t applied = 100) {
+    index::ShardLog log(shard, identity, shard + ":8081");
+    log.format_version = kNewestFormatVersion;
+    log.applied = {applied};
+    return log;
+  }
+  static index::ShardLog Empty(index::ShardLog log) {
+    log.is_empty = true;
+    return log;
+  }
+  absl::StatusOr<index::StoreMark> Renew(const index::ShardLog& shard, int64_t term, const index::StoreMark& seen) {
+    auto answer = OffsetNode::NewAnswer<absl::StatusOr<index::StoreMark>>();
+    node_.core().Renew(shard, Term{term}, seen, OffsetNode::Into(answer));
+    return node_.Wait(answer);
+  }
+  // The calls of a leader that starts and has nothing to give back. Its log names these `others`.
+  void Report(const index::ShardLog& shard, int64_t term, const std::vector<std::string>& others = {}) {
+    ASSERT_TRUE(node_.Claim(shard, term).ok());
+    index::StoreMark seen = Renew(shard, term, {.shards = others}).value();
+    seen.is_reminded = true;
+    ASSERT_TRUE(Renew(shard, term, seen).ok());
+  }
+  void StartCluster() {
+    Report(Empty(a_), 1);
+    Report(Empty(b_), 1);
+    ASSERT_TRUE(node_.EnsureTopic("t").ok());
+    ASSERT_TRUE(node_.EnsureGroup("g").ok());
+  }
+  void Restart() {
+    node_.scheduler().RunFor(absl::Seconds(1));
+    node_.LosePower();
+    ASSERT_TRUE(node_.Start().ok());
+    ASSERT_TRUE(node_.GetTopic("none").status().code() == absl::StatusCode::kNotFound);
+  }
+  void Recover() {
+    node_.StopAndClose();
+    ASSERT_TRUE(log::GoOnAlone(node_.files(), node_.options().log.dir).ok());
+    ASSERT_TRUE(node_.Start().ok());
+    ASSERT_TRUE(node_.GetTopic("t").ok());
+  }
+  uint64_t Token(const std::string& key) {
+    auto answer = OffsetNode::NewAnswer<absl::StatusOr<LedgerBegun>>();
+    node_.core().LedgerBegin({.group = "g", .key = key, .holder = "h"}, OffsetNode::Into(answer));
+    return node_.Wait(answer).value().entry.token;
+  }
+
+  OffsetNode node_{sim::TestSeed()};
+  const index::ShardLog a_ = LogOf("a", 0xa), b_ = LogOf("b", 0xb);
+};
+
+TEST_F(RecoveryTest, ARestoredServiceChangesNothingUntilEveryShardHasReported) {
+  StartCluster();
+  Recover();
+  Report(a_, 2);
+  ASSERT_TRUE(node_.Claim(b_, 2).ok());  // which is no report yet
+
+  EXPECT_THAT(node_.Status().awaited_shards, ElementsAre("b"));
+  const auto names_the_way_out = AllOf(HasSubstr("shard 'b'"), HasSubstr("fulmarctl shard accept-loss b"));
+  EXPECT_THAT(std::string(node_.EnsureTopic("new").status().message()), names_the_way_out);
+  EXPECT_TRUE(absl::IsResourceExhausted(node_.EnsureGroup("new").status()));
+  EXPECT_TRUE(absl::IsResourceExhausted(node_.UpdateTopic({.name = "t", .queues = 8}).status()));
+  EXPECT_TRUE(absl::IsResourceExhausted(node_.DeleteTopic("t")));
+  EXPECT_TRUE(absl::IsResourceExhausted(node_.DeleteGroup("only b knows it")));
+  EXPECT_TRUE(node_.EnsureTopic("t").ok());
+
+  Report(b_, 2);
+  EXPECT_TRUE(node_.DeleteTopic("t").ok());
+  EXPECT_THAT(node_.Status().losses, IsEmpty());
+}
+
+TEST_F(RecoveryTest, TheWaitOutlastsARestartAndDoesNotReturnWithOne) {
+  StartCluster();
+  Recover();
+  Report(a_, 2);
+  Restart();
+  EXPECT_THAT(node_.Status().awaited_shards, ElementsAre("b"));
+
+  Report(b_, 2);
+  Restart();
+  EXPECT_THAT(node_.Status().awaited_shards, IsEmpty());
+}
+
+TEST_F(RecoveryTest, AnEmptyServiceWaitsForAShardThatOnlyAnotherOneNames) {
+  Report(a_, 5, {"b"});
+
+  EXPECT_THAT(node_.Status().awaited_shards, ElementsAre("b"));
+  EXPECT_THAT(node_.Status().losses, ElementsAre(Key("offset")));
+  EXPECT_THAT(Renew(a_, 5, {}).value().shards, ElementsAre("a", "b"));
+}
+
+TEST_F(RecoveryTest, AShardThatWasGivenUpIsAwaitedAgainOnlyWhenItIsBack) {
+  Report(a_, 5, {"b"});
+  ASSERT_TRUE(node_.AcceptLoss("b").ok());
+  ASSERT_TRUE(node_.AcceptLoss("b").ok());
+  ASSERT_TRUE(node_.AcceptLoss("offset").ok());
+  Restart();
+  Report(a_, 6, {"b"});
+  EXPECT_TRUE(node_.EnsureGroup("g").ok());
+
+  ASSERT_TRUE(node_.Claim(b_, 5).ok());
+  EXPECT_THAT(node_.Status().awaited_shards, ElementsAre("b"));
+  Report(b_, 5);
+  EXPECT_THAT(node_.Status().awaited_shards, IsEmpty());
+  EXPECT_THAT(node_.Status().losses, IsEmpty());
+}
+
+TEST_F(RecoveryTest, AMisspeltLogIsRefusedWithTheRightNames) {
+  StartCluster();
+
+  EXPECT_THAT(std::string(node_.AcceptLoss("c").message()), HasSubstr("'offset' or one of: a, b"));
+}
+
+TEST_F(RecoveryTest, AShardThatStartsEmptyIsNamedUntilItsLogIsBack) {
+  StartCluster();
+  Report(Empty(LogOf("b", 0xe)), 1);
+  Restart();
+  node_.scheduler().RunFor(absl::Minutes(1));
+  Report(LogOf("b", 0xe), 2);
+  EXPECT_THAT(node_.Status().losses, ElementsAre(Key("b")));
+
+  Report(b_, 2);
+  EXPECT_THAT(node_.Status().losses, IsEmpty());
+}
+
+TEST_F(RecoveryTest, AShardThatStartsEmptyIsNamedAfterTheServiceHasRestartedToo) {
+  StartCluster();
+  Restart();
+  node_.scheduler().RunFor(absl::Minutes(1));
+  Report(Empty(LogOf("b", 0xe)), 1);
+  EXPECT_THAT(node_.Status().losses, ElementsAre(Key("b")));
+
+  ASSERT_TRUE(node_.AcceptLoss("b").ok());
+  Restart();
+  node_.scheduler().RunFor(absl::Minutes(1));
+  Report(LogOf("b", 0xe), 2);
+  EXPECT_THAT(node_.Status().losses, IsEmpty());
+}
+
+TEST_F(RecoveryTest, AShardWithoutTopicsLosesNothing) {
+  Report(Empty(a_), 1);
+  Report(Empty(LogOf("a", 0xe)), 1);
+
+  EXPECT_THAT(node_.Status().losses, IsEmpty());
+}
+
+TEST_F(RecoveryTest, AShardThatHasBecomeShorterIsNamedUnlessItWasRestored) {
+  StartCluster();
+  Report(LogOf("a", 0xa, /*applied=*/50), log::kTermsAhead + 1);
+  Report(LogOf("b", 0xb, /*applied=*/50), 2);
+  Report(LogOf("b", 0xb, /*applied=*/500), 3);
+  EXPECT_THAT(node_.Status().losses, ElementsAre(Key("b")));
+
+  Report(LogOf("b", 0xb, /*applied=*/70), log::kTermsAhead + 1);
+  EXPECT_THAT(node_.Status().losses, IsEmpty());
+}
+
+TEST_F(RecoveryTest, LedgerTokensGrowAcrossALossOfAllData) {
+  StartCluster();
+  uint64_t last = 0;
+  for (int key = 0; key < 100; ++key) last = Token(std::to_string(key));
+  node_.Kill();
+  node_.ForgetIndex();
+  node_.options().log.dir = "/empty";
+  node_.scheduler().RunFor(absl::Seconds(1));
+  ASSERT_TRUE(node_.Start().ok());
+  Report(a_, 2);
+
+  EXPECT_GT(Token("0"), last);
+}
+
+TEST_F(RecoveryTest, LedgerTokensGrowWhenTheClockGoesBack) {
+  StartCluster();
+  const uint64_t first = Token("first");
+  node_.clock().JumpWall(-absl::Hours(1));
+  Restart();
+
+  EXPECT_GT(Token("second"), first);
+}
+
+}  // namespace
+}  // namespace fulmar::offset

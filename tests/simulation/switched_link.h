@@ -1,0 +1,134 @@
+#ifndef FULMAR_TESTS_SIMULATION_SWITCHED_LINK_H_
+#define FULMAR_TESTS_SIMULATION_SWITCHED_LINK_H_
+
+#include <cstdint>
+#include <memory>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "services/common/threads/executor.h"
+#include "services/index/ports.h"
+#include "services/offset/offset_core.h"
+
+namespace fulmar::simulation {
+
+// The way from one shard to the offset service, which a test can cut, or lead to the service's next life. As over a
+// network, a call without an answer fails after a second, and watches begin again when the way is back.
+// Borrows: the executor, and the service until the next Connect(). It outlives its watches.
+class SwitchedLink final : public index::ProgressStore, public index::DefinitionStore {
+ public:
+  using Topic = index::TopicDefinition;
+  using Group = index::GroupDefinition;
+  using Subscription = index::SubscriptionDefinition;
+  using Progress = std::vector<index::QueueProgress>;
+  using Core = offset::OffsetCore;
+
+  SwitchedLink(common::Executor& timers, std::string address) : timers_(timers), address_(std::move(address)) {}
+
+  // Null cuts the link.
+  void Connect(Core* core) {
+    core_ = core;
+    for (LinkWatch* const watch : watches_) watch->Open();
+  }
+
+  void Claim(index::ShardLog shard, Term term, index::Done<Progress> done) override {
+    Pass(&Core::Claim, std::move(done), FromHere(shard), term);
+  }
+  void Write(index::ShardLog shard, Term term, Progress entries, index::DoneStatus done) override {
+    Pass(&Core::Write, std::move(done), FromHere(shard), term, entries);
+  }
+  void Renew(index::ShardLog shard, Term term, index::StoreMark seen, index::Done<index::StoreMark> done) override {
+    Pass(&Core::Renew, std::move(done), FromHere(shard), term, seen);
+  }
+  void HasCaughtUp(std::string shard, uint32_t topic_id, std::string group, std::string instance,
+                   index::Done<bool> done) override {
+    Pass(&Core::HasCaughtUp, std::move(done), shard, topic_id, group, instance);
+  }
+
+  void EnsureTopic(Topic topic, index::Done<Topic> done) override { Pass(&Core::EnsureTopic, std::move(done), topic); }
+  void UpdateTopic(Topic topic, index::Done<Topic> done) override { Pass(&Core::UpdateTopic, std::move(done), topic); }
+  void ReportHolder(index::HolderReport report, index::Done<Topic> done) override {
+    Pass(&Core::ReportHolder, std::move(done), report);
+  }
+  void DrainShard(std::string shard, bool drain, index::DoneStatus done) override {
+    Pass(&Core::DrainShard, std::move(done), shard, drain);
+  }
+  void DeleteTopic(std::string name, index::DoneStatus done) override {
+    Pass(&Core::DeleteTopic, std::move(done), name);
+  }
+  void GetTopic(std::string name, index::Done<Topic> done) override { Pass(&Core::GetTopic, std::move(done), name); }
+  void ListTopics(index::Done<std::vector<Topic>> done) override { Pass(&Core::ListTopics, std::move(done)); }
+  void EnsureGroup(Group group, index::Done<Group> done) override { Pass(&Core::EnsureGroup, std::move(done), group); }
+  void UpdateGroup(Group group, index::Done<Group> done) override { Pass(&Core::UpdateGroup, std::move(done), group); }
+  void DeleteGroup(std::string name, index::DoneStatus done) override {
+    Pass(&Core::DeleteGroup, std::move(done), name);
+  }
+  void GetGroup(std::string name, index::Done<Group> done) override { Pass(&Core::GetGroup, std::move(done), name); }
+  void ListGroups(index::Done<std::vector<Group>> done) override { Pass(&Core::ListGroups, std::move(done)); }
+  void Remind(index::Definitions known, index::Done<std::vector<index::Conflict>> done) override {
+    Pass(&Core::Remind, std::move(done), known);
+  }
+  void PutSubscription(Subscription wanted, index::Done<Subscription> done) override {
+    Pass(&Core::PutSubscription, std::move(done), wanted);
+  }
+  void ListSubscriptions(index::SubscriptionPage page, index::Done<std::vector<Subscription>> done) override {
+    Pass(&Core::ListSubscriptions, std::move(done), page);
+  }
+  void RaiseFormat(uint32_t version, index::DoneStatus done) override {
+    Pass(&Core::RaiseFormat, std::move(done), version);
+  }
+  std::unique_ptr<Watch> WatchDefinitions(uint64_t since,
+                                          absl::AnyInvocable<void(index::DefinitionEvent)> hear) override {
+    return std::make_unique<LinkWatch>(*this, since, std::move(hear));
+  }
+
+ private:
+  class LinkWatch final : public Watch {
+   public:
+    LinkWatch(SwitchedLink& link, uint64_t since, absl::AnyInvocable<void(index::DefinitionEvent)> hear)
+        : link_(link), since_(since), hear_(std::move(hear)) {
+      link_.watches_.push_back(this);
+      Open();
+    }
+    LinkWatch(const LinkWatch&) = delete;
+    LinkWatch& operator=(const LinkWatch&) = delete;
+    ~LinkWatch() override { std::erase(link_.watches_, this); }
+
+    void Open() {
+      real_.reset();
+      if (link_.core_ == nullptr) return;
+      real_ = link_.core_->WatchDefinitions(since_, [this](index::DefinitionEvent event) { hear_(std::move(event)); });
+    }
+
+   private:
+    SwitchedLink& link_;
+    const uint64_t since_;
+    absl::AnyInvocable<void(index::DefinitionEvent)> hear_;
+    std::unique_ptr<Watch> real_;
+  };
+
+  index::ShardLog FromHere(index::ShardLog shard) const {
+    shard.address = address_;
+    return shard;
+  }
+
+  template <class Method, class Result, class... Arguments>
+  void Pass(Method method, absl::AnyInvocable<void(Result) &&> done, const Arguments&... arguments) {
+    const auto waiting = std::make_shared<absl::AnyInvocable<void(Result) &&>>(std::move(done));
+    const auto answer = [waiting](Result result) {
+      if (*waiting != nullptr) std::exchange(*waiting, nullptr)(std::move(result));
+    };
+    timers_.After(absl::Seconds(1), [answer] { answer(absl::UnavailableError("the offset service does not answer")); });
+    if (core_ != nullptr) (core_->*method)(arguments..., answer);
+  }
+
+  common::Executor& timers_;
+  const std::string address_;
+  Core* core_ = nullptr;
+  std::vector<LinkWatch*> watches_;
+};
+
+}  // namespace fulmar::simulation
+
+#endif  // FULMAR_TESTS_SIMULATION_SWITCHED_LINK_H_
