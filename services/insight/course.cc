@@ -42,6 +42,16 @@ bool HasShrunkSince(const v1::Course& course, int point) {
   return AgeOf(course, point) >= 2 * kSamplePeriod && -GrowthSince(course, point) > SwingSince(course, point);
 }
 
+// What came before the lowest lag says nothing about a lag that has clearly grown since.
+int StartOfTrend(const v1::Course& course) {
+  const int start = StartOfWork(course);
+  int lowest = 0;
+  for (int point = 1; point <= start; ++point) {
+    if (course.lag(point) < course.lag(lowest)) lowest = point;
+  }
+  return lowest > 0 && GrowthSince(course, lowest) > SwingSince(course, lowest) ? lowest : start;
+}
+
 // It takes longer to see that a lag does not change than that it grows.
 bool HasStayedSince(const v1::Course& course, int point) {
   return AgeOf(course, point) >= kLongEnough + kUsualWait || GrowthSince(course, point) > SwingSince(course, point);
@@ -63,7 +73,7 @@ void AddCourse(const v1::Course& one, v1::Course& sum) {
 
 Pace PaceOf(const v1::Course& course, absl::Duration wait) {
   Pace pace{.is_behind = wait > kUsualWait};
-  const int start = StartOfWork(course);
+  const int start = StartOfTrend(course);
   if (start == 0) return pace;
   bool was_behind_throughout = true;
   for (int point = kStepsOfUsualWait + 1; point <= start && AgeOf(course, point - 1) < kLongEnough; ++point) {

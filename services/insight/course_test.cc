@@ -4,6 +4,7 @@
 
 #include <gtest/gtest.h>
 
+#include <algorithm>
 #include <cstdint>
 #include <deque>
 #include <functional>
@@ -81,6 +82,14 @@ TEST(CourseTest, ASlowGroupIsCalledSlowOnceThatHasLasted) {
   const Script slow = [](int) { return Second{.come = 3, .finished = 1}; };
 
   EXPECT_EQ(VerdictsFrom(0, {slow}), (Codes{"none", "falling_behind", "measuring", "too_slow"}));
+}
+
+TEST(CourseTest, AGroupThatBecomesSlowAfterABacklogIsNotSaidToCatchUp) {
+  const Script slowed = [](int second) {
+    return Second{.come = second == 0 ? 1000 : 2, .finished = second < 100 ? 13 : 1};
+  };
+
+  EXPECT_EQ(std::ranges::count(VerdictsFrom(100, {slowed}), "catching_up"), 0);
 }
 
 TEST(CourseTest, AConsumerThatTakesTwoShardsInTurnIsSteadilySlow) {

@@ -162,6 +162,8 @@ TEST(LagCausesTest, ReceiversMayLeaveAShardUnreadOnlyWhileTheyAreBehindElsewhere
 
   EXPECT_EQ(CauseOf(FallsBehind() + unread(60)), "too_slow");
   EXPECT_EQ(CauseOf(FallsBehind() + unread(118)), "queue_unread");
+  const std::string end_of_batch = "fronts {kind: HELD message {out_since {seconds: 65}} since {seconds: 99}} ";
+  EXPECT_EQ(CauseOf(FallsBehind() + end_of_batch + unread(118)), "too_slow");
   EXPECT_EQ(CauseOf("backlog {lag: 120 in_flight: 8 oldest {seconds: 40} done_rate: 0} " +
                     FrontText("HELD", "a", 40, 99) + unread(60)),
             "measuring");

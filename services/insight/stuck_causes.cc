@@ -144,9 +144,15 @@ v1::Front WithAllHeld(const v1::GroupFigures& group, v1::Front front) {
 }
 
 // Receivers that are behind take the shards in turn. Those that keep up elsewhere have no reason to leave one out.
-bool ReceiversAreBusyElsewhere(const v1::Reading& reading, const std::vector<const v1::Front*>& standing) {
+bool ReceiversAreBusyElsewhere(const v1::Reading& reading, const std::vector<const v1::Front*>& standing,
+                               absl::Time now) {
   const v1::Backlog& backlog = reading.backlog();
   if (backlog.done_rate() == 0) return backlog.in_flight() > 0;  // they have just begun, or are named as stuck
+  const auto is_in_long_batch = [now](const v1::Front& front) {
+    return front.kind() == v1::Front::HELD && front.message().has_out_since() &&
+           now - v2edge::FromProto(front.message().out_since()) > kUsualWait / 2;
+  };
+  if (std::ranges::any_of(reading.fronts(), is_in_long_batch)) return true;
   int64_t elsewhere = backlog.lag();
   for (const v1::Front* const front : standing) {
     if (front->stands_for_shard()) elsewhere -= front->messages();
@@ -235,7 +241,7 @@ std::optional<v1::Finding> NothingIsRead(const v1::Reading& reading, absl::Time 
   const v1::Backlog& backlog = reading.backlog();
   if (!backlog.has_done_rate()) return std::nullopt;
   const std::vector<const v1::Front*> standing = StandingFronts(reading, now);
-  const bool takes_turns = ReceiversAreBusyElsewhere(reading, standing);
+  const bool takes_turns = ReceiversAreBusyElsewhere(reading, standing, now);
   std::optional<v1::Finding> excused;
   for (const v1::Front* const front : standing) {
     if (front->kind() != v1::Front::UNREAD || (front->stands_for_shard() && takes_turns)) continue;
