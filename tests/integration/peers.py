@@ -85,7 +85,8 @@ def _(context):
     same(clients(), ["c1"], "the members")
     same(first.ask(CONNECTIONS, consumerGroup="g")[0], 0, "mqadmin's request")
     same(len(json.loads(first.body)["connectionSet"]), 1, "the consumers that mqadmin lists")
-    same(connect(2).pull("t", 9).code, classic.MOVED, "the pull of a stranger that sends no heartbeat")
+    late = connect(2).pull("t", 6)
+    same((late.code, late.next), (classic.NOTHING_NEW, 6), "a pull whose heartbeat is late")
 
     twin = connect(1).heartbeat()
     second.heartbeat()

@@ -158,14 +158,13 @@ void ConsumeMembers::OnLeave(Session& session, const std::string& group) {
 }
 
 void ConsumeMembers::OnEnd(Session& session) {
-  unnamed_.erase(&session);
+  waiting_.erase(&session);
   Detach(session);
 }
 
 bool ConsumeMembers::AwaitsName(const Call& call) const {
   const Session& session = *call.session;
   if (!MovesBetweenAddresses(session) || !broker::IsUnnamed(session.client_id()) || session.has_ended()) return false;
-  if (const auto unnamed = unnamed_.find(&session); unnamed != unnamed_.end()) return !unnamed->second.is_overdue;
   const std::string_view group = call.fields().Text("consumerGroup");
   const security::Address& host = session.peer().address;
   for (auto each = movers_.lower_bound(Name(host, "")); each != movers_.end() && each->first.first == host; ++each) {
@@ -175,9 +174,9 @@ bool ConsumeMembers::AwaitsName(const Call& call) const {
   return false;
 }
 
-void ConsumeMembers::WhenNamed(Session& session, absl::AnyInvocable<void() &&> then) {
-  const auto [unnamed, is_first] = unnamed_.try_emplace(&session);
-  unnamed->second.waiting.push_back(std::move(then));
+void ConsumeMembers::AfterHeartbeat(Session& session, absl::AnyInvocable<void() &&> then) {
+  const auto [waiting, is_first] = waiting_.try_emplace(&session);
+  waiting->second.push_back(std::move(then));
   if (!is_first) return;
   core_.loop.After(kHeartbeatAfterMove, [this, alive = std::weak_ptr<bool>(alive_), weak = session.weak_from_this()] {
     if (const auto still = weak.lock(); still != nullptr && !alive.expired()) StopWaiting(*still);
@@ -185,10 +184,9 @@ void ConsumeMembers::WhenNamed(Session& session, absl::AnyInvocable<void() &&> t
 }
 
 void ConsumeMembers::StopWaiting(const Session& session) {
-  const auto unnamed = unnamed_.find(&session);
-  if (unnamed == unnamed_.end()) return;
-  unnamed->second.is_overdue = true;
-  for (absl::AnyInvocable<void() &&>& then : std::exchange(unnamed->second.waiting, {})) std::move(then)();
+  const auto waiting = waiting_.extract(&session);
+  if (waiting.empty()) return;
+  for (absl::AnyInvocable<void() &&>& then : waiting.mapped()) std::move(then)();
 }
 
 std::shared_ptr<Session> ConsumeMembers::SessionOf(uint64_t connection) const {

@@ -33,12 +33,12 @@ class ConsumeMembers final : public ConsumerWatcher {
   void OnLeave(Session& session, const std::string& group) override;
   void OnEnd(Session& session) override;
 
-  // A client that has moved pulls a second before its heartbeat says who it is. The shard would take it for a stranger
-  // with another member's offsets, and would not know its filter. This says whether the call may be such a pull.
+  // A client that has moved pulls before its heartbeat says who it is, usually a second before. The shard would take it
+  // for a stranger with another member's offsets, and would not know its filter. This says whether the call may be such
+  // a pull. If its client is in fact another one, then it is no member, and the members read its queues.
   bool AwaitsName(const Call& call) const;
-  // Runs `then` after the heartbeat, or three seconds after the first call that has waited for it. Never runs it if the
-  // connection ends before.
-  void WhenNamed(Session& session, absl::AnyInvocable<void() &&> then);
+  // Runs `then` after the heartbeat, or after three seconds at the latest. Never runs it if the connection ends before.
+  void AfterHeartbeat(Session& session, absl::AnyInvocable<void() &&> then);
 
  private:
   using Name = std::pair<security::Address, std::string>;  // the client's host and id
@@ -49,10 +49,6 @@ class ConsumeMembers final : public ConsumerWatcher {
     absl::btree_set<std::string> groups;
 
     bool HasConnectionTo(const Host& address) const;
-  };
-  struct Unnamed {
-    std::vector<absl::AnyInvocable<void() &&>> waiting;
-    bool is_overdue = false;
   };
   Client& Attach(Session& session);
   void Detach(Session& session);
@@ -67,7 +63,7 @@ class ConsumeMembers final : public ConsumerWatcher {
   absl::flat_hash_map<uint64_t, Client> clients_;  // by number
   absl::flat_hash_map<const Session*, uint64_t> numbers_;
   absl::btree_map<Name, uint64_t> movers_;  // the number of the newest Go client with each name
-  absl::flat_hash_map<const Session*, Unnamed> unnamed_;
+  absl::flat_hash_map<const Session*, std::vector<absl::AnyInvocable<void() &&>>> waiting_;
   uint64_t last_number_ = 0;
   std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);
 };

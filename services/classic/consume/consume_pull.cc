@@ -78,8 +78,10 @@ ConsumePull::ConsumePull(Calls& calls, ConsumeMembers& members) : core_(calls.co
     calls.Add(code, [this, &members](Call call, Reply reply) {
       if (!members.AwaitsName(call)) return Pull(std::move(call), std::move(reply));
       Session& session = *call.session;
-      members.WhenNamed(session, [this, call = std::move(call), reply = std::move(reply)]() mutable {
-        Pull(std::move(call), std::move(reply));
+      members.AfterHeartbeat(session, [this, &members, call = std::move(call), reply = std::move(reply)]() mutable {
+        if (!members.AwaitsName(call)) return Pull(std::move(call), std::move(reply));
+        const absl::StatusOr<int64_t> asked = call.fields().Number("queueOffset");
+        std::move(reply)(asked.ok() ? GoOnAt(0, *asked) : ErrorAnswer(asked.status()));  // the client asks again
       });
     });
   }
