@@ -66,9 +66,9 @@ constexpr ProblemKind kProblemKinds[] = {
     {"replica_silent", Severity::kDegraded, "{process} {detail}",
      "start it, with an empty folder if its disk is lost; if it is gone for good, put a new replica in its place: "
      "fulmarctl shard replace {log} {replica} NEW, or `fulmarctl node replace` for a whole machine"},
-    {"replica_not_back", Severity::kDegraded, "{process} has not joined since the log was recovered or restored",
+    {"replica_not_back", Severity::kDegraded, "{process} is in the list of replicas, but has not joined",
      "start it with an empty folder, or remove it from {role}.replicas and restart the others; "
-     "keep its old folder, which may have messages that the restored log lacks"},
+     "after a restore or recovery, keep its old folder, which may have messages that the log lacks"},
     {"replica_contradicted", Severity::kDegraded, "{process} does not serve: {detail}",
      "keep a copy of every replica's folder, and choose a side as that page says"},
     {"replica_set_back", Severity::kDegraded, "{process} does not serve: {detail}",

@@ -199,12 +199,13 @@ class MergedSurvey {
     if (!row.log().empty() && row.role() == "broker") AddShardOf(row);
   }
 
-  // `fulmar recover` and `fulmar restore` leave a single member, with a term that no elections reach. Of an even number
-  // of named replicas, one has been replaced.
+  // A server that has run alone is a single member. So is what `fulmar recover` and `fulmar restore` leave, with a term
+  // that no elections reach. Of an even number of named replicas, one has been replaced.
   bool AwaitsReplicas(const ShardReplicas& replicas) {
     constexpr uint64_t kRestoredTerm = 1'000'000;
     const auto named = static_cast<int>(named_[replicas.shard()].size());
-    return replicas.term() >= kRestoredTerm && replicas.replicas_size() < (named % 2 == 0 ? named - 1 : named);
+    const bool may_grow = replicas.replicas_size() < 3 || replicas.term() >= kRestoredTerm;
+    return may_grow && replicas.replicas_size() < (named % 2 == 0 ? named - 1 : named);
   }
 
   bool Answered(std::string_view role) const {

@@ -619,6 +619,23 @@ TEST_F(LogGroupTest, AReplicaThatLostItsDiskIsFilledWhenItIsTakenInAnew) {
   ExpectAllHaveAll();
 }
 
+TEST_F(LogGroupTest, ALearnerThatLacksFewButLargeEntriesGetsNoVote) {
+  StartAll();
+  LogNode* const leader = AwaitLeader();
+  ASSERT_NE(leader, nullptr);
+  Start(4);
+  ASSERT_TRUE(Change(*leader, {{Kind::kAddLearner, 4}}).ok());
+  AppendMany(*leader, 1);
+  ASSERT_TRUE(scheduler.RunUntil([&] { return Node(4).machine.records.size() == acknowledged_.size(); }, absl::Seconds(10)));
+  scheduler.RunFor(absl::Seconds(1));
+  CutOff(4);
+  for (int entry = 0; entry < 600; ++entry) AppendMany(*leader, 1, 16 << 10);
+
+  const absl::Status refused = Change(*leader, {{Kind::kAddVoter, 4}});
+
+  EXPECT_NE(refused.message().find("still copying"), std::string::npos) << refused;
+}
+
 TEST_F(LogGroupTest, MembersChangeWhileRecordsComeIn) {
   StartAll();
   LogNode* const leader = AwaitLeader();

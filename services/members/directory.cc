@@ -136,10 +136,40 @@ uint64_t Directory::CommonestCluster(const std::set<std::string>& addresses) con
   return most == votes.end() ? 0 : most->first;
 }
 
+std::set<std::string> Directory::PlacesOfOwnId() const {
+  std::set<std::string> places;
+  for (const auto& [address, answer] : AnswersOf(role())) {
+    if (!answer.card || !IsOwnReplica(*answer.card)) continue;
+    for (const v1::Member& member : answer.card->members()) {
+      if (member.id() == options_.self.replica() && IsAddress(member.address())) places.insert(member.address());
+    }
+  }
+  return places;
+}
+
+std::optional<std::string> Directory::OwnerOfId() const {
+  for (const std::string& address : PlacesOfOwnId()) {
+    if (!answers_.contains(address)) return std::nullopt;
+    const v1::Card* const card = CardAt(address, role());
+    if (card == nullptr || !IsOwnReplica(*card) || card->process() == options_.self.process()) continue;
+    if (card->replica() == options_.self.replica() && !card->members().empty()) return address;
+  }
+  return "";
+}
+
+const v1::Card* Directory::OwnOffsetCard() const {
+  for (const std::string& address : options_.offset_endpoints) {
+    const v1::Card* const own = CardAt(address, role());
+    if (own != nullptr && own->process() == options_.self.process()) return CardAt(address, v1::ROLE_OFFSET);
+  }
+  return nullptr;
+}
+
 // ---------------------------------------------------------------- learning
 
 void Directory::Know(OwnLog log) {
   log_ = std::move(log);
+  knows_log_ = true;
   own_.SetMembers(log_.members);
 }
 
@@ -167,6 +197,7 @@ v1::Card Directory::card() const {
 
 std::set<std::string> Directory::ToAsk() const {
   std::set<std::string> wanted = own_.ToAsk();
+  if (log_.members.empty()) wanted.merge(PlacesOfOwnId());
   wanted.merge(offset_.ToAsk());
   wanted.merge(SetOf(options_.offset_endpoints));
   wanted.merge(SetOf(options_.registries));
@@ -221,7 +252,8 @@ void Directory::AgreeOnCluster(uint64_t random) {
   for (const auto& [id, address] : own_.all()) {
     const v1::Card* const card = CardAt(address, v1::ROLE_OFFSET);
     if (card == nullptr || card->role() != v1::ROLE_OFFSET || card->replica() != id) continue;
-    others.insert(address);
+    // A server that has run alone has a log of its own, whatever its list names.
+    if (knows_log_ && (log_.members.empty() || log_.members.contains(id))) others.insert(address);
     if (log_.voters.contains(id)) proposals.push_back(card->proposed_cluster());
     const bool is_followed = id == log_.leader && card->leads() && card->term() == log_.term;
     if (is_followed && card->cluster() != 0) cluster_ = card->cluster();
@@ -248,7 +280,10 @@ void Directory::FollowOffsetService() {
     // A service that was restored or emptied has a new identity. It is believed only where the former one was.
     std::set<std::string> places;
     for (const auto& [id, address] : AddressesOfMembers(offset_)) places.insert(address);
-    const uint64_t found = CommonestCluster(places.empty() ? SetOf(options_.offset_endpoints) : places);
+    if (places.empty()) places = SetOf(options_.offset_endpoints);
+    // The services of one process belong to one cluster.
+    const v1::Card* const own = OwnOffsetCard();
+    const uint64_t found = own != nullptr && !own->members().empty() ? own->cluster() : CommonestCluster(places);
     if (found != 0) {
       cluster_ = found;
       offset_ = {};
@@ -304,10 +339,22 @@ std::set<std::string> Directory::OtherReplicas() const {
   return others;
 }
 
+// A broker with peers may have data of its own, which it must not give to a cluster that its list names by mistake.
+std::set<std::string> Directory::FirstOffsetEndpoints() const {
+  std::set<std::string> endpoints = SetOf(options_.offset_endpoints);
+  const auto own = options_.replicas.find(options_.self.replica());
+  if (own == options_.replicas.end() || !endpoints.contains(own->second)) return endpoints;
+  std::erase_if(endpoints, [&](const std::string& address) {
+    const v1::Card* const card = CardAt(address, v1::ROLE_OFFSET);
+    return address != own->second && (card == nullptr || card->cluster() != 0);
+  });
+  return endpoints;
+}
+
 std::set<std::string> Directory::OffsetEndpoints() const {
   std::set<std::string> endpoints;
   for (const auto& [id, address] : AddressesOfMembers(offset_)) endpoints.insert(address);
-  if (endpoints.empty()) return SetOf(options_.offset_endpoints);
+  if (endpoints.empty()) return FirstOffsetEndpoints();
   std::set<std::string> useful = endpoints;
   std::erase_if(useful, [this](const std::string& address) {
     const v1::Card* const card = CardAt(address, v1::ROLE_OFFSET);

@@ -3,6 +3,7 @@
 
 #include <cstdint>
 #include <map>
+#include <optional>
 #include <set>
 #include <string>
 #include <vector>
@@ -61,6 +62,9 @@ class Directory {
   std::string AnsweringOffset() const;
   // Empty: none does.
   std::string AnsweringRegistry() const;
+  // For a replica without a log, which would take the place of the member with its id. That member's address if it
+  // still answers, or else an empty text. Nothing: not every address that the others have for it was asked yet.
+  std::optional<std::string> OwnerOfId() const;
   // In the last round.
   bool HasAnswered(const std::string& address) const;
   bool IsConfiguredRegistry(const std::string& address) const;
@@ -81,6 +85,11 @@ class Directory {
   bool IsStranger(const v1::Card& card) const;
   // The identity that most replicas of the offset service at these addresses have; 0: none has one.
   uint64_t CommonestCluster(const std::set<std::string>& addresses) const;
+  // Where the other replicas believe the member with this process's id to be.
+  std::set<std::string> PlacesOfOwnId() const;
+  // The card of the offset service that runs in this very process. Null: there is none, or it has not answered.
+  const v1::Card* OwnOffsetCard() const;
+  std::set<std::string> FirstOffsetEndpoints() const;
   void AgreeOnCluster(uint64_t random);
   void FollowOffsetService();
   void TakeRegistries();
@@ -88,6 +97,7 @@ class Directory {
 
   const Options options_;
   OwnLog log_;
+  bool knows_log_ = false;
   uint64_t cluster_ = 0, proposed_cluster_ = 0;
   LogAddresses own_, offset_;
   std::map<std::string, int> named_registries_;  // for how many more rounds each counts as running

@@ -103,7 +103,7 @@ TEST_F(DirectoryTest, LeaderThatDiesWhileItProposesAnIdentityComesBackAsAMember)
   Elect(2, {1, 2, 3});
   Settle();
 
-  StartOffset("o:1", 1, founders_, stored);
+  StartOffset("o:1", 1, founders_, stored).Know({.members = {1, 2, 3}, .voters = {1, 2, 3}});
   Settle();
 
   EXPECT_NE(At("o:1").cluster(), 0);
@@ -145,6 +145,33 @@ TEST_F(DirectoryTest, CopyOfAReplicaGetsNoAddressWhileTheOriginalAnswers) {
   running_.erase("o:3");
   Settle();
   EXPECT_THAT(At("o:1").replicas(), testing::Contains(Pair(3, "copy:3")));
+}
+
+TEST_F(DirectoryTest, EmptyReplicaFindsTheOwnerOfItsIdAsLongAsThatAnswers) {
+  Settle();
+  Directory& empty = StartOffset("new:2", 2, {{1, "o:1"}, {2, "new:2"}});
+  empty.Know({});
+
+  RoundOf(empty);
+  EXPECT_EQ(empty.OwnerOfId(), std::nullopt);
+  Settle();
+  EXPECT_EQ(empty.OwnerOfId(), "o:2");
+
+  running_.erase("o:2");
+  Settle();
+  EXPECT_EQ(empty.OwnerOfId(), "");
+}
+
+TEST_F(DirectoryTest, ServerThatHasRunAloneTakesNoIdentityFromAClusterInItsList) {
+  Settle();
+  Directory& alone = StartOffset("a:7", 7, {{2, "o:2"}, {3, "o:3"}, {7, "a:7"}});
+  RoundOf(alone);
+
+  alone.Know({.term = 1, .leader = 7, .members = {7}, .voters = {7}});
+  Settle();
+
+  EXPECT_NE(alone.cluster(), 0);
+  EXPECT_NE(alone.cluster(), At("o:2").cluster());
 }
 
 TEST_F(DirectoryTest, StrangerAtAKnownAddressIsLeftOutAndNamed) {

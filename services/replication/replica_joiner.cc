@@ -48,7 +48,7 @@ void ReplicaJoiner::Leave(std::function<void()> left) {
 void ReplicaJoiner::Seen(const log::ReplicaGroup& group) {
   using namespace admin::v1;  // NOLINT: names of one enum
   if (!group.has_log) {
-    if (group.offered_log || ++looks_without_log_ < kPatience) return LookLater();
+    if (group.offered_log || ++looks_without_log_ < kPatience || !is_id_free_()) return LookLater();
     looks_without_log_ = 0;
     // The leader may take it for one that has everything: it begins anew there, too.
     return Join(group.own, {REPLICA_CHANGE_KIND_REMOVE, REPLICA_CHANGE_KIND_ADD_LEARNER});

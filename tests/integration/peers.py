@@ -163,6 +163,53 @@ def _(context):
     check_standalone_grows(context, context.bin)
 
 
+@case("peers: a server that has run alone says that the others have not joined")
+def _(context):
+    first = Peer(1)
+    alone = context.server(endpoint=first.address)
+    alone.stop()
+
+    server = first.launch(context, [first, Peer(2), Peer(3)], data=alone.data).server
+
+    until(server._serving, SECONDS, "it serves")
+    until(lambda: server.run_ctl("send", "t", "hello").returncode == 0, SECONDS, "it takes messages")
+    missing = [one["arguments"] for one in server.cluster()["troubles"] if one["code"] == "replica_not_back"]
+    same(sorted(one["replica"] for one in missing if one["log"] == "shard-0"), ["2", "3"], "who is missed")
+
+
+@case("peers: a server with data of its own changes nothing in a cluster that its list names by mistake")
+def _(context):
+    cluster = Machines(context, form=Peer, numbers=(4, 5, 6))
+    stranger = Peer(1)
+    alone = context.server(endpoint=stranger.address)
+    alone.ctl("topic", "create", "t", "--type", "fifo", "--queues", 1)
+    alone.ctl("topic", "create", "theirs")
+    alone.stop()
+
+    server = stranger.launch(context, [stranger, *cluster.all[1:]], data=alone.data).server
+
+    def is_told():
+        return "belongs to another cluster" in server.run_ctl("cluster", "status").stdout
+
+    until(is_told, SECONDS, "its status names the strangers")
+    same([(one["name"], one["queues"]) for one in cluster.registry.json("topic", "list")], [("t", 2)], "our topics")
+    cluster.await_well()
+
+
+@case("peers: an empty server with the id of a running member is refused")
+def _(context):
+    cluster = Machines(context, form=Peer)
+    twin = Peer(7)
+    twin.number = 2
+
+    server = twin.launch(context, [cluster.all[0], twin, cluster.all[2]]).server
+
+    check(server.wait_end(SECONDS) != 0, "it ends with an error")
+    check(f"is running at {cluster.all[1].address}" in server.text(), server.text()[-500:])
+    cluster.await_well()
+    same(cluster.all[1].server.process.poll(), None, "the owner's exit code")
+
+
 @case("peers: so does one of version 0.2.0")
 def _(context):
     check_standalone_grows(context, pathlib.Path(released_folder("3762089")))

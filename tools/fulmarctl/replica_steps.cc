@@ -78,7 +78,9 @@ static absl::Status AwaitCaughtUp(Session& session, const std::string& shard, ui
   const absl::Time begun = absl::Now();
   absl::Time told_at = absl::InfinitePast(), heard = begun;
   std::string told;
-  uint64_t wanted = 0;  // the leader's last entry when the replica was first seen
+  // It chases the leader in rounds, until one is short. A round ends when it has what the leader had at its beginning.
+  uint64_t wanted = 0;
+  int looks_in_round = 0;
   for (;;) {
     const absl::StatusOr<std::vector<ShardReplicas>> shards = ListOf(session, shard);
     if (!shards.ok() && !MayPass(shards.status())) return shards.status();
@@ -88,9 +90,14 @@ static absl::Status AwaitCaughtUp(Session& session, const std::string& shard, ui
     for (const ShardReplicas& one : shards.value_or(std::vector<ShardReplicas>())) {
       for (const Replica& replica : one.replicas()) {
         if (replica.id() != id || replica.matched() == 0) continue;
-        if (wanted == 0) wanted = replica.matched() + replica.lag();
         found = replica.active() && !replica.disk_full();
-        if (found && replica.matched() >= wanted && replica.lag() < kSmallLag) return absl::OkStatus();
+        ++looks_in_round;
+        if (replica.matched() >= wanted) {
+          const bool was_short = wanted != 0 && looks_in_round <= 2;
+          if (found && (replica.lag() == 0 || (was_short && replica.lag() < kSmallLag))) return absl::OkStatus();
+          wanted = replica.matched() + replica.lag();
+          looks_in_round = 0;
+        }
         state = found              ? absl::StrCat("lacks ", replica.lag(), " entries")
                 : replica.active() ? "has a full disk"
                                    : "does not answer";

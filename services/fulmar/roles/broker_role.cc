@@ -132,7 +132,7 @@ absl::Status WithBroker(Process& process, MemberServices& cards, RunService run)
   auto crowded = std::make_shared<CrowdedLeader>(
       options.broker.shard, broker->shard(), process.control(),
       options.broker.log_segment_bytes + std::max(options.broker.disk_refuse_bytes, options.broker.disk_protect_bytes));
-  const std::shared_ptr<ReplicaJoiner> joiner = JoinerOf(process, *link, members.other_replicas(), broker->shard());
+  const std::shared_ptr<ReplicaJoiner> joiner = JoinerOf(process, *link, members, broker->shard());
   const auto start = [&] {
     drain_notes.Start();
     lost_redrives.Start(members.registries());

@@ -4,8 +4,9 @@
 
 namespace fulmar {
 
-std::shared_ptr<ReplicaJoiner> JoinerOf(Process& process, const ReplicaLink& link,
-                                        const common::ReplicaChannels& others, log::ReplicaControl& own) {
+std::shared_ptr<ReplicaJoiner> JoinerOf(Process& process, const ReplicaLink& link, const ClusterMembers& members,
+                                        log::ReplicaControl& own) {
+  const common::ReplicaChannels& others = members.other_replicas();
   if (!link.replicas().FillEachOther() || others.empty()) return nullptr;
   auto joiner = std::make_shared<ReplicaJoiner>(
       link.log_name(), own,
@@ -19,6 +20,15 @@ std::shared_ptr<ReplicaJoiner> JoinerOf(Process& process, const ReplicaLink& lin
         "replica, with an "
         "empty data folder and an id that none has had (see `fulmarctl shard add --help`). "
         "Keep this folder if another replica was restored or recovered: it may have messages that the others lack")));
+  });
+  joiner->JoinOnlyIf([&process, &members, log_name = link.log_name(), id = link.replicas().own_id] {
+    const std::optional<std::string> owner = members.directory().OwnerOfId();
+    if (!owner || owner->empty()) return owner.has_value();
+    process.End(absl::FailedPreconditionError(
+        absl::StrCat("replica ", id, " of ", log_name, " is running at ", *owner,
+                     ", so this server cannot have that id. To join that cluster, give it an id that none has had. "
+                     "To begin another cluster, take that one's addresses out of its list")));
+    return false;
   });
   return joiner;
 }

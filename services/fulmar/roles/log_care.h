@@ -6,9 +6,9 @@
 #include <utility>
 
 #include "absl/status/status.h"
-#include "services/common/grpc/replicas_client.h"
 #include "services/fulmar/process/process.h"
 #include "services/fulmar/process/replica_link.h"
+#include "services/fulmar/roles/cluster_members.h"
 #include "services/log/api/replica_control.h"
 #include "services/log/storage/set_aside.h"
 #include "services/replication/replica_joiner.h"
@@ -16,8 +16,8 @@
 namespace fulmar {
 
 // For a replica that is to take part by itself; null: there are no others, or it waits to be added.
-std::shared_ptr<ReplicaJoiner> JoinerOf(Process& process, const ReplicaLink& link,
-                                        const common::ReplicaChannels& others, log::ReplicaControl& own);
+std::shared_ptr<ReplicaJoiner> JoinerOf(Process& process, const ReplicaLink& link, const ClusterMembers& members,
+                                        log::ReplicaControl& own);
 
 // Begins to look for damage in the log of `node`. With other replicas it is repaired: this one leaves them and ends,
 // and at its next start they fill it anew. One that is alone goes on: it has the only copy.

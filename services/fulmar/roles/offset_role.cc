@@ -73,7 +73,7 @@ absl::Status WithOffsetService(Process& process, MemberServices& cards, RunServi
       [&process](const absl::Status& health) { process.SetHealth(Role::kOffset, health); });
   auto crowded = std::make_shared<CrowdedLeader>(kOffsetLog, offset->core(), process.control(),
                                                  process.options().offset.log_segment_bytes);
-  const std::shared_ptr<ReplicaJoiner> joiner = JoinerOf(process, *link, members.other_replicas(), offset->core());
+  const std::shared_ptr<ReplicaJoiner> joiner = JoinerOf(process, *link, members, offset->core());
   const auto start = [&] {
     offset->Start();
     members.Start(&offset->core());

@@ -207,8 +207,8 @@ export const findings: Record<string, [string, string]> = {
     "请启动它；如果磁盘已丢失，请使用空目录。如果无法恢复，请用新副本替换：`fulmarctl shard replace {log} {replica} NEW`。",
   ],
   replica_not_back: [
-    "日志恢复后，{log} 的副本 {replica} 尚未加入。",
-    "请使用空目录启动它，或将其从 {role}.replicas 中移除并重启其他副本。请保留旧目录：其中可能有恢复后的日志所缺少的消息。",
+    "{log} 的副本 {replica} 在副本列表中，但尚未加入。",
+    "请使用空目录启动它，或将其从 {role}.replicas 中移除并重启其他副本。如果日志经过恢复，请保留旧目录：其中可能有恢复后的日志所缺少的消息。",
   ],
   process_silent: ["{role} {endpoint} 没有响应。", "请启动它，或查看其日志。"],
   process_not_serving: ["{role} {endpoint} 不可用：{detail}", "详情请见其日志。"],
