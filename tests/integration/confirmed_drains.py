@@ -287,7 +287,10 @@ def _(context):
 
     drain_says(shards, "no group has consumed its 5 messages")
 
-    check("give --endpoint a registry" in shards.offset.ctl("shard", "drain", "a", status=REFUSED), "it cannot know")
+    # The offset service refuses until a registry has found it again. From then on it can ask the shard, and waits.
+    at_service = shards.offset.run_ctl("--timeout", "3s", "shard", "drain", "a")
+    said = {REFUSED: "give --endpoint a registry", WAITS: "is not empty yet"}.get(at_service.returncode)
+    check(said and said in at_service.stderr, at_service.returncode, at_service.stderr)
     expect(shards, sent)
     drain(shards)
 
