@@ -56,7 +56,8 @@ absl::Status LogCompaction::Add(std::string_view key, std::string_view value, Ch
   if (key == index::kAppliedKey || key == index::kFormatKey || key == kLedgerCountKey) return absl::OkStatus();
   live_bytes_ += key.size() + value.size();
   FULMAR_ASSIGN_OR_RETURN(const index::Stored stored, index::DecodeStored(value));
-  if (stored.position >= target_) return absl::OkStatus();
+  // The newest record of the counters may be an entry of the ledger, which says only a part of them.
+  if (stored.position >= target_ && key != index::kDefinitionCountersKey) return absl::OkStatus();
 
   switch (key[0]) {
     case kLedgerKind: chunk.records.push_back({RecordType::kLedgerEntry, std::string(stored.body)}); break;

@@ -59,6 +59,7 @@ void Recovery::OnShardsNamed(const std::vector<std::string>& shards) {
 void Recovery::OnReported(const std::string& shard) {
   reported_.insert(shard);
   record_.awaited.erase(shard);
+  record_.given_up.erase(shard);
   EndIfNobodyIsAwaited();
 }
 

@@ -131,6 +131,20 @@ TEST_F(RecoveryTest, AShardThatWasGivenUpIsAwaitedAgainOnlyWhenItIsBack) {
   EXPECT_THAT(node_.Status().losses, IsEmpty());
 }
 
+TEST_F(RecoveryTest, AShardThatReportsAfterItWasGivenUpIsAwaitedAtTheNextLoss) {
+  StartCluster();
+  Recover();
+  ASSERT_TRUE(node_.Claim(b_, 2).ok());
+  ASSERT_TRUE(node_.AcceptLoss("b").ok());
+  index::StoreMark seen = Renew(b_, 2, {}).value();
+  seen.is_reminded = true;
+  ASSERT_TRUE(Renew(b_, 2, seen).ok());
+
+  Recover();
+
+  EXPECT_THAT(node_.Status().awaited_shards, ElementsAre("a", "b"));
+}
+
 TEST_F(RecoveryTest, AMisspeltLogIsRefusedWithTheRightNames) {
   StartCluster();
 
