@@ -92,7 +92,7 @@ class FullCluster(MachineCluster):
         acl = server.write_config(self.context.dir / "acl.yaml", USERS)
         flags = [f"--security.acl={acl}", *changing_members.with_tls(self.context), *logs_beyond_disks.TIERED]
         flags.append(f"--broker.receive.min_invisible_duration={server.MIN_INVISIBLE}")
-        self.port, self.disk_mib = free_port(), DISK_MIB + LOG_MIB
+        self.port, self.disk_mib = free_port(), 2 * LOG_MIB  # Uploads may lag behind until it is filled.
         form = functools.partial(self.form, new_server=self.new_server, port=self.port)
         self.machines = changing_members.Machines(self.context, *flags, form=form)
         self.name = Name(f"machines-{self.port}.test", self.context.dir / "hosts")
