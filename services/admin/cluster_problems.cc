@@ -130,6 +130,8 @@ void LookAtLogs(const GetClusterStatusResponse& status, std::vector<Problem>& pr
     }
     // The third one may have ended while it was taken in anew.
     if (voters.count == 2) problems.push_back(OfLog("two_voters", replicas.shard()));
+    if (voters.count > 2 && voters.count % 2 == 0)
+      problems.push_back(OfVoters("even_voters", replicas.shard(), voters, {}));
   }
 }
 
@@ -183,9 +185,18 @@ std::string_view CodeOfSilent(const GetClusterStatusResponse& status, const Serv
   return MemberOf(*replicas, process.replica()) == nullptr ? "replica_not_back" : "replica_silent";
 }
 
-std::string_view CodeOfNotServing(const ServiceStatus& process) {
+// It has some entries, so it has found its leader.
+bool IsCopying(const GetClusterStatusResponse& status, const ServiceStatus& process) {
+  const ShardReplicas* const replicas = ReplicasOf(status, process.log());
+  const Replica* const member = replicas == nullptr ? nullptr : MemberOf(*replicas, process.replica());
+  return member != nullptr && member->role() == v1::REPLICA_ROLE_LEARNER && member->active() && member->matched() > 0 &&
+         member->lag() > 0 && !IsFull(*member);
+}
+
+std::string_view CodeOfNotServing(const GetClusterStatusResponse& status, const ServiceStatus& process) {
   if (HasCause(process, Reason::kLogContradicted)) return "replica_contradicted";
-  return HasCause(process, Reason::kLogSetBack) ? "replica_set_back" : "process_not_serving";
+  if (HasCause(process, Reason::kLogSetBack)) return "replica_set_back";
+  return IsCopying(status, process) ? "replica_copying" : "process_not_serving";
 }
 
 void LookAtServing(const ServiceStatus& process, std::vector<Problem>& problems) {
@@ -216,7 +227,7 @@ void LookAtProcesses(const GetClusterStatusResponse& status, std::vector<Problem
     } else if (!Answers(process)) {
       problems.push_back(OfProcess(CodeOfSilent(status, process), process, process.problem()));
     } else if (!process.serving()) {
-      problems.push_back(OfProcess(CodeOfNotServing(process), process, process.problem()));
+      problems.push_back(OfProcess(CodeOfNotServing(status, process), process, process.problem()));
     } else {
       LookAtServing(process, problems);
     }

@@ -73,6 +73,10 @@ constexpr ProblemKind kProblemKinds[] = {
      "keep a copy of every replica's folder, and choose a side as that page says"},
     {"replica_set_back", Severity::kDegraded, "{process} does not serve: {detail}",
      "while the others have a leader, stop it, move its folder away, and start it with an empty one"},
+    {"replica_copying", Severity::kDegraded, "{process} is still copying the log, and has no vote yet ({detail})",
+     "wait; `fulmarctl shard list {log}` shows how far it is. Under traffic, the number of entries that it lacks can "
+     "grow "
+     "while it copies older, larger ones"},
     {"process_silent", Severity::kDegraded, "{process} {detail}", "start it, or look at its log"},
     {"process_not_serving", Severity::kDegraded, "{process} does not serve: {detail}", "its log says more"},
     {"cannot_reach", Severity::kDegraded, "{process} cannot reach {detail}",
@@ -96,6 +100,11 @@ constexpr ProblemKind kProblemKinds[] = {
      "when you no longer need the way back to the older program: `fulmarctl cluster finalize`"},
     {"two_voters", Severity::kNote, "{log_name} has only two replicas with a vote, and needs both",
      "start the third one, unless it is being filled or you are removing replicas"},
+    {"even_voters", Severity::kNote,
+     "{log_name} has {voters} replicas with a vote and needs {majority}, so it survives no more failures than with one "
+     "less",
+     "finish a replacement with `fulmarctl node replace`, or stop a machine that is not meant to take part and run "
+     "`fulmarctl shard remove`"},
     {"rights_doubtful", Severity::kNote, "the file of users does not do what it seems to say: {detail}",
      "correct it; `fulmarctl acl show FILE` lists all such lines"},
     {"zone_stops_log", Severity::kNote,

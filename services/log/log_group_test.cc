@@ -629,7 +629,8 @@ TEST_F(LogGroupTest, ALearnerThatLacksFewButLargeEntriesGetsNoVote) {
   ASSERT_TRUE(scheduler.RunUntil([&] { return Node(4).machine.records.size() == acknowledged_.size(); }, absl::Seconds(10)));
   scheduler.RunFor(absl::Seconds(1));
   CutOff(4);
-  for (int entry = 0; entry < 600; ++entry) AppendMany(*leader, 1, 16 << 10);
+  for (int entry = 0; entry < 200; ++entry) AppendMany(*leader, 1, 8 << 10);
+  scheduler.RunFor(absl::Seconds(3));
 
   const absl::Status refused = Change(*leader, {{Kind::kAddVoter, 4}});
 

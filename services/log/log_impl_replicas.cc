@@ -27,9 +27,17 @@ constexpr size_t kLaggardCursors = 16;
 // After a read that failed: the file will hardly be better at once.
 constexpr absl::Duration kAfterDamage = absl::Seconds(1);
 // A learner may begin to vote when it lags by less: soon it has the rest, and meanwhile it does not hold up commits for long.
-constexpr int64_t kMaxLagOfVoters = 1000, kMaxBytesBehindOfVoters = 8 << 20;
+constexpr int64_t kMaxLagOfVoters = 1000;
 // In election timeouts: a follower that takes no entry for so long counts as away.
 constexpr uint64_t kLongestStall = 5;
+
+// Whether a replica lacks more than a little, and has lacked it for longer than its link should need. Without `first_lacking`, that entry has left the
+// cache, and may lie anywhere between `begin` and `end`.
+bool IsFarBehind(const Entry* first_lacking, LogPosition begin, LogPosition end, absl::Time now) {
+  constexpr int64_t kSmallLog = 1 << 20, kFewBytes = 256 << 10;
+  if (first_lacking == nullptr) return end.value - begin.value > kSmallLog;
+  return end.value - first_lacking->begin.value > kFewBytes && now - absl::FromUnixMillis(first_lacking->time_ms) > absl::Seconds(2);
+}
 
 bool Contains(const std::vector<uint64_t>& ids, uint64_t id) { return std::find(ids.begin(), ids.end(), id) != ids.end(); }
 
@@ -431,10 +439,8 @@ void LogImpl::ChangeMembers(std::vector<MemberChange> changes, absl::AnyInvocabl
       if (peer == peers.end() || peer->matched.value == 0 || lag > kMaxLagOfVoters)
         return fail(absl::FailedPreconditionError(absl::StrCat("replica ", item.id, " lacks ", lag, " entries; a voter lacks at most ",
                                                                kMaxLagOfVoters, ": add it as a learner and wait")));
-      // What has left the cache may begin anywhere in the log.
       const Entry* const first_lacking = cache_.Find({peer->matched.value + 1});
-      const LogPosition has_up_to = first_lacking != nullptr ? first_lacking->begin : segments_.oldest().header.base;
-      if (peer->matched < LastApplied() && next_apply_.position.value - has_up_to.value > kMaxBytesBehindOfVoters)
+      if (peer->matched < LastApplied() && IsFarBehind(first_lacking, segments_.oldest().header.base, next_apply_.position, env_.clock.Now()))
         return fail(absl::FailedPreconditionError(absl::StrCat("replica ", item.id, " is still copying the log, and would hold up its writes: wait")));
     }
     change.items.push_back({type, item.id});

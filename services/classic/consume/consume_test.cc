@@ -226,7 +226,8 @@ TEST_F(CallsTest, AReplicaThatDoesNotLeadSendsPullsToTheOneThatDoes) {
                .random = random_,
                .shard_name = "shard-0",
                .replica = 2}};
-  ConsumePull pull(calls);
+  ConsumeMembers members(calls);
+  ConsumePull pull(calls, members);
   const auto ask = [&] {
     std::optional<Frame> answer;
     const Frame request = Request(kPullMessage, {{"consumerGroup", "g"},

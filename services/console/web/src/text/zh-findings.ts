@@ -260,6 +260,14 @@ export const findings: Record<string, [string, string]> = {
     "目前无法创建或修改主题和消费者组：位点服务正在从数据丢失中恢复，仍在等待 {log} 上报。",
     "请启动该分片，它会在几秒内上报。如果它已永久丢失，请运行 `fulmarctl shard accept-loss {log}`。",
   ],
+  replica_copying: [
+    "{log} 的副本 {replica} 仍在复制日志，尚无投票权（{detail}）。",
+    "请等待；`fulmarctl shard list {log}` 会显示进度。有流量时，它在复制较早的大条目期间，缺少的条目数可能会增加。",
+  ],
+  even_voters: [
+    "{log} 有 {voters} 个有投票权的副本，需要其中 {majority} 个运行，因此容错能力并不比少一个副本时更强。",
+    "请用 `fulmarctl node replace` 完成替换，或停止不应加入的机器并运行 `fulmarctl shard remove`。",
+  ],
   two_voters: [
     "{log} 只有两个有投票权的副本，缺一不可。",
     "如果第三个副本不是正在同步数据，也不是有意移除，请启动它。",
