@@ -37,7 +37,7 @@ class Shards:
 
 @case("a new shard takes messages of new topics at once, and of old ones when told; nothing moves", gate=True)
 def _(context):
-    shards = Shards(context, "a")
+    shards = Shards(context, "a", registry_flags=["--server.loops=1"])  # Each loop takes the shards in a turn of its own.
     shards.ctl("topic", "create", "old")
     shards.ctl("topic", "create", "ordered", "--type", "fifo")
     sent = {shards.json("send", "old", f"early-{i}")["messageId"] for i in range(6)}

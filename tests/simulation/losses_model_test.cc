@@ -163,6 +163,8 @@ class LossesRun {
     if (absl::IsNotFound(cluster_.service().DeleteTopic(name))) return;
     for (auto& [key, life] : topics_) life.is_deleted = life.is_deleted || key.first == name;
     cluster_.Pass(absl::Seconds(3));
+    // A known limit: they would bring the topic back beside its successor, once the service has lost the deletion.
+    for (std::vector<ShardBackup>& backups : shard_backups_) backups.clear();
   }
 
   void Send(const std::string& name, size_t shard) {
@@ -208,7 +210,7 @@ class LossesRun {
     FULMAR_CHECK(service.Start().ok());
     for (size_t shard = 0; shard < kShards; ++shard) links_[shard]->Connect(is_cut_[shard] ? nullptr : &service.core());
     service_was_emptied_ = starts_empty;
-    service_was_lost_ = service_was_ever_lost_ = true;
+    service_was_lost_ = true;
   }
 
   void BackUpShard(size_t shard) {
@@ -314,10 +316,8 @@ class LossesRun {
     const bool has_copies = std::ranges::any_of(groups_, [](const auto& one) { return one.second.is_copied; });
     if (service_was_emptied_ && has_copies && !status.losses.contains("offset")) Fail("nobody names the service");
     for (const auto& [log, loss] : status.losses) {
-      // An older backup of the service has not heard that a loss was accepted. And a restored shard can give back a
-      // topic whose deletion the service has lost long ago.
-      const bool may_be = log == emptied_shard_ || service_was_lost_ || (log == "offset" && service_was_ever_lost_);
-      if (!may_be) Fail("the service says that ", log, " has lost data");
+      // An older backup of the service has not heard that a loss was accepted.
+      if (log != emptied_shard_ && !service_was_lost_) Fail("the service says that ", log, " has lost data");
       FULMAR_CHECK(cluster_.service().AcceptLoss(log).ok());
     }
     emptied_shard_.clear();
@@ -335,7 +335,6 @@ class LossesRun {
 
   std::map<Key, Life> topics_, groups_;
   std::array<Messages, kShards> messages_;
-  bool service_was_ever_lost_ = false;
   // Since the cluster last settled.
   std::string emptied_shard_;
   bool service_was_emptied_ = false, service_was_lost_ = false;
