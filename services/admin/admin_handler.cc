@@ -6,6 +6,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "services/admin/admin_convert.h"
+#include "services/admin/deleted_convert.h"
 #include "services/admin/finalizing.h"
 #include "services/admin/leader_transfer.h"
 #include "services/admin/message_rights.h"
@@ -13,6 +14,7 @@
 #include "services/admin/transaction_convert.h"
 #include "services/common/base/status.h"
 #include "services/common/grpc/grpc_status.h"
+#include "services/index/deleted.h"
 
 namespace fulmar::admin {
 namespace {
@@ -57,6 +59,22 @@ auto AnswerOnceGone(common::UnaryCall* reply, Response* response) {
     if (!absl::IsNotFound(description.status())) response->set_unconfirmed(std::string(description.status().message()));
     reply->Finish(grpc::Status::OK);
   };
+}
+
+// Deletes what `request` names, and purges it if that says so. `get` and `remove` are the store's methods for its kind.
+template <class Request, class Get, class Remove>
+void DeleteIn(index::DefinitionStore& store, index::DeletedRef::Kind kind, Get get, Remove remove, const Request& request, index::DoneStatus done) {
+  if (!request.purge()) return (store.*remove)(request.name(), std::move(done));
+  (store.*get)(request.name(), [&store, kind, remove, done = std::move(done)](const auto& found) mutable {
+    if (!found.ok()) return std::move(done)(found.status());
+    (store.*remove)(found->name, [&store, ref = index::DeletedRef{kind, found->name, index::IdOf(*found)}, done = std::move(done)](const absl::Status& deleted) mutable {
+      if (!deleted.ok()) return std::move(done)(deleted);
+      store.Purge(ref, [done = std::move(done)](const absl::Status& purged) mutable {
+        const bool was_not_kept = absl::IsNotFound(purged) || absl::IsUnimplemented(purged);
+        std::move(done)(was_not_kept ? absl::OkStatus() : purged);
+      });
+    });
+  });
 }
 
 // Says that the store does not know it, if the shard agrees: AnswerOnceGone() of a registry relies on that.
@@ -142,6 +160,9 @@ AdminHandler::AdminHandler(index::DefinitionStore& definitions, AdminView& view,
   AddUnary("ListReplicas", &AdminHandler::ListReplicas);
   AddUnary("ChangeReplicas", &AdminHandler::ChangeReplicas);
   AddUnary("TransferLeader", &AdminHandler::TransferLeader);
+  AddUnary("ListDeleted", &AdminHandler::ListDeleted);
+  AddUnary("Undelete", &AdminHandler::Undelete);
+  AddUnary("Purge", &AdminHandler::Purge);
   AddUnary("AcceptLoss", &AdminHandler::AcceptLoss);
   AddUnary("DrainShard", &AdminHandler::DrainShard);
   AddUnary("DrainNode", &AdminHandler::DrainNode);
@@ -217,7 +238,8 @@ void AdminHandler::Redefine(common::UnaryCall* reply, const index::TopicDefiniti
 }
 
 void AdminHandler::DeleteTopic(common::UnaryCall* reply, const admin::v1::DeleteTopicRequest* request, admin::v1::DeleteTopicResponse* response) {
-  definitions_.DeleteTopic(request->name(), [this, reply, request, response](const absl::Status& deleted) {
+  using Store = index::DefinitionStore;
+  DeleteIn(definitions_, index::DeletedRef::kTopic, &Store::GetTopic, &Store::DeleteTopic, *request, [this, reply, request, response](const absl::Status& deleted) {
     if (!deleted.ok()) return Fail(reply, deleted);
     view_.DescribeTopic(request->name(), AnswerOnceGone(reply, response));
   });
@@ -278,10 +300,31 @@ void AdminHandler::UpdateGroup(common::UnaryCall* reply, const admin::v1::Update
 }
 
 void AdminHandler::DeleteGroup(common::UnaryCall* reply, const admin::v1::DeleteGroupRequest* request, admin::v1::DeleteGroupResponse* response) {
-  definitions_.DeleteGroup(request->name(), [this, reply, request, response](const absl::Status& deleted) {
+  using Store = index::DefinitionStore;
+  DeleteIn(definitions_, index::DeletedRef::kGroup, &Store::GetGroup, &Store::DeleteGroup, *request, [this, reply, request, response](const absl::Status& deleted) {
     if (!deleted.ok()) return Fail(reply, deleted);
     view_.DescribeGroup(request->name(), AnswerOnceGone(reply, response));
   });
+}
+
+void AdminHandler::ListDeleted(common::UnaryCall* reply, const admin::v1::ListDeletedRequest* /*request*/, admin::v1::ListDeletedResponse* response) {
+  definitions_.ListDeleted(Answer(reply, response, [](std::vector<index::DeletedRow> rows, auto* out) {
+    std::sort(rows.begin(), rows.end(), [](const auto& a, const auto& b) { return a.time > b.time; });
+    for (const index::DeletedRow& row : rows) *out->add_deleted() = DeletedProto(row);
+  }));
+}
+
+void AdminHandler::Undelete(common::UnaryCall* reply, const admin::v1::UndeleteRequest* request, admin::v1::UndeleteResponse* /*response*/) {
+  const std::string& name = request->new_name().empty() ? request->name() : request->new_name();
+  definitions_.Undelete({.what = DeletedRefOf(*request), .as = name, .replaces = request->take_name()}, [this, reply, request, name](const absl::Status& back) {
+    if (!back.ok()) return Fail(reply, back);
+    if (request->is_group()) return view_.DescribeGroup(name, AnswerOnceInForce(reply));
+    view_.DescribeTopic(name, AnswerOnceInForce(reply));
+  });
+}
+
+void AdminHandler::Purge(common::UnaryCall* reply, const admin::v1::PurgeRequest* request, admin::v1::PurgeResponse* /*response*/) {
+  definitions_.Purge(DeletedRefOf(*request), AnswerStatus(reply));
 }
 
 void AdminHandler::ListGroups(common::UnaryCall* reply, const admin::v1::ListGroupsRequest* /*request*/, admin::v1::ListGroupsResponse* response) {

@@ -114,6 +114,9 @@ class AdminHandler final : public common::RpcService {
   void ListReplicas(common::UnaryCall* reply, const admin::v1::ListReplicasRequest* request, admin::v1::ListReplicasResponse* response);
   void ChangeReplicas(common::UnaryCall* reply, const admin::v1::ChangeReplicasRequest* request, admin::v1::ChangeReplicasResponse* response);
   void TransferLeader(common::UnaryCall* reply, const admin::v1::TransferLeaderRequest* request, admin::v1::TransferLeaderResponse* response);
+  void ListDeleted(common::UnaryCall* reply, const admin::v1::ListDeletedRequest* request, admin::v1::ListDeletedResponse* response);
+  void Undelete(common::UnaryCall* reply, const admin::v1::UndeleteRequest* request, admin::v1::UndeleteResponse* response);
+  void Purge(common::UnaryCall* reply, const admin::v1::PurgeRequest* request, admin::v1::PurgeResponse* response);
   void AcceptLoss(common::UnaryCall* reply, const admin::v1::AcceptLossRequest* request, admin::v1::AcceptLossResponse* response);
   void DrainShard(common::UnaryCall* reply, const admin::v1::DrainShardRequest* request, admin::v1::DrainShardResponse* response);
   void DrainNode(common::UnaryCall* reply, const admin::v1::DrainNodeRequest* request, admin::v1::DrainNodeResponse* response);

@@ -243,6 +243,14 @@ void LookAtLosses(const GetClusterStatusResponse& status, std::vector<Problem>& 
       problems.push_back(OfLog("data_lost", log, {{"time", absl::FormatTime("%FT%TZ", time, absl::UTCTimeZone())}}));
     }
     for (const std::string& shard : process.awaited_shards()) problems.push_back(OfLog("offset_recovering", shard));
+    for (const v1::Deleted& deleted : process.stuck_deletions()) {
+      const Arguments arguments = {{"kind", deleted.is_group() ? "group" : "topic"},
+                                   {"name", deleted.name()},
+                                   {"id", absl::StrCat(deleted.id())}};
+      problems.push_back(deleted.awaited_shards().empty()
+                             ? MakeProblem("set_aside", arguments)
+                             : OfLog("name_reserved", deleted.awaited_shards(0), arguments));
+    }
   }
 }
 

@@ -39,6 +39,9 @@ absl::Status CheckAllKnowFormat(const v1::GetClusterStatusResponse& status, uint
   }
   for (const v1::ShardStatus& shard : status.shards()) {
     if (!shard.serving()) reasons.push_back(absl::StrCat(shard.name(), " does not serve"));
+    // That includes a topic with two ids, of which format version 3 would set one aside.
+    if (shard.serving() && shard.format_version() < version && !shard.problem().empty())
+      reasons.push_back(absl::StrCat(shard.name(), " has a problem to end first: ", shard.problem()));
   }
   if (status.shards().empty()) reasons.emplace_back("this server knows no shard, so ask a registry or a broker");
   if (reasons.empty()) return absl::OkStatus();

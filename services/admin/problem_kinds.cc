@@ -57,6 +57,13 @@ constexpr ProblemKind kProblemKinds[] = {
      "topics and groups cannot be made or changed: the offset service is recovering from a loss of data, and waits "
      "for the report of {log}",
      "start that shard, and it reports within seconds. If it is gone for good: `fulmarctl shard accept-loss {log}`"},
+    {"name_reserved", Severity::kDegraded,
+     "{kind} {name} was deleted, and its name cannot be used until {log} has confirmed that",
+     "start that shard. If it is gone for good: `fulmarctl shard accept-loss {log}`"},
+    {"set_aside", Severity::kDegraded,
+     "a {kind} that had the name {name} was set aside, with data that nobody has asked to delete",
+     "bring it back with `fulmarctl {kind} undelete {name} --id {id} --as {name}-{id}`, or end it with `fulmarctl "
+     "{kind} purge {name} --id {id}`"},
     {"shard_unhealthy", Severity::kDegraded, "{log}: {detail}", "the log of {endpoint} says more"},
     {"retention_waits", Severity::kDegraded,
      "{log} was restored, and keeps messages that its retention would remove, so its disk fills up",

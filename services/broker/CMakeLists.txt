@@ -54,7 +54,7 @@ fulmar_library(fulmar_broker HOT
     groups/takers.cc
     held/timers.cc
     delivery/topic_moves.cc
-    delivery/twin_settings.cc
+    merging/twin_settings.cc
     api/trace.cc
     api/traffic.cc
     held/transaction_answers.cc
@@ -114,6 +114,14 @@ fulmar_library(fulmar_broker HOT
     groups/broadcast_starts.cc
     groups/group_survey.cc
     base/outdated_deletion.cc
+    # Deleted topics and groups.
+    base/name_changes.cc
+    groups/kept_places.cc
+    settle/returning_retries.cc
+    shard_deletions.cc
+    merging/twin_groups.cc
+    merging/twin_subscriptions.cc
+    merging/twin_topics.cc
   DEPS fulmar_broker_filter fulmar_broker_queue fulmar_broker_state fulmar_common fulmar_log fulmar_index)
 
 # Each class by itself.
@@ -152,4 +160,4 @@ fulmar_test(subscriptions_test SRCS delivery/lasting_filters_test.cc delivery/st
 add_subdirectory(edge)
 add_subdirectory(stream)
 # Topics of every type leave a shard with every kind of held message.
-fulmar_test(topic_moves_model_test SRCS delivery/topic_moves_model_test.cc delivery/twin_settings_test.cc DEPS fulmar_shard_world)
+fulmar_test(topic_moves_model_test SRCS delivery/topic_moves_model_test.cc merging/twin_settings_test.cc DEPS fulmar_shard_world)

@@ -12,6 +12,7 @@
 #include "services/broker/retention/compaction.h"
 #include "services/broker/retention/retention.h"
 #include "services/broker/retention/topic_retention.h"
+#include "services/broker/settle/returning_retries.h"
 
 namespace fulmar::broker {
 
@@ -39,6 +40,7 @@ struct LeaderDuties {
                   rules.retention_pause),
         compaction(context, rules.consumers, rules.removals, topic_retention),
         retry_owners(context, rules.consumers, rules.queue_changes, rules.held_ends),
+        returning_retries(context, rules.consumers, rules.queue_changes),
         timers(context, rules.held_ends),
         transaction_checks(context, rules.held_ends, rules.producers, rules.ask_producer) {}
 
@@ -49,6 +51,7 @@ struct LeaderDuties {
     topic_retention.Start();
     retention.Start();
     compaction.Start();
+    returning_retries.Start();
     timers.Start();
     transaction_checks.Start();
   }
@@ -60,6 +63,7 @@ struct LeaderDuties {
   Retention retention;
   Compaction compaction;
   RetryOwners retry_owners;
+  ReturningRetries returning_retries;
   Timers timers;
   TransactionChecks transaction_checks;
 };

@@ -32,7 +32,7 @@ const index::QueueProgress* FindQueue(const std::vector<index::QueueProgress>& m
 // A service with older data still has the progress of a deleted group or subscription. Its sequence goes on counting,
 // or the service would take the next copies for late ones.
 void VoidOutlived(ShardState& state, const PlaceId& place, std::vector<index::QueueProgress>& copies) {
-  const Group* const group = state.FindGroup(place.group);
+  const Group* const group = state.FindStoredGroup(place.group);
   if (group == nullptr) return;
   const uint64_t generation = state.subscriptions().GenerationOf(group->definition, place.topic_id);
   for (index::QueueProgress& copy : copies) copy.deleted |= copy.generation != 0 && copy.generation < generation;
@@ -115,8 +115,18 @@ void ShardImpl::Claim() {
       context_.OnShard<absl::StatusOr<std::vector<index::QueueProgress>>>(
           [this, term = context_.term](absl::StatusOr<std::vector<index::QueueProgress>> progress) {
             if (!Claims(term) || !progress.ok()) return OnClaimed(term, std::move(progress));
+            if (lacks_names_) return CatchUpAndClaim();
             history_.Check(*std::move(progress), [this, term](auto checked) { OnClaimed(term, std::move(checked)); });
           }));
+}
+
+// The first claim has given an empty service the format version. Its progress may belong to other groups than those
+// that have their names here.
+void ShardImpl::CatchUpAndClaim() {
+  definitions_.names().CatchUp([this] {
+    lacks_names_ = false;
+    Claim();
+  });
 }
 
 void ShardImpl::OnClaimed(Term term, absl::StatusOr<std::vector<index::QueueProgress>> progress) {
@@ -203,7 +213,7 @@ void ShardImpl::ServeBehindMark() {
       if (!groups_read_.contains(group)) ReadGroup(group);
       return !reads_group_;
     };
-    return reads_group_ || compares_definition_ || !history_.IsBehindMark() ||
+    return lacks_names_ || reads_group_ || compares_definition_ || !history_.IsBehindMark() ||
            ServeWaitingReaders(adopt, common::SliceBudget());
   });
 }

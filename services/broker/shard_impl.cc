@@ -79,8 +79,13 @@ ShardImpl::ShardImpl(const ShardOptions& options, Env env)
   });
   consumers_.OnEnded([this](Consumers::Ended ended) {
     delivery_.Forget(ended.subscriptions);
-    if (ServesGroups()) progress_.Forget(std::move(ended.forget));
+    StoreEnd(ended);
     for (const auto& [group, flights] : ended.freed) delivery_.WakeGroup(group);
+  });
+  consumers_.CopyProgressBy([this](SubscribedQueue& queue) { return progress_.WholeCopyOf(queue); });
+  definitions_.names().OnNews([this](NameChanges::News news) {
+    if (duties_ == nullptr) return;  // their start says everything
+    news == NameChanges::News::kSetAside ? duties_->claim_keeper.RemindAgain() : duties_->claim_keeper.RenewNow();
   });
   consumers_.OnStartChosen([this](Subscription& subscription) { subscriptions_.Report(subscription); });
   consumers_.OnAdded([this](Subscription& subscription) {
@@ -125,28 +130,8 @@ void ShardImpl::Apply(const log::AppliedEntry& entry) {
 }
 
 void ShardImpl::OnChanges() {
-  for (const auto& [name, topic_id] : changes_.deleted_topics) {
-    consumers_.RemoveTopic(topic_id, name);
-    // Its subscriptions are dropped in slices, but what is under way in them ends now.
-    const auto of_the_topic = [this](std::vector<uint64_t> ids) {
-      std::erase_if(ids, [this](uint64_t id) { return consumers_.Find(id) != nullptr; });
-      return ids;
-    };
-    member_queues_.OnDeleted(of_the_topic(member_queues_.Subscriptions()), MemberQueues::Deleted::kTopicOrSubscription);
-    delivery_.EndOf(of_the_topic(delivery_.Subscriptions()), context_.state.FindTopic(name) != nullptr
-                                                                 ? errors::MessageNotFound("another topic has the name now")
-                                                                 : errors::TopicNotFound(absl::StrCat("topic '", name, "' was deleted")));
-    context_.observer().OnTopicDeleted(name);
-  }
-  if (!changes_.deleted_topics.empty()) Slices::Run(context_, common::Work::kGroups, [this] { return context_.observer().ForgetSome(); });
-  for (const std::string& name : changes_.deleted_groups) {
-    own_progress_.erase(own_progress_.lower_bound({name, 0, ""}), own_progress_.lower_bound({name + '\0', 0, ""}));
-    Consumers::Ended ended = consumers_.RemoveGroup(name);
-    member_queues_.OnDeleted(ended.subscriptions, MemberQueues::Deleted::kGroup);
-    delivery_.EndOf(ended.subscriptions, errors::ConsumerGroupNotFound(absl::StrCat("group '", name, "' was deleted")));
-    if (ServesGroups()) progress_.Forget(std::move(ended.forget));
-    context_.observer().OnGroupDeleted(name);
-  }
+  if (!changes_.deleted_topics.empty()) EndDeletedTopics();
+  for (const std::string& name : changes_.deleted_groups) EndDeletedGroup(name);
   for (const index::SubscriptionId& id : changes_.removed_subscriptions) EndSubscription(id);
   if (changes_.format && context_.options.index_format == 0) context_.state.RaiseIndexFormat(NewestStoreFormat());
   // Also while the progress is being adopted, which takes many steps.
@@ -158,6 +143,7 @@ void ShardImpl::OnChanges() {
   if (phase_ == Phase::kServing) {
     for (const auto& [queue, from] : changes_.moved) removals_.OnMoved(*queue, from);
     duties_->retry_owners.OnChanges(changes_);
+    if (!changes_.renamed_topics.empty() || !changes_.renamed_groups.empty()) ResumeUndeleted();
     for (const auto& [line, due] : changes_.held) {
       if (line == HeldLine::kTimers) duties_->timers.Add(due);
       if (line == HeldLine::kHalves) duties_->transaction_checks.Add(due);
@@ -193,7 +179,7 @@ void ShardImpl::EndSubscription(const index::SubscriptionId& id) {
   Consumers::Ended ended = consumers_.RemoveSubscription(id);
   member_queues_.OnDeleted(ended.subscriptions, MemberQueues::Deleted::kTopicOrSubscription);
   delivery_.EndOf(ended.subscriptions, errors::MessageNotFound("the subscription was deleted"));
-  if (ServesGroups()) progress_.Forget(std::move(ended.forget));
+  StoreEnd(ended);
   if (!ended.freed.empty()) delivery_.WakeGroup(id.group);
 }
 
@@ -211,6 +197,7 @@ void ShardImpl::OnLeader(Term term) {
     context_.last_store_ms = std::max(context_.last_store_ms, absl::ToUnixMillis(segment.last_entry_time));
   }
   context_.state.ResetProjections();
+  lacks_names_ = definitions_.names().MustCatchUp();
   history_.Start();
   retention_pause_.OnLeader();
   StartClaiming();

@@ -187,6 +187,7 @@ class ShardImpl final : public Shard, private log::StateMachine {
   void Claim();
   bool Claims(Term term) const { return (phase_ == Phase::kClaiming || phase_ == Phase::kFenced) && context_.term == term; }
   void ClaimLater(Term term);
+  void CatchUpAndClaim();
   void OnRefused(const absl::Status& why);
   // Stops serving, but remembers the progress for the next claim of this term.
   void PauseUntilClaimed(Phase phase, const absl::Status& why);
@@ -208,6 +209,11 @@ class ShardImpl final : public Shard, private log::StateMachine {
   void StepDown(Phase phase, const absl::Status& why);
   void OnChanges();
   void EndSubscription(const index::SubscriptionId& id);
+  // shard_deletions.cc
+  void EndDeletedTopics();
+  void EndDeletedGroup(const std::string& name);
+  void StoreEnd(Consumers::Ended& ended);
+  void ResumeUndeleted();
   // Ends serving when the index turns out to be damaged.
   void CheckDamage();
   std::string DamageText() const;
@@ -275,6 +281,7 @@ class ShardImpl final : public Shard, private log::StateMachine {
   Producers producers_;
   Consumers consumers_;
   AutoCreate definitions_;
+  bool lacks_names_ = false;  // NameChanges::MustCatchUp(), until it has
   ProgressFlusher progress_;
   HistoryCheck history_;
   RetryTimes retry_;

@@ -356,7 +356,8 @@ void ShardImpl::Status(Done<ShardStatus> done) {
     status.following = phase_ != Phase::kDamaged && status.replicas.following;
     status.term = context_.term;
     status.log_identity = context_.state.log_identity();
-    status.topics = std::ssize(context_.state.topics()) - moves_.CountLeft();  // a drain ends when this is 0
+    status.topics = std::ssize(context_.state.topics()) - moves_.CountLeft() -
+                    std::ssize(context_.state.deleted_topics());  // a drain ends when this is 0
     status.groups = static_cast<int64_t>(context_.state.groups().size());
     status.queues = context_.state.queues();
     status.parked_receives = delivery_.parked() + pulls_.parked();

@@ -13,8 +13,8 @@
 namespace fulmar::index {
 namespace {
 
-constexpr uint8_t kTopicFormat = 4;  // 2 or 3 where nothing needs more, so that earlier versions can read it
-constexpr uint8_t kGroupFormat = 2;
+constexpr uint8_t kTopicFormat = 5;  // 2 to 4 where nothing needs more, so that earlier versions can read it
+constexpr uint8_t kGroupFormat = 3;
 
 constexpr size_t kMaxTopicName = 127;
 constexpr size_t kMaxDerivedTopicName = 255;  // %RETRY%<group>, %DLQ%<group>
@@ -107,8 +107,29 @@ Capacity ReadCapacity(ByteReader& reader) {
   return capacity;
 }
 
+void Write(const Deleted& deleted, ByteWriter& writer) {
+  writer.String(deleted.name);
+  writer.U64(deleted.version);
+  writer.Time(deleted.time);
+  writer.Time(deleted.until);
+  writer.U8(deleted.is_confirmed ? 1 : 0);
+  writer.U64(deleted.group_id);
+}
+
+Deleted ReadDeleted(ByteReader& reader) {
+  Deleted deleted;
+  deleted.name = reader.String();
+  deleted.version = reader.U64();
+  deleted.time = reader.Time();
+  deleted.until = reader.Time();
+  deleted.is_confirmed = ReadEnum<uint8_t>(reader, {0, 1}) == 1;
+  deleted.group_id = reader.U64();
+  return deleted;
+}
+
 // The oldest format that can say all of it.
 uint8_t FormatOf(const TopicDefinition& topic) {
+  if (topic.deleted) return 5;
   if (topic.retention != Retention() || topic.capacity != Capacity()) return 4;
   return topic.closed.empty() ? 2 : 3;
 }
@@ -194,6 +215,7 @@ std::string Encode(const TopicDefinition& topic) {
   if (format < 4) return bytes;
   Write(topic.retention, writer);
   Write(topic.capacity, writer);
+  if (topic.deleted) Write(*topic.deleted, writer);
   return bytes;
 }
 
@@ -228,6 +250,7 @@ absl::StatusOr<TopicDefinition> DecodeTopic(std::string_view bytes) {
     topic.retention = ReadRetention(reader);
     topic.capacity = ReadCapacity(reader);
   }
+  if (format >= 5) topic.deleted = ReadDeleted(reader);
   if (topic.queues < 0) reader.Fail();
   if (absl::Status status = reader.Finish("topic definition"); !status.ok()) return status;
   return topic;
@@ -236,7 +259,7 @@ absl::StatusOr<TopicDefinition> DecodeTopic(std::string_view bytes) {
 std::string Encode(const GroupDefinition& group) {
   std::string bytes;
   ByteWriter writer(bytes);
-  writer.U8(kGroupFormat);
+  writer.U8(group.id == 0 ? 2 : 3);
   writer.String(group.name);
   writer.U64(group.version);
   writer.U8(static_cast<uint8_t>(group.order));
@@ -252,6 +275,10 @@ std::string Encode(const GroupDefinition& group) {
   writer.U8(group.suspended ? 1 : 0);
   writer.U8(static_cast<uint8_t>(group.mode));
   Write(group.quota, writer);
+  if (group.id == 0) return bytes;
+  writer.U64(group.id);
+  writer.U8(group.deleted ? 1 : 0);
+  if (group.deleted) Write(*group.deleted, writer);
   return bytes;
 }
 
@@ -275,6 +302,11 @@ absl::StatusOr<GroupDefinition> DecodeGroup(std::string_view bytes) {
     group.suspended = suspended == 1;
     group.mode = ReadEnum(reader, {ConsumeMode::kClustering, ConsumeMode::kBroadcast});
     group.quota = ReadQuota(reader);
+  }
+  if (format >= 3) {
+    group.id = reader.U64();
+    if (group.id == 0) reader.Fail();
+    if (ReadEnum<uint8_t>(reader, {0, 1}) == 1) group.deleted = ReadDeleted(reader);
   }
   if (group.retry.max_attempts < 0) reader.Fail();
   if (absl::Status status = reader.Finish("group definition"); !status.ok()) return status;

@@ -3,6 +3,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -57,6 +58,16 @@ struct Capacity {
   friend bool operator==(const Capacity&, const Capacity&) = default;
 };
 
+// What a topic or group has while it is deleted and can still come back (deleted.h).
+struct Deleted {
+  std::string name;           // that it had
+  uint64_t version = 0;       // with which it lost that name
+  absl::Time time, until;     // it is purged after `until`, which is infinite if an operator must decide
+  bool is_confirmed = false;  // by all shards that have it, so its name is free
+  uint64_t group_id = 0;      // of a retry topic that went with its group
+  friend bool operator==(const Deleted&, const Deleted&) = default;
+};
+
 // A topic as its authority, the offset service, defines it. Shards keep copies in their logs.
 // Names are whole: "namespace%name" when a client uses a namespace, else "name".
 struct TopicDefinition {
@@ -77,6 +88,7 @@ struct TopicDefinition {
   // Since format 4, which is written only where one of them says something.
   Retention retention;
   Capacity capacity;
+  std::optional<Deleted> deleted = {};  // format 5
   friend bool operator==(const TopicDefinition&, const TopicDefinition&) = default;
 };
 // Whether its messages may have a message group. These have a home: they stay on one shard, and in one of its queues.
@@ -118,6 +130,9 @@ struct GroupDefinition {
   RateQuota quota;              // of deliveries
   // Somebody asked for kEarliest, which is also the default. Then it overrules the starting point of classic clients.
   bool earliest_was_chosen = false;
+  // Since format 3, which is written only for a group that does not have its first name.
+  uint64_t id = 0;  // read it with IdOf()
+  std::optional<Deleted> deleted = {};
   friend bool operator==(const GroupDefinition&, const GroupDefinition&) = default;
 };
 // Whether `topic` has the name of `other`, which was deleted or lost before.

@@ -44,6 +44,7 @@ struct StoreMark {
   int64_t position = 0;     // how far it had come
   std::vector<std::string> shards;  // those in use
   bool is_reminded = false;         // set by the shard: DefinitionStore::Remind() has told this leadership all that it knows
+  std::vector<uint64_t> deletions = {};  // set by the shard: the versions of the unconfirmed deletions that its log has
 };
 
 class ProgressStore {
@@ -67,7 +68,9 @@ class ProgressStore {
 };
 
 struct DefinitionEvent {
-  enum Kind { kTopic, kTopicDeleted, kGroup, kGroupDeleted, kSubscription, kFormat } kind = kTopic;
+  // kTopicDeleted and kGroupDeleted are final. One that can come back is a kTopic or kGroup with a hidden name (deleted.h).
+  // kAllNamed, from format version 3 on: a new watch has told all topics, groups and deletions.
+  enum Kind { kTopic, kTopicDeleted, kGroup, kGroupDeleted, kSubscription, kFormat, kAllNamed } kind = kTopic;
   TopicDefinition topic;  // kTopic; for kTopicDeleted: name, id and version only
   GroupDefinition group;  // kGroup; for kGroupDeleted: name and version only
   SubscriptionDefinition subscription;
@@ -97,6 +100,24 @@ struct Conflict {
   std::string topic, why;
 };
 
+// Names a deleted topic or group.
+struct DeletedRef {
+  enum Kind : uint8_t { kTopic = 1, kGroup = 2 } kind = kTopic;
+  std::string name;  // that it had
+  uint64_t id = 0;   // needed only if several had that name
+  friend auto operator<=>(const DeletedRef&, const DeletedRef&) = default;
+};
+struct Undeletion {
+  DeletedRef what;
+  std::string as = {};    // its new name; empty: the one that it had
+  bool replaces = false;  // what has that name now is deleted
+};
+struct DeletedRow {
+  DeletedRef what;
+  absl::Time time, until;            // as in Deleted
+  std::vector<std::string> awaited;  // shards that have not confirmed the deletion
+};
+
 class DefinitionStore {
  public:
   virtual ~DefinitionStore() = default;
@@ -122,6 +143,10 @@ class DefinitionStore {
   virtual void DeleteGroup(std::string name, DoneStatus done) = 0;
   virtual void GetGroup(std::string name, Done<GroupDefinition> done) = 0;
   virtual void ListGroups(Done<std::vector<GroupDefinition>> done) = 0;
+  // These three need format version 3. NotFound; FailedPrecondition: several had that name; AlreadyExists: the new name is in use.
+  virtual void ListDeleted(Done<std::vector<DeletedRow>> done) { std::move(done)(std::vector<DeletedRow>()); }
+  virtual void Undelete(Undeletion /*undeletion*/, DoneStatus done) { std::move(done)(absl::UnimplementedError("this store keeps nothing that was deleted")); }
+  virtual void Purge(DeletedRef /*what*/, DoneStatus done) { std::move(done)(absl::UnimplementedError("this store keeps nothing that was deleted")); }
   // All that a shard knows. What the store lacks, or has older, because it was started with older data or none, it takes as it is; not what was deleted. Answers what it
   // cannot take.
   virtual void Remind(Definitions /*known*/, Done<std::vector<Conflict>> done) { std::move(done)(std::vector<Conflict>()); }

@@ -45,6 +45,15 @@ SubscriptionTable::Put SubscriptionTable::Apply(const SubscriptionDefinition& su
 
 void SubscriptionTable::RemoveGroup(const std::string& group, KvBatch& batch) { Remove(OfGroup(group), batch); }
 
+void SubscriptionTable::RenameGroup(const std::string& from, const std::string& to, KvBatch& batch) {
+  for (const SubscriptionId& id : OfGroup(from)) {
+    Row row = rows_.at(id);
+    row.definition.group = to;
+    Remove({id, row.definition.id()}, batch);
+    Apply(row.definition, row.position, batch);
+  }
+}
+
 void SubscriptionTable::RemoveTopic(uint32_t topic_id, KvBatch& batch) { Remove(OfTopic(topic_id), batch); }
 
 void SubscriptionTable::Remove(const std::vector<SubscriptionId>& ids, KvBatch& batch) {

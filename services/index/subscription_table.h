@@ -37,6 +37,7 @@ class SubscriptionTable {
   enum class Put : uint8_t { kOlder, kRepeated, kNew };
   Put Apply(const SubscriptionDefinition& subscription, LogPosition position, KvBatch& batch);
   void RemoveGroup(const std::string& group, KvBatch& batch);
+  void RenameGroup(const std::string& from, const std::string& to, KvBatch& batch);
   void RemoveTopic(uint32_t topic_id, KvBatch& batch);
   // Whether a topic has too many subscriptions to remove them in one step.
   bool IsCrowded(uint32_t topic_id) const;

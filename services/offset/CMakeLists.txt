@@ -1,6 +1,6 @@
 fulmar_library(fulmar_offset HOT
   SRCS definition_watches.cc ledger.cc ledger_records.cc log_compaction.cc offset_claims.cc offset_core.cc offset_definitions.cc offset_ledger.cc offset_moves.cc
-    offset_reminders.cc offset_state.cc offset_subscriptions.cc records.cc recovery.cc recovery_record.cc
+    names.cc offset_deleted.cc offset_merging.cc offset_reminders.cc offset_state.cc offset_subscriptions.cc records.cc recovery.cc recovery_record.cc
   DEPS fulmar_log fulmar_index)
 
 fulmar_test(offset_test HOT

@@ -257,7 +257,11 @@ void OffsetCore::Renew(ShardLog shard, Term term, index::StoreMark seen, index::
     if (status.ok()) recovery_.OnShardsNamed(seen.shards);
     // Version 0.2.0 does not say when it is done. It has had two seconds since this leader's last answer.
     const bool is_done = seen.is_reminded || shard.newest_format_version < kFormatWithLastingFilters;
-    if (status.ok() && is_done && seen.leadership == leadership_) recovery_.OnReported(shard.name);
+    if (status.ok() && is_done && seen.leadership == leadership_) {
+      recovery_.OnReported(shard.name);
+      names_.OnLogged(shard.name, seen.deletions);
+      SettleDeletions();
+    }
     StoreRecovery(shard.format_version, [](const absl::Status&) {});  // The next call repeats what fails.
     if (!status.ok()) return std::move(done)(std::move(status));
     index::StoreMark mark{.leadership = leadership_, .position = applied_.value, .shards = ShardsInUse()};

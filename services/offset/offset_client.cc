@@ -179,6 +179,7 @@ void OffsetClient::Renew(index::ShardLog shard, Term term, index::StoreMark seen
   request.set_position(seen.position);
   request.mutable_shards()->Assign(seen.shards.begin(), seen.shards.end());
   request.set_is_reminded(seen.is_reminded);
+  request.mutable_deletions()->Assign(seen.deletions.begin(), seen.deletions.end());
   calls_->Unary<v1::RenewClaimRequest, v1::RenewClaimResponse>(
       "RenewClaim", request,
       [done = std::move(done)](absl::StatusOr<v1::RenewClaimResponse> response) mutable {
@@ -225,7 +226,7 @@ class OffsetClient::Reminder : public std::enable_shared_from_this<Reminder> {
     for (const GroupDefinition& group : groups) there[group.name] = &group;
     std::erase_if(known_.groups, [&](const GroupDefinition& group) {
       const auto found = there.find(group.name);
-      return found != there.end() && found->second->version >= group.version && found->second->created <= group.created;
+      return found != there.end() && found->second->version >= group.version && found->second->created == group.created;
     });
   }
 
@@ -399,6 +400,23 @@ void OffsetClient::ListGroups(index::Done<std::vector<GroupDefinition>> done) {
         if (!status.ok()) return std::move(done)(std::move(status));
         std::move(done)(std::move(*all));
       });
+}
+
+void OffsetClient::ListDeleted(index::Done<std::vector<index::DeletedRow>> done) {
+  calls_->Unary<v1::ListDeletedRequest, v1::ListDeletedResponse>("ListDeleted", {}, [done = std::move(done)](absl::StatusOr<v1::ListDeletedResponse> response) mutable {
+    if (!response.ok()) return std::move(done)(response.status());
+    std::move(done)(FromProto(*response));
+  });
+}
+void OffsetClient::Undelete(index::Undeletion undeletion, index::DoneStatus done) {
+  v1::UndeleteRequest request;
+  *request.mutable_what() = ToProto(undeletion.what);
+  request.set_new_name(std::move(undeletion.as));
+  request.set_replaces(undeletion.replaces);
+  calls_->Unary<v1::UndeleteRequest, v1::UndeleteResponse>("Undelete", request, StatusInto<v1::UndeleteResponse>(std::move(done)));
+}
+void OffsetClient::Purge(index::DeletedRef what, index::DoneStatus done) {
+  calls_->Unary<v1::DeletedRef, v1::PurgeResponse>("Purge", ToProto(what), StatusInto<v1::PurgeResponse>(std::move(done)));
 }
 
 // --- Subscriptions, and the format version.

@@ -58,6 +58,9 @@ class OffsetClient final : public index::ProgressStore, public index::Definition
   void DeleteGroup(std::string name, index::DoneStatus done) override;
   void GetGroup(std::string name, index::Done<index::GroupDefinition> done) override;
   void ListGroups(index::Done<std::vector<index::GroupDefinition>> done) override;
+  void ListDeleted(index::Done<std::vector<index::DeletedRow>> done) override;
+  void Undelete(index::Undeletion undeletion, index::DoneStatus done) override;
+  void Purge(index::DeletedRef what, index::DoneStatus done) override;
   void Remind(index::Definitions known, index::Done<std::vector<index::Conflict>> done) override;
   void AcceptLoss(std::string log, index::DoneStatus done) override;
   void PutSubscription(index::SubscriptionDefinition wanted, index::Done<index::SubscriptionDefinition> done) override;

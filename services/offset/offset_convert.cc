@@ -8,6 +8,7 @@
 #include "services/common/base/errors.h"
 #include "services/common/base/status.h"
 #include "services/common/grpc/grpc_status.h"
+#include "services/index/store/codec.h"
 
 namespace fulmar::offset {
 namespace {
@@ -18,6 +19,36 @@ constexpr char kV2CodeKey[] = "fulmar-v2-code";
 
 }  // namespace
 
+v1::DeletedRef ToProto(const index::DeletedRef& ref) {
+  v1::DeletedRef proto;
+  proto.set_is_group(ref.kind == index::DeletedRef::kGroup);
+  proto.set_name(ref.name);
+  proto.set_id(ref.id);
+  return proto;
+}
+
+index::DeletedRef FromProto(const v1::DeletedRef& proto) { return {proto.is_group() ? index::DeletedRef::kGroup : index::DeletedRef::kTopic, proto.name(), proto.id()}; }
+
+v1::ListDeletedResponse ToProto(const std::vector<index::DeletedRow>& rows) {
+  v1::ListDeletedResponse proto;
+  for (const index::DeletedRow& row : rows) {
+    v1::ListDeletedResponse::Row& out = *proto.add_rows();
+    *out.mutable_what() = ToProto(row.what);
+    out.set_time_us(absl::ToUnixMicros(row.time));
+    out.set_until_us(absl::ToUnixMicros(row.until));
+    out.mutable_awaited()->Assign(row.awaited.begin(), row.awaited.end());
+  }
+  return proto;
+}
+
+std::vector<index::DeletedRow> FromProto(const v1::ListDeletedResponse& proto) {
+  std::vector<index::DeletedRow> rows;
+  for (const v1::ListDeletedResponse::Row& row : proto.rows()) {
+    rows.push_back({FromProto(row.what()), index::TimeFromMicros(row.time_us()), index::TimeFromMicros(row.until_us()), {row.awaited().begin(), row.awaited().end()}});
+  }
+  return rows;
+}
+
 v1::WatchDefinitionsResponse ToProto(const DefinitionEvent& event) {
   v1::WatchDefinitionsResponse proto;
   switch (event.kind) {
@@ -25,6 +56,7 @@ v1::WatchDefinitionsResponse ToProto(const DefinitionEvent& event) {
     case DefinitionEvent::kGroup: proto.set_group(index::Encode(event.group)); break;
     case DefinitionEvent::kSubscription: proto.set_subscription(index::Encode(event.subscription)); break;
     case DefinitionEvent::kFormat: proto.set_format_version(event.format_version); break;
+    case DefinitionEvent::kAllNamed: proto.set_all_named(true); break;
     case DefinitionEvent::kTopicDeleted:
       proto.mutable_topic_deleted()->set_name(event.topic.name);
       proto.mutable_topic_deleted()->set_topic_id(event.topic.topic_id);
@@ -70,6 +102,9 @@ absl::StatusOr<DefinitionEvent> FromProto(const v1::WatchDefinitionsResponse& pr
     case v1::WatchDefinitionsResponse::kFormatVersion:
       event.kind = DefinitionEvent::kFormat;
       event.format_version = proto.format_version();
+      return event;
+    case v1::WatchDefinitionsResponse::kAllNamed:
+      event.kind = DefinitionEvent::kAllNamed;
       return event;
     case v1::WatchDefinitionsResponse::EVENT_NOT_SET: break;
   }

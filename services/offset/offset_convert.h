@@ -13,6 +13,11 @@
 // Between fulmar.offset.v1 and the structs of the core.
 namespace fulmar::offset {
 
+v1::DeletedRef ToProto(const index::DeletedRef& ref);
+index::DeletedRef FromProto(const v1::DeletedRef& proto);
+v1::ListDeletedResponse ToProto(const std::vector<index::DeletedRow>& rows);
+std::vector<index::DeletedRow> FromProto(const v1::ListDeletedResponse& proto);
+
 v1::WatchDefinitionsResponse ToProto(const index::DefinitionEvent& event);
 // DataLoss: not an event that we know.
 absl::StatusOr<index::DefinitionEvent> FromProto(const v1::WatchDefinitionsResponse& proto);

@@ -30,6 +30,7 @@ namespace {
 // Of what a full disk still takes: a shard whose next leader cannot claim its progress delivers nothing. A claim takes some 150 bytes.
 constexpr uint64_t kKeptForClaims = 64 << 10;
 constexpr int64_t kMostKept = 16;  // a sixteenth of a segment
+constexpr size_t kStuckInStatus = 10;
 constexpr size_t kMaxProgressInRecord = 128;  // it is applied in one step
 
 }  // namespace
@@ -46,7 +47,8 @@ OffsetCore::OffsetCore(OffsetCoreOptions options, Env env)
       state_(env.kv, options_.max_deletions),
       compaction_(options_.compaction, env.kv, state_),
       ledger_(options_.ledger, LedgerHost()),
-      recovery_(options_.log.shard_name, state_, env.clock) {}
+      recovery_(options_.log.shard_name, state_, env.clock),
+      names_(options_.deleted, NamesHost()) {}
 
 OffsetCore::~OffsetCore() = default;
 
@@ -95,6 +97,7 @@ void OffsetCore::GetStatus(absl::AnyInvocable<void(OffsetStatus) &&> done) {
       status.shards_in_use = ShardsInUse();
       status.awaited_shards = recovery_.Awaited();
       status.losses = recovery_.record().losses;
+      status.stuck_deletions = names_.Stuck(kStuckInStatus);
     }
     if (status.health.ok() && !status.index.healthy) status.health = absl::UnavailableError(status.index.problem);
     std::move(done)(std::move(status));
@@ -138,6 +141,7 @@ void OffsetCore::OnLeader(Term term) {
   if (phase_ == Phase::kStopping || phase_ == Phase::kBroken) return;
   BeginLeadership();
   recovery_.BeginLeadership(term);
+  names_.BeginLeadership();
   SetPhase(Phase::kLeading, absl::OkStatus());
 }
 
@@ -271,6 +275,7 @@ void OffsetCore::SetPhase(Phase phase, absl::Status refusal) {
   if (phase_ == Phase::kLeading && !log_->HoldsLease()) return;  // OnLease() follows
   RunWaiting();
   if (phase_ == Phase::kLeading) return;
+  ResumeWaitingForShards();
   for (DefinitionRequest& request : std::exchange(definition_requests_, {})) std::move(request.finish)(refusal_);
   EndCompaction();
 }
@@ -323,7 +328,7 @@ void OffsetCore::Write(index::ShardLog shard, Term term, std::vector<QueueProgre
     kShardThread.AssertHeld(env_.shard);
     for (const QueueProgress& entry : entries) {
       if (status.ok()) status = index::CheckProgress(entry);
-      if (status.ok()) status = index::CheckGroupName(entry.group);
+      if (status.ok() && index::IdInHiddenName(entry.group) == 0) status = index::CheckGroupName(entry.group);
     }
     if (!status.ok()) return std::move(done)(std::move(status));
     PassGate([this, shard = std::move(shard), term, entries = std::move(entries),

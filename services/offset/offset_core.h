@@ -28,6 +28,7 @@
 #include "services/offset/definition_watches.h"
 #include "services/offset/ledger.h"
 #include "services/offset/log_compaction.h"
+#include "services/offset/names.h"
 #include "services/offset/offset_state.h"
 #include "services/offset/recovery.h"
 
@@ -37,6 +38,7 @@ struct OffsetCoreOptions {
   log::LogOptions log;
   LogCompaction::Options compaction;
   LedgerOptions ledger;
+  Names::Options deleted;
   size_t max_progress_record_bytes = 1 << 20;  // above, entries of one write go into several records
   size_t max_deletions = 65536;   // newest ones remembered for watchers
   size_t max_waiting = 100000;    // requests that wait for the log; more are refused with ResourceExhausted
@@ -56,6 +58,7 @@ struct OffsetStatus {
   std::vector<std::string> shards_in_use;  // that have ever claimed, and are not drained; only the leader says them
   std::vector<std::string> awaited_shards;  // as Recovery::Awaited(); likewise
   std::map<std::string, Loss> losses;       // likewise
+  std::vector<index::DeletedRow> stuck_deletions;  // as Names::Stuck(); likewise
   uint64_t claims = 0, writes = 0, written_entries = 0, fenced = 0, dropped_entries = 0, definition_changes = 0, compactions = 0;
 };
 
@@ -119,6 +122,9 @@ class OffsetCore final : public index::ProgressStore, public index::DefinitionSt
   void DeleteGroup(std::string name, index::DoneStatus done) override;
   void GetGroup(std::string name, index::Done<index::GroupDefinition> done) override;
   void ListGroups(index::Done<std::vector<index::GroupDefinition>> done) override;
+  void ListDeleted(index::Done<std::vector<index::DeletedRow>> done) override;
+  void Undelete(index::Undeletion undeletion, index::DoneStatus done) override;
+  void Purge(index::DeletedRef what, index::DoneStatus done) override;
   void Remind(index::Definitions known, index::Done<std::vector<index::Conflict>> done) override;
   void AcceptLoss(std::string log, index::DoneStatus done) override;
   void PutSubscription(index::SubscriptionDefinition wanted, index::Done<index::SubscriptionDefinition> done) override;
@@ -139,10 +145,6 @@ class OffsetCore final : public index::ProgressStore, public index::DefinitionSt
   using WithStatus = absl::AnyInvocable<void(absl::Status) &&>;
   enum class Phase { kStarting, kLeading, kFollowing, kStopping, kBroken };
 
-  struct Planned {
-    log::RecordType type;
-    std::string body;
-  };
   // What a request for a definition comes to, given the state and the counters that it may take from; nothing: no change.
   using Plan = absl::AnyInvocable<absl::StatusOr<std::optional<Planned>>(DefinitionCounters& counters)>;
   enum class WhileRecovering { kRefused, kAllowed };
@@ -151,6 +153,7 @@ class OffsetCore final : public index::ProgressStore, public index::DefinitionSt
     Plan plan;
     WithStatus finish;
     WhileRecovering while_recovering;
+    absl::Duration waits_until = absl::InfiniteDuration();  // for shards, by the steady clock
   };
 
   OffsetCore(OffsetCoreOptions options, Env env);
@@ -220,10 +223,12 @@ class OffsetCore final : public index::ProgressStore, public index::DefinitionSt
 
   void Change(std::string object, Plan plan, WithStatus finish, WhileRecovering while_recovering = WhileRecovering::kRefused);
   void RunDefinitions() ABSL_EXCLUSIVE_LOCKS_REQUIRED(common::kShardThread);
-  void RunDefinition(DefinitionRequest request, DefinitionCounters& counters)
+  // False: the round is over.
+  bool RunDefinition(DefinitionRequest request, DefinitionCounters& counters)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(common::kShardThread);
   uint32_t NewTopicId(uint32_t turn) ABSL_EXCLUSIVE_LOCKS_REQUIRED(common::kShardThread);
   uint64_t NewVersion(DefinitionCounters& counters) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(common::kShardThread);
+  uint64_t NewGroupVersion(DefinitionCounters& counters) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(common::kShardThread);
   // `max`: made only while there are fewer.
   void MakeTopic(index::TopicDefinition topic, size_t max, index::Done<index::TopicDefinition> done);
   void MakeGroup(index::GroupDefinition group, size_t max, index::Done<index::GroupDefinition> done);
@@ -240,6 +245,13 @@ class OffsetCore final : public index::ProgressStore, public index::DefinitionSt
   absl::StatusOr<std::optional<Planned>> PlanDeleteGroup(const std::string& name, DefinitionCounters& counters)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(common::kShardThread);
 
+  // Deleted topics and groups (offset_deleted.cc).
+  Names::Host NamesHost();
+  bool KeepsDeleted() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(common::kShardThread) { return state_.format_version() >= kFormatWithUndelete; }
+  void SettleDeletions() ABSL_EXCLUSIVE_LOCKS_REQUIRED(common::kShardThread);
+  void WaitForShards(DefinitionRequest request, absl::Status refusal) ABSL_EXCLUSIVE_LOCKS_REQUIRED(common::kShardThread);
+  void ResumeWaitingForShards() ABSL_EXCLUSIVE_LOCKS_REQUIRED(common::kShardThread);
+
   // The format version, and subscriptions (offset_subscriptions.cc).
   uint32_t FormatVersionOrZero() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(common::kShardThread);
   absl::Status CheckFormat(const index::ShardLog& shard) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(common::kShardThread);
@@ -253,6 +265,15 @@ class OffsetCore final : public index::ProgressStore, public index::DefinitionSt
   void RemindSome(std::shared_ptr<Reminder> reminder);
   // Writes what has changed in `recovery_`, if the format version allows that. A claimant's version may be ahead of the state's.
   void StoreRecovery(uint32_t format_version, WithStatus done) ABSL_EXCLUSIVE_LOCKS_REQUIRED(common::kShardThread);
+  template <class Definition>
+  void TakeBack(Definition given, WithStatus done) ABSL_EXCLUSIVE_LOCKS_REQUIRED(common::kShardThread);
+  // A shard has given back one that this service did not know.
+  void NoteLost(const index::TopicDefinition& topic) ABSL_EXCLUSIVE_LOCKS_REQUIRED(common::kShardThread);
+  void NoteLost(const index::GroupDefinition& group) ABSL_EXCLUSIVE_LOCKS_REQUIRED(common::kShardThread);
+
+  // The same before format version 3 (offset_merging.cc).
+  template <class Definition>
+  void Merge(Definition given, WithStatus done);
   bool LacksTopic(const index::TopicDefinition& topic) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(common::kShardThread);
   bool LacksGroup(const index::GroupDefinition& group) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(common::kShardThread);
   absl::StatusOr<std::optional<Planned>> PlanTakeBack(index::TopicDefinition topic, DefinitionCounters& counters) ABSL_EXCLUSIVE_LOCKS_REQUIRED(common::kShardThread);
@@ -297,6 +318,8 @@ class OffsetCore final : public index::ProgressStore, public index::DefinitionSt
   Ledger ledger_ ABSL_GUARDED_BY(common::kShardThread);
   uint64_t last_token_ ABSL_GUARDED_BY(common::kShardThread) = 0;  // perhaps not applied yet
   Recovery recovery_ ABSL_GUARDED_BY(common::kShardThread);
+  Names names_ ABSL_GUARDED_BY(common::kShardThread);
+  size_t settling_ ABSL_GUARDED_BY(common::kShardThread) = 0;  // deletions whose next record is on its way
   size_t recovery_records_ ABSL_GUARDED_BY(common::kShardThread) = 0;  // on their way
   bool sweep_posted_ ABSL_GUARDED_BY(common::kShardThread) = false;
   bool space_exhausted_ ABSL_GUARDED_BY(common::kShardThread) = false;
@@ -330,10 +353,12 @@ class OffsetCore final : public index::ProgressStore, public index::DefinitionSt
   LogPosition leads_from_ ABSL_GUARDED_BY(common::kShardThread);
 
   std::deque<DefinitionRequest> definition_requests_ ABSL_GUARDED_BY(common::kShardThread);
+  std::vector<DefinitionRequest> waiting_for_shards_ ABSL_GUARDED_BY(common::kShardThread);
   size_t definitions_running_ ABSL_GUARDED_BY(common::kShardThread) = 0;
   struct MadeInRound {  // and perhaps not applied yet
     absl::btree_set<uint32_t> topic_ids;
     size_t groups = 0;
+    absl::btree_set<uint64_t> taken_back;  // ids of topics and groups
   };
   MadeInRound made_in_round_ ABSL_GUARDED_BY(common::kShardThread);
   // Groups that this process has made because a client named them, with their first version.

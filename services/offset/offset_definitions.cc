@@ -44,7 +44,7 @@ void OffsetCore::ReadDefinitions(std::string_view kinds, absl::AnyInvocable<void
   const OffsetState::Sizes sizes = state_.GetSizes();
   const auto count = [kinds](char kind, size_t size) { return kinds.find(kind) == kinds.npos ? 0 : size; };
   const size_t subscriptions = count(index::kSubscriptionKind, state_.subscriptions().rows().size());
-  if (count('t', sizes.topics) + count('g', sizes.groups) + count('x', sizes.deletions) + subscriptions <= kFew) return std::move(read)(&state_);
+  if (count('t', sizes.topics) + count('g', sizes.groups) + count('x', sizes.deletions) + subscriptions + state_.deleted().rows().size() <= kFew) return std::move(read)(&state_);
   env_.reader.Post([copy = state_.CopyOf(kinds), read = std::move(read)]() mutable {
     const auto state = std::move(copy)();
     if (!state.ok()) return std::move(read)(state.status());
@@ -77,41 +77,57 @@ void OffsetCore::RunDefinitions() {
            objects.insert(definition_requests_.front().object).second) {
       DefinitionRequest request = std::move(definition_requests_.front());
       definition_requests_.pop_front();
-      RunDefinition(std::move(request), counters);
+      if (!RunDefinition(std::move(request), counters)) break;
     }
     --definitions_running_;
   }
 }
 
-void OffsetCore::RunDefinition(DefinitionRequest request, DefinitionCounters& counters) {
-  absl::StatusOr<std::optional<Planned>> planned = request.plan(counters);
+bool OffsetCore::RunDefinition(DefinitionRequest request, DefinitionCounters& counters) {
+  PlanResult result = request.plan(counters);
   // A request that changes nothing is answered as usual. An error may come only from what the service has lost.
-  if (request.while_recovering == WhileRecovering::kRefused && (!planned.ok() || planned->has_value())) {
-    if (absl::Status refused = recovery_.CheckMayChange(); !refused.ok()) return std::move(request.finish)(std::move(refused));
+  if (request.while_recovering == WhileRecovering::kRefused && (!result.ok() || result->has_value())) {
+    if (absl::Status refused = recovery_.CheckMayChange(); !refused.ok()) result = std::move(refused);
   }
-  if (!planned.ok()) return std::move(request.finish)(planned.status());
-  if (!planned->has_value()) return std::move(request.finish)(absl::OkStatus());
+  if (!result.ok() || !result->has_value()) {
+    std::move(request.finish)(result.status());
+    return true;
+  }
+  Planned& planned = **result;
+  if (!planned.wait.ok()) {
+    WaitForShards(std::move(request), planned.wait);
+    return true;
+  }
+  const bool is_alone = !planned.leaves.empty();
+  if (is_alone && definitions_running_ > 1) {
+    definition_requests_.push_front(std::move(request));
+    return false;
+  }
 
   // From here on nobody may write progress of what goes: its record would come behind the deletion and stay for ever.
-  const std::string name = request.object.substr(1);
-  const log::RecordType type = (*planned)->type;
+  const std::string name = is_alone ? planned.leaves : request.object.substr(1);
+  const bool ends_group = planned.type == log::RecordType::kGroupDefinitionDeleted || planned.type == log::RecordType::kGroupDefinitionRenamed;
   uint32_t topic_id = 0;
-  if (type == log::RecordType::kGroupDefinitionDeleted) groups_being_deleted_.insert(name);
-  if (type == log::RecordType::kTopicDefinitionDeleted) {
+  if (ends_group) groups_being_deleted_.insert(name);
+  if (planned.type == log::RecordType::kTopicDefinitionDeleted) {
     topic_id = state_.FindTopic(name)->topic_id;
     topics_being_deleted_.insert(topic_id);
   }
 
   ++definitions_running_;
-  Append(type, std::move((*planned)->body),
-         [this, type, name, topic_id, finish = std::move(request.finish)](absl::Status status) mutable {
+  Append(planned.type, std::move(planned.body),
+         [this, ends_group, name, topic_id, is_alone, repeats = planned.repeats, request = std::move(request)](absl::Status status) mutable {
            kShardThread.AssertHeld(env_.shard);
-           if (type == log::RecordType::kGroupDefinitionDeleted) groups_being_deleted_.erase(name);
+           if (ends_group) groups_being_deleted_.erase(name);
            topics_being_deleted_.erase(topic_id);
            --definitions_running_;
            if (status.ok()) ++counts_.definition_changes;
-           std::move(finish)(std::move(status));
+           if (status.ok() && is_alone) SettleDeletions();
+           if (repeats) status.Update(refusal_);
+           if (repeats && status.ok()) return definition_requests_.push_front(std::move(request));
+           std::move(request.finish)(std::move(status));
          });
+  return !is_alone;
 }
 
 // --- What is never given twice, also after the service has returned with older data, or with none.
@@ -130,6 +146,10 @@ uint64_t OffsetCore::NewVersion(DefinitionCounters& counters) const {
   return counters.version = std::max(counters.version + 1, static_cast<uint64_t>(now));
 }
 
+// Until a shard has called, nobody knows whether the cluster is new or this service has lost its data. A low version
+// lets a shard's group keep its name.
+uint64_t OffsetCore::NewGroupVersion(DefinitionCounters& counters) const { return FormatVersionOrZero() == 0 ? ++counters.version : NewVersion(counters); }
+
 // --- Topics.
 
 OffsetCore::WithStatus OffsetCore::AnswerTopic(std::string name, index::Done<TopicDefinition> done) {
@@ -137,7 +157,7 @@ OffsetCore::WithStatus OffsetCore::AnswerTopic(std::string name, index::Done<Top
     kShardThread.AssertHeld(env_.shard);
     if (!status.ok()) return std::move(done)(std::move(status));
     const TopicDefinition* topic = state_.FindTopic(name);
-    if (topic == nullptr) return std::move(done)(NoSuchTopic(name));
+    if (topic == nullptr || topic->deleted) return std::move(done)(NoSuchTopic(name));
     std::move(done)(*topic);
   };
 }
@@ -159,15 +179,16 @@ void OffsetCore::MakeTopic(TopicDefinition topic, size_t max, index::Done<TopicD
       AnswerTopic(std::move(name), std::move(done)));
 }
 
-absl::StatusOr<std::optional<OffsetCore::Planned>> OffsetCore::PlanEnsureTopic(TopicDefinition topic, size_t max,
-                                                                               DefinitionCounters& counters) {
+PlanResult OffsetCore::PlanEnsureTopic(TopicDefinition topic, size_t max, DefinitionCounters& counters) {
   FULMAR_RETURN_IF_ERROR(index::CheckTopic(topic));
   if (state_.FindTopic(topic.name) != nullptr) return std::nullopt;
+  if (PlanResult wait = names_.AwaitFree(index::DeletedRef::kTopic, topic.name); !wait.ok() || wait->has_value()) return wait;
   // With those of this round that are on their way.
   if (const size_t topics = state_.GetSizes().topics + made_in_round_.topic_ids.size(); topics >= max) {
     return TooMany("topic", topic.name, topics);
   }
   topic.closed.clear();
+  topic.deleted.reset();
   FULMAR_RETURN_IF_ERROR(CheckShards(topic, /*now=*/{}));
   topic.topic_id = NewTopicId(counters.next_topic_id++);
   if (topic.shards.empty()) {
@@ -189,8 +210,7 @@ void OffsetCore::UpdateTopic(TopicDefinition topic, index::Done<TopicDefinition>
       AnswerTopic(std::move(name), std::move(done)));
 }
 
-absl::StatusOr<std::optional<OffsetCore::Planned>> OffsetCore::PlanUpdateTopic(TopicDefinition topic,
-                                                                               DefinitionCounters& counters) {
+PlanResult OffsetCore::PlanUpdateTopic(TopicDefinition topic, DefinitionCounters& counters) {
   FULMAR_RETURN_IF_ERROR(index::CheckTopic(topic));
   const TopicDefinition* now = state_.FindTopic(topic.name);
   if (now == nullptr) return NoSuchTopic(topic.name);
@@ -210,6 +230,7 @@ absl::StatusOr<std::optional<OffsetCore::Planned>> OffsetCore::PlanUpdateTopic(T
   }
   if (topic.shards.empty()) topic.shards = now->shards;
   topic.closed = now->closed;
+  topic.deleted.reset();
   FULMAR_RETURN_IF_ERROR(CheckShards(topic, now->shards));
   FULMAR_RETURN_IF_ERROR(Move(*now, topic));
   topic.version = now->version;
@@ -242,10 +263,10 @@ void OffsetCore::DeleteTopic(std::string name, index::DoneStatus done) {
       std::move(done));
 }
 
-absl::StatusOr<std::optional<OffsetCore::Planned>> OffsetCore::PlanDeleteTopic(const std::string& name,
-                                                                               DefinitionCounters& counters) {
+PlanResult OffsetCore::PlanDeleteTopic(const std::string& name, DefinitionCounters& counters) {
   const TopicDefinition* topic = state_.FindTopic(name);
-  if (topic == nullptr) return NoSuchTopic(name);
+  if (topic == nullptr || topic->deleted) return NoSuchTopic(name);
+  if (KeepsDeleted() && !name.starts_with(index::kPopMarkPrefix)) return names_.Delete(*topic, counters);
   Deletion deletion{
       .kind = Deletion::Kind::kTopic, .name = name, .topic_id = topic->topic_id, .version = NewVersion(counters)};
   return Planned{log::RecordType::kTopicDefinitionDeleted,
@@ -276,7 +297,7 @@ OffsetCore::WithStatus OffsetCore::AnswerGroup(std::string name, index::Done<Gro
     kShardThread.AssertHeld(env_.shard);
     if (!status.ok()) return std::move(done)(std::move(status));
     const GroupDefinition* group = state_.FindGroup(name);
-    if (group == nullptr) return std::move(done)(NoSuchGroup(name));
+    if (group == nullptr || group->deleted) return std::move(done)(NoSuchGroup(name));
     std::move(done)(*group);
   };
 }
@@ -298,13 +319,15 @@ void OffsetCore::MakeGroup(GroupDefinition group, size_t max, index::Done<GroupD
       AnswerGroup(std::move(name), std::move(done)));
 }
 
-absl::StatusOr<std::optional<OffsetCore::Planned>> OffsetCore::PlanEnsureGroup(GroupDefinition group, size_t max,
-                                                                               DefinitionCounters& counters) {
+PlanResult OffsetCore::PlanEnsureGroup(GroupDefinition group, size_t max, DefinitionCounters& counters) {
   FULMAR_RETURN_IF_ERROR(index::CheckGroup(group));
   if (state_.FindGroup(group.name) != nullptr) return std::nullopt;
+  if (PlanResult wait = names_.AwaitFree(index::DeletedRef::kGroup, group.name); !wait.ok() || wait->has_value()) return wait;
   if (const size_t groups = state_.GetSizes().groups + made_in_round_.groups; groups >= max) return TooMany("group", group.name, groups);
   ++made_in_round_.groups;
-  group.version = NewVersion(counters);
+  group.id = 0;
+  group.deleted.reset();
+  group.version = NewGroupVersion(counters);
   group.created = Stamp(env_.clock);
   if (max != SIZE_MAX) made_automatically_[group.name] = group.version;
   return Planned{log::RecordType::kGroupDefinition, Encode(GroupRecord{counters, std::move(group)})};
@@ -321,15 +344,16 @@ void OffsetCore::UpdateGroup(GroupDefinition group, index::Done<GroupDefinition>
       AnswerGroup(std::move(name), std::move(done)));
 }
 
-absl::StatusOr<std::optional<OffsetCore::Planned>> OffsetCore::PlanUpdateGroup(GroupDefinition group,
-                                                                               DefinitionCounters& counters) {
+PlanResult OffsetCore::PlanUpdateGroup(GroupDefinition group, DefinitionCounters& counters) {
   FULMAR_RETURN_IF_ERROR(index::CheckGroup(group));
   const GroupDefinition* now = state_.FindGroup(group.name);
   if (now == nullptr) return NoSuchGroup(group.name);
   group.version = now->version;
   group.created = now->created;
+  group.id = now->id;
+  group.deleted.reset();
   if (group == *now) return std::nullopt;
-  group.version = NewVersion(counters);
+  group.version = NewGroupVersion(counters);
   return Planned{log::RecordType::kGroupDefinition, Encode(GroupRecord{counters, std::move(group)})};
 }
 
@@ -340,7 +364,7 @@ void OffsetCore::DeleteGroup(std::string name, index::DoneStatus done) {
   const std::string retries = absl::StrCat(index::kRetryPrefix, name);
   const auto plan_retries = [this, name, retries](DefinitionCounters& counters) -> absl::StatusOr<std::optional<Planned>> {
     kShardThread.AssertHeld(env_.shard);
-    if (state_.FindGroup(name) == nullptr || state_.FindTopic(retries) == nullptr) return std::nullopt;
+    if (KeepsDeleted() || state_.FindGroup(name) == nullptr || state_.FindTopic(retries) == nullptr) return std::nullopt;
     return PlanDeleteTopic(retries, counters);
   };
   const auto plan_group = [this, name](DefinitionCounters& counters) {
@@ -351,10 +375,11 @@ void OffsetCore::DeleteGroup(std::string name, index::DoneStatus done) {
   Change(absl::StrCat("g", name), plan_group, std::move(done));
 }
 
-absl::StatusOr<std::optional<OffsetCore::Planned>> OffsetCore::PlanDeleteGroup(const std::string& name,
-                                                                               DefinitionCounters& counters) {
-  if (state_.FindGroup(name) == nullptr) return NoSuchGroup(name);
+PlanResult OffsetCore::PlanDeleteGroup(const std::string& name, DefinitionCounters& counters) {
+  const GroupDefinition* const group = state_.FindGroup(name);
+  if (group == nullptr || group->deleted) return NoSuchGroup(name);
   made_automatically_.erase(name);
+  if (KeepsDeleted()) return names_.Delete(*group, counters);
   Deletion deletion{.kind = Deletion::Kind::kGroup, .name = name, .version = NewVersion(counters)};
   return Planned{log::RecordType::kGroupDefinitionDeleted,
                  Encode(DeletionRecord{.counters = counters, .deletion = std::move(deletion)})};

@@ -180,6 +180,9 @@ OffsetHandler::OffsetHandler(index::ProgressStore& progress, index::DefinitionSt
   AddUnary("GetGroup", &OffsetHandler::GetGroup);
   AddServerStream("ListGroups", &OffsetHandler::ListGroups);
   AddUnary("TakeBackDefinitions", &OffsetHandler::TakeBackDefinitions);
+  AddUnary("ListDeleted", &OffsetHandler::ListDeleted);
+  AddUnary("Undelete", &OffsetHandler::Undelete);
+  AddUnary("Purge", &OffsetHandler::Purge);
   AddUnary("AcceptLoss", &OffsetHandler::AcceptLoss);
   AddUnary("PutSubscription", &OffsetHandler::PutSubscription);
   AddUnary("ListSubscriptions", &OffsetHandler::ListSubscriptions);
@@ -227,7 +230,8 @@ void OffsetHandler::RenewClaim(common::UnaryCall* call, const v1::RenewClaimRequ
                   {.leadership = request->leadership(),
                    .position = request->position(),
                    .shards = {request->shards().begin(), request->shards().end()},
-                   .is_reminded = request->is_reminded()},
+                   .is_reminded = request->is_reminded(),
+                   .deletions = {request->deletions().begin(), request->deletions().end()}},
                   [call, response](const absl::StatusOr<index::StoreMark>& mark) {
                     if (mark.ok()) {
                       response->set_leadership(mark->leadership);
@@ -370,6 +374,19 @@ void OffsetHandler::TakeBackDefinitions(common::UnaryCall* call, const v1::TakeB
     call->Finish(ToGrpc(conflicts.status(), call->context()));
   });
 }
+
+void OffsetHandler::ListDeleted(common::UnaryCall* call, const v1::ListDeletedRequest*, v1::ListDeletedResponse* response) {
+  definitions_.ListDeleted([call, response](const absl::StatusOr<std::vector<index::DeletedRow>>& rows) {
+    if (rows.ok()) *response = ToProto(*rows);
+    FinishWith(call)(rows.status());
+  });
+}
+
+void OffsetHandler::Undelete(common::UnaryCall* call, const v1::UndeleteRequest* request, v1::UndeleteResponse*) {
+  definitions_.Undelete({.what = FromProto(request->what()), .as = request->new_name(), .replaces = request->replaces()}, FinishWith(call));
+}
+
+void OffsetHandler::Purge(common::UnaryCall* call, const v1::DeletedRef* request, v1::PurgeResponse*) { definitions_.Purge(FromProto(*request), FinishWith(call)); }
 
 void OffsetHandler::AcceptLoss(common::UnaryCall* call, const v1::AcceptLossRequest* request, v1::AcceptLossResponse*) {
   definitions_.AcceptLoss(request->log(), FinishWith(call));

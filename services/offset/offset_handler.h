@@ -46,6 +46,10 @@ class OffsetHandler final : public common::RpcService {
   void GetGroup(common::UnaryCall* call, const v1::GetGroupRequest* request, v1::GetGroupResponse* response);
   void ListGroups(common::ServerCall* call, const v1::ListGroupsRequest* request);
 
+  void ListDeleted(common::UnaryCall* call, const v1::ListDeletedRequest* request, v1::ListDeletedResponse* response);
+  void Undelete(common::UnaryCall* call, const v1::UndeleteRequest* request, v1::UndeleteResponse* response);
+  void Purge(common::UnaryCall* call, const v1::DeletedRef* request, v1::PurgeResponse* response);
+
   void AcceptLoss(common::UnaryCall* call, const v1::AcceptLossRequest* request, v1::AcceptLossResponse* response);
   void PutSubscription(common::UnaryCall* call, const v1::PutSubscriptionRequest* request, v1::PutSubscriptionResponse* response);
   void ListSubscriptions(common::UnaryCall* call, const v1::ListSubscriptionsRequest* request, v1::ListSubscriptionsResponse* response);

@@ -172,9 +172,9 @@ void OffsetCore::ReportHolder(HolderReport report, index::Done<TopicDefinition> 
   });
 }
 
-absl::StatusOr<std::optional<OffsetCore::Planned>> OffsetCore::PlanReport(const HolderReport& report, DefinitionCounters& counters) {
+PlanResult OffsetCore::PlanReport(const HolderReport& report, DefinitionCounters& counters) {
   const TopicDefinition* const now = state_.FindTopic(report.topic_id);
-  if (now == nullptr) return NoSuchTopic(report.topic_id);
+  if (now == nullptr || now->deleted) return NoSuchTopic(report.topic_id);
   TopicDefinition topic = *now;
   const auto closed = std::find_if(topic.closed.begin(), topic.closed.end(), [&](const ClosedShard& one) { return one.shard == report.shard; });
   switch (report.what) {

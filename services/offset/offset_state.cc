@@ -103,12 +103,13 @@ absl::Status OffsetState::LoadOne(std::string_view key, std::string_view value) 
     case 't': {
       FULMAR_ASSIGN_OR_RETURN(TopicDefinition topic, index::DecodeTopic(stored.body));
       topic_names_[topic.topic_id] = name;
-      CountHolders(topic, 1);
+      Count(topic, 1);
       topics_[name] = {std::move(topic), stored.position};
       break;
     }
     case 'g': {
       FULMAR_ASSIGN_OR_RETURN(GroupDefinition group, index::DecodeGroup(stored.body));
+      Count(group, 1);
       groups_[name] = {std::move(group), stored.position};
       break;
     }
@@ -218,6 +219,11 @@ const GroupDefinition* OffsetState::FindGroup(std::string_view name) const {
   return it == groups_.end() ? nullptr : &it->second.value;
 }
 
+const GroupDefinition* OffsetState::FindGroup(uint64_t id) const {
+  const auto it = group_names_.find(id);
+  return it == group_names_.end() ? nullptr : FindGroup(it->second);
+}
+
 std::vector<std::string> OffsetState::TopicNames(std::string_view prefix) const {
   std::vector<std::string> names;
   for (auto it = topics_.lower_bound(prefix); it != topics_.end() && it->first.starts_with(prefix); ++it) names.push_back(it->first);
@@ -227,14 +233,18 @@ std::vector<std::string> OffsetState::TopicNames(std::string_view prefix) const 
 std::vector<TopicDefinition> OffsetState::Topics() const {
   std::vector<TopicDefinition> topics;
   topics.reserve(topics_.size());
-  for (const auto& [name, topic] : topics_) topics.push_back(topic.value);
+  for (const auto& [name, topic] : topics_) {
+    if (!topic.value.deleted) topics.push_back(topic.value);
+  }
   return topics;
 }
 
 std::vector<GroupDefinition> OffsetState::Groups() const {
   std::vector<GroupDefinition> groups;
   groups.reserve(groups_.size());
-  for (const auto& [name, group] : groups_) groups.push_back(group.value);
+  for (const auto& [name, group] : groups_) {
+    if (!group.value.deleted) groups.push_back(group.value);
+  }
   return groups;
 }
 
@@ -248,6 +258,7 @@ std::vector<DefinitionEvent> OffsetState::Events(uint64_t since_version) const {
   std::sort(events.begin(), events.end(),
             [](const DefinitionEvent& a, const DefinitionEvent& b) { return VersionOf(a) < VersionOf(b); });
   if (format_version() > kFirstFormatVersion) events.insert(events.begin(), {.kind = DefinitionEvent::kFormat, .format_version = format_version()});
+  if (format_version() >= kFormatWithUndelete) events.push_back({.kind = DefinitionEvent::kAllNamed});
   for (const auto& [id, row] : subscriptions_.rows()) {
     if (!subscriptions_.IsVoid(row)) events.push_back({.kind = DefinitionEvent::kSubscription, .subscription = row.definition});
   }
@@ -262,8 +273,9 @@ bool OffsetState::WasTopicDeleted(const TopicDefinition& topic) const {
 }
 
 bool OffsetState::WasGroupDeleted(const GroupDefinition& group) const {
+  const std::string hidden = index::HiddenName(index::IdOf(group));
   return HasForgottenDeletionsSince(group.version) || std::any_of(deletions_.upper_bound(group.version), deletions_.end(), [&](const auto& deletion) {
-           return deletion.second.value.kind == Deletion::Kind::kGroup && deletion.second.value.name == group.name;
+           return deletion.second.value.kind == Deletion::Kind::kGroup && (deletion.second.value.name == group.name || deletion.second.value.name == hidden);
          });
 }
 
@@ -331,6 +343,12 @@ absl::Status OffsetState::ApplyRecord(const log::AppliedRecord& record) {
       ApplyGroup(std::move(group), record.position);
       return absl::OkStatus();
     }
+    case RecordType::kGroupDefinitionRenamed: {
+      FULMAR_ASSIGN_OR_RETURN(RenamedGroupRecord renamed, DecodeRenamedGroupRecord(body));
+      FULMAR_RETURN_IF_ERROR(RenameGroup(renamed.from, renamed.to.group.name));
+      ApplyGroup(std::move(renamed.to), record.position);
+      return absl::OkStatus();
+    }
     case RecordType::kTopicDefinitionDeleted:
     case RecordType::kGroupDefinitionDeleted: {
       FULMAR_ASSIGN_OR_RETURN(DeletionRecord deletion, DecodeDeletionRecord(body));
@@ -382,16 +400,57 @@ void OffsetState::ApplyTopic(TopicRecord record, LogPosition position) {
   // Shards hear of no deletion, so they keep the messages of the topic that is replaced.
   if (const TopicDefinition* const earlier = FindTopic(topic.name); earlier != nullptr && earlier->topic_id != topic.topic_id)
     DeleteTopic({.kind = Deletion::Kind::kTopic, .name = topic.name, .topic_id = earlier->topic_id}, /*recorded=*/std::nullopt);
+  if (const TopicDefinition* const renamed = FindTopic(topic.topic_id); renamed != nullptr && renamed->name != topic.name) EraseTopic(renamed->name);
   batch_.Put(index::TopicKey(topic.name), EncodeStored(position, index::Encode(topic)));
   Held<TopicDefinition>& held = topics_[topic.name];
   if (held.value != topic) events_.push_back(EventOf(topic));
   topic_names_[topic.topic_id] = topic.name;
-  CountHolders(held.value, -1);
-  CountHolders(topic, 1);
+  Count(held.value, -1);
+  Count(topic, 1);
   held = {std::move(topic), position};
 }
 
-void OffsetState::CountHolders(const TopicDefinition& topic, int more) {
+void OffsetState::EraseTopic(std::string name) {
+  batch_.Delete(index::TopicKey(name));
+  Count(*FindTopic(name), -1);
+  topics_.erase(name);
+}
+
+void OffsetState::EraseGroup(const std::string& name) {
+  if (FindGroup(name) == nullptr) return;
+  batch_.Delete(index::GroupKey(name));
+  Count(*FindGroup(name), -1);
+  groups_.erase(name);
+}
+
+// The rows keep their positions, so compaction writes them again before their records go.
+absl::Status OffsetState::RenameGroup(const std::string& from, const std::string& to) {
+  WriteBatch();  // as in RemoveProgressOfGroup()
+  EraseGroup(from);
+  subscriptions_.RenameGroup(from, to, batch_);
+  for (const std::string& shard : ShardsWithProgress()) {
+    const std::string prefix = index::ShardGroupProgressPrefix(shard, from);
+    const auto row = kv_.Scan(prefix, index::PrefixEnd(prefix));
+    for (; row->Valid(); row->Next()) {
+      FULMAR_ASSIGN_OR_RETURN(const index::Stored stored, index::DecodeStored(row->value()));
+      FULMAR_ASSIGN_OR_RETURN(QueueProgress progress, index::DecodeProgress(stored.body));
+      progress.group = to;
+      batch_.Put(absl::StrCat(index::ShardGroupProgressPrefix(shard, to), row->key().substr(prefix.size())), EncodeStored(stored.position, index::Encode(progress)));
+      batch_.Delete(row->key());
+    }
+    FULMAR_RETURN_IF_ERROR(row->status());
+  }
+  return absl::OkStatus();
+}
+
+void OffsetState::Count(const GroupDefinition& group, int more) {
+  more > 0 ? deleted_.Add(group) : deleted_.Remove(group);
+  if (more > 0) group_names_[index::IdOf(group)] = group.name;
+  else group_names_.erase(index::IdOf(group));
+}
+
+void OffsetState::Count(const TopicDefinition& topic, int more) {
+  if (topic.deleted) return more > 0 ? deleted_.Add(topic) : deleted_.Remove(topic);
   for (const std::string& shard : index::HoldersOf(topic)) {
     if ((topics_of_shard_[shard] += more) == 0) topics_of_shard_.erase(shard);
   }
@@ -411,6 +470,8 @@ void OffsetState::ApplyGroup(GroupRecord record, LogPosition position) {
   batch_.Put(index::GroupKey(group.name), EncodeStored(position, index::Encode(group)));
   Held<GroupDefinition>& held = groups_[group.name];
   if (held.value != group) events_.push_back(EventOf(group));
+  Count(held.value, -1);
+  Count(group, 1);
   held = {std::move(group), position};
 }
 
@@ -433,6 +494,7 @@ absl::Status OffsetState::ApplyFormat(std::string_view body, LogPosition positio
   FULMAR_RETURN_IF_ERROR(format_.Apply(body, position, index::kFirstIndexFormat, batch_));
   if (format_version() == before) return absl::OkStatus();
   events_.push_back({.kind = DefinitionEvent::kFormat, .format_version = format_version()});
+  if (format_version() >= kFormatWithUndelete) events_.push_back({.kind = DefinitionEvent::kAllNamed});
   // Progress of the first format does not say that it is newer than these, and its subscriptions are stored next.
   if (before == kFirstFormatVersion) last_group_deletions_.clear();
   return absl::OkStatus();
@@ -456,11 +518,7 @@ void OffsetState::ApplyDeletion(DeletionRecord record, LogPosition position) {
 
 void OffsetState::DeleteTopic(const Deletion& deletion, std::optional<LogPosition> recorded) {
   const auto it = topics_.find(deletion.name);
-  if (it != topics_.end() && it->second.value.topic_id == deletion.topic_id) {
-    batch_.Delete(index::TopicKey(deletion.name));
-    CountHolders(it->second.value, -1);
-    topics_.erase(it);
-  }
+  if (it != topics_.end() && it->second.value.topic_id == deletion.topic_id) EraseTopic(deletion.name);
   topic_names_.erase(deletion.topic_id);
   if (recorded && subscriptions_.IsCrowded(deletion.topic_id)) {
     subscriptions_.VoidTopic(deletion.topic_id, *recorded);
@@ -472,11 +530,8 @@ void OffsetState::DeleteTopic(const Deletion& deletion, std::optional<LogPositio
 
 void OffsetState::DeleteGroup(const Deletion& deletion) {
   const auto it = groups_.find(deletion.name);
-  if (it != groups_.end()) {
-    if (it->second.value.version > deletion.version) return;
-    batch_.Delete(index::GroupKey(deletion.name));
-    groups_.erase(it);
-  }
+  if (it != groups_.end() && it->second.value.version > deletion.version) return;
+  EraseGroup(deletion.name);
   subscriptions_.RemoveGroup(deletion.name, batch_);
   RemoveProgressOfGroup(deletion.name);
 }

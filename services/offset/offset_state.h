@@ -22,6 +22,7 @@
 #include "services/index/ports.h"
 #include "services/index/subscription_table.h"
 #include "services/log/api/replicated_log.h"
+#include "services/offset/deleted_table.h"
 #include "services/offset/ledger_records.h"
 #include "services/offset/records.h"
 #include "services/offset/recovery_record.h"
@@ -65,9 +66,12 @@ class OffsetState {
   void SweepSome();
   bool IsOfDeletedTopic(const index::QueueProgress& progress) const { return progress.topic_id != 0 && !HasTopicId(progress.topic_id); }
 
+  // These also find deleted ones, which have hidden names. Topics(), Groups() and GetSizes() leave those out.
   const index::TopicDefinition* FindTopic(std::string_view name) const;
   const index::TopicDefinition* FindTopic(uint32_t topic_id) const;
   const index::GroupDefinition* FindGroup(std::string_view name) const;
+  const index::GroupDefinition* FindGroup(uint64_t id) const;
+  const DeletedTable& deleted() const { return deleted_; }
   bool HasTopicId(uint32_t topic_id) const { return topic_names_.contains(topic_id); }
   std::vector<index::TopicDefinition> Topics() const;
   std::vector<std::string> TopicNames(std::string_view prefix) const;
@@ -108,14 +112,20 @@ class OffsetState {
     size_t topics = 0, groups = 0, shards = 0, deletions = 0;
     uint64_t ledger_entries = 0;
   };
-  Sizes GetSizes() const { return {topics_.size(), groups_.size(), claims_.size(), deletions_.size(), ledger_.entries()}; }
+  Sizes GetSizes() const { return {topics_.size() - deleted_.topics(), groups_.size() - deleted_.groups(), claims_.size(), deletions_.size(), ledger_.entries()}; }
 
  private:
   using Publish = std::function<void(const index::DefinitionEvent&)>;
 
   absl::Status ApplyRecord(const log::AppliedRecord& record);
   void ApplyTopic(TopicRecord record, LogPosition position);
-  void CountHolders(const index::TopicDefinition& topic, int more);
+  // Enters the definition into the tables that follow from it, or with -1 removes it from them.
+  void Count(const index::TopicDefinition& topic, int more);
+  void Count(const index::GroupDefinition& group, int more);
+  // Both remove only the definition.
+  void EraseTopic(std::string name);
+  void EraseGroup(const std::string& name);
+  absl::Status RenameGroup(const std::string& from, const std::string& to);
   void ApplyGroup(GroupRecord record, LogPosition position);
   void ApplySubscription(const SubscriptionRecord& record, LogPosition position);
   absl::Status ApplyFormat(std::string_view body, LogPosition position);
@@ -155,6 +165,8 @@ class OffsetState {
   absl::btree_map<uint32_t, std::string> topic_names_;
   absl::btree_map<std::string, int64_t> topics_of_shard_;
   common::GrowingMap<std::string, Held<index::GroupDefinition>> groups_;
+  absl::btree_map<uint64_t, std::string> group_names_;  // by id
+  DeletedTable deleted_;
   absl::btree_map<uint64_t, Held<Deletion>> deletions_;  // by version
   absl::btree_map<std::string, uint64_t> last_group_deletions_;  // by name
   absl::btree_map<std::string, Held<ShardClaim>> claims_;

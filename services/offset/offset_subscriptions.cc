@@ -12,6 +12,25 @@ namespace fulmar::offset {
 using common::kShardThread;
 using index::SubscriptionDefinition;
 
+namespace {
+
+// Leaves out those of deleted topics and groups. A topic that has come back may have another name than they store.
+std::vector<SubscriptionDefinition> ShownPage(const OffsetState& state, index::SubscriptionPage page) {
+  std::vector<SubscriptionDefinition> shown;
+  while (shown.empty()) {
+    std::vector<SubscriptionDefinition> rows = state.subscriptions().Page(page);
+    if (rows.empty()) break;
+    page.after = rows.back().id();
+    for (SubscriptionDefinition& row : rows) {
+      if (const index::TopicDefinition* const topic = state.FindTopic(row.topic_id)) row.topic = topic->name;
+      if (!index::IsHiddenName(row.topic) && !index::IsHiddenName(row.group)) shown.push_back(std::move(row));
+    }
+  }
+  return shown;
+}
+
+}  // namespace
+
 // --- The format version.
 
 uint32_t OffsetCore::FormatVersionOrZero() const {
@@ -68,25 +87,27 @@ void OffsetCore::PutSubscription(SubscriptionDefinition wanted, index::Done<Subs
         if (!status.ok()) return std::move(done)(status);
         const SubscriptionDefinition* const stored = state_.subscriptions().Find(id);
         if (stored == nullptr) return std::move(done)(absl::NotFoundError("its group or topic was deleted"));
-        std::move(done)(*stored);
+        SubscriptionDefinition answer = *stored;
+        if (const index::TopicDefinition* const topic = state_.FindTopic(id.topic_id)) answer.topic = topic->name;
+        std::move(done)(std::move(answer));
       },
       WhileRecovering::kAllowed);  // Consumers need them, and shards give them back in this way.
 }
 
-absl::StatusOr<std::optional<OffsetCore::Planned>> OffsetCore::PlanSubscription(SubscriptionDefinition wanted,
-                                                                                DefinitionCounters& counters) {
+PlanResult OffsetCore::PlanSubscription(SubscriptionDefinition wanted, DefinitionCounters& counters) {
   if (state_.format_version() < kFormatWithSubscriptions) return index::SubscriptionsNeedFinalizing();
   if (state_.format_version() < kFormatWithLastingFilters && wanted.filters_set != absl::UnixEpoch())
     return index::SettingFiltersNeedsFinalizing();
   const index::GroupDefinition* const group = state_.FindGroup(wanted.group);
   // While an operator declared it, a shard has given the group back with its earlier time.
-  if (group != nullptr && group->created < wanted.group_created && wanted.created == absl::UnixEpoch() &&
-      wanted.origin == index::SubscriptionOrigin::kOperator)
+  if (!KeepsDeleted() && group != nullptr && group->created < wanted.group_created &&
+      wanted.created == absl::UnixEpoch() && wanted.origin == index::SubscriptionOrigin::kOperator)
     index::MoveToGroup(group->created, wanted);
   if (group == nullptr || group->created != wanted.group_created || groups_being_deleted_.contains(wanted.group))
     return errors::ConsumerGroupNotFound(absl::StrCat("group '", wanted.group, "' does not exist"));
   const index::TopicDefinition* const topic = state_.FindTopic(wanted.topic_id);
-  if (topic == nullptr || topic->name != wanted.topic || topics_being_deleted_.contains(wanted.topic_id))
+  if (topic == nullptr || (!KeepsDeleted() && topic->name != wanted.topic) ||
+      topics_being_deleted_.contains(wanted.topic_id))
     return errors::TopicNotFound(absl::StrCat("topic '", wanted.topic, "' does not exist"));
 
   const SubscriptionDefinition* const now = state_.subscriptions().Find(wanted.id());
@@ -117,7 +138,7 @@ void OffsetCore::ListSubscriptions(index::SubscriptionPage page,
     kShardThread.AssertHeld(env_.shard);
     if (!status.ok()) return std::move(done)(status);
     if (FormatVersionOrZero() == kFirstFormatVersion) return std::move(done)(index::SubscriptionsNeedFinalizing());
-    std::move(done)(state_.subscriptions().Page(page));
+    std::move(done)(ShownPage(state_, std::move(page)));
   });
 }
 

@@ -74,6 +74,21 @@ absl::StatusOr<GroupRecord> DecodeGroupRecord(std::string_view bytes) {
   return record;
 }
 
+std::string Encode(const RenamedGroupRecord& record) {
+  std::string bytes;
+  ByteWriter(bytes).String(record.from);
+  return bytes + Encode(record.to);
+}
+
+absl::StatusOr<RenamedGroupRecord> DecodeRenamedGroupRecord(std::string_view bytes) {
+  ByteReader reader(bytes);
+  RenamedGroupRecord record;
+  record.from = reader.String();
+  if (!reader.ok()) return reader.Finish("renamed group");
+  FULMAR_ASSIGN_OR_RETURN(record.to, DecodeGroupRecord(reader.rest()));
+  return record;
+}
+
 std::string Encode(const SubscriptionRecord& record) { return CountersThen(record.counters, index::Encode(record.subscription)); }
 
 absl::StatusOr<SubscriptionRecord> DecodeSubscriptionRecord(std::string_view bytes) {

@@ -37,6 +37,7 @@ struct Deletion {
 // Bodies of the definition records: the counters as of this change, then the object.
 struct TopicRecord { DefinitionCounters counters; index::TopicDefinition topic; };
 struct GroupRecord { DefinitionCounters counters; index::GroupDefinition group; };
+struct RenamedGroupRecord { std::string from; GroupRecord to; };
 struct SubscriptionRecord { DefinitionCounters counters; index::SubscriptionDefinition subscription; };
 // `again`: compaction repeats it so that it is remembered; what it deleted is gone already, and what bears the name now is new.
 struct DeletionRecord { DefinitionCounters counters; bool again = false; Deletion deletion; };
@@ -46,6 +47,7 @@ struct ProgressRecord { std::string shard; Term term; std::vector<index::QueuePr
 std::string Encode(const DefinitionCounters& counters);
 std::string Encode(const TopicRecord& record);
 std::string Encode(const GroupRecord& record);
+std::string Encode(const RenamedGroupRecord& record);
 std::string Encode(const SubscriptionRecord& record);
 std::string Encode(const DeletionRecord& record);
 std::string Encode(const ClaimRecord& record);
@@ -55,6 +57,7 @@ std::string Encode(const Deletion& deletion);
 absl::StatusOr<DefinitionCounters> DecodeCountersRecord(std::string_view bytes);
 absl::StatusOr<TopicRecord> DecodeTopicRecord(std::string_view bytes);
 absl::StatusOr<GroupRecord> DecodeGroupRecord(std::string_view bytes);
+absl::StatusOr<RenamedGroupRecord> DecodeRenamedGroupRecord(std::string_view bytes);
 absl::StatusOr<SubscriptionRecord> DecodeSubscriptionRecord(std::string_view bytes);
 absl::StatusOr<DeletionRecord> DecodeDeletionRecord(std::string_view bytes);
 absl::StatusOr<ClaimRecord> DecodeClaimRecord(std::string_view bytes);

@@ -34,7 +34,7 @@ void Recovery::BeginLeadership(Term term) {
 
 void Recovery::OnClaim(const index::ShardLog& shard, Term term) {
   LookForLoss(shard, term);
-  last_calls_[shard.name] = {shard.log, term, shard.applied};
+  OnCall(shard, term);
   const bool is_back = record_.given_up.erase(shard.name) > 0;
   // The first release names no log, and has no report to wait for.
   if (shard.log == 0) return OnReported(shard.name);
@@ -71,7 +71,7 @@ void Recovery::OnOwnLoss() {
 absl::Status Recovery::Accept(const std::string& log) {
   const bool was_lost = record_.losses.erase(log) > 0;
   const bool was_awaited = record_.awaited.erase(log) > 0;
-  if (was_awaited) record_.given_up.insert(log);
+  if (was_awaited) GiveUp(log);
   if (was_lost || was_awaited) FULMAR_LOG(kWarn, "loss_accepted", {{"log", log}});
   EndIfNobodyIsAwaited();
   if (log == own_name_ || state_.ClaimOf(log).has_value() || record_.given_up.contains(log)) return absl::OkStatus();

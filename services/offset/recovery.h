@@ -46,6 +46,8 @@ class Recovery {
 
   // Ends the loss of this log, and the wait for it. It may be repeated. Errors: NotFound.
   absl::Status Accept(const std::string& log);
+  // Nothing waits for this shard until it is back.
+  void GiveUp(const std::string& shard) { record_.given_up.insert(shard); }
 
   // The shards for which the service waits. It is recovering while there are some.
   std::vector<std::string> Awaited() const;

@@ -5,6 +5,8 @@
 #include <string>
 #include <utility>
 
+#include "services/index/deleted.h"
+
 namespace fulmar::registry {
 
 struct Announcer::Shared : std::enable_shared_from_this<Announcer::Shared> {
@@ -26,23 +28,38 @@ struct Announcer::Shared : std::enable_shared_from_this<Announcer::Shared> {
   // On the executor only.
   std::vector<Registry> registries;
   absl::btree_map<std::string, index::TopicDefinition> topics;
+  absl::btree_map<uint32_t, std::string> names;    // of those, by id
   absl::btree_map<std::string, uint64_t> deleted;  // name -> version
   std::set<std::string> changed;  // names, since the last Send(): a new topic must not cost a walk over all
   uint64_t log = 0;  // as last announced
   bool stopped = false;
   bool changed_soon = false;
 
+  // Registries know topics by their names, so for them a name that a topic has left is deleted.
   void OnDefinition(index::DefinitionEvent event) {
+    const index::TopicDefinition& topic = event.topic;
+    const auto leave = [this](const std::string& name, uint64_t version) {
+      OnName({.kind = index::DefinitionEvent::kTopicDeleted, .topic = {.name = name, .version = version}});
+    };
+    if (topic.deleted) leave(topic.deleted->name, topic.deleted->version);
+    if (const auto name = names.find(topic.topic_id); name != names.end() && name->second != topic.name) {
+      const index::TopicDefinition& known = topics.at(name->second);
+      if (known.created == topic.created || index::IsHiddenName(topic.name)) leave(known.name, std::min(known.version, topic.version));
+    }
+    if (!index::IsHiddenName(topic.name)) OnName(std::move(event));
+  }
+
+  void OnName(index::DefinitionEvent event) {
     const bool is_deletion = event.kind == index::DefinitionEvent::kTopicDeleted;
     // The authority may have been started with older data; it hears from the shards what it has lost. What it gets back is announced again, because
     // a registry may have believed the older definition meanwhile.
     if (const auto known = topics.find(event.topic.name); known != topics.end() && known->second.version > event.topic.version) return;
     if (const auto known = deleted.find(event.topic.name); known != deleted.end() && known->second >= event.topic.version) return;
-    topics.erase(event.topic.name);
+    if (const auto old = topics.extract(event.topic.name)) names.erase(old.mapped().topic_id);
     deleted.erase(event.topic.name);  // also when it was made again elsewhere: nobody must take that for deleted
     changed.insert(event.topic.name);
     if (is_deletion) deleted[event.topic.name] = event.topic.version;
-    else if (index::IsHeldBy(event.topic, options.shard)) topics[event.topic.name] = std::move(event.topic);
+    else if (index::IsHeldBy(event.topic, options.shard)) topics[names[event.topic.topic_id] = event.topic.name] = event.topic;
     else return;
     SendSoon();
   }

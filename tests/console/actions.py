@@ -43,6 +43,12 @@ def _(context):
             tab.click(deletion)
             tab.confirm("Done")
             api(f"Describe{kind.title()}", 404, name="shop%41|a")
+            tab.sees("shop%41|a", within=tab.box(f"Deleted {kind}s"))
+            tab.check_accessible()
+            tab.click("Bring back")
+            tab.fill("Name", "again")
+            tab.confirm("Bring it back as again")
+            same(api(f"Describe{kind.title()}", name="again")[kind][field], stored)
         tab.click("Access", "link")
         tab.sees("shop%41|a", within=tab.row("DeleteTopic"))
 

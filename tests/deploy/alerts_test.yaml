@@ -76,6 +76,7 @@ tests:
       - {series: 'fulmar_log_sync_duration_seconds_bucket{instance="a",log="shard-0",le="+Inf"}', values: '0+100x60'}
       - {series: 'fulmar_broker_parked_transactions{instance="a"}', values: '2x60'}
       - {series: 'fulmar_offset_logs_with_lost_data{instance="a"}', values: '0x9 1x50'}
+      - {series: 'fulmar_offset_set_aside{instance="a"}', values: '0x9 1x50'}
       - {series: 'fulmar_offset_awaited_shards{instance="a"}', values: '0x9 1x50'}
       - {series: 'fulmar_broker_overdue_transaction_age_seconds{instance="a",topic="t",client="c"}', values: '60+60x60'}
       - {series: 'fulmar_broker_delay_levels{instance="a",levels="1s 1d"}', values: '1x60'}
@@ -122,6 +123,7 @@ tests:
           - {labels: '{alertname="FulmarStalled"}', value: 1}
           - {labels: '{alertname="FulmarTransactionsParked"}', value: 1}
           - {labels: '{alertname="FulmarDataLost"}', value: 1}
+          - {labels: '{alertname="FulmarSetAside"}', value: 1}
           - {labels: '{alertname="FulmarOffsetServiceRecovering"}', value: 1}
           - {labels: '{alertname="FulmarTransactionsStayOpen"}', value: 1}
           - {labels: '{alertname="FulmarClientsRefused"}', value: 1}

@@ -28,6 +28,7 @@ LOGS = ROOT / "build" / "logs" / ("sanitizers" if SANITIZED else "integration")
 SLOWNESS = 3 if SANITIZED else 1  # the same cases hold the release build to their times
 SMALL_SEGMENTS = ["--broker.log.segment_bytes=8MiB", "--offset.log.segment_bytes=4MiB"]
 NOT_FINAL = "--offset.first_format_version=1"  # for new clusters that an older program is to join or open
+MERGING = "--offset.first_format_version=2"  # for clusters that merge two topics or groups with one name, as 0.2.0 did
 
 
 @dataclasses.dataclass

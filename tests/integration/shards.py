@@ -14,9 +14,9 @@ MOVE_SECONDS = 30  # far more than it takes
 class Shards:
     """An offset service, a registry through which everything goes, and shards, each of one broker."""
 
-    def __init__(self, context, *names, registry_flags=()):
+    def __init__(self, context, *names, registry_flags=(), offset_flags=()):
         self.context = context
-        self.offset = context.server(role="offset")
+        self.offset = context.server(*offset_flags, role="offset")
         self.registry = context.server("--registry.route_mode=gateway", "--registry.offset_endpoints=" + self.offset.endpoint, *registry_flags, role="registry")
         self.ctl, self.json, self.receive = self.registry.ctl, self.registry.json, self.registry.receive
         self.brokers = {name: self.add(name) for name in names}

@@ -26,6 +26,7 @@ WITHOUT_CONSUMERS = {
     "It decides only when the filters of departed consumers end": ["subscription update"],
     "It changes what is stored, not what is delivered": ["cluster finalize", "cluster resume-retention"],
     "It ends a notice or a wait after a loss of data, and changes no delivery": ["shard accept-loss"],
+    "They concern only what is deleted already": ["topic deleted", "topic purge", "group deleted", "group purge"],
     "They only read": [
         "topic list",
         "topic describe",
@@ -202,6 +203,28 @@ def group_anew(c):
     c.ctl("group", "delete", c.group, "--force")
     c.start()
     c.expect("first 0", "first 1")
+
+
+def back_from_deletion(c, kind, name):
+    c.begin()
+    c.stop()
+    c.send("a", "b")
+    c.ctl(kind, "delete", name, "--force")
+    c.ctl(kind, "undelete", name, "--replace")
+    c.start()
+    c.expect("a", "b")
+
+
+@ROWS.row("topic undelete")
+def topic_back(c):
+    """A group goes on where it was in a topic that has come back."""
+    back_from_deletion(c, "topic", c.topic)
+
+
+@ROWS.row("group undelete")
+def group_back(c):
+    """A group that has come back goes on where it was."""
+    back_from_deletion(c, "group", c.group)
 
 
 @ROWS.row("shard transfer", shards=1)

@@ -1,7 +1,9 @@
 // Goal: histories do not fork. Whatever log loses data, no change that a shard has copied is undone, no message that a
-// shard still had disappears, and the service names exactly the logs whose loss no operator has caused.
-// Method: an operator creates and changes topics and groups, and deletes topics, on two real shards and a real offset
-// service. Meanwhile shards are stopped or cut off, and each log is restored from any earlier moment or starts empty.
+// shard still had disappears or is skipped, and the service names exactly the logs whose loss no operator has caused.
+// Method: an operator creates, changes, deletes, purges and brings back topics and groups, on two real shards and a
+// real offset service, while clients send and consume. Meanwhile shards are stopped or cut off, and each log is
+// restored from any earlier moment or starts empty. In the end, all that is kept comes back, and every group reads
+// everything.
 #include <gtest/gtest.h>
 
 #include <algorithm>
@@ -10,8 +12,8 @@
 #include <iterator>
 #include <map>
 #include <memory>
+#include <set>
 #include <string>
-#include <type_traits>
 #include <utility>
 #include <vector>
 
@@ -21,6 +23,7 @@
 #include "services/broker/state/message_record.h"
 #include "services/common/monitoring/log.h"
 #include "services/common/sim/test_seed.h"
+#include "services/index/deleted.h"
 #include "services/log/backup/log_copy.h"
 #include "tests/simulation/growing_cluster.h"
 #include "tests/simulation/switched_link.h"
@@ -29,15 +32,17 @@
 namespace fulmar::simulation {
 namespace {
 
+using index::DeletedRef;
 using index::GroupDefinition;
 using index::TopicDefinition;
 
 constexpr size_t kShards = 2;
 constexpr const char* kNames[] = {"orders", "payments", "mails"};
-constexpr int kSteps = 80;
+constexpr int kSteps = 150;
 constexpr uint64_t kHugeQuota = 1'000'000'000;  // The operator counts changes in two quotas, which limit nothing.
 
-enum class Waiting { kAsBuilt, kTakenOut };
+// The last two are planted faults: the operator gives up every shard that the service would wait for.
+enum class Waiting { kAsBuilt, kNotAfterLoss, kNotForNames };
 
 class LossesRun {
  public:
@@ -64,18 +69,24 @@ class LossesRun {
       LookAtCopies();
     }
     Settle();
+    if (problem_.empty()) ReadEverything();
     if (problem_.empty()) return "";
     return absl::StrCat(problem_, "\n  ", absl::StrJoin(story_, "\n  "));
   }
 
  private:
-  // One topic or group from its creation to its deletion. The time of creation tells it from its namesakes.
+  // One topic or group from its creation to its purge, under whatever names.
   struct Life {
-    bool is_copied = false, is_deleted = false;
-    index::RateQuota copied;  // the highest values that a shard has had
+    std::string name;          // as the service has last said; empty while it is deleted
+    absl::Time named;          // when the operator has last given it a name
+    bool was_deleted = false;  // by the operator, at any time
+    bool may_be_gone = false;  // It was purged, or lost before a shard had it.
+    uint64_t version = 0;      // This and the rest are the highest that a shard has had.
+    uint64_t deletion = 0;
+    index::RateQuota copied;
   };
-  using Key = std::pair<std::string, absl::Time>;
-  using Messages = std::map<Key, int64_t>;
+  using Key = std::pair<DeletedRef::Kind, uint64_t>;           // with its id
+  using Messages = std::map<uint64_t, std::set<std::string>>;  // bodies, by the id of their topic
   struct ShardBackup {
     Volume volume;
     Messages messages;
@@ -101,16 +112,19 @@ class LossesRun {
     const uint64_t dice = Below(100);
     const size_t shard = Below(kShards);
     const std::string name = kNames[Below(std::size(kNames))];
-    if (dice < 22) return ChangeTopic(name);
-    if (dice < 34) return ChangeGroup(name);
-    if (dice < 54) return Send(name, shard);
-    if (dice < 62) return StopOrStart(shard);
-    if (dice < 70) return CutOrHeal(shard);
-    if (dice < 76) return BackUpService();
-    if (dice < 85) return LoseService();
-    if (dice < 89) return BackUpShard(shard);
-    if (dice < 92) return LoseShard(shard);
-    if (dice < 97) return DeleteTopic(name);
+    const DeletedRef::Kind kind = Below(2) == 0 ? DeletedRef::kTopic : DeletedRef::kGroup;
+    if (dice < 14) return ChangeTopic(name);
+    if (dice < 24) return ChangeGroup(name);
+    if (dice < 42) return Send(name, shard);
+    if (dice < 60) return void(Consume(name, kNames[Below(std::size(kNames))], shard));
+    if (dice < 65) return StopOrStart(shard);
+    if (dice < 69) return CutOrHeal(shard);
+    if (dice < 72) return BackUpService();
+    if (dice < 76) return LoseService();
+    if (dice < 79) return BackUpShard(shard);
+    if (dice < 81) return LoseShard(shard);
+    if (dice < 89) return Delete(kind, name);
+    if (dice < 95) return UndeleteOrPurge(name);
     Settle();
   }
 
@@ -120,9 +134,34 @@ class LossesRun {
     return cluster_.Ask<absl::StatusOr<GroupDefinition>>([&](auto done) { cluster_.offsets().GetGroup(name, done); });
   }
   void SkipWaiting() {
-    if (waiting_ == Waiting::kAsBuilt) return;
-    for (const std::string& shard : cluster_.service().Status().awaited_shards)
-      FULMAR_CHECK(cluster_.service().AcceptLoss(shard).ok());
+    const offset::OffsetStatus status = cluster_.service().Status();
+    std::vector<std::string> shards;
+    if (waiting_ == Waiting::kNotAfterLoss) shards = status.awaited_shards;
+    if (waiting_ == Waiting::kNotForNames && status.awaited_shards.empty() && !status.stuck_deletions.empty())
+      shards = status.stuck_deletions.back().awaited;
+    for (const std::string& shard : shards) FULMAR_CHECK(cluster_.service().AcceptLoss(shard).ok());
+  }
+  std::vector<index::DeletedRow> Deleted() {
+    return cluster_
+        .Ask<absl::StatusOr<std::vector<index::DeletedRow>>>([&](auto done) { cluster_.offsets().ListDeleted(done); })
+        .value();
+  }
+  // The id of what has this name at the service, or 0.
+  uint64_t Owner(DeletedRef::Kind kind, const std::string& name) {
+    const auto id = [](const auto& found) { return found.ok() ? index::IdOf(*found) : 0; };
+    return kind == DeletedRef::kTopic ? id(cluster_.service().GetTopic(name)) : id(GetGroup(name));
+  }
+  static const char* Word(DeletedRef::Kind kind) { return kind == DeletedRef::kTopic ? "topic " : "group "; }
+  void NoteNamed(DeletedRef::Kind kind, const std::string& name) {
+    const uint64_t id = Owner(kind, name);
+    Tell("  its id is ", id);
+    lives_[{kind, id}].named = cluster_.now();
+    cluster_.Pass(absl::Milliseconds(100));
+    for (size_t shard = 0; shard < kShards; ++shard) {
+      const uint64_t there = cluster_.runs(shard) ? OwnerAt(shard, kind, name) : 0;
+      if (there != 0 && there != id && !lives_[{kind, there}].may_be_gone)
+        Fail("fork of a name: shard ", shard, " still serves another ", Word(kind), name);
+    }
   }
   void Raise(index::RateQuota& quota) { ++(Below(2) == 0 ? quota.messages : quota.bytes); }
 
@@ -138,13 +177,14 @@ class LossesRun {
     if (Below(3) != 0) wanted.shards = {GrowingCluster::NameOf(Below(kShards))};
     topic = cluster_.service().Ensure(wanted);
     Tell("create topic ", name, " on ", topic.ok() ? absl::StrJoin(topic->shards, ", ") : topic.status().ToString());
-    if (topic.ok()) topics_.try_emplace({name, topic->created});
+    if (topic.ok()) NoteNamed(DeletedRef::kTopic, name);
   }
 
   void ChangeGroup(const std::string& name) {
     SkipWaiting();
     absl::StatusOr<GroupDefinition> group = GetGroup(name);
     if (group.ok()) {
+      group->quota = {std::max(group->quota.messages, kHugeQuota), std::max(group->quota.bytes, kHugeQuota)};
       Raise(group->quota);
       return Tell("change group ", name, ": ", cluster_.service().UpdateGroup(*group).status().ToString());
     }
@@ -152,31 +192,89 @@ class LossesRun {
     if (cluster_.service().Status().shards_in_use.empty()) return;
     group = cluster_.service().EnsureGroup(name);
     Tell("create group ", name, ": ", group.status().ToString());
-    if (group.ok()) groups_.try_emplace({name, group->created});
+    if (group.ok()) NoteNamed(DeletedRef::kGroup, name);
   }
 
-  // Only while all shards hear of it, as the manual asks. No group is deleted, because groups have no id: a service
-  // that has lost the deletion unites the old group with the new one.
-  void DeleteTopic(const std::string& name) {
-    Settle();
-    Tell("delete topic ", name);
-    if (absl::IsNotFound(cluster_.service().DeleteTopic(name))) return;
-    for (auto& [key, life] : topics_) life.is_deleted = life.is_deleted || key.first == name;
-    cluster_.Pass(absl::Seconds(3));
-    // A known limit: they would bring the topic back beside its successor, once the service has lost the deletion.
-    for (std::vector<ShardBackup>& backups : shard_backups_) backups.clear();
+  void Delete(DeletedRef::Kind kind, const std::string& name) {
+    const uint64_t id = Owner(kind, name);
+    if (id == 0) return;
+    const absl::Status deleted =
+        kind == DeletedRef::kTopic ? cluster_.service().DeleteTopic(name) : cluster_.service().DeleteGroup(name);
+    Tell("delete ", Word(kind), name, " ", id, ": ", deleted.ToString());
+    if (deleted.ok()) lives_[{kind, id}].was_deleted = true;
+  }
+
+  absl::Status Undelete(const index::Undeletion& request) {
+    const DeletedRef& what = request.what;
+    if (const uint64_t owner = Owner(what.kind, request.as); owner != 0 && request.replaces)
+      lives_[{what.kind, owner}].was_deleted = true;
+    auto back = cluster_.Ask<absl::Status>([&](auto done) { cluster_.offsets().Undelete(request, done); });
+    Tell("undelete ", Word(what.kind), what.id, request.replaces ? " in place of " : " as ", request.as, ": ",
+         back.ToString());
+    if (back.ok() && Owner(what.kind, request.as) != what.id) Fail("it has not come back");
+    if (back.ok()) NoteNamed(what.kind, request.as);
+    return back;
+  }
+
+  void UndeleteOrPurge(const std::string& name) {
+    const std::vector<index::DeletedRow> rows = Deleted();
+    if (rows.empty()) return;
+    const DeletedRef what = rows[Below(rows.size())].what;
+    if (Below(4) != 0) return Undelete({what, Below(2) == 0 ? name : what.name, Below(2) == 0}).IgnoreError();
+    const auto purged = cluster_.Ask<absl::Status>([&](auto done) { cluster_.offsets().Purge(what, done); });
+    Tell("purge ", Word(what.kind), what.id, ": ", purged.ToString());
+    if (purged.ok()) lives_[{what.kind, what.id}].may_be_gone = true;
+  }
+
+  // ---- the clients
+
+  // It reads the index, because a call would make the shard ask the service.
+  uint64_t OwnerAt(size_t shard, DeletedRef::Kind kind, const std::string& name) {
+    const auto row = cluster_.kv(shard).Get(kind == DeletedRef::kTopic ? index::TopicKey(name) : index::GroupKey(name));
+    if (!row) return 0;
+    const std::string_view body = index::DecodeStored(*row).value().body;
+    return kind == DeletedRef::kTopic ? index::IdOf(index::DecodeTopic(body).value())
+                                      : index::IdOf(index::DecodeGroup(body).value());
   }
 
   void Send(const std::string& name, size_t shard) {
     if (!cluster_.runs(shard)) return;
-    const broker::MessageView view{.type = 1, .message_id = "id", .body = "body"};
+    const std::string body = absl::StrCat("m", story_.size());
+    const broker::MessageView view{.type = 1, .message_id = "id", .body = body};
     broker::SendCommand command{.client = {.client_id = "producer"}, .topic = name};
     command.messages.push_back({EncodeMessageRecord(view), std::string("id"), view.tag_hash});
+    const uint64_t before = OwnerAt(shard, DeletedRef::kTopic, name);
     const auto sent = cluster_.Ask<absl::StatusOr<std::vector<broker::SendOutcome>>>(
         [&](auto done) { cluster_.shard(shard).Send(std::move(command), done); });
     if (!sent.ok() || !sent->front().status.ok()) return;
-    Tell("send to ", name, " on shard ", shard);
-    if (const auto there = Describe(name, shard); there.ok()) ++messages_[shard][{name, there->definition.created}];
+    const uint64_t topic = OwnerAt(shard, DeletedRef::kTopic, name);
+    Tell("send ", body, " to ", name, " ", topic, " on shard ", shard);
+    if (topic != 0 && (before == 0 || before == topic)) messages_[shard][topic].insert(body);
+  }
+
+  // Returns whether there was a message.
+  bool Consume(const std::string& topic, const std::string& group, size_t shard) {
+    if (!cluster_.runs(shard)) return false;
+    const broker::ReceiveCommand command{.client = {.client_id = "consumer"},
+                                         .topic = topic,
+                                         .group = group,
+                                         .max_messages = 2,
+                                         .invisible_duration = absl::Seconds(10)};
+    const auto got = cluster_.Ask<absl::StatusOr<std::vector<broker::Delivered>>>(
+        [&](auto done) { cluster_.shard(shard).Receive(command, done); });
+    if (!got.ok()) return false;
+    const uint64_t reader = OwnerAt(shard, DeletedRef::kGroup, group);
+    for (const broker::Delivered& message : *got) {
+      const std::pair read(reader, std::string(broker::ParseMessageRecord(message.record.view()).value().body));
+      Tell("group ", group, " ", reader, " gets ", read.second);
+      delivered_.insert(read);
+      if (stay_done_.contains(read)) Fail("repeated: group ", reader, " has acknowledged ", read.second, " before");
+      broker::AckCommand ack{command.client, topic, group, {{message.receipt_handle, /*message_id=*/""}}};
+      const auto acked = cluster_.Ask<absl::StatusOr<std::vector<absl::Status>>>(
+          [&](auto done) { cluster_.shard(shard).Ack(std::move(ack), done); });
+      if (acked.ok() && acked->front().ok() && !is_cut_[shard] && !service_was_lost_) stay_done_.insert(read);
+    }
+    return !got->empty();
   }
 
   // ---- faults
@@ -211,6 +309,8 @@ class LossesRun {
     for (size_t shard = 0; shard < kShards; ++shard) links_[shard]->Connect(is_cut_[shard] ? nullptr : &service.core());
     service_was_emptied_ = starts_empty;
     service_was_lost_ = true;
+    stay_done_.clear();
+    for (auto& [key, life] : lives_) life.may_be_gone = life.may_be_gone || life.version == 0;
   }
 
   void BackUpShard(size_t shard) {
@@ -235,6 +335,13 @@ class LossesRun {
     messages_[shard] = from.messages;
     if (starts_empty) shard_backups_[shard].clear();  // They are of another log.
     if (starts_empty && had_topics) emptied_shard_ = GrowingCluster::NameOf(shard);
+    stay_done_.clear();
+    if (Below(2) == 0) {
+      CutOrHeal(shard);
+      StopOrStart(shard);
+      for (const char* const name : kNames) Send(name, shard);
+      if (messages_[shard] != from.messages) Fail("a restored shard takes sends before it has heard of deletions");
+    }
     Settle();
   }
 
@@ -246,31 +353,22 @@ class LossesRun {
 
   // ---- checks
 
-  absl::StatusOr<broker::TopicState> Describe(const std::string& name, size_t shard) {
-    return cluster_.Ask<absl::StatusOr<broker::TopicState>>(
-        [&](auto done) { cluster_.shard(shard).DescribeTopic(name, done); });
-  }
-
   template <class Definition>
-  static void NoteCopy(const Definition& copy, std::map<Key, Life>& lives) {
-    Life& life = lives[{copy.name, copy.created}];
-    // An old backup can bring back one that no shard had, although the name has been given again since.
-    const auto later = std::next(lives.find({copy.name, copy.created}));
-    const bool is_replaced = later != lives.end() && later->first.first == copy.name;
-    if (!std::exchange(life.is_copied, true) && is_replaced) life.is_deleted = true;
+  void NoteCopy(const Definition& copy) {
+    Life& life = lives_[{offset::kKindOf<Definition>, index::IdOf(copy)}];
+    life.version = std::max(life.version, copy.version);
+    if (copy.deleted && !index::WaitsForOperator(*copy.deleted))
+      life.deletion = std::max(life.deletion, copy.deleted->version);
     life.copied = {std::max(life.copied.messages, copy.quota.messages), std::max(life.copied.bytes, copy.quota.bytes)};
   }
 
-  // It reads the indexes, because a call would make the shard ask the service.
   void LookAtCopies() {
     for (size_t shard = 0; shard < kShards; ++shard) {
       if (!cluster_.runs(shard)) continue;
-      for (const std::string name : kNames) {
-        if (const auto row = cluster_.kv(shard).Get(index::TopicKey(name)))
-          NoteCopy(index::DecodeTopic(index::DecodeStored(*row).value().body).value(), topics_);
-        if (const auto row = cluster_.kv(shard).Get(index::GroupKey(name)))
-          NoteCopy(index::DecodeGroup(index::DecodeStored(*row).value().body).value(), groups_);
-      }
+      for (const auto row = cluster_.kv(shard).Scan("t", "u"); row->Valid(); row->Next())
+        NoteCopy(index::DecodeTopic(index::DecodeStored(row->value()).value().body).value());
+      for (const auto row = cluster_.kv(shard).Scan("g", "h"); row->Valid(); row->Next())
+        NoteCopy(index::DecodeGroup(index::DecodeStored(row->value()).value().body).value());
     }
   }
 
@@ -283,37 +381,78 @@ class LossesRun {
     }
     cluster_.Pass(absl::Seconds(40));
     CheckLosses();
-    for (const auto& [key, life] : groups_) CheckLife("group", key, life, GetGroup(key.first));
-    for (const auto& [key, life] : topics_) {
-      CheckLife("topic", key, life, cluster_.service().GetTopic(key.first));
-      for (size_t shard = 0; shard < kShards && !life.is_deleted; ++shard) CheckMessages(key, shard);
+    LookAtCopies();
+    CheckLives();
+  }
+
+  void CheckLives() {
+    for (auto& [key, life] : lives_) life.name.clear();
+    const auto topics = cluster_.Ask<absl::StatusOr<std::vector<TopicDefinition>>>(
+        [&](auto done) { cluster_.offsets().ListTopics(done); });
+    const auto groups = cluster_.Ask<absl::StatusOr<std::vector<GroupDefinition>>>(
+        [&](auto done) { cluster_.offsets().ListGroups(done); });
+    for (const TopicDefinition& topic : *topics) CheckInUse(topic);
+    for (const GroupDefinition& group : *groups) CheckInUse(group);
+    std::set<Key> kept;
+    for (const index::DeletedRow& row : Deleted()) {
+      const Life& life = lives_[*kept.emplace(row.what.kind, row.what.id).first];
+      if (!row.awaited.empty()) Fail("the name ", row.what.name, " is reserved for ever");
+      if (!life.was_deleted && !life.may_be_gone)
+        Fail("fork: ", Word(row.what.kind), row.what.id, " has lost its name to another");
+    }
+    for (const auto& [key, life] : lives_) {
+      if (life.name.empty() && !life.may_be_gone && !kept.contains(key))
+        Fail("lost: ", Word(key.first), key.second, " is gone");
     }
   }
 
   template <class Definition>
-  void CheckLife(const char* kind, const Key& key, const Life& life, const absl::StatusOr<Definition>& now) {
-    if (!life.is_copied || life.is_deleted) return;
-    if (!now.ok()) return Fail("lost: ", kind, " ", key.first, " is gone");
-    // Namesakes among groups are united, and keep the earlier time.
-    if (std::is_same_v<Definition, TopicDefinition> && now->created != key.second)
-      return Fail("fork: ", kind, " ", key.first, " was made a second time");
-    if (now->quota.messages < life.copied.messages || now->quota.bytes < life.copied.bytes)
-      Fail("fork: a change of ", kind, " ", key.first, " was undone");
+  void CheckInUse(const Definition& now) {
+    constexpr DeletedRef::Kind kKind = offset::kKindOf<Definition>;
+    Life& life = lives_[{kKind, index::IdOf(now)}];
+    life.name = now.name;
+    for (size_t shard = 0; shard < kShards; ++shard) {
+      bool is_there = true;
+      if constexpr (kKind == DeletedRef::kTopic) is_there = index::IsHeldBy(now, GrowingCluster::NameOf(shard));
+      if (OwnerAt(shard, kKind, now.name) != (is_there ? index::IdOf(now) : 0))
+        Fail("shard ", shard, " and the service disagree on ", Word(kKind), now.name);
+    }
+    if (life.may_be_gone) return;
+    if (index::TimeOfVersion(life.deletion) > life.named)
+      Fail("fork: the deletion of ", Word(kKind), now.name, " was undone");
+    if (now.quota.messages < life.copied.messages || now.quota.bytes < life.copied.bytes)
+      Fail("fork: a change of ", Word(kKind), now.name, " was undone");
   }
 
-  void CheckMessages(const Key& key, size_t shard) {
-    const int64_t sent = messages_[shard][key];
-    if (sent == 0) return;
-    const absl::StatusOr<broker::TopicState> there = Describe(key.first, shard);
-    const int64_t kept = there.ok() ? there->queues.front().next_offset - there->queues.front().min_offset : 0;
-    if (kept < sent) Fail("lost: shard ", shard, " has ", kept, " of ", sent, " messages of ", key.first);
+  void ReadEverything() {
+    for (const index::DeletedRow& row : Deleted()) {
+      if (!Undelete({row.what, absl::StrCat("back-", row.what.id)}).ok()) Fail("it does not come back");
+    }
+    Settle();
+    for (const auto& [topic_key, topic] : lives_) {
+      if (topic_key.first != DeletedRef::kTopic || topic.may_be_gone) continue;
+      for (const auto& [group_key, group] : lives_) {
+        if (group_key.first == DeletedRef::kGroup && !group.may_be_gone) CheckReads(topic_key, group_key);
+      }
+    }
+  }
+
+  void CheckReads(const Key& topic, const Key& group) {
+    for (size_t shard = 0; shard < kShards; ++shard) {
+      const std::set<std::string>& sent = messages_[shard][topic.second];
+      for (bool has_more = !sent.empty(); has_more && problem_.empty();)
+        has_more = Consume(lives_[topic].name, lives_[group].name, shard);
+      for (const std::string& body : sent) {
+        if (!delivered_.contains({group.second, body})) Fail("lost: group ", group.second, " never gets ", body);
+      }
+    }
   }
 
   void CheckLosses() {
     const offset::OffsetStatus status = cluster_.service().Status();
     if (!status.awaited_shards.empty()) Fail("the service waits for ", status.awaited_shards.front(), " for ever");
     if (!emptied_shard_.empty() && !status.losses.contains(emptied_shard_)) Fail("nobody names ", emptied_shard_);
-    const bool has_copies = std::ranges::any_of(groups_, [](const auto& one) { return one.second.is_copied; });
+    const bool has_copies = std::ranges::any_of(kNames, [this](const char* name) { return GetGroup(name).ok(); });
     if (service_was_emptied_ && has_copies && !status.losses.contains("offset")) Fail("nobody names the service");
     for (const auto& [log, loss] : status.losses) {
       // An older backup of the service has not heard that a loss was accepted.
@@ -333,7 +472,9 @@ class LossesRun {
   std::vector<Volume> service_backups_;
   std::array<std::vector<ShardBackup>, kShards> shard_backups_;
 
-  std::map<Key, Life> topics_, groups_;
+  std::map<Key, Life> lives_;
+  // Both have the id of a group and a body. Only a loss of data may bring those of the second again.
+  std::set<std::pair<uint64_t, std::string>> delivered_, stay_done_;
   std::array<Messages, kShards> messages_;
   // Since the cluster last settled.
   std::string emptied_shard_;
@@ -353,13 +494,19 @@ TEST(LossesModelTest, NoHistoryForks) {
   }
 }
 
-TEST(LossesModelTest, AForkIsFoundIfTheServiceDoesNotWait) {
-  std::string problem;
+bool IsFound(const char* kind, Waiting fault) {
+  for (uint64_t seed = sim::TestSeed(); seed < sim::TestSeed() + 400; ++seed) {
+    if (LossesRun(seed, fault).Run().starts_with(kind)) return true;
+  }
+  return false;
+}
 
-  for (uint64_t seed = sim::TestSeed(); seed < sim::TestSeed() + 200 && !problem.starts_with("fork"); ++seed)
-    problem = LossesRun(seed, Waiting::kTakenOut).Run();
+TEST(LossesModelTest, AForkIsFoundIfTheServiceDoesNotWaitAfterALoss) {
+  EXPECT_TRUE(IsFound("fork:", Waiting::kNotAfterLoss));
+}
 
-  EXPECT_TRUE(problem.starts_with("fork")) << problem;
+TEST(LossesModelTest, AForkIsFoundIfADeletedNameIsNotReserved) {
+  EXPECT_TRUE(IsFound("fork of a name", Waiting::kNotForNames));
 }
 
 }  // namespace

@@ -36,6 +36,7 @@ Arguments& Runs(CLI::App& command, Invocation& invocation, absl::Status (*run)(S
 // Each adds its commands to `app`.
 void AddTopicCommands(CLI::App& app, Invocation& invocation);
 void AddGroupCommands(CLI::App& app, Invocation& invocation);
+void AddDeleteCommands(CLI::App& app, Invocation& invocation);  // after the commands for topics and groups
 void AddSubscriptionCommands(CLI::App& app, Invocation& invocation);
 void AddDeliveryCommands(CLI::App& app, Invocation& invocation);  // after the commands for groups
 void AddClientCommands(CLI::App& app, Invocation& invocation);

@@ -401,28 +401,6 @@ void AddGroupCommands(CLI::App& app, Invocation& invocation) {
   reset->callback([&invocation, reset_arguments] {
     invocation.run = [&invocation, reset_arguments](Session& session) { return Reset(session, *reset_arguments, invocation.json); };
   });
-
-  auto delete_name = std::make_shared<std::string>();
-  auto force = std::make_shared<bool>(false);
-  CLI::App* remove = group->add_subcommand("delete", "Delete a consumer group with its progress and retries. Its dead letters stay");
-  remove->add_option("NAME", *delete_name, "The consumer group's name")->required();
-  remove->add_flag("--force", *force, "Delete it even if its clients are connected. They would create it again and get all messages again");
-  remove->callback([&invocation, delete_name, force] {
-    invocation.run = [&invocation, delete_name, force](Session& session) -> absl::Status {
-      if (absl::Status unused = *force ? absl::OkStatus() : CheckGroupUnused(session, *delete_name); !unused.ok()) return unused;
-      admin::v1::DeleteGroupRequest request;
-      request.set_name(*delete_name);
-      const auto answer = CallAdmin(session, &AdminService::Stub::DeleteGroup, request);
-      if (!answer.ok()) return answer.status();
-      std::cerr << DeletionWarning(*delete_name, answer->unconfirmed());
-      if (invocation.json) {
-        std::cout << ordered_json({{"name", *delete_name}, {"result", "deleted"}}).dump() << "\n";
-      } else {
-        std::cout << "group " << *delete_name << " deleted\n";
-      }
-      return absl::OkStatus();
-    };
-  });
 }
 
 }  // namespace fulmar::ctl

@@ -103,6 +103,7 @@ int Main(int argc, char** argv) {
   app.add_option("--token-file", token_file, "With --tls, instead of an access key: file with a token (JWT). Without it, FULMAR_TOKEN is used")->check(CLI::ExistingFile);
   AddTopicCommands(app, invocation);
   AddGroupCommands(app, invocation);
+  AddDeleteCommands(app, invocation);
   AddSubscriptionCommands(app, invocation);
   AddDeliveryCommands(app, invocation);
   AddClientCommands(app, invocation);

@@ -347,28 +347,6 @@ void AddTopicCommands(CLI::App& app, Invocation& invocation) {
   describe->callback([&invocation, describe_name] {
     invocation.run = [&invocation, describe_name](Session& session) { return DescribeTopic(session, *describe_name, invocation.json); };
   });
-
-  auto delete_name = std::make_shared<std::string>();
-  auto force = std::make_shared<bool>(false);
-  CLI::App* remove = topic->add_subcommand("delete", "Delete a topic with all its messages. Its dead letters stay");
-  remove->add_option("NAME", *delete_name, "The topic's name")->required();
-  remove->add_flag("--force", *force, "Delete it even if clients that read it are connected. They would create it again");
-  remove->callback([&invocation, delete_name, force] {
-    invocation.run = [&invocation, delete_name, force](Session& session) -> absl::Status {
-      if (absl::Status unused = *force ? absl::OkStatus() : CheckTopicUnused(session, *delete_name); !unused.ok()) return unused;
-      admin::v1::DeleteTopicRequest request;
-      request.set_name(*delete_name);
-      const auto answer = CallAdmin(session, &AdminService::Stub::DeleteTopic, request);
-      if (!answer.ok()) return answer.status();
-      std::cerr << DeletionWarning(*delete_name, answer->unconfirmed());
-      if (invocation.json) {
-        std::cout << ordered_json({{"name", *delete_name}, {"result", "deleted"}}).dump() << "\n";
-      } else {
-        std::cout << "topic " << *delete_name << " deleted\n";
-      }
-      return absl::OkStatus();
-    };
-  });
 }
 
 }  // namespace fulmar::ctl

@@ -279,6 +279,15 @@ groups:
           description: >-
             The service has lost data, and changes nothing until every shard has reported what it knows. `fulmarctl cluster status` names the shard.
             Start it, or give it up with `fulmarctl shard accept-loss`. See docs/losses.md.
+      - alert: FulmarSetAside
+        expr: fulmar_offset_set_aside > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "A topic or group was set aside, with data that nobody has asked to delete"
+          description: >-
+            Another one has taken its name, or a shard has accepted messages for it after its deletion. No consumer gets these.
+            `fulmarctl cluster status` names it, with the commands that bring it back or purge it. See docs/deleting.md.
       # One replica of a log is backed up, so the newest of all counts. 0 means that no backup was ever made.
       - alert: FulmarBackupOld
         # A replica that starts with an empty folder has forgotten its backups. A shard that was removed needs none.

@@ -35,6 +35,11 @@ std::string EncodeRetry(ShardContext& context, const MessageView& message, Messa
   return EncodeCopy(message, source);
 }
 
+MessageSource WithPresentName(ShardContext& context, MessageSource source) {
+  if (const Topic* const topic = context.state.FindTopic(source.topic_id)) source.topic = topic->definition.name;
+  return source;
+}
+
 bool HasLostSubscription(ShardContext& context, const MessageSource& retry) {
   if (retry.generation == 0) return false;  // it is no retry
   const Topic* const topic = context.state.FindTopic(retry.topic);
@@ -61,7 +66,9 @@ bool HasExpired(ShardContext& context, const MessageView& message, const Message
 
 bool HasExpired(ShardContext& context, const MessageView& message, int64_t entered_ms) {
   const Topic* const holder = message.origin_topic.empty() ? nullptr : context.state.FindTopic(message.topic_id);
-  if (holder != nullptr) return HasExpired(context, message, SourceOf(message, holder->definition.name, entered_ms));
+  if (holder != nullptr)
+    return HasExpired(context, message,
+                      WithPresentName(context, SourceOf(message, holder->definition.name, entered_ms)));
   if (!FindUserProperty(message.user, kTtlProperty)) return false;  // most messages need no look at the clock
   return ExpiredByItself(message, entered_ms, absl::ToUnixMillis(context.env.clock.Now()));
 }

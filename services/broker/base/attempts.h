@@ -22,6 +22,8 @@ void Blame(Flight& flight, bool with_others, const index::RetryPolicy& policy);
 
 // The record of a retry for `source.group`. It names the subscription that the group has in `source.topic` now.
 std::string EncodeRetry(ShardContext& context, const MessageView& message, MessageSource source);
+// A retry's topic may have come back from a deletion under another name.
+MessageSource WithPresentName(ShardContext& context, MessageSource source);
 // Whether the subscription of a retry was deleted, alone or with its topic or group. A later one does not inherit it.
 bool HasLostSubscription(ShardContext& context, const MessageSource& retry);
 

@@ -21,8 +21,6 @@ constexpr absl::Duration kNewsPause = absl::Milliseconds(50);
 constexpr int kNewsPauses = 40;
 // A shard hears of a new topic within this time.
 constexpr absl::Duration kNewTopicFor = absl::Seconds(5);
-// What consumers finish within this time after the deletion of their group only races with it.
-constexpr absl::Duration kRacesWithDeletion = absl::Milliseconds(100);
 
 // What the log's refusal means to a client.
 absl::Status AppendError(const absl::Status& status) {
@@ -60,7 +58,7 @@ const Definition* NewestCopy(const ComingByName<Definition>& coming, const std::
 
 void AutoCreate::Start() {
   context_.conflicts.clear();  // another leader may have ended them; the watch and the reminder find the rest again
-  started_ = context_.env.clock.Now();
+  names_.Start();
   Watch();
 }
 
@@ -84,12 +82,18 @@ absl::AnyInvocable<void(absl::Status) &&> AutoCreate::WatchAgainIfRefused() {
   };
 }
 
-const index::TopicDefinition* AutoCreate::NewestTopic(const std::string& name) const { return NewestCopy(coming_topics_, name, context_.state.FindTopic(name)); }
+const index::TopicDefinition* AutoCreate::NewestTopic(const std::string& name) const {
+  const auto known = context_.state.topics().find(name);
+  return names_.IsChangingTopic(name) ? nullptr : NewestCopy(coming_topics_, name, known == context_.state.topics().end() ? nullptr : known->second.get());
+}
 
-const index::GroupDefinition* AutoCreate::NewestGroup(const std::string& name) const { return NewestCopy(coming_groups_, name, context_.state.FindGroup(name)); }
+const index::GroupDefinition* AutoCreate::NewestGroup(const std::string& name) const {
+  return names_.IsChangingGroup(name) ? nullptr : NewestCopy(coming_groups_, name, context_.state.FindStoredGroup(name));
+}
 
 void AutoCreate::Stop(const absl::Status& why) {
   watch_.reset();
+  names_.Stop(why);
   deleted_in_use_.clear();
   united_.clear();
   for (auto& [name, waiting] : std::exchange(waiting_topics_, {})) {
@@ -134,7 +138,7 @@ void AutoCreate::WithCurrentTopic(const std::string& name, int pauses, UseTopic 
         const bool is_twin = known != nullptr && known->definition.topic_id != topic->topic_id && context_.conflicts.contains(name);
         if (!news || is_twin || !HeldHere(*topic)) return answer(std::move(use), absl::OkStatus());
         if (known != nullptr && known->definition.topic_id != topic->topic_id && !known->deleting && pauses > 0) return pause();  // made again just now
-        Copy(*topic, [answer, use = std::move(use)](const absl::Status& status) mutable { answer(std::move(use), status); });
+        CopyAnswer({.kind = index::DefinitionEvent::kTopic, .topic = *topic}, [answer, use = std::move(use)](const absl::Status& status) mutable { answer(std::move(use), status); });
       }));
 }
 
@@ -160,7 +164,7 @@ void AutoCreate::WithCurrentGroup(const std::string& name, int pauses, UseGroup 
         if (!group.ok()) return answer(std::move(use), StoreError("group", name, group.status()));
         if (known != nullptr && known->definition.version >= group->version) return answer(std::move(use), absl::OkStatus());
         if (known != nullptr && known->definition.created != group->created && !known->deleting && pauses > 0) return pause();  // made again just now
-        Copy(*group, [answer, use = std::move(use)](const absl::Status& status) mutable { answer(std::move(use), status); });
+        CopyAnswer({.kind = index::DefinitionEvent::kGroup, .group = *group}, [answer, use = std::move(use)](const absl::Status& status) mutable { answer(std::move(use), status); });
       }));
 }
 
@@ -209,7 +213,7 @@ void AutoCreate::OnTopic(const std::string& name, Creation creation, bool made, 
     return AnswerTopic(name, WithReason(elsewhere, Reason::kTopicOnOtherShards));
   }
   if (made) FULMAR_LOG(kInfo, "topic_created", {{"topic", name}, {"queues", topic->queues}});
-  Copy(*topic, [this, name](const absl::Status& status) { AnswerTopic(name, status); });
+  CopyAnswer({.kind = index::DefinitionEvent::kTopic, .topic = *topic}, [this, name](const absl::Status& status) { AnswerTopic(name, status); });
 }
 
 void AutoCreate::JoinTopic(const std::string& name, const index::TopicDefinition& topic) {
@@ -267,7 +271,7 @@ void AutoCreate::OnGroup(const std::string& name, bool made, absl::StatusOr<inde
   }
   if (!group.ok()) return AnswerGroup(name, StoreError("group", name, group.status()));
   if (made) FULMAR_LOG(kInfo, "group_created", {{"group", name}});
-  Copy(*group, [this, name](const absl::Status& status) { AnswerGroup(name, status); });
+  CopyAnswer({.kind = index::DefinitionEvent::kGroup, .group = *group}, [this, name](const absl::Status& status) { AnswerGroup(name, status); });
 }
 
 void AutoCreate::AnswerGroup(const std::string& name, const absl::Status& status) {
@@ -287,6 +291,28 @@ void AutoCreate::AnswerGroup(const std::string& name, const absl::Status& status
 
 void AutoCreate::OnEvent(index::DefinitionEvent event) {
   if (watch_ == nullptr) return;  // an event of before Stop()
+  if (event.topic.deleted && event.topic.deleted->group_id == 0) NoteDeletion(event.topic.deleted->name, event.topic.deleted->time);
+  names_.Follow(std::move(event), [this](const absl::StatusOr<index::DefinitionEvent*>& named) {
+    if (!named.ok()) return WatchAgainIfRefused()(AppendError(named.status()));
+    if (*named != nullptr) OnNamedEvent(std::move(**named));
+  });
+}
+
+void AutoCreate::CopyAnswer(index::DefinitionEvent answer, absl::AnyInvocable<void(absl::Status) &&> done) {
+  names_.Follow(std::move(answer), [this, done = std::move(done)](const absl::StatusOr<index::DefinitionEvent*>& named) mutable {
+    if (!named.ok()) return std::move(done)(AppendError(named.status()));
+    if (*named == nullptr) return std::move(done)(absl::OkStatus());
+    if ((*named)->kind == index::DefinitionEvent::kTopic) return Copy(std::move((*named)->topic), std::move(done));
+    Copy(std::move((*named)->group), std::move(done));
+  });
+}
+
+void AutoCreate::OnTopicArrived(const std::string& name) {
+  if (Topic* made = context_.state.FindTopic(name); Arrived(coming_topics_, name) && made != nullptr) made->deleting = true;
+  names_.Resume();
+}
+
+void AutoCreate::OnNamedEvent(index::DefinitionEvent event) {
   switch (event.kind) {
     case index::DefinitionEvent::kTopic: {
       Topic* const known = context_.state.FindTopic(event.topic.name);
@@ -306,6 +332,7 @@ void AutoCreate::OnEvent(index::DefinitionEvent event) {
     case index::DefinitionEvent::kGroupDeleted: return OnGroupDeleted(event.group);
     case index::DefinitionEvent::kSubscription: return Copy(event.subscription, WatchAgainIfRefused());
     case index::DefinitionEvent::kFormat: return RaiseFormat(event.format_version);
+    case index::DefinitionEvent::kAllNamed: return;
   }
 }
 
@@ -324,6 +351,9 @@ void AutoCreate::RaiseFormat(uint32_t version) {
 void AutoCreate::Copy(const index::SubscriptionDefinition& subscription, absl::AnyInvocable<void(absl::Status) &&> done) {
   const index::SubscriptionDefinition* const known = context_.state.subscriptions().Find(subscription.id());
   if (known != nullptr && known->version >= subscription.version) return std::move(done)(absl::OkStatus());
+  // A service with older data has the subscriptions of another group under this name.
+  const index::GroupDefinition* const newest = NewestGroup(subscription.group);
+  if (names_.applies() && (newest == nullptr || newest->created != subscription.group_created)) return std::move(done)(absl::OkStatus());
   const Group* const group = context_.state.FindGroup(subscription.group);
   if (known == nullptr || group == nullptr || group->deleting) return Log(subscription, std::move(done));
   index::SubscriptionDefinition heard = subscription;
@@ -359,7 +389,7 @@ void AutoCreate::DeleteTopic(const index::TopicDefinition& gone) {
   const bool known = topic != nullptr && (topic->definition.topic_id == gone.topic_id || topic->definition.version < gone.version);
   const bool is_old_news = gone.version <= context_.state.definitions_version() && context_.state.subscriptions().OfTopic(gone.topic_id).empty();
   if (!known && is_old_news && !coming_topics_.contains(gone.name)) return;  // the watch repeats all deletions
-  if (const auto outdated = known && !topic->deleting ? FindOutdatedDeletion(context_, *topic, gone.version, started_) : std::nullopt) {
+  if (const auto outdated = known && !topic->deleting ? FindOutdatedDeletion(context_, *topic, gone.version, names_.follows_since()) : std::nullopt) {
     context_.AddConflict(gone.name, outdated->problem);
     if (!outdated->cuts.empty()) on_outdated_.remove_oldest(outdated->cuts);
     return;
@@ -380,27 +410,10 @@ void AutoCreate::DeleteTopic(const index::TopicDefinition& gone) {
 
 void AutoCreate::NoteDeletion(const std::string& topic, absl::Time deleted) {
   constexpr size_t kMostNames = 4096;
-  if (deleted < context_.env.clock.Now() - context_.options.broadcast_retention) return;
+  if (index::IsHiddenName(topic) || deleted < context_.env.clock.Now() - context_.options.broadcast_retention) return;
   auto& names = context_.deleted_lately;
   names.emplace_back(topic, deleted);
   if (names.size() > kMostNames) names.pop_front();
-}
-
-// In one record, so that consumers never hear that the topic does not exist.
-void AutoCreate::Replace(const Topic& own, const index::TopicDefinition& of_authority) {
-  const std::string name = own.definition.name;
-  coming_topics_[name].Add(of_authority);
-  const auto catch_up = [this, name](absl::StatusOr<index::TopicDefinition> now) {
-    const Topic* const topic = context_.state.FindTopic(name);
-    if (now.ok() && topic != nullptr && !topic->deleting) Hear(*std::move(now));  // otherwise the watch brings it
-  };
-  context_.log->Append(log::RecordType::kTopicCopy, EncodeTopicCopy(of_authority), log::Durability::kSync, log::AppendClass::kInternal,
-                       [this, name, catch_up](const absl::StatusOr<log::RecordPlace>& place) {
-                         if (Topic* made = context_.state.FindTopic(name); Arrived(coming_topics_, name) && made != nullptr) made->deleting = true;
-                         if (!place.ok()) return;  // the next leader tries again
-                         context_.conflicts.erase(name);
-                         context_.env.definitions.GetTopic(name, context_.OnShard<absl::StatusOr<index::TopicDefinition>>(catch_up));
-                       });
 }
 
 // The authority does not say it twice: what the log refuses is repeated as long as this replica leads. The next leader hears of every
@@ -415,56 +428,6 @@ void AutoCreate::AppendDeletion(log::RecordType type, const std::string& body) {
                            if (watch_ != nullptr && context_.term == term) AppendDeletion(type, body);
                          });
                        });
-}
-
-// If the shard hears of it late, the name may belong to a new group by now, whose consumers are at work here. That one takes the places over.
-void AutoCreate::OnGroupDeleted(const index::GroupDefinition& gone) {
-  const Group* const group = context_.state.FindGroup(gone.name);
-  const bool is_in_use = group != nullptr && !group->deleting && group->definition.version <= gone.version &&
-                         (IsDeletionOfGroupOutdated(context_, *group, gone.version, started_) ||
-                          on_outdated_.has_consumed_since(gone.name, index::TimeOfVersion(gone.version) + kRacesWithDeletion));
-  if (!is_in_use) return DeleteGroup(gone);
-  deleted_in_use_.insert(gone.name);
-  auto decide = [this, gone, term = context_.term](absl::StatusOr<index::GroupDefinition> now) {
-    if (watch_ == nullptr || context_.term != term) return;
-    if (now.ok()) OnEvent({.kind = index::DefinitionEvent::kGroup, .group = *std::move(now)});
-    deleted_in_use_.erase(gone.name);
-    DeleteGroup(gone);
-  };
-  context_.env.definitions.GetGroup(gone.name, context_.OnShard<absl::StatusOr<index::GroupDefinition>>(std::move(decide)));
-}
-
-void AutoCreate::DeleteGroup(const index::GroupDefinition& gone) {
-  Group* group = context_.state.FindGroup(gone.name);
-  // A group that was made again has a higher version than the deletion.
-  const bool known = group != nullptr && group->definition.version <= gone.version;
-  const auto coming = coming_groups_.find(gone.name);
-  if (coming != coming_groups_.end() && coming->second.last.version > gone.version) return;
-  if (known && !group->deleting && IsDeletionOfGroupOutdated(context_, *group, gone.version, started_)) return KeepGroup(group->definition, gone.version);
-  if (coming != coming_groups_.end()) {
-    coming->second.deleted = true;
-  } else if (!known || group->deleting) {
-    return;
-  }
-  if (known) {
-    FULMAR_LOG(kInfo, "group_deleted_here", {{"shard", context_.options.name}, {"group", gone.name}});
-    context_.state.MarkDeleting(*group);
-  }
-  AppendDeletion(log::RecordType::kGroupDeleted, EncodeGroupDeleted({gone.version, gone.name}));
-}
-
-// Its version follows right after the deletion's, so one that was created again since then wins.
-void AutoCreate::KeepGroup(index::GroupDefinition group, uint64_t deletion) {
-  FULMAR_LOG(kWarn, "group_kept", {{"shard", context_.options.name}, {"group", group.name},
-                                   {"why", "it was in use, or this shard took messages for it, before the shard heard of its deletion; delete it again if nobody needs it"}});
-  group.version = deletion + 1;
-  Copy(group, [this, group](const absl::Status& logged) {
-    if (logged.ok()) GiveBack({.topics = {}, .groups = {group}});  // otherwise the next leader hears of the deletion again
-  });
-}
-
-void AutoCreate::GiveBack(index::Definitions lost) {
-  context_.env.definitions.Remind(std::move(lost), context_.OnShard<absl::StatusOr<std::vector<index::Conflict>>>([this](const auto&) { on_outdated_.give_back(); }));
 }
 
 void AutoCreate::NoteElsewhere(const index::TopicDefinition& topic) {
@@ -497,6 +460,7 @@ void AutoCreate::KeepEnds(const Topic& known, index::TopicDefinition& topic) con
 }
 
 void AutoCreate::Copy(index::TopicDefinition topic, absl::AnyInvocable<void(absl::Status) &&> done) {
+  if (names_.IsChangingTopic(topic.name)) return std::move(done)(errors::HaNotAvailable(absl::StrCat("topic '", topic.name, "' is being deleted")));
   const index::TopicDefinition* const newest = NewestTopic(topic.name);
   if (newest != nullptr && newest->topic_id == topic.topic_id && newest->version > topic.version) topic = *newest;
   const Topic* known = context_.state.FindTopic(topic.name);
@@ -510,25 +474,9 @@ void AutoCreate::Copy(index::TopicDefinition topic, absl::AnyInvocable<void(absl
   coming_topics_[topic.name].Add(topic);
   context_.log->Append(log::RecordType::kTopicCopy, EncodeTopicCopy(topic), log::Durability::kSync, log::AppendClass::kInternal,
                        [this, name = topic.name, done = std::move(done)](const absl::StatusOr<log::RecordPlace>& place) mutable {
-                         if (Topic* made = context_.state.FindTopic(name); Arrived(coming_topics_, name) && made != nullptr) made->deleting = true;
+                         OnTopicArrived(name);
                          std::move(done)(place.ok() ? absl::OkStatus() : AppendError(place.status()));
                        });
-}
-
-void AutoCreate::Unite(const index::GroupDefinition& known, index::GroupDefinition& heard) {
-  if (known.created < heard.created) {
-    united_[known.name] = std::exchange(heard.created, known.created);
-    ++heard.version;
-    return;
-  }
-  const index::SubscriptionTable& table = context_.state.subscriptions();
-  for (const index::SubscriptionId& id : table.OfGroup(known.name)) {
-    if (table.FindLive(known, id.topic_id) == nullptr) continue;
-    index::SubscriptionDefinition subscription = *table.Find(id);
-    index::MoveToGroup(heard.created, subscription);
-    ++subscription.version;
-    Copy(subscription, [](const absl::Status&) {});
-  }
 }
 
 void AutoCreate::Copy(index::GroupDefinition group, absl::AnyInvocable<void(absl::Status) &&> done) {
@@ -549,6 +497,7 @@ void AutoCreate::Copy(index::GroupDefinition group, absl::AnyInvocable<void(absl
   context_.log->Append(log::RecordType::kGroupCopy, EncodeGroupCopy(group), log::Durability::kSync, log::AppendClass::kInternal,
                        [this, name = group.name, done = std::move(done)](const absl::StatusOr<log::RecordPlace>& place) mutable {
                          if (Group* made = context_.state.FindGroup(name); Arrived(coming_groups_, name) && made != nullptr) context_.state.MarkDeleting(*made);
+                         names_.Resume();
                          std::move(done)(place.ok() ? absl::OkStatus() : AppendError(place.status()));
                        });
 }

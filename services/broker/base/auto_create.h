@@ -10,6 +10,7 @@
 #include "absl/container/btree_map.h"
 #include "absl/container/btree_set.h"
 #include "absl/functional/any_invocable.h"
+#include "services/broker/base/name_changes.h"
 #include "services/broker/base/shard_context.h"
 
 namespace fulmar::broker {
@@ -44,6 +45,7 @@ class AutoCreate {
   // Follows the definitions from now on. The copies of this shard serve meanwhile.
   void Start();
   void Stop(const absl::Status& why);
+  NameChanges& names() { return names_; }
 
   // Known: `use` runs at once. Unknown: when its copy is in the log. Errors: TopicNotFound, IllegalTopic, HaNotAvailable, TooManyRequests.
   using UseTopic = absl::AnyInvocable<void(absl::StatusOr<Topic*>) &&>;
@@ -72,7 +74,7 @@ class AutoCreate {
   // A definition that came as an answer, and may be ahead of the watch.
   void Hear(index::TopicDefinition topic) { OnEvent({.kind = index::DefinitionEvent::kTopic, .topic = std::move(topic)}); }
   // Whether a definition of that name is on its way through the log. The next two would overwrite it.
-  bool IsCopying(const std::string& name) const { return coming_topics_.contains(name); }
+  bool IsCopying(const std::string& name) const { return coming_topics_.contains(name) || names_.IsChangingTopic(name); }
   void LogOwn(index::TopicDefinition topic) { Copy(std::move(topic), [](const absl::Status&) {}); }
   // Reminds the authority of these, and then of the subscriptions and the progress that belong to them.
   void GiveBack(index::Definitions lost);
@@ -103,6 +105,11 @@ class AutoCreate {
   void AnswerGroup(const std::string& name, const absl::Status& status);
   void Watch();
   void OnEvent(index::DefinitionEvent event);
+  void OnNamedEvent(index::DefinitionEvent event);
+  // Copies the topic or group that an answer of the authority has brought.
+  void CopyAnswer(index::DefinitionEvent answer, absl::AnyInvocable<void(absl::Status) &&> done);
+  // A copy has left the log's queue.
+  void OnTopicArrived(const std::string& name);
   // For the copy of what the watch has told. The authority tells it again only to a new watch.
   absl::AnyInvocable<void(absl::Status) &&> WatchAgainIfRefused();
   void NoteDeletion(const std::string& topic, absl::Time deleted);
@@ -127,7 +134,7 @@ class AutoCreate {
   ShardContext& context_;
   Compare compare_;
   OnOutdated on_outdated_;
-  absl::Time started_;
+  NameChanges names_{context_, [this] { return !coming_topics_.empty() || !coming_groups_.empty(); }};
   std::unique_ptr<index::DefinitionStore::Watch> watch_;
   bool watches_again_soon_ = false;
   absl::btree_map<std::string, std::vector<UseTopic>> waiting_topics_;

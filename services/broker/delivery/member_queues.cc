@@ -566,6 +566,12 @@ void MemberQueues::OnDeleted(const std::vector<uint64_t>& subscriptions, Deleted
   }
 }
 
+void MemberQueues::OnUndeleted(const std::string& group) {
+  for (auto& [name, outdated] : outdated_) {
+    if (name.group == group) outdated.topic_id = 0;
+  }
+}
+
 std::vector<uint64_t> MemberQueues::Subscriptions() const {
   std::vector<uint64_t> ids;
   for (const auto& [key, loan] : loans_) {

@@ -99,6 +99,8 @@ class MemberQueues {
   std::vector<uint64_t> Subscriptions() const;
   // A group that is made again gets the notes of its members' old offsets at once.
   void OnGroupsChanged();
+  // The offsets that its members have may be those of another group with this name.
+  void OnUndeleted(const std::string& group);
   // Its queues are free in a moment, when its last offsets have come; locked ones only if it `said_so`.
   void Left(const GroupMember& member, bool said_so);
   // Each second: gives back what no member has any more, and tells members what they have to know.

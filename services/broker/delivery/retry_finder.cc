@@ -4,6 +4,7 @@
 #include <optional>
 
 #include "absl/algorithm/container.h"
+#include "services/broker/base/attempts.h"
 #include "services/broker/base/message_bodies.h"
 #include "services/broker/base/retry_topics.h"
 #include "services/broker/state/message_retries.h"
@@ -95,7 +96,8 @@ void RetryFinder::Note(Search& search, Place place, const absl::StatusOr<common:
   const absl::StatusOr<MessageView> message = record.ok() ? ParseMessageRecord(record->view()) : record.status();
   Found found;
   if (message.ok()) {
-    const MessageSource source = SourceOf(*message, consumers_.Find(search.retries)->topic_name(), 0);
+    const MessageSource source =
+        WithPresentName(context_, SourceOf(*message, consumers_.Find(search.retries)->topic_name(), 0));
     Subscription& reader = *consumers_.Find(search.reader);
     if (source.topic != reader.topic_name()) return;
     found = {.message_group = message->group_hash, .takers = TakersOf(*message, reader.takers)};

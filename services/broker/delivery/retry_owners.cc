@@ -102,6 +102,11 @@ void RetryOwners::OnChanges(const Changes& changes) {
   for (const auto& [name, topic_id] : changes.deleted_topics) {
     if (name.starts_with(index::kRetryPrefix)) books_.erase(name.substr(index::kRetryPrefix.size()));
   }
+  for (const uint32_t topic_id : changes.renamed_topics) {
+    const Topic* const topic = context_.state.FindTopic(topic_id);
+    if (topic != nullptr && topic->definition.name.starts_with(index::kRetryPrefix))
+      follows_timers_ = false;  // Its timers must be found again.
+  }
   if (!follows_timers_) return;
   for (const auto& [line, due] : changes.held) {
     if (line == HeldLine::kTimers) NoteTimer(due);
@@ -257,9 +262,9 @@ void RetryOwners::Note(const BookPtr& book, Where where, int64_t entered_ms, std
   const absl::StatusOr<MessageView> message = ParseMessageRecord(record);
   const Subscription* const retries = consumers_.Find(book->place);
   if (!message.ok() || retries == nullptr) return;
-  const MessageSource source = SourceOf(*message, retries->topic_name(), entered_ms);
+  const MessageSource source = WithPresentName(context_, SourceOf(*message, retries->topic_name(), entered_ms));
   if (HasLostSubscription(context_, source)) {
-    if (where.queue == Where::kDelayed) return DropDelayed(book, where.id);
+    if (where.queue == Where::kDelayed) return EndDelayed(book, where.id, source.topic_id);
     SubscribedQueue& queue = retries->queues().At(where.queue);
     if (queue.progress.MarkDone(where.at, index::Outcome::kSkipped)) changes_.Changed(queue);
     return;
@@ -274,13 +279,15 @@ void RetryOwners::Note(const BookPtr& book, Where where, int64_t entered_ms, std
 }
 
 // If the log refuses this, the retry ends when it is due.
-void RetryOwners::DropDelayed(const BookPtr& book, int64_t id) {
+void RetryOwners::EndDelayed(const BookPtr& book, int64_t id, uint32_t topic_id) {
   ++book->open_reads;
-  held_ends_.With(id, life_.Bind([this, book, id](absl::StatusOr<HeldEnds::Turn> turn) {
+  held_ends_.With(id, life_.Bind([this, book, id, topic_id](absl::StatusOr<HeldEnds::Turn> turn) {
     const std::optional<HeldState> held = context_.state.held().Find(id);
     if (!turn.ok() || !held || held->stage != HeldStage::kWaiting) return EndRead(book);
-    held_ends_.Drop(*std::move(turn), *held, DropReason::kTopicDeleted,
-                    life_.Bind([this, book](const absl::Status&) { EndRead(book); }));
+    const auto ended = life_.Bind([this, book](const absl::Status&) { EndRead(book); });
+    // It is skipped in its queue, where ReturningRetries finds it if the topic comes back.
+    if (context_.state.deleted_topics().contains(topic_id)) return held_ends_.Release(*std::move(turn), *held, ended);
+    held_ends_.Drop(*std::move(turn), *held, DropReason::kTopicDeleted, ended);
   }));
 }
 

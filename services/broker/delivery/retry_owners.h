@@ -81,7 +81,7 @@ class RetryOwners {
   // Returns whether it has come to the last retry.
   bool ReadSome(const BookPtr& book, const Subscription& retries);
   void Note(const BookPtr& book, Where where, int64_t entered_ms, std::string_view record);
-  void DropDelayed(const BookPtr& book, int64_t id);
+  void EndDelayed(const BookPtr& book, int64_t id, uint32_t topic_id);
   void EndRead(const BookPtr& book);
   bool CountSome(Book& book, const Subscription& retries);
   void Finish(const BookPtr& book);

@@ -16,14 +16,6 @@ constexpr size_t kMaxReportsUnderWay = 64;  // they share the syncs of the offse
 constexpr absl::Duration kReportPause = absl::Seconds(1), kFetchPatience = absl::Seconds(1);
 constexpr absl::Duration kStartPatience = absl::Seconds(30);
 
-index::SubscriptionOrigin OriginOf(const Subscription& place) {
-  const auto was_stored = [](const auto& queue) { return queue->writes.ServiceHasAny(); };
-  if (std::any_of(place.queues().begin(), place.queues().end(), was_stored))
-    return index::SubscriptionOrigin::kEarlierProgress;
-  return place.start_choice.is_of_classic_client() ? index::SubscriptionOrigin::kClassicClient
-                                                   : index::SubscriptionOrigin::kClient;
-}
-
 // A start that a classic member has chosen is in the basis of the place, and so also in its progress.
 absl::Time FirstStartOf(const Subscription& place) {
   const index::GroupDefinition& group = place.group->definition;
@@ -140,32 +132,6 @@ void StoredSubscriptions::Report(const Subscription& place) {
   Schedule();
 }
 
-void StoredSubscriptions::OnIdOfAuthority(const Topic& topic, uint32_t id) {
-  const uint32_t own = topic.definition.topic_id;
-  if (id == own) {
-    twins_.erase(own);
-    return;
-  }
-  if (std::exchange(twins_[own], id) == id || work_ == nullptr) return;
-  for (const Id& stored : context_.state.subscriptions().OfTopic(id)) work_->to_follow.insert(stored);
-  consumers_.ForEachOfTopic(own, [this](const Subscription& place) { Report(place); });
-  Schedule();
-}
-
-bool StoredSubscriptions::HandOverTwin(const Topic& topic) {
-  const auto twin = twins_.find(topic.definition.topic_id);
-  if (work_ == nullptr || twin == twins_.end()) return true;
-  bool has_all = true;
-  for (const Id& id : context_.state.subscriptions().OfTopic(twin->first)) {
-    const Pair pair = Find(id);
-    if (pair.group == nullptr || !WantedForTwin(pair, twin->second)) continue;
-    work_->to_report.insert(id);
-    has_all = false;
-  }
-  Schedule();
-  return has_all;
-}
-
 void StoredSubscriptions::Schedule() {
   const bool may_report = !work_->paused && work_->under_way.size() < kMaxReportsUnderWay;
   if (work_->to_follow.empty() && (work_->to_report.empty() || !may_report)) return;
@@ -213,46 +179,6 @@ void StoredSubscriptions::Follow(const Id& id) {
   Report(*place);
 }
 
-void StoredSubscriptions::FollowForTwin(const Id& id) {
-  for (const auto& [own, of_authority] : twins_) {
-    const Pair pair = of_authority == id.topic_id ? Find({id.group, own}) : Pair();
-    if (pair.group == nullptr || pair.group->definition.mode != index::ConsumeMode::kClustering) continue;
-    const Definition* const stored = context_.state.subscriptions().FindLive(pair.group->definition, id.topic_id);
-    if (stored == nullptr) continue;
-    work_->to_report.insert({id.group, own});
-    Schedule();
-    const Definition* const of_own = context_.state.subscriptions().FindLive(pair.group->definition, own);
-    if (of_own != nullptr) {
-      if (stored->start >= of_own->start && stored->earlier_removed <= of_own->earlier_removed) continue;
-      Definition renewed = *stored;
-      renewed.topic_id = own;
-      renewed.filters = of_own->filters;
-      definitions_.Copy(renewed, [](const absl::Status&) {});
-      continue;
-    }
-    Subscription* const known = consumers_.Find(id.group, own);
-    Subscription* const place = known != nullptr ? known : GivePlace(pair, *stored);
-    if (place == nullptr) continue;
-    consumers_.ChooseStart(*place, stored->start);
-    KeepToStart(*place, *stored);
-    if (known == nullptr) SkipToStart(*place, stored->start);
-  }
-}
-
-void StoredSubscriptions::RemoveForTwin(const Id& id) {
-  const Definition* const stored = context_.state.subscriptions().Find(id);
-  if (stored == nullptr || !stored->removed) return;
-  for (const auto& [own, of_authority] : twins_) {
-    if (of_authority != id.topic_id) continue;
-    Definition removed = *stored;
-    removed.topic_id = own;
-    work_->under_way.insert(removed.id());  // or the place that is about to end would be reported
-    definitions_.Copy(removed, WhileServing([this, of_twin = removed.id()](const absl::Status& copied) {
-                        OnAnswer(of_twin, copied);
-                      }));
-  }
-}
-
 // The place goes back if the subscription has messages that it has not offered: those from before its own start, and
 // those that it has offered only to a subscription that was deleted since.
 void StoredSubscriptions::KeepToStart(Subscription& place, const Definition& stored) {
@@ -297,6 +223,14 @@ Subscription* StoredSubscriptions::GivePlace(const Pair& pair, const Definition&
 }
 
 // ---- reporting
+
+index::SubscriptionOrigin StoredSubscriptions::OriginOf(const Subscription& place) {
+  const auto was_stored = [](const auto& queue) { return queue->writes.ServiceHasAny(); };
+  if (std::any_of(place.queues().begin(), place.queues().end(), was_stored))
+    return index::SubscriptionOrigin::kEarlierProgress;
+  return place.start_choice.is_of_classic_client() ? index::SubscriptionOrigin::kClassicClient
+                                                   : index::SubscriptionOrigin::kClient;
+}
 
 Subscription* StoredSubscriptions::AnyPlace(const Pair& pair) {
   const index::GroupDefinition& group = pair.group->definition;
@@ -344,29 +278,6 @@ std::optional<StoredSubscriptions::Definition> StoredSubscriptions::Wanted(const
   if (is_lacking) work_->lacking.insert(id);
   if (!is_lacking && stored != nullptr && wanted == *stored) return std::nullopt;
   return wanted;
-}
-
-// Only that it exists, and where it starts. The shards that hold the service's topic enter the filters.
-std::optional<StoredSubscriptions::Definition> StoredSubscriptions::WantedForTwin(const Pair& pair,
-                                                                                  uint32_t id_of_authority) {
-  const index::GroupDefinition& group = pair.group->definition;
-  const Subscription* const place = AnyPlace(pair);
-  const Definition* const stored = context_.state.subscriptions().Find({group.name, id_of_authority});
-  if (place == nullptr) return std::nullopt;
-  if (const Definition* const live = context_.state.subscriptions().FindLive(group, id_of_authority)) {
-    const Definition* const own = context_.state.subscriptions().FindLive(group, pair.topic->definition.topic_id);
-    if (own == nullptr || own->start >= live->start || own->version <= live->earlier_removed) return std::nullopt;
-    Definition earlier = *live;
-    earlier.start = own->start;
-    return earlier;
-  }
-  return Definition{.group = group.name,
-                    .group_created = group.created,
-                    .topic = pair.topic->definition.name,
-                    .topic_id = id_of_authority,
-                    .version = stored == nullptr ? 0 : stored->version,
-                    .origin = OriginOf(*place),
-                    .start = StartTimeOf(context_, *pair.group, pair.topic->definition.topic_id)};
 }
 
 void StoredSubscriptions::Send(Definition wanted) {

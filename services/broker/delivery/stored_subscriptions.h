@@ -90,6 +90,7 @@ class StoredSubscriptions {
   void StopWaiting(Subscription& place);
   // Nullopt: there is nothing to report.
   std::optional<Definition> Wanted(const Id& id);
+  static index::SubscriptionOrigin OriginOf(const Subscription& place);
   std::optional<Definition> WantedForTwin(const Pair& pair, uint32_t id_of_authority);
   Subscription* AnyPlace(const Pair& pair);
   void Send(Definition wanted);

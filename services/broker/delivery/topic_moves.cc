@@ -10,7 +10,6 @@
 #include "services/broker/api/inspector.h"
 #include "services/broker/groups/backlog.h"
 #include "services/broker/delivery/retry_finder.h"
-#include "services/broker/delivery/twin_settings.h"
 #include "services/common/base/errors.h"
 #include "services/common/monitoring/log.h"
 
@@ -20,7 +19,6 @@ namespace {
 using index::ClosedShard;
 using What = index::HolderReport::What;
 
-constexpr absl::Duration kInAMoment = absl::Milliseconds(20), kLookPeriod = absl::Seconds(1);
 constexpr absl::Duration kAskAgain = absl::Milliseconds(200);
 // Held messages have no order by topic. Timers are counted in steps of this size. While more half messages wait than can be read at once, all topics stay.
 constexpr int64_t kMostHeld = 2000;
@@ -59,19 +57,6 @@ index::TopicDefinition PlacedLike(const index::TopicDefinition& of_authority, co
   // Routes name the authority's queues.
   if (!index::HasMessageGroups(own.type) || index::FindClosed(placed, shard) != nullptr) placed.queues = std::max(own.queues, of_authority.queues);
   return placed;
-}
-
-// The authority's topic is the present one. But its limits remove nothing that was sent under others.
-index::TopicDefinition SetLike(const index::TopicDefinition& of_authority, index::TopicDefinition own, absl::Duration usual_retention) {
-  own.dedup_window = of_authority.dedup_window;
-  own.quota = of_authority.quota;
-  return KeepingWhatEitherKeeps(std::move(own), of_authority, usual_retention);
-}
-
-absl::Status TwinProblem(const Topic& topic, const index::TopicDefinition& of_authority) {
-  return absl::FailedPreconditionError(absl::StrCat(
-      "this shard keeps messages of topic '", of_authority.name, "' under the id ", topic.definition.topic_id, ", and the offset service knows it under ", of_authority.topic_id,
-      ". Consumers get both, but in no common order, and those here may come again after a restart. Here, `topic update` can raise a limit but not lower it. Deleting the topic deletes both. See \"A topic with two ids\" in docs/repair.md"));
 }
 
 }  // namespace
@@ -313,22 +298,6 @@ std::optional<absl::Duration> TopicMoves::Reconcile(Topic& topic, const index::T
   // Registries route by the newer of two twins.
   if (of_authority.version < topic.definition.version) return Join(topic, leaving);
   return std::nullopt;
-}
-
-absl::Duration TopicMoves::Outrank(const Topic& topic, const index::TopicDefinition& of_authority, Leaving& leaving) {
-  if (topic.definition.version <= of_authority.version) {  // it was changed after the authority had lost this one
-    index::TopicDefinition raised = KeepingWhatEitherKeeps(topic.definition, of_authority, context_.options.retention_time);
-    raised.version = of_authority.version + 1;
-    FULMAR_LOG(kWarn, "topic_change_overruled", {{"shard", context_.options.name}, {"topic", raised.name},
-                                                {"effect", "the offset service had an earlier topic of this name; of its changes, only higher limits stay"}});
-    definitions_.LogOwn(std::move(raised));
-    return kInAMoment;
-  }
-  const absl::Duration now = context_.env.clock.Steady();
-  if (now < leaving.next_join) return kLookPeriod;
-  leaving.next_join = now + kLookPeriod;
-  definitions_.GiveBack({.topics = {topic.definition}, .groups = {}});
-  return kLookPeriod;
 }
 
 absl::Duration TopicMoves::Join(const Topic& topic, Leaving& leaving) {

@@ -69,6 +69,7 @@ class TopicMoves {
   int64_t CountLeft() const;
 
  private:
+  static constexpr absl::Duration kInAMoment = absl::Milliseconds(20), kLookPeriod = absl::Seconds(1);
   struct Leaving {
     absl::Duration next;        // steady: not before then does it close, nor leave
     bool asking = false;        // the log or the authority is told something
@@ -89,6 +90,9 @@ class TopicMoves {
   const index::TopicDefinition* Differing(const Topic& topic) const;
   // How soon to look again. Nothing: the topic can go on like any other.
   std::optional<absl::Duration> Reconcile(Topic& topic, const index::TopicDefinition& of_authority, Leaving& leaving);
+  // These three are in merging/twin_topics.cc.
+  static index::TopicDefinition SetLike(const index::TopicDefinition& of_authority, index::TopicDefinition own, absl::Duration usual_retention);
+  static absl::Status TwinProblem(const Topic& topic, const index::TopicDefinition& of_authority);
   // Gives the topic back to the authority, with a version that is above its twin's.
   absl::Duration Outrank(const Topic& topic, const index::TopicDefinition& of_authority, Leaving& leaving);
   absl::Duration Join(const Topic& topic, Leaving& leaving);

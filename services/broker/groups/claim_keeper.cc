@@ -35,22 +35,23 @@ void ClaimKeeper::Remind() {
   known->topics.reserve(context_.state.topics().size());  // so that no slice has to move them all
   known->groups.reserve(context_.state.groups().size());
   const auto add_topic = [known](const std::string&, const std::unique_ptr<Topic>& topic) {
-    if (!topic->deleting && !topic->left) known->topics.push_back(topic->definition);
+    if (!topic->deleting && (!topic->left || topic->definition.deleted)) known->topics.push_back(topic->definition);
   };
   const auto add_group = [known](const std::string&, const std::unique_ptr<Group>& group) {
     if (!group->deleting) known->groups.push_back(group->definition);
   };
+  for (const auto& [name, group] : context_.state.deleted_groups()) add_group(name, group);
   Slices::Walk(context_, life_.watch(), common::Work::kGroups, context_.state.topics(), add_topic,
-               [this, known, add_group, leadership = leaderships_] {
+               [this, known, add_group, reminder = reminders_] {
                  Slices::Walk(context_, life_.watch(), common::Work::kGroups, context_.state.groups(), add_group,
-                              [this, known, leadership] { RemindOf(std::move(*known), leadership); });
+                              [this, known, reminder] { RemindOf(std::move(*known), reminder); });
                });
 }
 
-void ClaimKeeper::RemindOf(index::Definitions known, uint64_t leadership) {
+void ClaimKeeper::RemindOf(index::Definitions known, uint64_t reminder) {
   using Conflicts = absl::StatusOr<std::vector<index::Conflict>>;
-  const auto answered = [this, leadership](const Conflicts& conflicts) {
-    if (conflicts.ok()) return OnReminded(*conflicts, leadership);
+  const auto answered = [this, reminder](const Conflicts& conflicts) {
+    if (conflicts.ok()) return OnReminded(*conflicts, reminder);
     const absl::Status& error = conflicts.status();
     if (absl::IsUnimplemented(error) || absl::IsInvalidArgument(error)) return;  // It would never pass.
     life_.After(kPeriod, [this] { Remind(); });
@@ -58,32 +59,53 @@ void ClaimKeeper::RemindOf(index::Definitions known, uint64_t leadership) {
   context_.env.definitions.Remind(std::move(known), life_.OnShard<Conflicts>(answered));
 }
 
-void ClaimKeeper::OnReminded(const std::vector<index::Conflict>& conflicts, uint64_t leadership) {
+void ClaimKeeper::OnReminded(const std::vector<index::Conflict>& conflicts, uint64_t reminder) {
   for (const index::Conflict& conflict : conflicts) {
     const Topic* const topic = context_.state.FindTopic(conflict.topic);
     if (topic != nullptr && !topic->deleting)
       context_.AddConflict(conflict.topic, absl::FailedPreconditionError(conflict.why));
   }
   reactions_.reminded();
-  if (leadership != leaderships_) return;
+  if (reminder != reminders_) return;
   is_reminded_ = true;
+  RenewNow();
+}
+
+void ClaimKeeper::RemindAgain() {
+  ++reminders_;
+  is_reminded_ = false;
+  Remind();
+}
+
+std::vector<uint64_t> ClaimKeeper::UnconfirmedDeletions() const {
+  std::vector<uint64_t> versions;
+  const auto add = [&versions](const auto& hidden) {
+    if (!hidden.deleted->is_confirmed) versions.push_back(hidden.version);
+  };
+  for (const auto& [id, topic] : context_.state.deleted_topics()) add(topic->definition);
+  for (const auto& [name, group] : context_.state.deleted_groups()) add(group->definition);
+  return versions;
+}
+
+void ClaimKeeper::RenewNow() {
+  has_news_ = true;
   if (next_renewal_ == 0 || seen_.leadership == 0) return;
-  context_.env.shard.Cancel(next_renewal_);  // The service may be waiting for this.
+  context_.env.shard.Cancel(next_renewal_);
   Renew();
 }
 
 void ClaimKeeper::Renew() {
   next_renewal_ = 0;
   seen_.is_reminded = is_reminded_ && seen_.leadership != 0;
-  const auto answered = [this, said = seen_.is_reminded](const absl::StatusOr<index::StoreMark>& mark) {
-    OnRenewed(mark, said);
-  };
+  seen_.deletions = UnconfirmedDeletions();
+  has_news_ = is_reminded_ && !seen_.is_reminded;
+  const auto answered = [this](const absl::StatusOr<index::StoreMark>& mark) { OnRenewed(mark); };
   context_.env.progress.Renew(context_.Self(), context_.term, seen_,
                               life_.OnShard<absl::StatusOr<index::StoreMark>>(answered));
 }
 
-void ClaimKeeper::OnRenewed(const absl::StatusOr<index::StoreMark>& mark, bool has_said_reminded) {
-  const bool has_news = is_reminded_ && !has_said_reminded && mark.ok() && mark->leadership != 0;
+void ClaimKeeper::OnRenewed(const absl::StatusOr<index::StoreMark>& mark) {
+  const bool has_news = has_news_ && mark.ok() && mark->leadership != 0;
   next_renewal_ = life_.After(has_news ? absl::ZeroDuration() : kPeriod, [this] { Renew(); });
   if (absl::IsAborted(mark.status()) || absl::IsFailedPrecondition(mark.status()))
     return reactions_.refused(mark.status());
@@ -96,9 +118,7 @@ void ClaimKeeper::OnRenewed(const absl::StatusOr<index::StoreMark>& mark, bool h
   seen_ = *mark;
   LogShards();
   if (!new_leader) return;
-  ++leaderships_;
-  is_reminded_ = false;
-  Remind();
+  RemindAgain();
   reactions_.new_leader();
 }
 

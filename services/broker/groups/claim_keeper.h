@@ -36,23 +36,29 @@ class ClaimKeeper {
   void Start();
   // The service does not answer, or has only just come back: the shard may lack what other shards have reported.
   bool MayLackNews() const;
+  // The shard has a definition that the service lacks.
+  void RemindAgain();
+  // The service may be waiting for what the next renewal says, such as the deletions that the log has.
+  void RenewNow();
 
  private:
   void Remind();
-  void RemindOf(index::Definitions known, uint64_t leadership);
-  void OnReminded(const std::vector<index::Conflict>& conflicts, uint64_t leadership);
+  void RemindOf(index::Definitions known, uint64_t reminder);
+  void OnReminded(const std::vector<index::Conflict>& conflicts, uint64_t reminder);
   void Renew();
   std::vector<std::string> LoggedShards() const;
   void LogShards();
-  void OnRenewed(const absl::StatusOr<index::StoreMark>& mark, bool has_said_reminded);
+  void OnRenewed(const absl::StatusOr<index::StoreMark>& mark);
+  std::vector<uint64_t> UnconfirmedDeletions() const;
 
   ShardContext& context_;
   Reactions reactions_;
   Lifetime life_{context_.env.shard};
   index::StoreMark seen_;
   common::Executor::TimerId next_renewal_ = 0;  // 0 while one is under way
-  uint64_t leaderships_ = 0;                    // counts the service's changes of leader
+  uint64_t reminders_ = 0;                      // counts the reasons for one, such as a new leader of the service
   bool is_reminded_ = false;                    // since the last of them
+  bool has_news_ = false;                       // that the last renewal has not said
   int64_t unanswered_ = 0;                      // in a row
   int64_t answered_ms_ = 0, catches_up_until_ms_ = 0;
 };

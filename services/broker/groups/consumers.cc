@@ -73,10 +73,11 @@ void Consumers::Adopt(std::vector<index::QueueProgress> progress) {
       continue;
     }
     ShardState::ProgressId id{entry.group, {entry.topic_id, entry.queue}, entry.instance, 0};
-    auto it = adopted_.find(id);
-    if (it == adopted_.end()) {
+    Adopted& waiting = WaitingIn(entry.topic_id);
+    auto it = waiting.find(id);
+    if (it == waiting.end()) {
       ids.push_back(id);
-      adopted_.emplace(std::move(id), std::move(entry));
+      waiting.emplace(std::move(id), std::move(entry));
     } else {
       const bool changes = it->second.replaces_changes || entry.replaces_changes;
       if (it->second.sequence < entry.sequence) it->second = std::move(entry);
@@ -88,7 +89,10 @@ void Consumers::Adopt(std::vector<index::QueueProgress> progress) {
 
 void Consumers::AdoptWaiting(const std::string& only) {
   std::vector<ShardState::ProgressId> ids;
-  for (auto it = adopted_.lower_bound({only, {}, "", 0}); it != adopted_.end() && (only.empty() || it->first.group == only); ++it) ids.push_back(it->first);
+  for (auto it = adopted_.lower_bound({only, {}, "", 0}); it != adopted_.end() && (only.empty() || it->first.group == only);) {
+    if (index::IsHiddenName(it->first.group)) it = adopted_.lower_bound({index::PrefixEnd(std::string(index::kHiddenPrefix)), {}, "", 0});
+    else ids.push_back((it++)->first);
+  }
   GivePlaces(ids);
 }
 
@@ -191,7 +195,8 @@ Subscription& Consumers::Ensure(Group& group, Topic& topic, BroadcastInstances::
   subscription = std::make_unique<Subscription>(++last_id_, group, topic, instance, topic_changes_, with_waiting_);
   by_id_[subscription->id] = subscription.get();
   of_topic_[{topic_id, subscription->id}] = subscription.get();
-  if (instance == nullptr) orphaned_filters_.GiveTo(group.definition.name, topic.definition.name, subscription->takers);
+  const bool continues = adopted_.contains({group.definition.name, {topic_id, 0}, "", 0});  // with its stored filters
+  if (instance == nullptr && !continues) orphaned_filters_.GiveTo(group.definition.name, topic.definition.name, subscription->takers);
   on_added_(*subscription);
   Begin(*subscription, when);
   return *subscription;
@@ -539,6 +544,8 @@ void Consumers::Clear() {
   common::Discard(by_id_, context_.env.reader);
   common::Discard(groups_, context_.env.reader);
   common::Discard(adopted_, context_.env.reader);
+  for (auto& [topic_id, kept] : kept_) common::Discard(kept, context_.env.reader);
+  kept_.clear();
   deleted_topics_.clear();
   with_out_.clear();
   with_waiting_.erase(std::next(with_waiting_.begin()), with_waiting_.end());

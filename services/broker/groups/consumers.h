@@ -103,9 +103,16 @@ class Consumers {
     std::vector<uint64_t> subscriptions;
     std::vector<EndedPlace> forget;  // what the offset service need not keep any more
     std::vector<std::pair<std::string, int64_t>> freed;  // groups that had flights there, and how many
+    std::vector<index::QueueProgress> kept;  // for the log: the progress of what can come back, and notes about it
   };
   // No look-up finds its subscriptions from now on. They are dropped in slices, of which OnEnded() tells.
-  void RemoveTopic(uint32_t topic_id, const std::string& name);
+  // kKept: the topic has only lost its name. Their progress waits without a place until ReturnTopic().
+  enum class Progress { kEnds, kKept };
+  void RemoveTopic(uint32_t topic_id, const std::string& name, Progress progress);
+  void ReturnTopic(uint32_t topic_id);
+  // Ends the places of a group that has lost the name `from`. Their progress waits under its new name.
+  Ended RenameGroup(const std::string& from, const Group& group);
+  void CopyProgressBy(absl::AnyInvocable<index::QueueProgress(SubscribedQueue&)> copy) { copy_progress_ = std::move(copy); }
   void OnEnded(absl::AnyInvocable<void(Ended)> ended) { on_ended_ = std::move(ended); }
   Ended RemoveGroup(std::string_view group);
   Ended RemoveSubscription(const index::SubscriptionId& id);
@@ -249,6 +256,13 @@ class Consumers {
   // The same if its instance is gone already.
   void Drop(std::unique_ptr<Subscription> subscription, PlaceId place, Ended& ended);
   void FreeDropped();
+  // kept_places.cc
+  using Adopted = common::GrowingMap<ShardState::ProgressId, index::QueueProgress>;
+  // Where progress waits for its place.
+  Adopted& WaitingIn(uint32_t topic_id);
+  std::vector<index::QueueProgress> TakeWaitingOf(std::string_view group);
+  std::vector<index::QueueProgress> CopiesOf(Subscription& place);
+  void KeepOfDeletedTopic(Subscription& reader, Ended& ended);
 
   ShardContext& context_;
   const ClientTable& clients_;
@@ -268,7 +282,9 @@ class Consumers {
   DeletedTopics deleted_topics_;  // whose subscriptions are not all dropped yet
   // Its first element belongs to no topic. It keeps the table's memory while receives come and go.
   WaitingLine::Index with_waiting_{{{0, 0}, nullptr}};
-  common::GrowingMap<ShardState::ProgressId, index::QueueProgress> adopted_;  // not yet in use
+  Adopted adopted_;  // not yet in use
+  std::map<uint32_t, Adopted> kept_;  // the same of deleted topics that can come back, by id
+  absl::AnyInvocable<index::QueueProgress(SubscribedQueue&)> copy_progress_;
   absl::btree_map<uint32_t, std::vector<int64_t>> arrivals_;  // by topic id: an offset for each queue; none: the oldest
   // Groups that an earlier leader knew: they may have members of which this one has not heard before then.
   uint64_t earlier_groups_ = 0;  // the highest Group::number

@@ -26,7 +26,7 @@ void Consumers::Drop(std::unique_ptr<Subscription> dropped, PlaceId id, Ended& e
     first_sequence_ = std::max(first_sequence_, place.queues.back().sequence);
   }
   if (flights > 0) ended.freed.emplace_back(subscription.group_key, flights);
-  if (!place.queues.empty()) ended.forget.push_back(std::move(place));
+  if (!place.queues.empty() && !kept_.contains(subscription.topic_id)) ended.forget.push_back(std::move(place));
   AddOut(subscription, -subscription.out_);
   ended.subscriptions.push_back(subscription.id);
   of_topic_.erase({subscription.topic_id, subscription.id});
@@ -41,9 +41,17 @@ void Consumers::FreeDropped() {
   context_.env.reader.Post([gone = std::exchange(dropped_, {})] {});
 }
 
-void Consumers::RemoveTopic(uint32_t topic_id, const std::string& name) {
+void Consumers::RemoveTopic(uint32_t topic_id, const std::string& name, Progress progress) {
   Arrived(topic_id);
-  absl::erase_if(adopted_, [topic_id](const auto& each) { return each.first.queue.topic_id == topic_id; });
+  Adopted& kept = kept_[topic_id];
+  absl::erase_if(adopted_, [&kept, topic_id](const auto& each) {
+    if (each.first.queue.topic_id == topic_id) kept.insert(each);
+    return each.first.queue.topic_id == topic_id;
+  });
+  if (progress == Progress::kEnds) {
+    common::Discard(kept, context_.env.reader);
+    kept_.erase(topic_id);
+  }
   const bool is_under_way = !deleted_topics_.empty();
   deleted_topics_.try_emplace({topic_id, last_id_}, name);
   if (!is_under_way)
@@ -101,6 +109,7 @@ void Consumers::DropOfDeletedTopic(Subscription& reader, Ended& ended) {
     deleted.insert(name);
   }
   if (reader.instance == nullptr) orphaned_filters_.Keep(reader.group_key, name, reader.takers);
+  KeepOfDeletedTopic(reader, ended);
   const auto group = groups_.find(reader.group_key);
   Drop(std::move(group->second.extract({reader.instance_id(), reader.topic_id}).mapped()), ended);
   if (group->second.empty()) groups_.erase(group);
@@ -119,9 +128,7 @@ Consumers::Ended Consumers::RemoveGroup(std::string_view group) {
     FreeDropped();
     groups_.erase(it);
   }
-  for (auto adopted = adopted_.lower_bound({std::string(group), {}, "", 0});
-       adopted != adopted_.end() && adopted->first.group == group;)
-    adopted = adopted_.erase(adopted);
+  TakeWaitingOf(group);
   instances_.RemoveGroup(group);
   groups_elsewhere_.erase(group);
   return ended;
@@ -140,8 +147,9 @@ Consumers::Ended Consumers::RemoveSubscription(const index::SubscriptionId& id) 
     absl::erase_if(of_group->second, [](const auto& each) { return each.second == nullptr; });
     FreeDropped();
   }
-  adopted_.erase(adopted_.lower_bound({id.group, {id.topic_id, 0}, "", 0}),
-                 adopted_.lower_bound({id.group, {id.topic_id, INT32_MAX}, "", 0}));
+  Adopted& waiting = WaitingIn(id.topic_id);
+  waiting.erase(waiting.lower_bound({id.group, {id.topic_id, 0}, "", 0}),
+                waiting.lower_bound({id.group, {id.topic_id, INT32_MAX}, "", 0}));
   return ended;
 }
 

@@ -83,7 +83,9 @@ void TopicReaders::OnTopics(const std::vector<std::string>& names) {
   }
 }
 
-bool TopicReaders::KnowsAllOf(const Topic& topic) const { return !WaitsForReaders(topic) || HasAskedFor(topic); }
+bool TopicReaders::KnowsAllOf(const Topic& topic) const {
+  return !topic.definition.deleted && (!WaitsForReaders(topic) || HasAskedFor(topic));
+}
 
 bool TopicReaders::HasAskedFor(const Topic& topic) const {
   const auto known = known_.find(topic.definition.topic_id);
@@ -131,7 +133,7 @@ void TopicReaders::Take(const Claimed& claimed, Versions asked_for) {
   absl::btree_set<std::string> unknown_groups;
   for (const index::QueueProgress& entry : claimed) {
     Topic* const topic = context_.state.FindTopic(entry.topic_id);
-    if (topic == nullptr || !NeedsReaders(*topic)) continue;
+    if (topic == nullptr || !NeedsReaders(*topic) || index::IsHiddenName(entry.group)) continue;
     Group* const group = context_.state.FindGroup(entry.group);
     if (group == nullptr) {
       known_.erase(entry.topic_id);

@@ -55,7 +55,7 @@ void HeldEnds::Append(Turn turn, log::RecordType type, std::string body, Done do
 }
 
 void HeldEnds::Release(Turn turn, const HeldState& state, Done done) {
-  Topic* topic = context_.state.FindTopic(state.topic_id);
+  Topic* topic = context_.state.FindStoredTopic(state.topic_id);
   if (topic == nullptr || topic->deleting) {
     Done gone = [done = std::move(done)](const absl::Status& dropped) mutable {
       std::move(done)(dropped.ok() ? errors::TopicNotFound("the topic was deleted") : dropped);

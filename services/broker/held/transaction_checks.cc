@@ -70,13 +70,17 @@ void TransactionChecks::Fire(HeldDue due, HeldTimers::Fired done) {
 
 void TransactionChecks::FireIn(HeldEnds::Turn turn, HeldDue due, HeldTimers::Fired done) {
   const HeldState state = *context_.state.held().Find(due.id);
-  const Topic* topic = context_.state.FindTopic(state.topic_id);
+  const Topic* topic = context_.state.FindStoredTopic(state.topic_id);
   const absl::Time now = context_.env.clock.Now();
   const auto changed = [this, &done, id = due.id] {
     producers_.answers().Forget(id);
     return [done = std::move(done)](const absl::Status& status) mutable { std::move(done)(status.ok()); };
   };
   if (topic == nullptr || topic->deleting) return ends_.Drop(std::move(turn), state, DropReason::kTopicDeleted, changed());
+  if (topic->definition.deleted) {  // no answer could count before it is back
+    const int64_t due_ms = absl::ToUnixMillis(now + context_.options.transaction_check_interval);
+    return ends_.Update(std::move(turn), {.parked = false, .checks = state.checks, .id = due.id, .due_ms = due_ms}, changed());
+  }
   const std::string& name = topic->definition.name;
   const uint64_t group = context_.state.held().ChoiceOf(due.id, state).producer_group;
   const std::string circle = group == 0 ? name : ProducerGroupKey(group);

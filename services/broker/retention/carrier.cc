@@ -70,7 +70,7 @@ absl::Status Carrier::BeginQueue(const Queue& queue, int64_t kept) {
   // Without copies, the log's begin says as much. With them, a new index would bring the messages back.
   // Where groups hold messages back, none may go back to these between now and the removal of their segment.
   const bool waits_for_groups =
-      context_.state.FindTopic(queue.id.topic_id)->definition.retention.unconsumed > absl::ZeroDuration();
+      context_.state.FindStoredTopic(queue.id.topic_id)->definition.retention.unconsumed > absl::ZeroDuration();
   Removals::Cuts cuts;
   if (first > queue.counters.min && (queue.has_copies() || first < end || early > 0 || waits_for_groups))
     cuts[queue.id] = first;

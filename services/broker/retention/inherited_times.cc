@@ -102,7 +102,7 @@ void NoteInheritedTimes(ShardContext& context, Consumers& consumers, const Chang
 
 bool IsObsoleteTimeNote(ShardState& state, const ShardState::ProgressId& id) {
   const std::optional<TimeNote> note = index::TimeNoteOfGroup(id.group);
-  return note.has_value() && state.FindTopic(note->dead_letters) == nullptr;
+  return note.has_value() && state.FindStoredTopic(note->dead_letters) == nullptr;
 }
 
 }  // namespace fulmar::broker

@@ -84,7 +84,7 @@ void Removals::RemoveInTurns(Cuts cuts, Why why, absl::AnyInvocable<void(const a
   for (size_t places = 0; !cuts.empty() && places < kMostPlacesMoved;) {
     const auto [id, wanted] = *cuts.begin();
     cuts.erase(cuts.begin());
-    const Topic* const topic = context_.state.FindTopic(id.topic_id);
+    const Topic* const topic = context_.state.FindStoredTopic(id.topic_id);
     if (topic == nullptr || topic->deleting) continue;  // since an earlier turn
     int64_t to = wanted;
     if (why == Why::kRetention && topic->definition.retention.latest_of_key) {

@@ -11,6 +11,7 @@
 #include "services/broker/groups/progress_copies.h"
 #include "services/broker/retention/inherited_times.h"
 #include "services/common/monitoring/log.h"
+#include "services/index/notes/log_notes.h"
 
 namespace fulmar::broker {
 namespace {
@@ -93,13 +94,15 @@ void Retention::Check() {
 }
 
 void Retention::Decide(bool topics_have_limits) {
+  const bool needs_room = context_.log->Stats().space_low || context_.log->Stats().space_exhausted;
   if (pause_.IsPaused()) {
-    const bool needs_room = context_.log->Stats().space_low || context_.log->Stats().space_exhausted;
     if (needs_room || std::max(TooOldEnd(), TooMuchEnd()) > context_.log->Stats().begin) pause_.NoteOverdue();
     return;
   }
+  if (needs_room) PurgeDeletedTopics();
   if (plan_.end > context_.log->Stats().begin) return FollowPlan();
-  if (topics_have_limits) {
+  // Purged topics share their segments with others, so only cleaning frees their space.
+  if (topics_have_limits || (needs_room && context_.state.format_version() >= kFormatWithUndelete)) {
     cleaning_ = true;
     return survey_.Refresh([this] {
       cleaning_ = false;
@@ -110,6 +113,16 @@ void Retention::Decide(bool topics_have_limits) {
   survey_.Forget();  // its figures are of topics that had limits
   const LogPosition end = std::max(TooOldEnd(), TooMuchEnd());
   if (end > context_.log->Stats().begin && MayRemoveBelow(end)) RemoveBelow(end);
+}
+
+// The offset service decides, so that a topic comes back whole or not at all. The next check repeats what fails.
+void Retention::PurgeDeletedTopics() {
+  for (const auto& [id, topic] : context_.state.deleted_topics()) {
+    const index::Deleted& deleted = *topic->definition.deleted;
+    if (topic->messages() == 0 || deleted.group_id != 0 || index::WaitsForOperator(deleted) || deleted.until <= context_.env.clock.Now()) continue;
+    FULMAR_LOG(kWarn, "deleted_topic_gives_way", {{"shard", context_.options.name}, {"topic", deleted.name}, {"why", "the disk is nearly full"}});
+    context_.env.definitions.Purge({index::DeletedRef::kTopic, deleted.name, id}, [](const absl::Status&) {});
+  }
 }
 
 bool Retention::MayRemoveBelow(LogPosition end) {
@@ -236,7 +249,7 @@ void Retention::CarryOne(int64_t id, LogPosition end) {
     if (!turn.ok()) return std::move(done)(turn.status());
     const std::optional<HeldState> state = context_.state.held().Find(id);
     if (!state || state->stage == HeldStage::kDropped || state->body >= end) return std::move(done)(absl::OkStatus());
-    if (state->stage == HeldStage::kWaiting && context_.state.FindTopic(state->topic_id) == nullptr) {  // nobody else looks at a parked one
+    if (state->stage == HeldStage::kWaiting && context_.state.FindStoredTopic(state->topic_id) == nullptr) {  // nobody else looks at a parked one
       return held_.Drop(*std::move(turn), *state, DropReason::kTopicDeleted, std::move(done));
     }
     held_.Carry(*std::move(turn), *state, std::move(done));
@@ -271,9 +284,10 @@ void Retention::AppendSnapshots(LogPosition end) {
   const auto is_stored = [this](const ShardState::ProgressId& id, uint64_t sequence) {
     if (HistoryCheck::IsMark(id)) return true;  // it was removed before this leader served
     if (IsObsoleteTimeNote(context_.state, id)) return true;
+    if (const std::optional<index::RetriesNote> note = index::RetriesNoteOfGroup(id.group)) return context_.state.FindStoredTopic(note->deleted_topic) == nullptr;
     Subscription* subscription = consumers_.Find(id.group, id.queue.topic_id, BroadcastInstances::IdOf(id.instance));
     if (QueueIn(subscription, id.queue.queue) == nullptr) {
-      return LoanNotes::IsRemoved(context_.state, id) || ProgressCopies::IsOfForgottenClient(context_.state, id);
+      return context_.state.IsEnding({id.group, id.queue.topic_id}) || LoanNotes::IsRemoved(context_.state, id) || ProgressCopies::IsOfForgottenClient(context_.state, id);
     }
     // A copy behind the record of a deletion would belong to the next group of that name.
     const bool is_ending = subscription->group->deleting || subscription->topic->deleting;

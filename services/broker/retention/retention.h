@@ -78,6 +78,7 @@ class Retention {
   // Keeps the next AppendMore() waiting until the result is called.
   DoneStatus Expect(LogPosition end);
   void Trim(LogPosition end);
+  void PurgeDeletedTopics();
 
   ShardContext& context_;
   const AutoCreate& definitions_;

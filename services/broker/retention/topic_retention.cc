@@ -45,7 +45,8 @@ void TopicRetention::Start() {
 void TopicRetention::Check() {
   life_.After(context_.options.retention_check_interval, [this] { Check(); });
   if (!left_.empty() || std::exchange(listing_, true)) return;
-  absl::erase_if(removed_early_, [this](const auto& of) { return context_.state.FindTopic(of.first) == nullptr; });
+  absl::erase_if(removed_early_,
+                 [this](const auto& of) { return context_.state.FindStoredTopic(of.first) == nullptr; });
   struct Found {
     bool keep_longer = false;
     std::string keeps_unconsumed;  // any such topic
@@ -84,7 +85,7 @@ void TopicRetention::AskService(const std::string& topic, absl::AnyInvocable<voi
 void TopicRetention::CheckNext() {
   common::NameStep(common::Work::kRetention);
   if (left_.empty() || listing_) return;
-  const Topic* const topic = context_.state.FindTopic(left_.back());
+  const Topic* const topic = context_.state.FindStoredTopic(left_.back());
   if (topic == nullptr || UnconsumedTime(context_, consumers_, *topic) == absl::ZeroDuration())
     return CheckTopic(topic, {});
   FindCursors(*topic, 0, topic->queues.size(),
@@ -93,6 +94,7 @@ void TopicRetention::CheckNext() {
 
 void TopicRetention::FindCursors(const Topic& topic, size_t from, size_t to,
                                  absl::AnyInvocable<void(const Topic*, const Cursors&) &&> then) {
+  if (topic.definition.deleted) return std::move(then)(&topic, {});
   std::vector<uint64_t> rewinds;
   for (size_t i = from; i < to; ++i) rewinds.push_back(topic.queues[i]->rewinds);
   const auto cursors = std::make_shared<Cursors>();
@@ -134,7 +136,7 @@ void TopicRetention::CheckTopic(const Topic* topic, const Cursors& cursors) {
   // If a crash undid the last acknowledgements, their messages would count as lost. A full disk must still get room.
   auto remove = [this, id = topic->definition.topic_id, rewinds = RewindsOf(*topic),
                  limits = topic->definition.retention, cuts = std::move(cuts), next](const absl::Status& /*kept*/) {
-    const Topic* const still = context_.state.FindTopic(id);
+    const Topic* const still = context_.state.FindStoredTopic(id);
     if (still == nullptr || still->deleting || RewindsOf(*still) != rewinds || still->definition.retention != limits)
       return next(absl::OkStatus());
     removals_.Remove(cuts, Removals::Why::kRetention, life_.Bind(next));
@@ -143,7 +145,7 @@ void TopicRetention::CheckTopic(const Topic* topic, const Cursors& cursors) {
 }
 
 void TopicRetention::FindAwaited(index::QueueId queue, Done<int64_t> done) {
-  const Topic& topic = *context_.state.FindTopic(queue.topic_id);
+  const Topic& topic = *context_.state.FindStoredTopic(queue.topic_id);
   const auto number = static_cast<size_t>(queue.queue);
   if (UnconsumedTime(context_, consumers_, topic) == absl::ZeroDuration())
     return std::move(done)(topic.queues[number]->counters.next);
@@ -225,13 +227,13 @@ absl::Duration TopicRetention::MaxAge(const Topic& topic, const Queue& queue) co
 }
 
 void TopicRetention::FindKept(index::QueueId queue, Done<int64_t> done) {
-  const Topic& topic = *context_.state.FindTopic(queue.topic_id);
+  const Topic& topic = *context_.state.FindStoredTopic(queue.topic_id);
   if (!topic.definition.retention.latest_of_key) return FindAwaited(queue, std::move(done));
   std::move(done)(topic.queues[static_cast<size_t>(queue.queue)]->counters.min);
 }
 
 absl::StatusOr<int64_t> TopicRetention::YoungFrom(index::QueueId queue) const {
-  const Topic& topic = *context_.state.FindTopic(queue.topic_id);
+  const Topic& topic = *context_.state.FindStoredTopic(queue.topic_id);
   const index::QueueCounters& counters = topic.queues[static_cast<size_t>(queue.queue)]->counters;
   const absl::Duration time = topic.definition.retention.time;
   if (time == absl::ZeroDuration()) return counters.next;
@@ -239,7 +241,7 @@ absl::StatusOr<int64_t> TopicRetention::YoungFrom(index::QueueId queue) const {
 }
 
 absl::StatusOr<int64_t> TopicRetention::KeptLongerFrom(index::QueueId queue) const {
-  const Topic& topic = *context_.state.FindTopic(queue.topic_id);
+  const Topic& topic = *context_.state.FindStoredTopic(queue.topic_id);
   if (topic.definition.retention.time > context_.options.retention_time) return YoungFrom(queue);
   return topic.queues[static_cast<size_t>(queue.queue)]->counters.next;
 }

@@ -107,7 +107,8 @@ void FailedMessages::SendBack(FailedMessage message, index::DoneStatus done, IfE
                   done = std::move(done)](const absl::StatusOr<common::SharedBytes>& record) mutable {
     const absl::StatusOr<MessageView> view = record.ok() ? ParseMessageRecord(record->view()) : record.status();
     if (!view.ok()) return std::move(done)(view.status());
-    const MessageSource source = SourceOf(*view, place.topic, place.entry.store_time_ms, place.queue.queue);
+    const MessageSource source =
+        WithPresentName(context_, SourceOf(*view, place.topic, place.entry.store_time_ms, place.queue.queue));
     const int32_t before = std::max(source.failures, AttemptsOfReceivers(message.group, place));
     Settle({.group = message.group,
             .record = *record,

@@ -17,7 +17,7 @@ fulmar_library(fulmar_broker_state HOT
     records.cc
     shard_state.cc
     shard_state_cleaning.cc
-    shard_state_groups.cc
+    shard_state_groups.cc shard_state_names.cc
   DEPS fulmar_common fulmar_log fulmar_index fulmar::sodium)
 
 fulmar_test(index_rows_test SRCS group_rows_model_test.cc index_rows_test.cc DEPS fulmar_broker_state fulmar_sim)

@@ -59,6 +59,22 @@ absl::StatusOr<index::GroupDefinition> DecodeGroupCopy(std::string_view body) {
   return index::DecodeGroup(bytes);
 }
 
+std::string EncodeGroupRenamed(const GroupRenamed& renamed) {
+  std::string body(1, kVersion);
+  ByteWriter(body).String(renamed.from);
+  return body + index::Encode(renamed.to);
+}
+
+absl::StatusOr<GroupRenamed> DecodeGroupRenamed(std::string_view body) {
+  FULMAR_ASSIGN_OR_RETURN(const std::string_view bytes, Unwrap(body, "renamed group"));
+  ByteReader reader(bytes);
+  GroupRenamed renamed;
+  renamed.from = reader.String();
+  if (!reader.ok()) return reader.Finish("renamed group");
+  FULMAR_ASSIGN_OR_RETURN(renamed.to, index::DecodeGroup(reader.rest()));
+  return renamed;
+}
+
 std::string EncodeGroupDeleted(const GroupDeleted& deleted) {
   std::string body(1, kVersion);
   ByteWriter writer(body);

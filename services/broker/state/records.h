@@ -19,6 +19,8 @@
 //   kTopicDeleted   version | topic_id u32 | definition version u64 | name string
 //   kGroupCopy      version | GroupDefinition
 //   kGroupDeleted   version | definition version u64 | name string
+//   kTopicRenamed   as kTopicCopy
+//   kGroupRenamed   version | the name that it had, string | GroupDefinition
 //   kHandleKey      version | key id u8 | 16 bytes
 //   kQueueCounters  version | topic_id u32 | queue u32 | next i64 | min i64
 //   kProgressBatch  version | count varint | QueueProgress strings
@@ -37,6 +39,13 @@ absl::StatusOr<TopicDeleted> DecodeTopicDeleted(std::string_view body);
 
 std::string EncodeGroupCopy(const index::GroupDefinition& group);
 absl::StatusOr<index::GroupDefinition> DecodeGroupCopy(std::string_view body);
+
+struct GroupRenamed {
+  std::string from;
+  index::GroupDefinition to;
+};
+std::string EncodeGroupRenamed(const GroupRenamed& renamed);
+absl::StatusOr<GroupRenamed> DecodeGroupRenamed(std::string_view body);
 
 struct GroupDeleted {
   uint64_t version = 0;

@@ -44,6 +44,9 @@ absl::Status ShardState::Load(ShardState* loaded) {
     topics_.swap(loaded->topics_);
     topics_by_id_.swap(loaded->topics_by_id_);
     groups_.swap(loaded->groups_);
+    groups_by_id_.swap(loaded->groups_by_id_);
+    deleted_topics_.swap(loaded->deleted_topics_);
+    deleted_groups_.swap(loaded->deleted_groups_);
     queues_.swap(loaded->queues_);
     keys_.swap(loaded->keys_);
     logged_progress_.swap(loaded->logged_progress_);
@@ -78,6 +81,8 @@ absl::Status ShardState::Load(ShardState* loaded) {
     if (HasOtherName(topic->definition)) continue;
     AttachQueues(*topic);
     topics_by_id_[topic->definition.topic_id] = topic.get();
+    topic->left = topic->definition.deleted.has_value();
+    if (topic->left) deleted_topics_[topic->definition.topic_id] = topic.get();
     topics_[topic->definition.name] = std::move(topic);
   }
   const auto groups = kv_.Scan("g", "h");
@@ -87,7 +92,9 @@ absl::Status ShardState::Load(ShardState* loaded) {
     FULMAR_ASSIGN_OR_RETURN(group->definition, index::DecodeGroup(stored.body));
     group->copy = stored.position;
     definitions_version_ = std::max(definitions_version_, group->definition.version);
-    groups_[group->definition.name] = std::move(group);
+    groups_by_id_[index::IdOf(group->definition)] = group.get();
+    std::unique_ptr<Group>& place = TableOfGroup(group->definition.name)[group->definition.name];
+    place = std::move(group);
   }
   const auto keys = kv_.Scan("h", "i");
   for (const auto& it = keys; it->Valid(); it->Next()) {
@@ -110,6 +117,7 @@ void ShardState::DiscardTables(common::Executor& background) {
   common::Discard(topics_, background);
   common::Discard(topics_by_id_, background);
   common::Discard(groups_, background);
+  common::Discard(groups_by_id_, background);
   common::Discard(queues_, background);
   common::Discard(logged_progress_, background);
   common::Discard(logged_groups_, background);
@@ -201,6 +209,8 @@ void ShardState::Apply(const log::AppliedEntry& entry, Changes& changes) {
 absl::Status ShardState::ApplyRecord(const log::AppliedRecord& record, Changes& changes) {
   switch (record.type) {
     case log::RecordType::kMessage: return ApplyMessage(record, changes);
+    case log::RecordType::kGroupRenamed: return ApplyGroupRenamed(record, changes);
+    case log::RecordType::kTopicRenamed:
     case log::RecordType::kTopicCopy: return ApplyTopic(record, changes);
     case log::RecordType::kTopicDeleted: return ApplyTopicDeleted(record, changes);
     case log::RecordType::kGroupCopy: return ApplyGroup(record, changes);
@@ -363,6 +373,7 @@ size_t ShardState::ExpireDedup(size_t slice, int64_t now_ms) {
 
 absl::Status ShardState::ApplyTopic(const log::AppliedRecord& record, Changes& changes) {
   FULMAR_ASSIGN_OR_RETURN(index::TopicDefinition definition, DecodeTopicCopy(record.body.view()));
+  if (HasOtherName(definition) && record.type == log::RecordType::kTopicRenamed) RenameTopic(definition, record.position, changes);
   if (HasOtherName(definition)) return absl::OkStatus();
   auto it = topics_.find(definition.name);
   // Made again under its name while this shard missed the deletion: the old one goes first.
@@ -379,12 +390,13 @@ absl::Status ShardState::ApplyTopic(const log::AppliedRecord& record, Changes& c
   batch_.Put(index::TopicKey(definition.name), index::EncodeStored(record.position, index::Encode(definition)));
   definitions_version_ = std::max(definitions_version_, definition.version);
   // Retention repeats definitions, and a change makes work for each group of the topic.
-  if (definition != topic.definition || topic.left || topic.deleting) changes.topics.push_back(definition.name);
+  if (!definition.deleted && (definition != topic.definition || topic.left || topic.deleting)) changes.topics.push_back(definition.name);
   if (definition.retention != topic.definition.retention) changes.retention.push_back(definition.topic_id);
   if (definition.type != topic.definition.type) changes.retyped.push_back(definition.topic_id);
   topic.definition = std::move(definition);
   topic.copy = record.position;
-  topic.left = false;
+  topic.left = topic.definition.deleted.has_value();
+  if (topic.left) deleted_topics_[topic.definition.topic_id] = &topic;
   AttachQueues(topic);
   return absl::OkStatus();
 }
@@ -462,6 +474,8 @@ void ShardState::RemoveTopic(absl::btree_map<std::string, std::unique_ptr<Topic>
   batch_.Delete(index::TopicKey(topic->first));
   changes.deleted_topics.emplace_back(topic->first, id);
   topics_by_id_.erase(id);
+  deleted_topics_.erase(id);
+  std::erase(changes.renamed_topics, id);
   topics_.erase(topic);
 }
 
@@ -475,33 +489,6 @@ absl::Status ShardState::ApplyTopicDeleted(const log::AppliedRecord& record, Cha
   }
   // In a rebuild the copy may have been in a segment that is gone, while messages of the topic are still there.
   if (!topics_by_id_.contains(deleted.topic_id)) RemoveQueues(deleted.topic_id, record.position, changes);
-  return absl::OkStatus();
-}
-
-absl::Status ShardState::ApplyGroup(const log::AppliedRecord& record, Changes& changes) {
-  FULMAR_ASSIGN_OR_RETURN(index::GroupDefinition definition, DecodeGroupCopy(record.body.view()));
-  std::unique_ptr<Group>& group = groups_[definition.name];
-  if (!group) group = std::make_unique<Group>(Group{.number = ++groups_added_});
-  batch_.Put(index::GroupKey(definition.name), index::EncodeStored(record.position, index::Encode(definition)));
-  definitions_version_ = std::max(definitions_version_, definition.version);
-  changes.groups.push_back(definition.name);
-  group->definition = std::move(definition);
-  group->copy = record.position;
-  return absl::OkStatus();
-}
-
-absl::Status ShardState::ApplyGroupDeleted(const log::AppliedRecord& record, Changes& changes) {
-  FULMAR_ASSIGN_OR_RETURN(const GroupDeleted deleted, DecodeGroupDeleted(record.body.view()));
-  definitions_version_ = std::max(definitions_version_, deleted.version);
-  const ProgressId first{deleted.name, {}, "", 0};
-  for (auto row = logged_progress_.lower_bound(first); row != logged_progress_.end() && row->first.group == deleted.name; row = logged_progress_.lower_bound(first)) {
-    EraseLoggedOf(deleted.name, row->first.queue.topic_id);
-  }
-  deleting_groups_.erase(deleted.name);
-  subscriptions_.RemoveGroup(deleted.name, batch_);
-  if (groups_.erase(deleted.name) == 0) return absl::OkStatus();
-  batch_.Delete(index::GroupKey(deleted.name));
-  changes.deleted_groups.push_back(deleted.name);
   return absl::OkStatus();
 }
 
@@ -647,16 +634,21 @@ absl::StatusOr<bool> ShardState::TrimEntries(Queue& queue, LogPosition begin, si
 
 Topic* ShardState::FindTopic(std::string_view name) {
   auto it = topics_.find(name);
-  return it == topics_.end() ? nullptr : it->second.get();
+  return it == topics_.end() || it->second->definition.deleted ? nullptr : it->second.get();
 }
 
 Topic* ShardState::FindTopic(uint32_t topic_id) {
+  Topic* const topic = FindStoredTopic(topic_id);
+  return topic == nullptr || topic->definition.deleted ? nullptr : topic;
+}
+
+Topic* ShardState::FindStoredTopic(uint32_t topic_id) {
   auto it = topics_by_id_.find(topic_id);
   return it == topics_by_id_.end() ? nullptr : it->second;
 }
 
 Queue* ShardState::FindQueue(index::QueueId id) {
-  const Topic* const topic = FindTopic(id.topic_id);
+  const Topic* const topic = FindStoredTopic(id.topic_id);
   const auto number = static_cast<size_t>(id.queue);
   return topic == nullptr || topic->deleting || number >= topic->queues.size() ? nullptr : topic->queues[number];
 }
@@ -723,6 +715,7 @@ std::vector<std::pair<log::RecordType, std::string>> ShardState::SnapshotsBelow(
   if (at.tables_done == 3 && at.queues.Next(queues_, add_queue, budget)) ++at.tables_done;
   if (at.tables_done == 4 && at.progress.Next(logged_progress_, add_progress, budget)) ++at.tables_done;
   if (at.tables_done == 5 && at.subscriptions.Next(subscriptions_.rows(), add_subscription, budget)) ++at.tables_done;
+  if (at.tables_done == 6 && at.names.Next(deleted_groups_, add_group, budget)) ++at.tables_done;
   return records;
 }
 
@@ -731,19 +724,24 @@ void ShardState::MarkDeleting(Group& group) {
   deleting_groups_.insert(group.definition.name);
 }
 
+void ShardState::UnmarkDeleting(Group& group) {
+  group.deleting = false;
+  deleting_groups_.erase(group.definition.name);
+}
+
 bool ShardState::IsEnding(const index::SubscriptionId& id) const {
-  const auto group = groups_.find(id.group);
   const auto topic = topics_by_id_.find(id.topic_id);
-  return (group != groups_.end() && group->second->deleting) || (topic != topics_by_id_.end() && topic->second->deleting);
+  return deleting_groups_.contains(id.group) || (topic != topics_by_id_.end() && topic->second->deleting);
 }
 
 void ShardState::ResetProjections() {
   for (auto& [id, queue] : queues_) queue->projected = queue->counters.next;
   for (auto& [name, topic] : topics_) {
-    topic->deleting = topic->closing = topic->left = false;
+    topic->deleting = topic->closing = false;
+    topic->left = topic->definition.deleted.has_value();
     topic->ends.clear();
   }
-  for (const std::string& name : std::exchange(deleting_groups_, {})) FindGroup(name)->deleting = false;
+  for (const std::string& name : std::exchange(deleting_groups_, {})) FindStoredGroup(name)->deleting = false;
 }
 
 void ShardState::TakeBack(index::QueueId id, int64_t offset) {

@@ -26,6 +26,7 @@
 #include "services/index/format_record.h"
 #include "services/index/subscription_table.h"
 #include "services/index/definitions.h"
+#include "services/index/deleted.h"
 #include "services/index/rows/group_index.h"
 #include "services/index/rows/key_index.h"
 #include "services/index/rows/keys.h"
@@ -88,7 +89,7 @@ struct Topic {
   // Leader only, of a topic that moves to other shards (topic_moves.h):
   bool closing = false;           // takes no messages any more
   std::vector<int64_t> ends;      // where its queues ended: that is in the log, or on its way there
-  bool left = false;              // the authority does not count this shard any more
+  bool left = false;              // the authority does not count this shard any more, or the topic is deleted
   std::vector<Queue*> queues;     // ids 0, 1, ...
   uint32_t next_queue = 0;        // round robin of sends
   uint64_t messages_in = 0, bytes_in = 0;
@@ -118,6 +119,9 @@ struct Changes {
   std::vector<uint32_t> retyped;                                   // ids of the topics whose type has changed
   std::vector<std::pair<std::string, uint32_t>> deleted_topics;    // name, id
   std::vector<std::string> deleted_groups;
+  // These keep their data under another name. The name that they had is among the deleted ones above.
+  std::vector<uint32_t> renamed_topics;
+  std::vector<std::pair<std::string, std::string>> renamed_groups;  // from, to
   std::vector<index::SubscriptionId> subscriptions, removed_subscriptions;
   bool handle_key = false;
   bool format = false;                                             // its version has risen
@@ -181,6 +185,12 @@ class ShardState {
 
   Topic* FindTopic(std::string_view name);
   Topic* FindTopic(uint32_t topic_id);
+  // Only these, FindQueue() and topics() also know the deleted ones that can still come back (index/deleted.h).
+  Topic* FindStoredTopic(uint32_t topic_id);
+  Group* FindStoredGroup(uint64_t id);
+  Group* FindStoredGroup(std::string_view name);
+  const absl::btree_map<uint32_t, Topic*>& deleted_topics() const { return deleted_topics_; }
+  const common::GrowingMap<std::string, std::unique_ptr<Group>>& deleted_groups() const { return deleted_groups_; }
   // Null also when its topic is being deleted: then nothing about it may be appended any more.
   Queue* FindQueue(index::QueueId id);
   // Whether `topic` can be taken from the authority. Not when its id is another topic's here, or its name has another id whose deletion nobody has spoken of:
@@ -199,6 +209,7 @@ class ShardState {
   uint64_t groups_added() const { return groups_added_; }
   // Leader only: the group's deletion is on its way through the log.
   void MarkDeleting(Group& group);
+  void UnmarkDeleting(Group& group);
   const index::SubscriptionTable& subscriptions() const { return subscriptions_; }
   // The deletion of its group or topic is on its way through the log: a copy behind that would stay for ever.
   bool IsEnding(const index::SubscriptionId& id) const;
@@ -236,7 +247,7 @@ class ShardState {
     common::MapWalk<index::QueueId> queues;
     common::MapWalk<ProgressId> progress;
     common::MapWalk<index::SubscriptionId> subscriptions;
-    bool done() const { return tables_done == 6; }  // keys, groups, topics, queues, progress, subscriptions
+    bool done() const { return tables_done == 7; }  // keys, groups, topics, queues, progress, subscriptions, deleted groups
   };
   struct LeaderKnows {
     // The last copy of a definition counts, so a snapshot must repeat one that is still on its way. Null: it needs none.
@@ -295,6 +306,13 @@ class ShardState {
   // Of a queue without copies. True: the queue is done.
   absl::StatusOr<bool> TrimEntries(Queue& queue, LogPosition begin, size_t& left, absl::FunctionRef<void(Queue&)> on_moved);
   absl::Status ApplyTopic(const log::AppliedRecord& record, Changes& changes);
+  // These are in shard_state_names.cc.
+  void RenameTopic(const index::TopicDefinition& to, LogPosition record, Changes& changes);
+  absl::Status ApplyGroupRenamed(const log::AppliedRecord& record, Changes& changes);
+  void StoreGroup(index::GroupDefinition definition, LogPosition record, Changes& changes);
+  // Takes it out of the tables and the index, with its logged progress. Null: there is none.
+  std::unique_ptr<Group> TakeGroup(const std::string& name, Changes& changes);
+  auto& TableOfGroup(std::string_view name) { return index::IsHiddenName(name) ? deleted_groups_ : groups_; }
   bool HasOtherName(const index::TopicDefinition& topic) const;
   void RemoveQueues(uint32_t topic_id, LogPosition record, Changes& changes);
   void RemoveTopic(absl::btree_map<std::string, std::unique_ptr<Topic>>::iterator topic, LogPosition record, Changes& changes);
@@ -332,8 +350,9 @@ class ShardState {
   index::KeyIndex keys_of_messages_;  // lookup_keys.h
   log::AppliedPoint applied_;
   common::GrowingMap<std::string, std::unique_ptr<Topic>> topics_;
-  absl::btree_map<uint32_t, Topic*> topics_by_id_;
-  common::GrowingMap<std::string, std::unique_ptr<Group>> groups_;
+  absl::btree_map<uint32_t, Topic*> topics_by_id_, deleted_topics_;
+  common::GrowingMap<std::string, std::unique_ptr<Group>> groups_, deleted_groups_;
+  absl::btree_map<uint64_t, Group*> groups_by_id_;
   common::GrowingMap<index::QueueId, std::unique_ptr<Queue>> queues_;
   index::SubscriptionTable subscriptions_;
   index::StoredFormat format_;

@@ -269,11 +269,12 @@ std::unique_ptr<index::DefinitionStore::Watch> FakeDefinitionStore::WatchDefinit
   executor_.Post([this, since_version, it = watcher.get()] {
     if (!watchers_.contains(it)) return;
     it->on_event({.kind = index::DefinitionEvent::kFormat, .format_version = format_version});
-    for (const auto& [name, topic] : topics) it->on_event({.kind = index::DefinitionEvent::kTopic, .topic = topic, .group = {}});
-    for (const auto& [name, group] : groups) it->on_event({.kind = index::DefinitionEvent::kGroup, .topic = {}, .group = group});
     for (const index::DefinitionEvent& event : deletions_) {
       if (std::max(event.topic.version, event.group.version) > since_version) it->on_event(event);
     }
+    for (const auto& [name, topic] : topics) it->on_event({.kind = index::DefinitionEvent::kTopic, .topic = topic, .group = {}});
+    for (const auto& [name, group] : groups) it->on_event({.kind = index::DefinitionEvent::kGroup, .topic = {}, .group = group});
+    it->on_event({.kind = index::DefinitionEvent::kAllNamed});
     for (const auto& [id, row] : subscriptions.rows()) it->on_event({.kind = index::DefinitionEvent::kSubscription, .subscription = row.definition});
   });
   return watcher;

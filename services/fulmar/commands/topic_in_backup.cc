@@ -9,6 +9,7 @@
 #include "services/broker/state/message_record.h"
 #include "services/broker/state/records.h"
 #include "services/common/base/status.h"
+#include "services/index/deleted.h"
 
 namespace fulmar {
 namespace {
@@ -59,8 +60,9 @@ absl::Status TopicInBackup::TakeDefinition(const log::RecordView& record, Found&
     if (definition_) return absl::OkStatus();
     // Retention has removed its definition, and this type takes all messages.
     definition_.emplace().type = index::TopicType::kMixed;
-  } else if (record.type == log::RecordType::kTopicCopy) {
+  } else if (record.type == log::RecordType::kTopicCopy || record.type == log::RecordType::kTopicRenamed) {
     FULMAR_ASSIGN_OR_RETURN(index::TopicDefinition topic, broker::DecodeTopicCopy(record.body));
+    if (topic.deleted) topic = index::Named(topic, topic.deleted->name);
     if (topic.name != selection_.topic) return absl::OkStatus();
     found.ids.insert(topic.topic_id);
     if (!definition_ || definition_->version <= topic.version) definition_ = std::move(topic);

@@ -193,6 +193,7 @@ offset::OffsetCoreOptions OffsetCoreOptionsOf(const ProcessOptions& options) {
   out.log.cache_bytes = 4 << 20;  // nobody reads it back but a restart
   if (options.offset.first_format_version != 0) out.first_format_version = static_cast<uint32_t>(options.offset.first_format_version);
   out.max_auto_topics = static_cast<size_t>(options.definitions.auto_create_max_topics);
+  out.deleted.keep = options.definitions.keep_deleted;
   out.max_auto_groups = static_cast<size_t>(options.definitions.auto_create_max_groups);
   return out;
 }

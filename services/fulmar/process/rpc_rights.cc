@@ -33,11 +33,11 @@ constexpr Row kRows[] = {
     {"fulmar.ledger.v1.LedgerService", Need::kGroup, "Begin Complete Abandon Get"},
     {"fulmar.admin.v1.AdminService", Need::kView,
      "ListTopics DescribeTopic ListGroups DescribeGroup ListTransactions FindMessages TraceMessage GetClusterStatus "
-     "ListReplicas ListSubscriptions"},
+     "ListReplicas ListSubscriptions ListDeleted"},
     {"fulmar.admin.v1.AdminService", Need::kAdmin,
      "CreateTopic UpdateTopic DeleteTopic CreateGroup UpdateGroup DeleteGroup ResetGroupOffset ResolveTransaction "
      "ChangeReplicas TransferLeader DrainShard DrainNode SetLogLevel CreateSubscription DeleteSubscription "
-     "SetSubscriptionFilters AcceptLoss "
+     "SetSubscriptionFilters AcceptLoss Undelete Purge "
      "FinalizeCluster ResumeRetention SettleDeliveries DisconnectClient"},
     {"fulmar.admin.v1.InsightService", Need::kView,
      "GetHealth RankTopics RankGroups ExplainTopic ExplainGroup GetHistory PreviewReset SearchMessages SearchTraces "
@@ -61,7 +61,7 @@ constexpr Row kRows[] = {
      "DeleteTopic GetTopic ListTopics ReadGroupProgress "
      "EnsureGroup UpdateGroup DeleteGroup "
      "GetGroup ListGroups WatchDefinitions PutSubscription ListSubscriptions RaiseFormat"},
-    {"fulmar.offset.v1.OffsetService", Need::kService, "ExchangeDrains AcceptLoss"},
+    {"fulmar.offset.v1.OffsetService", Need::kService, "ExchangeDrains AcceptLoss ListDeleted Undelete Purge"},
     {"fulmar.members.v1.MemberService", Need::kService, "Exchange"},
     {"fulmar.members.v1.MemberAdminService", Need::kAdmin, "ForgetRegistry"},
     {"fulmar.replication.v1.Replication", Need::kService, "Carry"},

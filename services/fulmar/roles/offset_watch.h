@@ -24,6 +24,7 @@ class OffsetMetrics {
  private:
   common::Gauge& awaited_shards_;
   common::Gauge& lost_logs_;
+  common::Gauge& set_aside_;
   common::Gauge& entries_;
   common::Counter& started_;
   common::Counter& held_;

@@ -35,6 +35,31 @@ QueueProgress ResumeNote(Term term) {
   return note;
 }
 
+QueueProgress NamesNote(Term term) {
+  QueueProgress note;
+  note.group = kNamesGroup;
+  note.sequence = static_cast<uint64_t>(term.value);
+  return note;
+}
+
+QueueProgress RowOfRetriesNote(RetriesNote note, std::optional<int64_t> offset) {
+  QueueProgress row;
+  row.group = absl::StrCat(kRetriesNotePrefix, note.deleted_topic, " ", note.retries.topic_id, " ", note.retries.queue);
+  row.cursor = offset.value_or(0);
+  row.deleted = !offset.has_value();
+  return row;
+}
+
+std::optional<RetriesNote> RetriesNoteOfGroup(const std::string& group) {
+  if (!group.starts_with(kRetriesNotePrefix)) return std::nullopt;
+  const std::vector<std::string> parts = absl::StrSplit(group, ' ');
+  RetriesNote note;
+  const bool is_whole = parts.size() == 4 && absl::SimpleAtoi(parts[1], &note.deleted_topic) &&
+                        absl::SimpleAtoi(parts[2], &note.retries.topic_id) &&
+                        absl::SimpleAtoi(parts[3], &note.retries.queue);
+  return is_whole ? std::optional(note) : std::nullopt;
+}
+
 QueueProgress UncheckedNote(std::optional<LogPosition> position) {
   QueueProgress note;
   note.group = kUncheckedGroup;

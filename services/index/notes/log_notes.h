@@ -39,6 +39,21 @@ inline constexpr char kShardsGroup[] = "(shards)";
 QueueProgress ShardsNote(const std::vector<std::string>& shards);
 std::vector<std::string> ShardsInNote(const QueueProgress& note);
 
+// The last term in which a restored log has heard what became of its names (broker/base/name_changes.h).
+inline constexpr char kNamesGroup[] = "(names)";
+QueueProgress NamesNote(Term term);
+
+// Where a group stood in a queue of its retry topic when another topic was deleted (broker/settle/returning_retries.h).
+// The row's cursor has the offset. Without one, the note is removed.
+struct RetriesNote {
+  uint32_t deleted_topic = 0;
+  QueueId retries;
+};
+QueueProgress RowOfRetriesNote(RetriesNote note, std::optional<int64_t> offset);
+// Nullopt: the row with this group is no such note.
+std::optional<RetriesNote> RetriesNoteOfGroup(const std::string& group);
+inline constexpr char kRetriesNotePrefix[] = "(retries) ";
+
 // For how long a dead-letter topic keeps the letters from another topic (broker/retention/inherited_times.h).
 struct TimeNote {
   uint32_t dead_letters = 0, source = 0;  // topic ids

@@ -14,11 +14,16 @@ namespace fulmar::index {
 
 inline constexpr std::string_view kPopMarkPrefix = "%POP%";
 
-// FNV-1a, since both names together may be too long for a topic. It is stored, so it must never change.
-inline std::string PopMarkPart(std::string_view kind, std::string_view name) {
+// FNV-1a. It is stored, so it must never change.
+inline uint64_t StoredHashOf(std::string_view name) {
   uint64_t hash = 0xcbf29ce484222325;
   for (const char c : name) hash = (hash ^ static_cast<unsigned char>(c)) * 0x100000001b3;
-  return absl::StrCat(kind, absl::Hex(hash, absl::kZeroPad16));
+  return hash;
+}
+
+// Both names together may be too long for a topic.
+inline std::string PopMarkPart(std::string_view kind, std::string_view name) {
+  return absl::StrCat(kind, absl::Hex(StoredHashOf(name), absl::kZeroPad16));
 }
 inline std::string GroupInPopMark(std::string_view group) { return PopMarkPart("g", group); }
 inline std::string TopicInPopMark(std::string_view topic) { return PopMarkPart("t", topic); }

@@ -29,6 +29,9 @@ enum class RecordType : uint8_t {
   // Format version 2. Their bodies are tagged fields.
   kShardFormat = 16,       // the cluster's format version (index/format_record.h)
   kSubscriptionCopy = 17,  // the shard's copy of a subscription (index/subscription.h)
+  // Format version 3: a topic or group is deleted or comes back, and keeps its data (index/deleted.h).
+  kTopicRenamed = 18,
+  kGroupRenamed = 19,
 
   // The offset service's log (offset/records.h).
   kTopicDefinition = 64,
@@ -43,6 +46,7 @@ enum class RecordType : uint8_t {
   kClusterFormat = 73,   // as kShardFormat
   kSubscription = 74,
   kRecovery = 80,        // format version 3: what follows losses of data (offset/recovery_record.h)
+  kGroupDefinitionRenamed = 81,  // format version 3: its subscriptions and its progress get the new name too
 };
 
 // When an append counts as done. Weaker modes only answer earlier; delivery always waits for durability and commit.

@@ -43,7 +43,7 @@ function RemoveForm({ kind, name, effect }: Props) {
       danger
       staysOpen
     >
-      <Notice tone="warning" title={t.remove.final}>
+      <Notice tone="warning" title={t.remove.kept}>
         {effect}
       </Notice>
       <TextInput

@@ -3,6 +3,7 @@ import { keepPreviousData } from "@tanstack/react-query";
 import { useInsight } from "../api";
 import { Create } from "../changes/settings";
 import { ExportDefinitions } from "../parts/definitions";
+import { DeletedCard } from "../parts/deleted";
 import { GroupState } from "../parts/findings";
 import { Age, Figure, NameLink, Page } from "../parts/layout";
 import { RankedTable, useRanking } from "../parts/ranking";
@@ -71,6 +72,7 @@ export function Groups() {
           />
         )}
       </Loaded>
+      <DeletedCard kind="group" />
     </Page>
   );
 }

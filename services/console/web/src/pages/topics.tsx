@@ -5,6 +5,7 @@ import { useInsight } from "../api";
 import { wordsFor } from "../changes/fields";
 import { Create } from "../changes/settings";
 import { ExportDefinitions } from "../parts/definitions";
+import { DeletedCard } from "../parts/deleted";
 import { Figure, NameLink, Page } from "../parts/layout";
 import { RankedTable, useRanking } from "../parts/ranking";
 import { Empty, Loaded } from "../parts/states";
@@ -52,6 +53,7 @@ export function Topics() {
           />
         )}
       </Loaded>
+      <DeletedCard kind="topic" />
     </Page>
   );
 }

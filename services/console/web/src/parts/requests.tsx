@@ -53,6 +53,7 @@ const labels: Partial<Record<string, string>> = {
   offset: t.offset,
   shard: t.shard,
   clientId: t.clientId,
+  newName: t.deleted.name,
 };
 const meanings: Partial<Record<string, string>> = t.requests.meanings;
 

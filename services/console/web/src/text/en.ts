@@ -425,11 +425,29 @@ export const en = {
     classicEffect:
       "Its queues go to the other members until it is back; those that it has locked, within a minute. What it has not reported as done may come again.",
   },
+  deleted: {
+    title: { topic: "Deleted topics", group: "Deleted groups" },
+    name: "Name",
+    time: "Deleted",
+    keptUntil: "Kept until",
+    setAside: "Set aside until you decide",
+    waitsFor: (shards: string) => `Waits for ${shards}`,
+    undelete: "Bring back",
+    undeleteAs: (name: string) => `Bring it back as ${name}`,
+    effect: {
+      topic: "The topic comes back with its messages, and its groups go on where they were.",
+      group: "The group goes on where it was, with its settings and retries.",
+    },
+    takeName: "If another one has this name now, move that one into this list",
+    purge: "Purge",
+    purgeNamed: (name: string) => `End ${name} for good`,
+  },
   remove: {
     label: "Delete",
     topic: "Delete the topic and its messages",
     group: "Delete the group and its progress",
     final: "This cannot be undone.",
+    kept: "You can bring it back only for a while, by default a day, and not if an upgrade is still to be finalised.",
     topicEffect: (messages: Amount, groups: Amount) =>
       `The topic has ${some(messages, "message")} and ${some(groups, "group")}. Its delayed messages and open transactions go too.`,
     groupEffect: (consumers: Amount) =>
@@ -788,6 +806,8 @@ export const en = {
       ResolveTransaction: "Decide transaction",
       ChangeReplicas: "Change replicas",
       TransferLeader: "Change leader",
+      Undelete: "Bring back",
+      Purge: "Purge",
       AcceptLoss: "Accept loss of data",
       DrainShard: "Drain shard",
       DrainNode: "Stop server",
@@ -799,6 +819,9 @@ export const en = {
       latest: "To the end",
       replace: "All other settings: default",
       dryRun: "Only a preview",
+      isGroup: "Consumer group",
+      purge: "For good",
+      takeName: "In place of the present one",
       cancel: "Cancel",
       START_FROM_EARLIEST: "From the oldest message",
       START_FROM_LATEST: "From now on",

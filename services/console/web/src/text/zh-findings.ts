@@ -256,6 +256,14 @@ export const findings: Record<string, [string, string]> = {
     "{log} 丢失了已确认的数据，但仍在继续运行。发现时间：{time}。",
     "请使用它原来的数据目录启动它，或恢复它的备份。如果决定放弃这些数据，请运行 `fulmarctl shard accept-loss {log}`。",
   ],
+  name_reserved: [
+    "{name} 已被删除，在 {log} 确认之前，此名称无法使用。",
+    "请启动该分片。如果它已永久丢失，请运行 `fulmarctl shard accept-loss {log}`。",
+  ],
+  set_aside: [
+    "曾使用名称 {name} 的主题或消费者组已被搁置，其中有无人要求删除的数据。",
+    "请运行 `fulmarctl {kind} undelete {name} --id {id} --as {name}-{id}` 恢复它，或运行 `fulmarctl {kind} purge {name} --id {id}` 彻底删除。",
+  ],
   offset_recovering: [
     "目前无法创建或修改主题和消费者组：位点服务正在从数据丢失中恢复，仍在等待 {log} 上报。",
     "请启动该分片，它会在几秒内上报。如果它已永久丢失，请运行 `fulmarctl shard accept-loss {log}`。",

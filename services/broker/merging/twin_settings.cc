@@ -1,4 +1,4 @@
-#include "services/broker/delivery/twin_settings.h"
+#include "services/broker/merging/twin_settings.h"
 
 #include <algorithm>
 

@@ -1,0 +1,209 @@
+#include "services/broker/base/name_changes.h"
+
+#include "services/broker/base/outdated_deletion.h"
+#include "services/broker/state/records.h"
+#include "services/common/threads/long_work.h"
+#include "services/index/deleted.h"
+#include "services/index/notes/log_notes.h"
+#include "services/log/format/histories.h"
+
+namespace fulmar::broker {
+
+// ---- the line of events
+
+void NameChanges::Follow(index::DefinitionEvent event, Then then) {
+  has_heard_format_ = has_heard_format_ || event.format_version >= kFormatWithUndelete;
+  if (!applies()) return std::move(then)(&event);
+  waiting_.emplace_back(std::move(event), std::move(then));
+  if (waiting_.size() == 1) Resume();
+}
+
+void NameChanges::Resume() {
+  for (const common::SliceBudget budget; !waiting_.empty() && !changing_;) {
+    if (budget.spent()) return context_.Post([this] { Resume(); });
+    common::CountVisits(1);
+    const Next next = Step(waiting_.front().first);
+    if (next == Next::kWait) return;
+    Finish(next);
+  }
+}
+
+void NameChanges::Finish(absl::StatusOr<Next> next) {
+  auto [event, then] = std::move(waiting_.front());
+  waiting_.pop_front();
+  if (!next.ok()) return std::move(then)(next.status());
+  std::move(then)(*next == Next::kPassOn ? &event : nullptr);
+}
+
+void NameChanges::Stop(const absl::Status& why) {
+  catching_up_.reset();
+  life_.Renew();
+  for (auto& [event, then] : std::exchange(waiting_, {})) std::move(then)(why);
+}
+
+// ---- the rules
+
+// An event is looked at again after each record that it has caused.
+NameChanges::Next NameChanges::Step(const index::DefinitionEvent& event) {
+  ShardState& state = context_.state;
+  // What is on its way may be the very topic or group.
+  if ((index::IsHiddenName(event.topic.name) || index::IsHiddenName(event.group.name)) && is_copying_())
+    return Next::kWait;
+  switch (event.kind) {
+    case index::DefinitionEvent::kTopic:
+      return StepOfDefinition(event.topic, state.FindStoredTopic(event.topic.topic_id),
+                              state.FindTopic(event.topic.name));
+    case index::DefinitionEvent::kGroup:
+      return StepOfDefinition(event.group, state.FindStoredGroup(index::IdOf(event.group)),
+                              state.FindGroup(event.group.name));
+    case index::DefinitionEvent::kTopicDeleted:
+      return StepOfPurge(event.topic);
+    case index::DefinitionEvent::kGroupDeleted:
+      return StepOfPurge(event.group);
+    default:
+      return Next::kPassOn;
+  }
+}
+
+// `own` has the id of `heard`, and `holder` has its name.
+template <class Stored, class Definition>
+NameChanges::Next NameChanges::StepOfDefinition(const Definition& heard, Stored* own, Stored* holder) {
+  if (!heard.deleted && (own == holder || (own == nullptr && holder->deleting))) return Next::kPassOn;
+  if (own != nullptr && !index::Outranks(heard, own->definition)) return Next::kDone;
+  if (is_copying_()) return Next::kWait;
+  if (holder != nullptr && !holder->deleting) {
+    // If the shard's own is the later one, the service has lost it, and gets it back with the next reminder.
+    if (index::KeepsName(holder->definition, heard)) return Next::kDone;
+    return Log(index::SetAside(holder->definition, context_.env.clock.Now()), holder);
+  }
+  const std::optional<Definition> wanted = Wanted(heard, own);
+  if (!wanted || (own != nullptr && own->definition == *wanted)) return Next::kDone;
+  return Log(*wanted, own);
+}
+
+std::optional<index::TopicDefinition> NameChanges::Wanted(const index::TopicDefinition& heard, const Topic* own) const {
+  if (!index::IsHeldBy(heard, context_.options.name)) {
+    if (own == nullptr) return std::nullopt;
+    // It has left this shard, and only the shard's own copy says how.
+    index::TopicDefinition left = index::Named(own->definition, heard.name);
+    left.deleted = heard.deleted;
+    return left;
+  }
+  index::TopicDefinition wanted = heard;
+  if (heard.deleted && heard.deleted->group_id == 0 && own != nullptr && HasLateMessages(*own, heard.version))
+    wanted.deleted->until = absl::InfiniteFuture();
+  return wanted;
+}
+
+bool NameChanges::HasLateMessages(const Topic& topic, uint64_t deletion) const {
+  const std::optional<index::Deleted>& deleted = topic.definition.deleted;
+  if (deleted && !index::WaitsForOperator(*deleted)) return false;
+  return FindOutdatedDeletion(context_, topic, deletion, follows_since_).has_value();
+}
+
+// Deletions from before format version 3 have no hidden name, and AutoCreate follows them.
+NameChanges::Next NameChanges::StepOfPurge(const index::TopicDefinition& gone) {
+  Topic* const own = context_.state.FindStoredTopic(gone.topic_id);
+  if (own == nullptr || (!index::IsHiddenName(gone.name) && !own->definition.deleted)) return Next::kPassOn;
+  if (own->definition.version >= gone.version) return Next::kDone;
+  if (HasLateMessages(*own, gone.version)) {
+    index::TopicDefinition kept = index::SetAside(own->definition, context_.env.clock.Now());
+    kept.version = gone.version;
+    return Log(kept, own);
+  }
+  FULMAR_LOG(
+      kInfo, "topic_purged_here",
+      {{"shard", context_.options.name}, {"topic", index::LastNameOf(own->definition)}, {"messages", own->messages()}});
+  own->deleting = true;
+  const std::string& name = own->definition.name;
+  return Append(name, log::RecordType::kTopicDeleted, EncodeTopicDeleted({gone.topic_id, gone.version, name}), {});
+}
+
+NameChanges::Next NameChanges::StepOfPurge(const index::GroupDefinition& gone) {
+  if (!index::IsHiddenName(gone.name)) return Next::kPassOn;
+  Group* const own = context_.state.FindStoredGroup(index::IdInHiddenName(gone.name));
+  if (own == nullptr || own->definition.version >= gone.version) return Next::kDone;
+  context_.state.MarkDeleting(*own);
+  const std::string& name = own->definition.name;
+  return Append(name, log::RecordType::kGroupDeleted, EncodeGroupDeleted({gone.version, name}), {});
+}
+
+// ---- the records
+
+NameChanges::Next NameChanges::Log(const index::TopicDefinition& topic, Topic* own) {
+  if (own == nullptr || own->definition.name == topic.name)
+    return Append(topic.name, log::RecordType::kTopicCopy, EncodeTopicCopy(topic), topic.deleted);
+  FULMAR_LOG(kInfo, topic.deleted ? "topic_deleted_here" : "topic_undeleted_here",
+             {{"shard", context_.options.name}, {"topic", index::LastNameOf(topic)}, {"messages", own->messages()}});
+  return Append(own->definition.name, log::RecordType::kTopicRenamed, EncodeTopicCopy(topic), topic.deleted);
+}
+
+NameChanges::Next NameChanges::Log(const index::GroupDefinition& group, Group* own) {
+  if (own == nullptr || own->definition.name == group.name)
+    return Append(group.name, log::RecordType::kGroupCopy, EncodeGroupCopy(group), group.deleted);
+  FULMAR_LOG(kInfo, group.deleted ? "group_deleted_here" : "group_undeleted_here",
+             {{"shard", context_.options.name}, {"group", index::LastNameOf(group)}});
+  context_.state.MarkDeleting(*own);  // What followed under its name would belong to the next group.
+  const std::string& from = own->definition.name;
+  return Append(from, log::RecordType::kGroupRenamed, EncodeGroupRenamed({from, group}), group.deleted);
+}
+
+NameChanges::Next NameChanges::Append(const std::string& name, log::RecordType type, std::string body,
+                                      const std::optional<index::Deleted>& deleted) {
+  const bool is_group = type == log::RecordType::kGroupCopy || type == log::RecordType::kGroupRenamed ||
+                        type == log::RecordType::kGroupDeleted;
+  changing_ = Changing{name, is_group};
+  auto logged = [this, life = life_.watch(), deleted](const absl::StatusOr<log::RecordPlace>& place) {
+    if (!place.ok()) OnRefused(place.status());
+    if (!place.ok() && !life.is_over()) Finish(place.status());
+    changing_.reset();
+    if (place.ok() && deleted && index::WaitsForOperator(*deleted)) {
+      on_news_(News::kSetAside);
+    } else if (place.ok() && deleted && !deleted->is_confirmed) {
+      on_news_(News::kDeletion);
+    }
+    Resume();
+  };
+  context_.log->Append(type, std::move(body), log::Durability::kSync, log::AppendClass::kInternal, std::move(logged));
+  return Next::kWait;
+}
+
+void NameChanges::OnRefused(const absl::Status& why) {
+  FULMAR_LOG_EVERY(absl::Seconds(10), kWarn, "deletion_not_logged", {{"shard", context_.options.name}, {"error", why}});
+  if (changing_->is_group) {
+    if (Group* const group = context_.state.FindStoredGroup(changing_->name)) context_.state.UnmarkDeleting(*group);
+  } else if (const auto topic = context_.state.topics().find(changing_->name); topic != context_.state.topics().end()) {
+    topic->second->deleting = false;
+  }
+}
+
+// ---- after a restore
+
+bool NameChanges::MustCatchUp() const {
+  const auto& notes = context_.state.logged_progress();
+  const auto note = notes.find({index::kNamesGroup, {0, 0}, "", 0});
+  const Term caught_up{note == notes.end() ? 0 : static_cast<int64_t>(note->second.sequence)};
+  return applies() && log::HasJumpedPast(context_.term, caught_up);
+}
+
+void NameChanges::CatchUp(absl::AnyInvocable<void() &&> done) {
+  Start();
+  const auto at_end = [this, done = std::make_shared<decltype(done)>(std::move(done))](
+                          const absl::StatusOr<index::DefinitionEvent*>& event) {
+    if (!event.ok() || *event == nullptr || (*event)->kind != index::DefinitionEvent::kAllNamed ||
+        catching_up_ == nullptr)
+      return;
+    catching_up_.reset();
+    // If the log refuses the note, the next leader catches up again.
+    context_.log->Append(log::RecordType::kProgressBatch,
+                         EncodeProgressBatch({index::Encode(index::NamesNote(context_.term))}), log::Durability::kSync,
+                         log::AppendClass::kInternal, [](const auto&) {});
+    std::move (*done)();
+  };
+  const auto hear = [this, at_end](index::DefinitionEvent event) {
+    if (catching_up_ != nullptr) Follow(std::move(event), at_end);
+  };
+  catching_up_ = context_.env.definitions.WatchDefinitions(0, life_.OnShardRepeatedly<index::DefinitionEvent>(hear));
+}
+
+}  // namespace fulmar::broker

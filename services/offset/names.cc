@@ -1,0 +1,344 @@
+#include "services/offset/names.h"
+
+#include <algorithm>
+
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
+#include "services/common/base/errors.h"
+#include "services/common/base/status.h"
+#include "services/index/deleted.h"
+
+namespace fulmar::offset {
+namespace {
+
+using index::DeletedRef;
+using index::GroupDefinition;
+using index::TopicDefinition;
+
+// What differs between topics and groups.
+const TopicDefinition* WithIdOf(const TopicDefinition& topic, const OffsetState& state) {
+  return state.FindTopic(topic.topic_id);
+}
+const GroupDefinition* WithIdOf(const GroupDefinition& group, const OffsetState& state) {
+  return state.FindGroup(index::IdOf(group));
+}
+const TopicDefinition* WithNameOf(const TopicDefinition& topic, const OffsetState& state) {
+  return state.FindTopic(topic.name);
+}
+const GroupDefinition* WithNameOf(const GroupDefinition& group, const OffsetState& state) {
+  return state.FindGroup(group.name);
+}
+bool WasPurged(const TopicDefinition& topic, const OffsetState& state) { return state.WasTopicDeleted(topic); }
+bool WasPurged(const GroupDefinition& group, const OffsetState& state) { return state.WasGroupDeleted(group); }
+absl::Status CheckDefinition(const TopicDefinition& topic) { return index::CheckTopic(topic); }
+absl::Status CheckDefinition(const GroupDefinition& group) { return index::CheckGroup(group); }
+std::vector<std::string> ShardsWith(const GroupDefinition& /*group*/, const OffsetState& state) {
+  return state.Shards();
+}
+std::vector<std::string> ShardsWith(const TopicDefinition& topic, const OffsetState& state) {
+  return topic.shards.empty() ? state.Shards() : index::HoldersOf(topic);
+}
+
+// `from` is the name that it has now.
+Planned RecordOf(const std::string& from, const TopicDefinition& topic, const DefinitionCounters& counters) {
+  return {log::RecordType::kTopicDefinition, Encode(TopicRecord{counters, topic}), from == topic.name ? "" : from};
+}
+Planned RecordOf(const std::string& from, const GroupDefinition& group, const DefinitionCounters& counters) {
+  if (from == group.name) return {log::RecordType::kGroupDefinition, Encode(GroupRecord{counters, group})};
+  return {log::RecordType::kGroupDefinitionRenamed, Encode(RenamedGroupRecord{from, {counters, group}}), from};
+}
+
+PlanResult AndMore(PlanResult planned) {
+  if (planned.ok() && planned->has_value()) (*planned)->repeats = true;
+  return planned;
+}
+
+bool IsNothing(const PlanResult& planned) { return planned.ok() && !planned->has_value(); }
+
+std::string KindText(DeletedRef::Kind kind) { return kind == DeletedRef::kTopic ? "topic" : "group"; }
+
+std::string StartOrGiveUp(const std::string& shard) {
+  return absl::StrCat("Try again when the shard runs. If it is gone for good, run `fulmarctl shard accept-loss ", shard,
+                      "`");
+}
+
+}  // namespace
+
+template <class Use>
+auto Names::With(const Ref& ref, Use use) const {
+  if (ref.kind == Ref::kTopic) return use(*host_.state.FindTopic(static_cast<uint32_t>(ref.id)));
+  return use(*host_.state.FindGroup(ref.id));
+}
+
+// --- Confirmations.
+
+void Names::OnLogged(const std::string& shard, const std::vector<uint64_t>& versions) {
+  logged_[shard] = std::set<uint64_t>(versions.begin(), versions.end());
+}
+
+std::vector<std::string> Names::InUse(std::vector<std::string> shards) const {
+  std::erase_if(shards, [this](const std::string& shard) {
+    return host_.recovery.record().given_up.contains(shard) ||
+           (host_.state.IsDraining(shard) && host_.is_silent(shard));
+  });
+  return shards;
+}
+
+std::vector<std::string> Names::Awaited(const Ref& ref) const {
+  return With(ref, [this](const auto& hidden) {
+    std::vector<std::string> shards;
+    if (!hidden.deleted->is_confirmed) shards = InUse(ShardsWith(hidden, host_.state));
+    std::erase_if(shards, [&](const std::string& shard) {
+      const auto logged = logged_.find(shard);
+      return logged != logged_.end() && logged->second.contains(hidden.version);
+    });
+    return shards;
+  });
+}
+
+PlanResult Names::AwaitConfirmed(const Ref& ref) const {
+  if (!host_.state.deleted().unconfirmed().contains(ref)) return std::nullopt;
+  const std::vector<std::string> awaited = Awaited(ref);
+  const std::string what =
+      absl::StrCat(KindText(ref.kind), " '", ref.name, "' was deleted, and its name is not free yet");
+  if (awaited.empty()) return Planned{.wait = errors::TooManyRequests(absl::StrCat(what, "; try again"))};
+  const auto away = std::ranges::find_if(awaited, host_.is_silent);
+  const std::string& shard = away == awaited.end() ? awaited.front() : *away;
+  absl::Status refusal = errors::TooManyRequests(
+      absl::StrCat(what, ": shard '", shard, "' has not confirmed the deletion. ", StartOrGiveUp(shard)));
+  if (away != awaited.end()) return refusal;
+  return Planned{.wait = std::move(refusal)};
+}
+
+PlanResult Names::AwaitFree(Ref::Kind kind, const std::string& name) const {
+  const std::set<Ref>& unconfirmed = host_.state.deleted().unconfirmed();
+  const auto ref = unconfirmed.lower_bound({kind, name});
+  if (ref == unconfirmed.end() || ref->kind != kind || ref->name != name) return std::nullopt;
+  return AwaitConfirmed(*ref);
+}
+
+// --- Deleting and purging.
+
+template <class Definition>
+Definition Names::AsDeleted(const Definition& definition, DefinitionCounters& counters) const {
+  const absl::Time now = host_.clock.Now();
+  Definition hidden = index::Hidden(definition, {.name = definition.name, .time = now, .until = now + options_.keep});
+  hidden.version = hidden.deleted->version = host_.new_version(counters);
+  return hidden;
+}
+
+Planned Names::Delete(const TopicDefinition& topic, DefinitionCounters& counters) const {
+  return RecordOf(topic.name, AsDeleted(topic, counters), counters);
+}
+
+// The retry topic goes first. So a crash in between leaves a group whose deletion can be repeated.
+Planned Names::Delete(const GroupDefinition& group, DefinitionCounters& counters) const {
+  const TopicDefinition* const retries = host_.state.FindTopic(absl::StrCat(index::kRetryPrefix, group.name));
+  if (retries == nullptr) return RecordOf(group.name, AsDeleted(group, counters), counters);
+  TopicDefinition hidden = AsDeleted(*retries, counters);
+  hidden.deleted->group_id = index::IdOf(group);
+  return **AndMore(RecordOf(retries->name, hidden, counters));
+}
+
+PlanResult Names::Purge(Ref& request, DefinitionCounters& counters) const {
+  FULMAR_RETURN_IF_ERROR(Resolve(request));
+  const auto end = [&](auto hidden) {
+    hidden.version = host_.new_version(counters);
+    hidden.deleted->until = absl::UnixEpoch();
+    Planned planned = RecordOf(hidden.name, hidden, counters);
+    planned.leaves = hidden.name;  // The request has not named it, so no other one may change it in this round.
+    return planned;
+  };
+  if (const std::optional<Ref> retries = RetriesOf(request)) return AndMore(With(*retries, end));
+  return With(request, end);
+}
+
+bool Names::IsKept(const Ref& ref) const { return host_.state.deleted().rows().at(ref).until > host_.clock.Now(); }
+
+bool Names::IsOver(const Ref& ref) const {
+  const DeletedTable& table = host_.state.deleted();
+  const bool is_too_many = table.confirmed().size() > options_.max_kept && table.confirmed().begin()->second == ref;
+  return !IsKept(ref) || (is_too_many && !index::WaitsForOperator(table.rows().at(ref)));
+}
+
+std::vector<Names::Ref> Names::Due(size_t most) const {
+  std::vector<Ref> due;
+  for (const Ref& ref : host_.state.deleted().unconfirmed()) {
+    if (due.size() < most && Awaited(ref).empty()) due.push_back(ref);
+  }
+  for (const auto& [until, ref] : host_.state.deleted().confirmed()) {
+    if (due.size() == most || !IsOver(ref)) break;
+    due.push_back(ref);
+  }
+  return due;
+}
+
+PlanResult Names::Settle(const Ref& ref, DefinitionCounters& counters) const {
+  if (!host_.state.deleted().rows().contains(ref) || !Awaited(ref).empty()) return std::nullopt;
+  if (IsOver(ref)) {
+    const bool is_topic = ref.kind == Ref::kTopic;
+    const Deletion deletion{.kind = is_topic ? Deletion::Kind::kTopic : Deletion::Kind::kGroup,
+                            .name = index::HiddenName(ref.id),
+                            .topic_id = is_topic ? static_cast<uint32_t>(ref.id) : 0,
+                            .version = host_.new_version(counters)};
+    return Planned{is_topic ? log::RecordType::kTopicDefinitionDeleted : log::RecordType::kGroupDefinitionDeleted,
+                   Encode(DeletionRecord{.counters = counters, .deletion = deletion})};
+  }
+  return With(ref, [&](auto hidden) -> PlanResult {
+    if (std::exchange(hidden.deleted->is_confirmed, true)) return std::nullopt;
+    hidden.version = host_.new_version(counters);
+    return RecordOf(hidden.name, hidden, counters);
+  });
+}
+
+// --- Bringing back.
+
+absl::Status Names::Resolve(Ref& ref) const {
+  const std::string kind = KindText(ref.kind);
+  if (host_.state.format_version() < kFormatWithUndelete)
+    return absl::NotFoundError(
+        absl::StrCat("this cluster keeps no deleted ", kind, " until you run `fulmarctl cluster finalize`"));
+  std::vector<Ref> found = host_.state.deleted().WithName(ref.kind, ref.name);
+  std::erase_if(found, [&](const Ref& one) { return !IsKept(one) || (ref.id != 0 && one.id != ref.id); });
+  if (found.empty()) {
+    return absl::NotFoundError(absl::StrCat("no deleted ", kind, " '", ref.name, "'",
+                                            ref.id == 0 ? "" : absl::StrCat(" with the id ", ref.id),
+                                            " is kept; `fulmarctl ", kind, " deleted` lists those that are"));
+  }
+  if (found.size() > 1) {
+    return absl::FailedPreconditionError(absl::StrCat(found.size(), " deleted ", kind, "s had the name '", ref.name,
+                                                      "': choose one with --id, as `fulmarctl ", kind,
+                                                      " deleted` lists them"));
+  }
+  ref = found.front();
+  return absl::OkStatus();
+}
+
+std::optional<Names::Ref> Names::RetriesOf(const Ref& group) const {
+  if (group.kind != Ref::kGroup) return std::nullopt;
+  for (const Ref& topic : host_.state.deleted().WithName(Ref::kTopic, absl::StrCat(index::kRetryPrefix, group.name))) {
+    if (IsKept(topic) && host_.state.deleted().rows().at(topic).group_id == group.id) return topic;
+  }
+  return std::nullopt;
+}
+
+PlanResult Names::Undelete(index::Undeletion& request, DefinitionCounters& counters) const {
+  FULMAR_RETURN_IF_ERROR(Resolve(request.what));
+  if (request.as.empty()) request.as = request.what.name;
+  return With(request.what, [&](const auto& hidden) { return BringBack(hidden, request, counters); });
+}
+
+template <class Definition>
+PlanResult Names::BringBack(const Definition& hidden, index::Undeletion& request, DefinitionCounters& counters) const {
+  constexpr Ref::Kind kKind = kKindOf<Definition>;
+  Definition back = index::Named(hidden, request.as);
+  FULMAR_RETURN_IF_ERROR(CheckDefinition(back));
+  if (PlanResult wait = AwaitConfirmed(request.what); !IsNothing(wait)) return wait;
+  const Definition* const holder = WithNameOf(back, host_.state);
+  if (holder == nullptr) {
+    if (PlanResult wait = AwaitFree(kKind, back.name); !IsNothing(wait)) return wait;
+    if (PlanResult first = Prepare(back, request.what, counters); !IsNothing(first)) return AndMore(std::move(first));
+    back.version = host_.new_version(counters);
+    return RecordOf(hidden.name, back, counters);
+  }
+  if (!request.replaces) {
+    return absl::AlreadyExistsError(
+        absl::StrCat("another ", KindText(kKind), " has the name '", back.name,
+                     "' now: choose a new name with --as, or take this one back with --replace"));
+  }
+  for (const std::string& shard : InUse(ShardsWith(*holder, host_.state))) {
+    if (!host_.is_silent(shard)) continue;
+    return errors::TooManyRequests(absl::StrCat(KindText(kKind), " '", back.name, "' cannot be replaced while shard '",
+                                                shard, "' is away. ", StartOrGiveUp(shard)));
+  }
+  if constexpr (kKind == Ref::kGroup) {
+    return AndMore(Delete(*holder, counters));
+  } else {
+    FULMAR_RETURN_IF_ERROR(Prepare(back, request.what, counters).status());
+    TopicDefinition replaced = AsDeleted(*holder, counters);
+    // Producers have gone on sending to it, and nobody has said that their messages may go.
+    if (hidden.deleted->group_id == 0) replaced.deleted->until = absl::InfiniteFuture();
+    return AndMore(RecordOf(holder->name, replaced, counters));
+  }
+}
+
+PlanResult Names::Prepare(TopicDefinition& topic, const Ref& /*ref*/, DefinitionCounters& /*counters*/) const {
+  FULMAR_RETURN_IF_ERROR(host_.leave_drained(topic));
+  for (const std::string& shard : index::HoldersOf(topic)) {
+    if (!host_.state.IsDraining(shard) || !host_.is_silent(shard)) continue;
+    if (!host_.recovery.record().given_up.contains(shard)) {
+      return absl::FailedPreconditionError(absl::StrCat("messages of topic '", topic.name, "' are on shard '", shard,
+                                                        "', which was drained and stopped. ", StartOrGiveUp(shard)));
+    }
+    std::erase_if(topic.closed, [&](const index::ClosedShard& closed) { return closed.shard == shard; });
+  }
+  return std::nullopt;
+}
+
+PlanResult Names::Prepare(GroupDefinition& group, const Ref& ref, DefinitionCounters& counters) const {
+  const std::optional<Ref> retries = RetriesOf(ref);
+  if (!retries) return std::nullopt;
+  index::Undeletion request{.what = *retries, .as = absl::StrCat(index::kRetryPrefix, group.name), .replaces = true};
+  return Undelete(request, counters);
+}
+
+// --- Taking back from the shards.
+
+template <class Definition>
+bool Names::Lacks(const Definition& given) const {
+  const Definition* const own = WithIdOf(given, host_.state);
+  return own == nullptr ? !WasPurged(given, host_.state) : index::Outranks(given, *own);
+}
+
+template <class Definition>
+PlanResult Names::TakeBack(const Definition& given, DefinitionCounters& counters) const {
+  const Definition shown = index::Named(given, index::LastNameOf(given));
+  FULMAR_RETURN_IF_ERROR(CheckDefinition(shown));
+  if (!Lacks(given)) return std::nullopt;
+  Definition taken = given.deleted ? index::Hidden(shown, *given.deleted) : shown;
+  const Definition* const own = WithIdOf(taken, host_.state);
+  counters.version = std::max(counters.version, taken.version);
+  if (const Definition* const holder = WithNameOf(taken, host_.state); holder != nullptr && holder != own) {
+    if (index::KeepsName(taken, *holder))
+      return AndMore(RecordOf(holder->name, index::SetAside(*holder, host_.clock.Now()), counters));
+    taken = index::SetAside(taken, host_.clock.Now());
+  }
+  return RecordOf(own == nullptr ? taken.name : own->name, taken, counters);
+}
+
+template bool Names::Lacks(const TopicDefinition&) const;
+template bool Names::Lacks(const GroupDefinition&) const;
+template PlanResult Names::TakeBack(const TopicDefinition&, DefinitionCounters&) const;
+template PlanResult Names::TakeBack(const GroupDefinition&, DefinitionCounters&) const;
+
+// --- Lists.
+
+index::DeletedRow Names::RowOf(const Ref& ref) const {
+  const index::Deleted& deleted = host_.state.deleted().rows().at(ref);
+  return {.what = ref, .time = deleted.time, .until = deleted.until, .awaited = Awaited(ref)};
+}
+
+std::vector<index::DeletedRow> Names::List() const {
+  std::vector<index::DeletedRow> rows;
+  for (const auto& [ref, deleted] : host_.state.deleted().rows()) {
+    if (deleted.group_id == 0 && IsKept(ref)) rows.push_back(RowOf(ref));
+  }
+  return rows;
+}
+
+std::vector<index::DeletedRow> Names::Stuck(size_t most) const {
+  const DeletedTable& table = host_.state.deleted();
+  std::vector<index::DeletedRow> rows;
+  for (auto one = table.confirmed().lower_bound({absl::InfiniteFuture(), Ref()});
+       one != table.confirmed().end() && rows.size() < most; ++one)
+    rows.push_back(RowOf(one->second));
+  most += rows.size();
+  for (auto ref = table.unconfirmed().begin(); ref != table.unconfirmed().end() && rows.size() < most; ++ref) {
+    index::DeletedRow row = RowOf(*ref);
+    std::erase_if(row.awaited, std::not_fn(host_.is_silent));
+    if (!row.awaited.empty() && table.rows().at(*ref).group_id == 0) rows.push_back(std::move(row));
+  }
+  return rows;
+}
+
+}  // namespace fulmar::offset
