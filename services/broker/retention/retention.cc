@@ -96,6 +96,7 @@ void Retention::Check() {
 void Retention::Decide(bool topics_have_limits) {
   const bool needs_room = context_.log->Stats().space_low || context_.log->Stats().space_exhausted;
   if (pause_.IsPaused()) {
+    pause_.MoveIntoLog();
     if (needs_room || std::max(TooOldEnd(), TooMuchEnd()) > context_.log->Stats().begin) pause_.NoteOverdue();
     return;
   }

@@ -23,7 +23,7 @@ absl::Status RetentionPause::Open() {
 
 void RetentionPause::OnLeader() {
   has_overdue_ = false;
-  if (has_file_) LogPause();
+  MoveIntoLog();
 }
 
 bool RetentionPause::IsPaused() const {
@@ -43,13 +43,8 @@ void RetentionPause::Resume(DoneStatus done) {
   Log(index::ResumeNote(context_.term), std::move(done));
 }
 
-void RetentionPause::LogPause() {
-  Log(index::PauseNote(context_.term), [this, term = context_.term](const absl::Status& logged) {
-    if (logged.ok()) return;
-    context_.After(kSoonInPause, [this, term] {
-      if (context_.term == term && has_file_) LogPause();
-    });
-  });
+void RetentionPause::MoveIntoLog() {
+  if (has_file_) Log(index::PauseNote(context_.term), [](const absl::Status&) {});
 }
 
 void RetentionPause::Log(const index::QueueProgress& note, DoneStatus done) {

@@ -24,6 +24,8 @@ class RetentionPause {
   absl::Status Open();
   // This replica has begun to lead, and has applied the whole log.
   void OnLeader();
+  // Turns the file into a note, if that is still to do. Each check of the retention calls it. Leader only.
+  void MoveIntoLog();
 
   bool IsPaused() const;
   // The time until a new leader's first check. In a pause it is short, so that the status soon shows what waits.
@@ -36,7 +38,6 @@ class RetentionPause {
   void Resume(DoneStatus done);
 
  private:
-  void LogPause();
   void Log(const index::QueueProgress& note, DoneStatus done);
 
   ShardContext& context_;
