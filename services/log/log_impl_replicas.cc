@@ -26,8 +26,8 @@ namespace {
 constexpr size_t kLaggardCursors = 16;
 // After a read that failed: the file will hardly be better at once.
 constexpr absl::Duration kAfterDamage = absl::Seconds(1);
-// A learner may begin to vote when it lags by less: soon it has the rest, and meanwhile it does not hold up commits for long.
-constexpr int64_t kMaxLagOfVoters = 1000;
+// A replica that lacks more entries does not say that it follows. Whether it may vote is for the leader to say (IsFarBehind).
+constexpr int64_t kMaxLagOfFollowers = 1000;
 // In election timeouts: a follower that takes no entry for so long counts as away.
 constexpr uint64_t kLongestStall = 5;
 
@@ -391,7 +391,7 @@ ReplicaGroup LogImpl::Replicas() const {
                      .has_log = last_index_.value > 0,
                      .offered_log = segment_intake_.waiting(),
                      .following = leader != 0 && leader != options_.node_id && fault_.ok() && !store_intake_.active() &&
-                                  last_index_.value > 0 && leader_applied_.value - LastApplied().value <= kMaxLagOfVoters,
+                                  last_index_.value > 0 && leader_applied_.value - LastApplied().value <= kMaxLagOfFollowers,
                      .changing = change_.has_value() || !state_.voters_outgoing.empty(),
                      .older_replica = formats_.OlderThan(machine_.NewestStoreFormat(), state_, leader)};
   for (const RaftPeer& peer : core_->Peers())
@@ -435,12 +435,10 @@ void LogImpl::ChangeMembers(std::vector<MemberChange> changes, absl::AnyInvocabl
     if (type == RaftConfChange::Type::kAddVoter && !Contains(state_.voters, item.id)) {
       const std::vector<RaftPeer> peers = core_->Peers();
       const auto peer = std::find_if(peers.begin(), peers.end(), [&](const RaftPeer& other) { return other.id == item.id; });
-      const int64_t lag = peer == peers.end() ? last_index_.value : last_index_.value - peer->matched.value;
-      if (peer == peers.end() || peer->matched.value == 0 || lag > kMaxLagOfVoters)
-        return fail(absl::FailedPreconditionError(absl::StrCat("replica ", item.id, " lacks ", lag, " entries; a voter lacks at most ",
-                                                               kMaxLagOfVoters, ": add it as a learner and wait")));
+      if (peer == peers.end()) return fail(absl::FailedPreconditionError(absl::StrCat("replica ", item.id, " has no log yet: add it as a learner and wait")));
       const Entry* const first_lacking = cache_.Find({peer->matched.value + 1});
-      if (peer->matched < LastApplied() && IsFarBehind(first_lacking, segments_.oldest().header.base, next_apply_.position, env_.clock.Now()))
+      if (peer->matched.value == 0 ||
+          (peer->matched < LastApplied() && IsFarBehind(first_lacking, segments_.oldest().header.base, next_apply_.position, env_.clock.Now())))
         return fail(absl::FailedPreconditionError(absl::StrCat("replica ", item.id, " is still copying the log, and would hold up its writes: wait")));
     }
     change.items.push_back({type, item.id});
