@@ -106,6 +106,7 @@ fulmar_library(fulmar_broker HOT
     shard_reports.cc
     shard_waiting_calls.cc
     # What progress needs of the log.
+    groups/dismissals.cc
     groups/fallbacks.cc
     # Subscriptions.
     delivery/stored_subscriptions.cc

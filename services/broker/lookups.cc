@@ -289,9 +289,9 @@ void Lookups::ReadHit(uint64_t id, index::KeyIndex::Hit hit) {
       body = body->Sub(kCarriedHeaderBytes, carried->message.size());
     } else if (hit.tagged) {
       const absl::StatusOr<HeldMessageRecord> held = DecodeHeldMessage(body->view());
-      if (!held.ok()) return Next(id);
+      if (!held.ok() || !ParseMessageRecord(held->message).ok()) return Next(id);
       const auto offset = static_cast<size_t>(held->message.data() - body->view().data());
-      return OnHeldBody(id, {.record = body->Sub(offset, held->message.size()), .due_ms = std::nullopt, .held = held->id == 0 ? hit.position.value : held->id});
+      return OnHeldBody(id, {.record = body->Sub(offset, held->message.size()), .due_ms = std::nullopt, .held = IdOfHeld(*held, hit.position)});
     }
     const absl::StatusOr<MessageView> message = ParseMessageRecord(body->view());
     if (!message.ok()) return Next(id);

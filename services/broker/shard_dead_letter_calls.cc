@@ -36,8 +36,16 @@ void ShardImpl::MarkRetried(LettersOf letters, LetterPlace place, DoneStatus don
   When(Need::kServe,
        [this, letters = std::move(letters), place, done = std::move(done)](const absl::Status& ready) mutable {
          if (!ready.ok()) return std::move(done)(ready);
-         dead_letter_retries_.Mark(letters, place, std::move(done));
+         dead_letter_retries_.Mark(letters, {place}, DeadLetterRetries::As::kSent, std::move(done));
        });
+}
+
+void ShardImpl::DismissLetters(LettersOf letters, std::vector<LetterPlace> places, DoneStatus done) {
+  When(Need::kServe, [this, letters = std::move(letters), places = std::move(places),
+                      done = std::move(done)](const absl::Status& ready) mutable {
+    if (!ready.ok()) return std::move(done)(ready);
+    dead_letter_retries_.Mark(letters, std::move(places), DeadLetterRetries::As::kDismissed, std::move(done));
+  });
 }
 
 }  // namespace fulmar::broker

@@ -133,6 +133,7 @@ class ShardImpl final : public Shard, private log::StateMachine {
   void StoreRetry(std::string group, std::string copy, DoneStatus done) override;
   void StoreRedrive(std::string topic, std::string copy, DoneStatus done) override;
   void MarkRetried(LettersOf letters, LetterPlace place, DoneStatus done) override;
+  void DismissLetters(LettersOf letters, std::vector<LetterPlace> places, DoneStatus done) override;
 
   // RemedyCalls, in shard_remedy_calls.cc
   void ListDeliveries(ListDeliveriesCommand command, Done<DeliveryList> done) override;

@@ -5,7 +5,7 @@ import json
 from access import ACL, NOT_ALLOWED, as_user
 from classic_client import Client
 from harness import case, check, same, until
-from lost_copies import back_up, fail_all
+from lost_copies import back_up, fail_all, restart
 from retries import DEAD, received
 from shards import MOVE_SECONDS, Shards
 from shortened_logs import restore
@@ -104,3 +104,55 @@ def _(context):
     target.stop()
     target.start()
     same(total(shards, "retry"), "0 retried", "a restart takes nothing back")
+
+
+def retry_two_and_dismiss_three(shards):
+    """Of five letters, it sends "1" and "4" again."""
+    for command, count in (("retry", 1), ("dismiss", 2), ("retry", 1), ("dismiss", 1)):
+        check(total(shards, command, "--max", count).startswith(f"{count} "), command)
+
+
+def restore_and_await(context, shards, name):
+    broker = shards.brokers[name]
+    restore(context, broker)
+    until(lambda: not (broker.data / "broker/log/restored").exists(), MOVE_SECONDS, "the other shard was told")
+    until(lambda: shards.registry.run_ctl("cluster", "status").returncode == 0, MOVE_SECONDS, "everything serves")
+
+
+@case(
+    "dismissed letters: they stay dismissed when another shard is restored, and lost copies are sent again", gate=True
+)
+def _(context):
+    shards = with_dead_letters(context, a=[b"1", b"2", b"3", b"4", b"5"])
+    shards.ctl("topic", "update", "t", "--shards", "b")
+    until(lambda: "b" in shards.places("t"), MOVE_SECONDS, "the topic has moved")
+    back_up(context, shards.brokers["b"])
+    retry_two_and_dismiss_three(shards)
+    restart(shards.brokers["a"])
+
+    restore_and_await(context, shards, "b")
+
+    same(total(shards, "retry"), "2 retried", "after the restore")
+    same(sorted(received(shards, 2)), ["1", "4"], "messages")
+    shards.ctl("group", "reset-offset", "FULMAR_REDRIVE", "--topic", "%DLQ%g", "--to", "earliest")
+    restart(shards.brokers["a"])
+    same(total(shards.brokers["a"], "dismiss"), "5 dismissed", "after an operator has brought them back")
+
+
+@case("dismissed letters: they stay dismissed when their shard is restored, but new ones at lost offsets wait")
+def _(context):
+    shards = with_dead_letters(context, a=[b"1", b"2", b"3", b"4"])
+    broker = shards.brokers["a"]
+    restart(broker)
+    back_up(context, broker)
+    Client(broker).store("t", [b"lost"])
+    fail_all(broker, 1, delay_level=DEAD)
+    retry_two_and_dismiss_three(broker)
+
+    restore_and_await(context, shards, "a")
+    Client(broker).store("t", [b"new"])
+    fail_all(broker, 1, delay_level=DEAD)
+    restart(broker)
+
+    same(total(broker, "retry"), "3 retried", "after the restore")
+    same(sorted(received(broker, 3)), ["1", "4", "new"], "messages")

@@ -83,6 +83,8 @@ class DeadLetterCalls {
   virtual void StoreRetry(std::string group, std::string copy, index::DoneStatus done) = 0;
   virtual void StoreRedrive(std::string topic, std::string copy, index::DoneStatus done) = 0;
   virtual void MarkRetried(LettersOf letters, LetterPlace place, index::DoneStatus done) = 0;
+  // Gives these letters up. Unlike a letter that was sent again, they do not wait again after a restore.
+  virtual void DismissLetters(LettersOf letters, std::vector<LetterPlace> places, index::DoneStatus done) = 0;
 };
 
 }  // namespace fulmar::broker

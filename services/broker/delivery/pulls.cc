@@ -552,7 +552,13 @@ absl::Status Pulls::ResetQueue(SubscribedQueue& queue, const std::string& topic,
   if (target.ok()) target = std::max(*target, std::min(queue.queue.doomed_below, queue.progress.cursor()));
   if (target.ok() && !ResetLeavesAlone(topic, queue.subscription.topic_name(), queue.progress.cursor(), *target)) {
     TraceSkipped(context_, queue, *target);
+    Dismissals dismissed = queue.dismissals;
     MoveTo(queue, *target);
+    // Only a reset that names their topic brings dismissed letters back. The one that follows another shard's restore names none.
+    if (topic.empty()) {
+      dismissed.ApplyTo(queue.progress);
+      queue.dismissals = std::move(dismissed);
+    }
     PauseUntilKept(queue);
     moves_.OnReset(queue.subscription);
   }

@@ -404,6 +404,9 @@ void Consumers::Restore(SubscribedQueue& queue, const index::QueueProgress& prog
                                     .renew_until_ms = now_ms + absl::ToInt64Milliseconds(context_.options.client_silence),
                                     .max_ms = absl::ToInt64Milliseconds(context_.options.max_invisible)});
   queue.progress.ContinueCounts(progress.counts, GapsIn(*queue.subscription.topic));
+  queue.dismissals = Dismissals(progress);
+  queue.dismissals.CutAt(queue.queue.counters.next);
+  queue.dismissals.ApplyTo(queue.progress);
   queue.fallbacks = Fallbacks(queue.progress.cursor(), progress);
   queue.reset_mark = ResetMark::Restore(progress, context_.term, context_.serials);
   for (const index::MemberWish& member : progress.members) {

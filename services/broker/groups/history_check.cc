@@ -4,6 +4,7 @@
 #include <string>
 
 #include "services/broker/base/slices.h"
+#include "services/broker/groups/dismissals.h"
 #include "services/broker/groups/fallbacks.h"
 #include "services/broker/state/records.h"
 #include "services/common/base/status.h"
@@ -30,11 +31,21 @@ bool LogHasNewerCopy(const ShardState& state, const index::QueueProgress& copy) 
   return logged != state.logged_progress().end() && logged->second.sequence > copy.sequence;
 }
 
-// Whether index::CutAt() and FallBack() would leave it as it is.
+// The offsets from `end` on will be those of other messages.
+void ForgetFrom(int64_t end, index::QueueProgress& progress) {
+  index::CutAt(end, progress);
+  Dismissals dismissals(progress);
+  if (dismissals.end() <= end) return;
+  dismissals.CutAt(end);
+  dismissals.SaveTo(progress);
+}
+
+// Whether ForgetFrom() and FallBack() would leave it as it is.
 bool NeedsNoCut(int64_t end, LogPosition reach, const index::QueueProgress& progress) {
   return progress.cursor <= end && (progress.acked.empty() || progress.acked.back().end <= end) &&
          (progress.in_flight.empty() || progress.in_flight.back().offset < end) &&
-         (progress.open.empty() || progress.open.back() < end) && !index::HasStepsBeyond(reach, progress);
+         (progress.open.empty() || progress.open.back() < end) && Dismissals(progress).end() <= end &&
+         !index::HasStepsBeyond(reach, progress);
 }
 
 LogPosition ReachBelow(std::optional<LogPosition> limit, const ShardContext& context) {
@@ -204,7 +215,7 @@ absl::StatusOr<HistoryCheck::Progress> HistoryCheck::Corrections(Pass& pass, Pro
     if (LogHasNewerCopy(context_.state, copy)) continue;
     FULMAR_ASSIGN_OR_RETURN(const int64_t end, EndOf(pass, {copy.topic_id, copy.queue}, limit));
     index::QueueProgress cut = copy;
-    index::CutAt(end, cut);
+    ForgetFrom(end, cut);
     const bool fell_back = FallBack(context_.state, reach, cut);
     if (cut == copy) continue;
     const Topic* const topic = context_.state.FindTopic(copy.topic_id);
@@ -305,11 +316,15 @@ void HistoryCheck::Append(const Progress& copies, log::AppendClass append_class,
 }
 
 bool IsOfLostHistory(const ShardContext& context, const ReceiptHandle& handle) {
-  if (handle.term == context.term) return false;
+  // Such a handle must have the serial of its delivery, and each process begins to count at random.
+  if (context.IsOwn(handle)) return false;
   if (handle.term > context.term || context.term.value - handle.term.value > kTermsOfOneHistory) return true;
-  // A snapshot of a volume leaves the terms as they were. But no earlier leader delivered what this one has stored.
+  // A snapshot of a volume leaves the terms as they were.
   const auto entry = context.state.index().Read({handle.topic_id, handle.queue}, handle.offset, handle.offset + 1, 1);
-  return entry.ok() && !entry->empty() && entry->front().position >= context.leads_from;
+  if (!entry.ok() || entry->empty()) return false;
+  if (handle.stored) return !handle.stored->Contains(entry->front().store_time_ms);
+  // Without that time, it is only known that no earlier leader has delivered what this one has stored.
+  return handle.term < context.term && entry->front().position >= context.leads_from;
 }
 
 }  // namespace fulmar::broker

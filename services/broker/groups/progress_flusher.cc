@@ -171,6 +171,7 @@ void ProgressFlusher::SaveMembers(SubscribedQueue& queue, index::QueueProgress& 
     if (basis) entry.start = basis->start;
   }
   queue.fallbacks.SaveTo(entry);
+  queue.dismissals.SaveTo(entry);
   queue.reset_mark.SaveTo(entry, context_.term, context_.serials);
   Takers& takers = queue.subscription.takers;
   if (queue.queue.id.queue != 0) return;

@@ -33,6 +33,7 @@ void SubscribedQueue::ResetTo(const ShardContext& context, int64_t offset, index
   const int64_t skipped_below =
       offset > progress.cursor() ? offset : std::min(offset, reset_mark.offset().value_or(progress.counts().began));
   progress.MoveTo(offset, of_passed);
+  dismissals.CutAt(offset);
   own_start_ = offset;
   reset_mark = ResetMark(context.term, context.serials, skipped_below);
 }
@@ -89,14 +90,17 @@ Subscription::Subscription(uint64_t its_id, Group& its_group, Topic& its_topic,
 
 const std::shared_ptr<const HandleSource>& Subscription::HandleSourceIn(const ShardContext& context) {
   const HandleKey& key = *context.state.newest_key();
-  if (handle_source_ == nullptr || handle_source_->term != context.term || handle_source_->key.id != key.id) {
+  const bool is_dated = context.state.format_version() >= kFormatWithLastingFilters;
+  if (handle_source_ == nullptr || handle_source_->term != context.term || handle_source_->key.id != key.id ||
+      handle_source_->is_dated != is_dated) {
     handle_source_ = std::make_shared<const HandleSource>(HandleSource{.shard = context.options.name,
                                                                        .group = group_name(),
                                                                        .topic = topic_name(),
                                                                        .topic_id = topic_id,
                                                                        .term = context.term,
                                                                        .instance = instance_id(),
-                                                                       .key = key});
+                                                                       .key = key,
+                                                                       .is_dated = is_dated});
   }
   return handle_source_;
 }

@@ -9,6 +9,7 @@
 
 #include "services/broker/base/shard_context.h"
 #include "services/broker/groups/consumer_activity.h"
+#include "services/broker/groups/dismissals.h"
 #include "services/broker/groups/failure_runs.h"
 #include "services/broker/groups/fallbacks.h"
 #include "services/broker/groups/move_wait.h"
@@ -58,6 +59,7 @@ class SubscribedQueue {
   RetryAlarm retry_alarm;
   ReadAhead read_ahead;
   Fallbacks fallbacks{progress.cursor()};
+  Dismissals dismissals;
   ResetMark reset_mark;
 
   // Moves the group, and voids all handles that were made so far, also for later leaders.
@@ -151,7 +153,7 @@ class Subscription {
   bool HasDefinitionsIn(ShardState& state) const {
     return state.FindTopic(topic_id) == topic && state.FindGroup(group_key) == group;
   }
-  // Returns what the handles of an answer are made of. Answers share it while the term and the key stay the same.
+  // Returns what the handles of an answer are made of. Answers share it for as long as it stays the same.
   const std::shared_ptr<const HandleSource>& HandleSourceIn(const ShardContext& context);
   // Ends the process if a queue has messages and no progress. It looks at every queue (api/audits.h).
   void Audit() const;

@@ -35,7 +35,7 @@ std::optional<int64_t> NumberOf(std::string_view text, std::string_view shard) {
   return number;
 }
 
-// A number is a position in the log, and a log that was restored gives positions a second time.
+// Before format version 3, a number is only a position in the log, and a log that was restored gives positions a second time.
 absl::Status CheckIsOfMessage(std::string_view message_id, const absl::StatusOr<common::SharedBytes>& body, std::string_view name) {
   if (!body.ok()) return errors::HaNotAvailable(absl::StrCat(name, " cannot be read: ", body.status().message()));
   FULMAR_ASSIGN_OR_RETURN(const HeldMessageRecord held, DecodeHeldMessage(body->view()));

@@ -151,13 +151,20 @@ uint32_t GroupQueue::AcknowledgeRun(int64_t offset, uint32_t serial, uint32_t co
   return ended;
 }
 
-void GroupQueue::SkipGap(int64_t begin, int64_t end) {
-  MarkDone(begin++, index::Outcome::kCompacted);
+void GroupQueue::SkipGap(int64_t begin, int64_t end) { MarkRunDone(begin, end, index::Outcome::kCompacted); }
+
+void GroupQueue::MarkAllDone(index::OffsetRange range) {
+  for (int64_t at = cursor_.NextOpen(range.begin); at < range.end; at = cursor_.NextOpen(at))
+    MarkRunDone(at, range.end, index::Outcome::kAcknowledged);
+}
+
+void GroupQueue::MarkRunDone(int64_t begin, int64_t end, index::Outcome how) {
+  MarkDone(begin++, how);
   end = std::min(end, flights_.FirstFrom(begin).value_or(end));
   if (begin >= end || cursor_.Done(begin)) return;
   const int64_t before = DoneInAll();
   cursor_.MarkRunDone(begin, end);
-  tally().counts.ended[index::Outcome::kCompacted] += DoneInAll() - before;
+  tally().counts.ended[how] += DoneInAll() - before;
   changed_ = nullptr;
 }
 

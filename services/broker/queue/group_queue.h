@@ -112,6 +112,8 @@ class GroupQueue {
   // ---- ending
   // False when it was done before. From any state.
   virtual bool MarkDone(int64_t offset, index::Outcome how = index::Outcome::kAcknowledged);
+  // The same for a whole range, in a time that does not grow with its length. Not for an ordered queue.
+  void MarkAllDone(index::OffsetRange range);
   // What a consumer's acknowledgement does, after Check() has said kCurrent. False: the message `repeats`, and is ready to come again.
   bool Acknowledge(int64_t offset, int64_t now_ms);
   // Check() and Acknowledge() for up to `count` handles of this term, whose offsets and serials grow by one. Returns how many have ended, from the first on.
@@ -247,6 +249,8 @@ class GroupQueue {
   // To be called before the change that is counted. A queue in which nothing has ended has no memory for it.
   Tally& tally() { return tally_ != nullptr ? *tally_ : BeginTally(); }
   Tally& BeginTally();
+  // Ends `begin`, and the open offsets that follow it below `end`.
+  void MarkRunDone(int64_t begin, int64_t end, index::Outcome how);
   int64_t DoneInAll() const { return -Lag(0); }
   int64_t Unexplained() const;
 

@@ -250,18 +250,23 @@ void DeadLetterRetries::StoreCopy(const std::string& group, std::string copy, Do
       });
 }
 
-void DeadLetterRetries::Mark(const LettersOf& letters, LetterPlace place, DoneStatus done) {
-  WithMarks(letters, [this, letters, place, done = std::move(done)](const absl::Status& made) mutable {
-    if (!made.ok()) return std::move(done)(made);
-    SubscribedQueue* const marks = MarksOf(letters, place.queue);
-    if (marks == nullptr || place.offset < 0 || place.offset >= marks->queue.counters.next) {
-      return std::move(done)(errors::MessageNotFound(
-          absl::StrCat("group '", letters.group, "' has no dead letter ", place.offset, " here")));
-    }
-    marks->progress.MarkDone(place.offset);
-    changes_.Changed(*marks);
-    progress_.WhenKept(std::move(done));
-  });
+void DeadLetterRetries::Mark(const LettersOf& letters, std::vector<LetterPlace> places, As as, DoneStatus done) {
+  WithMarks(letters,
+            [this, letters, places = std::move(places), as, done = std::move(done)](const absl::Status& made) mutable {
+              if (!made.ok()) return std::move(done)(made);
+              // A leader of an earlier version would not cut the dismissals where a restored queue ends.
+              const bool lasts = as == As::kDismissed && context_.state.format_version() >= kFormatWithLastingFilters;
+              for (const LetterPlace& place : places) {
+                SubscribedQueue* const marks = MarksOf(letters, place.queue);
+                if (marks == nullptr || place.offset < 0 || place.offset >= marks->queue.counters.next) {
+                  return std::move(done)(errors::MessageNotFound(
+                      absl::StrCat("group '", letters.group, "' has no dead letter ", place.offset, " here")));
+                }
+                if (marks->progress.MarkDone(place.offset) && lasts) marks->dismissals.Add(place.offset);
+                changes_.Changed(*marks);
+              }
+              progress_.WhenKept(std::move(done));
+            });
 }
 
 }  // namespace fulmar::broker

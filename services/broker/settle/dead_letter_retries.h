@@ -6,6 +6,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "services/broker/api/dead_letter_calls.h"
 #include "services/broker/base/auto_create.h"
@@ -36,7 +37,8 @@ class DeadLetterRetries {
   void Retry(RetryLettersCommand command, Done<RetriedLetters> done);
   void StoreCopy(const std::string& group, std::string copy, DoneStatus done);
   void StoreRedrive(const std::string& topic, std::string letter, DoneStatus done);
-  void Mark(const LettersOf& letters, LetterPlace place, DoneStatus done);
+  enum class As : uint8_t { kSent, kDismissed };
+  void Mark(const LettersOf& letters, std::vector<LetterPlace> places, As as, DoneStatus done);
   // The shard serves no more. Batches fail at their next step.
   void Stop() { life_.Renew(); }
 

@@ -44,12 +44,15 @@ void AppendHandleRun(const HandleRun& next, std::vector<HandleRun>& runs) {
   runs.push_back(next);
 }
 
-std::string EncodeBatchHandle(const HandleSource& source, const std::vector<HandleRun>& runs) {
+std::string EncodeBatchHandle(const HandleSource& source, const std::vector<HandleRun>& runs,
+                              std::optional<StoreSpan> stored) {
   std::string out;
-  out.reserve(kBatchFixedBytes + source.shard.size() + runs.size() * kHandleRunBytes);
-  AppendNumbers(out, kBatchHandleVersion, source.key.id, static_cast<uint8_t>(source.shard.size()));
+  out.reserve(kBatchFixedBytes + sizeof(StoreSpan) + source.shard.size() + runs.size() * kHandleRunBytes);
+  const auto version = static_cast<uint8_t>(kBatchHandleVersion | (stored ? kDatedHandle : 0));
+  AppendNumbers(out, version, source.key.id, static_cast<uint8_t>(source.shard.size()));
   out.append(source.shard);
   AppendNumbers(out, source.topic_id, source.term.value, source.instance);
+  if (stored) AppendNumbers(out, stored->first_ms, stored->last_ms);
   for (const HandleRun& run : runs) AppendNumbers(out, run.queue, run.offset, run.attempt, run.serial, run.count);
   AppendNumbers(out, TagOfHandle(out, source.key, source.group, source.topic));
   return out;
@@ -70,11 +73,17 @@ absl::StatusOr<BatchHandle> ParseBatchHandle(std::string_view bytes) {
   BatchHandle handle;
   uint8_t version = 0, shard_bytes = 0;
   TakeNumbers(bytes, version, handle.key_id, shard_bytes);
-  const size_t fixed = kBatchFixedBytes + shard_bytes;
-  if (version != kBatchHandleVersion || size <= fixed || (size - fixed) % kHandleRunBytes != 0) return NoBatchHandle();
+  const bool is_dated = (version & kDatedHandle) != 0;
+  const size_t fixed = kBatchFixedBytes + shard_bytes + (is_dated ? sizeof(StoreSpan) : 0);
+  if ((version & ~kDatedHandle) != kBatchHandleVersion || size <= fixed || (size - fixed) % kHandleRunBytes != 0)
+    return NoBatchHandle();
   handle.common.shard = bytes.substr(0, shard_bytes);
   bytes.remove_prefix(shard_bytes);
   TakeNumbers(bytes, handle.common.topic_id, handle.common.term.value, handle.common.instance);
+  if (is_dated) {
+    StoreSpan& stored = handle.common.stored.emplace();
+    TakeNumbers(bytes, stored.first_ms, stored.last_ms);
+  }
   while (bytes.size() > kBatchTagBytes) {
     HandleRun& run = handle.runs.emplace_back();
     TakeNumbers(bytes, run.queue, run.offset, run.attempt, run.serial, run.count);

@@ -3,6 +3,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -16,7 +17,7 @@
 //   u8 version=4 | u8 key id | u8 shard bytes | shard | u32 topic_id | u64 term | u64 instance | runs | 16 bytes tag
 //   run: u32 queue | i64 offset | u32 attempt | u32 serial | u16 count
 //
-// The tag is that of receipt handles.
+// The tag is that of receipt handles. With kDatedHandle, the first and the last store time follow the instance, as i64.
 namespace fulmar::broker {
 
 inline constexpr uint32_t kMaxBatchMessages = 1024;
@@ -29,6 +30,7 @@ struct HandleSource {
   Term term;
   uint64_t instance = 0;
   HandleKey key;
+  bool is_dated = false;  // every server of the cluster reads handles with store times
 };
 
 // Messages of one queue and attempt. Offset and serial grow by one from each to the next.
@@ -43,7 +45,8 @@ struct HandleRun {
 void AppendHandleRun(const HandleRun& next, std::vector<HandleRun>& runs);
 
 // `runs` have 1 to kMaxBatchMessages messages.
-std::string EncodeBatchHandle(const HandleSource& source, const std::vector<HandleRun>& runs);
+std::string EncodeBatchHandle(const HandleSource& source, const std::vector<HandleRun>& runs,
+                              std::optional<StoreSpan> stored = {});
 
 struct BatchHandle {
   uint8_t key_id = 0;

@@ -24,6 +24,17 @@ TEST(BatchHandleTest, HasTheBytesThatOtherVersionsExpect) {
             "04010173020000000300000000000000040000000000000005000000060000000000000007000000080000000900");
 }
 
+TEST(BatchHandleTest, GivesItsStoreTimesToEachMessage) {
+  const std::string bytes = EncodeBatchHandle(SomeSource(), {{.count = 2}}, StoreSpan{5, 6});
+
+  const BatchHandle handle = ParseBatchHandle(bytes).value();
+
+  EXPECT_EQ(absl::BytesToHexString(bytes.substr(0, 40)),
+            "0c010173020000000300000000000000040000000000000005000000000000000600000000000000");
+  const StoreSpan stored = handle.HandleOf(handle.runs.front(), 1).stored.value();
+  for (const int64_t ms : {4, 5, 6, 7}) EXPECT_EQ(stored.Contains(ms), ms == 5 || ms == 6) << ms;
+}
+
 TEST(BatchHandleTest, NamesEachMessageAcrossTheWrapOfSerials) {
   const std::vector<uint32_t> serials = {UINT32_MAX - 1, UINT32_MAX, 1, 2};
   std::vector<HandleRun> runs;

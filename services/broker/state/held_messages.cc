@@ -228,7 +228,7 @@ void HeldMessages::Count(int64_t id, const HeldState& state, int64_t change) {
 
 void HeldMessages::ApplyMessage(LogPosition position, uint32_t body_bytes, const HeldMessageRecord& record, const MessageView& message,
                                 index::KvBatch& batch) {
-  const int64_t id = record.id == 0 ? position.value : record.id;
+  const int64_t id = IdOfHeld(record, position);
   std::optional<HeldState> known;
   if (record.id != 0) known = Find(id);
   if (record.released) {

@@ -1,6 +1,7 @@
 #include "services/broker/state/held_records.h"
 
 #include "absl/strings/str_cat.h"
+#include "services/broker/state/message_parts.h"
 #include "services/common/base/status.h"
 #include "services/index/store/codec.h"
 
@@ -11,7 +12,7 @@ using index::ByteReader;
 using index::ByteWriter;
 
 constexpr uint8_t kHeldVersion = 1;
-constexpr uint8_t kReleasedFlag = 1, kParkedFlag = 2;
+constexpr uint8_t kReleasedFlag = 1, kParkedFlag = 2, kDatedFlag = 4;
 
 absl::StatusOr<ByteReader> Begin(std::string_view body, std::string_view what) {
   ByteReader reader(body);
@@ -40,7 +41,7 @@ std::string EncodeHeldMessage(const HeldMessageRecord& record) {
   ByteWriter writer(body);
   writer.U8(kHeldVersion);
   writer.U8(static_cast<uint8_t>(record.kind));
-  writer.U8(static_cast<uint8_t>((record.released ? kReleasedFlag : 0) | (record.parked ? kParkedFlag : 0)));
+  writer.U8(static_cast<uint8_t>((record.released ? kReleasedFlag : 0) | (record.parked ? kParkedFlag : 0) | (record.dated ? kDatedFlag : 0)));
   writer.U8(0);
   writer.U32(record.checks);
   writer.I64(record.id);
@@ -54,15 +55,23 @@ absl::StatusOr<HeldMessageRecord> DecodeHeldMessage(std::string_view body) {
   HeldMessageRecord record;
   record.kind = ReadKind(reader);
   const uint8_t flags = reader.U8();
-  if ((flags & ~(kReleasedFlag | kParkedFlag)) != 0 || reader.U8() != 0) reader.Fail();
+  if ((flags & ~(kReleasedFlag | kParkedFlag | kDatedFlag)) != 0 || reader.U8() != 0) reader.Fail();
   record.released = (flags & kReleasedFlag) != 0;
   record.parked = (flags & kParkedFlag) != 0;
+  record.dated = (flags & kDatedFlag) != 0;
   record.checks = reader.U32();
   record.id = reader.I64();
   record.due_ms = reader.I64();
   if (record.id < 0 || record.due_ms < 0 || !reader.ok()) return absl::DataLossError("held message record: impossible header");
   record.message = reader.rest();
   return record;
+}
+
+int64_t IdOfHeld(const HeldMessageRecord& record, LogPosition position) {
+  if (record.id != 0) return record.id;
+  if (!record.dated) return position.value;
+  constexpr int64_t kTimeMask = (int64_t{1} << 42) - 1;  // 139 years; the sum stays positive with any clock
+  return position.value + ((StoreTimeOfRecord(record.message) & kTimeMask) << 20);
 }
 
 std::string EncodeHeldReleased(const HeldReleased& released) {

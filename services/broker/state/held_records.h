@@ -6,15 +6,16 @@
 #include <string_view>
 
 #include "absl/status/statusor.h"
+#include "services/common/base/ids.h"
 
 // Bodies of the records of held messages. Numbers are little-endian; decoding gives DataLoss on damage.
 //
-//   kHeldMessage   u8 version=1 | u8 kind | u8 flags (1 released, 2 parked) | u8 0 | u32 checks | i64 id | i64 due ms | message record
+//   kHeldMessage   u8 version=1 | u8 kind | u8 flags (1 released, 2 parked, 4 dated) | u8 0 | u32 checks | i64 id | i64 due ms | message record
 //   kHeldReleased  u8 version=1 | u8 kind | u32 topic_id | u32 queue | u32 tag hash | u32 message bytes | i64 id | i64 offset | i64 store time ms
 //   kHeldDropped   u8 version=1 | u8 kind | u8 reason | u32 topic_id | i64 id
 //   kHeldUpdated   u8 version=1 | u8 flags (2 parked) | u32 checks | i64 id | i64 due ms
 //
-// The id of a held message is the position of its first record, which says 0 there: it does not know it yet. Retention appends a copy with
+// The id of a held message comes from the position of its first record, which says 0 there: it does not know it yet. Retention appends a copy with
 // the id before it removes the segment of a body that is still needed; the copy says all that became of the message until then.
 namespace fulmar::broker {
 
@@ -39,9 +40,16 @@ struct HeldMessageRecord {
   int64_t id = 0;
   int64_t due_ms = 0;     // timers: delivery time; half messages: next check (parked: when it was parked)
   std::string_view message;  // EncodeMessageRecord(); placed with its topic and the time of its send, and its HeldChoice
+  bool dated = false;     // its id also has the time of its send; from format version 3 on
 };
 std::string EncodeHeldMessage(const HeldMessageRecord& record);
 absl::StatusOr<HeldMessageRecord> DecodeHeldMessage(std::string_view body);
+
+// Returns the id of the held message whose record lies at `position`. ParseMessageRecord() must accept `record.message`.
+//
+// A log that has lost its end gives positions a second time. So a dated id is the position plus 2^20 for each millisecond of the store time. Both
+// parts grow along a log, and the second grows faster than a log can (1 GB/s), so no later history comes back to an id.
+int64_t IdOfHeld(const HeldMessageRecord& record, LogPosition position);
 
 struct HeldReleased {
   HeldKind kind = HeldKind::kTimed;

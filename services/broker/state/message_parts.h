@@ -47,6 +47,11 @@ inline bool IsRecordOf(std::string_view record, uint32_t topic_id, int32_t queue
          std::accumulate(lengths.begin(), lengths.end(), uint64_t{record_layout::kPartsAt}) <= record.size();
 }
 
+inline int64_t StoreTimeOfRecord(std::string_view record) {
+  FULMAR_CHECK(record_layout::kPartsAt <= record.size());
+  return record_layout::Load<int64_t>(record, record_layout::kStoreTimeAt);
+}
+
 [[gnu::always_inline]] inline MessageParts PartsOfRecord(std::string_view record) {
   size_t end = record_layout::kPartsAt;
   FULMAR_CHECK(end <= record.size());

@@ -17,7 +17,7 @@ namespace {
 constexpr uint8_t kReceiptVersion = 1, kOfInstance = 3;  // 2 is a recall handle
 constexpr size_t kTagBytes = 16;
 constexpr size_t kNumberBytes = 4 + 4 + 8 + 4 + 8 + 4;
-constexpr size_t kInstanceBytes = 8;
+constexpr size_t kInstanceBytes = 8, kStoreTimeBytes = 8;
 constexpr size_t kPrefixBytes = 3;
 
 static_assert(std::endian::native == std::endian::little);
@@ -139,9 +139,10 @@ std::string EncodeHandle(const ReceiptHandle& handle, const HandleKey& key, std:
 
 std::string_view EncodeHandle(const ReceiptHandle& handle, const HandleKey& key, std::string_view group, std::string_view topic, HandleText& room) {
   FULMAR_CHECK(handle.shard.size() <= kMaxShardNameBytes);
-  std::array<char, kPrefixBytes + kMaxShardNameBytes + kNumberBytes + kInstanceBytes + kTagBytes> bytes;
+  std::array<char, kPrefixBytes + kMaxShardNameBytes + kNumberBytes + kStoreTimeBytes + kInstanceBytes + kTagBytes> bytes;
   static_assert((sizeof bytes * 4 + 2) / 3 <= sizeof room);
-  char* at = Put(bytes.data(), handle.instance == 0 ? kReceiptVersion : kOfInstance);
+  const uint8_t version = handle.instance == 0 ? kReceiptVersion : kOfInstance;
+  char* at = Put(bytes.data(), static_cast<uint8_t>(version | (handle.stored ? kDatedHandle : 0)));
   at = Put(at, key.id);
   at = Put(at, static_cast<uint8_t>(handle.shard.size()));
   std::memcpy(at, handle.shard.data(), handle.shard.size());
@@ -151,6 +152,7 @@ std::string_view EncodeHandle(const ReceiptHandle& handle, const HandleKey& key,
   at = Put(at, handle.attempt);
   at = Put(at, handle.term.value);
   at = Put(at, handle.serial);
+  if (handle.stored) at = Put(at, handle.stored->first_ms);
   if (handle.instance != 0) at = Put(at, handle.instance);
   Tag({bytes.data(), static_cast<size_t>(at - bytes.data())}, key, group, topic, reinterpret_cast<unsigned char*>(at));
   return ToText({bytes.data(), static_cast<size_t>(at + kTagBytes - bytes.data())}, room);
@@ -158,11 +160,12 @@ std::string_view EncodeHandle(const ReceiptHandle& handle, const HandleKey& key,
 
 absl::StatusOr<ReceiptHandle> ParseHandle(std::string_view text, HandleBytes& scratch) {
   if (!FromText(text, scratch)) return Refuse("it is not a handle of this system");
-  const auto version = static_cast<uint8_t>(scratch.bytes[0]);
+  const bool is_dated = (scratch.bytes[0] & kDatedHandle) != 0;
+  const auto version = static_cast<uint8_t>(scratch.bytes[0] & ~kDatedHandle);
   if (scratch.size < kPrefixBytes + kNumberBytes + kTagBytes || (version != kReceiptVersion && version != kOfInstance)) {
     return Refuse("it is not a handle of this system");
   }
-  const size_t number_bytes = kNumberBytes + (version == kOfInstance ? kInstanceBytes : 0);
+  const size_t number_bytes = kNumberBytes + (is_dated ? kStoreTimeBytes : 0) + (version == kOfInstance ? kInstanceBytes : 0);
   const size_t shard_bytes = static_cast<unsigned char>(scratch.bytes[2]);
   if (scratch.size != kPrefixBytes + shard_bytes + number_bytes + kTagBytes || shard_bytes > kMaxShardNameBytes) {
     return Refuse("its length is wrong");
@@ -176,6 +179,11 @@ absl::StatusOr<ReceiptHandle> ParseHandle(std::string_view text, HandleBytes& sc
   at = Get(at, handle.attempt);
   at = Get(at, handle.term.value);
   at = Get(at, handle.serial);
+  if (is_dated) {
+    int64_t stored_ms = 0;
+    at = Get(at, stored_ms);
+    handle.stored = StoreSpan{stored_ms, stored_ms};
+  }
   if (version != kOfInstance) return handle;
   Get(at, handle.instance);
   if (handle.instance == 0) return Refuse("it names nobody");

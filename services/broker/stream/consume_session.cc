@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "absl/container/btree_map.h"
+#include "services/broker/api/delivered_handle.h"
 #include "services/broker/edge/packed_bodies.h"
 #include "services/broker/state/batch_handle.h"
 #include "services/broker/stream/consume_commands.h"
@@ -35,7 +36,7 @@ std::string BatchHandleOf(const HandleSource& source, std::span<const Delivered>
   for (const Delivered& one : messages) {
     AppendHandleRun({.queue = one.queue, .offset = one.offset, .attempt = one.attempt, .serial = one.serial}, runs);
   }
-  return EncodeBatchHandle(source, runs);
+  return EncodeBatchHandle(source, runs, StoreSpanOf(messages, source));
 }
 
 class ConsumeSession final : public StreamSession {

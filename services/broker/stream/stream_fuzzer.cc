@@ -35,7 +35,7 @@ void FuzzHandle(std::string_view bytes) {
   source.term = handle->common.term;
   source.instance = handle->common.instance;
   source.key.id = handle->key_id;
-  const std::string again = EncodeBatchHandle(source, handle->runs);
+  const std::string again = EncodeBatchHandle(source, handle->runs, handle->common.stored);
   FULMAR_CHECK(again.size() == bytes.size() && again.starts_with(bytes.substr(0, bytes.size() - sizeof(HandleTag))));
   FULMAR_CHECK(VerifyBatchHandle(bytes, source.key, "", "") == (again == bytes));
   for (const HandleRun& run : handle->runs) FULMAR_CHECK(handle->HandleOf(run, run.count - 1).offset >= run.offset);

@@ -74,6 +74,9 @@ class UnimplementedShard : public Shard {
   void MarkRetried(LettersOf /*letters*/, LetterPlace /*place*/, index::DoneStatus done) override {
     std::move(done)(Lacks("MarkRetried"));
   }
+  void DismissLetters(LettersOf /*letters*/, std::vector<LetterPlace> /*places*/, index::DoneStatus done) override {
+    std::move(done)(Lacks("DismissLetters"));
+  }
   void Settle(SettleCommand /*command*/, index::Done<std::vector<BatchRange>> done) override {
     std::move(done)(Lacks("Settle"));
   }

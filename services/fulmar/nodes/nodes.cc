@@ -243,6 +243,8 @@ absl::StatusOr<std::unique_ptr<BrokerNode>> BrokerNode::Open(const ProcessOption
                                                              index::ProgressStore& progress, index::DefinitionStore& definitions,
                                                              common::AsyncWrites* async, const ReplicaSet& replicas) {
   broker::ShardOptions shard_options = ShardOptionsOf(options);
+  // A start on a snapshot repeats a term, but must not repeat its serials. All starts lie within half a round, so that they can be compared.
+  shard_options.serials_from = static_cast<uint32_t>(machine.random.Next() % (uint32_t{1} << 30));
   std::unique_ptr<BrokerNode> node(new BrokerNode(machine, options, shard_options.log.dir));
   if (!options.broker.tier_location.empty()) {
     FULMAR_RETURN_IF_ERROR(ShardTier::Check(options.broker));

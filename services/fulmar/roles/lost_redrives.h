@@ -14,6 +14,7 @@ namespace fulmar {
 
 // A restored or recovered shard may have lost dead letters that other shards have sent to it, and marked as sent.
 // Nobody knows which. So its broker has the other shards forget all these marks, and tries until each has done so.
+// Its resets name no topic, so dismissed letters stay dismissed.
 //
 // Borrows: everything given. Outlives the shutdown of the process. Threads: one step at a time, on any.
 // Crash: the next start repeats it all.

@@ -16,6 +16,9 @@ namespace {
 // No SQL filter can begin so.
 constexpr char kResetPrefix[] = "#reset ";
 constexpr char kStepPrefix[] = "#";
+constexpr char kDismissedPrefix[] = "#dismissed";
+
+bool IsDismissedNote(const MemberWish& member) { return member.sql && member.expression.starts_with(kDismissedPrefix); }
 
 std::optional<FallbackStep> AsStep(const MemberWish& member) {
   FallbackStep step{.position = {static_cast<int64_t>(member.max_bytes)}};
@@ -77,6 +80,27 @@ std::optional<int64_t> TakeStepsBeyond(LogPosition reach, QueueProgress& progres
     return true;
   });
   return lowest;
+}
+
+std::vector<OffsetRange> DismissedIn(const QueueProgress& progress) {
+  const auto note = std::ranges::find_if(progress.members, IsDismissedNote);
+  if (note == progress.members.end()) return {};
+  const std::vector<absl::string_view> words = absl::StrSplit(note->expression, ' ');
+  std::vector<OffsetRange> ranges;
+  for (size_t i = 1; i + 1 < words.size(); i += 2) {
+    OffsetRange range;
+    if (!absl::SimpleAtoi(words[i], &range.begin) || !absl::SimpleAtoi(words[i + 1], &range.end)) return {};
+    ranges.push_back(range);
+  }
+  return ranges;
+}
+
+void SetDismissed(const std::vector<OffsetRange>& ranges, QueueProgress& progress) {
+  std::erase_if(progress.members, IsDismissedNote);
+  if (ranges.empty()) return;
+  std::string text = kDismissedPrefix;
+  for (const OffsetRange& range : ranges) absl::StrAppend(&text, " ", range.begin, " ", range.end);
+  progress.members.push_back({.sql = true, .expression = std::move(text)});
 }
 
 }  // namespace fulmar::index

@@ -33,6 +33,10 @@ bool HasStepsBeyond(LogPosition reach, const QueueProgress& progress);
 // Removes these steps, and returns the lowest of their offsets.
 std::optional<int64_t> TakeStepsBeyond(LogPosition reach, QueueProgress& progress);
 
+// The dead letters that were given up, as sorted and disjoint ranges (broker/groups/dismissals.h).
+std::vector<OffsetRange> DismissedIn(const QueueProgress& progress);
+void SetDismissed(const std::vector<OffsetRange>& ranges, QueueProgress& progress);
+
 }  // namespace fulmar::index
 
 #endif  // FULMAR_INDEX_NOTES_MEMBER_NOTES_H_
