@@ -305,6 +305,30 @@ void AddRestoreTopicCommand(CLI::App& app, int& exit_code) {
   });
 }
 
+void AddRecoverCommand(CLI::App& app, int& exit_code) {
+  const auto server = std::make_shared<RoleArguments>();
+  const auto arguments = std::make_shared<RecoverArguments>();
+  CLI::App* recover = app.add_subcommand(
+      "recover", "When a majority of the replicas is lost for good: let the rest go on. Run it on each stopped machine. Without --survivors or --confirm, it only says what would be lost");
+  recover->add_option("ROLE", arguments->role, "standalone, broker or offset")->required()->check(CLI::IsMember({"standalone", "broker", "offset"}));
+  CLI::Option* const survivors =
+      recover->add_option("--survivors", arguments->survivors, "The ids of all replicas that still have their data, such as 1,4; the same on every machine")
+          ->delimiter(',')->allow_extra_args(false)->check(CLI::PositiveNumber);
+  recover->add_flag("--replace", arguments->replace, "If this replica is no survivor, move its data into the subfolder replaced-TIME")->needs(survivors);
+  recover->add_option("--confirm", arguments->confirmation, "Let this replica go on alone. The value is what the same command asked for when it was called without")->excludes(survivors);
+  AddRoleOptions(*recover, server);
+  recover->callback([&exit_code, recover, server, arguments] {
+    const std::unique_ptr<Config> config = ConfigOf(*server, recover->remaining());
+    absl::Status loaded = LoadWithPeers(*config);
+    if (loaded.ok() && arguments->role == "standalone") loaded = FindOwnPeer(config->options().server);
+    if (!loaded.ok()) {
+      exit_code = Fail(loaded, kUsage);
+    } else if (const absl::Status recovered = Recover(config->options(), *arguments); !recovered.ok()) {
+      exit_code = Fail(recovered, kFailed);
+    }
+  });
+}
+
 void AddCheckBucketCommand(CLI::App& app, int& exit_code) {
   const auto location = std::make_shared<std::string>();
   CLI::App* check = app.add_subcommand("check-bucket", "Try everything that backups and tiered storage need from an object storage, and exit with 0 if it all works");
@@ -417,21 +441,7 @@ int Main(int argc, char** argv) {
 
   AddMirrorCommand(app, exit_code);
 
-  CLI::App* recover = app.add_subcommand(
-      "recover", "When a majority of the replicas is lost for good: let this stopped one go on alone. Without --confirm, it only says what would be lost");
-  auto recover_arguments = std::make_shared<RoleArguments>();
-  std::string log_role, confirmation;
-  recover->add_option("ROLE", log_role, "broker or offset")->required()->check(CLI::IsMember({"broker", "offset"}));
-  recover->add_option("--confirm", confirmation, "What the same command asked for when it was called without");
-  AddRoleOptions(*recover, recover_arguments);
-  recover->callback([&exit_code, &log_role, &confirmation, recover, recover_arguments] {
-    const std::unique_ptr<Config> config = ConfigOf(*recover_arguments, recover->remaining());
-    if (const absl::Status loaded = LoadWithPeers(*config); !loaded.ok()) {
-      exit_code = Fail(loaded, kUsage);
-    } else if (const absl::Status recovered = Recover(config->options(), log_role, confirmation); !recovered.ok()) {
-      exit_code = Fail(recovered, kFailed);
-    }
-  });
+  AddRecoverCommand(app, exit_code);
 
   CLI::App* self_test = app.add_subcommand("self-test", "Measure the disk and the network as a server of this role would use them. Use the same options as for the server");
   auto self_test_arguments = std::make_shared<RoleArguments>();

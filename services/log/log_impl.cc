@@ -68,8 +68,10 @@ LogImpl::LogImpl(LogOptions options, Env env, StateMachine& machine, AppliedPoin
   forgotten_ = parts.recovered.before.index;
   tail_.push_back(parts.recovered.before);
   tail_.insert(tail_.end(), parts.recovered.entries.begin(), parts.recovered.entries.end());
-  for (const auto& [index, change] : parts.recovered.conf_changes)
-    if (index <= LastApplied().value) ApplyMembers({index}, change);  // the process ended before raft.state said so
+  for (const EntryMeta& entry : parts.recovered.entries) {
+    if (entry.kind == EntryKind::kConfChange && entry.index <= LastApplied())  // the process ended before raft.state said so
+      ApplyMembers(entry.index, entry.term, parts.recovered.conf_changes.at(entry.index.value));
+  }
   if (parts.recovered.start.has_value() && parts.recovered.start->index <= committed_) start_ = parts.recovered.start;
   if (committed_ == last_index_) {
     state_.committed = last_index_;

@@ -154,7 +154,7 @@ class LogImpl final : public ReplicatedLog, private OwnedTasks {
   void ApplyEntry(const Entry& entry);
   void ReadForApply();
   void OnReadForApply(absl::StatusOr<ColdReader::Run> run);
-  void ApplyMembers(LogIndex index, std::string_view change);
+  void ApplyMembers(LogIndex index, Term term, std::string_view change);
   void FinishBatch(Batch batch);
   void ForgetOldEntries();
   void StartReads();

@@ -7,6 +7,7 @@
 #include "services/common/base/status.h"
 #include "services/common/monitoring/log.h"
 #include "services/log/format/apply_work.h"
+#include "services/log/format/histories.h"
 #include "services/log/log_impl.h"
 
 namespace fulmar::log {
@@ -63,7 +64,7 @@ void LogImpl::ApplyEntry(const Entry& entry) {
     for (const RecordView& view : views_)
       records_.push_back({view.type, {entry.payload_begin().value + view.offset}, {nullptr, view.body}});
   } else if (entry.kind == EntryKind::kConfChange) {
-    ApplyMembers(entry.index, entry.payload_view());
+    ApplyMembers(entry.index, entry.term, entry.payload_view());
   }
   next_apply_ = {.position = entry.end(),
                  .next_index = {entry.index.value + 1},
@@ -95,8 +96,12 @@ void LogImpl::ApplyEntry(const Entry& entry) {
   }
 }
 
-void LogImpl::ApplyMembers(LogIndex index, std::string_view change) {
+void LogImpl::ApplyMembers(LogIndex index, Term term, std::string_view change) {
   if (index <= state_.members_index) return;  // raft.state knows already
+  if (HasJumpedPast(state_.term, term)) {  // a recovery has chosen the members since
+    state_.members_index = index;
+    return WriteState();
+  }
   const absl::StatusOr<RaftConfState> members = core_->ApplyConfChange(change);
   if (!members.ok()) return FailChange(members.status());
   state_.members_index = index;

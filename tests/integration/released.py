@@ -147,6 +147,8 @@ def _(context):
     backup = unpack(context, "3762089") / "backup"
     context.fulmar("backup", "verify", "--from", backup)
     context.fulmar("restore", "--from", backup, "--data", "restored")
+    plan = context.run_fulmar("restore", "standalone", "--from", backup, "--data", "other", "--dry-run")
+    same((plan.returncode, plan.stderr), (0, ""), "its logs are known to be of one cluster")
 
     server = context.server(*KEEP, data=context.dir / "restored")
     same(server.json("cluster", "finalize"), {"formatVersion": NEWEST_FORMAT, "raised": True})

@@ -151,3 +151,26 @@ def _(context):
         same(bodies_for(shards, "g", 2), sent, "messages")
         copy = ("restore-topic", "t", "--from", "s3://backups/all", "--endpoint", shards.registry.endpoint)
         check("copied 2 messages" in context.fulmar(*copy, "--to", "u", **bucket), "a topic")
+
+
+@case(
+    "whole restores: a shard of another cluster is refused, and one that is newer than the service's backup is not",
+    gate=True,
+)
+def _(context):
+    shards, others = Shards(context, "a"), Shards(context, "a", "c")
+    for cluster in (shards, others):
+        send(cluster, "1")
+    back_up(context, {"offset": shards.offset})
+
+    for name, stranger in others.brokers.items():
+        back_up(context, {name: stranger})
+        said = restore(context, shards.offset, "--dry-run", status=1)
+        check(f"'{name}' in all/{name} may be of another cluster" in said, said)
+        shutil.rmtree(context.dir / "all" / name)
+
+    shards.brokers["b"] = shards.add("b")
+    shards.ctl("topic", "update", "t", "--shards", "a,b")
+    until(lambda: "b" in shards.places("t"), SECONDS, "the new shard has the topic")
+    back_up(context, shards.brokers)
+    restore(context, shards.offset, "--dry-run")

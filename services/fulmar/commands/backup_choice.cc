@@ -23,10 +23,6 @@ absl::Status ConsiderGeneration(const backup::Generation& generation, const std:
     const backup::LogCopy& copy = generation.logs.at(part.folder);
     LogBackup& log = logs.try_emplace(copy.shard, LogBackup{copy.shard, part, target}).first->second;
     if (absl::FromUnixSeconds(absl::ToUnixSeconds(copy.time)) > rule.at) continue;
-    // An earlier version may have gone on with its plain copy.
-    if (log.exists() && log.generation.number == kPlainCopy &&
-        log.copy().pieces.back().end.time_ms > copy.pieces.back().end.time_ms)
-      continue;
     if (!copy.missing.empty() && !rule.takes_incomplete) {
       log.passed_over.push_back(
           absl::StrCat("generation ", generation.number, " lacks ", copy.missing, " (--partial takes it)"));
@@ -41,26 +37,22 @@ absl::Status ConsiderGeneration(const backup::Generation& generation, const std:
 // None if it is no target.
 absl::StatusOr<std::map<std::string, LogBackup>> ChooseInTarget(const std::string& target, const BackupRule& rule) {
   BackupPlace place(target);
-  FULMAR_ASSIGN_OR_RETURN(std::vector<int64_t> numbers, backup::ListGenerations(*place.target));
-  numbers.insert(numbers.begin(), kPlainCopy);
+  FULMAR_ASSIGN_OR_RETURN(const auto generations, ReadGenerationsByAge(place));
   std::map<std::string, LogBackup> logs;
   absl::Status damage;
-  for (const int64_t number : numbers) {
-    const absl::StatusOr<backup::Generation> generation =
-        number == kPlainCopy ? DescribePlainCopy(place) : backup::ReadGeneration(*place.target, number);
+  for (const absl::StatusOr<backup::Generation>& generation : generations) {
     if (generation.ok()) {
       FULMAR_RETURN_IF_ERROR(ConsiderGeneration(*generation, target, rule, logs));
-    } else if (absl::IsDataLoss(generation.status())) {
+    } else {
       damage = generation.status();
       for (auto& [name, log] : logs) log.passed_over.emplace_back(damage.message());
-    } else if (!absl::IsNotFound(generation.status())) {
-      return generation.status();
     }
   }
   if (logs.empty() && !damage.ok()) return damage;
+  FULMAR_ASSIGN_OR_RETURN(const int64_t newest, backup::NewestGeneration(*place.target));
   FULMAR_ASSIGN_OR_RETURN(auto newest_pieces, backup::NewestPieces(*place.target));
   for (auto& [name, log] : logs) {
-    if (const int64_t number = newest_pieces[log.part.folder]; number > numbers.back())
+    if (const int64_t number = newest_pieces[log.part.folder]; number > newest)
       log.passed_over.push_back(absl::StrCat("generation ", number, " has not finished, or its manifest is lost"));
   }
   return logs;
@@ -121,6 +113,14 @@ absl::StatusOr<const LogBackup*> BackupOf(const std::vector<LogBackup>& backups,
       "no generation of '", name, "' is whole and early enough: see `fulmar backup list --from ", found->target, "`"));
 }
 
+absl::Status ReadRecordsOf(const LogBackup& chosen, const log::CopyOptions& options, backup::VisitRecord visit) {
+  BackupPlace place(chosen.target);
+  if (chosen.generation.number != kPlainCopy) return backup::ReadRecords(*place.target, chosen.copy(), options, visit);
+  FULMAR_ASSIGN_OR_RETURN(backup::SourceLog source,
+                          backup::SourceLog::Open(place.files, DirsBelow(place.files, place.name).*chosen.part.log));
+  return backup::ReadRecords(source, visit);
+}
+
 std::string TextOf(const LogBackup& chosen) {
   std::string text = chosen.exists() ? absl::StrCat(chosen.name, ": generation ", chosen.generation.number, " of ",
                                                     chosen.target, ", from ", TextOf(chosen.copy().time), "\n")
@@ -141,7 +141,7 @@ std::string TextOf(const std::vector<LogBackup>& backups) {
 }
 
 std::string CostOfRestoring(const DataPart& part, const backup::LogCopy& copy) {
-  if (part.log == &DataDirs::broker_log)
+  if (IsShard(part))
     return absl::StrCat("Restoring it loses the messages that this shard got after ", TextOf(copy.time), ".");
   return absl::StrCat("Restoring it with the shards repeats the messages that were consumed after ", TextOf(copy.time),
                       ", and can undo later changes of topics and groups.");

@@ -7,6 +7,7 @@
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
 #include "services/backup/generation.h"
+#include "services/backup/log_restore.h"
 #include "services/fulmar/commands/backup_place.h"
 
 namespace fulmar {
@@ -38,6 +39,9 @@ struct LogBackup {
 absl::StatusOr<std::vector<LogBackup>> ChooseBackups(const std::string& from, const BackupRule& rule);
 // Errors: NotFound (also if no generation fits).
 absl::StatusOr<const LogBackup*> BackupOf(const std::vector<LogBackup>& backups, const std::string& name);
+
+// As backup::ReadRecords().
+absl::Status ReadRecordsOf(const LogBackup& chosen, const log::CopyOptions& options, backup::VisitRecord visit);
 
 // Lines that say which generation it is, and what it lacks.
 std::string TextOf(const LogBackup& chosen);

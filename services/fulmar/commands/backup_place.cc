@@ -25,8 +25,7 @@ namespace fulmar {
 namespace {
 
 // Somebody has gone back to an earlier version, and its backups have gone on.
-bool IsPlainCopyNewer(BackupPlace& place, const backup::Generation& generation) {
-  const backup::Generation plain = DescribePlainCopy(place).value_or(backup::Generation());
+bool IsPlainCopyNewer(const backup::Generation& plain, const backup::Generation& generation) {
   return std::any_of(plain.logs.begin(), plain.logs.end(), [&](const auto& log) {
     const auto own = generation.logs.find(log.first);
     return own != generation.logs.end() && own->second.pieces.back().end.time_ms < log.second.pieces.back().end.time_ms;
@@ -61,6 +60,18 @@ void WarnOfNewerPieces(const BackupPlace& place, int64_t chosen, const std::map<
 }
 
 }  // namespace
+
+std::vector<DataPart> PartsOfRole(const std::string& role) {
+  std::vector<DataPart> parts(kDataParts.begin(), kDataParts.end());
+  std::erase_if(parts, [&](const DataPart& part) { return role != "standalone" && role != part.folder; });
+  return parts;
+}
+
+absl::StatusOr<ReplicaSet> ReplicasOfServer(const std::string& role, const ProcessOptions& options) {
+  const std::string& address = options.server.advertise.empty() ? options.server.listen : options.server.advertise;
+  return role == "offset" ? ReplicasOf("offset", options.offset, address)
+                          : ReplicasOf("broker", options.broker, address);
+}
 
 BackupPlace::BackupPlace(std::string given) : name(std::move(given)) {
   const std::string folder = name.substr(0, name.find_last_not_of('/') + 1);
@@ -139,6 +150,21 @@ absl::StatusOr<backup::Generation> DescribePlainCopy(BackupPlace& place) {
   return plain;
 }
 
+absl::StatusOr<std::vector<absl::StatusOr<backup::Generation>>> ReadGenerationsByAge(BackupPlace& place) {
+  using Read = absl::StatusOr<backup::Generation>;
+  FULMAR_ASSIGN_OR_RETURN(const std::vector<int64_t> numbers, backup::ListGenerations(*place.target));
+  std::vector<Read> all;
+  for (const int64_t number : numbers) all.push_back(backup::ReadGeneration(*place.target, number));
+  const Read plain = DescribePlainCopy(place);
+  const auto is_older = [&](const Read& one) { return plain.ok() && one.ok() && IsPlainCopyNewer(*plain, *one); };
+  all.insert(std::find_if(all.rbegin(), all.rend(), is_older).base(), plain);
+  std::erase_if(all, [](const Read& one) { return absl::IsNotFound(one.status()); });
+  for (const Read& one : all) {
+    if (!absl::IsDataLoss(one.status())) FULMAR_RETURN_IF_ERROR(one.status());
+  }
+  return all;
+}
+
 absl::StatusOr<backup::Generation> ChooseGeneration(BackupPlace& place, std::optional<int64_t> wanted) {
   FULMAR_ASSIGN_OR_RETURN(const std::vector<int64_t> numbers, backup::ListGenerations(*place.target));
   const int64_t number = wanted.value_or(numbers.empty() ? kPlainCopy : numbers.back());
@@ -153,7 +179,8 @@ absl::StatusOr<backup::Generation> ChooseGeneration(BackupPlace& place, std::opt
   absl::StatusOr<backup::Generation> generation = backup::ReadGeneration(*place.target, number);
   if (absl::IsDataLoss(generation.status()))
     return absl::DataLossError(absl::StrCat(generation.status().message(), kAdvice));
-  if (generation.ok() && !wanted && IsPlainCopyNewer(place, *generation))
+  if (generation.ok() && !wanted &&
+      IsPlainCopyNewer(DescribePlainCopy(place).value_or(backup::Generation()), *generation))
     return absl::FailedPreconditionError(
         absl::StrCat("generation 0, which an earlier version of Fulmar has written, has newer entries than generation ",
                      number, kAdvice));

@@ -33,6 +33,11 @@ inline constexpr std::array<DataPart, 2> kDataParts = {
     {{"broker", "broker", &DataDirs::broker_log, &DataDirs::broker_index},
      {"offset service", "offset", &DataDirs::offset_log, &DataDirs::offset_index}}};
 
+inline bool IsShard(const DataPart& part) { return part.log == &DataDirs::broker_log; }
+// The logs that a server of this role keeps, and their replicas. A standalone server has the same replicas for both.
+std::vector<DataPart> PartsOfRole(const std::string& role);
+absl::StatusOr<ReplicaSet> ReplicasOfServer(const std::string& role, const ProcessOptions& options);
+
 // A folder or s3://BUCKET/FOLDER, with the ways to it.
 struct BackupPlace {
   explicit BackupPlace(std::string given);
@@ -60,6 +65,9 @@ absl::StatusOr<std::vector<DataPart>> PartsOf(const backup::Generation& generati
 
 // The plain copy as a generation in which each log is one piece without a file. Errors: NotFound, DataLoss.
 absl::StatusOr<backup::Generation> DescribePlainCopy(BackupPlace& place);
+// All generations of a target, and its plain copy, from the oldest to the newest. A damaged one is its DataLoss.
+// Errors: as Target.
+absl::StatusOr<std::vector<absl::StatusOr<backup::Generation>>> ReadGenerationsByAge(BackupPlace& place);
 // `wanted`, or else the newest; of the plain copy only the number. Errors: NotFound, DataLoss, FailedPrecondition (an
 // earlier version has renewed the plain copy since the newest generation, or that lacks one of the target's logs).
 absl::StatusOr<backup::Generation> ChooseGeneration(BackupPlace& place, std::optional<int64_t> wanted);

@@ -20,6 +20,7 @@
 #include "services/backup/server_notes.h"
 #include "services/common/base/status.h"
 #include "services/fulmar/commands/backup_choice.h"
+#include "services/fulmar/commands/backup_kinship.h"
 #include "services/fulmar/commands/backup_place.h"
 #include "services/fulmar/commands/interruption.h"
 #include "services/fulmar/commands/restore_space.h"
@@ -39,8 +40,6 @@ absl::StatusOr<std::vector<DataPart>> WantedParts(std::vector<DataPart> found, c
   if (found.empty()) return absl::NotFoundError(absl::StrCat(arguments.from, " has no log '", arguments.log, "'"));
   return found;
 }
-
-bool IsShard(const DataPart& part) { return part.log == &DataDirs::broker_log; }
 
 std::string FolderOf(const std::string& data, const DataPart& part) { return absl::StrCat(data, "/", part.folder); }
 
@@ -308,34 +307,12 @@ absl::Status CheckDataFolder(const RestoreArguments& arguments) {
       absl::StrCat("--data ", arguments.data, " is the backup itself: expected a new or empty data folder"));
 }
 
-// The replicas of the log that a server of this role keeps. A standalone server has the same for both.
-absl::StatusOr<ReplicaSet> ReplicasOfServer(const std::string& role, const ProcessOptions& options) {
-  const std::string& address = options.server.advertise.empty() ? options.server.listen : options.server.advertise;
-  return role == "offset" ? ReplicasOf("offset", options.offset, address)
-                          : ReplicasOf("broker", options.broker, address);
-}
-
 absl::StatusOr<uint64_t> ReplicaThatGetsData(const ReplicaSet& replicas, std::optional<uint64_t> wanted) {
   std::set<uint64_t> ids = {replicas.own_id};
   for (const Replica& replica : replicas.all) ids.insert(replica.id);
   if (!wanted || ids.contains(*wanted)) return wanted.value_or(*ids.begin());
   return absl::InvalidArgumentError(
       absl::StrCat("--replica is ", *wanted, ", expected one of ", absl::StrJoin(ids, ", ")));
-}
-
-// Two empty replicas would otherwise found a new log, if they started before the one with the data.
-absl::Status LeaveEmpty(common::Files& files, const std::vector<DataPart>& parts, const RestoreArguments& arguments) {
-  const DataDirs dirs(arguments.data);
-  for (const DataPart& part : parts) FULMAR_RETURN_IF_ERROR(CheckRestoreHasEnded(dirs.*part.log));
-  FULMAR_ASSIGN_OR_RETURN(const std::vector<DataPart> replaced, PartsToReplace(files, parts, arguments));
-  FULMAR_RETURN_IF_ERROR(MoveAway(files, replaced, arguments.data));
-  for (const DataPart& part : parts) {
-    FULMAR_RETURN_IF_ERROR(log::SetAsideNothing(files, dirs.*part.log));
-    FULMAR_RETURN_IF_ERROR(index::RocksKv::Remove(dirs.*part.index));
-  }
-  std::cerr << "This replica is ready to start. It waits for replica " << arguments.replica.value_or(1)
-            << ", and copies the data from there.\n";
-  return absl::OkStatus();
 }
 
 absl::Status RestoreChosen(const std::vector<const LogBackup*>& chosen, const RestoreArguments& arguments) {
@@ -375,10 +352,8 @@ absl::Status RestoreServer(const std::string& role, const ProcessOptions& option
   FULMAR_RETURN_IF_ERROR(CheckDataFolder(arguments));
   FULMAR_ASSIGN_OR_RETURN(const ReplicaSet replicas, ReplicasOfServer(role, options));
   FULMAR_ASSIGN_OR_RETURN(arguments.replica, ReplicaThatGetsData(replicas, arguments.replica));
-  std::vector<DataPart> parts(kDataParts.begin(), kDataParts.end());
-  std::erase_if(parts, [&](const DataPart& part) {
-    return (role != "standalone" && role != part.folder) || (!arguments.log.empty() && arguments.log != part.folder);
-  });
+  std::vector<DataPart> parts = PartsOfRole(role);
+  std::erase_if(parts, [&](const DataPart& part) { return !arguments.log.empty() && arguments.log != part.folder; });
   if (parts.empty())
     return absl::InvalidArgumentError(absl::StrCat("the role ", role, " has no log '", arguments.log, "'"));
 
@@ -390,14 +365,28 @@ absl::Status RestoreServer(const std::string& role, const ProcessOptions& option
   for (const DataPart& part : parts) {
     FULMAR_ASSIGN_OR_RETURN(own.emplace_back(), BackupOf(backups, IsShard(part) ? options.broker.shard : "offset"));
   }
+  FULMAR_RETURN_IF_ERROR(CheckAreOfOneCluster(backups));
   const bool gets_data = arguments.replica == replicas.own_id;
   std::cout << "This is replica " << replicas.own_id << ", with the folder " << arguments.data << ". "
             << (gets_data ? "It gets the data"
                           : absl::StrCat("Replica ", arguments.replica.value_or(1), " gets the data"))
             << (arguments.dry_run ? ". Nothing was changed.\n" : ".\n") << std::flush;
   if (arguments.dry_run) return absl::OkStatus();
+  return gets_data ? RestoreChosen(own, arguments) : LeaveEmpty(parts, arguments);
+}
+
+absl::Status LeaveEmpty(const std::vector<DataPart>& parts, const RestoreArguments& arguments) {
   common::PosixFiles files;
-  return gets_data ? RestoreChosen(own, arguments) : LeaveEmpty(files, parts, arguments);
+  const DataDirs dirs(arguments.data);
+  for (const DataPart& part : parts) FULMAR_RETURN_IF_ERROR(CheckRestoreHasEnded(dirs.*part.log));
+  FULMAR_ASSIGN_OR_RETURN(const std::vector<DataPart> replaced, PartsToReplace(files, parts, arguments));
+  FULMAR_RETURN_IF_ERROR(MoveAway(files, replaced, arguments.data));
+  for (const DataPart& part : parts) {
+    FULMAR_RETURN_IF_ERROR(log::SetAsideNothing(files, dirs.*part.log));
+    FULMAR_RETURN_IF_ERROR(index::RocksKv::Remove(dirs.*part.index));
+  }
+  std::cerr << "This replica is ready to start. It waits for a leader that has the data, and copies it from there.\n";
+  return absl::OkStatus();
 }
 
 absl::Status CheckRestoreHasEnded(const std::string& log_dir) {

@@ -4,12 +4,15 @@
 #include <cstdint>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "absl/status/status.h"
 #include "absl/time/time.h"
 #include "services/fulmar/config/process_options.h"
 
 namespace fulmar {
+
+struct DataPart;  // backup_place.h
 
 struct RestoreArguments {
   std::string from, data;
@@ -31,8 +34,13 @@ absl::Status Restore(const RestoreArguments& arguments);
 
 // `fulmar restore ROLE`: the same command on each machine of a cluster. It restores the logs that the server with these
 // options keeps, if that is the replica which gets the data. Any other replica is left empty, and waits for that one.
-// Errors: as Restore() and ChooseBackups().
+// Errors: as Restore(), ChooseBackups() and CheckAreOfOneCluster().
 absl::Status RestoreServer(const std::string& role, const ProcessOptions& options, RestoreArguments arguments);
+
+// Makes these logs of `arguments.data` wait until a leader fills them. Two empty replicas would otherwise found a new
+// log, if they started before those with the data. With `arguments.replace`, what they have is moved aside.
+// Errors: AlreadyExists (without that), Unavailable (a server uses one), as Files.
+absl::Status LeaveEmpty(const std::vector<DataPart>& parts, const RestoreArguments& arguments);
 
 // Errors: FailedPrecondition (a restore into this folder has failed or was interrupted).
 absl::Status CheckRestoreHasEnded(const std::string& log_dir);

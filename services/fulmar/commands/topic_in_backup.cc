@@ -14,14 +14,6 @@
 namespace fulmar {
 namespace {
 
-absl::Status ReadRecordsOf(const LogBackup& shard, const log::CopyOptions& options, backup::VisitRecord visit) {
-  BackupPlace place(shard.target);
-  if (shard.generation.number != kPlainCopy) return backup::ReadRecords(*place.target, shard.copy(), options, visit);
-  FULMAR_ASSIGN_OR_RETURN(backup::SourceLog source,
-                          backup::SourceLog::Open(place.files, DirsBelow(place.files, place.name).broker_log));
-  return backup::ReadRecords(source, visit);
-}
-
 auto PlaceInShard(const TopicInBackup::Message& message) {
   return std::tuple(message.topic_id, message.queue, message.offset);
 }
@@ -104,7 +96,7 @@ absl::Status TopicInBackup::TakeHeld(std::string_view body, LogPosition position
   FULMAR_ASSIGN_OR_RETURN(std::optional<Message> message, Keep(record.message, found));
   if (!message) return absl::OkStatus();
   message->time_ms = record.due_ms;
-  message->offset = record.id != 0 ? record.id : position.value;
+  message->offset = broker::IdOfHeld(record, position);
   Held& held = found.held[message->offset];
   held.body = message;
   held.is_half = record.kind == broker::HeldKind::kHalf;

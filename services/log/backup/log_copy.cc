@@ -26,10 +26,14 @@ constexpr uint64_t kChunkBytes = 1 << 20;
 // A prime number of steps, so that a daily job does not meet the same one again. The largest is 2e8; the offset service takes up to 1e9.
 constexpr int64_t kHistorySteps = 10'007;
 
-Term FirstTermAfter(Term last, std::optional<absl::Time> now) {
-  if (!now) return {last.value + kTermsAhead};
-  const int64_t history = (last.value + kTermsAhead) / kTermsOfHistory + 1 + 2 * (absl::ToUnixSeconds(*now) % kHistorySteps);
+// Histories that go on from the same one differ by their `choice`.
+Term FirstTermOfHistory(Term last, int64_t choice) {
+  const int64_t history = (last.value + kTermsAhead) / kTermsOfHistory + 1 + 2 * (choice % kHistorySteps);
   return {(history | 1) * kTermsOfHistory};  // odd, so never a multiple of kTermsAhead
+}
+
+Term FirstTermAfter(Term last, std::optional<absl::Time> now) {
+  return now ? FirstTermOfHistory(last, absl::ToUnixSeconds(*now)) : Term{last.value + kTermsAhead};
 }
 
 std::string UnfinishedCopyPath(const std::string& dir) { return absl::StrCat(SegmentsDir(dir), "/copy.tmp"); }
@@ -333,6 +337,22 @@ absl::Status GoOnAlone(common::Files& files, const std::string& dir, std::option
                            .voters = {had.node_id},
                            .committed = last,
                            .committed_end = log.end.position});
+}
+
+absl::Status GoOnTogether(common::Files& files, const std::string& dir, const std::vector<uint64_t>& survivors) {
+  FULMAR_ASSIGN_OR_RETURN(const StoppedLog log, OpenStopped(files, dir));
+  const RaftState& had = log.state->state();
+  // They come to the same history without a word. One that was given another list comes to another, and is kept apart.
+  uint64_t choice = 0;
+  for (const uint64_t id : survivors) choice = (choice * 101 + id) % kHistorySteps;
+  FULMAR_RETURN_IF_ERROR(common::ReplaceFile(files, RestoredNotePath(dir), ""));
+  return log.state->Write({.shard_name = had.shard_name,
+                           .term = FirstTermOfHistory(std::max(had.term, log.end.term), static_cast<int64_t>(choice)),
+                           .node_id = had.node_id,
+                           .members_index = had.members_index,
+                           .voters = survivors,
+                           .committed = had.committed,
+                           .committed_end = had.committed_end});
 }
 
 absl::StatusOr<CopiedLog> RestoreLog(common::Files& files, const std::string& from, const std::string& to, uint64_t node_id, const CopyOptions& options) {

@@ -101,6 +101,10 @@ absl::StatusOr<LeftReplica> FindLeftReplica(common::Files& files, const std::str
 // run again with what they have: they begin anew with nothing, and are filled from this one. Errors as above.
 absl::Status GoOnAlone(common::Files& files, const std::string& dir, std::optional<absl::Time> now = {});
 
+// The same for several replicas that are left. Each of them calls it with the same sorted `survivors`, which become the only voters. They then elect
+// the one with the best log, as ever, so nothing is lost that was committed and that one of them has. Errors as above.
+absl::Status GoOnTogether(common::Files& files, const std::string& dir, const std::vector<uint64_t>& survivors);
+
 }  // namespace fulmar::log
 
 #endif  // FULMAR_LOG_LOG_COPY_H_
