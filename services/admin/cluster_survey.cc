@@ -1,8 +1,10 @@
 #include "services/admin/cluster_survey.h"
 
+#include <algorithm>
 #include <set>
 #include <utility>
 
+#include "services/admin/problem_causes.h"
 #include "services/admin/survey_merge.h"
 
 namespace fulmar::admin {
@@ -10,6 +12,17 @@ namespace {
 
 // Three such answers one after the other still fit into the five seconds that fulmarctl waits.
 constexpr absl::Duration kPatience = absl::Milliseconds(1300);
+// Brokers connect within a second, and announce themselves every two.
+constexpr absl::Duration kAnnouncedWithin = absl::Milliseconds(3500), kBetweenRounds = absl::Milliseconds(100);
+
+bool HaveAllAnnounced(const admin::v1::GetClusterStatusResponse& status) {
+  const auto is_on_its_way = [](const admin::v1::ServiceStatus& process) {
+    const auto is_unreached = [](const admin::v1::ProblemCause& cause) { return cause.reason() == kCannotReach; };
+    return (process.role() == "broker" && process.endpoint().empty()) ||
+           std::ranges::any_of(process.causes(), is_unreached);
+  };
+  return !status.shards().empty() && std::ranges::none_of(status.services(), is_on_its_way);
+}
 
 }  // namespace
 
@@ -117,7 +130,16 @@ void ClusterSurvey::AskSelf(index::Done<admin::v1::GetClusterStatusResponse> don
 }
 
 void ClusterSurvey::AskAll(index::Done<admin::v1::GetClusterStatusResponse> done) {
-  std::make_shared<Round>(*this, std::move(done))->Start();
+  auto look = [this, done = std::move(done)](absl::StatusOr<admin::v1::GetClusterStatusResponse> status) mutable {
+    if (status.ok() && HaveAllAnnounced(*status)) has_heard_all_ = true;
+    if (!AwaitsBrokers()) return std::move(done)(std::move(status));
+    self_.executor.After(kBetweenRounds, [this, done = std::move(done)]() mutable { AskAll(std::move(done)); });
+  };
+  std::make_shared<Round>(*this, std::move(look))->Start();
+}
+
+bool ClusterSurvey::AwaitsBrokers() const {
+  return self_.is_registry && !has_heard_all_ && self_.clock.Steady() - started_ < kAnnouncedWithin;
 }
 
 }  // namespace fulmar::admin

@@ -1,6 +1,7 @@
 #ifndef FULMAR_ADMIN_CLUSTER_SURVEY_H_
 #define FULMAR_ADMIN_CLUSTER_SURVEY_H_
 
+#include <atomic>
 #include <cstdint>
 #include <functional>
 #include <memory>
@@ -14,6 +15,8 @@
 #include "absl/time/time.h"
 #include "services/admin/admin_handler.h"
 #include "services/common/grpc/rpc_client.h"
+#include "services/common/system/clock.h"
+#include "services/common/threads/executor.h"
 
 namespace fulmar::admin {
 
@@ -21,7 +24,7 @@ namespace fulmar::admin {
 //
 //   registry ─► offset services, brokers ─► the other registries, replicas that are silent
 //
-// Borrows: the view and the data plane behind `clients`. Owns: its connections.
+// Borrows: the view, the clock, the executor and the data plane behind `clients`. Owns: its connections.
 // Threads: any. The destructor not on the data plane's.
 class ClusterSurvey {
  public:
@@ -33,14 +36,19 @@ class ClusterSurvey {
     // Processes that this one is configured with, or has heard of; with PRESENCE_NEVER_SEEN those that it has not
     // reached.
     std::function<std::vector<admin::v1::ServiceStatus>()> known;
+    common::Clock& clock;
+    common::Executor& executor;
+    bool is_registry = false;
   };
   ClusterSurvey(common::RpcClients& clients, MakeChannel make_channel, AdminView& view, Self self)
       : clients_(clients), make_channel_(std::move(make_channel)), view_(view), self_(std::move(self)) {}
 
   // What this process alone knows.
   void AskSelf(index::Done<admin::v1::GetClusterStatusResponse> done);
-  // Within a few seconds, whoever does not answer.
+  // Within a few seconds, whoever does not answer. While AwaitsBrokers(), it waits for those that are missing.
   void AskAll(index::Done<admin::v1::GetClusterStatusResponse> done);
+  // A registry that has just started cannot tell a shard that is away from one that is about to announce itself.
+  bool AwaitsBrokers() const;
 
  private:
   class Round;
@@ -51,6 +59,8 @@ class ClusterSurvey {
   const MakeChannel make_channel_;
   AdminView& view_;
   const Self self_;
+  const absl::Duration started_ = self_.clock.Steady();
+  std::atomic<bool> has_heard_all_ = false;
   absl::Mutex mutex_;
   absl::flat_hash_map<Place, std::unique_ptr<common::RpcClient>> by_place_ ABSL_GUARDED_BY(mutex_);
 };

@@ -82,7 +82,7 @@ class ShardLeaders {
     for (const std::string& shard : shards) {
       ShardAnswer<Response>& answer = round->answers[next++];
       answer.shard = shard;
-      answer.response = absl::UnavailableError("it has no leader");
+      answer.response = absl::UnavailableError("this registry knows no leader of it");
       const std::optional<registry::BrokerView> leader = table_.LeaderOf(shard);
       if (!leader) continue;
       answer.endpoint = ToString(leader->endpoint);

@@ -23,6 +23,13 @@ std::string TopicOf(const v1::ShardQuestion& question) {
 }  // namespace
 
 void RemoteReports::Ask(const v1::ShardQuestion& question, index::Done<Reports> done) {
+  // The reports of the shards that have announced themselves so far would pass for those of all.
+  if (survey_.AwaitsBrokers()) {
+    return survey_.AskAll(
+        [this, question, done = std::move(done)](const absl::StatusOr<v1::GetClusterStatusResponse>&) mutable {
+          Ask(question, std::move(done));
+        });
+  }
   const std::set<std::string> shards = leaders_.ShardsOf(TopicOf(question));
   if (shards.empty())
     return std::move(done)(absl::UnavailableError("no broker has announced itself to this registry yet"));

@@ -89,7 +89,10 @@ AdminServices::AdminServices(Process& process, Role service, index::DefinitionSt
               view,
               {.process = process.machine().random.Next() | 1,
                .keeps_log = service == Role::kBroker || service == Role::kOffset,
-               .known = known ? std::move(known) : [] { return std::vector<admin::v1::ServiceStatus>(); }}),
+               .known = known ? std::move(known) : [] { return std::vector<admin::v1::ServiceStatus>(); },
+               .clock = process.machine().clock,
+               .executor = process.control(),
+               .is_registry = service == Role::kRegistry}),
       own_(
           definitions, view, process.machine().clock, process.server().data_plane(), SetLevelByName,
           [&process](const std::string& node, index::DoneStatus drained) { process.Drain(node, std::move(drained)); },

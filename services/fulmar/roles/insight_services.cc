@@ -30,7 +30,7 @@ ShardInsight::ShardInsight(Process& process, AdminServices& admin, index::Defini
 
 RegistryInsight::RegistryInsight(Process& process, AdminServices& admin, index::DefinitionStore& definitions,
                                  const registry::RouteTable& table)
-    : reports_(process.server().clients(), table,
+    : reports_(process.server().clients(), table, admin.survey(),
                [&process](const std::string& endpoint) { return process.ChannelTo(Role::kBroker, endpoint); }),
       handler_({reports_, admin.survey(), definitions, process.access(), process.control(), process.machine().clock}) {
   process.server().AddService(handler_);
