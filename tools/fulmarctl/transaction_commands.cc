@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
 #include "tools/fulmarctl/commands.h"
 #include "tools/fulmarctl/output.h"
 
@@ -65,14 +66,40 @@ absl::Status List(Session& session, const ListArguments& arguments, bool json) {
   return absl::OkStatus();
 }
 
+// Notices and producers' logs name a transaction by its message. A send that was repeated has made several. Empty: there is none, or no list.
+std::vector<std::string> TransactionsOfMessage(Session& session, const std::string& message_id) {
+  admin::v1::ListTransactionsRequest request;
+  request.set_max(kMaxOfPage);
+  std::vector<std::string> ids;
+  do {
+    const auto page = CallAdmin(session, &AdminService::Stub::ListTransactions, request);
+    if (!page.ok()) return {};
+    for (const Transaction& one : page->transactions()) {
+      if (!message_id.empty() && one.message_id() == message_id) ids.push_back(one.id());
+    }
+    request.set_page(page->next_page());
+  } while (!request.page().empty());
+  return ids;
+}
+
+absl::Status ResolveOne(Session& session, const std::string& id, admin::v1::Resolution resolution) {
+  admin::v1::ResolveTransactionRequest request;
+  request.set_id(id);
+  request.set_resolution(resolution);
+  absl::Status status = CallAdmin(session, &AdminService::Stub::ResolveTransaction, request).status();
+  if (!absl::IsNotFound(status)) return status;
+  const std::vector<std::string> ids = TransactionsOfMessage(session, id);
+  if (ids.empty()) return status;
+  if (ids.size() > 1) return absl::InvalidArgumentError(absl::StrCat("the message '", id, "' has several open transactions; name one of ", absl::StrJoin(ids, ", ")));
+  request.set_id(ids.front());
+  return CallAdmin(session, &AdminService::Stub::ResolveTransaction, request).status();
+}
+
 // All are tried; the first error is the result.
 absl::Status Resolve(Session& session, const std::vector<std::string>& ids, admin::v1::Resolution resolution, const char* done, bool json) {
   absl::Status first;
   for (const std::string& id : ids) {
-    admin::v1::ResolveTransactionRequest request;
-    request.set_id(id);
-    request.set_resolution(resolution);
-    const absl::Status status = CallAdmin(session, &AdminService::Stub::ResolveTransaction, request).status();
+    const absl::Status status = ResolveOne(session, id, resolution);
     if (!status.ok()) {
       if (first.ok()) first = status;
       else std::cerr << "fulmarctl: " << status.message() << "\n";
@@ -103,7 +130,7 @@ void AddTransactionCommands(CLI::App& app, Invocation& invocation) {
   const auto add = [&](const char* name, const char* help, admin::v1::Resolution resolution, const char* done) {
     auto ids = std::make_shared<std::vector<std::string>>();
     CLI::App* command = transaction->add_subcommand(name, help);
-    command->add_option("ID", *ids, "An id from the list, or the producer's transaction id")->required();
+    command->add_option("ID", *ids, "An id from the list, the id of its message, or the producer's transaction id")->required();
     command->callback([&invocation, ids, resolution, done] {
       invocation.run = [&invocation, ids, resolution, done](Session& session) { return Resolve(session, *ids, resolution, done, invocation.json); };
     });
