@@ -201,15 +201,28 @@ class ShardInspector final : public Inspector {
     return absl::UnixEpoch() + context_.WallMinusSteady() + absl::Milliseconds(steady_ms);
   }
 
+  // The table keeps a client for a while after its connection has ended, in case it comes back.
+  bool IsConnected(uint64_t client) const { return clients_.Alive(client) && !clients_.HasHungUp(client); }
+
+  bool IsConnected(const std::string& group, const std::string& client_id) const {
+    const auto is_it = [&](uint64_t client) { return IsConnected(client) && clients_.IdOf(client) == client_id; };
+    return members_.Find(group, client_id) != nullptr || std::ranges::any_of(clients_.NumbersOf(group), is_it);
+  }
+
+  uint64_t FirstReceiverOf(const std::string& group) const {
+    for (const uint64_t client : clients_.NumbersOf(group)) {
+      if (IsConnected(client)) return client;
+    }
+    return 0;
+  }
+
   // A retry topic has no new messages, and a member that has left needs no attention. Nor does one that has come back
   // under the same id and failed nothing since.
   void AddFailing(const Subscription& subscription, std::vector<FailingMember>& failing) const {
     if (subscription.topic_name().starts_with(index::kRetryPrefix)) return;
     const std::string& group = subscription.group_name();
     for (const FailureRuns::Run& run : subscription.failures.all()) {
-      const bool is_there = members_.Find(group, run.client_id) != nullptr ||
-                            std::ranges::count(clients_.MembersOf(group), run.client_id) > 0;
-      if (!is_there || run.IsOverAt(context_.NowMs())) continue;
+      if (!IsConnected(group, run.client_id) || run.IsOverAt(context_.NowMs())) continue;
       if (WallTimeOf(run.last_ms) < members_.MemberSince(group, run.client_id)) continue;
       failing.push_back({.client_id = run.client_id, .messages = run.messages, .since = WallTimeOf(run.first_ms)});
     }
@@ -298,8 +311,7 @@ class ShardInspector final : public Inspector {
       } else {
         front.stands_for_shard = true;
         front.messages = reading.lag;
-        if (subscription.activity.HasEverReceived())
-          front.last_receive = WallTimeOf(subscription.activity.received_ms());
+        front.first_receiver = FirstReceiverOf(group);
       }
     }
     AddHeldFronts(subscription, reading);
@@ -308,6 +320,7 @@ class ShardInspector final : public Inspector {
       const SubscribedQueue& queue = subscription.queues().At(front.message.queue);
       const int64_t offset = front.kind == Front::Kind::kHeld ? front.message.offset : FirstWaitingIn(queue);
       front.message.stored = store_times_.At(queue.queue, offset).value_or(context_.env.clock.Now());
+      front.has_new_leader = members_.IsNewTo(*subscription.group);
     }
   }
 
@@ -331,7 +344,7 @@ class ShardInspector final : public Inspector {
       common::CountVisits(1 + static_cast<size_t>(queue->progress.flights()) / 64);
       queue->progress.ForEachFlight([&](int64_t offset, const Flight& flight) {
         if (!GroupQueue::CountsAsOut(flight) || flight.acked) return;
-        Longest& longest = by_client[clients_.Alive(flight.client) ? flight.client : 0];
+        Longest& longest = by_client[IsConnected(flight.client) ? flight.client : 0];
         if (longest.messages++ == 0 || flight.since_ms < longest.flight->since_ms)
           longest = {&flight, queue->queue.id.queue, offset, longest.messages};
       });
@@ -396,7 +409,7 @@ class ShardInspector final : public Inspector {
   void IndexClients() {
     consumers_of_.clear();
     clients_.ForEachMember([this](uint64_t number, const std::string& client_id, const std::string& group) {
-      consumers_of_[group].insert(client_id);
+      if (IsConnected(number)) consumers_of_[group].insert(client_id);
       client_ids_[number] = client_id;
     });
   }
@@ -420,7 +433,8 @@ class ShardInspector final : public Inspector {
     if (std::ranges::none_of(by_topic, [](const auto& each) { return each.second.lag > 0; })) return;
     for (auto& [topic, client_id] : broker::ReadersOf(group, consumers_, members_, clients_)) {
       const auto found = by_topic.find(topic);
-      if (found != by_topic.end() && found->second.lag > 0 && found->second.readers.size() < kMostReaders)
+      if (found != by_topic.end() && found->second.lag > 0 && found->second.readers.size() < kMostReaders &&
+          IsConnected(group.definition.name, client_id))
         found->second.readers.push_back(std::move(client_id));
     }
   }

@@ -53,8 +53,9 @@ int StartOfTrend(const v1::Course& course) {
 }
 
 // It takes longer to see that a lag does not change than that it grows.
-bool HasStayedSince(const v1::Course& course, int point) {
-  return AgeOf(course, point) >= kLongEnough + kUsualWait || GrowthSince(course, point) > SwingSince(course, point);
+Pace::Trend TrendOfLastingLag(const v1::Course& course, int point) {
+  if (GrowthSince(course, point) > SwingSince(course, point)) return Pace::Trend::kGrows;
+  return AgeOf(course, point) >= kLongEnough + kUsualWait ? Pace::Trend::kStays : Pace::Trend::kUnknown;
 }
 
 }  // namespace
@@ -91,7 +92,7 @@ Pace PaceOf(const v1::Course& course, absl::Duration wait) {
   if (earlier > 0) {
     pace.trend = Pace::Trend::kShrinks;
   } else {
-    if (has_lasted && HasStayedSince(course, start)) pace.trend = Pace::Trend::kStays;
+    if (has_lasted) pace.trend = TrendOfLastingLag(course, start);
     earlier = start;
   }
   pace.lag_before = course.lag(earlier);

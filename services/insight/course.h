@@ -15,7 +15,8 @@ void AddCourse(const v1::Course& one, v1::Course& sum);
 
 struct Pace {
   // kUnknown: the group has not yet worked undisturbed for half a minute, or has not been behind for so long.
-  enum class Trend : uint8_t { kUnknown, kShrinks, kStays };
+  // kStays: the lag has changed by less than it swings anyway, so it may be shrinking or growing slowly.
+  enum class Trend : uint8_t { kUnknown, kShrinks, kStays, kGrows };
 
   // Messages have waited for longer than usual, now or lately. So a group at that limit does not cross it all the time.
   bool is_behind = false;

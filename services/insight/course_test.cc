@@ -100,12 +100,18 @@ TEST(CourseTest, AConsumerThatTakesTwoShardsInTurnIsSteadilySlow) {
   EXPECT_EQ(VerdictsFrom(50, {in_turn(0), in_turn(1)}), Codes{"too_slow"});
 }
 
-TEST(CourseTest, AGroupThatFinishesInBatchesJustWhatComesIsSteadilySlow) {
+TEST(CourseTest, AGroupThatFinishesInBatchesJustWhatComesStaysBehind) {
   const Script even = [](int second) {
     return Second{.come = second == 0 ? 200 : 3, .finished = second % 6 == 0 ? 18 : 0};
   };
 
-  EXPECT_EQ(VerdictsFrom(50, {even}), Codes{"too_slow"});
+  EXPECT_EQ(VerdictsFrom(50, {even}), Codes{"behind"});
+}
+
+TEST(CourseTest, AGroupThatCatchesUpSlowlyIsNotCalledSlow) {
+  const Script gaining = [](int second) { return Second{.come = second == 0 ? 2000 : 20, .finished = 21}; };
+
+  EXPECT_EQ(VerdictsFrom(0, {gaining}), (Codes{"none", "measuring", "behind"}));
 }
 
 TEST(CourseTest, AGroupIsNotSlowForTheLagThatAHoldUpHasLeft) {
@@ -128,11 +134,11 @@ TEST(CourseTest, AGroupIsNotSlowAfterABurst) {
   EXPECT_EQ(VerdictsFrom(116, {burst}), (Codes{"measuring", "catching_up", "none"}));
 }
 
-TEST(CourseTest, OneSlowMemberAmongFastOnesMakesTheGroupSlow) {
+TEST(CourseTest, OneSlowMemberAmongFastOnesKeepsTheGroupBehind) {
   const Script slow = [](int) { return Second{.come = 2, .finished = 1}; };
   const Script fast = [](int second) { return Second{.come = 100, .finished = second % 2 * 200}; };
 
-  EXPECT_EQ(VerdictsFrom(70, {slow, fast}), Codes{"too_slow"});
+  EXPECT_EQ(VerdictsFrom(70, {slow, fast}), Codes{"behind"});
 }
 
 TEST(CourseTest, AResetEndsTheCourse) {

@@ -12,11 +12,8 @@
 namespace fulmar::insight {
 namespace {
 
-// After a remedy, a stuck worker may have no front for a while.
+// After a skip, a stuck member may have no front for a while.
 constexpr absl::Duration kStuckIsRemembered = absl::Minutes(1);
-// A classic Go member waits 30 seconds for the answer to a pull that the last leader has taken with it. Then it pauses
-// for three, and reports its progress within five more.
-constexpr absl::Duration kClientsAreBack = absl::Seconds(45);
 
 // A consumer that receives works on all queues at once, and a classic member on each by itself.
 std::string WorkerOf(const std::string& group, const std::string& topic, const Inspector::Front& front) {
@@ -47,11 +44,8 @@ void FrontWatch::Take(const Snapshot& snapshot, absl::Time now) {
     if (last.may_be_stuck && now - last.time < kStuckIsRemembered) seen.try_emplace(worker, last);
   }
   seen_ = std::move(seen);
-  first_taken_ = first_taken_.value_or(now);
   taken_ = now;
 }
-
-bool FrontWatch::IsNewAt(absl::Time now) const { return now - first_taken_.value_or(now) < kClientsAreBack; }
 
 const FrontWatch::Seen* FrontWatch::LastOf(const std::string& group, const std::string& topic,
                                            const Inspector::Front& front) const {
@@ -64,32 +58,28 @@ FrontWatch::Seen FrontWatch::See(const std::string& group, const std::string& to
   Stand stand = StandOf(group, topic, front, now);
   const bool is_fetched = front.kind == Inspector::Front::Kind::kFetched;
   const Seen* const last = LastOf(group, topic, front);
-  if (is_fetched && last != nullptr) {
-    const int64_t moved = front.message.offset - last->offset;
-    if (last->may_be_stuck && moved > 0) {
-      stand.follows_remedy = moved <= put_aside - last->put_aside;
-      stand.has_moved = !stand.follows_remedy && last->time == taken_;
-    }
+  if (last != nullptr && last->may_be_stuck && front.message.offset > last->offset) {
+    stand.follows_skip = front.message.offset - last->offset <= put_aside - last->put_aside;
+    stand.has_moved = !stand.follows_skip && last->time == taken_;
   }
-  const absl::Time came = std::max(stand.since, front.message.out_since.value_or(stand.since));
+  const bool is_same = last != nullptr && last->queue == front.message.queue && last->offset == front.message.offset;
   return {.queue = front.message.queue,
           .offset = front.message.offset,
           .end = front.message.offset + front.messages,
           .end_before = last == nullptr ? 0 : last->end,
+          .fewest = is_same ? std::min(last->fewest, front.messages) : front.messages,
           .joined = front.joined,
+          .first_receiver = front.first_receiver,
           .expires = LateExpiryOf(front),
           .stand = stand,
           .time = now,
-          .came = came,
           .put_aside = put_aside,
-          .may_be_stuck = !front.message.client_id.empty() &&
-                          (now + kSamplePeriod - came > kUsualWait || (is_fetched && stand.follows_remedy))};
+          .may_be_stuck = is_fetched && (now + kSamplePeriod - stand.since > kUsualWait || stand.follows_skip)};
 }
 
 FrontWatch::Stand FrontWatch::StandOf(const std::string& group, const std::string& topic, const Inspector::Front& front,
                                       absl::Time now) const {
-  const absl::Time unseen = front.last_receive.value_or(taken_.value_or(now));
-  const Stand fresh{.since = std::max(unseen, front.joined)};
+  const Stand fresh{.since = std::max(taken_.value_or(now), front.joined)};
   const Seen* const found = LastOf(group, topic, front);
   if (found == nullptr && !front.last_reader.empty()) {
     // A member that falls silent leaves the queue unread where it has already stood.
@@ -101,16 +91,16 @@ FrontWatch::Stand FrontWatch::StandOf(const std::string& group, const std::strin
   }
   if (found == nullptr) return fresh;
   const Seen& last = *found;
+  // Receivers are not to blame for the time before they came.
+  if (front.first_receiver > last.first_receiver) return {.since = last.time};
   // A consumer that loses its messages when their time ends has not moved either.
-  if (last.expires && *last.expires <= now)
-    return last.time == taken_ ? Stand{last.stand.since, last.stand.has_moved, false, last.stand.has_queued} : fresh;
-  // Nor has one that was stuck and has lost all that it held at once. If it gets past this front, it works again.
-  if (last.may_be_stuck && front.message.out_since > std::max(last.time, last.came + kUsualWait))
-    return {.since = last.stand.since, .follows_remedy = true};
-  if (last.queue == front.message.queue && last.offset == front.message.offset) return last.stand;
+  if (last.expires && *last.expires <= now) return last.stand;
+  // A consumer finishes a batch in any order. It moves for as long as it holds fewer and fewer messages.
+  const bool works_off_batch = front.kind == Inspector::Front::Kind::kHeld && front.messages < last.fewest &&
+                               last.time - last.stand.since <= kUsualWait;
+  if (last.queue == front.message.queue && last.offset == front.message.offset && !works_off_batch) return last.stand;
   // Only the counts of the next snapshot tell whether a stuck queue's message was finished or skipped.
-  const bool may_be_skip = last.may_be_stuck && front.kind == Inspector::Front::Kind::kFetched;
-  const bool has_moved = last.time == taken_ && !may_be_skip;
+  const bool has_moved = last.time == taken_ && !last.may_be_stuck;
   const bool has_waited = front.message.out_since ? *front.message.out_since < last.time - kSamplePeriod
                                                   : front.message.offset < last.end_before;
   return {.since = fresh.since, .has_moved = has_moved, .has_queued = has_waited};
@@ -121,7 +111,7 @@ bool FrontWatch::HasStandingFront(const std::string& group, const Inspector::Rea
   for (const Inspector::Front& front : reading.fronts) {
     if (front.stands_for_shard) continue;  // only all shards together show whether the receivers work
     const Stand stand = StandOf(group, reading.topic, front, now);
-    if (stand.follows_remedy) return true;
+    if (stand.follows_skip) return true;
     if (stand.has_queued && !front.message.client_id.empty()) {
       working.insert(front.message.client_id);
     } else if (now - stand.since > kUsualWait) {

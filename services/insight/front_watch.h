@@ -19,8 +19,8 @@ class FrontWatch {
     absl::Time since;  // never later than the truth, unless this leader has not seen it come
     // The snapshot before saw the same worker at another message. A change of reader or leader is no movement.
     bool has_moved = false;
-    // The worker was stuck, and has this front only because its messages were skipped or taken back.
-    bool follows_remedy = false;
+    // A classic member was stuck, and has this front only because its message was skipped.
+    bool follows_skip = false;
     // It has moved to a message that had waited for it, so it works through a backlog.
     bool has_queued = false;
   };
@@ -30,20 +30,20 @@ class FrontWatch {
                 absl::Time now) const;
   // Whether a front has stood for long, and nothing shows that it merely waits for its turn at a member that is behind.
   bool HasStandingFront(const std::string& group, const Inspector::Reading& reading, absl::Time now) const;
-  // Whether the watch has begun so lately, with a start or an election, that not all clients may be back yet.
-  bool IsNewAt(absl::Time now) const;
 
  private:
   struct Seen {
     int32_t queue = 0;
     int64_t offset = 0;
     int64_t end = 0, end_before = 0;  // of a classic member's queue, about: in this snapshot and the one before
+    int64_t fewest = 0;               // of the messages that its worker has had since this one became the front
     absl::Time joined;
+    uint64_t first_receiver = 0;
     std::optional<absl::Time> expires;
     Stand stand;
-    absl::Time time, came;      // of the snapshot, and since when this very delivery has been the front
+    absl::Time time;            // of the snapshot
     int64_t put_aside = 0;      // grows with each message that leaves the group's lag unfinished
-    bool may_be_stuck = false;  // it is, or will be before the next snapshot
+    bool may_be_stuck = false;  // a classic member is, or will be before the next snapshot
   };
 
   // Null: this worker is new, or only has the id of an earlier one.
@@ -52,7 +52,7 @@ class FrontWatch {
            absl::Time now) const;
 
   absl::flat_hash_map<std::string, Seen> seen_;  // by worker
-  std::optional<absl::Time> first_taken_, taken_;
+  std::optional<absl::Time> taken_;
 };
 
 }  // namespace fulmar::insight

@@ -82,10 +82,10 @@ TEST(FrontWatchTest, ASkipIsNoProgressOfAStuckQueue) {
   FrontWatch without_skip = watch;
   watch.Take({}, absl::FromUnixSeconds(35));
 
-  EXPECT_FALSE(StandAfter(without_skip, 40, FetchedAt(401), 500).follows_remedy);
-  EXPECT_TRUE(StandAfter(watch, 40, FetchedAt(401), 500, 1).follows_remedy);
-  EXPECT_TRUE(StandAfter(watch, 60, FetchedAt(401), 550, 1).follows_remedy);
-  EXPECT_FALSE(StandAfter(watch, 65, FetchedAt(402), 600, 1).follows_remedy);
+  EXPECT_FALSE(StandAfter(without_skip, 40, FetchedAt(401), 500).follows_skip);
+  EXPECT_TRUE(StandAfter(watch, 40, FetchedAt(401), 500, 1).follows_skip);
+  EXPECT_TRUE(StandAfter(watch, 60, FetchedAt(401), 550, 1).follows_skip);
+  EXPECT_FALSE(StandAfter(watch, 65, FetchedAt(402), 600, 1).follows_skip);
 }
 
 TEST(FrontWatchTest, AMemberThatComesBackUnderItsOldIdBeginsAnew) {
@@ -108,6 +108,30 @@ TEST(FrontWatchTest, TheQueueOfAMemberThatFallsSilentHasStoodSinceItsLastProgres
   EXPECT_EQ(watch.StandOf("", "", unread, absl::FromUnixSeconds(27)).since, absl::FromUnixSeconds(10));
 }
 
+TEST(FrontWatchTest, AnUnreadShardBeginsAnewWhenItsFirstReceiverComes) {
+  FrontWatch watch;
+  Inspector::Front unread{.kind = Inspector::Front::Kind::kUnread};
+  StandAfter(watch, 1, unread);
+  StandAfter(watch, 100, unread);
+  unread.first_receiver = 7;
+
+  EXPECT_EQ(StandAfter(watch, 105, unread).since, absl::FromUnixSeconds(100));
+  EXPECT_EQ(StandAfter(watch, 110, unread).since, absl::FromUnixSeconds(100));
+}
+
+TEST(FrontWatchTest, AConsumerMovesWhileItWorksOffABatch) {
+  FrontWatch watch;
+  const auto since_with = [&watch, second = 10](int64_t messages) mutable {
+    Inspector::Front front = HeldAt(1, 9);
+    front.messages = messages;
+    second += 5;
+    return absl::ToUnixSeconds(StandAfter(watch, second, front).since);
+  };
+  for (const int64_t messages : {32, 24, 16}) since_with(messages);
+
+  for (const int64_t messages : {8, 12, 9, 8, 1}) EXPECT_EQ(since_with(messages), 25) << messages;
+}
+
 bool IsStandingAt(const FrontWatch& watch, int64_t second, Inspector::Front front) {
   front.message.client_id = "a";
   return watch.HasStandingFront("", {.fronts = {front}}, absl::FromUnixSeconds(second));
@@ -128,15 +152,12 @@ TEST(FrontWatchTest, AFrontMayWaitForItsTurnOnlyIfItsMemberWasBehindWhenItGotThe
   }
 }
 
-TEST(FrontWatchTest, AConsumerWhoseMessagesWereTakenBackIsStuckUntilItFinishesOne) {
+TEST(FrontWatchTest, AConsumerThatNeededLongForOneMessageBeginsAnewWithTheNext) {
   FrontWatch watch;
   StandAfter(watch, 10, HeldAt(1, 9));
   StandAfter(watch, 30, HeldAt(1, 9));
-  watch.Take({}, absl::FromUnixSeconds(35));
 
-  EXPECT_EQ(StandAfter(watch, 40, HeldAt(70, 37)).since, absl::FromUnixSeconds(10));
-  EXPECT_TRUE(StandAfter(watch, 45, HeldAt(70, 37)).follows_remedy);
-  EXPECT_FALSE(StandAfter(watch, 50, HeldAt(90, 49)).follows_remedy);
+  EXPECT_EQ(StandAfter(watch, 35, HeldAt(2, 32), 1).since, absl::FromUnixSeconds(30));
 }
 
 }  // namespace

@@ -29,13 +29,14 @@ constexpr Cause kNoConsumers{
     "Start the application, and check its endpoint and group name. If nobody needs the group, delete it."};
 constexpr Cause kBlocked{
     "blocked", v1::Finding::DEGRADED,
-    "The message at offset {offset} in queue {queue} of {topic} on {shard} fails (attempt {attempt}), and later "
-    "messages must wait for it to keep their order.",
+    "The message at offset {offset} in queue {queue} of {topic} on {shard} has failed or was not acknowledged "
+    "(attempt {attempt}), and later messages must wait for it to keep their order.",
     "Fix the consumer, or end the message with "
     "`fulmarctl group skip {group} --topic {topic} --shard {shard} --queue {queue} --offset {offset}`. "
-    "With `--dead-letter`, it is kept."};
-constexpr Cause kQuota{"quota", v1::Finding::DEGRADED, "The group's quota slows down the deliveries from {topic}.",
-                       "Raise or remove the quota in the group's settings."};
+    "With `--dead-letter`, it is kept. A broadcast group needs `--client` instead."};
+constexpr Cause kQuota{"quota", v1::Finding::DEGRADED,
+                       "Messages of {topic} wait, and the group is at or near its quota.",
+                       "Raise or remove the quota in the group's settings. If that does not help, add consumers."};
 constexpr Cause kRetries{"retries", v1::Finding::DEGRADED,
                          "Messages of {topic} need another attempt: consumers have failed or not acknowledged them.",
                          "Look for errors in the consumers' logs. After the last attempt, a message becomes a dead "
@@ -57,6 +58,10 @@ constexpr Cause kTooSlow{"too_slow", v1::Finding::DEGRADED,
                          "{topic} gets {in_rate} messages a second, and the consumers finish {done_rate}. The lag is "
                          "{messages}, and was {before} about {seconds} s ago.",
                          "Add consumers or threads, or make the processing faster."};
+constexpr Cause kBehind{"behind", v1::Finding::DEGRADED,
+                        "The group finishes messages of {topic}, but is still behind. The lag is {messages}, and was "
+                        "{before} about {seconds} s ago.",
+                        "If the lag does not fall fast enough for you, add consumers or threads."};
 constexpr Cause kFallingBehind{
     "falling_behind", v1::Finding::NOTE,
     "The lag in {topic} grows: it gets {in_rate} messages a second, and the group finishes {done_rate}.",
@@ -81,6 +86,10 @@ constexpr Cause kMeasuring{
     "The group {group} has a lag of {messages} in {topic}, and its oldest message has waited {seconds} s. No cause is "
     "known yet.",
     "Look again in half a minute. `fulmarctl group deliveries {group}` shows what the consumers have begun."};
+constexpr Cause kNewLeader{"new_leader", v1::Finding::NOTE,
+                           "Messages of {topic} wait for {group} on {shard}, which has just started or got a new "
+                           "leader. The group's consumers may not have noticed that yet.",
+                           "Look again in half a minute. Classic consumers need up to 35 seconds."};
 
 // What the shards hold back. Most of it is as it should be, and ends by itself.
 constexpr Cause kWaitsForPredecessor{
@@ -197,26 +206,40 @@ v1::Finding CauseInRetryTopic(const v1::GroupFigures& group, const v1::Reading& 
   return finding;
 }
 
-// States how the lag has developed, and passes a verdict only on what has lasted.
-std::optional<v1::Finding> CauseInPace(const v1::Reading& reading, absl::Time now) {
+// A new leader cannot tell consumers that are missing from those that are on their way back. Returns a note that says
+// so, or else `cause`.
+v1::Finding UnlessLeaderIsNew(const v1::Reading& reading, v1::Finding cause) {
+  const auto front = std::ranges::find_if(reading.fronts(), &v1::Front::has_new_leader);
+  if (front == reading.fronts().end()) return cause;
+  return FindingOf(kNewLeader,
+                   {{"group", reading.group()}, {"topic", reading.topic()}, {"shard", front->message().shard()}});
+}
+
+bool BlamesPace(const v1::Finding& cause) { return Is(cause, kTooSlow) || Is(cause, kBehind); }
+
+// States how the lag has developed, and passes a verdict only on what has lasted and what all shards have reported.
+std::optional<v1::Finding> CauseInPace(const v1::GroupFigures& group, const v1::Reading& reading, absl::Time now) {
   const v1::Backlog& backlog = reading.backlog();
   if (!HasOlderThan(backlog, kUsualWait / 2, now)) return std::nullopt;
   const absl::Duration wait = now - v2edge::FromProto(backlog.oldest());
-  const Pace pace = PaceOf(reading.course(), wait);
+  const Pace pace = PaceOf(group.incomplete() ? v1::Course::default_instance() : reading.course(), wait);
   // The sum of the rates is unknown for a moment whenever the consumers turn to a shard that they have left alone.
-  const std::string done_rate = Rounded(backlog.has_done_rate() ? backlog.done_rate() : pace.done_rate);
+  const double done_rate = backlog.has_done_rate() ? backlog.done_rate() : pace.done_rate;
+  const bool gets_more = backlog.in_rate() > done_rate;
   Arguments seen{{"group", reading.group()},
                  {"topic", reading.topic()},
                  {"messages", absl::StrCat(backlog.lag())},
                  {"in_rate", Rounded(backlog.in_rate())},
-                 {"done_rate", done_rate}};
-  if (!pace.is_behind) return pace.grows ? std::optional(FindingOf(kFallingBehind, seen)) : std::nullopt;
+                 {"done_rate", Rounded(done_rate)}};
+  if (!pace.is_behind) return pace.grows && gets_more ? std::optional(FindingOf(kFallingBehind, seen)) : std::nullopt;
   if (MayTimeOut(reading, reading.obstacle(), now)) return std::nullopt;
   const bool finishes_nothing = backlog.has_done_rate() && backlog.done_rate() == 0;
-  if (finishes_nothing && reading.fronts().empty()) return FindingOfStall(reading);
+  if (finishes_nothing && reading.fronts().empty() && !group.incomplete()) return FindingOfStall(reading);
   if (pace.trend == Pace::Trend::kUnknown) {
     seen["seconds"] = absl::StrCat(absl::ToInt64Seconds(wait));
-    return FindingOf(kMeasuring, seen);
+    if (std::ranges::count(reading.fronts(), v1::Front::UNREAD, &v1::Front::kind) == 0)
+      return FindingOf(kMeasuring, seen);
+    return UnlessLeaderIsNew(reading, FindingOf(kMeasuring, seen));
   }
   if (pace.trend == Pace::Trend::kShrinks) {
     seen["seconds"] = Rounded(pace.seconds * static_cast<double>(backlog.lag()) /
@@ -225,7 +248,7 @@ std::optional<v1::Finding> CauseInPace(const v1::Reading& reading, absl::Time no
   }
   seen["before"] = absl::StrCat(pace.lag_before);
   seen["seconds"] = Rounded(pace.seconds);
-  return FindingOf(kTooSlow, seen);
+  return FindingOf(pace.trend == Pace::Trend::kGrows && gets_more ? kTooSlow : kBehind, seen);
 }
 
 std::optional<v1::Finding> CauseIn(const v1::GroupFigures& group, const v1::Reading& reading, absl::Time now) {
@@ -234,13 +257,15 @@ std::optional<v1::Finding> CauseIn(const v1::GroupFigures& group, const v1::Read
   // While a shard does not answer, consumers may be waiting for it, and that is no fault of theirs.
   const std::optional<v1::Finding> unread = group.incomplete() ? std::nullopt : NothingIsRead(reading, now);
   if (unread && backlog.done_rate() == 0) return unread;  // a failed message does not come while nobody asks for it
-  const std::optional<v1::Finding> pace = CauseInPace(reading, now);
+  const std::optional<v1::Finding> pace = CauseInPace(group, reading, now);
   if (std::optional<v1::Finding> cause = CauseInFailures(reading, now)) {
-    const bool hides_pace = cause->severity() == v1::Finding::NOTE && pace && Is(*pace, kTooSlow);
+    const bool hides_pace = cause->severity() == v1::Finding::NOTE && pace && BlamesPace(*pace);
     if (!hides_pace) return cause;
   }
   if (backlog.waiting_retry() > 0 && IsOfRetries(reading)) return CauseInRetryTopic(group, reading, now);
-  if (reading.throttled()) return FindingOf(kQuota, {{"topic", reading.topic()}});
+  // A group that keeps up just below its quota is not held back by it.
+  const bool has_to_wait = pace || std::ranges::count(reading.held_back(), v1::Reading::GROUP_QUOTA) > 0;
+  if (reading.throttled() && has_to_wait) return FindingOf(kQuota, {{"topic", reading.topic()}});
   return unread ? unread : pace;
 }
 
@@ -275,12 +300,12 @@ std::vector<v1::Finding> CausesInTopic(const v1::GroupFigures& group, const v1::
   std::vector<v1::Finding> held_back = CausesInShards(reading);
   std::vector<v1::Finding> causes = StuckMembers(group, reading, now);
   if (std::optional<v1::Finding> cause = causes.empty() ? CauseIn(group, reading, now) : std::nullopt) {
-    const bool is_behind = Is(*cause, kTooSlow) || (Is(*cause, kMeasuring) && reading.backlog().has_done_rate());
+    const bool is_behind = BlamesPace(*cause) || (Is(*cause, kMeasuring) && reading.backlog().has_done_rate());
     if ((SaysNothingIsRead(*cause) || is_behind) && reading.filters_differ()) {
       causes.push_back(FindingOf(kWaitsForMember, {{"topic", reading.topic()}}));
     } else if (SaysNothingIsRead(*cause) && !held_back.empty()) {
       held_back.front().set_severity(cause->severity());
-    } else if (!Is(*cause, kTooSlow) || std::ranges::count(reading.held_back(), v1::Reading::MEMBERS_EXPECTED) == 0) {
+    } else if (!BlamesPace(*cause) || std::ranges::count(reading.held_back(), v1::Reading::MEMBERS_EXPECTED) == 0) {
       causes.push_back(*std::move(cause));
     }
   }
@@ -304,14 +329,19 @@ std::vector<v1::Finding> CausesOfWaiting(const v1::GroupFigures& group, absl::Ti
   if (group.backlog().lag() > 0 && group.consumers() == 0) {
     if (group.incomplete()) return {};  // they may be at a shard that does not answer
     v1::Finding absent = FindingOf(kNoConsumers, {{"group", group.name()}});
-    if (admin::IsArchiveGroup(group.name())) absent.set_severity(v1::Finding::NOTE);  // it may run on a schedule
+    if (admin::IsArchiveGroup(group.name())) {
+      absent.set_severity(v1::Finding::NOTE);  // it may run on a schedule
+    } else {
+      for (const v1::Reading& reading : group.readings()) absent = UnlessLeaderIsNew(reading, std::move(absent));
+    }
     return {absent};
   }
   std::vector<v1::Finding> causes;
   int64_t unwanted_retries = 0;
   for (const v1::Reading& reading : group.readings()) {
     if (!WaitsForSubscriber(reading, now) || IsOfRetries(reading)) continue;
-    causes.push_back(FindingOf(kNotSubscribed, {{"group", group.name()}, {"topic", reading.topic()}}));
+    causes.push_back(
+        UnlessLeaderIsNew(reading, FindingOf(kNotSubscribed, {{"group", group.name()}, {"topic", reading.topic()}})));
     unwanted_retries += reading.retries().lag();
   }
   for (const v1::Reading& reading : group.readings()) {
@@ -319,7 +349,7 @@ std::vector<v1::Finding> CausesOfWaiting(const v1::GroupFigures& group, absl::Ti
     if (!WaitsForSubscriber(reading, now)) {
       std::ranges::move(CausesInTopic(group, reading, now), std::back_inserter(causes));
     } else if (IsOfRetries(reading)) {
-      causes.push_back(FindingOf(kRetriesUnread, {{"topic", reading.topic()}}));
+      causes.push_back(UnlessLeaderIsNew(reading, FindingOf(kRetriesUnread, {{"topic", reading.topic()}})));
     }
   }
   DropExplainedRetries(causes);

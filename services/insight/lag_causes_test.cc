@@ -95,7 +95,7 @@ TEST(LagCausesTest, ConsumersAreNotSaidToHangWhileTheShardHoldsTheirMessagesBack
   EXPECT_EQ(CauseOf("backlog {lag: 9 oldest {seconds: 1} done_rate: 0} held_back: EARLIER_SHARD"), "waits_for_shard");
   EXPECT_EQ(
       CauseOf("backlog {lag: 9 oldest {seconds: 1} in_rate: 5 done_rate: 4} held_back: SUSPECT " + CourseText(9, 9)),
-      "too_slow");
+      "behind");
   EXPECT_EQ(CauseOf("backlog {lag: 0} held_back: EARLIER_SHARD"), "none");
   EXPECT_EQ(CauseOf("backlog {lag: 9 oldest {seconds: 1} done_rate: 0} held_back: 99"), "stalled");
 }
@@ -169,14 +169,14 @@ TEST(LagCausesTest, ReceiversMayLeaveAShardUnreadOnlyWhileTheyAreBehindElsewhere
             "measuring");
 }
 
-TEST(LagCausesTest, NoQueueIsCalledUnreadWhileAShardDoesNotAnswer) {
+TEST(LagCausesTest, NobodyIsBlamedWhileAShardDoesNotAnswer) {
   v1::GroupFigures group;
   group.set_consumers(1);
   const std::string unread = "fronts {kind: UNREAD stands_for_shard: true messages: 118 since {seconds: 60}}";
   ASSERT_TRUE(google::protobuf::TextFormat::ParseFromString(FallsBehind() + unread, group.add_readings()));
   group.set_incomplete(true);
 
-  EXPECT_EQ(CausesOfLag(group, absl::FromUnixSeconds(100)).at(0).code(), "too_slow");
+  EXPECT_EQ(CausesOfLag(group, absl::FromUnixSeconds(100)).at(0).code(), "measuring");
 }
 
 TEST(LagCausesTest, OneRetryDoesNotHideThatAGroupIsTooSlow) {
@@ -269,7 +269,7 @@ TEST(LagCausesTest, ConsumersAreNotSaidToHangOnRetriesThatNoneOfThemReads) {
             "retries_unread");
 }
 
-TEST(LagCausesTest, AfterASkipThatDidNotHelpOnlyTheRestartIsOffered) {
+TEST(LagCausesTest, AfterASkipThatDidNotHelpNoMessageIsBlamed) {
   const v1::Finding cause = CausesIn(
                                 "readings {backlog {lag: 50} fronts {kind: FETCHED message {client_id: 'a' offset: -1} "
                                 "since {seconds: 70}}}")
@@ -278,6 +278,31 @@ TEST(LagCausesTest, AfterASkipThatDidNotHelpOnlyTheRestartIsOffered) {
   EXPECT_EQ(cause.code(), "stuck_after_skip");
   EXPECT_FALSE(cause.has_obstacle());
   EXPECT_EQ(cause.remedy().find("group skip"), std::string::npos);
+}
+
+TEST(LagCausesTest, ANewLeaderDoesNotSayThatNobodySubscribes) {
+  const std::string waits = "has_no_member: true backlog {lag: 9 oldest {seconds: 1} done_rate: 0} ";
+
+  EXPECT_EQ(CauseOf(waits + "fronts {kind: UNREAD has_new_leader: true}"), "new_leader");
+  EXPECT_EQ(CauseOf(waits + "fronts {kind: UNREAD}"), "not_subscribed");
+}
+
+TEST(LagCausesTest, AGroupThatKeepsUpNearItsQuotaHasNoCause) {
+  const std::string near = "backlog {lag: 2 oldest {seconds: 99} in_rate: 8 done_rate: 8} throttled: true ";
+
+  EXPECT_EQ(CauseOf(near), "none");
+  EXPECT_EQ(CauseOf(near + "held_back: GROUP_QUOTA"), "quota");
+}
+
+TEST(LagCausesTest, AGroupThatFinishesMoreThanComesIsNotCalledSlow) {
+  EXPECT_EQ(CauseOf("backlog {lag: 90 oldest {seconds: 1} in_rate: 0 done_rate: 1} " + CourseText(90, 50)), "behind");
+}
+
+TEST(LagCausesTest, NamesInCommandsAreQuotedForTheShell) {
+  const v1::Finding cause = CausesIn("readings {group: 'a|b' " + FrontText("HELD", "it\\'s", 40, 40) + "}").at(0);
+
+  EXPECT_NE(cause.text().find("client it's has"), std::string::npos) << cause.text();
+  EXPECT_NE(cause.remedy().find(R"(deliver-now 'a|b' --client='it'\''s'`)"), std::string::npos) << cause.remedy();
 }
 
 TEST(LagCausesTest, AFewRetriesNeedNoAttentionUntilOneFails) {

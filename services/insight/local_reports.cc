@@ -22,8 +22,6 @@ namespace {
 constexpr double kNearQuota = 0.7;
 // Where no message waits, a new one is at the front within this time. Classic members report every five seconds.
 constexpr absl::Duration kArrivalAtFront = absl::Seconds(7);
-// A consumer that was stuck, and works again, usually finishes its next message within this time.
-constexpr absl::Duration kSecondChance = absl::Seconds(2);
 
 // A callback that puts its result into one field of a report.
 template <class Part>
@@ -399,19 +397,18 @@ void LocalReports::AddFronts(const std::string& group, const Inspector::Reading&
   for (const Inspector::Front& front : reading.fronts) {
     const Inspector::Obstacle& message = front.message;
     const FrontWatch::Stand stand = fronts_.StandOf(group, reading.topic, front, now);
-    const bool hangs_on = stand.follows_remedy && (!message.out_since || now - *message.out_since > kSecondChance);
-    if (!hangs_on && now - message.stored < kArrivalAtFront) continue;
+    if (!stand.follows_skip && !front.has_new_leader && now - message.stored < kArrivalAtFront) continue;
     v1::Front& shown = *out.add_fronts();
     shown.set_kind(static_cast<v1::Front::Kind>(front.kind));  // same numbers
     *shown.mutable_message() = ObstacleProto(options_.shard, message);
     shown.set_messages(front.messages);
     shown.set_stands_for_shard(front.stands_for_shard);
     shown.set_last_reader(admin::ClientText(front.last_reader));
-    shown.set_has_new_leader(fronts_.IsNewAt(now));
+    shown.set_has_new_leader(front.has_new_leader);
     const absl::Time came = message.out_since.value_or(message.stored);
-    *shown.mutable_since() = v2edge::ToProto(hangs_on ? stand.since : std::max(stand.since, came));
-    if (hangs_on && front.kind == Inspector::Front::Kind::kFetched) shown.mutable_message()->set_offset(kAfterSkip);
-    shown.set_has_queued(!hangs_on && stand.has_moved && stand.since - message.stored > kArrivalAtFront);
+    *shown.mutable_since() = v2edge::ToProto(stand.follows_skip ? stand.since : std::max(stand.since, came));
+    if (stand.follows_skip) shown.mutable_message()->set_offset(kAfterSkip);
+    shown.set_has_queued(stand.has_moved && stand.since - message.stored > kArrivalAtFront);
   }
 }
 

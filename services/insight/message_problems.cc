@@ -19,6 +19,9 @@ namespace {
 constexpr absl::Duration kLossIsOver = absl::Minutes(10);
 constexpr size_t kMaxOfTopics = 10;  // problems in one list; one more counts the rest
 
+// A notice outlasts its refusals by a minute.
+constexpr char kLastRefusal[] = "The last refusal was {ago} s ago. The client is told: {error}";
+
 constexpr Cause kTopicFull{
     "topic_full", v1::Finding::DEGRADED,
     "{topic} is full on {shards}: it has refused a send, and still has no room for it within its capacity ({limits}).",
@@ -26,23 +29,23 @@ constexpr Cause kTopicFull{
 constexpr Cause kSendsRefused{
     "sends_refused", v1::Finding::DEGRADED,
     "Sends to {topic} are refused with {reason}: {calls} in the last {seconds} s, for example from {client}.",
-    "The client is told: {error}"};
+    kLastRefusal};
 constexpr Cause kSendsOverQuota{
     "sends_over_quota", v1::Finding::DEGRADED,
     "Sends to {topic} exceed a quota and are refused: {calls} in the last {seconds} s, for example from {client}.",
-    "The client is told: {error}"};
+    kLastRefusal};
 constexpr Cause kReceivesRefused{"receives_refused", v1::Finding::DEGRADED,
                                  "Receives of {group} from {topic} are refused with {reason}: {calls} in the last "
                                  "{seconds} s, for example from {client}.",
-                                 "The client is told: {error}"};
+                                 kLastRefusal};
 constexpr Cause kClientsRefused{"clients_refused", v1::Finding::DEGRADED,
                                 "Clients cannot begin to use {name}, because they are refused with {reason}: {calls} "
                                 "times in the last {seconds} s, for example {client}.",
-                                "The client is told: {error}"};
+                                kLastRefusal};
 constexpr Cause kCallersRefused{"callers_refused", v1::Finding::DEGRADED,
                                 "Clients are refused with {reason} before they can send or receive: {calls} times in "
                                 "the last {seconds} s, for example {client}.",
-                                "The client is told: {error}"};
+                                kLastRefusal};
 constexpr Cause kDropping{
     "dropping", v1::Finding::DEGRADED,
     "{topic} drops unconsumed messages when it is full: {messages} so far, the last one {seconds} s ago.",
@@ -64,12 +67,15 @@ constexpr Cause kMoreTopics{"more_topics", v1::Finding::NOTE, "Further problems 
 constexpr Cause kParked{"parked_transactions", v1::Finding::DEGRADED,
                         "Transactions that no producer has decided wait for you: {transactions}.",
                         "Commit them or roll them back: `fulmarctl transaction list --parked`."};
-constexpr Cause kOverdue{"overdue_transactions", v1::Finding::DEGRADED,
-                         "Transactions stay open on {shard}, because no producer is there to ask. The oldest is the "
-                         "message {message} of {topic}, which {client} sent {seconds} s ago.",
-                         "Start that producer again, or commit them or roll them back: `fulmarctl transaction list`."};
+constexpr Cause kOverdue{
+    "overdue_transactions", v1::Finding::DEGRADED,
+    "Transactions stay open on {shard}, because no producer is there to ask. The oldest is the "
+    "message {message} of {topic}, which {client} sent {seconds} s ago.",
+    "If that producer has ended, start it again. Or decide with `fulmarctl transaction commit {message}` or "
+    "`fulmarctl transaction rollback {message}`. `fulmarctl transaction list` shows the others."};
 constexpr Cause kDeadLetters{"dead_letters", v1::Finding::NOTE, "Dead letters wait for your decision: {letters}.",
-                             "Fix the cause, and then send them again: `fulmarctl dlq retry GROUP`. Or dismiss them."};
+                             "`fulmarctl group top --by dead-letters` shows their groups. Fix the cause, and then send "
+                             "them again or dismiss them: `fulmarctl dlq --help`."};
 
 const Cause* CauseOfLoss(v1::Loss::Kind kind) {
   switch (kind) {
@@ -164,6 +170,7 @@ std::vector<v1::Finding> FindingsOfRefusals(const v1::GetClusterStatusResponse& 
       v1::Refusal& sum = found->second;
       sum.set_calls(sum.calls() + one.calls());
       if (one.first().seconds() < sum.first().seconds()) *sum.mutable_first() = one.first();
+      if (one.last().seconds() > sum.last().seconds()) *sum.mutable_last() = one.last();
     }
   }
   std::vector<v1::Finding> found;
@@ -174,6 +181,7 @@ std::vector<v1::Finding> FindingsOfRefusals(const v1::GetClusterStatusResponse& 
                                                      {"reason", sum.reason()},
                                                      {"calls", absl::StrCat(sum.calls())},
                                                      {"seconds", SecondsSince(sum.first(), now)},
+                                                     {"ago", SecondsSince(sum.last(), now)},
                                                      {"client", sum.client()},
                                                      {"error", sum.error()}}));
   }

@@ -26,26 +26,27 @@ constexpr Cause kUnacknowledged{
     "unacknowledged", v1::Finding::DEGRADED,
     "The client {client} has had a message of {topic} for {seconds} s without acknowledging it, and holds {messages} "
     "in all.",
-    "Check whether it hangs; a push consumer can keep a message for three hours. Take its messages back with "
-    "`fulmarctl group deliver-now {group} --client={client}`, and restart it if it keeps hanging."};
+    "It may hang, or need that long; a push consumer can keep a message for three hours. If it hangs, take its "
+    "messages back with `fulmarctl group deliver-now {group} --client={client}`, and restart it."};
 constexpr Cause kLeftBehind{"left_behind", v1::Finding::DEGRADED,
                             "A consumer has had a message of {topic} for {seconds} s without acknowledging it. It has "
-                            "ended, or got the message from an earlier leader.",
+                            "ended or lost its connection, or got the message from an earlier leader.",
                             "The message comes again when its invisible time ends, or at once with "
                             "`fulmarctl group deliver-now {group} --topic {topic} --held`."};
 constexpr Cause kQueueStuck{
     "queue_stuck", v1::Finding::DEGRADED,
     "The client {client} has reported no progress from offset {offset} in queue {queue} of {topic} on {shard} for "
     "{seconds} s. Messages that it has not reported as done there: {messages}.",
-    "If the client hangs, restart it, whether you skip the message or not. A pull consumer may have finished this "
-    "message, and hang on another. If a listener keeps failing the message, fix it, or end the message with "
-    "`fulmarctl group skip {group} --topic {topic} --shard {shard} --queue {queue} --offset {offset}`. "
-    "With `--dead-letter`, it is kept."};
+    "The client may need that long. If it hangs, restart it, whether you skip the message or not. A pull consumer may "
+    "have finished this message, and hang on another. If a listener keeps failing the message, fix it, or end the "
+    "message with `fulmarctl group skip {group} --topic {topic} --shard {shard} --queue {queue} --offset {offset} "
+    "--client={client}`. With `--dead-letter`, it is kept, unless this is a broadcast group."};
 constexpr Cause kStuckAfterSkip{
     "stuck_after_skip", v1::Finding::DEGRADED,
     "The client {client} has finished nothing in queue {queue} of {topic} on {shard} since a message was skipped there "
     "{seconds} s ago. Unfinished messages in that queue: {messages}.",
-    "Restart the client. Its listener probably still hangs on the skipped message."};
+    "Look at the client's log. If its listener still hangs on the skipped message, restart the client. If it fails "
+    "the next message too, fix it or skip that one, which `fulmarctl group deliveries {group} --topic {topic}` lists."};
 
 // Where nothing is finished, a front has changed only because its message was skipped or taken away.
 absl::Duration StandingOf(const v1::Reading& reading, const v1::Front& front, absl::Time now) {
@@ -194,11 +195,6 @@ const Cause kStalled{"stalled", v1::Finding::DEGRADED,
                      "Consumers are connected, but they finish no messages of {topic}.",
                      "Check that they still subscribe to this topic, and that they do not hang."};
 
-const Cause kNewLeader{
-    "new_leader", v1::Finding::NOTE,
-    "{shard} has just started or got a new leader, and no member reads queue {queue} of {topic} there yet.",
-    "Wait. Classic Go consumers need about 35 seconds to notice that."};
-
 bool AreFew(int64_t messages, double done_rate) {
   return done_rate > 0 &&
          static_cast<double>(messages) <= 1 + std::ceil(done_rate * absl::ToDoubleSeconds(kUsualWait) / 10);
@@ -242,19 +238,14 @@ std::optional<v1::Finding> NothingIsRead(const v1::Reading& reading, absl::Time 
   if (!backlog.has_done_rate()) return std::nullopt;
   const std::vector<const v1::Front*> standing = StandingFronts(reading, now);
   const bool takes_turns = ReceiversAreBusyElsewhere(reading, standing, now);
-  std::optional<v1::Finding> excused;
   for (const v1::Front* const front : standing) {
     if (front->kind() != v1::Front::UNREAD || (front->stands_for_shard() && takes_turns)) continue;
-    if (front->has_new_leader()) {
-      excused = FindingAt(kNewLeader, reading, *front, now);
-      excused->clear_obstacle();  // no message is to blame
-    } else if (StandingOf(reading, *front, now) > kLongestHandOver) {
-      if (backlog.done_rate() == 0) return FindingOfStall(reading);
-      return Naming(FindingAt(kQueueUnread, reading, *front, now), "last_reader", front->last_reader(),
-                    " The client {} has read it last, and is still connected.");
-    }
+    if (front->has_new_leader() || StandingOf(reading, *front, now) <= kLongestHandOver) continue;
+    if (backlog.done_rate() == 0) return FindingOfStall(reading);
+    return Naming(FindingAt(kQueueUnread, reading, *front, now), "last_reader", front->last_reader(),
+                  " The client {} has read it last, and is still connected.");
   }
-  return excused;
+  return std::nullopt;
 }
 
 v1::Finding FindingOfStall(const v1::Reading& reading) {

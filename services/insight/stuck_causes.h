@@ -25,9 +25,8 @@ bool MayTimeOut(const v1::Reading& reading, const v1::Obstacle& message, absl::T
 std::vector<v1::Finding> StuckMembers(const v1::GroupFigures& group, const v1::Reading& reading, absl::Time now);
 bool NamesStuckMember(const v1::Finding& cause);
 extern const Cause kMemberFails;
-// Names a queue that nobody reads, or says that the consumers finish nothing at all. While the leader is new, that is
-// not their fault.
-extern const Cause kQueueUnread, kStalled, kNewLeader;
+// Names a queue that nobody reads, or says that the consumers finish nothing at all.
+extern const Cause kQueueUnread, kStalled;
 std::optional<v1::Finding> NothingIsRead(const v1::Reading& reading, absl::Time now);
 v1::Finding FindingOfStall(const v1::Reading& reading);
 

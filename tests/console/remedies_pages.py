@@ -11,6 +11,7 @@ from insight import standalone
 from playwright.sync_api import expect
 from report import Skip
 from shop import fail_all, order, with_orders
+from true_verdicts import restart
 
 sys.path.append(str(ROOT / "tests/interop/harness"))
 import agent
@@ -33,6 +34,23 @@ def python_client(context):
 
 def bodies(consumer):
     return [one.body.decode() for one in consumer.deliveries()]
+
+
+@case("remedy: a consumer that was killed is not said to be connected, also after a restart of the server")
+def _(context):
+    server, api = standalone(context)
+    api.topic("orders")
+    api.group("billing", "orders")
+    for restarts, causes in ((False, ["no_consumers"]), (True, ["new_leader"])):
+        with python_client(context) as client:
+            agent.PushConsumer(client, server.endpoint, "billing", {"orders": "*"})
+            if restarts:
+                api = restart(server)
+            api.send("orders", "is finished")
+            until(lambda api=api: api.lag("billing") == 0, SECONDS, "the consumer works")
+        until(lambda api=api: api.figures("billing")["consumers"] == 0, 10, "its end")
+        api.send("orders", "waits")
+        until(lambda api=api, causes=causes: api.causes("billing") == causes, 20, f"the causes {causes}")
 
 
 @case("remedy: a hanging consumer is named, and gives back what it holds and nothing else")

@@ -16,6 +16,7 @@ from harness import case, check, same, until
 from insight import ShardsWithConsole, standalone
 from message_health import PARKS_SOON, await_problems
 from promise_table.stream_wire import RESOURCE_EXHAUSTED, UNIMPLEMENTED, Stream
+from stuck_members import run_remedy
 
 MANY = 20  # so many refusals are lasting at once
 
@@ -262,6 +263,7 @@ def _(context):
         notice,
     )
     check("Transactions stay open" in server.run_ctl("doctor").stdout, "the doctor")
-    server.ctl("transaction", "rollback", transaction["id"])
+    run_remedy(server, notice)
+    same(len(server.receive("payments", "billing", 1)), 1)
     await_problems(api)
     same(server.metric("fulmar_broker_overdue_transaction_age_seconds"), 0)

@@ -3,7 +3,8 @@
 import concurrent.futures
 import contextlib
 import itertools
-import shlex
+import os
+import subprocess
 import threading
 import time
 
@@ -136,8 +137,16 @@ def verdicts(api, wanted, never=()):
     return found
 
 
+def run_printed(server, command):
+    """Runs a command as somebody would who pastes it into a shell."""
+    variables = {**os.environ, "PATH": str(server.context.bin), "FULMAR_ENDPOINT": server.endpoint}
+    done = subprocess.run(["/bin/sh", "-c", command], env=variables, capture_output=True, text=True, check=False)
+    check(done.returncode == 0, command, done.stderr)
+    return done.stdout
+
+
 def run_remedy(server, cause):
-    server.ctl(*shlex.split(cause["remedy"].split("`")[1])[1:])
+    return run_printed(server, cause["remedy"].split("`")[1])
 
 
 @case("stuck members: each way to stand still is named under traffic, and its remedy works")
@@ -234,10 +243,11 @@ def _(context):
         found = verdicts(api, {"hangs": "queue_stuck", "holds": "unacknowledged"})
         for cause in found.values():
             run_remedy(server, cause)
-        until(lambda: api.causes("holds") == ["unacknowledged"], 12, "the holder is named before the usual wait")
+        until(lambda: api.causes("holds") == ["unacknowledged"], 30, "the holder is named again")
         until(lambda: api.causes("hangs") == ["stuck_after_skip"], SECONDS, "the skip has not helped")
         why = server.ctl("group", "why", "hangs")
-        check("Restart the client" in why and "group skip" not in why and "offset" not in why, why)
+        check("restart the client" in why and "skip that one" in why and "offset" not in why, why)
+        check("fetched" in run_remedy(server, api.figures("hangs")["causes"][0]), "the next message is listed")
 
 
 @case("stuck members: a queue that is locked, given up or skipped, or has a new leader, makes no group slow")

@@ -58,7 +58,8 @@ std::string Text(const v1::ExplainGroupResponse& answer) {
   const v1::GroupFigures& group = answer.figures();
   std::string text;
   if (group.causes().empty())
-    text = answer.missing().empty() ? "The group keeps up.\n" : "The shards that answer show no cause.\n";
+    text = answer.missing().empty() ? "The group keeps up so far. A hold-up is named after about 15 seconds.\n"
+                                    : "The shards that answer show no cause.\n";
   if (group.causes().empty() && answer.missing().empty() && group.readings().empty() && group.consumers() == 0)
     text = "The group has no consumer, and its place in no topic, so it has no lag.\n";
   for (const v1::Finding& cause : group.causes()) {
@@ -66,7 +67,7 @@ std::string Text(const v1::ExplainGroupResponse& answer) {
     if (!cause.has_obstacle() || !cause.arguments().contains("topic")) continue;
     const v1::Obstacle& message = cause.obstacle();
     absl::StrAppend(&text, "  The message has offset ", message.offset(), " in queue ", message.queue(), " of ",
-                    message.shard(), ": `fulmarctl message find ", cause.arguments().at("topic"), " --from ",
+                    message.shard(), ": `fulmarctl message find '", cause.arguments().at("topic"), "' --from ",
                     TimeText(TimeOf(message.stored())), "`.\n");
   }
   return absl::StrCat(text, "\n", ReadingsTable(group.readings(), group.incomplete()), LossesTable(group.losses()));

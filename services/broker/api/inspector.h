@@ -53,8 +53,10 @@ class Inspector {
     absl::Time joined = absl::InfinitePast();
     // Of an unread queue:
     bool stands_for_shard = false;
-    std::optional<absl::Time> last_receive = std::nullopt;
     std::string last_reader = {};
+    uint64_t first_receiver = 0;  // the number of the one that has been connected longest; 0: there is none
+    // Of any kind: the group is older than this leader, which may not have heard from all its consumers yet.
+    bool has_new_leader = false;
   };
   struct FailingMember {
     std::string client_id;

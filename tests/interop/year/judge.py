@@ -11,7 +11,7 @@ import itertools
 LOSSES = ("expired", "dropped", "removed", "compacted", "unexplained")
 PARTS = ("acknowledged", "waiting", "filtered", "skipped", "dead", "handedBack", *LOSSES)
 # What `group why` says when it knows no better. The year's listeners never hang, and are never slow.
-NO_CAUSES = {"stalled", "too_slow", "falling_behind", "catching_up", "measuring"}
+NO_CAUSES = {"stalled", "too_slow", "behind", "falling_behind", "catching_up", "measuring"}
 STALL_SECONDS = 45  # clients ask for routes and send heartbeats every 30 s
 LONGEST_SECONDS = 300  # twice the two minutes for which a filter can hold a group up, and a stall
 

@@ -1,6 +1,6 @@
 const election = "副本会在几秒内完成选举；否则请查看各副本的日志。";
 const startMissing = "请启动副本 {missing}。仅当它们连同磁盘永久丢失时，才使用 `fulmar recover --help`。";
-const told = "客户端收到的错误：{error}";
+const told = "最近一次拒绝在 {ago} 秒前。客户端收到的错误：{error}";
 const makeRoom = "请清理或扩容磁盘，之后会自动恢复。";
 const withoutOffsets = "无法创建或修改主题和消费者组，分片也无法切换 Leader。";
 
@@ -12,38 +12,41 @@ export const findings: Record<string, [string, string]> = {
     "请启动应用，并检查其接入点和消费者组名称。如果不再需要此组，请将其删除。",
   ],
   blocked: [
-    "{topic} 在 {shard} 上队列 {queue} 中位点为 {offset} 的消息消费失败（第 {attempt} 次），为保持顺序，后续消息都在等待。",
+    "{topic} 在 {shard} 上队列 {queue} 中位点为 {offset} 的消息消费失败或未被确认（第 {attempt} 次），为保持顺序，后续消息都在等待。",
     "请修复消费者，或跳过这条消息。",
   ],
   unacknowledged: [
     "客户端 {client} 收到 {topic} 的一条消息已有 {duration}，仍未确认；它共持有 {messages} 条。",
-    "请检查它是否卡住；Push 消费者可以持有消息长达三小时。请收回它的消息；如果它持续卡住，请将其重启。",
+    "它可能卡住了，也可能本就需要这么久；Push 消费者可以持有消息长达三小时。如果它卡住，请收回它的消息并将其重启。",
   ],
   left_behind: [
-    "有消费者收到 {topic} 的消息已有 {duration}，仍未确认。它已退出，或是从之前的 Leader 收到该消息的。",
+    "有消费者收到 {topic} 的消息已有 {duration}，仍未确认。它已退出或断开连接，或是从之前的 Leader 收到该消息的。",
     "不可见时间结束后，消息会重新投递；也可以立即重新投递。",
   ],
   queue_stuck: [
     "客户端 {client} 为 {topic} 在 {shard} 上队列 {queue} 上报的进度已有 {duration}停在位点 {offset}。该队列有 {messages} 条消息尚未上报完成。",
-    "如果客户端卡住，无论是否跳过这条消息，都必须将其重启。Pull 消费者可能已完成这条消息，而卡在另一条上。如果监听器一直消费失败，请修复它，或跳过这条消息。",
+    "客户端可能本就需要这么久。如果它卡住，无论是否跳过这条消息，都必须将其重启。Pull 消费者可能已完成这条消息，而卡在另一条上。如果监听器一直消费失败，请修复它，或跳过这条消息。",
   ],
   stuck_after_skip: [
     "自 {duration}前跳过一条消息以来，客户端 {client} 在 {topic} 在 {shard} 上的队列 {queue} 中没有完成任何消息。该队列有 {messages} 条消息未完成。",
-    "请重启该客户端。它的监听器很可能仍卡在被跳过的消息上。",
+    "请查看该客户端的日志。如果监听器仍卡在被跳过的消息上，请重启客户端。如果下一条消息也消费失败，请修复监听器，或在下方列表中跳过那一条。",
   ],
   member_fails: [
     "{duration}以来，客户端 {client} 对 {topic} 在 {shard} 上的每条新消息都处理失败或未及时确认，已连续 {messages} 条。",
     "请查看该客户端日志中的错误。如果其他成员正常，请停止它，其他成员会接手。如果其他成员也失败，请检查消息本身以及它们共同依赖的服务。",
   ],
   new_leader: [
-    "{shard} 刚刚启动或切换了 Leader，还没有成员读取 {topic} 在其上的队列 {queue}。",
-    "请稍候。经典 Go 消费者大约需要 35 秒才能察觉。",
+    "{topic} 的消息在 {shard} 上等待 {group} 消费。该分片刚刚启动或切换了 Leader，此组的消费者可能尚未察觉。",
+    "请在半分钟后再查看。经典消费者最多需要 35 秒。",
   ],
   queue_unread: [
     "已有 {duration}没有成员读取 {topic} 在 {shard} 上的队列 {queue}，其中有 {messages} 条消息在等待。",
     "经典客户端会把所有队列分给所有成员，因此每个成员必须订阅相同的主题。如果已经相同，请检查它们能否连接该分片，并重启卡住的成员。成员遗留的锁会在一分钟内失效。",
   ],
-  quota: ["消费者组的配额限制了 {topic} 的投递速度。", "请在消费者组的设置中调高或取消配额。"],
+  quota: [
+    "{topic} 有消息在等待，且此组已达到或接近其配额。",
+    "请在消费者组的设置中调高或取消配额。如果无效，请增加消费者。",
+  ],
   retries: [
     "{topic} 的消息需要重试：消费者处理失败或未确认。",
     "请查看消费者日志中的错误。最后一次重试失败后，消息会转为死信；广播消费者组则会放弃该消息。",
@@ -51,7 +54,7 @@ export const findings: Record<string, [string, string]> = {
   stalled: ["消费者在线，但没有完成 {topic} 的任何消息。", "请检查消费者是否仍订阅此主题，以及是否卡住。"],
   not_subscribed: [
     "消费者在线，但都没有订阅 {topic}。",
-    "请启动读取此主题的消费者。如果消费组不再需要此主题，请运行 `fulmarctl subscription delete {group} {topic}`。",
+    "请启动读取此主题的消费者。如果消费组不再需要此主题，请运行 `fulmarctl subscription delete '{group}' '{topic}'`。",
   ],
   retries_unread: [
     "{topic} 中有重试消息在等待，但在线的消费者都不读取它们。",
@@ -113,6 +116,10 @@ export const findings: Record<string, [string, string]> = {
     "{topic} 每秒写入 {in_rate} 条消息，消费者每秒完成 {done_rate} 条。当前积压 {messages} 条，约 {duration}前为 {before} 条。",
     "请增加消费者或消费线程，或加快处理速度。",
   ],
+  behind: [
+    "此组在消费 {topic} 的消息，但仍有积压。当前积压 {messages} 条，约 {duration}前为 {before} 条。",
+    "如果积压下降得不够快，请增加消费者或消费线程。",
+  ],
   falling_behind: [
     "{topic} 的积压正在增长：每秒写入 {in_rate} 条消息，而此组每秒完成 {done_rate} 条。",
     "请在半分钟后再查看。如果不只是突发流量，届时会给出原因。",
@@ -120,7 +127,7 @@ export const findings: Record<string, [string, string]> = {
   catching_up: ["此消费者组正在追赶 {topic} 的进度，按当前速度预计还需 {duration}。", "请等待，或增加消费者。"],
   measuring: [
     "消费者组 {group} 在 {topic} 中积压 {messages} 条消息，最早的一条已等待 {duration}。目前尚不清楚原因。",
-    "请在半分钟后再查看。`fulmarctl group deliveries {group}` 会列出消费者已开始处理的消息。",
+    "请在半分钟后再查看。`fulmarctl group deliveries '{group}'` 会列出消费者已开始处理的消息。",
   ],
 
   topic_full: [
@@ -140,7 +147,7 @@ export const findings: Record<string, [string, string]> = {
   callers_refused: ["客户端在收发消息之前即被拒绝（{reason}）：最近 {duration}内共 {calls} 次，例如 {client}。", told],
   overdue_transactions: [
     "{shard} 上有事务因没有可回查的生产者而一直未结束。最早的是 {topic} 的消息 {message}，由 {client} 在 {duration}前发送。",
-    "请重新启动该生产者，或提交、回滚这些事务。",
+    "如果该生产者已退出，请重新启动它。也可以提交、回滚这些事务。",
   ],
   dropping: [
     "{topic} 已满时会丢弃未消费的消息：目前共 {messages} 条，最近一次在 {duration}前。",
@@ -212,7 +219,10 @@ export const findings: Record<string, [string, string]> = {
   ],
   process_silent: ["{role} {endpoint} 没有响应。", "请启动它，或查看其日志。"],
   process_not_serving: ["{role} {endpoint} 不可用：{detail}", "详情请见其日志。"],
-  cannot_reach: ["{role} {endpoint} 无法连接 {detail}", "请检查两者之间的网络、证书和用户，以及其配置中的地址。"],
+  cannot_reach: [
+    "{role} {endpoint} 无法连接 {detail}",
+    "如果其中一方刚刚启动，请几秒后再查看。否则请检查两者之间的网络、证书和用户，以及其配置中的地址。",
+  ],
   file_refused: ["{role} {endpoint} 无法加载文件：{detail}", "请修正该文件；在此之前，进程继续使用上一个版本。"],
   object_storage_fails: [
     "{endpoint} 访问对象存储失败：{detail}",
@@ -243,7 +253,7 @@ export const findings: Record<string, [string, string]> = {
     "消费者组 {group} 还有 {lag} 条消息未归档，最早的一条在 {age} 之前。",
     "如果它不是定时运行，也不是在等待 archive.older_than，请启动它。",
   ],
-  archives_unknown: ["未能检查归档：{detail}", "请改为查询注册中心，或重试。"],
+  archives_unknown: ["未能检查所有消费者组和归档：{detail}", "请改为查询注册中心，或重试。"],
   retention_waits: [
     "{log} 已从备份恢复，仍保留着按保留策略本应删除的消息，因此磁盘占用会持续增长。",
     "请让消费者追上进度或调高保留限制，然后运行 `fulmarctl cluster resume-retention`。",
