@@ -91,6 +91,7 @@ Pace PaceOf(const v1::Course& course, absl::Duration wait) {
   if (AgeOf(course, start) < kLongEnough) return pace;
   if (earlier > 0) {
     pace.trend = Pace::Trend::kShrinks;
+    pace.is_behind = wait > kUsualWait;  // Otherwise it has caught up, and its lag may be growing again.
   } else {
     if (has_lasted) pace.trend = TrendOfLastingLag(course, start);
     earlier = start;

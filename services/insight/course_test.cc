@@ -85,11 +85,13 @@ TEST(CourseTest, ASlowGroupIsCalledSlowOnceThatHasLasted) {
 }
 
 TEST(CourseTest, AGroupThatBecomesSlowAfterABacklogIsNotSaidToCatchUp) {
-  const Script slowed = [](int second) {
-    return Second{.come = second == 0 ? 1000 : 2, .finished = second < 100 ? 13 : 1};
-  };
+  for (int slow_from = 92; slow_from <= 100; ++slow_from) {
+    const Script slowed = [slow_from](int second) {
+      return Second{.come = second == 0 ? 1000 : 2, .finished = second < slow_from ? 13 : 1};
+    };
 
-  EXPECT_EQ(std::ranges::count(VerdictsFrom(100, {slowed}), "catching_up"), 0);
+    EXPECT_EQ(std::ranges::count(VerdictsFrom(slow_from, {slowed}), "catching_up"), 0) << slow_from;
+  }
 }
 
 TEST(CourseTest, AConsumerThatTakesTwoShardsInTurnIsSteadilySlow) {

@@ -121,7 +121,7 @@ TEST(FrontWatchTest, AnUnreadShardBeginsAnewWhenItsFirstReceiverComes) {
 
 TEST(FrontWatchTest, AConsumerMovesWhileItWorksOffABatch) {
   FrontWatch watch;
-  const auto since_with = [&watch, second = 10](int64_t messages) mutable {
+  auto since_with = [&watch, second = 10](int64_t messages) mutable {
     Inspector::Front front = HeldAt(1, 9);
     front.messages = messages;
     second += 5;

@@ -165,7 +165,7 @@ def _(context):
     with_orders(api, 1)
     with consuming(server, "orders", "billing", "--invisible=1s"):
         until(lambda: api.figures("billing")["readings"][0].get("obstacle", {}).get("attempt", 0) > 5, 60, "attempts")
-    with consuming(server, "orders", "picky", "--tag=paid"), opened(context, api.address) as tab:
+    with consuming(server, "orders", "picky", "--tag=paid", "--exec=true"), opened(context, api.address) as tab:
         tab.fill("Search", "4700")
         tab.click(re.compile(r"orders.*\d\d:\d\d:\d\d.*4700"), "option")
         tab.sees("Filtered out", "Filter: paid", within=tab.box("picky"))
