@@ -24,7 +24,7 @@ def start_all(cluster):
     until(lambda: all(map(all_vote, LOGS.values())), SECONDS, "all replicas vote again")
 
 
-@case("lost majority: one of three peers is left, and the same command prepares each machine", gate=True)
+@case("lost majority: one of three peers is left, and the same command prepares each machine")
 def _(context):
     cluster = Machines(context, form=Peer)
     empty, outdated, survivor = (machine.server for machine in cluster.all)

@@ -1,6 +1,5 @@
 """A topic to which version 0.2.0 has given two ids opens from its data, its backups and its buckets."""
 
-import functools
 import pathlib
 import shutil
 
@@ -59,6 +58,16 @@ def check_opens(source, context):
         expect(shards, bodies, group="after")
 
 
-for kept_in in ("data", "backups", "bucket"):
-    name = f"released twins: a topic with two ids has all its messages, from the {kept_in} of 3762089"
-    case(name)(functools.partial(check_opens, kept_in))
+@case("released twins: a topic with two ids has all its messages, from the data of 3762089")
+def _(context):
+    check_opens("data", context)
+
+
+@case("released twins: a topic with two ids has all its messages, from the backups of 3762089")
+def _(context):
+    check_opens("backups", context)
+
+
+@case("released twins: a topic with two ids has all its messages, from the bucket of 3762089")
+def _(context):
+    check_opens("bucket", context)

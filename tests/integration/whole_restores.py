@@ -160,6 +160,7 @@ def _(context):
 def _(context):
     shards, others = Shards(context, "a"), Shards(context, "a", "c")
     for cluster in (shards, others):
+        cluster.ctl("topic", "create", "t")
         send(cluster, "1")
     back_up(context, {"offset": shards.offset})
 
