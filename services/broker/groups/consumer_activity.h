@@ -15,7 +15,6 @@ class ConsumerActivity {
   void NoteReceive(int64_t now_ms) { received_ms_ = now_ms; }
   bool HasReceivedAfter(int64_t time_ms) const { return received_ms_ > time_ms; }
   bool HasEverReceived() const { return HasReceivedAfter(INT64_MIN); }
-  int64_t received_ms() const { return received_ms_; }
 
   // A consumer has acknowledged a message, given one back, or saved a higher offset.
   void NoteSettlement(int64_t now_ms) { settled_ms_ = now_ms; }

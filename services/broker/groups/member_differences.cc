@@ -17,7 +17,7 @@ constexpr const char* kRestored = "the shard was restored, and skips nothing unt
 // Of a filter that has no member here.
 const char* WhyItCounts(const Takers::Taker& taker, bool is_declared) {
   if (is_declared) return "it was declared, and counts until `fulmarctl subscription update` replaces it";
-  if (!taker.here) return "its member has lately asked only other shards";
+  if (!taker.here) return "another shard has its member, or still waits for one that has left";
   if (taker.inherited_until_ms > 0) return "its member has left, or has not asked this shard's leader yet";
   return "its member has left this shard; its messages wait two minutes for another one, or until "
          "`fulmarctl subscription update` ends it";
