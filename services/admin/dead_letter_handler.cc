@@ -45,24 +45,6 @@ absl::Status CheckTakesRetries(const absl::StatusOr<index::GroupDefinition>& gro
       "group '", group->name, "' is a broadcast group, whose members share no retries; use `dlq redrive`"));
 }
 
-// Marks them all at once, so that they share a write of the progress. The shard answers on its own thread.
-void MarkAsSent(broker::Shard& shard, const broker::LettersOf& letters, const std::vector<broker::LetterPlace>& places,
-                index::DoneStatus done) {
-  if (places.empty()) return std::move(done)(absl::OkStatus());
-  struct Marking {
-    size_t left;
-    absl::Status status;
-    index::DoneStatus done;
-  };
-  const auto marking = std::make_shared<Marking>(Marking{places.size(), absl::OkStatus(), std::move(done)});
-  for (const broker::LetterPlace& place : places) {
-    shard.MarkRetried(letters, place, [marking](const absl::Status& marked) {
-      marking->status.Update(marked);
-      if (--marking->left == 0) std::move(marking->done)(marking->status);
-    });
-  }
-}
-
 }  // namespace
 
 void AdminHandler::RetryDeadLetters(common::UnaryCall* reply, const admin::v1::RetryDeadLettersRequest* request,
@@ -225,11 +207,12 @@ void LocalAdminView::DismissDeadLetters(admin::v1::DismissDeadLettersRequest req
       if (!dry_run) places.push_back({one.letter.queue, one.letter.offset});
     }
     if (found->next) response.set_next_page(ToText(RetryPage{shard_name_, *found->next}));
-    MarkAsSent(shard_, letters, places,
-               [response = std::move(response), done = std::move(done)](const absl::Status& marked) mutable {
-                 if (!marked.ok()) return std::move(done)(marked);
-                 std::move(done)(std::move(response));
-               });
+    if (places.empty()) return std::move(done)(std::move(response));
+    shard_.DismissLetters(letters, std::move(places),
+                          [response = std::move(response), done = std::move(done)](const absl::Status& marked) mutable {
+                            if (!marked.ok()) return std::move(done)(marked);
+                            std::move(done)(std::move(response));
+                          });
   };
   shard_.RetryDeadLetters(*std::move(selection), std::move(mark));
 }

@@ -34,10 +34,11 @@ constexpr ProblemKind kProblemKinds[] = {
      "{voters} have stopped. Each side may have acknowledged messages that the other lacks",
      "empty no folder, and choose a side: see \"When a replica has what the others lost\" in docs/lost-majority.md"},
     {"leader_full", Severity::kDown, "{log_name} refuses sends: the disk of {endpoint} is full",
-     "make room or enlarge it; sends go on by themselves"},
+     "make room with `fulmarctl topic update TOPIC --retention-bytes SIZE`, or enlarge it; sends go on by themselves"},
     {"majority_full", Severity::kDown,
      "{log_name} stores nothing new: only {able} of its {voters} replicas run and have disk space, and {majority} must",
-     "make room or enlarge the disks; it goes on by itself"},
+     "make room (in a shard, with `fulmarctl topic update TOPIC --retention-bytes SIZE`) or enlarge the disks; it goes "
+     "on by itself"},
     {"shard_away", Severity::kDown, "{log} is away: none of its brokers answers",
      "start them, or restore its backup. Giving it up loses every message that only it has: see \"A shard that is gone "
      "for good\" in docs/scaling.md"},
@@ -69,7 +70,8 @@ constexpr ProblemKind kProblemKinds[] = {
      "{log} was restored, and keeps messages that its retention would remove, so its disk fills up",
      "let consumers catch up or raise the limits, and then run `fulmarctl cluster resume-retention`"},
     {"replica_full", Severity::kDegraded, "the disk of replica {replica} of {log_name} at {endpoint} is full",
-     "make room or enlarge it; the replica goes on by itself"},
+     "make room (in a shard, with `fulmarctl topic update TOPIC --retention-bytes SIZE`) or enlarge it; the replica "
+     "goes on by itself"},
     {"replica_silent", Severity::kDegraded, "{process} {detail}",
      "start it, with an empty folder if its disk is lost; if it is gone for good, put a new replica in its place: "
      "fulmarctl shard replace {log} {replica} NEW, or `fulmarctl node replace` for a whole machine"},

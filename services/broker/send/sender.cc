@@ -364,10 +364,11 @@ void Sender::Hold(ShardContext& context, Topic& topic, HeldKind kind, int64_t du
   held.kind = kind;
   held.due_ms = std::max<int64_t>(due_ms, 0);
   held.message = record;
+  held.dated = context.state.format_version() >= kFormatWithLastingFilters;
   context.log->Append(log::RecordType::kHeldMessage, EncodeHeldMessage(held), log::Durability::kSync, log::AppendClass::kUser,
-                       [done = std::move(done)](const absl::StatusOr<log::RecordPlace>& place) mutable {
+                       [id_at_zero = IdOfHeld(held, {}), done = std::move(done)](const absl::StatusOr<log::RecordPlace>& place) mutable {
                          if (!place.ok()) return std::move(done)(ClientError(place.status()));
-                         std::move(done)(Placed{.queue = -1, .offset = place->position.value});
+                         std::move(done)(Placed{.queue = -1, .offset = id_at_zero + place->position.value});
                        });
 }
 

@@ -298,11 +298,12 @@ absl::Status ShardState::ApplyHeldMessage(const log::AppliedRecord& record, Chan
   AddLookups(keys_of_messages_, message, record.position, static_cast<uint32_t>(record.body.size()), /*held=*/true);
   held_.ApplyMessage(record.position, static_cast<uint32_t>(record.body.size()), held, message, batch_);
   if (held.released || held.id != 0) return absl::OkStatus();  // a copy of what is known
+  const int64_t id = IdOfHeld(held, record.position);
   ++added_.held_messages;
   newest_store_ms_ = std::max(newest_store_ms_, message.store_time_ms);
-  if (!message.dedup_key.empty()) ApplyDedupKey(message, {-1, record.position.value}, record.position);
+  if (!message.dedup_key.empty()) ApplyDedupKey(message, {-1, id}, record.position);
   const HeldLine line = held.kind == HeldKind::kTimed ? HeldLine::kTimers : HeldLine::kHalves;
-  changes.held.emplace_back(line, HeldDue{held.due_ms, record.position.value});
+  changes.held.emplace_back(line, HeldDue{held.due_ms, id});
   return absl::OkStatus();
 }
 
