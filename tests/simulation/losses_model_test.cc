@@ -448,6 +448,17 @@ class LossesRun {
     }
   }
 
+  // Only the service remembers a purge. If it has lost one, a restored shard brings that topic or group back.
+  bool HasForgottenPurge() {
+    return std::ranges::any_of(lives_, [this](const auto& one) {
+      const auto& [kind, id] = one.first;
+      bool is_back = false;
+      for (const char* const name : kNames) is_back = is_back || Owner(kind, name) == id;
+      for (const index::DeletedRow& row : Deleted()) is_back = is_back || row.what.id == id;
+      return one.second.may_be_gone && is_back;
+    });
+  }
+
   void CheckLosses() {
     const offset::OffsetStatus status = cluster_.service().Status();
     if (!status.awaited_shards.empty()) Fail("the service waits for ", status.awaited_shards.front(), " for ever");
@@ -456,7 +467,8 @@ class LossesRun {
     if (service_was_emptied_ && has_copies && !status.losses.contains("offset")) Fail("nobody names the service");
     for (const auto& [log, loss] : status.losses) {
       // An older backup of the service has not heard that a loss was accepted.
-      if (log != emptied_shard_ && !service_was_lost_) Fail("the service says that ", log, " has lost data");
+      const bool is_true = log == emptied_shard_ || service_was_lost_ || (log == "offset" && HasForgottenPurge());
+      if (!is_true) Fail("the service says that ", log, " has lost data");
       FULMAR_CHECK(cluster_.service().AcceptLoss(log).ok());
     }
     emptied_shard_.clear();
