@@ -54,8 +54,12 @@ void ShardImpl::StoreEnd(Consumers::Ended& ended) {
     std::vector<std::string> entries;
     for (size_t bytes = 0; copy != ended.kept.end() && bytes < kRecordBytes; ++copy)
       bytes += entries.emplace_back(index::Encode(*copy)).size();
+    // The topic of a note about retries may be back before that note is in the log.
+    const auto logged = [this](const absl::StatusOr<log::RecordPlace>& place) {
+      if (place.ok() && duties_ != nullptr) duties_->returning_retries.Start();
+    };
     log_->Append(log::RecordType::kProgressBatch, EncodeProgressBatch(entries), log::Durability::kSync,
-                 log::AppendClass::kInternal, [](const auto&) {});
+                 log::AppendClass::kInternal, logged);
   }
 }
 

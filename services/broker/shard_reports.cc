@@ -356,8 +356,10 @@ void ShardImpl::Status(Done<ShardStatus> done) {
     status.following = phase_ != Phase::kDamaged && status.replicas.following;
     status.term = context_.term;
     status.log_identity = context_.state.log_identity();
+    // A drain ends when this is 0, so topics that were set aside count.
+    const auto may_go = [](const auto& one) { return !index::WaitsForOperator(*one.second->definition.deleted); };
     status.topics = std::ssize(context_.state.topics()) - moves_.CountLeft() -
-                    std::ssize(context_.state.deleted_topics());  // a drain ends when this is 0
+                    std::ranges::count_if(context_.state.deleted_topics(), may_go);
     status.groups = static_cast<int64_t>(context_.state.groups().size());
     status.queues = context_.state.queues();
     status.parked_receives = delivery_.parked() + pulls_.parked();

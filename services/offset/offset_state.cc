@@ -280,8 +280,13 @@ bool OffsetState::WasGroupDeleted(const GroupDefinition& group) const {
 }
 
 uint64_t OffsetState::DeletionBefore(const GroupDefinition& group) const {
-  const auto last = last_group_deletions_.find(group.name);
-  return last != last_group_deletions_.end() && index::TimeOfVersion(last->second) <= group.created ? last->second : 0;
+  uint64_t found = 0;
+  const auto add = [&](uint64_t version) {
+    if (index::TimeOfVersion(version) <= group.created) found = std::max(found, version);
+  };
+  if (const auto last = last_group_deletions_.find(group.name); last != last_group_deletions_.end()) add(last->second);
+  for (const index::DeletedRef& kept : deleted_.WithName(index::DeletedRef::kGroup, group.name)) add(deleted_.rows().at(kept).version);
+  return found;
 }
 
 std::optional<Term> OffsetState::ClaimOf(std::string_view shard) const {

@@ -80,8 +80,8 @@ def _(context):
     with storage(context) as objects:
         original, bodies = filled(context, objects)
         context.fulmar("backup", "--data", original.data, "--to", "backup", environment=objects.environment)
-        restore(context, objects, "backup", "first")
-        restore(context, objects, "s3://backups/live/shard-0", "second")
+        restore(context, objects, "backup", "first", "--apply-retention")
+        restore(context, objects, "s3://backups/live/shard-0", "second", "--apply-retention")
         before, folders = set(pieces(objects)), {folder_of(original)}
 
         def run_copy(name):

@@ -4,7 +4,7 @@ import shutil
 import signal
 
 from classic_producer import Producer
-from harness import NOT_FINAL, SMALL_SEGMENTS, Server, case, check, free_address, same, until
+from harness import MERGING, NOT_FINAL, SMALL_SEGMENTS, Server, case, check, free_address, same, until
 from index_formats import AnyVersion, older_program
 from lost_drains import give_up, lose_offset_data
 from replicas import FILL_SECONDS, Cluster
@@ -77,14 +77,13 @@ def await_holders(shards, open_shards, closed_shards, topic="t"):
 
 
 def created_again_while_away(context, *flags):
-    shards = Shards(context, "a", "b")
+    shards = Shards(context, "a", "b", offset_flags=[MERGING])
     shards.ctl("topic", "create", "t", "--shards", "a", "--queues", 6, *flags)
     shards.ctl("receive", "t", "--group", "slow", "--wait", "1s")
     old = send(shards, "old", 12)
     shards.brokers["a"].stop()
     lose_offset_data(context, shards)
     shards.offset.start()
-    accept_loss(shards)
     give_up(shards, "a")
     create = ("topic", "create", "t", *flags)
     until(lambda: shards.registry.run_ctl(*create).returncode == 0, MOVE_SECONDS, "the topic is created again")
@@ -180,9 +179,9 @@ def _(context):
     expect(shards, old, group="slow")
 
 
-def replaced_after_backup(context):
+def replaced_after_backup(context, *offset_flags):
     """The backup has an earlier topic of the same name, with other settings and another reader."""
-    shards = Shards(context, "a", "b")
+    shards = Shards(context, "a", "b", offset_flags=offset_flags)
     shards.ctl("topic", "create", "t", "--shards", "b", "--retention-messages", 1)
     shards.ctl("receive", "t", "--group", "former", "--wait", "1s")
     context.fulmar("backup", "--data", shards.offset.data, "--to", "copy")
@@ -219,7 +218,7 @@ def _(context):
 
 @case("confirmed drains: what was sent, declared and raised for the predecessor of a topic counts for the topic")
 def _(context):
-    shards, sent = replaced_after_backup(context)
+    shards, sent = replaced_after_backup(context, MERGING)
     shards.brokers["a"].stop()
     lose_offset_data(context, shards, "copy")
     shards.offset.start()
@@ -249,6 +248,8 @@ def created_again_after_backup(context, before, after):
     sent = set().union(*(send(shards, f"old{number}", 2) for number in range(4)))
     lose_offset_data(context, shards, "copy")
     shards.offset.start()
+    await_holders(shards, after.split(","), [])
+    await_well(shards)
     drain_says(shards, "no group has consumed")
     sent |= send(shards, "during")
     expect(shards, sent)

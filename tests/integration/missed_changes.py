@@ -4,7 +4,7 @@ import json
 
 from confirmed_drains import expect, send
 from cpp_client import PushConsumer, agent_of, delivered
-from harness import case, check, free_address, port_of, same, until
+from harness import MERGING, case, check, free_address, port_of, same, until
 from lost_drains import give_up, lose_offset_data
 from released import KEEP, unpack
 from restored_clusters import await_lag, restore
@@ -17,8 +17,8 @@ from slow_line import CuttableLine
 class CutOff(Shards):
     """Shard a has the topic t, and reaches the offset service over `line`."""
 
-    def __init__(self, context, *topic_flags):
-        super().__init__(context)
+    def __init__(self, context, *topic_flags, offset_flags=()):
+        super().__init__(context, offset_flags=offset_flags)
         self.line = CuttableLine(port_of(free_address()), port_of(self.offset.endpoint), 10**9)
         flags = ("--broker.offset_endpoints=" + self.line.endpoint, "--broker.retention.check_interval=200ms")
         self.shard = self.brokers["a"] = self.add("a", *flags)
@@ -86,7 +86,7 @@ def _(context):
 
 
 def group_created_again_during_break(context, start):
-    shards = CutOff(context)
+    shards = CutOff(context, offset_flags=[MERGING])
     shards.ctl("group", "create", "g")
     old = shards.put("old")
     same(shards.take(), old, "messages of the first group")
@@ -187,7 +187,7 @@ def _(context):
 
 @case("missed changes: the deletion of a subscription also ends its place under the topic's earlier id")
 def _(context):
-    shards = Shards(context, "a", "b")
+    shards = Shards(context, "a", "b", offset_flags=[MERGING])
     context.fulmar("backup", "--data", shards.offset.data, "--to", "copy")
     shards.brokers["b"].stop()
     shards.ctl("topic", "create", "t", "--shards", "a")

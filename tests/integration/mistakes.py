@@ -3,7 +3,7 @@
 import signal
 
 from grpc_calls import MESSAGING, call
-from harness import SMALL_SEGMENTS, Server, case, check, free_address, same, until
+from harness import MERGING, SMALL_SEGMENTS, Server, case, check, free_address, same, until
 
 PATIENCE = 60  # far more than it takes: a test machine may be busy
 
@@ -11,9 +11,9 @@ PATIENCE = 60  # far more than it takes: a test machine may be busy
 class Cluster:
     """An offset service, a registry through which everything goes, and brokers of one replica, all at addresses that stay."""
 
-    def __init__(self, context, *shards, registry=None):
+    def __init__(self, context, *shards, registry=None, offset_flags=()):
         self.context = context
-        self.offset = self.server("offset", free_address()).start()
+        self.offset = self.server("offset", free_address(), *offset_flags).start()
         self.registry = (
             registry
             or self.server(
@@ -139,7 +139,7 @@ def _(context):
 
 @case("a deleted group's settings do not return to its successor after a restore")
 def _(context):
-    cluster = Cluster(context, "a", "b")
+    cluster = Cluster(context, "a", "b", offset_flags=[MERGING])
     running, late = cluster.brokers
     cluster.registry.ctl("group", "create", "g", "--mode", "broadcast")
     until(lambda: late.run_ctl("group", "describe", "g").returncode == 0, PATIENCE, "the shard knows it")

@@ -3,8 +3,8 @@
 import pathlib
 import shutil
 
-from confirmed_drains import await_holders, expect, restart_registry, send
-from harness import case, until
+from confirmed_drains import REFUSED, await_holders, await_well, drain, expect, restart_registry, send
+from harness import case, check, until
 from lost_drains import lose_offset_data
 from released_programs import released_folder
 from s3_imitations import Bucket
@@ -54,8 +54,11 @@ def check_opens(source, context):
         restart_registry(shards)
 
         expect(shards, bodies, group="before")
-        until(lambda: shards.registry.run_ctl("cluster", "finalize").returncode == 0, MOVE_SECONDS, "it is finalised")
-        expect(shards, bodies, group="after")
+        check("two ids" in shards.ctl("cluster", "finalize", status=REFUSED), "finalising names what must end first")
+        drain(shards)
+        await_well(shards)
+        shards.ctl("cluster", "finalize")
+        expect(shards, {body for body in bodies if body.startswith("new")}, group="after")
 
 
 @case("released twins: a topic with two ids has all its messages, from the data of 3762089")

@@ -7,7 +7,7 @@ import time
 from classic_consumer import QUERY_OFFSET, Consumer
 from classic_producer import COMMIT, ROLLBACK, Producer
 from confirmed_drains import accept_loss, await_well, created_again_while_away, drain, expect, send, troubles
-from harness import case, check, same, until
+from harness import MERGING, case, check, same, until
 from lost_drains import give_up, lose_offset_data
 from shards import MOVE_SECONDS, Shards
 
@@ -40,7 +40,7 @@ def _(context):
 
 def deleted_after_backup(context, *send_flags, was_away=False):
     """The shard is restored, or was away. It takes a message before the offset service is back."""
-    shards = Shards(context, "a")
+    shards = Shards(context, "a", offset_flags=[MERGING])
     broker = shards.brokers["a"]
     for topic in ("t", "unused"):
         shards.ctl("topic", "create", topic, "--type", "mixed")
@@ -130,7 +130,7 @@ def _(context):
 
 @case("restored clusters: an old deletion of a group takes no backlog that the group has gathered since")
 def _(context):
-    shards = Shards(context, "a")
+    shards = Shards(context, "a", offset_flags=[MERGING])
     broker = shards.brokers["a"]
     shards.ctl("topic", "create", "t")
     for group in ("g", "unused"):
@@ -161,7 +161,7 @@ def _(context):
 
 @case("restored clusters: an old deletion takes no group whose subscription was stored again since")
 def _(context):
-    shards = Shards(context, "a")
+    shards = Shards(context, "a", offset_flags=[MERGING])
     broker = shards.brokers["a"]
     shards.ctl("topic", "create", "t")
     expect(shards, send(shards, "old"))
@@ -219,7 +219,7 @@ def _(context):
 
 def with_backlog_of_lost_group(context, create, has_predecessor=False):
     """The shard is stopped, and the restored offset service knows nothing of the group that `create` makes."""
-    shards = Shards(context, "a", "b")
+    shards = Shards(context, "a", "b", offset_flags=[MERGING])
     shards.ctl("topic", "create", "t", "--shards", "a")
     send(shards, "too early")
     if has_predecessor:
@@ -400,7 +400,7 @@ def _(context):
 
 def declared_again_without_a(context, loses_topic=False):
     """Shard a is stopped, and knows an earlier start than b, which has taken messages in between."""
-    shards = Shards(context, "a", "b")
+    shards = Shards(context, "a", "b", offset_flags=[MERGING])
     knowing, other = shards.brokers["a"], shards.brokers["b"]
     if not loses_topic:
         shards.ctl("topic", "create", "t", "--shards", "a,b")

@@ -1,14 +1,19 @@
 """Deleted topics and groups come back whole, and a name changes hands only when every shard has confirmed it."""
 
+import itertools
 import re
 import shlex
 import shutil
 import signal
 
-from confirmed_drains import accept_loss, await_well
+from classic_consumer import Consumer, Member
+from classic_group_changes import sent_to
+from classic_groups import fill, topic_with
+from confirmed_drains import accept_loss, await_well, drain_says
 from harness import MERGING, case, check, same, until
 from lost_data import await_trouble
-from lost_drains import lose_offset_data
+from lost_drains import give_up, lose_offset_data
+from missed_changes import CutOff
 from shards import MOVE_SECONDS, Shards
 
 USAGE, NOT_FOUND, CONFLICT = 2, 3, 4
@@ -35,7 +40,7 @@ def with_retry(server):
     for number, body in enumerate(("again", "dead"), 1):
         server.ctl("send", "t", body, "--tag", body)
         server.ctl("receive", "t", "--group", "g", "--invisible", "1s")
-        until(lambda number=number: len(server.json("dlq", "list", "g")) == number, MOVE_SECONDS, "it dies")
+        until(lambda number=number: len(server.lines("dlq", "list", "g")) == number, MOVE_SECONDS, "it dies")
     server.ctl("dlq", "retry", "g", "--tag", "again")
 
 
@@ -93,23 +98,40 @@ def _(context):
     gets(server, "t", "g")
 
 
-def retries_come_back(kind, name):
-    @case(f"undelete: retries and dead letters come back with their {kind}", gate=True)
-    def _(context):
-        server = context.server("--broker.receive.min_invisible_duration=1s")
-        with_retry(server)
+def outlast_retention(server):
+    """All segments that were written so far go, unless something in them is kept for longer."""
+    fill_segments(server, "filler")
+    until(lambda: not list(server.data.glob(f"broker/log/segments/{0:020}.seg")), MOVE_SECONDS, "the segments go")
 
-        server.ctl(kind, "delete", name, "--force")
-        server.run_ctl("group", "describe", "g")  # This ends the retries of a deleted topic.
-        server.ctl(kind, "undelete", name)
+
+def retries_come_back(deleting, undeleting):
+    @case(
+        f"undelete: retries and dead letters outlast the deletion of {deleting}, and the return of {undeleting}",
+        gate=True,
+    )
+    def _(context):
+        retention = ("--broker.retention.time=1s", "--broker.retention.check_interval=200ms")
+        server = context.server("--broker.receive.min_invisible_duration=1s", *retention)
+        server.ctl("topic", "create", "t", "--retention-time", "1h")
+        with_retry(server)
+        steps = [(kind, "delete", kind[0], "--force") for kind in deleting.split(" and ")]
+        steps += [(kind, "undelete", kind[0]) for kind in undeleting.split(" and ")]
+
+        for step in steps[:-1]:
+            server.ctl(*step)
+            server.run_ctl("group", "describe", "g")  # This ends the retries of a deleted topic.
+        outlast_retention(server)
+        server.ctl(*steps[-1])
 
         gets(server, "t", "g", "again")
         server.ctl("dlq", "retry", "g")
         gets(server, "t", "g", "dead")
 
 
-retries_come_back("topic", "t")
-retries_come_back("group", "g")
+retries_come_back("topic", "topic")
+retries_come_back("group", "group")
+for orders in itertools.product(("topic and group", "group and topic"), repeat=2):
+    retries_come_back(*orders)
 
 
 def follow_remedy(shards):
@@ -132,6 +154,59 @@ def _(context):
     gets(shards, "t", "g", "open")
     until(lambda: shards.offset.metric("fulmar_offset_set_aside") == 1, MOVE_SECONDS, "the metric")
     gets(shards, follow_remedy(shards), "g", "meanwhile")
+
+
+@case("undelete: the topic of a shard that was given up is set aside when it returns, and a drain waits for that")
+def _(context):
+    shards = Shards(context, "a", "b")
+    half_read(shards, "--shards", "a")
+    shards.brokers["a"].stop()
+    lose_offset_data(context, shards)
+    shards.offset.start()
+    give_up(shards, "a")
+    shards.ctl("topic", "create", "t", "--shards", "b")
+    shards.ctl("send", "t", "new")
+
+    shards.brokers["a"].start()
+
+    accept_loss(shards)
+    await_trouble(shards, "set_aside")
+    drain_says(shards, "set aside")
+    drain_says(shards, "does not wait for deleted topics and groups")
+    gets(shards, "t", "another", "new")
+    gets(shards, follow_remedy(shards), "another", "done", "open")
+
+
+@case("undelete: what a shard accepts while it is cut off from a deletion is set aside, even by --purge")
+def _(context):
+    shards = CutOff(context)
+    shards.line.cut()
+    shards.ctl("topic", "delete", "t", "--force", "--purge")
+    shards.shard.ctl("send", "t", "late", "--message-group", "customer")
+
+    shards.mend()
+
+    gets(shards, follow_remedy(shards), "g", "late")
+
+
+@case("undelete: a classic member of a broadcast group goes on where it was")
+def _(context):
+    server = context.server()
+    topic_with(server, 0)
+    server.ctl("group", "create", "each", "--mode", "broadcast")
+    member = Member(server, "each", ["t"])
+    same(member.poll(), [])
+    fill(server, 5)
+    member.consume(5)
+    until(
+        lambda: member.poll() == [] and server.json("group", "describe", "each")["lag"] == 0, MOVE_SECONDS, "it saves"
+    )
+    fill(server, 2)
+
+    server.ctl("topic", "delete", "t", "--force")
+    server.ctl("topic", "undelete", "t")
+
+    same(sent_to(Consumer(server, "each", ["t"]).heartbeat(), 7), 5, "its offset")
 
 
 @case("undelete: a purge and the end of its time are final, and namesakes need their id")

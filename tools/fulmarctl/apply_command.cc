@@ -25,6 +25,7 @@ absl::Status RunWords(Session& session, bool json, std::vector<std::string> word
   inner.json = json;
   AddTopicCommands(app, inner);
   AddGroupCommands(app, inner);
+  AddDeleteCommands(app, inner);
   AddSubscriptionCommands(app, inner);
   std::reverse(words.begin(), words.end());  // so the parser wants them
   try {

@@ -103,6 +103,10 @@ absl::Status Undelete(Session& session, const DeleteArguments& arguments, bool j
   FULMAR_RETURN_IF_ERROR(InWordsOfDeleted(CallAdmin(session, &AdminService::Stub::Undelete, request).status()));
   const std::string& name = arguments.as.empty() ? arguments.name : arguments.as;
   TellFate(arguments, name, "undeleted", json);
+  if (arguments.replace && !arguments.is_group()) {
+    std::cerr << "warning: there is no order between the messages of the two topics, and clients that keep their own "
+                 "offsets (BROADCASTING) may skip some\n";
+  }
   for (const admin::v1::Deleted& one : AllDeleted(session, arguments).value_or(std::vector<admin::v1::Deleted>())) {
     if (one.name() != name || one.has_kept_until()) continue;
     std::cerr << "warning: the other " << arguments.kind

@@ -243,7 +243,8 @@ OwnWord AskShard(Session& session, const std::string& shard) {
   if (own->topics() == 0) return {Is::kEmpty, ""};
   return {Is::kHolding, absl::StrCat("its leader still has ", own->topics(), " topics that the offset service does not list there",
                                      own->problem().empty() ? "" : " (" + own->problem() + ")",
-                                     ". If that lasts, upgrade its brokers. Giving the shard up now would lose their messages")};
+                                     ". Bring back or purge those that `fulmarctl topic deleted` shows as set aside. If there are none and this lasts, "
+                                     "upgrade its brokers. Giving the shard up now would lose their messages")};
 }
 
 // One run of `shard drain`.
@@ -321,9 +322,18 @@ class ShardDrain {
   absl::Time told_at_ = begun_;
 };
 
+// Operators delete topics and groups so that a drain need not wait for them.
+void WarnOfDeleted(Session& session, const std::string& shard) {
+  const auto answer = CallAdmin(session, &AdminService::Stub::ListDeleted, admin::v1::ListDeletedRequest());
+  if (!answer.ok() || answer->deleted().empty()) return;
+  std::cerr << "warning: a drain does not wait for deleted topics and groups, so they may come back without their messages on " << shard
+            << ". `fulmarctl topic deleted` and `fulmarctl group deleted` list them\n";
+}
+
 absl::Status Drain(Session& session, const Arguments& arguments, bool json) {
   ShardDrain drain(session, arguments.shard);
   FULMAR_RETURN_IF_ERROR(arguments.cancel ? drain.Cancel() : drain.Begin(/*waits=*/!arguments.no_wait));
+  if (!arguments.cancel) WarnOfDeleted(session, arguments.shard);
   if (arguments.cancel || arguments.no_wait) {
     Told(json, arguments, arguments.cancel ? "new topics may begin there again" : "takes no new messages; its topics leave when their messages there are consumed");
     return absl::OkStatus();

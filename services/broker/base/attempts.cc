@@ -6,6 +6,15 @@
 #include "services/broker/state/message_ttl.h"
 
 namespace fulmar::broker {
+namespace {
+
+std::optional<MessageSource> SourceOfCopy(ShardContext& context, const MessageView& message, int64_t entered_ms) {
+  const Topic* const holder = message.origin_topic.empty() ? nullptr : context.state.FindTopic(message.topic_id);
+  if (holder == nullptr) return std::nullopt;
+  return WithPresentName(context, SourceOf(message, holder->definition.name, entered_ms));
+}
+
+}  // namespace
 
 bool AttemptsAreUsedUp(const index::RetryPolicy& policy, int32_t failures, int32_t client_retries) {
   constexpr int32_t kDefaultRetries = 16;  // of clients and of groups
@@ -54,6 +63,11 @@ bool HasLostSubscription(ShardContext& context, const MessageSource& retry) {
   return retry.generation < generation && absl::FromUnixMillis(retry.since_ms) < index::TimeOfVersion(generation);
 }
 
+bool HasLostSubscription(ShardContext& context, const MessageView& message, int64_t entered_ms) {
+  const std::optional<MessageSource> source = SourceOfCopy(context, message, entered_ms);
+  return source && HasLostSubscription(context, *source);
+}
+
 bool HasExpired(ShardContext& context, const MessageView& message, const MessageSource& source) {
   if (HasLostSubscription(context, source)) return true;
   const int64_t now_ms = absl::ToUnixMillis(context.env.clock.Now());
@@ -65,10 +79,7 @@ bool HasExpired(ShardContext& context, const MessageView& message, const Message
 }
 
 bool HasExpired(ShardContext& context, const MessageView& message, int64_t entered_ms) {
-  const Topic* const holder = message.origin_topic.empty() ? nullptr : context.state.FindTopic(message.topic_id);
-  if (holder != nullptr)
-    return HasExpired(context, message,
-                      WithPresentName(context, SourceOf(message, holder->definition.name, entered_ms)));
+  if (const auto source = SourceOfCopy(context, message, entered_ms)) return HasExpired(context, message, *source);
   if (!FindUserProperty(message.user, kTtlProperty)) return false;  // most messages need no look at the clock
   return ExpiredByItself(message, entered_ms, absl::ToUnixMillis(context.env.clock.Now()));
 }

@@ -26,9 +26,11 @@ std::string EncodeRetry(ShardContext& context, const MessageView& message, Messa
 MessageSource WithPresentName(ShardContext& context, MessageSource source);
 // Whether the subscription of a retry was deleted, alone or with its topic or group. A later one does not inherit it.
 bool HasLostSubscription(ShardContext& context, const MessageSource& retry);
+// The same for a stored message, which came into its queue at `entered_ms`.
+bool HasLostSubscription(ShardContext& context, const MessageView& message, int64_t entered_ms);
 
 // Whether its own time to live, or that of its topic, is over. Both run on through all retries. A retry that has lost
-// its subscription counts as expired too, in case a consumer comes to it before RetryOwners has ended it.
+// its subscription has no time left either.
 bool HasExpired(ShardContext& context, const MessageView& message, const MessageSource& source);
 // The same for a stored message, which came into its queue at `entered_ms`. The time to live of that queue's topic
 // needs no body, so callers ask ExpiredByTopic() before they read one.

@@ -74,7 +74,8 @@ absl::StatusOr<SubscribedQueue*> MemberQueues::Enter(Group& group, const QueueNa
     loan.given_to = queue->queue.counters.next;
     return queue;
   }
-  if (EachGetsAll(group)) {  // the client is older than all messages of the new topic
+  // The client is older than all messages of a new topic. In one that has come back, it has its progress.
+  if (EachGetsAll(group) && queue->progress.counts().ended[index::Outcome::kAcknowledged] == 0) {
     queue->ResetTo(context_, queue->queue.counters.min);
     changes_.Changed(*queue);
   }

@@ -134,6 +134,7 @@ TEST_F(StoredSubscriptionsTest, AnEarlierStartCountsAlthoughAConsumerHasComeBefo
 
 // The offset service has lost the topic, which was then created again on another shard, and subscribed later.
 TEST_F(StoredSubscriptionsTest, AnEmptyTwinStaysUntilTheOffsetServiceHasTheEarlierStartOfItsSubscription) {
+  definitions.format_version = kFormatWithSubscriptions;
   Start();
   const absl::Time earlier = absl::FromUnixSeconds(absl::ToUnixSeconds(clock.Now()));
   Store([&](SubscriptionDefinition& it) {

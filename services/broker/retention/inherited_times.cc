@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "services/broker/base/retry_topics.h"
 #include "services/broker/state/records.h"
 #include "services/index/notes/log_notes.h"
 
@@ -39,8 +40,11 @@ std::string_view InheritsFrom(const Topic& topic) {
   return name.starts_with(index::kRetryPrefix) ? name.substr(index::kRetryPrefix.size()) : std::string_view();
 }
 
-absl::Duration UnconsumedTime(const ShardContext& context, Consumers& consumers, const Topic& topic) {
+absl::Duration UnconsumedTime(ShardContext& context, Consumers& consumers, const Topic& topic) {
   absl::Duration time = topic.definition.retention.unconsumed;
+  // What is deleted has no places, but may come back.
+  for (const Topic* const source : SourcesOfRetries(context, topic))
+    time = std::max(time, TimeInheritedFrom(context, *source));
   const std::string_view group = InheritsFrom(topic);
   if (group.empty()) return time;
   consumers.ForEachOfGroup(group, [&](const Subscription& subscription) {

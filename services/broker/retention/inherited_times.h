@@ -22,7 +22,7 @@ namespace fulmar::broker {
 std::string_view InheritsFrom(const Topic& topic);
 
 // How long the topic's unconsumed messages wait, by its own limits or by inherited ones.
-absl::Duration UnconsumedTime(const ShardContext& context, Consumers& consumers, const Topic& topic);
+absl::Duration UnconsumedTime(ShardContext& context, Consumers& consumers, const Topic& topic);
 
 // Whether the group has retries or dead letters, and this subscription keeps them longer than its others do.
 bool LengthensInheritedTime(ShardContext& context, Consumers& consumers, const Subscription& added);

@@ -5,6 +5,7 @@
 #include <optional>
 #include <utility>
 
+#include "services/broker/base/retry_topics.h"
 #include "services/broker/base/slices.h"
 #include "services/broker/groups/backlog.h"
 #include "services/broker/retention/inherited_times.h"
@@ -168,6 +169,11 @@ absl::StatusOr<int64_t> TopicRetention::AwaitedFrom(const Topic& topic, size_t q
                           !topic.definition.name.starts_with(index::kDeadLetterPrefix);
   if (time == absl::ZeroDuration()) return counters.next;
   if (by_readers && !first.has_value() && InheritsFrom(topic).empty()) return counters.next;
+  // The retries of a deleted topic are skipped, and needed again if it comes back.
+  for (const Topic* const source : SourcesOfRetries(context_, topic)) {
+    if (const auto noted = OffsetInNote(context_, {source->definition.topic_id, topic.queues[queue]->id}))
+      first = std::min(first, noted);
+  }
   const absl::Time oldest = context_.env.clock.Now() - time;
   FULMAR_ASSIGN_OR_RETURN(const int64_t young,
                           context_.state.index().FindByTime(topic.queues[queue]->id, counters, oldest));

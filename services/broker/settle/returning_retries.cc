@@ -5,6 +5,7 @@
 
 #include "services/broker/base/attempts.h"
 #include "services/broker/base/message_bodies.h"
+#include "services/broker/base/retry_topics.h"
 #include "services/broker/send/sender.h"
 #include "services/broker/state/records.h"
 
@@ -28,9 +29,9 @@ void ReturningRetries::FindJob() {
       row == rows.end() ? std::nullopt : index::RetriesNoteOfGroup(row->first.group);
   if (!note) return looked_to_.clear();
   looked_to_ = row->first.group;
-  const absl::StatusOr<index::QueueProgress> noted = context_.state.ReadLoggedProgress(row->first);
-  if (const SubscribedQueue* const queue = noted.ok() && !noted->deleted ? QueueOf(*note) : nullptr)
-    job_ = Job{.note = *note, .next = noted->cursor, .end = queue->queue.counters.next};
+  const std::optional<int64_t> noted = OffsetInNote(context_, *note);
+  if (const SubscribedQueue* const queue = noted ? QueueOf(*note) : nullptr)
+    job_ = Job{.note = *note, .next = *noted, .end = queue->queue.counters.next};
   GoOn(absl::OkStatus());
 }
 

@@ -17,8 +17,9 @@ using ::testing::HasSubstr;
 
 class ShardMistakesTest : public ::testing::Test {
  protected:
-  ShardMistakesTest()
+  explicit ShardMistakesTest(uint32_t format_version = kNewestFormatVersion)
       : trace_(__FILE__, __LINE__, absl::StrCat("FULMAR_SEED=", sim::TestSeed())), world(sim::TestSeed()) {
+    world.definitions.format_version = format_version;
     world.Start();
   }
   void TellOf(index::TopicDefinition topic) {
@@ -30,7 +31,12 @@ class ShardMistakesTest : public ::testing::Test {
   ShardWorld world;
 };
 
-TEST_F(ShardMistakesTest, AnIdThatAnotherTopicHasIsRefusedAndBothKeepTheirMessages) {
+class MergingShardTest : public ShardMistakesTest {
+ protected:
+  MergingShardTest() : ShardMistakesTest(kFormatWithSubscriptions) {}
+};
+
+TEST_F(MergingShardTest, AnIdThatAnotherTopicHasIsRefusedAndBothKeepTheirMessages) {
   ASSERT_TRUE(world.Send("salaries", {"salary"}).ok());
   const uint32_t id = world.definitions.topics.at("salaries").topic_id;
   world.definitions.topics.erase("salaries");  // lost
@@ -51,7 +57,7 @@ TEST_F(ShardMistakesTest, AnIdThatAnotherTopicHasIsRefusedAndBothKeepTheirMessag
   EXPECT_THAT(world.Drain("salaries", "other"), ElementsAre("salary"));
 }
 
-TEST_F(ShardMistakesTest, ANameThatWasMadeAgainWithoutADeletionKeepsItsMessages) {
+TEST_F(MergingShardTest, ANameThatWasMadeAgainWithoutADeletionKeepsItsMessages) {
   ASSERT_TRUE(world.Send("t", {"a"}).ok());
   index::TopicDefinition again = world.definitions.topics.at("t");
   again.topic_id = 1'000'000;
