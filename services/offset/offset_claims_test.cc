@@ -22,8 +22,9 @@ using ::testing::IsEmpty;
 
 class OffsetClaimsTest : public ::testing::Test {
  protected:
-  OffsetClaimsTest()
+  explicit OffsetClaimsTest(uint32_t format_version = kNewestFormatVersion)
       : trace_(__FILE__, __LINE__, absl::StrCat("FULMAR_SEED=", sim::TestSeed())), node_(sim::TestSeed()) {
+    node_.options().first_format_version = format_version;
     FULMAR_CHECK(node_.Start().ok());
   }
 
@@ -235,7 +236,31 @@ TEST_F(OffsetClaimsTest, WhatShardsHaveAndTheServiceHasLostComesBackUnlessItWasD
   EXPECT_EQ(node_.EnsureGroup("h").value().version, version);
 }
 
-TEST_F(OffsetClaimsTest, ATopicThatWasMadeAgainMeanwhileIsNotMixedWithTheOneThatWasLost) {
+TEST_F(OffsetClaimsTest, OfTwoTopicsWithOneNameTheEarlierOneIsSetAside) {
+  ASSERT_TRUE(Claim(first_, 1).ok());
+  const index::TopicDefinition earlier = node_.EnsureTopic("t").value();
+  index::TopicDefinition later = earlier;
+  later.topic_id = 3;
+  ++later.version;
+
+  EXPECT_THAT(Remind({.topics = {later}, .groups = {}}), IsEmpty());
+  EXPECT_THAT(Remind({.topics = {earlier}, .groups = {}}), IsEmpty());
+
+  EXPECT_EQ(node_.GetTopic("t").value(), later);
+  auto answer = OffsetNode::NewAnswer<absl::StatusOr<std::vector<index::DeletedRow>>>();
+  node_.core().ListDeleted(OffsetNode::Into(answer));
+  const std::vector<index::DeletedRow> rows = node_.Wait(answer).value();
+  ASSERT_EQ(rows.size(), 1U);
+  EXPECT_EQ(rows[0].what.id, earlier.topic_id);
+  EXPECT_EQ(rows[0].until, absl::InfiniteFuture());
+}
+
+class MergingClaimsTest : public OffsetClaimsTest {
+ protected:
+  MergingClaimsTest() : OffsetClaimsTest(kFormatWithSubscriptions) {}
+};
+
+TEST_F(MergingClaimsTest, ATopicThatWasMadeAgainMeanwhileIsNotMixedWithTheOneThatWasLost) {
   ASSERT_TRUE(Claim(first_, 1).ok());
   const index::TopicDefinition made = node_.EnsureTopic("t").value(), other = node_.EnsureTopic("other").value();
   index::TopicDefinition same_name = made, same_id = other;
@@ -251,7 +276,7 @@ TEST_F(OffsetClaimsTest, ATopicThatWasMadeAgainMeanwhileIsNotMixedWithTheOneThat
   EXPECT_FALSE(node_.GetTopic("before").ok());
 }
 
-TEST_F(OffsetClaimsTest, ATopicThatWasCreatedLaterReplacesItsNamesakeOnceItsVersionIsHigher) {
+TEST_F(MergingClaimsTest, ATopicThatWasCreatedLaterReplacesItsNamesakeOnceItsVersionIsHigher) {
   ASSERT_TRUE(Claim(first_, 1).ok());
   const index::TopicDefinition earlier = node_.EnsureTopic("t").value();
   index::TopicDefinition later = earlier;

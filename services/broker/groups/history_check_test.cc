@@ -54,7 +54,32 @@ TEST_F(HistoryCheckTest, AnIdleGroupGetsWhatWasSentRightAtTheStart) {
   ExpectNewOnes();
 }
 
-TEST_F(HistoryCheckTest, SendsGoOnWithoutTheOffsetServiceAndItsProgressIsCutOnce) {
+TEST_F(HistoryCheckTest, ARestoredShardTakesNoSendUntilItKnowsWhatBecameOfItsNames) {
+  world.progress.away = true;
+  world.Start(/*wait=*/false);
+  EXPECT_FALSE(world.Send("t", {"refused"}).ok());
+  world.LosePower();
+  world.progress.away = false;
+  world.Start();
+  world.Stop();
+
+  world.progress.away = true;
+  world.Start(/*wait=*/false);
+  SendNew();
+  world.LosePower();
+  world.progress.away = false;
+  world.Start();
+
+  ExpectNewOnes();
+}
+
+// In such a cluster, a restored shard takes sends at once.
+class UnfinalisedHistoryCheckTest : public HistoryCheckTest {
+ protected:
+  UnfinalisedHistoryCheckTest() { world.definitions.format_version = kFormatWithSubscriptions; }
+};
+
+TEST_F(UnfinalisedHistoryCheckTest, SendsGoOnWithoutTheOffsetServiceAndItsProgressIsCutOnce) {
   world.progress.away = true;
   for (const char* const body : {"a", "b", "c", "d"}) {
     world.Start(/*wait=*/false);
@@ -112,7 +137,7 @@ TEST_F(HistoryCheckTest, ProgressOfAnotherCopyIsCutWhereTheCopiesParted) {
   EXPECT_THAT(world.Drain("t", "g"), testing::IsEmpty());
 }
 
-TEST_F(HistoryCheckTest, AGroupWhoseProgressMustBeCutIsNotServedBeforeTheCheck) {
+TEST_F(UnfinalisedHistoryCheckTest, AGroupWhoseProgressMustBeCutIsNotServedBeforeTheCheck) {
   world.progress.claim_takes = absl::Seconds(3);
   world.Start(/*wait=*/false);
   SendNew();
