@@ -403,6 +403,7 @@ std::string Describe(const DefinitionEvent& event) {
     case DefinitionEvent::kGroupDeleted: return absl::StrCat("no group ", event.group.name);
     case DefinitionEvent::kSubscription: return absl::StrCat("subscription of ", event.subscription.group);
     case DefinitionEvent::kFormat: return absl::StrCat("format ", event.format_version);
+    case DefinitionEvent::kAllNamed: return "all named";
   }
   return "?";
 }
