@@ -441,6 +441,13 @@ def an_upgrade_is_finalized_only_on_request_and_before_subscriptions_are_declare
     assert (hook["helm.sh/hook"], hook["helm.sh/hook-weight"]) == ("post-upgrade", "-1"), hook
 
 
+@test
+def a_hard_spread_waits_for_three_zones(_):
+    objects = render("--set", "mode=cluster,zones.spread=hard")
+    rules = [pod_of(objects, name)["topologySpreadConstraints"][0] for name in ("-shard-0", "-offset", "-registry")]
+    assert [rule.get("minDomains") for rule in rules] == [3, 3, None], "only the registries have no majority to lose"
+
+
 def pod_security_contexts(*arguments):
     """Of a cluster's servers and of their backup jobs."""
     objects = render("--set", "mode=cluster,backup.schedule=@daily,backup.bucket=s3://backups/all", *arguments).values()
