@@ -270,14 +270,18 @@ class ShardInspector final : public Inspector {
   // Whether no living member has named the topic, or asked for its messages.
   bool HasNoMember(Subscription& subscription) const {
     if (subscription.instance != nullptr) return false;
+    bool is_named = false;
+    members_.ForEachOf(subscription.group_name(), [&](const GroupMember& member) {
+      if (member.is_broadcast) return;  // It keeps a position of its own.
+      is_named =
+          is_named || std::ranges::count(member.topics, subscription.topic_name(), &GroupMember::Topic::name) > 0;
+    });
+    if (is_named) return false;
     // Receivers ask for retries under other topics.
-    if (subscription.topic_name().starts_with(index::kRetryPrefix)) {
-      return clients_.NumbersOf(subscription.group_name()).empty() &&
-             !members_.Subscribes(subscription.group_name(), subscription.topic_name());
-    }
+    if (subscription.topic_name().starts_with(index::kRetryPrefix))
+      return clients_.NumbersOf(subscription.group_name()).empty();
     const auto has_members = [](const Takers::Taker& taker) { return taker.unheard || !taker.members.empty(); };
-    return subscription.waiting.empty() && std::ranges::none_of(subscription.takers.all(), has_members) &&
-           !members_.Subscribes(subscription.group_name(), subscription.topic_name());
+    return subscription.waiting.empty() && std::ranges::none_of(subscription.takers.all(), has_members);
   }
 
   void AddFronts(const Subscription& subscription, Detail detail, Reading& reading) {
@@ -401,6 +405,7 @@ class ShardInspector final : public Inspector {
                                 .stored = *stored,
                                 .attempt = flight->attempt,
                                 .client_id = client_ids_[flight->client]};
+    if (subscribed.subscription.instance != nullptr) reading.obstacle->client_id = subscribed.subscription.client_id();
     if (flight->state == Flight::State::kOut && !flight->nacked && !flight->ready)
       reading.obstacle->out_since = WallTimeOf(flight->since_ms);
   }

@@ -11,6 +11,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
+#include "absl/strings/str_split.h"
 #include "services/admin/cluster_problems.h"
 #include "services/index/definitions.h"
 #include "services/insight/course.h"
@@ -33,7 +34,12 @@ constexpr Cause kBlocked{
     "(attempt {attempt}), and later messages must wait for it to keep their order.",
     "Fix the consumer, or end the message with "
     "`fulmarctl group skip {group} --topic {topic} --shard {shard} --queue {queue} --offset {offset}`. "
-    "With `--dead-letter`, it is kept. A broadcast group needs `--client` instead."};
+    "With `--dead-letter`, it is kept."};
+constexpr Cause kClientBlocked{
+    kBlocked.code, kBlocked.severity, kBlocked.text,
+    "Fix the consumer, or end the message for this client with "
+    "`fulmarctl group skip {group} --topic {topic} --shard {shard} --queue {queue} --offset {offset} "
+    "--client={client}`."};
 constexpr Cause kQuota{"quota", v1::Finding::DEGRADED,
                        "Messages of {topic} wait, and the group is at or near its quota.",
                        "Raise or remove the quota in the group's settings. If that does not help, add consumers."};
@@ -45,6 +51,12 @@ constexpr Cause kNotSubscribed{"not_subscribed", v1::Finding::DEGRADED,
                                "Consumers are connected, but none of them subscribes to {topic}.",
                                "Start a consumer that reads this topic. If the group no longer needs it, run "
                                "`fulmarctl subscription delete {group} {topic}`."};
+constexpr Cause kPositionLeftOver{
+    "position_left_over", v1::Finding::DEGRADED,
+    "The consumers read {topic} in the mode BROADCASTING. The lag is that of the group's position in the mode "
+    "CLUSTERING, which none of them uses.",
+    "Unless they will return to that mode, delete the position with "
+    "`fulmarctl subscription delete {group} {topic} --force`."};
 constexpr Cause kRetriesUnread{
     "retries_unread", v1::Finding::DEGRADED, "Retries wait in {topic}, and none of the connected consumers reads them.",
     "Pull consumers read only the topics that they name. Run one push consumer or gRPC consumer of the group until "
@@ -57,11 +69,13 @@ constexpr Cause kWaitsForMember{
 constexpr Cause kTooSlow{"too_slow", v1::Finding::DEGRADED,
                          "{topic} gets {in_rate} messages a second, and the consumers finish {done_rate}. The lag is "
                          "{messages}, and was {before} about {seconds} s ago.",
-                         "Add consumers or threads, or make the processing faster."};
+                         "Add consumers or threads, or make the processing faster. A classic group may need more "
+                         "queues for that: each queue serves one member, and only one thread of an ordered listener."};
 constexpr Cause kBehind{"behind", v1::Finding::DEGRADED,
                         "The group finishes messages of {topic}, but is still behind. The lag is {messages}, and was "
                         "{before} about {seconds} s ago.",
-                        "If the lag does not fall fast enough for you, add consumers or threads."};
+                        "If the lag does not fall fast enough for you, add consumers or threads. In a classic group, "
+                        "each queue serves one member, and only one thread of an ordered listener."};
 constexpr Cause kFallingBehind{
     "falling_behind", v1::Finding::NOTE,
     "The lag in {topic} grows: it gets {in_rate} messages a second, and the group finishes {done_rate}.",
@@ -179,13 +193,16 @@ std::optional<v1::Finding> CauseInFailures(const v1::Reading& reading, absl::Tim
   const bool is_behind_anyway =
       2 * begun < backlog.lag() && on_their_way > 0 && static_cast<double>(backlog.lag() - begun) > on_their_way;
   if (backlog.waiting_in_order() == 0 && is_behind_anyway) return std::nullopt;
+  // A broadcast group has no common readers. In other groups, each attempt may go to another client.
+  const Cause& blocked = reading.readers().empty() && !obstacle.client_id().empty() ? kClientBlocked : kBlocked;
   v1::Finding finding =
-      FindingOf(backlog.waiting_in_order() > 0 ? kBlocked : kRetries, {{"topic", reading.topic()},
-                                                                       {"group", reading.group()},
-                                                                       {"shard", obstacle.shard()},
-                                                                       {"queue", absl::StrCat(obstacle.queue())},
-                                                                       {"offset", absl::StrCat(obstacle.offset())},
-                                                                       {"attempt", absl::StrCat(obstacle.attempt())}});
+      FindingOf(backlog.waiting_in_order() > 0 ? blocked : kRetries, {{"topic", reading.topic()},
+                                                                      {"client", obstacle.client_id()},
+                                                                      {"group", reading.group()},
+                                                                      {"shard", obstacle.shard()},
+                                                                      {"queue", absl::StrCat(obstacle.queue())},
+                                                                      {"offset", absl::StrCat(obstacle.offset())},
+                                                                      {"attempt", absl::StrCat(obstacle.attempt())}});
   *finding.mutable_obstacle() = obstacle;
   const bool has_failed_once = obstacle.attempt() == (obstacle.has_out_since() ? 2 : 1);
   const bool rest_moves = backlog.waiting_in_order() == 0 && AreFew(backlog.waiting_retry(), backlog.done_rate());
@@ -295,6 +312,18 @@ bool MayComeFromRefusal(const v1::Finding& cause) {
          SaysNothingIsRead(cause) || NamesStuckMember(cause);
 }
 
+// A cause that names members is explained only by the refusal of one of them.
+bool ComesFrom(const v1::Finding& cause, const v1::Finding& refusal) {
+  const std::string_view topic = ArgumentOf(cause, "topic"), refused_topic = ArgumentOf(refusal, "topic");
+  if (!MayComeFromRefusal(cause) || (!topic.empty() && !refused_topic.empty() && topic != refused_topic)) return false;
+  const std::string_view caller = ArgumentOf(refusal, "client");  // "id (user, address)"
+  for (const char* const argument : {"client", "last_reader", "readers"}) {
+    const std::vector<std::string> named = absl::StrSplit(ArgumentOf(cause, argument), ", ", absl::SkipEmpty());
+    if (!named.empty()) return std::ranges::count(named, caller.substr(0, caller.rfind(" ("))) > 0;
+  }
+  return true;
+}
+
 // Consumers are to blame only for messages that they could have got.
 std::vector<v1::Finding> CausesInTopic(const v1::GroupFigures& group, const v1::Reading& reading, absl::Time now) {
   std::vector<v1::Finding> held_back = CausesInShards(reading);
@@ -340,8 +369,10 @@ std::vector<v1::Finding> CausesOfWaiting(const v1::GroupFigures& group, absl::Ti
   int64_t unwanted_retries = 0;
   for (const v1::Reading& reading : group.readings()) {
     if (!WaitsForSubscriber(reading, now) || IsOfRetries(reading)) continue;
+    const Cause& unused =
+        std::ranges::count(group.untracked_topics(), reading.topic()) > 0 ? kPositionLeftOver : kNotSubscribed;
     causes.push_back(
-        UnlessLeaderIsNew(reading, FindingOf(kNotSubscribed, {{"group", group.name()}, {"topic", reading.topic()}})));
+        UnlessLeaderIsNew(reading, FindingOf(unused, {{"group", group.name()}, {"topic", reading.topic()}})));
     unwanted_retries += reading.retries().lag();
   }
   for (const v1::Reading& reading : group.readings()) {
@@ -403,12 +434,10 @@ void ExplainByRefusals(const std::vector<v1::Finding>& refusals, v1::GroupFigure
     causes.rbegin()->set_of_messages(false);
   }
   if (causes.empty()) return;
-  std::vector<std::string_view> topics;  // an empty one stands for all
-  for (const v1::Finding& refusal : causes) topics.push_back(ArgumentOf(refusal, "topic"));
+  const Findings own_refusals = causes;
   for (const v1::Finding& cause : group.causes()) {
-    const std::string_view topic = ArgumentOf(cause, "topic");
-    const auto covers_it = [topic](std::string_view one) { return one.empty() || topic.empty() || one == topic; };
-    if (!MayComeFromRefusal(cause) || std::ranges::none_of(topics, covers_it)) *causes.Add() = cause;
+    const auto explains_it = [&cause](const v1::Finding& refusal) { return ComesFrom(cause, refusal); };
+    if (std::ranges::none_of(own_refusals, explains_it)) *causes.Add() = cause;
   }
   group.mutable_causes()->Swap(&causes);
 }

@@ -37,7 +37,8 @@ constexpr Cause kQueueStuck{
     "queue_stuck", v1::Finding::DEGRADED,
     "The client {client} has reported no progress from offset {offset} in queue {queue} of {topic} on {shard} for "
     "{seconds} s. Messages that it has not reported as done there: {messages}.",
-    "The client may need that long. If it hangs, restart it, whether you skip the message or not. A pull consumer may "
+    "The client may need that long, or wait a minute for a lock after a change of members. If it hangs, restart it, "
+    "whether you skip the message or not. A pull consumer may "
     "have finished this message, and hang on another. If a listener keeps failing the message, fix it, or end the "
     "message with `fulmarctl group skip {group} --topic {topic} --shard {shard} --queue {queue} --offset {offset} "
     "--client={client}`. With `--dead-letter`, it is kept, unless this is a broadcast group."};
@@ -193,7 +194,8 @@ const Cause kQueueUnread{
 
 const Cause kStalled{"stalled", v1::Finding::DEGRADED,
                      "Consumers are connected, but they finish no messages of {topic}.",
-                     "Check that they still subscribe to this topic, and that they do not hang."};
+                     "Check that they still subscribe to this topic, and that they do not hang. After a member has "
+                     "joined or left, ordered classic consumers may just be waiting for a lock, for about a minute."};
 
 bool AreFew(int64_t messages, double done_rate) {
   return done_rate > 0 &&

@@ -111,7 +111,10 @@ void AddGroup(v1::GroupFigures& one, v1::GroupFigures& sum) {
   sum.set_dead_letters(sum.dead_letters() + one.dead_letters());
   sum.set_waiting_dead_letters(sum.waiting_dead_letters() + one.waiting_dead_letters());
   for (const std::string& difference : one.differences()) {
-    if (!absl::c_linear_search(sum.differences(), difference)) sum.add_differences(difference);
+    // Each shard has its own view of the members. One sentence for each subject, such as "filters in t:", is enough.
+    const std::string subject = difference.substr(0, difference.find(':')) + ':';
+    const auto has_subject = [&subject](const std::string& known) { return known.starts_with(subject); };
+    if (absl::c_none_of(sum.differences(), has_subject)) sum.add_differences(difference);
   }
   for (const std::string& topic : one.untracked_topics()) {
     if (!absl::c_linear_search(sum.untracked_topics(), topic)) sum.add_untracked_topics(topic);

@@ -129,7 +129,10 @@ absl::Status FromGrpc(const grpc::Status& status, const grpc::ClientContext& cal
     v2_code = 0;
   }
   const absl::Status said = common::FromGrpc(status, call);
-  return WithFields(ErrorWithV2Code(v2_code, said.code(), absl::StrCat("offset service: ", said.message())), FieldsOf(said));
+  ErrorFields fields = FieldsOf(said);
+  // Otherwise our own caller would take this silence for ours.
+  if (fields.reason == Reason::kNone && (absl::IsUnavailable(said) || absl::IsDeadlineExceeded(said))) fields.reason = Reason::kFromShard;
+  return WithFields(ErrorWithV2Code(v2_code, said.code(), absl::StrCat("offset service: ", said.message())), fields);
 }
 
 }  // namespace fulmar::offset

@@ -35,6 +35,7 @@ common::Counter& RpcMetrics::Rpc::CounterOf(int v2_code) {
 void RpcMetrics::NoteAnswer(const CallInfo& caller, const Wish& wish, int v2_code, std::string_view text, Reason reason) {
   constexpr int kNoMessageCame = 40401;
   if (v2_code == kV2Ok || v2_code == kNoMessageCame || v2_code == 0 || caller.is_passed_on || refusals_ == nullptr) return;
+  if (caller.client_id.starts_with("fulmarctl-doctor@")) return;  // It only wants to know what the answer is.
   refusals_->Count({.wish = wish,
                     .reason = reason == Reason::kOverQuota ? kOverQuota : V2CodeName(v2_code),
                     .error = text,

@@ -2,21 +2,23 @@
 
 import contextlib
 import datetime
+import re
 import struct
 import time
 
 import streams
 from access import certificate
-from classic_consumer import HEARTBEAT, Member
+from classic_consumer import HEARTBEAT, UNREGISTER, Consumer, Member
 from classic_pop import Popper
 from classic_port import SUCCESS
 from classic_producer import SEND, Producer
+from classic_sends import SYSTEM_BUSY
 from console_client import LISTEN, SECRET, USERS, WRITABLE, Api, message, with_users
 from harness import case, check, same, until
-from insight import ShardsWithConsole, standalone
+from insight import ShardsWithConsole, consuming, standalone
 from message_health import PARKS_SOON, await_problems
 from promise_table.stream_wire import RESOURCE_EXHAUSTED, UNIMPLEMENTED, Stream
-from stuck_members import run_remedy
+from stuck_members import repeating, run_remedy, verdicts
 
 MANY = 20  # so many refusals are lasting at once
 
@@ -217,6 +219,96 @@ def _(context):
 def _(context):
     cluster = with_gateway(context)
     counts_what_it_cuts(cluster.registry, cluster.api)
+
+
+def counted_refusals(server):
+    """Those that name a topic. A gateway also refuses heartbeats while it starts."""
+    return re.findall(r'fulmar_refused_calls_total\{.*topic="\w.*', server.http("/metrics")[1])
+
+
+def consumers_end_without_refusals(server, api):
+    api.topic("orders")
+    api.group("billing", "orders")
+    for end in (Consumer.leave, lambda member: member.socket.close()):
+        member, popper = Member(server, "billing", ["orders"]), Popper(server, "pops", ["orders"], "c2").heartbeat()
+        member.take("orders")
+        for _ in range(MANY):
+            member.start_pull("orders", 0, wait_ms=15_000)
+            popper.start_pop("orders")
+        member.take("orders")
+        popper.ask(UNREGISTER, clientID=popper.client, consumerGroup=popper.group)
+        popper.heartbeat().start_pop("orders")
+        end(member)
+        end(popper)
+    with consuming(server, "orders", "official"):
+        until(lambda: "official" in server.ctl("group", "list"), 30, "a waiting receive")
+    until(lambda: api.figures("billing")["consumers"] == 0, 30, "the members are gone")
+    api.send("orders", "waits")
+
+    same(counted_refusals(server), [])
+    same(api.causes("billing"), ["no_consumers"])
+
+
+@case("refusals: consumers that leave or are killed while they wait are not refused")
+def _(context):
+    consumers_end_without_refusals(*standalone(context))
+
+
+@case("refusals: consumers that end behind a gateway are not refused")
+def _(context):
+    cluster = with_gateway(context)
+    consumers_end_without_refusals(cluster.registry, cluster.api)
+
+
+@case("refusals: the waits of a new member of a broadcast group do not count, also behind a gateway")
+def _(context):
+    cluster = with_gateway(context)
+    for server, api in (standalone(context), (cluster.registry, cluster.api)):
+        api.topic("prices")
+        server.ctl("group", "create", "caches", "--mode=broadcast")
+        first = Member(server, "caches", ["prices"], "host@1")
+        same(first.take("prices"), 0)
+        api.send("prices", "unfinished")
+        second = Consumer(server, "caches", ["prices"], "host@2")
+
+        same(second.take("prices"), None, "before its heartbeat")
+        same(second.heartbeat().take("prices"), None, "while it may be the successor of the first")
+        same(second.pull("prices", 0).code, SYSTEM_BUSY)
+
+        same(counted_refusals(server), [])
+
+
+@case("refusals: the questions of the doctor do not count", gate=True)
+def _(context):
+    server = context.server(LISTEN, WRITABLE, with_users(context), "--definitions.auto_create_topics=false")
+    Api(server, "operator").topic("parcels")
+    secret = f"--secret-file={context.write('secret', SECRET)}"
+
+    check("its route cannot be seen" in server.ctl("--access-key=operator", secret, "doctor"))
+    check("has no route" in server.run_ctl("--access-key=app", secret, "doctor", "parcles").stdout)
+    server.ctl("--access-key=app", secret, "doctor", "parcels")
+
+    same(counted_refusals(server), [])
+    refused = server.run_ctl("--access-key=viewer", secret, "receive", "parcels", "--group=billing")
+    check(counted_refusals(server), refused)
+
+
+@case("refusals: those of somebody else do not hide a member that hangs")
+def _(context):
+    server = context.server(LISTEN, WRITABLE, with_users(context))
+    api = Api(server, "operator")
+    api.topic("orders")
+    api.group("billing", "orders")
+    api.send("orders", "held")
+    hanging = Popper(server, "billing", ["orders"], "hanging", user="app").heartbeat()
+    same(len(hanging.pop("orders", invisible_ms=3_600_000)), 1)
+    with repeating(hanging.heartbeat):
+        verdicts(api, {"billing": "unacknowledged"})
+        stranger = Consumer(server, "billing", ["orders"], "stranger", user="viewer")
+        for _ in range(MANY):
+            check("lacks the right 'groups' on group" in stranger.pull("orders", 0).remark)
+
+        same(api.causes("billing"), ["receives_refused", "unacknowledged"])
 
 
 @case("refusals: clients without a right or with a wrong secret are named, also if each call is a new client")

@@ -165,6 +165,62 @@ def _(context):
     check("a|blocked" in run_remedy(server, notice), notice)
 
 
+@case("true verdicts: the position of a group that has changed to BROADCASTING is left over, and can be deleted")
+def _(context):
+    server, api = standalone(context)
+    api.topic("orders", queues=QUEUES)
+    old = Member(server, "billing", ["orders"], "old")
+    old.poll()
+    old.leave()
+    with working(Member(server, "billing", ["orders"], "new", broadcast=True)), sending(server, "orders"):
+        run_remedy(server, verdicts(api, {"billing": "position_left_over"})["billing"])
+        until(lambda: api.causes("billing") == ["untracked"], 30, "the end of the cause")
+        same((causes_during(api, "billing", 6), api.lag("billing")), ({"untracked"}, 0))
+
+
+@case("true verdicts: the skip for a blocked client of a broadcast group works beside another client")
+def _(context):
+    server, api = standalone(context)
+    api.topic("orders", "FIFO")
+    server.ctl("group", "create", "caches", "--mode=broadcast", "--max-attempts=1000")
+    with (
+        consuming(server, "orders", "caches", "--exec=false"),
+        consuming(server, "orders", "caches", "--exec=false"),
+    ):
+
+        def have_both_failed():
+            api.send("orders", "fails", "waits", messageGroup="alice")
+            time.sleep(0.5)  # sets the rate
+            return len({one["clientId"] for one in api("ListDeliveries", group="caches")["deliveries"]}) == 2
+
+        until(have_both_failed, SECONDS, "both clients")
+        cause = verdicts(api, {"caches": "blocked"})["caches"]
+        check("--client=" in cause["remedy"], cause)
+        run_remedy(server, cause)
+
+
+@case("true verdicts: members that differ are named once, although each shard knows other members")
+def _(context):
+    cluster = two_shards(context)
+    members = [
+        Member(broker, "billing", {"orders": tag}, shard + tag)
+        for shard, broker in cluster.brokers.items()
+        for tag in "xy"
+    ]
+    for member in members:
+        member.pull("orders", member.take("orders"))
+    same(cluster.api.causes("billing").count("members_differ"), 1)
+
+
+@case("true verdicts: a registry that cannot reach the offset service is not said to be silent")
+def _(context):
+    cluster = Shards(context, "a")
+    cluster.ctl("topic", "create", "orders")
+    cluster.offset.stop()
+    said = cluster.registry.run_ctl("topic", "describe", "orders").stderr
+    check("offset service" in said and "no answer from" not in said, said)
+
+
 @case("true verdicts: a transaction can be decided by the id of its message", gate=True)
 def _(context):
     cluster = Shards(context, "a", "b")

@@ -12,6 +12,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
+#include "absl/time/clock.h"
 #include "grpc/health/v1/health.grpc.pb.h"
 #include "services/broker/api/duplicate_id.h"
 #include "services/common/net/host_port.h"
@@ -260,7 +261,10 @@ void LookAsOperator(Session& session, const std::string& topic, Findings& findin
                 "to see exactly what a client meets, use that client's access key"});
 }
 
-absl::Status Examine(Session& session, std::string topic, bool json) {
+absl::Status Examine(SessionOptions options, std::string topic, bool json) {
+  // Servers do not count the refusals of such a client, so the examination does not change the cluster's health.
+  options.client_id = absl::StrCat("fulmarctl-doctor@", absl::Hex(absl::ToUnixMicros(absl::Now())));
+  Session session(std::move(options));
   Findings findings(json);
   if (!Reached(session, session.options().endpoint, "the endpoint", findings)) return findings.End();
   LookAtCluster(session, findings);
@@ -304,7 +308,7 @@ void AddDoctorCommand(CLI::App& app, Invocation& invocation) {
   CLI::App* doctor = app.add_subcommand("doctor", "Find out why a client cannot connect: like a client, connect to the endpoint, ask for a route, and connect to each broker. Also list topics that nobody reads");
   doctor->add_option("TOPIC", *topic, "The topic to ask for; without it, any topic");
   doctor->callback([&invocation, topic] {
-    invocation.run = [&invocation, topic](Session& session) { return Examine(session, *topic, invocation.json); };
+    invocation.run = [&invocation, topic](Session& session) { return Examine(session.options(), *topic, invocation.json); };
   });
 }
 

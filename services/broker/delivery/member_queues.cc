@@ -7,6 +7,7 @@
 #include "absl/strings/str_cat.h"
 #include "services/broker/api/unnamed_client.h"
 #include "services/broker/groups/group_start.h"
+#include "services/common/base/error_fields.h"
 #include "services/common/base/errors.h"
 #include "services/common/base/status.h"
 
@@ -26,10 +27,16 @@ absl::Status NoOffset(const std::string& group, const QueueName& name) {
       absl::StrCat("group '", group, "' has no offset in queue ", name.queue, " of topic '", name.topic, "'"));
 }
 
+// Makes a member ask again. The wait ends by itself, so it does not count as a refusal.
+absl::Status NotYet(std::string_view why) {
+  absl::Status busy = errors::TooManyRequests(why);
+  busy.SetPayload(kReasonFieldOfClassic, absl::Cord("routine"));
+  return busy;
+}
+
 // Before its first heartbeat a connection has no name, and so no progress of its own.
 absl::Status NotAnnounced(const std::string& group) {
-  return errors::TooManyRequests(
-      absl::StrCat("the broadcast group '", group, "' knows this client after its next heartbeat"));
+  return NotYet(absl::StrCat("the broadcast group '", group, "' knows this client after its next heartbeat"));
 }
 
 bool EachGetsAll(const Group& group) { return group.definition.mode == index::ConsumeMode::kBroadcast; }
@@ -366,8 +373,8 @@ absl::Status MemberQueues::Lend(SubscribedQueue& queue, Loan& loan, const Client
   if (loan.waits && !queue.loan.IsLent(context_)) loan.until_ms = In(kWaitForReceivers);
   Publish(queue, loan);
   if (!loan.waits) return absl::OkStatus();
-  return errors::TooManyRequests(absl::StrCat("other members of group '", queue.subscription.group_name(),
-                                              "' still work on messages of ", PlaceText(queue)));
+  return NotYet(absl::StrCat("other members of group '", queue.subscription.group_name(),
+                             "' still work on messages of ", PlaceText(queue)));
 }
 
 void MemberQueues::Publish(SubscribedQueue& queue, const Loan& loan) {

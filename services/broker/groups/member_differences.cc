@@ -95,7 +95,11 @@ Differences DifferencesOf(const Group& group, Consumers& consumers, const GroupM
     Camps filters;
     for (const Takers::Taker& taker : subscription.takers.all()) {
       const std::string text = absl::StrCat("'", taker.filter.ToString(), "'");
-      for (const Takers::Member& member : taker.members) filters[text].insert(id_of(member));
+      for (const Takers::Member& member : taker.members) {
+        const bool has_left =
+            member.kind != Takers::Member::Kind::kClassic && clients.HasHungUp(NumberOf(member, clients));
+        if (!has_left) filters[text].insert(id_of(member));
+      }
     }
     if (has_retries || UnconsumedOf(subscription) > 0) AddFiltersWithoutMember(subscription.takers, filters);
     AddDifference(absl::StrCat("filters in ", subscription.topic_name()), filters, differences.sentences);

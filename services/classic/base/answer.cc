@@ -100,8 +100,11 @@ std::string_view NameOfAnswer(int32_t code) {
 
 Answer ErrorAnswer(const absl::Status& status) {
   Answer answer{.code = CodeOf(status), .remark = std::string(status.message()), .fields = {}, .body = {}};
-  if (std::string fields = EncodeErrorFields(FieldsOf(status)); !fields.empty())
+  if (std::string fields = EncodeErrorFields(FieldsOf(status)); !fields.empty()) {
     answer.fields.Add(kReasonFieldOfClassic, std::move(fields));
+  } else if (const auto only_classic = status.GetPayload(kReasonFieldOfClassic)) {
+    answer.fields.Add(kReasonFieldOfClassic, std::string(*only_classic));
+  }
   return answer;
 }
 

@@ -38,9 +38,11 @@ std::optional<v2edge::Wish> WishOf(const Call& call) {
   }
 }
 
-bool IsRefusal(int32_t answer) {
-  return answer != kSuccess && answer != kPullNotFound && answer != kPullRetryImmediately &&
-         answer != kPullOffsetMoved && answer != kPollingTimeout && answer != kQueryNotFound;
+// The protocol has only error codes for some steps of joining and leaving a group. Those have the reason "routine".
+bool IsRefusal(const Answer& answer) {
+  const int32_t code = answer.code;
+  return code != kSuccess && code != kPullNotFound && code != kPullRetryImmediately && code != kPullOffsetMoved &&
+         code != kPollingTimeout && code != kQueryNotFound && answer.fields.Text(kReasonFieldOfClassic) != "routine";
 }
 
 bool IsOverQuota(const Answer& answer) {
@@ -61,8 +63,11 @@ Reply CountingRefusal(const Call& call, v2edge::Refusals& refusals, Reply reply)
   const std::optional<v2edge::Wish> wish = WishOf(call);
   if (!wish) return reply;
   return [&refusals, kind = wish->call, topic = common::ShortText(wish->topic), group = common::ShortText(wish->group),
-          session = call.session, caller = call.caller, reply = std::move(reply)](Answer answer) mutable {
-    if (IsRefusal(answer.code)) {
+          session = call.session, caller = call.caller, is_one_way = call.request.is_one_way,
+          reply = std::move(reply)](Answer answer) mutable {
+    // A client that hangs up withdraws the requests whose answers it was waiting for.
+    const bool is_withdrawn = session->has_ended() && !is_one_way;
+    if (!is_withdrawn && IsRefusal(answer)) {
       refusals.Count({.wish = {kind, topic, group},
                       .reason = IsOverQuota(answer) ? v2edge::kOverQuota : NameOfAnswer(answer.code),
                       .error = answer.remark,

@@ -11,6 +11,7 @@
 #include "services/classic/base/consume_message.h"
 #include "services/classic/wire/properties.h"
 #include "services/classic/wire/stored_message.h"
+#include "services/common/base/error_fields.h"
 #include "services/common/base/errors.h"
 #include "services/common/base/status.h"
 
@@ -203,7 +204,9 @@ void PopCalls::Pop(const Call& call, Reply reply) {
     if (alive.expired()) return;
     if (!Finish(*session, *id)) {
       ReturnPopped(core_.shard, group, popped);
-      popped = errors::HaNotAvailable("the client has left its group");
+      absl::Status has_left = errors::HaNotAvailable("the client has left its group");
+      has_left.SetPayload(kReasonFieldOfClassic, absl::Cord("routine"));
+      popped = has_left;
     } else if (const absl::Status allowed = caller.CheckConsume(group, topic); !allowed.ok()) {
       ReturnPopped(core_.shard, group, popped);  // the rights have gone while it waited
       popped = allowed;

@@ -251,7 +251,8 @@ absl::Status AccessControl::Denied(const Caller& caller, std::string_view action
   const std::string object = absl::StrCat(kind, " '", common::CutText(name, kMaxToldName), "'");
   counters_->Denied(action).Add();
   Audit(counters_->denied, "access_denied", {{"user", caller.name()}, {"from", caller.address()}, {"action", action}, {"object", object}});
-  return errors::Unauthorized(absl::StrCat(UserText(caller.seen_->user->access_key), " lacks the right '", action, "' on ", object));
+  const std::string_view right = kind == "group" ? "groups" : action;  // as the file of users calls it
+  return errors::Unauthorized(absl::StrCat(UserText(caller.seen_->user->access_key), " lacks the right '", right, "' on ", object));
 }
 
 template <class May>

@@ -279,6 +279,7 @@ export const en = {
     retries: "Retrying",
     stalled: "Stalled",
     not_subscribed: "A topic has no consumer",
+    position_left_over: "An old position is left over",
     retries_unread: "Retries have no reader",
     waits_for_member: "Waits for a member",
     waits_for_predecessor: "Waits for a predecessor",

@@ -25,7 +25,7 @@ export const findings: Record<string, [string, string]> = {
   ],
   queue_stuck: [
     "客户端 {client} 为 {topic} 在 {shard} 上队列 {queue} 上报的进度已有 {duration}停在位点 {offset}。该队列有 {messages} 条消息尚未上报完成。",
-    "客户端可能本就需要这么久。如果它卡住，无论是否跳过这条消息，都必须将其重启。Pull 消费者可能已完成这条消息，而卡在另一条上。如果监听器一直消费失败，请修复它，或跳过这条消息。",
+    "客户端可能本就需要这么久，或在成员变动后需要等待约一分钟才能获得锁。如果它卡住，无论是否跳过这条消息，都必须将其重启。Pull 消费者可能已完成这条消息，而卡在另一条上。如果监听器一直消费失败，请修复它，或跳过这条消息。",
   ],
   stuck_after_skip: [
     "自 {duration}前跳过一条消息以来，客户端 {client} 在 {topic} 在 {shard} 上的队列 {queue} 中没有完成任何消息。该队列有 {messages} 条消息未完成。",
@@ -51,10 +51,17 @@ export const findings: Record<string, [string, string]> = {
     "{topic} 的消息需要重试：消费者处理失败或未确认。",
     "请查看消费者日志中的错误。最后一次重试失败后，消息会转为死信；广播消费者组则会放弃该消息。",
   ],
-  stalled: ["消费者在线，但没有完成 {topic} 的任何消息。", "请检查消费者是否仍订阅此主题，以及是否卡住。"],
+  stalled: [
+    "消费者在线，但没有完成 {topic} 的任何消息。",
+    "请检查消费者是否仍订阅此主题，以及是否卡住。有成员加入或离开后，经典顺序消费者可能只是在等待锁，约需一分钟。",
+  ],
   not_subscribed: [
     "消费者在线，但都没有订阅 {topic}。",
     "请启动读取此主题的消费者。如果消费组不再需要此主题，请运行 `fulmarctl subscription delete '{group}' '{topic}'`。",
+  ],
+  position_left_over: [
+    "消费者以 BROADCASTING 模式读取 {topic}。积压来自此组在 CLUSTERING 模式下的位点，已没有消费者使用它。",
+    "如果不再切换回该模式，请运行 `fulmarctl subscription delete '{group}' '{topic}' --force` 删除该位点。",
   ],
   retries_unread: [
     "{topic} 中有重试消息在等待，但在线的消费者都不读取它们。",
@@ -114,11 +121,11 @@ export const findings: Record<string, [string, string]> = {
   ],
   too_slow: [
     "{topic} 每秒写入 {in_rate} 条消息，消费者每秒完成 {done_rate} 条。当前积压 {messages} 条，约 {duration}前为 {before} 条。",
-    "请增加消费者或消费线程，或加快处理速度。",
+    "请增加消费者或消费线程，或加快处理速度。经典消费者组可能还需要更多队列：每个队列只供一个成员使用，顺序监听器在每个队列上只用一个线程。",
   ],
   behind: [
     "此组在消费 {topic} 的消息，但仍有积压。当前积压 {messages} 条，约 {duration}前为 {before} 条。",
-    "如果积压下降得不够快，请增加消费者或消费线程。",
+    "如果积压下降得不够快，请增加消费者或消费线程。在经典消费者组中，每个队列只供一个成员使用，顺序监听器在每个队列上只用一个线程。",
   ],
   falling_behind: [
     "{topic} 的积压正在增长：每秒写入 {in_rate} 条消息，而此组每秒完成 {done_rate} 条。",

@@ -220,6 +220,7 @@ export const zh: typeof en = {
     members_differ: "成员不一致",
     has_expired: "有消息已过期",
     untracked: "进度未知",
+    position_left_over: "遗留的旧位点",
     retries_unread: "重试消息无人读取",
     waits_for_member: "等待其他成员",
     waits_for_predecessor: "等待前任客户端",
