@@ -181,9 +181,16 @@ class ShardInspector final : public Inspector {
            (subscription.instance == nullptr || subscription.instance->here);
   }
 
+  // A classic member of a broadcast group counts as here for a while after it has left. The others are not behind.
+  bool HasLeftOthers(const Subscription& subscription) const {
+    const std::string& group = subscription.group_name();
+    return subscription.instance != nullptr && members_.Has(group) &&
+           !IsConnected(group, subscription.instance->client_id);
+  }
+
   // Only a broadcast group has several subscriptions for one key. The waits of all of them are reported.
   void KeepFurthestBehind(Subscription& subscription, Detail detail, const std::string& key, Readings& readings) {
-    if (!IsShown(subscription)) return;
+    if (!IsShown(subscription) || HasLeftOthers(subscription)) return;
     const auto [kept, is_first] = readings.try_emplace(key);
     Reading& reading = kept->second;
     if (is_first || UnconsumedOf(subscription) > reading.lag)

@@ -178,6 +178,18 @@ def _(context):
         same((causes_during(api, "billing", 6), api.lag("billing")), ({"untracked"}, 0))
 
 
+@case("true verdicts: a classic member that has left a broadcast group does not put the others behind")
+def _(context):
+    server, api = standalone(context)
+    api.topic("orders", queues=QUEUES)
+    server.ctl("group", "create", "caches", "--mode=broadcast")
+    leaves, stays = (Member(server, "caches", ["orders"], client) for client in ("leaves", "stays"))
+    leaves.poll()
+    leaves.leave()
+    with working(stays), sending(server, "orders"):
+        same(causes_during(api, "caches", 22), set())
+
+
 @case("true verdicts: the skip for a blocked client of a broadcast group works beside another client")
 def _(context):
     server, api = standalone(context)
