@@ -84,6 +84,7 @@ def created_again_while_away(context, *flags):
     shards.brokers["a"].stop()
     lose_offset_data(context, shards)
     shards.offset.start()
+    accept_loss(shards)
     give_up(shards, "a")
     create = ("topic", "create", "t", *flags)
     until(lambda: shards.registry.run_ctl(*create).returncode == 0, MOVE_SECONDS, "the topic is created again")

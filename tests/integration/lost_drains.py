@@ -35,6 +35,7 @@ def give_up(shards, *names):
         return any(one["code"] == "offset_recovering" for one in shards.offset.cluster()["troubles"])
 
     until(lambda: not is_recovering(), MOVE_SECONDS, "the other shards have reported")
+    until(lambda: shards.registry.run_ctl("group", "list").returncode == 0, MOVE_SECONDS, "the registry reaches it")
 
 
 def shards_of_new_topics(shards, prefix):

@@ -183,6 +183,8 @@ def _(context):
     shards.line.cut()
     shards.ctl("topic", "delete", "t", "--force", "--purge")
     shards.shard.ctl("send", "t", "late", "--message-group", "customer")
+    shards.shard.stop()  # Or the break would have to last for 30 s.
+    shards.shard.launch()
 
     shards.mend()
 
