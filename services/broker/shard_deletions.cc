@@ -54,12 +54,8 @@ void ShardImpl::StoreEnd(Consumers::Ended& ended) {
     std::vector<std::string> entries;
     for (size_t bytes = 0; copy != ended.kept.end() && bytes < kRecordBytes; ++copy)
       bytes += entries.emplace_back(index::Encode(*copy)).size();
-    // The topic of a note about retries may be back before that note is in the log.
-    const auto logged = [this](const absl::StatusOr<log::RecordPlace>& place) {
-      if (place.ok() && duties_ != nullptr) duties_->returning_retries.Start();
-    };
     log_->Append(log::RecordType::kProgressBatch, EncodeProgressBatch(entries), log::Durability::kSync,
-                 log::AppendClass::kInternal, logged);
+                 log::AppendClass::kInternal, [](const auto&) {});
   }
 }
 
@@ -72,7 +68,11 @@ void ShardImpl::ResumeUndeleted() {
     return;
   progress_.WriteAll();
   subscriptions_.Compare();
-  duties_->returning_retries.Start();
+  // This empty record comes behind all notes of skipped retries that are still on their way.
+  log_->Append(log::RecordType::kProgressBatch, EncodeProgressBatch({}), log::Durability::kSync,
+               log::AppendClass::kInternal, [this](const auto&) {
+                 if (duties_ != nullptr) duties_->returning_retries.Start();
+               });
 }
 
 }  // namespace fulmar::broker

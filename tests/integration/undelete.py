@@ -134,6 +134,26 @@ for orders in itertools.product(("topic and group", "group and topic"), repeat=2
     retries_come_back(*orders)
 
 
+@case("undelete: retries come back on a shard that was stopped while their topic went and their group came back")
+def _(context):
+    shards = Shards(context)
+    broker = shards.add("a", "--broker.receive.min_invisible_duration=1s")
+    with_retry(shards.registry)
+    shards.ctl("group", "delete", "g", "--force")
+    until(lambda: not shards.json("group", "deleted")[0]["awaitedShards"], MOVE_SECONDS, "the shard confirms it")
+    check("nothing was changed" in shards.registry.run_ctl("shard", "accept-loss", "a").stderr, "it is not given up")
+    broker.stop()
+    shards.ctl("topic", "delete", "t", "--force")
+    shards.ctl("group", "undelete", "g")
+    broker.start()
+    until(lambda: broker.run_ctl("group", "describe", "g").returncode == 0, MOVE_SECONDS, "the group is back")
+    same(broker.json("receive", "%RETRY%g", "--group", "g", "--wait", "1s"), [], "retries of the deleted topic")
+
+    shards.ctl("topic", "undelete", "t")
+
+    gets(broker, "t", "g", "again")
+
+
 def follow_remedy(shards):
     """Brings back what was set aside, and returns its new name."""
     command = shlex.split(re.search("`fulmarctl (.*?)`", await_trouble(shards, "set_aside")["remedy"])[1])

@@ -3,12 +3,13 @@
 #include <algorithm>
 #include <utility>
 
+#include "services/broker/base/retry_topics.h"
 #include "services/broker/state/message_ttl.h"
 
 namespace fulmar::broker {
 namespace {
 
-std::optional<MessageSource> SourceOfCopy(ShardContext& context, const MessageView& message, int64_t entered_ms) {
+std::optional<MessageSource> SourceIfCopy(ShardContext& context, const MessageView& message, int64_t entered_ms) {
   const Topic* const holder = message.origin_topic.empty() ? nullptr : context.state.FindTopic(message.topic_id);
   if (holder == nullptr) return std::nullopt;
   return WithPresentName(context, SourceOf(message, holder->definition.name, entered_ms));
@@ -63,13 +64,20 @@ bool HasLostSubscription(ShardContext& context, const MessageSource& retry) {
   return retry.generation < generation && absl::FromUnixMillis(retry.since_ms) < index::TimeOfVersion(generation);
 }
 
-bool HasLostSubscription(ShardContext& context, const MessageView& message, int64_t entered_ms) {
-  const std::optional<MessageSource> source = SourceOfCopy(context, message, entered_ms);
-  return source && HasLostSubscription(context, *source);
+bool EndsWithSubscription(ShardContext& context, const MessageView& message, const MessageSource& source) {
+  if (!HasLostSubscription(context, source)) return false;
+  if (context.state.deleted_topics().contains(source.topic_id))
+    NoteSkipped(context, {source.topic_id, {message.topic_id, message.queue}}, message.offset);
+  return true;
+}
+
+bool EndsWithSubscription(ShardContext& context, const MessageView& message, int64_t entered_ms) {
+  const std::optional<MessageSource> source = SourceIfCopy(context, message, entered_ms);
+  return source && EndsWithSubscription(context, message, *source);
 }
 
 bool HasExpired(ShardContext& context, const MessageView& message, const MessageSource& source) {
-  if (HasLostSubscription(context, source)) return true;
+  if (EndsWithSubscription(context, message, source)) return true;
   const int64_t now_ms = absl::ToUnixMillis(context.env.clock.Now());
   const Topic* const topic = context.state.FindTopic(source.topic);
   if (topic != nullptr && ExpiredByTopic(topic->definition, source.since_ms, now_ms)) return true;
@@ -79,7 +87,7 @@ bool HasExpired(ShardContext& context, const MessageView& message, const Message
 }
 
 bool HasExpired(ShardContext& context, const MessageView& message, int64_t entered_ms) {
-  if (const auto source = SourceOfCopy(context, message, entered_ms)) return HasExpired(context, message, *source);
+  if (const auto source = SourceIfCopy(context, message, entered_ms)) return HasExpired(context, message, *source);
   if (!FindUserProperty(message.user, kTtlProperty)) return false;  // most messages need no look at the clock
   return ExpiredByItself(message, entered_ms, absl::ToUnixMillis(context.env.clock.Now()));
 }

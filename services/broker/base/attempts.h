@@ -26,8 +26,10 @@ std::string EncodeRetry(ShardContext& context, const MessageView& message, Messa
 MessageSource WithPresentName(ShardContext& context, MessageSource source);
 // Whether the subscription of a retry was deleted, alone or with its topic or group. A later one does not inherit it.
 bool HasLostSubscription(ShardContext& context, const MessageSource& retry);
-// The same for a stored message, which came into its queue at `entered_ms`.
-bool HasLostSubscription(ShardContext& context, const MessageView& message, int64_t entered_ms);
+// The same for a message in a queue, which the caller then skips. If its topic can come back, the log first notes that
+// for ReturningRetries. So it does not matter when, or in which order, a shard hears of deletions.
+bool EndsWithSubscription(ShardContext& context, const MessageView& message, const MessageSource& source);
+bool EndsWithSubscription(ShardContext& context, const MessageView& message, int64_t entered_ms);
 
 // Whether its own time to live, or that of its topic, is over. Both run on through all retries. A retry that has lost
 // its subscription has no time left either.

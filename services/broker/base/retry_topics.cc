@@ -1,6 +1,9 @@
 #include "services/broker/base/retry_topics.h"
 
+#include <algorithm>
+
 #include "absl/strings/str_cat.h"
+#include "services/broker/state/records.h"
 #include "services/broker/state/slice_bounds.h"
 
 namespace fulmar::broker {
@@ -10,19 +13,24 @@ void CountAllTimers(ShardContext& context) {
   if (!context.state.held().CountMoreTimers(kLookUpsPerSlice)) context.Post([&context] { CountAllTimers(context); });
 }
 
+// Of two rows, the log keeps the one with the higher sequence. So the high bits of a note's sequence count its
+// removals, and these low bits grow as its offset falls.
+constexpr uint64_t kOffsetBits = (uint64_t{1} << 40) - 1;
+
+ShardState::ProgressId IdOfRetriesNote(const index::RetriesNote& note) {
+  return {index::RowOfRetriesNote(note, 0).group, {0, 0}, "", 0};
+}
+
+uint64_t LoggedSequence(const ShardContext& context, const index::RetriesNote& note) {
+  const auto row = context.state.logged_progress().find(IdOfRetriesNote(note));
+  return row == context.state.logged_progress().end() ? 0 : row->second.sequence;
+}
+
 }  // namespace
 
 Topic* FindRetryTopic(ShardContext& context, std::string_view group) {
   Topic* const topic = context.state.FindTopic(absl::StrCat(index::kRetryPrefix, group));
   return topic == nullptr || topic->deleting ? nullptr : topic;
-}
-
-const Topic* FindStoredRetryTopic(ShardContext& context, const Group& group) {
-  const uint64_t group_id = index::IdOf(group.definition);
-  for (const auto& [id, topic] : context.state.deleted_topics()) {
-    if (topic->definition.deleted->group_id == group_id) return topic;
-  }
-  return FindRetryTopic(context, group.definition.name);
 }
 
 std::vector<const Topic*> SourcesOfRetries(ShardContext& context, const Topic& retries) {
@@ -41,12 +49,25 @@ std::vector<const Topic*> SourcesOfRetries(ShardContext& context, const Topic& r
   return sources;
 }
 
+void NoteSkipped(ShardContext& context, const index::RetriesNote& note, int64_t offset) {
+  const uint64_t logged = LoggedSequence(context, note);
+  index::QueueProgress row = index::RowOfRetriesNote(note, offset);
+  row.sequence = (logged | kOffsetBits) - std::min(static_cast<uint64_t>(offset), kOffsetBits - 1);
+  if (row.sequence <= logged) return;
+  context.log->Append(log::RecordType::kProgressBatch, EncodeProgressBatch({index::Encode(row)}),
+                      log::Durability::kSync, log::AppendClass::kInternal,
+                      [](const absl::StatusOr<log::RecordPlace>& /*place*/) {});
+}
+
+std::string EncodeRemoval(const ShardContext& context, const index::RetriesNote& note) {
+  index::QueueProgress row = index::RowOfRetriesNote(note, std::nullopt);
+  row.sequence = (LoggedSequence(context, note) | kOffsetBits) + 1;
+  return EncodeProgressBatch({index::Encode(row)});
+}
+
 std::optional<int64_t> OffsetInNote(const ShardContext& context, const index::RetriesNote& note) {
-  const ShardState::ProgressId row{index::RowOfRetriesNote(note, 0).group, {0, 0}, "", 0};
-  if (!context.state.logged_progress().contains(row)) return std::nullopt;
-  const absl::StatusOr<index::QueueProgress> noted = context.state.ReadLoggedProgress(row);
-  if (!noted.ok()) return 0;  // That repeats retries at worst.
-  return noted->deleted ? std::nullopt : std::optional(noted->cursor);
+  const uint64_t bits = LoggedSequence(context, note) & kOffsetBits;
+  return bits == 0 ? std::nullopt : std::optional(static_cast<int64_t>(kOffsetBits - bits));
 }
 
 int64_t RetriesNotDue(ShardContext& context, const Topic& topic) {

@@ -3,6 +3,7 @@
 
 #include <cstdint>
 #include <optional>
+#include <string>
 #include <string_view>
 #include <vector>
 
@@ -15,12 +16,13 @@ namespace fulmar::broker {
 // Null: this shard has none.
 Topic* FindRetryTopic(ShardContext& context, std::string_view group);
 
-// The same, whether the group or the topic is deleted or not.
-const Topic* FindStoredRetryTopic(ShardContext& context, const Group& group);
-
 // The topics whose retries this one may hold, also deleted ones. It is empty if this is no retry topic.
 std::vector<const Topic*> SourcesOfRetries(ShardContext& context, const Topic& retries);
 
+// Appends a note that the retry at this offset is skipped, unless the log knows of an earlier one.
+void NoteSkipped(ShardContext& context, const index::RetriesNote& note, int64_t offset);
+// The body of the record that removes such a note.
+std::string EncodeRemoval(const ShardContext& context, const index::RetriesNote& note);
 // The offset in such a note, if the log has one.
 std::optional<int64_t> OffsetInNote(const ShardContext& context, const index::RetriesNote& note);
 

@@ -611,7 +611,7 @@ bool Delivery::Admit(const TakenMessage& taken, const WaitingReceive& receive, i
     if (!queue.progress.IsHeld(taken.offset, taken.hold)) return false;
     queue.progress.Release(taken.offset, now_ms, now_ms);  // its turn comes later
     changes_.Changed(queue);
-  } else if (HasLostSubscription(context_, *message, taken.visible_since_ms)) {
+  } else if (EndsWithSubscription(context_, *message, taken.visible_since_ms)) {
     Skip(queue, taken.offset, index::Outcome::kSkipped);
   } else if (HasExpired(context_, *message, taken.visible_since_ms)) {
     Expire(queue, taken.offset);

@@ -267,7 +267,7 @@ void Pulls::Finish(uint64_t id) {
     }
     if (!pull.command.filter.takes_all() && !pull.command.filter.Matches(*message)) {
       PassOver(own, delivered.offset, Why::kFiltered);
-    } else if (!pull.command.archives && HasLostSubscription(context_, *message, pull.visible_since_ms[i])) {
+    } else if (!pull.command.archives && EndsWithSubscription(context_, *message, pull.visible_since_ms[i])) {
       if (own != nullptr && !own->progress.Done(delivered.offset)) own->progress.NotePassedOver(delivered.offset, index::Outcome::kSkipped);
     } else if (!pull.command.archives && HasExpired(context_, *message, pull.visible_since_ms[i])) {
       PassOver(own, delivered.offset, Why::kExpired);

@@ -263,8 +263,9 @@ void RetryOwners::Note(const BookPtr& book, Where where, int64_t entered_ms, std
   const Subscription* const retries = consumers_.Find(book->place);
   if (!message.ok() || retries == nullptr) return;
   const MessageSource source = WithPresentName(context_, SourceOf(*message, retries->topic_name(), entered_ms));
-  if (HasLostSubscription(context_, source)) {
-    if (where.queue == Where::kDelayed) return EndDelayed(book, where.id, source.topic_id);
+  if (where.queue == Where::kDelayed && HasLostSubscription(context_, source))
+    return EndDelayed(book, where.id, source.topic_id);
+  if (EndsWithSubscription(context_, *message, source)) {
     SubscribedQueue& queue = retries->queues().At(where.queue);
     if (queue.progress.MarkDone(where.at, index::Outcome::kSkipped)) changes_.Changed(queue);
     return;

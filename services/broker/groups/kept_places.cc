@@ -1,13 +1,10 @@
 // The part of Consumers that keeps the progress of deleted topics and groups while they can come back. It has no place
 // meanwhile, and waits like that of an earlier leader. So no rule and no report has to pass over it.
 #include <algorithm>
-#include <map>
 #include <utility>
 #include <vector>
 
-#include "services/broker/base/retry_topics.h"
 #include "services/broker/groups/consumers.h"
-#include "services/index/notes/log_notes.h"
 
 namespace fulmar::broker {
 namespace {
@@ -23,25 +20,6 @@ void StopRenewing(absl::Time now, index::QueueProgress& progress) {
     message.auto_renew = false;
     message.invisible_until = now;
     message.batch = 0;
-  }
-}
-
-// A group that lives skips the retries of a deleted topic, so the log notes where that began. A note that is still
-// there names an earlier offset, and stays.
-void NoteRetries(const ShardContext& context, const index::RetriesNote& note, int64_t cursor, Consumers::Ended& ended) {
-  ended.kept.push_back(index::RowOfRetriesNote(note, OffsetInNote(context, note).value_or(cursor)));
-}
-
-// The same for the topics that were deleted while the group was. `ended` has its progress.
-void NoteRetriesOfReturned(ShardContext& context, const Group& group, Consumers::Ended& ended) {
-  const Topic* const retries = FindStoredRetryTopic(context, group);
-  if (retries == nullptr) return;
-  std::map<index::QueueId, int64_t> cursors;
-  for (const index::QueueProgress& copy : ended.kept) cursors[{copy.topic_id, copy.queue}] = copy.cursor;
-  for (const Topic* const source : SourcesOfRetries(context, *retries)) {
-    if (!source->definition.deleted) continue;
-    for (const Queue* const queue : retries->queues)
-      NoteRetries(context, {source->definition.topic_id, queue->id}, cursors[queue->id], ended);
   }
 }
 
@@ -85,13 +63,6 @@ void Consumers::KeepOfDeletedTopic(Subscription& reader, Ended& ended) {
     kept->second[RowOfCopy(copy)] = copy;
     if (may_log) ended.kept.push_back(std::move(copy));
   }
-  const Topic* const retries = reader.instance == nullptr ? FindRetryTopic(context_, reader.group_key) : nullptr;
-  if (retries == nullptr) return;
-  const Subscription* const place = Find(reader.group_key, retries->definition.topic_id);
-  for (const Queue* const queue : retries->queues) {
-    const SubscribedQueue* const progress = QueueIn(place, queue->id.queue);
-    NoteRetries(context_, {reader.topic_id, queue->id}, progress == nullptr ? 0 : progress->progress.cursor(), ended);
-  }
 }
 
 void Consumers::ReturnTopic(uint32_t topic_id) {
@@ -127,7 +98,6 @@ Consumers::Ended Consumers::RenameGroup(const std::string& from, const Group& gr
     if (context_.state.FindQueue(row.queue) != nullptr) ended.kept.push_back(copy);
     WaitingIn(row.queue.topic_id)[row] = std::move(copy);
   }
-  if (!group.definition.deleted) NoteRetriesOfReturned(context_, group, ended);
   return ended;
 }
 

@@ -54,9 +54,8 @@ void ReturningRetries::ReadNext() {
       queue->queue.id, std::min(std::max(job_->next, queue->queue.counters.min), job_->end), job_->end, 1);
   if (!entries.ok()) return GoOn(entries.status());
   if (entries->empty()) {
-    const std::string removal = index::Encode(index::RowOfRetriesNote(job_->note, std::nullopt));
-    return context_.log->Append(log::RecordType::kProgressBatch, EncodeProgressBatch({removal}), log::Durability::kSync,
-                                log::AppendClass::kInternal,
+    return context_.log->Append(log::RecordType::kProgressBatch, EncodeRemoval(context_, job_->note),
+                                log::Durability::kSync, log::AppendClass::kInternal,
                                 life_.Bind([this](const absl::StatusOr<log::RecordPlace>& place) {
                                   if (place.ok()) job_.reset();
                                   GoOn(place.status());

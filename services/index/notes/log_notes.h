@@ -43,7 +43,7 @@ std::vector<std::string> ShardsInNote(const QueueProgress& note);
 inline constexpr char kNamesGroup[] = "(names)";
 QueueProgress NamesNote(Term term);
 
-// Where a group stood in a queue of its retry topic when another topic was deleted (broker/settle/returning_retries.h).
+// The first retry of a deleted topic that was skipped in a queue of a retry topic (broker/settle/returning_retries.h).
 // The row's cursor has the offset. Without one, the note is removed.
 struct RetriesNote {
   uint32_t deleted_topic = 0;
