@@ -169,7 +169,8 @@ def _(context):
     shards.ctl("topic", "delete", "t", "--force")
     shards.ctl("send", "t", "meanwhile")
 
-    check("set aside" in shards.registry.run_ctl("topic", "undelete", "t", "--replace").stderr, "it warns")
+    said = shards.registry.run_ctl("topic", "undelete", "t", "--replace").stderr
+    check(all(warning in said for warning in ("set aside", "no order", "open retries")), said)
 
     gets(shards, "t", "g", "open")
     until(lambda: shards.offset.metric("fulmar_offset_set_aside") == 1, MOVE_SECONDS, "the metric")

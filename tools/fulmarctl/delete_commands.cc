@@ -100,7 +100,16 @@ absl::Status Undelete(Session& session, const DeleteArguments& arguments, bool j
   auto request = OfDeleted<admin::v1::UndeleteRequest>(arguments);
   request.set_new_name(arguments.as);
   request.set_take_name(arguments.replace);
-  FULMAR_RETURN_IF_ERROR(InWordsOfDeleted(CallAdmin(session, &AdminService::Stub::Undelete, request).status()));
+  const absl::Status status = InWordsOfDeleted(CallAdmin(session, &AdminService::Stub::Undelete, request).status());
+  const bool has_not_begun =
+      absl::IsNotFound(status) || absl::IsInvalidArgument(status) || absl::IsPermissionDenied(status);
+  if (arguments.replace && !has_not_begun) {
+    std::cerr << "warning: the " << arguments.kind
+              << " that is replaced takes its open retries with it, also those of `dlq retry`. "
+              << (status.ok() ? "" : "It may have lost its name already; then repeat this command with --id. ")
+              << "See `fulmarctl " << arguments.kind << " deleted`\n";
+  }
+  FULMAR_RETURN_IF_ERROR(status);
   const std::string& name = arguments.as.empty() ? arguments.name : arguments.as;
   TellFate(arguments, name, "undeleted", json);
   if (arguments.replace && !arguments.is_group()) {
