@@ -36,6 +36,7 @@ def _(context):
 @case("requests: no further flag can be chosen by its mere presence", gate=True)
 def _(context):
     text = "".join(file.read_text() for file in (ROOT / "protos/fulmar").rglob("*.proto"))
+    text = re.sub(r"^message \w+Response \{$.*?^\}", "", text, flags=re.DOTALL | re.MULTILINE)  # Callers send none.
     flags = {
         name for body in re.findall(r"oneof \w+ \{(.*?)\}", text, re.DOTALL) for name in re.findall(r"bool (\w+)", body)
     }
