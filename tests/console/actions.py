@@ -43,7 +43,7 @@ def _(context):
             tab.click(deletion)
             tab.confirm("Done")
             api(f"Describe{kind.title()}", 404, name="shop%41|a")
-            tab.sees("shop%41|a", within=tab.box(f"Deleted {kind}s"))
+            tab.sees("shop%41|a", within=tab.row("Bring back"))
             tab.check_accessible()
             tab.click("Bring back")
             tab.fill("Name", "again")
