@@ -33,6 +33,8 @@ class ShortenedLogs {
         executor_(world_.scheduler, "operator"),
         link_(world_, 9999, executor_, [this] { return offsets_; }) {
     world_.mistakes = mistakes;
+    if (seed % 2 == 0 || mistakes.progress_is_cut_only_in_memory)
+      world_.first_format_version = kFormatWithSubscriptions;
     for (const uint64_t id : offsets_) world_.machines[id] = std::make_unique<OffsetMachine>(world_, id, offsets_);
     for (const uint64_t id : brokers_) AddBroker(id, brokers_);
     Start(offsets_);
@@ -55,7 +57,7 @@ class ShortenedLogs {
       const uint64_t survivor = KeepCopy(way);
       LoseTheRest();
       GoBack(way, survivor);
-      GoOnAmidCrashes();
+      GoOnAmidCrashes(way);
       ConsumeAll();
     }
     return world_.history.problems().empty() ? "" : world_.history.problems().front();
@@ -169,8 +171,10 @@ class ShortenedLogs {
     }
   }
 
-  void GoOnAmidCrashes() {
+  void GoOnAmidCrashes(Way way) {
     if (Below(2) == 0) Crash(offsets_);
+    // A shard that knows that it went back takes no send before it has heard what became of its names.
+    if (way != Way::kSnapshot && world_.first_format_version >= kFormatWithUndelete) Start(offsets_);
     Start(brokers_);
     for (const char* const topic : {"plain", "ordered"}) {
       PerhapsRestartBrokers();
