@@ -10,6 +10,7 @@
 #include "absl/strings/str_cat.h"
 #include "services/broker/base/slices.h"
 #include "services/broker/groups/claimed_places.h"
+#include "services/broker/groups/foreign_progress.h"
 #include "services/broker/shard_impl.h"
 #include "services/broker/state/records.h"
 #include "services/common/base/errors.h"
@@ -35,7 +36,8 @@ void VoidOutlived(ShardState& state, const PlaceId& place, std::vector<index::Qu
   const Group* const group = state.FindStoredGroup(place.group);
   if (group == nullptr) return;
   const uint64_t generation = state.subscriptions().GenerationOf(group->definition, place.topic_id);
-  for (index::QueueProgress& copy : copies) copy.deleted |= copy.generation != 0 && copy.generation < generation;
+  for (index::QueueProgress& copy : copies)
+    copy.deleted |= (copy.generation != 0 && copy.generation < generation) || IsOfYoungerGroup(state, *group, copy);
 }
 
 // Adds `own` to the `copies` of the same place, so that each counts more than all others of its queue.

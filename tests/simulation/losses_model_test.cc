@@ -414,6 +414,8 @@ class LossesRun {
     for (size_t shard = 0; shard < kShards; ++shard) {
       bool is_there = true;
       if constexpr (kKind == DeletedRef::kTopic) is_there = index::IsHeldBy(now, GrowingCluster::NameOf(shard));
+      // A shard that has purged it need not take it back from a service that has forgotten the purge.
+      if (life.may_be_gone && OwnerAt(shard, kKind, now.name) == 0) continue;
       if (OwnerAt(shard, kKind, now.name) != (is_there ? index::IdOf(now) : 0))
         Fail("shard ", shard, " and the service disagree on ", Word(kKind), now.name);
     }
@@ -504,6 +506,10 @@ TEST(LossesModelTest, NoHistoryForks) {
     const std::string problem = LossesRun(seed, Waiting::kAsBuilt).Run();
     EXPECT_TRUE(problem.empty()) << problem << "\nFULMAR_SEED=" << seed;
   }
+}
+
+TEST(LossesModelTest, AGroupThatComesBackGetsNoProgressOfAYoungerNamesake) {
+  for (const uint64_t seed : {1685929312U, 1685929315U}) EXPECT_EQ(LossesRun(seed, Waiting::kAsBuilt).Run(), "");
 }
 
 bool IsFound(const char* kind, Waiting fault) {

@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "services/broker/groups/consumers.h"
+#include "services/broker/groups/foreign_progress.h"
 
 namespace fulmar::broker {
 namespace {
@@ -81,6 +82,7 @@ Consumers::Ended Consumers::RenameGroup(const std::string& from, const Group& gr
   Adopted all;
   for (const std::string& of : {name, from}) {
     for (index::QueueProgress& copy : TakeWaitingOf(of)) {
+      if (IsOfYoungerGroup(context_.state, group, copy)) continue;
       copy.group = name;
       index::QueueProgress& newest = all[RowOfCopy(copy)];
       if (newest.sequence <= copy.sequence) newest = std::move(copy);
