@@ -216,6 +216,7 @@ void OffsetLink::PollSubscriptions(const std::weak_ptr<Poll>& poll) {
     const std::shared_ptr<Poll> still = poll.lock();
     if (still == nullptr || !stored.ok()) return;
     still->on_event({.kind = index::DefinitionEvent::kFormat, .format_version = stored->format_version});
+    if (stored->format_version >= kFormatWithUndelete) still->on_event({.kind = index::DefinitionEvent::kAllNamed});
     for (const index::SubscriptionDefinition& one : stored->subscriptions) still->on_event({.kind = index::DefinitionEvent::kSubscription, .subscription = one});
   });
 }
