@@ -97,8 +97,8 @@ constexpr Cause kUntracked{
     "To see their lag, give the group `--mode broadcast`, and let the consumers use the mode CLUSTERING."};
 constexpr Cause kMeasuring{
     "measuring", v1::Finding::NOTE,
-    "The group {group} has a lag of {messages} in {topic}, and its oldest message has waited {seconds} s. No cause is "
-    "known yet.",
+    "The group {group} has a lag of {messages} in {topic}, and its oldest message has waited {seconds} s. Its trend is "
+    "not known yet.",
     "Look again in half a minute. `fulmarctl group deliveries {group}` shows what the consumers have begun."};
 constexpr Cause kNewLeader{"new_leader", v1::Finding::NOTE,
                            "Messages of {topic} wait for {group} on {shard}, which has just started or got a new "

@@ -133,7 +133,7 @@ export const findings: Record<string, [string, string]> = {
   ],
   catching_up: ["此消费者组正在追赶 {topic} 的进度，按当前速度预计还需 {duration}。", "请等待，或增加消费者。"],
   measuring: [
-    "消费者组 {group} 在 {topic} 中积压 {messages} 条消息，最早的一条已等待 {duration}。目前尚不清楚原因。",
+    "消费者组 {group} 在 {topic} 中积压 {messages} 条消息，最早的一条已等待 {duration}。目前尚不清楚趋势。",
     "请在半分钟后再查看。`fulmarctl group deliveries '{group}'` 会列出消费者已开始处理的消息。",
   ],
 
