@@ -52,6 +52,7 @@ struct PassedMethod {
 //   PullMessage, GetOffset, QueryOffset, Heartbeat
 //                             change nothing
 //   UpdateOffset              sets the same again; a client that wants another offset does not wait for this call any more, which ends it here
+//   SyncLiteSubscription      sets the same again; a starting place is applied again, before the client has its answer
 //   NotifyClientTermination   is not repeated: a leader that comes later does not know the client
 inline constexpr PassedMethod kPassedMethods[] = {
     {"SendMessage", Answer::kOne, ShardIn::kNothing, {}, {1, 1}},

@@ -14,7 +14,8 @@ constexpr Row kRows[] = {
     {"JAVA", {.unpacks = Unpacks::kAll}},
     // The official client reads zlib, but fulmarctl, which has the same name here, does not.
     {"CPP", {.unpacks = Unpacks::kNothing}},
-    {"GO", {.may_lack_stream = true}},
+    {"GO", {.may_lack_stream = true, .omits_renewal_of_channels = true}},
+    {"PYTHON", {.spells_new_channel = true}},
     // Node.js calls itself so.
     {"HTTP",
      {.overlooks_early_settings = true,

@@ -26,6 +26,11 @@ struct ClientTraits {
   Unpacks unpacks = Unpacks::kGzipAndZlib;
   // If it cannot unpack one body, its application gets no message of that answer.
   bool fails_answer_for_one_body = false;
+  // Its lite push consumer asks without auto_renew and never renews by itself. Unlike its simple consumer, it sends an
+  // attempt id.
+  bool omits_renewal_of_channels = false;
+  // It subscribes to one channel at a time, and may send each character of the name as a name of its own.
+  bool spells_new_channel = false;
 };
 
 // `language`: the header x-mq-language as the client sends it. Clients that are not listed have no special traits.

@@ -65,13 +65,30 @@ void FillProducer(const SettingsOptions& options, pb::Settings* settings) {
   settings->mutable_publishing()->set_validate_message_type(options.validate_message_type);
 }
 
+// Node.js reads the policy's seconds as milliseconds. That matters in its lite consumer, which retries by itself and would use up all attempts
+// within a minute. Later versions may read them correctly, and must not wait a thousand times too long.
+int DelayFactorOfNode(const pb::Settings& settings) {
+  constexpr std::string_view kLastKnown = "1.0.8";
+  const std::string_view version = settings.user_agent().version();
+  return IsLiteConsumer(settings) && version.size() == kLastKnown.size() && version <= kLastKnown ? 1000 : 1;
+}
+
+void FillLiteConsumer(pb::Settings* settings) {
+  pb::Subscription* subscription = settings->mutable_subscription();
+  subscription->set_lite_subscription_quota(static_cast<int32_t>(index::kMaxChannelsOfClient));
+  subscription->set_max_lite_topic_size(static_cast<int32_t>(index::kMaxChannelName));
+  // Go works through each answer in sequence whatever it is told, so a slow channel would hold up the others in its answer.
+  if (settings->user_agent().language() == pb::GOLANG) subscription->set_receive_batch_size(1);
+}
+
 void FillConsumer(const index::GroupDefinition& group, const SettingsOptions& options, pb::Settings* settings) {
   const std::vector<absl::Duration>& delays = group.retry.delays.empty() ? index::DefaultRetryDelays() : group.retry.delays;
   pb::RetryPolicy* policy = settings->mutable_backoff_policy();
   policy->Clear();
   policy->set_max_attempts(group.retry.max_attempts);
   if (settings->user_agent().language() == pb::NODE_JS) {
-    SetExponential(delays.front(), delays.back(), policy);
+    const int factor = DelayFactorOfNode(*settings);
+    SetExponential(delays.front() * factor, delays.back() * factor, policy);
   } else {
     for (const absl::Duration delay : delays) *policy->mutable_customized_backoff()->add_next() = ToProto(delay);
   }
@@ -86,13 +103,12 @@ void FillConsumer(const index::GroupDefinition& group, const SettingsOptions& op
   if (settings->user_agent().version().starts_with("fulmar-")) policy->GetReflection()->MutableUnknownFields(policy)->AddVarint(kTakesUnseen, 1);
   subscription->set_receive_batch_size(options.receive_batch_size);
   *subscription->mutable_long_polling_timeout() = ToProto(options.long_polling_timeout);
+  if (IsLiteConsumer(*settings)) FillLiteConsumer(settings);
 }
 
 }  // namespace
 
 absl::Status CheckSettings(const pb::Settings& settings, const CallInfo& call, const CheckFilter& check_filter) {
-  if (settings.client_type() == pb::LITE_PUSH_CONSUMER || settings.client_type() == pb::LITE_SIMPLE_CONSUMER)
-    return errors::UnrecognizedClientType("lite consumers are not supported");
   FULMAR_RETURN_IF_ERROR(CheckClientProperties(settings));
   if (settings.has_subscription()) return CheckSubscription(settings.subscription(), call, check_filter);
   if (!settings.has_publishing()) return errors::BadRequest("the settings are neither a producer's nor a consumer's");
@@ -102,6 +118,10 @@ absl::Status CheckSettings(const pb::Settings& settings, const CallInfo& call, c
     FULMAR_RETURN_IF_ERROR(call.caller.CheckPub(topic));
   }
   return absl::OkStatus();
+}
+
+bool IsLiteConsumer(const pb::Settings& settings) {
+  return settings.client_type() == pb::LITE_PUSH_CONSUMER || settings.client_type() == pb::LITE_SIMPLE_CONSUMER;
 }
 
 std::string GroupOf(const pb::Settings& settings, const CallInfo& call) {

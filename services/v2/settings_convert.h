@@ -32,6 +32,8 @@ using CheckFilter = std::function<absl::Status(int32_t type, std::string_view ex
 // Is this a client that we serve, with names, filters and client properties within the rules? The error is the v2 one.
 absl::Status CheckSettings(const pb::Settings& settings, const CallInfo& call, const CheckFilter& check_filter);
 
+bool IsLiteConsumer(const pb::Settings& settings);
+
 // Whole name of the group that the settings speak of; empty for a producer.
 std::string GroupOf(const pb::Settings& settings, const CallInfo& call);
 

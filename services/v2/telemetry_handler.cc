@@ -7,6 +7,8 @@
 #include <utility>
 #include <vector>
 
+#include "absl/algorithm/container.h"
+#include "absl/container/btree_set.h"
 #include "services/common/base/errors.h"
 #include "services/common/base/status.h"
 #include "services/common/monitoring/log.h"
@@ -95,6 +97,7 @@ class TelemetryHandler::Stream final : public common::ServerStream<pb::Telemetry
   }
 
   const std::string& client_id() const { return client_id_; }
+  uint64_t nonce() const { return nonce_; }
   const pb::Settings& settings() const { return settings_; }
   bool has_left() const { return has_left_; }
   void OnTermination(std::string_view group) { has_left_ = has_left_ || group == group_; }
@@ -104,6 +107,16 @@ class TelemetryHandler::Stream final : public common::ServerStream<pb::Telemetry
   const std::string& group() const { return group_; }
   void TellIfNew(const index::GroupDefinition& group) {
     if (told_.has_value() && group.name == group_ && group.retry != told_->retry) Tell(&group);
+  }
+
+  // On the loop.
+  void TellIfItsOwn(const Channels& lost) {
+    if (self_ == nullptr || !(IsLiteConsumer(settings_) || is_of_our_library_) || GroupOf(settings_, info()) != lost.group) return;
+    if (!absl::c_linear_search(TopicsOf(settings_, info()), lost.topic)) return;
+    // The shard names the rest again after the client's next complete sync.
+    if (lost_channels_.size() >= index::kMaxChannelsOfClient) return;
+    for (const std::string& name : lost.names) lost_channels_.emplace(lost.topic, name);
+    WriteLostChannel();
   }
 
   void OnReadDone(bool ok) override {
@@ -127,6 +140,7 @@ class TelemetryHandler::Stream final : public common::ServerStream<pb::Telemetry
     for (Outgoing& command : lost) std::move(command.taken)(false);
     Pump();
     ReadIfWanted();
+    if (ok) WriteLostChannel();
   }
 
   void OnCancel() override { End(grpc::Status::CANCELLED); }
@@ -197,6 +211,19 @@ class TelemetryHandler::Stream final : public common::ServerStream<pb::Telemetry
     Write(std::move(answer));
   }
 
+  // A command names one channel, and a client can lose far more at once than the queue holds.
+  void WriteLostChannel() {
+    if (lost_channels_.empty() || !IsIdle()) return;
+    pb::TelemetryCommand command;
+    const auto& [topic, channel] = *lost_channels_.begin();
+    pb::NotifyUnsubscribeLiteCommand& notice = *command.mutable_notify_unsubscribe_lite_command();
+    notice.set_lite_topic(channel);
+    constexpr int kTopicField = 1000;  // The official protocol has none, but a consumer of our library can have several lite topics.
+    if (is_of_our_library_) notice.GetReflection()->MutableUnknownFields(&notice)->AddLengthDelimited(kTopicField, topic);
+    lost_channels_.erase(lost_channels_.begin());
+    Write(std::move(command));
+  }
+
   void Reject(const absl::Status& status) {
     FULMAR_LOG_EVERY(kLogPeriod, kWarn, "telemetry_refused", {{"client", client_id_}, {"group", group_}, {"reason", status}});
     owner_.host_.RefusedSettings(info(), group_.empty() ? GroupOf(request_.settings(), info()) : group_, status);
@@ -258,6 +285,7 @@ class TelemetryHandler::Stream final : public common::ServerStream<pb::Telemetry
   bool has_left_ = false;          // since its last settings
   pb::Settings settings_;          // as the client sent them, when they were answered
   std::optional<index::GroupDefinition> told_;  // to a consumer, with its last settings
+  absl::btree_set<std::pair<std::string, std::string>> lost_channels_;  // topics and names that it has yet to hear of; on the loop
   common::Executor::TimerId repeat_timer_ = 0;
   std::shared_ptr<Stream> self_;   // until the call is over
 
@@ -318,6 +346,15 @@ void TelemetryHandler::TellNewPolicies() {
       if (!definition.ok()) return;  // its clients hear of that with their next call
       for (const std::shared_ptr<Stream>& stream : streams) stream->TellIfNew(*definition);
     });
+  }
+}
+
+void TelemetryHandler::TellLostChannels(std::string_view client_id, absl::FunctionRef<bool(uint64_t)> is_loser, const Channels& lost) {
+  absl::MutexLock lock(&mutex_);
+  const auto found = of_client_.find(client_id);
+  if (found == of_client_.end()) return;
+  for (const std::shared_ptr<Stream>& stream : found->second) {
+    if (is_loser(stream->nonce())) stream->loop().Post([stream, lost] { stream->TellIfItsOwn(lost); });
   }
 }
 

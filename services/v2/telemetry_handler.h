@@ -66,6 +66,13 @@ class TelemetryHandler {
   // only. For the streams of the loop that calls it.
   void TellNewPolicies();
 
+  struct Channels {
+    std::string group, topic;
+    std::vector<std::string> names;
+  };
+  // Tells a lite consumer of this group and topic that another member has taken the channels. `is_loser` chooses among clients with one id.
+  void TellLostChannels(std::string_view client_id, absl::FunctionRef<bool(uint64_t nonce)> is_loser, const Channels& lost);
+
   // Runs once, on any thread, maybe inside the call: whether the transport took the command over.
   using Taken = absl::AnyInvocable<void(bool taken) &&>;
   struct OpenStream {

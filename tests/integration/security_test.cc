@@ -91,8 +91,7 @@ std::set<std::string> AskForEveryMethod(const std::string& endpoint) {
       if (answer.messages.empty() && method->client_streaming()) continue;  // a registry ends the stream of a client that has no more to say
       v2::NotifyClientTerminationResponse status;  // in every response of the protocol the status is field 1
       EXPECT_TRUE(!answer.messages.empty() && status.ParseFromString(answer.messages[0])) << answer.status.error_message();
-      const bool unbuilt = client == &powerless && method->name() == "SyncLiteSubscription";  // there is nothing to be allowed
-      EXPECT_EQ(v2::Code_Name(status.status().code()), unbuilt ? "NOT_IMPLEMENTED" : "UNAUTHORIZED") << status.status().message();
+      EXPECT_EQ(v2::Code_Name(status.status().code()), "UNAUTHORIZED") << status.status().message();
     }
     if (!is_served) unserved.insert(std::string(method->service()->full_name()));
   }

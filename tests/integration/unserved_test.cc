@@ -1,6 +1,5 @@
 #include <gtest/gtest.h>
 
-#include <functional>
 #include <set>
 #include <string>
 
@@ -8,59 +7,9 @@
 #include "tests/integration/client.h"
 #include "tests/integration/server_process.h"
 
-// What is not built yet answers NOT_IMPLEMENTED in the protocol's own way, and nothing of it is stored as something else.
+// What is not built yet answers NOT_IMPLEMENTED in the protocol's own way.
 namespace fulmar::integration {
 namespace {
-
-struct Kind {
-  const char* name;
-  admin::TopicType type;
-  std::function<void(v2::SystemProperties&)> make;
-};
-void PrintTo(const Kind& kind, std::ostream* out) { *out << kind.name; }
-
-class UnservedSendTest : public testing::TestWithParam<Kind> {};
-
-TEST_P(UnservedSendTest, IsRefusedAndNeverStored) {
-  Client client(ServerProcess::Shared().endpoint());
-  for (const admin::TopicType type : {GetParam().type, admin::TOPIC_TYPE_NORMAL, admin::TOPIC_TYPE_MIXED}) {
-    const std::string topic = NewName("unserved");
-    CreateTopic(client, topic, type);
-    v2::Message message = NewMessage(topic);
-    GetParam().make(*message.mutable_system_properties());
-
-    const v2::SendMessageResponse response = client.Send(OneOf(message));
-
-    EXPECT_TRUE(response.status().code() == v2::NOT_IMPLEMENTED || response.status().code() == v2::MESSAGE_PROPERTY_CONFLICT_WITH_TYPE)
-        << v2::Code_Name(response.status().code());
-    if (type != admin::TOPIC_TYPE_NORMAL) {
-      EXPECT_EQ(v2::Code_Name(response.status().code()), "NOT_IMPLEMENTED") << admin::TopicType_Name(type);
-    }
-    EXPECT_EQ(StoredIn(client, topic), 0);
-  }
-}
-
-INSTANTIATE_TEST_SUITE_P(All, UnservedSendTest,
-                         testing::Values(Kind{"Lite", admin::TOPIC_TYPE_NORMAL,
-                                              [](v2::SystemProperties& s) {
-                                                s.set_message_type(v2::LITE);
-                                                s.set_lite_topic("l");
-                                              }}),
-                         [](const auto& info) { return std::string(info.param.name); });
-
-TEST(UnservedTest, LiteSubscriptionsAnswerNotImplemented) {
-  Client client(ServerProcess::Shared().endpoint());
-
-  EXPECT_EQ(client.Call(&v2::MessagingService::Stub::SyncLiteSubscription, v2::SyncLiteSubscriptionRequest()).status().code(), v2::NOT_IMPLEMENTED);
-}
-
-TEST(UnservedTest, LiteConsumersAreUnrecognizedClients) {
-  Client client(ServerProcess::Shared().endpoint());
-  v2::HeartbeatRequest request;
-  request.set_client_type(v2::LITE_PUSH_CONSUMER);
-
-  EXPECT_EQ(client.Call(&v2::MessagingService::Stub::Heartbeat, request).status().code(), v2::UNRECOGNIZED_CLIENT_TYPE);
-}
 
 // Every method of the protocol's admin service, by reflection over its descriptor: the status is field 1 of the answers that have one. Those that are
 // served refuse the empty request in words of their own.

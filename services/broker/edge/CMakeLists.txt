@@ -25,6 +25,7 @@ fulmar_library(fulmar_broker_bytes
 
 fulmar_library(fulmar_broker_edge
   SRCS
+    channel_convert.cc
     hot_calls_handler.cc
     messaging_handler.cc
     namesakes_handler.cc
@@ -37,6 +38,7 @@ fulmar_library(fulmar_broker_edge
 
 fulmar_test(broker_edge_test
   SRCS
+    channel_convert_test.cc
     every_call_handler_test.cc
     message_convert_test.cc
     messaging_handler_test.cc

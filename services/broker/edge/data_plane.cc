@@ -59,8 +59,9 @@ absl::StatusOr<ReceiveCommand> ToReceiveCommand(const wire::ReceiveRequest& requ
   if (request.long_polling_timeout.has_value()) asked = ToDuration(*request.long_polling_timeout);
   command.wait = PollTime(asked, call.remaining, request.auto_renew, options.max_wait);
   command.attempt_id = std::string(request.attempt_id.value_or(""));
-  const uint64_t max_message_bytes = v2edge::TraitsOf(call.language).max_message_bytes;
-  if (max_message_bytes > 0) command.max_bytes = max_message_bytes - kAroundRecordBytes;
+  const v2edge::ClientTraits traits = v2edge::TraitsOf(call.language);
+  command.renews_channels = traits.omits_renewal_of_channels && !command.attempt_id.empty();
+  if (traits.max_message_bytes > 0) command.max_bytes = traits.max_message_bytes - kAroundRecordBytes;
   return command;
 }
 

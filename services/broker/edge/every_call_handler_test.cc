@@ -70,7 +70,9 @@ TEST_F(EveryCallTest, EveryFieldOfACommandReachesTheShard) {
     }
     {
       const auto& [client, topic, group, filter, max_messages, auto_renew, invisible_duration, wait, attempt_id,
-                   max_bytes, stream, makes_handles, reports_failures, starts_at_end] = s.receives.at(0);
+                   max_bytes, stream, makes_handles, reports_failures, starts_at_end, renews_channels] =
+          s.receives.at(0);
+      EXPECT_FALSE(renews_channels) << "only Go needs that";
       EXPECT_FALSE(reports_failures);
       EXPECT_FALSE(starts_at_end);
       EXPECT_EQ(stream, 0u);
@@ -96,8 +98,9 @@ TEST_F(EveryCallTest, EveryFieldOfACommandReachesTheShard) {
       EXPECT_EQ(entries.at(0).message_id, "m");
     }
     {
-      const auto& [client, topic, group, receipt_handle, message_id, invisible_duration, has_failed, is_unseen] =
-          s.changes.at(0);
+      const auto& [client, topic, group, receipt_handle, message_id, invisible_duration, has_failed, is_unseen,
+                   pauses] = s.changes.at(0);
+      EXPECT_FALSE(pauses) << "only lite consumers say that";
       EXPECT_FALSE(is_unseen) << "only our C++ client says that";
       EXPECT_FALSE(has_failed) << "it may want more time";
       EXPECT_EQ(client, rust);

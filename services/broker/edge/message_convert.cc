@@ -138,7 +138,7 @@ void FillNewMessage(const wire::MessageFields& message, uint8_t type, int64_t no
   view.tag_hash = TagHash(view.tag);
   view.born_time_ms = born.seconds * 1000 + born.nanos / 1'000'000;
   view.message_id = message.message_id;
-  view.group_hash = type == kFifo ? MessageGroupHash(message.message_group.value_or(""sv)) : 0;
+  view.group_hash = type == kFifo ? MessageGroupHash(message.message_group.value_or(""sv)) : type == kLite ? MessageGroupHash(*message.lite_topic) : 0;
   view.body = message.body;
 
   scratch.Clear();
@@ -214,6 +214,7 @@ absl::StatusOr<SendCommand> ToSendCommand(const wire::SendRequest& request, cons
     FULMAR_RETURN_IF_ERROR(CheckMessage(message, limits, now));
     if (TypeOf(message) != command.type)
       return errors::MessagePropertyConflict("the messages of one request have different types");
+    if (command.type == kLite) FULMAR_RETURN_IF_ERROR(index::CheckChannelName(message.lite_topic.value_or(""sv)));
   }
 
   command.messages = ToNewMessages(request, command.type, now, source.bytes);

@@ -169,6 +169,14 @@ TEST(ToSendCommandTest, EveryFieldOfAMessageIsFilled) {
   EXPECT_EQ(delayed.delivery_ms, 1'000'001) << "never early";
   EXPECT_EQ(convert([](auto& m) { SystemOf(m).set_priority(3); }).priority, 3);
   EXPECT_EQ(convert([](auto& m) { SystemOf(m).set_message_group("g"); }).group_hash, MessageGroupHash("g"));
+  EXPECT_EQ(convert([](auto& m) { SystemOf(m).set_lite_topic("c"); }).group_hash, MessageGroupHash("c"));
+}
+
+TEST(ToSendCommandTest, TheNameOfAChannelIsChecked) {
+  EXPECT_EQ(CodeWith([](auto& m) { SystemOf(m).set_lite_topic(std::string(64, 'c')); }), 20000);
+  EXPECT_EQ(CodeWith([](auto& m) { SystemOf(m).set_lite_topic(std::string(65, 'c')); }), 40020);
+  EXPECT_EQ(CodeWith([](auto& m) { SystemOf(m).set_lite_topic("a b"); }), 40020);
+  EXPECT_EQ(CodeWith([](auto& m) { SystemOf(m).set_message_type(pb::LITE); }), 40020);
 }
 
 TEST(ToSendCommandTest, ADigestOfTheClientIsChecked) {

@@ -8,12 +8,14 @@
 #include "absl/strings/str_cat.h"
 #include "google/protobuf/unknown_field_set.h"
 #include "services/broker/edge/call_names_convert.h"
+#include "services/broker/edge/channel_convert.h"
 #include "services/broker/edge/client_of.h"
 #include "services/broker/edge/delivery_writer.h"
 #include "services/broker/edge/message_convert.h"
 #include "services/broker/edge/message_rules.h"
 #include "services/broker/edge/pull_reply_handler.h"
 #include "services/broker/filter/filter_cache.h"
+#include "services/broker/state/message_record.h"
 #include "services/common/base/client_roles.h"
 #include "services/common/base/errors.h"
 #include "services/common/base/status.h"
@@ -139,6 +141,10 @@ MessagingHandler::MessagingHandler(MessagingOptions options, Shard& shard, regis
   server.loops().PostToEach([this] { TellNewPoliciesLater(); });
   // The shard does not write to sockets.
   shard_.AskProducersBy(Asker());
+  shard_.TellLostChannelsBy([this](LostChannels lost) {
+    const auto is_loser = [&](uint64_t nonce) { return ClientHash(lost.client_id, nonce) == lost.client_hash; };
+    telemetry_.TellLostChannels(lost.client_id, is_loser, {.group = lost.group, .topic = lost.topic, .names = std::move(lost.channels)});
+  });
 }
 
 MessagingHandler::~MessagingHandler() = default;
@@ -170,9 +176,7 @@ void MessagingHandler::Heartbeat(common::UnaryCall* unary, const pb::HeartbeatRe
   const CallInfo call = CallInfoOf(unary->context());
   const std::string group = WholeName(request->group(), call);
   absl::Status status;
-  if (request->client_type() == pb::LITE_PUSH_CONSUMER || request->client_type() == pb::LITE_SIMPLE_CONSUMER)
-    status = errors::UnrecognizedClientType("lite consumers are not supported");
-  else if (!group.empty()) status = index::CheckGroupName(group);
+  if (!group.empty()) status = index::CheckGroupName(group);
   if (status.ok() && !group.empty()) status = call.caller.CheckGroup(group);
   if (!status.ok() || call.client_id.empty()) return reply.End(status);
   shard_.TouchClient(ClientOf(call), group);
@@ -215,7 +219,8 @@ void MessagingHandler::ChangeInvisibleDuration(common::UnaryCall* unary, const p
                                  .receipt_handle = request->receipt_handle(),
                                  .message_id = request->message_id(),
                                  .invisible_duration = v2edge::FromProto(request->invisible_duration()),
-                                 .is_unseen = IsUnseen(*request)};
+                                 .is_unseen = IsUnseen(*request),
+                                 .pauses = request->suspend()};
   reply->set_receipt_handle(request->receipt_handle());
   if (const absl::Status status = CheckConsumer(call, command.topic, command.group); !status.ok()) return reply.End(status);
   shard_.ChangeInvisible(std::move(command), [reply](absl::StatusOr<std::string> handle) {
@@ -336,10 +341,12 @@ void MessagingHandler::RecallMessage(common::UnaryCall* unary, const pb::RecallM
   });
 }
 
-void MessagingHandler::SyncLiteSubscription(common::UnaryCall* unary, const pb::SyncLiteSubscriptionRequest*,
+void MessagingHandler::SyncLiteSubscription(common::UnaryCall* unary, const pb::SyncLiteSubscriptionRequest* request,
                                                                  pb::SyncLiteSubscriptionResponse* response) {
   const auto reply = ReplyTo(unary, response, "SyncLiteSubscription");
-  reply.End(errors::NotImplemented("lite topics are not implemented yet"));
+  absl::StatusOr<SubscribeChannelsCommand> command = ToSubscribeCommand(*request, CallInfoOf(unary->context()));
+  if (!command.ok()) return reply.End(command.status());
+  shard_.SubscribeChannels(*std::move(command), [reply](absl::Status status) { reply.EndOnLoop(std::move(status)); });
 }
 
 absl::Status MessagingHandler::CheckFilter(int32_t type, std::string_view expression) { return ToFilter(filters(), type, expression).status(); }

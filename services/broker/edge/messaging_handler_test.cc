@@ -141,22 +141,10 @@ TEST_F(MessagingHandlerTest, AHeartbeatStandsForItself) {
   EXPECT_EQ(beat("c2", "", pb::PRODUCER), 20000);
   EXPECT_EQ(beat("", "", pb::PRODUCER), 20000);  // as Go's after a lost connection
   EXPECT_EQ(beat("c3", "bad group!", pb::SIMPLE_CONSUMER), 40003);
-  EXPECT_EQ(beat("c4", "g", pb::LITE_PUSH_CONSUMER), 40015);
+  EXPECT_EQ(beat("c4", "g", pb::LITE_PUSH_CONSUMER), 20000);
   shard_.Peek([](auto& s) {
-    EXPECT_THAT(s.touched, ElementsAre(std::pair("c1", "g"), std::pair("c2", "")));
+    EXPECT_THAT(s.touched, ElementsAre(std::pair("c1", "g"), std::pair("c2", ""), std::pair("c4", "g")));
   });
-}
-
-TEST_F(MessagingHandlerTest, WhatIsNotBuiltSaysSo) {
-  const auto code = [&](auto method, auto request, auto response) {
-    grpc::ClientContext context;
-    Identify(context);
-    EXPECT_TRUE((stub_.get()->*method)(&context, request, &response).ok());
-    return response.status().code();
-  };
-  using Stub = pb::MessagingService::Stub;
-
-  EXPECT_EQ(code(&Stub::SyncLiteSubscription, pb::SyncLiteSubscriptionRequest(), pb::SyncLiteSubscriptionResponse()), pb::NOT_IMPLEMENTED);
 }
 
 TEST_F(MessagingHandlerTest, TheEndOfATransactionIsPassedOn) {
@@ -509,12 +497,37 @@ TEST_F(MessagingHandlerTest, RefusedSettingsAreToldByACommandAndByTheEndOfTheStr
   EXPECT_EQ(refused([](auto& s) { s.mutable_subscription()->mutable_group()->set_name("no way"); }), 40003);
   EXPECT_EQ(refused([](auto& s) { s.mutable_subscription()->mutable_subscriptions(0)->mutable_topic()->set_name(""); }), 40002);
   EXPECT_EQ(refused([](auto& s) { s.mutable_subscription()->mutable_subscriptions(0)->mutable_expression()->set_expression("a|b"); }), 40010);
-  EXPECT_EQ(refused([](auto& s) { s.set_client_type(pb::LITE_PUSH_CONSUMER); }), 40015);
   EXPECT_EQ(refused([](auto& s) { s.clear_pub_sub(); }), 40000);
   EXPECT_EQ(refused([](auto& s) { (*s.mutable_client_properties())["rocketmq.x"] = "v"; }), 40021);
   EXPECT_EQ(refused([](auto& s) { for (int i = 0; i < 33; ++i) (*s.mutable_client_properties())["k" + std::to_string(i)] = "v"; }), 40021);
   shard_.Peek([](auto& s) { s.group_error = errors::ConsumerGroupNotFound("no such group"); });
   EXPECT_EQ(refused([](auto&) {}), 40403);
+}
+
+// Go's ordinary consumers crash on this command.
+TEST_F(MessagingHandlerTest, OnlyTheLiteConsumerThatLostChannelsHearsOfThemHoweverManyTheyAre) {
+  pb::Settings lite = ConsumerSettings();
+  lite.set_client_type(pb::LITE_PUSH_CONSUMER);
+  TelemetryClient namesake(*stub_, "c"), loser(*stub_, "c");
+  namesake.Ask(ConsumerSettings());
+  pb::TelemetryCommand answer = loser.Ask(lite);
+  const std::string group = v2edge::GroupOf(lite, {}), topic = v2edge::TopicsOf(lite, {}).front();
+  std::vector<std::string> names;
+  for (int i = 10'000; i < 20'000; ++i) names.push_back(std::to_string(i));
+
+  v2edge::TelemetryHandler& telemetry = handler_->telemetry();
+  telemetry.TellLostChannels("c", [](uint64_t) { return false; }, {group, topic, {"of-another-nonce"}});
+  telemetry.TellLostChannels("c", [](uint64_t) { return true; }, {"other", topic, {"of-another-group"}});
+  telemetry.TellLostChannels("c", [](uint64_t) { return true; }, {group, "other", {"of-another-topic"}});
+  telemetry.TellLostChannels("c", [](uint64_t) { return true; }, {group, topic, names});
+
+  for (const std::string& name : names) {
+    ASSERT_TRUE(loser.stream().Read(&answer));
+    ASSERT_EQ(answer.notify_unsubscribe_lite_command().lite_topic(), name);
+  }
+  EXPECT_TRUE(namesake.Ask(ConsumerSettings()).has_settings());
+  EXPECT_TRUE(namesake.End().ok());
+  EXPECT_TRUE(loser.End().ok());
 }
 
 TEST_F(MessagingHandlerTest, StreamsOfOneClientLiveSideBySideAndTheNewestThatIsOpenComesLast) {

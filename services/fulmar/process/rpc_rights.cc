@@ -24,9 +24,8 @@ constexpr Row kRows[] = {
     {"apache.rocketmq.v2.MessagingService", Need::kConsume,
      "QueryAssignment ReceiveMessage AckMessage ChangeInvisibleDuration ForwardMessageToDeadLetterQueue PullMessage "
      "UpdateOffset "
-     "GetOffset QueryOffset"},
-    {"apache.rocketmq.v2.MessagingService", Need::kKnown,
-     "Telemetry Heartbeat NotifyClientTermination SyncLiteSubscription"},
+     "GetOffset QueryOffset SyncLiteSubscription"},
+    {"apache.rocketmq.v2.MessagingService", Need::kKnown, "Telemetry Heartbeat NotifyClientTermination"},
     {"fulmar.stream.v1.StreamService", Need::kPub, "Publish"},
     {"fulmar.stream.v1.StreamService", Need::kConsume, "Consume"},
     {"fulmar.messages.v1.MessageService", Need::kKnown, "Send Receive Acknowledge ChangeInvisibleTime EndTransaction"},
@@ -41,7 +40,7 @@ constexpr Row kRows[] = {
      "FinalizeCluster ResumeRetention SettleDeliveries DisconnectClient"},
     {"fulmar.admin.v1.InsightService", Need::kView,
      "GetHealth RankTopics RankGroups ExplainTopic ExplainGroup GetHistory PreviewReset SearchMessages SearchTraces "
-     "SearchTransactions GetDefinitionsFile ListDeliveries ListClients"},
+     "SearchTransactions GetDefinitionsFile ListDeliveries ListClients ListChannels"},
     {"fulmar.admin.v1.InsightService", Need::kAdmin, "GetAccess"},
     {"fulmar.admin.v1.InsightService", Need::kKnown, "GetCaller"},
     {"fulmar.admin.v1.ShardReportService", Need::kService, "Report"},

@@ -33,7 +33,8 @@ ClientRow RowOfCall(const common::CallContext& call) {
 }
 
 const char* KindOfConsumer(const Settings& settings) {
-  if (settings.client_type() == v2edge::pb::PUSH_CONSUMER) return "push";
+  if (settings.client_type() == v2edge::pb::PUSH_CONSUMER || settings.client_type() == v2edge::pb::LITE_PUSH_CONSUMER)
+    return "push";
   return settings.client_type() == v2edge::pb::PULL_CONSUMER ? "pull" : "simple";
 }
 
