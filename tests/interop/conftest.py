@@ -26,7 +26,7 @@ import group_scenarios, client_scenarios, failover_scenarios, order_scenarios, l
 from context import AgentPool, Context  # noqa: E402
 from report import LOGS, ROOT, Case, Skip, command_line, logs_of_run  # noqa: E402
 from scenario import SCENARIOS, Scenario  # noqa: E402
-import ecosystem_scenarios, remedy_scenarios, retry_scenarios, rolling_scenarios, token_scenarios, zone_scenarios  # noqa: E402,F401  pylint: disable=unused-import
+import channel_scenarios, ecosystem_scenarios, remedy_scenarios, retry_scenarios, rolling_scenarios, token_scenarios, zone_scenarios  # noqa: E402,F401  pylint: disable=unused-import
 import http_scenarios, ledger_scenarios, memory_scenarios, promise_scenarios, sink_scenarios  # noqa: E402,E401,F401  pylint: disable=unused-import
 import classic_cluster_scenarios, classic_consuming_scenarios, classic_scenarios, classic_tool_scenarios  # noqa: E402,E401,F401  pylint: disable=unused-import
 import definition_scenarios, fixture_scenarios, machine_scenarios, migration_scenarios, mirror_scenarios, operator_scenarios, spring_scenarios, stream_scenarios  # noqa: E402,E401,F401  pylint: disable=unused-import

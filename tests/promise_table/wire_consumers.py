@@ -1,6 +1,7 @@
 """A consumer for each column that makes the requests of the real client, with shorter pauses."""
 
 import collections
+import contextlib
 import dataclasses
 import json
 import re
@@ -18,6 +19,7 @@ from promise_table.stream_wire import DONE, RETRY, Stream
 from promise_table.table import GO, HTTP, JAVA, LITE, ORDERED, PUSH, SIMPLE, STREAM
 
 PAUSE, REBALANCE_SECONDS = 0.25, 1
+MESSAGING = "apache.rocketmq.v2.MessagingService"
 
 # `at`: by the monotonic clock.
 Delivery = collections.namedtuple("Delivery", "topic body tag keys properties attempt at")
@@ -32,6 +34,14 @@ class Wish:
     filter: str = "*"
     sql: bool = False
     fail_attempts: int = 0  # its listener fails so many attempts of each message
+    channel: str = ""  # of a lite topic
+
+
+def subscribe_channel(server, client, wish):
+    if wish.channel:
+        with contextlib.closing(Channel(server.endpoint, MESSAGING, client)) as calls:
+            [answer] = calls.call("SyncLiteSubscription", {2: {2: wish.topic}, 3: {2: wish.group}, 4: wish.channel})
+        assert decode(answer[1][0])[1] == [20000], answer
 
 
 class Loop:
@@ -69,8 +79,10 @@ class Loop:
 class Receiver(Loop):
     def __init__(self, server, column, wish):
         self.is_push, self.names = column == PUSH, {1: {2: wish.group}, 2: {2: wish.topic}}
-        self.channel = Channel(server.endpoint, "apache.rocketmq.v2.MessagingService", uuid.uuid4().hex)
+        client = uuid.uuid4().hex
+        self.channel = Channel(server.endpoint, MESSAGING, client)
         self.channel.call("Heartbeat", {1: self.names[1], 2: 2 if self.is_push else 3})
+        subscribe_channel(server, client, wish)
         super().__init__(wish)
 
     def step(self):
@@ -115,6 +127,7 @@ class Streamer(Loop):
     def __init__(self, server, wish):
         self.server, self.client = server, uuid.uuid4().hex
         self._subscribe(wish)
+        subscribe_channel(server, self.client, wish)
         super().__init__(wish)
 
     def _subscribe(self, wish):

@@ -31,14 +31,14 @@ TRIES = 3
 Call = collections.namedtuple("Call", "line future tries")
 
 # `at`: when the driver had it; `wall_ms`: when the client had it, by the wall clock; `fails`: what its listener will say.
-Message = collections.namedtuple("Message", "handle message_id topic body tag keys properties attempt group at wall_ms fails")
+Message = collections.namedtuple("Message", "handle message_id topic body tag keys properties attempt group at wall_ms fails channel", defaults=[None])
 Receipt = collections.namedtuple("Receipt", "message_id recall_handle transaction")
 
 
 def to_message(fields, fails=False):
     return Message(fields.get("handle"), fields["message_id"], fields["topic"], base64.b64decode(fields["body"] or ""),
                    fields.get("tag"), sorted(fields["keys"]), fields["properties"], fields["attempt"], fields.get("message_group"),
-                   time.monotonic(), fields["at_ms"], fails)
+                   time.monotonic(), fields["at_ms"], fails, fields.get("channel"))
 
 
 class Agent:
@@ -169,7 +169,7 @@ class Producer(Client):
         super().__init__(agent, "producer", endpoint, topics=topics, **options)
 
     def submit(self, topic, body, **options):
-        """Of `options`: tag, keys, properties, message_group, deliver_at_ms, priority, half (it waits for end())."""
+        """Of `options`: tag, keys, properties, message_group, channel, deliver_at_ms, priority, half (it waits for end())."""
         return self.agent.submit("send", self.name, topic=topic, body=base64.b64encode(body).decode(),
                                  **options)
 
@@ -194,7 +194,18 @@ class Producer(Client):
         return self.agent.call("recall", self.name, topic=topic, recall_handle=handle)["message_id"]
 
 
-class SimpleConsumer(Client):
+class Consumer(Client):
+    """With `lite=True` it is the client's lite consumer, and chooses channels of its one topic."""
+
+    def subscribe(self, *channels, **start):
+        for channel in channels:
+            self.agent.call("subscribe_channel", self.name, channel=channel, **start)
+
+    def unsubscribe(self, channel):
+        self.agent.call("unsubscribe_channel", self.name, channel=channel)
+
+
+class SimpleConsumer(Consumer):
     def __init__(self, agent, endpoint, group, subscriptions, await_ms=AWAIT_MS, sql=False, **credentials):
         super().__init__(agent, "simple", endpoint, group=group, subscriptions=subscriptions, await_ms=await_ms, sql=sql, **credentials)
 
@@ -218,7 +229,7 @@ class SimpleConsumer(Client):
         self.agent.call("change_invisible", self.name, handle=message.handle, invisible_ms=milliseconds)
 
 
-class PushConsumer(Client):
+class PushConsumer(Consumer):
     def __init__(self, agent, endpoint, group, subscriptions, fail_attempts=0, hold=False, sql=False, **options):
         """The listener also fails for messages with the tag `fail_tag`, if that is given."""
         super().__init__(agent, "push", endpoint, group=group, subscriptions=subscriptions,

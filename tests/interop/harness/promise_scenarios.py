@@ -43,6 +43,10 @@ def real_consumer(c, agents, stage, column, wish):
         return consumer(stage, column, wish)
     agent = agents[{PUSH: "java", SIMPLE: "java", GO: "go-classic"}.get(column, "java-classic")]
     names = (wish.group, wish.topic, wish.filter, agent)
+    if wish.channel:
+        client = (c.simple if column == SIMPLE else c.push)(*names, lite=True)
+        client.subscribe(wish.channel)
+        return Polling(client, column, wish) if column == SIMPLE else client
     if column in (SIMPLE, LITE):
         return Polling(c.simple(*names, sql=wish.sql), column, wish)
     return c.push(*names, sql=wish.sql, fail_attempts=wish.fail_attempts, ordered=column == ORDERED, default_start=True)

@@ -199,10 +199,10 @@ class Cluster:
     def create_topic(self, name, kind="normal", queues=4, dedup_window=None):
         self.control("topic", "create", name, "--type", kind, "--queues", queues, *(["--dedup-window", dedup_window] if dedup_window else []))
 
-    def create_group(self, name, max_attempts=17, ordered=False, retry_delays=None):
+    def create_group(self, name, max_attempts=17, ordered=False, retry_delays=None, channels=None):
         """`ordered`: as the topic says."""
         self.control("group", "create", name, *([] if ordered else ["--order", "concurrent"]), "--max-attempts", max_attempts,
-                     "--from", "earliest", *(["--retry-delays", retry_delays] if retry_delays else []))
+                     "--from", "earliest", *(["--retry-delays", retry_delays] if retry_delays else []), *(["--channels", channels] if channels else []))
 
 
 def write_identity(directory):

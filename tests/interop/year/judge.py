@@ -80,7 +80,7 @@ class Judge:
         complaints = []
         for balance in balances:
             topic, offered = balance["topic"], balance["offered"]
-            if offered != sum(balance[part] for part in PARTS):
+            if offered != sum(balance[part] for part in PARTS) + balance.get("unread", 0):
                 complaints.append(f"the balance does not add up: {balance}")
             if any(balance[part] for part in LOSSES):
                 complaints.append(f"the balance shows losses: {balance}")

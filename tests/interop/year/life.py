@@ -7,7 +7,7 @@ import threading
 import server
 from context import Failure
 
-from . import steps
+from . import channel_team, steps
 from .shared_site import BROKER_SETTINGS, Site
 from .team import Interrupted, Team
 
@@ -25,6 +25,14 @@ def deal(chance, long, is_final):
     return {language: deck[place :: len(LANGUAGES)] for place, language in enumerate(LANGUAGES)}
 
 
+def draw_channel_team(site, languages, seed):
+    """None if its language takes no part, or if the programs are too old."""
+    language = random.Random(f"{seed}/language of channels").choice(channel_team.LANGUAGES)
+    if language not in languages or "channel" not in site.run("--help").stdout:
+        return None
+    return channel_team.ChannelTeam(site, language, seed)
+
+
 def work(team, its_steps):
     """Before each step, the team waits until it has got all that it is owed."""
     for step in its_steps:
@@ -40,7 +48,7 @@ def work(team, its_steps):
             team.note(f"FAILED: {error}")
             team.keep_evidence()
             kind = "ordered" if team.is_ordered else "concurrent"
-            raise Failure(f"{team.language}, {kind}, in or after {team.step}: {error}") from error
+            raise Failure(f"{team.name}, {kind}, in or after {team.step}: {error}") from error
 
 
 def side_by_side(mode, teams, steps_of):
@@ -64,16 +72,19 @@ def live(seed, options, languages, pool, folder, clusters):
     # Go's gRPC consumer needs almost half a minute to stop, so most supervisors do not wait for it.
     site = Site(cluster, pool, grace_seconds=60 if options.long and chance.random() < 0.25 else 2)
     teams = [Team(site, language, seed) for language in languages]
+    if lite := is_final and draw_channel_team(site, languages, seed):
+        teams.append(lite)
+        dealt[lite.name] = lite.draw_steps(options.long)
     try:
         with BEGINNING:
             cluster.start()
             site.await_servers()
-            side_by_side(mode, teams, lambda _: [steps.begin])
-        side_by_side(mode, teams, lambda team: [*dealt[team.language], steps.end])
+            side_by_side(mode, teams, lambda team: [channel_team.begin if team is lite else steps.begin])
+        side_by_side(mode, teams, lambda team: [*dealt[team.name], steps.end])
     finally:
         for team in teams:
             team.traffic.stop()
         site.close()
         cluster.close()
-    count = sum(len(dealt[language]) for language in languages)
-    return f"{mode}, {count} steps, {sum(len(team.traffic.sent) for team in teams)} messages"
+    count = sum(len(dealt[team.name]) for team in teams)
+    return f"{mode}{' with channels' if lite else ''}, {count} steps, {sum(len(team.traffic.sent) for team in teams)} messages"

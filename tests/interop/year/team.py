@@ -23,9 +23,10 @@ def expression(tags):
 
 
 class Team:
-    def __init__(self, site, language, seed):
-        self.site, self.language, self.random = site, language, random.Random(f"{seed}/{language}")
-        self.group, self.topics = f"{language}-service", [f"{language}-orders", f"{language}-refunds"]
+    def __init__(self, site, language, seed, name=None):
+        self.name = name = name or language
+        self.site, self.language, self.random = site, language, random.Random(f"{seed}/{name}")
+        self.group, self.topics = f"{name}-service", [f"{name}-orders", f"{name}-refunds"]
         self.is_classic = "classic" in language
         # Go's classic ordered listener never releases a queue, so each of its deployments would take minutes.
         self.is_ordered = self.random.random() < 0.6 and language != "go-classic"
@@ -41,7 +42,7 @@ class Team:
         self.has_moved = False  # its topics have taken the second shard
 
     def note(self, text):
-        self.site.note(self.language, text)
+        self.site.note(self.name, text)
 
     def command(self, *arguments):
         self.note(f"fulmarctl {' '.join(map(str, arguments))}")
@@ -171,4 +172,4 @@ class Team:
             ]
         for question in (["group", "describe", self.group], ["group", "why", self.group], ["subscription", "list"]):
             lines.append(self.site.run(*question).stdout)
-        (self.site.cluster.directory / f"{self.language}.log").write_text("\n".join(lines))
+        (self.site.cluster.directory / f"{self.name}.log").write_text("\n".join(lines))

@@ -17,6 +17,10 @@ def number_of(message):
     return int(message.body.partition(b" ")[0])
 
 
+def channel_of(tag, message_group):
+    return f"{tag}-{message_group}"
+
+
 class Traffic:
     """Sends one message at a time, so that the numbers are in the order in which the server has stored them."""
 
@@ -24,6 +28,7 @@ class Traffic:
         self.site, self.language, self.topics, self.is_ordered, self.random = site, language, topics, is_ordered, random
         self.sent = []  # what the server has acknowledged
         self.next_number = 0
+        self.has_channels = False  # in the place of message groups
         self._sending, self._stopped = threading.Lock(), threading.Event()
         self._producer = self._trickle = None
 
@@ -53,11 +58,11 @@ class Traffic:
     def _send(self, topic=None, tag=None):
         with self._sending:
             group = f"k{self.random.randrange(MESSAGE_GROUPS)}" if self.is_ordered else None
-            one = Sent(
-                self.next_number, topic or self.random.choice(self.topics), tag or self.random.choice(TAGS), group
-            )
+            topic, tag = topic or self.random.choice(self.topics), tag or self.random.choice(TAGS)
+            field, group = ("channel", channel_of(tag, group)) if self.has_channels else ("message_group", group)
+            one = Sent(self.next_number, topic, tag, group)
             self.next_number += 1
-            options = {"tag": one.tag} | ({"message_group": group} if group else {})
+            options = {"tag": one.tag} | ({field: group} if group else {})
             try:
                 self._producer.submit(one.topic, b"%d" % one.number + PADDING, **options).result(120)
             except (AgentError, concurrent.futures.TimeoutError) as error:  # it may be stored, but is not owed

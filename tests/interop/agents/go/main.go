@@ -7,8 +7,10 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"os"
 	"runtime/debug"
+	"slices"
 	"sync"
 	"time"
 
@@ -37,6 +39,10 @@ type request struct {
 	FailAttempts     int32             `json:"fail_attempts"`
 	FailTag          string            `json:"fail_tag"`
 	Hold             bool              `json:"hold"`
+	HoldTag          string            `json:"hold_tag"`
+	PauseMs          int64             `json:"pause_ms"`
+	Lite             bool              `json:"lite"`
+	Channel          string            `json:"channel"`
 	Topic            string            `json:"topic"`
 	Body             []byte            `json:"body"`
 	Tag              *string           `json:"tag"`
@@ -65,6 +71,7 @@ type message struct {
 	Properties map[string]string `json:"properties"`
 	Attempt    int32             `json:"attempt"`
 	Group      *string           `json:"message_group,omitempty"`
+	Channel    string            `json:"channel,omitempty"`
 	AtMs       float64           `json:"at_ms"`
 }
 
@@ -106,7 +113,7 @@ func describe(view *rmq.MessageView) message {
 	}
 	return message{MessageID: view.GetMessageId(), Topic: view.GetTopic(), Body: view.GetBody(), Tag: view.GetTag(),
 		Keys: keys, Properties: properties, Attempt: view.GetDeliveryAttempt(), Group: view.GetMessageGroup(),
-		AtMs: float64(time.Now().UnixMicro()) / 1000}
+		Channel: view.GetLiteTopic(), AtMs: float64(time.Now().UnixMicro()) / 1000}
 }
 
 // Of the answers given at the start the next one for this message; the last one for ever.
@@ -173,11 +180,17 @@ func (a *agent) start(r request) error {
 		a.state.Lock()
 		a.released[r.Client] = release
 		a.state.Unlock()
-		c, err := rmq.NewPushConsumer(config, rmq.WithPushSubscriptionExpressions(subscriptions),
+		var paused sync.Map
+		c, err := newPushConsumer(r, config, subscriptions,
 			rmq.WithPushMessageListener(&rmq.FuncMessageListener{Consume: func(view *rmq.MessageView) rmq.ConsumerResult {
 				fails := view.GetDeliveryAttempt() <= r.FailAttempts || view.GetTag() != nil && *view.GetTag() == r.FailTag
 				a.write(map[string]any{"event": "delivery", "client": r.Client, "fails": fails, "message": describe(view)})
-				if r.Hold {
+				if r.PauseMs > 0 {
+					if _, wasPaused := paused.LoadOrStore(view.GetMessageId(), true); !wasPaused {
+						return rmq.NewConsumerResultSuspend(time.Duration(r.PauseMs) * time.Millisecond)
+					}
+				}
+				if r.Hold || r.HoldTag != "" && view.GetTag() != nil && *view.GetTag() == r.HoldTag {
 					<-release
 				}
 				if fails {
@@ -197,6 +210,15 @@ func (a *agent) start(r request) error {
 		return fmt.Errorf("unknown kind %q", r.Kind)
 	}
 	return nil
+}
+
+func newPushConsumer(r request, config *rmq.Config, subscriptions map[string]*rmq.FilterExpression, listener rmq.PushConsumerOption) (rmq.PushConsumer, error) {
+	if r.Lite {
+		// The invisible time is short, so that scenarios notice if the server does not renew it.
+		topic := slices.Collect(maps.Keys(subscriptions))[0]
+		return rmq.NewLitePushConsumer(config, rmq.NewLitePushConsumerConfig(topic, time.Second), listener)
+	}
+	return rmq.NewPushConsumer(config, rmq.WithPushSubscriptionExpressions(subscriptions), listener)
 }
 
 func setTimeout(client any, timeout time.Duration) {
@@ -263,6 +285,9 @@ func (a *agent) execute(r request) (map[string]any, error) {
 		if r.MessageGroup != "" {
 			m.SetMessageGroup(r.MessageGroup)
 		}
+		if r.Channel != "" {
+			m.SetLiteTopic(r.Channel)
+		}
 		if r.DeliverAtMs != 0 {
 			m.SetDelayTimestamp(time.UnixMilli(r.DeliverAtMs))
 		}
@@ -297,6 +322,10 @@ func (a *agent) execute(r request) (map[string]any, error) {
 		return nil, consumer.Ack(context.Background(), view)
 	case "change_invisible":
 		return nil, consumer.ChangeInvisibleDuration(view, time.Duration(r.InvisibleMs)*time.Millisecond)
+	case "subscribe_channel":
+		return nil, client.(rmq.LitePushConsumer).SubscribeLite(r.Channel)
+	case "unsubscribe_channel":
+		return nil, client.(rmq.LitePushConsumer).UnSubscribeLite(r.Channel)
 	case "release":
 		close(release)
 		return nil, nil

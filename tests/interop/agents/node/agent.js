@@ -24,6 +24,7 @@ const holds = new Map(); // client name -> { promise, release }
 const views = new Map();
 const transactions = new Map();
 const checks = new Map(); // message id -> how often it was asked about
+const paused = new Set(); // message ids
 let nextHandle = 0;
 
 function describe(view) {
@@ -37,6 +38,7 @@ function describe(view) {
     properties: Object.fromEntries(view.properties),
     attempt: view.deliveryAttempt,
     message_group: view.messageGroup || undefined,
+    channel: view.liteTopic || undefined,
     at_ms: Date.now(),
   };
 }
@@ -45,7 +47,11 @@ async function onDelivery(r, view) {
   if (view.corrupted) throw new Error(`corrupted message ${view.messageId}`);
   const fails = view.deliveryAttempt <= (r.fail_attempts ?? 0) || (r.fail_tag !== undefined && view.tag === r.fail_tag);
   write({ event: 'delivery', client: r.client, fails, message: describe(view) });
-  if (r.hold) await holds.get(r.client).promise;
+  if (r.pause_ms && !paused.has(view.messageId)) {
+    paused.add(view.messageId);
+    return rocketmq.ConsumeResultSuspend.of(r.pause_ms);
+  }
+  if (r.hold || (r.hold_tag !== undefined && view.tag === r.hold_tag)) await holds.get(r.client).promise;
   return fails ? rocketmq.ConsumeResult.FAILURE : rocketmq.ConsumeResult.SUCCESS;
 }
 
@@ -77,7 +83,8 @@ async function start(r) {
     case 'push': {
       let release;
       holds.set(r.client, { promise: new Promise(resolve => { release = resolve; }), release });
-      client = new rocketmq.PushConsumer({ ...consumer, messageListener: { consume: view => onDelivery(r, view) } });
+      const options = { ...consumer, messageListener: { consume: view => onDelivery(r, view) } };
+      client = r.lite ? new rocketmq.LitePushConsumerImpl({ ...options, bindTopic: Object.keys(r.subscriptions)[0] }) : new rocketmq.PushConsumer(options);
       break;
     }
     default:
@@ -85,6 +92,14 @@ async function start(r) {
   }
   await client.startup();
   clients.set(r.client, client);
+}
+
+function startOf({ start, number = 0 }) {
+  const { OffsetOption } = rocketmq;
+  return {
+    last: OffsetOption.LAST_OFFSET, min: OffsetOption.MIN_OFFSET, max: OffsetOption.MAX_OFFSET,
+    offset: OffsetOption.ofOffset(number), tail: OffsetOption.ofTailN(number), time: OffsetOption.ofTimestamp(number),
+  }[start];
 }
 
 async function execute(r) {
@@ -97,7 +112,7 @@ async function execute(r) {
       const receipt = await client.send({
         topic: r.topic, body: Buffer.from(r.body, 'base64'), tag: r.tag, keys: r.keys,
         properties: r.properties ? new Map(Object.entries(r.properties)) : undefined,
-        messageGroup: r.message_group, priority: r.priority,
+        messageGroup: r.message_group, priority: r.priority, liteTopic: r.channel,
         deliveryTimestamp: r.deliver_at_ms ? new Date(r.deliver_at_ms) : undefined,
       }, transaction);
       if (transaction) transactions.set(++nextHandle, transaction);
@@ -121,6 +136,10 @@ async function execute(r) {
       return await client.ack(views.get(r.handle));
     case 'change_invisible':
       return await client.changeInvisibleDuration(views.get(r.handle), r.invisible_ms);
+    case 'subscribe_channel':
+      return await client.subscribeLite(r.channel, startOf(r));
+    case 'unsubscribe_channel':
+      return await client.unsubscribeLite(r.channel);
     case 'release':
       return holds.get(r.client).release();
     case 'stop':

@@ -11,7 +11,7 @@ import traceback
 from concurrent.futures import ThreadPoolExecutor
 
 from rocketmq.grpc_protocol import FilterType
-from rocketmq import (ClientConfiguration, ConsumeResult, Credentials, FilterExpression, Message, MessageListener,
+from rocketmq import (ClientConfiguration, ConsumeResult, Credentials, FilterExpression, LitePushConsumer, LiteSimpleConsumer, Message, MessageListener,
                       Producer, PushConsumer, SimpleConsumer, TransactionChecker, TransactionResolution)
 
 out = os.fdopen(os.dup(1), "w", encoding="utf-8")
@@ -43,6 +43,7 @@ def describe(message):
         "properties": dict(message.properties),
         "attempt": message.delivery_attempt,
         "message_group": message.message_group,
+        "channel": message.lite_topic,
         "at_ms": time.time() * 1000,
     }
 
@@ -58,7 +59,7 @@ class Listener(MessageListener):
         if message.tag is not None and message.tag == self.start.get("exit_tag"):
             os._exit(1)
         time.sleep(self.start.get("work_ms", 0) / 1000)
-        if self.start.get("hold"):
+        if self.start.get("hold") or message.tag is not None and message.tag == self.start.get("hold_tag"):
             holds[name].wait()
         return ConsumeResult.FAILURE if failed else ConsumeResult.SUCCESS
 
@@ -97,12 +98,16 @@ def start(r):
     credentials = TokenFile(r["token_file"]) if "token_file" in r else Credentials(r.get("access_key", ""), r.get("secret", ""))
     configuration = ClientConfiguration(r["endpoint"], credentials, "", seconds(r["request_timeout_ms"]))
     subscriptions = {topic: FilterExpression(text, FilterType.SQL if r.get("sql") else FilterType.TAG) for topic, text in r.get("subscriptions", {}).items()}
+    holds[r["client"]] = threading.Event()
     if r["kind"] == "producer":
         client = Producer(configuration, r["topics"], checker=Checker(r) if "checker" in r else None, tls_enable=tls)
+    elif r["kind"] == "simple" and r.get("lite"):
+        client = LiteSimpleConsumer(min(subscriptions), configuration, r["group"], seconds(r["await_ms"]), tls_enable=tls)
+    elif r["kind"] == "push" and r.get("lite"):
+        client = LitePushConsumer(configuration, r["group"], min(subscriptions), Listener(r), tls_enable=tls)
     elif r["kind"] == "simple":
         client = SimpleConsumer(configuration, r["group"], subscriptions, seconds(r["await_ms"]), tls_enable=tls)
     elif r["kind"] == "push":
-        holds[r["client"]] = threading.Event()
         client = PushConsumer(configuration, r["group"], Listener(r), subscriptions, tls_enable=tls)
     else:
         raise ValueError(f"unknown kind {r['kind']}")
@@ -122,6 +127,8 @@ def send(client, r):
         message.add_property(name, value)
     if "message_group" in r:
         message.message_group = r["message_group"]
+    if "channel" in r:
+        message.lite_topic = r["channel"]
     if "deliver_at_ms" in r:
         message.delivery_timestamp = -(-r["deliver_at_ms"] // 1000)
     if "priority" in r:
@@ -163,6 +170,10 @@ def execute(r):
         return client.ack(views[r["handle"]])
     if op == "change_invisible":
         return client.change_invisible_duration(views[r["handle"]], seconds(r["invisible_ms"]))
+    if op == "subscribe_channel":
+        return client.subscribe_lite(r["channel"])
+    if op == "unsubscribe_channel":
+        return client.unsubscribe_lite(r["channel"])
     if op == "release":
         return holds[r["client"]].set()
     if op == "stop":

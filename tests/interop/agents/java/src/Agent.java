@@ -17,6 +17,7 @@ import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
+import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.ExecutorService;
@@ -30,6 +31,8 @@ import org.apache.rocketmq.client.apis.StaticSessionCredentialsProvider;
 import org.apache.rocketmq.client.apis.consumer.ConsumeResult;
 import org.apache.rocketmq.client.apis.consumer.FilterExpression;
 import org.apache.rocketmq.client.apis.consumer.FilterExpressionType;
+import org.apache.rocketmq.client.apis.consumer.LitePushConsumer;
+import org.apache.rocketmq.client.apis.consumer.OffsetOption;
 import org.apache.rocketmq.client.apis.consumer.SimpleConsumer;
 import org.apache.rocketmq.client.apis.message.MessageBuilder;
 import org.apache.rocketmq.client.apis.message.MessageView;
@@ -49,6 +52,7 @@ public final class Agent {
   private final Map<Long, MessageView> views = new ConcurrentHashMap<>();
   private final Map<Long, Transaction> transactions = new ConcurrentHashMap<>();
   private final Map<String, Integer> checks = new ConcurrentHashMap<>();
+  private final Set<String> paused = ConcurrentHashMap.newKeySet();
   private final AtomicLong nextHandle = new AtomicLong();
 
   private Agent(PrintStream out, boolean tls) {
@@ -76,6 +80,7 @@ public final class Agent {
     message.add("properties", GSON.toJsonTree(view.getProperties()));
     message.addProperty("attempt", view.getDeliveryAttempt());
     view.getMessageGroup().ifPresent(group -> message.addProperty("message_group", group));
+    view.getLiteTopic().ifPresent(channel -> message.addProperty("channel", channel));
     message.addProperty("at_ms", now());
     return message;
   }
@@ -96,7 +101,11 @@ public final class Agent {
     event.addProperty("fails", fails);
     event.add("message", describe(view));
     write(event);
-    if (start.has("hold") && start.get("hold").getAsBoolean()) {
+    if (start.has("pause_ms") && paused.add(view.getMessageId().toString())) {
+      return (ConsumeResult) byName("consumer.ConsumeResultSuspend", null, "of", Duration.ofMillis(start.get("pause_ms").getAsLong()));
+    }
+    if (start.has("hold") && start.get("hold").getAsBoolean()
+        || start.has("hold_tag") && view.getTag().equals(Optional.of(start.get("hold_tag").getAsString()))) {
       try {
         holds.get(name).await();
       } catch (InterruptedException e) {
@@ -117,6 +126,43 @@ public final class Agent {
     JsonArray answers = start.getAsJsonArray("checker");
     int number = checks.merge(view.getMessageId().toString(), 1, Integer::sum);
     return TransactionResolution.valueOf(answers.get(Math.min(number, answers.size()) - 1).getAsString().toUpperCase());
+  }
+
+  // Calls what version 5.2.0 lacks, with which this file must compile too.
+  private static Object byName(String type, Object target, String method, Object... arguments) {
+    try {
+      Class<?>[] types = java.util.Arrays.stream(arguments).map(Object::getClass).toArray(Class<?>[]::new);
+      return Class.forName("org.apache.rocketmq.client.apis." + type).getMethod(method, types).invoke(target, arguments);
+    } catch (ReflectiveOperationException error) {
+      throw new IllegalStateException(error.getCause() == null ? error : error.getCause());
+    }
+  }
+
+  private Closeable startLite(JsonObject r, ClientConfiguration configuration, String topic) throws Exception {
+    String group = r.get("group").getAsString();
+    if (r.get("kind").getAsString().equals("push")) {
+      return provider.newLitePushConsumerBuilder().setClientConfiguration(configuration).setConsumerGroup(group)
+          .bindTopic(topic).setMessageListener(view -> onDelivery(r, view)).build();
+    }
+    String type = "consumer.LiteSimpleConsumerBuilder";
+    Object builder = byName("ClientServiceProvider", provider, "newLiteSimpleConsumerBuilder");
+    byName(type, builder, "setClientConfiguration", configuration);
+    byName(type, builder, "setConsumerGroup", group);
+    byName(type, builder, "bindTopic", topic);
+    byName(type, builder, "setAwaitDuration", Duration.ofMillis(r.get("await_ms").getAsLong()));
+    return (Closeable) byName(type, builder, "build");
+  }
+
+  private Object callLite(String client, String method, Object... arguments) {
+    Closeable consumer = clients.get(client);
+    return byName(consumer instanceof LitePushConsumer ? "consumer.LitePushConsumer" : "consumer.LiteSimpleConsumer", consumer, method, arguments);
+  }
+
+  private static OffsetOption startOf(JsonObject r) {
+    long number = r.has("number") ? r.get("number").getAsLong() : 0;
+    return Map.of("last", OffsetOption.LAST_OFFSET, "min", OffsetOption.MIN_OFFSET, "max", OffsetOption.MAX_OFFSET,
+        "offset", OffsetOption.ofOffset(number), "tail", OffsetOption.ofTailN(number), "time", OffsetOption.ofTimestamp(number))
+        .get(r.get("start").getAsString());
   }
 
   private void start(JsonObject r) throws Exception {
@@ -141,6 +187,11 @@ public final class Agent {
         subscriptions.put(entry.getKey(), new FilterExpression(entry.getValue().getAsString(), type));
       }
     }
+    holds.put(name, new CountDownLatch(1));
+    if (r.has("lite")) {
+      clients.put(name, startLite(r, configuration, subscriptions.keySet().iterator().next()));
+      return;
+    }
     String kind = r.get("kind").getAsString();
     switch (kind) {
       case "producer":
@@ -157,7 +208,6 @@ public final class Agent {
             .setAwaitDuration(Duration.ofMillis(r.get("await_ms").getAsLong())).build());
         break;
       case "push":
-        holds.put(name, new CountDownLatch(1));
         clients.put(name, provider.newPushConsumerBuilder().setClientConfiguration(configuration)
             .setConsumerGroup(r.get("group").getAsString()).setSubscriptionExpressions(subscriptions)
             .setMessageListener(view -> onDelivery(r, view)).build());
@@ -179,6 +229,9 @@ public final class Agent {
     }
     if (r.has("message_group")) {
       message.setMessageGroup(r.get("message_group").getAsString());
+    }
+    if (r.has("channel")) {
+      message.setLiteTopic(r.get("channel").getAsString());
     }
     if (r.has("deliver_at_ms")) {
       message.setDeliveryTimestamp(r.get("deliver_at_ms").getAsLong());
@@ -251,6 +304,19 @@ public final class Agent {
       case "change_invisible":
         ((SimpleConsumer) clients.get(client)).changeInvisibleDuration(
             views.get(r.get("handle").getAsLong()), Duration.ofMillis(r.get("invisible_ms").getAsLong()));
+        break;
+      case "subscribe_channel":
+        if (r.has("start")) {
+          callLite(client, "subscribeLite", r.get("channel").getAsString(), startOf(r));
+        } else {
+          callLite(client, "subscribeLite", r.get("channel").getAsString());
+        }
+        break;
+      case "unsubscribe_channel":
+        callLite(client, "unsubscribeLite", r.get("channel").getAsString());
+        break;
+      case "channels":
+        reply.add("channels", GSON.toJsonTree(callLite(client, "getLiteTopicSet")));
         break;
       case "release":
         holds.get(client).countDown();
