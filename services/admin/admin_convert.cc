@@ -100,6 +100,7 @@ void SetBalance(const index::Balance& balance, admin::v1::Balance* out) {
   out->set_skipped(balance.ended[Outcome::kSkipped]);
   out->set_dead(balance.ended[Outcome::kDead]);
   out->set_handed_back(balance.ended[Outcome::kRetried]);
+  out->set_unread(balance.ended[Outcome::kUnread]);
   out->set_unexplained(balance.ended.unexplained);
 }
 
@@ -138,6 +139,7 @@ admin::v1::Group ToProto(const index::GroupDefinition& group) {
   SetTime(group.created, proto.mutable_created());
   proto.set_suspended(group.suspended);
   proto.set_mode(static_cast<admin::v1::ConsumeMode>(group.mode));  // same numbers
+  proto.set_channels(static_cast<admin::v1::ChannelMode>(group.channels));  // same numbers
   SetQuota(group.quota, proto.mutable_quota());
   proto.set_earliest_was_chosen(group.earliest_was_chosen);
   proto.set_default_retry_delays(group.retry.delays.empty());
@@ -244,7 +246,7 @@ absl::StatusOr<index::TopicDefinition> TopicFrom(const admin::v1::Topic& proto, 
   if (proto.type() != admin::v1::TOPIC_TYPE_UNSPECIFIED) {
     if (!admin::v1::TopicType_IsValid(proto.type())) {
       return absl::InvalidArgumentError(absl::StrCat("topic '", proto.name(), "': type number ", static_cast<int>(proto.type()),
-                                                     " is not one of normal, fifo, delay, transaction, priority, mixed"));
+                                                     " is not one of normal, fifo, delay, transaction, lite, priority, mixed"));
     }
     const auto type = static_cast<index::TopicType>(proto.type());
     // It begins with a level for each of the usual priorities.
@@ -279,6 +281,8 @@ absl::StatusOr<index::GroupDefinition> GroupFrom(const admin::v1::Group& proto, 
   FULMAR_RETURN_IF_ERROR(CheckChoice(admin::v1::DeliveryOrder_IsValid(proto.order()), proto.name(), "order", proto.order(), "concurrent, fifo"));
   FULMAR_RETURN_IF_ERROR(CheckChoice(admin::v1::StartFrom_IsValid(proto.from()), proto.name(), "from", proto.from(), "earliest, latest"));
   FULMAR_RETURN_IF_ERROR(CheckChoice(admin::v1::ConsumeMode_IsValid(proto.mode()), proto.name(), "mode", proto.mode(), "clustering, broadcast"));
+  FULMAR_RETURN_IF_ERROR(CheckChoice(admin::v1::ChannelMode_IsValid(proto.channels()), proto.name(), "channels", proto.channels(), "shared, exclusive, all"));
+  if (proto.channels() != admin::v1::CHANNEL_MODE_UNSPECIFIED) base.channels = static_cast<index::ChannelMode>(proto.channels());
   if (proto.order() == admin::v1::DELIVERY_ORDER_CONCURRENT) base.order = index::DeliveryOrder::kConcurrent;
   if (proto.order() == admin::v1::DELIVERY_ORDER_FIFO) base.order = index::DeliveryOrder::kFifo;
   if (proto.from() == admin::v1::START_FROM_EARLIEST) base.from = index::StartFrom::kEarliest;

@@ -92,7 +92,7 @@ bool SameSettings(const index::TopicDefinition& a, const index::TopicDefinition&
 
 bool SameSettings(const index::GroupDefinition& a, const index::GroupDefinition& b) {
   return a.order == b.order && a.from == b.from && a.retry == b.retry && a.suspended == b.suspended && a.mode == b.mode &&
-         a.quota == b.quota;
+         a.quota == b.quota && a.channels == b.channels;
 }
 
 // The base of an update that replaces all settings. A topic cannot simply go back to the default type, queues and shards.
@@ -214,6 +214,7 @@ void AdminHandler::ChangeTopic(common::UnaryCall* reply, index::TopicDefinition 
 void AdminHandler::Redefine(common::UnaryCall* reply, const index::TopicDefinition& now, const index::TopicDefinition& wanted,
                             admin::v1::UpdateTopicResponse* response) {
   const auto update = [this, reply, response, wanted] { ChangeTopic(reply, wanted, response); };
+  if (now.type == index::TopicType::kLite || wanted.type == index::TopicType::kLite) return update();  // The store says why it refuses.
   // A mixed topic takes nearly everything, and what it has is delivered whatever its type is. So it can become what it should have been from the start.
   if (now.type == index::TopicType::kMixed && wanted.queues == now.queues) return update();
   view_.DescribeTopic(now.name, [this, reply, now, wanted, update](const absl::StatusOr<admin::v1::DescribeTopicResponse>& state) {

@@ -87,6 +87,8 @@ std::string LinesOf(const v1::Group& group) {
   SettingLines lines;
   lines.AddChoice("mode", "CONSUME_MODE_", v1::ConsumeMode_Name(group.mode()));
   lines.AddChoice("order", "DELIVERY_ORDER_", v1::DeliveryOrder_Name(group.order()));
+  if (group.channels() != v1::CHANNEL_MODE_SHARED)  // Earlier programs can apply a file without it.
+    lines.AddChoice("channels", "CHANNEL_MODE_", v1::ChannelMode_Name(group.channels()));
   if (group.from() != v1::START_FROM_EARLIEST || group.earliest_was_chosen())
     lines.AddChoice("from", "START_FROM_", v1::StartFrom_Name(group.from()));
   lines.AddNumber("max-attempts", static_cast<uint64_t>(group.max_attempts()));

@@ -41,6 +41,10 @@ auto AnswerProtocol(common::UnaryCall* call, Response* response, Fill fill) {
   };
 }
 
+absl::Status NotForOneChannel() {
+  return errors::NotImplemented("this call does not answer for a single lite topic; use `fulmarctl channel list`, or ListChannels of fulmar.admin.v1.InsightService");
+}
+
 using Accumulation = pb::DescribeGroupAccumulationResponse::GroupAccumulation;
 
 void Add(const admin::v1::GroupQueueState& queue, absl::Time now, Accumulation& sum) {
@@ -119,6 +123,7 @@ void ProtocolAdminHandler::DescribeTopicStatus(common::UnaryCall* call, const pb
 
 void ProtocolAdminHandler::DescribeGroupAccumulation(common::UnaryCall* call, const pb::DescribeGroupAccumulationRequest* request,
                                                      pb::DescribeGroupAccumulationResponse* response) {
+  if (!request->lite_topic().empty()) return Finish(call, NotForOneChannel(), response);
   view_.DescribeGroup(WholeName(request->group()), AnswerProtocol(call, response, [this, request](const admin::v1::DescribeGroupResponse& group, auto& out) {
     out.mutable_accumulation();
     for (const admin::v1::GroupQueueState& queue : group.queues()) {
@@ -132,6 +137,7 @@ void ProtocolAdminHandler::DescribeGroupAccumulation(common::UnaryCall* call, co
 
 void ProtocolAdminHandler::ListConsumerConnection(common::UnaryCall* call, const pb::ListConsumerConnectionRequest* request,
                                                   pb::ListConsumerConnectionResponse* response) {
+  if (!request->litetopic().empty()) return Finish(call, NotForOneChannel(), response);
   view_.DescribeGroup(WholeName(request->group()), AnswerProtocol(call, response, [](const admin::v1::DescribeGroupResponse& group, auto& out) {
     for (const std::string& client : group.client_ids()) out.add_client_info()->set_client_id(client);
   }));

@@ -116,6 +116,7 @@ void ReplaceFilters(index::DefinitionStore& store, SubscriptionDefinition wanted
 struct SubscriptionAsStored {
   index::GroupDefinition group;
   SubscriptionDefinition subscription;
+  bool selects_channels = false;
 };
 
 // Ends the call unless group and topic exist.
@@ -132,10 +133,11 @@ void WithStored(index::DefinitionStore& store, common::UnaryCall* reply, const s
                                         .topic_id = topic->topic_id,
                                         .removed = true};
       store.ListSubscriptions({.after = {none.group, none.topic_id - 1}, .only_its_group = true},
-                              [reply, group, none, then](const SubscriptionRows& rows) {
+                              [reply, group, topic, none, then](const SubscriptionRows& rows) {
                                 if (EndsWithError(reply, rows.status())) return;
                                 const bool is_stored = !rows->empty() && rows->front().id() == none.id();
-                                then(SubscriptionAsStored{*group, is_stored ? rows->front() : none});
+                                then(SubscriptionAsStored{*group, is_stored ? rows->front() : none,
+                                                          index::SelectsChannels(*group, *topic)});
                               });
     });
   });
@@ -217,6 +219,11 @@ void AdminHandler::SetSubscriptionFilters(common::UnaryCall* reply, const v1::Se
     if (found.group.mode == index::ConsumeMode::kBroadcast) {
       return answer(absl::FailedPreconditionError(
           absl::StrCat("in the broadcast group '", found.group.name, "', each client has a filter of its own")));
+    }
+    if (found.selects_channels && !filters->empty()) {
+      return answer(absl::FailedPreconditionError(
+          absl::StrCat("the members of group '", found.group.name, "' get whole channels of the lite topic '",
+                       request->topic(), "'; filters need a group with --channels all")));
     }
     if (request->only_if_different() && !found.subscription.removed && HasDeclared(found.subscription, *filters))
       return answer(found.subscription);

@@ -119,6 +119,7 @@ InsightHandler::InsightHandler(Env env) : RpcService("fulmar.admin.v1.InsightSer
   AddUnary("PreviewReset", &InsightHandler::PreviewReset);
   AddUnary("ListDeliveries", &InsightHandler::ListDeliveries);
   AddUnary("ListClients", &InsightHandler::ListClients);
+  AddUnary("ListChannels", &InsightHandler::ListChannels);
   AddUnary("SearchMessages", &InsightHandler::SearchMessages);
   AddUnary("SearchTraces", &InsightHandler::SearchTraces);
   AddUnary("SearchTransactions", &InsightHandler::SearchTransactions);
@@ -293,6 +294,17 @@ void InsightHandler::ListClients(Call* call, const v1::ListClientsRequest* reque
       if (report.clients().more()) response->set_more(true);
     }
     response->MergeFrom(std::move(list).Page(*request));
+  });
+}
+
+void InsightHandler::ListChannels(Call* call, const v1::ListChannelsRequest* request,
+                                  v1::ListChannelsResponse* response) {
+  if (Refused(call, index::CheckTopicName(request->topic()))) return;
+  v1::ShardQuestion question;
+  *question.mutable_channels() = *request;
+  AnswerFromReports(call, question, response->mutable_missing(), [response](Reports& reports) {
+    // A lite topic has only one shard, so there are no pages to merge.
+    for (const v1::ShardReport& report : reports.answers) response->MergeFrom(report.channels());
   });
 }
 

@@ -45,6 +45,7 @@ class InsightHandler final : public common::RpcService {
   void PreviewReset(Call* call, const v1::ResetGroupOffsetRequest* request, v1::PreviewResetResponse* response);
   void ListDeliveries(Call* call, const v1::ListDeliveriesRequest* request, v1::ListDeliveriesResponse* response);
   void ListClients(Call* call, const v1::ListClientsRequest* request, v1::ListClientsResponse* response);
+  void ListChannels(Call* call, const v1::ListChannelsRequest* request, v1::ListChannelsResponse* response);
   void SearchMessages(Call* call, const v1::SearchMessagesRequest* request, v1::SearchMessagesResponse* response);
   void SearchTraces(Call* call, const v1::TraceMessageRequest* request, v1::SearchTracesResponse* response);
   void SearchTransactions(Call* call, const v1::ListTransactionsRequest* request,

@@ -95,6 +95,11 @@ constexpr Cause kUntracked{
     "untracked", v1::Finding::NOTE,
     "Consumers read {topic} in the mode BROADCASTING, so only they know what waits for them.",
     "To see their lag, give the group `--mode broadcast`, and let the consumers use the mode CLUSTERING."};
+constexpr Cause kSelectsChannels{"selects_channels", v1::Finding::NOTE,
+                                 "Each member gets only its own channels of {topic}. Another consumer helps only if it "
+                                 "subscribes to those that wait.",
+                                 "`fulmarctl channel list {topic} --group {group} --behind` shows these channels, "
+                                 "their subscribers, and the message that each waits for."};
 constexpr Cause kMeasuring{
     "measuring", v1::Finding::NOTE,
     "The group {group} has a lag of {messages} in {topic}, and its oldest message has waited {seconds} s. Its trend is "
@@ -146,6 +151,11 @@ constexpr Cause kUnreadable{
     "unreadable", v1::Finding::DEGRADED,
     "A message of {topic} cannot be read. It stays in the lag, and is tried again every minute.",
     "Look for `message_unreadable` and `index_entry_unreadable` in the broker's log, and check its disk."};
+constexpr Cause kNoChannels{"no_channels", v1::Finding::NOTE,
+                            "No member has subscribed to a channel of the lite topic {topic}, so the group gets none "
+                            "of its messages. They count as unread, not as lag.",
+                            "This is usual while lite consumers have nothing to do. Other consumers do not subscribe "
+                            "to channels, and need `fulmarctl group update {group} --channels all`."};
 
 // Returns null for the reasons that have older fields of their own, and for those of later versions.
 const Cause* CauseOfHoldBack(v1::Reading::HoldBack reason) {
@@ -170,6 +180,8 @@ const Cause* CauseOfHoldBack(v1::Reading::HoldBack reason) {
       return &kQueueChangesHands;
     case v1::Reading::UNREADABLE:
       return &kUnreadable;
+    case v1::Reading::NO_CHANNELS:
+      return &kNoChannels;
     default:
       return nullptr;
   }
@@ -242,7 +254,7 @@ std::optional<v1::Finding> CauseInPace(const v1::GroupFigures& group, const v1::
   const Pace pace = PaceOf(group.incomplete() ? v1::Course::default_instance() : reading.course(), wait);
   // The sum of the rates is unknown for a moment whenever the consumers turn to a shard that they have left alone.
   const double done_rate = backlog.has_done_rate() ? backlog.done_rate() : pace.done_rate;
-  const bool gets_more = backlog.in_rate() > done_rate;
+  const bool gets_more = !reading.selects_channels() && backlog.in_rate() > done_rate;
   Arguments seen{{"group", reading.group()},
                  {"topic", reading.topic()},
                  {"messages", absl::StrCat(backlog.lag())},
@@ -288,11 +300,12 @@ std::optional<v1::Finding> CauseIn(const v1::GroupFigures& group, const v1::Read
 
 std::vector<v1::Finding> CausesInShards(const v1::Reading& reading) {
   std::vector<v1::Finding> causes;
-  if (reading.backlog().lag() == 0) return causes;
   for (int i = 0; i < reading.held_back_size(); ++i) {
     const Cause* const cause = CauseOfHoldBack(reading.held_back(i));
+    if (reading.backlog().lag() == 0 && cause != &kNoChannels) continue;
     const bool is_said_better = cause == &kExpectsMembers && reading.filters_differ();
-    if (cause != nullptr && !is_said_better) causes.push_back(FindingOf(*cause, {{"topic", reading.topic()}}));
+    if (cause != nullptr && !is_said_better)
+      causes.push_back(FindingOf(*cause, {{"group", reading.group()}, {"topic", reading.topic()}}));
   }
   return causes;
 }
@@ -338,6 +351,8 @@ std::vector<v1::Finding> CausesInTopic(const v1::GroupFigures& group, const v1::
       causes.push_back(*std::move(cause));
     }
   }
+  if (reading.selects_channels() && !causes.empty())
+    causes.push_back(FindingOf(kSelectsChannels, {{"group", reading.group()}, {"topic", reading.topic()}}));
   std::ranges::move(held_back, std::back_inserter(causes));
   return causes;
 }

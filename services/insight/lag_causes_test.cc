@@ -129,6 +129,16 @@ std::string FallsBehind() {
   return "backlog {lag: 120 oldest {seconds: 40} in_rate: 2 done_rate: 1.5} " + CourseText(120, 100);
 }
 
+TEST(LagCausesTest, AGroupWithoutChannelsIsToldSoWithoutALag) {
+  EXPECT_EQ(CauseOf("held_back: NO_CHANNELS"), "no_channels");
+  EXPECT_EQ(CauseOf("held_back: TOO_MANY_OUT"), "none");
+}
+
+TEST(LagCausesTest, AGroupIsNotMeasuredAgainstChannelsThatItDoesNotRead) {
+  EXPECT_EQ(CauseOf(FallsBehind()), "too_slow");
+  EXPECT_EQ(CauseOf(FallsBehind() + " selects_channels: true"), "behind");
+}
+
 std::string FrontText(const char* kind, const char* client, int stored, int since) {
   return absl::StrFormat(
       "fronts {kind: %s message {client_id: '%s' stored {seconds: %d}} messages: 30 since {seconds: %d} has_queued: "

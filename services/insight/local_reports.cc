@@ -74,6 +74,22 @@ v1::QueueMove MoveProto(const std::string& shard, const Inspector::QueueMove& mo
   return out;
 }
 
+v1::ListChannelsResponse ChannelsProto(const std::string& shard, const broker::ChannelList& list) {
+  v1::ListChannelsResponse out;
+  out.set_next_page(list.next_page);
+  out.set_most_counted(broker::ChannelState::kMostCounted);
+  for (const broker::ChannelState& channel : list.channels) {
+    v1::Channel& shown = *out.add_channels();
+    shown.set_name(channel.name);
+    shown.set_queue(channel.queue);
+    shown.set_messages(channel.messages);
+    shown.set_lag(channel.lag);
+    for (const std::string& subscriber : channel.subscribers) shown.add_subscribers(admin::ClientText(subscriber));
+    if (channel.next) *shown.mutable_next() = admin::ToProto(shard, *channel.next);
+  }
+  return out;
+}
+
 v1::Loss LossProto(const LossCounts::Row& row) {
   v1::Loss out;
   out.set_kind(static_cast<v1::Loss::Kind>(row.kind));  // same numbers
@@ -186,6 +202,8 @@ void LocalReports::Answer(const v1::ShardQuestion& question, Done done) {
       return AboutDeliveries(question.deliveries(), std::move(done));
     case v1::ShardQuestion::kClients:
       return AboutClients(question.clients(), std::move(done));
+    case v1::ShardQuestion::kChannels:
+      return AboutChannels(question.channels(), std::move(done));
     case v1::ShardQuestion::ABOUT_NOT_SET:
       return std::move(done)(absl::UnimplementedError("this version does not know the question"));
   }
@@ -238,6 +256,26 @@ void LocalReports::AboutReset(const v1::ResetGroupOffsetRequest& request, Done d
           return std::move(done)(std::move(within));
         std::move(done)(std::move(report));
       });
+}
+
+void LocalReports::AboutChannels(const v1::ListChannelsRequest& request, Done done) {
+  constexpr size_t kMostChannels = 1000;
+  if (!v1::ListChannelsRequest::Which_IsValid(request.which()))
+    return std::move(done)(absl::InvalidArgumentError("which must be STORED, SUBSCRIBED or BEHIND"));
+  broker::ListChannelsCommand command{
+      .topic = request.topic(),
+      .group = request.group(),
+      .search = request.search(),
+      .which = static_cast<broker::ListChannelsCommand::Which>(request.which()),  // same numbers
+      .page = request.page()};
+  if (request.max() != 0) command.max = std::min<size_t>(request.max(), kMostChannels);
+  auto convert = [this, done = std::move(done)](absl::StatusOr<broker::ChannelList> list) mutable {
+    if (!list.ok()) return std::move(done)(list.status());
+    env_.executor.Post([this, list = *std::move(list), done = std::move(done)]() mutable {
+      Into(&v1::ShardReport::mutable_channels, std::move(done))(ChannelsProto(options_.shard, list));
+    });
+  };
+  env_.shard.ListChannels(std::move(command), std::move(convert));
 }
 
 void LocalReports::AboutDeliveries(const v1::ListDeliveriesRequest& request, Done done) {
@@ -362,6 +400,7 @@ v1::Reading LocalReports::ToProto(const Inspector::GroupRow& group, const Inspec
   out.set_has_expired(reading.has_expired);
   out.set_has_no_member(reading.has_no_member);
   out.set_filters_differ(reading.filters_differ);
+  out.set_selects_channels(reading.selects_channels);
   if (reading.retries.lag > 0) {
     v1::Backlog& retries = *out.mutable_retries();
     retries.set_lag(reading.retries.lag);

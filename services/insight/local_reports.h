@@ -57,6 +57,7 @@ class LocalReports final : public ReportSource, public common::RpcService {
   void AboutGroup(const std::string& name, Done done);
   void AboutHistory(const v1::GetHistoryRequest& request, Done done);
   void AboutReset(const v1::ResetGroupOffsetRequest& request, Done done);
+  void AboutChannels(const v1::ListChannelsRequest& request, Done done);
   void AboutDeliveries(const v1::ListDeliveriesRequest& request, Done done);
   void AboutClients(const v1::ListClientsRequest& request, Done done);
   void AboutMessages(const v1::SearchMessagesRequest& request, Done done);

@@ -17,6 +17,7 @@ std::string TopicOf(const v1::ShardQuestion& question) {
   if (question.has_traces()) return question.traces().topic();
   if (question.has_transactions()) return question.transactions().topic();
   if (question.has_deliveries()) return question.deliveries().topic();
+  if (question.has_channels()) return question.channels().topic();
   return question.topic();
 }
 

@@ -37,6 +37,23 @@ absl::Status TooMany(std::string_view kind, std::string_view name, size_t count)
                                               kind, "s)"));
 }
 
+// `format_version` is 0 while no shard has called.
+absl::Status CheckFormatHasChannels(uint32_t format_version) {
+  if (format_version >= kFormatWithChannels) return absl::OkStatus();
+  if (format_version == 0) return absl::UnavailableError("no broker has connected to the offset service yet");
+  return absl::FailedPreconditionError("lite topics and --channels need format version 3: upgrade all processes of the cluster, and run `fulmarctl cluster finalize`");
+}
+
+absl::Status CheckChannelsKeepQueues(const TopicDefinition& now, const TopicDefinition& topic) {
+  if (now.type != index::TopicType::kLite && topic.type != index::TopicType::kLite) return absl::OkStatus();
+  if (topic.type != now.type) {
+    return errors::BadRequest(absl::StrCat("the type of topic '", topic.name, "' cannot change to or from lite, where groups have a position in each channel. ",
+                                           "Make another topic, or delete this one first"));
+  }
+  if (topic.queues == now.queues) return absl::OkStatus();
+  return errors::BadRequest(absl::StrCat("topic '", topic.name, "' has ", now.queues, " queues for good, because its channels are spread over them"));
+}
+
 }  // namespace
 
 void OffsetCore::ReadDefinitions(std::string_view kinds, absl::AnyInvocable<void(absl::StatusOr<const OffsetState*>) &&> read) {
@@ -182,6 +199,7 @@ void OffsetCore::MakeTopic(TopicDefinition topic, size_t max, index::Done<TopicD
 PlanResult OffsetCore::PlanEnsureTopic(TopicDefinition topic, size_t max, DefinitionCounters& counters) {
   FULMAR_RETURN_IF_ERROR(index::CheckTopic(topic));
   if (state_.FindTopic(topic.name) != nullptr) return std::nullopt;
+  if (topic.type == index::TopicType::kLite) FULMAR_RETURN_IF_ERROR(CheckFormatHasChannels(FormatVersionOrZero()));
   if (PlanResult wait = names_.AwaitFree(index::DeletedRef::kTopic, topic.name); !wait.ok() || wait->has_value()) return wait;
   // With those of this round that are on their way.
   if (const size_t topics = state_.GetSizes().topics + made_in_round_.topic_ids.size(); topics >= max) {
@@ -214,6 +232,7 @@ PlanResult OffsetCore::PlanUpdateTopic(TopicDefinition topic, DefinitionCounters
   FULMAR_RETURN_IF_ERROR(index::CheckTopic(topic));
   const TopicDefinition* now = state_.FindTopic(topic.name);
   if (now == nullptr) return NoSuchTopic(topic.name);
+  FULMAR_RETURN_IF_ERROR(CheckChannelsKeepQueues(*now, topic));
   if (topic.queues < now->queues) {
     return errors::BadRequest(absl::StrCat("topic '", topic.name, "' has ", now->queues,
                                            " queues, which cannot become ", topic.queues, ": they can only grow"));
@@ -322,6 +341,7 @@ void OffsetCore::MakeGroup(GroupDefinition group, size_t max, index::Done<GroupD
 PlanResult OffsetCore::PlanEnsureGroup(GroupDefinition group, size_t max, DefinitionCounters& counters) {
   FULMAR_RETURN_IF_ERROR(index::CheckGroup(group));
   if (state_.FindGroup(group.name) != nullptr) return std::nullopt;
+  if (group.channels != index::ChannelMode::kShared) FULMAR_RETURN_IF_ERROR(CheckFormatHasChannels(FormatVersionOrZero()));
   if (PlanResult wait = names_.AwaitFree(index::DeletedRef::kGroup, group.name); !wait.ok() || wait->has_value()) return wait;
   if (const size_t groups = state_.GetSizes().groups + made_in_round_.groups; groups >= max) return TooMany("group", group.name, groups);
   ++made_in_round_.groups;
@@ -348,6 +368,7 @@ PlanResult OffsetCore::PlanUpdateGroup(GroupDefinition group, DefinitionCounters
   FULMAR_RETURN_IF_ERROR(index::CheckGroup(group));
   const GroupDefinition* now = state_.FindGroup(group.name);
   if (now == nullptr) return NoSuchGroup(group.name);
+  if (group.channels != index::ChannelMode::kShared) FULMAR_RETURN_IF_ERROR(CheckFormatHasChannels(FormatVersionOrZero()));
   group.version = now->version;
   group.created = now->created;
   group.id = now->id;

@@ -50,11 +50,17 @@ absl::Status CheckKeysStay(const TopicDefinition& now, const TopicDefinition& to
                                          ". To move them, send them to a new topic on the other shard"));
 }
 
-absl::Status CheckHasNoKeys(const std::string& shard, const std::vector<TopicDefinition>& topics) {
+absl::Status CheckAllCanLeave(const std::string& shard, const std::vector<TopicDefinition>& topics) {
   constexpr size_t kNamed = 10;
-  std::vector<std::string> compacted;
+  std::vector<std::string> compacted, lite;
   for (const TopicDefinition& topic : topics) {
-    if (topic.retention.latest_of_key && index::IsHeldBy(topic, shard) && compacted.size() < kNamed) compacted.push_back(topic.name);
+    if (!index::IsHeldBy(topic, shard)) continue;
+    if (topic.retention.latest_of_key && compacted.size() < kNamed) compacted.push_back(topic.name);
+    if (topic.type == index::TopicType::kLite && lite.size() < kNamed) lite.push_back(topic.name);
+  }
+  if (!lite.empty()) {
+    return absl::FailedPreconditionError(absl::StrCat("shard '", shard, "' cannot be drained: it has the channels of lite topics (", absl::StrJoin(lite, ", "),
+                                                      "), which cannot move. Go on with new topics on another shard, and delete these"));
   }
   if (compacted.empty()) return absl::OkStatus();
   return absl::FailedPreconditionError(absl::StrCat("shard '", shard, "' cannot be drained: it has the only state of compacted topics (", absl::StrJoin(compacted, ", "),
@@ -115,7 +121,8 @@ absl::Status OffsetCore::CheckShards(const TopicDefinition& topic, const std::ve
     return errors::BadRequest(absl::StrCat("topic '", topic.name, "' is compacted, so it can be on only one shard, not on ", absl::StrJoin(topic.shards, ", ")));
   }
   if (index::HasMessageGroups(topic.type) && topic.shards.size() > 1 && topic.shards != now) {
-    return errors::BadRequest(absl::StrCat("topic '", topic.name, "': because of its message groups, it can be on only one shard, not on ", absl::StrJoin(topic.shards, ", ")));
+    return errors::BadRequest(absl::StrCat("topic '", topic.name, "': because of its ", topic.type == index::TopicType::kLite ? "channels" : "message groups",
+                                           ", it can be on only one shard, not on ", absl::StrJoin(topic.shards, ", ")));
   }
   return absl::OkStatus();
 }
@@ -130,6 +137,10 @@ absl::Status OffsetCore::Move(const TopicDefinition& now, TopicDefinition& topic
   }
   FULMAR_RETURN_IF_ERROR(CheckKeysStay(now, topic));
   if (topic.shards == now.shards) return absl::OkStatus();
+  if (now.type == index::TopicType::kLite) {
+    return errors::BadRequest(absl::StrCat("topic '", topic.name, "' is of type lite, so it stays with its channels and their positions on ", absl::StrJoin(now.shards, ", "),
+                                           ", which must not be drained. For another shard, make a new topic"));
+  }
   const bool groups = index::HasMessageGroups(now.type);
   if (groups && now.shards.size() > 1) {
     return errors::BadRequest(absl::StrCat("topic '", topic.name, "' stays on ", absl::StrJoin(now.shards, ", "), ": its message groups are spread over all of them"));
@@ -261,7 +272,7 @@ void OffsetCore::DrainShard(std::string shard, bool drain, index::DoneStatus don
     if (status.ok() && drain && in_use == std::vector<std::string>{shard}) {
       status = absl::FailedPreconditionError(absl::StrCat("shard '", shard, "' is the only one in use, so its topics could not go anywhere"));
     }
-    if (status.ok() && drain) status = CheckHasNoKeys(shard, state_.Topics());
+    if (status.ok() && drain) status = CheckAllCanLeave(shard, state_.Topics());
     if (!status.ok()) return std::move(done)(std::move(status));
     PassGate([this, record = ClaimRecord{shard, *claim, drain}, done = std::move(done)](absl::Status gate) mutable {
       kShardThread.AssertHeld(env_.shard);

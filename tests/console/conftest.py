@@ -23,6 +23,7 @@ MODULES = [
     "verdicts",
     "previews",
     "settings_pages",
+    "channel_pages",
     "actions",
     "contents",
     "exports",

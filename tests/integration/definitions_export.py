@@ -23,6 +23,7 @@ TOPICS = [
     {"name": "%DLQ%billing", "retention": {"time": "60s"}},
     {"name": "%RETRY%billing", "queues": 1},
     {"name": "007"},
+    {"name": "chats", "type": "TOPIC_TYPE_LITE"},
 ]
 GROUPS = [
     {
@@ -37,6 +38,7 @@ GROUPS = [
     },
     {"name": "from-the-start", "from": "START_FROM_EARLIEST"},
     {"name": "update"},
+    {"name": "browsers", "channels": "CHANNEL_MODE_EXCLUSIVE"},
 ]
 
 

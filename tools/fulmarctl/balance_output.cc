@@ -17,7 +17,7 @@ struct BalancePart {
   int64_t (admin::v1::Balance::*messages)() const;
 };
 constexpr size_t kPartsAlwaysShown = 3;
-constexpr std::array<BalancePart, 12> kBalanceParts = {{
+constexpr std::array<BalancePart, 13> kBalanceParts = {{
     {"offered", "OFFERED", &admin::v1::Balance::offered},
     {"acknowledged", "ACKNOWLEDGED", &admin::v1::Balance::acknowledged},
     {"waiting", "WAITING", &admin::v1::Balance::waiting},
@@ -29,6 +29,7 @@ constexpr std::array<BalancePart, 12> kBalanceParts = {{
     {"skipped", "SKIPPED", &admin::v1::Balance::skipped},
     {"dead", "DEAD", &admin::v1::Balance::dead},
     {"handedBack", "HANDED BACK", &admin::v1::Balance::handed_back},
+    {"unread", "UNREAD", &admin::v1::Balance::unread},
     {"unexplained", "UNEXPLAINED", &admin::v1::Balance::unexplained},
 }};
 
@@ -72,7 +73,11 @@ std::string BalancesTable(const admin::v1::DescribeGroupResponse& group) {
     auto row = rows.begin();
     for (const auto& [of, sum] : sums) (row++)->push_back(absl::StrCat(sum[part]));
   }
-  return Table(headings, rows) + "\n";
+  const char* const note = std::ranges::count(headings, "UNREAD") == 0
+                               ? ""
+                               : "Unread messages are in channels without a subscriber. Those that are still stored "
+                                 "wait again when one comes.\n";
+  return absl::StrCat(Table(headings, rows), note, "\n");
 }
 
 }  // namespace fulmar::ctl

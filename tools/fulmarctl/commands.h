@@ -39,6 +39,7 @@ void AddGroupCommands(CLI::App& app, Invocation& invocation);
 void AddDeleteCommands(CLI::App& app, Invocation& invocation);  // after the commands for topics and groups
 void AddSubscriptionCommands(CLI::App& app, Invocation& invocation);
 void AddDeliveryCommands(CLI::App& app, Invocation& invocation);  // after the commands for groups
+void AddChannelCommands(CLI::App& app, Invocation& invocation);
 void AddClientCommands(CLI::App& app, Invocation& invocation);
 void AddMessageCommands(CLI::App& app, Invocation& invocation);
 void AddHandleCommands(CLI::App& app, Invocation& invocation);

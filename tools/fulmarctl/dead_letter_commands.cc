@@ -105,6 +105,7 @@ ordered_json ToJson(const v2::Message& message, int64_t body_bytes, const std::s
                       {"storedAt", TimeText(TimeOf(system.store_timestamp()))},
                       {"bodyBytes", body_bytes}};
   if (system.has_tag()) out["tag"] = system.tag();
+  if (system.has_lite_topic()) out["channel"] = system.lite_topic();
   if (!result.empty()) out["result"] = result;
   return out;
 }
@@ -155,7 +156,7 @@ absl::Status List(Session& session, const Selection& selection, Listing how) {
         continue;
       }
       const v2::SystemProperties& system = message.system_properties();
-      rows.push_back({system.message_id(), OriginOf(message), system.has_tag() ? system.tag() : "-", absl::StrCat(RedrivesOf(message)),
+      rows.push_back({system.message_id(), OriginOf(message) + InChannelText(message), system.has_tag() ? system.tag() : "-", absl::StrCat(RedrivesOf(message)),
                       absl::StrCat(system.queue_offset()), TimeText(TimeOf(system.store_timestamp())), BytesText(static_cast<uint64_t>(letter.body_bytes())),
                       LetterStateText(letter)});
     }

@@ -7,6 +7,7 @@
 #include "absl/strings/str_cat.h"
 #include "services/common/base/status.h"
 #include "tools/fulmarctl/commands.h"
+#include "tools/fulmarctl/delivery_output.h"
 #include "tools/fulmarctl/insight_commands.h"
 #include "tools/fulmarctl/output.h"
 #include "tools/fulmarctl/readers.h"
@@ -28,40 +29,14 @@ struct DeliveryArguments {
   bool held = false, waiting = false, dead_letter = false, dry_run = false;
 };
 
-const char* DeliveryStateText(const Delivery& delivery) {
-  if (delivery.state() == Delivery::FETCHED) return "fetched";
-  return delivery.state() == Delivery::HELD ? "held" : "waiting";
-}
-
-ordered_json DeliveryJson(const Delivery& delivery) {
-  ordered_json out = {{"topic", delivery.topic()},
-                      {"shard", delivery.shard()},
-                      {"queue", delivery.queue()},
-                      {"offset", delivery.offset()},
-                      {"state", DeliveryStateText(delivery)},
-                      {"attempt", delivery.attempt()},
-                      {"clientId", delivery.client_id()},
-                      {"isNext", delivery.is_next()},
-                      {"heldBehind", delivery.held_behind()}};
-  if (delivery.has_stored()) out["stored"] = TimeText(TimeOf(delivery.stored()));
-  if (delivery.has_since()) out["since"] = TimeText(TimeOf(delivery.since()));
-  if (delivery.has_due()) out["due"] = TimeText(TimeOf(delivery.due()));
-  return out;
-}
-
 std::vector<std::string> DeliveryRow(const Delivery& delivery) {
-  const absl::Time now = absl::Now();
-  std::string state = DeliveryStateText(delivery);
-  if (delivery.has_since()) absl::StrAppend(&state, " for ", AgeText(now - TimeOf(delivery.since())));
-  if (delivery.has_due() && TimeOf(delivery.due()) > now)
-    absl::StrAppend(&state, ", due in ", AgeText(TimeOf(delivery.due()) - now));
   return {delivery.topic(),
           delivery.shard(),
           absl::StrCat(delivery.queue()),
           absl::StrCat(delivery.offset()),
           delivery.has_stored() ? TimeText(TimeOf(delivery.stored())) : "-",
           delivery.attempt() > 0 ? absl::StrCat(delivery.attempt()) : "-",
-          state,
+          DeliveryText(delivery),
           CellText(delivery.client_id())};
 }
 

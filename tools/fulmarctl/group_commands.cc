@@ -5,6 +5,7 @@
 #include <nlohmann/json.hpp>
 #include <optional>
 
+#include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
@@ -29,6 +30,13 @@ std::string OrderText(admin::v1::DeliveryOrder order) {
 }
 std::string FromText(admin::v1::StartFrom from) { return from == admin::v1::START_FROM_LATEST ? "latest" : "earliest"; }
 std::string ModeText(admin::v1::ConsumeMode mode) { return mode == admin::v1::CONSUME_MODE_BROADCAST ? "broadcast" : "clustering"; }
+std::string ChannelsText(admin::v1::ChannelMode mode) { return mode == admin::v1::CHANNEL_MODE_ALL ? "all" : mode == admin::v1::CHANNEL_MODE_EXCLUSIVE ? "exclusive" : "shared"; }
+bool HasChosenChannels(const admin::v1::Group& group) { return group.channels() > admin::v1::CHANNEL_MODE_SHARED; }
+
+absl::Status CheckChannelsTaken(const admin::v1::Group& asked, const admin::v1::Group& stored) {
+  if (!HasChosenChannels(asked) || stored.channels() != admin::v1::CHANNEL_MODE_UNSPECIFIED) return absl::OkStatus();
+  return absl::FailedPreconditionError("the server runs an older program, which has ignored --channels");
+}
 
 ordered_json ToJson(const admin::v1::Group& group) {
   ordered_json delays = ordered_json::array();
@@ -38,6 +46,7 @@ ordered_json ToJson(const admin::v1::Group& group) {
           {"order", OrderText(group.order())},
           {"from", FromText(group.from())},
           {"mode", ModeText(group.mode())},
+          {"channels", ChannelsText(group.channels())},
           {"suspended", group.suspended()},
           {"maxAttempts", group.max_attempts()},
           {"retryDelaysSeconds", delays},
@@ -46,7 +55,7 @@ ordered_json ToJson(const admin::v1::Group& group) {
 }
 
 struct GroupArguments {
-  std::string name, order, from, mode, suspended;
+  std::string name, order, from, mode, channels, suspended;
   int max_attempts = 0;
   bool replace = false;
   QuotaArguments quota;
@@ -55,10 +64,12 @@ struct GroupArguments {
 
 void AddSettings(CLI::App& command, const std::shared_ptr<GroupArguments>& arguments) {
   command.add_option("NAME", arguments->name, "The consumer group's name")->required();
-  command.add_option("--order", arguments->order, "fifo: deliver each message group in order, and other messages in the order of their queue; concurrent: deliver everything at once. Without it, the message groups of fifo and mixed topics are delivered in order")
+  command.add_option("--order", arguments->order, "fifo: deliver each message group in order, and other messages in the order of their queue; concurrent: deliver everything at once. Without it, the message groups of fifo and mixed topics are delivered in order. Channels always are")
       ->check(CLI::IsMember({"concurrent", "fifo"}, CLI::ignore_case));
   command.add_option("--mode", arguments->mode, "clustering: the clients share the messages; broadcast: each client gets all messages that are sent after its start")
       ->check(CLI::IsMember({"clustering", "broadcast"}, CLI::ignore_case));
+  command.add_option("--channels", arguments->channels, "Which channels of lite topics a member gets. shared (the default): those that it has subscribed to; exclusive: those that it was the last to subscribe to; all: any, without subscribing")
+      ->check(CLI::IsMember({"shared", "exclusive", "all"}, CLI::ignore_case));
   command.add_option("--max-attempts", arguments->max_attempts, "Deliveries before a message becomes a dead letter (broadcast: before it is dropped for the client)")
       ->check(CLI::Range(1, 1000));
   command.add_option("--from", arguments->from, "Where a new group starts: earliest or latest")
@@ -104,6 +115,7 @@ absl::StatusOr<admin::v1::Group> ToProto(const GroupArguments& arguments) {
   if (!arguments.mode.empty()) {
     group.set_mode(absl::EqualsIgnoreCase(arguments.mode, "broadcast") ? admin::v1::CONSUME_MODE_BROADCAST : admin::v1::CONSUME_MODE_CLUSTERING);
   }
+  if (admin::v1::ChannelMode channels; admin::v1::ChannelMode_Parse(absl::StrCat("CHANNEL_MODE_", absl::AsciiStrToUpper(arguments.channels)), &channels)) group.set_channels(channels);
   if (!arguments.suspended.empty()) group.set_suspended(arguments.suspended == "on" || arguments.suspended == "true");
   FillQuota(arguments.quota, *group.mutable_quota());
   group.set_max_attempts(arguments.max_attempts);
@@ -121,7 +133,7 @@ void PrintGroup(const admin::v1::Group& group, bool json, const std::string& did
     return;
   }
   std::cout << "group " << group.name() << " " << did << ": " << ModeText(group.mode()) << ", " << OrderText(group.order()) << ", at most " << group.max_attempts()
-            << " attempts, from " << FromText(group.from()) << "\n";
+            << " attempts, from " << FromText(group.from()) << (HasChosenChannels(group) ? absl::StrCat(", ", ChannelsText(group.channels()), " channels") : "") << "\n";
   if (group.from() != admin::v1::START_FROM_LATEST || group.mode() == admin::v1::CONSUME_MODE_BROADCAST) return;
   std::cerr << "note: the group starts at " << TimeText(TimeOf(group.created())) << ", also in topics that it begins to read later; for a later start, use `fulmarctl subscription create "
             << group.name() << " TOPIC --from latest`\n";
@@ -236,6 +248,7 @@ absl::Status Describe(Session& session, const std::string& name, bool json) {
   std::cout << "Group         " << group.name() << " (version " << group.version() << ")\n"
             << "Order         " << OrderText(group.order()) << "\n"
             << "Mode          " << ModeText(group.mode()) << "\n"
+            << (HasChosenChannels(group) ? absl::StrCat("Channels      ", ChannelsText(group.channels()), "\n") : "")
             << "Delivers      " << (group.suspended() ? "no: suspended, go on with `group resume`" : "yes") << "\n"
             << "Quota         " << QuotaText(group.quota()) << "\n"
             << "Starts from   " << FromText(group.from()) << (group.from() == admin::v1::START_FROM_LATEST ? absl::StrCat(" (its creation, ", TimeText(TimeOf(group.created())), ")") : "") << "\n"
@@ -326,7 +339,7 @@ void AddGroupCommands(CLI::App& app, Invocation& invocation) {
       const auto answer = CallAdmin(session, &AdminService::Stub::CreateGroup, request);
       if (!answer.ok()) return answer.status();
       PrintGroup(answer->group(), invocation.json, answer->created() ? "created" : "exists");
-      return absl::OkStatus();
+      return CheckChannelsTaken(*group, answer->group());
     };
   });
 
@@ -344,6 +357,7 @@ void AddGroupCommands(CLI::App& app, Invocation& invocation) {
       const auto answer = CallAdmin(session, &AdminService::Stub::UpdateGroup, request);
       if (!answer.ok()) return answer.status();
       PrintGroup(answer->group(), invocation.json, "updated");
+      if (absl::Status taken = CheckChannelsTaken(*group, answer->group()); !taken.ok()) return taken;
       return CheckReplaced(request.replace(), answer->replaced());
     };
   });

@@ -61,7 +61,7 @@ const char* StageName(admin::v1::MessageStage stage) {
 // "queue 3 offset 17", "waits for its time, 2030-01-31T08:00:00.000Z", "recalled"
 std::string PlaceText(const StoredMessage& stored) {
   const v2::SystemProperties& system = stored.message().system_properties();
-  if (stored.stage() == admin::v1::MESSAGE_STAGE_IN_QUEUE) return absl::StrCat("queue ", system.queue_id(), " offset ", system.queue_offset());
+  if (stored.stage() == admin::v1::MESSAGE_STAGE_IN_QUEUE) return absl::StrCat("queue ", system.queue_id(), " offset ", system.queue_offset(), InChannelText(stored.message()));
   if (!stored.has_due()) return StageName(stored.stage());
   return absl::StrCat(StageName(stored.stage()), ", ", TimeText(TimeOf(stored.due())));
 }
@@ -215,6 +215,7 @@ ordered_json ToJson(const admin::v1::MessageTrace& trace) {
                       {"queue", system.queue_id()},
                       {"offset", system.queue_offset()},
                       {"events", ordered_json::array()}};
+  if (system.has_lite_topic()) out["channel"] = system.lite_topic();
   for (const admin::v1::TraceEvent& event : trace.events()) {
     out["events"].push_back({{"time", TimeText(TimeOf(event.time()))},
                              {"event", EventName(event.kind())},

@@ -106,6 +106,7 @@ int Main(int argc, char** argv) {
   AddDeleteCommands(app, invocation);
   AddSubscriptionCommands(app, invocation);
   AddDeliveryCommands(app, invocation);
+  AddChannelCommands(app, invocation);
   AddClientCommands(app, invocation);
   AddMessageCommands(app, invocation);
   AddHandleCommands(app, invocation);

@@ -8,6 +8,7 @@
 #include <utility>
 #include <vector>
 
+#include "absl/cleanup/cleanup.h"
 #include "absl/strings/str_cat.h"
 #include "absl/time/clock.h"
 #include "services/client/protocol/v2_convert.h"
@@ -28,7 +29,7 @@ using nlohmann::ordered_json;
 struct SendArguments {
   std::string topic, tag, file, body, id;
   std::vector<std::string> keys, properties;
-  std::string message_group, ttl, delay, deliver_at;
+  std::string message_group, channel, ttl, delay, deliver_at;
   std::optional<int> priority;
   bool half = false, lines = false, from_json = false, keep_ids = false, has_body = false;
 };
@@ -50,6 +51,7 @@ client::Time DueAfter(const std::string& delay) { return absl::ToChronoTime(absl
 absl::StatusOr<client::Message> BlankMessage(const SendArguments& arguments) {
   client::Message message{.topic = arguments.topic, .tag = arguments.tag, .keys = arguments.keys, .message_group = arguments.message_group, .priority = arguments.priority,
                           .id = arguments.id};
+  message.channel = arguments.channel;
   for (const std::string& property : arguments.properties) {
     const size_t equals = property.find('=');
     if (equals == std::string::npos || equals == 0) {
@@ -78,7 +80,7 @@ absl::Status SendEachLine(Session& session, const SendArguments& arguments, bool
     if (!arguments.delay.empty()) message.deliver_at = DueAfter(arguments.delay);
     return message;
   };
-  return SendLines(session, {arguments.file, arguments.topic, kMaxBodyBytes, !arguments.message_group.empty(), message_of}, json);
+  return SendLines(session, {arguments.file, arguments.topic, kMaxBodyBytes, !arguments.message_group.empty() || !arguments.channel.empty(), message_of}, json);
 }
 
 absl::Status SendEachJsonLine(Session& session, const SendArguments& arguments, bool json) {
@@ -154,6 +156,7 @@ absl::Status Recall(Session& session, const RecallArguments& arguments, bool jso
 
 struct ReceiveArguments {
   std::string topic, group, tag = "*", sql, wait = "5s", invisible = "30s", exec;
+  std::vector<std::string> channels;
   int max = 1, parallel = 1;
   bool ack = false, follow = false;
 };
@@ -184,11 +187,33 @@ absl::StatusOr<std::vector<v2::Message>> Poll(Session& session, const ReceiveArg
   return ReceiveFrom(session, std::move(request), queue, wait);
 }
 
+absl::Status SyncChannels(Session& session, const v2::MessageQueue& queue, const std::string& group, v2::LiteSubscriptionAction action,
+                          const std::vector<std::string>& channels) {
+  if (channels.empty()) return absl::OkStatus();
+  v2::SyncLiteSubscriptionRequest request;
+  request.set_action(action);
+  *request.mutable_topic() = queue.topic();
+  *request.mutable_group() = session.Name(group);
+  request.mutable_lite_topic_set()->Add(channels.begin(), channels.end());
+  return ToAbsl(CallAt(session, queue, "SyncLiteSubscription", request));
+}
+
+// Only a group whose members subscribe to channels lets one of them unsubscribe. Unlike a look at the group's settings, that needs no right but a consumer's.
+absl::Status CheckCanGetMessages(Session& session, const ReceiveArguments& arguments, const v2::MessageQueue& queue) {
+  if (!arguments.channels.empty() || std::ranges::count(queue.accept_message_types(), int{v2::LITE}) == 0) return absl::OkStatus();
+  if (!SyncChannels(session, queue, arguments.group, v2::PARTIAL_REMOVE, {"any"}).ok()) return absl::OkStatus();
+  return absl::InvalidArgumentError(absl::StrCat("topic '", arguments.topic, "' is of type lite, and the members of group '", arguments.group,
+                                                 "' get only the channels that they name: add --channel NAME, or use a group with --channels all"));
+}
+
 absl::Status Exec(Session& session, const ReceiveArguments& arguments) {
   if (DurationOfText(arguments.wait) < absl::Seconds(1)) return absl::InvalidArgumentError("--exec needs a --wait of at least 1s, or it could end while messages are on their way");
   const client::Filter filter = arguments.sql.empty() ? client::Filter::Tags(arguments.tag) : client::Filter::Sql(arguments.sql);
+  // A worker waits for a server that is away, so the lack of a route is no error here.
+  if (const auto brokers = BrokersOf(session, session.Name(arguments.topic)); brokers.ok()) FULMAR_RETURN_IF_ERROR(CheckCanGetMessages(session, arguments, brokers->front()));
   return ReceiveAndExec(session, {.group = arguments.group,
                                   .subscription = {arguments.topic, filter},
+                                  .channels = arguments.channels,
                                   .command = arguments.exec,
                                   .parallel = static_cast<size_t>(arguments.parallel),
                                   .idle = arguments.follow ? absl::InfiniteDuration() : DurationOfText(arguments.wait)});
@@ -199,6 +224,10 @@ absl::Status Receive(Session& session, const ReceiveArguments& arguments, bool j
   const absl::Duration wait = DurationOfText(arguments.wait);
   absl::StatusOr<std::vector<v2::MessageQueue>> brokers = BrokersOf(session, session.Name(arguments.topic));
   if (!brokers.ok()) return brokers.status();
+  FULMAR_RETURN_IF_ERROR(CheckCanGetMessages(session, arguments, brokers->front()));
+  const auto sync_channels = [&](v2::LiteSubscriptionAction action) { return SyncChannels(session, brokers->front(), arguments.group, action, arguments.channels); };
+  FULMAR_RETURN_IF_ERROR(sync_channels(v2::PARTIAL_ADD));
+  const absl::Cleanup unsubscribe = [&] { sync_channels(v2::PARTIAL_REMOVE).IgnoreError(); };  // Otherwise they end when the shard misses this client.
   // Several brokers share the waiting time, so that a message on any of them is met soon.
   const absl::Duration each = std::max(wait / static_cast<int64_t>(brokers->size()), absl::Milliseconds(1));
   int received = 0;
@@ -220,6 +249,7 @@ absl::Status Receive(Session& session, const ReceiveArguments& arguments, bool j
     if (arguments.ack && !messages->empty()) {
       if (absl::Status acked = AcknowledgeAt(session, queue, session.Name(arguments.group), *messages); !acked.ok()) return acked;
     }
+    if (arguments.follow && messages->empty()) FULMAR_RETURN_IF_ERROR(sync_channels(v2::COMPLETE_ADD));  // They end if the output blocks for long.
     if (arguments.follow) continue;  // until the user interrupts
     if (received >= arguments.max || (messages->empty() && absl::Now() >= until)) break;
   }
@@ -238,12 +268,13 @@ void AddMessageCommands(CLI::App& app, Invocation& invocation) {
   CLI::Option* key = send->add_option("--key", send_arguments->keys, "A key (may be repeated)")->allow_extra_args(false);
   CLI::Option* property = send->add_option("--property", send_arguments->properties, "KEY=VALUE (may be repeated)")->allow_extra_args(false);
   CLI::Option* group = send->add_option("--message-group", send_arguments->message_group, "Message group, whose messages are delivered in the order in which they were sent (topics of type fifo or mixed)");
+  CLI::Option* channel = send->add_option("--channel", send_arguments->channel, "Channel, whose subscribers get its messages in the order in which they were sent (topics of type lite)")->check(NotBlank());
   CLI::Option* priority =
       send->add_option("--priority", send_arguments->priority, "Priority: higher numbers are delivered first (topics of type priority)")->check(CLI::NonNegativeNumber);
   CLI::Option* delay = send->add_option("--delay", send_arguments->delay, "Deliver the message after this time, such as 5s (topics of type delay or mixed)")->check(DurationText());
   CLI::Option* deliver_at = send->add_option("--deliver-at", send_arguments->deliver_at, "Deliver the message at this time, such as 2030-01-31T08:00:00Z");
   CLI::Option* half = send->add_flag("--half", send_arguments->half, "Deliver the message only when `fulmarctl transaction commit` is called (topics of type transaction or mixed)");
-  const std::vector<CLI::Option*> kinds = {group, priority, delay, deliver_at, half};  // a message is of one
+  const std::vector<CLI::Option*> kinds = {group, channel, priority, delay, deliver_at, half};  // a message is of one
   for (size_t i = 0; i < kinds.size(); ++i) {
     for (size_t other = 0; other < i; ++other) kinds[i]->excludes(kinds[other]);
   }
@@ -254,7 +285,7 @@ void AddMessageCommands(CLI::App& app, Invocation& invocation) {
                         ->check(NotBlank())
                         ->excludes(lines, delay);  // A repeated send would have another delivery time.
   CLI::Option* from_json = send->add_flag("--from-json", send_arguments->from_json, "Send a message for each line of JSON in --file or standard input, as `receive --output json` and `dlq export` write it");
-  from_json->excludes(sent_tag, key, property, group, priority, delay, deliver_at, half, ttl, lines, id);
+  from_json->excludes(sent_tag, key, property, group, channel, priority, delay, deliver_at, half, ttl, lines, id);
   send->add_flag("--keep-ids", send_arguments->keep_ids, "With --from-json: keep the ids of the messages instead of making new ones")->needs(from_json);
   send->callback([&invocation, send_arguments, body] {
     send_arguments->has_body = body->count() > 0;
@@ -275,6 +306,9 @@ void AddMessageCommands(CLI::App& app, Invocation& invocation) {
   CLI::App* receive = app.add_subcommand("receive", "Receive messages of a consumer group. Except with --exec, what --tag or --sql leaves out stays for the group's own consumers");
   receive->add_option("TOPIC", receive_arguments->topic, "The topic's name")->required();
   receive->add_option("--group", receive_arguments->group, "The consumer group")->required();
+  receive->add_option("--channel", receive_arguments->channels, "Subscribe to this channel of a lite topic (may be repeated). In an exclusive group, its subscriber loses it")
+      ->check(NotBlank())
+      ->allow_extra_args(false);
   CLI::Option* max = receive->add_option("--max", receive_arguments->max, "At most this many messages")->check(CLI::Range(1, 1000000))->capture_default_str();
   CLI::Option* tag = receive->add_option("--tag", receive_arguments->tag, "Only these tags: \"a || b\", * for all")->capture_default_str();
   receive->add_option("--sql", receive_arguments->sql, "Only messages that match an expression, such as \"amount > 100 AND TAGS IN ('a', 'b')\" (docs/sql-filters.md)")->excludes(tag);

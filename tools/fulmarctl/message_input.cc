@@ -43,6 +43,7 @@ absl::Status ReadJsonField(const std::string& name, const nlohmann::json& value,
   if (name == "messageId") return read_text(message.id);
   if (name == "tag") return read_text(message.tag);
   if (name == "messageGroup") return read_text(message.message_group);
+  if (name == "channel") return read_text(message.channel);
   if (name == "body") return read_text(out.text.emplace());
   if (name == "bodyBase64") return read_text(out.base64.emplace());
   if (name == "compressed") return read(value.is_boolean(), "true or false", out.compressed);
@@ -54,8 +55,8 @@ absl::Status ReadJsonField(const std::string& name, const nlohmann::json& value,
   if (std::ranges::count(kFieldsOfThePast, name) > 0) return absl::OkStatus();
   return absl::InvalidArgumentError(
       absl::StrCat("no field is called '", absl::CEscape(name.substr(0, 80)),
-                   "'; expected body or bodyBase64, and any of messageId, tag, keys, properties, messageGroup and "
-                   "priority"));
+                   "'; expected body or bodyBase64, and any of messageId, tag, keys, properties, messageGroup, "
+                   "channel and priority"));
 }
 
 absl::StatusOr<std::string> BodyOfJson(JsonMessage& read) {

@@ -55,6 +55,7 @@ ordered_json MessageJson(const v2::Message& message) {
                       {"bodyBase64", absl::Base64Escape(message.body())}};
   if (system.has_tag()) out["tag"] = system.tag();
   if (system.has_message_group()) out["messageGroup"] = system.message_group();
+  if (system.has_lite_topic()) out["channel"] = system.lite_topic();
   if (system.has_priority()) out["priority"] = system.priority();
   if (IsCompressed(message)) out["compressed"] = true;
   if (const std::optional<std::string> text = BodyText(message)) out["body"] = *text;
@@ -64,11 +65,17 @@ ordered_json MessageJson(const v2::Message& message) {
   return out;
 }
 
+std::string InChannelText(const v2::Message& message) {
+  const v2::SystemProperties& system = message.system_properties();
+  return system.has_lite_topic() ? absl::StrCat(" channel ", system.lite_topic()) : "";
+}
+
 std::string ContentText(const v2::Message& message) {
   const v2::SystemProperties& system = message.system_properties();
   std::string out;
   if (system.has_dead_letter_queue()) absl::StrAppend(&out, "   dead letter from topic ", system.dead_letter_queue().topic(), "\n");
   if (system.has_message_group()) absl::StrAppend(&out, "   message group ", system.message_group(), "\n");
+  if (system.has_lite_topic()) absl::StrAppend(&out, "   channel ", system.lite_topic(), "\n");
   if (system.has_tag()) absl::StrAppend(&out, "   tag ", system.tag(), "\n");
   if (system.keys_size() > 0) absl::StrAppend(&out, "   keys ", absl::StrJoin(system.keys(), ", "), "\n");
   for (const auto& [key, value] : SortedProperties(message)) absl::StrAppend(&out, "   ", key, " = ", value, "\n");

@@ -22,6 +22,8 @@ std::optional<std::string> Unpacked(std::string_view body);
 
 // "waiting", "handled" (sent again or dismissed), or "unknown" from an earlier server.
 std::string LetterStateText(const admin::v1::StoredMessage& letter);
+// " channel NAME", to follow the message's topic or place. Empty for a message without a channel.
+std::string InChannelText(const v2::Message& message);
 
 }  // namespace fulmar::ctl
 

@@ -26,18 +26,19 @@ std::map<std::string, std::string> VariablesOf(const client::ReceivedMessage& me
   const auto text = [](const nlohmann::json& value) {
     return value.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace);
   };
-  return {{"MESSAGE_ID", message.id},
-          {"MESSAGE_TOPIC", message.topic},
-          {"MESSAGE_TAG", message.tag},
-          {"MESSAGE_GROUP", message.message_group},
-          {"MESSAGE_ATTEMPT", absl::StrCat(message.attempt)},
-          {"MESSAGE_KEYS", text(message.keys)},
-          {"MESSAGE_PROPERTIES", text(message.properties)}};
+  return {{"MESSAGE_ID", message.id},           {"MESSAGE_TOPIC", message.topic},
+          {"MESSAGE_TAG", message.tag},         {"MESSAGE_GROUP", message.message_group},
+          {"MESSAGE_CHANNEL", message.channel}, {"MESSAGE_ATTEMPT", absl::StrCat(message.attempt)},
+          {"MESSAGE_KEYS", text(message.keys)}, {"MESSAGE_PROPERTIES", text(message.properties)}};
 }
 
 // These exit codes of a shell say nothing about the message, so every other message would fail, too: the command cannot
 // be started, it was not found, or nobody reads its output any more.
 bool WouldFailAll(int exit_code) { return exit_code == 126 || exit_code == 127 || exit_code == 128 + SIGPIPE; }
+
+void SayChannelIsLost(const std::string& /*topic*/, const std::string& channel) {
+  std::cerr << absl::StrCat("fulmarctl: another member of the group has taken the channel ", channel, "\n");
+}
 
 // Runs the programs, and knows when the work is over. Any thread may call it.
 class ExecWorker {
@@ -133,7 +134,8 @@ absl::Status ReceiveAndExec(Session& session, const ExecOptions& options) {
   const client::PushConsumerOptions consuming{.group = options.group,
                                               .subscriptions = {options.subscription},
                                               .threads = options.parallel,
-                                              .prefetch = {.max_messages = std::max<size_t>(8, 2 * options.parallel)}};
+                                              .prefetch = {.max_messages = std::max<size_t>(8, 2 * options.parallel)},
+                                              .on_lost_channel = SayChannelIsLost};
   // Unlike other commands, a worker outlasts troubles, and so it must tell of them.
   client::ConnectionOptions connection = ConnectionOf(session);
   connection.retry_timeout = ToClient(session.options().timeout);
@@ -141,6 +143,8 @@ absl::Status ReceiveAndExec(Session& session, const ExecOptions& options) {
   const auto listener = [&worker](const client::ReceivedMessage& message) { return worker.Process(message); };
   FULMAR_ASSIGN_OR_RETURN(client::PushConsumer consumer,
                           ToAbsl(client::PushConsumer::Create(std::move(connection), consuming, listener)));
+  if (!options.channels.empty())
+    FULMAR_RETURN_IF_ERROR(ToAbsl(consumer.SubscribeChannels(options.subscription.topic, options.channels)));
   worker.WaitUntilIdle(options.idle);
   // Silence means that nothing is left only if the consumer could have received something.
   const absl::Status receiving = ToAbsl(consumer.status());

@@ -3,6 +3,7 @@
 
 #include <cstddef>
 #include <string>
+#include <vector>
 
 #include "absl/status/status.h"
 #include "absl/time/time.h"
@@ -14,6 +15,7 @@ namespace fulmar::ctl {
 struct ExecOptions {
   std::string group;
   client::Subscription subscription;
+  std::vector<std::string> channels;  // of a lite topic
   std::string command;
   size_t parallel = 1;
   absl::Duration idle = absl::InfiniteDuration();  // It ends when no program has run for so long.

@@ -130,10 +130,10 @@ void FillLimits(const TopicArguments& arguments, admin::v1::Topic& topic) {
 
 void AddSettings(CLI::App& command, const std::shared_ptr<TopicArguments>& arguments) {
   command.add_option("NAME", arguments->name, "The topic's name")->required();
-  command.add_option("--type", arguments->type, "normal, fifo, delay, transaction, priority or mixed")
-      ->check(CLI::IsMember({"normal", "fifo", "delay", "transaction", "priority", "mixed"}, CLI::ignore_case));
+  command.add_option("--type", arguments->type, "normal, fifo, delay, transaction, priority, mixed, or lite, which has channels")
+      ->check(CLI::IsMember({"normal", "fifo", "delay", "transaction", "priority", "mixed", "lite"}, CLI::ignore_case));
   command.add_option("--queues", arguments->queues, "Queues per shard")->check(CLI::Range(1, 1024));
-  command.add_option("--shards", arguments->shards, "Shards that store its messages, such as a,b. Without it, all shards. Compacted topics, those with a dedup window, and those of type fifo and mixed get one")->delimiter(',');
+  command.add_option("--shards", arguments->shards, "Shards that store its messages, such as a,b. Without it, all shards. Compacted topics, those with a dedup window, and those of type fifo, mixed and lite get one")->delimiter(',');
   command.add_option("--durability", arguments->durability, "sync: a send is answered when the message is on the disk; async: before that")
       ->check(CLI::IsMember({"sync", "async"}, CLI::ignore_case));
   command.add_option("--replication", arguments->replication, "With several replicas, a send is answered when this many have the message. quorum: a majority; leader: only the leader, so a failover can lose it")

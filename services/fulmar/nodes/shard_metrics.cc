@@ -219,7 +219,7 @@ void ShowBalance(common::Metrics& metrics, MetricLabels labels, const broker::Gr
     SetUnlessZero(metrics, "fulmar_broker_group_balance_messages", "The balance of a subscription: the part offered is the sum of all others. Parts that are 0 are missing.",
                   labels, messages);
   };
-  constexpr std::array<const char*, index::kOutcomes> kParts = {"acknowledged", "filtered", "expired", "dropped", "removed", "compacted", "skipped", "dead", "handed_back"};
+  constexpr std::array<const char*, index::kOutcomes> kParts = {"acknowledged", "filtered", "expired", "dropped", "removed", "compacted", "skipped", "dead", "handed_back", "unread"};
   show("offered", of.balance.offered);
   show("waiting", of.balance.waiting);
   show("unexplained", of.balance.ended.unexplained);

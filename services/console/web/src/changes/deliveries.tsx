@@ -34,11 +34,11 @@ function useMessageAt(place: Place) {
   return data?.found?.messages.find((message) => placeOf(message) === keyOfPlace(place));
 }
 
-export function MessageLink({ place }: { place: Place }) {
+export function MessageLink({ place, ...looks }: { place: Place } & ButtonProps) {
   const message = useMessageAt(place);
   return (
     message && (
-      <Button component="a" href={linkToMessage(message)}>
+      <Button component="a" href={linkToMessage(message)} {...looks}>
         {t.showMessage}
       </Button>
     )
@@ -185,6 +185,7 @@ function SkipChoice({ group, isBroadcast, listed }: { group: string; isBroadcast
       <Facts
         facts={[
           [t.topic, topic],
+          [t.channel, message && systemOf(message).liteTopic],
           [t.place, t.inQueue(shard, queue, offset)],
           [t.clientId, clientId],
           [t.messageId, message && systemOf(message).messageId],

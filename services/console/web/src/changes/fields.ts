@@ -151,7 +151,7 @@ export const fields: Record<"topic" | "group", Field[]> = {
     {
       flag: "type",
       path: ["type"],
-      kind: choice("TOPIC_TYPE_", ["normal", "fifo", "delay", "transaction", "priority", "mixed"]),
+      kind: choice("TOPIC_TYPE_", ["normal", "fifo", "delay", "transaction", "priority", "mixed", "lite"]),
     },
     { flag: "queues", path: ["queues"], kind: positive },
     { flag: "durability", path: ["durability"], kind: choice("DURABILITY_", ["sync", "async"]), risky: true },
@@ -181,6 +181,12 @@ export const fields: Record<"topic" | "group", Field[]> = {
       path: ["order"],
       kind: choice("DELIVERY_ORDER_", ["concurrent", "fifo"]),
       inForce: (text) => (text ? undefined : t.inForce.byTopic),
+    },
+    {
+      flag: "channels",
+      path: ["channels"],
+      kind: choice("CHANNEL_MODE_", ["shared", "exclusive", "all"]),
+      risky: true,
     },
     { flag: "max-attempts", path: ["maxAttempts"], kind: positive },
     {

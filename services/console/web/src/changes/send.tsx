@@ -12,7 +12,17 @@ import { t } from "../text";
 import { Change, Confirm, Outcome, useCloseDialog } from "./change";
 import { parseDuration } from "./fields";
 
-const blank = { topic: "", body: "", key: "", tag: "", messageGroup: "", delay: "", priority: "", properties: "" };
+const blank = {
+  topic: "",
+  body: "",
+  key: "",
+  tag: "",
+  messageGroup: "",
+  channel: "",
+  delay: "",
+  priority: "",
+  properties: "",
+};
 type Draft = typeof blank;
 
 const propertyLines = (draft: Draft) => draft.properties.split("\n").filter((line) => line.trim());
@@ -39,6 +49,7 @@ async function send(draft: Draft, messageId: string) {
       keys: draft.key ? [draft.key] : [],
       tag: draft.tag || undefined,
       messageGroup: draft.messageGroup || undefined,
+      liteTopic: draft.channel || undefined,
       priority: draft.priority ? Number(draft.priority) : undefined,
       deliveryTimestamp: delay ? timestampFromMs(Date.now() + delay) : undefined,
     },
@@ -54,6 +65,7 @@ function commandOf(draft: Draft) {
     key: draft.key,
     tag: draft.tag,
     "message-group": draft.messageGroup,
+    channel: draft.channel,
     delay: draft.delay,
     priority: draft.priority,
   };
@@ -126,6 +138,7 @@ function SendForm({ topic }: { topic: string }) {
         <TextInput {...bind("key")} />
         <TextInput {...bind("tag")} />
         <TextInput {...bind("messageGroup")} />
+        <TextInput {...bind("channel")} />
         <TextInput {...bind("delay")} error={wrongDelay && t.hints.duration} />
         <TextInput {...bind("priority")} type="number" min={0} />
       </SimpleGrid>

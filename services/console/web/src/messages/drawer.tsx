@@ -30,6 +30,7 @@ function Envelope({ stored }: { stored: StoredMessage }) {
         [t.key, system.keys.join(", ")],
         [t.tag, system.tag],
         [t.messageGroup, system.messageGroup],
+        [t.channel, system.liteTopic],
         [t.priority, system.priority],
         [t.stored, <Time key="stored" of={system.storeTimestamp} />],
         [t.due, stored.stage === MessageStage.HALF ? undefined : stored.due && <Time key="due" of={stored.due} />],

@@ -31,7 +31,7 @@ async function bodyCells(stored: StoredMessage) {
 }
 
 async function csvRow(stored: StoredMessage) {
-  const { messageId, storeTimestamp, tag = "", keys, messageGroup = "" } = systemOf(stored);
+  const { messageId, storeTimestamp, tag = "", keys, messageGroup = "", liteTopic = "" } = systemOf(stored);
   return csvLine([
     messageId,
     topicOf(stored),
@@ -43,13 +43,14 @@ async function csvRow(stored: StoredMessage) {
     messageGroup,
     originOf(stored),
     letterStates[stored.deadLetterState] ?? "",
+    liteTopic,
   ]);
 }
 
 const formats = {
   // Without the byte order mark, Excel does not read UTF-8.
   csv: {
-    head: "\ufeffid,topic,stored,tag,keys,properties,encoding,body,message_group,original_topic,state\r\n",
+    head: "\ufeffid,topic,stored,tag,keys,properties,encoding,body,message_group,original_topic,state,channel\r\n",
     line: csvRow,
   },
   jsonl: { head: "", line: (stored: StoredMessage) => `${toJsonString(StoredMessageSchema, stored)}\n` },

@@ -102,7 +102,16 @@ function Remedy({ cause, group }: { cause: Finding; group: Group }) {
           {t.showTopic}
         </Button>
       )}
-      {cause.code === "quota" && <EditSettings of={group} />}
+      {cause.code === "selects_channels" && (
+        <Button
+          component="a"
+          variant="default"
+          href={linkTo("topics", { name: cause.arguments.topic, group: group.name, which: "behind" })}
+        >
+          {t.channels.show}
+        </Button>
+      )}
+      {(cause.code === "quota" || cause.code === "no_channels") && <EditSettings of={group} />}
     </>
   );
 }

@@ -1,4 +1,4 @@
-import type { DescribeTopicResponse, QueueState, Topic } from "@admin";
+import { type DescribeTopicResponse, type QueueState, type Topic, TopicType } from "@admin";
 import type { TopicFigures } from "@insight";
 import { Button } from "@mantine/core";
 import { Mail } from "lucide-react";
@@ -9,6 +9,7 @@ import { Send } from "../changes/send";
 import { EditSettings, SettingsCard } from "../changes/settings";
 import { Subscribe } from "../changes/subscriptions";
 import { count } from "../format";
+import { Channels } from "../parts/channels";
 import { HistoryCard } from "../parts/charts";
 import { FindingNotice } from "../parts/findings";
 import { Card, Figure, Page, Tile } from "../parts/layout";
@@ -82,6 +83,7 @@ export function TopicPage({ name }: { name: string }) {
               </Tile>
             </div>
             <Losses losses={figures?.losses ?? []} by="group" />
+            {topic?.type === TopicType.LITE && <Channels topic={name} readings={readings} />}
             <HistoryCard of={{ case: "topic", value: name }} topic={name} />
             <Card title={t.pages.groups} actions={!isRetryTopic(name) && <Subscribe topic={name} />}>
               <Readings

@@ -35,7 +35,8 @@ export function Balances({ queues, incomplete }: { queues: GroupQueueState[]; in
         columns={[{ title: t.topic, cell: (name) => <bdi>{name}</bdi> }, ...columns]}
       />
       <span className="muted">
-        {t.balance.hint} {queues.some(({ clientId }) => clientId) && t.balance.goneClients}
+        {t.balance.hint} {queues.some(({ clientId }) => clientId) && t.balance.goneClients}{" "}
+        {queues.some(({ balance }) => balance?.unread) && t.balance.unreadHint}
       </span>
     </Card>
   );

@@ -11,7 +11,8 @@ import { type Column, DataTable } from "./table";
 
 const SHOWN = 10;
 
-function stateOf({ state, since, due }: Delivery) {
+export function stateOf({ state, since, due }: Delivery) {
+  if (state === Delivery_State.UNSPECIFIED) return t.deliveries.notBegun;
   if (state === Delivery_State.FETCHED) return t.deliveries.fetched;
   if (state === Delivery_State.HELD) return t.deliveries.heldFor(age(since).replaceAll(" ", "\u00a0"));
   return t.deliveries.dueIn(span(((due ? timestampMs(due) : 0) - Date.now()) / 1000));

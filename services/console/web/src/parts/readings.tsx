@@ -1,9 +1,10 @@
 import { create } from "@bufbuild/protobuf";
 import { type Reading, ReadingSchema } from "@insight";
-import { Group } from "@mantine/core";
+import { Button, Group } from "@mantine/core";
 import type { ReactNode } from "react";
 import { isRetryTopic } from "../changes/move";
 import { SetFilters, Unsubscribe, useSubscriptions } from "../changes/subscriptions";
+import { linkTo } from "../route";
 import { t } from "../text";
 import { Age, Figure, NameLink } from "./layout";
 import { PagedTable } from "./table";
@@ -35,7 +36,17 @@ export function Readings({
     const stored = subscriptions.find((subscription) => subscription[by] === reading[by]);
     return (
       <Group gap="xs">
-        {stored && <SetFilters subscription={stored} />}
+        {reading.selectsChannels && (
+          <Button
+            component="a"
+            variant="default"
+            size="compact-xs"
+            href={linkTo("topics", { name: reading.topic, group: reading.group })}
+          >
+            {t.channels.title}
+          </Button>
+        )}
+        {stored && !reading.selectsChannels && <SetFilters subscription={stored} />}
         <Unsubscribe group={reading.group} topic={reading.topic} />
       </Group>
     );

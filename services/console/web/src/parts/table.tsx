@@ -10,6 +10,8 @@ export interface Column<Row> {
   title: string;
   cell: (row: Row) => ReactNode;
   number?: boolean;
+  /** It is left out if all its cells are empty. */
+  isOptional?: boolean;
   /** The order that a click on the heading asks for. */
   order?: string;
 }
@@ -47,6 +49,7 @@ export function DataTable<Row>({ rows, columns, keyOf, empty, sorting }: Props<R
   // While the pointer is over the rows, they keep their places, so that a refresh cannot redirect a click.
   const [places, setPlaces] = useState<Map<string, number>>();
   if (rows.length === 0) return empty;
+  const shown = columns.filter(({ isOptional, cell }) => !isOptional || rows.some(cell));
   const placeOf = (row: Row) => places?.get(keyOf(row)) ?? Number.MAX_SAFE_INTEGER;
   return (
     <Table
@@ -59,7 +62,7 @@ export function DataTable<Row>({ rows, columns, keyOf, empty, sorting }: Props<R
     >
       <Table.Thead>
         <Table.Tr>
-          {columns.map((column) => (
+          {shown.map((column) => (
             <Heading key={column.title} column={column} sorting={sorting} />
           ))}
         </Table.Tr>
@@ -72,7 +75,7 @@ export function DataTable<Row>({ rows, columns, keyOf, empty, sorting }: Props<R
           .toSorted((a, b) => placeOf(a) - placeOf(b))
           .map((row) => (
             <Table.Tr key={keyOf(row)}>
-              {columns.map(({ title, number, cell }) => (
+              {shown.map(({ title, number, cell }) => (
                 <Table.Td key={title} data-label={title} data-number={number}>
                   {contentOf(cell(row))}
                 </Table.Td>

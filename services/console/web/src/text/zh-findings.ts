@@ -111,6 +111,14 @@ export const findings: Record<string, [string, string]> = {
     "{topic} 中有消息无法读取。它会留在积压中，每分钟重试一次。",
     "请在 Broker 日志中查找 `message_unreadable` 和 `index_entry_unreadable`，并检查磁盘。",
   ],
+  no_channels: [
+    "没有成员订阅轻量主题 {topic} 的任何通道，因此该消费组收不到其中的消息。这些消息计为未读，不计入积压。",
+    "轻量消费者空闲时这是正常现象。其他消费者不会订阅通道，需要执行 `fulmarctl group update {group} --channels all`。",
+  ],
+  selects_channels: [
+    "每个成员只会收到自己在 {topic} 中订阅的通道。新增的消费者只有订阅了有积压的通道才有帮助。",
+    "`fulmarctl channel list {topic} --group {group} --behind` 会列出这些通道、订阅者，以及每个通道正在等待的消息。",
+  ],
   has_expired: [
     "{topic} 中等待的部分消息已过期，不会再投递。",
     "消费者读到这些消息时，它们会从积压中移除并计为过期。已持有此类消息的消费者仍可完成它。",
