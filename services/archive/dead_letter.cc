@@ -94,6 +94,7 @@ pb::Message DeadLetterOf(const pb::Message& message, std::string_view why) {
   writer.AddProperty("ARCHIVE_ERROR", PlainStart(why, kErrorBytes));
   writer.AddProperty("ARCHIVE_TOPIC", message.topic().name());
   if (was.has_message_group()) writer.AddProperty("ARCHIVE_MESSAGE_GROUP", was.message_group());
+  if (was.has_lite_topic()) writer.AddProperty("ARCHIVE_CHANNEL", was.lite_topic());
   if (was.has_priority()) writer.AddProperty("ARCHIVE_PRIORITY", absl::StrCat(was.priority()));
   if (was.has_tag()) writer.AddTag(was.tag());
   for (const std::string& key : was.keys()) writer.AddKey(key);

@@ -84,6 +84,7 @@ MessageRow RowOf(int64_t source, const pb::Message& message) {
   row[kTag] = TextOrNull(system.has_tag(), system.tag());
   row[kKeys] = KeysOf(system);
   row[kMessageGroup] = TextOrNull(system.has_message_group(), system.message_group());
+  if (system.has_lite_topic()) row[kMessageGroup] = TextOf(system.lite_topic());
   row[kProperties] = PropertiesOf(message);
   FillBody(message, row);
   row[kAttempt] = absl::StrCat(std::max(1, system.delivery_attempt()));

@@ -19,7 +19,7 @@ enum Column {
   kMessageId,
   kTag,
   kKeys,
-  kMessageGroup,
+  kMessageGroup,  // or the channel; no message has both
   kProperties,
   kBody,       // text
   kBodyJson,   // the same, where it is JSON

@@ -33,6 +33,10 @@ class Sender {
 
   absl::Status Send(pb::Message message) {
     pb::SystemProperties& system = *message.mutable_system_properties();
+    if (type_ == pb::LITE) {
+      system.set_lite_topic(system.message_group());
+      system.clear_message_group();
+    }
     system.set_message_type(system.has_message_group() ? pb::FIFO : type_);
     if (system.message_type() == pb::DELAY)
       system.mutable_delivery_timestamp()->set_seconds(absl::ToUnixSeconds(absl::Now()));

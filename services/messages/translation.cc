@@ -99,6 +99,7 @@ absl::Status MoveMessage(v1::NewMessage& from, absl::Time now, v2::Message& to) 
   system.set_tag(from.tag());
   system.mutable_keys()->Swap(from.mutable_keys());
   system.set_message_group(from.message_group());
+  if (!from.channel().empty()) system.set_lite_topic(from.channel());
   if (from.has_deliver_at()) *system.mutable_delivery_timestamp() = from.deliver_at();
   if (from.has_delay()) *system.mutable_delivery_timestamp() = v2edge::ToProto(now + v2edge::FromProto(from.delay()));
   if (from.has_priority()) system.set_priority(from.priority());
@@ -148,6 +149,7 @@ void MoveMessage(v2::Message& from, v1::ReceivedMessage& to) {
   to.mutable_keys()->Swap(system.mutable_keys());
   to.mutable_properties()->swap(*from.mutable_user_properties());
   if (system.has_message_group()) to.set_message_group(system.message_group());
+  if (system.has_lite_topic()) to.set_channel(system.lite_topic());
   if (system.has_delivery_timestamp()) *to.mutable_deliver_at() = system.delivery_timestamp();
   if (system.has_priority()) to.set_priority(system.priority());
   *to.mutable_stored_at() = system.store_timestamp();

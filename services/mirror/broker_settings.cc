@@ -57,7 +57,7 @@ constexpr SettingRule kSettingRules[] = {
     {"maxMessageSize", ValueType::kNumber, When::kMore,
      "larger messages would be refused; make sure that no producer sends any"},
     {"enableLmq", ValueType::kSwitch, When::kOn,
-     "Fulmar has neither light message queues nor lite topics; make sure that no program uses them"},
+     "Fulmar has lite topics, but no other light message queues; make sure that no program uses those"},
     {"enableMultiDispatch", ValueType::kSwitch, When::kOn,
      "Fulmar refuses messages with INNER_MULTI_DISPATCH; make sure that no producer sends any"},
     {"rejectTransactionMessage", ValueType::kSwitch, When::kOn, "Fulmar takes transactions from every producer"},

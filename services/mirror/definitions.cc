@@ -40,6 +40,8 @@ std::string GroupSettings(const std::string& name, const std::string& json, Find
   std::vector<std::string> settings;
   if (says("consumeMessageOrderly", true)) settings.push_back("order: fifo");
   if (says("consumeEnable", false)) settings.push_back("suspended: true");
+  if (const std::string_view channels = classic::ChannelsOf(config); channels != "shared")
+    settings.push_back(absl::StrCat("channels: ", channels));
   if (config.contains("retryMaxTimes")) {
     const int64_t retries = NumberIn(config, "retryMaxTimes"),
                   kept = std::clamp<int64_t>(retries, 0, kMostAttempts - 1);

@@ -24,6 +24,8 @@ constexpr std::pair<std::string_view, std::string_view> kRemedies[] = {
     {"reserve.time", "give the topic a retention-time"},
     {"queue.type", "the mirror cannot copy such a topic"},
     {"message.type", "Fulmar has no such topics"},
+    {"lite.topic.expiration", "channels never expire, and their messages stay for the topic's retention-time"},
+    {"position", "to read a lite topic without subscribing to channels, give it the attribute lite.sub.wildcard=true"},
     {"static", "the topic gets ordinary queues, with new offsets"},
     {"retryQueueNums", "Fulmar never drops a failed message, but with max-attempts 1 it is a dead letter at once"},
 };
@@ -84,6 +86,9 @@ Findings DifferencesOf(const Plan& plan, const std::map<std::string, BrokerFacts
   findings.merge(CompareSettings(settings, fulmar));
   for (const auto& [name, topic] : plan.topics) {
     for (const std::string& setting : topic.not_kept) findings.insert(NotKept("topic", name, setting));
+    if (topic.is_lite)
+      findings.insert(Decision(absl::StrCat("topic:", name, ":channels"),
+                               absl::StrCat("topic '", name, "': ", kChannelPositionsStay)));
   }
   for (const auto& [name, group] : plan.groups) {
     for (const std::string& setting : group.not_kept) findings.insert(NotKept("group", name, setting));

@@ -72,7 +72,11 @@ absl::Status FulmarTarget::EnsureTopic(const std::string& topic, std::string_vie
 absl::StatusOr<std::vector<TargetQueue>> FulmarTarget::Open(const std::string& topic, const TopicPlan& plan) {
   if (!IsOfGroup(topic))  // those come with their groups
     FULMAR_RETURN_IF_ERROR(EnsureTopic(topic, plan.type(), plan.queue_count()));
-  return Find(topic);
+  FULMAR_ASSIGN_OR_RETURN(std::vector<TargetQueue> queues, Find(topic));
+  if (plan.is_lite && !queues.front().is_lite)
+    return absl::FailedPreconditionError(
+        "it is a lite topic, but Fulmar has it with another type, which has no channels; delete it there");
+  return queues;
 }
 
 absl::StatusOr<std::vector<TargetQueue>> FulmarTarget::Find(const std::string& topic) {
@@ -91,8 +95,8 @@ absl::StatusOr<std::vector<TargetQueue>> FulmarTarget::Find(const std::string& t
     const int64_t permission = NumberIn(shard, "perm");
     if ((permission & classic::kReadable) == 0) continue;  // a detour
     for (int32_t id = 0; id < NumberIn(shard, "readQueueNums"); ++id)
-      found.push_back(
-          {topic, TextIn(shard, "brokerName"), id, (permission & classic::kWritable) != 0, type == "PRIORITY"});
+      found.push_back({topic, TextIn(shard, "brokerName"), id, (permission & classic::kWritable) != 0,
+                       type == "PRIORITY", type == "LITE"});
   }
   if (std::none_of(found.begin(), found.end(), [](const TargetQueue& queue) { return queue.writable; }))
     return absl::UnavailableError("no shard of Fulmar takes its messages now");
@@ -108,7 +112,10 @@ absl::StatusOr<classic::Frame> FulmarTarget::CallAbout(const TargetQueue& queue,
 }
 
 absl::Status FulmarTarget::Store(const TargetQueue& queue, std::string messages) {
-  return CallAbout(queue, {.code = classic::kStoreCopies, .body = std::move(messages)}).status();
+  return CallAbout(queue, {.code = classic::kStoreCopies,
+                           .fields = {{"lite", queue.is_lite ? "true" : "false"}},
+                           .body = std::move(messages)})
+      .status();
 }
 
 absl::Status FulmarTarget::Send(const TargetQueue& queue, const classic::StoredMessage& message) {

@@ -23,11 +23,11 @@ constexpr std::string_view kSystemTopics[] = {
 constexpr std::string_view kSystemGroups[] = {"TOOLS_CONSUMER",     "SCHEDULE_CONSUMER",
                                               "FILTERSRV_CONSUMER", "SELF_TEST_C_GROUP",
                                               "CID_ONS-HTTP-PROXY", "CID_DefaultHeartBeatSyncerTopic"};
-// A mixed topic takes the messages of all these types.
+// A mixed topic takes the messages of the types that a copy does not get.
 constexpr std::string_view kKeptSettings[] = {
     "message.type=PRIORITY", "message.type=FIFO",  "message.type=MIXED",       "message.type=UNSPECIFIED",
     "message.type=NORMAL",   "message.type=DELAY", "message.type=TRANSACTION", "queue.type=SimpleCQ",
-    "cleanup.policy=DELETE", "reserve.time=-1"};
+    "cleanup.policy=DELETE", "reserve.time=-1",    "message.type=LITE",        "lite.topic.expiration=-1"};
 
 bool IsSystemTopic(std::string_view name, const std::set<std::string>& clusters) {
   return name.starts_with("rmq_sys_") || name.starts_with("RMQ_SYS_") || absl::c_linear_search(kSystemTopics, name) ||
@@ -44,6 +44,7 @@ absl::StatusOr<SourceTopic> TopicOf(const std::string& name, const nlohmann::jso
   SourceTopic topic{static_cast<int32_t>(queues), static_cast<int32_t>(readable),
                     TextIn(attributes, "message.type") == "PRIORITY"};
   topic.is_fifo = TextIn(attributes, "message.type") == "FIFO";
+  topic.is_lite = TextIn(attributes, "message.type") == "LITE";
   if (const int64_t permission = NumberIn(config, "perm"); (permission & 6) != 6)
     topic.not_kept.push_back(absl::StrCat("perm=", permission));
   if (const int64_t writable = NumberIn(config, "writeQueueNums"); writable < queues)
@@ -60,6 +61,8 @@ SourceGroup GroupOf(nlohmann::json config) {
   SourceGroup group;
   for (std::string& setting : classic::TakeLackingGroupSettings(config)) group.not_kept.insert(std::move(setting));
   group.bans_broadcast = config.contains("consumeBroadcastEnable") && config["consumeBroadcastEnable"] == false;
+  group.lite_topic = TextIn(ObjectIn(config, "attributes"), "lite.bind.topic");
+  group.gets_all_channels = classic::ChannelsOf(config) == "all";
   group.settings = config.dump();
   return group;
 }
@@ -71,10 +74,11 @@ void AddQueues(SourceQueue queue, const SourceTopic& topic, TopicPlan& plan) {
   }
   if (topic.has_priorities && !IsOfGroup(queue.topic)) plan.priorities = std::max(plan.priorities, topic.queues);
   (topic.is_fifo && !IsOfGroup(queue.topic) ? plan.is_fifo : plan.has_other_type) = true;
+  plan.is_lite |= topic.is_lite && !IsOfGroup(queue.topic);
   plan.not_kept.insert(topic.not_kept.begin(), topic.not_kept.end());
 }
 
-// The groups that have a position in a topic of the plan, and with `all` the others, too.
+// The groups that have a position in a topic of the plan or are bound to one, and with `all` the others, too.
 void AddGroups(const BrokerContents& broker, bool all, Plan& plan) {
   for (const auto& [group, settings] : broker.groups) {
     const auto positions = broker.positions.find(group);
@@ -82,7 +86,7 @@ void AddGroups(const BrokerContents& broker, bool all, Plan& plan) {
         positions != broker.positions.end() && absl::c_any_of(positions->second, [&](const auto& position) {
           return plan.topics.contains(position.first.topic);
         });
-    if ((!all && !consumes) || IsSystemGroup(group)) continue;
+    if ((!all && !consumes && !plan.topics.contains(settings.lite_topic)) || IsSystemGroup(group)) continue;
     SourceGroup& planned = plan.groups.emplace(group, settings).first->second;
     planned.not_kept.insert(settings.not_kept.begin(), settings.not_kept.end());
     planned.settings_of_brokers.insert(settings.settings);
@@ -173,6 +177,11 @@ Plan MakePlan(const std::map<std::string, BrokerContents>& brokers, const std::s
       const auto retries = plan.topics.find(absl::StrCat(kRetryPrefix, group));
       for (const auto& [queue, offset] : positions) {
         if (!of_source.contains(queue.topic)) continue;
+        // Other groups have no position in the queues of a lite topic.
+        if (of_source[queue.topic]->is_lite && !plan.groups.at(group).gets_all_channels) {
+          plan.groups.at(group).not_kept.insert("position=" + queue.topic);
+          continue;
+        }
         of_source[queue.topic]->positions[group][queue] = offset;
         if (IsOfGroup(queue.topic)) continue;
         if (retries != plan.topics.end()) retries->second.retried.insert(queue.topic);

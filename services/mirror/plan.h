@@ -21,6 +21,7 @@ struct SourceTopic {
   bool has_priorities = false;
   std::vector<std::string> not_kept = {};  // settings that its copy does not get
   bool is_fifo = false;
+  bool is_lite = false;
 };
 
 struct SourceGroup {
@@ -28,6 +29,8 @@ struct SourceGroup {
   bool bans_broadcast = false;
   std::set<std::string> not_kept = {};
   std::set<std::string> settings_of_brokers = {};  // in a plan: the settings of each broker
+  std::string lite_topic = {};                     // to which RocketMQ has bound it
+  bool gets_all_channels = false;
 };
 
 // What one broker of RocketMQ has.
@@ -51,11 +54,15 @@ struct TopicPlan {
   std::set<std::string> retried;               // of a group's retries: the topics that the group consumes
   std::map<std::string, Positions> positions;  // by group
   bool is_fifo = false;                        // on some broker
+  bool is_lite = false;                        // on some broker
   bool has_other_type = false;                 // on some broker
 
   // What the topic gets in Fulmar. Where a broker has it with another type, gRPC producers may send what a fifo topic
   // would refuse.
-  std::string_view type() const { return priorities > 0 ? "PRIORITY" : is_fifo && !has_other_type ? "FIFO" : "MIXED"; }
+  std::string_view type() const {
+    if (is_lite) return "LITE";
+    return priorities > 0 ? "PRIORITY" : is_fifo && !has_other_type ? "FIFO" : "MIXED";
+  }
   int64_t queue_count() const { return priorities > 0 ? priorities : std::ssize(queues); }
 };
 
@@ -73,6 +80,9 @@ Plan MakePlan(const std::map<std::string, BrokerContents>& brokers, const std::s
 
 // Errors: NotFound names the first of the chosen topics that RocketMQ lacks.
 absl::Status CheckHasChosen(const Plan& plan, const std::vector<std::string>& chosen);
+
+inline constexpr std::string_view kChannelPositionsStay =
+    "positions in its channels are not copied, so subscribers get all copied messages again unless they choose a start";
 
 bool IsSystemGroup(std::string_view name);
 

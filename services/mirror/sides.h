@@ -40,6 +40,7 @@ struct TargetQueue {
   int32_t id = 0;
   bool writable = true;
   bool is_level = false;  // of a priority topic
+  bool is_lite = false;   // Its topic has channels.
 
   std::string name() const { return shard + "/" + std::to_string(id); }
 };

@@ -339,6 +339,7 @@ absl::Status TopicCopy::CopyPositions(const std::map<std::string, Positions>& po
 
 void TopicCopy::Count(const TopicPlan& plan) {
   progress_.notes.clear();
+  if (plan.is_lite) progress_.notes.emplace_back(kChannelPositionsStay);
   if (plan.priorities > 0 && !queues_.empty() && !queues_.front().is_level)
     progress_.notes.push_back("it is a priority topic in RocketMQ, but Fulmar already had it with another type");
   for (const Origin& origin : options_.skip) {

@@ -4,10 +4,12 @@
 //              `streams`, `ask_again_ms`, `client_id`, `provided` (the credentials can change);
 //              a producer: `balancer`, `weights`, `timeout_ms`, `avoid_ms`, `compress`; push: `ledger_lease_ms`,
 //              `close_in_listener` (with `hold`), `threads`, `prefetch`; the kind `pull`
-//   send       `ttl_ms`, `message_id`
+//   send       `ttl_ms`, `message_id`, `channel`
 //   send_all   `messages` asynchronously, `window` at a time; answers with `results`
 //   dead_letter, queues, assign, poll, seek, offsets, commit
 //   credentials, subscribe, unsubscribe, pause, resume, status, and `work`, which sets the time of a listener call
+//   add_channels (`start`: kind and number), remove_channels, lost_channels, pause_channel; a listener pauses for a
+//              message's property `pause_ms` until `release`
 #include <fulmar/client.h>
 
 #include <atomic>
@@ -56,6 +58,7 @@ Json Describe(const ReceivedMessage& message) {
               {"at_ms", now.count()}};
   if (!message.tag.empty()) out["tag"] = message.tag;
   if (!message.message_group.empty()) out["message_group"] = message.message_group;
+  if (!message.channel.empty()) out["channel"] = message.channel;
   if (message.ttl) out["ttl_ms"] = message.ttl->count();
   return out;
 }
@@ -75,7 +78,8 @@ Message MessageOf(const Json& request) {
                   .keys = request.value("keys", Texts()),
                   .properties = request.value("properties", TextMap()),
                   .message_group = Text(request, "message_group"),
-                  .id = Text(request, "message_id")};
+                  .id = Text(request, "message_id"),
+                  .channel = Text(request, "channel")};
   absl::Base64Unescape(Text(request, "body"), &message.body);
   if (request.contains("deliver_at_ms")) message.deliver_at = Time(Millis(request, "deliver_at_ms"));
   if (request.contains("priority")) message.priority = request.value("priority", 0);
@@ -120,9 +124,12 @@ class Client {
   explicit Client(const Json& start) : start_(start) {
     const std::string kind = Text(start, "kind"), group = Text(start, "group");
     const std::vector<Subscription> topics = SubscriptionsOf(start);
+    const OnLostChannel lost = [this](const std::string& topic, const std::string& channel) {
+      Change([&] { lost_.push_back(topic + "/" + channel); });
+    };
     if (kind == "producer") StartProducer();
-    if (kind == "push") StartPush({group, topics});
-    if (kind == "simple") simple_ = *SimpleConsumer::Create(Connection(), {group, topics});
+    if (kind == "push") StartPush({.group = group, .subscriptions = topics, .on_lost_channel = lost});
+    if (kind == "simple") simple_ = *SimpleConsumer::Create(Connection(), {group, topics, lost});
     if (kind == "pull") pull_ = *PullConsumer::Create(Connection(), {topics.at(0).topic, topics[0].filter, group});
   }
 
@@ -136,7 +143,11 @@ class Client {
       Change([&] { credentials_ = {Text(request, "access_key"), Text(request, "secret")}; });
       return {};
     }
-    if (op == "subscribe" || op == "unsubscribe") {
+    if (op == "lost_channels") {
+      const std::lock_guard lock(mutex_);
+      return {{"channels", lost_}};
+    }
+    if (op == "subscribe" || op == "unsubscribe" || op.ends_with("_channels")) {
       (push_ ? Resubscribe(*push_, op, request) : Resubscribe(simple_.value(), op, request)).ThrowIfError();
       return {};
     }
@@ -164,6 +175,10 @@ class Client {
   }
 
   static Status Resubscribe(auto& consumer, const std::string& op, const Json& request) {
+    const Texts channels = request.value("channels", Texts());
+    const auto [kind, number] = request.value("start", std::pair<ChannelStart::Kind, int64_t>());
+    if (op == "add_channels") return consumer.SubscribeChannels(Text(request, "topic"), channels, {kind, number});
+    if (op == "remove_channels") return consumer.UnsubscribeChannels(Text(request, "topic"), channels);
     return op == "subscribe" ? consumer.Subscribe(SubscriptionsOf(request).at(0))
                              : consumer.Unsubscribe(Text(request, "topic"));
   }
@@ -220,8 +235,10 @@ class Client {
                        (!message.tag.empty() && message.tag == Text(start_, "fail_tag"));
     Report(message, fails);
     std::this_thread::sleep_for(work_.load());
-    if (start_.value("hold", false)) WaitUntil([this] { return released_; });
+    if (start_.value("hold", false)) WaitUntil([this] { return released_.load(); });
     if (start_.value("close_in_listener", false)) push_->Close(Duration(0));
+    if (message.properties.contains("pause_ms") && !released_)
+      return PushConsumer::PauseChannel(message, Duration(std::stoi(message.properties.at("pause_ms"))));
     return fails ? Outcome::kRetry : Outcome::kAck;
   }
 
@@ -272,6 +289,7 @@ class Client {
     Change([&] { message = &received_.at(request["handle"].get<size_t>() - 1); });
     if (op == "ack") simple_->Ack(*message).ThrowIfError();
     if (op == "change_invisible") simple_->ChangeInvisible(*message, invisible).ThrowIfError();
+    if (op == "pause_channel") simple_->PauseChannel(*message, invisible).ThrowIfError();
     if (op == "dead_letter") simple_->DeadLetter(*message).ThrowIfError();
     return {};
   }
@@ -305,7 +323,8 @@ class Client {
   std::map<std::string, size_t> checks_;  // of the checker's thread
   std::mutex mutex_;
   std::condition_variable changed_;
-  bool released_ = false;
+  std::atomic<bool> released_ = false;
+  Texts lost_;
   Credentials credentials_;
   std::atomic<Duration> work_{Duration(0)};
   std::map<std::string, SendReceipt> halves_;

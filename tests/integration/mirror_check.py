@@ -97,7 +97,7 @@ def _(context):
         left = ids(checked(context, source, "--write", "out")["decisions"])
 
         wanted = "maxMessageSize enableLmq messageDelayLevel transactionTimeOut messageStorePlugIn aclEnable "
-        wanted += "topic:closed:perm topic:lite:message.type topic:wide:queues producer:old:client "
+        wanted += "topic:closed:perm topic:lite:channels topic:wide:queues producer:old:client "
         wanted += f"group:{'n' * 121}:name group:tries:retryMaxTimes group:tries:retryQueueNums group:g:brokers "
         wanted += "group:g:pop consumer:g:client consumer:g:broadcast consumer:g:filter"
         same(left, sorted(wanted.split()), "decisions")

@@ -378,7 +378,6 @@ def _(trial, names):
 @probe("topic", "honoured", "readQueueNums")
 def _(trial, names):
     refused(trial.update_topic(readQueueNums=1), "queues to read")
-    refused(trial.update_topic(attributes="+message.type=LITE"), "LITE")
     same(trial.update_topic(attributes="+message.type=FIFO"), (SUCCESS, ""))
     topic = trial.server.json("topic", "describe", trial.topic)
     same((topic["type"], len(topic["queueStates"])), ("fifo", 2))
@@ -426,10 +425,36 @@ def _(trial, names):
         same(one.is_held_back(), is_ordered, f"whether a {topic_type} topic keeps the order of a queue")
 
 
+@probe("message", "honoured", "__LITE_TOPIC")
+@probe("topic", "no effect", "lite.topic.expiration")
+@probe("group", "no effect", "lite.bind.topic")
+def _(trial, names):
+    attributes = "+message.type=LITE,+lite.topic.expiration=15"
+    same(trial.update_topic(attributes=attributes), (SUCCESS, ""))
+    refused(trial.update_topic(readQueueNums=3, writeQueueNums=3), "lite topic")
+    same(trial.update_group(attributes={"+lite.bind.topic": "other", "+lite.sub.wildcard": "true"}), (SUCCESS, ""))
+    queue = int(trial.store(__LITE_TOPIC="ann").fields["queueId"])
+    same([one.properties["__LITE_TOPIC"] for one in trial.pulled(queue)], ["ann"])
+
+
+@probe("group", "honoured", "lite.sub.model")
+def _(trial, names):
+    for attributes, channels in (
+        ({"+lite.sub.model": "Exclusive"}, "exclusive"),
+        ({}, "exclusive"),
+        ({"+lite.sub.wildcard": "true"}, "all"),
+        ({"-lite.sub.wildcard": ""}, "shared"),
+    ):
+        same(trial.update_group(attributes=attributes), (SUCCESS, ""))
+        same(trial.server.json("group", "describe", trial.group)["channels"], channels)
+
+
 @probe("group", "refused", "retryQueueNums")
 def _(trial, names):
     refused(trial.update_group(retryQueueNums=0), "retryQueueNums=0")
-    refused(trial.update_group(attributes={"+lite.bind.topic": "t"}), "lite.bind.topic=t")
+    refused(trial.update_group(attributes={"+lite.sub.client.quota": "5"}), "lite.sub.client.quota=5")
+    refused(trial.update_group(attributes={"+lite.sub.reset.offset.exclusive": "true"}), "reset.offset")
+    refused(trial.update_group(attributes={"+lite.sub.model": "Other"}), "model=Other")
     same(trial.update_group(retryQueueNums=2, attributes={}), (SUCCESS, ""))
 
 
@@ -465,9 +490,12 @@ def _(trial, names):
     same(urgent.grpc_receive(batch_size=1), [b"8"])
 
 
-@probe("gRPC message", "refused", "lite_topic")
+@probe("gRPC message", "honoured", "lite_topic")
 def _(trial, names):
-    same(trial.grpc_send(b"x", lite_topic="lite")["code"], "NOT_IMPLEMENTED")
+    trial.create("--type", "lite", "--queues", 1)
+    same(trial.update_group(attributes={"+lite.sub.wildcard": "true"}), (SUCCESS, ""))
+    same(trial.grpc_send(b"x", lite_topic="ann")["code"], "OK")
+    same(trial.await_message().properties["__LITE_TOPIC"], "ann")
 
 
 @probe("gRPC receive", "honoured", "filter_expression")

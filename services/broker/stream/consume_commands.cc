@@ -73,8 +73,12 @@ StreamRef StreamOf(const ReceiveCommand& receive) {
 absl::StatusOr<SettleCommand> ToSettleCommand(const stream::v1::Settle& request, const ReceiveCommand& receive) {
   FULMAR_ASSIGN_OR_RETURN(const SettleCommand::Action action, ToSettleAction(request.action()));
   SettleCommand command{.stream = StreamOf(receive), .action = action, .handle = request.handle()};
-  if (action == SettleCommand::Action::kRetry && request.unseen()) command.action = SettleCommand::Action::kUnseen;
   for (const stream::v1::Range& range : request.ranges()) command.ranges.push_back({range.first(), range.count()});
+  if (action == SettleCommand::Action::kRetry && (request.unseen() || request.has_pause())) {
+    command.action = SettleCommand::Action::kUnseen;
+    if (request.has_pause()) command.duration = v2edge::FromProto(request.pause());
+    return command;
+  }
   if (receive.auto_renew) return command;
   if (action == SettleCommand::Action::kKeep) command.duration = receive.invisible_duration;
   if (request.has_duration()) command.duration = v2edge::FromProto(request.duration());

@@ -38,6 +38,14 @@ bool Flag(const json& object, const char* name, bool absent) {
 
 static_assert(kMostRetryDelays == index::kMaxRetryDelays);
 
+index::ChannelMode WantedChannels(const json& config, index::ChannelMode before) {
+  using Mode = index::ChannelMode;
+  const std::string_view name = ChannelsOf(config, before == Mode::kAll         ? "all"
+                                                   : before == Mode::kExclusive ? "exclusive"
+                                                                                : "shared");
+  return name == "all" ? Mode::kAll : name == "exclusive" ? Mode::kExclusive : Mode::kShared;
+}
+
 // Settings that Fulmar has. The others of this request say how RocketMQ's brokers do their work.
 absl::StatusOr<GroupDefinition> WantedGroup(const json& config, GroupDefinition group) {
   json rest = config;
@@ -59,6 +67,7 @@ absl::StatusOr<GroupDefinition> WantedGroup(const json& config, GroupDefinition 
   if (Flag(config, "consumeMessageOrderly", was_ordered) != was_ordered)
     group.order = was_ordered ? index::DeliveryOrder::kConcurrent : index::DeliveryOrder::kFifo;
   group.suspended = !Flag(config, "consumeEnable", true);
+  group.channels = WantedChannels(config, group.channels);
   return group;
 }
 
@@ -121,6 +130,8 @@ json ConfigOf(const GroupDefinition& group) {
                  {"consumeMessageOrderly", group.order == index::DeliveryOrder::kFifo},
                  {"retryQueueNums", 1},
                  {"retryMaxTimes", group.retry.max_attempts - 1}};
+  if (group.channels == index::ChannelMode::kExclusive) config["attributes"]["lite.sub.model"] = "Exclusive";
+  if (group.channels == index::ChannelMode::kAll) config["attributes"]["lite.sub.wildcard"] = "true";
   if (group.retry.delays.empty()) return config;
   std::vector<int64_t> levels(2, absl::ToInt64Milliseconds(group.retry.delays.front()));  // see RetryDelaysOf()
   for (const absl::Duration delay : group.retry.delays) levels.push_back(absl::ToInt64Milliseconds(delay));

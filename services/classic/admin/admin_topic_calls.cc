@@ -31,11 +31,12 @@ struct TypeName {
   std::string_view name;
   TopicType type;
 };
-constexpr std::array<TypeName, 7> kTypes = {{{"NORMAL", TopicType::kNormal},
+constexpr std::array<TypeName, 8> kTypes = {{{"NORMAL", TopicType::kNormal},
                                              {"FIFO", TopicType::kFifo},
                                              {"DELAY", TopicType::kDelay},
                                              {"TRANSACTION", TopicType::kTransaction},
                                              {"PRIORITY", TopicType::kPriority},
+                                             {"LITE", TopicType::kLite},
                                              {"MIXED", TopicType::kMixed},
                                              {"UNSPECIFIED", TopicType::kMixed}}};
 
@@ -49,12 +50,13 @@ std::string_view NameOf(TopicType type) {
 absl::Status TakeAttributes(std::string_view attributes, TopicDefinition& topic) {
   for (const std::string_view each : absl::StrSplit(attributes, ',', absl::SkipWhitespace())) {
     const std::pair<std::string_view, std::string_view> parts = absl::StrSplit(each, absl::MaxSplits('=', 1));
+    if (parts.first == "+lite.topic.expiration") continue;  // An idle channel costs nothing, so none expires.
     const auto type =
         std::find_if(kTypes.begin(), kTypes.end(), [&parts](const TypeName& one) { return one.name == parts.second; });
     if (parts.first != absl::StrCat("+", kTypeAttribute) || type == kTypes.end())
       return errors::BadRequest(absl::StrCat("topic '", topic.name, "': attribute '", each,
                                              "' is not known, expected +message.type= with NORMAL, FIFO, DELAY, "
-                                             "TRANSACTION, PRIORITY, MIXED or UNSPECIFIED"));
+                                             "TRANSACTION, PRIORITY, LITE, MIXED or UNSPECIFIED"));
     topic.type = type->type;
   }
   return absl::OkStatus();
@@ -81,6 +83,11 @@ absl::StatusOr<TopicDefinition> WantedTopic(const Fields& fields, const TopicDef
         absl::StrCat("topic '", topic.name, "': ", write, " queues, expected 1 to ", index::kMaxQueues));
   topic.queues = static_cast<int32_t>(write);
   FULMAR_RETURN_IF_ERROR(TakeAttributes(fields.Text("attributes"), topic));
+  const bool is_changed = known != nullptr && topic != *known;
+  if (is_changed && (topic.type == TopicType::kLite || known->type == TopicType::kLite))
+    return errors::BadRequest(
+        absl::StrCat("topic '", topic.name,
+                     "' exists, but a lite topic gets its type and queues when it is created, and keeps them"));
   if (known != nullptr && topic.type != known->type && known->type != TopicType::kMixed)
     return errors::BadRequest(absl::StrCat("topic '", topic.name, "' has the type ", NameOf(known->type),
                                            ", which only fulmarctl topic update can change"));

@@ -85,6 +85,7 @@ class Copies {
         .client = call.session->client(), .topic = {}, .messages = {}, .are_copies = true, .is_classic = true};
     FULMAR_ASSIGN_OR_RETURN(command.topic, call.fields().Required("topic"));
     FULMAR_RETURN_IF_ERROR(call.caller.CheckPub(command.topic));
+    if (call.fields().Text("lite") == "true") command.type = kLite;
     for (std::string_view bytes = call.request.body.view(); !bytes.empty();) {
       if (command.messages.size() == kMaxBatchEntries)
         return errors::BadRequest(absl::StrCat("more than ", kMaxBatchEntries, " copies in one request"));
@@ -109,8 +110,11 @@ class Copies {
                            .sys_flag = message.sys_flag,
                            .born_ms = message.born_ms,
                            .born_host = message.born_host,
-                           .retries = message.reconsume_times};
+                           .retries = message.reconsume_times,
+                           .may_have_channel = command.type == kLite || command.topic.starts_with('%')};
     FULMAR_ASSIGN_OR_RETURN(RecordToSend record, ToRecord(sent, limits_, core_.clock.Now(), digester_, core_.random));
+    if (command.type == kLite && record.type != kLite)
+      return errors::IllegalLiteTopic("it has no valid channel (__LITE_TOPIC), which a lite topic needs");
     if (record.type == kFifo) command.type = kFifo;
     record.message.queue = message.queue;
     command.messages.push_back(std::move(record.message));

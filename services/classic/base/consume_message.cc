@@ -7,6 +7,7 @@
 
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
+#include "services/broker/state/message_channel.h"
 #include "services/broker/state/message_record.h"
 #include "services/broker/state/message_retries.h"
 #include "services/classic/base/record_convert.h"
@@ -32,7 +33,7 @@ struct DeliveryScratch {
 };
 
 struct SystemFields {
-  std::string_view keys, message_group, born_host;
+  std::string_view keys, message_group, channel, born_host;
   bool is_compressed = false;
   ClassicFields classic;
 };
@@ -55,6 +56,9 @@ SystemFields ReadSystem(std::string_view system, std::string& keys) {
         break;
       case 17:
         fields.message_group = in.bytes();
+        break;
+      case broker::kChannelField:
+        fields.channel = in.bytes();
         break;
       case kClassicField:
         fields.classic = ReadClassicFields(in.bytes());
@@ -116,7 +120,8 @@ void WriteProperties(const broker::MessageView& message, const SystemFields& sys
     if (name != broker::kRetriesProperty) AppendProperty(text, name, value);
   }
   text.append(system.classic.properties);
-  AppendProperty(text, kRegionProperty, "DefaultRegion");  // without one, Java consumers drop their message traces
+  AppendProperty(text, property::kChannel, system.channel);  // after the user's, because the last of a name counts
+  AppendProperty(text, kRegionProperty, "DefaultRegion");    // without one, Java consumers drop their message traces
   if (text.size() > kMaxPropertyBytes) text = FitProperties(text, kMaxPropertyBytes);
 }
 

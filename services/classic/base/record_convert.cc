@@ -7,6 +7,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
 #include "services/broker/edge/message_rules.h"
+#include "services/broker/state/message_channel.h"
 #include "services/broker/state/message_record.h"
 #include "services/broker/state/message_retries.h"
 #include "services/classic/base/timing.h"
@@ -24,6 +25,7 @@ constexpr int32_t kIdentity = 1, kGzip = 2;  // v2 Encoding
 // Has a place of its own in the record, or is written anew for each consumer.
 bool IsKeptElsewhere(std::string_view name, MessageType type) {
   if (name == property::kMessageGroup) return type == kFifo;
+  if (name == property::kChannel || name == property::kLightQueues) return type == kLite;
   return name == property::kTags || name == property::kKeys || name == property::kUniqueKey ||
          name == property::kCluster || name == property::kHalf || name == property::kRetryTopic ||
          name == "RECONSUME_TIME" || name == "MAX_RECONSUME_TIMES" || name == "MIN_OFFSET" || name == "MAX_OFFSET" ||
@@ -111,6 +113,7 @@ size_t WriteSystemOf(const SentMessage& sent, const Placed& placed, wire::Builde
   write.Bytes(8, sent.born_host.ToText());
   if (placed.type == kDelay) write.TimeMs(11, absl::ToUnixMillis(placed.timing.due));
   if (placed.type == kFifo) write.Bytes(17, MessageGroupOf(placed.properties));
+  if (placed.type == kLite) write.Bytes(broker::kChannelField, FindProperty(placed.properties, property::kChannel));
   write.NumberIfSet(22, placed.priority);
   write.Message(kClassicField, [&] {
     write.NumberIfSet(1, sent.flag);
@@ -162,6 +165,9 @@ absl::StatusOr<RecordToSend> ToUndigestedRecord(const SentMessage& sent, const S
   out.message.message_id = FindProperty(properties, property::kUniqueKey);
   if (out.message.message_id.view().empty()) out.message.message_id = MakeUniqueKey(now, random);
   out.message.priority = SentPriority(properties);
+  out.is_plain = out.type == kNormal && out.message.priority == 0;
+  const std::string_view channel = FindProperty(properties, property::kChannel);
+  if (!channel.empty() && sent.may_have_channel && index::CheckChannelName(channel).ok()) out.type = kLite;
 
   SentMessage born = sent;
   if (born.born_ms <= 0) born.born_ms = absl::ToUnixMillis(now);
@@ -178,8 +184,9 @@ absl::StatusOr<RecordToSend> ToUndigestedRecord(const SentMessage& sent, const S
   view.born_time_ms = born.born_ms;
   view.message_id = out.message.message_id;
   // The message group of a held message only chooses its queue.
-  if (out.type != kNormal) out.message.group_hash = broker::MessageGroupHash(MessageGroupOf(properties));
-  if (out.type == kFifo) view.group_hash = out.message.group_hash;
+  if (out.type != kNormal)
+    out.message.group_hash = broker::MessageGroupHash(out.type == kLite ? channel : MessageGroupOf(properties));
+  if (out.type == kFifo || out.type == kLite) view.group_hash = out.message.group_hash;
   view.system = fields.view().substr(0, system_bytes);
   view.user = fields.view().substr(system_bytes);
   view.body = sent.body;

@@ -22,12 +22,13 @@
 // The record has the form in which gRPC clients get messages, so what both protocols know goes to its place there:
 //
 //   TAGS, KEYS, UNIQ_KEY, __SHARDINGKEY   tag, keys, message id, message group
+//   __LITE_TOPIC                           channel
 //   properties of the application          user properties
 //   all others, the flag, the compression  field 1000 of the system properties, which gRPC clients skip and classic
 //   ones get back
 namespace fulmar::classic {
 
-enum MessageType : uint8_t { kNormal = 1, kFifo = 2, kDelay = 3, kTransaction = 4 };  // numbers of the v2 protocol
+enum MessageType : uint8_t { kNormal = 1, kFifo = 2, kDelay = 3, kTransaction = 4, kLite = 5 };  // as in v2
 
 inline constexpr size_t kMaxBodyBytes = 4 * 1024 * 1024;
 
@@ -43,13 +44,15 @@ struct SentMessage {
   int32_t flag = 0, sys_flag = 0;
   int64_t born_ms = 0;
   Host born_host;
-  int32_t retries = 0;  // how often it has failed in another cluster
+  int32_t retries = 0;           // how often it has failed in another cluster
+  bool may_have_channel = true;  // Otherwise __LITE_TOPIC is a property like any other, as it is with a bad name.
 };
 
 // What the shard stores, and the number of its type. A message without an id gets one here.
 struct RecordToSend {
   broker::NewMessage message;
   MessageType type = kNormal;
+  bool is_plain = true;  // It asks for no message group, delay, transaction or priority. A channel overrules those.
 };
 // Errors: the v2 ones for a message that nobody could take.
 absl::StatusOr<RecordToSend> ToRecord(const SentMessage& sent, const SendLimits& limits, absl::Time now,

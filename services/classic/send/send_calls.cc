@@ -50,13 +50,20 @@ absl::Status CheckRoomForRetry(std::string_view properties, std::string_view top
 absl::Status CheckIsHonoured(const std::vector<Property>& properties) {
   constexpr Property kWhyNot[] = {
       {"TIMER_DEL_UNIQKEY", "cancels no timer here: recall the message with its recall handle"},
-      {"INNER_MULTI_DISPATCH", "names light message queues, which Fulmar does not have"},
-      {"__LITE_TOPIC", "names a lite topic, which Fulmar does not have"}};
+      {property::kLightQueues, "names light message queues, which Fulmar does not have"}};
   for (const auto& [name, why] : kWhyNot) {
     if (!FindProperty(properties, name).empty())
       return errors::IllegalMessagePropertyKey(absl::StrCat("the property ", name, " ", why));
   }
   return absl::OkStatus();
+}
+
+absl::Status CheckSentChannel(const std::vector<Property>& properties, const RecordToSend& record) {
+  const std::string_view channel = FindProperty(properties, property::kChannel);
+  if (channel.empty()) return absl::OkStatus();
+  if (record.is_plain) return index::CheckChannelName(channel);
+  return errors::MessagePropertyConflict(
+      "a message with a channel (__LITE_TOPIC) can have no sharding key, delay, transaction or priority");
 }
 
 // Programs that count on RocketMQ's rule for such a level would break if it were refused.
@@ -129,6 +136,8 @@ class Sender {
     if ((timing.is_delayed() && command.type != kDelay) || (IsHalf(properties) && command.type != kTransaction))
       return errors::MessagePropertyConflict(
           "a batch as a whole cannot be delayed or transactional: send its messages one by one");
+    if (!FindProperty(properties, property::kChannel).empty() && command.type != kLite)
+      return errors::MessagePropertyConflict("a batch as a whole has no channel: give each message its __LITE_TOPIC");
     return CheckIsHonoured(properties);
   }
 
@@ -190,6 +199,7 @@ class Sender {
       FULMAR_ASSIGN_OR_RETURN(RecordToSend record,
                               ToUndigestedRecord(message, limits_, now, core_.random, scratch_, records));
       FULMAR_RETURN_IF_ERROR(CheckIsHonoured(scratch_.properties));
+      FULMAR_RETURN_IF_ERROR(CheckSentChannel(scratch_.properties, record));
       if (record.type == kDelay) WarnOfMissingLevel(scratch_.properties, limits_.levels, header.topic);
       FULMAR_RETURN_IF_ERROR(Add(record, command));
     }
@@ -201,6 +211,8 @@ class Sender {
     if (!command.messages.empty() && command.type != record.type && (is_held(command.type) || is_held(record.type)))
       return errors::MessagePropertyConflict(
           "a batch mixes delayed or transactional messages with others: send them one by one");
+    if (!command.messages.empty() && (command.type == kLite) != (record.type == kLite))
+      return errors::MessagePropertyConflict("a batch mixes messages with and without a channel (__LITE_TOPIC)");
     if (record.type != kNormal) command.type = record.type;
     command.messages.push_back(std::move(record.message));
     return absl::OkStatus();

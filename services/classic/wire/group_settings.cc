@@ -4,8 +4,19 @@
 #include <cstdint>
 
 #include "absl/strings/str_cat.h"
+#include "absl/strings/strip.h"
 
 namespace fulmar::classic {
+namespace {
+
+// A group is bound to no topic here, and may read the channels of any.
+bool IsServedAttribute(std::string_view name, const std::string& value) {
+  if (name == "lite.sub.model") return value == "Shared" || value == "Exclusive";
+  if (name == "lite.sub.wildcard") return value != "false";
+  return name == "lite.bind.topic" || (name.starts_with("lite.sub.reset.offset.") && value == "false");
+}
+
+}  // namespace
 
 std::vector<std::string> TakeLackingGroupSettings(nlohmann::json& config) {
   std::vector<std::string> lacking;
@@ -15,14 +26,27 @@ std::vector<std::string> TakeLackingGroupSettings(nlohmann::json& config) {
     config.erase(queues);
   }
   if (const auto attributes = config.find("attributes"); attributes != config.end() && attributes->is_object()) {
-    for (const auto& each : attributes->items()) {
-      const bool removes_it = each.key().starts_with('-');
-      if (!removes_it && each.value().is_string())
-        lacking.push_back(absl::StrCat(each.key(), "=", each.value().get<std::string>()));
+    for (auto each = attributes->begin(); each != attributes->end();) {
+      const std::string value = TextIn(*attributes, each.key().c_str());
+      const bool sets_it = !each.key().starts_with('-') && each->is_string();
+      const bool is_lacking = sets_it && !IsServedAttribute(absl::StripPrefix(each.key(), "+"), value);
+      if (is_lacking) lacking.push_back(absl::StrCat(each.key(), "=", value));
+      each = is_lacking ? attributes->erase(each) : std::next(each);
     }
-    config.erase(attributes);
+    if (attributes->empty()) config.erase(attributes);
   }
   return lacking;
+}
+
+// Requests have "+" or "-" before a name, and exported groups have neither.
+std::string_view ChannelsOf(const nlohmann::json& config, std::string_view before) {
+  const auto attributes = config.find("attributes");
+  if (attributes == config.end() || !attributes->is_object()) return before;
+  if (attributes->contains("+lite.sub.wildcard") || attributes->contains("lite.sub.wildcard")) return "all";
+  for (const char* const name : {"+lite.sub.model", "lite.sub.model"}) {
+    if (attributes->contains(name)) return TextIn(*attributes, name) == "Exclusive" ? "exclusive" : "shared";
+  }
+  return attributes->contains(before == "all" ? "-lite.sub.wildcard" : "-lite.sub.model") ? "shared" : before;
 }
 
 std::vector<absl::Duration> RetryDelaysOf(const nlohmann::json& config) {

@@ -3,6 +3,7 @@
 
 #include <cstddef>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "absl/time/time.h"
@@ -13,6 +14,9 @@ namespace fulmar::classic {
 // Removes from the configuration of a group what changes deliveries in RocketMQ, but not in Fulmar, and returns it as
 // NAME=VALUE. The server refuses such settings, and the mirror leaves them out and names them.
 std::vector<std::string> TakeLackingGroupSettings(nlohmann::json& config);
+
+// Returns the setting `channels` that the attributes give to a group which had `before`: shared, exclusive or all.
+std::string_view ChannelsOf(const nlohmann::json& config, std::string_view before = "shared");
 
 inline constexpr size_t kMostRetryDelays = 64;
 

@@ -17,24 +17,25 @@ Duration RetryDelay(const Settings& settings, int attempt) {
 }
 
 void CallSettler::Settle(const DeliveryPtr& delivery, const Delivery::Finished& finished) {
-  const auto settle = [&](const Ranges& ranges, std::optional<Outcome> outcome) {
+  const auto settle = [&](const Ranges& ranges, std::optional<Outcome> outcome, Duration pause) {
     for (const IndexRange& range : ranges) {
       for (size_t i = range.first; i < range.first + range.count; ++i) {
         Entry entry{{delivery, &(*delivery)[i]}, finished.bytes / finished.messages};
         ++messages_;
         bytes_ += entry.bytes;
-        outcome == Outcome::kAck ? acks_.push_back(std::move(entry)) : HandBack(entry, outcome);
+        outcome == Outcome::kAck ? acks_.push_back(std::move(entry)) : HandBack(entry, outcome, pause);
       }
     }
   };
-  for (const auto& [outcome, ranges] : finished.outcomes) settle(ranges, outcome);
-  settle(finished.unheard, std::nullopt);
+  for (const auto& [outcome, ranges] : finished.outcomes) settle(ranges, outcome, Duration(0));
+  for (const auto& [pause, ranges] : finished.handed_back) settle(ranges, std::nullopt, pause);
   if (!is_acking_) SendAcks();
 }
 
-void CallSettler::HandBack(const Entry& entry, std::optional<Outcome> outcome) {
-  const auto hand_back = [this, message = entry.message, outcome](const Place& at, const DoneStatus& done) {
+void CallSettler::HandBack(const Entry& entry, std::optional<Outcome> outcome, Duration pause) {
+  const auto hand_back = [this, message = entry.message, outcome, pause](const Place& at, const DoneStatus& done) {
     if (outcome == Outcome::kDeadLetter) return session_.control().DeadLetter(at, *message, done);
+    if (pause > Duration(0)) return session_.control().PauseChannel(at, *message, pause, done);
     const Duration delay = RetryDelay(session_.presence().settings(), message->attempt);
     if (!outcome) return session_.control().ReturnUnseen(at, *message, delay, done);
     session_.control().ChangeInvisible(at, *message, delay,

@@ -36,8 +36,8 @@ class CallSettler {
     size_t bytes;
   };
 
-  // No outcome: the listener has not got it.
-  void HandBack(const Entry& entry, std::optional<Outcome> outcome);
+  // No outcome: no attempt counts, and it comes again after `pause`.
+  void HandBack(const Entry& entry, std::optional<Outcome> outcome, Duration pause);
   void SendAcks();
   void Insist(const Session::Attempt& attempt, const DoneStatus& done, int refusals = 0);
   void Release(const std::vector<Entry>& entries);

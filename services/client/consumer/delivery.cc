@@ -54,10 +54,11 @@ Delivery::Finished Delivery::Collect() {
   for (uint32_t i = 0; i < size(); ++i) {
     Mark& mark = marks_[i];
     if (!mark.is_finished.load(std::memory_order_acquire) || std::exchange(mark.is_collected, true)) continue;
-    if (mark.outcome) AddIndex(i, mark.is_unheard ? finished.unheard : finished.outcomes[*mark.outcome]);
+    const bool is_free = mark.is_unheard || (mark.outcome == Outcome::kRetry && mark.pause > Duration(0));
+    if (mark.outcome) AddIndex(i, is_free ? finished.handed_back[mark.pause] : finished.outcomes[*mark.outcome]);
     const bool is_dropped = !mark.outcome || mark.is_unheard;
     finished.dropped += is_dropped;
-    finished.failures += !is_dropped && mark.outcome != Outcome::kAck;
+    finished.failures += !is_dropped && !is_free && mark.outcome != Outcome::kAck;
     ++finished.messages;
     finished.bytes += BytesOf(i);
     if (!is_encoded()) std::string().swap(messages_[i].body);

@@ -24,9 +24,9 @@ class Delivery {
  public:
   struct Finished {
     std::map<Outcome, Ranges> outcomes{};
-    Ranges unheard{};                  // to be handed back
-    size_t messages = 0, bytes = 0;    // also of those without an outcome
-    size_t failures = 0, dropped = 0;  // of the listener; that it has not got
+    std::map<Duration, Ranges> handed_back{};  // without an attempt, by their pause
+    size_t messages = 0, bytes = 0;            // also of those without an outcome
+    size_t failures = 0, dropped = 0;          // of the listener; that it has not got
   };
 
   explicit Delivery(std::vector<ReceivedMessage> messages) : messages_(std::move(messages)), marks_(messages_.size()) {}
@@ -56,6 +56,8 @@ class Delivery {
   bool Finish(size_t index, std::optional<Outcome> outcome);
   // Before Finish(): the outcome is not the listener's.
   void NoteUnheard(size_t index) { marks_[index].is_unheard = true; }
+  // Before Finish(): a kRetry is a pause of the channel.
+  void NotePause(size_t index, Duration time) { marks_[index].pause = time; }
   // The workers leave the unclaimed messages until they get new tasks. Returns whether that is news.
   bool Park() { return !is_parked_.exchange(true); }
 
@@ -78,6 +80,7 @@ class Delivery {
  private:
   struct Mark {
     std::optional<Outcome> outcome;
+    Duration pause{};
     std::atomic<bool> is_finished = false, is_lost = false;
     bool is_unheard = false, is_collected = false;
   };

@@ -12,6 +12,8 @@ namespace {
 // With so little work for each message, threads that share a delivery mostly wake and disturb each other.
 constexpr std::chrono::microseconds kQuickListener(3);
 constexpr Duration kBetweenTurnLooks(50);
+// A pause that the server refuses would leave the message with this consumer.
+constexpr Duration kShortestPause(50), kLongestPause = std::chrono::hours(12);
 
 }  // namespace
 
@@ -32,9 +34,10 @@ struct Listening::Job {
 
 thread_local const Listening::Job* Listening::current_job_ = nullptr;
 
-Listening::Listening(Session& session, const PushConsumerOptions& options, Event& giving_up, Listeners listeners,
-                     std::function<Status()> pause)
+Listening::Listening(Session& session, const Channels& channels, const PushConsumerOptions& options, Event& giving_up,
+                     Listeners listeners, std::function<Status()> pause)
     : session_(session),
+      channels_(channels),
       options_(options),
       giving_up_(giving_up),
       listeners_(std::move(listeners)),
@@ -47,7 +50,7 @@ std::vector<Task> Listening::TasksFor(Feed& feed, const DeliveryPtr& delivery) {
   std::vector<Task> tasks;
   if (settings.client_keeps_order && !delivery->is_encoded() && delivery->ClaimAll()) {
     std::map<std::string, std::vector<size_t>> groups;
-    for (size_t i = 0; i < delivery->size(); ++i) groups[(*delivery)[i].message_group].push_back(i);
+    for (size_t i = 0; i < delivery->size(); ++i) groups[MessageGroupOf((*delivery)[i])].push_back(i);
     for (const auto& group : groups) {
       tasks.emplace_back([this, &feed, delivery, settings, line = group.second] {
         Job job(*this, feed, delivery);
@@ -63,14 +66,27 @@ std::vector<Task> Listening::TasksFor(Feed& feed, const DeliveryPtr& delivery) {
   return tasks;
 }
 
-Status Listening::CheckHeld(const ReceivedMessage& message) {
+std::optional<size_t> Listening::IndexInRunningCall(const ReceivedMessage& message) {
   const Job* const job = current_job_;
   for (size_t i = 0; job != nullptr && i < job->messages.size(); ++i) {
     const ReceivedMessage& one = job->messages[i];
-    if (one.offset == message.offset && one.queue == message.queue && one.id == message.id)
-      return job->feed.AwaitSure(job->delivery, job->indexes[i]);
+    if (one.offset == message.offset && one.queue == message.queue && one.id == message.id) return job->indexes[i];
   }
-  return Invalid("CheckHeld() is for the thread of a running listener, and for a message of that call");
+  return std::nullopt;
+}
+
+Status Listening::CheckHeld(const ReceivedMessage& message) {
+  const std::optional<size_t> index = IndexInRunningCall(message);
+  if (!index) return Invalid("CheckHeld() is for the thread of a running listener, and for a message of that call");
+  const Job& job = *current_job_;
+  if (job.listening.channels_.HasLeft(message, job.delivery->arrival().at))
+    return {Code::kStale, "the consumer no longer has channel '" + message.channel + "'"};
+  return job.feed.AwaitSure(job.delivery, *index);
+}
+
+void Listening::PauseChannel(const ReceivedMessage& message, Duration time) {
+  if (const std::optional<size_t> index = IndexInRunningCall(message))
+    current_job_->delivery->NotePause(*index, std::clamp(time, kShortestPause, kLongestPause));
 }
 
 Status Listening::PauseFromListener() {
@@ -134,7 +150,7 @@ ReceivedMessage* Listening::ClaimNext(Job& job, ReceivedMessage& scratch, size_t
     if (message == nullptr) {
       session_.logger().Report("a message has failed", {Code::kInternal, "it cannot be read"});
       job.feed.Finish(delivery, index, Outcome::kRetry);
-    } else if (MustDrop(job, index, *message) || IsExpired(job, *message)) {
+    } else if (MustDrop(job, index, *message) || IsUnwanted(job, *message)) {
       Drop(job, index, *message);
     } else {
       return message;
@@ -148,11 +164,12 @@ bool Listening::MustDrop(const Job& job, size_t index, const ReceivedMessage& me
   if (job.feed.is_giving_up()) return true;
   if (!job.delivery->is_withdrawn() && !job.delivery->IsLost(index)) return false;
   // One of an official call is spared if an older server would make it a dead letter, and it has no order to break.
-  return job.delivery->is_encoded() || message.attempt < max_attempts_ || !message.message_group.empty();
+  return job.delivery->is_encoded() || message.attempt < max_attempts_ || !MessageGroupOf(message).empty();
 }
 
-bool Listening::IsExpired(const Job& job, const ReceivedMessage& message) {
-  return HasExpired(message, job.feed.topic_ttl(), job.delivery->arrival(), job.feed.shard_clock());
+bool Listening::IsUnwanted(const Job& job, const ReceivedMessage& message) const {
+  return HasExpired(message, job.feed.topic_ttl(), job.delivery->arrival(), job.feed.shard_clock()) ||
+         channels_.HasLeft(message, job.delivery->arrival().at);
 }
 
 // The end of a stream or of the client frees a message. Without either, the server may still count it as ours. An
@@ -179,7 +196,7 @@ std::optional<Outcome> Listening::Process(Job& job, size_t index, ReceivedMessag
   if (!options_.ledger) return Listen(job, index, message);
   bool is_dropped = false;
   const auto listen = [&](const ReceivedMessage& one) {
-    is_dropped = !AwaitTurn(job, index, one) || IsExpired(job, one);  // the ledger may have taken long
+    is_dropped = !AwaitTurn(job, index, one) || IsUnwanted(job, one);  // the ledger may have taken long
     return is_dropped ? Outcome::kRetry : Listen(job, index, one);
   };
   const std::optional<Outcome> outcome =

@@ -8,6 +8,7 @@
 #include <span>
 #include <vector>
 
+#include "services/client/consumer/channels.h"
 #include "services/client/consumer/feed.h"
 #include "services/client/consumer/ledger_guard.h"
 
@@ -24,8 +25,8 @@ struct Listeners {
 class Listening {
  public:
   // `pause` pauses the whole consumer.
-  Listening(Session& session, const PushConsumerOptions& options, Event& giving_up, Listeners listeners,
-            std::function<Status()> pause);
+  Listening(Session& session, const Channels& channels, const PushConsumerOptions& options, Event& giving_up,
+            Listeners listeners, std::function<Status()> pause);
 
   // On the loop: for the messages of `delivery` that no worker has claimed.
   std::vector<Task> TasksFor(Feed& feed, const DeliveryPtr& delivery);
@@ -34,16 +35,18 @@ class Listening {
   // See the methods of PushConsumer.
   static Status CheckHeld(const ReceivedMessage& message);
   static Status PauseFromListener();
+  static void PauseChannel(const ReceivedMessage& message, Duration time);
 
  private:
   struct Job;
 
+  static std::optional<size_t> IndexInRunningCall(const ReceivedMessage& message);
   void ProcessAll(Job& job);
   void ProcessBatches(Job& job);
   void ProcessInOrder(Job& job, const std::vector<size_t>& line, const Settings& settings);
   ReceivedMessage* ClaimNext(Job& job, ReceivedMessage& scratch, size_t& index);
   bool MustDrop(const Job& job, size_t index, const ReceivedMessage& message) const;
-  static bool IsExpired(const Job& job, const ReceivedMessage& message);
+  bool IsUnwanted(const Job& job, const ReceivedMessage& message) const;
   void Drop(Job& job, size_t index, const ReceivedMessage& message) const;
   bool AwaitTurn(Job& job, size_t index, const ReceivedMessage& message);
   std::optional<Outcome> Process(Job& job, size_t index, ReceivedMessage& message);
@@ -54,6 +57,7 @@ class Listening {
   static thread_local const Job* current_job_;
 
   Session& session_;
+  const Channels& channels_;
   const PushConsumerOptions& options_;
   Event& giving_up_;
   const Listeners listeners_;

@@ -34,7 +34,7 @@ class PushConsumer::Impl {
   Impl(std::unique_ptr<Session> session, PushConsumerOptions options, Listeners listeners)
       : session_(std::move(session)),
         options_(std::move(options)),
-        listening_(*session_, options_, giving_up_, std::move(listeners),
+        listening_(*session_, channels_, options_, giving_up_, std::move(listeners),
                    [this] { return SetPaused(std::nullopt, true); }) {}
 
   ~Impl() {
@@ -44,6 +44,7 @@ class PushConsumer::Impl {
   }
 
   Session& session() { return *session_; }
+  Channels& channels() { return channels_; }
   bool IsOwnThread() { return workers_.IsCurrent() || session_->loop().IsCurrent(); }
 
   Status Start() {
@@ -189,6 +190,7 @@ class PushConsumer::Impl {
   const std::unique_ptr<Session> session_;
   const PushConsumerOptions options_;  // the session has the present subscriptions
   Event giving_up_, closed_;
+  Channels channels_{*session_, options_.on_lost_channel};
   Listening listening_;
   const Feed::Env env_{*session_,
                        options_,
@@ -232,7 +234,21 @@ Status PushConsumer::Subscribe(Subscription subscription) {
   return impl_->session().Subscribe(subscription, [&] { return impl_->AwaitIntroduction(subscription.topic); });
 }
 
-Status PushConsumer::Unsubscribe(const std::string& topic) { return impl_->session().Unsubscribe(topic); }
+Status PushConsumer::SubscribeChannels(const std::string& topic, const std::vector<std::string>& channels,
+                                       ChannelStart start) {
+  return impl_->channels().Subscribe(topic, channels, start);
+}
+
+Status PushConsumer::UnsubscribeChannels(const std::string& topic, const std::vector<std::string>& channels) {
+  return impl_->channels().Unsubscribe(topic, channels);
+}
+
+Outcome PushConsumer::PauseChannel(const ReceivedMessage& message, Duration time) {
+  Listening::PauseChannel(message, time);
+  return Outcome::kRetry;
+}
+
+Status PushConsumer::Unsubscribe(const std::string& topic) { return impl_->channels().UnsubscribeTopic(topic); }
 Status PushConsumer::CheckHeld(const ReceivedMessage& message) { return Listening::CheckHeld(message); }
 Status PushConsumer::Pause() { return impl_->SetPaused(std::nullopt, true); }
 Status PushConsumer::Pause(const std::string& topic) { return impl_->SetPaused(topic, true); }

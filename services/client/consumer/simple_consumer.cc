@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "fulmar/client/consumer.h"
+#include "services/client/consumer/channels.h"
 #include "services/client/session/session.h"
 
 namespace fulmar::client {
@@ -12,7 +13,8 @@ using namespace internal;
 
 class SimpleConsumer::Impl {
  public:
-  explicit Impl(std::unique_ptr<Session> session) : session_(std::move(session)) {}
+  Impl(std::unique_ptr<Session> session, OnLostChannel on_lost)
+      : session_(std::move(session)), channels_(*session_, std::move(on_lost)) {}
 
   ~Impl() {
     session_->CloseAndWait();
@@ -20,6 +22,7 @@ class SimpleConsumer::Impl {
   }
 
   Session& session() { return *session_; }
+  Channels& channels() { return channels_; }
   bool IsOwnThread() { return session_->loop().IsCurrent(); }
 
   Status IntroduceFilters() {
@@ -148,6 +151,7 @@ class SimpleConsumer::Impl {
   }
 
   const std::unique_ptr<Session> session_;
+  Channels channels_;
   size_t turn_ = Random() % kMaxBatch;
   std::map<std::pair<std::string, std::string>, std::string> lost_attempts_;  // by topic and shard
 };
@@ -157,7 +161,7 @@ void SimpleConsumer::Deleter::operator()(Impl* impl) const { Destroy(impl); }
 Result<SimpleConsumer> SimpleConsumer::Create(ConnectionOptions connection, SimpleConsumerOptions options) {
   auto session = Session::Create(std::move(connection), {Role::kSimple, options.group, options.subscriptions});
   if (!session.ok()) return session.status();
-  SimpleConsumer consumer(new Impl(*std::move(session)));
+  SimpleConsumer consumer(new Impl(*std::move(session), std::move(options.on_lost_channel)));
   if (Status started = consumer.impl_->session().Start(); !started.ok()) return started;
   if (Status introduced = consumer.impl_->IntroduceFilters(); !introduced.ok()) return introduced;
   return consumer;
@@ -198,7 +202,22 @@ Status SimpleConsumer::Subscribe(Subscription subscription) {
   return impl_->session().Subscribe(subscription, [&] { return impl_->ConfirmFilter(subscription.topic); });
 }
 
-Status SimpleConsumer::Unsubscribe(const std::string& topic) { return impl_->session().Unsubscribe(topic); }
+Status SimpleConsumer::SubscribeChannels(const std::string& topic, const std::vector<std::string>& channels,
+                                         ChannelStart start) {
+  return impl_->channels().Subscribe(topic, channels, start);
+}
+
+Status SimpleConsumer::UnsubscribeChannels(const std::string& topic, const std::vector<std::string>& channels) {
+  return impl_->channels().Unsubscribe(topic, channels);
+}
+
+Status SimpleConsumer::PauseChannel(const ReceivedMessage& message, Duration time) {
+  return impl_->CallAbout(message, [&](const Place& at, const DoneStatus& done) {
+    impl_->session().control().PauseChannel(at, message, time, done);
+  });
+}
+
+Status SimpleConsumer::Unsubscribe(const std::string& topic) { return impl_->channels().UnsubscribeTopic(topic); }
 Statistics SimpleConsumer::statistics() const { return impl_->session().ReadStatistics(); }
 void SimpleConsumer::Close() { impl_->session().CloseAndWait(); }
 

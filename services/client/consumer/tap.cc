@@ -39,7 +39,7 @@ void Tap::Settle(const DeliveryPtr& delivery, const Delivery::Finished& finished
       std::find_if(batches_.begin(), batches_.end(), [&](const Batch& one) { return one.delivery == delivery; });
   if (batch == batches_.end()) return;
   for (const auto& [outcome, ranges] : finished.outcomes) Add(*batch, outcome, ranges);
-  if (!finished.unheard.empty()) Add(*batch, Outcome::kRetry, finished.unheard, /*is_unseen=*/true);
+  for (const auto& [pause, ranges] : finished.handed_back) Add(*batch, Outcome::kRetry, ranges, pause);
   if (delivery->is_collected()) batches_.erase(batch);
   Advance();
 }
@@ -111,10 +111,10 @@ void Tap::Leave() {
   session_.Cancel(call_);
 }
 
-void Tap::Add(Batch& batch, std::optional<Outcome> outcome, Ranges ranges, bool is_unseen) {
+void Tap::Add(Batch& batch, std::optional<Outcome> outcome, Ranges ranges, std::optional<Duration> pause) {
   batch.is_in_window = false;
   if (outcome) open_ += CountOf(ranges);
-  requests_[++last_sequence_].settlement = {batch.handle, outcome, std::move(ranges), is_unseen};
+  requests_[++last_sequence_].settlement = {batch.handle, outcome, std::move(ranges), pause};
 }
 
 void Tap::Advance() {

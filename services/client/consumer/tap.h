@@ -82,7 +82,7 @@ class Tap {
     Instant due{}, written{};
   };
 
-  void Add(Batch& batch, std::optional<Outcome> outcome, Ranges ranges, bool is_unseen = false);
+  void Add(Batch& batch, std::optional<Outcome> outcome, Ranges ranges, std::optional<Duration> pause = std::nullopt);
   void Keep(Batch& batch);
   void Confirm(Batch& batch);
   void Doubt();

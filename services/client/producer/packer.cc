@@ -32,6 +32,7 @@ const char* FieldThatIsNoText(const Message& message) {
   for (const auto& [key, value] : message.properties)
     if (!IsUtf8(key) || !IsUtf8(value)) return "a property";
   if (!IsUtf8(message.message_group)) return "the message group";
+  if (!IsUtf8(message.channel)) return "the channel";
   if (!IsUtf8(message.trace_context)) return "the trace context";
   return IsUtf8(message.id) ? nullptr : "the id";
 }
@@ -70,8 +71,9 @@ Status CheckOutgoing(const Message& message, SendKind kind) {
   if (message.ttl && (*message.ttl <= Duration(0) || *message.ttl > std::chrono::days(3660)))
     return Invalid("the ttl must be above 0 and at most 3660 days; leave it unset for no limit");
   const int kinds = (kind == SendKind::kPrepare) + !message.message_group.empty() + message.deliver_at.has_value() +
-                    message.priority.has_value();
-  if (kinds > 1) return Invalid("a message has at most one of message group, delivery time, priority and transaction");
+                    message.priority.has_value() + !message.channel.empty();
+  if (kinds > 1)
+    return Invalid("a message has at most one of message group, channel, delivery time, priority and transaction");
   return CheckLabels(message);
 }
 
@@ -79,7 +81,7 @@ Status CheckOutgoing(const Message& message, SendKind kind) {
 size_t BytesOf(const Message& message, const Stamp& stamp) {
   constexpr size_t kAroundMessage = 128, kAroundText = 8;
   size_t bytes = kAroundMessage + message.topic.size() + BodyOf(message, stamp).size() + message.tag.size() +
-                 message.message_group.size() + message.trace_context.size() + message.id.size();
+                 MessageGroupOf(message).size() + message.trace_context.size() + message.id.size();
   for (const std::string& key : message.keys) bytes += kAroundText + key.size();
   for (const auto& [key, value] : message.properties) bytes += kAroundText + key.size() + value.size();
   return bytes;

@@ -106,8 +106,8 @@ class Producer::Impl {
   bool MayWait() { return !callbacks_.IsCurrent() && !session_->loop().IsCurrent(); }
 
   void Refuse(const Message& message, const SendCallback& done, const Status& why) {
-    if (!message.message_group.empty() && why.code() != Code::kGroupStopped)
-      intake_.Stop({message.topic, message.message_group});
+    if (!MessageGroupOf(message).empty() && why.code() != Code::kGroupStopped)
+      intake_.Stop({message.topic, MessageGroupOf(message)});
     RunCallback(done, why, session_->logger());
   }
 

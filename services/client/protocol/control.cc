@@ -88,8 +88,12 @@ CallId Control::OpenTelemetry(const std::string& address, TelemetryHooks hooks, 
   pb::TelemetryCommand hello;
   *hello.mutable_settings() = SettingsFor(rpc_, profile_, address);
   const auto heard = std::make_shared<pb::TelemetryCommand>();
-  const auto hear = [heard, hooks = std::move(hooks)] {
+  const auto hear = [this, heard, hooks = std::move(hooks)] {
     if (heard->has_settings()) hooks.on_settings(FromProto(heard->settings()));
+    if (heard->has_notify_unsubscribe_lite_command() && hooks.on_lost_channel) {
+      const pb::NotifyUnsubscribeLiteCommand& lost = heard->notify_unsubscribe_lite_command();
+      hooks.on_lost_channel(TopicOf(rpc_, lost), lost.lite_topic());
+    }
     if (!heard->has_recover_orphaned_transaction_command() || !hooks.on_check) return;
     pb::RecoverOrphanedTransactionCommand& check = *heard->mutable_recover_orphaned_transaction_command();
     hooks.on_check(Take(*check.mutable_message()), check.transaction_id());
@@ -118,6 +122,13 @@ void Control::SayGoodbye(const std::string& address, DoneStatus done) {
   TellV2(rpc_, {address, kGoodbyeTimeout}, "NotifyClientTermination", request, std::move(done));
 }
 
+void Control::ChangeChannels(const Place& at, const ChannelChange& change, DoneStatus done) {
+  pb::SyncLiteSubscriptionRequest request = ToProto(change);
+  *request.mutable_group() = NameFor(rpc_, profile_.group);
+  *request.mutable_topic() = NameFor(rpc_, at.topic);
+  TellV2(rpc_, {at.address}, "SyncLiteSubscription", request, std::move(done));
+}
+
 void Control::ChangeInvisible(const Place& at, const ReceivedMessage& message, Duration invisible,
                               Done<std::string> done) {
   auto request = AboutDelivery<pb::ChangeInvisibleDurationRequest>(rpc_, profile_, at, message);
@@ -131,6 +142,13 @@ void Control::ReturnUnseen(const Place& at, const ReceivedMessage& message, Dura
   auto request = AboutDelivery<pb::ChangeInvisibleDurationRequest>(rpc_, profile_, at, message);
   *request.mutable_invisible_duration() = ToProto(invisible);
   AddFlag(request);
+  TellV2(rpc_, {at.address}, "ChangeInvisibleDuration", request, std::move(done));
+}
+
+void Control::PauseChannel(const Place& at, const ReceivedMessage& message, Duration time, DoneStatus done) {
+  auto request = AboutDelivery<pb::ChangeInvisibleDurationRequest>(rpc_, profile_, at, message);
+  *request.mutable_invisible_duration() = ToProto(time);
+  request.set_suspend(true);
   TellV2(rpc_, {at.address}, "ChangeInvisibleDuration", request, std::move(done));
 }
 

@@ -112,6 +112,8 @@ bool ReadSystemField(const Field& field, ReceivedMessage& out) {
       return set(out.attempt, small);
     case TextTag(System::kMessageGroupFieldNumber):
       return set(out.message_group, field.text);
+    case TextTag(System::kLiteTopicFieldNumber):
+      return set(out.channel, field.text);
     case TextTag(System::kTraceContextFieldNumber):
       return set(out.trace_context, field.text);
     case TextTag(System::kDeadLetterQueueFieldNumber):
@@ -124,8 +126,8 @@ bool ReadSystemField(const Field& field, ReceivedMessage& out) {
 }
 
 void Clear(ReceivedMessage& out) {
-  for (std::string* text :
-       {&out.body, &out.tag, &out.message_group, &out.trace_context, &out.id, &out.sender_host, &out.dead_letter_of})
+  for (std::string* text : {&out.body, &out.tag, &out.message_group, &out.channel, &out.trace_context, &out.id,
+                            &out.sender_host, &out.dead_letter_of})
     text->clear();
   out.keys.clear();
   out.properties.clear();

@@ -82,6 +82,7 @@ pb::MessageType TypeOf(const Message& message, const Stamp& stamp) {
   if (stamp.is_half) return pb::TRANSACTION;
   if (message.deliver_at) return pb::DELAY;
   if (message.priority) return pb::PRIORITY;
+  if (!message.channel.empty()) return pb::LITE;
   return message.message_group.empty() ? pb::NORMAL : pb::FIFO;
 }
 
@@ -117,6 +118,7 @@ void Encoder::PutSystemProperties(Sink& sink, Outgoing& out) const {
   if (!message_.message_group.empty())
     out.message_group = PutText(sink, System::kMessageGroupFieldNumber, message_.message_group);
   if (!message_.trace_context.empty()) PutText(sink, System::kTraceContextFieldNumber, message_.trace_context);
+  if (!message_.channel.empty()) out.message_group = PutText(sink, System::kLiteTopicFieldNumber, message_.channel);
   if (message_.priority) PutNumber(sink, System::kPriorityFieldNumber, *message_.priority);
 }
 

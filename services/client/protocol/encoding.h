@@ -12,6 +12,11 @@
 
 namespace fulmar::client::internal {
 
+// The library treats a channel as a message group. Empty: the message keeps no order.
+inline const std::string& MessageGroupOf(const Message& message) {
+  return message.channel.empty() ? message.message_group : message.channel;
+}
+
 inline constexpr char kTtlProperty[] = "FULMAR_TTL_MS";
 
 // A message as it stands in a PublishRequest: an apache.rocketmq.v2.Message without a topic, after its tag and length.

@@ -124,7 +124,8 @@ void Streams::Settle(CallId stream, uint64_t sequence, const Settlement& settlem
   settle.set_handle(settlement.handle);
   settle.set_action(ActionOf(settlement.outcome));
   settle.set_sequence(sequence);
-  settle.set_unseen(settlement.is_unseen);
+  settle.set_unseen(settlement.pause == Duration(0));
+  if (settlement.pause > Duration(0)) *settle.mutable_pause() = ToProto(*settlement.pause);
   for (const IndexRange& range : settlement.ranges) {
     api::Range& added = *settle.add_ranges();
     added.set_first(range.first);

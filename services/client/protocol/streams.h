@@ -27,7 +27,7 @@ struct Settlement {
   std::string handle{};
   std::optional<Outcome> outcome{};  // none: the client keeps the messages, and settles them later
   Ranges ranges{};                   // at least one
-  bool is_unseen = false;            // with kRetry: no listener has got them
+  std::optional<Duration> pause{};   // with kRetry: no attempt counts. 0: no listener has got them
 };
 
 struct ConsumeHooks {

@@ -127,6 +127,14 @@ inline constexpr size_t kMaxBatch = 1024;
 struct TelemetryHooks {
   std::function<void(Settings)> on_settings{};
   std::function<void(ReceivedMessage half, std::string transaction_id)> on_check{};
+  OnLostChannel on_lost_channel{};
+};
+
+struct ChannelChange {
+  enum class Action { kAdd = 0, kRemove = 1, kReplace = 2, kRemoveAll = 3 };  // numbers of the official protocol
+  Action action = Action::kAdd;
+  std::vector<std::string> names{};
+  ChannelStart start{};
 };
 
 enum class Decider { kApplication, kChecker };
@@ -161,11 +169,13 @@ class Control {
   void SendSettings(CallId telemetry, const std::string& address);
   void Heartbeat(const std::string& address, DoneStatus done);
   void SayGoodbye(const std::string& address, DoneStatus done);
+  void ChangeChannels(const Place& at, const ChannelChange& change, DoneStatus done);
 
   // Answers with the new handle.
   void ChangeInvisible(const Place& at, const ReceivedMessage& message, Duration invisible, Done<std::string> done);
   // For a message that the application has not got. Older servers count an attempt, and wait for `invisible`.
   void ReturnUnseen(const Place& at, const ReceivedMessage& message, Duration invisible, DoneStatus done);
+  void PauseChannel(const Place& at, const ReceivedMessage& message, Duration time, DoneStatus done);
   void DeadLetter(const Place& at, const ReceivedMessage& message, DoneStatus done);
   void EndTransaction(const Place& at, const SendReceipt& half, Resolution resolution, Decider decider,
                       DoneStatus done);

@@ -130,6 +130,20 @@ stream::v1::Fence ToProto(Fence fence) {
   return out;
 }
 
+pb::SyncLiteSubscriptionRequest ToProto(const ChannelChange& change) {
+  using Kind = ChannelStart::Kind;
+  pb::SyncLiteSubscriptionRequest out;
+  out.set_action(static_cast<pb::LiteSubscriptionAction>(change.action));
+  for (const std::string& name : change.names) out.add_lite_topic_set(name);
+  const auto [kind, number] = change.start;
+  if (kind == Kind::kFirst) out.mutable_offset_option()->set_policy(pb::OffsetOption::MIN);
+  if (kind == Kind::kEnd) out.mutable_offset_option()->set_policy(pb::OffsetOption::MAX);
+  if (kind == Kind::kOffset) out.mutable_offset_option()->set_offset(number);
+  if (kind == Kind::kLast) out.mutable_offset_option()->set_tail_n(number);
+  if (kind == Kind::kTime) out.mutable_offset_option()->set_timestamp(number);
+  return out;
+}
+
 std::string AsAddition(Fence fence) {
   google::protobuf::UnknownFieldSet fields;
   fields.AddLengthDelimited(kAdditionField, ToProto(fence).SerializeAsString());
@@ -204,6 +218,7 @@ ReceivedMessage Take(pb::Message& message) {
   out.keys.assign(system.keys().begin(), system.keys().end());
   for (const auto& property : message.user_properties()) out.properties.emplace(property.first, property.second);
   out.message_group = system.message_group();
+  out.channel = system.lite_topic();
   if (system.has_delivery_timestamp()) out.deliver_at = TimeOf(system.delivery_timestamp());
   if (system.has_priority()) out.priority = system.priority();
   out.trace_context = system.trace_context();
@@ -230,6 +245,13 @@ std::vector<ReceivedMessage> Take(std::vector<pb::Message>& messages) {
 std::string TopicKeyOf(const pb::PullMessageResponse& last_part) {
   const UnknownField* const key = AdditionTo(last_part, UnknownField::TYPE_LENGTH_DELIMITED);
   return key == nullptr ? "" : std::string(key->length_delimited());
+}
+
+std::string TopicOf(const Rpc& rpc, const pb::NotifyUnsubscribeLiteCommand& lost) {
+  const UnknownField* const field = AdditionTo(lost, UnknownField::TYPE_LENGTH_DELIMITED);
+  const std::string topic = field == nullptr ? "" : std::string(field->length_delimited());
+  const std::string prefix = rpc.dialer().options().resource_namespace + "%";
+  return topic.substr(topic.starts_with(prefix) ? prefix.size() : 0);
 }
 
 Time TimeOf(const google::protobuf::Timestamp& time) { return TimeAt(time.seconds(), time.nanos()); }

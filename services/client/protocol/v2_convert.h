@@ -20,6 +20,7 @@ google::protobuf::Timestamp ToProto(Time time);
 pb::FilterExpression ToProto(const Filter& filter);
 pb::ClientType ToProto(Role role);
 stream::v1::Fence ToProto(Fence fence);
+pb::SyncLiteSubscriptionRequest ToProto(const ChannelChange& change);
 // To be appended to a SendMessageRequest. Servers that do not know it skip it.
 std::string AsAddition(Fence fence);
 // The same field as a flag, whose meaning depends on the message.
@@ -39,6 +40,7 @@ ReceivedMessage Take(pb::Message& message);
 std::vector<ReceivedMessage> Take(std::vector<pb::Message>& messages);
 
 std::string TopicKeyOf(const pb::PullMessageResponse& last_part);
+std::string TopicOf(const Rpc& rpc, const pb::NotifyUnsubscribeLiteCommand& lost);
 // 0: the topic has none, or the server does not say it.
 Time TimeOf(const google::protobuf::Timestamp& time);
 Duration MessageTtlOf(const pb::QueryAssignmentResponse& response);

@@ -22,7 +22,7 @@ void Presence::Follow(const std::set<std::string>& addresses) {
 
 void Presence::Open(const std::shared_ptr<Link>& link) {
   if (!link->is_wanted) return;
-  TelemetryHooks hooks;
+  TelemetryHooks hooks{.on_lost_channel = on_lost_channel};
   hooks.on_settings = [this, link](Settings settings) {
     settings_ = std::move(settings);
     link->state = link->beat = Status();

@@ -39,6 +39,7 @@ class Presence {
   std::function<void(const std::string& address)> on_cut;
   // The server at `address` asks how a transaction has ended.
   std::function<void(const std::string& address, ReceivedMessage half, std::string transaction_id)> on_check;
+  OnLostChannel on_lost_channel;
 
  private:
   struct Link {

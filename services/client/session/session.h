@@ -62,6 +62,8 @@ class Session {
   const std::vector<Subscription>& subscriptions() const { return subscriptions_; }
   bool is_closed() const { return is_closed_; }
   void Cancel(CallId call) { rpc_.Cancel(call); }
+  // Runs the task again and again until the session is closed.
+  void Every(Duration period, const Task& task);
   // Repeats after transient errors until `deadline`, each time at the address that the shard then has.
   void Call(const Place& place, Instant deadline, const Attempt& attempt, const DoneStatus& done, int failures = 0);
   // Whether to try a stream for this topic, to this shard at this address.
@@ -83,7 +85,6 @@ class Session {
   Status Propose(const Subscription& subscription);
   // Needs no consent.
   Status Change(const std::vector<Subscription>& subscriptions);
-  void Every(Duration period, const Task& task);
   void IntroduceByCall(const Place& from, const Filter& filter, const DoneStatus& done);
   void StartTimers();
   void FollowRoutes();

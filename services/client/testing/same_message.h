@@ -10,7 +10,7 @@ namespace fulmar::client::internal {
 // For comparisons: all fields but topic and receipt.
 inline auto SentFields(const Message& m) {
   return std::tie(m.body, m.tag, m.keys, m.properties, m.message_group, m.deliver_at, m.priority, m.ttl,
-                  m.trace_context, m.id);
+                  m.trace_context, m.id, m.channel);
 }
 inline auto AllFields(const ReceivedMessage& m) {
   return std::tuple_cat(SentFields(m), std::tie(m.attempt, m.queue, m.offset, m.sent_at, m.stored_at, m.sender_host,

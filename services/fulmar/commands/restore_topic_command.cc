@@ -43,6 +43,8 @@ std::string_view ClassicNameOf(index::TopicType type) {
       return "TRANSACTION";
     case index::TopicType::kPriority:
       return "PRIORITY";
+    case index::TopicType::kLite:
+      return "LITE";
     case index::TopicType::kMixed:
       break;
   }
@@ -301,6 +303,11 @@ absl::Status RestoreTopic(const RestoreTopicArguments& arguments) {
   }
   FULMAR_RETURN_IF_ERROR(target.EnsureTopic(to, ClassicNameOf(topic.definition()->type), topic.definition()->queues));
   FULMAR_ASSIGN_OR_RETURN(std::vector<mirror::TargetQueue> queues, AwaitWritableQueues(target, to));
+  if (topic.definition()->type == index::TopicType::kLite && !queues.front().is_lite) {
+    return absl::FailedPreconditionError(absl::StrCat(
+        "topic '", to,
+        "' is not of type lite and would lose the channels, so nothing was copied; name another with --to"));
+  }
   return TopicSender(topic, target, std::move(queues)).Run();
 }
 

@@ -38,6 +38,25 @@ struct Subscription {
   Filter filter{};
 };
 
+// Where the whole group goes on in a channel. By default, that is where it stands, or else at the oldest message.
+struct ChannelStart {
+  enum class Kind { kPosition, kFirst, kEnd, kOffset, kLast, kTime };
+  static ChannelStart First() { return {Kind::kFirst}; }
+  static ChannelStart End() { return {Kind::kEnd}; }
+  // At the first message whose ReceivedMessage::offset is at least this.
+  static ChannelStart AtOffset(int64_t offset) { return {Kind::kOffset, offset}; }
+  // Before the last so many messages, at most 10,000.
+  static ChannelStart Last(int64_t messages) { return {Kind::kLast, messages}; }
+  static ChannelStart Since(Time time) { return {Kind::kTime, time.time_since_epoch() / Duration(1)}; }
+
+  Kind kind = Kind::kPosition;
+  int64_t number = 0;
+};
+
+// Another member of an exclusive group has subscribed to the channel. Like the hooks of ConnectionOptions, this runs on
+// the client's own thread, so it must be quick and must not call the client.
+using OnLostChannel = std::function<void(const std::string& topic, const std::string& channel)>;
+
 enum class Outcome {
   kAck,         // the message is done
   kRetry,       // it comes again as the group's policy says, and finally becomes a dead letter
@@ -78,6 +97,7 @@ struct PushConsumerOptions {
   // For a BatchListener; 1 to 1,024. It gets what has arrived together, and never waits for more.
   // With a ledger, and in RocketMQ's ordered groups, each batch has one message.
   size_t max_batch_messages = 32;
+  OnLostChannel on_lost_channel{};
 };
 
 // Calls a listener for each message, at least once, and only while it is sure that no other member of the group has it.
@@ -101,6 +121,16 @@ class PushConsumer {
   Status Subscribe(Subscription subscription);
   // Errors: kNotFound (it has no subscription to this topic).
   Status Unsubscribe(const std::string& topic);
+
+  // Adds channels of a lite topic to which the consumer subscribes: all of them, or none. With a `start`, at most 100.
+  // After kTimeout or kUnavailable the server may have them for up to 20 s, and `start` may have taken effect.
+  // Errors: kNotFound (as above), kThrottled (too many channels), kInvalidArgument.
+  Status SubscribeChannels(const std::string& topic, const std::vector<std::string>& channels, ChannelStart start = {});
+  // A message that is on its way may still come. After kTimeout or kUnavailable, the consumer tells the server later.
+  Status UnsubscribeChannels(const std::string& topic, const std::vector<std::string>& channels);
+  // For a listener, on its own thread: return the result for this message of the call. It then comes again after
+  // `time` without using an attempt, and its channel waits. Anywhere else, the result is a plain kRetry.
+  [[nodiscard]] static Outcome PauseChannel(const ReceivedMessage& message, Duration time);
 
   // Stops receiving and calling the listener, for all present topics or for one. It does not wait for running calls.
   // When those have ended, prefetched messages go back to the group; without streams, they wait for Resume().
@@ -137,6 +167,7 @@ class PushConsumer {
 struct SimpleConsumerOptions {
   std::string group{};
   std::vector<Subscription> subscriptions{};
+  OnLostChannel on_lost_channel{};
 };
 
 struct ReceiveOptions {
@@ -162,10 +193,14 @@ class SimpleConsumer {
   // The message comes again after `invisible` from now. Earlier copies of `message` become stale.
   Status ChangeInvisible(ReceivedMessage& message, Duration invisible);
   Status DeadLetter(const ReceivedMessage& message);
+  // The message comes again after `time` without using an attempt, and its channel waits.
+  Status PauseChannel(const ReceivedMessage& message, Duration time);
 
   // As those of PushConsumer. A Receive() that waits already may still return what the old subscription takes.
   Status Subscribe(Subscription subscription);
   Status Unsubscribe(const std::string& topic);
+  Status SubscribeChannels(const std::string& topic, const std::vector<std::string>& channels, ChannelStart start = {});
+  Status UnsubscribeChannels(const std::string& topic, const std::vector<std::string>& channels);
 
   Statistics statistics() const;
 

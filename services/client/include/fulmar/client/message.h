@@ -30,6 +30,10 @@ struct Message {
   std::optional<Duration> ttl{};  // it is not delivered later than this after it has entered its queue
   std::string trace_context{};    // passed on as it is
   std::string id{};               // empty: the producer makes one
+
+  // Every message of a lite topic has one, and none of the three above. What this library says of the order in a
+  // message group holds for a channel too.
+  std::string channel{};
 };
 
 // An id as the producer makes it, for programs that need to know it before they send.
