@@ -123,6 +123,15 @@ fulmar_library(fulmar_broker HOT
     merging/twin_groups.cc
     merging/twin_subscriptions.cc
     merging/twin_topics.cc
+    # The channels of lite topics.
+    base/channel_writes.cc
+    delivery/channel_subscriptions.cc
+    delivery/delivery_of_channels.cc
+    groups/channel_start.cc
+    groups/indexed_groups.cc
+    retention/carried_channels.cc
+    settle/channel_lists.cc
+    shard_channel_calls.cc
   DEPS fulmar_broker_filter fulmar_broker_queue fulmar_broker_state fulmar_common fulmar_log fulmar_index)
 
 # Each class by itself.

@@ -69,6 +69,7 @@ void ShardImpl::ClientStream(const ClientRef& client, int delta) {
 
 void ShardImpl::ClientTerminated(const ClientRef& client, const std::string& group) {
   context_.Post([this, client, group] {
+    if (ServesGroups()) channels_.Leave(client, group);
     const uint64_t number = clients_.Find(client);
     if (number == 0) return;
     FULMAR_LOG(kDebug, "client_terminated", {{"group", group}});
@@ -103,6 +104,7 @@ void ShardImpl::SweepClients() {
   if (phase_ == Phase::kServing) {
     duties_->transaction_checks.Look();
     SweepMembers();
+    channels_.Sweep();
     const auto changed = [this](SubscribedQueue& queue) { queue_changes_.Changed(queue); };
     consumers_.DecideStarts(changed, [this](Subscription& subscription) { delivery_.Wake(subscription); });
     Consumers::Ended ended = consumers_.SweepInstances(changed);

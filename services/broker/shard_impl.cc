@@ -44,7 +44,8 @@ ShardImpl::ShardImpl(const ShardOptions& options, Env env)
       subscriptions_(context_, definitions_, consumers_, filters_, queue_changes_,
                      {.go_back = [this](SubscribedQueue& queue, int64_t offset) { pulls_.MoveTo(queue, offset); },
                       .ready = [this](Subscription& subscription) { delivery_.Wake(subscription); }}),
-      delivery_(context_, consumers_, definitions_, clients_, queue_changes_, hold_backs_, filters_),
+      channels_(context_, {consumers_, definitions_, clients_, queue_changes_}, [this](Subscription& subscription) { delivery_.Wake(subscription); }),
+      delivery_(context_, consumers_, definitions_, clients_, queue_changes_, hold_backs_, filters_, channels_),
       acknowledgements_(context_, consumers_, progress_, queue_changes_, dead_letters_, clients_),
       member_queues_(context_, consumers_, queue_changes_, delivery_, clients_, members_, locks_),
       pulls_(context_, consumers_, definitions_, progress_, queue_changes_, delivery_, clients_, moves_, hold_backs_, member_queues_, filters_),
@@ -197,6 +198,7 @@ void ShardImpl::OnLeader(Term term) {
     context_.last_store_ms = std::max(context_.last_store_ms, absl::ToUnixMillis(segment.last_entry_time));
   }
   context_.state.ResetProjections();
+  consumers_.channel_writes().Clear();
   lacks_names_ = definitions_.names().MustCatchUp();
   history_.Start();
   retention_pause_.OnLeader();
@@ -286,6 +288,7 @@ void ShardImpl::EndWork(const absl::Status& why, const absl::Status& to_polls) {
   producers_.answers().Clear();
   history_.Stop();
   subscriptions_.Stop();
+  channels_.Stop(why);
   sender_.Stop(why);
   capacity_.Stop(why);
   moves_.Stop();

@@ -135,6 +135,11 @@ class ShardImpl final : public Shard, private log::StateMachine {
   void MarkRetried(LettersOf letters, LetterPlace place, DoneStatus done) override;
   void DismissLetters(LettersOf letters, std::vector<LetterPlace> places, DoneStatus done) override;
 
+  // ChannelCalls, in shard_channel_calls.cc
+  void SubscribeChannels(SubscribeChannelsCommand command, DoneStatus done) override;
+  void TellLostChannelsBy(TellLostChannels tell) override;
+  void ListChannels(ListChannelsCommand command, Done<ChannelList> done) override;
+
   // RemedyCalls, in shard_remedy_calls.cc
   void ListDeliveries(ListDeliveriesCommand command, Done<DeliveryList> done) override;
   void SettleDeliveries(SettleDeliveriesCommand command, Done<int32_t> done) override;
@@ -292,6 +297,7 @@ class ShardImpl final : public Shard, private log::StateMachine {
   HoldBacks hold_backs_;
   GroupFilters filters_;
   StoredSubscriptions subscriptions_;
+  ChannelSubscriptions channels_;
   Delivery delivery_;
   Acknowledgements acknowledgements_;
   QueueLocks locks_;

@@ -237,6 +237,7 @@ class ShardInspector final : public Inspector {
 
   Reading ReadingOf(Subscription& subscription, Detail detail) {
     Reading reading{.topic = subscription.topic_name(), .done = DoneBy(subscription), .client = subscription.id};
+    reading.selects_channels = subscription.channels() != nullptr;
     reading.lag = reading.waiting_retry = RetriesNotDue(context_, *subscription.topic);
     for (const auto& queue : subscription.queues()) {
       GroupQueue& progress = queue->progress;
@@ -404,7 +405,9 @@ class ShardInspector final : public Inspector {
     const int64_t offset = FirstWaitingIn(subscribed);
     const std::optional<absl::Time> stored = store_times_.At(queue, offset);
     if (!stored) return;
-    reading.oldest = std::min(reading.oldest.value_or(*stored), *stored);
+    const ChannelQueue* const channels = subscribed.progress.channels();
+    const absl::Time since = channels == nullptr ? *stored : std::max(*stored, channels->FirstOpenSince());
+    reading.oldest = std::min(reading.oldest.value_or(since), since);
     const Flight* flight = progress.Find(offset);
     if (flight == nullptr || flight->attempt == 0 || (reading.obstacle && reading.obstacle->stored <= *stored)) return;
     reading.obstacle = Obstacle{.queue = queue.id.queue,
@@ -474,12 +477,25 @@ class ShardInspector final : public Inspector {
       QueueMove move = own != nullptr ? MoveOf(queue, own->progress, to)
                                       : MoveOf(queue, GroupQueue(consumers_.BeginOf(group, queue)), to);
       move.topic = topic.definition.name;
+      if (own != nullptr && own->progress.channels() != nullptr) AddUnread(queue, *own->progress.channels(), move);
       if (topic.definition.retention.latest_of_key) move.approximate = true;
       if (subscription != nullptr && subscription->instance != nullptr)
         move.client_id = subscription->instance->client_id;
       moves.push_back(std::move(move));
     }
     return absl::OkStatus();
+  }
+
+  // A reset also moves the channels that nobody subscribes to. Only the number of their messages is known.
+  void AddUnread(const Queue& queue, const ChannelQueue& progress, QueueMove& move) {
+    const int64_t unread = progress.counts().ended[index::Outcome::kUnread];
+    if (unread <= 0) return;
+    const int64_t skipped = std::clamp<int64_t>(move.to - progress.floor() - move.skipped, 0, unread);
+    move.skipped += skipped;
+    move.again = std::max<int64_t>(0, move.again - (unread - skipped));
+    move.approximate = true;
+    move.from = std::min(move.from, progress.floor());
+    move.way_back = store_times_.At(queue, move.from).value_or(context_.env.clock.Now());
   }
 
   //   done done │ open done open │ open done open      skipped: 2, again: 1

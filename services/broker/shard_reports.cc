@@ -146,8 +146,9 @@ std::vector<const Subscription*> DescribedPlaces(Consumers& consumers, const std
   return places;
 }
 
-StateInGroup::Is StateAt(const GroupQueue& progress, int64_t offset) {
-  if (progress.Done(offset)) return StateInGroup::Is::kDone;
+StateInGroup::Is StateAt(GroupQueue& progress, int64_t offset) {
+  const ChannelQueue* const channels = progress.channels();
+  if (channels != nullptr ? channels->IsFinished(offset) : progress.Done(offset)) return StateInGroup::Is::kDone;
   const Flight* const flight = progress.Find(offset);
   if (flight == nullptr) return StateInGroup::Is::kWaiting;
   if (flight->state == Flight::State::kOut && !flight->nacked && !flight->ready) return StateInGroup::Is::kInFlight;

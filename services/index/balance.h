@@ -19,8 +19,9 @@ enum class Outcome : uint8_t {
   kSkipped = 6,    // by a reset
   kDead = 7,       // it had no attempt left
   kRetried = 8,    // a classic consumer handed it back, and a copy is offered in the group's retry topic
+  kUnread = 9,     // nobody subscribes to its channel; it waits again when somebody does
 };
-inline constexpr size_t kOutcomes = 9;
+inline constexpr size_t kOutcomes = 10;
 
 // How many messages have ended in each way.
 struct Outcomes {

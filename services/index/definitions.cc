@@ -14,7 +14,7 @@ namespace fulmar::index {
 namespace {
 
 constexpr uint8_t kTopicFormat = 5;  // 2 to 4 where nothing needs more, so that earlier versions can read it
-constexpr uint8_t kGroupFormat = 3;
+constexpr uint8_t kGroupFormat = 4;
 
 constexpr size_t kMaxTopicName = 127;
 constexpr size_t kMaxDerivedTopicName = 255;  // %RETRY%<group>, %DLQ%<group>
@@ -159,12 +159,13 @@ const std::vector<absl::Duration>& DefaultRetryDelays() {
 
 bool InOrder(const GroupDefinition& group, const TopicDefinition& topic) {
   if (topic.type == TopicType::kPriority) return false;
+  if (topic.type == TopicType::kLite) return true;
   if (topic.name.starts_with(kRetryPrefix)) return false;  // its messages are of different topics, and are taken in any order
   if (group.order != DeliveryOrder::kByTopic) return group.order == DeliveryOrder::kFifo;
   return HasMessageGroups(topic.type);
 }
 
-bool HasMessageGroups(TopicType type) { return type == TopicType::kFifo || type == TopicType::kMixed; }
+bool HasMessageGroups(TopicType type) { return type == TopicType::kFifo || type == TopicType::kMixed || type == TopicType::kLite; }
 
 bool IsHeldBy(const TopicDefinition& topic, std::string_view shard) {
   return topic.shards.empty() || std::find(topic.shards.begin(), topic.shards.end(), shard) != topic.shards.end() || FindClosed(topic, shard) != nullptr;
@@ -228,7 +229,7 @@ absl::StatusOr<TopicDefinition> DecodeTopic(std::string_view bytes) {
   topic.topic_id = reader.U32();
   topic.version = reader.U64();
   topic.type = ReadEnum(reader, {TopicType::kNormal, TopicType::kFifo, TopicType::kDelay, TopicType::kTransaction,
-                                 TopicType::kPriority, TopicType::kMixed});
+                                 TopicType::kLite, TopicType::kPriority, TopicType::kMixed});
   topic.queues = static_cast<int32_t>(reader.U32());
   topic.durability = ReadEnum(reader, {log::Durability::kSync, log::Durability::kAsync, log::Durability::kLeaderSync, log::Durability::kLeaderAsync});
   for (size_t left = reader.Count(1); left > 0 && reader.ok(); --left) topic.shards.emplace_back(reader.String());
@@ -259,7 +260,8 @@ absl::StatusOr<TopicDefinition> DecodeTopic(std::string_view bytes) {
 std::string Encode(const GroupDefinition& group) {
   std::string bytes;
   ByteWriter writer(bytes);
-  writer.U8(group.id == 0 ? 2 : 3);
+  const uint8_t format = group.channels != ChannelMode::kShared ? 4 : group.id != 0 ? 3 : 2;
+  writer.U8(format);
   writer.String(group.name);
   writer.U64(group.version);
   writer.U8(static_cast<uint8_t>(group.order));
@@ -275,10 +277,11 @@ std::string Encode(const GroupDefinition& group) {
   writer.U8(group.suspended ? 1 : 0);
   writer.U8(static_cast<uint8_t>(group.mode));
   Write(group.quota, writer);
-  if (group.id == 0) return bytes;
+  if (format < 3) return bytes;
   writer.U64(group.id);
   writer.U8(group.deleted ? 1 : 0);
   if (group.deleted) Write(*group.deleted, writer);
+  if (format >= 4) writer.U8(static_cast<uint8_t>(group.channels));
   return bytes;
 }
 
@@ -305,9 +308,10 @@ absl::StatusOr<GroupDefinition> DecodeGroup(std::string_view bytes) {
   }
   if (format >= 3) {
     group.id = reader.U64();
-    if (group.id == 0) reader.Fail();
     if (ReadEnum<uint8_t>(reader, {0, 1}) == 1) group.deleted = ReadDeleted(reader);
+    if (group.id == 0 && (format == 3 || group.deleted)) reader.Fail();
   }
+  if (format >= 4) group.channels = ReadEnum(reader, {ChannelMode::kExclusive, ChannelMode::kAll});
   if (group.retry.max_attempts < 0) reader.Fail();
   if (absl::Status status = reader.Finish("group definition"); !status.ok()) return status;
   return group;
@@ -333,6 +337,12 @@ absl::Status CheckGroupName(std::string_view name) {
   return absl::OkStatus();
 }
 
+absl::Status CheckChannelName(std::string_view name) {
+  const auto allowed = [](char c) { return absl::ascii_isalnum(c) || c == '_' || c == '-'; };
+  if (!name.empty() && name.size() <= kMaxChannelName && std::all_of(name.begin(), name.end(), allowed)) return absl::OkStatus();
+  return errors::IllegalLiteTopic(absl::StrCat("channel name '", Shown(name), "' must have 1 to ", kMaxChannelName, " characters of a-zA-Z0-9_-"));
+}
+
 absl::Status CheckTopic(const TopicDefinition& topic) {
   if (absl::Status status = CheckTopicName(topic.name); !status.ok()) return status;
   if (topic.queues < 1 || topic.queues > kMaxQueues) {
@@ -353,6 +363,14 @@ absl::Status CheckTopic(const TopicDefinition& topic) {
   const bool counts = topic.retention.messages > 0 || topic.retention.bytes > 0 || topic.capacity.messages > 0 || topic.capacity.bytes > 0;
   if (topic.retention.latest_of_key && counts) {
     return errors::BadRequest(absl::StrCat(of, " cannot be compacted and have a limit of messages or bytes; set those limits to 0, or limit it by time"));
+  }
+  if (topic.type == TopicType::kLite) {
+    if (topic.name.starts_with('%')) return errors::BadRequest(absl::StrCat(of, " cannot be of type lite, because the server writes into it"));
+    if (topic.retention.latest_of_key) return errors::BadRequest(absl::StrCat(of, " is of type lite and cannot be compacted: a key in one channel would replace messages of another"));
+    if (topic.retention.unconsumed > absl::ZeroDuration() || topic.capacity.messages > 0 || topic.capacity.bytes > 0) {
+      return errors::BadRequest(absl::StrCat(of, " is of type lite, where many channels may never be read. So it can neither keep nor limit unconsumed messages "
+                                                 "(--keep-unconsumed, --max-messages, --max-bytes); limit its retention instead"));
+    }
   }
   return CheckQuota(of, topic.quota);
 }

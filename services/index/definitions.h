@@ -16,7 +16,7 @@
 namespace fulmar::index {
 
 // Numbers are stored. kMixed takes normal, fifo, delay and transaction messages.
-enum class TopicType : uint8_t { kNormal = 1, kFifo = 2, kDelay = 3, kTransaction = 4, kPriority = 6, kMixed = 100 };
+enum class TopicType : uint8_t { kNormal = 1, kFifo = 2, kDelay = 3, kTransaction = 4, kLite = 5, kPriority = 6, kMixed = 100 };
 
 // What may pass in a second, on each shard; 0: no bound of its own (the shard's options give the defaults).
 struct RateQuota {
@@ -108,6 +108,8 @@ enum class DeliveryOrder : uint8_t { kConcurrent = 1, kFifo = 2, kByTopic = 3 };
 enum class StartFrom : uint8_t { kEarliest = 1, kLatest = 2 };
 // kClustering: the members share the messages; kBroadcast: every client id gets all of them, with progress of its own.
 enum class ConsumeMode : uint8_t { kClustering = 1, kBroadcast = 2 };
+// Which channels of lite topics a member gets: those that it has subscribed to, those that it was the last to subscribe to, or all.
+enum class ChannelMode : uint8_t { kShared = 1, kExclusive = 2, kAll = 3 };
 
 // Delay before the next delivery after `attempt` failed: attempt 1 takes delays[0], the last one repeats.
 struct RetryPolicy {
@@ -133,6 +135,7 @@ struct GroupDefinition {
   // Since format 3, which is written only for a group that does not have its first name.
   uint64_t id = 0;  // read it with IdOf()
   std::optional<Deleted> deleted = {};
+  ChannelMode channels = ChannelMode::kShared;  // format 4, which is written only for another value
   friend bool operator==(const GroupDefinition&, const GroupDefinition&) = default;
 };
 // Whether `topic` has the name of `other`, which was deleted or lost before.
@@ -142,6 +145,8 @@ inline absl::Time TimeOfVersion(uint64_t version) { return absl::FromUnixMicros(
 
 // Whether the group gets the message groups of the topic in order.
 bool InOrder(const GroupDefinition& group, const TopicDefinition& topic);
+// Whether its members get only the channels of the topic that they have subscribed to.
+inline bool SelectsChannels(const GroupDefinition& group, const TopicDefinition& topic) { return topic.type == TopicType::kLite && group.channels != ChannelMode::kAll; }
 
 // Bytes as stored in logs and indexes (versioned, little-endian; drawn in docs/formats.md). Decode: DataLoss on damage.
 std::string Encode(const TopicDefinition& topic);
@@ -153,6 +158,9 @@ absl::StatusOr<GroupDefinition> DecodeGroup(std::string_view bytes);
 // the error is the v2 one.
 absl::Status CheckTopicName(std::string_view name);
 absl::Status CheckGroupName(std::string_view name);
+inline constexpr size_t kMaxChannelName = 64;
+inline constexpr size_t kMaxChannelsOfClient = 10'000;  // in one group and topic
+absl::Status CheckChannelName(std::string_view name);   // characters of [a-zA-Z0-9_-]; the error is IllegalLiteTopic
 inline constexpr std::string_view kDeadLetterPrefix = "%DLQ%";
 // Where classic clients find the messages of their group that failed: made by the shard, and read by this group only.
 inline constexpr std::string_view kRetryPrefix = "%RETRY%";

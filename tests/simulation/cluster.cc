@@ -56,6 +56,7 @@ Cluster::~Cluster() {
   operator_.reset();
   clients_executor_.Stop();
   world_.machines.clear();
+  channels_.reset();
 }
 
 std::vector<BrokerMachine*> Cluster::Brokers() {
@@ -108,6 +109,13 @@ void Cluster::Start() {
   for (const auto& consumer : consumers_) consumer->Start();
   mixed_ = std::make_unique<MixedGroup>(world_, clients_executor_, id, registries_, MixedGroup::Replicas{brokers_, second_shard_});
   mixed_->Start();
+  if (world_.first_format_version < kFormatWithChannels) return;
+  make([&](auto done) { operator_->EnsureTopic({.name = ChannelGroup::kTopic, .type = index::TopicType::kLite, .queues = 2, .shards = {kFirstShard}}, std::move(done)); });
+  make([&](auto done) {
+    operator_->EnsureGroup({.name = ChannelGroup::kGroup, .retry = {.max_attempts = 10000, .delays = {}}, .channels = index::ChannelMode::kExclusive}, std::move(done));
+  });
+  channels_ = std::make_unique<ChannelGroup>(world_, clients_executor_, id + 100, registries_);
+  channels_->Start();
 }
 
 // ---- the storm
@@ -392,9 +400,20 @@ void Cluster::AwaitSubscriptions() {
   const auto stored = std::make_shared<size_t>(0);
   AwaitCalm("the subscriptions are stored", absl::Seconds(60), [&] {
     operator_->ListSubscriptions({}, [stored](const absl::StatusOr<std::vector<index::SubscriptionDefinition>>& all) {
-      if (all.ok()) *stored = static_cast<size_t>(std::count_if(all->begin(), all->end(), [](const auto& one) { return one.group != MixedGroup::kGroup; }));
+      if (all.ok()) *stored = static_cast<size_t>(std::count_if(all->begin(), all->end(), [](const auto& one) { return one.group != MixedGroup::kGroup && one.group != ChannelGroup::kGroup; }));
     });
     return *stored == kGroups.size() * std::size(kKinds);
+  });
+}
+
+// A lite topic cannot leave its shard.
+void Cluster::EndChannels() {
+  AwaitCalm("every channel has arrived", absl::Minutes(1), [this] { return channels_->HasEverything(); });
+  channels_->Stop();
+  const auto deleted = std::make_shared<bool>(false);
+  AwaitCalm("the lite topic is deleted", absl::Seconds(30), [&] {
+    operator_->DeleteTopic(ChannelGroup::kTopic, [deleted](const absl::Status& status) { *deleted |= status.ok() || absl::IsNotFound(status); });
+    return *deleted;
   });
 }
 
@@ -533,6 +552,7 @@ bool Cluster::CalmDown() {
   if (!problems().empty()) return false;
   for (const auto& producer : producers_) producer->Stop();
   mixed_->Settle();
+  if (channels_ != nullptr) channels_->Settle();
   AwaitCalm("a leader serves", absl::Seconds(30), [this] { return Leader() != nullptr; });
   AwaitMachines();
   AwaitCalm("a damaged replica is replaced", absl::Minutes(3), [this] {
@@ -545,6 +565,7 @@ bool Cluster::CalmDown() {
   });
   AwaitCalm("every group has everything", absl::Minutes(3) + world_.pace * kLongestDelay, [this] { return world_.history.AllDelivered(kAllGroups); });
   if (finalizing_) AwaitSubscriptions();
+  if (channels_ != nullptr) EndChannels();
   AwaitCalm("the first shard is drained", absl::Minutes(3), [this] { return FirstShardIsDrained(); });
   for (const auto& consumer : consumers_) consumer->Stop();
   for (const auto& consumer : consumers_elsewhere_) consumer->Stop();

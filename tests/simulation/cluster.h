@@ -9,6 +9,7 @@
 #include <string>
 #include <vector>
 
+#include "tests/simulation/channel_group.h"
 #include "tests/simulation/clients.h"
 #include "tests/simulation/machine.h"
 #include "tests/simulation/mixed_group.h"
@@ -76,6 +77,7 @@ class Cluster {
   void Finalize();
   void AwaitSubscriptions();
   bool FirstShardIsDrained();
+  void EndChannels();
   bool ChangeMembers(std::vector<log::MemberChange> changes);
   std::optional<log::ReplicaGroup> Members();
   void RemoveStrangers();
@@ -98,6 +100,7 @@ class Cluster {
   std::vector<std::unique_ptr<Producer>> producers_;
   std::vector<std::unique_ptr<Consumer>> consumers_, consumers_elsewhere_;
   std::unique_ptr<MixedGroup> mixed_;
+  std::unique_ptr<ChannelGroup> channels_;  // null in a cluster that began before lite topics
   std::unique_ptr<OffsetLink> operator_;  // makes and moves topics
   std::map<uint64_t, Volume> snapshots_;  // of the offset service, by machine
   bool offsets_stay_down_ = false;  // also against restarts that an earlier strike has planned

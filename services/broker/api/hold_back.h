@@ -30,7 +30,8 @@ enum class HoldBack : uint8_t {
   kQueueChangesHands = 11,  // Neither receivers nor a member that reads by offset have the queue.
   kUnreadable = 12,
 
-  kLast = kUnreadable,
+  kNoChannels = 13,  // The group selects channels of a lite topic, and none of its members has subscribed to any.
+  kLast = kNoChannels,
 };
 
 // Whether the reason is the same for all receives of the group in the topic.
@@ -50,6 +51,7 @@ constexpr bool IsOfWholeGroup(HoldBack reason) {
     case HoldBack::kMembersExpected:
     case HoldBack::kQueueChangesHands:
     case HoldBack::kUnreadable:
+    case HoldBack::kNoChannels:
       return false;
   }
   return false;

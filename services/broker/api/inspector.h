@@ -91,6 +91,7 @@ class Inspector {
       int64_t lag = 0, in_flight = 0, waiting_retry = 0;
       std::optional<absl::Time> oldest;
     } retries = {};
+    bool selects_channels = false;
   };
   struct GroupRow {
     std::string name;

@@ -14,6 +14,7 @@
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
 #include "services/broker/api/ack_entries.h"
+#include "services/broker/api/channel_calls.h"
 #include "services/broker/api/client_ref.h"
 #include "services/broker/api/dead_letter_calls.h"
 #include "services/broker/filter/filter.h"
@@ -50,7 +51,7 @@ struct NewMessage {
   absl::Duration recovery;             // TRANSACTION: before the first check; 0: the default
   int32_t priority = 0;    // PRIORITY only
   std::string dedup_text;   // what a repeat has in common with it beside id and MD5; for dedup windows
-  uint64_t group_hash = 0;  // MessageGroupHash() of its message group; FIFO messages need one
+  uint64_t group_hash = 0;  // MessageGroupHash() of its message group or channel; FIFO and LITE messages need one
   int32_t queue = 0;        // of a copy without a message group; the shard sets it for all others
 };
 // As fulmar.stream.v1.Fence.
@@ -61,7 +62,7 @@ struct SendFence {
 struct SendCommand {
   ClientRef client;
   std::string topic;
-  uint8_t type = 1;  // v2 MessageType number; LITE is refused with NotImplemented
+  uint8_t type = 1;  // v2 MessageType number
   int32_t queue = -1;  // that the producer chose, because it keeps an order there; -1: in turn
   std::vector<NewMessage> messages;
   absl::Duration remaining = absl::InfiniteDuration();  // until the caller's deadline: nothing is stored behind it
@@ -115,6 +116,7 @@ struct ReceiveCommand {
   bool reports_failures = false;
   // A group that is new to the topic begins with the last message of each queue in which a classic client may choose its start (POP).
   bool starts_at_end = false;
+  bool renews_channels = false;  // in a lite topic, it counts as `auto_renew`
 };
 struct Delivered {
   common::SharedBytes record;         // ParseMessageRecord()
@@ -140,6 +142,7 @@ struct ChangeInvisibleCommand {
   absl::Duration invisible_duration;
   bool has_failed = false;  // the client never asks for more time (POP), so the message waits for its retry
   bool is_unseen = false;   // the client has not begun to process it: it comes again at once, and this attempt does not count
+  bool pauses = false;      // the client's time counts, also with auto_renew, and this attempt does not
 };
 struct DeadLetterCommand { ClientRef client; std::string topic, group, receipt_handle, message_id; int32_t delivery_attempt = 0; };
 
@@ -251,7 +254,7 @@ class Inspector;      // inspector.h
 // Owns:    the log, queues, groups, parked receives, timers. Borrows: Env (outlives it).
 // Threads: any thread may call the commands; each posts to the shard executor and answers from there.
 // Crash:   nothing acknowledged is lost; what progress.flush_interval covers may be delivered again.
-class Shard : public log::ReplicaControl, public GroupCalls, public DeadLetterCalls, public StreamCalls, public RemedyCalls {
+class Shard : public log::ReplicaControl, public GroupCalls, public DeadLetterCalls, public StreamCalls, public RemedyCalls, public ChannelCalls {
  public:
   struct Env : log::LogEnv {
     index::KvStore& kv;

@@ -61,7 +61,7 @@ struct SettleCommand {
     kDeadLetter,  // as Shard::ForwardToDeadLetter()
     kKeep,        // the messages belong to this stream from now on, and their time begins anew
     kReturn,      // as Shard::ReturnUndelivered(), unless another stream has kept them
-    kUnseen,      // as Shard::ChangeInvisible() with `is_unseen`
+    kUnseen,      // as Shard::ChangeInvisible() with `is_unseen`, or with `pauses` if there is a duration
   };
   StreamRef stream;
   Action action = Action::kDone;

@@ -43,7 +43,7 @@ void AddHandles(const ShardContext& context, Subscription& subscription, const R
 }  // namespace
 
 Delivery::Delivery(ShardContext& context, Consumers& consumers, AutoCreate& definitions, ClientTable& clients,
-                   QueueChanges& changes, HoldBacks& hold_backs, GroupFilters& filters)
+                   QueueChanges& changes, HoldBacks& hold_backs, GroupFilters& filters, ChannelSubscriptions& channels)
     : context_(context),
       consumers_(consumers),
       definitions_(definitions),
@@ -51,6 +51,7 @@ Delivery::Delivery(ShardContext& context, Consumers& consumers, AutoCreate& defi
       changes_(changes),
       hold_backs_(hold_backs),
       filters_(filters),
+      channels_(channels),
       parked_(context, [this](WaitingReceive& receive) { OnDeadline(receive); }),
       retry_finder_(context, consumers, [this](Subscription& reader) { Wake(reader); }) {}
 
@@ -61,6 +62,7 @@ void Delivery::Receive(ReceiveId id, ReceiveCommand command, Done<std::vector<De
   if (parked_.size() >= options.max_parked_receives) {
     return Refuse(std::move(done), errors::TooManyRequests(absl::StrCat(parked_.size(), " receives already wait here, which is the limit")));
   }
+  if (command.renews_channels && FindLiteTopic(context_.state, command.topic).ok()) command.auto_renew = true;
   if (command.auto_renew) command.invisible_duration = options.auto_renew_invisible;
   if (command.invisible_duration < options.min_invisible && !command.auto_renew) {
     return Refuse(std::move(done), errors::IllegalInvisibleTime(absl::StrCat(
@@ -111,6 +113,7 @@ void Delivery::Start(std::unique_ptr<WaitingReceive> receive, const std::string&
   if (group == nullptr || group->deleting) {
     return Refuse(std::move(receive->done), errors::ConsumerGroupNotFound(absl::StrCat("group '", group_name, "' was deleted")));
   }
+  if (absl::Status possible = CheckReceiveOfChannels(*group, topic, receive->command); !possible.ok()) return Refuse(std::move(receive->done), std::move(possible));
   if (receive->command.starts_at_end) StartAtEnd(*group, topic, receive->command.client);
   const absl::StatusOr<Subscription*> entered = Enter(*group, topic, receive->command.client, Consumers::Subscribes::kBefore);
   if (!entered.ok()) return Refuse(std::move(receive->done), entered.status());
@@ -140,12 +143,17 @@ void Delivery::Start(std::unique_ptr<WaitingReceive> receive, const std::string&
     if (receive->command.auto_renew && receive->batch != 0) subscription.activity.NoteAskedForMore(receive->client, context_.serials);
   }
   if (receive->command.stream != 0) receive->batch = DeliveredBatches::OfStream(receive->command.stream);
+  if (subscription.channels() != nullptr) {
+    receive->subscriber = ClientHash(receive->command.client.client_id, receive->command.client.nonce);
+    if (subscription.channels()->loads_from) channels_.Work(subscription);  // it may ask again for what the last leader has delivered
+    subscription.channels()->members.Wake(receive->subscriber);
+  }
   WaitingReceive& parked = parked_.Add(std::move(receive));
   if (TakeAgain(subscription, parked)) return StartReads(parked);
   if (Subscription* const retries = RetriesFor(subscription); retries != nullptr && TakeAgain(*retries, parked)) return StartReads(parked);
   subscription.waiting.AddLast(parked.id);
   // Those who wait longer were served when there was something.
-  if (subscription.waiting.size() == 1) {
+  if (subscription.waiting.size() == 1 || subscription.channels() != nullptr) {
     Serve(subscription);
   } else {
     Wake(subscription);
@@ -235,7 +243,7 @@ void Delivery::Release(WaitingReceive& receive) {
 
 void Delivery::Wake(Subscription& subscription) {
   retry_finder_.OnChange(subscription.id);
-  if (!subscription.waiting.AskForPass()) return;
+  if ((subscription.waiting.empty() && subscription.channels() == nullptr) || !subscription.waiting.AskForPass()) return;
   woken_.push_back(subscription.id);
   if (run_posted_) return;
   run_posted_ = true;
@@ -256,6 +264,7 @@ void Delivery::WakeTopic(uint32_t topic_id) {
   if (const Topic* const topic = context_.state.FindTopic(topic_id); topic != nullptr && topic->definition.name.starts_with(kRetryPrefix)) {
     return WakeGroup(topic->definition.name.substr(kRetryPrefix.size()));
   }
+  channels_.WakeTopic(topic_id);
   consumers_.ForEachWithWaiting(topic_id, [this](Subscription& subscription) { Wake(subscription); });
 }
 
@@ -269,11 +278,16 @@ void Delivery::WakeAll() {
 
 void Delivery::WakeForRoom(Subscription& subscription) {
   retry_finder_.OnChange(subscription.id);
-  if (subscription.suspects.HasWorkingClients()) Wake(subscription);
+  if (subscription.suspects.HasWorkingClients() || subscription.channels() != nullptr) Wake(subscription);
   if (without_room_.empty()) return;
   consumers_.ForEachOfGroup(subscription.group_name(), [this](Subscription& other) {
     if (without_room_.erase(other.id) > 0) Wake(other);
   });
+}
+
+HoldBacks::Verdict Delivery::VerdictOn(Subscription& subscription, const WaitingReceive& receive) {
+  if (!subscription.suspects.empty()) subscription.suspects.Update(consumers_, receive.client, context_.NowMs());
+  return hold_backs_.OfReceive(subscription, receive);
 }
 
 bool Delivery::Obey(Subscription& subscription, const HoldBacks::Verdict& verdict) {
@@ -307,6 +321,7 @@ void Delivery::RunWoken() {
 // Who waits longest comes first. Where members ask for different things, one that finds nothing does not keep the others waiting.
 void Delivery::Serve(Subscription& subscription) {
   if (!context_.MayServe()) return;  // woken when it may again
+  if (subscription.channels() != nullptr) return ServeChannels(subscription);
   int32_t budget = context_.options.scan_budget;
   absl::InlinedVector<uint64_t, 4> satisfied;  // takers for which there is nothing more
   size_t at = 0;
@@ -317,8 +332,7 @@ void Delivery::Serve(Subscription& subscription) {
       ++at;
       continue;
     }
-    if (!subscription.suspects.empty()) subscription.suspects.Update(consumers_, receive->client, context_.NowMs());
-    const HoldBacks::Verdict verdict = hold_backs_.OfReceive(subscription, *receive);
+    const HoldBacks::Verdict verdict = VerdictOn(subscription, *receive);
     if (!Obey(subscription, verdict)) {
       if (IsOfWholeGroup(verdict.reason)) break;
       ++at;
@@ -531,7 +545,7 @@ void Delivery::Finish(WaitingReceive& receive) {
   clients_.JoinGroup(receive.client, subscription->group_name());
   std::vector<Delivered> out = DeliverTaken(receive, *subscription, now_ms);
   if (out.empty()) {
-    if (receive.deadline_ms <= now_ms && receive.command.wait > absl::ZeroDuration()) return OnDeadline(receive);
+    if (receive.deadline_ms <= now_ms && (receive.command.wait > absl::ZeroDuration() || receive.subscriber != 0)) return OnDeadline(receive);
     subscription->waiting.AddFirst(receive.id);
     return Wake(*subscription);
   }
@@ -571,9 +585,11 @@ std::vector<Delivered> Delivery::DeliverTaken(WaitingReceive& receive, const Sub
     SubscribedQueue& queue = *taken.queue;
     if (!queue.progress.IsHeld(taken.offset, taken.hold)) {  // acknowledged or reset while its body was read
       order.Missed(taken);
-    } else if (stopped || !order.MayFollow(taken)) {
+    } else if (stopped || !order.MayFollow(taken) || (receive.subscriber != 0 && HasLostChannel(taken, receive))) {
       queue.progress.Release(taken.offset, now_ms, now_ms);
       changed.Add(queue);
+    } else if (receive.subscriber != 0 && IsOfOtherChannel(taken)) {
+      Skip(queue, taken.offset, index::Outcome::kFiltered);
     } else if (IsPlain(taken, receive) || Admit(taken, receive, now_ms)) {
       Deliver(taken, receive, delivery, out.emplace_back());
       changed.Add(queue);

@@ -12,6 +12,7 @@
 #include "services/broker/base/auto_create.h"
 #include "services/broker/base/client_table.h"
 #include "services/broker/groups/consumers.h"
+#include "services/broker/delivery/channel_subscriptions.h"
 #include "services/broker/delivery/group_filters.h"
 #include "services/broker/delivery/hold_backs.h"
 #include "services/broker/delivery/parked_receives.h"
@@ -32,7 +33,7 @@ namespace fulmar::broker {
 class Delivery {
  public:
   Delivery(ShardContext& context, Consumers& consumers, AutoCreate& definitions, ClientTable& clients, QueueChanges& changes, HoldBacks& hold_backs,
-           GroupFilters& filters);
+           GroupFilters& filters, ChannelSubscriptions& channels);
 
   void Receive(ReceiveId id, ReceiveCommand command, Done<std::vector<Delivered>> done);
   void Cancel(ReceiveId id);
@@ -81,6 +82,14 @@ class Delivery {
   Pass Fill(Subscription& subscription, WaitingReceive& receive, int64_t room, int32_t& budget);
   Pass FillByPriority(Subscription& subscription, WaitingReceive& receive, int64_t room, int32_t& budget);
   Pass FillInOrder(Subscription& subscription, WaitingReceive& receive, int64_t room, int32_t& budget);
+  // Channels: delivery_of_channels.cc.
+  static absl::Status CheckReceiveOfChannels(const Group& group, const Topic& topic, const ReceiveCommand& command);
+  void ServeChannels(Subscription& subscription);
+  void FillFromChannels(Subscription& subscription, WaitingReceive& receive, int64_t room, int32_t& budget);
+  // Whether the client has lost the channel since the message was taken, or since the answer that it asks for again.
+  static bool HasLostChannel(const TakenMessage& taken, const WaitingReceive& receive);
+  // Whether the message is of another channel with the same hash. That one has its own position, so skipping it here loses nothing.
+  static bool IsOfOtherChannel(const TakenMessage& taken);
   // Retries: delivery_of_retries.cc. Null: the reader gets none.
   Subscription* RetriesFor(Subscription& reader);
   Pass FillWithRetries(Subscription& reader, WaitingReceive& receive, int32_t& budget);
@@ -90,6 +99,7 @@ class Delivery {
   // What an earlier answer to this attempt id held and is still out, for a client that did not get it.
   bool TakeAgain(Subscription& subscription, WaitingReceive& receive);
   void Remember(Subscription& subscription, const WaitingReceive& receive, const std::vector<Delivered>& out);
+  HoldBacks::Verdict VerdictOn(Subscription& subscription, const WaitingReceive& receive);
   // Arranges that the subscription is served again when the wait may be over. Returns whether the receive can take something now.
   bool Obey(Subscription& subscription, const HoldBacks::Verdict& verdict);
   // Whether the client gets nothing of this subscription now because of a suspect.
@@ -143,6 +153,7 @@ class Delivery {
   QueueChanges& changes_;
   HoldBacks& hold_backs_;
   GroupFilters& filters_;
+  ChannelSubscriptions& channels_;
   ParkedReceives parked_;
   RetryFinder retry_finder_;
   std::vector<TakenMessage> spare_taken_;  // empty; the next receive uses its memory, which is still in the processor's cache

@@ -28,6 +28,7 @@ bool IsForOthers(const RetryFinder::Found& retry, uint64_t own, Takers& takers) 
 }  // namespace
 
 Subscription* Delivery::RetriesFor(Subscription& reader) {
+  if (reader.channels() != nullptr) return nullptr;  // A retry would go to any member.
   Subscription* const retries = RetriesOfGroup(context_, consumers_, *reader.group);
   return retries == &reader ? nullptr : retries;
 }

@@ -37,8 +37,9 @@ Delivery::Taken Delivery::Decline(SubscribedQueue& queue, int64_t offset, const 
                                   const Takers::Message& message) {
   Subscription& subscription = queue.subscription;
   const int64_t now_ms = context_.NowMs();
-  if (subscription.id != receive.subscription) {  // a retry, which only its size keeps from a member
-    FailForSize(queue, offset, receive, message.bytes);
+  // Only its size keeps a retry or a message of a channel from a member.
+  if (subscription.id != receive.subscription || subscription.channels() != nullptr) {
+    if (queue.progress.IsNext(offset)) FailForSize(queue, offset, receive, message.bytes);
     return Taken::kLeft;
   }
   std::vector<Takers::Taker*> others;

@@ -64,7 +64,8 @@ absl::StatusOr<Queue*> FindQueue(ShardContext& context, const std::string& topic
 SubscribedQueue* MemberQueues::Find(const Group& group, const Queue& queue, const ClientRef& client) {
   const uint64_t instance = EachGetsAll(group) ? BroadcastInstances::IdOf(client.client_id) : 0;
   Subscription* const subscription = consumers_.Find(group.definition.name, queue.id.topic_id, instance);
-  return subscription == nullptr ? nullptr : &consumers_.QueueOf(*subscription, queue.id.queue);
+  if (subscription == nullptr || subscription->channels() != nullptr) return nullptr;
+  return &consumers_.QueueOf(*subscription, queue.id.queue);
 }
 
 absl::StatusOr<SubscribedQueue*> MemberQueues::Enter(Group& group, const QueueName& name, const ClientRef& client) {
@@ -115,10 +116,11 @@ bool MemberQueues::IsFromElsewhere(const SubscribedQueue& queue, const ClientRef
 absl::StatusOr<SubscribedQueue*> MemberQueues::FindOrSubscribe(Group& group, const QueueName& name,
                                                                const ClientRef& client) {
   FULMAR_ASSIGN_OR_RETURN(const Queue* const queue, FindQueue(context_, name.topic, name.queue));
+  Topic& topic = *context_.state.FindTopic(name.topic);
+  FULMAR_RETURN_IF_ERROR(NeedsAllChannels(group.definition, topic.definition, "reading by offset"));
   if (SubscribedQueue* const known = Find(group, *queue, client); known != nullptr) return known;
   if (EachGetsAll(group) && members_.Find(group.definition.name, client.client_id) == nullptr)
     return NotAnnounced(group.definition.name);
-  Topic& topic = *context_.state.FindTopic(name.topic);
   FULMAR_ASSIGN_OR_RETURN(Subscription* const subscription, delivery_.Enter(group, topic, client));
   consumers_.OfferStart(*subscription);
   return &consumers_.QueueOf(*subscription, name.queue);
@@ -180,6 +182,7 @@ void MemberQueues::KeepPlace(SubscribedQueue& queue) {
 absl::StatusOr<int64_t> MemberQueues::Peek(const std::string& group, const QueueName& name, const ClientRef& client) {
   FULMAR_ASSIGN_OR_RETURN(const Queue* const queue, FindQueue(context_, name.topic, name.queue));
   const Group* const known = context_.state.FindGroup(group);
+  FULMAR_RETURN_IF_ERROR(CheckReadsByOffset(context_.state, known, *queue));
   const Group by_default{};
   const Group& its_group = known != nullptr ? *known : by_default;
   if (const SubscribedQueue* const own = Find(its_group, *queue, client); own != nullptr) {
@@ -264,6 +267,7 @@ absl::StatusOr<std::optional<int64_t>> MemberQueues::Admit(const PullCommand& pu
   const std::string& client = pull.client.client_id;
   const bool is_beyond = pull.refuse_outside && pull.offset > queue.counters.next;
   Group* const group = context_.state.FindGroup(pull.group);
+  if (!pull.only_looks) FULMAR_RETURN_IF_ERROR(CheckReadsByOffset(context_.state, group, queue));
   SubscribedQueue* own = Of(pull, group);
   if (pull.has_queue && group != nullptr && !group->deleting) {
     const bool is_outdated =

@@ -7,6 +7,7 @@ namespace fulmar::broker {
 WaitingReceive& ParkedReceives::Add(std::unique_ptr<WaitingReceive> receive) {
   WaitingReceive& added = *receive;
   deadlines_.emplace(added.deadline_ms, added.id);
+  if (added.subscriber != 0) of_subscribers_.emplace(added.subscription, added.subscriber, added.id);
   receives_[added.id] = std::move(receive);
   Arm();
   return added;
@@ -22,6 +23,7 @@ std::unique_ptr<WaitingReceive> ParkedReceives::Remove(ReceiveId id) {
   if (it == receives_.end()) return nullptr;
   std::unique_ptr<WaitingReceive> receive = std::move(it->second);
   receives_.erase(it);
+  if (receive->subscriber != 0) of_subscribers_.erase({receive->subscription, receive->subscriber, id});
   deadlines_.erase({receive->deadline_ms, id});
   return receive;
 }
@@ -52,6 +54,12 @@ std::vector<ReceiveId> ParkedReceives::Of(const std::vector<uint64_t>& subscript
     if (is_meant(receive->subscription) || (!receive->taken.empty() && is_meant(receive->taken_from))) ids.push_back(id);
   }
   return ids;
+}
+
+bool ParkedReceives::AddOfSubscriber(uint64_t subscription, uint64_t subscriber, std::vector<ReceiveId>& ids) const {
+  const auto begin = of_subscribers_.lower_bound({subscription, subscriber, 0}), end = of_subscribers_.upper_bound({subscription, subscriber, UINT64_MAX});
+  for (auto it = begin; it != end; ++it) ids.push_back(std::get<2>(*it));
+  return begin != end;
 }
 
 // The timer may be early (its receive was answered meanwhile), never late.

@@ -5,6 +5,7 @@
 #include <memory>
 #include <string>
 #include <utility>
+#include <tuple>
 #include <vector>
 
 #include "absl/container/btree_map.h"
@@ -38,6 +39,7 @@ struct WaitingReceive {
   uint64_t client = 0;
   uint64_t subscription = 0;  // Subscription::id
   uint64_t taken_from = 0;    // the same, or that of the group's retry topic
+  uint64_t subscriber = 0;    // ClientHash() of its client, if the subscription has channels()
   uint64_t taker = 0;         // Takers::Taker::id
   uint64_t batch = 0;         // DeliveredBatches::NameOf(); 0: its answer is not remembered
   std::vector<TakenMessage> taken;
@@ -61,6 +63,8 @@ class ParkedReceives {
   // The subscriptions that they wait in, or have taken messages from; some more than once.
   std::vector<uint64_t> Subscriptions() const;
   std::vector<ReceiveId> Of(const std::vector<uint64_t>& subscriptions) const;  // also while their bodies are being read
+  // Adds the receives of this subscriber of channels, and returns whether it has any.
+  bool AddOfSubscriber(uint64_t subscription, uint64_t subscriber, std::vector<ReceiveId>& ids) const;
   int64_t size() const { return static_cast<int64_t>(receives_.size()); }
 
  private:
@@ -71,6 +75,7 @@ class ParkedReceives {
   OnDeadline on_deadline_;
   absl::btree_map<ReceiveId, std::unique_ptr<WaitingReceive>> receives_;
   absl::btree_set<std::pair<int64_t, ReceiveId>> deadlines_;
+  absl::btree_set<std::tuple<uint64_t, uint64_t, ReceiveId>> of_subscribers_;
   common::Executor::TimerId timer_ = 0;
   int64_t timer_ms_ = 0;
 };

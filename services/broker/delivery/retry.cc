@@ -172,6 +172,8 @@ void RetryTimes::NoteReceived() {
 // What is known of a delivery that is still out.
 void RetryTimes::Look(const Subscription& subscription, int64_t out, Flight& flight) const {
   if (!flight.auto_renew || flight.state != Flight::State::kOut) return;
+  // The channel's new subscriber waits for the end of this delivery.
+  if (flight.client != 0 && subscription.IsOthersChannel(flight.group, flight.client, clients_)) flight.in_doubt = true;
   if (DeliveredBatches::IsReceived(flight.batch)) {
     // An earlier leader delivered it.
     if (flight.client == 0) flight.client = clients_.NumberOfHalf(DeliveredBatches::ClientOf(flight.batch));
@@ -233,10 +235,10 @@ void RetryTimes::OnTimer() {
         if (flight.auto_renew) Blame(flight, /*with_others=*/true, policy);
         flight.suspect = true;
       }
-      if (!renewed && GroupQueue::CountsAsOut(flight) && !flight.passed_over && !flight.excused && queue.progress.IsNext(offset))
-        subscription->failures.NoteFailed(clients_.IdOf(flight.client), flight.attempt, now_ms);
       // One that waits for its predecessors waits with its end, too.
-      if (!renewed && AttemptsAreUsedUp(policy, flight.attempt) && !flight.passed_over && !flight.excused && queue.progress.IsNext(offset)) exhausted.push_back(offset);
+      const bool has_failed = !renewed && !flight.passed_over && !flight.excused && !flight.paused && queue.progress.IsNext(offset);
+      if (has_failed && GroupQueue::CountsAsOut(flight)) subscription->failures.NoteFailed(clients_.IdOf(flight.client), flight.attempt, now_ms);
+      if (has_failed && AttemptsAreUsedUp(policy, flight.attempt)) exhausted.push_back(offset);
       return renewed;
     });
     for (const int64_t offset : exhausted) hooks_.exhausted(queue, offset);

@@ -8,7 +8,9 @@
 #include "services/broker/base/slices.h"
 #include "services/broker/groups/backlog.h"
 #include "services/broker/groups/group_start.h"
+#include "services/broker/groups/indexed_groups.h"
 #include "services/broker/groups/removed_messages.h"
+#include "services/broker/groups/restored_flights.h"
 #include "services/common/base/errors.h"
 #include "services/common/base/status.h"
 #include "services/common/monitoring/log.h"
@@ -30,25 +32,6 @@ bool FollowsRestore(Term term) {
   return term.value >= log::kTermsAhead && term.value % log::kTermsOfHistory <= kFirstTerms;
 }
 
-class IndexedGroups final : public MessageGroups {
- public:
-  IndexedGroups(ShardState& state, Queue& queue) : state_(state), queue_(queue) {}
-  absl::StatusOr<uint64_t> GroupOf(int64_t offset) override {
-    if (const index::QueueEntry* recent = queue_.recent.Find(offset); recent != nullptr) return recent->group;
-    FULMAR_ASSIGN_OR_RETURN(const std::vector<index::QueueEntry> read, state_.index().Read(queue_.id, offset, offset + 1, 1));
-    if (read.empty()) return absl::NotFoundError("removed by retention");
-    return read.front().group;
-  }
-  void ForEachOf(uint64_t group, int64_t from, int64_t end, absl::FunctionRef<bool(int64_t)> visit) override {
-    state_.ForEachOfGroup(queue_, group, from, end, visit);
-  }
-  uint64_t edits() const override { return queue_.edits; }
-
- private:
-  ShardState& state_;
-  Queue& queue_;
-};
-
 GroupQueue::Gaps GapsIn(const Topic& topic) { return topic.definition.retention.latest_of_key ? GroupQueue::Gaps::kPossible : GroupQueue::Gaps::kNone; }
 
 std::optional<Basis> BasisOfAdopted(const index::QueueProgress& progress, const std::optional<Basis>& of_new_place) {
@@ -57,7 +40,8 @@ std::optional<Basis> BasisOfAdopted(const index::QueueProgress& progress, const 
 }
 
 bool HasOldOrder(const Subscription& subscription) {
-  return subscription.ordered() != index::InOrder(subscription.group->definition, subscription.topic->definition);
+  return subscription.ordered() != index::InOrder(subscription.group->definition, subscription.topic->definition) ||
+         (subscription.channels() != nullptr) != subscription.ShouldSelectChannels();
 }
 
 }  // namespace
@@ -147,6 +131,7 @@ absl::StatusOr<Subscription*> Consumers::Enter(Group& group, Topic& topic, const
     }
     return &subscription;
   }
+  FULMAR_RETURN_IF_ERROR(NeedsAllChannels(group.definition, topic.definition, "broadcast"));
   return EnterBroadcast(group, topic, client, when);
 }
 
@@ -198,6 +183,7 @@ Subscription& Consumers::Ensure(Group& group, Topic& topic, BroadcastInstances::
   const bool continues = adopted_.contains({group.definition.name, {topic_id, 0}, "", 0});  // with its stored filters
   if (instance == nullptr && !continues) orphaned_filters_.GiveTo(group.definition.name, topic.definition.name, subscription->takers);
   on_added_(*subscription);
+  if (subscription->channels() != nullptr) on_selects_channels_(*subscription);
   Begin(*subscription, when);
   return *subscription;
 }
@@ -399,10 +385,7 @@ int64_t Consumers::BeginOf(const BroadcastInstances::Instance& instance, const Q
 
 void Consumers::Restore(SubscribedQueue& queue, const index::QueueProgress& progress) {
   const int64_t now_ms = context_.NowMs();
-  queue.progress.Restore(progress, {.wall_minus_steady = context_.WallMinusSteady(),
-                                    .now_ms = now_ms,
-                                    .renew_until_ms = now_ms + absl::ToInt64Milliseconds(context_.options.client_silence),
-                                    .max_ms = absl::ToInt64Milliseconds(context_.options.max_invisible)});
+  queue.progress.Restore(progress, TimesOfRestore(context_, now_ms));
   queue.progress.ContinueCounts(progress.counts, GapsIn(*queue.subscription.topic));
   queue.dismissals = Dismissals(progress);
   queue.dismissals.CutAt(queue.queue.counters.next);
@@ -415,14 +398,13 @@ void Consumers::Restore(SubscribedQueue& queue, const index::QueueProgress& prog
     queue.subscription.takers.Remember(*filter, member.max_bytes, now_ms + absl::ToInt64Milliseconds(context_.options.filter_memory),
                                        now_ms + absl::ToInt64Milliseconds(context_.options.auto_renew_limit));
   }
-  for (const index::InFlight& message : progress.in_flight) {
-    if (message.batch != 0 && !DeliveredBatches::IsReceived(message.batch)) queue.subscription.batches.Restore(message.batch, {queue.queue.id.queue, message.offset});
-  }
+  for (const index::InFlight& message : progress.in_flight) RestoreBatch(queue.number, message, queue.subscription.batches);
 }
 
 std::unique_ptr<SubscribedQueue> Consumers::MakeQueue(Subscription& subscription, Queue& queue, int64_t cursor) {
   std::unique_ptr<MessageGroups> groups;
-  if (subscription.ordered()) groups = std::make_unique<IndexedGroups>(context_.state, queue);
+  if (subscription.channels() != nullptr) groups = ChannelStoreOf(context_, channel_writes_, subscription, queue);
+  else if (subscription.ordered()) groups = MessageGroupsOf(context_.state, queue);
   return std::make_unique<SubscribedQueue>(subscription, queue, cursor, std::move(groups));
 }
 
@@ -440,14 +422,17 @@ std::unique_ptr<SubscribedQueue> Consumers::Renew(std::unique_ptr<SubscribedQueu
 
 void Consumers::Reorder(Subscription& subscription) {
   if (!subscription.HasDefinitionsIn(context_.state) || !HasOldOrder(subscription)) return;
-  subscription.ordered_ = !subscription.ordered_;
-  if (!subscription.ordered()) subscription.batches = {};
+  const bool begins_again = std::exchange(subscription.ordered_, index::InOrder(subscription.group->definition, subscription.topic->definition));
+  subscription.channels_ = subscription.ShouldSelectChannels() ? std::make_unique<ChannelReaders>() : nullptr;
+  if (subscription.channels() != nullptr) on_selects_channels_(subscription);
+  if (begins_again) subscription.batches = {};
   common::CountVisits(2 * subscription.queues().size());
   for (auto& queue : subscription.queues_.all_) {
+    if (const ChannelQueue* const channels = queue->progress.channels()) queue->progress.MoveTo(std::min(channels->floor(), channels->cursor()), index::Outcome::kSkipped);
     const std::unique_ptr<SubscribedQueue> old = Renew(queue, queue->progress.cursor());
     queue->fallbacks = old->fallbacks;
-    if (OrderedQueue* const order = queue->progress.ordered(); order != nullptr) order->TakeOver(old->progress);
-    if (!subscription.ordered()) queue->reset_mark = ResetMark(context_.term, context_.serials);  // what was out is void, also for later leaders
+    if (!begins_again) queue->progress.ordered()->TakeOver(old->progress);
+    if (begins_again) queue->reset_mark = ResetMark(context_.term, context_.serials);  // what was out is void, also for later leaders
     queue->progress.ContinueCounts(old->progress.counts(), GapsIn(*subscription.topic));
     if (queue->writes.is_worth_keeping()) topic_changes_.TellLater(*queue, ProgressWrite::kInBackground);  // else the next leader would restore what was out in the other order
   }
@@ -569,7 +554,8 @@ absl::StatusOr<const index::QueueEntry*> Consumers::Entry(SubscribedQueue& queue
     if (order == nullptr || order->waiting() == 0 || !queue.read_ahead.Reaches(order->cursor())) queue.read_ahead.Free();
     return recent;
   }
-  absl::StatusOr<const index::QueueEntry*> entry = queue.read_ahead.Read(context_.state, queue.queue, offset);
+  absl::StatusOr<const index::QueueEntry*> entry =
+      queue.read_ahead.Read(context_.state, queue.queue, offset, queue.subscription.channels() != nullptr ? ReadAhead::Far::kNot : ReadAhead::Far::kAsUsed);
   if (!entry.ok() && !absl::IsNotFound(entry.status())) {
     FULMAR_LOG_EVERY(absl::Seconds(10), kError, "index_entry_unreadable",
                      {{"topic", queue.subscription.topic_name()}, {"queue", queue.queue.id.queue}, {"error", entry.status()}});

@@ -13,6 +13,7 @@
 #include "absl/container/btree_set.h"
 #include "absl/functional/any_invocable.h"
 #include "absl/functional/function_ref.h"
+#include "services/broker/base/channel_writes.h"
 #include "services/broker/base/client_table.h"
 #include "services/broker/base/shard_context.h"
 #include "services/broker/groups/orphaned_filters.h"
@@ -42,6 +43,10 @@ class Consumers {
   void OnStartChosen(absl::AnyInvocable<void(Subscription&)> chosen) { on_start_chosen_ = std::move(chosen); }
   // `changed` is told of progress that must be written anew: that of a queue which has got its first message, or whose order has changed.
   void OnChanged(TopicChanges::Changed changed) { on_changed_ = std::move(changed); }
+  // `selects` is told of each subscription that has got channels(), before it has its queues.
+  void OnSelectsChannels(absl::AnyInvocable<void(Subscription&)> selects) { on_selects_channels_ = std::move(selects); }
+  // It outlasts Clear(), because a leader that claims again still has rows on their way.
+  ChannelWrites& channel_writes() { return channel_writes_; }
   TopicChanges& topic_changes() { return topic_changes_; }
   // Of the changes that are under way in the topic, makes at once those to the subscriptions that `is_urgent` picks.
   void HurryChanges(uint32_t topic_id, absl::FunctionRef<bool(const Subscription&)> is_urgent);
@@ -207,6 +212,7 @@ class Consumers {
   // Of all groups, if `only` is empty.
   void AdoptWaiting(const std::string& only);
   // One that is ordered from now on keeps what is out; one that is not any more begins again at its lowest open message. Both get new SubscribedQueues.
+  // So does one that begins or stops to select channels, and it begins again too.
   void Reorder(Subscription& subscription);
   // Gives a new subscription its progress.
   void Begin(Subscription& subscription, Subscribes when);
@@ -271,6 +277,8 @@ class Consumers {
   TopicChanges::Changed on_changed_ = [](SubscribedQueue&, ProgressWrite) {};
   absl::AnyInvocable<void(Ended)> on_ended_ = [](const Ended&) {};
   TopicChanges topic_changes_{context_, *this, on_changed_};
+  absl::AnyInvocable<void(Subscription&)> on_selects_channels_ = [](Subscription&) {};
+  ChannelWrites channel_writes_{context_};
   BroadcastInstances instances_;
   OrphanedFilters orphaned_filters_{context_};
   common::GrowingMap<std::string, OfGroup> groups_;

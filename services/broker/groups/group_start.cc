@@ -49,6 +49,7 @@ int64_t StartOf(const ShardContext& context, absl::Time start, const Queue& queu
 bool ClientMayChooseStart(const ShardContext& context, const Group& group, const Topic& topic) {
   if (group.definition.from == index::StartFrom::kLatest || group.definition.earliest_was_chosen) return false;
   if (group.definition.mode == index::ConsumeMode::kBroadcast) return false;
+  if (index::SelectsChannels(group.definition, topic.definition)) return false;
   if (topic.definition.retention.latest_of_key || topic.definition.name.starts_with(index::kRetryPrefix)) return false;
   if (context.state.subscriptions().FindLive(group.definition, topic.definition.topic_id) != nullptr) return false;
   if (context.conflicts.contains(topic.definition.name)) return false;

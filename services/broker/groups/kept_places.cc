@@ -6,22 +6,13 @@
 
 #include "services/broker/groups/consumers.h"
 #include "services/broker/groups/foreign_progress.h"
+#include "services/broker/groups/restored_flights.h"
 
 namespace fulmar::broker {
 namespace {
 
 ShardState::ProgressId RowOfCopy(const index::QueueProgress& copy) {
   return {copy.group, {copy.topic_id, copy.queue}, copy.instance, 0};
-}
-
-// A push consumer's acknowledgement may have been refused meanwhile, and it would not repeat that.
-void StopRenewing(absl::Time now, index::QueueProgress& progress) {
-  for (index::InFlight& message : progress.in_flight) {
-    if (!message.auto_renew || message.waiting_retry || message.acknowledged || message.failed) continue;
-    message.auto_renew = false;
-    message.invisible_until = now;
-    message.batch = 0;
-  }
 }
 
 }  // namespace
@@ -69,7 +60,7 @@ void Consumers::KeepOfDeletedTopic(Subscription& reader, Ended& ended) {
 void Consumers::ReturnTopic(uint32_t topic_id) {
   while (FirstIdOfTopic(topic_id) != 0) DropSomeOfDeletedTopics();
   for (auto& [row, progress] : kept_[topic_id]) {
-    StopRenewing(context_.env.clock.Now(), progress);
+    StopRenewing(context_.env.clock.Now(), progress.in_flight);
     adopted_[row] = std::move(progress);
   }
   kept_.erase(topic_id);
@@ -96,7 +87,7 @@ Consumers::Ended Consumers::RenameGroup(const std::string& from, const Group& gr
   for (auto& [row, copy] : all) {
     // So it counts more than whatever a restored service has of another group under this name.
     copy.sequence = std::max(copy.sequence + 1, group.definition.version);
-    StopRenewing(context_.env.clock.Now(), copy);
+    StopRenewing(context_.env.clock.Now(), copy.in_flight);
     if (context_.state.FindQueue(row.queue) != nullptr) ended.kept.push_back(copy);
     WaitingIn(row.queue.topic_id)[row] = std::move(copy);
   }

@@ -37,6 +37,11 @@ void AnswerAll(std::vector<DoneStatus> waiting, const absl::Status& status) {
   for (DoneStatus& done : waiting) std::move(done)(status);
 }
 
+// Positions in channels go into the shard's log whenever their queue's progress is saved, so they are on their way once that is kept.
+DoneStatus AfterChannels(ChannelWrites& writes, DoneStatus done) {
+  return [&writes, done = std::move(done)](const absl::Status& kept) mutable { kept.ok() ? writes.WhenKept(std::move(done)) : std::move(done)(kept); };
+}
+
 }  // namespace
 
 ProgressFlusher::ProgressFlusher(ShardContext& context, Consumers& consumers, absl::AnyInvocable<void(absl::Status)> on_fenced,
@@ -79,17 +84,17 @@ void ProgressFlusher::Forget(std::vector<EndedPlace> deleted) {
 
 void ProgressFlusher::WhenKept(DoneStatus done) {
   if (waiting_.empty() && timer_ != 0) context_.env.shard.Cancel(std::exchange(timer_, 0));
-  waiting_.push_back(std::move(done));
+  waiting_.push_back(AfterChannels(consumers_.channel_writes(), std::move(done)));
   Arm();
 }
 
 void ProgressFlusher::WhenAllKept(DoneStatus done) {
-  background_.AddWaiting(std::move(done));
+  background_.AddWaiting(AfterChannels(consumers_.channel_writes(), std::move(done)));
   Arm();
 }
 
 bool ProgressFlusher::Behind() const {
-  if (all_waits_) return true;
+  if (all_waits_ || consumers_.channel_writes().IsBehind(context_.options.progress_flush_interval / 2)) return true;
   const absl::Duration oldest = std::min({changed_since_, round_since_, log_since_});
   return oldest != absl::InfiniteDuration() && context_.env.clock.Steady() - oldest > context_.options.progress_flush_interval;
 }
@@ -157,6 +162,11 @@ void ProgressFlusher::OnTimer() {
 }
 
 void ProgressFlusher::SaveWhole(SubscribedQueue& queue, index::QueueProgress& entry) const {
+  if (ChannelQueue* const channels = queue.progress.channels()) {
+    std::vector<ChannelRow> rows;
+    channels->TakeRows([&rows](ChannelRow row) { rows.push_back(std::move(row)); });
+    consumers_.channel_writes().Write(std::move(rows));
+  }
   queue.progress.Save(context_.WallMinusSteady(), entry);
   SaveMembers(queue, entry);
 }

@@ -20,8 +20,10 @@ class ReadAhead {
  private:
   friend class Consumers;
 
+  // The heads of channels lie all over their queue, so reading ahead would be in vain.
+  enum class Far : uint8_t { kAsUsed, kNot };
   // The entry is good until the next call. Errors: NotFound (it was removed), and those of the index.
-  absl::StatusOr<const index::QueueEntry*> Read(ShardState& state, const Queue& queue, int64_t offset);
+  absl::StatusOr<const index::QueueEntry*> Read(ShardState& state, const Queue& queue, int64_t offset, Far far);
   bool empty() const { return window_.empty(); }
   bool Reaches(int64_t offset) const { return !window_.empty() && offset <= window_.back().offset; }
   void Free() { window_ = std::vector<index::QueueEntry>(); }

@@ -29,6 +29,8 @@ class ResetMark {
 
   // Whether this handle was made before the reset.
   bool Voids(const ReceiptHandle& handle) const;
+  // Whether the reset came at or after this moment. `mark` is Serials::mark() in that term.
+  bool Follows(Term term, uint64_t mark) const { return term < note_.term || (term == note_.term && mark <= note_.at); }
   // From here on, no reset has skipped a message. Earlier versions did not store that.
   std::optional<int64_t> offset() const { return note_.offset; }
 

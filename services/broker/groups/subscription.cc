@@ -10,7 +10,8 @@
 namespace fulmar::broker {
 namespace {
 
-std::unique_ptr<GroupQueue> MakeProgress(int64_t cursor, MessageGroups* groups) {
+std::unique_ptr<GroupQueue> MakeProgress(const Subscription& of, int64_t cursor, MessageGroups* groups) {
+  if (of.channels() != nullptr) return std::make_unique<ChannelQueue>(cursor, static_cast<ChannelStore&>(*groups));
   if (groups != nullptr) return std::make_unique<OrderedQueue>(cursor, *groups);
   return std::make_unique<GroupQueue>(cursor);
 }
@@ -22,7 +23,7 @@ int64_t NumberOf(const std::unique_ptr<SubscribedQueue>& queue) { return queue->
 SubscribedQueue::SubscribedQueue(Subscription& of, Queue& its_queue, int64_t cursor,
                                  std::unique_ptr<MessageGroups> in_order)
     : message_groups_(std::move(in_order)),
-      progress_(MakeProgress(cursor, message_groups_.get())),
+      progress_(MakeProgress(of, cursor, message_groups_.get())),
       subscription(of),
       queue(its_queue),
       number(its_queue.id.queue),
@@ -86,7 +87,15 @@ Subscription::Subscription(uint64_t its_id, Group& its_group, Topic& its_topic,
       waiting(*this, lines),
       succession(instance == nullptr ? nullptr : std::make_unique<Succession>()),
       change_mark(changes),
-      ordered_(index::InOrder(its_group.definition, its_topic.definition)) {}
+      ordered_(index::InOrder(its_group.definition, its_topic.definition)),
+      channels_(ShouldSelectChannels() ? std::make_unique<ChannelReaders>() : nullptr) {}
+
+bool Subscription::IsOthersChannel(uint64_t channel, uint64_t client, const ClientTable& clients) const {
+  if (channels_ == nullptr || channels_->loads_from) return false;
+  const std::vector<uint64_t> subscribers = channels_->members.SubscribersOf(channel);
+  const auto is_client = [&](uint64_t subscriber) { return clients.NumberOf(subscriber) == client; };
+  return !subscribers.empty() && std::ranges::none_of(subscribers, is_client);
+}
 
 const std::shared_ptr<const HandleSource>& Subscription::HandleSourceIn(const ShardContext& context) {
   const HandleKey& key = *context.state.newest_key();

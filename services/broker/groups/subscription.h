@@ -7,7 +7,9 @@
 #include <string_view>
 #include <vector>
 
+#include "services/broker/base/client_table.h"
 #include "services/broker/base/shard_context.h"
+#include "services/broker/groups/channel_readers.h"
 #include "services/broker/groups/consumer_activity.h"
 #include "services/broker/groups/dismissals.h"
 #include "services/broker/groups/failure_runs.h"
@@ -27,9 +29,9 @@
 #include "services/broker/groups/topic_changes.h"
 #include "services/broker/groups/waiting_line.h"
 #include "services/broker/queue/broadcast_instances.h"
+#include "services/broker/queue/channel_queue.h"
 #include "services/broker/queue/delivered_batches.h"
 #include "services/broker/queue/group_queue.h"
-#include "services/broker/queue/ordered_queue.h"
 
 // What a leader knows of one group in one topic. Each rule has a part of its own here. The part's header says what
 // always holds in it, and names as its friend the rule that may change it. Other rules can only ask it questions.
@@ -45,6 +47,7 @@ class SubscribedQueue {
   const std::unique_ptr<GroupQueue> progress_;
 
  public:
+  // If the subscription has channels(), `in_order` is a ChannelStore.
   SubscribedQueue(Subscription& of, Queue& its_queue, int64_t cursor, std::unique_ptr<MessageGroups> in_order);
 
   Subscription& subscription;
@@ -139,6 +142,16 @@ class Subscription {
   const SubscribedQueues& queues() const { return queues_; }
   // Whether the progress of its queues is an OrderedQueue.
   bool ordered() const { return ordered_; }
+  // Not null if that is a ChannelQueue.
+  ChannelReaders* channels() const { return channels_.get(); }
+  // What channels() should be, by the definitions.
+  bool ShouldSelectChannels() const {
+    return instance == nullptr && index::SelectsChannels(group->definition, topic->definition);
+  }
+  // The number of the queue that has the messages of this channel.
+  int64_t HomeOf(uint64_t channel) const { return static_cast<int64_t>(channel % topic->queues.size()); }
+  // Whether the channel has subscribers, and the client with this ClientTable number is not among them.
+  bool IsOthersChannel(uint64_t channel, uint64_t client, const ClientTable& clients) const;
   const std::string& topic_name() const { return topic->definition.name; }
   const std::string& group_name() const { return group->definition.name; }
   uint64_t instance_id() const { return instance == nullptr ? 0 : instance->id; }
@@ -163,6 +176,7 @@ class Subscription {
 
   SubscribedQueues queues_;
   bool ordered_;
+  std::unique_ptr<ChannelReaders> channels_;
   int64_t out_ = 0;  // messages that are out, as Consumers::CountOut() last saw them
   std::shared_ptr<const HandleSource> handle_source_;
 };

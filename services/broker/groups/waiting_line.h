@@ -38,7 +38,7 @@ class WaitingLine {
   void RemoveAt(size_t at);
 
   // Returns whether the caller has to post a pass.
-  bool AskForPass() { return !empty() && !std::exchange(has_pass_, true); }
+  bool AskForPass() { return !std::exchange(has_pass_, true); }
   void BeginPass() { has_pass_ = false; }
   // Returns whether the caller has to start a timer.
   bool AskForTimer() { return !std::exchange(has_timer_, true); }

@@ -231,6 +231,10 @@ void GroupQueue::NoteFailure(int64_t offset) {
   flight->nacked = true;
 }
 
+void GroupQueue::NotePause(int64_t offset) {
+  if (Flight* const flight = flights_.Find(offset)) flight->paused = true;
+}
+
 void GroupQueue::Keep(int64_t offset, int32_t attempt, const Delivery& to) {
   Flight* found = flights_.Find(offset);
   if (found != nullptr) found->auto_renew = false;  // else Reschedule() takes it for a failure
@@ -258,9 +262,9 @@ void GroupQueue::OnTime(int64_t now_ms,
       Changed(offset);
       times_.Add(*later, offset);
     } else {
-      if (CountsAsOut(flight)) {
-        --out_;
-        flight.untried = !flight.acked && (flight.passed_over || flight.excused || !IsNext(offset));
+      if (CountsAsOut(flight) || flight.paused) {
+        if (CountsAsOut(flight)) --out_;
+        flight.untried = !flight.acked && (std::exchange(flight.paused, false) || flight.passed_over || flight.excused || !IsNext(offset));
         if (flight.untried && flight.attempt > 0) --flight.attempt;
       }
       SetReady(offset, flight);
@@ -377,7 +381,7 @@ index::InFlight GroupQueue::Saved(int64_t offset, const Flight& flight, absl::Du
   const bool waiting = flight.state == Flight::State::kWaiting || flight.repeats;  // the next leader must not honour its handle either
   const int64_t until_ms = flight.left ? flight.until_ms - flight.given_ms : flight.until_ms;
   return {.offset = offset,
-          .attempt = flight.attempt - (flight.excused && CountsAsOut(flight) ? 1 : 0),  // a report of its failure brings the number
+          .attempt = flight.attempt - (flight.paused || (flight.excused && CountsAsOut(flight)) ? 1 : 0),  // a report of its failure brings the number
           .invisible_until = absl::UnixEpoch() + wall_minus_steady + absl::Milliseconds(until_ms),
           .given = absl::Milliseconds(flight.given_ms),
           .auto_renew = flight.auto_renew,
@@ -388,6 +392,7 @@ index::InFlight GroupQueue::Saved(int64_t offset, const Flight& flight, absl::Du
 }
 
 void GroupQueue::Changed(int64_t offset) {
+  if (follows_flights_) return OnFlightChanged(offset);
   if (changed_ == nullptr) return;
   if (changed_->size() < flights_.size()) return changed_->push_back(offset);
   changed_ = nullptr;
@@ -488,7 +493,7 @@ void GroupQueue::SetReady(int64_t offset, Flight& flight) {
 // Takes the flight out of both sets and of the count; its state is to be set next.
 void GroupQueue::ClearTime(int64_t offset, Flight& flight) {
   if (CountsAsOut(flight)) --out_;
-  flight.left = flight.excused = false;
+  flight.left = flight.excused = flight.paused = false;
   if (flight.ready) {
     ready_.erase(offset);
     flight.ready = false;

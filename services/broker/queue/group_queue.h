@@ -47,6 +47,7 @@ struct Flight {
   bool untried = false;    // ordered groups: its time ended behind an open message, so its last attempt does not count
   bool passed_over = false;  // the same when its time ends: one before it became a dead letter meanwhile, and consumers stop at such a message
   bool excused = false;    // if its time ends, the attempt does not count: its client would have reported a failure, or is not to blame
+  bool paused = false;     // its consumer has asked for a pause, so the attempt does not count when its time ends
   bool left = false;       // other members may take it at once: `until_ms` is when everybody looks at it again
   index::Outcome outcome = index::Outcome::kAcknowledged;  // with `acked`: as what it will count
   int32_t attempt = 0;     // of the last delivery that counts, from 1; 0: there was none
@@ -60,6 +61,7 @@ struct Flight {
   uint64_t batch = 0;      // the receive that got it (delivered_batches.h)
 };
 
+class ChannelQueue;
 class OrderedQueue;
 
 // What one (group, queue) knows about consumption: the cursor, what is done above it, what is out, what waits for its retry.
@@ -73,6 +75,8 @@ class GroupQueue {
   GroupQueue& operator=(const GroupQueue&) = delete;
   // Not null when the group gets its message groups in order.
   virtual OrderedQueue* ordered() { return nullptr; }
+  // Not null when the members of the group get only the channels that they have subscribed to.
+  virtual ChannelQueue* channels() { return nullptr; }
 
   // ---- taking
   // The lowest open offset below `end`.
@@ -136,6 +140,8 @@ class GroupQueue {
 
   // After Reschedule(): nobody works on the message, which waits for its retry.
   void NoteFailure(int64_t offset);
+  // After Reschedule(): see Flight::paused.
+  void NotePause(int64_t offset);
 
   // As Reschedule(), but the handle stays, and the message is out as `to` says; `to.serial` is not used.
   void Keep(int64_t offset, int32_t attempt, const Delivery& to);
@@ -267,6 +273,8 @@ class GroupQueue {
   // Return() from any state.
   void TakeBack(int64_t offset, Flight& flight, int64_t now_ms);
   void Changed(int64_t offset);
+  // What Saved() says of a flight has changed. Only called with `follows_flights_`.
+  virtual void OnFlightChanged(int64_t /*offset*/) {}
   static index::InFlight Saved(int64_t offset, const Flight& flight, absl::Duration wall_minus_steady);
   void AddRestored(const index::InFlight& saved, const RestoreTimes& times, Flight& flight);
   // `flight`, which is new here, is as `other` is in another queue.
@@ -283,6 +291,7 @@ class GroupQueue {
   int64_t out_ = 0;
   uint64_t resets_ = 0;
   uint32_t last_hold_ = 0;
+  bool follows_flights_ = false;
   std::unique_ptr<std::vector<int64_t>> changed_;  // since the last copy; some more than once. Null: the next copy is a whole one
 };
 

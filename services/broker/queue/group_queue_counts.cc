@@ -42,6 +42,7 @@ void GroupQueue::ContinueCounts(const std::optional<index::QueueCounts>& earlier
   index::QueueCounts& now = tally().counts = *earlier;
   const int64_t more_done = Unexplained();
   if (more_done < 0) now.also_offered -= more_done;
+  if (more_done > 0 && channels() != nullptr) now.ended[index::Outcome::kUnread] += more_done;
   if (more_done > 0 && gaps == Gaps::kPossible) now.ended[index::Outcome::kCompacted] += more_done;
 }
 

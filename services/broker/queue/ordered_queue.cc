@@ -45,7 +45,10 @@ bool OrderedQueue::Pass(uint64_t group) {
   const int64_t offset = front();
   cursor_.MoveUp(offset + 1);
   next_new_ = front();
-  const uint64_t id = LineOf(group, offset);
+  return AddToLine(LineOf(group, offset), offset);
+}
+
+bool OrderedQueue::AddToLine(uint64_t id, int64_t offset) {
   const auto [it, free] = lines_.try_emplace(id);
   Line& line = it->second;
   const bool knows_all = std::ssize(line.upcoming) + 1 == line.behind;
@@ -338,6 +341,7 @@ void OrderedQueue::Settle(uint64_t id) {
   const auto it = lines_.find(id);
   Line& line = it->second;
   const int64_t head = std::min(line.waiting, line.flights.empty() ? kNone : line.flights.front());
+  if (line.head != head) OnNewHead(id);
   if (line.head != kNone && line.head != head) {
     heads_.erase(line.head);
     ready_heads_.erase(line.head);
@@ -429,23 +433,36 @@ int64_t OrderedQueue::MoveUp(int64_t to, index::Outcome how) {
 
 // ---- keeping
 
+std::optional<index::InFlight> OrderedQueue::SavedInOrder(int64_t offset, const Flight& flight, absl::Duration wall_minus_steady) {
+  if (!flight.acked) return flight.attempt > 0 ? std::optional(Saved(offset, flight, wall_minus_steady)) : std::nullopt;
+  // No time would end such a note, and a crash can undo the delivery that voids it. So the next leader delivers the message again.
+  if (flight.state == Flight::State::kHeld && flight.outcome == index::Outcome::kAcknowledged) return std::nullopt;
+  index::InFlight saved = Saved(offset, flight, wall_minus_steady);
+  saved.acknowledged = !flight.ready;  // a note whose time is over is void
+  saved.outcome = flight.outcome;
+  if (flight.state == Flight::State::kHeld) saved.waiting_retry = true;
+  return saved;
+}
+
+void OrderedQueue::RestoreInOrder(const index::InFlight& saved, const RestoreTimes& times, Flight& flight) {
+  flight.acked = saved.acknowledged;
+  flight.outcome = saved.outcome;
+  if (saved.acknowledged && saved.waiting_retry) {
+    flight.attempt = saved.attempt;  // stays held: for good
+  } else {
+    AddRestored(saved, times, flight);
+  }
+}
+
 void OrderedQueue::Save(absl::Duration wall_minus_steady, index::QueueProgress& out) const {
-  GroupQueue::Save(wall_minus_steady, out);
+  out.cursor = front();
   out.ordered = true;
   out.acked.clear();
-  // No time would end these notes, and a crash can undo the delivery that voids them. So the next leader delivers them again.
-  std::erase_if(out.in_flight, [this](const index::InFlight& saved) {
-    const Flight& flight = *Find(saved.offset);
-    return flight.acked && flight.state == Flight::State::kHeld && flight.outcome == index::Outcome::kAcknowledged;
+  out.in_flight.clear();
+  out.in_flight.reserve(flights_.size());
+  flights_.ForEach([&](int64_t offset, const Flight& flight) {
+    if (const std::optional<index::InFlight> saved = SavedInOrder(offset, flight, wall_minus_steady)) out.in_flight.push_back(*saved);
   });
-  for (index::InFlight& saved : out.in_flight) {
-    const Flight& flight = *Find(saved.offset);
-    if (!flight.acked) continue;
-    // A note whose time is over is void.
-    saved.acknowledged = !flight.ready;
-    saved.outcome = flight.outcome;
-    if (flight.state == Flight::State::kHeld) saved.waiting_retry = true;
-  }
   SaveLines(out.lines);
   for (const auto& [head, id] : heads_) {
     const Flight* flight = Find(head);
@@ -532,14 +549,8 @@ void OrderedQueue::Restore(const index::QueueProgress& progress, const RestoreTi
     if (!id) continue;
     Flight& flight = flights_[saved.offset];
     flight.group = *id;
-    flight.acked = saved.acknowledged;
-    flight.outcome = saved.outcome;
     lines_[*id].flights.push_back(saved.offset);
-    if (saved.acknowledged && saved.waiting_retry) {
-      flight.attempt = saved.attempt;  // stays held: for good
-    } else {
-      AddRestored(saved, times, flight);
-    }
+    RestoreInOrder(saved, times, flight);
   }
   for (const int64_t open : progress.open) {
     const std::optional<uint64_t> id = line_of(open);

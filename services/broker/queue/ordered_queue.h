@@ -46,7 +46,7 @@ class MessageGroups {
 // later messages, and RepeatAfter() does the same for a listener of which the queue knew nothing.
 // A message without a group needs no line if it is held right from the front: its flight counts as a head.
 // Borrows: the message groups. Otherwise as GroupQueue.
-class OrderedQueue final : public GroupQueue {
+class OrderedQueue : public GroupQueue {
  public:
   // A seek in the index costs about 10 µs, so a line keeps the offsets of up to `max_upcoming` messages that wait.
   OrderedQueue(int64_t cursor, MessageGroups& groups, size_t max_upcoming = 32)
@@ -90,7 +90,7 @@ class OrderedQueue final : public GroupQueue {
   // ---- listeners from before a change of leader or a reset
   // A listener has had `offset` until now. The later messages of its message group come again: those that are done if they lie at `from` or
   // above, and those in flight after their listeners have finished. Returns whether there were any.
-  bool RepeatAfter(int64_t offset, int64_t from, int64_t now_ms);
+  virtual bool RepeatAfter(int64_t offset, int64_t from, int64_t now_ms);
   // Whether a listener may still have this message from the last leader: it was open when the progress was restored, and
   // NoteSettledAtLastLeader() has not been called for it or for a later one of its message group.
   bool MayBeOutAtLastLeader(int64_t offset) const;
@@ -121,8 +121,13 @@ class OrderedQueue final : public GroupQueue {
 
   int64_t waiting() const { return waiting_; }
   int64_t lines() const { return static_cast<int64_t>(lines_.size()) + lineless_; }
+  // The messages of this message group below the result are done, and the others are not.
+  int64_t FirstOpenOf(uint64_t group) const {
+    const auto line = lines_.find(group);
+    return line == lines_.end() ? front() : line->second.head;
+  }
 
- private:
+ protected:
   static constexpr int64_t kNone = INT64_MAX;
   struct Line {
     absl::InlinedVector<int64_t, 1> flights;  // ascending
@@ -148,6 +153,13 @@ class OrderedQueue final : public GroupQueue {
   bool HasUngrouped() const { return lineless_ > 0 || !lone_heads_.empty(); }
   void OnReady(int64_t offset, bool ready) override;
   void OnAttempt(int64_t offset, uint64_t line, int64_t now_ms) override;
+  // The line has another head, or none any more.
+  virtual void OnNewHead(uint64_t /*line*/) {}
+  // A message below the front waits at the end of its line. True: it is the head.
+  bool AddToLine(uint64_t id, int64_t offset);
+  // Nothing: the next leader takes the message for one that was never delivered.
+  static std::optional<index::InFlight> SavedInOrder(int64_t offset, const Flight& flight, absl::Duration wall_minus_steady);
+  void RestoreInOrder(const index::InFlight& saved, const RestoreTimes& times, Flight& flight);
   // The part of RepeatAfter() that concerns flights.
   bool RepeatFlightsAfter(int64_t offset, const Line& line, int64_t now_ms);
   // The front goes over messages that an earlier leader delivered. False: too far, or the index cannot be read.

@@ -9,6 +9,7 @@
 #include "services/broker/groups/history_check.h"
 #include "services/broker/groups/loan_notes.h"
 #include "services/broker/groups/progress_copies.h"
+#include "services/broker/retention/carried_channels.h"
 #include "services/broker/retention/inherited_times.h"
 #include "services/common/monitoring/log.h"
 #include "services/index/notes/log_notes.h"
@@ -137,6 +138,7 @@ bool Retention::MayRemoveBelow(LogPosition end) {
 void Retention::RemoveBelow(LogPosition end) {
   held_from_ = context_.log->Stats().begin;
   dedup_from_ = DedupIndex::StartOf(held_from_);
+  channels_from_ = "";
   snapshots_from_ = {};
   owed_ = context_.state.look_ups_owed();
   append_failed_ = false;
@@ -209,7 +211,7 @@ void Retention::AppendMore(LogPosition end) {
   return SearchedAll(end) ? AppendSnapshots(end) : Search(end);
 }
 
-bool Retention::SearchedAll(LogPosition end) const { return held_from_ >= end && dedup_from_ >= DedupIndex::StartOf(end); }
+bool Retention::SearchedAll(LogPosition end) const { return held_from_ >= end && dedup_from_ >= DedupIndex::StartOf(end) && !channels_from_; }
 
 void Retention::Search(LogPosition end) {
   // More when messages come fast, or carrying would fall behind them.
@@ -218,6 +220,7 @@ void Retention::Search(LogPosition end) {
   Slices::Run(context_, life_.watch(), common::Work::kRetention, [this, end, room, searched = Expect(end)]() mutable {
     CarryHeld(end, room);
     CarryDedup(end, room);
+    CarryChannels(end, room);
     if (!append_failed_ && !room.used_up() && !SearchedAll(end)) return false;
     std::move(searched)(context_.state.damage());
     return true;
@@ -243,6 +246,12 @@ void Retention::CarryDedup(LogPosition end, Room& room) {
   const std::vector<DedupEntry> entries = context_.state.NextInDedupWindow(dedup_from_, end);
   room.records -= std::ssize(entries);
   if (!entries.empty()) Append(log::RecordType::kDedupEntries, EncodeDedupEntries(entries), end);
+}
+
+void Retention::CarryChannels(LogPosition end, Room& room) {
+  const size_t rows = channels_from_ ? CarrySomeChannelRows(context_.state, consumers_.channel_writes(), end, channels_from_) : 0;
+  room.records -= static_cast<int64_t>(rows);
+  if (rows > 0) consumers_.channel_writes().WhenKept(Expect(end));
 }
 
 void Retention::CarryOne(int64_t id, LogPosition end) {

@@ -69,9 +69,10 @@ class Retention {
   void AppendMore(LogPosition end);
   bool SearchedAll(LogPosition end) const;
   void Search(LogPosition end);
-  // One slice each. They copy bodies of held messages and dedup entries that are still needed to the head of the log.
+  // One slice each. They copy bodies of held messages, dedup entries and rows of channels that are still needed to the head of the log.
   void CarryHeld(LogPosition end, Room& room);
   void CarryDedup(LogPosition end, Room& room);
+  void CarryChannels(LogPosition end, Room& room);
   void CarryOne(int64_t id, LogPosition end);
   void AppendSnapshots(LogPosition end);
   void Append(log::RecordType type, std::string body, LogPosition end);
@@ -100,6 +101,7 @@ class Retention {
   // Where the search goes on: nothing needed lies below.
   LogPosition held_from_;
   std::string dedup_from_;
+  std::optional<std::string> channels_from_;
   ShardState::SnapshotPlace snapshots_from_;
   int64_t owed_ = 0;  // ShardState::look_ups_owed() when the search last went on
   bool append_failed_ = false;

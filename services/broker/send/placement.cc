@@ -34,6 +34,16 @@ SentKind SentKindOf(uint8_t type) {
 }
 
 absl::Status CheckSentKind(index::TopicType type, const SendCommand& command) {
+  if (type == index::TopicType::kLite && command.type == sent_as::kLite) return absl::OkStatus();
+  if (type == index::TopicType::kLite)
+    return errors::MessagePropertyConflict(
+        absl::StrCat("topic '", command.topic,
+                     "' takes only messages with a channel (lite topic), and without a delay or a transaction"));
+  // Dead letters keep their channel.
+  if (command.type == sent_as::kLite && !command.topic.starts_with('%'))
+    return errors::MessagePropertyConflict(absl::StrCat(
+        "topic '", command.topic,
+        "' does not take messages with a channel: send them to a topic that was created with `--type lite`"));
   const SentKind kind = SentKindOf(command.type);
   if (command.is_classic || kind.topic_type == type) return absl::OkStatus();
   if (type == index::TopicType::kPriority)
@@ -68,6 +78,9 @@ absl::Status CheckPlaces(const Topic& topic, const SendCommand& command, const S
     if (command.type == sent_as::kFifo && message.group_hash == 0 && !command.are_copies && !command.is_classic)
       return errors::IllegalMessageGroup(
           absl::StrCat("message '", message.message_id.view(), "' of type FIFO has no message group"));
+    if (command.type == sent_as::kLite && message.group_hash == 0 && topic.definition.type == index::TopicType::kLite)
+      return errors::IllegalLiteTopic(
+          absl::StrCat("message '", message.message_id.view(), "' of type LITE has no channel"));
     if (command.queue >= choices && topic.definition.type != index::TopicType::kPriority &&
         !GoesToHomeQueue(topic, command, message))
       return NoQueueOfThatNumber(topic, command.queue);

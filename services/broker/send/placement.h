@@ -6,20 +6,21 @@
 
 #include "absl/status/status.h"
 #include "services/broker/base/shard_context.h"
+#include "services/broker/state/message_channel.h"
 
 // Which messages a topic takes, and into which queue each goes.
 namespace fulmar::broker {
 
 // The protocol's numbers for SendCommand::type.
 namespace sent_as {
-inline constexpr uint8_t kNormal = 1, kFifo = 2, kDelay = 3, kTransaction = 4, kPriority = 6;
+inline constexpr uint8_t kNormal = 1, kFifo = 2, kDelay = 3, kTransaction = 4, kLite = kLiteMessage, kPriority = 6;
 }  // namespace sent_as
 
 // Of the protocol's SystemProperties. The last value of a field counts.
 inline constexpr uint32_t kTypeField = 6, kMessageGroupField = 17;
 
-// The type of a topic binds gRPC producers only, as in RocketMQ.
-// Errors: MessagePropertyConflict, IllegalMessageGroup, BadRequest (no such queue).
+// The type of a topic binds gRPC producers only, as in RocketMQ. A lite topic binds all.
+// Errors: MessagePropertyConflict, IllegalMessageGroup, IllegalLiteTopic, BadRequest (no such queue).
 absl::Status CheckPlaces(const Topic& topic, const SendCommand& command, const ShardOptions& options);
 
 // Whether the messages must go to the shard that has the topic's message groups.

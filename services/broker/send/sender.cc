@@ -51,6 +51,7 @@ const std::string& Repeater(const SendCommand& command, const std::string& clien
 // Classic delays count from each arrival, so their edge has put what the producer asked for into `dedup_text`.
 std::string DedupDigest(const SendCommand& command, const NewMessage& message) {
   std::string digest = absl::StrCat(message.record.md5(), message.dedup_text);
+  if (command.type == sent_as::kLite) absl::StrAppend(&digest, "/in ", message.group_hash);
   if (command.type == sent_as::kTransaction) absl::StrAppend(&digest, "/half");
   if (command.type == sent_as::kDelay && !command.is_classic) absl::StrAppend(&digest, "/at ", message.delivery_ms);
   return digest;
@@ -157,8 +158,7 @@ void Sender::Send(SendCommand&& command, Done<std::vector<SendOutcome>> done) {
   clients_.Touch(command.client, context_.NowMs());
   if (command.messages.empty()) return std::move(done)(errors::MessageCorrupted("no message to send"));
   // Never stored as something they are not.
-  if (command.type != sent_as::kNormal && command.type != sent_as::kFifo && command.type != sent_as::kDelay && command.type != sent_as::kTransaction &&
-      command.type != sent_as::kPriority) {
+  if (command.type < sent_as::kNormal || command.type > sent_as::kPriority) {
     return std::move(done)(errors::NotImplemented(absl::StrCat("messages of type ", static_cast<int>(command.type), " cannot be sent yet")));
   }
   if (Topic* topic = context_.state.FindTopic(command.topic); topic != nullptr && !topic->deleting) {

@@ -113,7 +113,9 @@ absl::StatusOr<Acknowledgements::Target> Acknowledgements::TargetIn(Subscription
   if (target.queue == nullptr || handle.offset < 0 || handle.offset >= target.queue->queue.counters.next) return Refuse("its message does not exist");
   if (IsOfLostHistory(context_, handle)) return Refuse("the shard was restored since");
   const bool is_own = context_.IsOwn(handle);
+  const int64_t flights = target.queue->progress.flights();
   target.state = target.queue->progress.Check(handle.offset, handle.attempt, handle.serial, is_own);
+  if (target.queue->progress.flights() != flights) changes_.Changed(*target.queue);  // it has opened a channel
   if (!is_own && target.state == GroupQueue::Handle::kCurrent) {
     GroupQueue& progress = target.queue->progress;
     // A leader in between may have delivered an earlier message of its message group.
@@ -154,6 +156,14 @@ void Acknowledgements::EndWaitAtExpiry(SubscribedQueue& queue, int64_t offset) {
   };
   if (const std::optional<common::SharedBytes> record = TryReadMessage(context_, queue.queue.id, **entry)) return shorten(*record);
   ReadMessage(context_, queue.queue.id, **entry, std::move(shorten));
+}
+
+absl::Duration Acknowledgements::PauseFor(absl::Duration asked) const { return std::clamp(asked, absl::Milliseconds(1), context_.options.max_invisible); }
+
+bool Acknowledgements::HasLostChannel(const Target& target, uint64_t client) {
+  if (target.queue->subscription.channels() == nullptr) return false;
+  const absl::StatusOr<const index::QueueEntry*> entry = consumers_.Entry(*target.queue, target.handle.offset);
+  return entry.ok() && target.queue->subscription.IsOthersChannel((*entry)->group, client, clients_);
 }
 
 bool Acknowledgements::RepeatIfLate(const Target& target) {
@@ -236,7 +246,7 @@ void Acknowledgements::Ack(const AckCommand& command, Done<std::vector<absl::Sta
 
 void Acknowledgements::ChangeInvisible(const ChangeInvisibleCommand& command, Done<std::string> done) {
   const int64_t now_ms = context_.NowMs();
-  clients_.Touch(command.client, now_ms);
+  const uint64_t client = clients_.Touch(command.client, now_ms);
   HandleBytes scratch;
   const absl::StatusOr<Target> target = Resolve(command.receipt_handle, command.group, command.topic, scratch);
   if (!target.ok()) return std::move(done)(target.status());
@@ -256,15 +266,18 @@ void Acknowledgements::ChangeInvisible(const ChangeInvisibleCommand& command, Do
     context_.trace.Add(TraceKind::kReturned, queue.queue.id, handle.offset, handle.attempt, command.group, command.client.client_id);
     return std::move(done)(command.receipt_handle);
   }
-  const absl::StatusOr<absl::Duration> invisible =
-      InvisibleFor(command.invisible_duration, queue.progress.Find(handle.offset), queue.subscription.group->definition.retry, context_.options);
+  const Flight* const known = queue.progress.Find(handle.offset);
+  if ((known == nullptr || !known->auto_renew) && HasLostChannel(*target, client)) return std::move(done)(Refuse("its channel has another subscriber now"));
+  const absl::StatusOr<absl::Duration> invisible = command.pauses ? PauseFor(command.invisible_duration)
+                                                                  : InvisibleFor(command.invisible_duration, known, queue.subscription.group->definition.retry, context_.options);
   if (!invisible.ok()) return std::move(done)(invisible.status());
   handle.term = context_.term;
   handle.serial = context_.NextSerial();
   queue.progress.Reschedule(handle.offset, handle.attempt, now_ms, now_ms + absl::ToInt64Milliseconds(*invisible), handle.serial);
+  if (command.pauses) queue.progress.NotePause(handle.offset);
   if (command.has_failed) queue.progress.NoteFailure(handle.offset);
   if (const Flight* const flight = queue.progress.Find(handle.offset); flight != nullptr && flight->nacked) {
-    queue.subscription.failures.NoteFailed(command.client.client_id, handle.attempt, now_ms);
+    if (!command.pauses) queue.subscription.failures.NoteFailed(command.client.client_id, handle.attempt, now_ms);
     EndWaitAtExpiry(queue, handle.offset);
   }
   queue.subscription.activity.NoteSettlement(now_ms);

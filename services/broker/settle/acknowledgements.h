@@ -63,6 +63,10 @@ class Acknowledgements {
   absl::Status AckOne(const Target& target, int64_t now_ms);
   // For each outcome that a listener reports. True: later messages of the message group come again.
   bool RepeatIfLate(const Target& target);
+  // Then the client may finish the message, but gets no more time for it.
+  bool HasLostChannel(const Target& target, uint64_t client);
+  // The client's time counts. It is never refused, because push consumers would repeat the call for ever.
+  absl::Duration PauseFor(absl::Duration asked) const;
   bool IsOfLastLeader(const ReceiptHandle& handle) const { return context_.term.value - handle.term.value <= 1; }
   // Of a current handle.
   void ReturnUnseen(const Target& target);

@@ -174,7 +174,9 @@ bool Acknowledgements::SettleOne(const SettleCommand& command, const Target& tar
   }
   if (target.state != GroupQueue::Handle::kCurrent || moving) return false;
 
-  if (command.action == Action::kKeep && MayBeWithMember(queue, handle.offset, clients_)) return false;
+  if (command.action == Action::kKeep &&
+      (MayBeWithMember(queue, handle.offset, clients_) || HasLostChannel(target, settlement.client)))
+    return false;
 
   if (command.action == Action::kDone) {
     if (!AckOne(target, settlement.now_ms).ok()) return false;
@@ -183,7 +185,7 @@ bool Acknowledgements::SettleOne(const SettleCommand& command, const Target& tar
     const Flight* const flight = queue.progress.Find(handle.offset);
     if (flight == nullptr || flight->batch != DeliveredBatches::OfStream(command.stream.id)) return false;
     if (!queue.progress.Return(handle.offset, handle.serial, settlement.now_ms)) return false;
-  } else if (command.action == Action::kUnseen) {
+  } else if (command.action == Action::kUnseen && !command.duration.has_value()) {
     ReturnUnseen(target);
   } else {
     const absl::Status postponed = Postpone(command, target, settlement);
@@ -199,12 +201,16 @@ absl::Status Acknowledgements::Postpone(const SettleCommand& command, const Targ
   const bool keeps = command.action == SettleCommand::Action::kKeep;
   const ReceiptHandle& handle = target.handle;
   absl::Duration time = context_.options.auto_renew_invisible;
-  if (!keeps || command.duration.has_value()) {
+  const bool pauses = command.action == SettleCommand::Action::kUnseen;
+  if (pauses) {
+    time = PauseFor(*command.duration);
+  } else if (!keeps || command.duration.has_value()) {
     FULMAR_ASSIGN_OR_RETURN(time, InvisibleForStream(command.duration, target));
   }
   const int64_t now_ms = settlement.now_ms, until_ms = now_ms + absl::ToInt64Milliseconds(time);
   if (!keeps) {
     target.queue->progress.Reschedule(handle.offset, handle.attempt, now_ms, until_ms, context_.NextSerial());
+    if (pauses) target.queue->progress.NotePause(handle.offset);
     EndWaitAtExpiry(*target.queue, handle.offset);
     return absl::OkStatus();
   }

@@ -141,6 +141,10 @@ absl::Status DeadLetterRetries::CheckIsSubscribed(const std::string& group, cons
   const Group* const known = context_.state.FindGroup(group);
   const index::SubscriptionTable& stored = context_.state.subscriptions();
   const uint32_t topic_id = topic.definition.topic_id;
+  if (known != nullptr && index::SelectsChannels(known->definition, topic.definition))
+    return absl::FailedPreconditionError(absl::StrCat(
+        "a retry would go to any member of group '", group,
+        "', and not to the subscriber of its channel; use `dlq redrive`, which sends it to the end of its channel"));
   if (known == nullptr || consumers_.Find(group, topic_id) != nullptr ||
       stored.FindLive(known->definition, topic_id) != nullptr || stored.OfGroup(group).empty())
     return absl::OkStatus();

@@ -16,8 +16,8 @@ namespace fulmar::broker {
 namespace {
 
 constexpr std::string_view kRedrivesProperty = "FULMAR_REDRIVE_COUNT";
-constexpr std::string_view kAddedToLetters[] = {"FULMAR_MIRRORED", "ARCHIVE_ERROR", "ARCHIVE_TOPIC",
-                                                "ARCHIVE_MESSAGE_GROUP", "ARCHIVE_PRIORITY"};
+constexpr std::string_view kAddedToLetters[] = {"FULMAR_MIRRORED",       "ARCHIVE_ERROR",    "ARCHIVE_TOPIC",
+                                                "ARCHIVE_MESSAGE_GROUP", "ARCHIVE_PRIORITY", "ARCHIVE_CHANNEL"};
 constexpr char kSender[] = "dlq redrive";                      // as traces name it
 constexpr uint32_t kPriorityField = 22, kClassicField = 1000;  // of the system properties
 
@@ -28,7 +28,7 @@ std::string_view PropertyOf(const MessageView& letter, std::string_view key) {
 // What its producer said of the message.
 struct Sent {
   uint8_t type = sent_as::kNormal;
-  std::string_view message_group;
+  std::string_view message_group, channel;
   std::optional<int32_t> priority;
   bool is_classic = false;
   bool is_of_archive = false;  // which sends all its letters as normal messages
@@ -38,17 +38,20 @@ Sent HowItWasSent(const MessageView& letter) {
   Sent sent;
   for (wire::Reader system(letter.system); system.Next();) {
     if (system.field() == kMessageGroupField) sent.message_group = system.bytes();
+    if (system.field() == kChannelField) sent.channel = system.bytes();
     if (system.field() == kPriorityField) sent.priority = static_cast<int32_t>(system.varint());
     if (system.field() == kClassicField) sent.is_classic = true;
   }
   sent.is_of_archive = !PropertyOf(letter, "ARCHIVE_TOPIC").empty();
   if (const std::string_view group = PropertyOf(letter, "ARCHIVE_MESSAGE_GROUP"); !group.empty())
     sent.message_group = group;
+  if (const std::string_view channel = PropertyOf(letter, "ARCHIVE_CHANNEL"); !channel.empty()) sent.channel = channel;
   if (int32_t priority = 0; absl::SimpleAtoi(PropertyOf(letter, "ARCHIVE_PRIORITY"), &priority))
     sent.priority = priority;
   if (letter.type != 0) sent.type = letter.type;
   if (sent.priority.has_value() && !sent.is_classic) sent.type = sent_as::kPriority;
   if (!sent.message_group.empty()) sent.type = sent_as::kFifo;
+  if (index::CheckChannelName(sent.channel).ok()) sent.type = sent_as::kLite;
   return sent;
 }
 
@@ -57,6 +60,7 @@ std::string SystemAsSent(const MessageView& letter, const Sent& sent) {
   wire::Writer write(system);
   if (sent.type != letter.type) write.Number(kTypeField, sent.type);
   if (!sent.is_of_archive) return system;
+  write.BytesIfSet(kChannelField, sent.channel);
   write.BytesIfSet(kMessageGroupField, sent.message_group);
   if (sent.priority.has_value()) write.Number(kPriorityField, *sent.priority);
   return system;
@@ -112,7 +116,9 @@ SendCommand RedriveOf(MessageView letter, const index::TopicDefinition& target, 
   letter.system = system;
   letter.user = user;
   letter.type = sent.type;
-  letter.group_hash = queue_of_group.has_value() ? 0 : MessageGroupHash(sent.message_group);
+  letter.group_hash = queue_of_group.has_value()
+                          ? 0
+                          : MessageGroupHash(sent.type == sent_as::kLite ? ChannelIn(system) : sent.message_group);
 
   SendCommand command;
   command.client.client_id = command.producer_group = kSender;

@@ -112,6 +112,13 @@ void Remedies::AddFetched(SubscribedQueue& queue, std::vector<Listed>& listed) {
                     .held_behind = borrower->fetched_to - cursor - 1});
 }
 
+OpenDelivery Remedies::DescribeOpen(SubscribedQueue& queue, int64_t offset) {
+  const Flight* const flight = queue.progress.Find(offset);
+  return Describe(
+      {.queue = &queue, .offset = offset, .state = flight == nullptr ? DeliveryState::kAny : StateOfFlight(*flight)},
+      /*with_store_time=*/true);
+}
+
 OpenDelivery Remedies::Describe(const Listed& listed, bool with_store_time) {
   SubscribedQueue& queue = *listed.queue;
   OpenDelivery out{.topic = queue.subscription.topic_name(),
@@ -122,6 +129,7 @@ OpenDelivery Remedies::Describe(const Listed& listed, bool with_store_time) {
                    .held_behind = listed.held_behind,
                    .mark = MarkOf(queue, 0)};
   if (with_store_time) out.stored = StoreTimeOfOffset(context_, queue, listed.offset);
+  if (listed.state == DeliveryState::kAny) return out;
   if (listed.state == DeliveryState::kFetched) {
     out.client_id = rules_.member_queues.BorrowerOf(queue).value_or(MemberQueues::Borrower()).client_id;
     return out;

@@ -37,6 +37,8 @@ class Remedies {
   Remedies(ShardContext& context, Rules rules) : context_(context), rules_(rules) {}
 
   absl::StatusOr<DeliveryList> List(const ListDeliveriesCommand& command);
+  // As List() would show this open message. Its state is kAny if nobody has it and it has not failed.
+  OpenDelivery DescribeOpen(SubscribedQueue& queue, int64_t offset);
   void Settle(const SettleDeliveriesCommand& command, index::Done<int32_t> done);
   // Takes away what these push consumers (ascending) hold now, as soon as their connections must be closed. Until then
   // it would go straight back to them.

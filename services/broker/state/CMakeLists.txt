@@ -2,6 +2,8 @@
 fulmar_library(fulmar_broker_state HOT
   SRCS
     batch_handle.cc
+    channel_records.cc
+    channel_rows.cc
     cleaning_records.cc
     dedup_index.cc deleted_topic_rows.cc
     held_messages.cc

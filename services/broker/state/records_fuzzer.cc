@@ -3,6 +3,7 @@
 #include <cstdint>
 #include <string_view>
 
+#include "services/broker/state/channel_records.h"
 #include "services/broker/state/cleaning_records.h"
 #include "services/broker/state/dedup_index.h"
 #include "services/broker/state/held_records.h"
@@ -12,6 +13,8 @@
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   using namespace fulmar::broker;
   const std::string_view body(reinterpret_cast<const char*>(data), size);
+  (void)DecodeChannelRows(body);
+  (void)DecodeStoredPosition(body);
   (void)DecodeTopicCopy(body);
   (void)DecodeTopicDeleted(body);
   (void)DecodeGroupCopy(body);

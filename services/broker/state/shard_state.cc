@@ -4,6 +4,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "services/broker/state/lookup_keys.h"
+#include "services/broker/state/message_channel.h"
 #include "services/broker/state/message_record.h"
 #include "services/broker/state/records.h"
 #include "services/broker/state/slice_bounds.h"
@@ -193,6 +194,7 @@ void ShardState::Apply(const log::AppliedEntry& entry, Changes& changes) {
   }
   for (Queue* queue : touched_) ReportDamage(WriteGroups(*queue));
   ReportDamage(entries_.Finish(index_format_));
+  channels_.EndEntry(batch_);
   if (!damage().ok()) return changes.Clear();
   held_.Finish(batch_);
   keys_of_messages_.EndEntry(absl::ToUnixMillis(entry.time), batch_, index_format_);
@@ -227,6 +229,7 @@ absl::Status ShardState::ApplyRecord(const log::AppliedRecord& record, Changes& 
     case log::RecordType::kMessagesRemoved: return ApplyRemoved(record);
     case log::RecordType::kShardFormat: return ApplyFormat(record, changes);
     case log::RecordType::kSubscriptionCopy: return ApplySubscription(record, changes);
+    case log::RecordType::kChannelRows: return channels_.Apply(record.body.view(), record.position, batch_);
     default: return absl::DataLossError("this version does not know its type");
   }
 }
@@ -251,6 +254,7 @@ absl::Status ShardState::ApplyMessage(const log::AppliedRecord& record, Changes&
   if (!parsed.ok()) return parsed.status();
   const MessageView& message = *parsed;  // too large to copy for each message
   AddLookups(keys_of_messages_, message, record.position, static_cast<uint32_t>(record.body.size()), /*held=*/false);
+  if (message.type == kLiteMessage) NoteInChannel(message);
   AddEntry({message.topic_id, message.queue},
            {.offset = message.offset,
             .position = record.position,
@@ -429,6 +433,7 @@ void ShardState::RemoveQueues(uint32_t topic_id, LogPosition record, Changes& ch
     std::erase_if(changes.moved, [&it](const auto& moved) { return moved.first == it->second.get(); });
   }
   last_queue_ = nullptr;
+  channels_.ForgetAddedOf(topic_id);
   RemoveRowsOfGroups(topic_id, record);
 }
 
@@ -563,7 +568,7 @@ absl::Status ShardState::ApplyProgress(const log::AppliedRecord& record) {
 int64_t ShardState::look_ups_owed() const {
   constexpr int64_t kLogBytesPerLookUp = kLogBytesPerSlice / static_cast<int64_t>(kLookUpsPerSlice);
   return 2 * added_.log_bytes / kLogBytesPerLookUp + added_.entry_rows / static_cast<int64_t>(kGroupRowsPerLookUp) + 3 * added_.held_messages +
-         added_.dedup_keys;
+         added_.dedup_keys + 2 * channels_.rows_applied();
 }
 
 absl::StatusOr<bool> ShardState::Trim(LogPosition begin, TrimPlace& at, size_t max, absl::FunctionRef<void(Queue&)> on_moved) {
@@ -572,7 +577,12 @@ absl::StatusOr<bool> ShardState::Trim(LogPosition begin, TrimPlace& at, size_t m
   size_t left = max;
   if (!at.queues_done) ReportDamage(TrimQueues(begin, at, left, on_moved));
   if (at.queues_done && !at.progress_done) TrimProgress(begin, at, left);
-  const bool done = at.progress_done && left > 0 && held_.Trim(begin, left, batch_);
+  if (at.progress_done && !at.channels_done) {
+    const absl::StatusOr<bool> trimmed = channels_.Trim(begin, at.channels, batch_);
+    ReportDamage(trimmed.status());
+    at.channels_done = trimmed.value_or(false);
+  }
+  const bool done = at.channels_done && left > 0 && held_.Trim(begin, left, batch_);
   if (done) keys_of_messages_.Trim(begin, batch_);
   if (!damage().ok()) return damage();
   if (!batch_.empty()) kv_.Write(batch_);

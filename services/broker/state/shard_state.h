@@ -14,6 +14,7 @@
 #include "absl/container/flat_hash_set.h"
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
+#include "services/broker/state/channel_rows.h"
 #include "services/broker/state/dedup_index.h"
 #include "services/broker/state/deleted_topic_rows.h"
 #include "services/broker/state/message_record.h"
@@ -163,11 +164,12 @@ class ShardState {
   // one goes on. True: all is done. DataLoss: the index is damaged, see damage().
   // Crash: each slice is one batch, after which the index is right without the later ones. Queues come first, because their entries name held messages.
   struct TrimPlace {
-    bool queues_done = false, progress_done = false;
+    bool queues_done = false, progress_done = false, channels_done = false;
     index::QueueId queue;
     int64_t offset = 0;      // in that queue, if it has copies
     bool some_stay = false;  // of its entries below that
     ProgressId progress;
+    std::string channels = {};
   };
   absl::StatusOr<bool> Trim(LogPosition begin, TrimPlace& at, size_t max, absl::FunctionRef<void(Queue&)> on_moved);
   // Grows with everything that this process applies, by the look-ups that retention will need to remove it again.
@@ -220,6 +222,7 @@ class ShardState {
   // The messages of one message group in [from, to), ascending, until `visit` returns false. Damage may cut it short.
   void ForEachOfGroup(Queue& queue, uint64_t group, int64_t from, int64_t to, index::GroupIndex::Visit visit);
   const HeldMessages& held() const { return held_; }
+  const ChannelRows& channels() const { return channels_; }
   const DedupIndex& dedup() const { return dedup_; }
   // Removes a slice of the entries whose window is over. Not said by the log: until all are gone, equal logs may differ in them.
   size_t ExpireDedup(size_t slice, int64_t now_ms);  // returns how many rows it has looked at
@@ -291,9 +294,10 @@ class ShardState {
   absl::Status ApplyHeldUpdated(const log::AppliedRecord& record, Changes& changes);
   // The next message of a queue has its place.
   void AddEntry(index::QueueId id, const index::QueueEntry& entry, Changes& changes);
-  // These five are in shard_state_groups.cc.
+  // These six are in shard_state_groups.cc.
   absl::Status LoadGroups();
   void NoteInGroup(Queue& queue, const index::QueueEntry& entry);
+  void NoteInChannel(const MessageView& message);
   // For a queue that the entry which is being applied has changed.
   absl::Status WriteGroups(Queue& queue);
   // Removes what names the messages from `from` on, at most up to `end`. Returns how far it has come.
@@ -340,6 +344,7 @@ class ShardState {
 
   index::KvStore& kv_;
   DeletedTopicRows deleted_topic_rows_{kv_};
+  ChannelRows channels_{kv_};
   index::QueueIndex index_;
   index::GroupIndex group_index_;
   std::vector<index::QueueId> with_long_rings_;  // RecentEntries::Lengthen()

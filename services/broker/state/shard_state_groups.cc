@@ -4,6 +4,7 @@
 #include <utility>
 #include <vector>
 
+#include "services/broker/state/message_channel.h"
 #include "services/broker/state/shard_state.h"
 #include "services/broker/state/slice_bounds.h"
 #include "services/common/base/status.h"
@@ -52,6 +53,15 @@ void ShardState::NoteInGroup(Queue& queue, const index::QueueEntry& entry) {
     groups.newest = entry.position;
   }
   if (queue.recent.WantsToBeLong()) LengthenRing(*this, queue, entry.store_time_ms, with_long_rings_);
+}
+
+void ShardState::NoteInChannel(const MessageView& message) {
+  const std::string_view channel = ChannelOf(message);
+  if (channel.empty()) return;
+  const index::QueueId id{message.topic_id, message.queue};
+  channels_.Add({id, message.group_hash, message.offset, channel});
+  int64_t& singles_below = EnsureQueue(id).EnsureGroups().singles_below;
+  singles_below = std::max(singles_below, message.offset + 1);
 }
 
 absl::Status ShardState::WriteGroups(Queue& queue) {

@@ -94,6 +94,13 @@ class UnimplementedShard : public Shard {
     std::move(done)(Lacks("ForgetClient"));
   }
   void ResumeRetention(index::DoneStatus done) override { std::move(done)(Lacks("ResumeRetention")); }
+  void SubscribeChannels(SubscribeChannelsCommand /*command*/, index::DoneStatus done) override {
+    std::move(done)(Lacks("SubscribeChannels"));
+  }
+  void TellLostChannelsBy(TellLostChannels /*tell*/) override {}
+  void ListChannels(ListChannelsCommand /*command*/, index::Done<ChannelList> done) override {
+    std::move(done)(Lacks("ListChannels"));
+  }
 
  private:
   static absl::Status Lacks(const char* call) {

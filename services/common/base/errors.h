@@ -32,6 +32,7 @@ enum class Retry { kNo, kLater, kAtOnce };
   X(ClientIdRequired, InvalidArgument, CLIENT_ID_REQUIRED, 40017, kNo)                          \
   X(IllegalPollingTime, InvalidArgument, ILLEGAL_POLLING_TIME, 40018, kNo)                      \
   X(IllegalOffset, InvalidArgument, ILLEGAL_OFFSET, 40019, kNo)                                 \
+  X(IllegalLiteTopic, InvalidArgument, ILLEGAL_LITE_TOPIC, 40020, kNo)                          \
   X(InvalidClientProperties, InvalidArgument, INVALID_CLIENT_PROPERTIES, 40021, kNo)            \
   X(Unauthorized, Unauthenticated, UNAUTHORIZED, 40100, kNo)                                    \
   X(Forbidden, PermissionDenied, FORBIDDEN, 40300, kNo)                                         \
@@ -45,6 +46,7 @@ enum class Retry { kNo, kLater, kAtOnce };
   X(MessageBodyEmpty, InvalidArgument, MESSAGE_BODY_EMPTY, 41302, kNo)                          \
   X(PreconditionFailed, FailedPrecondition, PRECONDITION_FAILED, 42800, kNo)                    \
   X(TooManyRequests, ResourceExhausted, TOO_MANY_REQUESTS, 42900, kLater)                       \
+  X(LiteSubscriptionQuotaExceeded, ResourceExhausted, LITE_SUBSCRIPTION_QUOTA_EXCEEDED, 42902, kLater) \
   X(MessagePropertiesTooLarge, InvalidArgument, MESSAGE_PROPERTIES_TOO_LARGE, 43101, kNo)       \
   X(InternalServerError, Internal, INTERNAL_SERVER_ERROR, 50001, kAtOnce)                       \
   X(HaNotAvailable, Unavailable, HA_NOT_AVAILABLE, 50002, kAtOnce)                              \

@@ -12,6 +12,7 @@ inline constexpr uint32_t kFirstFormatVersion = 1;
 inline constexpr uint32_t kFormatWithSubscriptions = 2;   // and with the counts of their balances
 inline constexpr uint32_t kFormatWithLastingFilters = 3;  // and with all else that version 0.3.0 adds
 inline constexpr uint32_t kFormatWithUndelete = kFormatWithLastingFilters;
+inline constexpr uint32_t kFormatWithChannels = kFormatWithLastingFilters;
 inline constexpr uint32_t kNewestFormatVersion = kFormatWithLastingFilters;
 
 // Programs and logs from before format versions say 0.

@@ -32,6 +32,7 @@ enum class RecordType : uint8_t {
   // Format version 3: a topic or group is deleted or comes back, and keeps its data (index/deleted.h).
   kTopicRenamed = 18,
   kGroupRenamed = 19,
+  kChannelRows = 20,  // format version 3: who reads which channel, and how far (broker/state/channel_rows.h)
 
   // The offset service's log (offset/records.h).
   kTopicDefinition = 64,

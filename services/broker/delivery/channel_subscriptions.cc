@@ -1,0 +1,360 @@
+#include "services/broker/delivery/channel_subscriptions.h"
+
+#include <algorithm>
+
+#include "absl/strings/str_cat.h"
+#include "services/broker/base/slices.h"
+#include "services/broker/groups/channel_start.h"
+#include "services/common/base/errors.h"
+#include "services/common/base/status.h"
+#include "services/index/deleted.h"
+
+namespace fulmar::broker {
+namespace {
+
+using ChannelAction = SubscribeChannelsCommand::Action;
+
+// After a long outage, gRPC pauses for up to 144 s before it connects again.
+constexpr int64_t kSubscriberReturnsWithinMs = 180'000;
+// An idle one with a name of 64 bytes, in ChannelQueue and ChannelMembers.
+constexpr size_t kBytesOfSubscription = 256;
+constexpr size_t kMostMovedAtOnce = 100;  // Each takes some look-ups.
+constexpr size_t kMostWaitingCalls = 1000;
+
+absl::Status CheckSubscribing(const SubscribeChannelsCommand& command) {
+  const size_t channels = command.channels.size();
+  if (channels > index::kMaxChannelsOfClient)
+    return errors::LiteSubscriptionQuotaExceeded(
+        absl::StrCat("the request names ", channels, " channels, and a client may have ", index::kMaxChannelsOfClient));
+  for (const std::string& name : command.channels) FULMAR_RETURN_IF_ERROR(index::CheckChannelName(name));
+  if (command.start.at == ChannelStart::At::kPosition) return absl::OkStatus();
+  if (command.action != ChannelAction::kAdd)
+    return errors::BadRequest("a start can be given only when channels are added");
+  if (channels > kMostMovedAtOnce)
+    return errors::BadRequest(absl::StrCat("the request gives a start to ", channels, " channels; at most ",
+                                           kMostMovedAtOnce, " are possible at once"));
+  return CheckChannelStart(command.start);
+}
+
+std::string KeyOfSubscriber(const Subscription& place, uint64_t client, std::string_view channel) {
+  return EncodeChannelKey(
+      {ChannelKey::Kind::kSubscriber, place.topic_id, index::IdOf(place.group->definition), client, channel});
+}
+
+}  // namespace
+
+// What one request does.
+struct ChannelSubscriptions::Change {
+  uint64_t client = 0;
+  bool is_partial = false;
+  absl::btree_map<uint64_t, std::string_view> added;
+  std::vector<std::pair<uint64_t, uint64_t>> removed;        // client and channel
+  absl::btree_map<uint64_t, std::vector<std::string>> lost;  // by the client that is to be told
+  absl::btree_map<uint64_t, int64_t> moves;
+};
+
+absl::StatusOr<Topic*> FindLiteTopic(ShardState& state, const std::string& name) {
+  Topic* const topic = state.FindTopic(name);
+  if (topic == nullptr || topic->deleting)
+    return errors::TopicNotFound(absl::StrCat(
+        "topic '", name, "' does not exist; create it with `fulmarctl topic create ", name, " --type lite`"));
+  if (topic->definition.type != index::TopicType::kLite)
+    return errors::IllegalTopic(
+        absl::StrCat("topic '", name, "' has no channels; only a topic that was created with `--type lite` has"));
+  return topic;
+}
+
+ChannelSubscriptions::ChannelSubscriptions(ShardContext& context, Rules rules,
+                                           absl::AnyInvocable<void(Subscription&)> wake)
+    : context_(context), rules_(rules), wake_(std::move(wake)) {
+  rules_.consumers.OnSelectsChannels([this](Subscription& place) {
+    Recount(place);
+    wake_(place);
+  });
+}
+
+Subscription* ChannelSubscriptions::Find(uint64_t id) {
+  Subscription* const place = rules_.consumers.Find(id);
+  return place != nullptr && place->channels() != nullptr ? place : nullptr;
+}
+
+ChannelQueue& ChannelSubscriptions::QueueOf(Subscription& place, uint64_t channel) {
+  return *rules_.consumers.QueueOf(place, place.HomeOf(channel)).progress.channels();
+}
+
+void ChannelSubscriptions::Recount(const Subscription& place) {
+  const size_t now = place.channels()->members.size();
+  subscriptions_ += now;
+  subscriptions_ -= std::exchange(places_[{place.topic_id, place.id}], now);
+}
+
+// ---- requests
+
+void ChannelSubscriptions::Subscribe(SubscribeChannelsCommand command, DoneStatus done) {
+  if (absl::Status valid = CheckSubscribing(command); !valid.ok()) return std::move(done)(std::move(valid));
+  const std::string topic = command.topic;
+  AutoCreate::UseTopic with_topic = [this, call = Call{std::move(command), std::move(done)}](
+                                        const absl::StatusOr<Topic*>& fetched) mutable {
+    if (!fetched.ok() && !absl::IsNotFound(fetched.status())) return std::move(call.done)(fetched.status());
+    if (const auto lite = FindLiteTopic(context_.state, call.command.topic); !lite.ok())
+      return std::move(call.done)(lite.status());
+    const std::string group = call.command.group;
+    rules_.definitions.WithGroup(group, [this, call = std::move(call)](const absl::StatusOr<Group*>& found) mutable {
+      found.ok() ? Answer(std::move(call)) : std::move(call.done)(found.status());
+    });
+  };
+  if (Topic* const known = context_.state.FindTopic(topic)) return std::move(with_topic)(known);
+  rules_.definitions.WithCurrentTopic(topic, std::move(with_topic));
+}
+
+absl::StatusOr<Subscription*> ChannelSubscriptions::PlaceOf(const SubscribeChannelsCommand& command) {
+  FULMAR_ASSIGN_OR_RETURN(Topic* const topic, FindLiteTopic(context_.state, command.topic));
+  Group* const group = context_.state.FindGroup(command.group);
+  if (group == nullptr || group->deleting)
+    return errors::ConsumerGroupNotFound(absl::StrCat("group '", command.group, "' was deleted"));
+  rules_.clients.JoinGroup(rules_.clients.Touch(command.client, context_.NowMs()), command.group);
+  if (index::SelectsChannels(group->definition, topic->definition))
+    return rules_.consumers.Enter(*group, *topic, command.client);
+  if (command.action == ChannelAction::kReplace || command.action == ChannelAction::kRemoveAll)
+    return static_cast<Subscription*>(nullptr);
+  return errors::IllegalConsumerGroup(absl::StrCat(
+      "group '", command.group,
+      "' gets all channels, so its members cannot choose; use a group with `--channels shared` or `exclusive`"));
+}
+
+void ChannelSubscriptions::Answer(Call call) {
+  const absl::StatusOr<Subscription*> entered = PlaceOf(call.command);
+  if (!entered.ok() || *entered == nullptr) return std::move(call.done)(entered.status());
+  Subscription& place = **entered;
+  if (place.channels()->loads_from) {
+    if (waiting_.size() < kMostWaitingCalls) return waiting_.push_back(std::move(call));
+    return std::move(call.done)(errors::TooManyRequests("the shard is still loading the subscribers of channels"));
+  }
+  const absl::StatusOr<Change> change = Plan(place, call.command);
+  change.ok() ? Apply(place, *change, std::move(call.done)) : std::move(call.done)(change.status());
+}
+
+void ChannelSubscriptions::AnswerWaiting() {
+  for (Call& call : std::exchange(waiting_, {})) Answer(std::move(call));
+}
+
+void ChannelSubscriptions::Stop(const absl::Status& why) {
+  for (Call& call : std::exchange(waiting_, {})) std::move(call.done)(why);
+}
+
+absl::StatusOr<ChannelSubscriptions::Change> ChannelSubscriptions::Plan(Subscription& place,
+                                                                        const SubscribeChannelsCommand& command) {
+  const ChannelMembers& members = place.channels()->members;
+  const bool is_exclusive = place.group->definition.channels == index::ChannelMode::kExclusive;
+  const bool is_list = command.action == ChannelAction::kReplace,
+             adds = is_list || command.action == ChannelAction::kAdd;
+  Change change;
+  const uint64_t client = change.client = ClientHash(command.client.client_id, command.client.nonce);
+  change.is_partial = !is_list && command.action != ChannelAction::kRemoveAll;
+
+  absl::btree_map<uint64_t, std::string_view> named;
+  for (const std::string& name : command.channels) {
+    const uint64_t channel = MessageGroupHash(name);
+    std::string_view known = QueueOf(place, channel).NameOf(channel);
+    if (known.empty() || known == name) known = named.try_emplace(channel, name).first->second;
+    if (known != name && adds)
+      return errors::IllegalLiteTopic(
+          absl::StrCat("the channels '", name, "' and '", known,
+                       "' have the same hash, so a group can read only one of them at a time"));
+  }
+
+  const absl::btree_set<uint64_t> crossed = is_list ? members.ChangedLately(client) : absl::btree_set<uint64_t>();
+  for (const uint64_t channel : change.is_partial ? std::vector<uint64_t>() : members.ChannelsOf(client)) {
+    if (!is_list || (!named.contains(channel) && !crossed.contains(channel)))
+      change.removed.emplace_back(client, channel);
+  }
+  for (const auto& [channel, name] : named) {
+    const auto remove = [&, hash = channel](uint64_t from) {
+      if (members.Has(from, hash)) change.removed.emplace_back(from, hash);
+    };
+    if (command.action == ChannelAction::kRemove) remove(client);
+    if (!adds || crossed.contains(channel)) continue;
+    if (is_exclusive && is_list && members.FirstSubscriberOf(channel).value_or(client) != client) {
+      remove(client);
+      change.lost[client].emplace_back(name);
+      continue;
+    }
+    for (const uint64_t other : is_exclusive ? members.SubscribersOf(channel) : std::vector<uint64_t>()) {
+      if (other == client) continue;
+      remove(other);
+      change.lost[other].emplace_back(name);
+    }
+    if (!members.Has(client, channel)) change.added[channel] = name;
+    if (command.start.at == ChannelStart::At::kPosition) continue;
+    const Queue& queue = place.queues().At(place.HomeOf(channel)).queue;
+    FULMAR_ASSIGN_OR_RETURN(change.moves[channel], OffsetOfStart(context_, queue, channel, command.start));
+  }
+  FULMAR_RETURN_IF_ERROR(CheckRoom(place, command, change));
+  return change;
+}
+
+// Only a request that needs more than it frees is refused, so repeats and removals pass at a limit.
+absl::Status ChannelSubscriptions::CheckRoom(const Subscription& place, const SubscribeChannelsCommand& command,
+                                             const Change& change) {
+  const size_t added = change.added.size(), removed = change.removed.size();
+  const auto is_own = [&change](const auto& removal) { return removal.first == change.client; };
+  const size_t own = place.channels()->members.CountOf(change.client) + added -
+                     static_cast<size_t>(std::ranges::count_if(change.removed, is_own));
+  if (own > index::kMaxChannelsOfClient)
+    return errors::LiteSubscriptionQuotaExceeded(absl::StrCat("the client would have ", own, " channels of topic '",
+                                                              command.topic, "', and may have ",
+                                                              index::kMaxChannelsOfClient));
+  const size_t most = context_.options.max_client_bytes / kBytesOfSubscription;
+  if (added > removed && subscriptions_ + added - removed > most)
+    return errors::LiteSubscriptionQuotaExceeded(
+        absl::StrCat("shard '", context_.options.name, "' has room for ", most,
+                     " subscriptions to channels; raise server.client_memory_bytes"));
+  const size_t rows = added + change.moves.size();
+  const absl::Status room =
+      rows == 0 ? absl::OkStatus()
+                : context_.log->CanAppend(rows * 2 * index::kMaxChannelName, log::AppendClass::kInternal);
+  return room.ok() ? room : errors::HaNotAvailable(room.message());
+}
+
+void ChannelSubscriptions::Apply(Subscription& place, const Change& change, DoneStatus done) {
+  ChannelMembers& members = place.channels()->members;
+  std::vector<ChannelRow> rows;
+  for (const auto& [client, channel] : change.removed) {
+    rows.push_back(Remove(place, client, channel));
+    if (change.is_partial) members.NoteChange(client, channel, context_.NowMs());
+  }
+  for (const auto& [channel, name] : change.added) {
+    members.Add(change.client, channel);
+    QueueOf(place, channel).Want(channel, name);
+    rows.push_back({KeyOfSubscriber(place, change.client, name), kSubscriberValue});
+    if (change.is_partial) members.NoteChange(change.client, channel, context_.NowMs());
+  }
+  for (const auto& [channel, offset] : change.moves) {
+    rows.push_back(QueueOf(place, channel).PlanMove(channel, offset));
+    rules_.changes.Changed(place.queues().At(place.HomeOf(channel)));
+  }
+  // Its progress tells the next leader of the place.
+  if (!place.queues().first().writes.ServiceHasAny()) rules_.changes.Changed(place.queues().first());
+  Recount(place);
+  wake_(place);
+
+  // The loser is told at once, or it might hear of it only after it has taken the channel back.
+  for (const auto& [client, channels] : change.lost) {
+    const std::string id = rules_.clients.IdOf(rules_.clients.NumberOf(client));
+    if (!id.empty()) tell_({id, place.group_name(), place.topic_name(), client, channels});
+  }
+  ChannelWrites& writes = rules_.consumers.channel_writes();
+  writes.WriteTogether(std::move(rows));
+  writes.WhenKept(
+      [this, id = place.id, moves = change.moves, done = std::move(done)](const absl::Status& kept) mutable {
+        if (Subscription* const moved = moves.empty() ? nullptr : Find(id)) {
+          for (const auto& [channel, offset] : moves) QueueOf(*moved, channel).AllowMove(channel);
+          wake_(*moved);
+        }
+        std::move(done)(kept);
+      });
+}
+
+// ---- ends
+
+ChannelRow ChannelSubscriptions::Remove(Subscription& place, uint64_t client, uint64_t channel) {
+  ChannelMembers& members = place.channels()->members;
+  ChannelQueue& queue = QueueOf(place, channel);
+  members.Remove(client, channel);
+  members.FirstSubscriberOf(channel) ? members.Offer(channel) : queue.Unwant(channel);
+  return {KeyOfSubscriber(place, client, queue.NameOf(channel)), ""};
+}
+
+void ChannelSubscriptions::RemoveClient(Subscription& place, uint64_t client) {
+  std::vector<ChannelRow> rows;
+  for (const uint64_t channel : place.channels()->members.ChannelsOf(client))
+    rows.push_back(Remove(place, client, channel));
+  common::CountVisits(rows.size());
+  rules_.consumers.channel_writes().Write(std::move(rows));
+  Recount(place);
+  wake_(place);
+}
+
+void ChannelSubscriptions::Leave(const ClientRef& client, std::string_view group) {
+  if (places_.empty()) return;
+  for (const uint64_t id : rules_.consumers.IdsOfGroup(group)) {
+    Subscription* const place = Find(id);
+    if (place != nullptr && !place->channels()->loads_from)
+      RemoveClient(*place, ClientHash(client.client_id, client.nonce));
+  }
+}
+
+void ChannelSubscriptions::Sweep() {
+  rules_.consumers.channel_writes().RepeatRefused();
+  AnswerWaiting();  // Their place may have gone.
+  const auto is_here = [this](uint64_t client) { return rules_.clients.NumberOf(client) != 0; };
+  Slices::Run(context_, rules_.consumers.life(), common::Work::kGroups,
+              [this, is_here, from = std::pair<uint32_t, uint64_t>()]() mutable {
+                const common::SliceBudget budget;
+                for (auto next = places_.lower_bound(from); next != places_.end(); next = places_.upper_bound(from)) {
+                  from = next->first;
+                  if (budget.spent()) return false;
+                  common::CountVisits(4);
+                  Subscription* const place = Find(from.second);
+                  if (place == nullptr) {
+                    subscriptions_ -= next->second;
+                    places_.erase(next);
+                    continue;
+                  }
+                  wake_(*place);  // Channels close only once their rows are written.
+                  if (place->channels()->loads_from) continue;
+                  for (const uint64_t client : place->channels()->members.Sweep(context_.NowMs(), is_here)) {
+                    RemoveClient(*place, client);
+                    if (budget.spent()) return false;
+                  }
+                }
+                return true;
+              });
+}
+
+// ---- work
+
+void ChannelSubscriptions::WakeTopic(uint32_t topic_id) {
+  for (auto it = places_.lower_bound({topic_id, 0}); it != places_.end() && it->first.first == topic_id; ++it) {
+    common::CountVisits(1);
+    if (Subscription* const place = Find(it->first.second)) wake_(*place);
+  }
+}
+
+bool ChannelSubscriptions::LoadSome(Subscription& place) {
+  ChannelReaders& readers = *place.channels();
+  const std::string prefix = PrefixOfSubscribers(place.topic_id, index::IdOf(place.group->definition));
+  if (rules_.consumers.channel_writes().IsWriting(prefix)) return false;
+  std::string from = std::max(prefix, *readers.loads_from);
+  const absl::StatusOr<bool> is_done = context_.state.channels().NextKeys(prefix, from, [&](const ChannelKey& key) {
+    common::CountVisits(1);
+    const uint64_t channel = MessageGroupHash(key.channel);
+    ChannelQueue& queue = QueueOf(place, channel);
+    if (const std::string_view known = queue.NameOf(channel); !known.empty() && known != key.channel) return;
+    queue.Want(channel, key.channel);
+    readers.members.Add(key.owner, channel);
+    readers.members.Await(key.owner, context_.NowMs() + kSubscriberReturnsWithinMs);
+  });
+  context_.state.ReportDamage(is_done.status());
+  readers.loads_from = is_done.value_or(false) ? std::nullopt : std::optional(from);
+  Recount(place);
+  if (!readers.loads_from) context_.Post([this] { AnswerWaiting(); });
+  return is_done.ok();
+}
+
+bool ChannelSubscriptions::Work(Subscription& place) {
+  if (!context_.state.damage().ok()) return false;
+  ChannelReaders& readers = *place.channels();
+  bool has_more = readers.loads_from && LoadSome(place) && readers.loads_from;
+  const common::SliceBudget budget;
+  for (const auto& queue : place.queues()) {
+    ChannelQueue& channels = *queue->progress.channels();
+    if (!channels.has_work()) continue;
+    if (channels.Work(budget, [&readers](uint64_t channel) { readers.members.Offer(channel); }))
+      rules_.changes.Changed(*queue);
+    has_more |= channels.has_work();
+  }
+  return has_more;
+}
+
+}  // namespace fulmar::broker

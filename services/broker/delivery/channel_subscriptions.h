@@ -1,0 +1,92 @@
+#ifndef FULMAR_BROKER_DELIVERY_CHANNEL_SUBSCRIPTIONS_H_
+#define FULMAR_BROKER_DELIVERY_CHANNEL_SUBSCRIPTIONS_H_
+
+#include <cstdint>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "absl/container/btree_map.h"
+#include "absl/container/btree_set.h"
+#include "services/broker/api/channel_calls.h"
+#include "services/broker/base/auto_create.h"
+#include "services/broker/delivery/queue_changes.h"
+#include "services/broker/groups/consumers.h"
+
+namespace fulmar::broker {
+
+// Which client gets which channels of a lite topic.
+//
+// A subscription to a channel is a row in the log, and lasts as long as ClientTable knows its client. In an exclusive
+// group, adding a channel takes it from the others, but a complete list never does: some clients go on naming a channel
+// that they have lost.
+//
+// Borrows everything. Leader only, and also while it claims. Crash: what was answered is kept.
+class ChannelSubscriptions {
+ public:
+  struct Rules {
+    Consumers& consumers;
+    AutoCreate& definitions;
+    ClientTable& clients;
+    QueueChanges& changes;
+  };
+  // `wake` makes Delivery call Work() soon.
+  ChannelSubscriptions(ShardContext& context, Rules rules, absl::AnyInvocable<void(Subscription&)> wake);
+
+  void Subscribe(SubscribeChannelsCommand command, DoneStatus done);
+  void TellLossesBy(TellLostChannels tell) { tell_ = std::move(tell); }
+  // The client has left this group. Sweep() finds those that are gone altogether.
+  void Leave(const ClientRef& client, std::string_view group);
+  // To be called every second.
+  void Sweep();
+  // Answers the calls that wait for their group's subscribers to be loaded.
+  void Stop(const absl::Status& why);
+
+  // The topic has new messages. Its groups sort them into channels also while no receive waits, or their lag would
+  // count them all.
+  void WakeTopic(uint32_t topic_id);
+  // Does one slice of what is due: loads subscribers, opens and closes channels, and makes offers. True: more is due.
+  bool Work(Subscription& place);
+
+ private:
+  struct Change;
+  struct Call {
+    SubscribeChannelsCommand command;
+    DoneStatus done;
+  };
+
+  // Topic and group were fetched, if they exist.
+  void Answer(Call call);
+  // Null: the group gets all channels, so a complete list changes nothing.
+  absl::StatusOr<Subscription*> PlaceOf(const SubscribeChannelsCommand& command);
+  // Changes nothing.
+  absl::StatusOr<Change> Plan(Subscription& place, const SubscribeChannelsCommand& command);
+  absl::Status CheckRoom(const Subscription& place, const SubscribeChannelsCommand& command, const Change& change);
+  void Apply(Subscription& place, const Change& change, DoneStatus done);
+  ChannelRow Remove(Subscription& place, uint64_t client, uint64_t channel);
+  void RemoveClient(Subscription& place, uint64_t client);
+  void Recount(const Subscription& place);
+  void AnswerWaiting();
+  // False: it has to wait for the log.
+  bool LoadSome(Subscription& place);
+  ChannelQueue& QueueOf(Subscription& place, uint64_t channel);
+  // Null if it is gone, or selects no channels any more.
+  Subscription* Find(uint64_t id);
+
+  ShardContext& context_;
+  const Rules rules_;
+  absl::AnyInvocable<void(Subscription&)> wake_;
+  TellLostChannels tell_ = [](const LostChannels&) {};
+  // By the ids of topic and subscription: how many subscriptions to channels it had at the last look.
+  absl::btree_map<std::pair<uint32_t, uint64_t>, size_t> places_;
+  size_t subscriptions_ = 0;  // their sum
+  std::vector<Call> waiting_;
+};
+
+// Errors: TopicNotFound, IllegalTopic.
+absl::StatusOr<Topic*> FindLiteTopic(ShardState& state, const std::string& name);
+
+}  // namespace fulmar::broker
+
+#endif  // FULMAR_BROKER_DELIVERY_CHANNEL_SUBSCRIPTIONS_H_

@@ -1,0 +1,100 @@
+#include "services/broker/queue/channel_members.h"
+
+#include <iterator>
+
+namespace fulmar::broker {
+namespace {
+
+// Longer than a call of an official client may take, and shorter than the 30 s between two of its complete lists.
+constexpr int64_t kListsCrossWithinMs = 10'000;
+
+}  // namespace
+
+const ChannelMembers::Member& ChannelMembers::Of(uint64_t client) const {
+  static const Member& nobody = *new Member;
+  const auto member = members_.find(client);
+  return member == members_.end() ? nobody : member->second;
+}
+
+bool ChannelMembers::Add(uint64_t client, uint64_t channel) {
+  members_[client].channels.insert(channel);
+  return subscribers_.insert({channel, client}).second;
+}
+
+bool ChannelMembers::Remove(uint64_t client, uint64_t channel) {
+  if (subscribers_.erase({channel, client}) == 0) return false;
+  Member& member = members_.at(client);
+  member.channels.erase(channel);
+  member.offers.erase(channel);
+  return true;
+}
+
+void ChannelMembers::NoteChange(uint64_t client, uint64_t channel, int64_t now_ms) {
+  members_[client].changes.emplace_back(now_ms, channel);
+}
+
+absl::btree_set<uint64_t> ChannelMembers::ChangedLately(uint64_t client) const {
+  absl::btree_set<uint64_t> channels;
+  for (const auto& [time_ms, channel] : Of(client).changes) channels.insert(channel);
+  return channels;
+}
+
+std::vector<uint64_t> ChannelMembers::Sweep(int64_t now_ms, absl::FunctionRef<bool(uint64_t client)> is_here) {
+  std::vector<uint64_t> gone;
+  for (auto it = members_.begin(); it != members_.end();) {
+    auto& [client, member] = *it;
+    std::erase_if(member.changes, [now_ms](const auto& change) { return now_ms - change.first > kListsCrossWithinMs; });
+    member.changes.shrink_to_fit();
+    if (is_here(client)) {
+      member.awaited_until_ms = INT64_MIN;
+    } else if (now_ms >= member.awaited_until_ms && !member.channels.empty()) {
+      gone.push_back(client);
+    }
+    it = member.channels.empty() && member.changes.empty() ? members_.erase(it) : std::next(it);
+  }
+  return gone;
+}
+
+std::optional<uint64_t> ChannelMembers::FirstSubscriberOf(uint64_t channel) const {
+  const auto first = subscribers_.lower_bound({channel, 0});
+  return first == subscribers_.end() || first->first != channel ? std::nullopt : std::optional(first->second);
+}
+
+std::vector<uint64_t> ChannelMembers::SubscribersOf(uint64_t channel) const {
+  std::vector<uint64_t> clients;
+  for (auto it = subscribers_.lower_bound({channel, 0}); it != subscribers_.end() && it->first == channel; ++it)
+    clients.push_back(it->second);
+  return clients;
+}
+
+std::vector<uint64_t> ChannelMembers::ChannelsOf(uint64_t client) const {
+  const Member& member = Of(client);
+  return {member.channels.begin(), member.channels.end()};
+}
+
+size_t ChannelMembers::CountOf(uint64_t client) const { return Of(client).channels.size(); }
+
+void ChannelMembers::Offer(uint64_t channel) {
+  for (auto it = subscribers_.lower_bound({channel, 0}); it != subscribers_.end() && it->first == channel; ++it) {
+    members_.at(it->second).offers.insert(channel);
+    woken_.insert(it->second);
+  }
+}
+
+size_t ChannelMembers::OffersOf(uint64_t client) const { return Of(client).offers.size(); }
+
+uint64_t ChannelMembers::NextOffer(uint64_t client) {
+  Member& member = members_.at(client);
+  const auto next = member.offers.upper_bound(member.last_offer);
+  return member.last_offer = next == member.offers.end() ? *member.offers.begin() : *next;
+}
+
+void ChannelMembers::Wake(uint64_t client) {
+  if (OffersOf(client) > 0) woken_.insert(client);
+}
+
+void ChannelMembers::ForEachWoken(absl::FunctionRef<bool(uint64_t client)> waits) {
+  absl::erase_if(woken_, [&](uint64_t client) { return OffersOf(client) == 0 || !waits(client); });
+}
+
+}  // namespace fulmar::broker

@@ -1,0 +1,71 @@
+#ifndef FULMAR_BROKER_QUEUE_CHANNEL_MEMBERS_H_
+#define FULMAR_BROKER_QUEUE_CHANNEL_MEMBERS_H_
+
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <utility>
+#include <vector>
+
+#include "absl/container/btree_set.h"
+#include "absl/functional/function_ref.h"
+
+namespace fulmar::broker {
+
+// Which member of a group subscribes to which channels of one topic. Both are named by their hashes.
+//
+// An *offer* says that a member should look at a channel. It may be outdated, but each subscriber of a channel whose
+// head can be taken has one. So a receive never searches its idle channels.
+//
+// Pure data. Times are milliseconds of the steady clock.
+class ChannelMembers {
+ public:
+  // Both return false if nothing has changed.
+  bool Add(uint64_t client, uint64_t channel);
+  bool Remove(uint64_t client, uint64_t channel);
+  // The client has added or lost the channel by a single change. A complete list may have crossed that on its way.
+  void NoteChange(uint64_t client, uint64_t channel, int64_t now_ms);
+  absl::btree_set<uint64_t> ChangedLately(uint64_t client) const;
+
+  // A subscriber of an earlier leader has this long to call.
+  void Await(uint64_t client, int64_t until_ms) { members_[client].awaited_until_ms = until_ms; }
+  // Forgets old changes, and returns the subscribers that are gone.
+  std::vector<uint64_t> Sweep(int64_t now_ms, absl::FunctionRef<bool(uint64_t client)> is_here);
+
+  bool Has(uint64_t client, uint64_t channel) const { return subscribers_.contains({channel, client}); }
+  std::optional<uint64_t> FirstSubscriberOf(uint64_t channel) const;
+  std::vector<uint64_t> SubscribersOf(uint64_t channel) const;
+  std::vector<uint64_t> ChannelsOf(uint64_t client) const;
+  size_t CountOf(uint64_t client) const;
+  size_t size() const { return subscribers_.size(); }
+
+  // ---- offers
+  // Offers the channel to all its subscribers, and wakes them.
+  void Offer(uint64_t channel);
+  size_t OffersOf(uint64_t client) const;
+  // The client's offers come in turn. It must have one.
+  uint64_t NextOffer(uint64_t client);
+  void EndOffer(uint64_t client, uint64_t channel) { members_.at(client).offers.erase(channel); }
+  // The client's receives are to be served, if it has offers.
+  void Wake(uint64_t client);
+  // Asks of each woken client that still has offers whether it waits. All others sleep again.
+  void ForEachWoken(absl::FunctionRef<bool(uint64_t client)> waits);
+
+ private:
+  struct Member {
+    absl::btree_set<uint64_t> channels, offers;
+    uint64_t last_offer = 0;
+    std::vector<std::pair<int64_t, uint64_t>> changes;  // time and channel
+    int64_t awaited_until_ms = INT64_MIN;
+  };
+  // Returns an empty one for a client without subscriptions.
+  const Member& Of(uint64_t client) const;
+
+  std::map<uint64_t, Member> members_;
+  absl::btree_set<std::pair<uint64_t, uint64_t>> subscribers_;  // channel and client
+  absl::btree_set<uint64_t> woken_;
+};
+
+}  // namespace fulmar::broker
+
+#endif  // FULMAR_BROKER_QUEUE_CHANNEL_MEMBERS_H_

@@ -1,0 +1,61 @@
+#ifndef FULMAR_BROKER_STATE_CHANNEL_RECORDS_H_
+#define FULMAR_BROKER_STATE_CHANNEL_RECORDS_H_
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "absl/status/statusor.h"
+#include "services/index/progress.h"
+#include "services/index/rows/keys.h"
+
+namespace fulmar::broker {
+
+// What the log says about the readers of channels. FORMAT.md has the bytes. Decoding gives DataLoss on damage.
+
+// A record kChannelRows is a list of these. The last one for each key counts, and an empty value removes the row.
+struct ChannelRow {
+  std::string key, value;
+};
+std::string EncodeChannelRows(const std::vector<ChannelRow>& rows);
+absl::StatusOr<std::vector<ChannelRow>> DecodeChannelRows(std::string_view body);
+
+// Groups are named by their ids, so their rows follow them when they are deleted and come back.
+struct ChannelKey {
+  enum class Kind : char { kPosition = 'p', kSubscriber = 's' };
+
+  Kind kind = Kind::kPosition;
+  uint32_t topic_id = 0;
+  uint64_t group_id = 0;
+  uint64_t owner = 0;  // the number of the channel's queue, or the subscriber's ClientHash()
+  std::string_view channel;
+};
+std::string EncodeChannelKey(const ChannelKey& key);
+std::optional<ChannelKey> DecodeChannelKey(std::string_view bytes);
+std::string PrefixOfSubscribers(uint32_t topic_id, uint64_t group_id);
+inline constexpr char kSubscriberValue[] = "\1";
+
+// How far a group is in one channel.
+struct ChannelPosition {
+  int64_t next = 0;                // The channel's messages below this offset are done.
+  std::optional<int64_t> move_to;  // A subscriber wants to go on there, once nothing is out.
+  std::vector<index::InFlight> flights;
+};
+
+// The value of a position's row. Its other fields tell whether it still counts, so that nothing has to delete it.
+struct StoredPosition {
+  ChannelPosition position;
+  int64_t queue_end = 0;  // It says nothing about the messages from here on.
+  uint64_t life = 0;      // changes when the subscription is deleted, or the topic's id is given again
+  uint64_t version = 0;   // the later one of the group's and the topic's
+  Term term;              // With `serials`, this tells it from the positions before a reset.
+  uint64_t serials = 0;
+};
+std::string EncodeStoredPosition(const StoredPosition& stored);
+absl::StatusOr<StoredPosition> DecodeStoredPosition(std::string_view bytes);
+
+}  // namespace fulmar::broker
+
+#endif  // FULMAR_BROKER_STATE_CHANNEL_RECORDS_H_
