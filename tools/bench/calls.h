@@ -92,6 +92,7 @@ class StreamCall : private Call {
   using Call::Cancel;
 
  protected:
+  using Call::ActAs;
   void Start(Engine& engine, int connection, const char* path, std::string request);
   virtual void Answer(std::string_view answer) = 0;
   virtual void Done(const absl::Status& status) = 0;

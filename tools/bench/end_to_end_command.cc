@@ -32,7 +32,7 @@ struct EndToEndOptions : LoadOptions {
   int64_t max_ahead = 20000;
   int slow_groups = 0;
   absl::Duration linger = absl::Milliseconds(5);
-  bool stream = false, library = false, check = false, no_send = false;
+  bool stream = false, library = false, check = false, no_send = false, push = false, numbered_clients = false;
   std::string ca;  // empty: plaintext
 };
 
@@ -72,6 +72,7 @@ std::function<void(SendTemplate&, int64_t)> Variation(const EndToEndOptions& opt
   switch (options.kind) {
     case MessageKind::kNormal: return nullptr;
     case MessageKind::kFifo:
+    case MessageKind::kLite:
       return [groups = options.message_groups](SendTemplate& request, int64_t number) {
         for (int i = 0; i < request.messages(); ++i) request.SetGroup(i, (number + i) % groups);
       };
@@ -82,6 +83,15 @@ std::function<void(SendTemplate&, int64_t)> Variation(const EndToEndOptions& opt
       };
   }
   return nullptr;
+}
+
+absl::Status SubscribeToChannels(Engine& engine, const EndToEndOptions& options) {
+  const std::string request = SubscribeRequest(options.topic, options.group, 0, options.message_groups).SerializeAsString();
+  std::string answer;
+  FULMAR_RETURN_IF_ERROR(CallAndWait(engine, 0, kSyncLiteSubscription, request, absl::Seconds(30), answer));
+  v2::SyncLiteSubscriptionResponse response;
+  if (Parse(answer, response) && response.status().code() == v2::OK) return absl::OkStatus();
+  return absl::UnavailableError(absl::StrCat("cannot subscribe: ", response.status().message()));
 }
 
 // Null without a file.
@@ -190,11 +200,15 @@ absl::Status MeasureLoad(Load& load, const EndToEndOptions& options, const Tls& 
 }
 
 absl::Status RunEndToEnd(EndToEndOptions options, Report& report) {
-  options.kind = options.type == "fifo" ? MessageKind::kFifo : options.type == "delay" ? MessageKind::kDelayed : MessageKind::kNormal;
+  options.kind = options.type == "fifo" ? MessageKind::kFifo
+                 : options.type == "lite" ? MessageKind::kLite
+                 : options.type == "delay" ? MessageKind::kDelayed : MessageKind::kNormal;
+  if (options.library && options.kind == MessageKind::kLite) return absl::InvalidArgumentError("--type lite excludes --library");
   if (options.group.empty()) options.group = absl::StrCat("bench-", absl::Hex(absl::ToUnixMillis(absl::Now())));
   FULMAR_ASSIGN_OR_RETURN(const Tls tls, TlsTrusting(options.ca));
   Engine engine(options.endpoint, options.connections, tls);
   if (!options.no_send) FULMAR_RETURN_IF_ERROR(PrepareNames(engine, options, options.group));
+  if (options.kind == MessageKind::kLite) FULMAR_RETURN_IF_ERROR(SubscribeToChannels(engine, options));
   if (options.library) {
     LibraryLoad load({.load = options,
                       .group = options.group,
@@ -225,6 +239,8 @@ absl::Status RunEndToEnd(EndToEndOptions options, Report& report) {
                              .batch = options.receive_batch,
                              .clock = delayed ? WallNow : Now,
                              .stream = options.stream,
+                             .push = options.push,
+                             .numbered_clients = options.numbered_clients,
                              .ledger = options.check ? &ledger : nullptr,
                              .id_prefix = sender.IdPrefix()});
   receiver.OnReceived([&sender](int64_t messages) { sender.Consumed(messages); });
@@ -238,8 +254,8 @@ void AddEndToEndCommand(CLI::App& app, Invocation& invocation) {
   auto options = std::make_shared<EndToEndOptions>();
   CLI::App* command = app.add_subcommand("end-to-end", "Send, receive and acknowledge: rates, and latency from the send to the listener");
   AddLoadOptions(command, *options);
-  command->add_option("--type", options->type, "What to send")->check(CLI::IsMember({"normal", "fifo", "delay"}))->capture_default_str();
-  command->add_option("--message-groups", options->message_groups, "With --type fifo: message groups, which are sent to in turn")
+  command->add_option("--type", options->type, "What to send")->check(CLI::IsMember({"normal", "fifo", "lite", "delay"}))->capture_default_str();
+  command->add_option("--message-groups,--channels", options->message_groups, "With --type fifo or lite: message groups or subscribed channels, which are sent to in turn")
       ->check(CLI::Range(1, 10'000'000))
       ->capture_default_str();
   AddDuration(command, "--delay", options->delay, "With --type delay: from the send to the delivery time");
@@ -257,6 +273,10 @@ void AddEndToEndCommand(CLI::App& app, Invocation& invocation) {
   command->add_flag("--library", options->library,
                     "Use the C++ client: single SendAsync calls, and a listener on --receives threads. --batch and --receive-batch as for --stream; "
                     "the buffer holds --in-flight batches")->excludes("--stream", "--no-send");
+  command->add_flag("--push", options->push, "Receive as push consumers do: the server renews, and each message gets its own AckMessage")
+      ->excludes("--stream", "--library");
+  command->add_flag("--numbered-clients", options->numbered_clients, "Each of --receives is one of the clients of `fill --clients`")
+      ->excludes("--stream", "--library");
   AddDuration(command, "--linger", options->linger, "With --library: how long a send may wait for others");
   command->callback([command, options, &invocation] {
     const bool streams = options->stream || options->library;

@@ -24,7 +24,7 @@ namespace {
 namespace protocol = apache::rocketmq::v2;
 
 struct FillOptions : LoadOptions {
-  int64_t topics = 0, groups = 0, clients = 0, messages = 0, keys = 0;
+  int64_t topics = 0, groups = 0, clients = 0, messages = 0, keys = 0, subscriptions = 0, message_groups = 1000;
   std::string type = "normal";
   absl::Duration due_in = absl::Hours(1);
   bool commit = false;
@@ -125,9 +125,16 @@ FillRequest SendOfFill(const FillOptions& options, int64_t job, absl::Time due) 
     system.set_message_type(options.type == "transaction" ? protocol::TRANSACTION : protocol::NORMAL);
     system.set_body_encoding(protocol::IDENTITY);
     if (options.keys > 0) system.add_keys(absl::StrCat("key-", number % options.keys));
-    if (options.type != "delay") continue;
-    system.set_message_type(protocol::DELAY);
-    system.mutable_delivery_timestamp()->set_seconds(absl::ToUnixSeconds(due));
+    if (options.type == "fifo") {
+      system.set_message_type(protocol::FIFO);
+      system.set_message_group(GroupName(number % options.message_groups));
+    } else if (options.type == "lite") {
+      system.set_message_type(protocol::LITE);
+      system.set_lite_topic(GroupName(number % options.message_groups));
+    } else if (options.type == "delay") {
+      system.set_message_type(protocol::DELAY);
+      system.mutable_delivery_timestamp()->set_seconds(absl::ToUnixSeconds(due));
+    }
   }
   return {"/apache.rocketmq.v2.MessagingService/SendMessage", send.SerializeAsString()};
 }
@@ -145,12 +152,26 @@ absl::Status FillClients(const FillOptions& options) {
     if (call == 0) {
       const auto receive = ReceiveRequest(TopicOfFill(options, job), options.topic, 1, {}, absl::Seconds(30));
       return FillRequest{"/apache.rocketmq.v2.MessagingService/ReceiveMessage", receive.SerializeAsString(),
-                         absl::StrCat("host-", job, "@fulmar-bench")};
+                         NumberedClient(job)};
     }
     protocol::ReceiveMessageResponse last;
     const protocol::Code code = Parse(answer, last) && last.has_status() ? last.status().code() : protocol::OK;
     if (code == protocol::OK || code == protocol::MESSAGE_NOT_FOUND) return std::nullopt;
     return absl::UnavailableError(absl::StrCat("the server has refused: ", last.status().message()));
+  };
+  return RunFillJobs(options, options.clients, next);
+}
+
+absl::Status FillSubscriptions(const FillOptions& options) {
+  const auto next = [&](int64_t job, int call, std::string_view answer) -> absl::StatusOr<std::optional<FillRequest>> {
+    if (call == 0) {
+      const int64_t first = job * options.subscriptions;
+      const auto request =
+          SubscribeRequest(TopicOfFill(options, job), options.topic, first, first + options.subscriptions);
+      return FillRequest{kSyncLiteSubscription, request.SerializeAsString(), NumberedClient(job)};
+    }
+    FULMAR_RETURN_IF_ERROR(AnswerOfFill<protocol::SyncLiteSubscriptionResponse>(answer).status());
+    return std::nullopt;
   };
   return RunFillJobs(options, options.clients, next);
 }
@@ -181,7 +202,7 @@ absl::Status RunFill(const FillOptions& options, Report& report) {
   const absl::Time begin = absl::Now();
   FULMAR_RETURN_IF_ERROR(FillTopics(options));
   FULMAR_RETURN_IF_ERROR(FillGroups(options));
-  FULMAR_RETURN_IF_ERROR(FillClients(options));
+  FULMAR_RETURN_IF_ERROR(options.subscriptions > 0 ? FillSubscriptions(options) : FillClients(options));
   FULMAR_RETURN_IF_ERROR(FillMessages(options));
   report.Time("fill_ms", "time to fill", absl::Now() - begin);
   return absl::OkStatus();
@@ -200,13 +221,15 @@ void AddFillCommand(CLI::App& app, Invocation& invocation) {
   add_count("--topics", options->topics, "Make so many topics, TOPIC-0 and so on, and use them in turn");
   add_count("--groups", options->groups, "Make so many groups, TOPIC-group-0 and so on, each with progress in a topic");
   add_count("--clients", options->clients, "So many clients of the group TOPIC receive once, for a broadcast group");
+  add_count("--subscriptions", options->subscriptions, "Instead, each subscribes to so many channels of its own");
   add_count("--messages", options->messages, "Send so many messages");
   add_count("--keys", options->keys, "Give them so many different keys");
+  add_count("--message-groups,--channels", options->message_groups, "With --type fifo or lite: use so many in turn");
   add_count("--batch", options->batch, "Messages in one SendMessage");
   add_count("--body-bytes", options->body_bytes, "Size of a body");
   add_count("--in-flight", options->in_flight, "Calls under way");
   command->add_option("--type", options->type, "What to send")
-      ->check(CLI::IsMember({"normal", "delay", "transaction"}))
+      ->check(CLI::IsMember({"normal", "fifo", "lite", "delay", "transaction"}))
       ->capture_default_str();
   AddDuration(command, "--due-in", options->due_in, "With --type delay: all are due at one instant, after this time");
   command->add_flag("--commit", options->commit, "With --type transaction: commit each, instead of leaving it open");

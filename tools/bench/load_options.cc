@@ -20,6 +20,7 @@ admin::v1::TopicType TypeOf(MessageKind kind) {
   switch (kind) {
     case MessageKind::kNormal: return admin::v1::TOPIC_TYPE_NORMAL;
     case MessageKind::kFifo: return admin::v1::TOPIC_TYPE_FIFO;
+    case MessageKind::kLite: return admin::v1::TOPIC_TYPE_LITE;
     case MessageKind::kDelayed: return admin::v1::TOPIC_TYPE_DELAY;
   }
   return admin::v1::TOPIC_TYPE_UNSPECIFIED;

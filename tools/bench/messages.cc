@@ -33,7 +33,6 @@ std::string Filler(size_t size) {
 // Ids and stamps of the template: found again in its bytes, since nothing else has capitals.
 std::string IdMark(int i) { return absl::StrFormat("ID%032d", i); }
 std::string StampMark(int i) { return absl::StrFormat("STAMP%011d", i); }
-std::string GroupName(int64_t group) { return absl::StrFormat("G%08d", group); }
 
 // A number of 28 bits and more has five bytes in protobuf. A smaller one is padded to as many, which every parser takes.
 constexpr size_t kNumberBytes = 5;
@@ -50,6 +49,10 @@ void PutHex(char* out, uint64_t value) {
 
 }  // namespace
 
+std::string GroupName(int64_t group) { return absl::StrFormat("G%08d", group); }
+
+std::string NumberedClient(int64_t number) { return absl::StrCat("host-", number, "@fulmar-bench"); }
+
 SendTemplate::SendTemplate(const std::string& topic, int messages, int body_bytes, MessageKind kind)
     : kind_(kind), id_prefix_(absl::StrFormat("01%016X", absl::ToUnixMicros(absl::Now()))) {
   v2::SendMessageRequest request;
@@ -61,6 +64,10 @@ SendTemplate::SendTemplate(const std::string& topic, int messages, int body_byte
     system->set_message_id(IdMark(i));
     system->set_message_type(kind == MessageKind::kFifo ? v2::FIFO : kind == MessageKind::kDelayed ? v2::DELAY : v2::NORMAL);
     if (kind == MessageKind::kFifo) system->set_message_group(GroupName(i));
+    if (kind == MessageKind::kLite) {
+      system->set_message_type(v2::LITE);
+      system->set_lite_topic(GroupName(i));
+    }
     if (kind == MessageKind::kDelayed) {
       system->mutable_delivery_timestamp()->set_seconds(kFiveByteSeconds + i);
       system->mutable_delivery_timestamp()->set_nanos(kFiveByteNanos);
@@ -75,7 +82,7 @@ SendTemplate::SendTemplate(const std::string& topic, int messages, int body_byte
     id_places_.push_back(bytes_->find(IdMark(i)));
     bytes_->replace(id_places_.back(), id_prefix_.size(), id_prefix_);
     stamp_places_.push_back(bytes_->find(StampMark(i)));
-    if (kind == MessageKind::kFifo) group_places_.push_back(bytes_->find(GroupName(i)));
+    if (kind == MessageKind::kFifo || kind == MessageKind::kLite) group_places_.push_back(bytes_->find(GroupName(i)));
     if (kind == MessageKind::kDelayed) time_places_.push_back(bytes_->find(request.messages(i).system_properties().delivery_timestamp().SerializeAsString()));
   }
 }
@@ -140,6 +147,15 @@ v2::ReceiveMessageRequest ReceiveRequest(const std::string& topic, const std::st
   request.set_batch_size(batch);
   SetDuration(invisible, request.mutable_invisible_duration());
   SetDuration(wait, request.mutable_long_polling_timeout());
+  return request;
+}
+
+v2::SyncLiteSubscriptionRequest SubscribeRequest(const std::string& topic, const std::string& group, int64_t first, int64_t end) {
+  v2::SyncLiteSubscriptionRequest request;
+  request.set_action(v2::PARTIAL_ADD);
+  request.mutable_topic()->set_name(topic);
+  request.mutable_group()->set_name(group);
+  for (int64_t channel = first; channel < end; ++channel) request.add_lite_topic_set(GroupName(channel));
   return request;
 }
 

@@ -19,8 +19,14 @@ namespace v2 = apache::rocketmq::v2;
 inline constexpr char kSendMessage[] = "/apache.rocketmq.v2.MessagingService/SendMessage";
 inline constexpr char kReceiveMessage[] = "/apache.rocketmq.v2.MessagingService/ReceiveMessage";
 inline constexpr char kAckMessage[] = "/apache.rocketmq.v2.MessagingService/AckMessage";
+inline constexpr char kSyncLiteSubscription[] = "/apache.rocketmq.v2.MessagingService/SyncLiteSubscription";
 
-enum class MessageKind { kNormal, kFifo, kDelayed };
+enum class MessageKind { kNormal, kFifo, kLite, kDelayed };
+
+// The name of a message group or a channel.
+std::string GroupName(int64_t group);
+// The id of one of many clients, which is the same in every run.
+std::string NumberedClient(int64_t number);
 
 // A SendMessage request as bytes; only what differs from one message to the next changes: their ids, the stamps at the beginning of
 // their bodies, message groups or delivery times.
@@ -28,7 +34,7 @@ class SendTemplate {
  public:
   SendTemplate(const std::string& topic, int messages, int body_bytes, MessageKind kind = MessageKind::kNormal);
 
-  // Of message `i` of the next requests. kFifo; below 10^8.
+  // Of message `i` of the next requests. kFifo, or kLite for its channel; below 10^8.
   void SetGroup(int i, int64_t group);
   // kDelayed; its body is stamped with the same time, since 1970.
   void SetDelivery(int i, absl::Time at);
@@ -60,6 +66,8 @@ std::optional<uint64_t> NumberOf(std::string_view id, std::string_view id_prefix
 
 v2::ReceiveMessageRequest ReceiveRequest(const std::string& topic, const std::string& group, int batch, absl::Duration wait,
                                          absl::Duration invisible);
+// Subscribes to the channels with numbers from `first` up to, but not including, `end`.
+v2::SyncLiteSubscriptionRequest SubscribeRequest(const std::string& topic, const std::string& group, int64_t first, int64_t end);
 
 }  // namespace fulmar::bench
 

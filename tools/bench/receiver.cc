@@ -10,6 +10,12 @@ namespace {
 constexpr absl::Duration kAckTimeout = absl::Seconds(20);
 constexpr absl::Duration kPauseAfterFailure = absl::Milliseconds(5);
 
+std::string ReceiveBytes(const ReceiveOptions& options) {
+  v2::ReceiveMessageRequest request = ReceiveRequest(options.topic, options.group, options.batch, options.wait, options.invisible);
+  request.set_auto_renew(options.push);
+  return request.SerializeAsString();
+}
+
 }  // namespace
 
 // Deletes itself.
@@ -17,6 +23,7 @@ class Receiver::Ack final : public UnaryCall {
  public:
   Ack(Receiver& receiver, int connection, const v2::AckMessageRequest& request)
       : receiver_(receiver), messages_(static_cast<uint64_t>(request.entries_size())) {
+    ActAs(receiver_.ClientOf(connection));
     Start(receiver_.engine_, connection, kAckMessage, request.SerializeAsString(), kAckTimeout);
   }
 
@@ -40,7 +47,7 @@ class Receiver::Ack final : public UnaryCall {
 
 class Receiver::Stream final : public StreamCall {
  public:
-  Stream(Receiver& receiver, int connection) : receiver_(receiver), connection_(connection) {}
+  Stream(Receiver& receiver, int connection) : receiver_(receiver), connection_(connection) { ActAs(receiver.ClientOf(connection)); }
 
   void Open() {
     ++receiver_.open_;
@@ -72,6 +79,18 @@ class Receiver::Stream final : public StreamCall {
     v2::AckMessageEntry* entry = ack_.add_entries();
     entry->set_message_id(system.message_id());
     entry->set_receipt_handle(system.receipt_handle());
+    if (receiver_.options_.push) Acknowledge();
+  }
+
+  void Acknowledge() {
+    ack_.mutable_group()->set_name(receiver_.options_.group);
+    ack_.mutable_topic()->set_name(receiver_.options_.topic);
+    {
+      absl::MutexLock lock(&receiver_.mutex_);
+      ++receiver_.busy_;
+    }
+    new Ack(receiver_, connection_, ack_);
+    ack_.clear_entries();
   }
 
   void Done(const absl::Status& status) override {
@@ -79,16 +98,7 @@ class Receiver::Stream final : public StreamCall {
     --receiver_.open_;
     const bool stopping = receiver_.stopping_;
     if (!status.ok() && !stopping) Failed(absl::StrCat("gRPC ", status.raw_code(), " ", status.message()));
-    if (ack_.entries_size() > 0) {
-      ack_.mutable_group()->set_name(receiver_.options_.group);
-      ack_.mutable_topic()->set_name(receiver_.options_.topic);
-      {
-        absl::MutexLock lock(&receiver_.mutex_);
-        ++receiver_.busy_;
-      }
-      new Ack(receiver_, connection_, ack_);
-      ack_.clear_entries();
-    }
+    if (ack_.entries_size() > 0) Acknowledge();
     const int64_t received = received_;
     received_ = 0;
     if (receiver_.options_.again && !stopping) {
@@ -166,7 +176,7 @@ void Receiver::Count(uint64_t messages, std::string_view body, int attempt, absl
 Receiver::Receiver(Engine& engine, ReceiveOptions options)
     : engine_(engine),
       options_(std::move(options)),
-      request_(ReceiveRequest(options_.topic, options_.group, options_.batch, options_.wait, options_.invisible).SerializeAsString()) {
+      request_(ReceiveBytes(options_)) {
   for (int i = 0; i < options_.receives; ++i) {
     if (options_.stream) consumes_.push_back(std::make_unique<Consume>(*this, i));
     else streams_.push_back(std::make_unique<Stream>(*this, i));

@@ -28,6 +28,8 @@ struct ReceiveOptions {
   bool again = true;    // open the next when one ends
   absl::Duration (*clock)() = Now;  // that the stamps of the bodies are of
   bool stream = false;  // each receive is a Consume stream, which always acknowledges
+  bool push = false;    // as a push consumer: the server renews, and each message gets its own AckMessage
+  bool numbered_clients = false;  // each ReceiveMessage stream is of its own NumberedClient()
   Ledger* ledger = nullptr;    // hears, on the engine's thread, of the messages
   std::string id_prefix = {};  // whose ids begin so
 };
@@ -68,6 +70,8 @@ class Receiver {
   void Count(uint64_t messages, std::string_view body, int attempt, absl::Duration now);
   void TellLedger(std::string_view id);
   void Ended();
+  // The argument of ActAs() for the calls of one stream.
+  std::string ClientOf(int stream) const { return options_.numbered_clients ? NumberedClient(stream) : ""; }
 
   Engine& engine_;
   const ReceiveOptions options_;
