@@ -3,7 +3,7 @@
 //   start      several endpoints with commas, `namespace`, `tls` {ca, certificate, key, skip_verify},
 //              `streams`, `ask_again_ms`, `client_id`, `provided` (the credentials can change);
 //              a producer: `balancer`, `weights`, `timeout_ms`, `avoid_ms`, `compress`; push: `ledger_lease_ms`,
-//              `close_in_listener` (with `hold`), `threads`, `prefetch`; the kind `pull`
+//              `close_in_listener` (with `hold`), `checks_held`, `threads`, `prefetch`; the kind `pull`
 //   send       `ttl_ms`, `message_id`, `channel`
 //   send_all   `messages` asynchronously, `window` at a time; answers with `results`
 //   dead_letter, queues, assign, poll, seek, offsets, commit
@@ -236,6 +236,7 @@ class Client {
     Report(message, fails);
     std::this_thread::sleep_for(work_.load());
     if (start_.value("hold", false)) WaitUntil([this] { return released_.load(); });
+    if (start_.value("checks_held", false) && !PushConsumer::CheckHeld(message).ok()) return Outcome::kRetry;
     if (start_.value("close_in_listener", false)) push_->Close(Duration(0));
     if (message.properties.contains("pause_ms") && !released_)
       return PushConsumer::PauseChannel(message, Duration(std::stoi(message.properties.at("pause_ms"))));

@@ -47,9 +47,13 @@ def by_channel(messages):
     return channels
 
 
+def read(server, topic, count):
+    return by_channel(server.json("receive", topic, f"--group=all-{topic}", "--max", count, "--ack", "--wait=30s"))
+
+
 def check_has_chats(server, topic):
     server.ctl("group", "create", f"all-{topic}", "--channels", "all")
-    same(by_channel(server.receive(topic, f"all-{topic}", 5, wait="30s")), CHATS)
+    same(read(server, topic, 5), CHATS)
 
 
 def subscribe(consumer, *channels, topic="t", **start):
@@ -120,14 +124,16 @@ def _(context):
     check_has_chats(server, "t")
 
     (queue,) = {int(one.fields["queueId"]) for one in sent}
+    server.ctl("group", "create", "g")
     member, tool = (classic_consumer.Consumer(server, group, ["t"]).heartbeat() for group in ("g", "TOOLS_CONSUMER"))
     same(tool.pull("t", 0, queue).messages[0].properties["__LITE_TOPIC"], "ann")
-    check("--channels all" in member.pull("t", 0, queue).remark, "the refusal names no remedy")
+    pulled = member.pull("t", 0, queue)
+    check("--channels all" in pulled.remark, pulled)
     server.ctl("group", "update", "g", "--channels", "all")
     first = until(lambda: member.pull("t", 0, queue).messages, 30, "the group may pull")[0]
     same(member.send_back(first, delay_level=-1), (SUCCESS, ""))
     server.ctl("dlq", "redrive", "g")
-    same(by_channel(server.receive("t", "all-t", 1, wait="30s")), {"ann": ["a1"]})
+    same(read(server, "t", 1), {"ann": ["a1"]})
 
 
 @on_both_protocols("channels keep their order, and one that is paused or has failed holds up no other", gate=True)
@@ -183,7 +189,7 @@ def _(context):
         server.ctl("topic", "create", f"n%{topic}", "--type", "lite")
     with agent_of(context, namespace="n", client_id="namesake") as agent:
         producer = Producer(agent, server.endpoint, "t", "u")
-        loser = PushConsumer(agent, server.endpoint, "g", {"t": "*", "u": "*"}, threads=1, hold=True)
+        loser = PushConsumer(agent, server.endpoint, "g", {"t": "*", "u": "*"}, threads=1, hold=True, checks_held=True)
         winner = PushConsumer(agent, server.endpoint, "g", {"t": "*"})
         for topic in "tu":
             subscribe(loser, "c", topic=topic)
@@ -200,6 +206,24 @@ def _(context):
         same([(one.body, one.attempt) for one in delivered(winner, 1)], [(b"prefetched", 1)])
         same(texts(delivered(loser, 2)), ["slow", "kept"])
         same(call(winner, "lost_channels")["channels"], [])
+
+
+@case("C++ client: a listener that gives up its lost channel uses no attempt")
+def _(context):
+    server = with_lite_topic(context.server())
+    server.ctl("group", "create", "g", "--channels", "exclusive", "--max-attempts", 1)
+    send_chats(server)
+    with agent_of(context) as agent:
+        loser = PushConsumer(agent, server.endpoint, "g", {"t": "*"}, hold=True, checks_held=True)
+        winner = PushConsumer(agent, server.endpoint, "g", {"t": "*"})
+        subscribe(loser, "bob")
+        delivered(loser, 1)
+
+        subscribe(winner, "bob")
+        until(lambda: call(loser, "lost_channels")["channels"], 30, "the loser hears it")
+        loser.release()
+
+        same(texts(delivered(winner, 2)), CHATS["bob"])
 
 
 @on_both_protocols("its channels outlast a pause, a crash, and a server that has forgotten them")
@@ -225,7 +249,7 @@ def _(context, agent):
     check('"c"' not in server.ctl("--output", "json", "channel", "list", "t", "--group", "g", "--subscribed"), "left")
 
 
-@case("channel ways: the mirror copies lite topics and their groups, and says that positions stay", gate=True)
+@case("channel ways: the mirror copies lite topics and their groups, and says that positions stay")
 def _(context):
     server = context.server()
     with StandIn() as source:
@@ -247,7 +271,7 @@ def _(context):
     check_has_chats(server, "t")
     same(server.receive("plain", "g", 1)[0]["properties"]["__LITE_TOPIC"], "ann")
     server.ctl("dlq", "redrive", "g")
-    same(by_channel(server.receive("t", "all-t", 1, wait="30s")), {"ann": ["dead"]})
+    same(read(server, "t", 1), {"ann": ["dead"]})
     applied = context.server()
     applied.ctl("apply", context.dir / "out/definitions.yaml")
     for one in (server, applied):
@@ -279,7 +303,7 @@ def _(context):
         same(database.ask("SELECT message_group FROM fulmar_messages WHERE body = 'b1'"), [["bob"]])
 
         server.ctl("topic", "create", "again", "--type", "lite")
-        archive.run("replay", "--to", "again", json_output=False)
+        archive.run("replay", "--to", "again", "--where", "true", json_output=False)
         check_has_chats(server, "again")
 
 

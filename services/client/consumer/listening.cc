@@ -79,8 +79,10 @@ Status Listening::CheckHeld(const ReceivedMessage& message) {
   const std::optional<size_t> index = IndexInRunningCall(message);
   if (!index) return Invalid("CheckHeld() is for the thread of a running listener, and for a message of that call");
   const Job& job = *current_job_;
-  if (job.listening.channels_.HasLeft(message, job.delivery->arrival().at))
+  if (job.listening.channels_.HasLeft(message, job.delivery->arrival().at)) {
+    job.delivery->NotePause(*index, kShortestPause);  // Giving up must not cost the next reader an attempt.
     return {Code::kStale, "the consumer no longer has channel '" + message.channel + "'"};
+  }
   return job.feed.AwaitSure(job.delivery, *index);
 }
 
